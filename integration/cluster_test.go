@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -119,29 +120,36 @@ func (c *cluster) each(f func(*rig.Rig) error) {
 	}
 }
 
-// evict uploads and evicts, on every node, what may go.
+// evict waits for the checkpoints of all brokers that have partitions, the others write none, then uploads and evicts what may go.
 func (c *cluster) evict() {
 	c.t.Helper()
 	c.each(func(r *rig.Rig) error {
-		_, err := r.Daemon.Do(c.ctx, "evict", "--all", r.View())
+		partitions, err := filepath.Glob(filepath.Join(r.View(), "*-[0-9]*"))
+		if err != nil || len(partitions) == 0 {
+			return err
+		}
+		if err := r.Checkpointed(c.ctx); err != nil {
+			return err
+		}
+		_, err = r.Daemon.Do(c.ctx, "evict", "--all", r.View())
 		return errors.Join(err, r.Forget())
 	})
 }
 
-// verify reads each topic whole from the own copies of some brokers, most of it from the store, and has `tierfs check` look at their volumes.
+// verify reads each topic whole from the own copies of some brokers, most of it from evicted segments, and has `tierfs check` look at their volumes.
 func (c *cluster) verify(nodes []*fixture, topics ...string) {
 	c.t.Helper()
 	c.inSync()
 	c.evict()
 	for _, f := range nodes {
-		before := f.gets()
+		before := f.coldReads()
 		for _, topic := range topics {
 			c.do("lead", "topic="+topic, fmt.Sprint("broker=", c.id(f)))
 			r := c.do("consume", "topic="+topic)
 			c.t.Logf("broker %d, %s: consumed %v", c.id(f), topic, r)
 		}
-		if gets := f.gets() - before; gets < 1 {
-			c.t.Errorf("broker %d answered all that without the store", c.id(f))
+		if f.coldReads() == before {
+			c.t.Errorf("broker %d answered all that without a read of an evicted segment", c.id(f))
 		}
 		if n := f.metric("tierfs_batch_checksum_failures_total"); n != 0 {
 			c.t.Errorf("broker %d: %v batches from the store were wrong", c.id(f), n)

@@ -246,6 +246,12 @@ func (f *fixture) fetched() float64 {
 	return f.metric("tierfs_fetched_bytes_total")
 }
 
+// coldReads is the number of chunks of evicted segments that were asked for. The cache answers those of a shared object also for a partition that went away and came back.
+func (f *fixture) coldReads() float64 {
+	f.t.Helper()
+	return f.metric("tierfs_cache_hits_total") + f.metric("tierfs_cache_misses_total")
+}
+
 // used is what the source takes on its disk.
 func (f *fixture) used() int64 {
 	f.t.Helper()

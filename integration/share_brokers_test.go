@@ -59,18 +59,18 @@ func (c *cluster) filled(topic string) {
 	c.do("produce", "topic="+topic, "records=4000", "batch=65536")
 }
 
-// readAll reads what there is of a topic from each broker's own copy, most of it from the store.
+// readAll reads what there is of a topic from each broker's own copy, most of it from evicted segments.
 func (c *cluster) readAll(topic string) {
 	c.t.Helper()
 	c.inSync()
 	c.evict()
 	records := 0
 	for i, f := range c.nodes {
-		before := f.gets()
+		before := f.coldReads()
 		c.do("lead", "topic="+topic, fmt.Sprint("broker=", c.id(f)))
 		n := c.do("consume", "topic="+topic, "from=start").Int("records")
-		if i > 0 && int(n) != records || n == 0 || f.gets() == before || f.metric("tierfs_batch_checksum_failures_total") != 0 {
-			c.t.Errorf("broker %d has %d records, the one before it %d; %v GETs", c.id(f), n, records, f.gets()-before)
+		if i > 0 && int(n) != records || n == 0 || f.coldReads() == before || f.metric("tierfs_batch_checksum_failures_total") != 0 {
+			c.t.Errorf("broker %d has %d records, the one before it %d; %v cold reads", c.id(f), n, records, f.coldReads()-before)
 		}
 		records = int(n)
 	}
