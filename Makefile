@@ -117,7 +117,7 @@ bench: setup build/bench-packages.stamp
 
 # Only cold reads: against GETs of the same store by hand, other programs that mount it, and local data.
 bench-cold: setup build/bench-packages.stamp
-	@scripts/sandbox.sh go run ./integration/bench -only cold,cold-seek,cold-cached,cold-mounts,cold-consumer,cold-backfill -chart
+	@scripts/sandbox.sh go run ./integration/bench -only cold,cold-fio,cold-cost,cold-seek,cold-cached,cold-mounts,cold-consumer,cold-backfill -chart
 
 # Every fuzz target for a minute, the races with all of their interleavings, the integration tests with longer outages, more rounds
 # and every kind of disk, the contract of the stores with the race detector and against one more emulator, and a sweep over a million objects.

@@ -64,12 +64,12 @@ func (c *cachedRun) prepare(ctx context.Context) error {
 	if _, err := readAll(c.cached); err != nil {
 		return err
 	}
-	return c.v.quiet(ctx)
+	return quiet(ctx, c.v.d)
 }
 
 // onDisk reads the segments, and as many times a local file, with nothing of either in the page cache.
 func (c *cachedRun) onDisk(ctx context.Context) ([]row, error) {
-	mount := side{name: "mount", goal: "0.8 (aim 0.95)", run: func(context.Context) (float64, error) {
+	mount := side{name: "mount", goal: "0.9 of a local file in the mount", run: func(context.Context) (float64, error) {
 		chunks, err := filepath.Glob(filepath.Join(c.cache, "chunks", "*", "*"))
 		for _, path := range append(chunks, c.cached...) {
 			err = errors.Join(err, rig.DropFile(path))
@@ -96,7 +96,7 @@ func (c *cachedRun) onDisk(ctx context.Context) ([]row, error) {
 			return float64(len(c.cached)) / rates, nil
 		}}
 	}
-	return compareAll(ctx, c.b.rounds, "sequential reads of what the chunk cache has on disk", "MiB/s",
+	return compareFirst(ctx, c.b.rounds, "sequential reads of what the chunk cache has on disk", "MiB/s",
 		mount, again("a local file in the mount", c.beside, c.below), again("native", c.native, c.native))
 }
 

@@ -34,23 +34,39 @@ type coldRun struct {
 	raw   objstore.Store
 	paths []string // of segments that nobody has read
 	keys  []string // of all objects
-	cache string   // the chunk cache's directory
 }
 
+// latencies are those of the stores that cold reads are measured with.
+var latencies = []time.Duration{0, scanLatency, 100 * time.Millisecond}
+
 // coldRows compares cold reads with ranged GETs of the store.
-func coldRows(ctx context.Context, b bench) (rows []row, err error) {
+func coldRows(ctx context.Context, b bench) ([]row, error) {
+	return b.withColdRun(ctx, "cold", (len(latencies)+scanned)*(b.rounds+1)+1, func(c *coldRun) (rows []row, err error) {
+		for _, latency := range latencies {
+			r, err := c.random(ctx, latency)
+			if err != nil {
+				return rows, err
+			}
+			rows = append(rows, r)
+		}
+		r, err := c.scan(ctx)
+		return append(rows, r), err
+	})
+}
+
+// withColdRun returns the rows that are measured on a volume of so many evicted segments.
+func (b bench) withColdRun(ctx context.Context, name string, segments int, rows func(*coldRun) ([]row, error)) (_ []row, err error) {
 	server, link, stop, err := b.behindLink(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = joined(err, stop()) }()
-	latencies := []time.Duration{0, 30 * time.Millisecond, 100 * time.Millisecond}
-	c := coldRun{b: b, link: link, cache: filepath.Join(b.root, "cold-cache")}
-	if c.v, err = newVolume(filepath.Join(b.root, "cold")); err != nil {
+	c := &coldRun{b: b, link: link}
+	if c.v, err = newVolume(filepath.Join(b.root, name)); err != nil {
 		return nil, err
 	}
 	defer func() { err = joined(err, c.v.unmount()) }()
-	names, err := c.v.fill("cold-0", (len(latencies)+scanned)*(b.rounds+1)+1, 1, piece)
+	names, err := c.v.fill("cold-0", segments, 1, piece)
 	if err != nil {
 		return nil, err
 	}
@@ -60,23 +76,12 @@ func coldRows(ctx context.Context, b bench) (rows []row, err error) {
 	if err := c.evicted(ctx, server); err != nil {
 		return nil, err
 	}
-	for _, latency := range latencies {
-		r, err := c.random(ctx, latency)
-		if err != nil {
-			return rows, err
-		}
-		rows = append(rows, r)
-	}
-	r, err := c.scan(ctx)
-	if err != nil {
-		return rows, err
-	}
-	return append(rows, r), nil
+	return rows(c)
 }
 
 // evicted mounts the volume, evicts it, and opens the store for GETs by hand.
 func (c *coldRun) evicted(ctx context.Context, server *s3Server) (err error) {
-	settings := fmt.Sprintf("[cache]\npath = %q\nsize = \"16 GiB\"\nsize_percent = 90\n", c.cache)
+	const settings = fullCache + "size = \"16 GiB\"\nsize_percent = 90\n"
 	store := server.at(c.link.Endpoint)
 	if err := c.v.mount(ctx, c.b, store, "layout = \"kafka\"", settings); err != nil {
 		return err
@@ -120,7 +125,7 @@ func (c *coldRun) random(ctx context.Context, latency time.Duration) (row, error
 		return inChunks(func(off int64) error {
 			_, err := f.ReadAt(make([]byte, randomRead), off)
 			return err
-		}, func() error { return c.v.quiet(ctx) })
+		}, func() error { return quiet(ctx, c.v.d) })
 	}}
 	get := side{name: "raw GET", run: func(ctx context.Context) (float64, error) {
 		key := c.keys[rand.IntN(len(c.keys))]
@@ -172,7 +177,7 @@ func (c *coldRun) scan(ctx context.Context) (row, error) {
 	c.link.Latency(scanLatency)
 	mount := side{name: "mount", run: func(ctx context.Context) (float64, error) {
 		rate, err := readAll(c.take(scanned))
-		return rate, joined(err, c.v.quiet(ctx))
+		return rate, joined(err, quiet(ctx, c.v.d))
 	}}
 	get := side{name: "raw GETs", run: func(ctx context.Context) (float64, error) { return c.fetch(ctx, c.keys[:scanned]) }}
 	return compare(ctx, c.b.rounds, fmt.Sprintf("cold scan of %d segments, store at %v", scanned, scanLatency), "MiB/s", "0.75 (aim 0.9)", mount, get)

@@ -3,10 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
-	"strings"
-	"time"
 
 	"github.com/tierfs/tierfs/integration/proxy"
 	"github.com/tierfs/tierfs/integration/rig"
@@ -19,12 +16,6 @@ const (
 	fetchedPartitions = 100
 	manySegment       = 4 << 20 // bytes
 	manyRecords       = 4_500   // of 1 KiB, in each partition: a segment and a part of the next one
-)
-
-// Settings of a cache, and of one that has to drop everything.
-const (
-	fullCache  = "[cache]\nmax_objects = 100000\ntrim_min_interval = \"1 ms\"\n"
-	emptyCache = "[cache]\nmax_objects = 1\ntrim_min_interval = \"1 ms\"\n"
 )
 
 // seekRun is a broker whose consumers ask for evicted records that nothing has read before.
@@ -93,38 +84,9 @@ func (s *seekRun) produce(ctx context.Context, b bench) error {
 	return evict(ctx, s.r, "*")
 }
 
-// empty leaves nothing that was evicted in memory or in the chunk cache.
-func (s *seekRun) empty(ctx context.Context) error {
-	if err := s.r.Forget(); err != nil {
-		return err
-	}
-	if err := s.limit(ctx, fullCache, emptyCache); err != nil {
-		return err
-	}
-	err := until(ctx, 5*time.Millisecond, func() (bool, error) {
-		status, err := s.r.Daemon.Status(ctx)
-		return status.Cache.Chunks <= 1, err
-	})
-	return joined(err, s.limit(ctx, emptyCache, fullCache))
-}
-
-// limit changes the settings of the cache.
-func (s *seekRun) limit(ctx context.Context, before, after string) error {
-	path := s.r.Daemon.Config()
-	settings, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	if err := os.WriteFile(path, []byte(strings.Replace(string(settings), before, after, 1)), 0o600); err != nil {
-		return err
-	}
-	_, err = s.r.Daemon.Do(ctx, "reload", s.r.View())
-	return err
-}
-
 // seek returns the median time of the first record in the middle of so many segments.
 func (s *seekRun) seek(ctx context.Context, count int) (float64, error) {
-	if err := s.empty(ctx); err != nil {
+	if err := makeCold(ctx, s.r); err != nil {
 		return 0, err
 	}
 	var took []float64
@@ -140,7 +102,7 @@ func (s *seekRun) seek(ctx context.Context, count int) (float64, error) {
 
 // many returns the time of the first record of a consumer that begins with the oldest record of all partitions.
 func (s *seekRun) many(ctx context.Context) (float64, error) {
-	if err := s.empty(ctx); err != nil {
+	if err := makeCold(ctx, s.r); err != nil {
 		return 0, err
 	}
 	reply, err := s.r.Do(ctx, "first", "topic=many", "compare=no", "offset=0")

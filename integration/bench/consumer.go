@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 
@@ -17,59 +18,59 @@ func consumerRows(ctx context.Context, b bench) ([]row, error) {
 	if err != nil {
 		return nil, err
 	}
-	return b.consumers(ctx, "Kafka consumer from offset 0, `fs` store", "", rig.FS(bucket), func() {})
+	return b.withConsumers(ctx, rig.FS(bucket), func(cold, local side) ([]row, error) {
+		return compareAll(ctx, b.rounds, "Kafka consumer from offset 0, `fs` store", "MiB/s", cold, local)
+	})
 }
 
-// coldConsumerRows reads them from a store with a latency.
-func coldConsumerRows(ctx context.Context, b bench) (rows []row, err error) {
+// coldConsumerRows reads them from a store with several latencies.
+func coldConsumerRows(ctx context.Context, b bench) (_ []row, err error) {
 	server, link, stop, err := b.behindLink(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = joined(err, stop()) }()
-	what := fmt.Sprintf("Kafka consumer from offset 0, store at %v", scanLatency)
-	return b.consumers(ctx, what, "0.5 (aim 0.8)", server.at(link.Endpoint), func() { link.Latency(scanLatency) })
+	return b.withConsumers(ctx, server.at(link.Endpoint), func(cold, local side) (rows []row, err error) {
+		for _, latency := range latencies {
+			link.Latency(latency)
+			r, err := compare(ctx, b.rounds, fmt.Sprintf("Kafka consumer from offset 0, store at %v", latency), "MiB/s", "0.8 (aim 0.95)", cold, local)
+			if err != nil {
+				return rows, err
+			}
+			rows = append(rows, r)
+		}
+		return rows, nil
+	})
 }
 
-// consumers reads topics from the beginning: evicted ones, each once, so that the cache has nothing of it, and a local one, both without a
-// page in the mount's page cache. evicted is called before.
-func (b bench) consumers(ctx context.Context, what, goal string, store rig.Store, evicted func()) (rows []row, err error) {
-	r, err := brokerRig(ctx, b.install, filepath.Join(b.root, "consumer-"+store.Name), b.binary, store, "", localTopics)
+// withConsumers returns the rows that are measured with a warm client that reads a topic from its beginning: an evicted one of which the
+// chunk cache has nothing, or a local one. Neither has a page in the mount's page cache.
+func (b bench) withConsumers(ctx context.Context, store rig.Store, rows func(cold, local side) ([]row, error)) (_ []row, err error) {
+	r, err := brokerRig(ctx, b.install, filepath.Join(b.root, "consumer-"+store.Name), b.binary, store, "", localTopics+fullCache)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = joined(err, r.Close()) }()
-	if err := produced(ctx, r, "local", perRound); err != nil {
+	records := b.scaled(perRound)
+	if err := errors.Join(produced(ctx, r, "local", records), produced(ctx, r, "cold", records), evict(ctx, r, "cold")); err != nil {
 		return nil, err
 	}
-	for i := range b.rounds + 1 {
-		if err := produced(ctx, r, fmt.Sprint("cold-", i), perRound); err != nil {
-			return nil, err
-		}
-	}
-	if err := evict(ctx, r, "cold-*"); err != nil {
-		return nil, err
-	}
-	evicted()
-	consume := func(name string, topic func() string) side {
-		return side{name: name, run: func(ctx context.Context) (float64, error) {
-			if err := r.Forget(); err != nil {
+	consume := func(topic string) side {
+		return side{name: topic, run: func(ctx context.Context) (float64, error) {
+			if err := makeCold(ctx, r); err != nil {
 				return 0, err
 			}
-			reply, err := r.Do(ctx, "consume", "topic="+topic(), "compare=no")
-			if err == nil && reply.Int("records") != perRound {
+			reply, err := r.Do(ctx, "consume", "topic="+topic, "compare=no")
+			if err == nil && reply.Int("records") != int64(records) {
 				err = fmt.Errorf("consumed %v", reply)
 			}
 			return rate(reply), err
 		}}
 	}
-	round := -1
-	cold := func() string {
-		round++
-		return fmt.Sprint("cold-", round)
+	if _, err := measure(ctx, warmUps, "warm a consumer up", []side{consume("local")}); err != nil {
+		return nil, err
 	}
-	row, err := compare(ctx, b.rounds, what, "MiB/s", goal, consume("cold", cold), consume("local", func() string { return "local" }))
-	return append(rows, row), err
+	return rows(consume("cold"), consume("local"))
 }
 
 // produced makes a topic of so many records of 1 KiB.

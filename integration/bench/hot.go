@@ -154,5 +154,5 @@ func (h hotRun) finish(ctx context.Context, readers *child.Process) error {
 	if err := joined(h.slow.Set(ctx, proxy.Pass), readers.Kill()); err != nil {
 		return err
 	}
-	return h.v.quiet(ctx)
+	return quiet(ctx, h.v.d)
 }

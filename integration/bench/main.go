@@ -52,10 +52,12 @@ var groups = []struct {
 	name string
 	rows func(context.Context, bench) ([]row, error)
 }{
-	{"fio", fioRows}, {"appends", appendRows}, {"producer", producerRows}, {"latency", latencyRows},
+	{"fio", fioRows}, {"appends", appendRows}, {"append-cost", appendCostRows}, {"producer", producerRows}, {"latency", latencyRows},
 	{"upload", uploadRows}, {"upload-cost", uploadCostRows}, {"store", stackRows}, {"consumer", consumerRows},
-	{"cold", coldRows}, {"cold-cached", cachedRows}, {"cold-mounts", rivalRows}, {"cold-seek", coldSeekRows}, {"cold-consumer", coldConsumerRows}, {"cold-backfill", backfillRows},
-	{"hot", hotRows}, {"takeover", takeoverRows}, {"memory", memoryRows}, {"many", manyRows}, {"pass", passRows}, {"start", startRows}, {"rehydrate", rehydrateRows}, {"restore", restoreRows}, {"sweep", sweepRows}, {"replica", replicaRows}, {"iggy", iggyRows},
+	{"cold", coldRows}, {"cold-fio", coldFioRows}, {"cold-cost", coldCostRows}, {"cold-cached", cachedRows}, {"cold-mounts", rivalRows},
+	{"cold-seek", coldSeekRows}, {"cold-consumer", coldConsumerRows}, {"cold-backfill", backfillRows},
+	{"hot", hotRows}, {"takeover", takeoverRows}, {"memory", memoryRows}, {"many", manyRows}, {"pass", passRows}, {"start", startRows}, {"broker-start", brokerStartRows},
+	{"rehydrate", rehydrateRows}, {"restore", restoreRows}, {"sweep", sweepRows}, {"replica", replicaRows}, {"iggy", iggyRows},
 	{asked, scaleRows},
 }
 

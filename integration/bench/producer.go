@@ -11,7 +11,7 @@ import (
 
 const (
 	// perRound is how many records of 1 KiB a topic has that is consumed in one round.
-	perRound = 256 << 10
+	perRound = 1 << 20
 	// producedBytes and producedBatches are the most that a producer sends in one round, in records of which eight make a batch.
 	producedBytes   = 512 << 20
 	producedBatches = 4096
@@ -133,7 +133,7 @@ func producerRows(ctx context.Context, b bench) (rows []row, err error) {
 	if err := all.start(ctx, b); err != nil {
 		return nil, err
 	}
-	for _, mode := range []struct{ command, what, goal string }{{"pause", "uploads paused", "0.85 (aim 0.97)"}, {"resume", "with uploads", ""}} {
+	for _, mode := range []struct{ command, what, goal string }{{"pause", "uploads paused", "0.85 (aim 0.95)"}, {"resume", "with uploads", "0.85 (aim 0.95)"}} {
 		if err := all.tell(ctx, mode.command); err != nil {
 			return rows, err
 		}

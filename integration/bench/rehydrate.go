@@ -15,24 +15,12 @@ import (
 const recalled = 8
 
 // rehydrateRows brings evicted segments back by `tierfs rehydrate`, and by GETs of the same objects that are written to durable files.
-func rehydrateRows(ctx context.Context, b bench) (rows []row, err error) {
-	server, link, stop, err := b.behindLink(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = joined(err, stop()) }()
-	c := coldRun{b: b, link: link, cache: filepath.Join(b.root, "rehydrate-cache")}
-	if c.v, err = newVolume(filepath.Join(b.root, "rehydrate")); err != nil {
-		return nil, err
-	}
-	defer func() { err = joined(err, c.v.unmount()) }()
-	if c.paths, err = c.v.fill("cold-0", b.scaled(recalled), 1, piece); err != nil {
-		return nil, err
-	}
-	if err := c.evicted(ctx, server); err != nil {
-		return nil, err
-	}
-	link.Latency(scanLatency)
+func rehydrateRows(ctx context.Context, b bench) ([]row, error) {
+	return b.withColdRun(ctx, "rehydrate", b.scaled(recalled), func(c *coldRun) ([]row, error) { return c.rehydrate(ctx) })
+}
+
+func (c *coldRun) rehydrate(ctx context.Context) ([]row, error) {
+	c.link.Latency(scanLatency)
 	size := float64(len(c.keys) * piece * (16 << 10) / (1 << 20))
 	back := side{name: "rehydrate", run: func(ctx context.Context) (float64, error) {
 		began := time.Now()
@@ -50,8 +38,8 @@ func rehydrateRows(ctx context.Context, b bench) (rows []row, err error) {
 		}
 		return size / time.Since(began).Seconds(), nil
 	}}
-	r, err := compare(ctx, b.rounds, fmt.Sprintf("%d segments of 64 MiB back on the disk, store at %v", len(c.keys), scanLatency), "MiB/s", "0.9", back, get)
-	return []row{r}, joined(err, os.RemoveAll(c.cache))
+	r, err := compare(ctx, c.b.rounds, fmt.Sprintf("%d segments of 64 MiB back on the disk, store at %v", len(c.keys), scanLatency), "MiB/s", "0.9", back, get)
+	return []row{r}, err
 }
 
 // copyObjects fetches objects by one GET each, all at once, into durable files, and removes these.

@@ -168,7 +168,7 @@ func (r *rivalRun) tierfs(ctx context.Context) (m shown, stop func() error, err 
 		return m, nil, joined(err, stop())
 	}
 	m.paths = m.paths[:entered] // without the active one
-	m.quiet = func() error { return r.v.quiet(ctx) }
+	m.quiet = func() error { return quiet(ctx, r.v.d) }
 	return m, stop, m.quiet()
 }
 

@@ -146,16 +146,6 @@ func (v *volume) until(ctx context.Context, metric string, is func(float64) bool
 	})
 }
 
-// quiet returns when the daemon asks the store for nothing any more.
-func (v *volume) quiet(ctx context.Context) error {
-	last := -1.0
-	return v.until(ctx, "tierfs_store_requests_total", func(requests float64) bool {
-		same := requests == last
-		last = requests
-		return same
-	})
-}
-
 // unmount ends the daemon, if there is one.
 func (v *volume) unmount() error {
 	if v.d == nil {

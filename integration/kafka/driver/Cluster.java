@@ -63,9 +63,14 @@ final class Cluster implements AutoCloseable {
 
     private void create(NewTopic fresh, int partitions) throws Exception {
         admin.createTopics(List.of(fresh)).all().get(SECONDS, TimeUnit.SECONDS);
+        awaitServed(fresh.name(), partitions);
+    }
+
+    /** Returns when every partition of a topic answers. */
+    void awaitServed(String topic, int partitions) throws Exception {
         Map<TopicPartition, OffsetSpec> all = new HashMap<>();
         for (int i = 0; i < partitions; i++) {
-            all.put(new TopicPartition(fresh.name(), i), OffsetSpec.latest());
+            all.put(new TopicPartition(topic, i), OffsetSpec.latest());
         }
         for (long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(SECONDS); ; Thread.sleep(20)) {
             try {

@@ -93,6 +93,7 @@ public final class Driver {
             }
             case "format" -> format(args);
             case "create" -> create(args);
+            case "served" -> served(args);
             case "alter" -> alter(args);
             case "delete" -> delete(args);
             case "trim" -> trim(args);
@@ -162,6 +163,15 @@ public final class Driver {
             }
         }
         ledgers.put(topic, ledger);
+        return "";
+    }
+
+    private String served(Args args) throws Exception {
+        String topic = args.text("topic");
+        try (Cluster cluster = new Cluster(args.text("bootstrap"))) {
+            args.done();
+            cluster.awaitServed(topic, ledger(topic).partitions());
+        }
         return "";
     }
 
