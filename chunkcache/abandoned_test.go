@@ -49,6 +49,8 @@ func (f *fixture) queued() (n int) {
 	return n
 }
 
+// Fetches whose readers have left go on for a reader who comes back, but only a few stay
+// queued, and waiting readers go first.
 func TestAbandoned(t *testing.T) {
 	t.Run("fetches that nobody waits for are not hoarded", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Concurrency = 2 })

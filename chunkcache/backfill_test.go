@@ -30,6 +30,8 @@ func (f *fixture) scan(o Object, data []byte) {
 	}
 }
 
+// A backfill uses the room that nobody else wants and does not push out what others read,
+// also after a restart.
 func TestBackfill(t *testing.T) {
 	t.Run("leaves what others read", func(t *testing.T) {
 		f, warm, data, old, oldData := backfill(t)

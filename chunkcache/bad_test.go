@@ -27,6 +27,8 @@ func flip(times int, pos int64) func(get, []byte) []byte {
 	}
 }
 
+// Bytes that fail the batch check are fetched once more; if they fail again, only the
+// reads that need them get ErrBadObject.
 func TestBadObject(t *testing.T) {
 	t.Run("wrong once: fetched again from there", func(t *testing.T) {
 		f := newFixture(t, nil)
@@ -78,6 +80,7 @@ func TestBadObject(t *testing.T) {
 	})
 }
 
+// An object or a body that ends too early fails the read, and does not spoil later reads.
 func TestShortObject(t *testing.T) {
 	t.Run("shorter than it should be: an error at once", func(t *testing.T) {
 		f := newFixture(t, nil)

@@ -10,6 +10,8 @@ import (
 	"time"
 )
 
+// Under a bandwidth limit a reader may overdraw the token bucket, while a background
+// fetch waits until its bytes are covered.
 func TestBucket(t *testing.T) {
 	start := time.Unix(0, 0)
 	b := newBucket(1000, start)

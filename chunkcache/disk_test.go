@@ -12,6 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// A read gives the right bytes though the chunk files are damaged, whether they were open
+// or not.
 func TestDamage(t *testing.T) {
 	for _, how := range damages {
 		for _, open := range []bool{true, false} {
@@ -59,6 +61,8 @@ func TestMovedFile(t *testing.T) {
 	f.consistent()
 }
 
+// A start removes partial, overlapping and foreign files from the chunks' directory, and
+// keeps whole chunks and what lies outside it.
 func TestWalk(t *testing.T) {
 	f := newFixture(t, nil)
 	o, data := f.store.object("topic-1/00.log", 1<<20, 3000)
@@ -150,6 +154,7 @@ func TestReadBeforeWalk(t *testing.T) {
 	}
 }
 
+// A start that finds more chunk files than MaxObjects allows deletes the excess.
 func TestLeftovers(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.MaxObjects = 100 })
 	f.stop()
@@ -233,6 +238,8 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
+// On a read-only disk the cache serves the chunks that it has, fetches the rest, and
+// reports itself degraded.
 func TestReadOnlyDisk(t *testing.T) {
 	dir := tmpfs(t, "8m")
 	f := newFixtureAt(t, dir, nil)
@@ -323,6 +330,8 @@ func TestUnreadableDisk(t *testing.T) {
 	f.consistent()
 }
 
+// After a disk failure the cache writes no files, and serves small reads from a bounded
+// amount of memory instead of one GET each.
 func TestDegradedReads(t *testing.T) {
 	f := newFixture(t, nil)
 	<-f.walkDone

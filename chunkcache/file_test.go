@@ -15,6 +15,8 @@ func sampleHeader() header {
 	return header{object: hashKey("key"), start: 5, length: 3*blockSize + 1, nonce: 0xfeedface, sums: []uint64{1, 2, 3, 4}}
 }
 
+// The header of a chunk file keeps its format, and is refused if a bit is flipped or it
+// is cut short.
 func TestHeader(t *testing.T) {
 	h := sampleHeader()
 	b := h.marshal()
@@ -74,6 +76,8 @@ func FuzzHeader(f *testing.F) {
 	})
 }
 
+// The name of a chunk file gives start, length and nonce back, and no other spelling of
+// them is accepted.
 func TestFileName(t *testing.T) {
 	e := &extent{start: 123, end: 456, nonce: 0xabc}
 	name := fileName(e)
@@ -104,6 +108,8 @@ func FuzzFileName(f *testing.F) {
 	})
 }
 
+// Any key gives a directory name of safe characters and legal length, from which the
+// key's hash can be read.
 func TestDirName(t *testing.T) {
 	for key, readable := range map[string]string{
 		"tierfs/vol/orders-0/00.log":           "tierfs_vol_orders-0_00.log",
@@ -140,6 +146,8 @@ func FuzzDirName(f *testing.F) {
 	})
 }
 
+// The table of access times is read as it was written, and refused if a bit is flipped or
+// it is cut short.
 func TestAccessTable(t *testing.T) {
 	b := appendAccess(appendAccess([]byte(accessMagic), 7, 100), 8, -5)
 	b = sealAccess(b)

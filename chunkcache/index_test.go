@@ -6,6 +6,7 @@ import (
 	"testing"
 )
 
+// With an index, chunk files begin and end where batches do.
 func TestIndex(t *testing.T) {
 	t.Run("no batch is split over two files", func(t *testing.T) {
 		f := newFixture(t, nil)
@@ -34,6 +35,8 @@ func TestIndex(t *testing.T) {
 	})
 }
 
+// Concurrent readers share one read of an object's index, and a reader who leaves does
+// not spoil it.
 func TestIndexWait(t *testing.T) {
 	t.Run("is read once for all who ask at once", func(t *testing.T) {
 		f := newFixture(t, nil)
@@ -78,6 +81,8 @@ func TestIndexWait(t *testing.T) {
 	})
 }
 
+// Reads give the right bytes when the index is missing, damaged, or another one after a
+// restart.
 func TestIndexFallback(t *testing.T) {
 	for _, c := range []struct {
 		name  string

@@ -10,6 +10,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
+// A cold read needs one small GET, even across a chunk's border; the rest of the chunk is
+// fetched behind it.
 func TestRequests(t *testing.T) {
 	t.Run("one GET for a cold read, none for a warm one", func(t *testing.T) {
 		f := newFixture(t, nil)
@@ -54,6 +56,7 @@ func TestRequests(t *testing.T) {
 	})
 }
 
+// No byte is fetched twice, by many readers of one range or by a sequential scan.
 func TestShared(t *testing.T) {
 	t.Run("64 readers share one GET", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.FirstFetch = 256 << 10 })
@@ -90,6 +93,7 @@ func TestShared(t *testing.T) {
 	})
 }
 
+// What was cached before a restart is read without a GET after it.
 func TestRestart(t *testing.T) {
 	t.Run("none after a restart", func(t *testing.T) {
 		f := newFixture(t, nil)
@@ -113,6 +117,8 @@ func TestRestart(t *testing.T) {
 	})
 }
 
+// A read that reaches outside the object fails with ErrRange; one up to its very end
+// succeeds.
 func TestRange(t *testing.T) {
 	f := newFixture(t, nil)
 	o, data := f.store.object("k", 1<<20, 3000)
@@ -126,6 +132,7 @@ func TestRange(t *testing.T) {
 	f.read(o, data, 0, o.Size)
 }
 
+// A reader waits only for its own bytes, and the fetch goes on when the reader leaves.
 func TestWaiting(t *testing.T) {
 	t.Run("a reader that leaves does not end the fetch", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.FirstFetch = 256 << 10 })
@@ -231,6 +238,8 @@ func TestFillOrder(t *testing.T) {
 	}
 }
 
+// A failed fetch fails the readers for whom it was made and no later ones; a failed fill
+// fails nobody.
 func TestFailedFetch(t *testing.T) {
 	t.Run("a failed fetch fails its readers once", func(t *testing.T) {
 		f := newFixture(t, nil)
@@ -277,6 +286,7 @@ func TestFailedFetch(t *testing.T) {
 	})
 }
 
+// Close ends waiting and later reads with ErrClosed, and may be called twice.
 func TestClose(t *testing.T) {
 	t.Run("close ends every read and fetch", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Concurrency = 1 })

@@ -8,6 +8,8 @@ import (
 	"time"
 )
 
+// No more GETs run at once than Concurrency allows, and fills that hang leave a slot for
+// readers.
 func TestConcurrency(t *testing.T) {
 	t.Run("is bounded", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Concurrency = 3 })
@@ -66,6 +68,8 @@ func TestConcurrency(t *testing.T) {
 	})
 }
 
+// A reader does not wait for a queued fill of its range, and the fill does not fetch
+// these bytes again.
 func TestOvertaking(t *testing.T) {
 	t.Run("a fill that has not begun lets a reader by", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Concurrency, o.ChunkSize = 2, 1<<20 })
@@ -104,6 +108,8 @@ func TestOvertaking(t *testing.T) {
 	})
 }
 
+// Read-ahead grows with a sequential reader up to its limit, and follows each reader of
+// an object separately.
 func TestReadahead(t *testing.T) {
 	t.Run("grows with the reader and stays within its limit", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.ReadaheadMax = 4 })
@@ -156,6 +162,8 @@ func TestReadahead(t *testing.T) {
 	})
 }
 
+// Random reads cause no read-ahead, and what is read ahead takes about a quarter of the
+// cache at most.
 func TestReadaheadBounds(t *testing.T) {
 	t.Run("random reads are not read ahead of", func(t *testing.T) {
 		f := newFixture(t, nil)

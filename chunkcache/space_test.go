@@ -23,6 +23,8 @@ func (f *fixture) cached(n int) (out []int) {
 	return out
 }
 
+// The cache stays within its limits of bytes, files and share of the disk, and keeps what
+// was read last.
 func TestBudget(t *testing.T) {
 	t.Run("is never exceeded and gives way to the newest", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Size, o.ChunkSize = 1<<20, 64<<10 })
@@ -78,6 +80,7 @@ func TestBudget(t *testing.T) {
 	})
 }
 
+// Reads succeed when the cache is smaller than a chunk, or has fewer chunks than readers.
 func TestSmallBudget(t *testing.T) {
 	t.Run("smaller than a chunk: memory serves", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Size = 5000 })
@@ -115,6 +118,8 @@ func fill(f *fixture, n int) {
 	}
 }
 
+// A trim removes the least recently used chunks down to the low watermark, in an order
+// that survives a restart.
 func TestTrim(t *testing.T) {
 	t.Run("the least recently used go first, down to the watermark", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Size, o.LowWatermarkPercent = 2000<<10, 30 })
@@ -161,6 +166,8 @@ func TestTrim(t *testing.T) {
 	})
 }
 
+// A trim spares chunks that are being read, keeps its minimum interval, and takes unused
+// read-ahead first.
 func TestTrimRules(t *testing.T) {
 	t.Run("never what is being read", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Size, o.LowWatermarkPercent = 300<<10, 1 })
@@ -208,6 +215,8 @@ func TestTrimRules(t *testing.T) {
 	})
 }
 
+// Drop removes all files of an object, also those still being written and those from
+// before a restart.
 func TestDrop(t *testing.T) {
 	f := newFixture(t, nil)
 	o, data := f.store.object("k", 1<<20, 3000)
@@ -232,6 +241,8 @@ func TestDrop(t *testing.T) {
 	}
 }
 
+// The number of open descriptors stays bounded when there are more chunks than may be
+// open.
 func TestOpenFiles(t *testing.T) {
 	before, err := os.ReadDir("/proc/self/fd")
 	if err != nil {

@@ -7,6 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
+// Chunks begin at the batch nearest to each multiple of the chunk size; an index that is
+// out of order or range is refused.
 func TestTable(t *testing.T) {
 	const chunk = 1 << 20
 	t.Run("a chunk starts at the nearest batch", func(t *testing.T) {

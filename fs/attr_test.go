@@ -13,6 +13,8 @@ import (
 
 const nobody, nogroup = 65534, 65534
 
+// New files get their maker's ids and umask, others are kept out, and a chmod of the root
+// goes to SetRootAttr.
 func TestOwnership(t *testing.T) {
 	kept := make(chan RootAttr, 10)
 	m := mountTest(t, func(c *mountConfig) {
@@ -51,6 +53,8 @@ func TestOwnership(t *testing.T) {
 	}
 }
 
+// What is made in a set-group-ID directory, the root included, gets its group; a
+// subdirectory also gets the bit.
 func TestSetGroupDirectory(t *testing.T) {
 	for _, c := range []struct{ name, dir string }{{"root", "."}, {"directory", "d"}} {
 		t.Run(c.name, func(t *testing.T) {
@@ -64,6 +68,8 @@ func TestSetGroupDirectory(t *testing.T) {
 	}
 }
 
+// A change of a file by an ordinary user clears its set-ID bits; a write by root does
+// not.
 func TestSetIDBits(t *testing.T) {
 	m := mountTest(t, func(c *mountConfig) { c.fs.RootAttr = RootAttr{Mode: 0o777} })
 	for _, c := range []struct{ name, change, before, after string }{
@@ -98,6 +104,8 @@ func TestSetIDBits(t *testing.T) {
 	})
 }
 
+// utimensat(2) sets times to the nanosecond on each kind of file, and honours UTIME_OMIT
+// and UTIME_NOW.
 func TestTimes(t *testing.T) {
 	m := mountTest(t)
 	for _, name := range []string{"file", "dir", "link", "fifo", "."} {
@@ -132,6 +140,7 @@ func TestTimes(t *testing.T) {
 	}
 }
 
+// statx(2) gives the time of birth and the other attributes of the file below.
 func TestStatx(t *testing.T) {
 	m := mountTest(t)
 	check(t, os.WriteFile(m.path("file"), []byte("12345"), 0o640))
@@ -147,6 +156,8 @@ func TestStatx(t *testing.T) {
 	}
 }
 
+// Extended attributes of files, directories, symlinks and the root can be set, read,
+// listed and removed, with the usual errors.
 func TestXAttr(t *testing.T) {
 	m := mountTest(t)
 	check(t, os.WriteFile(m.path("file"), nil, 0o644))
@@ -177,6 +188,7 @@ func TestXAttr(t *testing.T) {
 	}
 }
 
+// statfs(2) of the mount gives the sizes of the file system below.
 func TestStatFs(t *testing.T) {
 	m := mountTest(t)
 	var got, below unix.Statfs_t

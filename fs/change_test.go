@@ -13,6 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// Each kind of change makes an evicted segment local in the same inode; one that empties
+// it needs no GET.
 func TestChangeEvictedFile(t *testing.T) {
 	const size = 200000
 	want := pattern(size, 0)

@@ -54,6 +54,8 @@ func TestReplay(t *testing.T) {
 	}
 }
 
+// The answer to INIT has only the capabilities that the kernel offers and the options
+// allow.
 func TestNegotiation(t *testing.T) {
 	for name, tc := range map[string]struct {
 		opt       Options

@@ -140,6 +140,8 @@ func TestDeviceReads(t *testing.T) {
 	}
 }
 
+// The bytes of a WRITE arrive whole, from none to the most, and on both sides of the size
+// of a small request.
 func TestDeviceWrites(t *testing.T) {
 	var mu sync.Mutex
 	var got []byte
@@ -267,6 +269,8 @@ func TestDeviceFails(t *testing.T) {
 	}
 }
 
+// Notifications reach the kernel with the code and the bytes that the FUSE protocol
+// defines.
 func TestNotifications(t *testing.T) {
 	d, kernel := pipedDevice(t, &scripted{})
 	for name, tc := range map[string]struct {
@@ -288,6 +292,8 @@ func TestNotifications(t *testing.T) {
 	}
 }
 
+// Buffers are large enough and locked in memory, and only a fixed number of each size is
+// kept when they come back.
 func TestBuffers(t *testing.T) {
 	b := newBuffers(slog.New(slog.DiscardHandler))
 	defer b.close()

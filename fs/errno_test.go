@@ -75,6 +75,7 @@ func errnoRows() []errnoRow {
 	}
 }
 
+// Each kind of error has its errno, also when it is wrapped.
 func TestErrno(t *testing.T) {
 	for _, row := range errnoRows() {
 		t.Run(row.name, func(t *testing.T) {

@@ -13,6 +13,8 @@ import (
 	"github.com/tierfs/tierfs/metrics"
 )
 
+// An evicted segment keeps its name, attributes and cached pages, and each way of reading
+// it gives its bytes.
 func TestEvictedFile(t *testing.T) {
 	const size = 3<<20 + 4321
 	m := tieredTest(t)

@@ -58,6 +58,7 @@ func dropFD(t *testing.T, f *os.File) {
 	check(t, unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED))
 }
 
+// Writes with O_APPEND reach the file below once and in order, over several opens.
 func TestAppendOpen(t *testing.T) {
 	m := mountTest(t)
 	var all []byte
@@ -77,6 +78,8 @@ func TestAppendOpen(t *testing.T) {
 	}
 }
 
+// O_TRUNC empties the file below at the open, and no old bytes show in a hole that is
+// made afterwards.
 func TestTruncatingOpen(t *testing.T) {
 	m := mountTest(t)
 	check(t, os.WriteFile(m.path("file"), pattern(100000, 1), 0o644))
@@ -94,6 +97,8 @@ func TestTruncatingOpen(t *testing.T) {
 	}
 }
 
+// fallocate(2) punches, zeroes and allocates alike in the mount and below; modes that
+// shift bytes are refused.
 func TestFallocateModes(t *testing.T) {
 	m := mountTest(t)
 	f, err := os.Create(m.path("file"))
@@ -130,6 +135,8 @@ func TestFallocateModes(t *testing.T) {
 	same("refused modes")
 }
 
+// SEEK_DATA and SEEK_HOLE find the holes of the file below; where the kernel gathers
+// writes, everything is data.
 func TestSeekDataAndHole(t *testing.T) {
 	m := mountTest(t)
 	w, err := os.Create(m.path("file"))
@@ -165,6 +172,8 @@ func TestSeekDataAndHole(t *testing.T) {
 	wantErrno(t, "no data behind", err, unix.ENXIO)
 }
 
+// The daemon itself serves copy_file_range(2), with the right bytes between two files and
+// within one.
 func TestCopyFileRange(t *testing.T) {
 	m := mountTest(t)
 	data := pattern(3<<20+777, 3)

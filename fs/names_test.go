@@ -17,6 +17,8 @@ var hiddenNames = []string{
 	".tierfs", ".tierfs-partition", ".tierfs-tmp-0123456789abcdef", "00000000000000000042.remote", "00000000000000000042.uploaded",
 }
 
+// The names of tierfs' own files cannot be seen or removed through the mount (ENOENT),
+// nor made (EPERM).
 func TestHiddenNames(t *testing.T) {
 	m := mountTest(t, func(c *mountConfig) {
 		c.prepare = func(src string) { // as in a source that was mounted before
@@ -69,6 +71,7 @@ func TestNamesThatOnlyLookHidden(t *testing.T) {
 	}
 }
 
+// A directory that holds only tierfs' own files counts as empty for rmdir(2).
 func TestRmdirWithHiddenFiles(t *testing.T) {
 	m := mountTest(t)
 	check(t, os.Mkdir(m.path("topic-0"), 0o755))
@@ -93,6 +96,8 @@ func listNames(t *testing.T, dir string) []string {
 	return names
 }
 
+// A listing that takes many requests gives each name once, also after a seek and while
+// names are removed.
 func TestLargeDirectory(t *testing.T) {
 	const files = 5000
 	want := make([]string, files)
@@ -198,6 +203,8 @@ func seekEverywhere(t *testing.T, dir string, files int) {
 	}
 }
 
+// Two names of a file share one node, one inode number and one content, and the link
+// count follows them.
 func TestHardLinks(t *testing.T) {
 	m := mountTest(t)
 	check(t, os.Mkdir(m.path("d"), 0o755))
@@ -221,6 +228,8 @@ func TestHardLinks(t *testing.T) {
 	wantErrno(t, "link over a name", os.Link(m.path("d", "b"), m.path("d", "b")), unix.EEXIST)
 }
 
+// Symlinks, pipes and device nodes can be made and keep their attributes, but a device
+// cannot be opened.
 func TestSpecialFiles(t *testing.T) {
 	m := mountTest(t)
 	check(t, unix.Symlink("some/target", m.path("link")))
@@ -258,6 +267,8 @@ func TestSpecialFiles(t *testing.T) {
 	wantErrno(t, "open of a device", err, unix.EACCES)
 }
 
+// renameat2(2) replaces, exchanges and fails as on a local file system; RENAME_WHITEOUT
+// is refused.
 func TestRename(t *testing.T) {
 	m := mountTest(t)
 	write := func(name string) { check(t, os.WriteFile(m.path(name), []byte(name), 0o644)) }

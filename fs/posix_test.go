@@ -22,8 +22,10 @@ func runPosix(t *testing.T) {
 	}
 }
 
+// The mount passes the POSIX tests of the FUSE library.
 func TestPosix(t *testing.T) { runPosix(t) }
 
+// The POSIX tests also pass when Go runs on one processor.
 func TestPosixOneProc(t *testing.T) {
 	oneProc(t)
 	runPosix(t)

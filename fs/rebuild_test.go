@@ -309,6 +309,8 @@ func TestInexactRace(t *testing.T) {
 	}
 }
 
+// askKernel returns when it is told to quit, so that its goroutine does not outlive the
+// server.
 func TestAskKernelEnds(t *testing.T) {
 	l := newLives(t, tier.Options{})
 	quit, ended := make(chan struct{}), make(chan struct{})

@@ -178,6 +178,8 @@ func TestRepeatedNotDone(t *testing.T) {
 	}
 }
 
+// A SETXATTR or REMOVEXATTR that is repeated after a takeover succeeds again, where a new
+// request would fail.
 func TestRepeatedXAttr(t *testing.T) {
 	l := newLives(t, tier.Options{})
 	l.write("a", "")

@@ -30,6 +30,7 @@ func closedChannel() <-chan struct{} {
 	return c
 }
 
+// An interrupted request goes on while its caller lives.
 func TestSignalDoesNotEndRequest(t *testing.T) {
 	caller := exec.Command("sleep", "1000")
 	check(t, caller.Start())
@@ -46,6 +47,7 @@ func TestSignalDoesNotEndRequest(t *testing.T) {
 	}
 }
 
+// An interrupted request whose caller no longer exists ends with EINTR.
 func TestRequestEndsWithItsCaller(t *testing.T) {
 	gone := exec.Command("true")
 	check(t, gone.Run())
@@ -57,6 +59,8 @@ func TestRequestEndsWithItsCaller(t *testing.T) {
 	}
 }
 
+// An interrupted request without a known caller ends when the kernel's connection is
+// broken.
 func TestRequestEndsWithTheConnection(t *testing.T) {
 	var pipe [2]int
 	check(t, unix.Pipe2(pipe[:], unix.O_CLOEXEC))
@@ -67,6 +71,7 @@ func TestRequestEndsWithTheConnection(t *testing.T) {
 	<-r.Done()
 }
 
+// Stopping a request wakes whoever still waits on its Done channel.
 func TestRequestEndsWithItsHandler(t *testing.T) {
 	r := working(t).request(nil, 1)
 	done := r.Done()
@@ -74,6 +79,7 @@ func TestRequestEndsWithItsHandler(t *testing.T) {
 	<-done
 }
 
+// Asking a request for its error does not start the watching of its caller.
 func TestRequestCostsNothingUnlessWaitedFor(t *testing.T) {
 	r := working(t).request(nil, 1)
 	if r.Err() != nil || r.waitCtx != nil {

@@ -34,6 +34,8 @@ func TestMountOverSource(t *testing.T) {
 	}
 }
 
+// With a file open, Unmount fails with EBUSY and the mount serves on; afterwards it
+// succeeds, also twice.
 func TestUnmountBusy(t *testing.T) {
 	m := mountTest(t)
 	f, err := os.Create(m.path("file"))
@@ -58,6 +60,7 @@ func TestUnmountWaitsForLeaving(t *testing.T) {
 	check(t, <-closed)
 }
 
+// The server ends by itself after umount(8).
 func TestUnmountedByOthers(t *testing.T) {
 	m := mountTest(t)
 	check(t, os.WriteFile(m.path("file"), []byte("x"), 0o644))
@@ -78,6 +81,8 @@ func TestUnmountedByOthers(t *testing.T) {
 	}
 }
 
+// Mount refuses a missing mount point, which it names, and a source that is not a
+// directory.
 func TestMountFails(t *testing.T) {
 	m := mountTest(t)
 	opt := Options{Root: m.root, Volume: m.volume, FsName: "x", Mountpoint: filepath.Join(m.src, "missing")}
@@ -95,6 +100,8 @@ func TestMountFails(t *testing.T) {
 	}
 }
 
+// A mount sets the kernel's read-ahead, is not taken for another volume's, and passes
+// /dev/fuse to no child process.
 func TestMountParameters(t *testing.T) {
 	m := mountTest(t, func(c *mountConfig) { c.fs.ReadAhead = 1 << 20 })
 	kib, err := os.ReadFile("/sys/class/bdi/" + m.server.Device() + "/read_ahead_kb")

@@ -268,6 +268,7 @@ func TestModelTakeOverWithEvictions(t *testing.T) {
 	}
 }
 
+// The POSIX tests pass while the mount is taken over every few milliseconds.
 func TestPosixTakeOver(t *testing.T) {
 	for _, name := range posixTests() {
 		t.Run(name, func(t *testing.T) {

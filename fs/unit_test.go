@@ -53,6 +53,8 @@ func entryOf(h string) tier.Entry {
 	return tier.Entry{Handle: handle.Handle{Type: 1, Bytes: h}, Stat: unix.Stat_t{Mode: unix.S_IFDIR | 0o755}}
 }
 
+// An inode has one node until its last lookup is forgotten; numbers are not used again,
+// and the root stays.
 func TestInodeTable(t *testing.T) {
 	table := newNodes(t)
 	a := table.enter(entryOf("a"))
@@ -82,6 +84,7 @@ func TestInodeTable(t *testing.T) {
 	}
 }
 
+// Concurrent lookups and forgets of the same inodes leave no node behind.
 func TestInodeTableInParallel(t *testing.T) {
 	table := newNodes(t)
 	var wg sync.WaitGroup
@@ -149,6 +152,8 @@ func TestNotifier(t *testing.T) {
 	n.stop()
 }
 
+// The file below is always opened for reading, too, and keeps the caller's sync flags but
+// not O_APPEND, O_TRUNC or O_DIRECT.
 func TestFlagsBelow(t *testing.T) {
 	for flags, want := range map[uint32]int{
 		unix.O_RDONLY:                                 unix.O_RDONLY,
