@@ -101,6 +101,8 @@ func start(t *testing.T, f *fake, change func(*Options)) (*Server, *Client) {
 	return s, NewClient(o.RunDir, o.Volume)
 }
 
+// The client's calls reach the daemon with their arguments, and results and ErrNotFound
+// come back.
 func TestCommands(t *testing.T) {
 	f := &fake{status: Status{PID: 7, Writes: "through", Holder: Holder{Kind: "none"}, Segments: map[string]int64{"remote": 3}}}
 	_, c := start(t, f, nil)
@@ -144,6 +146,8 @@ func TestCommands(t *testing.T) {
 	}
 }
 
+// An upgrade is committed only if the daemon accepts the binary, and the client gets the
+// error of either step.
 func TestUpgrade(t *testing.T) {
 	for _, tc := range []struct {
 		name, binary string
@@ -168,6 +172,7 @@ func TestUpgrade(t *testing.T) {
 	}
 }
 
+// The JSON of /api/status keeps the field names that scripts use.
 func TestStatusFields(t *testing.T) {
 	f := &fake{status: Status{
 		PID: 7, Holder: Holder{Kind: "none"}, Writes: "through", Volume: volume, Owner: true, Store: Store{Backend: "fs", Reachable: true},
@@ -185,6 +190,8 @@ func TestStatusFields(t *testing.T) {
 	}
 }
 
+// The client sees each step of an eviction as it happens, and then the result or the
+// error.
 func TestEvict(t *testing.T) {
 	f := &fake{}
 	_, c := start(t, f, nil)
@@ -233,6 +240,7 @@ func TestEvict(t *testing.T) {
 	})
 }
 
+// The daemon's eviction is cancelled when the client that asked for it leaves.
 func TestEvictEndsWithItsClient(t *testing.T) {
 	f := &fake{}
 	_, c := start(t, f, nil)
@@ -250,6 +258,7 @@ func TestEvictEndsWithItsClient(t *testing.T) {
 	<-ended
 }
 
+// Close cancels an eviction under way, and its client still gets the daemon's error.
 func TestCloseEndsEvictions(t *testing.T) {
 	f := &fake{}
 	s, c := start(t, f, nil)
@@ -273,6 +282,8 @@ func TestCloseEndsEvictions(t *testing.T) {
 	}
 }
 
+// The refusal to unmount reaches the client as ErrBusy, with the process that is in the
+// way.
 func TestUnmountRefused(t *testing.T) {
 	f := &fake{unmount: fmt.Errorf("process 12 (java): %w", ErrBusy), status: Status{PID: os.Getpid()}}
 	_, c := start(t, f, nil)
@@ -281,6 +292,7 @@ func TestUnmountRefused(t *testing.T) {
 	}
 }
 
+// waitExit returns nil when the process ends, and the context's error if that ends first.
 func TestWaitExit(t *testing.T) {
 	cmd := exec.Command("/bin/cat")
 	in, err := cmd.StdinPipe()
@@ -313,6 +325,7 @@ func TestWaitExit(t *testing.T) {
 	}
 }
 
+// Without a control socket the client's error says that no daemon answers.
 func TestNobodyAnswers(t *testing.T) {
 	_, err := NewClient(tempDir(t), volume).Status(t.Context(), false)
 	if err == nil || !strings.Contains(err.Error(), "no daemon answers") {

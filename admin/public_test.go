@@ -27,6 +27,8 @@ func get(t *testing.T, s *Server, path string) (int, string) {
 	return resp.StatusCode, string(body)
 }
 
+// The TCP listener serves metrics, health, readiness and status, and none of the control
+// commands.
 func TestListener(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	metrics.New(reg).Upload.Evicted(10)

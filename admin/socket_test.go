@@ -14,6 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// Only its owner can use the control socket; a dead one is replaced, and beside a living
+// one another name is taken.
 func TestSocket(t *testing.T) {
 	t.Run("modes", func(t *testing.T) {
 		dir := filepath.Join(tempDir(t), "run")
@@ -121,6 +123,8 @@ func TestInheritedSocket(t *testing.T) {
 	}
 }
 
+// No socket stays after Close or a failed Listen, and a run directory that is a symlink
+// is refused.
 func TestSocketEnds(t *testing.T) {
 	for _, served := range []bool{true, false} {
 		t.Run(fmt.Sprintf("gone after Close, served %v", served), func(t *testing.T) {

@@ -2,6 +2,8 @@ package config
 
 import "testing"
 
+// A key's line is found in each of TOML's ways to write it; a key without a line gets
+// that of its table.
 func TestScanLines(t *testing.T) {
 	l := scanLines(`# size = 1
 top = 1

@@ -133,6 +133,7 @@ reads_1000 = 0
 received_gib = 0
 `
 
+// The documented file sets every key, each to its default.
 func TestDefaultsAreTheDocumentedOnes(t *testing.T) {
 	got := load(t, documented, nil)
 	if diff := cmp.Diff(Default(), got, cmpopts.IgnoreUnexported(Config{}), cmpopts.EquateEmpty()); diff != "" {
@@ -145,6 +146,8 @@ func TestDefaultsAreTheDocumentedOnes(t *testing.T) {
 	}
 }
 
+// The last flag wins over the environment, that over the file, and that over the default;
+// Origin names the winner.
 func TestPrecedence(t *testing.T) {
 	file := "[cache]\nsize = \"1 GiB\"\n"
 	env := []string{"TIERFS_CACHE_SIZE=2 GiB", "PATH=/bin"}
@@ -173,6 +176,8 @@ func TestPrecedence(t *testing.T) {
 	}
 }
 
+// Each key can be set by its variable, and the text of its default is read back as that
+// default.
 func TestEveryKeyByEnvironment(t *testing.T) {
 	for _, k := range Keys() {
 		t.Run(k.Env, func(t *testing.T) {
@@ -188,6 +193,8 @@ func TestEveryKeyByEnvironment(t *testing.T) {
 	}
 }
 
+// Variables can hold lists, tables and special words; those that Kubernetes or others set
+// with our prefix are ignored.
 func TestEnvironmentTypes(t *testing.T) {
 	c := load(t, "", []string{
 		"TIERFS_FETCH_DENY=updatedb, locate",
@@ -210,6 +217,8 @@ func TestEnvironmentTypes(t *testing.T) {
 	}
 }
 
+// The first pattern that matches a topic gives its retention, and what that leaves out
+// comes from the defaults.
 func TestTopics(t *testing.T) {
 	c := load(t, `
 [retention]
@@ -243,6 +252,8 @@ local_retention_size = "0"
 	}
 }
 
+// A pattern must match the whole name: * stands for any characters, slashes too, and ?
+// for exactly one.
 func TestMatch(t *testing.T) {
 	for _, tc := range []struct {
 		pattern, name string
@@ -258,6 +269,8 @@ func TestMatch(t *testing.T) {
 	}
 }
 
+// A store's URL becomes the settings for backend, place and prefix; a malformed one is
+// refused.
 func TestStoreURL(t *testing.T) {
 	for url, check := range map[string]func(*Config) bool{
 		"fs:/srv/store": func(c *Config) bool {
@@ -287,6 +300,7 @@ func TestStoreURL(t *testing.T) {
 	}
 }
 
+// The storage class that is set for S3 does not apply to another backend.
 func TestStorageClass(t *testing.T) {
 	for backend, want := range map[string]string{"s3": "COLD", "gcs": ""} {
 		c := load(t, "[store]\nbackend = \""+backend+"\"\n[store.s3]\nstorage_class = \"COLD\"\n", nil)
@@ -296,6 +310,7 @@ func TestStorageClass(t *testing.T) {
 	}
 }
 
+// Settings are shown as TOML values, with secrets and a proxy's password masked.
 func TestLines(t *testing.T) {
 	c := load(t, "[store.s3]\naccess_key = \"me\"\nsecret_key = \"hush\"\n[[retention.topic]]\nname = \"a\"\n",
 		[]string{"TIERFS_STORE_AZURE_ACCOUNT_KEY=hush"}, Setting{"fetch.deny", "x,y", "--fetch-deny"})
@@ -336,6 +351,7 @@ func TestLines(t *testing.T) {
 	}
 }
 
+// A settings file that is named and does not exist is an error, not an empty file.
 func TestFileMissing(t *testing.T) {
 	_, err := Load(Input{File: "/nonexistent/tierfs.toml"})
 	if !errors.Is(err, os.ErrNotExist) {

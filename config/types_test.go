@@ -6,6 +6,8 @@ import (
 	"time"
 )
 
+// Durations are read with units and special words, and each malformed one gets its own
+// explanation.
 func TestParseDuration(t *testing.T) {
 	good := map[string]time.Duration{
 		"300 ms":     300 * time.Millisecond,
@@ -64,6 +66,7 @@ func TestParseDuration(t *testing.T) {
 	}
 }
 
+// Durations are written in their largest units, and special values as words.
 func TestDurationString(t *testing.T) {
 	for d, want := range map[Duration]string{
 		0:                                "0 s",
@@ -80,6 +83,8 @@ func TestDurationString(t *testing.T) {
 	}
 }
 
+// Sizes are read with binary and decimal units; bits, rates, negative and overflowing
+// ones are refused.
 func TestParseBytes(t *testing.T) {
 	good := map[string]Bytes{
 		"4 GiB":     4 * GiB,
@@ -111,6 +116,7 @@ func TestParseBytes(t *testing.T) {
 	}
 }
 
+// A rate is a size per second, with or without "/s"; a rate per hour is refused.
 func TestParseRate(t *testing.T) {
 	for s, want := range map[string]string{
 		"100 MiB/s": "100 MiB/s", "100 MiB": "100 MiB/s", "unlimited": "unlimited", "1000000 B/s": "1 MB/s",
@@ -125,6 +131,8 @@ func TestParseRate(t *testing.T) {
 	}
 }
 
+// A count is "auto" or a whole number that is not negative, and is written as it was
+// read.
 func TestParseCount(t *testing.T) {
 	for s, want := range map[string]Count{"auto": CountAuto, "7": 7, "0": 0} {
 		if c, err := ParseCount(s); err != nil || c != want || c.String() != s {
@@ -175,6 +183,8 @@ func FuzzParseBytes(f *testing.F) {
 	})
 }
 
+// A price is a finite number that is not negative, without a currency, and survives being
+// written and read.
 func TestParsePrice(t *testing.T) {
 	for text, want := range map[string]Price{"0": 0, " 0.023 ": 0.023, "1_000": 1000, "5e-3": 0.005} {
 		got, err := ParsePrice(text)

@@ -278,6 +278,8 @@ func wrongValues() map[string]wrongSetting {
 	}
 }
 
+// For each backend, a missing or wrong location is reported with the setting, its line
+// and the remedy.
 func TestCheckStore(t *testing.T) {
 	for file, want := range map[string]string{
 		"":                            "store.backend is missing: name a store, such as --store fs:/dir or --store s3://bucket/prefix",
@@ -325,6 +327,8 @@ func mountAt(t *testing.T) (source, elsewhere string, resolve func(change func(c
 	}
 }
 
+// Resolve derives the default paths from the source, follows symlinks, and accepts the
+// places that are safe.
 func TestResolve(t *testing.T) {
 	source, elsewhere, resolve := mountAt(t)
 	t.Run("defaults", func(t *testing.T) {
@@ -369,6 +373,8 @@ func TestResolve(t *testing.T) {
 	}
 }
 
+// A path that is relative, or would lie among the broker's files or inside the mount, is
+// refused with a remedy.
 func TestResolveRefuses(t *testing.T) {
 	source, elsewhere, resolve := mountAt(t)
 	link := filepath.Join(elsewhere, "link")

@@ -29,6 +29,8 @@ func (tr tree) wantErr(err error, want unix.Errno) {
 	}
 }
 
+// WriteFile replaces a name by a new, whole file of exactly the given mode, and leaves
+// nothing behind when it fails.
 func TestWriteFile(t *testing.T) {
 	t.Run("content and mode", func(t *testing.T) {
 		tr := newTree(t)
@@ -98,6 +100,7 @@ func shortWrite(t *testing.T) {
 	tr.want("-rw------- f \"old\"\n")
 }
 
+// CreateFile never replaces a file, and of concurrent calls exactly one succeeds.
 func TestCreateFile(t *testing.T) {
 	t.Run("there already", func(t *testing.T) {
 		tr := newTree(t)
@@ -132,6 +135,8 @@ func TestCreateFile(t *testing.T) {
 	})
 }
 
+// Rename replaces its target and RenameNoReplace does not; a failure changes nothing and
+// names both paths.
 func TestRename(t *testing.T) {
 	t.Run("no replace", func(t *testing.T) {
 		tr := newTree(t)
@@ -160,6 +165,7 @@ func TestRename(t *testing.T) {
 	})
 }
 
+// Unlink removes a file, and gives the system's error for a missing name or a directory.
 func TestUnlink(t *testing.T) {
 	tr := newTree(t)
 	tr.write("f", "")
@@ -170,6 +176,8 @@ func TestUnlink(t *testing.T) {
 	tr.want("drwx------ sub \"\"\n")
 }
 
+// Mkdir ignores the umask and accepts a directory that exists, but no file or symlink;
+// MkdirAll takes only clean relative paths.
 func TestMkdir(t *testing.T) {
 	t.Run("mode", func(t *testing.T) {
 		tr := newTree(t)
@@ -230,6 +238,7 @@ func TestMkdir(t *testing.T) {
 	})
 }
 
+// ReadFile reads only regular files within the limit, and its errors name the file.
 func TestReadFile(t *testing.T) {
 	tr := newTree(t)
 	tr.write("f", "12345")
@@ -276,6 +285,8 @@ func TestReadFile(t *testing.T) {
 	})
 }
 
+// Each call refuses a name that is not one path element, or is that of a temporary file,
+// and changes nothing.
 func TestNames(t *testing.T) {
 	tr := newTree(t)
 	tr.write("f", "old")
@@ -302,6 +313,7 @@ func TestNames(t *testing.T) {
 	tr.want("-rw------- f \"old\"\n")
 }
 
+// SyncDir also works on an O_PATH descriptor; SyncFile does not, and says so.
 func TestSync(t *testing.T) {
 	tr := newTree(t)
 	tr.do(SyncDir(tr.fd))
@@ -311,6 +323,8 @@ func TestSync(t *testing.T) {
 	tr.wantErr(SyncFile(tr.open(".", unix.O_PATH)), unix.EBADF)
 }
 
+// SweepTemp removes this package's temporary files and empty temporary directories from
+// one directory, and nothing else.
 func TestSweepTemp(t *testing.T) {
 	tr := newTree(t)
 	const file, dir = TempPrefix + "0123456789abcdef", TempPrefix + "fedcba9876543210"

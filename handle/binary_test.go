@@ -9,6 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// The text and the bytes of a handle keep their format, and a parsed handle opens its
+// file.
 func TestEncoding(t *testing.T) {
 	long := strings.Repeat("\xff", maxBytes)
 	for _, tc := range []struct {
@@ -48,6 +50,7 @@ func TestEncoding(t *testing.T) {
 	})
 }
 
+// Handles that are empty, cut or too long are neither parsed nor encoded.
 func TestEncodingRejects(t *testing.T) {
 	for name, b := range map[string]string{
 		"empty":          "",

@@ -84,6 +84,8 @@ func (d dir) wantStale(h Handle) {
 	}
 }
 
+// A handle names an inode: it is the same for hard links and after a rename or
+// truncation, and differs between files.
 func TestIdentity(t *testing.T) {
 	t.Run("the same again", func(t *testing.T) {
 		d := newDir(t)
@@ -150,6 +152,7 @@ func recreated(t *testing.T) {
 	}
 }
 
+// A handle becomes stale only when its inode has neither a name nor an open descriptor.
 func TestLifetime(t *testing.T) {
 	t.Run("last link gone", func(t *testing.T) {
 		d := newDir(t)

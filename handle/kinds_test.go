@@ -36,6 +36,7 @@ func openFDs() int {
 	return n
 }
 
+// Each kind of file has a handle that opens its own inode; symlinks are not followed.
 func TestKinds(t *testing.T) {
 	kinds := map[string]func(d dir) error{
 		"file":      func(d dir) error { return unix.Mknodat(d.fd, "x", unix.S_IFREG|0o600, 0) },
@@ -74,6 +75,8 @@ func TestKinds(t *testing.T) {
 	})
 }
 
+// At takes an O_PATH directory, Open takes a regular file for the file system, and what
+// it opens is closed on exec.
 func TestDescriptors(t *testing.T) {
 	d := newDir(t)
 	d.write("f", "")
@@ -103,6 +106,8 @@ func TestDescriptors(t *testing.T) {
 	})
 }
 
+// The system's errors can be told by errors.Is, and opening a malformed handle gives
+// ErrInvalid.
 func TestErrors(t *testing.T) {
 	d := newDir(t)
 	t.Run("missing", func(t *testing.T) {

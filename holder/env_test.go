@@ -24,6 +24,8 @@ func passed(t *testing.T, contents ...string) (fds []int, at string) {
 	return fds, strings.Join(numbers, ",")
 }
 
+// Connect keeps the first passed descriptor of each name, and hides descriptors and
+// variables from child processes.
 func TestConnectTakesDescriptors(t *testing.T) {
 	fds, at := passed(t, "1", "2", "3")
 	t.Setenv("LISTEN_FDS", "3")
@@ -52,6 +54,8 @@ func TestConnectTakesDescriptors(t *testing.T) {
 	}
 }
 
+// Connect fails if the variables are malformed, contradict each other, or name unusable
+// descriptors.
 func TestConnectRefuses(t *testing.T) {
 	fds, at := passed(t, "1")
 	defer closeFD(fds[0])
@@ -93,6 +97,7 @@ func TestConnectLeavesOthers(t *testing.T) {
 	}
 }
 
+// The protocol's variables are removed from an environment by their exact names.
 func TestWithoutVariables(t *testing.T) {
 	env := []string{"PATH=/bin", "NOTIFY_SOCKET=/x", "LISTEN_FDS=1", "LISTEN_FDSX=1", "WATCHDOG_USEC"}
 	if got, want := withoutVariables(env), []string{"PATH=/bin", "LISTEN_FDSX=1"}; !slices.Equal(got, want) {
@@ -100,6 +105,8 @@ func TestWithoutVariables(t *testing.T) {
 	}
 }
 
+// Unknown lines of a message are ignored, but a wrong name, length or number of
+// descriptors is an error.
 func TestParseMessage(t *testing.T) {
 	for text, want := range map[string]message{
 		"":                                   {},

@@ -116,6 +116,8 @@ func put(t *testing.T, k *Keeper, name, content string) {
 	check(t, putContent(k, name, content))
 }
 
+// Under systemd, descriptors are in its store when Put returns, the store's limit holds,
+// and notifications arrive.
 func TestSystemd(t *testing.T) {
 	addresses := map[string]string{
 		"path":     filepath.Join(t.TempDir(), "notify"),
@@ -202,6 +204,7 @@ func TestPlainNotify(t *testing.T) {
 	}
 }
 
+// Without a holder the calls succeed, and descriptors are kept in this process.
 func TestNoHolder(t *testing.T) {
 	k := connect(t, nil)
 	put(t, k, "a", "1")
@@ -222,6 +225,8 @@ func TestNoHolder(t *testing.T) {
 	}
 }
 
+// Malformed and reserved names are refused, and the length of all names together is
+// bounded.
 func TestNames(t *testing.T) {
 	k := connect(t, nil)
 	for _, name := range []string{"", "a:b", "a b", "a\nb", "ä", "holder", "daemon", strings.Repeat("x", maxName+1)} {

@@ -22,6 +22,7 @@ func fileRSS(t *testing.T) int {
 	return n
 }
 
+// dropStartPages lowers the resident memory that the process has for mapped files.
 func TestShed(t *testing.T) {
 	before := fileRSS(t)
 	dropStartPages()

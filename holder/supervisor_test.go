@@ -11,6 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// Each successor of a killed daemon gets the latest descriptor of each name, and none
+// that was dropped.
 func TestRestartWithAllDescriptors(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{Files: []string{"source", "lock"}})
@@ -52,6 +54,8 @@ func TestPutThenDeath(t *testing.T) {
 	}
 }
 
+// A first daemon that ends before it is ready is not started again; the holder ends with
+// its status.
 func TestDeathBeforeFirstReady(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -61,6 +65,8 @@ func TestDeathBeforeFirstReady(t *testing.T) {
 	}
 }
 
+// A daemon that is killed after it said that it stops is not replaced; the holder's
+// status names the signal.
 func TestDeathWhileStopping(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -73,6 +79,8 @@ func TestDeathWhileStopping(t *testing.T) {
 	}
 }
 
+// The holder gives up, and says so, after maxFailures daemons in a row that never became
+// ready.
 func TestGiveUp(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -115,6 +123,7 @@ func TestScarcity(t *testing.T) {
 	r.next().ask("ready")
 }
 
+// The pause before a restart doubles from 100 ms up to 2 seconds.
 func TestDelay(t *testing.T) {
 	want := []time.Duration{100, 200, 400, 800, 1600, 2000, 2000}
 	for i, w := range want {
@@ -124,6 +133,7 @@ func TestDelay(t *testing.T) {
 	}
 }
 
+// SIGTERM, SIGINT and SIGHUP to the holder each reach the daemon exactly once.
 func TestSignalsAreForwarded(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -142,6 +152,7 @@ func TestSignalsAreForwarded(t *testing.T) {
 	}
 }
 
+// When the holder's context ends, the daemon gets SIGTERM.
 func TestEndOfContextIsForwarded(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -182,6 +193,8 @@ func TestSignalsWaitForReady(t *testing.T) {
 	d.want("terminated", "signal")
 }
 
+// A silent daemon is replaced, but not before the first one is ready, nor after it said
+// that it stops.
 func TestHungDaemonIsReplaced(t *testing.T) {
 	t.Parallel()
 	const limit = 2 * time.Second
@@ -274,6 +287,7 @@ func TestFlood(t *testing.T) {
 	}
 }
 
+// Malformed messages neither end the holder nor change what it keeps.
 func TestBadMessages(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -301,6 +315,8 @@ func TestNeverTwo(t *testing.T) {
 	r.next().ask("ready")
 }
 
+// A daemon is an I/O flusher and protected from the OOM killer where the holder may do
+// that; elsewhere the log says so.
 func TestWhatADaemonInherits(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -333,6 +349,8 @@ func mayUseResources(t *testing.T) bool {
 	return caps&(1<<unix.CAP_SYS_RESOURCE) != 0
 }
 
+// Replacing descriptors and restarting daemons leaves no more descriptors open, in holder
+// or daemon.
 func TestNoDescriptorLeaks(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})

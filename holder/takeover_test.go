@@ -66,6 +66,8 @@ func (r *rig) garbage() string {
 	return path
 }
 
+// A daemon outlives its holder and starts a new one, which gets all descriptors and
+// restarts the daemon in turn.
 func TestHolderDies(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{Files: []string{"source"}, Hang: time.Minute})
@@ -175,6 +177,8 @@ func TestStoppedHolderIsReplaced(t *testing.T) {
 	waitFor(t, pid)
 }
 
+// A new holder that dies at once is an error that leaks no descriptor, and a later
+// attempt can succeed.
 func TestAdoptFails(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -199,6 +203,8 @@ func TestAdoptFails(t *testing.T) {
 	waitFor(t, pid)
 }
 
+// An upgrade in place keeps process id, holder and descriptors, and later restarts use
+// the new binary.
 func TestExec(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{Files: []string{"source"}, Hang: time.Minute})

@@ -11,6 +11,8 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
+// Kafka's checkpoint files are read up to the highest values; of two entries for a
+// partition the lower offset counts.
 func TestParseCheckpoint(t *testing.T) {
 	for _, c := range []struct {
 		what, text string
@@ -36,6 +38,7 @@ func TestParseCheckpoint(t *testing.T) {
 	}
 }
 
+// A checkpoint file with a wrong version, count, field or separator gives ErrCheckpoint.
 func TestParseCheckpointRefuses(t *testing.T) {
 	for what, text := range map[string]string{
 		"nothing":              "",

@@ -22,6 +22,8 @@ func (tr tree) names(dir string) ([]string, error) {
 	return nil, errors.New("no directory")
 }
 
+// The broker is recognised by the names in its directory; where they leave a doubt,
+// nothing is decided.
 func TestDetect(t *testing.T) {
 	for _, c := range []struct {
 		what string
@@ -65,6 +67,7 @@ func TestDetect(t *testing.T) {
 	}
 }
 
+// Detect lists about a thousand directories at most, however many there are.
 func TestDetectIsBounded(t *testing.T) {
 	wide := tree{"": nil}
 	for i := range 20_000 {
@@ -82,6 +85,7 @@ func TestDetectIsBounded(t *testing.T) {
 	}
 }
 
+// New refuses an unknown kind, "auto" included, and a negative quiet time.
 func TestNew(t *testing.T) {
 	for _, kind := range []layout.Kind{"", "auto", "Kafka", "redpanda"} {
 		if _, err := layout.New(kind, 0); !errors.Is(err, layout.ErrKind) {
@@ -93,6 +97,8 @@ func TestNew(t *testing.T) {
 	}
 }
 
+// In the generic layout each directory with a clean relative path is a partition, the
+// root too.
 func TestGenericClassify(t *testing.T) {
 	none := layout.Partition{}
 	classify(t, layout.Generic, []classified{
@@ -107,6 +113,8 @@ func TestGenericClassify(t *testing.T) {
 	})
 }
 
+// The generic layout has no index, side files or checkpoints, allows gaps, and keeps its
+// default limits.
 func TestGenericConstants(t *testing.T) {
 	r := rules(t, layout.Generic)
 	if r.Kind() != layout.Generic || r.Format() != segment.Generic || r.IndexSuffix() != "" || r.AnchorSuffix() != "" {

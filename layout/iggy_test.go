@@ -14,6 +14,8 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
+// Only Iggy's partition directories are partitions, with or without "streams/" in front;
+// fenced ones are not tiered.
 func TestIggyClassify(t *testing.T) {
 	none := layout.Partition{}
 	classify(t, layout.Iggy, []classified{
@@ -46,6 +48,7 @@ func TestIggyClassify(t *testing.T) {
 	})
 }
 
+// Iggy's segments may have a gap between them only with an anchor, and never overlap.
 func TestIggyFollows(t *testing.T) {
 	r := rules(t, layout.Iggy)
 	for _, c := range []struct {
@@ -79,6 +82,8 @@ func (h *headers) ReadAt(p []byte, off int64) (int, error) {
 	return h.Reader.ReadAt(p, off)
 }
 
+// The ranges that Iggy's start reads cover the batch headers from the last index entry
+// on, with the kernel's read-ahead.
 func TestIggyBootRanges(t *testing.T) {
 	r := rules(t, layout.Iggy)
 	// Batches of 256 + 3 × (48 + n + 3) bytes.
@@ -170,6 +175,8 @@ func iggyEntries(positions ...int64) []byte {
 	return b
 }
 
+// Iggy's layout keeps its suffixes and default limits, and needs no checkpoint for an
+// eviction.
 func TestIggyConstants(t *testing.T) {
 	r := rules(t, layout.Iggy)
 	if r.Kind() != layout.Iggy || r.Format() != segment.Iggy || r.IndexSuffix() != ".index" || r.AnchorSuffix() != ".anchor" {

@@ -48,6 +48,8 @@ func part(topic, number string) layout.Partition {
 	return layout.Partition{Topic: topic, Number: number}
 }
 
+// Kafka's directory names give topic and number, and the reason why internal, deleted or
+// stray ones are not tiered.
 func TestKafkaClassify(t *testing.T) {
 	long := strings.Repeat("x", 249)
 	none := layout.Partition{}
@@ -98,6 +100,8 @@ func TestKafkaClassify(t *testing.T) {
 	})
 }
 
+// Only a segment's files that end in .cleaned or .swap show that a partition is
+// compacted.
 func TestKafkaDisqualifies(t *testing.T) {
 	r := rules(t, layout.Kafka)
 	for name, want := range map[string]layout.Reason{
@@ -131,6 +135,8 @@ func (f files) read(name string) ([]byte, error) {
 	return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}
 }
 
+// A segment may go only below both checkpoints and if the cleaner does not list its
+// partition; a missing entry keeps it.
 func TestKafkaBounds(t *testing.T) {
 	const recovery, watermark, cleaner = "recovery-point-offset-checkpoint", "replication-offset-checkpoint", "cleaner-offset-checkpoint"
 	both := files{recovery: "0\n2\na.b-c 0 100\nd 1 100\n", watermark: "0\n2\na.b-c 0 90\nd 1 200\n"}
@@ -244,6 +250,8 @@ func TestKafkaRealBounds(t *testing.T) {
 	}
 }
 
+// Kafka's layout keeps its suffixes and default limits, and allows gaps between segments
+// but no overlap.
 func TestKafkaConstants(t *testing.T) {
 	r := rules(t, layout.Kafka)
 	if r.Kind() != layout.Kafka || r.Format() != segment.Kafka || r.IndexSuffix() != ".index" || r.AnchorSuffix() != "" {
@@ -268,6 +276,7 @@ func TestKafkaConstants(t *testing.T) {
 	}
 }
 
+// Classify allocates at most once, in each layout.
 func TestClassifyIsCheap(t *testing.T) {
 	for path, kind := range map[string]layout.Kind{
 		"orders.eu-west-12":                 layout.Kafka,

@@ -93,6 +93,8 @@ func seal(b []byte) {
 	binary.LittleEndian.PutUint64(b[104:], sum)
 }
 
+// Each kind of invalid record is refused with its own error, even if its checksum is
+// right.
 func TestParseRejects(t *testing.T) {
 	put16 := func(off int, v uint16) func([]byte) {
 		return func(b []byte) { binary.LittleEndian.PutUint16(b[off:], v) }
@@ -213,6 +215,7 @@ func TestParseRejectsEveryFlippedBit(t *testing.T) {
 	}
 }
 
+// Records with extreme but legal values are read back unchanged.
 func TestParseAcceptsLimits(t *testing.T) {
 	for name, change := range map[string]func(*Record){
 		"one message":         func(r *Record) { r.End = r.Start },
@@ -236,6 +239,7 @@ func TestParseAcceptsLimits(t *testing.T) {
 	}
 }
 
+// Parse accepts exactly the records that Validate accepts, and returns them unchanged.
 func TestRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := Record{

@@ -24,6 +24,7 @@ func openDir(t *testing.T) (fd int, path string) {
 
 const name = "00000000000000001472.uploaded"
 
+// Write replaces the record, and leaves one file that only its owner can read.
 func TestWriteRead(t *testing.T) {
 	dir, path := openDir(t)
 	first, second := goldenRecord(), goldenRecord()
@@ -45,6 +46,7 @@ func TestWriteRead(t *testing.T) {
 	}
 }
 
+// Writing an invalid record makes no file, and the error has the file's name.
 func TestWriteRefusesInvalid(t *testing.T) {
 	dir, path := openDir(t)
 	r := goldenRecord()
@@ -57,6 +59,7 @@ func TestWriteRefusesInvalid(t *testing.T) {
 	}
 }
 
+// A file that is torn, zeroed, missing or of a wrong size gives the error for that case.
 func TestReadRejects(t *testing.T) {
 	whole := golden(t)
 	torn := append([]byte(nil), whole...)

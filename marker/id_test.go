@@ -6,6 +6,8 @@ import (
 	"testing"
 )
 
+// New incarnations are unique and not zero, and their only text form is 32 hex digits in
+// lower case.
 func TestIncarnation(t *testing.T) {
 	t.Run("new ones differ", func(t *testing.T) {
 		seen := map[Incarnation]bool{}
@@ -40,6 +42,8 @@ func TestIncarnation(t *testing.T) {
 	}
 }
 
+// New upload ids are unique and not zero, and their only text form is 16 hex digits in
+// lower case.
 func TestUploadID(t *testing.T) {
 	t.Run("new ones differ", func(t *testing.T) {
 		seen := map[UploadID]bool{}

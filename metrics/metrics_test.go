@@ -123,6 +123,7 @@ func useAll(m *Metrics) {
 	m.Housekeeping.Missing(1)
 }
 
+// The registry has exactly the listed metrics, each with its listed labels.
 func TestNames(t *testing.T) {
 	reg := prometheus.NewPedanticRegistry()
 	useAll(New(reg))
@@ -159,6 +160,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
+// All metrics follow Prometheus' conventions, as its linter checks them.
 func TestLint(t *testing.T) {
 	reg := prometheus.NewPedanticRegistry()
 	useAll(New(reg))
@@ -171,6 +173,8 @@ func TestLint(t *testing.T) {
 	}
 }
 
+// What is recorded through the typed fields appears in a scrape with the right labels,
+// values and help.
 func TestValues(t *testing.T) {
 	reg := prometheus.NewPedanticRegistry()
 	useAll(New(reg))
@@ -218,10 +222,13 @@ tierfs_evicted_bytes_total 1000
 	}
 }
 
+// The zero Metrics, whose groups are nil, can be used without a panic.
 func TestNilCountsNothing(t *testing.T) { useAll(&Metrics{}) }
 
+// Metrics that were made without a registry can be used without a panic.
 func TestUnregistered(t *testing.T) { useAll(New(nil)) }
 
+// Topics beyond MaxTopics share one label value, and the earlier ones keep their own.
 func TestTopicsAreBounded(t *testing.T) {
 	reg := prometheus.NewPedanticRegistry()
 	m := New(reg)
@@ -258,6 +265,7 @@ func TestTopicGaugesAreBounded(t *testing.T) {
 	}
 }
 
+// Each FUSE operation has a label of its own, and an unknown one is "other".
 func TestFuseOps(t *testing.T) {
 	seen := make(map[string]bool)
 	for op := range numFuseOps {
@@ -271,6 +279,7 @@ func TestFuseOps(t *testing.T) {
 	}
 }
 
+// Counting a FUSE request, which happens for each read and write, does not allocate.
 func TestFuseRequestAllocatesNothing(t *testing.T) {
 	f := New(prometheus.NewPedanticRegistry()).Fuse
 	if n := testing.AllocsPerRun(1000, func() { f.Request(OpWrite, 30*time.Microsecond) }); n != 0 {

@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/disktest"
 )
 
+// Only a mount below a device's mount point is inside it, not one over it or beside it.
 func TestInside(t *testing.T) {
 	for what, tc := range map[string]struct {
 		mounts []Mount

@@ -16,6 +16,8 @@ broken line
 43 22 0:53 / /plain rw - tmpfs none rw
 `
 
+// Lines of mountinfo are read with their escapes, and mounts at the same point keep their
+// order.
 func TestParse(t *testing.T) {
 	mounts, err := parse(strings.NewReader(table))
 	if err != nil {
@@ -39,6 +41,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
+// For an ordinary directory Find says that no tierfs is mounted there.
 func TestFindWithout(t *testing.T) {
 	_, _, err := Find(t.TempDir())
 	if err == nil || !strings.Contains(err.Error(), "no tierfs is mounted there") {
@@ -46,6 +49,8 @@ func TestFindWithout(t *testing.T) {
 	}
 }
 
+// Clean resolves symlinks, also in front of a missing last name; loops and missing
+// parents leave the path as it is.
 func TestClean(t *testing.T) {
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {

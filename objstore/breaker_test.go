@@ -51,6 +51,8 @@ func (o *outage) open(t *testing.T) {
 	}
 }
 
+// The breaker opens only for a lasting outage, lets single requests through meanwhile,
+// and closes soon after its end.
 func TestBreaker(t *testing.T) {
 	run := func(name string, f func(t *testing.T, o *outage)) {
 		t.Run(name, func(t *testing.T) {

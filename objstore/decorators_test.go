@@ -16,6 +16,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
+// Each call that hangs ends as a transient error; the caller's own deadline is not
+// reported as one.
 func TestDeadline(t *testing.T) {
 	for _, op := range []string{"put", "get", "read", "head", "list", "delete"} {
 		t.Run(op, func(t *testing.T) {
@@ -75,6 +77,8 @@ func TestDeadlineGrows(t *testing.T) {
 	})
 }
 
+// Each attempt is counted by operation and result, and the bytes of a retried PUT only
+// once.
 func TestMetrics(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	bare := sim.New(sim.Options{})
@@ -116,6 +120,8 @@ func gather(t *testing.T, reg *prometheus.Registry) map[string]float64 {
 	return out
 }
 
+// A GET whose body breaks off is counted as one failed request, even if it is closed
+// twice.
 func TestMetricsOfABody(t *testing.T) {
 	bare := sim.New(sim.Options{})
 	put(t, bare, "k", []byte("0123456789"))
@@ -139,6 +145,7 @@ func TestMetricsOfABody(t *testing.T) {
 	}
 }
 
+// Each error has its result label for the metrics, also when it is wrapped.
 func TestClass(t *testing.T) {
 	for err, want := range map[error]string{
 		nil: "ok", objstore.ErrNotFound: "not_found", objstore.ErrExists: "fail", objstore.ErrAuth: "auth", objstore.ErrConfig: "fail",

@@ -35,6 +35,8 @@ func put(t *testing.T, s objstore.Store, key string, b []byte) {
 	}
 }
 
+// Calls are repeated after each kind of transient error, also a wrapped one, until they
+// succeed.
 func TestRetryUntilItWorks(t *testing.T) {
 	for _, cause := range []error{objstore.ErrTransient, objstore.ErrThrottled, objstore.ErrShort, context.DeadlineExceeded} {
 		t.Run(cause.Error(), func(t *testing.T) {
@@ -76,6 +78,7 @@ func call(ctx context.Context, s objstore.Store, op string) error {
 	return s.Delete(ctx, "k")
 }
 
+// An error that another attempt cannot mend is returned at once.
 func TestRetryNotAtAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bare := sim.New(sim.Options{})
@@ -143,6 +146,8 @@ func TestRetryDeadline(t *testing.T) {
 	}
 }
 
+// A call that always fails is retried for a while, and returns its error before Total is
+// over.
 func TestRetryTotal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bare := sim.New(sim.Options{})
@@ -155,6 +160,8 @@ func TestRetryTotal(t *testing.T) {
 	})
 }
 
+// A retry waits as long as the store asks, and gives up at once if that is beyond the
+// deadline.
 func TestRetryAfter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bare := sim.New(sim.Options{})
@@ -172,6 +179,7 @@ func TestRetryAfter(t *testing.T) {
 	})
 }
 
+// Cancelling the context ends the retries without waiting for the end of a pause.
 func TestRetryCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bare := sim.New(sim.Options{})
@@ -227,6 +235,7 @@ type slow struct{ r io.Reader }
 
 func (s *slow) Read(p []byte) (int, error) { return s.r.Read(p[:min(37, len(p))]) }
 
+// Total also bounds the retries of a GET whose body always breaks off.
 func TestRetryGivesUpInABody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bare := sim.New(sim.Options{})
@@ -259,6 +268,7 @@ func TestRetryLostAnswer(t *testing.T) {
 	})
 }
 
+// Patience bounds the time without progress, not the length of a download that advances.
 func TestPatience(t *testing.T) {
 	long := func(t *testing.T) context.Context {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)

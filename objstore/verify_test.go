@@ -59,6 +59,8 @@ func TestVerifyCorrupt(t *testing.T) {
 	}
 }
 
+// Same tells equal from different bytes whether or not the store returns checksums; a
+// missing object is an error.
 func TestSame(t *testing.T) {
 	for _, opts := range []sim.Options{{}, {HideChecksum: true}} {
 		s := sim.New(opts)
@@ -79,6 +81,7 @@ func TestSame(t *testing.T) {
 	}
 }
 
+// The probe finds out which features a store has, and leaves no object.
 func TestProbeFeatures(t *testing.T) {
 	cases := map[string]struct {
 		opts sim.Options
@@ -257,6 +260,8 @@ func TestProbeFails(t *testing.T) {
 	})
 }
 
+// A Body has the CRC-64/NVME of exactly its bytes, and its reader can seek and fails
+// after Close.
 func TestBody(t *testing.T) {
 	src := bytes.NewReader(bytes.Repeat([]byte{7}, 1000))
 	if _, err := objstore.NewBody(src, 1001); !errors.Is(err, objstore.ErrInvalid) || !errors.Is(err, io.ErrUnexpectedEOF) {

@@ -31,6 +31,8 @@ func iggyIndex(pairs ...uint64) []byte {
 	return b
 }
 
+// An index gives 0 and the positions of its entries; the zeros at the end of Kafka's live
+// index are ignored.
 func TestBoundaries(t *testing.T) {
 	live := append(kafkaIndex(39, 4113, 69, 8226), make([]byte, 10<<20-16)...)
 	for _, c := range []struct {
@@ -58,6 +60,7 @@ func TestBoundaries(t *testing.T) {
 	}
 }
 
+// An index that is cut, does not ascend or points outside its segment gives ErrIndex.
 func TestBoundariesRefuse(t *testing.T) {
 	for _, c := range []struct {
 		what  string
@@ -91,6 +94,8 @@ func TestBoundariesRefuse(t *testing.T) {
 	}
 }
 
+// The indexes that segmenttest makes point at batches, from each of which the rest of the
+// log verifies.
 func TestMadeIndexes(t *testing.T) {
 	for _, f := range batched {
 		t.Run(f.String(), func(t *testing.T) {

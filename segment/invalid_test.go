@@ -69,6 +69,7 @@ func TestCheckBounds(t *testing.T) {
 
 func itoa(n int) string { return strings.TrimLeft(segment.Stem(uint64(n)), "0") }
 
+// Each kind of damage to a Kafka batch is refused with the error for that kind.
 func TestInvalidKafka(t *testing.T) {
 	be := binary.BigEndian
 	batch := func(base uint64) []byte {
@@ -99,6 +100,8 @@ func TestInvalidKafka(t *testing.T) {
 	}
 }
 
+// Each kind of damage to an Iggy batch or its messages is refused with the error for that
+// kind.
 func TestInvalidIggy(t *testing.T) {
 	le := binary.LittleEndian
 	batch := func(base uint64) []byte {
@@ -134,6 +137,8 @@ func TestInvalidIggy(t *testing.T) {
 	}
 }
 
+// An Iggy batch with bytes behind its last message is refused, though that message is
+// sound.
 func TestIggyFramesMustFill(t *testing.T) {
 	b := segmenttest.IggyBatch(0, segmenttest.Epoch, [][]byte{make([]byte, 200)})
 	// The one message ends 150 bytes early; its own checksum is right.
@@ -145,6 +150,8 @@ func TestIggyFramesMustFill(t *testing.T) {
 	}
 }
 
+// Kafka's first batch may begin above the offset in the file's name; Iggy's must begin
+// exactly there.
 func TestStemOrder(t *testing.T) {
 	for _, c := range []struct {
 		what  string
@@ -168,6 +175,7 @@ func TestStemOrder(t *testing.T) {
 	}
 }
 
+// Walking an empty segment gives ErrEmpty, and an unknown format gives ErrFormat.
 func TestNoBytesNoFormat(t *testing.T) {
 	for _, f := range append(batched, segment.Generic) {
 		if _, _, err := walk(nil, 0, f); !errors.Is(err, segment.ErrEmpty) {
@@ -193,6 +201,7 @@ func TestNoBytesNoFormat(t *testing.T) {
 	}
 }
 
+// Headers tells a segment that ends too early from a position at which no batch begins.
 func TestInvalidHeaders(t *testing.T) {
 	nothing := func(segment.Batch) error { return nil }
 	for _, f := range batched {
@@ -220,6 +229,8 @@ func TestInvalidHeaders(t *testing.T) {
 	}
 }
 
+// A batch's times respect log append time and the delete horizon, and do not overflow as
+// microseconds.
 func TestKafkaTimestamps(t *testing.T) {
 	for _, c := range []struct {
 		what        string

@@ -69,6 +69,8 @@ func walk(data []byte, start uint64, f segment.Format) (sum segment.Summary, bat
 	return sum, batches, err
 }
 
+// Segments that real brokers wrote give the expected summaries, and their indexes point
+// at batches.
 func TestRealSegments(t *testing.T) {
 	for _, c := range reals {
 		t.Run(c.file, func(t *testing.T) {
@@ -143,6 +145,8 @@ func btoi(b bool) int {
 	return 0
 }
 
+// Segments of a real Kafka with transactions give the right number of batches and last
+// offset.
 func TestRealTransactions(t *testing.T) {
 	for _, c := range []struct {
 		start, end uint64
@@ -160,6 +164,8 @@ func TestRealTransactions(t *testing.T) {
 	}
 }
 
+// In a real segment with log append time, batches have the broker's time and not the
+// producer's.
 func TestRealLogAppendTime(t *testing.T) {
 	_, batches, err := walk(load(t, "kafka/appendtime-0/00000000000000000000.log"), 0, segment.Kafka)
 	if err != nil {
@@ -173,6 +179,8 @@ func TestRealLogAppendTime(t *testing.T) {
 	}
 }
 
+// A segment that Kafka compacted verifies, though it begins above its name's offset and a
+// batch has no first timestamp.
 func TestRealCompacted(t *testing.T) {
 	sum, batches, err := walk(load(t, "kafka/compacted-0/00000000000000000000.log"), 0, segment.Kafka)
 	if err != nil {

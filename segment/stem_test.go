@@ -7,6 +7,8 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
+// A name splits into offset and suffix, up to the highest 64-bit offset, and Stem puts it
+// together again.
 func TestParseStem(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -33,6 +35,7 @@ func TestParseStem(t *testing.T) {
 	}
 }
 
+// A stem is exactly 20 ASCII digits that fit 64 bits, followed by a dot or nothing.
 func TestParseStemRefuses(t *testing.T) {
 	for what, name := range map[string]string{
 		"nothing":             "",
@@ -57,6 +60,7 @@ func TestParseStemRefuses(t *testing.T) {
 	}
 }
 
+// Parsing a name does not allocate, and making one allocates only the string.
 func TestStemAllocatesOnce(t *testing.T) {
 	parse := testing.AllocsPerRun(100, func() { _, _, _ = segment.ParseStem("00000000000000000042.log") })
 	format := testing.AllocsPerRun(100, func() { _ = segment.Stem(42) })

@@ -18,6 +18,8 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
+// Walk reports the offsets, size, batches and times with which segmenttest made a
+// segment.
 func TestWalkMade(t *testing.T) {
 	for _, f := range batched {
 		t.Run(f.String(), func(t *testing.T) {
@@ -42,6 +44,8 @@ func TestWalkMade(t *testing.T) {
 	}
 }
 
+// In the generic format any bytes are valid; only a file shorter than its stated size is
+// torn.
 func TestWalkGeneric(t *testing.T) {
 	data := segmenttest.Payload(1, 700_000)
 	sum, batches, err := walk(data, 42, segment.Generic)
@@ -56,6 +60,8 @@ func TestWalkGeneric(t *testing.T) {
 	}
 }
 
+// Walk copes with short reads, reads no further than the size, and tells a read error
+// from a torn segment.
 func TestWalkReaders(t *testing.T) {
 	broken := errors.New("disk on fire")
 	for _, f := range append(batched, segment.Generic) {
@@ -87,6 +93,7 @@ func TestWalkReaders(t *testing.T) {
 	}
 }
 
+// An error of the callback ends Walk and Headers at once, and is returned as it is.
 func TestWalkStopsForEach(t *testing.T) {
 	stop := errors.New("enough")
 	for _, f := range batched {
@@ -131,6 +138,8 @@ func TestLargeBatches(t *testing.T) {
 	}
 }
 
+// A segment's MaxTimestamp is not that of its last batch if an earlier batch has a later
+// time.
 func TestMaxTimestampIsTheHighest(t *testing.T) {
 	one := [][]byte{[]byte("a")}
 	late, early := segmenttest.Time(5000), segmenttest.Time(10)
@@ -238,6 +247,7 @@ func TestMemoryIsBounded(t *testing.T) {
 	}
 }
 
+// Walk and Check allocate no more for a thousand batches than for one.
 func TestWalkAllocatesNothingPerBatch(t *testing.T) {
 	for _, f := range batched {
 		t.Run(f.String(), func(t *testing.T) {

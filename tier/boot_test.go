@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
+// A volume that is open cannot be opened a second time.
 func TestLock(t *testing.T) {
 	w := newWorld(t, 1)
 	fd, err := unix.Open(w.path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -26,6 +27,8 @@ func TestLock(t *testing.T) {
 	}
 }
 
+// An uploaded segment that was changed while nothing was mounted is not evicted, and
+// counts as local again.
 func TestPairFoundAtBootIsCompared(t *testing.T) {
 	w := newWorld(t, 3)
 	start := w.starts[0]
@@ -42,6 +45,8 @@ func TestPairFoundAtBootIsCompared(t *testing.T) {
 	w.wantContent(w.dir("t-0"), name(start), changed)
 }
 
+// A remote segment with an invalid record is quarantined: reads fail, its object stays,
+// and the right record restores it.
 func TestBadMarkers(t *testing.T) {
 	w := newWorld(t, 3)
 	start := w.starts[0]

@@ -110,6 +110,8 @@ func TestColdReadWaitsForWhatMayPass(t *testing.T) {
 	}
 }
 
+// A write into a remote segment outlasts a transient failure of the store; a lasting one
+// fails it and leaves the segment remote.
 func TestWriteWaitsForWhatMayPass(t *testing.T) {
 	patch := overwrite(0, []byte("written"))
 	for what, failure := range passing {

@@ -138,6 +138,7 @@ func TestFlushThatComesToNothing(t *testing.T) {
 	b.wantRefused(b.upload("t-0", 0), ReasonUnsent)
 }
 
+// The pause after a failed flush doubles from its minimum to its maximum.
 func TestFlushPauses(t *testing.T) {
 	var p flushPause
 	now := time.Now()

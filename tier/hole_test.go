@@ -63,6 +63,8 @@ func (w *world) wantGoesOn() {
 	}
 }
 
+// A segment that is missing at a start is logged once and holds deletions back, until it
+// returns or the broker gives it up.
 func TestHoleFoundAtBoot(t *testing.T) {
 	back := func(w *world) { w.write("t-0/"+name(w.starts[0]), w.logs[w.starts[0]]) }
 	index := func(w *world) string { return segment.Stem(w.starts[0]) + ".index" }

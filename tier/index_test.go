@@ -68,6 +68,8 @@ func shifted(index []byte) []byte {
 	return out
 }
 
+// Cold reads use the local index, and succeed also if it is wrong or gone; a bad object
+// is not retried for ever.
 func TestIndexBesideASegment(t *testing.T) {
 	t.Run("is used", func(t *testing.T) {
 		x := newIndexed(t)

@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
+// An eviction that failed after its rename is finished by the next one.
 func TestEvictGoesOnAfterAFailure(t *testing.T) {
 	w := newWorld(t, 2)
 	w.do(w.upload("t-0", 0))
@@ -103,6 +104,8 @@ func TestTombstoneThatIsThereAlready(t *testing.T) {
 	w.do(w.v.Unlink(d, name(start)))
 }
 
+// A segment that is renamed over an uploaded one during its rehydration keeps its own
+// bytes and can be written.
 func TestRenameOfAFillingSegmentOverAnUploadedOne(t *testing.T) {
 	w := newWorld(t, 4)
 	d := w.dir("t-0")

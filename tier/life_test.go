@@ -14,6 +14,8 @@ import (
 
 func name(start uint64) string { return segment.Stem(start) + ".log" }
 
+// Upload and eviction free a segment's blocks and keep its bytes and attributes, also
+// over a restart; steps out of order are refused.
 func TestUploadAndEvict(t *testing.T) {
 	w := newWorld(t, 4)
 	d := w.dir("t-0")
@@ -51,6 +53,7 @@ func TestUploadAndEvict(t *testing.T) {
 	w.wantContent(w.dir("t-0"), name(start), w.logs[start])
 }
 
+// A segment stays local if either of Kafka's checkpoints is too low or missing.
 func TestEvictionBounds(t *testing.T) {
 	for _, file := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
 		t.Run(file, func(t *testing.T) {
@@ -69,6 +72,8 @@ func TestEvictionBounds(t *testing.T) {
 	}
 }
 
+// A write into an uploaded segment gives its object a tombstone, and the next upload uses
+// a new key.
 func TestWriteForgetsTheObject(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
@@ -92,6 +97,8 @@ func TestWriteForgetsTheObject(t *testing.T) {
 	}
 }
 
+// Commit refuses a segment that was written during its upload, and turns the intent into
+// a tombstone.
 func TestChangeDuringUpload(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
@@ -107,6 +114,8 @@ func TestChangeDuringUpload(t *testing.T) {
 	}
 }
 
+// A write into a remote segment makes it local with all its other bytes, and its object
+// is deleted.
 func TestWriteIntoRemote(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
@@ -125,6 +134,8 @@ func TestWriteIntoRemote(t *testing.T) {
 	w.wantContent(w.dir("t-0"), name(start), want)
 }
 
+// Truncating a remote segment makes it local and gives up its object; to size 0 it needs
+// no GET.
 func TestTruncateRemote(t *testing.T) {
 	for _, size := range []int64{0, 100} {
 		w := newWorld(t, 3)
@@ -145,6 +156,8 @@ func TestTruncateRemote(t *testing.T) {
 	}
 }
 
+// A segment is not uploaded while its index has unsynced writes, and the sync wakes the
+// watchers.
 func TestDirtySideFileWaits(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")

@@ -12,6 +12,8 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
+// A segment with a second hard link stays local, even if the link was made below the
+// mount.
 func TestEvictionRefusesLinks(t *testing.T) {
 	w := newWorld(t, 3)
 	w.do(w.upload("t-0", w.starts[0]))
@@ -19,6 +21,8 @@ func TestEvictionRefusesLinks(t *testing.T) {
 	w.wantRefused(w.evict("t-0", w.starts[0]), ReasonLinked)
 }
 
+// A hard link to a remote segment keeps its bytes when the first name is gone, also over
+// a restart.
 func TestLinkOfRemote(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
@@ -55,6 +59,8 @@ func linkedRemote(w *world) (Dir, *File) {
 	return w.dir("t-0"), w.segment("t-0", start).File
 }
 
+// After a crash at any step of a rehydration, both names of a linked segment give its
+// bytes.
 func TestCrashWhileALinkedSegmentIsFilled(t *testing.T) {
 	w := newWorld(t, 3)
 	_, f := linkedRemote(w)
@@ -198,6 +204,7 @@ func TestRecordsOfFillingSegments(t *testing.T) {
 	})
 }
 
+// Renaming a segment's second name during its rehydration leaves no stray .uploaded file.
 func TestRenameOfTheOtherNameWhileFilling(t *testing.T) {
 	w := newWorld(t, 3)
 	d, f := linkedRemote(w)

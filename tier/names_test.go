@@ -13,6 +13,8 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
+// Records and the partition's state file cannot be found, made or removed by name; a
+// remote segment is listed as N.log.
 func TestHidden(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")

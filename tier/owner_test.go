@@ -16,6 +16,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
+// A source owns its volume over restarts, but not after a rollback; a copy owns it only
+// by taking it from the original.
 func TestOwner(t *testing.T) {
 	w := newWorld(t, 2)
 	w.do(w.v.CheckOwner(t.Context()))

@@ -9,6 +9,8 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
+// One file of Kafka's cleaner ends the tiering of a partition, also after that file is
+// gone and the volume is reopened.
 func TestCompactionDisqualifies(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
@@ -27,6 +29,7 @@ func TestCompactionDisqualifies(t *testing.T) {
 	}
 }
 
+// A volume over Kafka's files reports Kafka's layout.
 func TestRules(t *testing.T) {
 	w := newWorld(t, 1)
 	if got := w.v.Layout().Kind(); got != layout.Kafka {
@@ -58,6 +61,8 @@ func TestCompactionDuringTheFirstUpload(t *testing.T) {
 	}
 }
 
+// A partition whose empty directory is replaced by a rename leaves both the catalog and
+// the registry.
 func TestRenameOverAnEmptyPartition(t *testing.T) {
 	w := newWorld(t, 3)
 	root := w.dir(".")

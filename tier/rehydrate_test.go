@@ -36,6 +36,7 @@ type brokenPipe struct{}
 
 func (brokenPipe) Read([]byte) (int, error) { return 0, objstore.ErrTransient }
 
+// A download that breaks off is continued where it stopped, unless it brought no byte.
 func TestRehydrationGoesOn(t *testing.T) {
 	rehydrate := func(t *testing.T, after int64) (*world, []int64, error) {
 		w := newWorld(t, 3)

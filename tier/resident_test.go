@@ -76,6 +76,7 @@ func TestUploadLeavesNoPages(t *testing.T) {
 	w.wantResident(path, before)
 }
 
+// Comparing a segment with its record leaves the page cache as it was.
 func TestComparisonLeavesNoPages(t *testing.T) {
 	w, path, before := residentWorld(t)
 	w.do(w.upload("t-0", 0))

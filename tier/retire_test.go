@@ -11,6 +11,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
+// An unlinked remote segment stays readable by an open handle; its object goes after the
+// last close.
 func TestUnlinkWhileOpen(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
@@ -71,6 +73,7 @@ func TestKafkaDeletes(t *testing.T) {
 	}
 }
 
+// A restart does not make a tombstone due before its grace is over.
 func TestGraceGoesOnAfterARestart(t *testing.T) {
 	w := newWorld(t, 3)
 	w.grace = time.Hour

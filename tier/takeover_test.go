@@ -83,6 +83,8 @@ func (o *opened) close() {
 	o.f.Release()
 }
 
+// The lock that a holder keeps shuts others out between two daemons, and only that
+// descriptor opens the volume.
 func TestInheritedLock(t *testing.T) {
 	w := newWorld(t, 1)
 	kept, err := unix.FcntlInt(uintptr(w.v.LockFD()), unix.F_DUPFD_CLOEXEC, 0)

@@ -104,6 +104,8 @@ func TestTimesOfAHalfEmptiedSegment(t *testing.T) {
 	w.wantModified(longAgo)
 }
 
+// Wherever a stat can be answered during a rehydration, it shows the segment's old
+// modification time.
 func TestTimesWhileFilling(t *testing.T) {
 	w, f := aged(t)
 	var seen []string

@@ -21,6 +21,7 @@ func (w *world) soil(name string) {
 	done()
 }
 
+// A proof that is closed without an upload leaves no descriptor, intent or tombstone.
 func TestProofLeavesNothing(t *testing.T) {
 	w := newWorld(t, 3)
 	proof, err := w.v.Prove(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[0]))

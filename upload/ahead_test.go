@@ -74,6 +74,8 @@ func (w *world) sending(n int) (*gatekeeper, *steps) {
 	return g, s
 }
 
+// While a segment is sent, only the next one is proved; each is proved once, and they are
+// sent in order.
 func TestAheadOfTheNext(t *testing.T) {
 	bubble(t, func(w *world) {
 		g, steps := w.sending(5)
@@ -99,6 +101,8 @@ func TestAheadOfTheNext(t *testing.T) {
 	})
 }
 
+// A proof that was made ahead is made again if the segment or its index changes, and only
+// then.
 func TestAheadIsReadAgain(t *testing.T) {
 	for _, suffix := range []string{".log", ".index"} {
 		t.Run(suffix+" changed", func(t *testing.T) {
@@ -154,6 +158,7 @@ func TestAheadIsReadAgain(t *testing.T) {
 	})
 }
 
+// A pause closes the files of the segment that was proved ahead, without a tombstone.
 func TestAheadWhenPaused(t *testing.T) {
 	bubble(t, func(w *world) {
 		g, steps := w.sending(3)
@@ -172,6 +177,8 @@ func TestAheadWhenPaused(t *testing.T) {
 	})
 }
 
+// After a pause that comes during a segment's proof, the next segment is not proved
+// ahead.
 func TestAheadNotWhenPausedBefore(t *testing.T) {
 	bubble(t, func(w *world) {
 		var looks atomic.Int64
@@ -253,6 +260,8 @@ func TestAheadGivesWay(t *testing.T) {
 	})
 }
 
+// A stop closes the files of a proof that was made ahead, finished or not; only the
+// upload under way gets a tombstone.
 func TestAheadAtTheEnd(t *testing.T) {
 	for _, slow := range []time.Duration{0, time.Minute} {
 		t.Run(fmt.Sprintf("a look of %v", slow), func(t *testing.T) {

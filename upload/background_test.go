@@ -16,6 +16,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
+// A pause lets the running upload finish, starts no other until Resume, and refuses
+// EvictNow.
 func TestPause(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 4)
@@ -39,6 +41,8 @@ func TestPause(t *testing.T) {
 	})
 }
 
+// A stop turns the intent of a running upload into a tombstone, and EvictNow then gives
+// ErrStopped.
 func TestStopDuringUpload(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)
@@ -58,6 +62,8 @@ func TestStopDuringUpload(t *testing.T) {
 	})
 }
 
+// A mount that has lost its volume puts, evicts and deletes nothing, and says so in its
+// status and once in the log.
 func TestNotOwner(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)
@@ -92,6 +98,8 @@ func TestNotOwner(t *testing.T) {
 	})
 }
 
+// Until the store has confirmed the owner, nothing is uploaded and the status is stalled;
+// then uploads begin by themselves.
 func TestStoreAwayAtStart(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)
@@ -139,6 +147,8 @@ func (w *world) requests() int {
 	return n
 }
 
+// The slowest rate that an upload is allowed is half its share of the bandwidth, between
+// 1 byte and 1 MiB a second.
 func TestFloorRate(t *testing.T) {
 	for _, c := range []struct {
 		bandwidth   int64

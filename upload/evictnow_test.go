@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
+// Without "all", EvictNow evicts only what retention makes due, and reports its progress.
 func TestEvictNowDue(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 3)
@@ -52,6 +53,8 @@ func TestEvictNowDue(t *testing.T) {
 	})
 }
 
+// With "all", EvictNow uploads and evicts whatever may go, and gives a reason for each
+// segment that stays.
 func TestEvictNowAll(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 3)
@@ -86,6 +89,7 @@ func TestEvictNowAll(t *testing.T) {
 	})
 }
 
+// EvictNow reports what was uploaded or evicted before it apart from its own work.
 func TestEvictNowBehindTheBackground(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 3)
@@ -109,6 +113,7 @@ func TestEvictNowBehindTheBackground(t *testing.T) {
 	})
 }
 
+// EvictNow leaves topics alone that its filter does not select.
 func TestEvictNowTopics(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)
@@ -123,6 +128,7 @@ func TestEvictNowTopics(t *testing.T) {
 	})
 }
 
+// EvictNow does not wait for an upload that keeps failing, and reports it as the reason.
 func TestEvictNowStoreFails(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)
@@ -165,6 +171,8 @@ func TestEvictNowAfterAnOutage(t *testing.T) {
 	})
 }
 
+// EvictNow waits only for refusedLong for a side file that is being written, and then
+// reports it.
 func TestEvictNowFileBeingWritten(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)
@@ -182,6 +190,7 @@ func TestEvictNowFileBeingWritten(t *testing.T) {
 	})
 }
 
+// EvictNow returns when its context ends, though an upload hangs.
 func TestEvictNowCallerLeaves(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)
@@ -196,6 +205,7 @@ func TestEvictNowCallerLeaves(t *testing.T) {
 	})
 }
 
+// A pause ends an EvictNow that waits for an upload with ErrPaused.
 func TestEvictNowPaused(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)
@@ -235,6 +245,8 @@ func short3(path string) string {
 	return dir + n
 }
 
+// Right after a start EvictNow waits for the check of the owner, but fails if the store
+// is away.
 func TestEvictNowAtStart(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -266,6 +278,7 @@ func TestEvictNowAtStart(t *testing.T) {
 	}
 }
 
+// EvictNow goes on as soon as each upload ends, and not at the next tick of a timer.
 func TestEvictNowDoesNotPoll(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 5)

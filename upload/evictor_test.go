@@ -18,6 +18,8 @@ func fixed(r Rule) func(string) Rule { return func(string) Rule { return r } }
 
 var everything = map[string]uint64{"a-0": 1000, "a-1": 1000, "b-0": 1000, "c-0": 1000}
 
+// A segment's age is that of its records, or of its file if they have no times or times
+// in the future.
 func TestEvictByAge(t *testing.T) {
 	t.Run("of the records", func(t *testing.T) {
 		bubble(t, func(w *world) {
@@ -66,6 +68,8 @@ func TestEvictByAge(t *testing.T) {
 	})
 }
 
+// A topic's size limit is shared among its partitions, counts the active segment, and
+// evicts the oldest first.
 func TestEvictBySize(t *testing.T) {
 	t.Run("each partition its share", func(t *testing.T) {
 		bubble(t, func(w *world) {
@@ -114,6 +118,8 @@ func TestEvictBySize(t *testing.T) {
 	})
 }
 
+// Due segments stay, with the reason in the status, until the broker's checkpoints have
+// passed them.
 func TestEvictionWaitsForCheckpoints(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 3)
@@ -131,6 +137,7 @@ func TestEvictionWaitsForCheckpoints(t *testing.T) {
 	})
 }
 
+// An eviction that fails is repeated with pauses, and succeeds when the store is back.
 func TestEvictionFailureIsTriedAgain(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)

@@ -18,6 +18,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
+// A failing upload is repeated under one key with doubling pauses, logs once a minute,
+// and counts as stalled after a minute.
 func TestBackoff(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.opt.BackoffMax = 2 * time.Second
@@ -75,6 +77,8 @@ func TestBackoff(t *testing.T) {
 	})
 }
 
+// Uploads that fail in one partition show in the status and do not hold up another
+// partition.
 func TestFailureBlocksOnePartition(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 3)
@@ -99,6 +103,8 @@ func TestFailureBlocksOnePartition(t *testing.T) {
 	})
 }
 
+// During an outage all partitions together make about one attempt in ten seconds, and all
+// catch up after it.
 func TestOutageTriesOneAtATime(t *testing.T) {
 	bubble(t, func(w *world) {
 		for i := range 20 {
@@ -250,6 +256,8 @@ func TestTooLargeForTheStore(t *testing.T) {
 	})
 }
 
+// An upload waits for the sync of a side file without counting as stalled, and then
+// includes that file.
 func TestSideFileBeingWritten(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)
@@ -271,6 +279,8 @@ func TestSideFileBeingWritten(t *testing.T) {
 	})
 }
 
+// Any write during an upload, even of the same byte, discards the object and causes a new
+// upload.
 func TestChangedDuringUpload(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)
@@ -293,6 +303,8 @@ func TestChangedDuringUpload(t *testing.T) {
 	})
 }
 
+// An object that does not verify gets a tombstone, and its segment stays local until an
+// upload does verify.
 func TestStoreThatKeepsWrongBytes(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.opt.Features = nil
@@ -319,6 +331,8 @@ func TestStoreThatKeepsWrongBytes(t *testing.T) {
 	})
 }
 
+// Deleting a segment whose upload keeps failing gives that upload a tombstone, and the
+// next segment follows.
 func TestDeletedWhileItFails(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)
@@ -341,6 +355,8 @@ func TestDeletedWhileItFails(t *testing.T) {
 	})
 }
 
+// When a failing segment is deleted, the next one inherits neither its pause nor the
+// stalled status.
 func TestTheNextOneStartsAfresh(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)

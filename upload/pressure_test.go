@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
+// Above the disk's high mark, segments are evicted down to the low mark and no further.
 func TestPressure(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 4)
@@ -42,6 +43,7 @@ func TestPressure(t *testing.T) {
 	})
 }
 
+// A disk above its high mark makes the uploads urgent that eviction waits for.
 func TestPressurePressesUploads(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.opt.Concurrency = 1
@@ -69,6 +71,7 @@ func TestPressurePressesUploads(t *testing.T) {
 	})
 }
 
+// diskOf gives plausible sizes or an error, and over gives the bytes above a percentage.
 func TestDiskOf(t *testing.T) {
 	fd, err := unix.Open(t.TempDir(), unix.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
@@ -87,6 +90,8 @@ func TestDiskOf(t *testing.T) {
 	}
 }
 
+// A full disk evicts the oldest segment of all partitions first, but within a partition
+// only in order.
 func TestPressureTakesTheOldest(t *testing.T) {
 	bubble(t, func(w *world) {
 		// The hours since the last record of each segment. The first of b holds back the

@@ -11,6 +11,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
+// The objects of deleted segments stay for the whole grace, and are then deleted in
+// batches.
 func TestRetire(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 25)
@@ -39,6 +41,8 @@ func TestRetire(t *testing.T) {
 	})
 }
 
+// A pause, a failing store and an open handle each delay the deletion of an object, which
+// follows when they end.
 func TestRetireWaits(t *testing.T) {
 	for _, c := range []struct {
 		name string

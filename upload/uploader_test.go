@@ -64,6 +64,8 @@ func (w *world) gate() *gatekeeper {
 	return g
 }
 
+// Sealed segments are uploaded oldest first, each after its side files; those of internal
+// topics are not.
 func TestUploadOrder(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 4)
@@ -96,6 +98,8 @@ func TestUploadOrder(t *testing.T) {
 	})
 }
 
+// Each PUT of an upload is conditional, and only the segment's own has the storage class
+// and metadata.
 func TestPutOptions(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)
@@ -111,6 +115,7 @@ func TestPutOptions(t *testing.T) {
 	})
 }
 
+// However long its backlog is, a partition sends one segment at a time.
 func TestOneUploadPerPartition(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 12)
@@ -129,6 +134,7 @@ func TestOneUploadPerPartition(t *testing.T) {
 	})
 }
 
+// More uploads run at once as the backlog grows or waits, up to the limit.
 func TestConcurrencyGrows(t *testing.T) {
 	for _, c := range []struct {
 		partitions, each, now, patient int
@@ -161,6 +167,7 @@ func TestConcurrencyGrows(t *testing.T) {
 	}
 }
 
+// An urgent partition gets the next free slot, before others that wait.
 func TestPressedGoFirst(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.opt.Concurrency = 1
@@ -197,6 +204,7 @@ func (w *world) seal(dir string, start uint64) {
 	f.close()
 }
 
+// An idle uploader uploads a segment within a second of its sealing.
 func TestUploadsSoonAfterSealing(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 0)
@@ -210,6 +218,8 @@ func TestUploadsSoonAfterSealing(t *testing.T) {
 	})
 }
 
+// An upload that hangs is tried again after a deadline that grows with its size and with
+// a lower bandwidth.
 func TestDeadline(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.opt.SegmentTimeout = 7 * time.Second
@@ -241,6 +251,7 @@ func TestDeadline(t *testing.T) {
 	})
 }
 
+// Under a bandwidth limit an upload takes its size divided by that limit, within a tenth.
 func TestBandwidth(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.opt.Bandwidth = 64 << 10
@@ -268,6 +279,7 @@ func (s looksAhead) Put(ctx context.Context, key string, body objstore.Body, o o
 	return s.Store.Put(ctx, key, body, o)
 }
 
+// A topic whose rule turns tiering off is not uploaded, and the status gives that reason.
 func TestTieredStorageOff(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("keep-0", 2)
@@ -284,6 +296,8 @@ func TestTieredStorageOff(t *testing.T) {
 	})
 }
 
+// In the generic layout a segment is not even read before it has been unchanged for the
+// quiet time.
 func TestQuietTime(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.tier.Layout, w.tier.QuietTime = layout.Generic, time.Minute

@@ -18,6 +18,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
 
+// The last answer decides whether the store counts as reachable; a cancelled call changes
+// nothing.
 func TestObserve(t *testing.T) {
 	a := &access{}
 	if a.reachable() == nil {
@@ -62,6 +64,8 @@ func sourceOf(t *testing.T, known bool) *sourceDir {
 	return &sourceDir{fd: fd, known: known}
 }
 
+// A first mount needs its store; a later mount or a takeover starts without it and probes
+// it afterwards.
 func TestOpenAccess(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	dir := t.TempDir()

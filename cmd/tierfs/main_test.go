@@ -23,6 +23,8 @@ func runHere(t *testing.T, env []string, args ...string) (stdout string, err err
 	return out.String(), err
 }
 
+// Wrong usage or settings give exit status 2 and other failures 1, each with one line
+// that names the cause.
 func TestExitStatus(t *testing.T) {
 	for _, tc := range []struct {
 		args string
@@ -71,6 +73,7 @@ func TestExitStatus(t *testing.T) {
 	}
 }
 
+// The config command shows each value with where it came from, and no secret.
 func TestConfigCommand(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "t.toml")
 	if err := os.WriteFile(file, []byte("[upload]\nconcurrency = 7\n[store]\npart_size = \"32 MiB\"\n"), 0o600); err != nil {
@@ -104,6 +107,7 @@ func TestConfigCommand(t *testing.T) {
 	}
 }
 
+// The version command names the commit and the versions of Go, the kernel and FUSE.
 func TestVersionCommand(t *testing.T) {
 	out, err := runHere(t, nil, "version")
 	if err != nil {
@@ -116,6 +120,8 @@ func TestVersionCommand(t *testing.T) {
 	}
 }
 
+// The probe command reports each of the store's five calls, and whether checksums are
+// enforced.
 func TestProbeCommand(t *testing.T) {
 	out, err := runHere(t, nil, "probe", "fs:"+t.TempDir())
 	if err != nil {
@@ -128,6 +134,8 @@ func TestProbeCommand(t *testing.T) {
 	}
 }
 
+// The printed status has the reasons for what is wrong, and sizes and counts in a form
+// for people.
 func TestPrintStatus(t *testing.T) {
 	s := admin.Status{
 		PID: 7, Mountpoint: "/m", Source: "/s", Writes: "through", Volume: "id", VolumeName: "kafka-1", OwnerWhy: "it is a copy",

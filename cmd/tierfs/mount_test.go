@@ -133,6 +133,8 @@ func lsAfterEviction(t *testing.T, w *world) {
 	w.fails(2, []string{"partition"}, "ls", w.source)
 }
 
+// Neither the unmount command nor SIGTERM ends a mount that is in use, and both name the
+// process that uses it.
 func TestUnmountWhileInUse(t *testing.T) {
 	w := newWorld(t, 2)
 	w.mount()

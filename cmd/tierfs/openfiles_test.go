@@ -52,6 +52,8 @@ func usedSource(t *testing.T) (source, file string) {
 	return source, file
 }
 
+// Files elsewhere, this process' own files and a working directory do not count as a use
+// of the source.
 func TestNobodyUsesSource(t *testing.T) {
 	source, file := usedSource(t)
 	other := filepath.Join(t.TempDir(), "other")
@@ -82,6 +84,8 @@ func TestNobodyUsesSource(t *testing.T) {
 	})
 }
 
+// A process is found that has a file of the source open, even by a hard link from
+// outside, or only mapped.
 func TestWhoUsesSource(t *testing.T) {
 	source, file := usedSource(t)
 	t.Run("open", func(t *testing.T) {
@@ -134,6 +138,7 @@ func copyFile(t *testing.T, from, to string) {
 	}
 }
 
+// A process whose working directory is on a mount is found by the mount's device.
 func TestWhoIsIn(t *testing.T) {
 	dir := t.TempDir()
 	if err := unix.Mount("tierfs-test", dir, "tmpfs", 0, ""); err != nil {

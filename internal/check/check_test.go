@@ -148,6 +148,8 @@ func (c *checked) run(change func(*Options)) (Result, []string, error) {
 	return result, found, err
 }
 
+// A sound volume has no findings, even with evictions half done, and its records and
+// objects are counted.
 func TestCheckFindsNothing(t *testing.T) {
 	c := newChecked(t)
 	// States between two steps of an eviction are no findings.
@@ -259,6 +261,8 @@ func misplaced() map[string]damage {
 	}
 }
 
+// Each kind of damaged or misplaced file or object gives a finding that says what is
+// wrong.
 func TestCheckFinds(t *testing.T) {
 	all := damages()
 	maps.Copy(all, misplaced())
@@ -274,6 +278,7 @@ func TestCheckFinds(t *testing.T) {
 	}
 }
 
+// The check of a directory without .tierfs fails and says that it was never mounted.
 func TestCheckWithoutState(t *testing.T) {
 	c := newChecked(t)
 	if err := os.RemoveAll(filepath.Join(c.path, ".tierfs")); err != nil {
@@ -284,6 +289,7 @@ func TestCheckWithoutState(t *testing.T) {
 	}
 }
 
+// The check of a sound volume takes one listing and no HEAD.
 func TestCheckCostsListings(t *testing.T) {
 	c := newChecked(t)
 	if _, _, err := c.check(); err != nil || c.store.Count("list") != 1 || c.store.Count("head") != 0 {
@@ -291,6 +297,8 @@ func TestCheckCostsListings(t *testing.T) {
 	}
 }
 
+// A store that fails ends the check with its error; no object is reported as missing for
+// that.
 func TestCheckWhileTheStoreFails(t *testing.T) {
 	for _, failing := range []string{"list", "head"} {
 		t.Run(failing, func(t *testing.T) {

@@ -49,6 +49,8 @@ func (b breaking) GetRange(ctx context.Context, key string, off, n int64) (io.Re
 	}{io.MultiReader(body, iotest.ErrReader(b.err)), body}, nil
 }
 
+// A download that breaks off ends the deep check with its error, and is not reported as
+// damage.
 func TestDeepCheckWhileBodiesBreak(t *testing.T) {
 	for _, failure := range []error{objstore.ErrTransient, objstore.ErrAuth} {
 		d := newDeepChecked(t)

@@ -180,6 +180,8 @@ func deepDamages() map[string]deepDamage {
 	}
 }
 
+// The deep check gives exactly one finding for each kind of damage, and none for what is
+// harmless.
 func TestDeepCheckFinds(t *testing.T) {
 	for name, tc := range deepDamages() {
 		t.Run(name, func(t *testing.T) {

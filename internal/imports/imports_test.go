@@ -21,6 +21,7 @@ type listed struct {
 
 func (l listed) name() string { return strings.TrimPrefix(l.ImportPath, module) }
 
+// Every package has a floor and imports only from lower floors.
 func TestOrder(t *testing.T) {
 	floor := map[string]int{}
 	for i, names := range floors {
@@ -56,6 +57,8 @@ func TestOrder(t *testing.T) {
 	}
 }
 
+// Restricted modules are imported only by the packages that they are for, and test
+// helpers only by tests.
 func TestOutsideModules(t *testing.T) {
 	for _, p := range packages(t) {
 		for _, path := range p.Imports {

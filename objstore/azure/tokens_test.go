@@ -145,6 +145,8 @@ func TestTokensForgotten(t *testing.T) {
 	})
 }
 
+// A token that cannot be had is a transient error if the network or a deadline is the
+// cause, and ErrAuth otherwise.
 func TestNoToken(t *testing.T) {
 	for _, c := range []struct {
 		err  error

@@ -19,6 +19,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
+// Open gives a store that passes the probe, and a description of it without the secret
+// key.
 func TestOpen(t *testing.T) {
 	srv, google := s3test.Start(t), gcstest.Start(t)
 	for _, c := range []struct {
@@ -70,6 +72,8 @@ func TestEveryStore(t *testing.T) {
 	}
 }
 
+// Opening an Azure store needs no server, and its description names container, account
+// and endpoint.
 func TestOpenAzure(t *testing.T) {
 	s, what, err := backend.Open(t.Context(), location.Config{Backend: "azure", Azure: location.Azure{
 		Account: "account", Container: "container", Endpoint: "http://127.0.0.1:1/account", AccountKey: "c2VjcmV0",
@@ -85,6 +89,7 @@ func TestOpenAzure(t *testing.T) {
 	}
 }
 
+// Incomplete or wrong settings of a store give one line that names the setting.
 func TestOpenFails(t *testing.T) {
 	for _, c := range []struct {
 		name string

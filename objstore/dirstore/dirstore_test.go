@@ -25,10 +25,12 @@ func open(t testing.TB, dir string) *dirstore.Store {
 	return s
 }
 
+// A directory as a store passes the contract suite of all stores.
 func TestStore(t *testing.T) {
 	storetest.Run(t, "fs", func(t testing.TB) objstore.Store { return open(t, t.TempDir()) })
 }
 
+// A directory as a store passes the contract's tests of deadlines.
 func TestDeadlines(t *testing.T) {
 	storetest.Deadlines(t, func(t testing.TB) objstore.Store { return open(t, t.TempDir()) })
 }

@@ -198,6 +198,8 @@ func TestConflicts(t *testing.T) {
 	wantTree(t, dir, ".tierfs-tmp a a/b")
 }
 
+// Open refuses, in one line with the path, what is missing, no directory, or without
+// extended attributes.
 func TestOpenFails(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "file")

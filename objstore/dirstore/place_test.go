@@ -52,6 +52,8 @@ func TestPlace(t *testing.T) {
 	storetest.Run(t, "fs", func(t testing.TB) objstore.Store { return at(t, initialised(t, t.TempDir())) })
 }
 
+// A store that is looked up by its path at each request passes the contract's tests of
+// deadlines.
 func TestPlaceDeadlines(t *testing.T) {
 	storetest.Deadlines(t, func(t testing.TB) objstore.Store { return at(t, initialised(t, t.TempDir())) })
 }

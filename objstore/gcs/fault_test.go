@@ -164,6 +164,7 @@ func TestWrongAnswers(t *testing.T) {
 	})
 }
 
+// The error of each operation carries the pause that the server asks for by Retry-After.
 func TestRetryAfterHeader(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)

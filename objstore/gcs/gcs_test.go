@@ -25,6 +25,7 @@ func open(t testing.TB, cfg gcs.Config) *gcs.Store {
 	return s
 }
 
+// The GCS client passes the contract suite of all stores, against a local server.
 func TestStore(t *testing.T) {
 	srv := gcstest.Start(t)
 	storetest.Run(t, "gcs", func(t testing.TB) objstore.Store {

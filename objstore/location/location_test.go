@@ -8,6 +8,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/location"
 )
 
+// Each scheme's URL gives its settings; a malformed one is refused in one line that
+// repeats no secret.
 func TestParseURL(t *testing.T) {
 	s3 := func(bucket, prefix string) location.Config {
 		return location.Config{Backend: "s3", Prefix: prefix, S3: location.S3{Bucket: bucket}}

@@ -120,6 +120,8 @@ func TestHeadFaults(t *testing.T) {
 	}
 }
 
+// SlowDown is ErrThrottled, and carries the pause that the server asks for by
+// Retry-After.
 func TestRetryAfterHeader(t *testing.T) {
 	srv := s3test.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)

@@ -36,6 +36,7 @@ func open(t testing.TB, cfg s3.Config) *s3.Store {
 	return s
 }
 
+// The S3 client passes the contract suite of all stores, against a local server.
 func TestStore(t *testing.T) {
 	srv := s3test.Start(t)
 	storetest.Run(t, "s3", func(t testing.TB) objstore.Store { return open(t, config(srv, srv.Bucket(t))) })

@@ -46,6 +46,7 @@ func names(t *testing.T, s objstore.Store) (keys []string) {
 	return keys
 }
 
+// The zero Weather injects no fault: what is put can be read and listed.
 func TestFineWeather(t *testing.T) {
 	out(t, sim.Weather{}, func(t *testing.T, s objstore.Store) {
 		if err := put(t, s, "k"); err != nil {
@@ -60,6 +61,7 @@ func TestFineWeather(t *testing.T) {
 	})
 }
 
+// Calls fail with a transient error during an outage, and neither before nor after it.
 func TestOutage(t *testing.T) {
 	out(t, sim.Weather{Outages: []sim.Outage{{From: time.Second, Until: time.Minute}}}, func(t *testing.T, s objstore.Store) {
 		for i, want := range []error{nil, objstore.ErrTransient, nil} {
@@ -71,6 +73,7 @@ func TestOutage(t *testing.T) {
 	})
 }
 
+// A call takes its latency plus the time for its bytes, unless its context ends first.
 func TestTakesItsTime(t *testing.T) {
 	out(t, sim.Weather{Latency: 100 * time.Millisecond, BytesPerSecond: int64(len(content))}, func(t *testing.T, s objstore.Store) {
 		for _, call := range []func() error{
@@ -91,6 +94,7 @@ func TestTakesItsTime(t *testing.T) {
 	})
 }
 
+// A PUT whose answer is lost fails, and has stored the object all the same.
 func TestLostAnswer(t *testing.T) {
 	out(t, sim.Weather{Lost: 1}, func(t *testing.T, s objstore.Store) {
 		if err := put(t, s, "k"); !errors.Is(err, objstore.ErrTransient) {
@@ -102,6 +106,8 @@ func TestLostAnswer(t *testing.T) {
 	})
 }
 
+// A cut body gives its first bytes and an error that retries overcome; a flipped one has
+// one wrong byte and no error.
 func TestBrokenBodies(t *testing.T) {
 	out(t, sim.Weather{Cut: 1}, func(t *testing.T, s objstore.Store) {
 		b, err := []byte(nil), put(t, s, "k")
@@ -139,6 +145,8 @@ func TestBrokenBodies(t *testing.T) {
 	})
 }
 
+// Listings show puts and deletes only after the set delay; HEAD sees a put at once, with
+// the skewed time.
 func TestStaleListings(t *testing.T) {
 	out(t, sim.Weather{Stale: time.Minute, Skew: time.Hour}, func(t *testing.T, s objstore.Store) {
 		want := func(keys ...string) {

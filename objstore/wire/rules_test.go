@@ -2,6 +2,8 @@ package wire
 
 import "testing"
 
+// A lifecycle rule counts if it can match a key below the prefix, not if only their names
+// begin alike.
 func TestTouches(t *testing.T) {
 	for _, c := range []struct {
 		below, prefix string
