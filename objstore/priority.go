@@ -67,6 +67,8 @@ func WithPriority(ctx context.Context, p Priority) context.Context {
 }
 
 // PriorityOf returns how urgent calls with the context are now.
+//
+// Deprecated: tierfs uses it only in a test.
 func PriorityOf(ctx context.Context) Priority {
 	return urgencyOf(ctx, NewUrgency(Ordinary)).priority()
 }

@@ -121,9 +121,9 @@ func (f *File) Record() (marker.Record, bool) {
 // Changes counts the mutations of the bytes: while it stays the same, so do they.
 func (f *File) Changes() int64 { return f.changes.Load() }
 
-// settled returns Changes if no mutation is under way: what is read of the bytes
-// from now on is of that count, or of a later one.
-func (f *File) settled() (changes int64, ok bool) {
+// changesIfIdle returns the change counter, and whether no mutation is under way. Only
+// then do the bytes that are read from now on include all of these changes.
+func (f *File) changesIfIdle() (changes int64, idle bool) {
 	changes = f.changes.Load()
 	return changes, f.mutating.Load() == 0
 }

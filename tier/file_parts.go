@@ -37,8 +37,8 @@ func (f *File) used() *fileUse { return once(&f.use, func() *fileUse { return ne
 type fileTransfer struct {
 	home  link // Uploaded, Leaving, Filling: the name that N.uploaded stands beside
 	found bool // the pair was found at boot and not compared yet
-	// compared is 1 more than the changes at which a found pair's bytes were those of
-	// its record; 0: nobody has looked.
+	// compared is the change counter, plus 1, at the last successful comparison of the
+	// file's bytes with its record. 0 means that they were never compared.
 	compared int64
 	why      string // for Quarantined: what is wrong
 	times    times  // for Filling: the file's own, which the fill moves below

@@ -42,7 +42,7 @@ func (f *File) Mutate(ctx context.Context, m Mutation) (done func(), err error) 
 		f.mu.RLock()
 		switch {
 		case f.state == Local && m.Kind != Attr:
-			f.mutating.Add(1) // before changes: see settled
+			f.mutating.Add(1) // before changes: see changesIfIdle
 			f.changes.Add(1)
 			f.dirty.Store(true)
 			if m.Kind == Write {

@@ -17,7 +17,7 @@ import (
 )
 
 // held opens the volume again so that nothing is read in the background before the returned function is called.
-func (w *world) held() (goOn func()) {
+func (w *world) held() (resumeScan func()) {
 	w.t.Helper()
 	hold := make(chan struct{})
 	w.close()
@@ -159,13 +159,13 @@ func TestNothingIsDeletedBeforeAllIsRead(t *testing.T) {
 	w.write("t-0/swap", swapped)
 	w.remote(w.starts[0])
 	w.crashIn("rename:name", func() { _ = replace(w) }) // the tombstone is there, and nothing is replaced
-	goOn := w.held()
+	resumeScan := w.held()
 	w.do(w.v.CheckOwner(t.Context()))
 	w.retireAll()
 	if len(w.logObjects()) != 1 {
 		t.Fatal("the only copy was deleted")
 	}
-	goOn()
+	resumeScan()
 	w.retireAll()
 	w.wantContent(w.dir("t-0"), first(w), firstLog(w))
 	if got, want := w.logObjects(), w.liveObjects(); len(got) != 1 || got[0] != want[0] {
@@ -184,7 +184,7 @@ func TestLinkedDirectoriesAreReadTogether(t *testing.T) {
 	w.do(err)
 	other.File.Release()
 	e.File.Release()
-	goOn := w.held()
+	resumeScan := w.held()
 	d := w.dir("t-0")
 	looked := make(chan error)
 	go func() { looked <- write(w) }()
@@ -193,7 +193,7 @@ func TestLinkedDirectoriesAreReadTogether(t *testing.T) {
 		t.Fatalf("it was used before its other name was known: %v", err)
 	case <-time.After(50 * time.Millisecond): // a failure is missed if this is too short, no more
 	}
-	goOn()
+	resumeScan()
 	w.do(<-looked)
 	w.wantContent(d, first(w), changedLog(w))
 	w.wantContent(w.dir("u-0"), first(w), changedLog(w))
@@ -203,7 +203,7 @@ func TestLinkedDirectoriesAreReadTogether(t *testing.T) {
 func TestMovedBeforeItIsRead(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(w.starts[0])
-	goOn := w.held()
+	resumeScan := w.held()
 	root := w.dir(".")
 	gone := "t-0.0123456789abcdef0123456789abcdef-delete"
 	w.do(w.v.Rename(root, "t-0", root, gone, 0))
@@ -212,7 +212,7 @@ func TestMovedBeforeItIsRead(t *testing.T) {
 	}
 	w.empty(gone)
 	w.do(w.v.Rmdir(root, gone))
-	goOn()
+	resumeScan()
 	if n := len(w.v.Partitions()); n != 0 {
 		t.Errorf("%d partitions are left", n)
 	}

@@ -69,10 +69,10 @@ func TestStress(t *testing.T) {
 		return true
 	})
 	s.closeHeld()
-	s.settled()
+	s.checkModels()
 	s.w.reopen()
 	s.d = s.w.dir("t-0")
-	s.settled()
+	s.checkModels()
 	if what := s.rare(); what != "" {
 		t.Errorf("hardly any %s", what)
 	}
@@ -274,8 +274,8 @@ func (s *stress) stored(m *model) error {
 	return nil
 }
 
-// settled holds everything against the models when nobody is at it any more.
-func (s *stress) settled() {
+// checkModels compares everything with the models, after all workers have ended.
+func (s *stress) checkModels() {
 	t := s.w.t
 	t.Helper()
 	for _, m := range s.files {

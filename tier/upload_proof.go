@@ -46,8 +46,8 @@ func (v *Volume) Prove(ctx context.Context, p *Partition, s Segment) (_ *Proof, 
 	if err := u.flushed(ctx, s); err != nil {
 		return nil, err
 	}
-	var settled bool
-	if u.changes, settled = s.File.settled(); !settled {
+	var idle bool
+	if u.changes, idle = s.File.changesIfIdle(); !idle {
 		return nil, refuse(ReasonWriting)
 	}
 	if u.doubtful() {
@@ -88,7 +88,7 @@ func (p *Proof) Begin() (_ *Upload, err error) {
 	if reason := u.barred(); reason != "" {
 		return nil, refuse(reason)
 	}
-	if changes, settled := u.file.settled(); !settled || changes != u.changes {
+	if changes, idle := u.file.changesIfIdle(); !idle || changes != u.changes {
 		return nil, refuse(ReasonChanged)
 	}
 	switch beside, err := u.lookBeside(u.Record.Start); {

@@ -29,7 +29,7 @@ type sizeMemo struct {
 // Usage returns what the file takes. It asks the inode only when the file changed
 // since the last call.
 func (f *File) Usage() (Usage, error) {
-	changes, settled := f.settled()
+	changes, idle := f.changesIfIdle()
 	state := f.State()
 	m := once(&f.used().sizes, func() *sizeMemo { return &sizeMemo{} })
 	m.mu.Lock()
@@ -48,7 +48,7 @@ func (f *File) Usage() (Usage, error) {
 	}
 	m.usage = Usage{Size: st.Size, Allocated: st.Blocks * 512, Modified: time.Unix(st.Mtim.Unix())}
 	m.usage.Created = created(fd, m.usage.Modified)
-	m.changes, m.state, m.valid = changes, state, settled
+	m.changes, m.state, m.valid = changes, state, idle
 	return m.usage, nil
 }
 

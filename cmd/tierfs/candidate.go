@@ -40,7 +40,7 @@ func (s *sourceDir) checkPlace(c *config.Config, log *slog.Logger) error {
 		}
 	}
 	if err != nil && s.known {
-		log.Warn("this mount is hardly what you want; it is served as before", "why", err)
+		log.Warn("this mount is hardly what you want; it is served as before", "err", err)
 		return nil
 	}
 	return err

@@ -261,7 +261,7 @@ func (d *daemon) mount(ctx context.Context) error {
 	o.DirtyRoom = d.dirtyRoom()
 	var why string
 	if o.Writeback, why = d.gathers(); !o.Writeback && d.cfg.Mount.Writes == writeback && !d.takeover {
-		return d.settled(why)
+		return d.recordWriteMode(why)
 	}
 	if o.Crash, err = watchCrashes(d.keep); err != nil {
 		d.log.Warn("a request that makes each daemon crash or hang will not be found", "err", err)
@@ -278,7 +278,7 @@ func (d *daemon) mount(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := d.settled(why); err != nil {
+	if err := d.recordWriteMode(why); err != nil {
 		return errors.Join(err, d.server.Unmount())
 	}
 	return nil

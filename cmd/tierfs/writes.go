@@ -56,8 +56,9 @@ func (d *daemon) gathers() (bool, string) {
 	return true, ""
 }
 
-// settled notes what came of it. It fails if that is not what the settings insist on.
-func (d *daemon) settled(why string) error {
+// recordWriteMode notes which mode of writing the mount got, and why it is not writeback. It fails if the settings insist on writeback
+// and a new mount did not get it.
+func (d *daemon) recordWriteMode(why string) error {
 	d.writes = writes{mode: through, why: why}
 	switch {
 	case d.server == nil: // it was not even tried
