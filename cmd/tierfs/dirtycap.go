@@ -27,17 +27,24 @@ func dirtyCap(dir int, takeover bool, memory int64) (most int64, why string, err
 		return min(share, mostDirty), "", nil
 	}
 	own, err := fs.OwnDirtyLimit()
+	most, why = capWithoutMaxBytes(own, err, share, memory, takeover)
+	return most, why, nil
+}
+
+// capWithoutMaxBytes is the decision of dirtyCap for a kernel that takes no limit in bytes. own is how much that kernel may gather, unless err
+// says why this is not known. share is how much the disk can spare for a reserve.
+func capWithoutMaxBytes(own int64, err error, share, memory int64, takeover bool) (most int64, why string) {
 	if takeover {
-		return max(own, leastDirty), "", nil
+		return max(own, leastDirty), ""
 	}
 	if err != nil {
-		return 0, "how much this kernel gathers is not known: " + err.Error(), nil
+		return 0, "how much this kernel gathers is not known: " + err.Error()
 	}
 	if own > share {
-		return 0, fmt.Sprintf("this kernel may gather %s, which is too much for a reserve on this disk; Linux 6.8 takes a limit, and vm.dirty_bytes lowers it", size(own)), nil
+		return 0, fmt.Sprintf("this kernel may gather %s, which is too much for a reserve on this disk; Linux 6.8 takes a limit, and vm.dirty_bytes lowers it", size(own))
 	}
 	if memory > 0 && own > memory/gatheredShare/2 { // programs may take half of the memory
-		return 0, fmt.Sprintf("this kernel may gather %s, which is too much for a memory limit of %s; Linux 6.8 takes a limit, and vm.dirty_bytes lowers it", size(own), size(memory)), nil
+		return 0, fmt.Sprintf("this kernel may gather %s, which is too much for a memory limit of %s; Linux 6.8 takes a limit, and vm.dirty_bytes lowers it", size(own), size(memory))
 	}
-	return own, "", nil
+	return own, ""
 }

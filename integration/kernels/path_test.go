@@ -6,6 +6,7 @@ import (
 )
 
 // TestMainPath guards what tierfs is for: segments that are written through the mount are uploaded and evicted, and read back from the store.
+// With the default settings the kernel gathers these writes.
 func TestMainPath(t *testing.T) {
 	t.Parallel()
 	m := newMount(t, "auto")
@@ -21,6 +22,9 @@ func TestMainPath(t *testing.T) {
 	s, err := m.daemon.Status(m.ctx)
 	check(t, err)
 	t.Logf("writes: %s, segments: %v", s.Writes, s.Segments)
+	if s.Writes != "writeback" {
+		t.Errorf(`writes = "auto" gives %s; want writeback`, s.Writes)
+	}
 	if s.Segments["remote"] != 3 {
 		t.Errorf("segments by state: %v; want 3 remote", s.Segments)
 	}
