@@ -244,7 +244,8 @@ func TestTooLargeForTheStore(t *testing.T) {
 		if logs < 10 || logs > 40 || others > 4 {
 			t.Errorf("the segment was sent %d times in an hour, and what belongs to it %d times", logs, others)
 		}
-		if s := w.b.Status(); !s.Stalled || !strings.Contains(s.StalledWhy, "too large") {
+		size := fmt.Sprintf("(it has %d bytes)", segmentSize)
+		if s := w.b.Status(); !s.Stalled || !strings.Contains(s.StalledWhy, "too large") || !strings.Contains(s.StalledWhy, size) {
 			t.Errorf("%+v", s)
 		}
 		if n := w.b.uploader.outage.failures; n != 0 {

@@ -35,6 +35,13 @@ func read(t *testing.T, s objstore.Store, key string, off, n int64) ([]byte, err
 	return io.ReadAll(r)
 }
 
+// slowDown answers with the code of an outage; only its message asks for fewer requests.
+func slowDown(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Content-Type", "application/xml")
+	w.WriteHeader(http.StatusServiceUnavailable)
+	fmt.Fprint(w, "<Error><Code>ServiceUnavailable</Code><Message>Slow Down</Message></Error>")
+}
+
 // TestFaults: those of any store over HTTP, and what S3 says.
 func TestFaults(t *testing.T) {
 	srv := s3test.Start(t)
@@ -55,6 +62,8 @@ func TestFaults(t *testing.T) {
 	archived.Words = "restore the object"
 	subject.CheckFaults(t, archived,
 		code(503, "SlowDown", objstore.ErrThrottled, "retry", "put get"),
+		code(503, "ServiceUnavailable", objstore.ErrTransient, "retry", "put get"),
+		proxytest.Row{Name: "503_ServiceUnavailable_Slow_Down", Do: proxytest.Doing(slowDown), Want: objstore.ErrThrottled, Class: "retry", Ops: "put get list delete"},
 		code(500, "InternalError", objstore.ErrTransient, "retry", "put get"),
 		code(400, "RequestTimeout", objstore.ErrTransient, "retry", "put get"),
 		code(404, "", objstore.ErrTransient, "retry", ""),

@@ -67,3 +67,22 @@ func TestRights(t *testing.T) {
 		t.Errorf("%v, %q", err, m.Keys())
 	}
 }
+
+// The capabilities that the docs name for a key of Backblaze B2 stand for exactly the actions that TestRights tries.
+func TestRightsOfB2(t *testing.T) {
+	actionOf := map[string]string{
+		"listFiles": "s3:ListBucket", "readFiles": "s3:GetObject", "writeFiles": "s3:PutObject", "deleteFiles": "s3:DeleteObject",
+	}
+	text, err := os.ReadFile("../../docs/stores.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, m := range regexp.MustCompile("`([a-z]+Files)`").FindAllStringSubmatch(string(text), -1) {
+		got = append(got, actionOf[m[1]])
+	}
+	slices.Sort(got)
+	if want := slices.Sorted(slices.Values(policy(t))); !slices.Equal(got, want) {
+		t.Errorf("the capabilities allow %q, want %q", got, want)
+	}
+}
