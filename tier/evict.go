@@ -13,7 +13,6 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Why a segment stays local.
@@ -31,13 +30,6 @@ const (
 	ReasonAway       layout.Reason = "the store does not answer"
 	ReasonArchived   layout.Reason = "its object is in an archive class"
 )
-
-// Refused says why a step was not taken. It is no failure.
-type Refused struct{ Reason layout.Reason }
-
-func (r *Refused) Error() string { return "refused: " + string(r.Reason) }
-
-func refuse(r layout.Reason) error { return &Refused{r} }
 
 // Evictable says why a segment of the partition must stay local now; empty: it
 // may go. The catalog's part only: links and changes are looked at by Evict.
@@ -91,22 +83,6 @@ func (p *Partition) Evictable(start uint64, bounds layout.Bounds) layout.Reason 
 		return ReasonArchived
 	}
 	return bounds.Evictable(name, next.start)
-}
-
-// sealed is the part of Evictable that other files' locks are not needed for.
-func (p *Partition) sealed(start uint64, bounds layout.Bounds) layout.Reason {
-	p.v.mu.RLock()
-	defer p.v.mu.RUnlock()
-	i, ok := p.find(start)
-	switch {
-	case p.reason != "":
-		return p.reason
-	case !ok:
-		return ReasonGone
-	case i+1 >= len(p.segments):
-		return ReasonActive
-	}
-	return bounds.Evictable(p.name, p.segments[i+1].start)
 }
 
 // Evict drops the local copy of an uploaded segment, if every condition holds: it
@@ -173,68 +149,25 @@ func (v *Volume) Evict(ctx context.Context, p *Partition, s Segment) error {
 	return nil
 }
 
-// halfway reports whether the file stopped between local and remote, with nobody
-// at work on it. The caller holds mu.
-func (f *File) halfway() bool {
-	return f.state == Leaving && !f.moving().evicting || f.state == Filling && f.moving().fill == nil
-}
-
-// keepWhole asks the store for the object of a file that stopped half way, if the inode
-// may still have all bytes. It fails with a [*Refused] if they are the last copy: then
-// they are the segment's local file again, and the next eviction sees what is lost.
-func (v *Volume) keepWhole(ctx context.Context, f *File, fd int) error {
-	f.mu.RLock()
-	rec, state := f.rec, f.state
-	f.mu.RUnlock()
+// mayGo says, before the store is asked, why the segment must stay all the same.
+func (v *Volume) mayGo(p *Partition, s Segment, bounds layout.Bounds, fd int) error {
+	if reason := p.Evictable(s.Start, bounds); reason != "" {
+		return refuse(reason)
+	}
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
-		return sys.PathError("stat", "", err)
+		return sys.PathError("stat", s.Name(), err)
 	}
-	if st.Size != rec.Size {
-		return nil
+	if st.Nlink > 1 {
+		return refuse(ReasonLinked)
 	}
-	kept, err := v.askStore(ctx, rec)
-	why := ReasonLost
-	if errors.Is(err, objstore.ErrArchived) {
-		why, err = ReasonArchived, nil
+	if s.Record.Shared() && v.renew.Load() {
+		return refuse(ReasonRenewing)
 	}
-	if kept || err != nil {
-		return err
+	if v.mayHold(s.File) && !v.canFlush(s.File) {
+		return refuse(ReasonUnsent)
 	}
-	if state == Filling {
-		if whole, err := hasBytes(ctx, fd, rec); !whole || err != nil {
-			return err // nothing is left that an object could be made of
-		}
-		if err := v.Rehydrate(ctx, f); err != nil {
-			return err
-		}
-		return refuse(why)
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.state != Leaving || f.moving().evicting {
-		return refuse(ReasonChanged)
-	}
-	if err := v.stay(f); err != nil {
-		return err
-	}
-	return refuse(why)
-}
-
-// finish takes a file that stopped half way on to its end: it is remote.
-func (v *Volume) finish(f *File, fd int) error {
-	defer v.changed(f.handle)
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if !f.halfway() {
-		return refuse(ReasonChanged)
-	}
-	for _, l := range f.links {
-		if err := v.step("evict:dirsync", func() error { return v.syncDir(l.dir) }); err != nil {
-			return err
-		}
-	}
-	return v.empty("evict", f, fd)
+	return nil
 }
 
 // leave renames the segment's file, under its lock and after all conditions were
@@ -301,6 +234,79 @@ func (f *File) stays(home link, fd int, mtime unix.Timespec) layout.Reason {
 		return ReasonChanged
 	}
 	return ""
+}
+
+// sealed is the part of Evictable that other files' locks are not needed for.
+func (p *Partition) sealed(start uint64, bounds layout.Bounds) layout.Reason {
+	p.v.mu.RLock()
+	defer p.v.mu.RUnlock()
+	i, ok := p.find(start)
+	switch {
+	case p.reason != "":
+		return p.reason
+	case !ok:
+		return ReasonGone
+	case i+1 >= len(p.segments):
+		return ReasonActive
+	}
+	return bounds.Evictable(p.name, p.segments[i+1].start)
+}
+
+// Where the kernel writes back, it may hold what write(2) put into an uploaded segment just
+// before that is evicted. Once the inode is empty, such bytes could be put nowhere without the
+// store, and would be lost if that is away. So an eviction asks for them while the segment is
+// leaving: its name is the remote one, its bytes are still there.
+//
+//  1. The kernel forgets the file's attributes. From here on it asks before each write(2), and
+//     that question brings a leaving file back, as it does a remote one.
+//  2. The kernel sends what it has taken until then, by an fsync through the mount. A WRITE
+//     that comes brings the file back, too, and the eviction finds it changed.
+//
+// Only a file that nobody has open for writing needs none of this: the kernel sent all of it
+// at the last close. Brokers hold all of their segments open for writing.
+//
+// What is left is a thread that was let into write(2) before the first step and does not get
+// as far as the file's lock before the second has ended. Its bytes come to a remote segment.
+
+// lastWrites has the kernel send what it holds of a file that is leaving, and fails with a
+// [*Refused] if it may still hold something; fd is any descriptor of the file. The caller holds
+// no lock: what comes takes the file's.
+func (v *Volume) lastWrites(ctx context.Context, p *Partition, s Segment, fd int) error {
+	if !v.mayHold(s.File) {
+		return nil
+	}
+	return v.point("evict:flush", func() error {
+		v.mu.RLock()
+		forget := v.onLeave
+		v.mu.RUnlock()
+		if forget != nil && !forget(s.File.handle) {
+			return refuse(ReasonUnsent)
+		}
+		now := v.ticks.next()
+		return v.flush(ctx, s.File, fd, join(p.Path(), s.Name()), func() bool { return s.File.unsent(now) })
+	})
+}
+
+// mayHold reports whether the kernel may hold writes into a file that is sealed and synced.
+func (v *Volume) mayHold(f *File) bool { return v.opt.Writeback && f.Writable() }
+
+// OnLeave names the function that makes the kernel forget the attributes of an inode before it
+// returns; false: it cannot be told any more. It is called with no lock held.
+func (v *Volume) OnLeave(f func(handle.Handle) bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.onLeave = f
+}
+
+// comeBack undoes leave, unless a write has done so.
+func (v *Volume) comeBack(f *File) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.transfer().evicting = false
+	if f.state != Leaving {
+		return nil
+	}
+	return v.stay(f)
 }
 
 // emptyLeaving frees the bytes of a file that is leaving. Taking the lock waits

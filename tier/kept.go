@@ -14,7 +14,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -211,27 +210,6 @@ func (v *Volume) hasObject(ctx context.Context, o source.Object) (bool, error) {
 	}
 	v.log.Warn("an object is not what its record says", "object", o.Key, "bytes", o.Size, "found", info.Size, "err", err)
 	return false, nil
-}
-
-// mayGo says, before the store is asked, why the segment must stay all the same.
-func (v *Volume) mayGo(p *Partition, s Segment, bounds layout.Bounds, fd int) error {
-	if reason := p.Evictable(s.Start, bounds); reason != "" {
-		return refuse(reason)
-	}
-	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil {
-		return sys.PathError("stat", s.Name(), err)
-	}
-	if st.Nlink > 1 {
-		return refuse(ReasonLinked)
-	}
-	if s.Record.Shared() && v.renew.Load() {
-		return refuse(ReasonRenewing)
-	}
-	if v.mayHold(s.File) && !v.canFlush(s.File) {
-		return refuse(ReasonUnsent)
-	}
-	return nil
 }
 
 // hasBytes reports whether a file holds exactly the bytes of a record.

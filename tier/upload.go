@@ -4,16 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash"
-	"hash/crc32"
-	"io"
 	"maps"
 	"slices"
 	"strconv"
-	"time"
 
-	"github.com/minio/crc64nvme"
-	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
@@ -22,7 +16,6 @@ import (
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // Why a segment is not uploaded.
@@ -91,106 +84,48 @@ func (v *Volume) Prepare(ctx context.Context, p *Partition, s Segment) (*Upload,
 	return proof.Begin()
 }
 
-// roomForIntent fails with ENOSPC where the intent would, before the segment is
-// read for nothing: there is neither room on the disk nor in the reserve.
-func (v *Volume) roomForIntent() error {
-	return sys.PathError("write", source.StateDir+"/intents", v.reserve.RoomForStep())
-}
-
-// openLog opens the segment and makes it durable: not every broker does.
-func (u *Upload) openLog() (int, error) {
-	fd, err := u.file.open(unix.O_RDONLY)
-	if err != nil {
-		return -1, err
+// Begin mints what names the segment's objects and writes the intent. However it
+// ends, the proof is used up. It fails with a [*Refused] when the segment or a file
+// beside it is not what was proved: it may be proved again.
+func (p *Proof) Begin() (_ *Upload, err error) {
+	u := p.u
+	defer func() {
+		if err != nil {
+			u.Close()
+		}
+	}()
+	if reason := u.barred(); reason != "" {
+		return nil, refuse(reason)
 	}
-	u.fds = append(u.fds, fd)
-	return fd, u.v.point("upload:fsync", func() error { return sys.PathError("fsync", u.home.name, unix.Fsync(fd)) })
-}
-
-// prove walks the segment once and computes all that is known of its bytes.
-func (u *Upload) prove(ctx context.Context, fd int, s Segment) error {
-	rules := u.v.Broker()
-	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil {
-		return sys.PathError("stat", u.home.name, err)
+	if changes, idle := u.file.changesIfIdle(); !idle || changes != u.changes {
+		return nil, refuse(ReasonChanged)
 	}
-	if st.Size > maxObject {
-		return refuse(ReasonTooLarge)
-	}
-	// A time ahead of the clock is no sign of a write just now.
-	if age := time.Since(time.Unix(st.Mtim.Unix())); age >= 0 && age < rules.QuietTime() {
-		return refuse(ReasonWriting)
-	}
-	if st.Size == 0 {
-		return u.noteEmpty()
-	}
-	u.cold = sys.FindCold(fd, st.Size)
-	sums := newSums()
-	index := u.proveIndex(st.Size)
-	r := io.TeeReader(sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, st.Size)), sums)
-	sum, err := segment.Walk(r, st.Size, s.Start, rules.Format(), index.See)
-	switch {
-	case ctx.Err() != nil:
-		return ctx.Err()
-	case errors.Is(err, unix.EIO):
-		return err
-	case u.file.changes.Load() != u.changes:
-		return refuse(ReasonWriting)
+	switch beside, err := u.lookBeside(u.Record.Start); {
 	case err != nil:
-		return u.takeAsItIs(ctx, fd, st.Size, s, err)
+		return nil, err
+	case !slices.Equal(beside, p.beside):
+		return nil, refuse(ReasonChanged)
 	}
-	if why := rules.Follows(sum.End, s.Next, u.anchored); why != "" {
-		if err := u.doubt(s); err != nil {
-			return err
-		}
-		u.Odd = &NotWhole{fmt.Errorf("%s: it ends at offset %d, the next segment starts at %d", why, sum.End, s.Next)}
+	if u.Record.Incarnation, err = u.p.ensureIncarnation(); err != nil {
+		return nil, err
 	}
-	u.old = sum.Old
-	u.Record = marker.Record{
-		Start: s.Start, End: sum.End, Size: st.Size,
-		FirstTimestamp: sum.FirstTimestamp, MaxTimestamp: sum.MaxTimestamp,
-		LogHash: sums.xx.Sum128().Bytes(),
-	}
-	u.useIndex(index)
-	return u.addObjects(fd, sums)
+	return u, u.intend()
 }
 
-// addObjects adds the object of the files beside the segment, if there are any, and then the segment itself.
-func (u *Upload) addObjects(fd int, sums *sums) error {
-	if len(u.beside) > 0 {
-		content, size, err := source.NewSide(u.beside)
-		if err != nil {
-			return err
-		}
-		body, err := objstore.NewBody(content, size)
-		if err != nil {
-			return err
-		}
-		u.Record.Flags |= marker.FlagSide
-		u.Objects = append(u.Objects, UploadObject{Body: body, suffix: source.SideSuffix})
+// intend names the upload and writes its intent.
+func (u *Upload) intend() error {
+	if err := u.mint(); err != nil {
+		return err
 	}
-	crc32c := sums.crc32c.Sum32()
-	u.Objects = append(u.Objects, UploadObject{
-		Log: true, suffix: source.LogSuffix,
-		Body: objstore.Body{R: sys.Reader(fd), Size: u.Record.Size, CRC64NVME: sums.crc.Sum64(), CRC32C: &crc32c},
+	if err := u.v.refuseBefore(formOfUpload(u.Record, u.old)); err != nil {
+		return err
+	}
+	if err := u.name(); err != nil {
+		return err
+	}
+	return u.v.step("upload:intent", func() error {
+		return marker.Write(u.v.dirs.intents, source.UploadFile(u.Record), u.Record)
 	})
-	return nil
-}
-
-type sums struct {
-	xx     *xxh3.Hasher
-	crc    hash.Hash64
-	crc32c hash.Hash32
-}
-
-func newSums() *sums {
-	return &sums{xx: xxh3.New(), crc: crc64nvme.New(), crc32c: crc32.New(crc32.MakeTable(crc32.Castagnoli))}
-}
-
-func (s *sums) Write(p []byte) (int, error) {
-	_, _ = s.xx.Write(p) // hashes do not fail
-	_, _ = s.crc32c.Write(p)
-	return s.crc.Write(p)
 }
 
 // name gives each object its key, and the segment's own its metadata.

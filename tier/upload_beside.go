@@ -6,10 +6,69 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/segment"
 )
+
+// besideFile tells whether a file beside a segment is still the one that was read.
+type besideFile struct {
+	suffix       string
+	inode        uint64
+	size         int64
+	mtime, ctime unix.Timespec
+}
+
+// lookBeside notes which files are beside the segment, and fails with a [*Refused]
+// while one is being written.
+func (u *Upload) lookBeside(start uint64) (found []besideFile, err error) {
+	dir, err := u.v.openDir(u.p.dir)
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(dir)
+	for _, suffix := range u.v.Broker().SideSuffixes() {
+		f, there, err := u.v.lookBesideFile(dir, segment.Stem(start), suffix)
+		if err != nil {
+			return nil, err
+		}
+		if there {
+			found = append(found, f)
+		}
+	}
+	return found, nil
+}
+
+func (v *Volume) lookBesideFile(dir int, stem, suffix string) (f besideFile, there bool, err error) {
+	var st unix.Stat_t
+	err = sys.Stat(dir, stem+suffix, &st)
+	if errors.Is(err, unix.ENOENT) {
+		return f, false, nil
+	}
+	if err != nil {
+		return f, false, err
+	}
+	dirty, err := v.dirty(dir, stem+suffix)
+	if err != nil {
+		return f, false, err
+	}
+	if dirty {
+		return f, false, refuse(ReasonSideFile)
+	}
+	return besideFile{suffix, st.Ino, st.Size, st.Mtim, st.Ctim}, true, nil
+}
+
+// dirty reports whether a file was written through the mount since its last fsync
+// or close, or is being written now.
+func (v *Volume) dirty(dir int, name string) (bool, error) {
+	h, err := handle.At(dir, name)
+	if err != nil {
+		return false, err
+	}
+	f := v.known(h)
+	return f != nil && (f.dirty.Load() || f.mutating.Load() > 0), nil
+}
 
 // openBeside opens the files beside the segment.
 func (u *Upload) openBeside(s Segment) error {

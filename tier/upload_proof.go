@@ -1,17 +1,25 @@
 package tier
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"fmt"
+	"hash"
+	"hash/crc32"
+	"io"
 	"slices"
+	"time"
 
+	"github.com/minio/crc64nvme"
+	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -75,50 +83,6 @@ func (v *Volume) Prove(ctx context.Context, p *Partition, s Segment) (_ *Proof, 
 	return &Proof{u, beside}, nil
 }
 
-// Begin mints what names the segment's objects and writes the intent. However it
-// ends, the proof is used up. It fails with a [*Refused] when the segment or a file
-// beside it is not what was proved: it may be proved again.
-func (p *Proof) Begin() (_ *Upload, err error) {
-	u := p.u
-	defer func() {
-		if err != nil {
-			u.Close()
-		}
-	}()
-	if reason := u.barred(); reason != "" {
-		return nil, refuse(reason)
-	}
-	if changes, idle := u.file.changesIfIdle(); !idle || changes != u.changes {
-		return nil, refuse(ReasonChanged)
-	}
-	switch beside, err := u.lookBeside(u.Record.Start); {
-	case err != nil:
-		return nil, err
-	case !slices.Equal(beside, p.beside):
-		return nil, refuse(ReasonChanged)
-	}
-	if u.Record.Incarnation, err = u.p.ensureIncarnation(); err != nil {
-		return nil, err
-	}
-	return u, u.intend()
-}
-
-// intend names the upload and writes its intent.
-func (u *Upload) intend() error {
-	if err := u.mint(); err != nil {
-		return err
-	}
-	if err := u.v.refuseBefore(formOfUpload(u.Record, u.old)); err != nil {
-		return err
-	}
-	if err := u.name(); err != nil {
-		return err
-	}
-	return u.v.step("upload:intent", func() error {
-		return marker.Write(u.v.dirs.intents, source.UploadFile(u.Record), u.Record)
-	})
-}
-
 // Close gives the descriptors of a proof back that Begin was not called for.
 func (p *Proof) Close() { p.u.Close() }
 
@@ -131,6 +95,12 @@ func (u *Upload) barred() layout.Reason {
 		return ReasonUploaded
 	}
 	return ""
+}
+
+// roomForIntent fails with ENOSPC where the intent would, before the segment is
+// read for nothing: there is neither room on the disk nor in the reserve.
+func (v *Volume) roomForIntent() error {
+	return sys.PathError("write", source.StateDir+"/intents", v.reserve.RoomForStep())
 }
 
 // placeForRecord fails with a [*Refused] if the record could not be written where it
@@ -152,62 +122,139 @@ func (u *Upload) placeForRecord() error {
 	return err
 }
 
-// besideFile tells whether a file beside a segment is still the one that was read.
-type besideFile struct {
-	suffix       string
-	inode        uint64
-	size         int64
-	mtime, ctime unix.Timespec
-}
-
-// lookBeside notes which files are beside the segment, and fails with a [*Refused]
-// while one is being written.
-func (u *Upload) lookBeside(start uint64) (found []besideFile, err error) {
-	dir, err := u.v.openDir(u.p.dir)
+// openLog opens the segment and makes it durable: not every broker does.
+func (u *Upload) openLog() (int, error) {
+	fd, err := u.file.open(unix.O_RDONLY)
 	if err != nil {
-		return nil, err
+		return -1, err
 	}
-	defer unix.Close(dir)
-	for _, suffix := range u.v.Broker().SideSuffixes() {
-		f, there, err := u.v.lookBesideFile(dir, segment.Stem(start), suffix)
-		if err != nil {
-			return nil, err
-		}
-		if there {
-			found = append(found, f)
-		}
-	}
-	return found, nil
+	u.fds = append(u.fds, fd)
+	return fd, u.v.point("upload:fsync", func() error { return sys.PathError("fsync", u.home.name, unix.Fsync(fd)) })
 }
 
-func (v *Volume) lookBesideFile(dir int, stem, suffix string) (f besideFile, there bool, err error) {
+// prove walks the segment once and computes all that is known of its bytes.
+func (u *Upload) prove(ctx context.Context, fd int, s Segment) error {
+	rules := u.v.Broker()
 	var st unix.Stat_t
-	err = sys.Stat(dir, stem+suffix, &st)
-	if errors.Is(err, unix.ENOENT) {
-		return f, false, nil
+	if err := unix.Fstat(fd, &st); err != nil {
+		return sys.PathError("stat", u.home.name, err)
 	}
-	if err != nil {
-		return f, false, err
+	if st.Size > maxObject {
+		return refuse(ReasonTooLarge)
 	}
-	dirty, err := v.dirty(dir, stem+suffix)
-	if err != nil {
-		return f, false, err
+	// A time ahead of the clock is no sign of a write just now.
+	if age := time.Since(time.Unix(st.Mtim.Unix())); age >= 0 && age < rules.QuietTime() {
+		return refuse(ReasonWriting)
 	}
-	if dirty {
-		return f, false, refuse(ReasonSideFile)
+	if st.Size == 0 {
+		return u.noteEmpty()
 	}
-	return besideFile{suffix, st.Ino, st.Size, st.Mtim, st.Ctim}, true, nil
+	u.cold = sys.FindCold(fd, st.Size)
+	sums := newSums()
+	index := u.proveIndex(st.Size)
+	r := io.TeeReader(sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, st.Size)), sums)
+	sum, err := segment.Walk(r, st.Size, s.Start, rules.Format(), index.See)
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case errors.Is(err, unix.EIO):
+		return err
+	case u.file.changes.Load() != u.changes:
+		return refuse(ReasonWriting)
+	case err != nil:
+		return u.takeAsItIs(ctx, fd, st.Size, s, err)
+	}
+	if why := rules.Follows(sum.End, s.Next, u.anchored); why != "" {
+		if err := u.doubt(s); err != nil {
+			return err
+		}
+		u.Odd = &NotWhole{fmt.Errorf("%s: it ends at offset %d, the next segment starts at %d", why, sum.End, s.Next)}
+	}
+	u.old = sum.Old
+	u.Record = marker.Record{
+		Start: s.Start, End: sum.End, Size: st.Size,
+		FirstTimestamp: sum.FirstTimestamp, MaxTimestamp: sum.MaxTimestamp,
+		LogHash: sums.xx.Sum128().Bytes(),
+	}
+	u.useIndex(index)
+	return u.addObjects(fd, sums)
 }
 
-// dirty reports whether a file was written through the mount since its last fsync
-// or close, or is being written now.
-func (v *Volume) dirty(dir int, name string) (bool, error) {
-	h, err := handle.At(dir, name)
-	if err != nil {
-		return false, err
+// addObjects adds the object of the files beside the segment, if there are any, and then the segment itself.
+func (u *Upload) addObjects(fd int, sums *sums) error {
+	if len(u.beside) > 0 {
+		content, size, err := source.NewSide(u.beside)
+		if err != nil {
+			return err
+		}
+		body, err := objstore.NewBody(content, size)
+		if err != nil {
+			return err
+		}
+		u.Record.Flags |= marker.FlagSide
+		u.Objects = append(u.Objects, UploadObject{Body: body, suffix: source.SideSuffix})
 	}
-	f := v.known(h)
-	return f != nil && (f.dirty.Load() || f.mutating.Load() > 0), nil
+	crc32c := sums.crc32c.Sum32()
+	u.Objects = append(u.Objects, UploadObject{
+		Log: true, suffix: source.LogSuffix,
+		Body: objstore.Body{R: sys.Reader(fd), Size: u.Record.Size, CRC64NVME: sums.crc.Sum64(), CRC32C: &crc32c},
+	})
+	return nil
+}
+
+type sums struct {
+	xx     *xxh3.Hasher
+	crc    hash.Hash64
+	crc32c hash.Hash32
+}
+
+func newSums() *sums {
+	return &sums{xx: xxh3.New(), crc: crc64nvme.New(), crc32c: crc32.New(crc32.MakeTable(crc32.Castagnoli))}
+}
+
+func (s *sums) Write(p []byte) (int, error) {
+	_, _ = s.xx.Write(p) // hashes do not fail
+	_, _ = s.crc32c.Write(p)
+	return s.crc.Write(p)
+}
+
+// A segment that is not what its broker writes must not keep all behind it local. One without a byte needs no object. One whose
+// bytes do not prove themselves gets sums of its own, among the files beside it, and is uploaded as it is.
+
+// takeAsItIs prepares the upload of a segment whose bytes do not prove themselves.
+func (u *Upload) takeAsItIs(ctx context.Context, fd int, size int64, s Segment, why error) error {
+	if err := u.doubt(s); err != nil {
+		return err
+	}
+	sums, blocks := newSums(), new(segment.SumsWriter)
+	r := sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, size))
+	n, err := io.CopyBuffer(io.MultiWriter(sums, blocks), r, make([]byte, 1<<20))
+	switch {
+	case err != nil:
+		return err
+	case n != size || u.file.changes.Load() != u.changes:
+		return refuse(ReasonWriting)
+	}
+	u.Odd = &NotWhole{why}
+	u.Record = marker.Record{
+		Flags: marker.FlagSums, Start: s.Start, End: s.Next - 1, Size: size, LogHash: sums.xx.Sum128().Bytes(),
+	}
+	raw := blocks.Marshal(u.Record.LogHash)
+	// The record counts no index, so the sums are in front.
+	u.beside = slices.Insert(u.beside, 0, source.SideFile{Suffix: source.SumsSuffix, Size: int64(len(raw)), R: bytes.NewReader(raw)})
+	return u.addObjects(fd, sums)
+}
+
+// Odd says in what way a segment is not what its broker writes, though an object has it as it is; empty: in none.
+func (s Segment) Odd() layout.Reason {
+	switch {
+	case !held(s.State):
+	case s.Record.Flags&marker.FlagSums != 0:
+		return ReasonNotWhole
+	case !s.Active && s.Record.End >= s.Next:
+		return layout.Overlap
+	}
+	return ""
 }
 
 // entry changes what the catalog knows of the segment, if it is still there.

@@ -285,6 +285,13 @@ func (v *Volume) point(name string, do func() error) error {
 	return nil
 }
 
+// Refused says why a step was not taken. It is no failure.
+type Refused struct{ Reason layout.Reason }
+
+func (r *Refused) Error() string { return "refused: " + string(r.Reason) }
+
+func refuse(r layout.Reason) error { return &Refused{r} }
+
 // FileOf returns the file of an inode, with a reference that the caller releases.
 // One that was unlinked while it was remote, in this life of the volume or in an
 // earlier one, still has its bytes, as long as somebody has it open.

@@ -22,6 +22,27 @@ const (
 	ReasonTurn           layout.Reason = "left to another volume for some minutes"
 )
 
+// finish handles the result of an upload and refreshes its partition.
+func (u *uploader) finish(ctx context.Context, r result) {
+	u.b.opt.Metrics.Running(-1)
+	u.mu.Lock()
+	u.running--
+	r.l.busy = false
+	keep := r.store && ctx.Err() == nil && u.interrupted < maxInterrupted
+	if keep {
+		r.l.interrupted = r.a
+		u.interrupted++
+	}
+	u.mu.Unlock()
+	u.nextProof = r.next
+	if r.store && !keep {
+		u.abort(r.a)
+	}
+	u.applyResult(ctx, r)
+	u.refresh(r.l.p, false)
+	u.changed.fire()
+}
+
 // applyResult updates the lane and the state of the outage after an upload has ended.
 func (u *uploader) applyResult(ctx context.Context, r result) {
 	var refused *tier.Refused

@@ -2,6 +2,7 @@ package upload
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/reserve"
@@ -28,6 +29,23 @@ type Rule struct {
 	// Size in bytes that the topic's segments may take locally, each partition an
 	// equal share; Unlimited: any. The active segment counts, but never goes.
 	Size int64
+}
+
+// recalledTime is how long what BringBack brought back stays local, whatever retention says.
+const recalledTime = 24 * time.Hour
+
+// withoutRecalled leaves out the segments that retention must not evict yet because somebody has just brought them back.
+// until is when the first of them may go; zero: there is none. It changes segs.
+func withoutRecalled(segs []tier.Segment, now time.Time) (rest []tier.Segment, until time.Time) {
+	rest = slices.DeleteFunc(segs, func(s tier.Segment) bool {
+		at := s.File.Recalled()
+		if at.IsZero() || !now.Before(at.Add(recalledTime)) {
+			return false
+		}
+		until = earlier(until, at.Add(recalledTime))
+		return true
+	})
+	return rest, until
 }
 
 // surplus returns how many of a partition's segments, from the oldest, retention

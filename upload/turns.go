@@ -44,30 +44,6 @@ func (b *Background) announce(ctx context.Context) {
 	}
 }
 
-// turnOf is when the turn comes of this volume to upload a segment that other volumes have, too. It is in the past if there are none.
-func (u *uploader) turnOf(p *tier.Partition, s tier.Segment) time.Time {
-	turn := u.b.opt.Volume.Turn(p, s)
-	if turn == 0 {
-		return time.Time{}
-	}
-	use, err := s.File.Usage()
-	if err != nil || use.Modified.After(time.Now()) {
-		return time.Time{}
-	}
-	return use.Modified.Add(turn)
-}
-
-// isEarly reports until when a new segment is left to the other volumes that have it; zero: its upload can begin.
-func (u *uploader) isEarly(a *attempt) (until time.Time) {
-	if a.hurries || a.upload != nil || a.proved != nil || a.proof != nil {
-		return time.Time{}
-	}
-	if until = u.turnOf(a.p, a.s); !until.After(time.Now()) {
-		return time.Time{}
-	}
-	return until
-}
-
 // awaitTurn puts a segment behind all others of its partition until this volume's turn comes to upload it.
 func (l *lane) awaitTurn(a *attempt, until time.Time) {
 	l.reject(a.s, a.changes, ReasonTurn, true)

@@ -274,24 +274,3 @@ func (u *uploader) start(ctx context.Context, l *lane) {
 		u.results <- u.runAttempt(ctx, l, a)
 	}()
 }
-
-// finish handles the result of an upload and refreshes its partition.
-func (u *uploader) finish(ctx context.Context, r result) {
-	u.b.opt.Metrics.Running(-1)
-	u.mu.Lock()
-	u.running--
-	r.l.busy = false
-	keep := r.store && ctx.Err() == nil && u.interrupted < maxInterrupted
-	if keep {
-		r.l.interrupted = r.a
-		u.interrupted++
-	}
-	u.mu.Unlock()
-	u.nextProof = r.next
-	if r.store && !keep {
-		u.abort(r.a)
-	}
-	u.applyResult(ctx, r)
-	u.refresh(r.l.p, false)
-	u.changed.fire()
-}

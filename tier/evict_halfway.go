@@ -1,0 +1,93 @@
+package tier
+
+import (
+	"context"
+	"errors"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// halfway reports whether the file stopped between local and remote, with nobody
+// at work on it. The caller holds mu.
+func (f *File) halfway() bool {
+	return f.state == Leaving && !f.moving().evicting || f.state == Filling && f.moving().fill == nil
+}
+
+// finishHalfway takes a file that stopped half way on to its end. Its inode may have all bytes,
+// and the kernel, which outlives a daemon, more of them.
+func (v *Volume) finishHalfway(ctx context.Context, p *Partition, s Segment, fd int) error {
+	if err := v.keepWhole(ctx, s.File, fd); err != nil {
+		return err
+	}
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil {
+		return sys.PathError("stat", s.Name(), err)
+	}
+	if st.Size == s.Record.Size {
+		if err := v.lastWrites(ctx, p, s, fd); err != nil {
+			return err
+		}
+	}
+	return v.finish(s.File, fd)
+}
+
+// keepWhole asks the store for the object of a file that stopped half way, if the inode
+// may still have all bytes. It fails with a [*Refused] if they are the last copy: then
+// they are the segment's local file again, and the next eviction sees what is lost.
+func (v *Volume) keepWhole(ctx context.Context, f *File, fd int) error {
+	f.mu.RLock()
+	rec, state := f.rec, f.state
+	f.mu.RUnlock()
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil {
+		return sys.PathError("stat", "", err)
+	}
+	if st.Size != rec.Size {
+		return nil
+	}
+	kept, err := v.askStore(ctx, rec)
+	why := ReasonLost
+	if errors.Is(err, objstore.ErrArchived) {
+		why, err = ReasonArchived, nil
+	}
+	if kept || err != nil {
+		return err
+	}
+	if state == Filling {
+		if whole, err := hasBytes(ctx, fd, rec); !whole || err != nil {
+			return err // nothing is left that an object could be made of
+		}
+		if err := v.Rehydrate(ctx, f); err != nil {
+			return err
+		}
+		return refuse(why)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.state != Leaving || f.moving().evicting {
+		return refuse(ReasonChanged)
+	}
+	if err := v.stay(f); err != nil {
+		return err
+	}
+	return refuse(why)
+}
+
+// finish takes a file that stopped half way on to its end: it is remote.
+func (v *Volume) finish(f *File, fd int) error {
+	defer v.changed(f.handle)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.halfway() {
+		return refuse(ReasonChanged)
+	}
+	for _, l := range f.links {
+		if err := v.step("evict:dirsync", func() error { return v.syncDir(l.dir) }); err != nil {
+			return err
+		}
+	}
+	return v.empty("evict", f, fd)
+}
