@@ -15,6 +15,10 @@ type Planter interface {
 // PlantRequest says which partitions a broker is about to get.
 type PlantRequest struct {
 	Partitions []string `json:"partitions"` // names of their directories
+	// Topic stands in place of Partitions: a pattern for the topics of the partitions that are shared in the store.
+	Topic string `json:"topic,omitempty"`
+	// Number narrows Topic to one partition of each topic; nil: all.
+	Number *uint32 `json:"number,omitempty"`
 	// TopicIDs are Kafka's ids of topics, by their names, where the store has several.
 	TopicIDs map[string]string `json:"topic_ids,omitempty"`
 	DryRun   bool              `json:"dry_run,omitempty"` // only say what would be done
@@ -23,6 +27,8 @@ type PlantRequest struct {
 // PlantResult says what became of each partition.
 type PlantResult struct {
 	Partitions []Planted `json:"partitions"`
+	// Present are the partitions that match the request's Topic and that the broker has already.
+	Present []string `json:"present,omitempty"`
 }
 
 // Planted is one partition that was asked for.

@@ -16,13 +16,18 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/plant"
 	"github.com/tierfs/tierfs/internal/replica"
+	"github.com/tierfs/tierfs/layout"
 )
 
 // plantRequest is what `tierfs plant` is asked for.
 type plantRequest struct {
 	plan     string // path of a reassignment
 	names    []string
+	topic    string  // a pattern; "": none was given
+	number   *uint32 // of the partition; nil: all
 	topicIDs []string
 	dryRun   bool
 }
@@ -32,8 +37,9 @@ const maxPlanted = 1000
 
 func (p *program) plantCommand() *cobra.Command {
 	var what plantRequest
+	var number uint32
 	cmd := &cobra.Command{
-		Use:   "plant [--reassignment FILE] MOUNTPOINT [TOPIC-PARTITION...]",
+		Use:   "plant [--topic GLOB] [--partition N] [--reassignment FILE] MOUNTPOINT [TOPIC-PARTITION...]",
 		Short: "Give a Kafka broker partitions of others without their data, before it is assigned to them",
 		Long: `The broker then copies only what the store does not have yet, and is in sync within seconds. It has to run. Right after this command run
 
@@ -41,17 +47,57 @@ func (p *program) plantCommand() *cobra.Command {
 
 with the same plan. A partition that the broker has not opened when it is started again is taken back.
 
+--topic chooses among the partitions that other brokers share in the store, or among those of the plan. Those that the broker has are left as they are.
+
 The brokers that have the partitions now run on tierfs, too, in the same store, and share objects (store.share).`,
 		Args: between(1, 1+maxPlanted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			what.names = args[1:]
+			if cmd.Flags().Changed("partition") {
+				what.number = &number
+			}
+			if err := what.validate(); err != nil {
+				return usage(err)
+			}
 			return interruptible(cmd.Context(), func(ctx context.Context) error { return p.plant(ctx, args[0], what) })
 		},
 	}
 	cmd.Flags().StringVar(&what.plan, "reassignment", "", "the plan for kafka-reassign-partitions.sh: all partitions that this broker gets")
+	cmd.Flags().StringVar(&what.topic, "topic", "", `the partitions of topics that match, such as "orders-*"`)
+	cmd.Flags().Uint32Var(&number, "partition", 0, "with --topic or a plan: only partition `N` of each topic")
 	cmd.Flags().BoolVar(&what.dryRun, "dry-run", false, "only say what would be planted")
 	cmd.Flags().StringArrayVar(&what.topicIDs, "topic-id", nil, "TOPIC=ID, or @FILE with the output of kafka-topics.sh --describe; for topics that were deleted and made again")
 	return cmd
+}
+
+// validate returns an error unless the partitions are chosen in exactly one way.
+func (what plantRequest) validate() error {
+	switch named := len(what.names) > 0; {
+	case named && what.plan != "":
+		return errors.New("give either a plan or the names of partitions")
+	case named && (what.topic != "" || what.number != nil):
+		return errors.New("give either --topic and --partition, or the names of partitions")
+	case !named && what.plan == "" && what.topic == "":
+		return errors.New("say which partitions: --reassignment FILE, --topic GLOB with or without --partition N, or names such as orders-0")
+	}
+	return nil
+}
+
+// filter returns --topic and --partition as they were given, for messages.
+func (what plantRequest) filter() string {
+	var flags []string
+	if what.topic != "" {
+		flags = append(flags, fmt.Sprintf("--topic %q", what.topic))
+	}
+	if what.number != nil {
+		flags = append(flags, fmt.Sprintf("--partition %d", *what.number))
+	}
+	return strings.Join(flags, " ")
+}
+
+// partitionMatches reports whether a partition is chosen by --topic and --partition. Each of them may be missing.
+func partitionMatches(p layout.Partition, topic string, number *uint32) bool {
+	return (topic == "" || config.Match(topic, p.Topic)) && (number == nil || p.Number == fmt.Sprint(*number))
 }
 
 func (p *program) plant(ctx context.Context, point string, what plantRequest) error {
@@ -66,10 +112,16 @@ func (p *program) plant(ctx context.Context, point string, what plantRequest) er
 	if request.TopicIDs, _, err = readTopics(what.topicIDs); err != nil {
 		return usage(err)
 	}
-	if request.Partitions, err = what.partitions(point); err != nil {
+	if what.topic != "" && what.plan == "" { // only the daemon can ask the store
+		request.Topic, request.Number = what.topic, what.number
+		err = oneLogDir(point, map[string]string{what.topic: ""})
+	} else {
+		request.Partitions, err = what.partitions(point)
+	}
+	if err != nil {
 		return err
 	}
-	if len(request.Partitions) == 0 {
+	if request.Topic == "" && len(request.Partitions) == 0 {
 		fmt.Fprintln(p.stdout, "nothing to plant: the broker has all partitions that it gets by this plan")
 		return nil
 	}
@@ -77,6 +129,9 @@ func (p *program) plant(ctx context.Context, point string, what plantRequest) er
 	result, err := client.Plant(ctx, request, func(s admin.Progress) { showProgress(bar, s.Done, s.Total) })
 	if err = errors.Join(err, bar.Exit()); err != nil {
 		return err
+	}
+	if len(result.Partitions)+len(result.Present) == 0 {
+		return fmt.Errorf("%s: no partition that a living broker shares in the store matches %s; `tierfs status --topics` on the other brokers lists their topics", point, what.filter())
 	}
 	return p.tellPlanted(result, what)
 }
@@ -87,12 +142,7 @@ func (what plantRequest) partitions(point string) ([]string, error) {
 	for _, name := range what.names {
 		wanted[filepath.Base(name)] = ""
 	}
-	switch {
-	case what.plan != "" && len(wanted) > 0:
-		return nil, usage(errors.New("give either a plan or the names of partitions"))
-	case what.plan == "" && len(wanted) == 0:
-		return nil, usage(errors.New("say which partitions: --reassignment FILE, or names such as orders-0"))
-	case what.plan != "":
+	if what.plan != "" {
 		plan, err := readReassignment(what.plan)
 		if err != nil {
 			return nil, err
@@ -103,6 +153,13 @@ func (what plantRequest) partitions(point string) ([]string, error) {
 		}
 		if wanted = plan.forNode(node); len(wanted) == 0 {
 			return nil, fmt.Errorf("%s: the plan gives broker %s, whose log directory %s is, no partition", what.plan, node, point)
+		}
+		maps.DeleteFunc(wanted, func(name, _ string) bool {
+			dash := strings.LastIndexByte(name, '-')
+			return !partitionMatches(layout.Partition{Topic: name[:dash], Number: name[dash+1:]}, what.topic, what.number)
+		})
+		if len(wanted) == 0 {
+			return nil, fmt.Errorf("%s: no partition that the plan gives broker %s matches %s", what.plan, node, what.filter())
 		}
 		for name := range wanted { // replicas that stay
 			if _, err := os.Lstat(filepath.Join(point, name)); err == nil {
@@ -159,6 +216,9 @@ func (p *program) tellPlanted(result admin.PlantResult, what plantRequest) error
 			fmt.Fprintf(p.stdout, "not planted: %s: %s\n", one.Partition, one.Refused)
 		}
 	}
+	if len(result.Present) > 0 {
+		fmt.Fprintln(p.stdout, "the broker has already: "+strings.Join(result.Present, ", "))
+	}
 	if !what.dryRun && refused < len(result.Partitions) {
 		fmt.Fprintln(p.stdout, "next: `kafka-reassign-partitions.sh --execute` with the plan; a start of the broker before that takes back what was planted")
 	}
@@ -174,12 +234,11 @@ func (d *daemon) Plant(ctx context.Context, what admin.PlantRequest, progress fu
 	if err := d.volume.CanPlant(ctx); err != nil {
 		return result, fmt.Errorf("%s: %w", d.cfg.Mount.Mountpoint, err)
 	}
-	found, err := replica.Find(ctx, replica.Options{
-		Volume: d.volume, Store: d.access.checks, Prefix: d.cfg.Store.Prefix, SharePrefix: sharing(d.cfg).Prefix, TopicIDs: what.TopicIDs,
-	}, what.Partitions)
+	found, present, err := d.findReplicas(ctx, what)
 	if err != nil {
 		return result, err
 	}
+	result.Present = present
 	total, done := int64(0), atomic.Int64{}
 	for _, f := range found {
 		total += int64(f.Segments)
@@ -189,6 +248,9 @@ func (d *daemon) Plant(ctx context.Context, what admin.PlantRequest, progress fu
 		if one.Refused == "" && !what.DryRun {
 			if err := f.Plant(ctx, d.volume, func() { done.Add(1) }); ctx.Err() != nil {
 				return result, ctx.Err()
+			} else if what.Topic != "" && errors.Is(err, plant.ErrExists) { // the broker has made it meanwhile
+				result.Present = append(result.Present, f.Name)
+				continue
 			} else if err != nil {
 				one.Refused = err.Error()
 			}
@@ -197,4 +259,14 @@ func (d *daemon) Plant(ctx context.Context, what admin.PlantRequest, progress fu
 		result.Partitions = append(result.Partitions, one)
 	}
 	return result, nil
+}
+
+// findReplicas looks in the store for the partitions of a request. present are those that match its pattern and that the broker has.
+func (d *daemon) findReplicas(ctx context.Context, what admin.PlantRequest) (found []replica.Found, present []string, err error) {
+	o := replica.Options{Volume: d.volume, Store: d.access.checks, Prefix: d.cfg.Store.Prefix, SharePrefix: sharing(d.cfg).Prefix, TopicIDs: what.TopicIDs}
+	if what.Topic == "" {
+		found, err = replica.Find(ctx, o, what.Partitions)
+		return found, nil, err
+	}
+	return replica.FindMatching(ctx, o, func(p layout.Partition) bool { return partitionMatches(p, what.Topic, what.Number) })
 }

@@ -57,6 +57,11 @@ func ListPartitions(ctx context.Context, s objstore.Store, prefix, group string,
 	return all, nil
 }
 
+// SharedNames lists the directories of keys that a group of volumes has: one for each of Kafka's partitions, and the group's own. It asks at most once for each.
+func SharedNames(ctx context.Context, s objstore.Store, prefix, group string) ([]string, error) {
+	return directories(ctx, s, share.GroupDir(prefix, group), func(string) bool { return true })
+}
+
 func (all *Shared) list(ctx context.Context, s objstore.Store, below string) error {
 	return objstore.EachPage(ctx, s, below, func(page []objstore.Info) error {
 		for _, o := range page {

@@ -69,6 +69,11 @@ func Volumes(ctx context.Context, s objstore.Store, prefix string, progress func
 
 // VolumeNames lists what keys have between the prefix and the next slash, and what may be the name of a volume. It asks once for each name.
 func VolumeNames(ctx context.Context, s objstore.Store, prefix string) (names []string, err error) {
+	return directories(ctx, s, prefix, source.ValidName)
+}
+
+// directories lists the valid names that keys have between the prefix and the next slash. It does not page through the keys below such a name.
+func directories(ctx context.Context, s objstore.Store, prefix string, valid func(string) bool) (names []string, err error) {
 	below, after := "", ""
 	if prefix != "" {
 		below = prefix + "/"
@@ -80,7 +85,7 @@ func VolumeNames(ctx context.Context, s objstore.Store, prefix string) (names []
 		}
 		for _, o := range page.Objects {
 			name, _, nested := strings.Cut(strings.TrimPrefix(o.Key, below), "/")
-			if nested && source.ValidName(name) && (len(names) == 0 || names[len(names)-1] != name) {
+			if nested && valid(name) && (len(names) == 0 || names[len(names)-1] != name) {
 				names = append(names, name)
 			}
 		}

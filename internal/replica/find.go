@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/inventory"
 	"github.com/tierfs/tierfs/internal/plant"
 	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
@@ -40,6 +41,7 @@ type Found struct {
 
 	partition *inventory.Partition
 	shared    string
+	lives     bool // a living volume has it
 }
 
 // readers is how many volumes are read at once.
@@ -62,6 +64,31 @@ func Find(ctx context.Context, o Options, names []string) ([]Found, error) {
 		}
 	}
 	return out, nil
+}
+
+// FindMatching is Find for those of the group's shared partitions that are wanted. present names the ones that the volume has already. Partitions that no living volume has
+// are left out: the objects of a deleted topic stay for a while. The volume must be one that [tier.Volume.CanPlant].
+func FindMatching(ctx context.Context, o Options, wanted func(layout.Partition) bool) (found []Found, present []string, err error) {
+	names, err := inventory.SharedNames(ctx, o.Store, o.SharePrefix, o.Volume.ShareGroup())
+	if err != nil {
+		return nil, nil, err
+	}
+	var missing []string
+	for _, name := range names {
+		if p, why := o.Volume.Broker().Classify(name); why != "" || !wanted(p) {
+			continue
+		}
+		if _, ok := o.Volume.PartitionOf(name); ok {
+			present = append(present, name)
+		} else {
+			missing = append(missing, name)
+		}
+	}
+	if len(missing) == 0 {
+		return nil, present, nil
+	}
+	found, err = Find(ctx, o, missing)
+	return slices.DeleteFunc(found, func(f Found) bool { return !f.lives }), present, err
 }
 
 // copyOf is a partition as one living volume has it.
@@ -109,7 +136,7 @@ func (o Options) living(ctx context.Context, names []string, shared *inventory.S
 
 // choose takes the copy from which most can be planted, or says why none can be.
 func (o Options) choose(ctx context.Context, name string, all []copyOf) (Found, error) {
-	f := Found{Name: name}
+	f := Found{Name: name, lives: len(all) > 0}
 	if id := o.TopicIDs[topicOf(name)]; id != "" { // others are of a topic that was deleted
 		all = slices.DeleteFunc(all, func(c copyOf) bool { return c.topicID() != id })
 	}

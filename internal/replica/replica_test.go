@@ -2,13 +2,16 @@ package replica
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/replicatest"
 	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -83,6 +86,36 @@ func TestPlantListsOnePartition(t *testing.T) {
 	})
 	if _, f := find(t, s, nil); f.Refused != "" || f.Segments != 3 {
 		t.Errorf("%+v", f)
+	}
+}
+
+// A pattern does not find what a deleted topic has left in the store, and the search for names does not page through a partition's segments.
+func TestFindMatching(t *testing.T) {
+	s := sim.New(sim.Options{})
+	a := replicatest.New(t, s, "a", 3)
+	a.Upload()
+	a.Describe()
+	gone := source.SharedKey(replicatest.Prefix, replicatest.Group, "gone-0")
+	for i := range 5000 {
+		if err := s.Put(t.Context(), fmt.Sprintf("%s/%020d-%032x/%016x.log", gone, i, 1, 1), objstore.BytesBody(nil), objstore.PutOptions{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	b, _ := find(t, s, nil)
+	var pages atomic.Int64
+	s.SetHook(func(_ context.Context, op, key string) error {
+		if op == "list" && key+"gone-0" == gone {
+			pages.Add(1)
+		}
+		return nil
+	})
+	o := Options{Volume: b.Volume, Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix}
+	found, present, err := FindMatching(t.Context(), o, func(layout.Partition) bool { return true })
+	if err != nil || len(present) != 0 || len(found) != 1 || found[0].Name != replicatest.Partition || found[0].Segments != 3 {
+		t.Errorf("found %+v, present %q, %v", found, present, err)
+	}
+	if got := pages.Load(); got != 2 {
+		t.Errorf("%d pages are listed for the names of two partitions", got)
 	}
 }
 

@@ -1,0 +1,110 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// newClusterWorld is a world of a broker in a cluster, so that it shares its objects. It has orders-0, and further partitions with the same segments.
+func newClusterWorld(t *testing.T, node int, further ...string) *world {
+	t.Helper()
+	w := newWorld(t, 4)
+	w.write("meta.properties", fmt.Appendf(nil, "version=1\ncluster.id=cluster\nnode.id=%d\n", node))
+	w.write("orders-0/partition.metadata", []byte("version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ"))
+	w.write("orders-0/leader-epoch-checkpoint", []byte("0\n1\n0 0\n"))
+	checkpoint := fmt.Sprintf("0\n%d\norders 0 1000000\n", 1+len(further))
+	for _, name := range further {
+		if err := os.CopyFS(filepath.Join(w.source, name), os.DirFS(filepath.Join(w.source, "orders-0"))); err != nil {
+			t.Fatal(err)
+		}
+		dash := strings.LastIndexByte(name, '-')
+		checkpoint += fmt.Sprintf("%s %s 1000000\n", name[:dash], name[dash+1:])
+	}
+	w.write("recovery-point-offset-checkpoint", []byte(checkpoint))
+	w.write("replication-offset-checkpoint", []byte(checkpoint))
+	return w
+}
+
+// mountDescribed leaves a living mount whose sealed segments and manifests are all in the store.
+func (w *world) mountDescribed() {
+	w.t.Helper()
+	w.mount()
+	w.must("evict", "--all", w.source)
+	w.stop() // writes the manifests
+	w.mount()
+	w.must("evict", "--all", w.source) // waits until the volume is claimed
+}
+
+// TestPlant guards that a pattern, a number, a plan and names each plant the partitions that they choose and no others, and which of them fail.
+func TestPlant(t *testing.T) {
+	others := []string{"clicks-0", "clicks-1", "orders-1", "orders-10", "orders-eu-0", "orders-eu-1", "views-0", "views-1"}
+	from, w := newClusterWorld(t, 1, others...), newClusterWorld(t, 2)
+	from.mountDescribed()
+	w.store = from.store
+	w.mount()
+	lock, err := os.Create(filepath.Join(w.source, ".lock")) // a running broker keeps it open
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lock.Close()
+	plan := filepath.Join(t.TempDir(), "plan.json")
+	err = os.WriteFile(plan, []byte(`{"partitions":[{"topic":"views","partition":0,"replicas":[2]},{"topic":"views","partition":1,"replicas":[2]},`+
+		`{"topic":"clicks","partition":1,"replicas":[2]}]}`), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	const first = "/00000000000000000000.log"
+	var planted []string
+	for _, step := range []struct {
+		args   []string
+		code   int
+		says   string
+		plants []string
+	}{
+		{[]string{"--topic", "*", "--dry-run"}, 0, "views-1", nil},
+		{[]string{"--topic", "ordrs*"}, 1, `matches --topic "ordrs*"`, nil},
+		{[]string{"--topic", "orders", "--partition", "7"}, 1, `matches --topic "orders" --partition 7`, nil},
+		{[]string{"--topic", "orders", "--partition", "0"}, 0, "has already: orders-0\n", nil},
+		{[]string{"--topic", "orders*", "--partition", "1"}, 0, "next:", []string{"orders-1", "orders-eu-1"}},
+		{[]string{"--topic", "orders"}, 0, "has already: orders-0, orders-1\n", []string{"orders-10"}},
+		{[]string{"--reassignment", plan, "--topic", "orders*"}, 1, "no partition that the plan gives broker 2 matches", nil},
+		{[]string{"--reassignment", plan, "--topic", "v*", "--partition", "1"}, 0, "next:", []string{"views-1"}},
+		{[]string{"clicks-0", "orders-eu-0"}, 0, "next:", []string{"clicks-0", "orders-eu-0"}},
+		{[]string{"clicks-0", "clicks-1", "none-0"}, 1, "2 of 3 partitions", []string{"clicks-1"}},
+	} {
+		r := w.run(append([]string{"plant", w.source}, step.args...)...)
+		if r.code != step.code || !strings.Contains(r.stdout+r.stderr, step.says) {
+			t.Fatalf("%q: got %+v, want status %d and %q", step.args, r, step.code, step.says)
+		}
+		planted = append(planted, step.plants...)
+		for _, name := range others {
+			got, err := os.ReadFile(filepath.Join(w.source, name+first))
+			if want := slices.Contains(planted, name); want != (err == nil) || want && !bytes.Equal(got, from.logs["orders-0"+first]) {
+				t.Fatalf("%q: %s has %d bytes, %v; planted should be %q", step.args, name, len(got), err, planted)
+			}
+		}
+	}
+}
+
+// TestPlantUsage guards that a command line which chooses no partitions, or chooses them twice, is refused before a mount is looked for.
+func TestPlantUsage(t *testing.T) {
+	for args, want := range map[string]string{
+		"":                              "say which",
+		"--partition 0":                 "say which",
+		"--topic orders orders-0":       "either",
+		"--partition 0 orders-0":        "either",
+		"--reassignment plan orders-0":  "either",
+		"--topic orders --partition -1": "--partition",
+	} {
+		_, err := runHere(t, nil, append([]string{"plant", t.TempDir()}, strings.Fields(args)...)...)
+		if exitStatus(err) != 2 || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v", args, err)
+		}
+	}
+}
