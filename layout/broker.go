@@ -68,6 +68,7 @@ type Broker struct {
 	sealedByRest  bool // only the time since its last change tells that a segment is sealed
 	quietTime     time.Duration
 	sealSetting   string
+	sizeSetting   string
 	bounds        func(read ReadFile) (Bounds, error)
 	compactedFile string
 	compacted     func(read ReadFile) ([]Partition, error)
@@ -185,6 +186,9 @@ func (b *Broker) QuietTime() time.Duration { return b.quietTime }
 
 // SealSetting returns the broker's setting that seals a segment after a time, however little is written. Empty: there is none.
 func (b *Broker) SealSetting() string { return b.sealSetting }
+
+// SizeSetting returns the broker's setting for the size at which it seals a topic's segments. Empty: none is known.
+func (b *Broker) SizeSetting() string { return b.sizeSetting }
 
 // Bounds reads the broker's own checkpoints. Where a file is missing, nothing may be evicted. Other errors are returned, wrapped.
 func (b *Broker) Bounds(read func(name string) ([]byte, error)) (Bounds, error) {

@@ -50,6 +50,8 @@ var iggy = Broker{
 	needsIndex:   true,
 	noGaps:       true,
 
+	sizeSetting: "segment_size",
+
 	fetchTimeout:     9 * time.Second,
 	maxBlocked:       func(cpus int) int { return max(1, 4*cpus-1) },
 	servingFile:      "runtime/current_config.toml", // not there if only the streams directory is mounted

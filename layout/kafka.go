@@ -70,6 +70,7 @@ var kafka = Broker{
 		metadataTopic + "-0/quorum-state"}, // which says whether it is a controller that votes
 	cluster:       kafkaCluster,
 	sealSetting:   "segment.ms",
+	sizeSetting:   "segment.bytes",
 	bounds:        readKafkaBounds,
 	compactedFile: cleanerFile,
 	compacted:     kafkaCompacted,

@@ -110,7 +110,7 @@ func (d *daemon) tellUnsafe(s *admin.Status, oldest upload.Unstored) {
 	s.UnstoredOldestSeconds = oldest.Age(time.Now()).Seconds()
 	s.UnstoredOldest, s.UnstoredOldestActive = oldest.Partition, oldest.Active
 	if rules := d.volume.Broker(); rules != nil && oldest.Active {
-		s.UnstoredOldestCure = rules.SealSetting()
+		s.UnstoredOldestCure = cmp.Or(rules.SealSetting(), rules.SizeSetting())
 	}
 	kept := d.background.Housekept()
 	s.Missing, s.MissingFirst, s.Verified = kept.Missing, kept.First, kept.Verified

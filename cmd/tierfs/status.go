@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/health"
 	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/tier"
 )
 
 // watchInterval is how often --watch asks again.
@@ -143,7 +144,7 @@ func printStatus(w io.Writer, s *admin.Status) error {
 		row("quarantine", "%d segments whose bytes cannot be found; see `tierfs check`", s.Quarantined)
 	}
 	for _, reason := range slices.Sorted(maps.Keys(s.NotEvictableBytes)) {
-		row("stays local", "%s: %s", size(s.NotEvictableBytes[reason]), reason)
+		row("stays local", "%s: %s%s", size(s.NotEvictableBytes[reason]), reason, when(reason == string(tier.ReasonActive), " ("+health.LastSegments(s.Layout)+")"))
 	}
 	if err := table.Flush(); err != nil || len(s.Topics) == 0 {
 		return err

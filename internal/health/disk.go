@@ -61,7 +61,7 @@ func diskHigh(m mount) finding {
 
 // whyKept says for reasons that somebody can do something about what that is.
 var whyKept = map[string]string{
-	string(tier.ReasonActive):     "are being written: a smaller segment.bytes of the largest topics lets them go earlier",
+	string(tier.ReasonActive):     "are being written",
 	string(tier.ReasonNotYet):     "are not in the store yet",
 	string(tier.ReasonAway):       "can go when the store answers",
 	string(layout.RecoveryPoint):  "wait for the broker's next checkpoint",
@@ -115,8 +115,17 @@ func (m mount) alsoBecause() string {
 	switch {
 	case !ok:
 		text = "stay: " + most.why
-	case m.Layout == string(layout.Iggy) && most.why == string(tier.ReasonActive):
-		text = "are the last ones of their partitions, which never leave: give the largest topics a smaller segment_size than 1 GiB"
+	case most.why == string(tier.ReasonActive):
+		text += ": " + LastSegments(m.Layout)
 	}
 	return fmt.Sprintf(" (%s of segments %s)", size(most.bytes), text)
+}
+
+// LastSegments says why active segments stay local, and which setting of a layout's broker makes them smaller.
+func LastSegments(kind string) string {
+	text := "the last segment of a partition never leaves"
+	if b, err := layout.Find(layout.Kind(kind), 0); err == nil && b.SizeSetting() != "" {
+		text += fmt.Sprintf("; a smaller %s of the largest topics keeps less", b.SizeSetting())
+	}
+	return text
 }

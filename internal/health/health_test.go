@@ -15,7 +15,7 @@ var now = time.Date(2026, 12, 20, 3, 0, 0, 0, time.UTC)
 // well is a mount without a problem, which has served for a day.
 func well() *admin.Status {
 	return &admin.Status{
-		Source: "/var/lib/kafka", Mountpoint: "/var/lib/kafka", Started: now.Add(-24 * time.Hour), Owner: true,
+		Source: "/var/lib/kafka", Mountpoint: "/var/lib/kafka", Layout: "kafka", Started: now.Add(-24 * time.Hour), Owner: true,
 		Holder: admin.Holder{Kind: "process"}, Store: admin.Store{Location: "s3://logs/kafka-1", Reachable: true},
 		Disk:  admin.Disk{Size: 1000 << 30, Used: 500 << 30, Available: 500 << 30, HighPercent: 90, LowPercent: 80},
 		Bytes: map[string]int64{"local": 400 << 30}, NotEvictableBytes: map[string]int64{}, WaitingSince: map[string]time.Time{},
