@@ -129,6 +129,8 @@ type Status struct {
 
 	// IdleRules are the names in retention.topic that no topic of this broker can have.
 	IdleRules []string `json:"idle_rules,omitempty"`
+	// Fenced are the directories of partitions that the broker has set aside, below the mount point.
+	Fenced []string `json:"fenced,omitempty"`
 
 	BrokerStarts []BrokerStart `json:"broker_starts,omitempty"` // those that go on
 	Topics       []Topic       `json:"topics,omitempty"`

@@ -34,6 +34,7 @@ type Status struct {
 	Unread       int // directories that the start has still to read: what is in them is missing above. 0: nothing is missing
 	Unstored     Unstored
 	Shared       Shared
+	Fenced       []string // directories of partitions that their broker has set aside, sorted
 
 	Topics []Topic // by name
 }
@@ -77,6 +78,7 @@ func (b *Background) Status() Status {
 		s.Topics = append(s.Topics, *t)
 	}
 	slices.SortFunc(s.Topics, func(a, c Topic) int { return cmp.Compare(a.Name, c.Name) })
+	slices.Sort(s.Fenced)
 	s.Paused, s.Owner = b.Paused(), b.opt.Volume.Owner()
 	s.Running, s.Queued = b.uploader.counts()
 	s.Tombstones = int64(len(b.opt.Volume.Tombstones()))
@@ -159,6 +161,9 @@ func (s *survey) partition(p *tier.Partition) {
 		s.topics[name] = t
 	}
 	t.Partitions++
+	if p.Reason() == layout.Fenced {
+		s.Fenced = append(s.Fenced, p.Path())
+	}
 	s.Quarantined += int64(len(p.Holes()))
 	tiered := s.b.never(p) == ""
 	remote, others := p.Survey()

@@ -21,6 +21,7 @@ import (
 func (d *daemon) tellCondition(s *admin.Status, b *upload.Status) {
 	now := time.Now()
 	s.Started = d.began
+	s.Fenced = b.Fenced
 	s.Disowned = errors.Is(b.Owner, tier.ErrNotOwner)
 	if since := d.pausedSince.Load(); b.Paused && since != nil {
 		s.PausedSince = *since

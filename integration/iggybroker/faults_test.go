@@ -132,7 +132,7 @@ func TestPartitionThatWasSetAside(t *testing.T) {
 	status := m.tierfs("status", m.config.Dir)
 	found, err := m.daemon.Run(m.ctx, "check", "--config", m.daemon.Config(), m.config.Dir)
 	m.must(err)
-	if !strings.Contains(status, ".fenced.") || !strings.Contains(found.Stdout, "0.fenced.0") || !strings.Contains(found.Stdout, "rename this one to 0") {
+	if !strings.Contains(status, dir+".fenced.0") || !strings.Contains(found.Stdout, "0.fenced.0") || !strings.Contains(found.Stdout, "rename this one to 0") {
 		t.Errorf("status: %s\ncheck: %s", status, found.Stdout)
 	}
 	m.must(os.RemoveAll(dir))

@@ -2,6 +2,8 @@ package health
 
 import (
 	"fmt"
+	"path"
+	"strings"
 	"time"
 
 	"github.com/tierfs/tierfs/layout"
@@ -21,14 +23,27 @@ func segmentsLost(m mount) finding {
 	}
 }
 
-// partitionFenced finds what Iggy leaves of a partition that it could not read whole. The last segment of such a directory is always local.
+// namedFenced is how many directories partitionFenced names.
+const namedFenced = 3
+
+// partitionFenced finds what Iggy leaves of a partition that it could not read whole.
 func partitionFenced(m mount) finding {
-	if _, ok := m.NotEvictableBytes[string(layout.Fenced)]; !ok {
+	var dirs []string
+	for _, dir := range m.Fenced[:min(len(m.Fenced), namedFenced)] {
+		dirs = append(dirs, path.Join(m.Mountpoint, dir))
+	}
+	where := strings.Join(dirs, ", ")
+	switch _, kept := m.NotEvictableBytes[string(layout.Fenced)]; {
+	case len(m.Fenced) > namedFenced:
+		where += fmt.Sprintf(" and %d more", len(m.Fenced)-namedFenced)
+	case where == "" && kept: // an older daemon names none
+		where = "a directory that ends in .fenced.N"
+	case where == "":
 		return finding{}
 	}
 	return finding{
-		problem: "the broker has set a partition aside (a directory that ends in .fenced.N) and begun it anew, empty: its old messages are not served",
-		cure:    m.command("check") + " names it, and says how to put it back",
+		problem: fmt.Sprintf("the broker has set %s aside (%s) and begun anew, empty: the old messages are not served", count(int64(max(len(m.Fenced), 1)), "partition", "partitions"), where),
+		cure:    m.command("check") + " says for each directory how to put it back",
 	}
 }
 

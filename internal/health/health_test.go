@@ -70,6 +70,20 @@ func TestLastSegmentsOfIggy(t *testing.T) {
 	}
 }
 
+// TestFencedPartitionsAreNamed guards that the problem has the paths of partitions that were set aside, and stays short when they are many.
+func TestFencedPartitionsAreNamed(t *testing.T) {
+	for want, dirs := range map[string][]string{
+		"1 partition aside (/var/lib/kafka/0.fenced.0)": {"0.fenced.0"},
+		"/var/lib/kafka/2.fenced.0 and 2 more)":         {"0.fenced.0", "1.fenced.0", "2.fenced.0", "3.fenced.0", "4.fenced.0"},
+	} {
+		s := well()
+		s.Fenced = dirs
+		if found := Problems(s, now); len(found) != 1 || !strings.Contains(found[0].Problem, want) {
+			t.Errorf("got %+v, want %q", found, want)
+		}
+	}
+}
+
 func waiting(why string) func(s *admin.Status) {
 	return func(s *admin.Status) {
 		s.NotEvictableBytes[why], s.WaitingSince[why] = 1<<30, now.Add(-2*time.Hour)
