@@ -28,7 +28,7 @@ func newMounted(t *testing.T, config Config, mount string, settings ...string) *
 	return newNode(t, startStore(t), config, mount, settings...)
 }
 
-// newNode is newMounted on a store that others may use, too.
+// newNode is newMounted on a store that others may use, too. The test ends with a `tierfs check` that must find nothing.
 func newNode(t *testing.T, store *store, config Config, mount string, settings ...string) *mounted {
 	t.Helper()
 	program, err := buildTierfs()
@@ -50,6 +50,11 @@ func newNode(t *testing.T, store *store, config Config, mount string, settings .
 		}
 		if err := m.daemon.Close(); err != nil {
 			t.Error(err)
+		}
+		if !t.Failed() && !t.Skipped() {
+			if err := m.daemon.Consistent(m.config.Dir); err != nil {
+				t.Error(err)
+			}
 		}
 		if dir, err := os.Open(filepath.Join(m.config.Dir, "runtime")); err == nil { // nobody could remove the test's directory
 			if err := source.UnguardWiped(int(dir.Fd())); err != nil {

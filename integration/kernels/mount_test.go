@@ -56,6 +56,12 @@ func newMountOf(t *testing.T, program, writes string) *mount {
 		if err := m.daemon.Close(); err != nil {
 			t.Error(err)
 		}
+		if !t.Failed() && !t.Skipped() {
+			m.daemon.SetBinary(binary)
+			if err := m.daemon.Consistent(m.source); err != nil {
+				t.Error(err)
+			}
+		}
 		if t.Failed() {
 			t.Logf("tierfs:\n%s", m.daemon.Log().Tail(60))
 		}
