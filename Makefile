@@ -129,6 +129,7 @@ soak: setup fuzz
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 120m -v -run 'TestTakeover$$' ./integration
 	scripts/sandbox.sh go test -race -count=1 -timeout 20m -tags=soak ./objstore/... ./cmd/tierfs
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 60m -v ./integration/crash ./integration/powercut
+	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 60m -v ./integration/iggybroker
 	TIERFS_SOAK=1 go test -count=1 -timeout 20m -v -run TestMillion ./internal/sweep
 
 # A deb, an rpm, a tar.gz and a container image for each of ARCHS, in build/dist.

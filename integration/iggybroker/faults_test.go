@@ -27,11 +27,13 @@ func newEvicted(t *testing.T, config Config) *mounted {
 
 // TestStartWaitsForTheStore guards that a start which needs the store loses nothing while that is away: one over segments that an older version
 // has evicted, and one that reads all bytes, as later releases of Iggy do.
-func TestStartWaitsForTheStore(t *testing.T) {
+func TestStartWaitsForTheStore(t *testing.T) { bothInSoak(t, testStartWaitsForTheStore) }
+
+func testStartWaitsForTheStore(t *testing.T, persisted bool) {
 	for what, readsAll := range map[string]bool{"segments of an older version": false, "a start that reads all": true} {
 		t.Run(what, func(t *testing.T) {
 			t.Parallel()
-			m := newEvicted(t, Config{ReadsAll: readsAll})
+			m := newEvicted(t, Config{Persisted: persisted, ReadsAll: readsAll})
 			m.stop()
 			m.must(m.daemon.Stop())
 			kept, err := filepath.Glob(filepath.Join(m.partition(1), ".tierfs-start-*"))
@@ -66,8 +68,10 @@ func TestStartWaitsForTheStore(t *testing.T) {
 
 // TestBareDirectory guards that a server which runs as root does not start while nothing is mounted, and changes nothing. If it has started all the
 // same, a check finds what it has deleted, and its repair brings that back.
-func TestBareDirectory(t *testing.T) {
-	m := newEvicted(t, Config{})
+func TestBareDirectory(t *testing.T) { bothDurabilities(t, testBareDirectory) }
+
+func testBareDirectory(t *testing.T, persisted bool) {
+	m := newEvicted(t, Config{Persisted: persisted})
 	m.stop()
 	m.must(m.daemon.Stop())
 	before := m.names()
@@ -120,8 +124,10 @@ func (m *mounted) names() map[string]int64 {
 
 // TestPartitionThatWasSetAside guards that a partition which Iggy has set aside is named by the status and a check, and that what they say brings it
 // back.
-func TestPartitionThatWasSetAside(t *testing.T) {
-	m := newEvicted(t, Config{Persisted: true})
+func TestPartitionThatWasSetAside(t *testing.T) { bothDurabilities(t, testPartitionThatWasSetAside) }
+
+func testPartitionThatWasSetAside(t *testing.T, persisted bool) {
+	m := newEvicted(t, Config{Persisted: persisted})
 	m.stop()
 	dir, away := m.partition(1), filepath.Join(m.config.Dir, "away.log")
 	lost := filepath.Join(dir, segment.Stem(5000)+".log")
@@ -148,8 +154,10 @@ func TestPartitionThatWasSetAside(t *testing.T) {
 
 // TestLinkedSegmentsStay guards that a segment to which the server's write-ahead log or a backup has a link stays on the disk, and those behind it,
 // and that it can go when the links have gone.
-func TestLinkedSegmentsStay(t *testing.T) {
-	m := newMounted(t, Config{}, "")
+func TestLinkedSegmentsStay(t *testing.T) { bothDurabilities(t, testLinkedSegmentsStay) }
+
+func testLinkedSegmentsStay(t *testing.T, persisted bool) {
+	m := newMounted(t, Config{Persisted: persisted}, "")
 	m.serve()
 	m.do(Request{Do: "create", Topic: 1})
 	m.send(1, 3000)

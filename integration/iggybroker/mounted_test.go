@@ -126,12 +126,14 @@ func (m *mounted) fill(segments int) {
 
 // TestStartWithoutStore guards that a start over evicted segments asks the store for nothing: it is away meanwhile. Then all messages are
 // there. The long form of the tests has a thousand segments.
-func TestStartWithoutStore(t *testing.T) {
+func TestStartWithoutStore(t *testing.T) { bothDurabilities(t, testStartWithoutStore) }
+
+func testStartWithoutStore(t *testing.T, persisted bool) {
 	segments := 12
-	if os.Getenv("TIERFS_SOAK") != "" {
+	if soak {
 		segments = 126
 	}
-	m := newMounted(t, Config{SegmentSize: 64 << 10}, "")
+	m := newMounted(t, Config{Persisted: persisted, SegmentSize: 64 << 10}, "")
 	m.serve()
 	m.fill(segments)
 	if got := m.evict(); got < int64(len(shapes)*(segments-1)) {
@@ -159,10 +161,12 @@ func TestStartWithoutStore(t *testing.T) {
 }
 
 // TestLivesOnTierfs guards that all that the server does with a topic works on evicted segments as on local ones.
-func TestLivesOnTierfs(t *testing.T) {
+func TestLivesOnTierfs(t *testing.T) { bothDurabilities(t, testLivesOnTierfs) }
+
+func testLivesOnTierfs(t *testing.T, persisted bool) {
 	for _, writes := range []string{"through", "writeback"} {
 		t.Run(writes, func(t *testing.T) {
-			m := newMounted(t, Config{Persisted: writes == "through"}, fmt.Sprintf("writes = %q\n", writes))
+			m := newMounted(t, Config{Persisted: persisted}, fmt.Sprintf("writes = %q\n", writes))
 			m.serve()
 			m.lives(func() {
 				if m.evict() == 0 {
@@ -176,8 +180,10 @@ func TestLivesOnTierfs(t *testing.T) {
 
 // TestSendsWhileTheStoreIsAway guards that producers go on after a restart while many consumers of evicted segments wait for a store that does
 // not answer, and that these get everything when it does.
-func TestSendsWhileTheStoreIsAway(t *testing.T) {
-	m := newMounted(t, Config{}, "")
+func TestSendsWhileTheStoreIsAway(t *testing.T) { bothInSoak(t, testSendsWhileTheStoreIsAway) }
+
+func testSendsWhileTheStoreIsAway(t *testing.T, persisted bool) {
+	m := newMounted(t, Config{Persisted: persisted}, "")
 	m.serve()
 	m.do(Request{Do: "create", Topic: 1})
 	m.send(1, 14_000)
@@ -214,8 +220,10 @@ func TestSendsWhileTheStoreIsAway(t *testing.T) {
 
 // TestSlowStore guards that consumers get their messages from a store that takes its time, as long as they leave a worker of their thread's ring to
 // others, and that producers go on when there are more consumers. Iggy answers a read that fails as if there were nothing, and they come again.
-func TestSlowStore(t *testing.T) {
-	m := newMounted(t, Config{}, "")
+func TestSlowStore(t *testing.T) { bothInSoak(t, testSlowStore) }
+
+func testSlowStore(t *testing.T, persisted bool) {
+	m := newMounted(t, Config{Persisted: persisted}, "")
 	m.serve()
 	m.do(Request{Do: "create", Topic: 1})
 	m.send(1, 28_000)

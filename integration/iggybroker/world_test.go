@@ -11,6 +11,25 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
+// soak asks for the long forms of the tests.
+var soak = os.Getenv("TIERFS_SOAK") != ""
+
+// bothDurabilities runs a test with a server that syncs nothing, and with one that syncs each flush.
+func bothDurabilities(t *testing.T, test func(t *testing.T, persisted bool)) {
+	t.Run("persisted false", func(t *testing.T) { test(t, false) })
+	t.Run("persisted true", func(t *testing.T) { test(t, true) })
+}
+
+// bothInSoak is bothDurabilities for a slow test: only its long form has the server that syncs.
+func bothInSoak(t *testing.T, test func(t *testing.T, persisted bool)) {
+	bothDurabilities(t, func(t *testing.T, persisted bool) {
+		if persisted && !soak {
+			t.Skip("only with TIERFS_SOAK")
+		}
+		test(t, persisted)
+	})
+}
+
 // world is a server with its directory.
 type world struct {
 	t      *testing.T
