@@ -152,6 +152,37 @@ func testPartitionThatWasSetAside(t *testing.T, persisted bool) {
 	m.stop()
 }
 
+// TestDamagedIndexes guards that a deep check never advises to delete an index, without which Iggy does not start, be its segment evicted or local, and
+// that the repair which it advises brings all messages back.
+func TestDamagedIndexes(t *testing.T) {
+	m := newEvicted(t, Config{})
+	m.send(1, 3000)
+	starts := m.starts(1)
+	m.stop()
+	m.must(m.daemon.Stop())
+	for suffix, start := range map[string]uint64{".remote": starts[0], ".log": starts[len(starts)-2]} {
+		stem := filepath.Join(m.partition(1), segment.Stem(start))
+		_, err := os.Stat(stem + suffix)
+		m.must(err)
+		index, err := os.ReadFile(stem + ".index")
+		m.must(err)
+		index[len(index)-8]++ // the position in the last entry
+		m.must(os.WriteFile(stem+".index", index, 0o644))
+	}
+	found, err := m.daemon.Run(m.ctx, "check", "--deep", "--all", "--config", m.daemon.Config(), m.config.Dir)
+	m.must(err)
+	advice := strings.ReplaceAll(found.Stdout, "do not delete", "")
+	if found.Code != 1 || strings.Count(advice, "does not fit its segment") != 2 || strings.Count(advice, "check --repair") != 2 ||
+		strings.Contains(advice, "delete") || strings.Contains(advice, "remove") {
+		t.Errorf("the check says, with status %d: %s%s", found.Code, found.Stdout, found.Stderr)
+	}
+	m.tierfs("check", "--deep", "--repair", "--config", m.daemon.Config(), m.config.Dir)
+	m.must(m.daemon.Start(m.ctx))
+	m.serve()
+	m.wantAll(1, 0, 17_000)
+	m.stop()
+}
+
 // TestLinkedSegmentsStay guards that a segment to which the server's write-ahead log or a backup has a link stays on the disk, and those behind it,
 // and that it can go when the links have gone.
 func TestLinkedSegmentsStay(t *testing.T) { bothDurabilities(t, testLinkedSegmentsStay) }
