@@ -64,6 +64,19 @@ func (v *Volume) firstRecord(f *File, size int64) (first time.Time) {
 	return first
 }
 
+// SharedTopics returns the topic of each partition that has shared objects, by what the keys of these begin with.
+func (v *Volume) SharedTopics() map[string]string {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	topics := map[string]string{}
+	for _, p := range v.partitions {
+		if shared := v.registry[p.state.ID()].Shared; shared != "" {
+			topics[shared] = p.name.Topic
+		}
+	}
+	return topics
+}
+
 // IncarnationTopics returns the topic of each partition that has been uploaded, by its incarnation as keys have it.
 func (v *Volume) IncarnationTopics() map[string]string {
 	v.mu.RLock()

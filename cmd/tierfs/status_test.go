@@ -1,10 +1,15 @@
 package main
 
 import (
+	"encoding/json"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/segment/segmenttest"
 	"github.com/tierfs/tierfs/tier"
 )
 
@@ -20,5 +25,59 @@ func TestStatusOfLastSegments(t *testing.T) {
 		if err != nil || !strings.Contains(out.String(), want) {
 			t.Errorf("%s: %v, %q is not in\n%s", kind, err, want, &out)
 		}
+	}
+}
+
+// topic returns what `status --topics` says of a topic.
+func (w *world) topic(name string) admin.Topic {
+	w.t.Helper()
+	var s admin.Status
+	if err := json.Unmarshal([]byte(w.must("status", "--topics", "--json", w.source)), &s); err != nil {
+		w.t.Fatal(err)
+	}
+	for _, topic := range s.Topics {
+		if topic.Name == name {
+			return topic
+		}
+	}
+	w.t.Fatalf("%s is not among %+v", name, s.Topics)
+	return admin.Topic{}
+}
+
+// TestStatusOfTopics guards that cached bytes count for the topic that was read, whether its objects are shared or not, and that the oldest local
+// record follows evictions and rehydrations.
+func TestStatusOfTopics(t *testing.T) {
+	const first = "-0/00000000000000000000.log"
+	long := strings.Repeat("long", 30) // the cache keeps only the end of its keys
+	for _, share := range []string{"off", "auto"} {
+		t.Run("share "+share, func(t *testing.T) {
+			w := newClusterWorld(t, 1, "clicks-0", long+"-0")
+			w.mount("--store-share", share)
+			w.must("evict", "--all", w.source)
+			w.must("rehydrate", "--topic", "clicks", w.source)
+			for _, name := range []string{"orders", long} {
+				read, err := os.ReadFile(filepath.Join(w.source, name+first))
+				if err != nil {
+					t.Fatal(err)
+				}
+				// The cache is filled after a read is answered.
+				for deadline := time.Now().Add(patience); w.topic(name).CachedBytes < int64(len(read)); {
+					if time.Now().After(deadline) {
+						t.Fatalf("after a read of %d bytes: %+v", len(read), w.topic(name))
+					}
+				}
+				if got := w.topic(name); got.CachedBytes > got.RemoteBytes || got.OldestLocal.Before(segmenttest.Time(3*40)) {
+					t.Errorf("three segments of 40 records are evicted: %+v", got)
+				}
+			}
+			if got := w.topic("clicks"); got.CachedBytes != 0 || !got.OldestLocal.Equal(segmenttest.Epoch) {
+				t.Errorf("all is local, and nothing was read: %+v", got)
+			}
+			table := strings.Join(strings.Fields(w.must("status", "--topics", w.source)), " ")
+			if want := "0 B " + moment(segmenttest.Epoch); !strings.Contains(table, want) {
+				t.Errorf("%q is not in %s", want, table)
+			}
+			w.stop()
+		})
 	}
 }

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"regexp"
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
@@ -78,12 +80,24 @@ const (
 	incarnationTo   = incarnationFrom - 32
 )
 
-// cachedBytes says how many bytes of each topic are in the cache.
+// The key of a shared object has no incarnation. It ends with its partition and sharedTail more bytes: 20 digits, a hash, the id of the upload, and a suffix.
+const (
+	sharedTail  = len("/00000000000000000000-/0000000000000000.log") + 32
+	readableKey = 160 // how many bytes of a key's end the cache tells
+)
+
+// unreadable matches the characters of a key for which the cache tells a _.
+var unreadable = regexp.MustCompile(`[^A-Za-z0-9._-]`)
+
+// cachedBytes says how many bytes of each topic are in the cache. Shared partitions whose names end in the same 85 characters cannot be told apart.
 func (d *daemon) cachedBytes() map[string]int64 {
-	topics, cached := d.volume.IncarnationTopics(), map[string]int64{}
+	own, shared, cached := d.volume.IncarnationTopics(), map[string]string{}, map[string]int64{}
+	for prefix, topic := range d.volume.SharedTopics() {
+		shared[unreadable.ReplaceAllString(prefix[max(0, len(prefix)+sharedTail-readableKey):], "_")] = topic
+	}
 	d.cache.Usage(func(readable string, bytes int64) {
-		if n := len(readable); n >= incarnationFrom {
-			cached[topics[readable[n-incarnationFrom:n-incarnationTo]]] += bytes
+		if n := len(readable); n >= max(incarnationFrom, sharedTail) {
+			cached[cmp.Or(own[readable[n-incarnationFrom:n-incarnationTo]], shared[readable[:n-sharedTail]])] += bytes
 		}
 	})
 	return cached
