@@ -2,8 +2,10 @@ package main
 
 import (
 	"encoding/json"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -38,4 +40,37 @@ func TestRestoreList(t *testing.T) {
 	if fields := strings.Fields(lines[len(lines)-1]); len(lines) != 2 || fields[0] != "vol" || fields[1] != "7" || fields[2] != "CLUSTER" {
 		t.Errorf("the list is\n%s", out)
 	}
+}
+
+// TestRestoreAs guards that a drill beside a living mount serves what was uploaded, cannot join the cluster, and leaves the volume with its owner.
+func TestRestoreAs(t *testing.T) {
+	w := newClusterWorld(t, 1)
+	w.mountDescribed()
+	drill := &world{t: t, source: w.source + "-drill", store: w.store, logs: maps.Clone(w.logs)}
+	delete(drill.logs, slices.Max(slices.Collect(maps.Keys(w.logs)))) // the active segment is in no store
+	if err := os.Mkdir(drill.source, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(drill.detach)
+	w.fails(2, []string{"--as", "letters"}, "restore", "--from", "fs:"+w.store, "--as", "a/b", drill.source)
+	w.must("restore", "--from", "fs:"+w.store, "--as", "drill", drill.source)
+	drill.mount()
+	drill.readBack()
+	if _, err := os.Stat(filepath.Join(drill.source, "meta.properties")); !os.IsNotExist(err) {
+		t.Errorf("the drill has the broker's identity: %v", err)
+	}
+	drill.must("evict", "--all", drill.source)
+	if s := drill.status(); s.VolumeName != "drill" || !s.Owner {
+		t.Errorf("the drill: %+v", s)
+	}
+	drill.stop()
+
+	w.stop()
+	w.mount() // asks the store anew who the owner is
+	w.must("evict", "--all", w.source)
+	if s := w.status(); !s.Owner {
+		t.Errorf("the original is not the owner: %s", s.OwnerWhy)
+	}
+	w.readBack()
+	w.stop()
 }

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -80,4 +82,34 @@ func TestStatusOfTopics(t *testing.T) {
 			w.stop()
 		})
 	}
+}
+
+// TestStatusWatch guards that --watch asks the daemon anew each time, writes nothing but the status into a pipe, and ends without an error when it is interrupted.
+func TestStatusWatch(t *testing.T) {
+	w := newWorld(t, 1)
+	w.mount()
+	ctx, interrupt := context.WithTimeout(t.Context(), patience)
+	defer interrupt()
+	shown, stdout := io.Pipe()
+	defer shown.Close()
+	go func() {
+		p := program{stdout: stdout, stderr: io.Discard, runDir: admin.RunDir}
+		stdout.CloseWithError(p.run(ctx, []string{"status", "--watch", "--json", w.source}))
+	}()
+	var s admin.Status
+	statuses := json.NewDecoder(shown)
+	if err := statuses.Decode(&s); err != nil || s.Paused {
+		t.Fatalf("the first status: %+v, %v", s, err)
+	}
+	w.must("pause", w.source)
+	for !s.Paused {
+		if err := statuses.Decode(&s); err != nil {
+			t.Fatalf("no status shows the pause: %v", err)
+		}
+	}
+	interrupt()
+	if _, err := io.Copy(io.Discard, shown); err != nil {
+		t.Errorf("the command ends with %v", err)
+	}
+	w.stop()
 }
