@@ -1,0 +1,25 @@
+package upload
+
+import (
+	"testing"
+	"time"
+)
+
+// TestBringBackBandwidth guards that one limit holds for all segments that come back at once, and that nothing waits without a limit. The clock is the bubble's.
+func TestBringBackBandwidth(t *testing.T) {
+	const limit = 4 << 10
+	limited := time.Duration(6*segmentSize) * time.Second / limit
+	for bandwidth, want := range map[int64]time.Duration{0: 0, Unlimited: 0, limit: limited} {
+		bubble(t, func(w *world) {
+			w.evicted("a-0", "b-0")
+			began := time.Now()
+			_, err := w.b.BringBack(w.t.Context(), BringBackOptions{Bandwidth: bandwidth})
+			w.do(err)
+			if took := time.Since(began); (took - want).Abs() > time.Millisecond {
+				w.t.Errorf("at %d bytes a second it takes %v, want %v", bandwidth, took, want)
+			}
+			w.want("a-0", "uuul")
+			w.want("b-0", "uuul")
+		})
+	}
+}
