@@ -11,8 +11,8 @@ import (
 
 // notTraced are the durable steps that no traced operation reaches.
 var notTraced = []string{
-	"evict:tombstone", "exchange:name", "exchange:tombstone", "rename:dir", "renew:abort",
-	"retire:registry", "rmdir:hidden", "root:attr", "sweep:registry", "unlink:record", "upload:tombstone",
+	"evict:tombstone", "exchange:name", "exchange:tombstone", "rename:dir",
+	"retire:registry", "rmdir:hidden", "root:attr", "unlink:record", "upload:tombstone",
 }
 
 // Each durable step that the code names is in a golden trace: so its place among the others was looked at, and TestCrash can end

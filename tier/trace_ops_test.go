@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 func evictFirst(w *world) error { return w.evict("t-0", w.starts[0]) }
@@ -53,6 +54,16 @@ func tracedUploads() []tracedOperation {
 		{name: "upload shared", prepare: sharing, run: proveUpload(0)},
 		{name: "adopt", prepare: both(sharing, uploadedElsewhere), run: uploadFirst},
 		{name: "renew a hold", prepare: both(sharing, remote), run: renew},
+		{name: "renew a hold of a lost object", prepare: func(w *world) {
+			sharing(w)
+			remote(w)
+			w.do(w.store.Delete(w.t.Context(), w.logObjects()[0]))
+		}, run: func(w *world) error {
+			if err := renew(w); !errors.Is(err, objstore.ErrNotFound) {
+				return errors.Join(err, errors.New("the object was not missed"))
+			}
+			return nil
+		}},
 		{name: "retire shared", prepare: func(w *world) {
 			sharing(w)
 			uploaded(w)
@@ -60,6 +71,15 @@ func tracedUploads() []tracedOperation {
 			claimed(w)
 		}, run: (*world).retireDue},
 		{name: "sweep", prepare: both(both(uploaded, claimed), withOrphan), run: sweepAll},
+		{name: "sweep of a forgotten partition", prepare: func(w *world) {
+			w.close()
+			w.do(os.RemoveAll(filepath.Join(w.path, source.StateDir)))
+			w.tune = nil // only a volume that is named by its id takes such objects for its own
+			w.open()
+			uploaded(w)
+			claimed(w)
+			withLostOrphan(w)
+		}, run: sweepAll},
 		{name: "note housekeeping", prepare: local, run: func(w *world) error {
 			return w.v.NoteHousekeeping(func(h *source.Housekeeping) { h.Missing = 1 })
 		}},
