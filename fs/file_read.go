@@ -31,6 +31,7 @@ func (f *fileSystem) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (
 		return inPlace(n), fuse.OK
 	}
 	req := f.requestOf(cancel, &in.InHeader)
+	req.direct = in.Flags&unix.O_DIRECT != 0
 	defer req.stop()
 	n, code := f.readCold("read", req, o.node, src, buf, int64(in.Offset))
 	if !code.Ok() {

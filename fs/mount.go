@@ -30,6 +30,7 @@ const (
 // CAP_READDIRPLUS_AUTO: READDIRPLUS is sent only if the reader of a directory uses attributes.
 // CAP_ALLOW_IDMAP, with [Options].noIDMap unset: the mount can be shown with other owners, as a pod with a user namespace of its own needs it. Then only
 // requests that create something have the caller's ids.
+// CAP_ASYNC_DIO, with [Options].noAsyncDirect unset: reads with O_DIRECT that a thread has queued are sent at once, not one after the other.
 // CAP_EXPLICIT_INVAL_DATA: a new mtime does not make the kernel drop the pages of a file.
 const wantedFlags = fuse.CAP_HANDLE_KILLPRIV_V2 | fuse.CAP_READDIRPLUS_AUTO | fuse.CAP_EXPLICIT_INVAL_DATA
 
@@ -88,6 +89,9 @@ func wantedFeatures(opt Options) uint64 {
 	}
 	if !opt.noACLs {
 		flags |= aclFlags
+	}
+	if !opt.noAsyncDirect {
+		flags |= fuse.CAP_ASYNC_DIO
 	}
 	if !opt.noIDMap {
 		flags |= fuse.CAP_ALLOW_IDMAP

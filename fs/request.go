@@ -34,6 +34,9 @@ type request struct {
 	interruptible bool
 	// gathered means a WRITE of bytes that the kernel has gathered: no caller waits for it.
 	gathered bool
+	// direct means a READ with O_DIRECT. The kernel reports no signal for it, and keeps a killed caller until the answer. A thread that has only
+	// queued it may end before.
+	direct bool
 
 	mu         sync.Mutex
 	waitCtx    context.Context    // guarded by mu; nil until Done is called
@@ -104,17 +107,22 @@ func (r *request) stop() {
 	}
 }
 
-// watchCaller calls end when the caller of an interrupted request is being killed.
+// watchCaller calls end when the caller of an interrupted request, or of a direct one, is being killed.
 func (r *request) watchCaller(ctx context.Context, end context.CancelFunc) {
 	defer end()
+	var look <-chan time.Time
+	if r.direct {
+		look = time.After(killPoll)
+	}
 	select {
+	case <-look:
 	case <-ctx.Done():
 		return
 	case <-r.interrupted: // by a signal, or because the mount is gone
 	}
 	tick := time.NewTicker(killPoll)
 	defer tick.Stop()
-	for !killed(r.pid) && !(r.interruptible && r.pid == 0) && !disconnected(r.fs.fuseFD) {
+	for !r.callerKilled() && !(r.interruptible && r.pid == 0) && !disconnected(r.fs.fuseFD) {
 		select {
 		case <-ctx.Done():
 			return
@@ -130,14 +138,15 @@ func disconnected(fuseFD int) bool {
 	return err == nil && n > 0 && fds[0].Revents&(unix.POLLERR|unix.POLLNVAL) != 0
 }
 
-// killed reports whether a thread has ended or has a SIGKILL pending. pid 0 means that there is no thread, or that it is in another PID namespace.
-func killed(pid uint32) bool {
-	if pid == 0 {
+// callerKilled reports whether the calling thread has a SIGKILL pending, or has ended although it waited for the answer. pid 0 means that there is no
+// thread, or that it is in another PID namespace.
+func (r *request) callerKilled() bool {
+	if r.pid == 0 {
 		return false
 	}
-	status, err := statusOf(pid)
+	status, err := statusOf(r.pid)
 	if err != nil {
-		return os.IsNotExist(err)
+		return os.IsNotExist(err) && !r.direct
 	}
 	for _, key := range [...]string{"SigPnd", "ShdPnd"} {
 		mask, err := strconv.ParseUint(status[key], 16, 64)

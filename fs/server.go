@@ -81,11 +81,12 @@ type Options struct {
 	Log     *slog.Logger
 	Metrics *metrics.Fuse
 
-	noACLs    bool                   // the mount was made without ACLs
-	noIDMap   bool                   // the mount was made by a version that refuses idmapped mounts
-	released  bool                   // set by tests: Mount does as the first released version did
-	lateLimit time.Duration          // set by tests; 0 means the constant lateLimit
-	before    func(operation uint32) // set by tests: called before a reply is written
+	noACLs        bool                   // the mount was made without ACLs
+	noIDMap       bool                   // the mount was made by a version that refuses idmapped mounts
+	noAsyncDirect bool                   // the mount was made by a version that gets direct reads one after the other
+	released      bool                   // set by tests: Mount does as the first released version did
+	lateLimit     time.Duration          // set by tests; 0 means the constant lateLimit
+	before        func(operation uint32) // set by tests: called before a reply is written
 
 	receive func(fd int, p []byte) (int, error) // set by tests: device.receive
 }

@@ -143,9 +143,15 @@ func TestHandlesOutliveServers(t *testing.T) {
 }
 
 // A read that waits for the store goes on waiting after a takeover. Its process can still be killed, although the INTERRUPT for an earlier signal
-// went to the first server.
+// went to the first server, or the kernel sends none.
 func TestColdReadersOutliveServer(t *testing.T) {
-	m := tieredTest(t, kept, func(c *mountConfig) { c.options.FetchTimeout = -1 })
+	t.Run("direct reads one after the other", func(t *testing.T) { coldReadersOutliveServer(t, true) })
+	t.Run("direct reads side by side", func(t *testing.T) { coldReadersOutliveServer(t, false) })
+}
+
+func coldReadersOutliveServer(t *testing.T, noAsyncDirect bool) {
+	m := tieredTest(t, kept, func(c *mountConfig) { c.options.FetchTimeout, c.fs.noAsyncDirect = -1, noAsyncDirect })
+	m.cfg.fs.noAsyncDirect = false // the next server finds out by itself
 	m.fill(1, 200000)
 	m.tierOut()
 	dropPages(t, m.path(segmentPath(0)))
@@ -172,7 +178,7 @@ func TestColdReadersOutliveServer(t *testing.T) {
 	survivor := start()
 	m.waitFor("both wait", func() bool { return m.cache.Stats().Waiting == 2 })
 	check(t, victim.Process.Signal(unix.SIGUSR1)) // dd survives this signal
-	m.waitFor("the kernel's interrupt", func() bool { return m.interrupts.Load() > 0 })
+	m.waitFor("the kernel's interrupt", func() bool { return !noAsyncDirect || m.interrupts.Load() > 0 })
 	m.takeOver()
 	m.waitFor("the first server is done", func() bool { return m.count(metrics.OpRead) >= before+2 })
 	check(t, victim.Process.Kill())
