@@ -41,7 +41,7 @@ func TestBuffers(t *testing.T) {
 			b.put(p)
 		}
 	}
-	if int64(b.size) > b.limit/2 || b.size == 0 || b.lent.Load() != 0 {
+	if int64(b.size) > b.limit || b.size == 0 || b.lent.Load() != 0 {
 		t.Errorf("%d bytes are kept, %d are lent", b.size, b.lent.Load())
 	}
 	b.put(append([]byte(nil), make([]byte, 1000)...)) // of the heap

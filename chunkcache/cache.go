@@ -26,6 +26,9 @@ type Cache struct {
 	scratch sync.Pool                     // *[blockSize]byte
 	buffers buffers
 
+	lingerTime    time.Duration // the constant, but in tests
+	writingDirect chan struct{} // has an element for each file that is being written past the page cache
+
 	badBytes rate.Sometimes // limits the log lines about bytes that fail their check: a damaged object is read again and again
 
 	ctx        context.Context // ends with the cache
@@ -67,6 +70,7 @@ type Cache struct {
 	backfills                      backfills
 	aheadBytes, coldAheadBytes     int64
 	writing                        int64
+	lingering                      int64 // bytes that wait for their reader, or are written after that
 	heldBytes                      int64
 	open                           []*extent // those with an open file, for evictFile
 	hand                           int
@@ -87,6 +91,7 @@ func New(o Options) (*Cache, error) {
 		bucket:  newBucket(o.Bandwidth, time.Now()),
 		objects: map[hash]*object{}, byKey: map[string]*object{}, scanned: map[hash]string{},
 		backfills: backfills{}, badBytes: rate.Sometimes{Interval: time.Minute},
+		lingerTime: lingerTime, writingDirect: make(chan struct{}, directWrites),
 		room: room{limit: o.Buffers}, buffers: buffers{limit: o.Buffers},
 	}
 	if c.log == nil {

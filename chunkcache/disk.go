@@ -49,6 +49,9 @@ func parseDirName(name string) (h hash, ok bool) {
 	return h, err == nil
 }
 
+// filePath returns the path of e's file in the cache's directory.
+func filePath(e *extent) string { return chunksDir + "/" + e.obj.dir + "/" + fileName(e) }
+
 func (d disk) open(path string, flags int) (int, error) {
 	for {
 		fd, err := unix.Openat(d.dir, path, flags|unix.O_CLOEXEC|unix.O_NOFOLLOW, 0o600)
@@ -101,23 +104,27 @@ func (d disk) roomFor(n int64) error {
 	return err
 }
 
-// write writes data to e's file and leaves it open. If it fails, the next start removes what may be left of it.
-func (d disk) write(e *extent, data []byte) (*chunkFile, error) {
+// write writes data to e's file and leaves it open. If it fails, the next start removes what may be left of it. direct means
+// that the bytes are not wanted in the page cache.
+func (d disk) write(e *extent, data []byte, direct bool) (*chunkFile, error) {
 	h := header{object: e.obj.hash, start: e.start, length: e.length(), nonce: e.nonce, sums: make([]uint64, 0, blocks(e.start, e.length()))}
 	for rest, pos := data, e.start; len(rest) > 0; {
 		block := firstBlock(rest, pos)
 		h.sums = append(h.sums, xxh3.Hash(block))
 		rest, pos = rest[len(block):], pos+int64(len(block))
 	}
-	name := fileName(e)
-	fd, err := d.create(e.obj.dir, name+partSuffix)
+	fd, err := d.create(e.obj.dir, fileName(e)+partSuffix)
 	if err != nil {
 		return nil, err
 	}
-	path := chunksDir + "/" + e.obj.dir + "/" + name
+	path := filePath(e)
 	b := h.marshal()
-	if err = pwrite(fd, b, 0); err == nil {
-		err = pwrite(fd, data, int64(len(b))+e.start%blockSize)
+	write := pwrite
+	if direct {
+		write = pwriteDirect
+	}
+	if err = write(fd, data, int64(len(b))+e.start%blockSize); err == nil {
+		err = pwrite(fd, b, 0)
 	}
 	if err == nil {
 		err = unix.Renameat(d.dir, path+partSuffix, d.dir, path)
@@ -131,10 +138,9 @@ func (d disk) write(e *extent, data []byte) (*chunkFile, error) {
 }
 
 // read opens e's file and checks that it is the right one. sums are its checksums, or nil if they are not known. The file is read through
-// the page cache and without hints to the kernel: O_DIRECT had less than half the throughput, POSIX_FADV_WILLNEED for the
-// whole chunk changed nothing, and larger values of mount.read_ahead made no reliable difference.
+// the page cache: O_DIRECT had less than half the throughput, and larger values of mount.read_ahead made no reliable difference.
 func (d disk) read(e *extent, sums []uint64) (*chunkFile, error) {
-	path := chunksDir + "/" + e.obj.dir + "/" + fileName(e)
+	path := filePath(e)
 	fd, err := d.open(path, unix.O_RDONLY|unix.O_NONBLOCK)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errBadChunk, err)

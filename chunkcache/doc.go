@@ -39,9 +39,13 @@
 // These bytes can be read as they arrive. If a reader wants bytes far inside a fetch that has not begun, its own are fetched first
 // and the rest of the chunk after them.
 //
+// A reader with Object.RandomAccess gets only the batches that it asks for, until it goes on behind them or misses for the fourth time in one chunk.
+// Otherwise each of its reads would cost a whole chunk.
+//
 // A reader that reads forward is read ahead of: by one chunk, and by twice as many with each chunk that it reaches, up to
 // ReadaheadMax, and into the next object (Object.Next). All that was read ahead and not read yet may take a quarter of the budget.
-// What nobody has read after 30 s is dropped first.
+// What nobody has read after 30 s is dropped first. What was read ahead waits in memory for up to 250 ms. If the reader has it by then, its
+// file is written past the page cache. Of extents that are on the disk already, the next one is brought into the page cache.
 //
 // Cache.Foresee fetches what somebody may be about to read in other objects: no more than a read of a batch header waits for. What a broker
 // sends behind the header follows when such a read comes.
@@ -62,10 +66,11 @@
 // Extents are in memory from the store's first answer until they are written:
 //
 //   - 32 MiB at most while they are fetched, or more if a single extent is larger than 24 MiB. Twice as much may have been requested.
+//   - 48 MiB at most while they wait for their reader. None begins to wait while more than 64 MiB are in use.
 //   - 24 MiB at most while a slow disk writes them.
 //   - 16 MiB at most if they cannot be written.
 //
-// Up to 16 MiB of free buffers are kept for a minute, unless more than 64 MiB are in use. Decoded indexes and the checksums of closed
+// Up to 32 MiB of free buffers are kept for a minute, as far as that makes no more than 64 MiB in all. Decoded indexes and the checksums of closed
 // files share Options.Memory. An extent takes about 150 bytes, an object with extents about 500, and 300 more once it has been read.
 // Dropped extents are remembered for an hour, in up to 2 MB. Up to 512 files are kept open.
 //

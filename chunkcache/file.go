@@ -212,3 +212,24 @@ func pwrite(fd int, p []byte, off int64) error {
 	}
 	return nil
 }
+
+// pwriteDirect is pwrite that sends the whole blocks of p to the disk without a copy in the page cache, where the file system can. For that p must
+// begin as far into a page as off is into a block.
+func pwriteDirect(fd int, p []byte, off int64) error {
+	from := (blockSize - off%blockSize) % blockSize
+	to := from + (int64(len(p))-from)/blockSize*blockSize
+	if to <= from {
+		return pwrite(fd, p, off)
+	}
+	_, refused := unix.FcntlInt(uintptr(fd), unix.F_SETFL, unix.O_DIRECT)
+	if refused == nil {
+		refused = pwrite(fd, p[from:to], off+from)
+		if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETFL, 0); err != nil {
+			return err
+		}
+	}
+	if refused != nil { // a disk that fails or is full says so again
+		return pwrite(fd, p, off)
+	}
+	return errors.Join(pwrite(fd, p[:from], off), pwrite(fd, p[to:], off+to))
+}

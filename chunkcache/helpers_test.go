@@ -143,7 +143,7 @@ func (f *fixture) settleDown() {
 				}
 			}
 		}
-		return f.busy == 0 && f.writing == 0 && f.space.unlinking == 0
+		return f.busy == 0 && f.writing == 0 && f.lingering == 0 && f.space.unlinking == 0
 	})
 }
 

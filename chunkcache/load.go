@@ -43,9 +43,14 @@ type load struct {
 	fill       [2]int64
 	fillsAfter bool
 
+	forStream bool          // it is read ahead of a reader that goes forward
+	consumed  chan struct{} // cap 1: that reader has come to its end; nil: it does not linger; set with Cache.mu held
+	direct    bool          // its file is written past the page cache
+
 	failure objstore.LastError // of its GET, which is tried again
 
-	buf []byte // the bytes [start, end); those below ready do not change any more
+	memory []byte // from Cache.buffers; buf begins as far into it as start is into its block, which a write past the page cache needs
+	buf    []byte // the bytes [start, end); those below ready do not change any more
 
 	mu      sync.Mutex
 	ready   int64 // position in the object; bytes below it may be read

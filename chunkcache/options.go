@@ -41,6 +41,8 @@ type Object struct {
 	// Cold reports whether the reader is one that must not take room from others: see the package's documentation. It is
 	// called only when that matters, with no lock held, and must not block. nil: it is not.
 	Cold func() bool
+	// RandomAccess means that the reader may read anywhere. A broker does not: it goes on behind what it has read.
+	RandomAccess bool
 	// Next returns the object that a reader reads after this one, or false if none is in the store. It is called in the
 	// background, with no lock held, and must not block. nil: there is none.
 	Next func() (Object, bool)
@@ -78,7 +80,7 @@ type Options struct {
 	Bandwidth           int64         // bytes fetched per second, on average; 0: no limit
 	ReadaheadMax        int           // in chunks; 0: nothing is read ahead
 	Memory              int64         // bytes for decoded indexes and chunk tables
-	Buffers             int64         // bytes for what is being fetched; half as much again may wait for the disk
+	Buffers             int64         // bytes for what is being fetched; the other limits of memory in the package's documentation grow with it
 
 	Log     *slog.Logger
 	Metrics *metrics.Cache // may be nil

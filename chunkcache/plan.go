@@ -23,10 +23,9 @@ func (c *Cache) SetFirstFetch(fetch, answer int64) {
 }
 
 // plan queues fetches for those of the n bytes at off that are neither cached nor being fetched. Each fetch begins at the last
-// batch start before the first missing byte, and is at least minFetch long if nothing cached follows sooner. c.mu is held.
+// batch start before the first missing byte, and is at least minFetch long if nothing cached follows sooner and the read is not scattered. c.mu is held.
 func (c *Cache) plan(obj *object, o Object, t *table, off, n int64) {
 	c.dropMisfits(obj, t, off, off+n)
-	least := c.minFetch(n)
 	for pos := off; pos < off+n; {
 		if e := obj.find(pos); e != nil {
 			pos = e.end
@@ -34,10 +33,15 @@ func (c *Cache) plan(obj *object, o Object, t *table, off, n int64) {
 		}
 		lo, hi := obj.gap(pos, o.Size)
 		start := max(lo, t.floor(pos))
-		end := c.firstEnd(t, start, min(off+n, hi), hi, least)
-		l := &load{object: o, table: t, start: start, end: end, class: waiting, fill: [2]int64{pos, min(off+n, end)}}
+		l := &load{object: o, table: t, start: start, class: waiting}
+		if isScattered(obj, o, t, pos) {
+			l.end = c.firstEnd(t, start, min(off+n, hi), hi, 0)
+		} else {
+			l.end = c.firstEnd(t, start, min(off+n, hi), hi, c.minFetch(n))
+			l.fill = [2]int64{pos, min(off+n, l.end)}
+		}
 		c.add(obj, l)
-		pos = end
+		pos = l.end
 	}
 }
 

@@ -104,7 +104,8 @@ func (c *Cache) makeRoom(ctx context.Context, l *load) error {
 			return context.Cause(ctx)
 		}
 	}
-	l.buf = c.buffers.get(int(l.end - l.start))
+	l.memory = c.buffers.get(int(l.start%blockSize + l.end - l.start))
+	l.buf = l.memory[l.start%blockSize:]
 	return nil
 }
 

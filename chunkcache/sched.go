@@ -225,7 +225,7 @@ func (c *Cache) run(e *extent) {
 	c.mu.Unlock()
 	l.finish(err)
 	if err == nil {
-		c.keep(e, l)
+		c.keepAfterReader(e, l)
 	}
 }
 
@@ -274,7 +274,7 @@ func (c *Cache) loadEnded(obj *object) {
 func (c *Cache) unref(l *load) {
 	l.refs--
 	if l.refs == 0 && l.buf != nil {
-		c.buffers.put(l.buf)
-		l.buf = nil
+		c.buffers.put(l.memory)
+		l.memory, l.buf = nil, nil
 	}
 }

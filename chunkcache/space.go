@@ -278,13 +278,13 @@ func (c *Cache) keep(e *extent, l *load) {
 
 // write writes e's file. It returns nil if that fails or must not be done.
 func (c *Cache) write(e *extent, l *load) *chunkFile {
-	if !c.diskUsable() || !c.mayWrite(e) {
+	if !c.diskUsable() || !c.mayWrite(e, l.writingBytes()) {
 		c.opts.Metrics.Bypass()
 		return nil
 	}
 	f, err := c.writeFile(e, l)
 	c.mu.Lock()
-	c.writing -= e.length()
+	c.writing -= l.writingBytes()
 	full := errors.Is(err, unix.ENOSPC)
 	if full { // no more than this until refreshBudget asks the disk again
 		c.space.budget = min(c.space.budget, c.space.used-e.size)
@@ -304,21 +304,21 @@ func (c *Cache) write(e *extent, l *load) *chunkFile {
 // writeFile writes e's file if the disk has room for all files that are being written.
 func (c *Cache) writeFile(e *extent, l *load) (*chunkFile, error) {
 	c.mu.Lock()
-	coming := c.writing
+	coming := c.writing + c.lingering
 	c.mu.Unlock()
 	if err := c.disk.roomFor(coming); err != nil {
 		return nil, err
 	}
-	return c.disk.write(e, l.buf)
+	return c.disk.write(e, l.buf, l.direct)
 }
 
 // mayWrite reserves space for e if it has none, and reports whether e may be written. It may not if the extents that are being
-// written have three quarters of Options.Buffers. At the start it waits until the directory has been read.
-func (c *Cache) mayWrite(e *extent) bool {
+// written have three quarters of Options.Buffers with its n bytes. At the start it waits until the directory has been read.
+func (c *Cache) mayWrite(e *extent, n int64) bool {
 	c.mu.Lock()
-	ok := e.state != gone && (c.writing == 0 || c.writing+e.length() <= c.opts.Buffers*3/4)
+	ok := e.state != gone && (n == 0 || c.writing == 0 || c.writing+n <= c.opts.Buffers*3/4)
 	if ok {
-		c.writing += e.length()
+		c.writing += n
 	}
 	c.mu.Unlock()
 	if !ok {
@@ -332,7 +332,7 @@ func (c *Cache) mayWrite(e *extent) bool {
 		return true
 	}
 	c.mu.Lock()
-	c.writing -= e.length()
+	c.writing -= n
 	c.mu.Unlock()
 	return false
 }

@@ -13,6 +13,7 @@ type stream struct {
 	next      int64 // expected position of its next read; 0: this entry is unused
 	ahead     int64 // up to where it has been read ahead
 	aheadNext int64 // the same for the object after this one
+	preloaded int64 // up to where files were brought into the page cache for it
 	window    int64 // chunks to read ahead; 0 after the first read
 	lastUse   uint32
 }
@@ -66,6 +67,7 @@ func (c *Cache) advance(obj *object, o Object, off, n int64) {
 	case s.next/size > before:
 		s.window = min(2*s.window, int64(c.opts.ReadaheadMax))
 	}
+	c.preloadAfter(obj, s, off)
 	goal := (s.next/size + 1 + s.window) * size
 	if beyond := goal - o.Size; beyond > s.aheadNext && o.Next != nil && !obj.readingNext && !c.failing {
 		s.aheadNext = beyond
@@ -94,7 +96,7 @@ func (c *Cache) readAhead(obj *object, o Object, t *table, from, until int64) in
 		lo, hi := t.chunk(k)
 		c.dropMisfits(obj, t, max(lo, t.floor(from)), hi)
 		for _, g := range obj.gaps(max(lo, t.floor(from)), hi) {
-			if !c.addBackground(obj, &load{object: o, table: t, start: g[0], end: g[1], class: ahead}) {
+			if !c.addBackground(obj, &load{object: o, table: t, start: g[0], end: g[1], class: ahead, forStream: true}) {
 				return max(from, g[0])
 			}
 		}

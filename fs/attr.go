@@ -60,6 +60,9 @@ func (f *fileSystem) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fu
 	answerAttr(&st, out)
 	if f.paced(n) {
 		out.SetTimeout(0)
+	} else if f.lease(n, in.Pid) {
+		out.SetTimeout(leaseTime)
+		return fuse.OK
 	}
 	f.askBeforeWrite(n)
 	return fuse.OK

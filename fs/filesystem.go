@@ -39,6 +39,7 @@ type fileSystem struct {
 	unread      readFailures
 	ctimes      *pendingCtimes
 	recalls     recalls
+	leases      attrLeases
 
 	lateLimit time.Duration // see the constant
 	metrics   *metrics.Fuse

@@ -24,7 +24,7 @@ import (
 // Where the kernel gathers writes, it needs the mode of a file before each write(2). If it has no valid attributes, it sends a GETATTR with the file's
 // handle, and holds no lock meanwhile. So it is never left with the attributes of a remote file that is open for writing: that GETATTR brings the bytes
 // back before the kernel takes new ones. A read needs only the size, and causes such a GETATTR only if the attributes are an hour old. The system call
-// in which the thread waits tells the two apart.
+// in which the thread waits tells the two apart. leases.go has the one exception.
 //
 // All other changes block the rest for changeLimit at most. The exception is a WRITE that the kernel sends later although the file is remote: one
 // from a mapping, or of bytes that it took before the eviction. It waits while bytes come from the store, and then for one to two times lateLimit.

@@ -19,6 +19,7 @@ func (f *fileSystem) Unlink(_ <-chan struct{}, in *fuse.InHeader, name string) f
 		return code
 	}
 	defer l.release()
+	defer f.segmentRemoved(name)
 	lost := f.keepLastName(dir, name)
 	if err := f.volume.Unlink(dir, name); err != nil && !alreadyGone(in, err) {
 		f.undoKeep(lost)
@@ -64,6 +65,7 @@ func (f *fileSystem) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newNa
 		defer other.release()
 		newDir = d
 	}
+	defer f.segmentRemoved(oldName)
 	renamed := f.nodeAt(oldDir, oldName)
 	if err := f.rename(in, oldDir, oldName, newDir, newName); err != nil {
 		if !errors.Is(err, unix.ENOTEMPTY) && !errors.Is(err, unix.EEXIST) { // the target is not empty, or exists: nothing was changed

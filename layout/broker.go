@@ -85,6 +85,7 @@ type Broker struct {
 	readsBeforeOpens bool
 	emptyAfterError  bool
 	usesRing         bool
+	servesClients    func(thread string) bool
 	givesUp          func(thread string) bool
 	bootRanges       func(index []byte, log io.ReaderAt, size int64) ([]Range, error)
 }

@@ -87,6 +87,8 @@ var kafka = Broker{
 	// start that fails, or is stopped, serves none.
 	servingFile: highWatermarkFile,
 	givesUp:     kafkaGivesUp,
+	// The names of its network threads and of its request handlers begin so.
+	servesClients: func(thread string) bool { return hasName(thread, "data-plane-kafka") },
 }
 
 // isKafkaRootFile reports whether only Kafka puts a file of this name into the root of a log directory.

@@ -56,6 +56,11 @@ func (b *Broker) BootRanges(index []byte, log io.ReaderAt, size int64) ([]Range,
 // HasBootRanges reports whether a start of the broker reads sealed segments at all: whether BootRanges may return any.
 func (b *Broker) HasBootRanges() bool { return b.bootRanges != nil }
 
+// ServesClients reports whether a thread of this name answers the broker's clients. The name is as for [GivesUp].
+func (b *Broker) ServesClients(thread string) bool {
+	return b.servesClients != nil && b.servesClients(thread)
+}
+
 // GivesUp reports whether a thread of this name belongs to a broker and does not try again after an I/O error, so that one failed
 // read costs a partition, a data directory or records. The name is as the kernel has it, of 15 bytes at most.
 func GivesUp(thread string) bool {

@@ -107,7 +107,7 @@ func (p *Policy) Read(ctx context.Context, r Request) error {
 	if isNamed(tid, p.opt.Deny) {
 		return ErrDenied
 	}
-	p.sweeps.goOn(tid, r, time.Now())
+	p.sweeps.noteRead(tid, r, time.Now())
 	err := error(nil)
 	if (r.Kept == nil || !r.Kept(r.Buf, r.Off)) && !p.opt.Cache.TryReadAt(r.Object, r.Buf, r.Off) {
 		err = p.readCold(ctx, tid, r)
@@ -132,6 +132,7 @@ func (p *Policy) readCold(ctx context.Context, tid uint32, request Request) erro
 		return err
 	}
 	r.Object.Cold = func() bool { return p.readsOnce(tid) || request.Backfill != nil && request.Backfill() }
+	r.Object.RandomAccess = tid != 0 && !p.current().knows(tid, time.Now())
 	if rules := p.opt.Rules(); p.AnyStarts() && rules != nil && rules.ReadsBeforeOpens() {
 		p.starts.consumes(tid, r.Segment, time.Now())
 	}
@@ -323,3 +324,9 @@ func (p *Policy) mustNotFail(s *Segment, tid uint32, placed bool) bool {
 
 // givesUp reports whether a thread is one of a broker that does not try again.
 func givesUp(tid uint32) bool { return tid != 0 && layout.GivesUp(nameOf(tid)) }
+
+// ServesClients reports whether a thread is one with which a broker of this volume answers its clients. tid 0 means unknown.
+func (p *Policy) ServesClients(tid uint32) bool {
+	rules := p.opt.Rules()
+	return tid != 0 && rules != nil && rules.ServesClients(nameOf(tid)) && p.current().knows(tid, time.Now())
+}

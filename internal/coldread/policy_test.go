@@ -295,3 +295,24 @@ func (c *slowStore) ReadAt(ctx context.Context, _ chunkcache.Object, b []byte, _
 		return ctx.Err()
 	}
 }
+
+// The cache learns that a reader may read anywhere only if that is known to be no broker.
+func TestWhoReadsAtRandom(t *testing.T) {
+	var random bool
+	p := newPolicy(t, layout.Kafka, func(o *Options) {
+		o.Cache = &fakeCache{fetch: func(_ context.Context, o chunkcache.Object) error {
+			random = o.RandomAccess
+			return nil
+		}}
+	})
+	want := func(ctx context.Context, who string, want bool) {
+		if err := p.Read(ctx, request(new(Segment))); err != nil || random != want {
+			t.Errorf("%s reads at random: %v, %v", who, random, err)
+		}
+	}
+	ctx := nameThread(t, "reader")
+	want(t.Context(), "an unknown thread", false)
+	want(ctx, "another program", true)
+	p.Opened(Caller(ctx), Opening{Segment: new(Segment)})
+	want(ctx, "a broker", false)
+}

@@ -43,8 +43,8 @@ type sweep struct {
 	taken  int // how many of them have been asked for
 }
 
-// goOn notes a read that may not have to wait for the store. It costs one atomic load while there is no sweep.
-func (s *sweeps) goOn(tid uint32, r Request, now time.Time) {
+// noteRead notes a read that may not have to wait for the store. It costs one atomic load while there is no sweep.
+func (s *sweeps) noteRead(tid uint32, r Request, now time.Time) {
 	if tid == 0 || r.Alike == nil || len(r.Buf) > headerRead || now.UnixNano()-s.last.Load() > int64(sweepPause) {
 		return
 	}

@@ -1,0 +1,81 @@
+package chunkcache
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+// lingering returns a cache in which the second chunk of an object was read ahead, and waits so long for its reader.
+func lingering(t *testing.T, wait time.Duration) (f *fixture, o Object, data []byte) {
+	t.Helper()
+	f = newFixture(t, func(o *Options) { o.ChunkSize = 4 << 20 })
+	<-f.walkDone
+	f.lingerTime = wait
+	o, data = f.store.object("a", 7<<20, 3000)
+	f.read(o, data, 0, 64<<10)
+	f.settleDown()
+	f.read(o, data, 64<<10, 64<<10)
+	return f, o, data
+}
+
+// wantOnDisk fails the test unless the next start finds all of an object.
+func (f *fixture) wantOnDisk(o Object, data []byte) {
+	f.t.Helper()
+	f.consistent()
+	f.restart()
+	f.read(o, data, 0, o.Size)
+	if g, ok := twice(f.store.reset()); ok {
+		f.t.Errorf("%v was fetched twice", g)
+	}
+}
+
+// What is read ahead is written when its reader has had it from memory, and the file is right.
+func TestLingerUntilRead(t *testing.T) {
+	f, o, data := lingering(t, time.Hour)
+	f.until("lingering", func() bool {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		return f.lingering > 0
+	})
+	f.read(o, data, 5<<20, 1<<20)
+	if n := f.onDisk(); n > 5<<20 {
+		t.Errorf("%d bytes were written before the reader came to their end", n)
+	}
+	f.read(o, data, 6<<20, o.Size-6<<20)
+	f.wantOnDisk(o, data)
+}
+
+// What is read ahead of a reader who does not come is written all the same.
+func TestLingerInVain(t *testing.T) {
+	f, o, data := lingering(t, time.Millisecond)
+	f.wantOnDisk(o, data)
+}
+
+// A write past the page cache puts every byte in its place, wherever it begins and ends, also from memory that the disk cannot take directly.
+// The descriptor can be used as before.
+func TestWriteDirect(t *testing.T) {
+	var pool buffers
+	memory := pool.get(8 * blockSize)
+	defer pool.put(memory)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(memory)
+	for _, c := range []struct{ from, n, off int }{
+		{0, 2 * blockSize, blockSize}, {100, 3 * blockSize, 100}, {100, 50, 100}, {4000, blockSize, 4000}, {1, 3 * blockSize, 0},
+	} {
+		file, err := os.Create(filepath.Join(t.TempDir(), "file"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer file.Close()
+		want, got := memory[c.from:c.from+c.n], make([]byte, c.n)
+		if err = pwriteDirect(int(file.Fd()), want, int64(c.off)); err == nil {
+			err = pread(int(file.Fd()), got, int64(c.off))
+		}
+		if err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%+v: right bytes: %v, %v", c, bytes.Equal(got, want), err)
+		}
+	}
+}

@@ -1,0 +1,38 @@
+package chunkcache
+
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// preloadAfter brings the file of the extent that follows the one at off into the page cache, in the background. The kernel reads ahead only within
+// a file, so a reader that goes forward would wait for the disk at the beginning of each. c.mu is held.
+func (c *Cache) preloadAfter(obj *object, s *stream, off int64) {
+	i := obj.at(off) + 1
+	if i >= len(obj.extents) {
+		return
+	}
+	e := obj.extents[i]
+	if e.state != stored || e.end <= s.preloaded || e.start != obj.extents[i-1].end {
+		return
+	}
+	s.preloaded = e.end
+	c.wg.Go(func() { c.disk.preload(e) })
+}
+
+// preload has the kernel read e's file. sendfile(2) to /dev/null copies nothing, and gets large folios, which POSIX_FADV_WILLNEED does not. Errors
+// are left to the reader who comes to the file.
+func (d disk) preload(e *extent) {
+	fd, err := d.open(filePath(e), unix.O_RDONLY|unix.O_NONBLOCK)
+	if err != nil {
+		return
+	}
+	defer unix.Close(fd)
+	null, err := unix.Open(os.DevNull, unix.O_WRONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return
+	}
+	defer unix.Close(null)
+	_, _ = unix.Sendfile(null, fd, nil, int(fileSize(e.start, e.length())))
+}

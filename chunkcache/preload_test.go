@@ -1,0 +1,31 @@
+package chunkcache
+
+import (
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// The file after the one that a reader goes through is read before the reader comes to it.
+func TestPreload(t *testing.T) {
+	f := newFixture(t, nil)
+	o, data := f.store.object("a", 1<<20, 3000)
+	f.read(o, data, 0, o.Size)
+	f.consistent()
+	f.restart()
+	<-f.walkDone
+	events, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(events)
+	if _, err := unix.InotifyAddWatch(events, f.files()[1], unix.IN_ACCESS); err != nil {
+		t.Fatal(err)
+	}
+	f.read(o, data, 0, 32<<10)
+	f.read(o, data, 32<<10, 32<<10)
+	f.until("reading the second file", func() bool {
+		n, _ := unix.Read(events, make([]byte, 4096))
+		return n > 0
+	})
+}

@@ -1,0 +1,86 @@
+package fs
+
+import (
+	"os"
+	"runtime"
+	"testing"
+
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/tier"
+)
+
+const networkThread = "data-plane-kafka-network-thread-1"
+
+// heldByKafka returns a mount with an evicted segment of Kafka, a broker's handle of that, and the path of the active segment.
+func heldByKafka(t *testing.T) (m *tieredMount, held *os.File, active string) {
+	t.Helper()
+	m = tieredTest(t, gathered, func(c *mountConfig) { c.options.Layout = layout.Kafka })
+	log, _, next := segmenttest.Kafka(0, 10, 2, 1000)
+	active = m.path(segmentPath(int(next)))
+	check(t, os.WriteFile(m.path(segmentPath(0)), log, 0o640))
+	check(t, os.WriteFile(active, nil, 0o640))
+	for _, name := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
+		check(t, os.WriteFile(m.path(name), []byte("0\n1\nt 0 1000\n"), 0o640))
+	}
+	m.waitFor("the closes", func() bool { return m.server.fs.handles.size() == 0 })
+	if n := m.tierOut(); n != 1 {
+		t.Fatalf("%d evicted", n)
+	}
+	held, err := os.OpenFile(m.path(segmentPath(0)), os.O_RDWR, 0)
+	check(t, err)
+	t.Cleanup(func() { check(t, held.Close()) })
+	return m, held, active
+}
+
+// statsAs has a thread of some name ask for the size of a file 100 times, and returns how many requests came of that.
+func (m *tieredMount) statsAs(thread string, f *os.File) int {
+	m.t.Helper()
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	const comm = "/proc/thread-self/comm"
+	name, err := os.ReadFile(comm)
+	check(m.t, err)
+	check(m.t, os.WriteFile(comm, []byte(thread), 0))
+	defer func() { check(m.t, os.WriteFile(comm, name[:len(name)-1], 0)) }()
+	before := m.count(metrics.OpGetAttr)
+	for range 100 {
+		_, err := f.Stat()
+		check(m.t, err)
+	}
+	return m.count(metrics.OpGetAttr) - before
+}
+
+// The kernel answers Kafka's network threads by itself when they ask for the size of an evicted segment, but only as long as no write can follow.
+// One that follows then still finds the bytes local before the kernel takes it.
+func TestAttrLeases(t *testing.T) {
+	for name, allowWrites := range map[string]func(t *testing.T, path, active string){
+		"the next segment is renamed": func(t *testing.T, _, active string) { check(t, os.Rename(active, active+".deleted")) },
+		"the next segment is removed": func(t *testing.T, _, active string) { check(t, os.Remove(active)) },
+		"another writer opens it": func(t *testing.T, path, _ string) {
+			other, err := os.OpenFile(path, os.O_WRONLY, 0)
+			check(t, err)
+			t.Cleanup(func() { check(t, other.Close()) })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m, held, active := heldByKafka(t)
+			if n := m.statsAs("ReplicaFetcherThread-0-1", held); n < 100 {
+				t.Errorf("another thread got a lease: %d requests", n)
+			}
+			if n := m.statsAs(networkThread, held); n > 10 {
+				t.Errorf("%d requests under a lease", n)
+			}
+			allowWrites(t, held.Name(), active)
+			if n := m.statsAs(networkThread, held); n < 100 {
+				t.Errorf("the lease goes on: %d requests", n)
+			}
+			_, err := held.WriteAt(make([]byte, pageBytes), 0)
+			check(t, err)
+			if state := m.volume.Partitions()[0].Segments()[0].State; state != tier.Local {
+				t.Errorf("the kernel took a write into a segment that is %v", state)
+			}
+		})
+	}
+}

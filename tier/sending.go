@@ -1,0 +1,14 @@
+package tier
+
+import "github.com/tierfs/tierfs/internal/source"
+
+// OnlySentBy reports whether the file is a remote segment that thread tid sends to a broker's clients, and into which nobody will write. That holds
+// until it is truncated, is opened for writing once more, or loses the segments after it: a broker appends only to its last segment.
+func (f *File) OnlySentBy(tid uint32) bool {
+	f.mu.RLock()
+	sole := f.state == Remote && len(f.links) == 1 && f.writers.Load() == 1
+	name, _ := f.place()
+	f.mu.RUnlock()
+	start, isSegment := source.SegmentStart(name.name)
+	return sole && isSegment && len(f.v.filesAfter(name.dir, start, 1)) > 0 && f.v.cold.ServesClients(tid)
+}
