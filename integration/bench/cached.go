@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/tierfs/tierfs/integration/rig"
 )
@@ -16,14 +17,13 @@ type cachedRun struct {
 	v      *volume
 	cache  string   // the chunk cache's directory
 	cached []string // evicted segments
-	beside string   // one in the mount that is local
-	below  string   // the same file, not through the mount
-	native string   // one outside of the mount
+	beside []string // copies of them in the mount that stay local
+	native []string // the same files, not through the mount
 }
 
 // cachedRows compares reads of what the chunk cache has, on disk and in the page cache, with those of local files.
 func cachedRows(ctx context.Context, b bench) (rows []row, err error) {
-	c := cachedRun{b: b, cache: filepath.Join(b.root, "cached-cache"), native: filepath.Join(b.root, "local.log")}
+	c := cachedRun{b: b, cache: filepath.Join(b.root, "cached-cache")}
 	if c.v, err = newVolume(filepath.Join(b.root, "cached")); err != nil {
 		return nil, err
 	}
@@ -45,13 +45,16 @@ func (c *cachedRun) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, name := range names {
+	for i, name := range names {
+		local := fmt.Sprintf("segment-%d.bak", i)
 		c.cached = append(c.cached, filepath.Join(c.v.source, name))
+		c.beside, c.native = append(c.beside, filepath.Join(c.v.source, local)), append(c.native, filepath.Join(c.b.root, local))
+		if err := errors.Join(copyFile(c.beside[i], c.cached[i]), os.Link(c.beside[i], c.native[i])); err != nil {
+			return err
+		}
 	}
-	c.beside = filepath.Join(c.v.source, "segment.bak")
 	bucket, err := c.b.bucket()
-	c.below = filepath.Join(c.b.root, "below.log")
-	if err := errors.Join(err, copyFile(c.native, c.cached[0]), copyFile(c.beside, c.cached[0]), os.Link(c.beside, c.below)); err != nil {
+	if err != nil {
 		return err
 	}
 	settings := fmt.Sprintf("[cache]\npath = %q\nsize = \"16 GiB\"\nsize_percent = 90\n", c.cache)
@@ -67,37 +70,22 @@ func (c *cachedRun) prepare(ctx context.Context) error {
 	return quiet(ctx, c.v.d)
 }
 
-// onDisk reads the segments, and as many times a local file, with nothing of either in the page cache.
+// onDisk reads the segments and their local copies, with nothing of either in the page cache.
 func (c *cachedRun) onDisk(ctx context.Context) ([]row, error) {
-	mount := side{name: "mount", goal: "0.9 of a local file in the mount", run: func(context.Context) (float64, error) {
-		chunks, err := filepath.Glob(filepath.Join(c.cache, "chunks", "*", "*"))
-		for _, path := range append(chunks, c.cached...) {
-			err = errors.Join(err, rig.DropFile(path))
-		}
-		if err != nil {
-			return 0, err
-		}
-		return readAll(c.cached)
-	}}
-	again := func(name, path, below string) side {
-		return side{name: name, run: func(context.Context) (float64, error) {
-			var rates float64
-			for range c.cached {
-				err := errors.Join(rig.DropFile(path), rig.DropFile(below))
-				if err != nil {
-					return 0, err
-				}
-				rate, err := readAll([]string{path})
-				if err != nil {
-					return 0, err
-				}
-				rates += 1 / rate
+	reads := func(name, goal string, paths []string) side {
+		return side{name: name, goal: goal, run: func(context.Context) (float64, error) {
+			chunks, err := filepath.Glob(filepath.Join(c.cache, "chunks", "*", "*"))
+			for _, path := range slices.Concat(chunks, c.cached, c.beside, c.native) {
+				err = errors.Join(err, rig.DropFile(path))
 			}
-			return float64(len(c.cached)) / rates, nil
+			if err != nil {
+				return 0, err
+			}
+			return readAll(paths)
 		}}
 	}
 	return compareFirst(ctx, c.b.rounds, "sequential reads of what the chunk cache has on disk", "MiB/s",
-		mount, again("a local file in the mount", c.beside, c.below), again("native", c.native, c.native))
+		reads("mount", "0.9 of local files in the mount", c.cached), reads("local files in the mount", "", c.beside), reads("native", "", c.native))
 }
 
 // inMemory has fio read a segment that the kernel's page cache has, from the mount and as a local file. tmpfs keeps pages of 4 KiB, as
@@ -109,7 +97,7 @@ func (c *cachedRun) inMemory(ctx context.Context) (rows []row, err error) {
 	}
 	defer func() { err = joined(err, os.RemoveAll(memory)) }()
 	copied := filepath.Join(memory, "segment")
-	if err := copyFile(copied, c.native); err != nil {
+	if err := copyFile(copied, c.native[0]); err != nil {
 		return nil, err
 	}
 	reads := func(name, goal, path string) side {
@@ -121,7 +109,7 @@ func (c *cachedRun) inMemory(ctx context.Context) (rows []row, err error) {
 		}}
 	}
 	return compareAll(ctx, c.b.rounds, "sequential reads of what the chunk cache has, in the page cache", "MiB/s",
-		reads("mount", "0.95 (aim 1.0)", c.cached[0]), reads("tmpfs", "", copied), reads("native", "", c.native))
+		reads("mount", "0.95 (aim 1.0)", c.cached[0]), reads("tmpfs", "", copied), reads("native", "", c.native[0]))
 }
 
 func copyFile(to, from string) error {
