@@ -251,7 +251,7 @@ func testSlowStore(t *testing.T, persisted bool) {
 		})
 	}
 	readers.Wait()
-	const slow = 3 * time.Second
+	const slow = 8 * time.Second // a send that waits for the store takes so long, and one on a busy machine far less
 	m.store.delay.Store(int64(slow))
 	for i := range 20 {
 		readers.Go(func() {
