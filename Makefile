@@ -94,7 +94,7 @@ race: setup
 ci:
 	.ci/run
 
-# What must hold on every kernel and under every systemd, on Debian's kernels in virtual machines and with the systemd of two Debians. Without /dev/kvm the
+# What must hold on every kernel and under every systemd, on Debian's kernels in virtual machines and with the systemd of two Debians. Where KVM does not work the
 # machines are emulated, which takes hours on two busy cores.
 test-kernels: build/kernels.stamp
 	TIERFS_KERNELS=$(CURDIR)/build/kernels TIERFS_SYSTEMD_ROOT=$(CURDIR)/build/systemd \

@@ -34,10 +34,10 @@ type command struct {
 }
 
 // plan is what runs on each kernel. The time limits are for an emulated machine, on which there is less of everything that is only repeated.
-func plan() []command {
+func plan(accelerator string) []command {
 	kills, slow := "200", []string(nil)
 	own := []string{binaryVar + "=/bin/tierfs"}
-	if accelerator() == emulated {
+	if accelerator == emulated {
 		kills, slow = "40", []string{"TIERFS_FS_TEST_SLOW=8"}
 		own = append(own, emulatedVar+"=1")
 	}
@@ -131,7 +131,8 @@ func copyFile(t *testing.T, from, to string) {
 
 // boot runs the plan on a kernel and has a subtest for each command.
 func boot(t *testing.T, root, image string) {
-	dir, plan := t.TempDir(), plan()
+	accelerator := acceleratorFor(t.Context(), image)
+	dir, plan := t.TempDir(), plan(accelerator)
 	modules, err := filepath.Glob(filepath.Join(filepath.Dir(image), "*.ko"))
 	check(t, err)
 	check(t, os.RemoveAll(filepath.Join(root, "modules"))) // of the kernel before
@@ -150,8 +151,7 @@ func boot(t *testing.T, root, image string) {
 	ctx, cancel := context.WithTimeout(t.Context(), bootLimit)
 	defer cancel()
 	console := filepath.Join(dir, "console")
-	machine := exec.CommandContext(ctx, "qemu-system-x86_64", "-machine", "q35", "-accel", accelerator(), "-cpu", "max,la57=off", "-smp", "2", "-m", "2G",
-		"-nodefaults", "-no-reboot", "-display", "none", "-kernel", image, "-initrd", initrd, "-append", "console=ttyS0 quiet panic=-1 mitigations=off tsc=reliable",
+	machine := qemu(ctx, accelerator, image, "-initrd", initrd,
 		"-drive", "format=raw,if=virtio,cache=unsafe,file="+disk, "-serial", "file:"+console, "-serial", "stdio")
 	out, err := machine.StdoutPipe()
 	check(t, err)
@@ -163,12 +163,23 @@ func boot(t *testing.T, root, image string) {
 		said, _ := os.ReadFile(console)
 		t.Errorf("the machine ended with %v, its plan with %v; its console:\n%s", err, ended, said)
 	}
-	t.Logf("%s, in %v", accelerator(), time.Since(began).Round(time.Second))
+	t.Logf("%s, in %v", accelerator, time.Since(began).Round(time.Second))
 }
 
-func accelerator() string {
-	if f, err := os.OpenFile("/dev/kvm", os.O_RDWR, 0); err == nil {
-		f.Close()
+// qemu returns the command that boots a kernel. It ends when that kernel ends or panics.
+func qemu(ctx context.Context, accelerator, image string, more ...string) *exec.Cmd {
+	return exec.CommandContext(ctx, "qemu-system-x86_64", append([]string{
+		"-machine", "q35", "-accel", accelerator, "-cpu", "max,la57=off", "-smp", "2", "-m", "2G", "-nodefaults", "-no-reboot", "-display", "none",
+		"-kernel", image, "-append", "console=ttyS0 quiet panic=-1 mitigations=off tsc=reliable",
+	}, more...)...)
+}
+
+// acceleratorFor returns KVM if a kernel gets as far as its missing root file system with it. Inside some virtual machines /dev/kvm is there, and no
+// ordinary kernel boots.
+func acceleratorFor(ctx context.Context, image string) string {
+	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
+	defer cancel()
+	if said, _ := qemu(ctx, "kvm", image, "-serial", "stdio").Output(); strings.Contains(string(said), "Unable to mount root") {
 		return "kvm"
 	}
 	return emulated
