@@ -304,7 +304,7 @@ func (c *Cache) write(e *extent, l *load) *chunkFile {
 // writeFile writes e's file if the disk has room for all files that are being written.
 func (c *Cache) writeFile(e *extent, l *load) (*chunkFile, error) {
 	c.mu.Lock()
-	coming := c.writing + c.lingering
+	coming := c.writing - l.writingBytes() + e.length()
 	c.mu.Unlock()
 	if err := c.disk.roomFor(coming); err != nil {
 		return nil, err

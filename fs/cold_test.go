@@ -64,7 +64,13 @@ func TestReadArchived(t *testing.T) {
 
 // A read that waits for the store without a limit ends when its process is killed, and by no other signal.
 func TestKillColdReader(t *testing.T) {
-	m := tieredTest(t, func(c *mountConfig) { c.options.FetchTimeout = -1 })
+	for name, noAsyncDirect := range map[string]bool{"the kernel reports signals": true, "it reports none": false} {
+		t.Run(name, func(t *testing.T) { signalColdReaders(t, func(c *mountConfig) { c.fs.noAsyncDirect = noAsyncDirect }) })
+	}
+}
+
+func signalColdReaders(t *testing.T, mode func(*mountConfig)) {
+	m := tieredTest(t, mode, func(c *mountConfig) { c.options.FetchTimeout = -1 })
 	m.fill(1, 200000)
 	m.tierOut()
 	dropPages(t, m.path(segmentPath(0)))

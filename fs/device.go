@@ -35,6 +35,8 @@ type device struct {
 	broken   chan struct{} // closed when requests can no longer be read although the mount lives
 	// hasSuccessor means that another process takes the mount over if this device breaks.
 	hasSuccessor bool
+	// saturated reports whether the next request is to wait for a goroutine that answers one now. nil: it never is.
+	saturated func() bool
 
 	silent atomic.Bool // nothing is written to the kernel any more
 
@@ -92,7 +94,7 @@ func (d *device) loop() {
 		}
 		slot = d.requests.Shrink(slot) // so that a handler that waits does not keep the large slot
 		request := message(slot.Request())
-		d.requestRead(request.forgets())
+		d.requestRead(request.forgets() || d.saturated != nil && d.saturated())
 		if request.opcode() == opInterrupt && d.repeats(request) {
 			d.requests.Free(slot)
 			continue

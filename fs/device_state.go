@@ -27,13 +27,13 @@ func (d *device) mayRead() bool {
 	return true
 }
 
-// requestRead notes that a goroutine has read a request. If no other one waits for the next request, it starts one, but not for a FORGET: the
-// kernel may send any number of these, and waits for none.
-func (d *device) requestRead(forgets bool) {
+// requestRead notes that a goroutine has read a request. If no other one waits for the next request, it starts one, unless that request may wait: behind
+// a FORGET, of which the kernel sends any number, or because the device is saturated.
+func (d *device) requestRead(nextMayWait bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.idle--
-	if !d.hasEnded && d.idle == 0 && !forgets {
+	if !d.hasEnded && d.idle == 0 && !nextMayWait {
 		d.running++
 		go d.loop()
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/coldread"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -21,6 +22,14 @@ func (f *fileSystem) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (
 	if !code.Ok() {
 		return nil, code
 	}
+	if isDirect(in.Flags) {
+		return f.readDirect(cancel, in, o, buf)
+	}
+	return f.read(cancel, in, o, buf)
+}
+
+// read carries out a READ of an open file.
+func (f *fileSystem) read(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, buf []byte) (fuse.ReadResult, fuse.Status) {
 	src := o.file.Source()
 	defer src.Release()
 	if src.Local() {
@@ -31,7 +40,9 @@ func (f *fileSystem) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (
 		return inPlace(n), fuse.OK
 	}
 	req := f.requestOf(cancel, &in.InHeader)
-	req.direct = in.Flags&unix.O_DIRECT != 0
+	if req.direct = isDirect(in.Flags); req.direct {
+		req.Context = coldread.WithQueued(req.Context)
+	}
 	defer req.stop()
 	n, code := f.readCold("read", req, o.node, src, buf, int64(in.Offset))
 	if !code.Ok() {

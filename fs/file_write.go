@@ -25,7 +25,7 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]b
 	var written uint32
 	write := func() (err error) {
 		if err = f.recallFor(req, o); err == nil {
-			written, err = f.write(req, o, int64(in.Offset), data)
+			written, err = f.write(req, o, in, data)
 		}
 		return err
 	}
@@ -36,8 +36,10 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]b
 			o.node.mtime.restore(o.fd)
 			return err
 		})
-	} else if err = f.writeThrough(req, in, write); written > 0 && in.WriteFlags&fuse.WRITE_CACHE == 0 {
-		err = nil // a short write is an answer, and the next write(2) gets the error; for mapped pages there is no next one
+	} else if err = f.writeThrough(req, in, write); written > 0 && !req.gathered && !req.direct {
+		// A short write is an answer, and the next write(2) gets the error. For mapped pages there is no next one, and the kernel turns a short direct
+		// write into EIO.
+		err = nil
 	}
 	if err != nil {
 		return 0, f.changeStatus("write", o.node, req.forCaller(err))

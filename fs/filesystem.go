@@ -40,6 +40,7 @@ type fileSystem struct {
 	ctimes      *pendingCtimes
 	recalls     recalls
 	leases      attrLeases
+	direct      directLoad
 
 	lateLimit time.Duration // see the constant
 	metrics   *metrics.Fuse

@@ -26,6 +26,7 @@ type openFile struct {
 	// file is node.file with another reference: the kernel may forget an inode before it releases the last handle.
 	file    *tier.File
 	listing listing // of a directory
+	direct  directReads
 }
 
 func (o *openFile) writes() bool { return o.flags&unix.O_ACCMODE != unix.O_RDONLY }

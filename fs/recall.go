@@ -51,7 +51,9 @@ func (f *fileSystem) changeRequest(interrupted <-chan struct{}, in *fuse.InHeade
 // writeRequest is changeRequest for a WRITE, which may have no caller that waits.
 func (f *fileSystem) writeRequest(interrupted <-chan struct{}, in *fuse.WriteIn) *request {
 	if in.WriteFlags&fuse.WRITE_CACHE == 0 {
-		return f.changeRequest(interrupted, &in.InHeader)
+		r := f.changeRequest(interrupted, &in.InHeader)
+		r.direct = isDirect(in.Flags)
+		return r
 	}
 	r := f.requestOf(interrupted, &in.InHeader)
 	r.gathered = true

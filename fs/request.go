@@ -34,7 +34,7 @@ type request struct {
 	interruptible bool
 	// gathered means a WRITE of bytes that the kernel has gathered: no caller waits for it.
 	gathered bool
-	// direct means a READ with O_DIRECT. The kernel reports no signal for it, and keeps a killed caller until the answer. A thread that has only
+	// direct means a READ or WRITE with O_DIRECT. The kernel reports no signal for it, and keeps a killed caller until the answer. A thread that has only
 	// queued it may end before.
 	direct bool
 
@@ -147,6 +147,9 @@ func (r *request) callerKilled() bool {
 	status, err := statusOf(r.pid)
 	if err != nil {
 		return os.IsNotExist(err) && !r.direct
+	}
+	if r.direct && status["VmSize"] == "" && strings.HasPrefix(status["State"], "D") {
+		return true // its process has given up its memory, and waits for what it has queued before it ends
 	}
 	for _, key := range [...]string{"SigPnd", "ShdPnd"} {
 		mask, err := strconv.ParseUint(status[key], 16, 64)

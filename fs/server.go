@@ -174,6 +174,7 @@ func (s *Server) prepare(fd int, opt Options, requests func(lock func([]byte)) (
 	if opt.receive != nil {
 		s.device.receive = opt.receive
 	}
+	s.device.saturated = s.fs.direct.enoughWrites
 	s.device.hasSuccessor = !s.fs.private
 	s.device.requests, err = requests(s.device.buffers.lock)
 	return err

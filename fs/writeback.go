@@ -137,12 +137,17 @@ func (f *fileSystem) lateWrite(in *fuse.WriteIn) bool {
 }
 
 // write does one WRITE. With an error it returns how many bytes it has written before.
-func (f *fileSystem) write(req *request, o *openFile, off int64, data [][]byte) (written uint32, err error) {
+func (f *fileSystem) write(req *request, o *openFile, in *fuse.WriteIn, data [][]byte) (written uint32, err error) {
 	done, err := o.file.Mutate(req, tier.Mutation{Kind: tier.Write})
 	if err != nil {
 		return 0, err
 	}
 	defer done()
+	if req.direct && !repeated(in.Unique) {
+		f.direct.writes.Add(1)
+		defer f.direct.writes.Add(-1)
+	}
+	off := int64(in.Offset)
 	o.node.writing.Lock()
 	defer o.node.writing.Unlock()
 	for _, p := range data {

@@ -68,6 +68,7 @@ type Policy struct {
 	blocked atomic.Int64 // reads that wait longer than the short time now
 	budgets budgets
 	workers workers
+	queues  queues
 	sweeps  sweeps
 	starts  starts
 	store   storeSigns
@@ -76,7 +77,7 @@ type Policy struct {
 
 // New returns a policy that knows the starts which opt.Starts has kept.
 func New(opt Options) *Policy {
-	p := &Policy{opt: opt}
+	p := &Policy{opt: opt, queues: queues{reads: map[uint32]int{}}}
 	p.made, _ = birth(uint32(os.Getpid())) // of this process, which is hardly older
 	p.starts.inherit(opt.Starts)
 	return p
@@ -138,7 +139,7 @@ func (p *Policy) readCold(ctx context.Context, tid uint32, request Request) erro
 	}
 	p.foresee(tid, request)
 	wait := ctx
-	if most := p.mostWorkers(); most > 0 && tid != 0 && !p.mustNotFail(r.Segment, tid, true) {
+	if most := p.mostWorkers(); most > 0 && tid != 0 && !isQueued(ctx) && !p.mustNotFail(r.Segment, tid, true) {
 		owner := ringOf(tid)
 		limit, done := p.workers.wait(owner, tid, r.Segment, most, time.Now())
 		defer done()
@@ -200,9 +201,9 @@ func (r *coldRead) block(ctx context.Context, rest time.Duration, err error) err
 		defer p.starts.waits(r.tid, time.Now())()
 	}
 	if !givesUp(r.tid) {
-		most := p.maxBlocked()
-		placed = p.blocked.Add(1) <= int64(most) || most <= 0
-		defer p.blocked.Add(-1)
+		var leave func()
+		placed, leave = p.takePlace(ctx, r.tid)
+		defer leave()
 	}
 	forEver := placed && p.opt.Timeout < 0
 	if placed && rest > 0 {

@@ -1,0 +1,49 @@
+package coldread
+
+import (
+	"context"
+	"os"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/layout"
+)
+
+// The reads that one thread has queued all wait for a slow store, and take one place from the broker's.
+func TestQueuedReadsShareAPlace(t *testing.T) {
+	for _, kind := range []layout.Kind{layout.Kafka, layout.Iggy} {
+		synctest.Test(t, func(t *testing.T) {
+			answer := make(chan struct{})
+			p := newPolicy(t, kind, func(o *Options) {
+				o.MaxBlocked = 2
+				o.Cache = &fakeCache{fetch: func(ctx context.Context, _ chunkcache.Object) error {
+					select {
+					case <-answer:
+						return nil
+					case <-ctx.Done():
+						return ctx.Err()
+					}
+				}}
+			})
+			ctx := WithQueued(WithCaller(t.Context(), uint32(os.Getpid())))
+			var reads sync.WaitGroup
+			for range 20 {
+				reads.Go(func() {
+					if err := p.Read(ctx, request(new(Segment))); err != nil {
+						t.Errorf("%v: %v", kind, err)
+					}
+				})
+			}
+			time.Sleep(5 * time.Second)
+			during := p.blocked.Load()
+			close(answer)
+			reads.Wait()
+			if after := p.blocked.Load(); during != 1 || after != 0 {
+				t.Errorf("%v: %d places were taken, %d still are", kind, during, after)
+			}
+		})
+	}
+}
