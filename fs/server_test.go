@@ -149,7 +149,7 @@ func TestNoLeaks(t *testing.T) {
 // waitFor waits until a condition holds that depends on the kernel. what names it.
 func (m *testMount) waitFor(what string, done func() bool) {
 	m.t.Helper()
-	for range 500 {
+	for range 3000 { // a busy machine takes seconds to start a program
 		if done() {
 			return
 		}
