@@ -1,9 +1,12 @@
 package integration
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -80,4 +83,48 @@ func (c *cluster) plant(f *fixture, topic string, partitions int) map[string]int
 		c.t.Fatalf("planted: %v", planted)
 	}
 	return planted
+}
+
+// TestPlantedReplicaTruncates: a planted replica has the leader epochs of its records. So when a broker with a shorter log comes to lead, it finds
+// where the two logs part, and cuts its own there, in the middle of a planted segment.
+func TestPlantedReplicaTruncates(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3, rig.Options{Store: fsStore(t), Settings: clusterSettings + described, Broker: clusterBroker})
+	first, behind, target := c.nodes[0], c.nodes[1], c.nodes[2]
+	first.must(c.Up(c.ctx))
+	c.do("create", "topic=main", "brokers=2,1", "min=1000", "max=3000", "config.segment.bytes=1048576", "config.unclean.leader.election.enable=true")
+	c.do("produce", "topic=main", "records=1300", "batch=65536")
+	c.inSync()
+	c.evict()
+	c.do("lead", "topic=main", "broker=1")
+	behind.must(behind.Broker.Stop())
+	c.do("served", "topic=main")
+	c.do("produce", "topic=main", "records=2000", "batch=65536")
+	first.eventually("the leader has described records that the other broker lacks", 2*time.Minute, func() (bool, error) {
+		r, err := target.Daemon.Run(c.ctx, "plant", "--dry-run", "--topic", "ma*", target.View())
+		return regexp.MustCompile(`main-0 +[4-9] `).MatchString(r.Stdout), err
+	})
+	t.Log(target.tierfs("plant", "--topic", "ma*", target.View()))
+	c.do("reassign", "topic=main", "brokers=1,2,3")
+	first.must(errors.Join(target.Broker.Stop(), first.Broker.Stop()))
+	behind.must(behind.Broker.Start(c.ctx))
+	c.do("served", "topic=main")
+	first.must(errors.Join(target.Broker.Start(c.ctx), first.Broker.Start(c.ctx)))
+	c.inSync()
+	if got, want := target.wholeLog("main-0"), behind.wholeLog("main-0"); !bytes.Equal(got, want) || len(want) < 2<<20 || len(want) > 3<<20 {
+		t.Errorf("the planted replica has %d bytes, the leader %d; the same: %v", len(got), len(want), bytes.Equal(got, want))
+	}
+}
+
+// wholeLog returns the bytes of all segments of a partition.
+func (f *fixture) wholeLog(partition string) (log []byte) {
+	f.t.Helper()
+	paths, err := filepath.Glob(filepath.Join(f.View(), partition, "*.log"))
+	f.must(err)
+	for _, path := range paths {
+		data, err := os.ReadFile(path)
+		f.must(err)
+		log = append(log, data...)
+	}
+	return log
 }

@@ -21,7 +21,8 @@ func (c *cluster) restored(f *fixture, load *kafka.Call) {
 	f.must(unix.Unmount(f.View(), unix.MNT_DETACH))
 	f.must(load.More(c.ctx, 300))
 	f.wipe()
-	said := f.tierfs("restore", "--config", f.Daemon.Config(), "--volume", volume, "--take-ownership", f.Source)
+	// Under load the volume may have uploaded a segment while it waited for another replica to upload the one before.
+	said := f.tierfs("restore", "--config", f.Daemon.Config(), "--volume", volume, "--take-ownership", "--gaps", "cut", f.Source)
 	c.t.Log(said)
 	if before, _, _ := strings.Cut(said, "has volume"); !strings.Contains(before, "only in-sync replica") {
 		c.t.Error("it was not said before the restore what an only replica may cost")

@@ -16,6 +16,8 @@ type candidate struct {
 	topicID string
 	epochs  []Epoch
 	named   int // 1 more than its place among the manifest's records; 0: no manifest names it
+	// successor is where the next segment with bytes starts, by the manifest. A broker may leave offsets out before it. 0: it is not known.
+	successor uint64
 }
 
 // choose returns, ascending, those that are the log. An upload may be there of a segment that was uploaded again since, or that was cut
@@ -37,22 +39,4 @@ func choose(all []candidate) (log []candidate) {
 		}
 	}
 	return log
-}
-
-// follows reports whether b is known to be the next segment after a: the offsets say so, or a manifest, where a broker has left some out.
-func follows(a, b candidate, empty []uint64) bool {
-	return a.End+1 == b.Start || a.named > 0 && b.named == a.named+1 || slices.Contains(empty, a.End+1)
-}
-
-// Range is a range of offsets, both inclusive.
-type Range struct{ From, To uint64 }
-
-// gaps lists the offsets between the segments that are in no object.
-func gaps(log []candidate, empty []uint64) (out []Range) {
-	for i := 1; i < len(log); i++ {
-		if !follows(log[i-1], log[i], empty) {
-			out = append(out, Range{log[i-1].End + 1, log[i].Start - 1})
-		}
-	}
-	return out
 }

@@ -73,13 +73,14 @@ func (r *reader) assemble(ctx context.Context, path string, newest *life, log []
 			p.Files[name] = content
 		}
 		p.Begin, p.Described = beginOf(m), true
+		p.Missing = gapBefore(m, log[0])
 	}
 	for _, c := range log {
 		p.Records, p.TopicID = append(p.Records, c.Record), cmp.Or(c.topicID, p.TopicID)
 		p.Registry[c.Incarnation.String()] = registration(c.life)
 	}
 	p.Registry[newest.id.String()] = registration(newest)
-	p.Missing = gaps(log, p.Empty)
+	p.Missing = append(p.Missing, gaps(log)...)
 	epochs, err := p.epochs(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("the epochs of its leaders: %w", err)
@@ -121,7 +122,7 @@ func (r *reader) logOf(ctx context.Context, lives []*life, m *source.Manifest, w
 			}
 			c := candidate{life: l, up: u, named: n}
 			if n > 0 && m.Records[n-1].Size == u.log {
-				c.Record, c.topicID = m.Records[n-1], topic
+				c.Record, c.topicID, c.successor = m.Records[n-1], topic, successorOf(m, n-1)
 				mu.Lock()
 				all = append(all, c)
 				mu.Unlock()

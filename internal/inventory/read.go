@@ -52,7 +52,7 @@ type Contents struct {
 // Partition describes a partition, with what the manifest does not say.
 type Partition struct {
 	source.Manifest
-	Missing []Range // offsets between the records that are in no object
+	Missing []Range // offsets of the log before its last record that are in no object
 	TopicID string  // Kafka's, if the objects say it
 	// Begin is the start of the first segment that the log had when its manifest was written. Described: there is one.
 	Begin     uint64

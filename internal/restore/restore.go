@@ -55,7 +55,7 @@ type Options struct {
 	Progress func(done, total int64) // segments; may be nil
 }
 
-// Gaps says what becomes of a partition of which segments are missing between others.
+// Gaps says what becomes of a partition of which segments are missing before others.
 type Gaps int
 
 // The ways to go on after a gap.
@@ -170,7 +170,7 @@ func (r *run) check(ctx context.Context, c *inventory.Contents) error {
 	}
 	switch {
 	case len(gaps) > 0 && r.Gaps == RefuseGaps:
-		return fmt.Errorf("segments are missing in the store between others%s; with `--gaps cut` these partitions end before that, and their other replicas give "+
+		return fmt.Errorf("segments are missing in the store before others%s; with `--gaps cut` these partitions end before that, and their other replicas give "+
 			"the rest; without other replicas use `--gaps keep`: consumers then go over what is missing", list(gaps))
 	case len(unnamed) > 0:
 		return fmt.Errorf("nothing in the store says the ids of these topics, without which the broker would not know its partitions%s; "+

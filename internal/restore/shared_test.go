@@ -89,3 +89,25 @@ func TestRestoreShared(t *testing.T) {
 		})
 	}
 }
+
+// A volume that was lost while its first segment waited for another replica does not come back with a log that begins later: the others would delete
+// their past when it leads. Cut, the partition is an empty log at the old beginning.
+func TestRestoreWithoutFirstSegment(t *testing.T) {
+	s := sim.New(sim.Options{})
+	lost := replicatest.New(t, s, "lost", 3)
+	lost.UploadFrom(replicatest.PerSegment)
+	lost.Describe()
+	lost.Close()
+	dir := t.TempDir()
+	o := Options{Root: open(t, dir), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", Typed: true, TakeOver: true}
+	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "t-0: offsets 0 to") {
+		t.Fatalf("the gap is not named: %v", err)
+	}
+	o.Gaps = CutAtGaps
+	if result, err := Run(t.Context(), o); err != nil || result.Segments != 0 {
+		t.Fatalf("%+v, %v", result, err)
+	}
+	if info, err := os.Stat(filepath.Join(dir, "t-0", "00000000000000000000.log")); err != nil || info.Size() != 0 {
+		t.Errorf("the active segment: %v, %v", info, err)
+	}
+}
