@@ -27,18 +27,11 @@ func TestGapsInManifest(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b, inc := inventorytest.New(t), marker.NewIncarnation()
-			m := source.Manifest{Path: "t-0", Layout: layout.Kafka, Incarnation: inc.String(), Empty: c.empty, Next: c.next, Registry: map[string]source.Registration{
-				inc.String(): {Prefix: source.PartitionKey("p", "v", "t-0", inc), Path: "t-0", Layout: layout.Kafka},
-			}}
+			m := source.Manifest{Empty: c.empty, Next: c.next}
 			for _, start := range c.named {
 				m.Records = append(m.Records, b.Segment("t-0", inc, start, inventorytest.First))
 			}
-			raw, err := source.EncodeManifest(m)
-			if err != nil {
-				t.Fatal(err)
-			}
-			b.Object(source.ManifestKey("p", "v", inc), raw, nil)
-			b.Later(source.ManifestKey("p", "v", inc))
+			putManifest(t, b, inc, m)
 			for _, start := range c.later {
 				b.Segment("t-0", inc, start, inventorytest.First)
 			}
@@ -47,4 +40,42 @@ func TestGapsInManifest(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Segments that the broker has cut off stay in the store for a while. They join none that were written since, also where the offsets fit.
+func TestCutSegmentsJoinNoLog(t *testing.T) {
+	second := func(uint64) int32 { return 1 }
+	t.Run("the manifest is from before", func(t *testing.T) {
+		b, inc, m := inventorytest.New(t), marker.NewIncarnation(), source.Manifest{Next: 120}
+		for _, start := range []uint64{0, 40, 80} {
+			m.Records = append(m.Records, b.Segment("t-0", inc, start, inventorytest.First))
+		}
+		putManifest(t, b, inc, m)
+		b.Segment("t-0", inc, 40, second)
+		if got := read(t, b).String(); got != "t-0 next 80: 0-39 40-79" {
+			t.Error(got)
+		}
+	})
+	t.Run("the new one is not uploaded", func(t *testing.T) {
+		b, inc := inventorytest.New(t), marker.NewIncarnation()
+		first := b.Segment("t-0", inc, 0, inventorytest.First)
+		b.Segment("t-0", inc, 40, inventorytest.First)
+		putManifest(t, b, inc, source.Manifest{Next: 40, Records: source.Records{first, b.Segment("t-0", inc, 80, second)}})
+		if got := read(t, b).String(); got != "t-0 next 120: 0-39 80-119 missing [{40 79}]" {
+			t.Error(got)
+		}
+	})
+}
+
+// putManifest stores m as the manifest of partition t-0.
+func putManifest(t *testing.T, b *inventorytest.Bucket, inc marker.Incarnation, m source.Manifest) {
+	t.Helper()
+	m.Path, m.Layout, m.Incarnation = "t-0", layout.Kafka, inc.String()
+	m.Registry = map[string]source.Registration{m.Incarnation: {Prefix: source.PartitionKey("p", "v", m.Path, inc), Path: m.Path, Layout: m.Layout}}
+	raw, err := source.EncodeManifest(m)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.Object(source.ManifestKey("p", "v", inc), raw, nil)
+	b.Later(source.ManifestKey("p", "v", inc))
 }

@@ -81,6 +81,10 @@ func (r *reader) assemble(ctx context.Context, path string, newest *life, log []
 	}
 	p.Registry[newest.id.String()] = registration(newest)
 	p.Missing = append(p.Missing, gaps(log)...)
+	if first := log[0]; first.Shared() && first.named == 0 && first.Start > p.Begin {
+		r.note("%s begins at offset %d, and no manifest says whether the broker had deleted what is before, or had not uploaded it yet. If `kafka-get-offsets.sh --time earliest` "+
+			"says less, remove the directory through the mount before the broker starts: Kafka then copies it", path, first.Start)
+	}
 	epochs, err := p.epochs(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("the epochs of its leaders: %w", err)
@@ -104,10 +108,12 @@ func beginOf(m *source.Manifest) uint64 {
 // logOf returns the segments of a partition that belong to its log.
 func (r *reader) logOf(ctx context.Context, lives []*life, m *source.Manifest, written time.Time) ([]candidate, error) {
 	named, topic := map[uploadKey]int{}, ""
+	var described uint64 // below this offset the manifest names all that the broker needed then
 	if m != nil {
-		topic = TopicIn(m.Files[metadataFile])
+		topic, described = TopicIn(m.Files[metadataFile]), m.Next
 		for i, rec := range m.Records {
 			named[uploadKey{rec.Incarnation, rec.UploadID}] = i + 1
+			described = max(described, rec.Start)
 		}
 	}
 	var mu sync.Mutex
@@ -117,7 +123,7 @@ func (r *reader) logOf(ctx context.Context, lives []*life, m *source.Manifest, w
 	for _, l := range lives {
 		for _, u := range l.uploads {
 			n := named[uploadKey{l.id, u.id}]
-			if u.log == 0 || n == 0 && m != nil && u.start < m.Next && !u.stored.After(written) {
+			if u.log == 0 || n == 0 && u.start < described && !u.stored.After(written) {
 				continue // not a whole upload, or one that the broker did not need any more
 			}
 			c := candidate{life: l, up: u, named: n}
@@ -198,12 +204,12 @@ func (r *reader) continued(ctx context.Context, l *life, log []candidate) ([]can
 }
 
 // withoutCut removes segments that the broker has cut off the log, and whose offsets were then not written again as far. Their epochs
-// tell: those of a log only rise.
+// tell: those of a log only rise. Two that one manifest names belong together.
 func (r *reader) withoutCut(ctx context.Context, log []candidate) ([]candidate, error) {
 	out := log[:0:0]
 	var latest time.Time
 	for _, c := range log {
-		if c.named == 0 && c.up.stored.Before(latest) && len(out) > 0 {
+		if len(out) > 0 && (c.named == 0 || out[len(out)-1].named == 0) && c.up.stored.Before(latest) {
 			stale, err := r.older(ctx, c, out[len(out)-1])
 			if err != nil {
 				return nil, err

@@ -10,7 +10,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/inventory/inventorytest"
 	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -122,19 +121,13 @@ func TestReadLives(t *testing.T) {
 func TestReadManifest(t *testing.T) {
 	b, inc := inventorytest.New(t), marker.NewIncarnation()
 	deleted := b.Segment("t-0", inc, 0, inventorytest.First)
-	m := source.Manifest{Path: "t-0", Layout: layout.Kafka, Incarnation: inc.String(), Next: 120, Registry: map[string]source.Registration{}, Files: map[string][]byte{
+	m := source.Manifest{Next: 120, Files: map[string][]byte{
 		"partition.metadata": []byte("topic"), EpochFile: []byte("0\n2\n0 0\n1 100\n"),
 	}}
-	m.Registry[inc.String()] = source.Registration{Prefix: source.PartitionKey("p", "v", "t-0", inc), Path: "t-0", Layout: layout.Kafka}
 	for _, start := range []uint64{40, 80} {
 		m.Records = append(m.Records, b.Segment("t-0", inc, start, inventorytest.First))
 	}
-	raw, err := source.EncodeManifest(m)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b.Object(source.ManifestKey("p", "v", inc), raw, nil)
-	b.Later(source.ManifestKey("p", "v", inc))
+	putManifest(t, b, inc, m)
 	c := read(t, b)
 	if got := c.String(); got != "t-0 next 120: 40-79 80-119" {
 		t.Errorf("with %d deleted: %s", deleted.Start, got)

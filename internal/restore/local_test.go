@@ -122,3 +122,26 @@ func TestOlderState(t *testing.T) {
 		t.Errorf("recovery points: %q, %v", content, err)
 	}
 }
+
+// A partition of an older state stays as it is if the store has no more of it before a gap.
+func TestOlderStateBeforeGap(t *testing.T) {
+	b := lost(t, 2, time.Hour)
+	root, dir := restored(t, b, 2)
+	active := filepath.Join(dir, "a-0", "00000000000000000080.log")
+	if err := os.WriteFile(active, []byte("local"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	state, err := source.ReadPartition(open(t, filepath.Dir(active)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.Segment("a-0", state.ID(), 120, inventorytest.First)
+	o := options(root, b)
+	o.Typed, o.TakeOver, o.Older, o.Gaps = true, true, true, CutAtGaps
+	if _, err := Run(t.Context(), o); err != nil {
+		t.Fatal(err)
+	}
+	if content, err := os.ReadFile(active); string(content) != "local" {
+		t.Errorf("what is only here: %q, %v", content, err)
+	}
+}

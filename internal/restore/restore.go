@@ -168,6 +168,11 @@ func (r *run) check(ctx context.Context, c *inventory.Contents) error {
 		}
 		p.Files[plant.MetadataFile] = plant.Metadata(id)
 	}
+	// What is left after a cut may be less than the directory has.
+	c.Partitions = slices.DeleteFunc(c.Partitions, func(p *inventory.Partition) bool {
+		active, ok := r.local[p.Path]
+		return ok && p.Next <= active
+	})
 	switch {
 	case len(gaps) > 0 && r.Gaps == RefuseGaps:
 		return fmt.Errorf("segments are missing in the store before others%s; with `--gaps cut` these partitions end before that, and their other replicas give "+

@@ -111,3 +111,15 @@ func TestRestoreWithoutFirstSegment(t *testing.T) {
 		t.Errorf("the active segment: %v, %v", info, err)
 	}
 }
+
+// Without a manifest nothing says where a log began. The restore tells the operator to look.
+func TestRestoreOfUnknownBeginning(t *testing.T) {
+	s := sim.New(sim.Options{})
+	lost := replicatest.New(t, s, "lost", 3)
+	lost.UploadFrom(replicatest.PerSegment)
+	lost.Close()
+	o := Options{Root: open(t, t.TempDir()), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", Typed: true, TakeOver: true}
+	if result, err := Run(t.Context(), o); err != nil || !strings.Contains(strings.Join(result.Notes, "\n"), "t-0 begins at offset") {
+		t.Errorf("%+v, %v", result, err)
+	}
+}
