@@ -35,7 +35,7 @@ type device struct {
 	broken   chan struct{} // closed when requests can no longer be read although the mount lives
 	// hasSuccessor means that another process takes the mount over if this device breaks.
 	hasSuccessor bool
-	// saturated reports whether the next request is to wait for a goroutine that answers one now. nil: it never is.
+	// saturated reports whether the next request is to wait for a goroutine that answers one now. It is called with mu held.
 	saturated func() bool
 
 	silent atomic.Bool // nothing is written to the kernel any more
@@ -64,17 +64,18 @@ type exchange struct {
 
 func newDevice(fd int, protocol *fuse.ProtocolServer, log *slog.Logger, gone func()) *device {
 	return &device{
-		fd:       fd,
-		protocol: protocol,
-		log:      log,
-		buffers:  newBuffers(log),
-		work:     sync.Pool{New: func() any { return new(exchange) }},
-		readers:  min(max(runtime.GOMAXPROCS(0), minReaders), maxReaders),
-		onEnd:    gone,
-		receive:  unix.Read,
-		ended:    make(chan struct{}),
-		broken:   make(chan struct{}),
-		refused:  map[refusedRead]bool{},
+		fd:        fd,
+		protocol:  protocol,
+		log:       log,
+		buffers:   newBuffers(log),
+		work:      sync.Pool{New: func() any { return new(exchange) }},
+		readers:   min(max(runtime.GOMAXPROCS(0), minReaders), maxReaders),
+		onEnd:     gone,
+		receive:   unix.Read,
+		saturated: func() bool { return false },
+		ended:     make(chan struct{}),
+		broken:    make(chan struct{}),
+		refused:   map[refusedRead]bool{},
 	}
 }
 
@@ -94,7 +95,7 @@ func (d *device) loop() {
 		}
 		slot = d.requests.Shrink(slot) // so that a handler that waits does not keep the large slot
 		request := message(slot.Request())
-		d.requestRead(request.forgets() || d.saturated != nil && d.saturated())
+		d.requestRead(request.forgets())
 		if request.opcode() == opInterrupt && d.repeats(request) {
 			d.requests.Free(slot)
 			continue

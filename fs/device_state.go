@@ -29,11 +29,11 @@ func (d *device) mayRead() bool {
 
 // requestRead notes that a goroutine has read a request. If no other one waits for the next request, it starts one, unless that request may wait: behind
 // a FORGET, of which the kernel sends any number, or because the device is saturated.
-func (d *device) requestRead(nextMayWait bool) {
+func (d *device) requestRead(forgets bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.idle--
-	if !d.hasEnded && d.idle == 0 && !nextMayWait {
+	if !d.hasEnded && d.idle == 0 && !forgets && !d.saturated() {
 		d.running++
 		go d.loop()
 	}

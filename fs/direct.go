@@ -14,6 +14,8 @@ import (
 const (
 	// directAtOnce is how many direct READs of one handle are carried out at once, and how many direct WRITEs of the mount may wait for the disk.
 	directAtOnce = 32
+	// directCold is how many direct READs of the mount wait for the store at once.
+	directCold = maxBackground / 4
 	// directCrowd is how many direct READs of the mount may go on waiting for their turn while nothing moves.
 	directCrowd = maxBackground / 2
 	// directPatience is how long the others wait then.
@@ -25,6 +27,7 @@ func isDirect(flags uint32) bool { return flags&unix.O_DIRECT != 0 }
 
 // directLoad counts the direct requests of a mount.
 type directLoad struct {
+	cold        directReads  // those of remote files
 	queuedReads atomic.Int32 // wait for their turn
 	writes      atomic.Int32 // write below or wait for that, on a goroutine that reads the next request afterwards
 }
@@ -32,7 +35,7 @@ type directLoad struct {
 // enoughWrites reports whether further requests are to stay in the kernel until a direct WRITE is done.
 func (l *directLoad) enoughWrites() bool { return l.writes.Load() >= directAtOnce }
 
-// directReads are the direct READs of one handle.
+// directReads are direct READs that take turns.
 type directReads struct {
 	once           sync.Once
 	running        chan struct{} // made by once; has an element for each that is carried out
@@ -41,29 +44,39 @@ type directReads struct {
 
 // readDirect is read for a READ with O_DIRECT, when it is its turn. It fails with one that it has waited behind: otherwise a large call would wait
 // many times for a store that is away.
-func (f *fileSystem) readDirect(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, buf []byte) (fuse.ReadResult, fuse.Status) {
+func (f *fileSystem) readDirect(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, buf []byte) (_ fuse.ReadResult, code fuse.Status) {
 	d := &o.direct
 	failed := d.failed.Load()
-	waited, ok := d.enter(&f.direct)
+	waited, ok := d.enter(&f.direct, directAtOnce)
 	if !ok {
 		return nil, fuse.EIO
 	}
-	defer func() { <-d.running }()
+	defer func() { d.leave(code) }()
 	if waited && d.failed.Load() != failed {
 		return nil, fuse.EIO
 	}
-	result, code := f.read(cancel, in, o, buf)
+	if needsRecall(o.file.State()) {
+		if _, ok := f.direct.cold.enter(&f.direct, directCold); !ok {
+			return nil, fuse.EIO
+		}
+		defer func() { f.direct.cold.leave(code) }()
+	}
+	return f.read(cancel, in, o, buf)
+}
+
+// leave gives back the place of a READ that is answered with code.
+func (d *directReads) leave(code fuse.Status) {
 	if code.Ok() {
 		d.served.Add(1)
 	} else {
 		d.failed.Add(1)
 	}
-	return result, code
+	<-d.running
 }
 
-// enter waits for a place in running. ok is false if the READ has to give its place in the kernel to others instead.
-func (d *directReads) enter(mount *directLoad) (waited, ok bool) {
-	d.once.Do(func() { d.running = make(chan struct{}, directAtOnce) })
+// enter waits for one of so many places in running. ok is false if the READ has to give its place in the kernel to others instead.
+func (d *directReads) enter(mount *directLoad, places int) (waited, ok bool) {
+	d.once.Do(func() { d.running = make(chan struct{}, places) })
 	select {
 	case d.running <- struct{}{}:
 		return false, true

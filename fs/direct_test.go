@@ -45,7 +45,7 @@ func TestCrowdOfDirectReads(t *testing.T) {
 		var mount directLoad
 		var reads directReads
 		for range maxBackground {
-			go reads.enter(&mount)
+			go reads.enter(&mount, directAtOnce)
 			time.Sleep(time.Microsecond)
 		}
 		for range 10 {
