@@ -37,11 +37,13 @@ func (c *Cache) keepAfterReader(e *extent, l *load) {
 	c.lingering -= e.length()
 }
 
-// beginLinger reports whether e is to wait for its reader, and counts its memory then. Nothing waits while memory is scarce.
+// beginLinger reports whether e is to wait for its reader, and counts its memory then. Nothing waits while memory is scarce, as it is where
+// Options.Buffers was lowered.
 func (c *Cache) beginLinger(e *extent, l *load) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !l.forStream || e.length() < leastLingering || c.lingering+e.length() > c.opts.Buffers*3/2 || c.buffers.lent.Load() > 2*c.opts.Buffers {
+	scarce := c.opts.Buffers < defaultBuffers || c.lingering+e.length() > c.opts.Buffers*3/2 || c.buffers.lent.Load() > 2*c.opts.Buffers
+	if !l.forStream || e.length() < leastLingering || scarce {
 		return false
 	}
 	c.lingering += e.length()

@@ -101,6 +101,9 @@ type Stats struct {
 	Refetched, Wanted int64
 }
 
+// defaultBuffers is the default of Options.Buffers.
+const defaultBuffers = 32 << 20
+
 func (o Options) withDefaults() Options {
 	o.ChunkSize = cmp.Or(o.ChunkSize, 8<<20)
 	o.Size = cmp.Or(o.Size, 4<<30)
@@ -112,7 +115,7 @@ func (o Options) withDefaults() Options {
 	o.TrimMinInterval = cmp.Or(o.TrimMinInterval, 5*time.Second)
 	o.Concurrency = cmp.Or(o.Concurrency, 16)
 	o.Memory = cmp.Or(o.Memory, 64<<20)
-	o.Buffers = cmp.Or(o.Buffers, 32<<20)
+	o.Buffers = cmp.Or(o.Buffers, defaultBuffers)
 	return o
 }
 
