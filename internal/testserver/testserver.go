@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	startTime = time.Minute // on a machine that does much else
+	startTime = 3 * time.Minute // on a machine that does much else
 	stopTime  = 10 * time.Second
 )
 
