@@ -17,6 +17,9 @@ const (
 	middlePayload = 128 << 10
 	largePayload  = maxRequest
 
+	// fewReplies is how many buffers of one size may be in use before a frugal pool keeps none of them.
+	fewReplies = 8
+
 	// probeBytes must be lockable, or memory counts as not lockable. It is more than the usual limit of a process without the privilege.
 	probeBytes = 256 << 20
 )
@@ -38,12 +41,16 @@ type buffers struct {
 	classes  [3]bufferClass // by size
 	unlocked atomic.Bool
 	warn     sync.Once
+	// frugal means that memory is scarce. While many buffers are in use, their READs probably wait for the store, and each would hold the pages of the
+	// reply before it. A frugal pool gives them new buffers, which costs page faults. Set before the first use.
+	frugal bool
 }
 
 // bufferClass holds the free buffers of one size.
 type bufferClass struct {
-	size int // bytes
-	keep int // how many free buffers stay mapped
+	size int          // bytes
+	keep int          // how many free buffers stay mapped
+	lent atomic.Int32 // buffers in use
 
 	mu   sync.Mutex
 	free [][]byte // guarded by mu
@@ -81,10 +88,14 @@ func (b *buffers) get(payload int) []byte {
 	size := pageBytes + payload
 	for i := range b.classes {
 		if c := &b.classes[i]; size <= c.size {
-			if p := c.take(); p != nil {
-				return p
+			p := c.take()
+			if p == nil {
+				p = b.make(c.size)
 			}
-			return b.make(c.size)
+			if len(p) == c.size {
+				c.lent.Add(1)
+			}
+			return p
 		}
 	}
 	return make([]byte, size) // more than the kernel may ask for
@@ -153,7 +164,7 @@ func (b *buffers) put(p []byte) {
 		if len(p) != c.size {
 			continue
 		}
-		if !c.give(p) {
+		if many := c.lent.Add(-1) >= fewReplies; many && b.frugal || !c.give(p) {
 			_ = unix.Munmap(p)
 		}
 		return

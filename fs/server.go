@@ -56,6 +56,8 @@ type Options struct {
 	MaxDirty int64
 	// DirtyRoom returns for how many gathered bytes there is memory now, if that may be less than MaxDirty. It is called once a second.
 	DirtyRoom func() int64
+	// LowMemory makes reads that wait for the store take less memory, and more processor time.
+	LowMemory bool
 	// Table is where the next daemon finds inodes and open files. The caller closes it. Without it the mount ends with this daemon.
 	Table *session.Table
 	// Keeper keeps for the next daemon the requests that are not answered, under the name "requests", and the descriptors of inodes without a name,
@@ -174,6 +176,7 @@ func (s *Server) prepare(fd int, opt Options, requests func(lock func([]byte)) (
 	if opt.receive != nil {
 		s.device.receive = opt.receive
 	}
+	s.device.buffers.frugal = opt.LowMemory
 	s.device.saturated = s.fs.direct.enoughWrites
 	s.device.hasSuccessor = !s.fs.private
 	s.device.requests, err = requests(s.device.buffers.lock)

@@ -258,7 +258,7 @@ func (d *daemon) mount(ctx context.Context) error {
 		Log:         d.log,
 		Metrics:     d.metrics.Fuse,
 	}
-	o.DirtyRoom = d.dirtyRoom()
+	o.DirtyRoom, o.LowMemory = d.dirtyRoom(), isLowMemory(d.memory.Bytes)
 	var why string
 	if o.Writeback, why = d.gathers(); !o.Writeback && d.cfg.Mount.Writes == writeback && !d.takeover {
 		return d.recordWriteMode(why)
@@ -309,7 +309,9 @@ func (d *daemon) runBackground() (stop func() error) {
 	running.Go(func() { d.manifests.Run(ctx) })
 	running.Go(func() { d.watchElsewhere(ctx) })
 	running.Go(func() { d.remember(ctx) })
-	running.Go(func() { tuneCollector(ctx, time.Tick(garbagePause)) })
+	if !isLowMemory(d.memory.Bytes) { // there is no room for garbage
+		running.Go(func() { tuneCollector(ctx, time.Tick(garbagePause)) })
+	}
 	if d.source.known {
 		running.Go(func() { d.access.probeUntil(ctx) })
 	}

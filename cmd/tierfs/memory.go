@@ -24,6 +24,11 @@ const (
 	mostFetched = 32 << 20
 	fetchShare  = 16
 	indexShare  = 8
+
+	// lowMemory is the limit in bytes below which reads of evicted data save memory instead of time. Chunks then have smallChunk bytes: one that is larger
+	// than its share of the memory is still fetched and written whole.
+	lowMemory  = 256 << 20
+	smallChunk = 1 << 20
 )
 
 // limited returns the lower one of most and share. A share of 0 means that there is no limit.
@@ -32,6 +37,17 @@ func limited(most, share int64) int64 {
 		return most
 	}
 	return min(most, share)
+}
+
+// isLowMemory reports whether a memory limit is below lowMemory. 0 means that there is none.
+func isLowMemory(limit int64) bool { return limit > 0 && limit < lowMemory }
+
+// fetchSizes returns the size of the cache's chunks and the memory for its fetches under a memory limit, in bytes. chunk is the size in the settings.
+func fetchSizes(chunk, limit int64) (chunkSize, buffers int64) {
+	if isLowMemory(limit) {
+		return smallChunk, limit / fetchShare / 2
+	}
+	return chunk, limited(mostFetched, limit/fetchShare)
 }
 
 // findMemoryLimit finds the memory limit of this process, and fails if that is too low for a mount. Go's heap may take half of it, unless GOMEMLIMIT says
@@ -63,6 +79,9 @@ func memoryForDirty(limit cgroup.MemoryLimit, log *slog.Logger) func() int64 {
 		if err != nil {
 			warn.Do(func() { log.Warn("how much memory is left is not known: appends are slower", "err", err) })
 			return 0
+		}
+		if isLowMemory(limit.Bytes) {
+			left /= 2 // the pages of reads that wait for the store count as free, and cannot be reclaimed
 		}
 		return left / gatheredShare
 	}

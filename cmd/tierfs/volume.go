@@ -25,10 +25,11 @@ func layoutOf(c *config.Config) layout.Kind {
 }
 
 func openCache(c *config.Config, memory int64, dir int, store objstore.Store, m *metrics.Metrics, log *slog.Logger) (*chunkcache.Cache, error) {
+	chunkSize, buffers := fetchSizes(int64(c.Cache.ChunkSize), memory)
 	return chunkcache.New(chunkcache.Options{
 		Dir:                 dir,
 		Store:               store,
-		ChunkSize:           int64(c.Cache.ChunkSize),
+		ChunkSize:           chunkSize,
 		Size:                int64(c.Cache.Size),
 		SizePercent:         c.Cache.SizePercent,
 		MaxObjects:          c.Cache.MaxObjects,
@@ -38,7 +39,7 @@ func openCache(c *config.Config, memory int64, dir int, store objstore.Store, m 
 		Bandwidth:           int64(c.Fetch.Bandwidth),
 		ReadaheadMax:        c.Cache.ReadaheadMax,
 		Memory:              limited(int64(c.Cache.Memory), memory/indexShare),
-		Buffers:             limited(mostFetched, memory/fetchShare),
+		Buffers:             buffers,
 		Log:                 log,
 		Metrics:             m.Cache,
 	})

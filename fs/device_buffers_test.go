@@ -1,0 +1,30 @@
+package fs
+
+import (
+	"log/slog"
+	"testing"
+)
+
+// Where memory is scarce and many READs wait, the next one does not get the pages of a reply that is done. Otherwise buffers are used again.
+func TestFrugalBuffers(t *testing.T) {
+	for _, c := range []struct {
+		frugal  bool
+		waiting int
+		reused  bool
+	}{{true, fewReplies, false}, {true, fewReplies - 1, true}, {false, fewReplies, true}} {
+		b := newBuffers(slog.New(slog.DiscardHandler))
+		defer b.close()
+		b.frugal = c.frugal
+		for range c.waiting {
+			defer b.put(b.get(maxRequest))
+		}
+		done := b.get(maxRequest)
+		done[pageBytes] = 1
+		b.put(done)
+		next := b.get(maxRequest)
+		if reused := next[pageBytes] == 1; reused != c.reused {
+			t.Errorf("%+v: reused: %v", c, reused)
+		}
+		b.put(next)
+	}
+}
