@@ -20,7 +20,8 @@ func TestLint(t *testing.T) {
 	}
 	var lines []string
 	for line := range strings.Lines(string(out)) {
-		if place, found := strings.CutPrefix(line, "testdata/faulty/faulty.go:"); found {
+		// The path may begin with another clone's directory: with -trimpath, clones share the findings that the go command has cached.
+		if _, place, found := strings.Cut(line, "testdata/faulty/faulty.go:"); found {
 			number, _, _ := strings.Cut(place, ":")
 			lines = append(lines, number)
 		}
