@@ -255,9 +255,15 @@ func TestSeesLies(t *testing.T) {
 }
 
 // lying is a tierfs whose calls of fsync and fdatasync do nothing, and succeed.
+//
+// Only its mount runs under strace. Other commands are killed when the load ends, and a `strace -D` that is killed before it has attached
+// leaves a process that keeps the command's output open for ever.
 func lying(t *testing.T) string {
 	path := filepath.Join(t.TempDir(), "lying")
-	script := fmt.Sprintf("#!/bin/sh\nexec strace -D -f -qq -o /dev/null -e trace=fsync,fdatasync -e inject=fsync,fdatasync:retval=0 %q \"$@\"\n", tierfs)
+	script := fmt.Sprintf(`#!/bin/sh
+[ "$1" = mount ] || exec %[1]q "$@"
+exec strace -D -f -qq -o /dev/null -e trace=fsync,fdatasync -e inject=fsync,fdatasync:retval=0 %[1]q "$@"
+`, tierfs)
 	if err := os.WriteFile(path, []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}
