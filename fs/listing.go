@@ -64,19 +64,25 @@ func (f *fileSystem) readNames(o *openFile) ([]listed, error) {
 	if err != nil {
 		return nil, err
 	}
-	var self, up unix.Stat_t
-	if err := unix.Fstat(o.fd, &self); err != nil {
+	self, err := inodeNumber(o.fd, ".")
+	up := self // ".." of the root: what is above the source is not shown
+	if err == nil && !o.node.isRoot() {
+		up, err = inodeNumber(o.fd, "..")
+	}
+	if err != nil {
 		return nil, err
 	}
-	up = self // ".." of the root: what is above the source is not shown
-	if !o.node.isRoot() {
-		if err := unix.Fstatat(o.fd, "..", &up, unix.AT_SYMLINK_NOFOLLOW); err != nil {
-			return nil, err
-		}
-	}
 	return slices.Insert(inOrder(names, xxh3.HashString), 0,
-		listed{tier.ListEntry{Name: ".", Type: unix.S_IFDIR, Ino: self.Ino}, dotOffset},
-		listed{tier.ListEntry{Name: "..", Type: unix.S_IFDIR, Ino: up.Ino}, dotDotOffset}), nil
+		listed{tier.ListEntry{Name: ".", Type: unix.S_IFDIR, Ino: self}, dotOffset},
+		listed{tier.ListEntry{Name: "..", Type: unix.S_IFDIR, Ino: up}, dotDotOffset}), nil
+}
+
+// inodeNumber returns that of a name in a directory. Where the mount covers its source, ".." of a partition is the root of the mount. The flag keeps
+// the kernel from asking this daemon about it: a daemon that is killed while it waits for itself never ends, and so gets no successor.
+func inodeNumber(dir int, name string) (uint64, error) {
+	var st unix.Statx_t
+	err := unix.Statx(dir, name, unix.AT_SYMLINK_NOFOLLOW|unix.AT_STATX_DONT_SYNC, unix.STATX_INO, &st)
+	return st.Ino, err
 }
 
 // inOrder computes the offsets of names and sorts the names by them.

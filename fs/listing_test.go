@@ -10,6 +10,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 )
 
@@ -111,5 +112,21 @@ func TestListingOverTakeovers(t *testing.T) {
 		if n != 1 {
 			t.Errorf("%s was given %d times", name, n)
 		}
+	}
+}
+
+// A daemon that lists a partition sends no request to itself, although ".." leads into its own mount.
+func TestListingAsksNothingOfOwnMount(t *testing.T) {
+	m := mountTest(t, func(c *mountConfig) { c.over = true })
+	check(t, os.Mkdir(m.path("t-0"), 0o755))
+	d, err := os.Open(m.path("t-0"))
+	check(t, err)
+	defer d.Close()
+	check(t, os.Mkdir(m.path("t-1"), 0o755)) // the kernel drops the attributes of the root
+	before := m.count(metrics.OpGetAttr)
+	_, err = d.Readdirnames(0)
+	check(t, err)
+	if n := m.count(metrics.OpGetAttr) - before; n != 0 {
+		t.Errorf("%d GETATTRs during a listing", n)
 	}
 }
