@@ -16,10 +16,15 @@ import (
 const (
 	minReaders = 2
 	maxReaders = 16
+
+	// maxForgets is how many FORGETs are carried out at once. The kernel sends any number, and the last one of a removed segment frees its blocks,
+	// which may take a second.
+	maxForgets = 256
 )
 
 // A device reads requests from /dev/fuse, has go-fuse's protocol server answer them, and writes the replies. The goroutine that has read a
-// request also answers it. If no goroutine is left that reads, it starts one first.
+// request also answers it. If no goroutine is left that reads, it starts one first. A broker starts no faster with a single reader,
+// with one that polls instead of sleeping, or with a real-time priority.
 //
 // The loop is not go-fuse's, because the next daemon needs the bytes of the INIT and of its reply, and the requests that were read and not answered:
 // see unanswered.go.
@@ -50,6 +55,7 @@ type device struct {
 	mu       sync.Mutex
 	hasEnded bool  // guarded by mu: no request is read any more
 	idle     int   // guarded by mu: goroutines that wait for a request
+	forgets  int   // guarded by mu: goroutines that carry out a FORGET
 	running  int   // guarded by mu: all goroutines that read or answer requests
 	err      error // guarded by mu: why it ended; nil if the mount is gone
 
@@ -82,7 +88,7 @@ func newDevice(fd int, protocol *fuse.ProtocolServer, log *slog.Logger, gone fun
 // loop answers requests until enough other goroutines wait for one, or the device ends.
 func (d *device) loop() {
 	defer d.loopEnded()
-	for d.mayRead() {
+	for forgets := false; d.mayRead(forgets); {
 		slot := d.requests.Take()
 		n, err := d.read(slot.Room())
 		if err == nil && (n < inHeaderBytes || len(slot.Request()) != n) {
@@ -95,7 +101,8 @@ func (d *device) loop() {
 		}
 		slot = d.requests.Shrink(slot) // so that a handler that waits does not keep the large slot
 		request := message(slot.Request())
-		d.requestRead(request.forgets())
+		forgets = request.forgets()
+		d.requestRead(forgets)
 		if request.opcode() == opInterrupt && d.repeats(request) {
 			d.requests.Free(slot)
 			continue

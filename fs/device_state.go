@@ -16,10 +16,13 @@ func (d *device) start() {
 	}
 }
 
-// mayRead reports whether a goroutine shall wait for a request, and counts it as waiting.
-func (d *device) mayRead() bool {
+// mayRead reports whether a goroutine shall wait for a request, and counts it as waiting. forgot means that it comes from a FORGET.
+func (d *device) mayRead(forgot bool) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if forgot {
+		d.forgets--
+	}
 	if d.hasEnded || d.idle > d.readers {
 		return false
 	}
@@ -27,13 +30,19 @@ func (d *device) mayRead() bool {
 	return true
 }
 
-// requestRead notes that a goroutine has read a request. If no other one waits for the next request, it starts one, unless that request may wait: behind
-// a FORGET, of which the kernel sends any number, or because the device is saturated.
+// requestRead notes that a goroutine has read a request. If no other one waits for the next request, it starts one, unless that request has to wait:
+// behind maxForgets, or because the device is saturated.
+//
+// So a burst of gathered WRITEs is read as fast as it comes. Leaving it in the kernel saves a sixth of the processor time for appends, but makes no
+// producer faster, and the requests behind the burst wait twice as long.
 func (d *device) requestRead(forgets bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.idle--
-	if !d.hasEnded && d.idle == 0 && !forgets && !d.saturated() {
+	if forgets {
+		d.forgets++
+	}
+	if !d.hasEnded && d.idle == 0 && d.forgets < maxForgets && !d.saturated() {
 		d.running++
 		go d.loop()
 	}

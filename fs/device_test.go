@@ -230,29 +230,40 @@ func TestDeviceInterrupts(t *testing.T) {
 	}
 }
 
-// FORGETs start no more goroutines, however many there are.
+// FORGETs that take long, as those of a deleted topic's segments, stall no other request. The goroutines for them have a limit.
 func TestDeviceForgets(t *testing.T) {
-	hold, begun := make(chan struct{}), make(chan struct{}, 100)
-	s := &scripted{
+	hold, begun := make(chan struct{}), make(chan struct{}, 2*maxForgets)
+	release := sync.OnceFunc(func() { close(hold) })
+	defer release()
+	d, kernel := pipedDevice(t, &scripted{
 		forget: func() { begun <- struct{}{}; <-hold },
 		statfs: func() fuse.Status { return fuse.OK },
-	}
-	d, kernel := pipedDevice(t, s)
+	})
 	d.start()
-	for range 10 {
-		send(t, kernel, requestBytes(opForget, opUnique, 5, make([]byte, 8)))
+	requireAnswer := func() {
+		t.Helper()
+		send(t, kernel, requestBytes(opStatFs, opUnique, 1, nil))
+		if _, errno, _ := answer(t, kernel); errno != 0 {
+			t.Error(errno)
+		}
 	}
-	<-begun
+	forget := func() { send(t, kernel, requestBytes(opForget, opUnique, 5, make([]byte, 8))) }
+	for range maxForgets - 1 {
+		forget()
+		<-begun
+	}
+	requireAnswer()
+	for range 2 { // for the goroutine that has answered, and the one that it has started
+		forget()
+		<-begun
+	}
 	d.mu.Lock()
-	if d.running != 1 {
+	if d.running != maxForgets+1 {
 		t.Errorf("%d goroutines", d.running)
 	}
 	d.mu.Unlock()
-	close(hold)
-	send(t, kernel, requestBytes(opStatFs, opUnique, 1, nil))
-	if _, errno, _ := answer(t, kernel); errno != 0 {
-		t.Error(errno)
-	}
+	release()
+	requireAnswer()
 }
 
 // A device that can no longer read reports that, answers the requests that it has read, and ends.
