@@ -28,7 +28,7 @@ func (f *fileSystem) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenO
 	if err != nil {
 		return f.status("opendir", n, err)
 	}
-	*out = fuse.OpenOut{Fh: o.id}
+	*out = fuse.OpenOut{Fh: o.id, OpenFlags: f.listingFlags(o)}
 	return fuse.OK
 }
 

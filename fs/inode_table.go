@@ -42,6 +42,8 @@ type node struct {
 	writing sync.Mutex
 	mtime   mtime // for a file whose writes the kernel gathers
 
+	listedCtime atomic.Int64 // of a directory: its ctime below when it was last opened, in ns since 1970
+
 	onReserve atomic.Bool // a WRITE has used the reserve since the last fsync or close that returned ENOSPC
 
 	mu   sync.Mutex

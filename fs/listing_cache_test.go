@@ -1,0 +1,81 @@
+package fs
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/tierfs/tierfs/metrics"
+)
+
+// listAlone returns the sorted names of a directory, read when no other handle is open, and how many requests for names that took.
+func (m *testMount) listAlone(dir string) (names []string, requests int) {
+	m.t.Helper()
+	m.waitFor("all handles to be released", func() bool { return m.server.fs.handles.size() == 0 })
+	before := m.count(metrics.OpReadDir) + m.count(metrics.OpReadDirPlus)
+	entries, err := os.ReadDir(m.path(dir))
+	check(m.t, err)
+	for _, e := range entries {
+		names = append(names, e.Name())
+	}
+	return names, m.count(metrics.OpReadDir) + m.count(metrics.OpReadDirPlus) - before
+}
+
+// The kernel lists a directory by itself until a name in it changes.
+func TestCachedListings(t *testing.T) {
+	m := mountTest(t)
+	for _, step := range []struct{ change, want string }{
+		{"mkdir d e; touch d/a e/b", "[a]"}, {"mv e/b d", "[a b]"}, {"ln d/a d/c", "[a b c]"}, {"rm d/a", "[b c]"}, {"mv d/b e", "[c]"},
+	} {
+		m.sh(step.change)
+		// The kernel may drop cached pages at any time, and the release of the last handle may still be under way.
+		m.waitFor("a listing without requests after "+step.change, func() bool {
+			names, requests := m.listAlone("d")
+			if fmt.Sprint(names) != step.want {
+				t.Fatalf("after %q: %v", step.change, names)
+			}
+			return requests == 0
+		})
+	}
+}
+
+// A partition that is planted below is in the next listing of the root.
+func TestRootIsNotCached(t *testing.T) {
+	m := mountTest(t)
+	m.listAlone(".")
+	check(t, os.Mkdir(m.below("planted-0"), 0o755))
+	if names, _ := m.listAlone("."); !slices.Contains(names, "planted-0") {
+		t.Errorf("names: %v", names)
+	}
+}
+
+// A handle that began to list before a change does not put its old names into the cache that a later one has begun to fill.
+func TestOldListingIsNotCached(t *testing.T) {
+	m := mountTest(t)
+	m.sh("mkdir d; cd d; seq 1000 | xargs touch")
+	begin := func() *os.File {
+		d, err := os.Open(m.path("d"))
+		check(t, err)
+		t.Cleanup(func() { _ = d.Close() })
+		_, err = d.Readdirnames(1)
+		check(t, err)
+		return d
+	}
+	finish := func(d *os.File) []string {
+		names, err := d.Readdirnames(0)
+		check(t, err)
+		check(t, d.Close())
+		return names
+	}
+	old := begin()
+	all := finish(begin())
+	last := all[len(all)-1]
+	check(t, os.Remove(m.path("d", last)))
+	later := begin()
+	finish(old)
+	check(t, later.Close())
+	if names, _ := m.listAlone("d"); len(names) != 999 || slices.Contains(names, last) {
+		t.Errorf("%d names after one of 1000 was removed", len(names))
+	}
+}
