@@ -2,6 +2,7 @@ package fs
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"os/exec"
 	"testing"
@@ -19,6 +20,21 @@ func TestQueuedDirectReads(t *testing.T) {
 		"--ioengine=libaio", "--direct=1", "--iodepth=40"))
 	m.waitFor("all reads", func() bool {
 		return m.cache.Stats().Waiting == directAtOnce && m.server.fs.direct.queuedReads.Load() == 40-directAtOnce
+	})
+	store.back()
+	check(t, <-fio.ended)
+}
+
+// Direct reads of many handles that wait for the store have a limit together.
+func TestDirectReadsOfManyHandles(t *testing.T) {
+	m := tieredTest(t, func(c *mountConfig) { c.options.FetchTimeout = -1 })
+	m.fill(1, 4<<20)
+	m.tierOut()
+	store := m.hang()
+	fio := launch(t, exec.Command("fio", "--name=job", "--filename="+m.path(segmentPath(0)), "--readonly", "--rw=randread", "--bs=64k", "--thread",
+		"--ioengine=libaio", "--direct=1", fmt.Sprint("--iodepth=", directAtOnce), fmt.Sprint("--numjobs=", directCold/directAtOnce+1)))
+	m.waitFor("all reads", func() bool {
+		return m.cache.Stats().Waiting == directCold && m.server.fs.direct.queuedReads.Load() == directAtOnce
 	})
 	store.back()
 	check(t, <-fio.ended)

@@ -30,10 +30,14 @@ func (f *fileSystem) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (
 
 // read carries out a READ of an open file.
 func (f *fileSystem) read(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, buf []byte) (fuse.ReadResult, fuse.Status) {
+	readLocal := readFull
+	if f.holes && len(buf) >= leastSparseRead && !o.file.TakesRecords() { // before Source, which keeps the lock that this takes
+		readLocal = readSparse
+	}
 	src := o.file.Source()
 	defer src.Release()
 	if src.Local() {
-		n, err := readFull(o.fd, buf, int64(in.Offset))
+		n, err := readLocal(o.fd, buf, int64(in.Offset))
 		if err != nil {
 			return nil, f.status("read", o.node, err)
 		}

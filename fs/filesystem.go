@@ -21,6 +21,7 @@ import (
 type fileSystem struct {
 	root    int    // descriptor of the source; file handles are opened by it
 	rootDev uint64 // device of the source
+	holes   bool   // the source's file system reports holes reliably
 	volume  *tier.Volume
 	memory  *session.Table // inodes and open files, for the next daemon
 	private bool           // memory was made here: there will be no next daemon
@@ -74,6 +75,7 @@ func newFileSystem(ctx context.Context, opt Options) (*fileSystem, error) {
 	f := &fileSystem{
 		root:        opt.Root,
 		rootDev:     st.Dev,
+		holes:       reportsHoles(opt.Root),
 		volume:      opt.Volume,
 		memory:      memory,
 		private:     opt.Table == nil,

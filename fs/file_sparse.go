@@ -1,0 +1,35 @@
+package fs
+
+import "golang.org/x/sys/unix"
+
+// leastSparseRead is the size in bytes of the smallest READ for which holes are looked for.
+const leastSparseRead = 128 << 10
+
+// reportsHoles reports whether SEEK_DATA is known to be right on the file system of a descriptor, also for bytes that are not on its disk yet.
+func reportsHoles(fd int) bool {
+	var st unix.Statfs_t
+	return unix.Fstatfs(fd, &st) == nil && (st.Type == unix.EXT4_SUPER_MAGIC || st.Type == unix.XFS_SUPER_MAGIC)
+}
+
+// readSparse is readFull, but does not read a hole that reaches to the end of the file. The indexes of Kafka's active segments are 10 MiB of such a hole,
+// and the kernel reads far around the first page that is touched. Reading them would fill the page cache below with zeros.
+func readSparse(fd int, p []byte, off int64) (int, error) {
+	var st unix.Stat_t
+	if unix.Fstat(fd, &st) != nil || st.Size-st.Blocks*512 < int64(len(p)) || off >= st.Size {
+		return readFull(fd, p, off)
+	}
+	hole, err := unix.Seek(fd, off, unix.SEEK_HOLE)
+	if err != nil || hole >= min(off+int64(len(p)), st.Size) {
+		return readFull(fd, p, off)
+	}
+	if _, err := unix.Seek(fd, hole, unix.SEEK_DATA); err != unix.ENXIO {
+		return readFull(fd, p, off)
+	}
+	p = p[:min(int64(len(p)), st.Size-off)]
+	data := p[:hole-off]
+	if n, err := readFull(fd, data, off); n < len(data) {
+		return n, err
+	}
+	clear(p[len(data):])
+	return len(p), nil
+}
