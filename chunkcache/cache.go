@@ -40,6 +40,7 @@ type Cache struct {
 	hits, misses     atomic.Uint64
 	waiting, readers atomic.Int64
 	closing          atomic.Bool
+	toDisk           atomic.Int64 // bytes of the files that are being written, whether they have lingered or not
 
 	mu       sync.Mutex // guards all that follows
 	freed    *sync.Cond // signalled when a file was removed or a directory scanned, and when the last reader has left a cache that is being closed

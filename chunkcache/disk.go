@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/internal/reserve"
-	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
 )
 
@@ -104,15 +103,9 @@ func (d disk) roomFor(n int64) error {
 	return err
 }
 
-// write writes data to e's file and leaves it open. If it fails, the next start removes what may be left of it. direct means
-// that the bytes are not wanted in the page cache.
-func (d disk) write(e *extent, data []byte, direct bool) (*chunkFile, error) {
-	h := header{object: e.obj.hash, start: e.start, length: e.length(), nonce: e.nonce, sums: make([]uint64, 0, blocks(e.start, e.length()))}
-	for rest, pos := data, e.start; len(rest) > 0; {
-		block := firstBlock(rest, pos)
-		h.sums = append(h.sums, xxh3.Hash(block))
-		rest, pos = rest[len(block):], pos+int64(len(block))
-	}
+// write writes the bytes of a complete load to e's file and leaves that open. If it fails, the next start removes what may be left of it.
+func (d disk) write(e *extent, l *load) (*chunkFile, error) {
+	h := header{object: e.obj.hash, start: e.start, length: e.length(), nonce: e.nonce, sums: l.sums}
 	fd, err := d.create(e.obj.dir, fileName(e)+partSuffix)
 	if err != nil {
 		return nil, err
@@ -120,10 +113,10 @@ func (d disk) write(e *extent, data []byte, direct bool) (*chunkFile, error) {
 	path := filePath(e)
 	b := h.marshal()
 	write := pwrite
-	if direct {
+	if l.direct {
 		write = pwriteDirect
 	}
-	if err = write(fd, data, int64(len(b))+e.start%blockSize); err == nil {
+	if err = write(fd, l.buf, int64(len(b))+e.start%blockSize); err == nil {
 		err = pwrite(fd, b, 0)
 	}
 	if err == nil {

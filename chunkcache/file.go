@@ -132,7 +132,7 @@ func (f *chunkFile) close() {
 // *[blockSize]byte for blocks of which only a part is asked for.
 func (f *chunkFile) readAt(p []byte, pos int64, scratch *sync.Pool) error {
 	for len(p) > 0 {
-		n := f.wholeBlocks(pos, int64(len(p)))
+		n := f.wholeBlocks(pos, min(int64(len(p)), readSize))
 		var err error
 		if n > 0 {
 			err = f.readBlocks(p[:n], pos)

@@ -9,13 +9,15 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/tierfs/tierfs/objstore"
 )
 
 const (
 	// checkStep is how many bytes arrive before they are checked and given to readers.
 	checkStep = 32 << 10
-	// readSize is the size of one read from the connection.
+	// readSize is the size of one read from the connection or from a file. So many bytes are still in the processor's cache when they are checked.
 	readSize = 128 << 10
 )
 
@@ -49,8 +51,9 @@ type load struct {
 
 	failure objstore.LastError // of its GET, which is tried again
 
-	memory []byte // from Cache.buffers; buf begins as far into it as start is into its block, which a write past the page cache needs
-	buf    []byte // the bytes [start, end); those below ready do not change any more
+	memory []byte   // from Cache.buffers; buf begins as far into it as start is into its block, which a write past the page cache needs
+	buf    []byte   // the bytes [start, end); those below ready do not change any more
+	sums   []uint64 // checksums for its file, of the blocks below ready
 
 	mu      sync.Mutex
 	ready   int64 // position in the object; bytes below it may be read
@@ -208,6 +211,7 @@ func (c *Cache) stream(ctx context.Context, l *load) error {
 			if err := l.verify(pos); err != nil {
 				return err
 			}
+			l.sumBlocks()
 		}
 		if err == io.EOF && pos < l.end {
 			err = objstore.ErrShort
@@ -247,4 +251,19 @@ func (l *load) verify(pos int64) error {
 		return fmt.Errorf("%w at %d: %w", errCheck, checked, err)
 	}
 	return nil
+}
+
+// sumBlocks adds the checksums of the blocks that have become ready. Their bytes are in the processor's cache now: when the file is written, it would
+// take more than twice as long.
+func (l *load) sumBlocks() {
+	if l.sums == nil {
+		l.sums = make([]uint64, 0, blocks(l.start, l.end-l.start))
+	}
+	for pos := max(l.start, (l.start/blockSize+int64(len(l.sums)))*blockSize); pos < l.end; {
+		block := firstBlock(l.buf[pos-l.start:], pos)
+		if pos += int64(len(block)); pos > l.ready {
+			return
+		}
+		l.sums = append(l.sums, xxh3.Hash(block))
+	}
 }

@@ -303,13 +303,12 @@ func (c *Cache) write(e *extent, l *load) *chunkFile {
 
 // writeFile writes e's file if the disk has room for all files that are being written.
 func (c *Cache) writeFile(e *extent, l *load) (*chunkFile, error) {
-	c.mu.Lock()
-	coming := c.writing - l.writingBytes() + e.length()
-	c.mu.Unlock()
+	coming := c.toDisk.Add(e.length())
+	defer c.toDisk.Add(-e.length())
 	if err := c.disk.roomFor(coming); err != nil {
 		return nil, err
 	}
-	return c.disk.write(e, l.buf, l.direct)
+	return c.disk.write(e, l)
 }
 
 // mayWrite reserves space for e if it has none, and reports whether e may be written. It may not if the extents that are being
