@@ -1,0 +1,104 @@
+package config
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// mountAt is a source, a directory elsewhere, and a way to resolve the paths of a mount of the source.
+func mountAt(t *testing.T) (source, elsewhere string, resolve func(change func(c *Config)) (*Config, error)) {
+	dir, err := filepath.EvalSymlinks(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	source, elsewhere = filepath.Join(dir, "source"), filepath.Join(dir, "elsewhere")
+	for _, d := range []string{source, elsewhere} {
+		if err := os.Mkdir(d, 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return source, elsewhere, func(change func(c *Config)) (*Config, error) {
+		c := Default()
+		c.Mount.Source = source
+		change(c)
+		return c, c.Resolve()
+	}
+}
+
+// Resolve derives the default paths from the source, follows symlinks, and accepts the
+// places that are safe.
+func TestResolve(t *testing.T) {
+	source, elsewhere, resolve := mountAt(t)
+	t.Run("defaults", func(t *testing.T) {
+		c, err := resolve(func(*Config) {})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c.Mount.Mountpoint != source || c.Mount.StateDir != source+"/.tierfs" || c.Cache.Path != source+"/.tierfs/cache" {
+			t.Errorf("got %+v, cache in %s", c.Mount, c.Cache.Path)
+		}
+	})
+	t.Run("by a link", func(t *testing.T) {
+		link := filepath.Join(elsewhere, "link")
+		if err := os.Symlink(source, link); err != nil {
+			t.Fatal(err)
+		}
+		c, err := resolve(func(c *Config) { c.Mount.Source, c.Cache.Path = link, link+"/.tierfs/chunks" })
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c.Mount.Source != source || c.Mount.Mountpoint != source || c.Mount.StateDir != source+"/.tierfs" {
+			t.Errorf("got %+v", c.Mount)
+		}
+	})
+	t.Run("no source", func(t *testing.T) {
+		if _, err := resolve(func(c *Config) { c.Mount.Source = "" }); err == nil {
+			t.Error("accepted")
+		}
+	})
+	for name, change := range map[string]func(*Config){
+		"cache elsewhere":          func(c *Config) { c.Cache.Path = elsewhere },
+		"cache beside":             func(c *Config) { c.Cache.Path = source + "-cache" },
+		"cache in the state":       func(c *Config) { c.Cache.Path = source + "/.tierfs/chunks" },
+		"store elsewhere":          func(c *Config) { c.Store.FS.Path = elsewhere + "/store" },
+		"mount point is elsewhere": func(c *Config) { c.Mount.Mountpoint = elsewhere },
+	} {
+		t.Run(name, func(t *testing.T) {
+			if _, err := resolve(change); err != nil {
+				t.Errorf("refused: %v", err)
+			}
+		})
+	}
+}
+
+// A path that is relative, or would lie among the broker's files or inside the mount, is
+// refused with a remedy.
+func TestResolveRefuses(t *testing.T) {
+	source, elsewhere, resolve := mountAt(t)
+	link := filepath.Join(elsewhere, "link")
+	if err := os.Symlink(source, link); err != nil {
+		t.Fatal(err)
+	}
+	for name, change := range map[string]func(*Config){
+		"mount point in the source":   func(c *Config) { c.Mount.Mountpoint = source + "/sub" },
+		"cache in the source":         func(c *Config) { c.Cache.Path = source + "/cache" },
+		"cache in the mount point":    func(c *Config) { c.Mount.Mountpoint = elsewhere; c.Cache.Path = elsewhere + "/c" },
+		"cache by a link":             func(c *Config) { c.Cache.Path = link + "/not/there" },
+		"cache is the source":         func(c *Config) { c.Cache.Path = source },
+		"cache is relative":           func(c *Config) { c.Cache.Path = "cache" },
+		"store in the source":         func(c *Config) { c.Store.FS.Path = source + "/store" },
+		"store in the state":          func(c *Config) { c.Store.FS.Path = source + "/.tierfs/store" },
+		"state in the source":         func(c *Config) { c.Mount.StateDir = source + "/state" },
+		"state dir in the mountpoint": func(c *Config) { c.Mount.Mountpoint = elsewhere; c.Mount.StateDir = elsewhere + "/s" },
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, err := resolve(change)
+			var e *Error
+			if !errors.As(err, &e) || e.Remedy == "" {
+				t.Errorf("got %v, want an *Error with a remedy", err)
+			}
+		})
+	}
+}
