@@ -127,7 +127,7 @@ func (p *program) gc(ctx context.Context, c *config.Config, s objstore.Store, lo
 	life := sweep.LifeOf(left.Owner, left.Seen, now)
 	about := fmt.Sprintf("volume %s (%s): %s objects, %s, last written %s", what.volume, cmp.Or(left.Owner.Broker, "broker not known"),
 		humanize.Comma(left.Objects), size(left.Bytes), ago(left.Seen))
-	if n := shared.Left(); n > 0 {
+	if n := len(shared.releases); n > 0 {
 		about += fmt.Sprintf(", and a share of %s other objects", humanize.Comma(int64(n)))
 	}
 	switch {
@@ -143,7 +143,7 @@ func (p *program) gc(ctx context.Context, c *config.Config, s objstore.Store, lo
 			return err
 		}
 	}
-	if err := p.releaseShared(ctx, c, shared); err != nil {
+	if err := p.releaseShared(ctx, c, shared, left); err != nil {
 		return fmt.Errorf("volume %s is not deleted: %w; run the command again to go on", what.volume, err)
 	}
 	bar = p.progress("deleting", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())

@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/mountinfo"
+	"github.com/tierfs/tierfs/tier"
 )
 
 // takeUp makes the source one of tierfs': with a guard against brokers that start on it bare, and with
@@ -105,8 +106,14 @@ func (d *daemon) withdraw() {
 	ctx, cancel := context.WithTimeout(context.Background(), withdrawTime)
 	defer cancel()
 	var err error
-	if d.source.plain, err = d.volume.Withdraw(ctx); err != nil { // .tierfs keeps what is left to do
-		d.log.Warn("tiering was ended for all topics, but the store still has objects of the volume; mount and unmount again to delete them",
+	d.source.plain, err = d.volume.Withdraw(ctx) // after an error .tierfs keeps what is left to do
+	const left = "tiering was ended for all topics, but the store still has objects of the volume"
+	switch {
+	case errors.Is(err, tier.ErrNotOwner): // another mount may need them
+		d.log.Warn(left+"; only its owner deletes them", "store", d.access.location, "err", err)
+	case err != nil:
+		d.log.Warn(left+"; to delete them, mount and unmount again, or, if no other copy of this directory needs them, run this command after 15 minutes, with the mount's store settings and credentials that may delete",
+			"command", "tierfs gc --from STORE --yes "+d.volume.Identity().Name,
 			"store", d.access.location, "err", err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 // Deletions are releases that wait side by side, in memory. Whoever ends before they do leaves what remains to the next sweep. All methods may be called in parallel.
@@ -119,4 +120,27 @@ func (d *Deletions) Finish(ctx context.Context, progress func(left int, next tim
 		case <-timer.C:
 		}
 	}
+}
+
+// Undo is for a volume that was taken for gone and is back. It puts the refs of releases again, whether these are done or not, and then takes back
+// the marks of those that have not begun to delete. The others keep theirs: a DELETE may still be on its way. It asks s, which is the group's store
+// or another way to it. No other method may run meanwhile, or be called afterwards.
+func (d *Deletions) Undo(ctx context.Context, s objstore.Store, releases []Release) error {
+	g := &Group{Store: s, Volume: d.Group.Volume}
+	var steps errgroup.Group
+	steps.SetLimit(deleters)
+	for _, r := range releases {
+		steps.Go(func() error {
+			if r.Hold != 0 {
+				if err := g.Hold(ctx, r.Upload, r.Hold); err != nil {
+					return err
+				}
+			}
+			if p := d.all[deletionKey{r.Upload, r.Hold}]; p != nil && p.r.at < remove {
+				return g.giveUp(ctx, &p.r)
+			}
+			return nil
+		})
+	}
+	return steps.Wait()
 }

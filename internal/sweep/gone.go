@@ -143,11 +143,37 @@ func (r *Remains) Remove(ctx context.Context, progress func(objects int64)) erro
 	return r.store.Delete(ctx, r.dir+"/"+source.OwnerFile)
 }
 
+// Guarded returns the store, for the deletion of what the volume has elsewhere in it. Each Delete looks for life first, as Remove does. So does each
+// List: a release decides by a listing, and can be undone whole only before that.
+func (r *Remains) Guarded() objstore.Store { return guarded{r.store, r} }
+
+type guarded struct {
+	objstore.Store
+	of *Remains
+}
+
+func (g guarded) Delete(ctx context.Context, keys ...string) error { return g.of.remove(ctx, keys) }
+
+func (g guarded) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+	if err := g.of.stillGone(ctx); err != nil {
+		return objstore.Page{}, err
+	}
+	return g.Store.List(ctx, prefix, after)
+}
+
 // remove deletes some objects, unless somebody has come.
 func (r *Remains) remove(ctx context.Context, keys []string) error {
 	if len(keys) == 0 {
 		return nil
 	}
+	if err := r.stillGone(ctx); err != nil {
+		return err
+	}
+	return r.store.Delete(ctx, keys...)
+}
+
+// stillGone fails with ErrLives if a mount has claimed the volume, or given a sign of life, since it was looked at.
+func (r *Remains) stillGone(ctx context.Context) error {
 	now, err := r.store.Head(ctx, r.dir+"/"+source.OwnerFile)
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		return err
@@ -164,5 +190,5 @@ func (r *Remains) remove(ctx context.Context, keys []string) error {
 			return fmt.Errorf("%w: it gave a sign of life just now", ErrLives)
 		}
 	}
-	return r.store.Delete(ctx, keys...)
+	return nil
 }
