@@ -105,6 +105,13 @@ func (p *program) restore(ctx context.Context, dir string, o restore.Options, lo
 	}
 	bar := p.progress("restoring")
 	o.Progress = func(done, total int64) { showProgress(bar, done, total) }
+	o.Prepared = func(result restore.Result) {
+		_ = bar.Clear() // it only draws
+		for _, line := range result.Lost {
+			fmt.Fprintln(p.stdout, "not in the store: "+line)
+		}
+		notes(result.Notes[told:])
+	}
 	result, err := restore.Run(ctx, o)
 	if err = errors.Join(err, bar.Exit()); err != nil {
 		if ctx.Err() != nil {
@@ -113,10 +120,6 @@ func (p *program) restore(ctx context.Context, dir string, o restore.Options, lo
 		return fmt.Errorf("%s: %w", dir, err)
 	}
 	fmt.Fprintf(p.stdout, "%s has volume %s again: %d partitions, %s\n", dir, result.Volume, result.Partitions, segments(result.Segments, result.Bytes))
-	for _, line := range result.Lost {
-		fmt.Fprintln(p.stdout, "not in the store: "+line)
-	}
-	notes(result.Notes[told:])
 	fmt.Fprintf(p.stdout, "next: `tierfs mount %s` with the same store, then start the broker\n", dir)
 	return nil
 }

@@ -17,6 +17,9 @@ import (
 var (
 	stepName   = regexp.MustCompile(`^[a-z]+:[a-z-]+$`)
 	stepSuffix = regexp.MustCompile(`^:[a-z-]+$`)
+
+	// withoutDaemon matches the sources of repairs and restores. They have no daemon: their own tests end them at each step.
+	withoutDaemon = regexp.MustCompile(`/check/repair|/restore/|/source/unfinished\.go$`)
 )
 
 // sourceSteps are the names of all durable steps in the sources of package tier and of those below internal: each string that looks like one, what is given
@@ -34,8 +37,7 @@ func sourceSteps(t *testing.T) map[string]bool {
 	found := map[string]bool{}
 	var operations, suffixes []string
 	for _, path := range files {
-		// A repair has no daemon: its own test ends it at each step.
-		if strings.HasSuffix(path, "_test.go") || strings.Contains(path, "/check/repair") {
+		if strings.HasSuffix(path, "_test.go") || withoutDaemon.MatchString(path) {
 			continue
 		}
 		src, err := os.ReadFile(path)

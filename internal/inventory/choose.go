@@ -30,7 +30,7 @@ func choose(all []candidate) (log []candidate) {
 		older := false
 		for len(log) > 0 && log[len(log)-1].End >= c.Start && !older {
 			last := log[len(log)-1]
-			if older = c.up.stored.Before(last.up.stored); !older {
+			if older = c.yieldsTo(last); !older {
 				log = log[:len(log)-1]
 			}
 		}
@@ -39,4 +39,13 @@ func choose(all []candidate) (log []candidate) {
 		}
 	}
 	return log
+}
+
+// yieldsTo reports whether c is left out for another one that reaches into it. Some stores know whole seconds only. Within one, the segment
+// that starts earlier stays, unless the manifest names only c: without it the log would have a hole.
+func (c candidate) yieldsTo(other candidate) bool {
+	if c.up.stored.Equal(other.up.stored) {
+		return other.Start < c.Start && (c.named == 0 || other.named > 0)
+	}
+	return c.up.stored.Before(other.up.stored)
 }

@@ -3,6 +3,7 @@ package inventory
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/inventory/inventorytest"
 	"github.com/tierfs/tierfs/internal/source"
@@ -78,4 +79,27 @@ func putManifest(t *testing.T, b *inventorytest.Bucket, inc marker.Incarnation, 
 	}
 	b.Object(source.ManifestKey("p", "v", inc), raw, nil)
 	b.Later(source.ManifestKey("p", "v", inc))
+}
+
+// Of segments whose offsets overlap, the one that was stored last is right. Where times do not tell, the log gets no hole.
+func TestChoose(t *testing.T) {
+	at := func(start, end uint64, second int64) candidate {
+		return candidate{Record: marker.Record{Start: start, End: end}, up: upload{stored: time.Unix(second, 0)}}
+	}
+	for name, c := range map[string]struct {
+		all  []candidate
+		want string
+	}{
+		"grown over one that was cut off": {[]candidate{at(0, 11, 2), at(6, 11, 1), at(12, 17, 2)}, "[{0 11} {12 17}]"},
+		"the same within a second":        {[]candidate{at(0, 11, 1), at(6, 11, 1), at(12, 17, 1)}, "[{0 11} {12 17}]"},
+		"cut, and rolled there":           {[]candidate{at(0, 11, 1), at(0, 5, 2), at(6, 11, 2)}, "[{0 5} {6 11}]"},
+	} {
+		var got []Range
+		for _, s := range choose(c.all) {
+			got = append(got, Range{s.Start, s.End})
+		}
+		if fmt.Sprint(got) != c.want {
+			t.Errorf("%s: %v, want %s", name, got, c.want)
+		}
+	}
 }

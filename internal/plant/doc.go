@@ -14,5 +14,5 @@
 // could see. [Sweep] removes what it leaves otherwise.
 //
 // A start of Kafka reads nothing of the planted segments if the recovery point of the partition is the start of its active segment, see
-// [Checkpoint], and {next}.snapshot is there. Without that file it reads the last segment once.
+// [Checkpoint] and [AddRecoveryPoints], and {next}.snapshot is there. Without that file it reads the last segment once.
 package plant

@@ -1,7 +1,6 @@
 package restore
 
 import (
-	"fmt"
 	"os"
 	"strconv"
 	"testing"
@@ -9,25 +8,19 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/inventory/inventorytest"
-	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// BenchmarkRestore restores TIERFS_SEGMENTS segments (1,000 by default) in 100 partitions from a store that answers after 10 ms, without a manifest.
+// BenchmarkRestore restores TIERFS_SEGMENTS segments (1,000 by default) in 100 partitions from a store that answers after 10 ms.
 func BenchmarkRestore(b *testing.B) {
+	b.Run("with manifests", func(b *testing.B) { benchRestore(b, true) })
+	b.Run("without manifests", func(b *testing.B) { benchRestore(b, false) })
+}
+
+func benchRestore(b *testing.B, manifests bool) {
 	segments, _ := strconv.Atoi(os.Getenv("TIERFS_SEGMENTS"))
 	const partitions = 100
-	each := max(segments, 1000) / partitions
-	store := inventorytest.New(b)
-	store.Payload = 10
-	store.Claim(time.Hour)
-	for n := range partitions {
-		inc := marker.NewIncarnation()
-		for i := range each {
-			store.Segment(fmt.Sprint("a-", n), inc, uint64(i*inventorytest.PerSegment), inventorytest.First)
-		}
-	}
+	store := uploaded(b, partitions, max(segments, 1000)/partitions, manifests)
 	for b.Loop() {
 		root, err := unix.Open(b.TempDir(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 		if err != nil {

@@ -62,3 +62,15 @@ func TestDrill(t *testing.T) {
 		t.Errorf("a second drill of the same name: %v", err)
 	}
 }
+
+// A drill on a copy of the broker's disk is refused: its records would delete the original's objects.
+func TestDrillOnCopy(t *testing.T) {
+	b := lost(t, 1, time.Hour)
+	root, _ := restored(t, b, 1)
+	o := options(root, b)
+	o.As, o.Older = "drill", true
+	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "empty directory") {
+		t.Errorf("got %v", err)
+	}
+	whole(t, root, b, 1)
+}

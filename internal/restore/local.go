@@ -23,7 +23,7 @@ func (r *run) look(ctx context.Context) (err error) {
 	if r.local, err = activeSegments(r.Root); err != nil {
 		return err
 	}
-	if r.named, err = source.Incarnations(ctx, r.Root); err != nil {
+	if r.named, r.form, err = source.Incarnations(ctx, r.Root); err != nil {
 		return err
 	}
 	staging, err := sys.Open(r.Root, path.Join(source.StateDir, "restore"), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -83,21 +83,27 @@ func (r *run) explained(c *inventory.Contents) error {
 		r.Volume, missing, len(r.named), one)
 }
 
-// merged returns a checkpoint of the directory with the offsets of the planted partitions in it.
-func (r *run) merged(name string, planted map[layout.Partition]uint64) []byte {
-	all := map[layout.Partition]uint64{}
-	if b, err := durable.ReadFile(r.Root, name, maxCheckpoint); err == nil && len(r.local) > 0 {
+// checkpoint returns the offsets in a checkpoint of the directory, or none.
+func (r *run) checkpoint(name string) map[layout.Partition]uint64 {
+	if b, err := durable.ReadFile(r.Root, name, source.MaxCheckpoint); err == nil && len(r.local) > 0 {
 		if kept, err := layout.ParseCheckpoint(b); err == nil {
-			all = kept
+			return kept
 		}
 	}
-	for p, offset := range planted {
-		all[p] = offset
+	return map[layout.Partition]uint64{}
+}
+
+// merged returns a checkpoint of the directory in which the planted partitions have new offsets. One that has none there, or one beyond its end, is left out.
+func (r *run) merged(name string, ends, offsets map[layout.Partition]uint64) []byte {
+	all := r.checkpoint(name)
+	for p, end := range ends {
+		delete(all, p)
+		if offset, ok := offsets[p]; ok && offset <= end {
+			all[p] = offset
+		}
 	}
 	return plant.Checkpoint(all)
 }
-
-const maxCheckpoint = 64 << 20 // bytes
 
 // keepRootAttr notes what the broker saw at the root, if the directory is closed and nothing says it any more: the owner of its partitions.
 func (r *run) keepRootAttr() error {
@@ -120,16 +126,16 @@ func (r *run) keepRootAttr() error {
 	return nil
 }
 
-// holdBackSweep keeps the next mount from taking for orphans what this restore has left out, or what an older state does not know. Where all that the
-// store has was merged, there is nothing to hold back.
-func (r *run) holdBackSweep(ctx context.Context, c *inventory.Contents) error {
+// writeHousekeeping keeps the next mount from taking for orphans what this restore has left out, or what an older state does not know. Where all that the
+// store has was merged, there is nothing to hold back. Only planted segments have new holds on shared objects: the mount renews those of the others.
+func (r *run) writeHousekeeping(ctx context.Context) error {
 	state, err := sys.Open(r.staging, source.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(state)
-	var h source.Housekeeping
-	if c.Partial || r.inUse() && !r.Older {
+	h := source.Housekeeping{Renew: r.inUse()}
+	if r.journal.Partial || r.inUse() && !r.Older {
 		if h.Taken, err = objstore.Clock(ctx, r.Store, r.Prefix); err != nil {
 			return err
 		}

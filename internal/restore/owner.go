@@ -65,10 +65,7 @@ func (r *run) claimed() bool {
 
 // whileOwner claims the volume for the directory, and calls f. It gives signs of life until f returns, and fails if somebody else has
 // taken the volume meanwhile.
-func (r *run) whileOwner(ctx context.Context, c *inventory.Contents, f func(context.Context, *tier.Volume) error) error {
-	if err := r.identify(c); err != nil {
-		return err
-	}
+func (r *run) whileOwner(ctx context.Context, f func(context.Context, *tier.Volume) error) error {
 	before := r.claimed()
 	v, err := tier.Open(ctx, tier.Options{Root: r.staging, Store: r.Store, Prefix: r.Prefix, Log: r.Log})
 	if err != nil {
@@ -114,7 +111,7 @@ func (r *run) identify(c *inventory.Contents) error {
 		return err
 	}
 	defer unix.Close(state)
-	id := source.Identity{ID: c.Owner.Volume, Name: r.result.Volume, Shares: hasRecord(c, marker.Record.Shared)}
+	id := source.Identity{ID: c.Owner.Volume, Name: r.result.Volume, Shares: r.form >= source.SharedForm || hasRecord(c, marker.Record.Shared)}
 	var have source.Identity
 	switch err := source.ReadJSON(state, source.VolumeFile, &have); {
 	case err == nil && have.Name != id.Name:
@@ -138,11 +135,11 @@ func (r *run) identify(c *inventory.Contents) error {
 // refuseFirst keeps the first release from a volume that it cannot serve: it does not know every form of records, and would delete objects that are
 // another volume's.
 func (r *run) refuseFirst(state int, c *inventory.Contents) error {
-	later := hasRecord(c, func(rec marker.Record) bool { return rec.Flags != 0 })
+	later := r.form > source.FirstForm || hasRecord(c, func(rec marker.Record) bool { return rec.Flags != 0 })
 	if !later && r.As == "" {
 		return nil
 	}
-	return source.RefuseFirst(state)
+	return source.RaiseForm(state, max(r.form, source.FlagsForm))
 }
 
 func hasRecord(c *inventory.Contents, of func(marker.Record) bool) bool {

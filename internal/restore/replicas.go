@@ -1,6 +1,8 @@
 package restore
 
 import (
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/tierfs/tierfs/internal/inventory"
@@ -11,12 +13,15 @@ func (r *run) noteOnlyReplicas(c *inventory.Contents) {
 	if r.As != "" { // it leads nothing
 		return
 	}
-	var own []string
+	own := slices.Collect(maps.Keys(r.planted))
 	for _, p := range c.Partitions {
-		if node := r.OnlyInSync[p.Path]; node != "" && strings.Contains(c.Owner.Broker+" ", "node.id="+node+" ") {
-			own = append(own, p.Path)
-		}
+		own = append(own, p.Path)
 	}
+	own = slices.DeleteFunc(own, func(at string) bool {
+		node := r.OnlyInSync[at]
+		return node == "" || !strings.Contains(c.Owner.Broker+" ", "node.id="+node+" ")
+	})
+	slices.Sort(own)
 	const (
 		harm = "it would lead again with a shorter log, and the others would cut what they have more"
 		cure = "Before the broker starts, elect another leader with `kafka-leader-election.sh --election-type unclean`"

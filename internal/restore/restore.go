@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
@@ -50,9 +49,12 @@ type Options struct {
 	// Begin is called when nothing stands against the restore, and before anything is changed, with what an operator has to know or do before the broker
 	// starts. It may be nil.
 	Begin func(notes []string)
+	// Prepared is called with the result before the directory can be mounted, so that no crash keeps it from the operator. It may be nil.
+	Prepared func(Result)
 
 	Log      *slog.Logger
 	Progress func(done, total int64) // segments; may be nil
+	Step     source.Steps            // for tests
 }
 
 // Gaps says what becomes of a partition of which segments are missing before others.
@@ -65,17 +67,8 @@ const (
 	KeepGaps               // consumers go over what is missing
 )
 
-// Result says what was restored.
-type Result struct {
-	Volume     string // its name
-	Partitions int
-	Segments   int64
-	Bytes      int64 // of the segments
-	// Lost says, a line for each partition, which offsets were not in the store.
-	Lost []string
-	// Notes are what an operator has to know or do before the broker starts: first those that Options.Begin was called with.
-	Notes []string
-}
+// Result says what was restored, by this run and those that it goes on from. Its first notes are those that Options.Begin was called with.
+type Result = source.Restored
 
 // planters is how many partitions are planted at once.
 const planters = 8
@@ -88,8 +81,10 @@ type run struct {
 	// active segment. named are the incarnations that records in the directory name, with one of these.
 	planted, local map[string]uint64
 	named          map[marker.Incarnation]string
+	form           source.Form // that the records in the directory need
 	owner          unix.Stat_t
 	meta           []byte // content of meta.properties; nil: it is not written
+	journal        source.Journal
 	result         Result
 }
 
@@ -99,11 +94,13 @@ func Run(ctx context.Context, o Options) (result Result, err error) {
 	if r.Log == nil {
 		r.Log = slog.New(slog.DiscardHandler)
 	}
-	if _, complete, err := source.Restoring(o.Root); err != nil || complete {
-		if err == nil {
-			err = source.FinishRestore(o.Root)
-		}
+	if r.journal, err = source.ReadJournal(o.Root); err != nil {
 		return r.result, err
+	}
+	if _, complete, err := source.Restoring(o.Root); err != nil {
+		return r.result, err
+	} else if complete {
+		return r.finish()
 	}
 	if err := unix.Fstat(o.Root, &r.owner); err != nil {
 		return r.result, err
@@ -111,33 +108,62 @@ func Run(ctx context.Context, o Options) (result Result, err error) {
 	if err := r.look(ctx); err != nil {
 		return r.result, err
 	}
+	if o.As != "" && r.inUse() {
+		return r.result, errors.New("a drill (--as) needs an empty directory: the partitions here would upload and delete among the original's objects; nothing was changed")
+	}
 	contents, err := inventory.Read(ctx, inventory.Options{Store: o.Store, Prefix: o.Prefix, SharePrefix: o.SharePrefix, Volume: o.Volume, Skip: r.isThere})
 	if err != nil {
 		return r.result, err
 	}
+	contents.Owner.Broker = r.broker(contents)
 	if err := r.check(ctx, contents); err != nil {
 		return r.result, err
 	}
 	if o.Begin != nil {
 		o.Begin(slices.Clone(r.result.Notes))
 	}
-	if err := source.Return(o.Root); err != nil { // an unmount may have left it to its broker
+	if err := r.prepare(ctx, contents); err != nil {
 		return r.result, err
 	}
-	if r.staging, err = source.BeginRestore(o.Root); err != nil {
-		return r.result, err
+	return r.finish()
+}
+
+// finish moves what is prepared to its place.
+func (r *run) finish() (Result, error) {
+	if r.Prepared != nil {
+		r.Prepared(r.journal.Result)
+	}
+	return r.journal.Result, source.FinishRestore(r.Root, r.Step)
+}
+
+// prepare makes everything below the staging directory.
+func (r *run) prepare(ctx context.Context, c *inventory.Contents) (err error) {
+	if err := source.Return(r.Root); err != nil { // an unmount may have left it to its broker
+		return err
+	}
+	if r.staging, err = source.BeginRestore(r.Root, r.Step); err != nil {
+		return err
 	}
 	defer unix.Close(r.staging)
-	if err := r.whileOwner(ctx, contents, func(ctx context.Context, v *tier.Volume) error { return r.plant(ctx, v, contents) }); err != nil {
-		return r.result, err
+	if err := r.Step.Do("identify", func() error { return r.identify(c) }); err != nil {
+		return err
 	}
-	if err := r.writeRoot(contents); err != nil {
-		return r.result, err
+	if err := r.Step.Do("journal:plan", func() error { return r.keepPlan(c) }); err != nil {
+		return err
 	}
-	if err := r.holdBackSweep(ctx, contents); err != nil {
-		return r.result, err
+	err = r.Step.Do("plant", func() error {
+		return r.whileOwner(ctx, func(ctx context.Context, v *tier.Volume) error { return r.plant(ctx, v, c) })
+	})
+	if err != nil {
+		return err
 	}
-	return r.result, source.FinishRestore(o.Root)
+	if err := r.writeRoot(c); err != nil {
+		return err
+	}
+	if err := r.Step.Do("housekeeping", func() error { return r.writeHousekeeping(ctx) }); err != nil {
+		return err
+	}
+	return r.Step.Do("journal:result", r.keepResult)
 }
 
 // check looks for everything that stands against the restore, before anything is changed.
@@ -182,7 +208,7 @@ func (r *run) check(ctx context.Context, c *inventory.Contents) error {
 			"give them with --topic-id TOPIC=ID, or --topic-id @FILE with the output of `kafka-topics.sh --describe`", list(unnamed))
 	}
 	if !r.inUse() || r.Older {
-		r.result.Notes = append(r.result.Notes, c.Notes...)
+		r.result.Notes = append(r.result.Notes, r.found(c)...)
 		r.noteOnlyReplicas(c)
 	}
 	if !r.inUse() {
@@ -223,20 +249,12 @@ func (r *run) plant(ctx context.Context, v *tier.Volume, c *inventory.Contents) 
 			r.Progress(n, total)
 		}
 	}
-	var mu sync.Mutex
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(planters)
 	for _, p := range c.Partitions {
 		g.Go(func() error {
 			if err := r.plantPartition(ctx, v, state, p, planted); err != nil {
 				return fmt.Errorf("%s: %w", p.Path, err)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			r.result.Partitions++
-			r.result.Segments += int64(len(p.Records))
-			for _, rec := range p.Records {
-				r.result.Bytes += rec.Size
 			}
 			return nil
 		})

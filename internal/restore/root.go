@@ -2,7 +2,6 @@ package restore
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -14,7 +13,6 @@ import (
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/inventory"
 	"github.com/tierfs/tierfs/internal/plant"
-	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -22,7 +20,7 @@ import (
 // Kafka's files in the root of a log directory. The one that says that the last stop was clean never comes back: the first start is an unclean one.
 const (
 	metaFile      = "meta.properties"
-	recoveryFile  = "recovery-point-offset-checkpoint"
+	recoveryFile  = plant.RecoveryFile
 	watermarkFile = "replication-offset-checkpoint"
 	logStartFile  = "log-start-offset-checkpoint"
 	// quorumFile has the voters of the metadata log, if that was in the directory.
@@ -35,18 +33,20 @@ func (r *run) writeRoot(c *inventory.Contents) error {
 	if err != nil {
 		return err
 	}
-	if len(next) == 0 { // only .tierfs was lost
-		return r.keepRootAttr()
-	}
 	ends := map[layout.Partition]uint64{}
 	for at, offset := range next {
 		topic, number := topicOf(at)
 		ends[layout.Partition{Topic: topic, Number: number}] = offset
 	}
-	files := map[string][]byte{recoveryFile: r.merged(recoveryFile, ends), watermarkFile: r.merged(watermarkFile, ends)}
+	if len(ends) > 0 || r.Older {
+		r.notUploaded(c, ends)
+	}
+	if len(ends) == 0 { // only .tierfs is made anew
+		return r.keepRootAttr()
+	}
+	files := map[string][]byte{recoveryFile: r.merged(recoveryFile, ends, ends), watermarkFile: r.merged(watermarkFile, ends, ends)}
 	if starts, err := layout.ParseCheckpoint(c.Files[logStartFile]); err == nil {
-		maps.DeleteFunc(starts, func(p layout.Partition, start uint64) bool { end, ok := ends[p]; return !ok || start > end })
-		files[logStartFile] = plant.Checkpoint(starts)
+		files[logStartFile] = r.merged(logStartFile, ends, starts)
 	}
 	if r.inUse() {
 		err = r.keepRootAttr()
@@ -56,15 +56,14 @@ func (r *run) writeRoot(c *inventory.Contents) error {
 	if err != nil {
 		return err
 	}
-	for name, content := range files {
-		if err := durable.WriteFile(r.staging, name, content, 0o644); err != nil {
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		if err := r.Step.Do("root:"+name, func() error { return durable.WriteFile(r.staging, name, files[name], 0o644) }); err != nil {
 			return err
 		}
 		if err := sys.PathError("chown", name, unix.Fchownat(r.staging, name, int(r.owner.Uid), int(r.owner.Gid), unix.AT_SYMLINK_NOFOLLOW)); err != nil && os.Geteuid() == 0 {
 			return err
 		}
 	}
-	r.notUploaded(c, ends)
 	return nil
 }
 
@@ -133,9 +132,16 @@ func (r *run) notUploaded(c *inventory.Contents, ends map[layout.Partition]uint6
 		r.note("which records were written after the last uploads is not known")
 		return
 	}
+	own := r.checkpoint(watermarkFile)
 	for p, mark := range marks {
+		active, local := r.local[p.Topic+"-"+p.Number]
 		switch end, ok := ends[p]; {
 		case mark == 0:
+		case !ok && local:
+			if has := max(active, own[p]); has < mark {
+				r.result.Lost = append(r.result.Lost, fmt.Sprintf("%s-%s: offsets %d to %d at least were not uploaded, and are beyond the high watermark of this older state",
+					p.Topic, p.Number, has, mark-1))
+			}
 		case !ok:
 			r.result.Lost = append(r.result.Lost, fmt.Sprintf("%s-%s: nothing of it was uploaded, and it had offsets up to %d at least", p.Topic, p.Number, mark-1))
 		case end < mark:
@@ -156,18 +162,12 @@ func activeSegments(root int) (map[string]uint64, error) {
 		if topic, _ := topicOf(name); topic == "" {
 			continue
 		}
-		dir, err := sys.Open(root, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+		starts, err := plant.LocalStarts(root, name)
 		if err != nil {
 			return nil, err
 		}
-		files, err := sys.Names(dir)
-		if err := errors.Join(err, unix.Close(dir)); err != nil {
-			return nil, err
-		}
-		for _, file := range files {
-			if start, ok := source.SegmentStart(file); ok {
-				out[name] = max(out[name], start)
-			}
+		if len(starts) > 0 {
+			out[name] = slices.Max(starts)
 		}
 	}
 	return out, nil

@@ -158,6 +158,3 @@ func RefusesFirst(state int) (bool, error) {
 	form, err := ReadForm(state)
 	return form > FirstForm, err
 }
-
-// RefuseFirst makes the first released version refuse the volume, durably.
-func RefuseFirst(state int) error { return RaiseForm(state, FlagsForm) }

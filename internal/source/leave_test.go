@@ -228,33 +228,6 @@ func TestGuardComesFirst(t *testing.T) {
 	})
 }
 
-// TestRecoveryPoints: a start of Kafka that was refused on the bare source costs no recovery from offset 0; what a broker wrote itself stays.
-func TestRecoveryPoints(t *testing.T) {
-	w := newTree(t)
-	const recoveryPoints, noRecoveryPoints, saved = "recovery-point-offset-checkpoint", "0\n0\n", "0\n1\nt 0 1000000\n"
-	w.do(Guard(w.root, ""))
-	for _, c := range []struct {
-		now, want string
-		returned  bool
-	}{
-		{noRecoveryPoints, saved, true},
-		{"0\n1\nt 0 5\n", "0\n1\nt 0 5\n", false},
-	} {
-		w.write(recoveryPoints, saved)
-		w.do(SaveRecoveryPoints(w.root))
-		w.write(recoveryPoints, c.now)
-		returned, err := ReturnRecoveryPoints(w.root)
-		b, readErr := os.ReadFile(filepath.Join(w.path, recoveryPoints))
-		if returned != c.returned || err != nil || readErr != nil || string(b) != c.want {
-			t.Errorf("%q became %q: %v, %v", c.now, b, returned, err)
-		}
-		w.write(recoveryPoints, noRecoveryPoints) // from now on that is the broker's
-		if returned, err := ReturnRecoveryPoints(w.root); returned || err != nil {
-			t.Errorf("again: %v, %v", returned, err)
-		}
-	}
-}
-
 // An unmount of a volume with very many evicted segments does not wait until all of its directories are read.
 func TestLeaveCountsSome(t *testing.T) {
 	w := newTree(t)

@@ -9,10 +9,10 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// Incarnations returns those that the records of a source's segments name, with the path of a segment that does. It needs nothing of
+// Incarnations returns those that the records of a source's segments name, with the path of a segment that does, and the form that the records need. It needs nothing of
 // .tierfs. root is a descriptor of the source's directory below.
-func Incarnations(ctx context.Context, root int) (map[marker.Incarnation]string, error) {
-	named := map[marker.Incarnation]string{}
+func Incarnations(ctx context.Context, root int) (map[marker.Incarnation]string, Form, error) {
+	named, form := map[marker.Incarnation]string{}, FirstForm
 	err := walk(ctx, root, "", func(dir int, at string, entries []os.DirEntry) error {
 		for _, e := range entries {
 			_, remote := VisibleOfRemote(e.Name())
@@ -20,13 +20,18 @@ func Incarnations(ctx context.Context, root int) (map[marker.Incarnation]string,
 			if !e.Type().IsRegular() || !remote && !uploaded {
 				continue
 			}
-			if rec, err := marker.Read(dir, e.Name()); err == nil && named[rec.Incarnation] == "" {
+			rec, err := marker.Read(dir, e.Name())
+			if err != nil {
+				continue
+			}
+			form = max(form, FormOf(rec))
+			if named[rec.Incarnation] == "" {
 				named[rec.Incarnation] = path.Join(at, e.Name())
 			}
 		}
 		return nil
 	})
-	return named, err
+	return named, form, err
 }
 
 // KeepRootAttr notes for the next mount what owner and mode a broker saw at the root of a closed source of which that is lost. state is a

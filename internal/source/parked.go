@@ -242,7 +242,7 @@ func unpack(root int, files map[string][]byte) error {
 }
 
 // sameVolume reports whether the identity that was put aside is there. It may have changed its form since
-// the other files were written, see [RefuseFirst]: then it is the newer one.
+// the other files were written, see [RaiseForm]: then it is the newer one.
 func sameVolume(root int, want []byte) bool {
 	var aside, id Identity
 	return ReadJSON(root, parkedVolume, &aside) == nil && parseJSON(VolumeFile, want, &id) == nil &&

@@ -11,7 +11,8 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-const maxCheckpoint = 64 << 20 // bytes
+// MaxCheckpoint is the size in bytes of the largest checkpoint file of a broker that is read.
+const MaxCheckpoint = 64 << 20
 
 // SaveRecoveryPoints copies the files that a broker empties when it is started on the bare
 // source (see [layout.Broker.EmptiedFile]) to the source's guard. Of Kafka these are the
@@ -32,7 +33,7 @@ func SaveRecoveryPoints(root int) error {
 }
 
 func saveFile(root, to int, name, empty string) error {
-	b, err := durable.ReadFile(root, name, maxCheckpoint)
+	b, err := durable.ReadFile(root, name, MaxCheckpoint)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && string(b) == empty {
 		return nil
 	}
@@ -60,28 +61,43 @@ func ReturnRecoveryPoints(root int) (returned bool, err error) {
 }
 
 func returnFile(from, root int, name, empty string) (returned bool, err error) {
-	saved, err := durable.ReadFile(from, name, maxCheckpoint)
+	saved, err := durable.ReadFile(from, name, MaxCheckpoint)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
-	now, err := durable.ReadFile(root, name, maxCheckpoint)
-	if err == nil && string(now) == empty {
-		var st unix.Stat_t
-		if err := sys.Stat(root, name, &st); err != nil {
-			return false, err
-		}
-		if err := durable.WriteFile(root, name, saved, st.Mode&0o7777); err != nil {
-			return false, err
-		}
-		returned = true
-		if err := sys.PathError("chown", name, unix.Fchownat(root, name, int(st.Uid), int(st.Gid), unix.AT_SYMLINK_NOFOLLOW)); err != nil {
-			return returned, err
-		}
+	now, err := durable.ReadFile(root, name, MaxCheckpoint)
+	if err != nil || string(now) != empty {
+		return false, durable.Unlink(from, name)
 	}
-	return returned, durable.Unlink(from, name)
+	err = ReplaceCheckpoint(root, from, name, saved) // its rename also removes the copy
+	return err == nil, err
+}
+
+// ReplaceCheckpoint replaces a checkpoint file in the root. The new one has owner and mode of the old one before it gets its name, so that no crash
+// leaves one that the broker cannot read. It is made under the same name in scratch, a directory of the same file system.
+func ReplaceCheckpoint(root, scratch int, name string, content []byte) error {
+	var old unix.Stat_t
+	if err := sys.Stat(root, name, &old); err != nil {
+		return err
+	}
+	if err := durable.WriteFile(scratch, name, content, old.Mode&0o777); err != nil {
+		return err
+	}
+	fd, err := sys.Open(scratch, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	if err := unix.Fchown(fd, int(old.Uid), int(old.Gid)); err != nil {
+		return sys.PathError("chown", name, err)
+	}
+	if err := durable.SyncFile(fd); err != nil {
+		return err
+	}
+	return durable.Rename(scratch, name, root, name)
 }
 
 // openGuardCopy opens the directory for copies in the guard; -1 if there is no guard.

@@ -3,6 +3,7 @@ package source
 import (
 	"errors"
 	"io/fs"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -24,6 +25,22 @@ const (
 
 // ErrUnfinished: a restore into this directory was interrupted.
 var ErrUnfinished = errors.New("a restore into this directory is not finished: run `tierfs restore` again; start no broker here")
+
+// Steps is told the name of each durable step of a restore before it, and the name with ":done" after it. Tests end a restore there. It may be nil.
+type Steps func(name string)
+
+// Do takes a step.
+func (s Steps) Do(name string, do func() error) error {
+	if s == nil {
+		return do()
+	}
+	s(name)
+	if err := do(); err != nil {
+		return err
+	}
+	s(name + ":done")
+	return nil
+}
 
 // Restoring says how far a restore into a source has come. root is a descriptor of its directory.
 func Restoring(root int) (begun, complete bool, err error) {
@@ -47,22 +64,30 @@ func Restoring(root int) (begun, complete bool, err error) {
 	return true, err == nil, err
 }
 
-// BeginRestore opens the source in which a restore into root is prepared, made if it is not there. The caller closes it.
-func BeginRestore(root int) (staging int, err error) {
+// BeginRestore opens the source in which a restore into root is prepared, made if it is not there. The caller closes it. No restore there is complete.
+func BeginRestore(root int, step Steps) (staging int, err error) {
 	state, err := durable.Mkdir(root, StateDir, 0o700)
 	if err != nil {
 		return -1, err
 	}
 	defer unix.Close(state)
-	if err := WriteJSON(state, VolumeFile, Identity{ID: unfinishedID}); err != nil {
+	// A restore that was killed before its last step has left this. It would make the new one count as complete.
+	if err := step.Do("begin:tidy", func() error { return removeAll(state, restoredDir) }); err != nil {
 		return -1, err
 	}
-	return durable.Mkdir(state, restoreDir, 0o700)
+	if err := step.Do("begin:refuse", func() error { return WriteJSON(state, VolumeFile, Identity{ID: unfinishedID}) }); err != nil {
+		return -1, err
+	}
+	err = step.Do("begin:staging", func() (err error) {
+		staging, err = durable.Mkdir(state, restoreDir, 0o700)
+		return err
+	})
+	return staging, err
 }
 
 // FinishRestore moves what a restore has prepared to where it belongs. Everything below the staging directory is durable. After an error
 // or a crash it can be called again.
-func FinishRestore(root int) error {
+func FinishRestore(root int, step Steps) error {
 	state, err := openDir(root, StateDir)
 	if err != nil {
 		return err
@@ -71,7 +96,7 @@ func FinishRestore(root int) error {
 	if _, complete, err := Restoring(root); err != nil {
 		return err
 	} else if !complete {
-		if err := durable.Rename(state, restoreDir, state, restoredDir); err != nil {
+		if err := step.Do("finish:complete", func() error { return durable.Rename(state, restoreDir, state, restoredDir) }); err != nil {
 			return err
 		}
 	}
@@ -80,17 +105,17 @@ func FinishRestore(root int) error {
 		return err
 	}
 	defer unix.Close(from)
-	if err := moveVisible(from, root); err != nil {
+	if err := moveVisible(from, root, step); err != nil {
 		return err
 	}
-	if err := moveState(from, state); err != nil {
+	if err := moveState(from, state, step); err != nil {
 		return err
 	}
-	return removeAll(state, restoredDir)
+	return step.Do("finish:tidy", func() error { return removeAll(state, restoredDir) })
 }
 
 // moveVisible moves what a broker sees to the root. A directory that is there is of an older state, and goes aside before.
-func moveVisible(from, root int) error {
+func moveVisible(from, root int, step Steps) error {
 	names, err := sys.Names(from)
 	if err != nil {
 		return err
@@ -105,53 +130,62 @@ func moveVisible(from, root int) error {
 		return err
 	}
 	defer unix.Close(replaced)
+	slices.Sort(names)
 	for _, name := range names {
 		if name == StateDir || durable.IsTemp(name) {
 			continue
 		}
 		var st unix.Stat_t
 		if err := sys.Stat(root, name, &st); err == nil && st.Mode&unix.S_IFMT == unix.S_IFDIR {
-			if err := durable.Rename(root, name, replaced, name); err != nil {
+			if err := step.Do("finish:aside "+name, func() error { return durable.Rename(root, name, replaced, name) }); err != nil {
 				return err
 			}
 		}
-		if err := sys.Rename(from, name, root, name, 0); err != nil {
+		if err := step.Do("finish:move "+name, func() error { return sys.Rename(from, name, root, name, 0) }); err != nil {
 			return err
 		}
 	}
-	return errors.Join(durable.SyncDir(root), durable.SyncDir(from))
+	return step.Do("finish:sync", func() error { return errors.Join(durable.SyncDir(root), durable.SyncDir(from)) })
 }
 
 // moveState moves the registry, what is to be given back to the store, what is known of the claim, and last the identity, with which the source is whole. Its
 // inode is the one that has claimed the volume.
-func moveState(from, to int) error {
+func moveState(from, to int, step Steps) error {
 	state, err := openDir(from, StateDir)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(state)
 	for _, dir := range []string{PartitionsDir, IntentsDir, TombstonesDir} {
-		if err := moveFiles(state, to, dir); err != nil {
+		if err := step.Do("finish:state "+dir, func() error { return moveFiles(state, to, dir) }); err != nil {
 			return err
 		}
 	}
 	for _, name := range []string{EpochFile, RootFile, HousekeepingFile} {
-		if err := durable.Rename(state, name, to, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := step.Do("finish:state "+name, func() error { return durable.Rename(state, name, to, name) }); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
+	if err := step.Do("finish:drop", func() error { return dropRest(state) }); err != nil {
+		return err
+	}
+	return step.Do("finish:identity", func() error { return durable.Rename(state, VolumeFile, to, VolumeFile) })
+}
+
+// dropRest removes from the prepared .tierfs what a mount makes anew, and the directories that were replaced.
+func dropRest(state int) error {
 	names, err := sys.Names(state)
 	if err != nil {
 		return err
 	}
-	for _, name := range names { // the mount makes these anew
-		if name != VolumeFile {
+	for _, name := range names {
+		if name != VolumeFile && name != journalFile {
 			if err := removeAll(state, name); err != nil {
 				return err
 			}
 		}
 	}
-	return durable.Rename(state, VolumeFile, to, VolumeFile)
+	return nil
 }
 
 // moveFiles moves all files of a directory to the one of that name below another state. One that is not there has none.

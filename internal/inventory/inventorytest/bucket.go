@@ -1,11 +1,13 @@
-// Package inventorytest fills a store in memory as the first release of tierfs does, for tests of what is made from a store alone.
+// Package inventorytest fills a store in memory as tierfs does, for tests of what is made from a store alone.
 package inventorytest
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"io"
 	"maps"
 	"strconv"
 	"testing"
@@ -33,15 +35,17 @@ const (
 // Bucket is a store with one volume.
 type Bucket struct {
 	*sim.Store
-	Payload int               // bytes of each record
-	About   map[string]string // further metadata of each segment
+	Payload int                       // bytes of each record
+	About   map[string]string         // further metadata of each segment
+	Side    bool                      // one object has the files beside a segment; otherwise each has its own, as in the first release
+	records map[string]source.Records // of the last incarnation of each partition, by its path
 	t       testing.TB
 	clock   int64 // seconds: each segment is stored one after the one before
 }
 
 // New returns an empty bucket.
 func New(t testing.TB) *Bucket {
-	return &Bucket{Store: sim.New(sim.Options{}), Payload: 2000, t: t, clock: 1000}
+	return &Bucket{Store: sim.New(sim.Options{}), Payload: 2000, records: map[string]source.Records{}, t: t, clock: 1000}
 }
 
 // Object stores an object.
@@ -89,11 +93,65 @@ func (b *Bucket) Segment(path string, inc marker.Incarnation, start uint64, epoc
 		"incarnation": inc.String(), "uploadid": rec.UploadID.String(), "loghash": fmt.Sprintf("%x", rec.LogHash),
 	}
 	maps.Copy(metadata, b.About)
-	b.Object(r.Key(rec, ".index"), index, nil)
-	b.Object(r.Key(rec, ".timeindex"), []byte("times"), nil)
+	if b.Side {
+		rec.Flags = marker.FlagSide
+		metadata["formatversion"], metadata["flags"] = "2", fmt.Sprint(rec.Flags)
+		b.Object(r.Key(rec, source.SideSuffix), b.side(index, []byte("times")), nil)
+	} else {
+		b.Object(r.Key(rec, ".index"), index, nil)
+		b.Object(r.Key(rec, ".timeindex"), []byte("times"), nil)
+	}
+	if before := b.records[path]; len(before) > 0 && before[0].Incarnation != inc {
+		delete(b.records, path)
+	}
+	b.records[path] = append(b.records[path], rec)
 	b.Object(r.Key(rec, ".log"), log, metadata)
 	b.Later(r.Key(rec, ".log"))
 	return rec
+}
+
+// side returns the object that has both indexes of a segment.
+func (b *Bucket) side(index, times []byte) []byte {
+	r, size, err := source.NewSide([]source.SideFile{
+		{Suffix: ".index", Size: int64(len(index)), R: bytes.NewReader(index)},
+		{Suffix: ".timeindex", Size: int64(len(times)), R: bytes.NewReader(times)},
+	})
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return b.must(io.ReadAll(io.NewSectionReader(r, 0, size)))
+}
+
+func (b *Bucket) must(content []byte, err error) []byte {
+	b.t.Helper()
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return content
+}
+
+// Describe stores the manifests of the last incarnations, with the broker's files in the root. Each partition has one epoch and no gap.
+func (b *Bucket) Describe(files map[string][]byte) {
+	b.t.Helper()
+	volume := source.VolumeManifest{Volume: ID, Partitions: map[string]string{}, Files: files}
+	for path, records := range b.records {
+		last := records[len(records)-1]
+		inc := last.Incarnation
+		volume.Partitions[inc.String()] = path
+		b.Object(source.ManifestKey(Prefix, Volume, inc), b.must(source.EncodeManifest(source.Manifest{
+			Path: path, Incarnation: inc.String(), Records: records, Next: last.End + 1,
+			Registry: map[string]source.Registration{inc.String(): {Path: path, Prefix: source.PartitionKey(Prefix, Volume, path, inc)}},
+			Files:    map[string][]byte{"leader-epoch-checkpoint": []byte("0\n1\n0 0\n")},
+		})), nil)
+	}
+	b.Object(source.VolumeManifestKey(Prefix, Volume), b.must(source.EncodeManifest(volume)), nil)
+}
+
+// Next stores the segment that follows the last one of a partition.
+func (b *Bucket) Next(path string) {
+	b.t.Helper()
+	last := b.records[path][len(b.records[path])-1]
+	b.Segment(path, last.Incarnation, last.End+1, First)
 }
 
 // First is the epoch of every offset.

@@ -1,0 +1,51 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/disktest"
+	"github.com/tierfs/tierfs/segment/segmenttest"
+)
+
+// A snapshot that is put back gets by `restore --older` what was uploaded since, from manifests of a real mount. Only what is lost is named, and the next
+// mount owns the volume and serves all of it.
+func TestRestoreOlder(t *testing.T) {
+	w := newClusterWorld(t, 1, "quiet-0")
+	w.mount("--store-volume", "kafka-1")
+	w.must("evict", "--all", w.source)
+	w.stop()
+	snapshot := w.source + "-snapshot"
+	disktest.Run(t, "cp", "-a", w.source, snapshot)
+
+	log, index, next := segmenttest.Kafka(160, 8, 5, 200)
+	const stem = "orders-0/00000000000000000160"
+	w.logs[stem+".log"] = log
+	w.write(stem+".log", log)
+	w.write(stem+".index", index)
+	w.write(fmt.Sprintf("orders-0/%020d.log", next), nil)
+	w.write("replication-offset-checkpoint", []byte("0\n2\norders 0 210\nquiet 0 160\n"))
+	w.mount()
+	w.must("evict", "--all", w.source)
+	w.stop()
+
+	if err := errors.Join(os.Rename(w.source, w.source+"-lost"), os.Rename(snapshot, w.source)); err != nil {
+		t.Fatal(err)
+	}
+	restore := []string{"restore", "--from", "fs:" + w.store, "--volume", "kafka-1", "--take-ownership", w.source}
+	w.fails(1, []string{"not empty", "--older"}, restore...)
+	out := w.must(append(restore, "--older")...)
+	if !strings.Contains(out, "1 partitions, 5 segments") || !strings.Contains(out, "not in the store: orders-0: offsets 200 to 209") || strings.Contains(out, "quiet-0") {
+		t.Errorf("got %s", out)
+	}
+	w.mount()
+	w.must("evict", "--all", w.source)
+	w.readBack()
+	if s := w.status(); !s.Owner || s.Segments["remote"] != 5+3 || s.Quarantined != 0 {
+		t.Errorf("got %+v", s)
+	}
+	w.stop()
+}

@@ -1,0 +1,69 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/inventory/inventorytest"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// uploaded is a bucket with partitions of so many segments each, as this version uploads them where it shares nothing.
+func uploaded(t testing.TB, partitions, each int, manifests bool) *inventorytest.Bucket {
+	b := inventorytest.New(t)
+	b.Payload, b.Side, b.About = 10, true, map[string]string{layout.TopicIDKey: topicID, layout.LeaderEpochKey: "0:0"}
+	b.Claim(time.Hour)
+	for n := range partitions {
+		inc := marker.NewIncarnation()
+		for i := range each {
+			b.Segment(fmt.Sprint("a-", n), inc, uint64(i*inventorytest.PerSegment), inventorytest.First)
+		}
+	}
+	if manifests {
+		b.Describe(nil)
+	}
+	return b
+}
+
+// With manifests a segment costs one GET and no HEAD, without them a HEAD as well. No other request comes more often for more segments.
+func TestCost(t *testing.T) {
+	for _, manifests := range []bool{true, false} {
+		var others []int
+		for _, each := range []int{2, 10} {
+			b := uploaded(t, 2, each, manifests)
+			var mu sync.Mutex
+			got, rest := map[string]int{}, 0
+			b.SetHook(func(_ context.Context, op, key string) error {
+				mu.Lock()
+				defer mu.Unlock()
+				switch suffix := path.Ext(key); {
+				case op == "read": // of an answer
+				case suffix == source.LogSuffix, suffix == source.SideSuffix:
+					got[op+" "+suffix]++
+				default:
+					rest++
+				}
+				return nil
+			})
+			mustRun(t, options(open(t, t.TempDir()), b))
+			want := map[string]int{"get .side": 2 * each}
+			if !manifests {
+				want["head .log"] = 2 * each
+			}
+			if !maps.Equal(got, want) {
+				t.Errorf("manifests %v: got %v, want %v", manifests, got, want)
+			}
+			others = append(others, rest)
+		}
+		if others[0] != others[1] {
+			t.Errorf("manifests %v: the other requests grow: %v", manifests, others)
+		}
+	}
+}

@@ -1,0 +1,129 @@
+package restore
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/tierfs/tierfs/internal/inventory/inventorytest"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// scene returns a function that lays the same store and directory at each call: an empty directory, or an older state that lacks a segment of a-0. The
+// restore has losses to name, and notes of single partitions.
+func scene(t *testing.T, older bool) func(*testing.T) (Options, *inventorytest.Bucket, string) {
+	b, state := inventorytest.New(t), t.TempDir()
+	b.Payload = 10
+	b.Claim(time.Hour)
+	b.Segment("a-0", marker.NewIncarnation(), 0, inventorytest.First) // of a topic that was made anew
+	b.Segment("b-3", marker.NewIncarnation(), 0, inventorytest.First)
+	b.Segment("a-0", marker.NewIncarnation(), 0, inventorytest.First)
+	b.Next("b-3")
+	if older {
+		mustRun(t, options(open(t, state), b))
+	}
+	b.Next("a-0")
+	b.Describe(map[string][]byte{metaFile: []byte("node.id=7\n"), watermarkFile: checkpointOf("a 0 95"), logStartFile: checkpointOf("a 0 5")})
+	b.Later(source.VolumeManifestKey(inventorytest.Prefix, inventorytest.Volume))
+	return func(t *testing.T) (Options, *inventorytest.Bucket, string) {
+		own, dir := inventorytest.New(t), t.TempDir()
+		own.Store = b.Clone()
+		if err := os.CopyFS(dir, os.DirFS(state)); err != nil {
+			t.Fatal(err)
+		}
+		o := options(open(t, dir), own)
+		o.Typed, o.TakeOver, o.Older, o.OnlyInSync = older, older, older, map[string]string{"a-0": "7"}
+		return o, own, dir
+	}
+}
+
+// filesOf returns the content of all files outside .tierfs, by their paths.
+func filesOf(t *testing.T, dir string) map[string]string {
+	t.Helper()
+	all, root := map[string]string{}, os.DirFS(dir)
+	err := fs.WalkDir(root, ".", func(path string, e fs.DirEntry, err error) error {
+		if path == source.StateDir {
+			return fs.SkipDir
+		}
+		if err != nil || e.IsDir() {
+			return err
+		}
+		content, err := fs.ReadFile(root, path)
+		all[path] = string(content)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return all
+}
+
+// order returns the steps of a restore that takes those for its partitions, and writes these files of the broker.
+func order(partitions []string, files ...string) []string {
+	each := func(step string, names ...string) (out []string) {
+		for _, name := range names {
+			out = append(out, step+name)
+		}
+		return out
+	}
+	return slices.Concat(
+		each("begin:", "tidy", "refuse", "staging"), []string{"identify", "journal:plan", "plant"}, each("root:", files...),
+		[]string{"housekeeping", "journal:result", "finish:complete"}, each("finish:", partitions...), each("finish:move ", files...), []string{"finish:sync"},
+		each("finish:state ", source.PartitionsDir, source.IntentsDir, source.TombstonesDir, source.EpochFile, source.RootFile, source.HousekeepingFile),
+		each("finish:", "drop", "identity", "tidy"),
+	)
+}
+
+// The durable steps of a restore come in their order. After a kill before or after any of them no mount takes a half-made directory, and the next run makes
+// and says the same as one that was not killed.
+func TestCrashes(t *testing.T) {
+	t.Run("empty", func(t *testing.T) {
+		crashEverywhere(t, false, order([]string{"move a-0", "move b-3"}, logStartFile, metaFile, recoveryFile, watermarkFile))
+	})
+	t.Run("older", func(t *testing.T) {
+		crashEverywhere(t, true, order([]string{"aside a-0", "move a-0"}, logStartFile, recoveryFile, watermarkFile))
+	})
+}
+
+func crashEverywhere(t *testing.T, older bool, steps []string) {
+	lay := scene(t, older)
+	o, _, dir := lay(t)
+	var points []string
+	o.Step = func(name string) { points = append(points, name) }
+	want, files := mustRun(t, o), filesOf(t, dir)
+	if len(want.Lost) != 1 || !strings.Contains(strings.Join(want.Notes, "\n"), "a-0: 1 segments of an earlier directory") {
+		t.Fatalf("without a crash: %+v", want)
+	}
+	if diff := cmp.Diff(steps, slices.DeleteFunc(slices.Clone(points), func(name string) bool { return strings.HasSuffix(name, ":done") })); diff != "" {
+		t.Errorf("the steps:\n%s", diff)
+	}
+	begun, ended := slices.Index(points, "begin:refuse:done"), slices.Index(points, "finish:identity:done")
+	for i, point := range points {
+		t.Run(point, func(t *testing.T) {
+			o, b, dir := lay(t)
+			var got Result
+			o.Prepared = func(said Result) { got = said }
+			crashAt(t, o, point)
+			if err := source.CheckState(t.Context(), o.Root); errors.Is(err, source.ErrUnfinished) != (begun <= i && i < ended) {
+				t.Errorf("a mount finds: %v", err)
+			}
+			if i < ended { // from then on there is nothing to go on with, and all was said
+				got = mustRun(t, o)
+			}
+			if diff := cmp.Diff(want, got) + cmp.Diff(files, filesOf(t, dir)); diff != "" {
+				t.Error(diff)
+			}
+			if !unswept(t, dir) {
+				t.Error("a sweep would delete what was left out")
+			}
+			whole(t, o.Root, b, 2)
+		})
+	}
+}

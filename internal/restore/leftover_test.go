@@ -1,0 +1,19 @@
+package restore
+
+import (
+	"testing"
+	"time"
+)
+
+// What a restore has left that was killed before its last step does not make a later one count as complete.
+func TestLeftover(t *testing.T) {
+	b := lost(t, 1, time.Hour)
+	o := options(open(t, t.TempDir()), b)
+	crashAt(t, o, "finish:tidy")
+	b.Next("a-0")
+	b.Next("b-3")
+	o.Typed, o.TakeOver, o.Older = true, true, true
+	crashAt(t, o, "plant")
+	mustRun(t, o)
+	whole(t, o.Root, b, 2)
+}

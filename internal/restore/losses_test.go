@@ -1,0 +1,64 @@
+package restore
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// checkpointOf is one of Kafka's checkpoints with these lines.
+func checkpointOf(lines ...string) []byte {
+	return fmt.Appendf(nil, "0\n%d\n%s\n", len(lines), strings.Join(lines, "\n"))
+}
+
+// What was not uploaded is said by partition and offset, and nothing is said of a partition that is whole or was empty.
+func TestNotUploaded(t *testing.T) {
+	b := lost(t, 2, time.Hour)
+	b.Describe(map[string][]byte{watermarkFile: checkpointOf("a 0 95", "b 3 80", "c 1 7", "d 0 0")})
+	want := []string{"a-0: offsets 80 to 94 at least were not uploaded", "c-1: nothing of it was uploaded, and it had offsets up to 6 at least"}
+	if got := mustRun(t, options(open(t, t.TempDir()), b)).Lost; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// A partition that an older state keeps is named only for offsets beyond its own, whether or not others are replaced, and keeps the start of its log.
+func TestOlderStateKeeps(t *testing.T) {
+	const behind = "b-3: offsets 90 to 98 at least were not uploaded, and are beyond the high watermark of this older state"
+	for _, tc := range []struct {
+		name     string
+		replaced bool   // a-0 is
+		mark     string // of b-3 in the store
+		lost     []string
+		start    string // of a-0 in the end
+	}{
+		{"nothing was written since", true, "b 3 90", nil, "a 0 50"},
+		{"some was written since", true, "b 3 99", []string{behind}, "a 0 50"},
+		{"nothing is replaced", false, "b 3 99", []string{behind}, "a 0 5"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			b := lost(t, 2, time.Hour)
+			root, dir := restored(t, b, 2)
+			for name, content := range map[string][]byte{watermarkFile: checkpointOf("a 0 80", "b 3 90"), logStartFile: checkpointOf("a 0 5", "b 3 10")} {
+				if err := os.WriteFile(filepath.Join(dir, name), content, 0o644); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if tc.replaced {
+				b.Next("a-0")
+			}
+			b.Describe(map[string][]byte{watermarkFile: checkpointOf("a 0 80", tc.mark), logStartFile: checkpointOf("a 0 50", "b 3 10")})
+			o := options(root, b)
+			o.Typed, o.TakeOver, o.Older = true, true, true
+			if got := mustRun(t, o).Lost; !slices.Equal(got, tc.lost) {
+				t.Errorf("lost %q, want %q", got, tc.lost)
+			}
+			if got, err := os.ReadFile(filepath.Join(dir, logStartFile)); !slices.Equal(got, checkpointOf(tc.start, "b 3 10")) {
+				t.Errorf("the logs start at %q, %v", got, err)
+			}
+		})
+	}
+}

@@ -1,0 +1,21 @@
+package restore
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/source"
+)
+
+// A volume with shared segments goes on sharing, and is refused by versions that cannot, after a restore that plants none of them.
+func TestGoesOnSharing(t *testing.T) {
+	o := sharedRestored(t)
+	o.Older = true
+	mustRun(t, o)
+	if id, _, err := source.IdentityOf(o.Root); err != nil || !id.Shares {
+		t.Errorf("%+v, %v", id, err)
+	}
+	if form, err := source.ReadForm(open(t, fmt.Sprintf("/proc/self/fd/%d/%s", o.Root, source.StateDir))); form != source.SharedForm {
+		t.Errorf("form %d, %v", form, err)
+	}
+}

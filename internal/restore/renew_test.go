@@ -1,0 +1,55 @@
+package restore
+
+import (
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/replicatest"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/tier"
+)
+
+// sharedRestored restores a volume of shared segments into an empty directory, and returns the options for another restore there.
+func sharedRestored(t *testing.T) Options {
+	t.Helper()
+	s := sim.New(sim.Options{})
+	lost := replicatest.New(t, s, "lost", 2)
+	lost.Upload()
+	lost.Describe()
+	lost.Close()
+	o := Options{Root: open(t, t.TempDir()), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", Typed: true, TakeOver: true}
+	mustRun(t, o)
+	return o
+}
+
+// renews reports whether the next mount gives the first segment a new hold.
+func renews(t *testing.T, o Options) bool {
+	t.Helper()
+	v, err := tier.Open(t.Context(), tier.Options{Root: o.Root, Store: o.Store, Prefix: o.Prefix, Share: tier.Sharing{Group: replicatest.Group, Prefix: o.Prefix, Wait: 1}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer v.Close()
+	p, _ := v.PartitionOf(replicatest.Partition)
+	hold := func() marker.HoldID { return p.Segments()[0].Record.Hold }
+	before := hold()
+	if err := v.RenewHolds(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return hold() != before
+}
+
+// Shared segments that a restore leaves as they are get new holds at the next mount, since the last owner may give the old ones back. Planted ones need none.
+func TestHoldsOfWhatStays(t *testing.T) {
+	for _, older := range []bool{false, true} {
+		o := sharedRestored(t)
+		if renews(t, o) {
+			t.Error("holds that were just made are made again")
+		}
+		o.Older = older
+		mustRun(t, o)
+		if !renews(t, o) {
+			t.Errorf("older %v: the old holds stay", older)
+		}
+	}
+}

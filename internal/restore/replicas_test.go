@@ -1,0 +1,24 @@
+package restore
+
+import (
+	"os"
+	"strings"
+	"testing"
+)
+
+// What an only replica may cost is said while the directory is still empty.
+func TestOnlyReplicasAreSaidFirst(t *testing.T) {
+	dir := t.TempDir()
+	o := options(open(t, dir), uploaded(t, 1, 1, true))
+	o.Typed, o.TakeOver = true, true
+	said := ""
+	o.Begin = func(notes []string) {
+		said = strings.Join(notes, " ")
+		if names, err := os.ReadDir(dir); len(names) > 0 || err != nil {
+			t.Errorf("the directory has %v: %v", names, err)
+		}
+	}
+	if _, err := Run(t.Context(), o); err != nil || !strings.Contains(said, "only in-sync replica") {
+		t.Errorf("said first: %q; %v", said, err)
+	}
+}

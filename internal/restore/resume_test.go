@@ -1,0 +1,74 @@
+package restore
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/inventory/inventorytest"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// crashAt runs a restore up to a step, and ends it there as a kill does.
+func crashAt(t *testing.T, o Options, step string) {
+	t.Helper()
+	type crash struct{}
+	o.Step = func(name string) {
+		if name == step {
+			panic(crash{})
+		}
+	}
+	defer func() {
+		if r := recover(); r != nil && r != (crash{}) {
+			panic(r)
+		}
+	}()
+	_, err := Run(t.Context(), o)
+	t.Fatalf("the restore has ended without step %s: %v", step, err)
+}
+
+func mustRun(t *testing.T, o Options) Result {
+	t.Helper()
+	result, err := Run(t.Context(), o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return result
+}
+
+// What an interrupted run has cut off at a gap is kept from the sweep, although the next run does not look at that partition.
+func TestResumedCut(t *testing.T) {
+	b, dir, inc := lost(t, 1, time.Hour), t.TempDir(), marker.NewIncarnation()
+	b.Segment("a-1", inc, 0, inventorytest.First)
+	b.Segment("a-1", inc, 2*inventorytest.PerSegment, inventorytest.First)
+	o := options(open(t, dir), b)
+	o.Gaps = CutAtGaps
+	crashAt(t, o, "plant:done")
+	mustRun(t, o)
+	if !unswept(t, dir) {
+		t.Error("a sweep would delete what is behind the gap")
+	}
+}
+
+// A restore's claim names no broker. Who it was is known after it all the same: a voter does not get its identity back, here or in another directory, and a
+// mere broker does, also without a manifest.
+func TestBrokerAfterClaim(t *testing.T) {
+	for _, tc := range []struct{ voter, elsewhere bool }{{true, false}, {true, true}, {false, false}} {
+		b, dir := lost(t, 1, time.Hour), t.TempDir()
+		if tc.voter {
+			b.Describe(map[string][]byte{metaFile: []byte("node.id=7\n"), quorumFile: []byte(`{"currentVoters":[{"voterId":7}]}`)})
+		}
+		o := options(open(t, dir), b)
+		o.BrokerOnly = !tc.voter
+		crashAt(t, o, "plant:done")
+		if tc.elsewhere {
+			dir = t.TempDir()
+			o.Root, o.Typed, o.TakeOver = open(t, dir), true, true
+		}
+		mustRun(t, o)
+		if _, err := os.Stat(filepath.Join(dir, metaFile)); os.IsNotExist(err) != tc.voter {
+			t.Errorf("%+v: %s: %v", tc, metaFile, err)
+		}
+	}
+}
