@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -24,7 +25,12 @@ func TestPlantedReplicas(t *testing.T) {
 	settings := strings.ReplaceAll(clusterSettings, shortGrace, longGrace) + described
 	c := newCluster(t, 3, rig.Options{Store: fsStore(t), Settings: settings, Broker: clusterBroker})
 	first, target := c.nodes[0], c.nodes[2]
+	// In its first life the target is killed before its next checkpoint, as within a minute under Kafka's defaults.
+	late := maps.Clone(clusterBroker)
+	late["log.flush.offset.checkpoint.interval.ms"], late["replica.high.watermark.checkpoint.interval.ms"] = "3600000", "3600000"
+	target.must(target.Broker.Configure(late))
 	first.must(c.Up(c.ctx))
+	target.must(target.Broker.Configure(clusterBroker))
 	partitions, records := 2, 6000
 	if soak() {
 		partitions, records = 100, 90_000
@@ -36,6 +42,9 @@ func TestPlantedReplicas(t *testing.T) {
 		t.Fatalf("%d remote segments", n)
 	}
 	for round := range 2 {
+		if round == 1 {
+			c.plantInVain(target, "main", partitions)
+		}
 		planted := c.plant(target, "main", partitions)
 		begun := time.Now()
 		c.do("reassign", "topic=main", "brokers=1,3")
@@ -46,10 +55,14 @@ func TestPlantedReplicas(t *testing.T) {
 		}
 		unchanged(t, planted, restrict(target.remote(), planted))
 		target.must(target.Broker.Kill())
-		before := target.fetched()
+		points, err := os.ReadFile(filepath.Join(target.View(), "recovery-point-offset-checkpoint"))
+		if err != nil || round == 0 && bytes.Contains(points, []byte("main")) {
+			t.Fatalf("the kill was to come before the checkpoint: %q, %v", points, err)
+		}
+		before := target.coldReads()
 		target.must(target.Broker.Start(c.ctx))
-		if n := target.fetched() - before; n > 0 {
-			t.Errorf("a start after a kill read %v bytes from the store", n)
+		if n := target.coldReads() - before; n > 0 {
+			t.Errorf("a start after a kill read %v chunks of remote segments", n)
 		}
 		c.verify(c.nodes[2:], "main")
 		if round == 0 {
@@ -58,6 +71,21 @@ func TestPlantedReplicas(t *testing.T) {
 		}
 	}
 	c.verify(c.nodes[:1], "main")
+}
+
+// plantInVain plants partitions that the broker is not assigned, and restarts it cleanly. It must not find them, or it would keep them as strays.
+func (c *cluster) plantInVain(f *fixture, topic string, partitions int) {
+	c.t.Helper()
+	c.plant(f, topic, partitions)
+	f.must(f.Broker.Stop())
+	f.must(f.Broker.Start(c.ctx))
+	if left := f.directories(topic+"-", ""); len(left) > 0 {
+		c.t.Fatalf("a start after a clean stop has found %v", left)
+	}
+	f.eventually("what was taken back is removed", 30*time.Second, func() (bool, error) {
+		left, err := os.ReadDir(filepath.Join(f.Below(), ".tierfs", "planting"))
+		return len(left) == 0, err
+	})
 }
 
 // plant gives a broker the partitions of a topic, by the plan that moves them to it and the first one. Returned are its remote segments.

@@ -61,13 +61,6 @@ func (v *Volume) noteLeft() {
 	}
 }
 
-// left reports whether tiering was ended.
-func (p *Partition) left() bool {
-	p.v.mu.RLock()
-	defer p.v.mu.RUnlock()
-	return p.state.Never == ReasonLeft
-}
-
 // topicLeft reports whether tiering was ended for another partition of the topic. The caller holds v.mu.
 func (p *Partition) topicLeft() bool {
 	if p.reason != "" {

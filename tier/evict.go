@@ -4,15 +4,14 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 // Why a segment stays local.
@@ -85,6 +84,16 @@ func (p *Partition) Evictable(start uint64, bounds layout.Bounds) layout.Reason 
 	return bounds.Evictable(name, next.start)
 }
 
+// eviction is one run of [Volume.Evict].
+type eviction struct {
+	v      *Volume
+	p      *Partition
+	s      Segment
+	name   string        // of the segment, as the broker sees it
+	fd     int           // the segment's file, open for reading and writing
+	bounds layout.Bounds // the broker's checkpoints when the eviction began
+}
+
 // Evict drops the local copy of an uploaded segment, if every condition holds: it
 // fails with a [*Refused] that says which does not. It returns when the disk space
 // is free; reads under way are waited for, new ones go to the store. Handles that
@@ -117,73 +126,135 @@ func (v *Volume) Evict(ctx context.Context, p *Partition, s Segment) error {
 		return err
 	}
 	defer v.reserve.Refill()
+	e := &eviction{v: v, p: p, s: s, name: s.Name(), fd: fd, bounds: bounds}
 	if halfway {
-		return v.finishHalfway(ctx, p, s, fd)
+		return e.finishHalfway(ctx)
 	}
-	if err := v.mayGo(p, s, bounds, fd); err != nil {
+	return e.run(ctx)
+}
+
+// run takes an uploaded segment through all steps of its eviction.
+func (e *eviction) run(ctx context.Context) (err error) {
+	if err := e.mayGo(); err != nil {
 		return err
 	}
-	if err := v.proveKept(ctx, p, s, fd); err != nil {
+	if err := e.proveKept(ctx); err != nil {
 		return err
 	}
-	if reason := p.Evictable(s.Start, bounds); reason != "" { // time has passed
+	if reason := e.p.Evictable(e.s.Start, e.bounds); reason != "" { // time has passed
 		return refuse(reason)
 	}
-	start, err := v.keepStart(p, s, fd)
-	if err != nil {
-		return err
-	}
-	if err := v.point("evict:leave", func() error { return v.leave(p, s, bounds, fd) }); err != nil {
-		return err
-	}
-	if err := v.lastWrites(ctx, p, s, fd); err != nil {
-		if back := v.comeBack(f); back != nil {
-			return back
+	var lateStart []byte // a start file for which the disk has no room yet
+	if broker := e.v.Broker(); broker.HasBootRanges() {
+		if lateStart, err = e.keepStart(broker); err != nil {
+			return err
 		}
+	}
+	if err := e.v.point("evict:leave", e.leave); err != nil {
 		return err
 	}
-	if err := v.emptyLeaving(f, fd); err != nil {
+	if err := e.lastWrites(ctx); err != nil {
+		return cmp.Or(e.v.comeBack(e.s.File), err)
+	}
+	if err := e.emptyLeaving(); err != nil {
 		return err
 	}
-	v.keepStartLate(p, s, start)
+	if lateStart != nil {
+		e.keepStartLate(lateStart)
+	}
 	return nil
 }
 
 // mayGo says, before the store is asked, why the segment must stay all the same.
-func (v *Volume) mayGo(p *Partition, s Segment, bounds layout.Bounds, fd int) error {
-	if reason := p.Evictable(s.Start, bounds); reason != "" {
+func (e *eviction) mayGo() error {
+	v, f := e.v, e.s.File
+	if reason := e.p.Evictable(e.s.Start, e.bounds); reason != "" {
 		return refuse(reason)
 	}
 	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil {
-		return sys.PathError("stat", s.Name(), err)
+	if err := unix.Fstat(e.fd, &st); err != nil {
+		return sys.PathError("stat", e.name, err)
 	}
 	if st.Nlink > 1 {
 		return refuse(ReasonLinked)
 	}
-	if s.Record.Shared() && v.renew.Load() {
+	if e.s.Record.Shared() && v.renew.Load() {
 		return refuse(ReasonRenewing)
 	}
-	if v.mayHold(s.File) && !v.canFlush(s.File) {
+	if v.mayHold(f) && !v.canFlush(f) {
 		return refuse(ReasonUnsent)
 	}
 	return nil
 }
 
+// proveKept makes sure, just before the local copy goes, that the store has the
+// segment's object: a clean-up or a lifecycle rule may have taken it since its upload.
+// A pair that was found at boot is also compared byte by byte, because nobody knows
+// what happened to the file while no tierfs was there. The store is asked first: it may
+// be away, and the bytes take long to read.
+func (e *eviction) proveKept(ctx context.Context) error {
+	v, f := e.v, e.s.File
+	if f.isFound() {
+		if err := v.flushSegment(ctx, e.p, e.s, e.fd); err != nil {
+			return err
+		}
+	}
+	f.mu.RLock()
+	state, rec, before, found := f.state, f.rec, f.changes.Load(), f.moving().found
+	same := !found || f.moving().compared == before+1
+	f.mu.RUnlock()
+	if state != Uploaded {
+		return refuse(ReasonChanged)
+	}
+	kept, err := v.askStore(ctx, rec)
+	if errors.Is(err, objstore.ErrArchived) {
+		v.noteArchived(f, rec)
+	}
+	if err != nil || kept && !found {
+		return err // whoever makes it remote looks again at the file
+	}
+	if !same {
+		if same, err = hasBytes(ctx, e.fd, rec); err != nil {
+			return err
+		}
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.state != Uploaded || f.rec != rec || f.changes.Load() != before {
+		return refuse(ReasonChanged)
+	}
+	why := ReasonLost
+	switch {
+	case same && kept:
+		f.transfer().found = false
+		return nil
+	case same:
+		f.transfer().compared = before + 1
+		v.log.Error("an object is lost; its segment is whole here and will be uploaded again", "segment", f.moving().home.name, "upload", rec.UploadID)
+	default:
+		why = ReasonChanged
+		v.log.Warn("a segment differs from the record found beside it; it will be uploaded again", "segment", f.moving().home.name)
+	}
+	if err := v.forgetObject("evict:tombstone", f); err != nil {
+		return err
+	}
+	return refuse(why)
+}
+
 // leave renames the segment's file, under its lock and after all conditions were
 // looked at again. From here on reads go to the store.
-func (v *Volume) leave(p *Partition, s Segment, bounds layout.Bounds, fd int) error {
-	f := s.File
-	dir, err := v.openDir(p.dir)
+func (e *eviction) leave() error {
+	v, f := e.v, e.s.File
+	dir, err := v.openDir(e.p.dir)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(dir)
 	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil {
-		return sys.PathError("stat", s.Name(), err)
+	if err := unix.Fstat(e.fd, &st); err != nil {
+		return sys.PathError("stat", e.name, err)
 	}
-	err = v.step("evict:times", func() error { return timeRecord(dir, s.Name(), timesOf(&st)) })
+	err = v.step("evict:times", func() error { return timeRecord(dir, e.name, timesOf(&st)) })
 	if errors.Is(err, unix.ENOENT) {
 		return refuse(ReasonChanged) // a mutation was faster
 	}
@@ -192,15 +263,15 @@ func (v *Volume) leave(p *Partition, s Segment, bounds layout.Bounds, fd int) er
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if reason := f.stays(link{p.dir, s.Name()}, fd, st.Mtim); reason != "" {
+	if reason := f.stays(link{e.p.dir, e.name}, e.fd, st.Mtim); reason != "" {
 		return refuse(reason)
 	}
-	if reason := p.sealed(s.Start, bounds); reason != "" {
+	if reason := e.p.sealed(e.s.Start, e.bounds); reason != "" {
 		return refuse(reason)
 	}
 	err = v.step("evict:rename", func() error {
-		return v.swap(p.dir, func() error {
-			return sys.Rename(dir, s.Name(), dir, source.RemoteName(s.Name()), unix.RENAME_NOREPLACE)
+		return v.swap(e.p.dir, func() error {
+			return sys.Rename(dir, e.name, dir, source.RemoteName(e.name), unix.RENAME_NOREPLACE)
 		})
 	})
 	if err != nil {
@@ -269,33 +340,40 @@ func (p *Partition) sealed(start uint64, bounds layout.Bounds) layout.Reason {
 // as far as the file's lock before the second has ended. Its bytes come to a remote segment.
 
 // lastWrites has the kernel send what it holds of a file that is leaving, and fails with a
-// [*Refused] if it may still hold something; fd is any descriptor of the file. The caller holds
-// no lock: what comes takes the file's.
-func (v *Volume) lastWrites(ctx context.Context, p *Partition, s Segment, fd int) error {
-	if !v.mayHold(s.File) {
+// [*Refused] if it may still hold something. The caller holds no lock: what comes takes the file's.
+func (e *eviction) lastWrites(ctx context.Context) error {
+	v, f := e.v, e.s.File
+	if !v.mayHold(f) {
 		return nil
 	}
 	return v.point("evict:flush", func() error {
 		v.mu.RLock()
 		forget := v.onLeave
 		v.mu.RUnlock()
-		if forget != nil && !forget(s.File.handle) {
+		if forget != nil && !forget(f.handle) {
 			return refuse(ReasonUnsent)
 		}
 		now := v.ticks.next()
-		return v.flush(ctx, s.File, fd, join(p.Path(), s.Name()), func() bool { return s.File.unsent(now) })
+		return v.flush(ctx, f, e.fd, join(e.p.Path(), e.name), func() bool { return f.unsent(now) })
 	})
 }
 
 // mayHold reports whether the kernel may hold writes into a file that is sealed and synced.
 func (v *Volume) mayHold(f *File) bool { return v.opt.Writeback && f.Writable() }
 
-// OnLeave names the function that makes the kernel forget the attributes of an inode before it
-// returns; false: it cannot be told any more. It is called with no lock held.
-func (v *Volume) OnLeave(f func(handle.Handle) bool) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.onLeave = f
+// emptyLeaving frees the bytes of a file that is leaving. Taking the lock waits
+// for the last local READ. A write in between has renamed the file back: then
+// there is nothing to do.
+func (e *eviction) emptyLeaving() error {
+	v, f := e.v, e.s.File
+	defer v.changed(f.handle)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.transfer().evicting = false
+	if f.state != Leaving {
+		return refuse(ReasonChanged)
+	}
+	return v.empty("evict", f, e.fd)
 }
 
 // comeBack undoes leave, unless a write has done so.
@@ -307,65 +385,4 @@ func (v *Volume) comeBack(f *File) error {
 		return nil
 	}
 	return v.stay(f)
-}
-
-// emptyLeaving frees the bytes of a file that is leaving. Taking the lock waits
-// for the last local READ. A write in between has renamed the file back: then
-// there is nothing to do.
-func (v *Volume) emptyLeaving(f *File, fd int) error {
-	defer v.changed(f.handle)
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.transfer().evicting = false
-	if f.state != Leaving {
-		return refuse(ReasonChanged)
-	}
-	return v.empty("evict", f, fd)
-}
-
-// empty makes the inode of a file that is leaving, or was being filled, its
-// marker, and removes the record beside it. If the disk fails it in between, the
-// file is one that is filled by nobody. The caller holds the file's lock
-// exclusively.
-func (v *Volume) empty(op string, f *File, fd int) error {
-	defer v.touchedLocked(f)
-	if err := v.namedRemote(f); err != nil {
-		return err
-	}
-	if f.state == Leaving {
-		var st unix.Stat_t
-		if err := unix.Fstat(fd, &st); err != nil {
-			return sys.PathError("stat", f.moving().home.name, err)
-		}
-		f.transfer().times = timesOf(&st)
-	}
-	emptied, err := v.markRemote(op+":empty", fd, f.rec, f.moving().times)
-	switch {
-	case err == nil:
-		f.state = Remote
-		err = v.unlinkRecord(op+":record", f)
-		f.endTransfer()
-		return err
-	case emptied:
-		f.state = Filling // neither bytes nor a record in the inode, the record beside it
-	}
-	return err
-}
-
-// namedRemote makes sure that no name of the file below is the broker's own: a
-// file that can be opened as N.log must never become a marker. After a failure the
-// catalog may know less than the disk.
-func (v *Volume) namedRemote(f *File) error {
-	for _, l := range f.links {
-		dir, err := v.openDir(l.dir)
-		if err != nil {
-			return err
-		}
-		h, err := handle.At(dir, source.RemoteName(l.name))
-		_ = unix.Close(dir)
-		if err != nil || h != f.handle {
-			return fmt.Errorf("%s is not the segment that is to be emptied: %w", source.RemoteName(l.name), cmp.Or(err, error(unix.EIO)))
-		}
-	}
-	return nil
 }

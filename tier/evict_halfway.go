@@ -10,39 +10,34 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// halfway reports whether the file stopped between local and remote, with nobody
-// at work on it. The caller holds mu.
-func (f *File) halfway() bool {
-	return f.state == Leaving && !f.moving().evicting || f.state == Filling && f.moving().fill == nil
-}
-
 // finishHalfway takes a file that stopped half way on to its end. Its inode may have all bytes,
 // and the kernel, which outlives a daemon, more of them.
-func (v *Volume) finishHalfway(ctx context.Context, p *Partition, s Segment, fd int) error {
-	if err := v.keepWhole(ctx, s.File, fd); err != nil {
+func (e *eviction) finishHalfway(ctx context.Context) error {
+	if err := e.keepWhole(ctx); err != nil {
 		return err
 	}
 	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil {
-		return sys.PathError("stat", s.Name(), err)
+	if err := unix.Fstat(e.fd, &st); err != nil {
+		return sys.PathError("stat", e.name, err)
 	}
-	if st.Size == s.Record.Size {
-		if err := v.lastWrites(ctx, p, s, fd); err != nil {
+	if st.Size == e.s.Record.Size {
+		if err := e.lastWrites(ctx); err != nil {
 			return err
 		}
 	}
-	return v.finish(s.File, fd)
+	return e.finish()
 }
 
 // keepWhole asks the store for the object of a file that stopped half way, if the inode
 // may still have all bytes. It fails with a [*Refused] if they are the last copy: then
 // they are the segment's local file again, and the next eviction sees what is lost.
-func (v *Volume) keepWhole(ctx context.Context, f *File, fd int) error {
+func (e *eviction) keepWhole(ctx context.Context) error {
+	v, f := e.v, e.s.File
 	f.mu.RLock()
 	rec, state := f.rec, f.state
 	f.mu.RUnlock()
 	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil {
+	if err := unix.Fstat(e.fd, &st); err != nil {
 		return sys.PathError("stat", "", err)
 	}
 	if st.Size != rec.Size {
@@ -57,7 +52,7 @@ func (v *Volume) keepWhole(ctx context.Context, f *File, fd int) error {
 		return err
 	}
 	if state == Filling {
-		if whole, err := hasBytes(ctx, fd, rec); !whole || err != nil {
+		if whole, err := hasBytes(ctx, e.fd, rec); !whole || err != nil {
 			return err // nothing is left that an object could be made of
 		}
 		if err := v.Rehydrate(ctx, f); err != nil {
@@ -77,7 +72,8 @@ func (v *Volume) keepWhole(ctx context.Context, f *File, fd int) error {
 }
 
 // finish takes a file that stopped half way on to its end: it is remote.
-func (v *Volume) finish(f *File, fd int) error {
+func (e *eviction) finish() error {
+	v, f := e.v, e.s.File
 	defer v.changed(f.handle)
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -89,5 +85,5 @@ func (v *Volume) finish(f *File, fd int) error {
 			return err
 		}
 	}
-	return v.empty("evict", f, fd)
+	return v.empty("evict", f, e.fd)
 }

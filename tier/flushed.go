@@ -11,7 +11,6 @@ import (
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/segment"
 )
 
 // Where the kernel writes back, the file below may lack what the broker wrote last, at
@@ -107,35 +106,7 @@ func (p *Partition) sealedAt(start uint64) (int64, layout.Reason) {
 	return p.segments[i+1].known, ""
 }
 
-// flushed makes sure that the kernel holds nothing of the segment and of the files
-// beside it, or fails with a [*Refused].
-func (u *Upload) flushed(ctx context.Context, s Segment) error {
-	v := u.v
-	if !v.opt.Writeback && v.opt.Flush == nil {
-		return nil
-	}
-	fd, err := u.file.open(unix.O_PATH)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(fd)
-	if err := v.flushSegment(ctx, u.p, s, fd); err != nil {
-		return err
-	}
-	dir, err := v.openDir(u.p.dir)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(dir)
-	for _, suffix := range v.Broker().SideSuffixes() {
-		if err := v.flushBeside(ctx, u.p, s, dir, segment.Stem(s.Start)+suffix); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// flushSegment is flushed for the segment itself; fd is any descriptor of it.
+// flushSegment has the kernel send what it holds of a sealed segment, or fails with a [*Refused]; fd is any descriptor of it.
 func (v *Volume) flushSegment(ctx context.Context, p *Partition, s Segment, fd int) error {
 	if !v.opt.Writeback {
 		return nil
@@ -147,7 +118,7 @@ func (v *Volume) flushSegment(ctx context.Context, p *Partition, s Segment, fd i
 	return v.flush(ctx, s.File, fd, join(p.Path(), s.Name()), func() bool { return s.File.unsent(sealed) })
 }
 
-// flushBeside is flushed for a file beside the segment. Such a file may be mapped, so
+// flushBeside is flushSegment for a file beside the segment. Such a file may be mapped, so
 // that the kernel holds back what was written in either mode, and is refused while it is
 // dirty. After a takeover that may be for ever: it is flushed then.
 func (v *Volume) flushBeside(ctx context.Context, p *Partition, s Segment, dir int, name string) error {

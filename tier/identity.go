@@ -193,27 +193,6 @@ func (v *Volume) putInRegistry(step string, write func(dir int, name string, fro
 	return nil
 }
 
-// key returns where a record's object is, with the suffix of the file: ".log" for
-// the segment, ".side" for the files beside it.
-func (v *Volume) key(rec marker.Record, suffix string) (string, error) {
-	e, err := v.registration(rec)
-	if err != nil {
-		return "", err
-	}
-	return e.Key(rec, suffix), nil
-}
-
-// registration returns the entry of the registry that says where a record's objects are.
-func (v *Volume) registration(rec marker.Record) (source.Registration, error) {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	e, ok := v.registry[rec.Incarnation]
-	if !ok {
-		return e, fmt.Errorf("%w: incarnation %s is not in the registry", ErrQuarantined, rec.Incarnation)
-	}
-	return e, nil
-}
-
 // readState reads one of the volume's own files. What is wrong with it is said
 // together with what to do.
 func (v *Volume) readState(name string, into any, remedy string) error {

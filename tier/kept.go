@@ -80,66 +80,6 @@ func (v *Volume) AskAgain() {
 	v.asked.turn.Add(1)
 }
 
-// proveKept makes sure, just before the local copy goes, that the store has the
-// segment's object: a clean-up or a lifecycle rule may have taken it since its upload.
-// A pair that was found at boot is also compared byte by byte, because nobody knows
-// what happened to the file while no tierfs was there. The store is asked first: it may
-// be away, and the bytes take long to read.
-func (v *Volume) proveKept(ctx context.Context, p *Partition, s Segment, fd int) error {
-	f := s.File
-	if f.isFound() {
-		if err := v.flushSegment(ctx, p, s, fd); err != nil {
-			return err
-		}
-	}
-	f.mu.RLock()
-	state, rec, before, found := f.state, f.rec, f.changes.Load(), f.moving().found
-	same := !found || f.moving().compared == before+1
-	f.mu.RUnlock()
-	if state != Uploaded {
-		return refuse(ReasonChanged)
-	}
-	kept, err := v.askStore(ctx, rec)
-	if errors.Is(err, objstore.ErrArchived) {
-		v.noteArchived(f, rec)
-	}
-	if err != nil || kept && !found {
-		return err // whoever makes it remote looks again at the file
-	}
-	if !same {
-		if same, err = hasBytes(ctx, fd, rec); err != nil {
-			return err
-		}
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.state != Uploaded || f.rec != rec || f.changes.Load() != before {
-		return refuse(ReasonChanged)
-	}
-	why := ReasonLost
-	switch {
-	case same && kept:
-		f.transfer().found = false
-		return nil
-	case same:
-		f.transfer().compared = before + 1
-		v.log.Error("an object is lost; its segment is whole here and will be uploaded again", "segment", f.moving().home.name, "upload", rec.UploadID)
-	default:
-		why = ReasonChanged
-		v.log.Warn("a segment differs from the record found beside it; it will be uploaded again", "segment", f.moving().home.name)
-	}
-	if err := v.forgetObject("evict:tombstone", f); err != nil {
-		return err
-	}
-	return refuse(why)
-}
-
-func (f *File) isFound() bool {
-	f.mu.RLock()
-	defer f.mu.RUnlock()
-	return f.moving().found
-}
-
 // askStore is hasObject for as long as an eviction may wait, and not soon again
 // after it failed. A store that does not answer is a [*Refused] with its error; one that
 // answers, but not about this object, is any other error.

@@ -2,29 +2,14 @@ package tier
 
 import (
 	"cmp"
-	"io/fs"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
-	"golang.org/x/sys/unix"
-
-	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
-)
-
-// Why no segment of a partition is tiered, beside what its layout and its name say.
-const (
-	// reasonUndecided stands while a volume shows no sign of its broker.
-	reasonUndecided layout.Reason = "layout not known yet"
-	// ReasonHiddenFile stands until .tierfs-partition is put back or removed.
-	ReasonHiddenFile layout.Reason = "its .tierfs-partition cannot be read"
-	// ReasonHiddenName: version 1 would take what is remote there for gone, and drop what is kept of it.
-	ReasonHiddenName layout.Reason = "version 1 of tierfs does not see directories of such a name"
 )
 
 // A Partition is a directory that holds segments. Methods may be called in
@@ -64,6 +49,15 @@ type segmentEntry struct {
 	// byte, or not to be what its broker writes. 0: never.
 	empty, doubted int64
 	counted        counted
+}
+
+// counted is what the tally of a partition has of one segment.
+type counted struct {
+	size int64  // of the segment in bytes; 0: it is not remote, and not in the tally
+	end  uint64 // the segment's last offset
+	sums bool   // its record has marker.FlagSums
+	// shared: its record has marker.FlagShared.
+	shared bool
 }
 
 // isEmpty reports whether there is nothing to upload of a sealed segment.
@@ -116,6 +110,13 @@ func (p *Partition) Reason() layout.Reason {
 	return p.reason
 }
 
+// left reports whether tiering was ended.
+func (p *Partition) left() bool {
+	p.v.mu.RLock()
+	defer p.v.mu.RUnlock()
+	return p.state.Never == ReasonLeft
+}
+
 // Segments lists the partition's segments in ascending order.
 func (p *Partition) Segments() []Segment {
 	p.v.mu.RLock()
@@ -137,107 +138,40 @@ func list(entries []segmentEntry) []Segment {
 	return out
 }
 
-// Partitions lists the directories that hold segments, by path. Before the catalog is complete some are missing: see [Volume.Complete].
-func (v *Volume) Partitions() []*Partition {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	out := make([]*Partition, 0, len(v.partitions))
-	for _, p := range v.partitions {
-		if !p.hidden {
-			out = append(out, p)
-		}
-	}
-	slices.SortFunc(out, func(a, b *Partition) int { return cmp.Compare(a.path, b.path) })
-	return out
+// neighbors is an entry of the catalog together with what is known of it from the next one.
+type neighbors struct {
+	segmentEntry
+	active bool
+	next   uint64 // start offset of the next segment; 0 for the active one
 }
 
-// PartitionOf returns the partition whose directory has the path.
-func (v *Volume) PartitionOf(path string) (*Partition, bool) {
-	if err := v.scanner.needBelow(Dir{FD: v.root}, path); err != nil {
-		return nil, false
-	}
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	for _, p := range v.partitions {
-		if p.path == path && !p.hidden {
-			return p, true
-		}
-	}
-	return nil, false
-}
-
-// partitionAt returns the partition of a directory that is known to have one, and of
-// which all is known. The caller holds no lock.
-func (v *Volume) partitionAt(dir handle.Handle) *Partition {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	if p := v.partitions[dir]; p != nil && !p.unread {
-		return p
-	}
-	return nil
-}
-
-// partition returns the partition of a directory, made when it is new. If its hidden
-// file cannot be read, it is one that is not tiered; each call reads the file again.
-// The caller holds no lock.
-func (v *Volume) partition(d Dir, path string) *Partition {
-	if p := v.partitionAt(d.Handle); p != nil {
-		return p
-	}
-	state, err := source.ReadPartition(d.FD)
-	v.mu.Lock()
-	p := v.partitions[d.Handle]
-	isNew := p == nil
-	var never layout.Reason
-	switch {
-	case isNew:
-		p = &Partition{v: v, dir: d.Handle, path: path, state: state, unread: err != nil, hidden: v.scanner.hides(d.Handle)}
-		v.partitions[d.Handle] = p
-		p.classify()
-		if !v.ticks.starts && !p.hidden && p.topicLeft() {
-			never = ReasonLeft
-		}
-	case p.unread && err == nil:
-		never = p.state.Never
-		p.state, p.unread = state, false
-		p.classify()
-		v.resumeTombstones()
-		v.markDirty(p)
-	}
-	v.mu.Unlock()
-	if isNew && err != nil {
-		v.log.Error("a partition is not tiered until its hidden file is put back from a backup, or removed",
-			"partition", path, "err", err)
-	}
-	if never != "" { // found while it could not be kept, or true of the whole topic
-		if err := p.disqualify(never); err != nil {
-			v.log.Error("cannot keep that a partition is never tiered", "partition", path, "reason", never, "err", err)
-		}
-	}
-	return p
-}
-
-// classify decides anew whether the partition is tiered. The caller holds v.mu.
-func (p *Partition) classify() {
-	if p.v.broker == nil {
-		p.reason = reasonUndecided
-		return
-	}
-	p.name, p.reason = p.v.broker.Classify(p.path)
-	switch {
-	case p.reason != "":
-	case source.HiddenPath(p.path):
-		p.reason = ReasonHiddenName
-	case p.state.Never != "":
-		p.reason = p.state.Never
-	case p.unread:
-		p.reason = ReasonHiddenFile
-	}
+// look looks at the segment's file. The caller holds no lock.
+func (n neighbors) look() Segment {
+	s := Segment{File: n.file, Start: n.start, Next: n.next, Active: n.active}
+	n.file.mu.RLock()
+	defer n.file.mu.RUnlock()
+	s.State, s.Record, s.Empty = n.file.state, n.file.rec, !n.active && n.isEmpty()
+	return s
 }
 
 // find returns the place of a start offset. The caller holds v.mu.
 func (p *Partition) find(start uint64) (int, bool) {
 	return slices.BinarySearchFunc(p.segments, start, func(e segmentEntry, s uint64) int { return cmp.Compare(e.start, s) })
+}
+
+// withEntry calls use with the catalog's entry of a segment, if it is still there. use runs under v.mu and may change the entry.
+func (p *Partition) withEntry(s Segment, use func(e *segmentEntry)) {
+	p.v.mu.Lock()
+	defer p.v.mu.Unlock()
+	if i, ok := p.find(s.Start); ok && p.segments[i].file == s.File {
+		use(&p.segments[i])
+	}
+}
+
+// doubted reports whether a segment was found not to be what its broker writes, at this value of its change counter.
+func (p *Partition) doubted(s Segment, changes int64) (yes bool) {
+	p.withEntry(s, func(e *segmentEntry) { yes = e.doubted == changes+1 })
+	return yes
 }
 
 // set puts a file into the catalog under a start offset. The caller holds v.mu and the file's lock.
@@ -285,96 +219,142 @@ func (p *Partition) unset(start uint64, f *File) {
 	}
 }
 
-// ensureIncarnation mints the partition's incarnation: the registry's entry first,
-// then the hidden file in the directory.
-func (p *Partition) ensureIncarnation() (marker.Incarnation, error) {
-	v := p.v
-	v.mu.RLock()
-	state, path, rules := p.state, p.path, v.broker
-	v.mu.RUnlock()
-	if state.Incarnation != "" {
-		inc, err := marker.ParseIncarnation(state.Incarnation)
-		if err != nil {
-			return inc, err
-		}
-		v.mu.RLock()
-		_, ok := v.registry[inc]
-		v.mu.RUnlock()
-		if ok {
-			return inc, nil
-		}
-	}
-	inc, err := v.register(path, rules.Kind())
-	if err != nil {
-		return inc, err
-	}
-	return inc, p.saveState("mint:partition", func(s *source.PartitionState) { s.Incarnation = inc.String() })
+// touched updates the tallies and prefixes of the partitions that have a changed file, and tells the watches.
+func (v *Volume) touched(f *File) {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	v.touchedLocked(f)
 }
 
-// disqualify keeps durably that the partition is never tiered.
-func (p *Partition) disqualify(why layout.Reason) error {
-	return p.saveState("partition:never", func(s *source.PartitionState) { s.Never = cmp.Or(s.Never, why) })
-}
-
-func (p *Partition) saveState(step string, change func(*source.PartitionState)) error {
-	p.saving.Lock()
-	defer p.saving.Unlock()
-	p.v.mu.Lock()
-	before := p.state
-	change(&p.state) // what is known counts, written or not
-	state, unread := p.state, p.unread
-	p.classify()
-	p.v.markDirty(p)
-	p.v.mu.Unlock()
-	if state == before || unread { // what is there must not be lost
-		return nil
-	}
-	fd, err := p.dir.Open(p.v.root, unix.O_DIRECTORY|unix.O_RDONLY|unix.O_CLOEXEC)
-	if err == nil {
-		defer unix.Close(fd)
-		err = p.v.step(step, func() error { return source.WriteJSON(fd, source.PartitionFile, state) })
-	}
-	if err != nil {
-		p.v.mu.Lock()
-		p.state.Incarnation = before.Incarnation // not minted
-		p.v.mu.Unlock()
-	}
-	return err
-}
-
-// moved renames the catalog's paths after a directory was renamed.
-func (v *Volume) moved(oldPath, newPath string) {
+// touchedLocked is touched for callers that hold the file's lock.
+func (v *Volume) touchedLocked(f *File) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for _, p := range v.partitions {
-		rest, ok := strings.CutPrefix(p.path, oldPath)
-		if !ok || rest != "" && rest[0] != '/' {
+	for _, l := range f.links {
+		p := v.partitions[l.dir]
+		if p == nil {
 			continue
 		}
-		p.path = newPath + rest
-		p.classify()
+		if start, ok := source.SegmentStart(l.name); ok {
+			if i, ok := p.find(start); ok {
+				if p.segments[i].file == f {
+					p.count(i)
+				}
+				p.shortenPrefixes(i, f.state)
+			}
+		}
 		v.markDirty(p)
-		if len(p.holes) > 0 {
-			v.resumeTombstones() // in a directory on its way out there is none
+	}
+}
+
+// count takes over into the tally what the file of a segment is now. The caller holds v.mu and the file's lock.
+func (p *Partition) count(i int) {
+	f, now := p.segments[i].file, counted{}
+	if f.state == Remote {
+		now = counted{f.rec.Size, f.rec.End, f.rec.Flags&marker.FlagSums != 0, f.rec.Shared()}
+	}
+	if now == p.segments[i].counted {
+		return
+	}
+	p.add(i, -1)
+	p.segments[i].counted = now
+	p.add(i, 1)
+}
+
+// add adds a segment to the tally, or takes it out with sign -1. One that is not counted, or not there, changes nothing. Whoever changes
+// a segment's place or the one behind it takes it out before and adds it again. The caller holds v.mu.
+func (p *Partition) add(i int, sign int64) {
+	if i < 0 || i >= len(p.segments) || p.segments[i].counted.size == 0 {
+		return
+	}
+	c := p.segments[i].counted
+	p.tally.Segments += sign
+	p.tally.Bytes += sign * c.size
+	if c.shared {
+		p.tally.Shared += sign
+		p.tally.SharedBytes += sign * c.size
+	}
+	if c.sums || i+1 < len(p.segments) && c.end >= p.segments[i+1].start {
+		p.tally.Odd += sign
+	}
+}
+
+// A partition that has been tiered for long has many old segments with which nothing is left
+// to do. Its prefixes say how many of the oldest those are, so that a look at what may be due
+// costs only what comes after them. A look extends them, and a change of a segment in them
+// shortens them.
+
+// What all segments of a prefix are.
+const (
+	heldPrefix = iota
+	remotePrefix
+)
+
+// NotHeld lists the segments, in ascending order, from the oldest on that is not
+// held. What it costs depends on those, not on how many are held below.
+func (p *Partition) NotHeld() []Segment {
+	return p.from(heldPrefix, Segment.Held)
+}
+
+// NotRemote lists the segments, in ascending order, from the oldest on that is not
+// remote. What it costs depends on those, not on how many are remote below.
+func (p *Partition) NotRemote() []Segment {
+	segs := p.from(remotePrefix, func(s Segment) bool { return s.State == Remote || s.Empty })
+	return slices.DeleteFunc(segs, func(s Segment) bool { return s.State == Uploaded && s.File.Archived() })
+}
+
+// from lists the segments after a prefix and after those that are done, by which it extends
+// the prefix.
+func (p *Partition) from(which int, done func(Segment) bool) []Segment {
+	p.v.mu.RLock()
+	first, version := p.prefix(which), p.version
+	entries := slices.Clone(p.segments[first:])
+	p.v.mu.RUnlock()
+	segs := list(entries)
+	n := 0
+	for n < len(segs) && done(segs[n]) {
+		n++
+	}
+	if n > 0 {
+		p.extendPrefix(which, first+n, version)
+	}
+	return segs[n:]
+}
+
+// prefix returns the length of a prefix. It ends before a segment that was empty and has bytes now. The caller holds v.mu.
+func (p *Partition) prefix(which int) int {
+	if p.empties {
+		for i, e := range p.segments[:p.prefixes[which]] {
+			if e.empty != 0 && !e.isEmpty() {
+				return i
+			}
 		}
 	}
+	return p.prefixes[which]
 }
 
-// Bounds reads what the broker's checkpoints allow.
-func (v *Volume) Bounds() (layout.Bounds, error) {
-	rules := v.Broker()
-	if rules == nil {
-		return nil, refuse(reasonUndecided)
+// extendPrefix notes what a look at the segments after a prefix has shown, unless one of them may
+// have changed since that look began at the given version.
+func (p *Partition) extendPrefix(which, to, version int) {
+	p.v.mu.Lock()
+	defer p.v.mu.Unlock()
+	if p.version == version {
+		p.prefixes[which] = max(p.prefixes[which], to)
 	}
-	return rules.Bounds(v.readCheckpoint)
 }
 
-// readCheckpoint reads a broker's checkpoint file. Kafka makes each of them empty at its start and writes it when there is something
-// to say: until then it is as if it were not there.
-func (v *Volume) readCheckpoint(name string) ([]byte, error) {
-	b, err := durable.ReadFile(v.root, name, 64<<20)
-	if err == nil && len(b) == 0 {
-		err = fs.ErrNotExist
+// shortenPrefixes ends the prefixes before a segment, if one in this state cannot be in them, or
+// the segments after it have other places now. The caller holds v.mu.
+func (p *Partition) shortenPrefixes(i int, s State) {
+	if e := &p.segments[i]; e.empty != 0 && !e.isEmpty() {
+		e.empty = 0 // from here on the prefixes alone tell
 	}
-	return b, err
+	if s == Remote {
+		return
+	}
+	p.prefixes[remotePrefix] = min(p.prefixes[remotePrefix], i)
+	if !held(s) {
+		p.prefixes[heldPrefix] = min(p.prefixes[heldPrefix], i)
+	}
+	p.version++
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -36,21 +37,21 @@ type Planting struct {
 
 const (
 	plantingDir = "planting" // in .tierfs: directories that are being made, or were taken back
-	plantedDir  = "planted"  // in .tierfs: a note for each directory that no broker has opened, with its name
-	brokerLock  = ".lock"    // Kafka's file in the root, which it opens before it looks at any partition, and keeps open
+	plantedDir  = "planted"  // in .tierfs: a note for each directory that no broker has opened, under its name and with its file handle
+	brokerLock  = ".lock"    // Kafka's file in the root, which it opens before it looks at any partition, keeps open, and deletes at a clean stop
 )
 
 // plantings are what was planted and no broker has opened yet.
 type plantings struct {
 	unopened atomic.Int64 // number of names
-	anyFresh atomic.Bool
-	notes    int // descriptor of the directory with the notes; -1: there is none yet
+	anyFresh atomic.Bool  // something was planted since the broker has started, maybe by an earlier daemon
+	notes    int          // descriptor of the directory with the notes; -1: there is none yet
 	work     sync.WaitGroup
 
 	mu    sync.Mutex               // guards what follows. It is taken before Volume.mu.
 	lock  handle.Handle            // of the broker's lock file
 	names map[handle.Handle]string // of the directories
-	fresh map[handle.Handle]bool   // directories that were planted since the broker has started
+	fresh map[handle.Handle]bool   // directories that were planted since the broker has started; of an earlier daemon only the unopened ones
 }
 
 // CanPlant returns why no partition can be planted into the volume now; nil: one can.
@@ -140,10 +141,7 @@ func (v *Volume) plant(ctx context.Context, m *source.Manifest, p Planting) erro
 	defer unix.Close(d.FD)
 	err = v.enterPlanted(ctx, d, p.Name)
 	if err == nil {
-		err = v.notePlanted(d.Handle, p.Name)
-	}
-	if err == nil {
-		err = v.step("plant:rename", func() error { return sys.Rename(parent, p.Name, v.root, p.Name, unix.RENAME_NOREPLACE) })
+		err = v.placePlanted(parent, d.Handle, p.Name)
 	}
 	if errors.Is(err, unix.EEXIST) {
 		err = fmt.Errorf("%s: %w", p.Name, plant.ErrExists)
@@ -186,6 +184,23 @@ func openBelow(parent int, name string) (Dir, error) {
 	return Dir{fd, h}, nil
 }
 
+// withNames calls do with a directory of .tierfs and the names in it, unless there are none.
+func (v *Volume) withNames(name string, do func(dir int, names []string) error) error {
+	d, err := openBelow(v.dirs.base, name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer unix.Close(d.FD)
+	names, err := sys.Names(d.FD)
+	if err != nil || len(names) == 0 {
+		return err
+	}
+	return do(d.FD, names)
+}
+
 // enterPlanted reads a directory that nobody uses yet into the catalog, under the path that it will have.
 func (v *Volume) enterPlanted(ctx context.Context, d Dir, path string) error {
 	s := &scanner{v: v, dirs: map[handle.Handle]*dirScan{}, minted: map[marker.Incarnation]bool{}, kept: map[uploadKey]bool{}, alone: map[string]marker.Record{}}
@@ -197,8 +212,8 @@ func (v *Volume) enterPlanted(ctx context.Context, d Dir, path string) error {
 	return r.names(d, path)
 }
 
-// notePlanted notes, durably, that no broker has opened a directory.
-func (v *Volume) notePlanted(dir handle.Handle, name string) error {
+// placePlanted notes, durably, that no broker has opened a directory, and moves it from parent into the root. No start of a broker comes between the two.
+func (v *Volume) placePlanted(parent int, dir handle.Handle, name string) error {
 	p := &v.planted
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -213,13 +228,16 @@ func (v *Volume) notePlanted(dir handle.Handle, name string) error {
 	if err != nil {
 		return err
 	}
-	if err := v.step("plant:note", func() error { return durable.WriteFile(p.notes, name, nil, 0o600) }); err != nil {
+	if err := v.noteFresh(name); err != nil {
+		return err
+	}
+	if err := v.step("plant:note", func() error { return durable.WriteFile(p.notes, name, []byte(dir.String()), 0o600) }); err != nil {
 		return err
 	}
 	p.lock, p.names[dir], p.fresh[dir] = lock, name, true
 	p.anyFresh.Store(true)
 	v.planted.unopened.Store(int64(len(p.names)))
-	return nil
+	return v.step("plant:rename", func() error { return sys.Rename(parent, name, v.root, name, unix.RENAME_NOREPLACE) })
 }
 
 // takenUp notes, durably, that a broker uses a directory, if that was not known.
@@ -231,7 +249,7 @@ func (v *Volume) takenUp(dir handle.Handle) error {
 	if !ok {
 		return nil
 	}
-	if err := v.step("plant:taken", func() error { return unlinked(durable.Unlink(p.notes, name)) }); err != nil {
+	if err := v.step("plant:taken", func() error { return v.dropNote(name) }); err != nil {
 		return err
 	}
 	delete(p.names, dir)
@@ -263,17 +281,24 @@ func (f *File) wasPlanted() bool {
 	return slices.ContainsFunc(f.links, func(l link) bool { return f.v.planted.fresh[l.dir] })
 }
 
-// opening is told before a file is opened for writing. It costs two atomic loads while nothing was planted.
+// creating is told before a file is made. A broker that makes its lock file starts.
+func (v *Volume) creating(d Dir, name string) {
+	if name == brokerLock && v.planted.anyFresh.Load() && v.isRoot(d) {
+		v.prepareStart()
+	}
+}
+
+// opening is told before a file is opened for writing. It costs one atomic load while nothing was planted.
 func (f *File) opening() error {
 	v := f.v
-	if v.planted.unopened.Load() == 0 && !v.planted.anyFresh.Load() {
+	if !v.planted.anyFresh.Load() {
 		return nil
 	}
 	v.planted.mu.Lock()
 	starts := f.handle == v.planted.lock
 	v.planted.mu.Unlock()
 	if starts {
-		v.takeBack()
+		v.prepareStart()
 		return nil
 	}
 	f.mu.RLock()

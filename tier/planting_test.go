@@ -41,6 +41,15 @@ func (p *planter) startBroker() {
 	p.lock.Opened(true)
 }
 
+// takeUp opens the active segment of a planted partition as Kafka does.
+func (p *planter) takeUp(dir string) {
+	p.t.Helper()
+	e, err := p.v.Lookup(p.dir(dir), name(p.starts[2]))
+	p.do(err)
+	p.do(e.File.AdmitStart(1))
+	e.File.Release()
+}
+
 // planting describes the other volume's partition under another name.
 func (p *planter) planting(name string) Planting {
 	p.t.Helper()
@@ -109,7 +118,14 @@ func TestPlant(t *testing.T) {
 func TestPlantTakenBack(t *testing.T) {
 	for name, start := range map[string]func(*planter){
 		"a start of the broker": func(p *planter) { p.startBroker() },
-		"a mount":               func(p *planter) { p.reopen() },
+		"a start after a clean stop": func(p *planter) {
+			p.do(p.v.Unlink(p.dir("."), brokerLock))
+			fd, e, err := p.v.Create(p.dir("."), brokerLock, unix.O_RDWR, 0o644)
+			p.do(err)
+			e.File.Release()
+			p.do(unix.Close(fd))
+		},
+		"a mount": func(p *planter) { p.reopen() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPlanter(t)
@@ -187,5 +203,5 @@ func TestCanPlant(t *testing.T) {
 func init() {
 	notTraced = append(notTraced,
 		"boot:planting", "hold:abort", "hold:adopt", "hold:intents", "hold:intents-gone", "hold:registry", "hold:tombstones",
-		"plant:make", "plant:note", "plant:rename", "plant:taken", "plant:uproot")
+		"plant:fresh", "plant:fresh-gone", "plant:make", "plant:note", "plant:recovery-points", "plant:rename", "plant:taken", "plant:uproot")
 }

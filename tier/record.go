@@ -75,6 +75,53 @@ func finishMarker(d Dir, name string) error {
 	return durable.SyncFile(fd)
 }
 
+// empty makes the inode of a file that is leaving, or was being filled, its
+// marker, and removes the record beside it. If the disk fails it in between, the
+// file is one that is filled by nobody. The caller holds the file's lock
+// exclusively.
+func (v *Volume) empty(op string, f *File, fd int) error {
+	defer v.touchedLocked(f)
+	if err := v.namedRemote(f); err != nil {
+		return err
+	}
+	if f.state == Leaving {
+		var st unix.Stat_t
+		if err := unix.Fstat(fd, &st); err != nil {
+			return sys.PathError("stat", f.moving().home.name, err)
+		}
+		f.transfer().times = timesOf(&st)
+	}
+	emptied, err := v.markRemote(op+":empty", fd, f.rec, f.moving().times)
+	switch {
+	case err == nil:
+		f.state = Remote
+		err = v.unlinkRecord(op+":record", f)
+		f.endTransfer()
+		return err
+	case emptied:
+		f.state = Filling // neither bytes nor a record in the inode, the record beside it
+	}
+	return err
+}
+
+// namedRemote makes sure that no name of the file below is the broker's own: a
+// file that can be opened as N.log must never become a marker. After a failure the
+// catalog may know less than the disk.
+func (v *Volume) namedRemote(f *File) error {
+	for _, l := range f.links {
+		dir, err := v.openDir(l.dir)
+		if err != nil {
+			return err
+		}
+		h, err := handle.At(dir, source.RemoteName(l.name))
+		_ = unix.Close(dir)
+		if err != nil || h != f.handle {
+			return fmt.Errorf("%s is not the segment that is to be emptied: %w", source.RemoteName(l.name), cmp.Or(err, error(unix.EIO)))
+		}
+	}
+	return nil
+}
+
 // markRemote writes the record into the file's own inode, which loses its bytes
 // and has the given times afterwards. It tells whether the bytes are gone, also
 // when it fails. The caller holds the file's lock exclusively.

@@ -92,6 +92,11 @@ func (v *Volume) renewHold(ctx context.Context, f *File) error {
 	}
 	err = v.point("renew:hold", func() error {
 		_, err := v.group.Adopt(ctx, share.Stem(reg.Stem(next)), next.Hold, share.Object{Size: next.Size, LogHash: next.LogHash})
+		if errors.Is(err, share.ErrUnfit) && !errors.Is(err, objstore.ErrNotFound) {
+			// The segment has no other copy, and the mark of a mount that died stays for good. The new hold ends each deletion that is not decided yet.
+			v.log.Warn("a shared object is held again, but may be lost all the same; `tierfs check` tells", "err", err)
+			return nil
+		}
 		return err
 	})
 	if err == nil {

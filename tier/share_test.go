@@ -317,6 +317,25 @@ func TestHoldsAreRenewed(t *testing.T) {
 	}
 }
 
+// A mark of deletion that the last owner has left does not stop the renewal, and with it all evictions: the object is held again.
+func TestMarkedObjectIsHeldAgain(t *testing.T) {
+	w := replicas(t, 2, 3)[0]
+	w.remote(0)
+	w.do(w.v.CheckOwner(t.Context()))
+	old, _ := w.segment("t-0", 0).File.Record()
+	reg, err := w.v.registration(old)
+	w.do(err)
+	last := share.Group{Store: w.store, Volume: w.v.group.Volume}
+	_, err = last.Release(t.Context(), &share.Release{Upload: share.Stem(reg.Stem(old)), Hold: old.Hold})
+	w.do(err)
+	w.do(w.v.noteTaken(t.Context()))
+	w.reopen()
+	w.do(w.v.RenewHolds(t.Context()))
+	w.retireAll()
+	w.remote(w.starts[1])
+	w.wantContent(w.dir("t-0"), name(0), w.logs[0])
+}
+
 // A volume that leaves the store does not wait, and takes nothing from others.
 func TestSharingVolumeLeaves(t *testing.T) {
 	all := replicas(t, 2, 3)

@@ -26,16 +26,16 @@ import (
 // ReasonStart stands while it cannot be told what a start of the broker reads of a segment, or while that is too much to be kept.
 const ReasonStart layout.Reason = "its index does not fit"
 
-// keepStart writes the start file of a segment that is about to be evicted and open as fd. full: the disk has no room for these bytes
+// keepStart writes the start file of a segment that is about to be evicted. full: the disk has no room for these bytes
 // before the segment has gone.
-func (v *Volume) keepStart(p *Partition, s Segment, fd int) (full []byte, err error) {
-	broker := v.Broker()
-	name, ok := source.StartName(s.Name())
-	rec, uploaded := s.File.Record()
-	if broker == nil || !broker.HasBootRanges() || !ok || !uploaded {
+func (e *eviction) keepStart(broker *layout.Broker) (full []byte, err error) {
+	v, f := e.v, e.s.File
+	name, ok := source.StartName(e.name)
+	rec, uploaded := f.Record()
+	if !ok || !uploaded {
 		return nil, nil
 	}
-	dir, err := v.openDir(p.dir)
+	dir, err := v.openDir(e.p.dir)
 	if err != nil {
 		return nil, err
 	}
@@ -44,19 +44,19 @@ func (v *Volume) keepStart(p *Partition, s Segment, fd int) (full []byte, err er
 		have.close()
 		return nil, nil
 	}
-	index, err := durable.ReadFile(dir, segment.Stem(s.Start)+broker.IndexSuffix(), maxIndex)
+	index, err := durable.ReadFile(dir, segment.Stem(e.s.Start)+broker.IndexSuffix(), maxIndex)
 	if err != nil {
-		return nil, v.staysForStart(p, s, err)
+		return nil, e.staysForStart(err)
 	}
-	ranges, err := broker.BootRanges(index, sys.Reader(fd), rec.Size)
+	ranges, err := broker.BootRanges(index, sys.Reader(e.fd), rec.Size)
 	var content []byte
 	if err == nil {
-		content, err = source.NewStartFile(rec, sys.Reader(fd), ranges)
+		content, err = source.NewStartFile(rec, sys.Reader(e.fd), ranges)
 	}
 	if err != nil {
-		return nil, v.staysForStart(p, s, err)
+		return nil, e.staysForStart(err)
 	}
-	s.File.used().object.Store(nil) // it may say that there is no start file
+	f.used().object.Store(nil) // it may say that there is no start file
 	err = v.step("evict:start", func() error { return durable.WriteFile(dir, name, content, 0o644) })
 	if reserve.NoSpace(err) {
 		return content, nil
@@ -68,7 +68,8 @@ func (v *Volume) keepStart(p *Partition, s Segment, fd int) (full []byte, err er
 const noStartPause = time.Hour
 
 // staysForStart refuses the eviction of a segment of which nobody can tell what a start of the broker reads.
-func (v *Volume) staysForStart(p *Partition, s Segment, err error) error {
+func (e *eviction) staysForStart(err error) error {
+	v := e.v
 	now := time.Now()
 	v.asked.mu.Lock()
 	say := now.Sub(v.asked.noStart) >= noStartPause
@@ -77,26 +78,24 @@ func (v *Volume) staysForStart(p *Partition, s Segment, err error) error {
 	}
 	v.asked.mu.Unlock()
 	if say {
-		v.log.Warn("segments stay local: without an index that fits, the broker could not start on what would be left of them", "first", join(p.Path(), s.Name()), "err", err)
+		v.log.Warn("segments stay local: without an index that fits, the broker could not start on what would be left of them", "first", join(e.p.Path(), e.name), "err", err)
 	}
 	return refuse(ReasonStart)
 }
 
 // keepStartLate writes a start file for which there was no room before the segment was emptied. If it fails, a start of the broker gets
 // those bytes from the store.
-func (v *Volume) keepStartLate(p *Partition, s Segment, content []byte) {
-	if content == nil {
-		return
-	}
-	dir, err := v.openDir(p.dir)
+func (e *eviction) keepStartLate(content []byte) {
+	v, f := e.v, e.s.File
+	dir, err := v.openDir(e.p.dir)
 	if err == nil {
 		defer unix.Close(dir)
-		name, _ := source.StartName(s.Name())
+		name, _ := source.StartName(e.name)
 		err = v.step("evict:start", func() error { return durable.WriteFile(dir, name, content, 0o644) })
-		s.File.used().object.Store(nil)
+		f.used().object.Store(nil)
 	}
 	if err != nil {
-		v.log.Warn("the next start of the broker needs the store for a segment", "segment", join(p.Path(), s.Name()), "err", err)
+		v.log.Warn("the next start of the broker needs the store for a segment", "segment", join(e.p.Path(), e.name), "err", err)
 	}
 }
 

@@ -16,27 +16,65 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// takeBack removes all planted directories that no broker has opened. They are out of sight when it returns, and go in the background.
-func (v *Volume) takeBack() {
+// prepareStart leaves what was planted as a broker that starts has to find it.
+func (v *Volume) prepareStart() {
 	p := &v.planted
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	v.takeBack()
+	if err := v.addRecoveryPoints(); err != nil {
+		v.log.Warn("the recovery points of planted partitions cannot be added: the broker may read these from the store while it starts", "err", err)
+	}
+	clear(p.fresh)
+	p.anyFresh.Store(len(p.names) > 0) // of what could not be taken back, an open must still remove the note
+	v.namesChanged()
+}
+
+// takeBack removes all planted directories that no broker has opened. They are out of sight when it returns, and go in the background. The caller holds
+// planted.mu.
+func (v *Volume) takeBack() {
+	p := &v.planted
 	for dir, name := range p.names {
-		hidden, err := v.uproot(name)
-		if err != nil {
+		if err := v.takeBackOne(name); err != nil {
 			v.notTakenBack(name, err)
-		} else {
-			v.log.Info("a planted partition is taken back: the broker starts, and has not opened it", "partition", name)
-			v.moved(name, source.StateDir+"/"+plantingDir+"/"+hidden)
-			p.work.Go(func() { v.discardHidden(hidden) })
+			continue // its note has to go if the broker opens it
 		}
 		delete(p.names, dir)
 	}
-	clear(p.fresh)
-	p.unopened.Store(0)
-	p.anyFresh.Store(false)
-	v.namesChanged()
+	p.unopened.Store(int64(len(p.names)))
 }
+
+func (v *Volume) takeBackOne(name string) error {
+	if _, ok := v.notedDir(name); !ok {
+		return v.dropNote(name)
+	}
+	hidden, err := v.uproot(name)
+	if err != nil {
+		return err
+	}
+	v.log.Info("a planted partition is taken back: the broker starts, and has not opened it", "partition", name)
+	v.moved(name, source.StateDir+"/"+plantingDir+"/"+hidden)
+	v.planted.work.Go(func() { v.discardHidden(hidden) })
+	return nil
+}
+
+// notedDir returns the directory of a name if it is certain that the note of that name is about it. A note can outlive its directory, and the broker
+// can then make its own under the name.
+func (v *Volume) notedDir(name string) (handle.Handle, bool) {
+	const maxNote = 1 << 10 // bytes
+	dir, err := handle.At(v.root, name)
+	if err != nil {
+		return handle.Handle{}, false
+	}
+	note, err := durable.ReadFile(v.planted.notes, name, maxNote)
+	if err != nil || string(note) != dir.String() {
+		v.log.Warn("a directory is not taken back, because it may be another than the one that was planted under its name", "partition", name, "err", err)
+		return handle.Handle{}, false
+	}
+	return dir, true
+}
+
+func (v *Volume) dropNote(name string) error { return unlinked(durable.Unlink(v.planted.notes, name)) }
 
 // uproot moves a planted directory out of sight, and removes its note. The caller holds planted.mu, or is alone.
 func (v *Volume) uproot(name string) (hidden string, err error) {
@@ -47,10 +85,10 @@ func (v *Volume) uproot(name string) (hidden string, err error) {
 	defer unix.Close(parent)
 	hidden = name + "." + randomHex(4)
 	err = v.step("plant:uproot", func() error { return sys.Rename(v.root, name, parent, hidden, unix.RENAME_NOREPLACE) })
-	if err != nil && !errors.Is(err, unix.ENOENT) {
+	if err != nil {
 		return "", err
 	}
-	return hidden, errors.Join(durable.SyncDir(parent), durable.SyncDir(v.root), unlinked(durable.Unlink(v.planted.notes, name)))
+	return hidden, errors.Join(durable.SyncDir(parent), durable.SyncDir(v.root), v.dropNote(name))
 }
 
 func (v *Volume) notTakenBack(name string, err error) {
@@ -105,53 +143,58 @@ func (v *Volume) loadPlanted() error {
 		return err
 	}
 	v.planted.notes = notes
+	if err := durable.SweepTemp(notes); err != nil {
+		return err
+	}
 	names, err := sys.Names(notes)
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
-		if !v.opt.Takeover {
-			if _, err := v.uproot(name); err != nil {
-				v.notTakenBack(name, err)
-			}
-			continue
-		}
-		if h, err := handle.At(v.root, name); err == nil {
-			v.planted.names[h], v.planted.fresh[h] = name, true
+		if err := v.loadNote(name); err != nil {
+			return err
 		}
 	}
-	if len(v.planted.names) > 0 {
-		v.planted.lock, _ = handle.At(v.root, brokerLock) // without it the next mount takes back what is left
-	}
+	v.planted.lock, _ = handle.At(v.root, brokerLock) // if it is missing, the next broker makes it
 	v.planted.unopened.Store(int64(len(v.planted.names)))
 	v.planted.anyFresh.Store(len(v.planted.fresh) > 0)
+	return v.withNames(freshDir, func(int, []string) error {
+		v.planted.anyFresh.Store(true)
+		return nil
+	})
+}
+
+// loadNote takes a noted directory back, unless this is a takeover. It leaves no note on the disk that plantings.names does not have.
+func (v *Volume) loadNote(name string) error {
+	dir, ok := v.notedDir(name)
+	if !ok {
+		return v.dropNote(name)
+	}
+	if !v.opt.Takeover {
+		_, err := v.uproot(name)
+		if err == nil {
+			return nil
+		}
+		v.notTakenBack(name, err)
+	}
+	v.planted.names[dir], v.planted.fresh[dir] = name, true
 	return nil
 }
 
 // sweepPlantings removes what a crash has left of directories that were being made, or taken back. Their markers become tombstones, on the disk only: a start reads these
 // later.
 func (v *Volume) sweepPlantings() error {
-	parent, err := sys.Open(v.dirs.base, plantingDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	if errors.Is(err, fs.ErrNotExist) {
+	return v.withNames(plantingDir, func(parent int, names []string) error {
+		for _, name := range names {
+			if err := v.buryPlanting(parent, name); err != nil {
+				return err
+			}
+			if err := os.RemoveAll(fmt.Sprintf("/proc/self/fd/%d/%s", parent, name)); err != nil {
+				return err
+			}
+		}
 		return nil
-	}
-	if err != nil {
-		return err
-	}
-	defer unix.Close(parent)
-	names, err := sys.Names(parent)
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		if err := v.buryPlanting(parent, name); err != nil {
-			return err
-		}
-		if err := os.RemoveAll(fmt.Sprintf("/proc/self/fd/%d/%s", parent, name)); err != nil {
-			return err
-		}
-	}
-	return nil
+	})
 }
 
 func (v *Volume) buryPlanting(parent int, name string) error {

@@ -21,10 +21,10 @@ import (
 // kept, and so were the inodes that the broker has open.
 func (w *world) takeOver(tune func(*Options)) {
 	w.t.Helper()
-	w.step = nil
 	lock, err := unix.FcntlInt(uintptr(w.v.LockFD()), unix.F_DUPFD_CLOEXEC, 0)
 	w.do(err)
 	w.do(w.v.Close())
+	w.step = nil
 	before := w.tune
 	w.tune = func(o *Options) {
 		if before != nil {

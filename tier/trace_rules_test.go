@@ -13,7 +13,7 @@ import (
 
 // namesOfBroker are the steps that only do what the broker asked for: as below a
 // native directory, it is durable when the broker syncs the directory. What stands
-// after a crash between them is settled by the next start, whichever of the names
+// after a crash between them is repaired by the next start, whichever of the names
 // have reached the disk.
 var namesOfBroker = []string{
 	"rename:name", "rename:record", "rename:discard", "rename:replaced", "unlink:name", "rmdir", "rmdir:hidden",
@@ -37,7 +37,7 @@ func checkTrace(t *trace, found bool) []string {
 	for _, e := range t.events {
 		c.event(e)
 	}
-	c.settled("the end")
+	c.requireSyncedDirs("the end")
 	return c.problems
 }
 
@@ -71,7 +71,7 @@ func (c *traceChecker) event(e event) {
 		delete(c.loose, file)
 		c.synced[file] = true
 	case "write", "truncate", "allocate", "times", "chmod":
-		c.settled(e.String())
+		c.requireSyncedDirs(e.String())
 		if c.step == "rehydrate:fill" {
 			c.filled[file] = true
 		} else if ofTierfs(file) {
@@ -79,14 +79,14 @@ func (c *traceChecker) event(e event) {
 		}
 		delete(c.synced, file)
 	case "create":
-		c.settled(e.String()) // a temporary file or the lock: nothing relies on its name
+		c.requireSyncedDirs(e.String()) // a temporary file or the lock: nothing relies on its name
 	case "mkdir":
-		c.settled(e.String())
+		c.requireSyncedDirs(e.String())
 		c.dirty[file] = true
 	case "rename":
 		c.rename(e)
 	case "unlink":
-		c.settled(e.String())
+		c.requireSyncedDirs(e.String())
 		c.clean(e)
 		c.firm(e)
 		if base, ok := strings.CutSuffix(file, source.UploadedSuffix); ok && c.found && !c.synced[base+source.RemoteSuffix] {
@@ -105,8 +105,8 @@ func ofTierfs(file string) bool {
 	return source.Hidden(path.Base(file)) || strings.HasPrefix(file, source.StateDir) || strings.HasPrefix(path.Base(file), "temp")
 }
 
-// settled: no name is changed and not synced.
-func (c *traceChecker) settled(before string) {
+// requireSyncedDirs reports each directory in which a name was changed and not synced.
+func (c *traceChecker) requireSyncedDirs(before string) {
 	for _, dir := range slices.Sorted(maps.Keys(c.unsynced)) {
 		c.problem("%s before the fsync of %s after %s", before, dir, c.unsynced[dir])
 	}
@@ -141,7 +141,7 @@ func (c *traceChecker) named(dir string, e event) {
 
 func (c *traceChecker) rename(e event) {
 	from, to := e.paths[0], e.paths[1]
-	c.settled(e.String())
+	c.requireSyncedDirs(e.String())
 	c.clean(e)
 	if strings.HasPrefix(to, source.StateDir+"/tombstones/") {
 		c.firm(e)
@@ -173,13 +173,13 @@ func (c *traceChecker) store(e event) {
 	op, key := e.paths[0], e.paths[1]
 	switch op {
 	case "put":
-		c.settled(e.String())
+		c.requireSyncedDirs(e.String())
 		c.clean(e)
 		if path.Base(key) != source.OwnerFile && !strings.Contains(key, "/"+source.StateDir+"/") && !c.announced(key) {
 			c.problem("%s: no intent says so", e)
 		}
 	case "delete":
-		c.settled(e.String())
+		c.requireSyncedDirs(e.String())
 		if !c.after("get ", source.OwnerFile) {
 			c.problem("%s: nobody has asked who owns the volume", e)
 		}

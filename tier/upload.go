@@ -57,6 +57,7 @@ type Upload struct {
 
 	v        *Volume
 	p        *Partition
+	broker   *layout.Broker
 	file     *File
 	home     link
 	changes  int64
@@ -67,12 +68,6 @@ type Upload struct {
 	fds      []int
 	cold     sys.ColdPages // of the segment, before anything read it for this upload
 }
-
-// NotWhole says that a sealed segment is not what its broker writes, or not in a form that is known.
-type NotWhole struct{ Err error }
-
-func (e *NotWhole) Error() string { return "segment does not verify: " + e.Err.Error() }
-func (e *NotWhole) Unwrap() error { return e.Err }
 
 // Prepare is Prove and Begin: it proves a sealed segment whole and writes the
 // intent of its upload.
@@ -100,7 +95,12 @@ func (p *Proof) Begin() (_ *Upload, err error) {
 	if changes, idle := u.file.changesIfIdle(); !idle || changes != u.changes {
 		return nil, refuse(ReasonChanged)
 	}
-	switch beside, err := u.lookBeside(u.Record.Start); {
+	dir, err := u.v.openDir(u.p.dir)
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(dir)
+	switch beside, err := u.lookBeside(dir, u.Record.Start); {
 	case err != nil:
 		return nil, err
 	case !slices.Equal(beside, p.beside):
@@ -112,9 +112,37 @@ func (p *Proof) Begin() (_ *Upload, err error) {
 	return u, u.intend()
 }
 
+// ensureIncarnation mints the partition's incarnation: the registry's entry first,
+// then the hidden file in the directory.
+func (p *Partition) ensureIncarnation() (marker.Incarnation, error) {
+	v := p.v
+	v.mu.RLock()
+	state, path, rules := p.state, p.path, v.broker
+	v.mu.RUnlock()
+	if state.Incarnation != "" {
+		inc, err := marker.ParseIncarnation(state.Incarnation)
+		if err != nil {
+			return inc, err
+		}
+		v.mu.RLock()
+		_, ok := v.registry[inc]
+		v.mu.RUnlock()
+		if ok {
+			return inc, nil
+		}
+	}
+	inc, err := v.register(path, rules.Kind())
+	if err != nil {
+		return inc, err
+	}
+	return inc, p.saveState("mint:partition", func(s *source.PartitionState) { s.Incarnation = inc.String() })
+}
+
 // intend names the upload and writes its intent.
 func (u *Upload) intend() error {
-	if err := u.mint(); err != nil {
+	if u.share.key == "" {
+		u.Record.UploadID = marker.NewUploadID()
+	} else if err := u.mintShared(); err != nil {
 		return err
 	}
 	if err := u.v.refuseBefore(formOfUpload(u.Record, u.old)); err != nil {
@@ -140,7 +168,7 @@ func (u *Upload) name() (err error) {
 		o := &u.Objects[i]
 		if o.Log {
 			o.Metadata = metadata(u.Record)
-			maps.Copy(o.Metadata, u.v.Broker().AboutSegment(read, u.Record.Start, u.Record.End))
+			maps.Copy(o.Metadata, u.broker.AboutSegment(read, u.Record.Start, u.Record.End))
 		}
 		if o.Key, err = u.v.key(u.Record, o.suffix); err != nil {
 			return err

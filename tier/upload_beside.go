@@ -2,11 +2,9 @@ package tier
 
 import (
 	"errors"
-	"slices"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/segment"
@@ -22,13 +20,8 @@ type besideFile struct {
 
 // lookBeside notes which files are beside the segment, and fails with a [*Refused]
 // while one is being written.
-func (u *Upload) lookBeside(start uint64) (found []besideFile, err error) {
-	dir, err := u.v.openDir(u.p.dir)
-	if err != nil {
-		return nil, err
-	}
-	defer unix.Close(dir)
-	for _, suffix := range u.v.Broker().SideSuffixes() {
+func (u *Upload) lookBeside(dir int, start uint64) (found []besideFile, err error) {
+	for _, suffix := range u.broker.SideSuffixes() {
 		f, there, err := u.v.lookBesideFile(dir, segment.Stem(start), suffix)
 		if err != nil {
 			return nil, err
@@ -59,31 +52,14 @@ func (v *Volume) lookBesideFile(dir int, stem, suffix string) (f besideFile, the
 	return besideFile{suffix, st.Ino, st.Size, st.Mtim, st.Ctim}, true, nil
 }
 
-// dirty reports whether a file was written through the mount since its last fsync
-// or close, or is being written now.
-func (v *Volume) dirty(dir int, name string) (bool, error) {
-	h, err := handle.At(dir, name)
-	if err != nil {
-		return false, err
-	}
-	f := v.known(h)
-	return f != nil && (f.dirty.Load() || f.mutating.Load() > 0), nil
-}
-
 // openBeside opens the files beside the segment.
-func (u *Upload) openBeside(s Segment) error {
-	dir, err := u.v.openDir(u.p.dir)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(dir)
-	rules := u.v.Broker()
-	for _, suffix := range rules.SideSuffixes() {
+func (u *Upload) openBeside(dir int, s Segment) error {
+	for _, suffix := range u.broker.SideSuffixes() {
 		if err := u.openSideFile(dir, segment.Stem(s.Start), suffix); err != nil {
 			return err
 		}
 	}
-	if anchor := rules.AnchorSuffix(); anchor != "" {
+	if anchor := u.broker.AnchorSuffix(); anchor != "" {
 		var st unix.Stat_t
 		err := sys.Stat(dir, segment.Stem(s.Next)+anchor, &st)
 		u.anchored = err == nil
@@ -121,40 +97,4 @@ func (u *Upload) openSideFile(dir int, stem, suffix string) error {
 		u.beside = append(u.beside, source.SideFile{Suffix: suffix, Size: st.Size, R: sys.Reader(fd)})
 	}
 	return nil
-}
-
-// besideIndex is the place of the segment's index in u.beside, -1 if there is none.
-func (u *Upload) besideIndex() int {
-	suffix := u.v.Broker().IndexSuffix()
-	return slices.IndexFunc(u.beside, func(f source.SideFile) bool { return f.Suffix == suffix })
-}
-
-// proveIndex begins the proof of the index that stands beside the segment. One that cannot be read is left out.
-func (u *Upload) proveIndex(size int64) *source.IndexProof {
-	var raw []byte
-	if i := u.besideIndex(); i >= 0 {
-		f := u.beside[i]
-		raw = make([]byte, f.Size)
-		if n, _ := f.R.ReadAt(raw, 0); n < len(raw) {
-			raw, u.beside = nil, slices.Delete(u.beside, i, i+1)
-		}
-	}
-	return source.NewIndexProof(raw, size, u.v.Broker().Format())
-}
-
-// useIndex notes the index in the record if it fits. One that does not is left
-// out: reads then go by plain offsets.
-func (u *Upload) useIndex(p *source.IndexProof) {
-	i := u.besideIndex()
-	if i < 0 {
-		return
-	}
-	index := u.beside[i]
-	u.beside = slices.Delete(u.beside, i, i+1)
-	if p.Err() != nil {
-		u.v.log.Warn("an index does not fit its segment; it is not used", "segment", u.home.name)
-		return
-	}
-	u.Record.IndexSize = index.Size
-	u.beside = slices.Insert(u.beside, 0, index)
 }

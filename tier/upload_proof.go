@@ -1,7 +1,6 @@
 package tier
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -48,8 +47,9 @@ func (v *Volume) Prove(ctx context.Context, p *Partition, s Segment) (_ *Proof, 
 	if reason := u.barred(); reason != "" {
 		return nil, refuse(reason)
 	}
-	if err := v.roomForIntent(); err != nil {
-		return nil, err
+	u.broker = v.Broker()
+	if err := v.reserve.RoomForStep(); err != nil {
+		return nil, sys.PathError("write", source.StateDir+"/intents", err)
 	}
 	if err := u.flushed(ctx, s); err != nil {
 		return nil, err
@@ -58,23 +58,28 @@ func (v *Volume) Prove(ctx context.Context, p *Partition, s Segment) (_ *Proof, 
 	if u.changes, idle = s.File.changesIfIdle(); !idle {
 		return nil, refuse(ReasonWriting)
 	}
-	if u.doubtful() {
+	if p.doubted(s, u.changes) {
 		if err := u.undecided(s); err != nil { // before it is read again for nothing
 			return nil, err
 		}
 	}
-	if err := u.placeForRecord(); err != nil {
+	dir, err := v.openDir(p.dir)
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(dir)
+	if err := u.placeForRecord(dir); err != nil {
 		return nil, err
 	}
 	log, err := u.openLog()
 	if err != nil {
 		return nil, err
 	}
-	beside, err := u.lookBeside(s.Start)
+	beside, err := u.lookBeside(dir, s.Start)
 	if err != nil {
 		return nil, err
 	}
-	if err := u.openBeside(s); err != nil {
+	if err := u.openBeside(dir, s); err != nil {
 		return nil, err
 	}
 	if err := u.prove(ctx, log, s); err != nil {
@@ -97,22 +102,39 @@ func (u *Upload) barred() layout.Reason {
 	return ""
 }
 
-// roomForIntent fails with ENOSPC where the intent would, before the segment is
-// read for nothing: there is neither room on the disk nor in the reserve.
-func (v *Volume) roomForIntent() error {
-	return sys.PathError("write", source.StateDir+"/intents", v.reserve.RoomForStep())
-}
-
-// placeForRecord fails with a [*Refused] if the record could not be written where it
-// belongs: then the segment would be put again and again.
-func (u *Upload) placeForRecord() error {
-	dir, err := u.v.openDir(u.p.dir)
+// flushed makes sure that the kernel holds nothing of the segment and of the files
+// beside it, or fails with a [*Refused].
+func (u *Upload) flushed(ctx context.Context, s Segment) error {
+	v := u.v
+	if !v.opt.Writeback && v.opt.Flush == nil {
+		return nil
+	}
+	fd, err := u.file.open(unix.O_PATH)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	if err := v.flushSegment(ctx, u.p, s, fd); err != nil {
+		return err
+	}
+	dir, err := v.openDir(u.p.dir)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(dir)
+	for _, suffix := range u.broker.SideSuffixes() {
+		if err := v.flushBeside(ctx, u.p, s, dir, segment.Stem(s.Start)+suffix); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// placeForRecord fails with a [*Refused] if the record could not be written where it
+// belongs: then the segment would be put again and again.
+func (u *Upload) placeForRecord(dir int) error {
 	var st unix.Stat_t
-	err = sys.Stat(dir, source.UploadedName(u.home.name), &st)
+	err := sys.Stat(dir, source.UploadedName(u.home.name), &st)
 	switch {
 	case errors.Is(err, unix.ENOENT):
 		return nil
@@ -134,7 +156,6 @@ func (u *Upload) openLog() (int, error) {
 
 // prove walks the segment once and computes all that is known of its bytes.
 func (u *Upload) prove(ctx context.Context, fd int, s Segment) error {
-	rules := u.v.Broker()
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		return sys.PathError("stat", u.home.name, err)
@@ -143,17 +164,17 @@ func (u *Upload) prove(ctx context.Context, fd int, s Segment) error {
 		return refuse(ReasonTooLarge)
 	}
 	// A time ahead of the clock is no sign of a write just now.
-	if age := time.Since(time.Unix(st.Mtim.Unix())); age >= 0 && age < rules.QuietTime() {
+	if age := time.Since(time.Unix(st.Mtim.Unix())); age >= 0 && age < u.broker.QuietTime() {
 		return refuse(ReasonWriting)
 	}
 	if st.Size == 0 {
-		return u.noteEmpty()
+		return u.noteEmpty(s)
 	}
 	u.cold = sys.FindCold(fd, st.Size)
 	sums := newSums()
 	index := u.proveIndex(st.Size)
 	r := io.TeeReader(sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, st.Size)), sums)
-	sum, err := segment.Walk(r, st.Size, s.Start, rules.Format(), index.See)
+	sum, err := segment.Walk(r, st.Size, s.Start, u.broker.Format(), index.See)
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
@@ -164,7 +185,7 @@ func (u *Upload) prove(ctx context.Context, fd int, s Segment) error {
 	case err != nil:
 		return u.takeAsItIs(ctx, fd, st.Size, s, err)
 	}
-	if why := rules.Follows(sum.End, s.Next, u.anchored); why != "" {
+	if why := u.broker.Follows(sum.End, s.Next, u.anchored); why != "" {
 		if err := u.doubt(s); err != nil {
 			return err
 		}
@@ -178,6 +199,42 @@ func (u *Upload) prove(ctx context.Context, fd int, s Segment) error {
 	}
 	u.useIndex(index)
 	return u.addObjects(fd, sums)
+}
+
+// proveIndex begins the proof of the index that stands beside the segment. One that cannot be read is left out.
+func (u *Upload) proveIndex(size int64) *source.IndexProof {
+	var raw []byte
+	if i := u.besideIndex(); i >= 0 {
+		f := u.beside[i]
+		raw = make([]byte, f.Size)
+		if n, _ := f.R.ReadAt(raw, 0); n < len(raw) {
+			raw, u.beside = nil, slices.Delete(u.beside, i, i+1)
+		}
+	}
+	return source.NewIndexProof(raw, size, u.broker.Format())
+}
+
+// besideIndex is the place of the segment's index in u.beside, -1 if there is none.
+func (u *Upload) besideIndex() int {
+	suffix := u.broker.IndexSuffix()
+	return slices.IndexFunc(u.beside, func(f source.SideFile) bool { return f.Suffix == suffix })
+}
+
+// useIndex notes the index in the record if it fits. One that does not is left
+// out: reads then go by plain offsets.
+func (u *Upload) useIndex(p *source.IndexProof) {
+	i := u.besideIndex()
+	if i < 0 {
+		return
+	}
+	index := u.beside[i]
+	u.beside = slices.Delete(u.beside, i, i+1)
+	if p.Err() != nil {
+		u.v.log.Warn("an index does not fit its segment; it is not used", "segment", u.home.name)
+		return
+	}
+	u.Record.IndexSize = index.Size
+	u.beside = slices.Insert(u.beside, 0, index)
 }
 
 // addObjects adds the object of the files beside the segment, if there are any, and then the segment itself.
@@ -216,88 +273,4 @@ func (s *sums) Write(p []byte) (int, error) {
 	_, _ = s.xx.Write(p) // hashes do not fail
 	_, _ = s.crc32c.Write(p)
 	return s.crc.Write(p)
-}
-
-// A segment that is not what its broker writes must not keep all behind it local. One without a byte needs no object. One whose
-// bytes do not prove themselves gets sums of its own, among the files beside it, and is uploaded as it is.
-
-// takeAsItIs prepares the upload of a segment whose bytes do not prove themselves.
-func (u *Upload) takeAsItIs(ctx context.Context, fd int, size int64, s Segment, why error) error {
-	if err := u.doubt(s); err != nil {
-		return err
-	}
-	sums, blocks := newSums(), new(segment.SumsWriter)
-	r := sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, size))
-	n, err := io.CopyBuffer(io.MultiWriter(sums, blocks), r, make([]byte, 1<<20))
-	switch {
-	case err != nil:
-		return err
-	case n != size || u.file.changes.Load() != u.changes:
-		return refuse(ReasonWriting)
-	}
-	u.Odd = &NotWhole{why}
-	u.Record = marker.Record{
-		Flags: marker.FlagSums, Start: s.Start, End: s.Next - 1, Size: size, LogHash: sums.xx.Sum128().Bytes(),
-	}
-	raw := blocks.Marshal(u.Record.LogHash)
-	// The record counts no index, so the sums are in front.
-	u.beside = slices.Insert(u.beside, 0, source.SideFile{Suffix: source.SumsSuffix, Size: int64(len(raw)), R: bytes.NewReader(raw)})
-	return u.addObjects(fd, sums)
-}
-
-// Odd says in what way a segment is not what its broker writes, though an object has it as it is; empty: in none.
-func (s Segment) Odd() layout.Reason {
-	switch {
-	case !held(s.State):
-	case s.Record.Flags&marker.FlagSums != 0:
-		return ReasonNotWhole
-	case !s.Active && s.Record.End >= s.Next:
-		return layout.Overlap
-	}
-	return ""
-}
-
-// entry changes what the catalog knows of the segment, if it is still there.
-func (u *Upload) entry(change func(e *segmentEntry)) {
-	start, _ := source.SegmentStart(u.home.name)
-	u.v.mu.Lock()
-	defer u.v.mu.Unlock()
-	if i, ok := u.p.find(start); ok && u.p.segments[i].file == u.file {
-		change(&u.p.segments[i])
-	}
-}
-
-// noteEmpty notes that the segment has no bytes, and refuses it: there is nothing to upload.
-func (u *Upload) noteEmpty() error {
-	u.entry(func(e *segmentEntry) {
-		e.empty = u.changes + 1
-		u.p.empties = true
-		u.v.markDirty(u.p)
-	})
-	return refuse(ReasonEmpty)
-}
-
-// doubt notes that the segment is not what its broker writes, and refuses it while the broker may yet repair it.
-func (u *Upload) doubt(s Segment) error {
-	u.entry(func(e *segmentEntry) { e.doubted = u.changes + 1 })
-	return u.undecided(s)
-}
-
-// doubtful reports whether doubt has noted it of the segment's present bytes.
-func (u *Upload) doubtful() (yes bool) {
-	u.entry(func(e *segmentEntry) { yes = e.doubted == u.changes+1 })
-	return yes
-}
-
-// undecided refuses a segment for as long as the broker's checkpoints keep it local: until then a start may cut or repair it, and
-// nothing would be won by an upload.
-func (u *Upload) undecided(s Segment) error {
-	bounds, err := u.v.Bounds()
-	if err != nil {
-		return refuse(ReasonBounds)
-	}
-	if reason := bounds.Evictable(u.p.Name(), s.Next); reason != "" {
-		return refuse(reason)
-	}
-	return nil
 }

@@ -1,23 +1,20 @@
 package tier
 
 import (
-	"context"
-	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/coldread"
 	"github.com/tierfs/tierfs/internal/reserve"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -70,183 +67,14 @@ type Volume struct {
 	retire chan struct{} // cap 1: something may be due for retirement
 }
 
-// stateDirs are descriptors of the directories below .tierfs.
-type stateDirs struct {
-	base, partitions, intents, tombstones int
-	lock                                  int
-}
-
-// ErrLocked: another process serves the volume.
-var ErrLocked = source.ErrServed
-
-// Known reports whether the source has been mounted by tierfs before.
-func Known(root int) (bool, error) {
-	var st unix.Stat_t
-	err := unix.Fstatat(root, source.StateDir+"/"+source.VolumeFile, &st, unix.AT_SYMLINK_NOFOLLOW)
-	if errors.Is(err, unix.ENOENT) {
-		return false, nil
-	}
-	return err == nil, err
-}
-
-// Open takes the volume's lock, mints its identity at the first mount, raises its
-// epoch, reads the catalog (names and records, no segment data), and finishes or
-// undoes what a crash left half done; with Options.Behind it only begins to. Nothing of it needs the store. It fails
-// with [ErrLocked] when another process serves the volume.
-func Open(ctx context.Context, opt Options) (*Volume, error) {
-	v := &Volume{
-		opt: opt, root: opt.Root, log: opt.Log,
-		files:      map[handle.Handle]*File{},
-		partitions: map[handle.Handle]*Partition{},
-		registry:   map[marker.Incarnation]source.Registration{},
-		tombstones: map[string]*Tombstone{},
-		releases:   map[string]*releasing{},
-		renewed:    map[marker.HoldID]bool{},
-		unlinked:   map[handle.Handle]nameless{},
-		retire:     make(chan struct{}, 1),
-		asking:     make(chan struct{}, 1),
-	}
-	var foresee func(func() []chunkcache.Place)
-	if opt.Cache != nil {
-		foresee = opt.Cache.Foresee
-	}
-	v.cold = coldread.New(coldread.Options{
-		Cache: opt.Cache, Rules: v.Broker, Root: opt.Root, Starts: opt.Starts,
-		Timeout: opt.FetchTimeout, ShortTimeout: opt.BusyTimeout, MaxBlocked: opt.MaxBlocked, Deny: opt.Deny, Foresee: foresee,
-	})
-	v.swaps.init()
-	v.retained.dir, v.planted.notes = -1, -1
-	if v.log == nil {
-		v.log = slog.New(slog.DiscardHandler)
-	}
-	if err := v.openState(); err != nil {
-		return nil, err
-	}
-	v.reserve = reserve.Open(reserve.Options{StateDir: v.dirs.base, Partitions: v.countPartitions, Log: v.log, Point: v.point})
-	v.ticks.begin(opt.Takeover)
-	if err := v.boot(ctx); err != nil {
-		_ = v.Close()
-		return nil, err
-	}
-	v.ticks.booted()
-	v.reserve.Begin(opt.DirtyCap)
-	v.scanner.begin()
-	return v, nil
-}
-
-func (v *Volume) boot(ctx context.Context) error {
-	if err := v.findBlock(); err != nil {
-		return err
-	}
-	if err := v.loadIdentity(); err != nil {
-		return err
-	}
-	v.group = v.newGroup()
-	v.renew.Store(v.Housekeeping().Renew)
-	if err := v.loadForm(); err != nil {
-		return err
-	}
-	if err := v.loadRegistry(); err != nil {
-		return err
-	}
-	if err := v.decideLayout(); err != nil {
-		return err
-	}
-	if err := v.loadPlanted(); err != nil {
-		return fmt.Errorf("planted partitions: %w", err)
-	}
-	if err := v.scan(ctx); err != nil {
-		return err
-	}
-	return nil
-}
-
-func (v *Volume) openState() (err error) {
-	d := &v.dirs
-	*d = stateDirs{-1, -1, -1, -1, -1}
-	defer func() {
-		if err != nil {
-			d.close()
-		}
-	}()
-	if d.base, err = durable.Mkdir(v.root, source.StateDir, 0o700); err != nil {
-		return err
-	}
-	if d.lock, err = takeLock(d.base, v.opt.Lock); err != nil {
-		return err
-	}
-	for _, sub := range []struct {
-		fd   *int
-		name string
-	}{{&d.partitions, "partitions"}, {&d.intents, "intents"}, {&d.tombstones, "tombstones"}} {
-		if *sub.fd, err = durable.Mkdir(d.base, sub.name, 0o700); err != nil {
-			return err
-		}
-	}
-	for _, fd := range []int{d.base, d.partitions, d.intents, d.tombstones} {
-		if err = durable.SweepTemp(fd); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// takeLock locks .tierfs/lock, or makes sure that inherited is that file, locked: 0 is
-// no descriptor.
-func takeLock(base, inherited int) (fd int, err error) {
-	if inherited > 0 {
-		fd, err = sameLock(base, inherited)
-	} else {
-		fd, err = unix.Openat(base, source.LockFile, unix.O_CREAT|unix.O_RDWR|unix.O_CLOEXEC|unix.O_NOFOLLOW, 0o600)
-	}
-	if err != nil {
-		return -1, fmt.Errorf("open %s/%s: %w", source.StateDir, source.LockFile, err)
-	}
-	return source.TakeLock(fd)
-}
-
-// sameLock duplicates an inherited descriptor, if it is of the volume's lock file.
-func sameLock(base, inherited int) (int, error) {
-	var own, want unix.Stat_t
-	if err := unix.Fstat(inherited, &own); err != nil {
-		return -1, fmt.Errorf("inherited descriptor %d: %w", inherited, err)
-	}
-	if err := sys.Stat(base, source.LockFile, &want); err != nil {
-		return -1, err
-	}
-	if own.Dev != want.Dev || own.Ino != want.Ino {
-		return -1, fmt.Errorf("inherited descriptor %d is of another file", inherited)
-	}
-	return unix.FcntlInt(uintptr(inherited), unix.F_DUPFD_CLOEXEC, 0)
-}
-
-func (d *stateDirs) close() {
-	for _, fd := range []int{d.base, d.partitions, d.intents, d.tombstones, d.lock} {
-		if fd >= 0 {
-			_ = unix.Close(fd)
-		}
-	}
-}
-
-// LockFD is a descriptor of .tierfs/lock, locked. It stays the volume's; whoever keeps
-// a duplicate of it keeps the lock, also when this process dies, and can hand it to a
-// successor (Options.Lock).
-func (v *Volume) LockFD() int { return v.dirs.lock }
-
-// Close gives the volume's lock back, unless somebody has a duplicate of LockFD. The
-// caller has stopped everything that uses the volume.
-func (v *Volume) Close() error {
-	v.scanner.close()
-	v.planted.close()
-	v.retained.close()
-	v.reserve.Close()
-	v.dirs.close()
-	return nil
-}
-
 // StateDir is a descriptor of .tierfs, for the cache's default place. It stays
 // the volume's.
 func (v *Volume) StateDir() int { return v.dirs.base }
+
+// openDir opens a directory of the source for *at calls and for its fsync.
+func (v *Volume) openDir(h handle.Handle) (int, error) {
+	return h.Open(v.root, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC)
+}
 
 // OnChange names the function that is told when attributes of an inode changed
 // without the kernel's knowledge. It is called with no lock held.
@@ -263,6 +91,14 @@ func (v *Volume) changed(h handle.Handle) {
 	if f != nil {
 		f(h)
 	}
+}
+
+// OnLeave names the function that makes the kernel forget the attributes of an inode before it
+// returns; false: it cannot be told any more. It is called with no lock held.
+func (v *Volume) OnLeave(f func(handle.Handle) bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.onLeave = f
 }
 
 // step runs one durable step on the local disk between its two named points. If the
@@ -322,6 +158,17 @@ func (v *Volume) known(h handle.Handle) *File {
 	return v.files[h]
 }
 
+// dirty reports whether a file was written through the mount since its last fsync
+// or close, or is being written now.
+func (v *Volume) dirty(dir int, name string) (bool, error) {
+	h, err := handle.At(dir, name)
+	if err != nil {
+		return false, err
+	}
+	f := v.known(h)
+	return f != nil && (f.dirty.Load() || f.mutating.Load() > 0), nil
+}
+
 // dropIfUnused forgets a file that neither the kernel nor the catalog needs. The
 // caller holds v.mu. A file with known names is the catalog's.
 func (v *Volume) dropIfUnused(f *File) {
@@ -331,23 +178,25 @@ func (v *Volume) dropIfUnused(f *File) {
 	delete(v.files, f.handle)
 }
 
-// decideLayout takes the configured layout, or looks for signs of a broker.
-func (v *Volume) decideLayout() error {
-	broker, err := source.BrokerOf(v.root, v.opt.Layout, v.opt.QuietTime)
-	if broker == nil || err != nil {
-		return err
+// key returns where a record's object is, with the suffix of the file: ".log" for
+// the segment, ".side" for the files beside it.
+func (v *Volume) key(rec marker.Record, suffix string) (string, error) {
+	e, err := v.registration(rec)
+	if err != nil {
+		return "", err
 	}
-	if v.opt.Cache != nil {
-		v.opt.Cache.SetFirstFetch(broker.FirstFetch(), broker.FirstAnswer())
+	return e.Key(rec, suffix), nil
+}
+
+// registration returns the entry of the registry that says where a record's objects are.
+func (v *Volume) registration(rec marker.Record) (source.Registration, error) {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	e, ok := v.registry[rec.Incarnation]
+	if !ok {
+		return e, fmt.Errorf("%w: incarnation %s is not in the registry", ErrQuarantined, rec.Incarnation)
 	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.broker = broker
-	for _, p := range v.partitions {
-		p.classify()
-		v.markDirty(p)
-	}
-	return nil
+	return e, nil
 }
 
 // Broker returns whose the volume is, nil while that is not known.
@@ -359,3 +208,22 @@ func (v *Volume) Broker() *layout.Broker {
 
 // Layout returns the same with the methods of the first release.
 func (v *Volume) Layout() layout.Rules { return v.Broker().Rules() }
+
+// Bounds reads what the broker's checkpoints allow.
+func (v *Volume) Bounds() (layout.Bounds, error) {
+	rules := v.Broker()
+	if rules == nil {
+		return nil, refuse(reasonUndecided)
+	}
+	return rules.Bounds(v.readCheckpoint)
+}
+
+// readCheckpoint reads a broker's checkpoint file. Kafka makes each of them empty at its start and writes it when there is something
+// to say: until then it is as if it were not there.
+func (v *Volume) readCheckpoint(name string) ([]byte, error) {
+	b, err := durable.ReadFile(v.root, name, 64<<20)
+	if err == nil && len(b) == 0 {
+		err = fs.ErrNotExist
+	}
+	return b, err
+}

@@ -30,7 +30,7 @@ type world struct {
 	root  int
 	store *sim.Store
 	v     *Volume
-	step  func(string)
+	step  func(string) // also called by the volume's background work, which has to be over before this is changed
 	grace time.Duration
 	take  bool
 	tune  func(*Options) // what else the volume is opened with
@@ -129,8 +129,8 @@ func (w *world) close() {
 
 func (w *world) reopen() {
 	w.t.Helper()
-	w.step = nil
 	w.close()
+	w.step = nil
 	w.open()
 }
 

@@ -86,7 +86,9 @@ func (u *uploader) runAttempt(ctx context.Context, l *lane, a *attempt) (r resul
 		a.upload, a.sent = up, nil
 	}
 	r.prepared, r.record, r.odd = true, a.upload.Record, a.upload.Odd
-	r.next = u.proveNext(ctx, l, a)
+	if s, ok := u.provable(l, a); ok {
+		r.next = u.proveNext(ctx, a.p, s)
+	}
 	if r.err = u.send(ctx, a); r.err == nil {
 		r.adopted = len(a.upload.Objects) == 0
 		r.err = a.upload.Commit()
@@ -140,16 +142,6 @@ func (u *uploader) prepare(ctx context.Context, a *attempt) (*tier.Upload, error
 	return u.begin(ctx, a, proof, err)
 }
 
-// takeProof returns the proof that was made earlier, when it is ready.
-func (a *attempt) takeProof() (*tier.Proof, error) {
-	proof, next := a.proved, a.proof
-	a.proved, a.proof = nil, nil
-	if proof != nil {
-		return proof, nil
-	}
-	return next.wait()
-}
-
 // begin begins the upload of a proved segment, if the store does not say that another volume is uploading it. While the store has not
 // allowed it the attempt keeps the proof. err is that of the proof.
 func (u *uploader) begin(ctx context.Context, a *attempt, proof *tier.Proof, err error) (*tier.Upload, error) {
@@ -165,91 +157,12 @@ func (u *uploader) begin(ctx context.Context, a *attempt, proof *tier.Proof, err
 	return proof.Begin()
 }
 
-// keepProof decides whether an attempt that could not begin goes on with its proof.
-func (u *uploader) keepProof(ctx context.Context, r *result) {
-	if r.a.proved == nil {
-		return
-	}
-	r.claimed = claimedUntil(r.err)
-	r.store = ctx.Err() == nil && r.claimed.IsZero() && !permanent(r.err)
-	switch {
-	case !r.claimed.IsZero():
-		r.a.proved.Rest()
-	case !r.store:
-		_ = r.a.abort() // it has no upload, so nothing can fail
-	}
-}
-
-// claimedUntil returns until when another volume may upload the segment; zero: err does not say that one does.
-func claimedUntil(err error) time.Time {
-	if c, ok := errors.AsType[*share.Claimed](err); ok {
-		return c.Until
-	}
-	return time.Time{}
-}
-
-// permanent reports whether another try with the same bytes and keys must fail too,
-// because the file has changed since the attempt began or cannot be read.
-func permanent(err error) bool {
-	if _, refused := errors.AsType[*tier.Refused](err); refused {
-		return true
-	}
-	for _, e := range []error{objstore.ErrChecksum, objstore.ErrExists, objstore.ErrInvalid, unix.EIO, unix.ESTALE} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
-}
-
-// nextProof is the proof of a lane's next segment, made while the segment before it is
-// sent: the disk and the store then work at the same time. It only reads; the upload
-// itself begins in the lane's turn. Methods may be called on nil, which is no proof.
-type nextProof struct {
-	s       tier.Segment
-	changes int64 // of the file when the proof began
-	cancel  context.CancelFunc
-	ended   <-chan struct{}  // closed when the proof is canceled
-	result  chan proofResult // gets one
-}
-
-// proofResult has a proof or an error.
-type proofResult struct {
-	proof *tier.Proof
-	err   error
-}
-
-// proveNext begins to prove the segment behind one that is being sent. It returns nil
+// provable returns the segment that may be proved while the attempt is sent. There is none
 // while uploads fail or another lane waits for its turn.
-func (u *uploader) proveNext(ctx context.Context, l *lane, a *attempt) *nextProof {
-	if ctx.Err() != nil || !u.b.mayAct() {
-		return nil
-	}
+func (u *uploader) provable(l *lane, a *attempt) (s tier.Segment, ok bool) {
 	u.mu.Lock()
-	s, ok := u.provable(l, a, time.Now())
-	u.mu.Unlock()
-	if !ok || u.turnOf(a.p, s).After(time.Now()) {
-		return nil
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	h := &nextProof{s: s, changes: s.File.Changes(), cancel: cancel, ended: ctx.Done(), result: make(chan proofResult)}
-	u.proofs.Go(func() {
-		defer cancel()
-		proof, err := u.b.opt.Volume.Prove(ctx, a.p, s)
-		select {
-		case h.result <- proofResult{proof, err}:
-		case <-ctx.Done():
-			if err == nil {
-				proof.Close()
-			}
-		}
-	})
-	return h
-}
-
-// provable returns the segment that may be proved while the attempt is sent. The
-// caller holds u.mu.
-func (u *uploader) provable(l *lane, a *attempt, now time.Time) (s tier.Segment, ok bool) {
+	defer u.mu.Unlock()
+	now := time.Now()
 	if u.outage.failures > 0 || l.failures > 0 || l.waiting < 2 || !a.isOf(l.next) {
 		return s, false
 	}
@@ -258,28 +171,7 @@ func (u *uploader) provable(l *lane, a *attempt, now time.Time) (s tier.Segment,
 			return s, false
 		}
 	}
-	return l.second, true
-}
-
-func (h *nextProof) isOf(s tier.Segment) bool {
-	return h != nil && h.s.File == s.File && h.s.Start == s.Start && h.s.Next == s.Next && h.changes == s.File.Changes()
-}
-
-// wait returns the proof when it is ready.
-func (h *nextProof) wait() (*tier.Proof, error) {
-	select {
-	case r := <-h.result:
-		return r.proof, r.err
-	case <-h.ended:
-		return nil, context.Canceled
-	}
-}
-
-// drop cancels the proof and closes what it has open.
-func (h *nextProof) drop() {
-	if h != nil {
-		h.cancel()
-	}
+	return l.behind[0], true
 }
 
 // send puts each object and verifies it in the store. The files beside the segment go
@@ -287,8 +179,10 @@ func (h *nextProof) drop() {
 func (u *uploader) send(ctx context.Context, a *attempt) error {
 	opt := u.b.options()
 	features := opt.Features()
-	if err := u.hold(ctx, a, features); err != nil {
-		return err
+	if a.upload.Record.Shared() {
+		if err := u.hold(ctx, a, features); err != nil {
+			return err
+		}
 	}
 	if len(a.sent) != len(a.upload.Objects) {
 		a.sent = make([]bool, len(a.upload.Objects))
@@ -345,16 +239,39 @@ func (u *uploader) sendObject(ctx context.Context, a *attempt, i int, features o
 	return nil
 }
 
-// deadline returns how long the upload of so many bytes may take. Each request has a
-// deadline of its own besides, set by a decorator of the store.
-func (o *Options) deadline(bytes int64, readBack bool) time.Duration {
-	d := o.SegmentTimeout + transfer(bytes, FloorRate(o.Bandwidth, o.Concurrency))
-	if readBack {
-		d += transfer(bytes, FloorRate(Unlimited, 1))
+// keepProof decides whether an attempt that could not begin goes on with its proof.
+func (u *uploader) keepProof(ctx context.Context, r *result) {
+	if r.a.proved == nil {
+		return
 	}
-	return d
+	r.claimed = claimedUntil(r.err)
+	r.store = ctx.Err() == nil && r.claimed.IsZero() && !permanent(r.err)
+	switch {
+	case !r.claimed.IsZero():
+		r.a.proved.Rest()
+	case !r.store:
+		_ = r.a.abort() // it has no upload, so nothing can fail
+	}
 }
 
-func transfer(bytes, rate int64) time.Duration {
-	return time.Duration(float64(bytes) / float64(rate) * float64(time.Second))
+// claimedUntil returns until when another volume may upload the segment; zero: err does not say that one does.
+func claimedUntil(err error) time.Time {
+	if c, ok := errors.AsType[*share.Claimed](err); ok {
+		return c.Until
+	}
+	return time.Time{}
+}
+
+// permanent reports whether another try with the same bytes and keys must fail too,
+// because the file has changed since the attempt began or cannot be read.
+func permanent(err error) bool {
+	if _, refused := errors.AsType[*tier.Refused](err); refused {
+		return true
+	}
+	for _, e := range []error{objstore.ErrChecksum, objstore.ErrExists, objstore.ErrInvalid, unix.EIO, unix.ESTALE} {
+		if errors.Is(err, e) {
+			return true
+		}
+	}
+	return false
 }

@@ -105,6 +105,7 @@ type Background struct {
 	retirer  *retirer
 
 	housekeeper *housekeeper
+	evicting    sync.Map // by *tier.File, a channel that is closed when its eviction has ended
 
 	stopped  chan struct{} // closed when Run has returned
 	changed  signal        // fires when Paused or the owner changes, and when Run returns
@@ -286,16 +287,6 @@ func (b *Background) TakeOwnership(ctx context.Context, lost bool) error {
 // the uploader tries again: only then the failure shows as a stall, and only one upload at
 // a time asks whether the store is back.
 const Patience = 10 * time.Second
-
-// FloorRate returns the rate in bytes per second below which one upload counts as hanging.
-// It is 1 MiB/s, or less if the bandwidth of all uploads does not allow each that much.
-func FloorRate(bandwidth int64, concurrency int) int64 {
-	const floor = 1 << 20
-	if bandwidth <= 0 || bandwidth == Unlimited {
-		return floor
-	}
-	return max(1, min(floor, bandwidth/int64(2*max(concurrency, 1))))
-}
 
 // backoff returns the pause after the n-th failure in a row, counted from 0.
 func backoff(n int, most time.Duration) time.Duration {

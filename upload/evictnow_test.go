@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -83,7 +84,7 @@ func TestEvictNowAll(t *testing.T) {
 		if got := stayed(r); !maps.Equal(got, want) {
 			t.Errorf("stayed %v, want %v", got, want)
 		}
-		if r.Evicted.Segments != 6 || r.Uploaded.Segments < 4 {
+		if r.Evicted.Segments != 6 || r.Uploaded.Segments+r.UploadedBefore.Segments != 9 { // the background may be ahead by any number
 			t.Errorf("%+v", r)
 		}
 	})
@@ -303,7 +304,7 @@ func TestEvictNowDoesNotPoll(t *testing.T) {
 
 // Each upload is an event, and after many of them all segments of a partition could be looked at. What that costs must grow with the backlog, not with its square.
 func TestEvictNowIsLinear(t *testing.T) {
-	for _, segments := range []int{25, 200} {
+	for _, segments := range []int{25, 400} {
 		bubble(t, func(w *world) {
 			w.fill("a-0", segments)
 			w.checkpoint(map[string]uint64{"a-0": 1 << 40})
@@ -313,6 +314,41 @@ func TestEvictNowIsLinear(t *testing.T) {
 			if r.Evicted.Segments != int64(segments) || r.looks > 4*segments {
 				t.Errorf("%d of %d segments went after %d looks", r.Evicted.Segments, segments, r.looks)
 			}
+			w.halt()
+			if looks := w.b.uploader.looks; looks > 30*segments {
+				t.Errorf("%d segments were uploaded after %d looks", segments, looks)
+			}
 		})
 	}
+}
+
+// EvictNow waits for a segment that somebody else is evicting. It does not evict it a second time, which would find it changed and give up on all behind it.
+func TestEvictNowBesideAnotherEviction(t *testing.T) {
+	bubble(t, func(w *world) {
+		w.fill("a-0", 3)
+		w.checkpoint(map[string]uint64{"a-0": 1 << 40})
+		w.open()
+		w.after(time.Second)
+		var heads atomic.Int64
+		w.store.SetHook(func(_ context.Context, op, key string) error {
+			if op == "head" && strings.HasSuffix(key, ".log") {
+				heads.Add(1)
+				time.Sleep(10 * time.Millisecond)
+			}
+			return nil
+		})
+		var both sync.WaitGroup
+		for range 2 {
+			both.Go(func() {
+				if r, err := w.b.EvictNow(w.t.Context(), nil, true, nil); err != nil || r.Evicted.Segments != 3 {
+					t.Errorf("%+v, %v", r, err)
+				}
+			})
+		}
+		both.Wait()
+		w.want("a-0", "rrrl")
+		if n := heads.Load(); n != 3 {
+			t.Errorf("%d evictions began for 3 segments", n)
+		}
+	})
 }

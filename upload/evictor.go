@@ -190,9 +190,34 @@ func (p *pass) heldByBroker(part *tier.Partition, s tier.Segment) layout.Reason 
 	return p.bounds.Evictable(part.Name(), s.Next)
 }
 
+// lockEviction waits until nobody else evicts a file. The evictor and each EvictNow go through the same segments, and the slower one would take the
+// other's work for a change of the segment.
+func (b *Background) lockEviction(ctx context.Context, f *tier.File) (unlock func(), err error) {
+	ended := make(chan struct{})
+	for {
+		other, taken := b.evicting.LoadOrStore(f, ended)
+		if !taken {
+			return func() {
+				b.evicting.Delete(f)
+				close(ended)
+			}, nil
+		}
+		select {
+		case <-other.(chan struct{}):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
 // evict drops the local copy of a segment, or returns why it stays. The catalog is asked
 // first, so that nothing is opened or flushed for a segment that must stay.
 func (b *Background) evict(ctx context.Context, p *tier.Partition, s tier.Segment, pass *pass) (layout.Reason, error) {
+	unlock, err := b.lockEviction(ctx, s.File)
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
 	if s.State != tier.Leaving && s.State != tier.Filling { // those may have stopped half way
 		switch reason := pass.reasonLocal(p, s); reason {
 		case "":
@@ -202,7 +227,7 @@ func (b *Background) evict(ctx context.Context, p *tier.Partition, s tier.Segmen
 			return reason, nil
 		}
 	}
-	err := b.opt.Volume.Evict(ctx, p, s)
+	err = b.opt.Volume.Evict(ctx, p, s)
 	var refused *tier.Refused
 	switch {
 	case err == nil:

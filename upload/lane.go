@@ -15,13 +15,13 @@ import (
 // be tried. Its fields are guarded by the uploader's mu.
 type lane struct {
 	p           *tier.Partition
-	waiting     int          // sealed segments to be uploaded
-	next        tier.Segment // the oldest of these; valid while waiting > 0
-	second      tier.Segment // the second oldest; valid while waiting > 1
-	queuedSince time.Time    // the lane that is queued longest goes first
-	busy        bool         // an upload is running
-	notBefore   time.Time    // no upload starts before this time
-	urgentUntil time.Time    // the lane goes before others until this time
+	waiting     int            // sealed segments to be uploaded
+	next        tier.Segment   // the oldest of these; valid while waiting > 0
+	behind      []tier.Segment // the first few of those that follow; at least one while waiting > 1
+	queuedSince time.Time      // the lane that is queued longest goes first
+	busy        bool           // an upload is running
+	notBefore   time.Time      // no upload starts before this time
+	urgentUntil time.Time      // the lane goes before others until this time
 	// hurriesUntil is the time until which the lane does not wait for its turn among the volumes that share.
 	hurriesUntil time.Time
 	urgency      *objstore.Urgency // of the running or the last upload; may be nil
@@ -59,6 +59,29 @@ func (r rejection) stands(s tier.Segment) bool {
 	return r.file == s.File && r.changes == s.File.Changes() && r.next == s.Next
 }
 
+// keptPart is the part of its backlog that a lane keeps in memory: one segment in so many. The catalog is listed again when these are done, so
+// each costs about that many looks at a segment. Changes of the catalog have it listed, too, at most once in watchPace.
+const keptPart = 16
+
+// advance goes on to the segment behind one that was uploaded or postponed. It returns false if the catalog has to be listed for that. A segment
+// that has changed meanwhile is found by the next update.
+func (l *lane) advance(r result, now time.Time) bool {
+	postponed := !r.early.IsZero() || !r.claimed.IsZero()
+	if r.err != nil && !postponed {
+		return false
+	}
+	if l.waiting < 2 || len(l.behind) < 2 || l.next.File != r.a.s.File || l.rejected[l.behind[0].Start].until.After(now) {
+		return false
+	}
+	if !postponed {
+		delete(l.rejected, l.next.Start)
+		l.waiting--
+	}
+	l.next, l.behind, l.queuedSince = l.behind[0], l.behind[1:], now
+	l.recovered()
+	return true
+}
+
 // update takes the partition's segments from the catalog. event means that something
 // changed there since the last call. The caller must abort the attempt that is returned:
 // its segment has changed or is gone.
@@ -67,10 +90,7 @@ func (l *lane) update(segs []tier.Segment, now time.Time, event bool) (drop *att
 	same := len(waiting) > 0 && l.waiting > 0 && waiting[0].File == l.next.File && waiting[0].Start == l.next.Start
 	l.waiting = len(waiting)
 	if l.waiting > 0 {
-		l.next = waiting[0]
-	}
-	if l.waiting > 1 {
-		l.second = waiting[1]
+		l.next, l.behind = waiting[0], slices.Clone(waiting[1:min(l.waiting, 2+l.waiting/keptPart)])
 	}
 	if !same {
 		l.queuedSince = now

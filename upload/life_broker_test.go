@@ -2,6 +2,7 @@ package upload
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"strings"
@@ -246,13 +247,24 @@ func (m *life) overwrite(t *rapid.T) {
 	}
 	off := rapid.IntRange(0, len(h.inode.data)-1).Draw(t, "at")
 	b := bytes.Clone(h.inode.data[off:min(off+40, len(h.inode.data))])
-	garbage := rapid.IntRange(0, 3).Draw(t, "garbage") == 0
+	garbage := rapid.IntRange(0, 3).Draw(t, "garbage") == 0 && !inEpoch(h.inode.data, off)
 	if garbage {
 		b[0] ^= 1
 	}
 	if m.write(h, off, b) == nil {
 		h.inode.garbage = h.inode.garbage || garbage
 	}
+}
+
+// inEpoch reports whether a byte of a segment is of a batch's leader epoch. No checksum covers that, and a higher one says to a restore that the
+// segments behind were cut off.
+func inEpoch(log []byte, off int) bool {
+	for at := 0; at+12 <= off; at += 12 + int(binary.BigEndian.Uint32(log[at+8:])) {
+		if off < at+16 {
+			return true
+		}
+	}
+	return false
 }
 
 // link gives a segment a second name, as a backup does.

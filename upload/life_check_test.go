@@ -281,7 +281,7 @@ func (m *life) exact() error {
 		name := strings.TrimSuffix(key, path.Ext(key))
 		parts := strings.Split(name, "/")
 		if len(parts) > 2 && !live["/"+strings.Join(parts[len(parts)-2:], "/")] && !strings.HasSuffix(key, "/owner") &&
-			!strings.Contains(key, "/.tierfs/") {
+			!strings.Contains(key, "/.tierfs/") && !slices.Contains(m.spared, key) {
 			m.t.Logf("%s", key)
 			return errors.New("an object is left that nothing names")
 		}
@@ -308,6 +308,7 @@ func (m *life) registered() error {
 		return err
 	}
 	var used strings.Builder
+	used.WriteString(strings.Join(m.store.Keys(), " ")) // a restored partition may have several, and files that are no segments any more name them
 	for _, t := range m.v.Tombstones() {
 		used.WriteString(t.Record.Incarnation.String())
 	}

@@ -13,7 +13,8 @@ import (
 )
 
 // loseDisk restores the volume into an empty directory, and holds every segment that the store had against the model. What was not uploaded is lost.
-func (m *life) loseDisk() {
+// It reports whether there was anything to restore.
+func (m *life) loseDisk() bool {
 	type segment struct {
 		dir   string
 		start uint64
@@ -30,7 +31,7 @@ func (m *life) loseDisk() {
 		}
 	}
 	if len(stored) == 0 {
-		return
+		return false
 	}
 	volume := m.v.Identity().Name
 	m.stop()
@@ -56,6 +57,54 @@ func (m *life) loseDisk() {
 		}
 	}
 	m.seen["restored"]++
+	return true
+}
+
+// takeRestored makes the model that of the restored directory, so that the life can go on. A segment that the model had keeps its batches.
+func (m *life) takeRestored() {
+	if !m.v.Housekeeping().Taken.IsZero() { // something was left out
+		m.spared = m.store.Keys()
+		m.clear() // time passes: what is put from here on is newer than the restore
+	}
+	known := map[string]lifeFile{}
+	for _, d := range m.tree {
+		for _, start := range d.starts() {
+			known[string(d.segment(start).data)] = *d.segment(start)
+		}
+	}
+	m.tree, m.remote = lifeTree{"": {files: map[string]*lifeFile{}}}, map[*lifeFile]bool{}
+	for _, p := range m.v.Partitions() {
+		m.tree[p.Path()] = &lifeDir{files: map[string]*lifeFile{}}
+	}
+	for path, d := range m.tree {
+		m.must("list what is restored", m.in(path, func(dir tier.Dir) error {
+			list, err := m.v.List(dir)
+			for _, e := range list {
+				if m.tree[e.Name] == nil {
+					d.add(e.Name, &lifeFile{})
+				}
+			}
+			return err
+		}))
+		for _, name := range sortedNames(d) {
+			if strings.HasSuffix(name, ".index") { // the model's broker has none, and one that outlives its segment is a hole
+				m.unlink(path, name)
+				continue
+			}
+			f := d.files[name]
+			h := m.open(path, name)
+			var st unix.Stat_t
+			m.must("stat what is restored", h.file.Stat(h.fd, &st))
+			data, err := m.read(h.file, h.fd, int(st.Size))
+			m.must("read what is restored", err)
+			f.data = data
+			if h.file.State() == tier.Remote {
+				was, ok := known[string(data)]
+				f.batches, f.garbage, m.remote[f] = was.batches, was.garbage || !ok, true
+			}
+			m.close(h)
+		}
+	}
 }
 
 // hasCopy reports whether the volume has another directory of a partition: one that is being moved here, or deleted. Brokers make such a copy in

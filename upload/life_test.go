@@ -24,7 +24,8 @@ const enoughLives = 300
 // TestLife leads a few partitions of one volume through any sequence of what a
 // broker does to its files, what the background does with them, what becomes of the
 // store, kills at a named step, and restarts. After each of them every file is what
-// the broker made of it, and at the end the store has exactly what is live. Then the disk is lost, and all that had been uploaded comes back.
+// the broker made of it, and at the end the store has exactly what is live. Then the disk is lost, all that had been uploaded comes back,
+// and the life goes on with that.
 func TestLife(t *testing.T) {
 	rapidtest.Checks(t, "10") // so that it looks at the clock more often
 	seen, lives := map[string]int{}, 0
@@ -36,7 +37,11 @@ func TestLife(t *testing.T) {
 				defer m.end()
 				t.Repeat(m.actions())
 				m.quiesce()
-				m.loseDisk()
+				if m.loseDisk() {
+					m.takeRestored()
+					t.Repeat(m.actions())
+					m.quiesce()
+				}
 			})
 		})
 		// A busy machine may need longer until everything has been met.

@@ -57,6 +57,7 @@ type life struct {
 	handles []*lifeHandle
 	under   []*lifeUpload
 	remote  map[*lifeFile]bool // evicted when last looked at
+	spared  []string           // keys that the sweep has to leave after a restore
 	serial  int                // names that are used once
 }
 

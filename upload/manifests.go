@@ -27,6 +27,7 @@ type Manifests struct {
 	due     map[*tier.Partition]struct{}
 	begun   bool // the volume's own was written, or there was nothing to say
 	stored  bool // the volume's own was written
+	owed    bool // a partition's has changed since
 	failing bool
 
 	mu      sync.Mutex                  // guards what follows
@@ -57,7 +58,7 @@ func (b *Background) Manifests(every time.Duration) *Manifests {
 // Run writes the manifests of what changes, until ctx ends.
 func (m *Manifests) Run(ctx context.Context) {
 	for {
-		if len(m.due) == 0 && m.begun {
+		if len(m.due) == 0 && m.begun && !m.owed {
 			select {
 			case <-ctx.Done():
 				return
@@ -97,8 +98,10 @@ func (m *Manifests) round(ctx context.Context, last bool) {
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
 	confirmed := sync.OnceValue(func() error { return m.b.opt.Volume.CheckOwner(ctx) })
 	changed, err := m.partitions(ctx, confirmed)
-	if err == nil && (changed || last || !m.begun) {
+	m.owed = m.owed || changed
+	if err == nil && (m.owed || last || !m.begun) {
 		err = m.volume(ctx, confirmed)
+		m.owed = err != nil
 	}
 	m.report(ctx, err)
 }

@@ -39,7 +39,9 @@ func (u *uploader) finish(ctx context.Context, r result) {
 		u.abort(r.a)
 	}
 	u.applyResult(ctx, r)
-	u.refresh(r.l.p, false)
+	if !u.advance(r) {
+		u.refresh(r.l.p, false)
+	}
 	u.changed.fire()
 }
 

@@ -15,15 +15,16 @@ import (
 
 const newPartitions = 6
 
-// finishTogether gives three volumes that know each other partitions with one segment, which all finish at the same moment.
-func finishTogether(w *world) []*world {
+// finishTogether gives three volumes that know each other partitions with so many segments, which all finish at the same moment.
+func finishTogether(w *world, partitions, segments int) []*world {
 	finished := time.Now().Add(10 * time.Minute)
 	all := peers(w, 3, func(w *world) {
 		offsets := map[string]uint64{}
-		for i := range newPartitions {
+		for i := range partitions {
 			dir := fmt.Sprintf("a-%d", i)
-			w.fill(dir, 1)
-			w.do(os.Chtimes(filepath.Join(w.path, logName(dir, 0)), finished, finished))
+			for _, start := range w.fill(dir, segments) {
+				w.do(os.Chtimes(filepath.Join(w.path, logName(dir, start)), finished, finished))
+			}
 			offsets[dir] = 1000
 		}
 		w.checkpoint(offsets)
@@ -44,7 +45,7 @@ func finishTogether(w *world) []*world {
 // that the two objects of an upload are looked at, as always. Only what is uploaded counts as that.
 func TestReplicasTakeTurns(t *testing.T) {
 	bubble(t, func(w *world) {
-		all := finishTogether(w)
+		all := finishTogether(w, newPartitions, 1)
 		var mu sync.Mutex
 		requests := map[string]int{}
 		w.store.SetHook(func(_ context.Context, op, key string) error {
@@ -85,7 +86,7 @@ func TestReplicasTakeTurns(t *testing.T) {
 // Where room is needed, nothing waits for its turn.
 func TestNoTurnsInAHurry(t *testing.T) {
 	bubble(t, func(w *world) {
-		all := finishTogether(w)
+		all := finishTogether(w, newPartitions, 1)
 		for _, p := range all {
 			defer p.close()
 			p.b.Resume()
@@ -96,6 +97,31 @@ func TestNoTurnsInAHurry(t *testing.T) {
 			if took := time.Since(began); err != nil || r.Evicted.Segments != newPartitions || took > time.Minute {
 				t.Errorf("%+v after %v, %v", r, took, err)
 			}
+		}
+	})
+}
+
+// A long backlog that waits for turns gets into the store once, at a cost that grows with its length and not with the square of that.
+func TestTurnsOverLongBacklog(t *testing.T) {
+	const segments = 200
+	bubble(t, func(w *world) {
+		all := finishTogether(w, 1, segments)
+		for _, p := range all {
+			defer p.close()
+			p.b.Resume()
+		}
+		w.after(5 * time.Minute)
+		var uploaded int64
+		for _, p := range all {
+			p.want("a-0", strings.Repeat("u", segments)+"l")
+			uploaded += p.opt.Metrics.Moved().UploadedBytes
+			p.halt()
+			if u := p.b.uploader; u.backlog != 0 || u.looks > 100*segments {
+				t.Errorf("%d segments are left after %d looks", u.backlog, u.looks)
+			}
+		}
+		if uploaded != segments*segmentSize {
+			t.Errorf("%d bytes were uploaded of %d", uploaded, segments*segmentSize)
 		}
 	})
 }

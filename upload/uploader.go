@@ -46,6 +46,7 @@ type uploader struct {
 	lanes       map[*tier.Partition]*lane
 	running     int
 	backlog     int // segments to upload
+	looks       int // at a segment by refresh, for tests
 	interrupted int // lanes with an interrupted upload
 	outage      outage
 	logged      time.Time // time of the last log line about an outage
@@ -131,7 +132,7 @@ func (u *uploader) abort(a *attempt) {
 // refused segments are then tried at once.
 func (u *uploader) refresh(p *tier.Partition, event bool) {
 	var segs []tier.Segment
-	if p.Reason() == "" && u.b.opt.Retention.For(p.Name().Topic).Tiered {
+	if u.b.never(p) == "" {
 		segs = p.NotHeld()
 	}
 	u.mu.Lock()
@@ -140,6 +141,7 @@ func (u *uploader) refresh(p *tier.Partition, event bool) {
 		l = &lane{p: p}
 		u.lanes[p] = l
 	}
+	u.looks += len(segs)
 	u.backlog -= l.waiting
 	drop := l.update(segs, time.Now(), event)
 	u.backlog += l.waiting
@@ -158,6 +160,25 @@ func (u *uploader) refresh(p *tier.Partition, event bool) {
 	if waits {
 		u.waitForQuiet(l, next)
 	}
+}
+
+// advance is refresh after an attempt, from what the lane keeps. It returns false if that is not enough.
+func (u *uploader) advance(r result) bool {
+	l := r.l
+	if u.b.never(l.p) != "" {
+		return false
+	}
+	u.mu.Lock()
+	u.backlog -= l.waiting
+	ok := l.advance(r, time.Now())
+	u.backlog += l.waiting
+	u.b.opt.Metrics.Queue(u.backlog)
+	next := l.next
+	u.mu.Unlock()
+	if ok {
+		u.waitForQuiet(l, next)
+	}
+	return ok
 }
 
 // waitForQuiet postpones the upload of a segment until its layout's quiet time is over.

@@ -73,13 +73,19 @@ func NewBroker(install Install, config Config) (*Broker, error) {
 		properties: filepath.Join(config.Dir, "server.properties"),
 		output:     output,
 	}
+	return b, b.Configure(config.Properties)
+}
+
+// Configure replaces Config.Properties, from the next start on.
+func (b *Broker) Configure(properties map[string]string) error {
+	b.config.Properties = properties
 	p := b.serverProperties()
 	b.dirs = append(strings.Split(p["log.dirs"], ","), p["metadata.log.dir"])
 	var lines strings.Builder
 	for _, key := range slices.Sorted(maps.Keys(p)) {
 		fmt.Fprintf(&lines, "%s=%s\n", key, p[key])
 	}
-	return b, os.WriteFile(b.properties, []byte(lines.String()), 0o644)
+	return os.WriteFile(b.properties, []byte(lines.String()), 0o644)
 }
 
 // serverProperties are settings under which a whole life of a segment passes in seconds.

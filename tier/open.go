@@ -1,0 +1,212 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/coldread"
+	"github.com/tierfs/tierfs/internal/reserve"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// stateDirs are descriptors of the directories below .tierfs.
+type stateDirs struct {
+	base, partitions, intents, tombstones int
+	lock                                  int
+}
+
+// ErrLocked: another process serves the volume.
+var ErrLocked = source.ErrServed
+
+// Known reports whether the source has been mounted by tierfs before.
+func Known(root int) (bool, error) {
+	var st unix.Stat_t
+	err := unix.Fstatat(root, source.StateDir+"/"+source.VolumeFile, &st, unix.AT_SYMLINK_NOFOLLOW)
+	if errors.Is(err, unix.ENOENT) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// Open takes the volume's lock, mints its identity at the first mount, raises its
+// epoch, reads the catalog (names and records, no segment data), and finishes or
+// undoes what a crash left half done; with Options.Behind it only begins to. Nothing of it needs the store. It fails
+// with [ErrLocked] when another process serves the volume.
+func Open(ctx context.Context, opt Options) (*Volume, error) {
+	v := &Volume{
+		opt: opt, root: opt.Root, log: opt.Log,
+		files:      map[handle.Handle]*File{},
+		partitions: map[handle.Handle]*Partition{},
+		registry:   map[marker.Incarnation]source.Registration{},
+		tombstones: map[string]*Tombstone{},
+		releases:   map[string]*releasing{},
+		renewed:    map[marker.HoldID]bool{},
+		unlinked:   map[handle.Handle]nameless{},
+		retire:     make(chan struct{}, 1),
+		asking:     make(chan struct{}, 1),
+	}
+	var foresee func(func() []chunkcache.Place)
+	if opt.Cache != nil {
+		foresee = opt.Cache.Foresee
+	}
+	v.cold = coldread.New(coldread.Options{
+		Cache: opt.Cache, Rules: v.Broker, Root: opt.Root, Starts: opt.Starts,
+		Timeout: opt.FetchTimeout, ShortTimeout: opt.BusyTimeout, MaxBlocked: opt.MaxBlocked, Deny: opt.Deny, Foresee: foresee,
+	})
+	v.swaps.init()
+	v.retained.dir, v.planted.notes = -1, -1
+	if v.log == nil {
+		v.log = slog.New(slog.DiscardHandler)
+	}
+	if err := v.openState(); err != nil {
+		return nil, err
+	}
+	v.reserve = reserve.Open(reserve.Options{StateDir: v.dirs.base, Partitions: v.countPartitions, Log: v.log, Point: v.point})
+	v.ticks.begin(opt.Takeover)
+	if err := v.boot(ctx); err != nil {
+		_ = v.Close()
+		return nil, err
+	}
+	v.ticks.booted()
+	v.reserve.Begin(opt.DirtyCap)
+	v.scanner.begin()
+	return v, nil
+}
+
+func (v *Volume) boot(ctx context.Context) error {
+	if err := v.findBlock(); err != nil {
+		return err
+	}
+	if err := v.loadIdentity(); err != nil {
+		return err
+	}
+	v.group = v.newGroup()
+	v.renew.Store(v.Housekeeping().Renew)
+	if err := v.loadForm(); err != nil {
+		return err
+	}
+	if err := v.loadRegistry(); err != nil {
+		return err
+	}
+	if err := v.decideLayout(); err != nil {
+		return err
+	}
+	if err := v.loadPlanted(); err != nil {
+		return fmt.Errorf("planted partitions: %w", err)
+	}
+	if err := v.scan(ctx); err != nil {
+		return err
+	}
+	return nil
+}
+
+func (v *Volume) openState() (err error) {
+	d := &v.dirs
+	*d = stateDirs{-1, -1, -1, -1, -1}
+	defer func() {
+		if err != nil {
+			d.close()
+		}
+	}()
+	if d.base, err = durable.Mkdir(v.root, source.StateDir, 0o700); err != nil {
+		return err
+	}
+	if d.lock, err = takeLock(d.base, v.opt.Lock); err != nil {
+		return err
+	}
+	for _, sub := range []struct {
+		fd   *int
+		name string
+	}{{&d.partitions, "partitions"}, {&d.intents, "intents"}, {&d.tombstones, "tombstones"}} {
+		if *sub.fd, err = durable.Mkdir(d.base, sub.name, 0o700); err != nil {
+			return err
+		}
+	}
+	for _, fd := range []int{d.base, d.partitions, d.intents, d.tombstones} {
+		if err = durable.SweepTemp(fd); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// takeLock locks .tierfs/lock, or makes sure that inherited is that file, locked: 0 is
+// no descriptor.
+func takeLock(base, inherited int) (fd int, err error) {
+	if inherited > 0 {
+		fd, err = sameLock(base, inherited)
+	} else {
+		fd, err = unix.Openat(base, source.LockFile, unix.O_CREAT|unix.O_RDWR|unix.O_CLOEXEC|unix.O_NOFOLLOW, 0o600)
+	}
+	if err != nil {
+		return -1, fmt.Errorf("open %s/%s: %w", source.StateDir, source.LockFile, err)
+	}
+	return source.TakeLock(fd)
+}
+
+// sameLock duplicates an inherited descriptor, if it is of the volume's lock file.
+func sameLock(base, inherited int) (int, error) {
+	var own, want unix.Stat_t
+	if err := unix.Fstat(inherited, &own); err != nil {
+		return -1, fmt.Errorf("inherited descriptor %d: %w", inherited, err)
+	}
+	if err := sys.Stat(base, source.LockFile, &want); err != nil {
+		return -1, err
+	}
+	if own.Dev != want.Dev || own.Ino != want.Ino {
+		return -1, fmt.Errorf("inherited descriptor %d is of another file", inherited)
+	}
+	return unix.FcntlInt(uintptr(inherited), unix.F_DUPFD_CLOEXEC, 0)
+}
+
+func (d *stateDirs) close() {
+	for _, fd := range []int{d.base, d.partitions, d.intents, d.tombstones, d.lock} {
+		if fd >= 0 {
+			_ = unix.Close(fd)
+		}
+	}
+}
+
+// LockFD is a descriptor of .tierfs/lock, locked. It stays the volume's; whoever keeps
+// a duplicate of it keeps the lock, also when this process dies, and can hand it to a
+// successor (Options.Lock).
+func (v *Volume) LockFD() int { return v.dirs.lock }
+
+// Close gives the volume's lock back, unless somebody has a duplicate of LockFD. The
+// caller has stopped everything that uses the volume.
+func (v *Volume) Close() error {
+	v.scanner.close()
+	v.planted.close()
+	v.retained.close()
+	v.reserve.Close()
+	v.dirs.close()
+	return nil
+}
+
+// decideLayout takes the configured layout, or looks for signs of a broker.
+func (v *Volume) decideLayout() error {
+	broker, err := source.BrokerOf(v.root, v.opt.Layout, v.opt.QuietTime)
+	if broker == nil || err != nil {
+		return err
+	}
+	if v.opt.Cache != nil {
+		v.opt.Cache.SetFirstFetch(broker.FirstFetch(), broker.FirstAnswer())
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.broker = broker
+	for _, p := range v.partitions {
+		p.classify()
+		v.markDirty(p)
+	}
+	return nil
+}

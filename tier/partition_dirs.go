@@ -1,0 +1,170 @@
+package tier
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/layout"
+)
+
+// Why no segment of a partition is tiered, beside what its layout and its name say.
+const (
+	// reasonUndecided stands while a volume shows no sign of its broker.
+	reasonUndecided layout.Reason = "layout not known yet"
+	// ReasonHiddenFile stands until .tierfs-partition is put back or removed.
+	ReasonHiddenFile layout.Reason = "its .tierfs-partition cannot be read"
+	// ReasonHiddenName: version 1 would take what is remote there for gone, and drop what is kept of it.
+	ReasonHiddenName layout.Reason = "version 1 of tierfs does not see directories of such a name"
+)
+
+// Partitions lists the directories that hold segments, by path. Before the catalog is complete some are missing: see [Volume.Complete].
+func (v *Volume) Partitions() []*Partition {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	out := make([]*Partition, 0, len(v.partitions))
+	for _, p := range v.partitions {
+		if !p.hidden {
+			out = append(out, p)
+		}
+	}
+	slices.SortFunc(out, func(a, b *Partition) int { return cmp.Compare(a.path, b.path) })
+	return out
+}
+
+// PartitionOf returns the partition whose directory has the path.
+func (v *Volume) PartitionOf(path string) (*Partition, bool) {
+	if err := v.scanner.needBelow(Dir{FD: v.root}, path); err != nil {
+		return nil, false
+	}
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	for _, p := range v.partitions {
+		if p.path == path && !p.hidden {
+			return p, true
+		}
+	}
+	return nil, false
+}
+
+// partitionAt returns the partition of a directory that is known to have one, and of
+// which all is known. The caller holds no lock.
+func (v *Volume) partitionAt(dir handle.Handle) *Partition {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	if p := v.partitions[dir]; p != nil && !p.unread {
+		return p
+	}
+	return nil
+}
+
+// partition returns the partition of a directory, made when it is new. If its hidden
+// file cannot be read, it is one that is not tiered; each call reads the file again.
+// The caller holds no lock.
+func (v *Volume) partition(d Dir, path string) *Partition {
+	if p := v.partitionAt(d.Handle); p != nil {
+		return p
+	}
+	state, err := source.ReadPartition(d.FD)
+	v.mu.Lock()
+	p := v.partitions[d.Handle]
+	isNew := p == nil
+	var never layout.Reason
+	switch {
+	case isNew:
+		p = &Partition{v: v, dir: d.Handle, path: path, state: state, unread: err != nil, hidden: v.scanner.hides(d.Handle)}
+		v.partitions[d.Handle] = p
+		p.classify()
+		if !v.ticks.starts && !p.hidden && p.topicLeft() {
+			never = ReasonLeft
+		}
+	case p.unread && err == nil:
+		never = p.state.Never
+		p.state, p.unread = state, false
+		p.classify()
+		v.resumeTombstones()
+		v.markDirty(p)
+	}
+	v.mu.Unlock()
+	if isNew && err != nil {
+		v.log.Error("a partition is not tiered until its hidden file is put back from a backup, or removed",
+			"partition", path, "err", err)
+	}
+	if never != "" { // found while it could not be kept, or true of the whole topic
+		if err := p.disqualify(never); err != nil {
+			v.log.Error("cannot keep that a partition is never tiered", "partition", path, "reason", never, "err", err)
+		}
+	}
+	return p
+}
+
+// classify decides anew whether the partition is tiered. The caller holds v.mu.
+func (p *Partition) classify() {
+	if p.v.broker == nil {
+		p.reason = reasonUndecided
+		return
+	}
+	p.name, p.reason = p.v.broker.Classify(p.path)
+	switch {
+	case p.reason != "":
+	case source.HiddenPath(p.path):
+		p.reason = ReasonHiddenName
+	case p.state.Never != "":
+		p.reason = p.state.Never
+	case p.unread:
+		p.reason = ReasonHiddenFile
+	}
+}
+
+// disqualify keeps durably that the partition is never tiered.
+func (p *Partition) disqualify(why layout.Reason) error {
+	return p.saveState("partition:never", func(s *source.PartitionState) { s.Never = cmp.Or(s.Never, why) })
+}
+
+func (p *Partition) saveState(step string, change func(*source.PartitionState)) error {
+	p.saving.Lock()
+	defer p.saving.Unlock()
+	p.v.mu.Lock()
+	before := p.state
+	change(&p.state) // what is known counts, written or not
+	state, unread := p.state, p.unread
+	p.classify()
+	p.v.markDirty(p)
+	p.v.mu.Unlock()
+	if state == before || unread { // what is there must not be lost
+		return nil
+	}
+	fd, err := p.dir.Open(p.v.root, unix.O_DIRECTORY|unix.O_RDONLY|unix.O_CLOEXEC)
+	if err == nil {
+		defer unix.Close(fd)
+		err = p.v.step(step, func() error { return source.WriteJSON(fd, source.PartitionFile, state) })
+	}
+	if err != nil {
+		p.v.mu.Lock()
+		p.state.Incarnation = before.Incarnation // not minted
+		p.v.mu.Unlock()
+	}
+	return err
+}
+
+// moved renames the catalog's paths after a directory was renamed.
+func (v *Volume) moved(oldPath, newPath string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, p := range v.partitions {
+		rest, ok := strings.CutPrefix(p.path, oldPath)
+		if !ok || rest != "" && rest[0] != '/' {
+			continue
+		}
+		p.path = newPath + rest
+		p.classify()
+		v.markDirty(p)
+		if len(p.holes) > 0 {
+			v.resumeTombstones() // in a directory on its way out there is none
+		}
+	}
+}

@@ -1,0 +1,81 @@
+package upload
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"path"
+	"testing"
+	"testing/synctest"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/segment/segmenttest"
+)
+
+// While a rehydration waits for the store, the broker appends, rolls, and reads every segment, also those that are on their way back.
+func TestBringBackBesideBroker(t *testing.T) {
+	for _, off := range []bool{false, true} {
+		bubble(t, func(w *world) {
+			dir, err := unix.Open(w.t.TempDir(), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+			w.do(err)
+			defer unix.Close(dir)
+			cache, err := chunkcache.New(chunkcache.Options{Dir: dir, Store: w.store, ChunkSize: 1 << 20, Size: 8 << 20, SizePercent: 100, Memory: 1 << 20})
+			w.do(err)
+			defer cache.Close()
+			w.tier.Cache = cache
+			w.evicted("a-0")
+
+			waiting, answer := context.WithCancel(w.t.Context())
+			defer answer()
+			w.store.SetHook(func(_ context.Context, op, key string) error {
+				if op == "get" && path.Ext(key) == source.LogSuffix {
+					<-waiting.Done()
+				}
+				return nil
+			})
+			ended := make(chan error, 1)
+			go func() {
+				_, err := w.b.BringBack(w.t.Context(), BringBackOptions{Topics: only("a"), Off: off})
+				ended <- err
+			}()
+			synctest.Wait()
+			w.store.SetHook(nil) // later requests are answered
+			w.seal("a-0", 3*perSegment)
+			w.readSealed("a-0", 4)
+			if len(ended) > 0 {
+				w.t.Fatalf("the rehydration has not waited: %v", <-ended)
+			}
+			answer()
+			w.do(<-ended)
+			if remote := w.readSealed("a-0", 4); remote > 0 {
+				w.t.Errorf("off %v: %d segments are still remote", off, remote)
+			}
+		})
+	}
+}
+
+// readSealed compares the first segments of a partition with what was written, and returns how many of them came from the store.
+func (w *world) readSealed(partition string, segments uint64) (remote int) {
+	w.t.Helper()
+	for i := range segments {
+		want, _, _ := segmenttest.Kafka(i*perSegment, 2, perSegment/2, 1000)
+		e, err := w.v.Lookup(w.dir(partition), source.SegmentName(i*perSegment))
+		w.do(err)
+		got, src := make([]byte, len(want)), e.File.Source()
+		if src.Local() {
+			got, err = os.ReadFile(path.Join(w.path, logName(partition, i*perSegment)))
+		} else {
+			remote++
+			_, err = src.ReadAt(w.t.Context(), got, 0)
+		}
+		src.Release()
+		e.File.Release()
+		if !bytes.Equal(got, want) {
+			w.t.Errorf("segment %d has other bytes: %v", i, err)
+		}
+	}
+	return remote
+}

@@ -1,0 +1,118 @@
+package upload
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"golang.org/x/time/rate"
+)
+
+// Tuning are the options that may change while the background runs. They have the same meaning as in [Options] and [Retention].
+type Tuning struct {
+	Concurrency       int
+	Bandwidth         int64
+	DiskHigh, DiskLow int
+}
+
+// Tune replaces these options. Uploads that run go on, at the new pace.
+func (b *Background) Tune(t Tuning) {
+	o := *b.options()
+	o.Concurrency, o.Bandwidth = cmp.Or(max(t.Concurrency, 0), o.Concurrency), cmp.Or(max(t.Bandwidth, 0), Unlimited)
+	o.Retention.DiskHigh, o.Retention.DiskLow = t.DiskHigh, t.DiskLow
+	b.tuned.Store(&o)
+	setRate(b.uploader.limiter, o.Bandwidth)
+	b.wakeAll()
+}
+
+// options returns the options as they are now.
+func (b *Background) options() *Options {
+	if o := b.tuned.Load(); o != nil {
+		return o
+	}
+	return &b.opt
+}
+
+// Pieces in which bytes are let through, so that a slow rate flows evenly and a
+// fast one costs few waits.
+const (
+	minPiece = 16 << 10
+	maxPiece = 1 << 20
+)
+
+// newLimiter returns a limiter that all readers share. bytesPerSecond may be Unlimited.
+func newLimiter(bytesPerSecond int64) *rate.Limiter {
+	l := rate.NewLimiter(0, 0)
+	setRate(l, bytesPerSecond)
+	return l
+}
+
+// setRate changes the rate of a limiter, also for those who use it already.
+func setRate(l *rate.Limiter, bytesPerSecond int64) {
+	limit := rate.Limit(bytesPerSecond)
+	if bytesPerSecond == Unlimited {
+		limit = rate.Inf
+	}
+	l.SetBurst(int(min(max(bytesPerSecond/8, minPiece), maxPiece)))
+	l.SetLimit(limit)
+}
+
+// throttled reads r no faster than its limiter lets it.
+type throttled struct {
+	ctx context.Context
+	l   *rate.Limiter
+	r   io.ReaderAt
+}
+
+func throttle(ctx context.Context, l *rate.Limiter, r io.ReaderAt) io.ReaderAt {
+	return &throttled{ctx, l, r}
+}
+
+// ReadAt implements io.ReaderAt.
+func (t *throttled) ReadAt(p []byte, off int64) (int, error) {
+	done := 0
+	for done < len(p) {
+		piece := p[done:min(len(p), done+t.l.Burst())]
+		if err := t.l.WaitN(t.ctx, len(piece)); err != nil {
+			if len(piece) > t.l.Burst() { // the rate was lowered just now
+				continue
+			}
+			if t.ctx.Err() == nil { // the limiter sees that the wait would end too late
+				err = fmt.Errorf("%w: upload bandwidth: %v", context.DeadlineExceeded, err)
+			}
+			return done, err
+		}
+		n, err := t.r.ReadAt(piece, off+int64(done))
+		done += n
+		if err != nil {
+			return done, err
+		}
+	}
+	return done, nil
+}
+
+// FloorRate returns the rate in bytes per second below which one upload counts as hanging.
+// It is 1 MiB/s, or less if the bandwidth of all uploads does not allow each that much.
+func FloorRate(bandwidth int64, concurrency int) int64 {
+	const floor = 1 << 20
+	if bandwidth <= 0 || bandwidth == Unlimited {
+		return floor
+	}
+	return max(1, min(floor, bandwidth/int64(2*max(concurrency, 1))))
+}
+
+// deadline returns how long the upload of so many bytes may take. Each request has a
+// deadline of its own besides, set by a decorator of the store.
+func (o *Options) deadline(bytes int64, readBack bool) time.Duration {
+	d := o.SegmentTimeout + transfer(bytes, FloorRate(o.Bandwidth, o.Concurrency))
+	if readBack {
+		d += transfer(bytes, FloorRate(Unlimited, 1))
+	}
+	return d
+}
+
+func transfer(bytes, rate int64) time.Duration {
+	return time.Duration(float64(bytes) / float64(rate) * float64(time.Second))
+}
