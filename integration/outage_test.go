@@ -125,7 +125,7 @@ func (o *outage) away(prefix string, faults ...fault) {
 		gets := o.gets()
 		waiting[topic(fault)] = o.Go("consume", "topic="+topic(fault), "stall=300000")
 		o.more(each)
-		o.unmoved(base)
+		o.unmoved(base, fault)
 		if o.gets() == gets {
 			o.t.Errorf("%v: nobody asked the store for evicted data", fault.mode)
 		}
@@ -137,6 +137,11 @@ func (o *outage) away(prefix string, faults ...fault) {
 	if len(faults) == 1 && faults[0].mode == proxy.Hang {
 		o.more(60) // the first one has failed when it had got no answer in two tries, of 30 s each
 	}
+	for before := base; !maps.Equal(o.held("hot"), before); { // an upload was settled, see unmoved: the minute begins again
+		before = o.held("hot")
+		o.more(int(stallAfter/time.Second) + 15)
+		o.unmoved(base, faults[len(faults)-1])
+	}
 	o.stalled(base)
 	sealed := o.sealedOf("hot")
 	o.set(proxy.Pass)
@@ -144,11 +149,18 @@ func (o *outage) away(prefix string, faults ...fault) {
 	o.said(o.Daemon.Log().Text()[from:], slices.ContainsFunc(faults, func(f fault) bool { return !f.reads }))
 }
 
-// unmoved insists that local data are read, that the broker is well, and that no segment counts as uploaded.
-func (o *outage) unmoved(base map[string]int) {
+// unmoved insists that local data are read, that the broker is well, and that no further segment counts as uploaded. The exception is a PUT that
+// has arrived and lost its answer: a HEAD settles it where short answers get through.
+func (o *outage) unmoved(base map[string]int, f fault) {
 	o.t.Helper()
-	if now := o.held("hot"); !maps.Equal(now, base) {
-		o.t.Errorf("in the store were %v segments, and are %v", base, now)
+	now := o.held("hot")
+	for dir := range o.sealedOf("hot") {
+		stored, err := o.store.Objects("/"+dir, ".log")
+		o.must(err)
+		settled := f.mode == proxy.Cut && now[dir] == base[dir]+1 && now[dir] == len(stored)
+		if now[dir] != base[dir] && !settled {
+			o.t.Errorf("%v: %s had %d segments on record, and has %d; the store has %d", f.mode, dir, base[dir], now[dir], len(stored))
+		}
 	}
 	o.do("consume", "topic=hot") // compared with what was acknowledged before it began
 	o.online()
@@ -168,9 +180,11 @@ func (o *outage) waits(c *kafka.Call) {
 func (o *outage) stalled(base map[string]int) {
 	o.t.Helper()
 	s := o.status()
-	if !s.UploadStalled || s.Store.Reachable || s.UploadLag == 0 || o.metric("tierfs_upload_stalled") != 1 {
+	if !s.UploadStalled || s.UploadLag == 0 || o.metric("tierfs_upload_stalled") != 1 {
 		o.t.Errorf("uploads are not stalled: %+v", s)
 	}
+	// Reachable tells of the last request only, and a short one gets through where bodies are cut.
+	o.eventually("the store is said to be unreachable", time.Minute, func() (bool, error) { return !o.status().Store.Reachable, nil })
 	for dir, n := range o.sealedOf("hot") {
 		if n < base[dir]+8 {
 			o.t.Errorf("%s has %d sealed segments after the outage, %d before it", dir, n, base[dir])
