@@ -4,9 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 // localTopics stay out of the store, so that nothing is uploaded while they are read.
@@ -18,26 +22,38 @@ func consumerRows(ctx context.Context, b bench) ([]row, error) {
 	if err != nil {
 		return nil, err
 	}
-	return b.withConsumers(ctx, rig.FS(bucket), func(cold, local side) ([]row, error) {
-		return compareAll(ctx, b.rounds, "Kafka consumer from offset 0, `fs` store", "MiB/s", cold, local)
+	return b.withConsumers(ctx, rig.FS(bucket), func(c consumers) ([]row, error) {
+		return compareAll(ctx, b.rounds, "Kafka consumer from offset 0, `fs` store", "MiB/s", c.of("cold", nil), c.of("local", nil))
 	})
 }
 
-// coldConsumerRows reads them from a store with several latencies.
+// coldConsumerRows reads them from a store with several latencies. A consumer of local data beside raw GETs shows what the store's server and the
+// link alone take of the same processors.
 func coldConsumerRows(ctx context.Context, b bench) (_ []row, err error) {
 	server, link, stop, err := b.behindLink(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = joined(err, stop()) }()
-	return b.withConsumers(ctx, server.at(link.Endpoint), func(cold, local side) (rows []row, err error) {
+	store := server.at(link.Endpoint)
+	raw, err := rawS3(ctx, link.Endpoint, server.bucket)
+	if err != nil {
+		return nil, err
+	}
+	return b.withConsumers(ctx, store, func(c consumers) (rows []row, err error) {
+		objects, err := store.Objects("/cold-0/", ".log")
+		if err != nil {
+			return nil, err
+		}
+		cold, crowded := c.of("cold", nil), c.of("local", func(ctx context.Context) error { return discardAll(ctx, raw, objects) })
+		cold.goal, crowded.name = "0.8 (aim 0.95)", "local beside raw GETs of as much"
 		for _, latency := range latencies {
 			link.Latency(latency)
-			r, err := compare(ctx, b.rounds, fmt.Sprintf("Kafka consumer from offset 0, store at %v", latency), "MiB/s", "0.8 (aim 0.95)", cold, local)
+			more, err := compareAll(ctx, b.rounds, fmt.Sprintf("Kafka consumer from offset 0, store at %v", latency), "MiB/s", cold, crowded, c.of("local", nil))
 			if err != nil {
 				return rows, err
 			}
-			rows = append(rows, r)
+			rows = append(rows, more...)
 		}
 		return rows, nil
 	})
@@ -45,7 +61,7 @@ func coldConsumerRows(ctx context.Context, b bench) (_ []row, err error) {
 
 // withConsumers returns the rows that are measured with a warm client that reads a topic from its beginning: an evicted one of which the
 // chunk cache has nothing, or a local one. Neither has a page in the mount's page cache.
-func (b bench) withConsumers(ctx context.Context, store rig.Store, rows func(cold, local side) ([]row, error)) (_ []row, err error) {
+func (b bench) withConsumers(ctx context.Context, store rig.Store, rows func(consumers) ([]row, error)) (_ []row, err error) {
 	r, err := brokerRig(ctx, b.install, filepath.Join(b.root, "consumer-"+store.Name), b.binary, store, "", localTopics+fullCache)
 	if err != nil {
 		return nil, err
@@ -55,22 +71,54 @@ func (b bench) withConsumers(ctx context.Context, store rig.Store, rows func(col
 	if err := errors.Join(produced(ctx, r, "local", records), produced(ctx, r, "cold", records), evict(ctx, r, "cold")); err != nil {
 		return nil, err
 	}
-	consume := func(topic string) side {
-		return side{name: topic, run: func(ctx context.Context) (float64, error) {
-			if err := makeCold(ctx, r); err != nil {
-				return 0, err
-			}
-			reply, err := r.Do(ctx, "consume", "topic="+topic, "compare=no")
-			if err == nil && reply.Int("records") != int64(records) {
-				err = fmt.Errorf("consumed %v", reply)
-			}
-			return rate(reply), err
-		}}
-	}
-	if _, err := measure(ctx, warmUps, "warm a consumer up", []side{consume("local")}); err != nil {
+	c := consumers{r, records}
+	if _, err := measure(ctx, warmUps, "warm a consumer up", []side{c.of("local", nil)}); err != nil {
 		return nil, err
 	}
-	return rows(consume("cold"), consume("local"))
+	return rows(c)
+}
+
+// consumers read the topics "cold" and "local" of a broker, which have so many records each.
+type consumers struct {
+	r       *rig.Rig
+	records int
+}
+
+// of reads a topic. beside, if it is not nil, runs at the same time.
+func (c consumers) of(topic string, beside func(context.Context) error) side {
+	return side{name: topic, run: func(ctx context.Context) (float64, error) {
+		if err := makeCold(ctx, c.r); err != nil {
+			return 0, err
+		}
+		var other errgroup.Group
+		if beside != nil {
+			other.Go(func() error { return beside(ctx) })
+		}
+		reply, err := c.r.Do(ctx, "consume", "topic="+topic, "compare=no")
+		if err == nil && reply.Int("records") != int64(c.records) {
+			err = fmt.Errorf("consumed %v", reply)
+		}
+		return rate(reply), joined(err, other.Wait())
+	}}
+}
+
+// discardAll fetches objects, whose sizes it gets by key, by a GET for each chunk, and does nothing with their bytes.
+func discardAll(ctx context.Context, store objstore.Store, objects map[string]int64) error {
+	var gets errgroup.Group
+	gets.SetLimit(scanWorkers)
+	for key, size := range objects {
+		for off := int64(0); off < size; off += coldChunk {
+			gets.Go(func() error {
+				r, err := store.GetRange(ctx, key, off, min(coldChunk, size-off))
+				if err != nil {
+					return err
+				}
+				_, err = io.CopyBuffer(struct{ io.Writer }{io.Discard}, r, make([]byte, 128<<10))
+				return joined(err, r.Close())
+			})
+		}
+	}
+	return gets.Wait()
 }
 
 // produced makes a topic of so many records of 1 KiB.

@@ -57,7 +57,7 @@ var groups = []struct {
 	{"cold", coldRows}, {"cold-fio", coldFioRows}, {"cold-cost", coldCostRows}, {"cold-cached", cachedRows}, {"cold-mounts", rivalRows},
 	{"cold-seek", coldSeekRows}, {"cold-consumer", coldConsumerRows}, {"cold-backfill", backfillRows},
 	{"hot", hotRows}, {"takeover", takeoverRows}, {"memory", memoryRows}, {"many", manyRows}, {"pass", passRows}, {"start", startRows}, {"broker-start", brokerStartRows},
-	{"rehydrate", rehydrateRows}, {"restore", restoreRows}, {"sweep", sweepRows}, {"replica", replicaRows}, {"iggy", iggyRows},
+	{"evict-all", evictAllRows}, {"rehydrate", rehydrateRows}, {"restore", restoreRows}, {"sweep", sweepRows}, {"replica", replicaRows}, {"iggy", iggyRows},
 	{asked, scaleRows},
 }
 

@@ -94,7 +94,11 @@ func uploadCostRows(ctx context.Context, b bench) (rows []row, err error) {
 	if err := mount(); err != nil {
 		return nil, err
 	}
-	if _, err := watchUploads(ctx, v.d, bigs); err != nil {
+	err = until(ctx, time.Second, func() (bool, error) { // not more often: a scrape takes the daemon's processor time, too
+		done, err := v.d.Metric(ctx, "tierfs_uploads_total", "result", "ok")
+		return int(done) >= bigs, err
+	})
+	if err != nil {
 		return nil, err
 	}
 	peak, err := memoryOf(v.d, daemon.Serves, "VmHWM")
@@ -103,7 +107,7 @@ func uploadCostRows(ctx context.Context, b bench) (rows []row, err error) {
 	gib := float64(bigs*b.scaled(bigPieces)) / bigPieces
 	return []row{
 		{what: what + "peak RSS above idle", unit: "MiB", goal: "at most 64 MiB (aim 16)", lefts: []float64{peak - idle}},
-		{what: what + "processor time per GiB", unit: "ms", lefts: []float64{cpu * 1000 / gib}},
+		{what: what + "processor time per GiB", unit: "ms", goal: "at most 550 ms", lefts: []float64{cpu * 1000 / gib}},
 	}, joined(err, cpuErr)
 }
 

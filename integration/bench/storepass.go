@@ -12,23 +12,25 @@ var (
 	sweepLine   = regexp.MustCompile(`(\d+) objects, (\d+) requests, (\d+) ms, (\d+) KiB of memory`)
 )
 
-// restoreRows restores 100,000 segments of 100 partitions from a store in memory that answers after 10 ms and has no manifests.
-func restoreRows(ctx context.Context, b bench) ([]row, error) {
+// restoreRows restores 100,000 segments of 100 partitions from a store in memory that answers after 10 ms, with manifests and without.
+func restoreRows(ctx context.Context, b bench) (rows []row, err error) {
 	segments := b.scaled(100_000)
-	out, err := goTest(ctx, []string{fmt.Sprint("TIERFS_SEGMENTS=", segments)}, "-run", "^$", "-bench", "^BenchmarkRestore$", "-benchtime", "1x",
-		"github.com/tierfs/tierfs/internal/restore")
-	if err != nil {
-		return nil, err
+	for _, with := range []string{"with", "without"} {
+		out, err := goTest(ctx, []string{fmt.Sprint("TIERFS_SEGMENTS=", segments)}, "-run", "^$", "-bench", "^BenchmarkRestore$/^"+with+"_manifests$", "-benchtime", "1x",
+			"github.com/tierfs/tierfs/internal/restore")
+		if err != nil {
+			return nil, err
+		}
+		found, err := figures(restoreLine, out)
+		if err != nil {
+			return nil, err
+		}
+		what := fmt.Sprintf("restore of %d segments %s manifests, store at 10 ms: ", segments, with)
+		rows = append(rows,
+			row{what: what + "time", unit: "s", lefts: []float64{found[0] / 1e9}},
+			row{what: what + "requests", unit: "requests", lefts: []float64{found[1]}})
 	}
-	found, err := figures(restoreLine, out)
-	if err != nil {
-		return nil, err
-	}
-	what := fmt.Sprintf("restore of %d segments, store at 10 ms: ", segments)
-	return []row{
-		{what: what + "time", unit: "s", lefts: []float64{found[0] / 1e9}},
-		{what: what + "requests", unit: "requests", lefts: []float64{found[1]}},
-	}, nil
+	return rows, nil
 }
 
 // sweepRows compares the records of 1,000,000 segments with a store in memory: it looks for objects that nothing names, and for missing ones.

@@ -68,6 +68,7 @@ func (o *Output) Await(ctx context.Context, p *Process, from int, text string) e
 	for {
 		o.mu.Lock()
 		found := bytes.Contains(o.text.Bytes()[from:], []byte(text))
+		from = max(from, o.text.Len()-len(text)) // what was searched is not searched again at each line
 		changed := o.changed
 		o.mu.Unlock()
 		if found {

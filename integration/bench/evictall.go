@@ -1,0 +1,68 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/integration/daemon"
+	"github.com/tierfs/tierfs/integration/rig"
+)
+
+// evictAllRows shows how time and memory of `tierfs evict --all` grow with the number of local segments.
+func evictAllRows(ctx context.Context, b bench) (rows []row, err error) {
+	for _, segments := range []int{b.scaled(4_000), b.scaled(40_000)} {
+		took, peak, err := evictAll(ctx, b, segments)
+		if err != nil {
+			return nil, err
+		}
+		what := fmt.Sprintf("evict --all over %d local segments of 16 KiB: ", segments)
+		rows = append(rows,
+			row{what: what + "time for each", unit: "ms", lefts: []float64{1000 * took.Seconds() / float64(segments)}},
+			row{what: what + "most memory of the daemon", unit: "MiB", lefts: []float64{peak}})
+	}
+	return rows, nil
+}
+
+// evictAll uploads and evicts so many segments of four partitions. peak is in MiB.
+func evictAll(ctx context.Context, b bench, segments int) (took time.Duration, peak float64, err error) {
+	const partitions = 4
+	v, err := newVolume(filepath.Join(b.root, "evict-all"))
+	if err != nil {
+		return 0, 0, err
+	}
+	bucket, err := b.bucket()
+	if err != nil {
+		return 0, 0, err
+	}
+	defer func() { err = errors.Join(err, v.unmount(), os.RemoveAll(v.source), os.RemoveAll(bucket)) }()
+	for n := range partitions {
+		if _, err := v.fill(fmt.Sprint("big-", n), segments/partitions, 1, 1); err != nil {
+			return 0, 0, err
+		}
+	}
+	unix.Sync()
+	began := time.Now() // uploads begin with the mount
+	if err := v.mount(ctx, b, rig.FS(bucket), "", ""); err != nil {
+		return 0, 0, err
+	}
+	said, err := v.d.Do(ctx, "evict", "--all", v.source)
+	if err != nil {
+		return 0, 0, err
+	}
+	took = time.Since(began)
+	evicted, err := v.d.Metric(ctx, "tierfs_evictions_total")
+	if err != nil {
+		return 0, 0, err
+	}
+	if int(evicted) != segments {
+		return 0, 0, fmt.Errorf("%v of %d segments were evicted:\n%s", evicted, segments, said)
+	}
+	peak, err = memoryOf(v.d, daemon.Serves, "VmHWM")
+	return took, peak, err
+}
