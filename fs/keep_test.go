@@ -1,11 +1,16 @@
 package fs
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
+	"sync/atomic"
 	"testing"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 )
 
@@ -59,5 +64,41 @@ func TestNotKept(t *testing.T) {
 	wantErrno(t, "rmdir", unix.Rmdir(m.path("dir")), unix.ENOTEMPTY)
 	if after := len(openFDs(t)); after != before {
 		t.Errorf("%d descriptors, %d before", after, before)
+	}
+}
+
+// An open succeeds while its name is replaced again and again and the mount is taken over. A replaced inode that nobody had open ends with its
+// daemon, so the next one answers ESTALE, and the kernel looks the name up again. It does that once for a call, so no call here meets two takeovers.
+func TestOpenOfReplacedAtTakeOver(t *testing.T) {
+	m := mountTest(t, kept)
+	path, target := m.path("file"), filepath.Join(t.TempDir(), "target")
+	check(t, errors.Join(os.WriteFile(path, []byte("data"), 0o644), os.WriteFile(target, []byte("data"), 0o644)))
+	ctx, stop := context.WithCancel(t.Context())
+	var replacing errgroup.Group
+	replacing.Go(func() (err error) {
+		for next := path + ".next"; ctx.Err() == nil && err == nil; {
+			err = errors.Join(os.Symlink(target, next), os.Rename(next, path), os.WriteFile(next, []byte("data"), 0o644), os.Rename(next, path))
+		}
+		return err
+	})
+	defer func() {
+		stop()
+		check(t, replacing.Wait())
+	}()
+	for round := 0; round < 200 && !t.Failed(); round++ {
+		var over atomic.Bool
+		var reading sync.WaitGroup
+		for range 8 {
+			reading.Go(func() {
+				for !over.Load() && !t.Failed() {
+					if got, err := os.ReadFile(path); string(got) != "data" || err != nil {
+						t.Errorf("got %q, %v", got, err)
+					}
+				}
+			})
+		}
+		m.takeOver()
+		over.Store(true)
+		reading.Wait()
 	}
 }

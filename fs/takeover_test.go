@@ -274,9 +274,10 @@ func TestModelTakeOverWithEvictions(t *testing.T) {
 	}
 }
 
-// The POSIX tests pass while the mount is taken over every few milliseconds.
+// The POSIX tests pass while the mount is taken over every few milliseconds. One of them needs takeovers that never meet the same call twice:
+// TestOpenOfReplacedAtTakeOver has its race.
 func TestPosixTakeOver(t *testing.T) {
-	for _, name := range posixTests() {
+	for _, name := range slices.DeleteFunc(posixTests(), func(name string) bool { return name == "OpenSymlinkRace" }) {
 		t.Run(name, func(t *testing.T) {
 			m := mountTest(t, kept)
 			stop := m.restless(3*time.Millisecond, new(sync.Mutex))
