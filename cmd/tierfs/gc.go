@@ -120,7 +120,7 @@ func (p *program) gc(ctx context.Context, c *config.Config, s objstore.Store, lo
 	if err != nil {
 		return err
 	}
-	shared, err := p.findShared(ctx, c, s, what.volume)
+	shared, err := p.findShared(ctx, c, s, left)
 	if err != nil {
 		return err
 	}
@@ -143,16 +143,28 @@ func (p *program) gc(ctx context.Context, c *config.Config, s objstore.Store, lo
 			return err
 		}
 	}
-	if err := p.releaseShared(ctx, c, shared, left); err != nil {
-		return fmt.Errorf("volume %s is not deleted: %w; run the command again to go on", what.volume, err)
+	return p.removeGone(ctx, left, shared)
+}
+
+// removeGone deletes a volume's part of what is shared, and then its own objects. A volume that comes back meanwhile gets its holds back.
+func (p *program) removeGone(ctx context.Context, left *sweep.Remains, shared goneShare) error {
+	err := p.releaseShared(ctx, shared)
+	if err == nil {
+		bar := p.progress("deleting", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
+		err = errors.Join(left.Remove(ctx, func(n int64) { showProgress(bar, n, left.Objects) }), bar.Exit())
 	}
-	bar = p.progress("deleting", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
-	err = left.Remove(ctx, func(n int64) { showProgress(bar, n, left.Objects) })
-	if err = errors.Join(err, bar.Exit()); err != nil {
-		return fmt.Errorf("volume %s is not deleted whole: %w; run the command again to go on", what.volume, err)
+	if err == nil {
+		fmt.Fprintf(p.stdout, "volume %s is deleted: %s objects, %s\n", left.Volume, humanize.Comma(left.Objects), size(left.Bytes))
+		return nil
 	}
-	fmt.Fprintf(p.stdout, "volume %s is deleted: %s objects, %s\n", what.volume, humanize.Comma(left.Objects), size(left.Bytes))
-	return nil
+	next := "run the command again to go on"
+	if errors.Is(err, sweep.ErrLives) {
+		next = "`tierfs check` on its mount names what is deleted already"
+		if failed := shared.holdAgain(ctx); failed != nil {
+			next = fmt.Sprintf("it does not hold all its shared objects any more (%v): run `tierfs rehydrate` on its mount at once", failed)
+		}
+	}
+	return fmt.Errorf("volume %s is not deleted whole: %w; %s", left.Volume, err, next)
 }
 
 // confirmGone makes sure that an operator knows what the store cannot know.

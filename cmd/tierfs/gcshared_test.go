@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"io"
 	"path"
 	"slices"
 	"strings"
@@ -30,15 +29,21 @@ func (o onLine) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// A volume keeps all its objects and holds if it is mounted again while `tierfs gc` waits for its name, or for others that may want its shared objects.
+// A volume keeps all its objects and holds if it is mounted again while `tierfs gc` waits for its name, or for others that may want its shared objects,
+// or when it has released those that another volume holds, too.
 func TestGCOfVolumeThatReturns(t *testing.T) {
-	for _, when := range []string{"type the volume's name", "needed by no other volume"} {
+	const released = "all others are needed by other volumes"
+	for _, when := range []string{"type the volume's name", "needed by no other volume", released} {
 		t.Run(when, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := sim.New(sim.Options{})
 				b := replicatest.New(t, s, "kafka-1", 1)
 				b.Upload()
 				b.Close()
+				if when == released {
+					other := replicatest.New(t, s, "kafka-2", 2)
+					other.Upload()
+				}
 				for _, key := range s.Keys() {
 					s.Touch(key, time.Now().Add(-time.Hour))
 				}
@@ -48,7 +53,8 @@ func TestGCOfVolumeThatReturns(t *testing.T) {
 					})
 				}
 				before := segments()
-				p := program{stdout: io.Discard, stderr: onLine{when, sync.OnceFunc(func() { b.Open() })}}
+				out := onLine{when, sync.OnceFunc(func() { b.Open() })}
+				p := program{stdout: out, stderr: out}
 				var c config.Config
 				c.Store.Prefix = replicatest.Prefix
 				err := p.gc(t.Context(), &c, s, "the store", gcRequest{volume: "kafka-1", yes: true, in: strings.NewReader("kafka-1\n")})

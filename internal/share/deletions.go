@@ -55,12 +55,17 @@ func (d *Deletions) Left() int {
 
 // Go takes the next steps of all releases whose time has come. It returns how many uploads it has deleted, and when the next time comes; zero: nothing is left. What failed can be
 // tried again at once, and err has the first failure.
+//
+// After a failure no further release begins. Those under way are not cancelled: the store could carry out a cancelled DELETE of a ref after [Deletions.Undo].
 func (d *Deletions) Go(ctx context.Context) (deleted int, next time.Time, err error) {
-	steps, asking := errgroup.WithContext(ctx)
+	steps, untilFailure := errgroup.WithContext(ctx)
 	steps.SetLimit(deleters)
 	for key, p := range d.take() {
 		steps.Go(func() error {
-			again, err := d.Group.Release(asking, &p.r)
+			again, err := time.Time{}, untilFailure.Err()
+			if err == nil {
+				again, err = d.Group.Release(ctx, &p.r)
+			}
 			d.mu.Lock()
 			defer d.mu.Unlock()
 			p.again, p.taken = again, false

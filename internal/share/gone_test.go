@@ -1,10 +1,13 @@
 package share
 
 import (
+	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
@@ -51,4 +54,28 @@ func TestFindOrphans(t *testing.T) {
 	if err != nil || len(found) != 1 || found[0].Upload != folder.Upload(1) || found[0].Hold != 0 {
 		t.Errorf("%+v, %v", found, err)
 	}
+}
+
+// A release that fails cancels no request of another one: the store could carry that out later, after an Undo.
+func TestFailureCancelsNoRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := sim.New(sim.Options{})
+		gone := &Deletions{Group: &Group{Store: s}}
+		gone.Add(Release{Upload: folder.Upload(1), Hold: 7})
+		gone.Add(Release{Upload: folder.Upload(2), Hold: 7})
+		s.SetHook(func(ctx context.Context, _, key string) error {
+			time.Sleep(time.Second)
+			if key == folder.Upload(1).Ref(7) {
+				return objstore.ErrAuth
+			}
+			time.Sleep(time.Second)
+			if ctx.Err() != nil {
+				t.Errorf("a request for %s was cancelled", key)
+			}
+			return nil
+		})
+		if _, _, err := gone.Go(t.Context()); !errors.Is(err, objstore.ErrAuth) || gone.Left() != 1 {
+			t.Errorf("%v, and %d are left", err, gone.Left())
+		}
+	})
 }
