@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -20,7 +21,10 @@ const withdrawBatch = 300
 
 // Withdraw removes what the store has of the volume, and what .tierfs has of that, if tiering was ended for all topics and
 // every segment is local: without waiting for the grace. Otherwise it changes nothing and returns false. Nobody serves the
-// volume any more, and nothing but Close follows. Whatever is left after an error the next mount goes on with.
+// volume any more, and nothing but Close follows. Whatever is left after false and an error the next mount goes on with.
+//
+// True and an error mean that the source has withdrawn, but the store has objects under the volume's name that the source does not know. They stay
+// for `tierfs gc`.
 func (v *Volume) Withdraw(ctx context.Context) (bool, error) {
 	if v.opt.Store == nil || v.anyTiered() || v.Complete(ctx) != nil || !v.allLeft() {
 		return false, nil
@@ -43,10 +47,20 @@ func (v *Volume) Withdraw(ctx context.Context) (bool, error) {
 			return false, fmt.Errorf("the objects of %d segments stay in the store: %w", len(v.Tombstones()), err)
 		}
 	}
-	if err := v.disclaim(ctx); err != nil {
+	keys, unknown, err := v.lastKeys(ctx)
+	if err != nil {
 		return false, err
 	}
-	return true, v.forgetRegistry()
+	if err := v.disclaim(ctx, keys); err != nil {
+		return false, err
+	}
+	if err := v.forgetRegistry(); err != nil {
+		return false, err
+	}
+	if unknown != "" {
+		return true, fmt.Errorf("this source does not know %s", unknown)
+	}
+	return true, nil
 }
 
 // anyTiered reports whether a partition that is known already is tiered.
@@ -74,28 +88,53 @@ func (v *Volume) allLeft() bool {
 	return ended
 }
 
-// disclaim removes the manifests, the signs of life and the owner object. The source forgets first that they were there: it would take
-// the store for a wrong one.
-func (v *Volume) disclaim(ctx context.Context) error {
+// lastKeys returns what is to be deleted when the uploads are gone: the manifests, the signs of life, and last the owner object.
+//
+// unknown is the first other key below the volume, or "". It may be of an orphan, or of an earlier life of the volume. Then this mount's sign
+// of life stays, because `tierfs gc` and `tierfs restore` list a volume by it.
+func (v *Volume) lastKeys(ctx context.Context) (keys []string, unknown string, err error) {
+	id := v.Identity()
+	v.mu.RLock()
+	manifests := []string{source.VolumeManifestKey(v.opt.Prefix, id.Name)}
+	for inc := range v.registry {
+		manifests = append(manifests, source.ManifestKey(v.opt.Prefix, id.Name, inc))
+	}
+	v.mu.RUnlock()
+	slices.Sort(manifests)
+	keys = slices.Clone(manifests)
+	errEnough := errors.New("enough is listed")
+	err = objstore.EachPage(ctx, v.opt.Store, source.JoinKey(v.opt.Prefix, id.Name)+"/", func(page []objstore.Info) error {
+		for _, o := range page {
+			switch _, isManifest := slices.BinarySearch(manifests, o.Key); {
+			case isManifest, o.Key == v.ownerKey(), o.Key == v.signKey(id.Epoch):
+			case strings.HasPrefix(o.Key, source.SignPrefix(v.opt.Prefix, id.Name)): // of an earlier mount, or of a lost disk
+				keys = append(keys, o.Key)
+			default:
+				unknown = o.Key
+				return errEnough
+			}
+		}
+		return nil
+	})
+	if err != nil && !errors.Is(err, errEnough) {
+		return nil, "", fmt.Errorf("list what is left of the volume: %w", err)
+	}
+	if unknown == "" {
+		keys = append(keys, v.signKey(id.Epoch))
+	}
+	if group := v.ShareGroup(); group != "" {
+		keys = append(keys, share.MemberKey(share.GroupDir(v.opt.Share.Prefix, group), v.group.Volume))
+	}
+	return append(keys, v.ownerKey()), unknown, nil
+}
+
+// disclaim deletes the keys of lastKeys. The source forgets first that they were there: it would take the store for a wrong one.
+func (v *Volume) disclaim(ctx context.Context, keys []string) error {
 	state := v.Identity().previous
 	state.Claimed = false
 	if err := v.saveEpoch("withdraw:epoch", state); err != nil {
 		return err
 	}
-	v.mu.RLock()
-	keys := []string{source.VolumeManifestKey(v.opt.Prefix, v.id.Name)}
-	for inc := range v.registry {
-		keys = append(keys, source.ManifestKey(v.opt.Prefix, v.id.Name, inc))
-	}
-	v.mu.RUnlock()
-	slices.Sort(keys)
-	for _, epoch := range with(state.Signs, v.Identity().Epoch) {
-		keys = append(keys, v.signKey(epoch))
-	}
-	if group := v.ShareGroup(); group != "" {
-		keys = append(keys, share.MemberKey(share.GroupDir(v.opt.Share.Prefix, group), v.group.Volume))
-	}
-	keys = append(keys, v.ownerKey())
 	if err := v.point("withdraw:owner", func() error { return v.opt.Store.Delete(ctx, keys...) }); err != nil {
 		return fmt.Errorf("the object %s stays in the store: %w", v.ownerKey(), err)
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/source"
@@ -77,4 +79,40 @@ func TestWithdrawNot(t *testing.T) {
 	w.reopen()
 	claimed(w)
 	w.do(withdraw(w))
+}
+
+// The sign of life of a lost disk goes with the volume that was restored from it.
+func TestWithdrawTakesAllSigns(t *testing.T) {
+	w := newWorld(t, 3)
+	left(w)
+	w.do(w.store.Put(t.Context(), w.v.signKey(77), objstore.BytesBody([]byte("{}")), objstore.PutOptions{}))
+	w.do(withdraw(w))
+	if keys := w.store.Keys(); len(keys) != 0 {
+		t.Errorf("objects stay: %v", keys)
+	}
+}
+
+// What the source does not know stays in the store, is named, and can still be found by `tierfs gc`. A failed listing does not count as an empty one.
+func TestWithdrawLeavesUnknown(t *testing.T) {
+	w := newWorld(t, 3)
+	left(w)
+	orphan := w.lostOrphan()
+	key := source.Registration{Prefix: orphan.Prefix}.Key(orphan.Record, ".log")
+	w.store.SetHook(func(_ context.Context, op, _ string) error {
+		if op == "list" {
+			return objstore.ErrTransient
+		}
+		return nil
+	})
+	if done, err := w.v.Withdraw(t.Context()); done || !errors.Is(err, objstore.ErrTransient) {
+		t.Errorf("without a listing: %v, %v", done, err)
+	}
+	w.store.SetHook(nil)
+	w.reopen()
+	if done, err := w.v.Withdraw(t.Context()); !done || err == nil || !strings.Contains(err.Error(), key) {
+		t.Errorf("%v, %v", done, err)
+	}
+	if got, want := w.store.Keys(), []string{w.v.signKey(w.v.Identity().Epoch), key}; !slices.Equal(got, want) {
+		t.Errorf("the store has %v, want %v", got, want)
+	}
 }

@@ -106,15 +106,23 @@ func (d *daemon) withdraw() {
 	ctx, cancel := context.WithTimeout(context.Background(), withdrawTime)
 	defer cancel()
 	var err error
-	d.source.plain, err = d.volume.Withdraw(ctx) // after an error .tierfs keeps what is left to do
-	const left = "tiering was ended for all topics, but the store still has objects of the volume"
+	d.source.plain, err = d.volume.Withdraw(ctx)
+	const (
+		left = "tiering was ended for all topics, but the store still has objects of the volume"
+		byGC = "if no other copy of this directory needs them, run this command after 15 minutes, with the mount's store settings and credentials that may delete"
+	)
+	log := d.log.With("store", d.access.location)
+	gc := "tierfs gc --from STORE --yes " + d.volume.Identity().Name
 	switch {
+	case err == nil && d.source.plain:
+		log.Info("the store has nothing of the volume any more")
+	case err == nil: // some topic is still tiered
 	case errors.Is(err, tier.ErrNotOwner): // another mount may need them
-		d.log.Warn(left+"; only its owner deletes them", "store", d.access.location, "err", err)
-	case err != nil:
-		d.log.Warn(left+"; to delete them, mount and unmount again, or, if no other copy of this directory needs them, run this command after 15 minutes, with the mount's store settings and credentials that may delete",
-			"command", "tierfs gc --from STORE --yes "+d.volume.Identity().Name,
-			"store", d.access.location, "err", err)
+		log.Warn(left+"; only its owner deletes them", "err", err)
+	case d.source.plain:
+		log.Warn(left+"; "+byGC, "command", gc, "err", err)
+	default: // .tierfs keeps what is left to do
+		log.Warn(left+"; to delete them, mount and unmount again, or, "+byGC, "command", gc, "err", err)
 	}
 }
 
@@ -166,7 +174,7 @@ func (d *daemon) leave() {
 	case left.Uploads:
 		d.log.Info("no segment is evicted: the broker may also run without tierfs; .tierfs keeps what is uploaded for the next mount", "source", path)
 	case d.source.plain:
-		d.log.Info("tiering was ended for all topics: the store has nothing of the volume any more, and the source is a plain directory", "source", path)
+		d.log.Info("tiering was ended for all topics: the source is a plain directory", "source", path)
 	default:
 		d.log.Info("nothing was uploaded: the source is as before the mount", "source", path)
 	}

@@ -32,3 +32,30 @@ func TestWithdrawRefused(t *testing.T) {
 	w.fails(1, []string{"volume kafka-1", "objects", "again after 15 minutes"}, strings.Fields("gc "+strings.Replace(command, "STORE", "fs:"+w.store, 1))...)
 	w.readBack()
 }
+
+// An object that the source does not know does not keep it from becoming a plain directory. The log names it, and `tierfs gc` lists the volume.
+func TestWithdrawBesideOrphan(t *testing.T) {
+	w := newWorld(t, 2)
+	w.mount("--store-volume", "kafka-1")
+	w.must("evict", "--all", w.source)
+	objects, err := filepath.Glob(filepath.Join(w.store, "*", "kafka-1", "orders-0", "*", "*.log"))
+	if err != nil || len(objects) == 0 {
+		t.Fatal(objects, err)
+	}
+	const orphan = "00000000000000000077-00000000000000aa.log"
+	if err := os.Link(objects[0], filepath.Join(filepath.Dir(objects[0]), orphan)); err != nil {
+		t.Fatal(err)
+	}
+	w.must("rehydrate", "--off", w.source)
+	w.stop()
+	log, _ := w.daemon.log()
+	for words, want := range map[string]bool{orphan: true, "tierfs gc": true, "the source is a plain directory": true, "has nothing of the volume": false} {
+		if strings.Contains(log, words) != want {
+			t.Errorf("%q is in the log: %v\n%s", words, !want, log)
+		}
+	}
+	if out := w.must("gc", "--from", "fs:"+w.store); !strings.Contains(out, "kafka-1") {
+		t.Errorf("gc lists %s", out)
+	}
+	w.readBack()
+}

@@ -18,8 +18,11 @@ func OwnerKey(prefix, volume string) string { return JoinKey(prefix, volume, Own
 
 // SignKey is the key of the sign of life that a volume's mount of an epoch gives.
 func SignKey(prefix, volume string, epoch uint64) string {
-	return JoinKey(prefix, volume, StateDir, fmt.Sprintf("alive-%d", epoch))
+	return fmt.Sprint(SignPrefix(prefix, volume), epoch)
 }
+
+// SignPrefix begins the keys of all signs of life of a volume.
+func SignPrefix(prefix, volume string) string { return JoinKey(prefix, volume, StateDir, "alive-") }
 
 // PartitionKey begins the keys of a new incarnation of the partition that has the path.
 func PartitionKey(prefix, volume, path string, inc marker.Incarnation) string {
