@@ -26,12 +26,66 @@ func (v *Volume) GiveSign(ctx context.Context) error {
 	if last := v.owner.signed.Load(); last != nil && time.Since(*last) < SignInterval/2 {
 		return nil
 	}
-	return v.putSign(ctx)
+	return v.nextSign(ctx)
+}
+
+// GiveLastSign is [Volume.GiveSign] for the end of a mount: it gives one however recent the last one is. A snapshot of the disk
+// from any time of this mount then counts as an older state.
+func (v *Volume) GiveLastSign(ctx context.Context) error {
+	if err := v.CheckOwner(ctx); err != nil {
+		return err
+	}
+	return v.nextSign(ctx)
+}
+
+// nextSign gives a sign of life with a new serial, or with the last one if the disk takes no new one.
+func (v *Volume) nextSign(ctx context.Context) error {
+	if err := v.raiseSerial(ctx); err != nil {
+		v.log.Debug("a sign of life has the serial of the last one", "err", err)
+	}
+	return v.point("sign:store", func() error { return v.putSign(ctx) })
+}
+
+// raiseSerial makes the next serial durable before a sign has it. It takes nothing from the reserve, which is for steps that make room.
+func (v *Volume) raiseSerial(ctx context.Context) error {
+	done, err := v.beginAsking(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
+	state := v.Identity().previous
+	state.Serial++
+	if err := v.point("sign:serial", func() error { return source.WriteJSON(v.dirs.base, source.EpochFile, state) }); err != nil {
+		return err
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.id.previous = state
+	return nil
+}
+
+// signIsAhead reports whether the mount that made a claim has gone on beyond what this source knows. That is so in a snapshot
+// from the time of that mount. A sign that is missing or damaged says nothing.
+func (v *Volume) signIsAhead(ctx context.Context, claim source.Owner) (bool, error) {
+	key := v.signKey(claim.Epoch)
+	info, err := v.opt.Store.Head(ctx, key)
+	if errors.Is(err, objstore.ErrNotFound) || err == nil && (info.Size <= 0 || info.Size > maxOwnerRecord) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	b, err := fetch(ctx, v.opt.Store, key, info.Size)
+	if err != nil {
+		return false, err
+	}
+	var sign source.Sign
+	return json.Unmarshal(b, &sign) == nil && sign.Nonce == claim.Nonce && sign.Serial > v.Identity().previous.Serial, nil
 }
 
 func (v *Volume) putSign(ctx context.Context) error {
 	id := v.Identity()
-	b, err := json.Marshal(source.Sign{Volume: id.ID, Instance: id.Instance, Epoch: id.Epoch, Nonce: id.Nonce})
+	b, err := json.Marshal(source.Sign{Volume: id.ID, Instance: id.Instance, Epoch: id.Epoch, Nonce: id.Nonce, Serial: id.previous.Serial})
 	if err != nil {
 		return err
 	}

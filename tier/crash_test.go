@@ -125,6 +125,7 @@ func operations() []operation {
 		{"rename remote over uploaded", both(remote, func(w *world) { w.do(w.upload("t-0", w.starts[1])) }), rename(first, second), over},
 		{"sweep", both(both(uploaded, claimed), withOrphan), sweepAll, sweptAgain},
 		{"sweep a lost partition", both(both(uploaded, claimed), withLostOrphan), sweepAll, sweptAgain},
+		{"sign", claimed, lastSign, whole},
 		{"epoch", local, func(w *world) error {
 			if err := w.v.CheckOwner(w.t.Context()); err != nil {
 				return err

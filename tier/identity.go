@@ -100,7 +100,7 @@ func (v *Volume) setEpoch(epoch uint64) {
 // have: that of the last claim that succeeded, and those of the claims tried since.
 func (v *Volume) saveEpoch(step string, state source.Epoch) error {
 	id := v.Identity()
-	state.Epoch, state.Nonce = id.Epoch, id.Nonce
+	state.Epoch, state.Nonce, state.Serial = id.Epoch, id.Nonce, id.previous.Serial
 	if err := v.step(step, func() error { return source.WriteJSON(v.dirs.base, source.EpochFile, state) }); err != nil {
 		return err
 	}

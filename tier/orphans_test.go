@@ -175,6 +175,30 @@ func TestSweepAfterTakeover(t *testing.T) {
 	}
 }
 
+// Whatever step of a takeover a crash ends, no later mount sweeps what the other owner has uploaded.
+func TestSweepAfterCrashedTakeover(t *testing.T) {
+	for _, step := range []string{"housekeeping:note", "epoch:local", "sign:store", "epoch:store", "epoch:claimed"} {
+		for _, at := range []string{step, step + ":done"} {
+			t.Run(at, func(t *testing.T) {
+				w := newWorld(t, 3)
+				remote(w)
+				claimed(w)
+				unknown := w.ownOrphan(".log")
+				w.editOwner(func(rec *source.Owner) { rec.Nonce = "another" })
+				w.reopen()
+				w.crashIn(at, func() { _ = w.v.TakeOwnership(t.Context(), false) })
+				w.reopen()
+				if errors.Is(w.v.CheckOwner(t.Context()), ErrNotOwner) {
+					w.do(w.v.TakeOwnership(t.Context(), false))
+				}
+				if b := w.sweep(unknown); b != (source.Buried{Foreign: 1}) {
+					t.Errorf("%+v", b)
+				}
+			})
+		}
+	}
+}
+
 // Under a name that somebody chose, another volume may have been before: what is of no partition of this one may be the last of that.
 func TestSweepNamedVolume(t *testing.T) {
 	w := newWorld(t, 3)

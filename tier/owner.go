@@ -82,19 +82,28 @@ func (v *Volume) TakeOwnership(ctx context.Context, lost bool) error {
 	return v.decideOwner(ctx, takeNow)
 }
 
-func (v *Volume) decideOwner(ctx context.Context, take taking) error {
+// beginAsking takes asking, until done is called.
+func (v *Volume) beginAsking(ctx context.Context) (done func(), err error) {
 	select {
 	case v.asking <- struct{}{}:
+		return func() { <-v.asking }, nil
 	case <-ctx.Done():
-		return ctx.Err()
+		return nil, ctx.Err()
 	}
-	defer func() { <-v.asking }()
+}
+
+func (v *Volume) decideOwner(ctx context.Context, take taking) error {
+	done, err := v.beginAsking(ctx)
+	if err != nil {
+		return err
+	}
+	defer done()
 	// The setting is for a mount's first claim. Later ones, and those of a successor, would
 	// take back what somebody else was given meanwhile.
 	if spent := v.owner.claimed || v.opt.Takeover && v.Identity().previous.Claimed; take == takeNothing && v.opt.TakeOwnership && !spent {
 		take = takeAtMount
 	}
-	err := v.checkOwner(ctx, take)
+	err = v.checkOwner(ctx, take)
 	if err == nil || errors.Is(err, ErrNotOwner) {
 		v.mu.Lock()
 		v.owner.decided, v.owner.err = true, err
@@ -138,6 +147,9 @@ func (v *Volume) checkOwner(ctx context.Context, take taking) error {
 // howToTake is what an operator does who knows better.
 const howToTake = "if the original is gone for good, mount with --take-ownership, or run `tierfs take-ownership` on this mount"
 
+// howToMerge is what an operator does who has put a snapshot or a backup back.
+const howToMerge = "stop the broker, unmount, and run `tierfs restore --older`, which replaces the partitions of which the store has more"
+
 // stranger says why this source is not the one that claimed the volume last; "": it is.
 func (v *Volume) stranger(ctx context.Context, have source.Owner) (reason string, err error) {
 	id := v.Identity()
@@ -146,13 +158,31 @@ func (v *Volume) stranger(ctx context.Context, have source.Owner) (reason string
 	case v.owner.claimed && !known:
 		return fmt.Sprintf("since this mount claimed it, %s was taken over by instance %s", v.ownerKey(), have.Instance), nil
 	case kin == copied:
-		return "it is a copy, or moved to another machine or disk; " + howToTake, nil
+		return "it is a copy, or moved to another machine or disk; " + howToTake + "; if it is a backup that was put back, " + howToMerge, nil
 	case !known:
-		return fmt.Sprintf("it is an older state: epoch %d, the store has seen %d; %s", id.previous.Epoch, have.Epoch, howToTake), nil
+		return olderState(fmt.Sprintf("epoch %d, the store has seen %d", id.previous.Epoch, have.Epoch)), nil
+	case have.Signs:
+		return v.strangerBySigns(ctx, have, kin)
 	case kin == sameSource:
 		return "", nil
-	case !have.Signs:
-		return "it is a copy, or moved to another machine or disk, and the version that was there gave no signs of life; " + howToTake, nil
+	}
+	return "it is a copy, or moved to another machine or disk, and the version that was there gave no signs of life; " + howToTake, nil
+}
+
+// olderState is the reason why a source that was set back is not the owner.
+func olderState(evidence string) string {
+	return fmt.Sprintf("it is an older state: %s; to get what was uploaded since, %s; to do without that: %s", evidence, howToMerge, howToTake)
+}
+
+// strangerBySigns is stranger for a source that knows the last claim, by the signs of life of the mount that made it.
+func (v *Volume) strangerBySigns(ctx context.Context, have source.Owner, kin kin) (reason string, err error) {
+	switch ahead, err := v.signIsAhead(ctx, have); {
+	case err != nil:
+		return "", err
+	case ahead:
+		return olderState(fmt.Sprintf("the mount of epoch %d went on after it", have.Epoch)), nil
+	case kin == sameSource:
+		return "", nil
 	}
 	age, none, err := v.lastSign(ctx, have.Epoch)
 	if err != nil {

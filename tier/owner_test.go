@@ -103,6 +103,40 @@ func TestRolledBackSourceStaysRefused(t *testing.T) {
 	}
 }
 
+// A snapshot from the time of the last mount knows that mount's claim. It is an older state all the same once the mount has given another sign of life.
+func TestSnapshotOfLivingMount(t *testing.T) {
+	for name, goOn := range map[string]func(*world) error{
+		"the next sign": func(w *world) error { w.v.owner.signed.Store(nil); return w.v.GiveSign(w.t.Context()) },
+		"an unmount":    lastSign,
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 3)
+			claimed(w)
+			w.remote(0)
+			w.do(goOn(w))
+			w.reopen()
+			claimed(w) // the source itself is as far as its sign
+			epoch, err := os.ReadFile(filepath.Join(w.path, ".tierfs/epoch"))
+			w.do(err)
+			since := w.ownOrphan(".log")
+			w.do(goOn(w))
+			w.close()
+			w.write(".tierfs/epoch", epoch)
+			w.open()
+			if _, err := w.v.BuryOrphans(t.Context(), []source.Upload{since}, later()); !errors.Is(err, ErrNotOwner) || !strings.Contains(err.Error(), "restore --older") {
+				t.Errorf("a sweep of the older state: %v", err)
+			}
+			w.do(w.v.TakeOwnership(t.Context(), false))
+			w.reopen()
+			if b := w.sweep(since); b != (source.Buried{Foreign: 1}) {
+				t.Errorf("after it was taken over: %+v", b)
+			}
+		})
+	}
+}
+
+func lastSign(w *world) error { return w.v.GiveLastSign(w.t.Context()) }
+
 // movedWorld is a claimed volume at its next start, on another machine.
 func movedWorld(t *testing.T) *world {
 	w := newWorld(t, 3)

@@ -33,6 +33,7 @@ func tracedUploads() []tracedOperation {
 		}, run: (*world).tryOpen},
 		{name: "claim", prepare: local, run: claim},
 		{name: "claim again", prepare: both(claimed, (*world).reopen), run: claim},
+		{name: "sign of life", prepare: claimed, run: lastSign},
 		{name: "upload", prepare: local, run: proveUpload(0)},
 		{name: "upload of another", prepare: uploaded, run: proveUpload(1)},
 		{name: "upload overtaken", prepare: local, run: func(w *world) error {

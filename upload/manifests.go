@@ -78,12 +78,23 @@ func (m *Manifests) Run(ctx context.Context) {
 	}
 }
 
-// Finish writes what is not written yet, after Run has returned. Then the manifests say what the source has.
+// Finish writes what is not written yet, and a last sign of life, after Run has returned. Then the manifests say what the source has.
 func (m *Manifests) Finish(ctx context.Context) {
 	if _, away := m.b.opt.Away(); !away {
 		m.round(ctx, true)
+		m.giveLastSign(ctx)
 	}
 	m.watch.Close()
+}
+
+// giveLastSign tells the store how far the mount has come, so that a snapshot from its time is known as an older state.
+func (m *Manifests) giveLastSign(ctx context.Context) {
+	if !m.b.mayAct() {
+		return
+	}
+	if err := m.b.opt.Volume.GiveLastSign(ctx); err != nil {
+		m.b.opt.Log.Debug("no last sign of life", "err", err)
+	}
 }
 
 // round writes the manifests that are due. The volume's own follows when all others are written: who finds a partition neither in it nor

@@ -103,11 +103,11 @@ func TestReleaseHasNoCrashPoints(t *testing.T) {
 }
 
 // notHere are steps that no scenario reaches, and operations with all of theirs, by their names up to the colon; the crash tests of package tier end there.
-// evict:flush comes only where writes are gathered and the broker has the segment open for writing. What sweeps needs a day. No volume here
+// evict:flush comes only where writes are gathered and the broker has the segment open for writing. What sweeps needs a day, and a serial ten minutes. No volume here
 // is taken over or takes in partitions of others, and its broker is no Iggy. The others end the tiering of a topic and of the volume, with which nothing more could be tried.
 var notHere = []string{
 	"evict:flush", "leave:fsync", "leave:dirsync", "leave:tombstone", "withdraw:epoch", "withdraw:owner", "withdraw:forget", "withdraw:registry",
-	"housekeeping:note", "sweep:registry", "sweep:tombstone", "hold:", "renew:", "plant:", "boot:planting", "evict:start",
+	"sign:serial", "housekeeping:note", "sweep:registry", "sweep:tombstone", "hold:", "renew:", "plant:", "boot:planting", "evict:start",
 }
 
 func isNotHere(step string) bool {

@@ -44,4 +44,6 @@ type Sign struct {
 	Instance string `json:"instance"`
 	Epoch    uint64 `json:"epoch"`
 	Nonce    string `json:"nonce"`
+	// Serial is [Epoch.Serial] at the time of the sign.
+	Serial uint64 `json:"serial,omitempty"`
 }

@@ -39,6 +39,8 @@ type Epoch struct {
 	Ours []string `json:"ours,omitempty"`
 	// Signs are the epochs of which the store may have a sign of life by this source.
 	Signs []uint64 `json:"signs,omitempty"`
+	// Serial rises before each sign of life but that of a claim. A source with a lower one than its last sign is an older state.
+	Serial uint64 `json:"serial,omitempty"`
 }
 
 // RootAttr are the attributes of the volume's root as the broker sees them; the
