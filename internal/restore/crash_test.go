@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -28,6 +29,9 @@ func scene(t *testing.T, older bool) func(*testing.T) (Options, *inventorytest.B
 	b.Next("b-3")
 	if older {
 		mustRun(t, options(open(t, state), b))
+		if err := os.WriteFile(filepath.Join(state, cleanFile), nil, 0o644); err != nil {
+			t.Fatal(err)
+		}
 	}
 	b.Next("a-0")
 	b.Describe(map[string][]byte{metaFile: []byte("node.id=7\n"), watermarkFile: checkpointOf("a 0 95"), logStartFile: checkpointOf("a 0 5")})
@@ -88,7 +92,8 @@ func TestCrashes(t *testing.T) {
 		crashEverywhere(t, false, order([]string{"move a-0", "move b-3"}, logStartFile, metaFile, recoveryFile, watermarkFile))
 	})
 	t.Run("older", func(t *testing.T) {
-		crashEverywhere(t, true, order([]string{"aside a-0", "move a-0"}, logStartFile, recoveryFile, watermarkFile))
+		steps := order([]string{"aside a-0", "move a-0"}, logStartFile, recoveryFile, watermarkFile)
+		crashEverywhere(t, true, slices.Insert(steps, slices.Index(steps, "plant")+1, "unclean"))
 	})
 }
 
@@ -100,6 +105,9 @@ func crashEverywhere(t *testing.T, older bool, steps []string) {
 	want, files := mustRun(t, o), filesOf(t, dir)
 	if len(want.Lost) != 1 || !strings.Contains(strings.Join(want.Notes, "\n"), "a-0: 1 segments of an earlier directory") {
 		t.Fatalf("without a crash: %+v", want)
+	}
+	if _, clean := files[cleanFile]; clean {
+		t.Error("the broker would take its last stop for a clean one")
 	}
 	if diff := cmp.Diff(steps, slices.DeleteFunc(slices.Clone(points), func(name string) bool { return strings.HasSuffix(name, ":done") })); diff != "" {
 		t.Errorf("the steps:\n%s", diff)

@@ -2,7 +2,9 @@ package restore
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"slices"
@@ -17,8 +19,10 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// Kafka's files in the root of a log directory. The one that says that the last stop was clean never comes back: the first start is an unclean one.
+// Kafka's files in the root of a log directory.
 const (
+	// cleanFile says that the last stop was clean, and so that no record is lost. It never comes back, and an older state loses it.
+	cleanFile     = ".kafka_cleanshutdown"
 	metaFile      = "meta.properties"
 	recoveryFile  = plant.RecoveryFile
 	watermarkFile = "replication-offset-checkpoint"
@@ -37,6 +41,11 @@ func (r *run) writeRoot(c *inventory.Contents) error {
 	for at, offset := range next {
 		topic, number := topicOf(at)
 		ends[layout.Partition{Topic: topic, Number: number}] = offset
+	}
+	if r.Older {
+		if err := r.Step.Do("unclean", func() error { return durable.Unlink(r.Root, cleanFile) }); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
 	}
 	if len(ends) > 0 || r.Older {
 		r.notUploaded(c, ends)
