@@ -23,6 +23,8 @@ type cut struct {
 	ledger  *ledger
 	store   string // a copy of the store's directory
 	bare    bool   // nothing that was not flushed survives
+	// resume goes on with a command that the cut has ended, before the mount. It may be nil.
+	resume func(context.Context, *daemon.Daemon) error
 }
 
 // take makes a cut, while the disk stands still.
@@ -90,10 +92,6 @@ func (w *world) after(ctx context.Context, image string, c cut) (wrong []string,
 			}
 		}
 	}
-	leaks, err := leaked(filepath.Join(point, "data"), rig.FS(store))
-	if err != nil {
-		return nil, err
-	}
 	d, err := newDaemon(tierfs, filepath.Join(dir, "tierfs"), point, store, w.writes)
 	if err != nil {
 		return nil, err
@@ -104,6 +102,15 @@ func (w *world) after(ctx context.Context, image string, c cut) (wrong []string,
 		}
 	}()
 	defer func() { err = errors.Join(err, d.Close()) }()
+	if c.resume != nil {
+		if err := c.resume(ctx, d); err != nil {
+			return []string{err.Error()}, nil
+		}
+	}
+	leaks, err := leaked(filepath.Join(point, "data"), rig.FS(store))
+	if err != nil {
+		return nil, err
+	}
 	if err := d.Start(ctx); err != nil {
 		return []string{err.Error()}, nil
 	}

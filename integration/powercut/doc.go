@@ -13,7 +13,7 @@
 // that the load had not fsynced, and no object may be in the store that nothing on the disk names. Then everything that may be
 // evicted is, and has to read as before.
 //
-// Other tests cut where tierfs owes a flush to the store or to its next mount, and show that a lie is seen.
+// Other tests cut where tierfs owes a flush to the store or to its next mount, or during a restore, and show that a lie is seen.
 //
 // TIERFS_SOAK=1 makes many cuts, and several images of each.
 package powercut

@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/tierfs/tierfs/integration/daemon"
 )
 
 // TestFirstMount cuts before the flushes of a volume's first mount, until the mount owns the volume: whatever is there of it, the next
@@ -23,28 +25,39 @@ func TestFirstMount(t *testing.T) {
 }
 
 func (w *world) first(ctx context.Context, disk *disk, store string) (err error) {
-	if err := errors.Join(os.Mkdir(filepath.Join(disk.Point, "data"), 0o755), syncfs(disk.Point)); err != nil {
-		return err
-	}
-	d, err := newDaemon(tierfs, w.path("tierfs"), disk.Point, store, w.writes)
+	d, err := w.onEmptySource(disk, store)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, d.Close()) }()
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
+	return w.cutAtFlushes(ctx, disk, store, func() error {
+		if err := d.Start(ctx); err != nil {
+			return err
+		}
+		return owns(ctx, d)
+	})
+}
+
+// onEmptySource makes an empty source on the disk, durably, and returns a tierfs for it that is not started.
+func (w *world) onEmptySource(disk *disk, store string) (*daemon.Daemon, error) {
+	if err := errors.Join(os.Mkdir(filepath.Join(disk.Point, "data"), 0o755), syncfs(disk.Point)); err != nil {
+		return nil, err
+	}
+	return newDaemon(tierfs, w.path("tierfs"), disk.Point, store, w.writes)
+}
+
+// cutAtFlushes cuts before the flushes that come while work runs. Nothing is promised at these cuts.
+func (w *world) cutAtFlushes(ctx context.Context, disk *disk, store string, work func() error) (err error) {
 	ended := make(chan error, 1)
 	watch, stop := context.WithCancel(ctx)
 	go func() {
 		defer stop()
-		err := d.Start(ctx)
-		if err == nil {
-			err = owns(ctx, d)
-		}
-		ended <- err
+		ended <- work()
 	}()
 	for watch.Err() == nil && err == nil {
-		err = disk.still(watch, beforeFlush, 0, func(entries int) error { return w.take(entries, newLedger(), store) })
+		err = w.cut(watch, disk, newLedger(), store, beforeFlush, 0)
 	}
 	if watch.Err() != nil { // no further flush has come
 		err = nil

@@ -16,6 +16,7 @@ import (
 type world struct {
 	dir    string
 	writes string // the mode of the mount
+	volume string // the name of the one that is restored, if any
 	cuts   []cut
 	took   time.Duration
 	met    map[string]int // how many files of each sort were found below after the cuts
