@@ -8,18 +8,22 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// TestLeave takes a broker off tierfs for good while it serves: every record comes back, the store is empty afterwards, and Kafka runs on the plain
+// TestLeave takes a broker off tierfs for good while a producer writes: every record comes back, the store is empty afterwards, and Kafka runs on the plain
 // directory.
 func TestLeave(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, fsStore(t), rig.Options{})
 	f.up()
 	f.produce(few)
-	f.evict()
+	run := f.load()
 	if len(f.evicted("orders")) == 0 {
 		t.Fatal("nothing was evicted")
 	}
-	t.Log(f.tierfs("rehydrate", "--off", f.View()))
+	t.Log(f.tierfs("rehydrate", "--off", "--bandwidth", "4 MiB/s", f.View())) // for a second at least
+	f.must(run.More(f.ctx, 100))
+	if r, err := run.Stop(f.ctx); err != nil || r.Int("failed") > 0 {
+		t.Errorf("the producer: %v, %v", r, err)
+	}
 	f.consume(few, 10)
 	f.must(f.Broker.Stop())
 	f.must(f.Daemon.Stop())
@@ -31,5 +35,6 @@ func TestLeave(t *testing.T) {
 	}
 	f.must(f.Broker.Start(f.ctx))
 	f.consume(few, 10)
+	f.do("consume", "topic=durable") // compared with what was acknowledged
 	f.must(f.Broker.Stop())
 }

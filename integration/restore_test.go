@@ -28,7 +28,9 @@ func TestRestore(t *testing.T) {
 	t.Log(f.tierfs(restore...))
 
 	f.up()
-	t.Logf("the start made %v GETs", f.gets())
+	if n := f.coldReads(); n > 0 {
+		t.Errorf("the first start read %v chunks of remote segments", n)
+	}
 	f.must(f.Broker.Kill())
 	before := f.fetched()
 	f.must(f.Broker.Start(f.ctx))

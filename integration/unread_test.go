@@ -61,14 +61,22 @@ func TestStartBeforeAllIsRead(t *testing.T) {
 // last, and no object stays of what was before.
 func TestTopicMadeAnew(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, fsStore(t), rig.Options{Binary: checked, Settings: "[retention]\ndelete_grace = \"1 s\"\n", Broker: map[string]string{"file.delete.delay.ms": "100"}})
+	const settings = "[retention]\ndelete_grace = \"1 s\"\n[upload]\nbandwidth = \"2 MiB/s\"\n" // slow, so that uploads are under way
+	f := newFixture(t, fsStore(t), rig.Options{Binary: checked, Settings: settings, Broker: map[string]string{"file.delete.delay.ms": "100"}})
 	f.up()
+	during := 0 // deletions of the topic while an upload was under way
 	for i := range 50 {
 		if i > 0 {
+			intents, err := os.ReadDir(filepath.Join(f.Below(), ".tierfs", "intents"))
+			f.must(err)
+			during += min(len(intents), 1)
 			f.do("delete", "topic=anew")
 		}
 		f.do("create", "topic=anew", "config.segment.bytes=1048576")
 		f.do("produce", "topic=anew", "records=2300", "batch=262144")
+	}
+	if t.Logf("%d deletions met an upload", during); during == 0 {
+		t.Error("no deletion has met an upload")
 	}
 	f.evict()
 	f.must(f.Forget())

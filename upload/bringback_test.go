@@ -5,12 +5,16 @@ import (
 	"errors"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
@@ -36,7 +40,30 @@ func (w *world) evicted(partitions ...string) {
 
 func only(topic string) func(string) bool { return func(t string) bool { return t == topic } }
 
-// Segments come back the oldest first, and stay for a day although retention keeps nothing local.
+// The oldest segments of a topic are fetched first, whatever their partition.
+func TestBringBackOldestFirst(t *testing.T) {
+	bubble(t, func(w *world) {
+		w.evicted("a-0", "a-1", "a-2", "a-3")
+		var mu sync.Mutex
+		var stems []string
+		w.store.SetHook(func(_ context.Context, op, key string) error {
+			if op == "get" && path.Ext(key) == source.LogSuffix {
+				stem, _, _ := strings.Cut(path.Base(key), "-")
+				mu.Lock()
+				stems = append(stems, stem)
+				mu.Unlock()
+				time.Sleep(time.Second) // as many begin together as there are partitions
+			}
+			return nil
+		})
+		_, err := w.b.BringBack(w.t.Context(), BringBackOptions{})
+		if err != nil || len(stems) != 4*3 || !slices.IsSorted(stems) {
+			t.Errorf("fetched %v, %v", stems, err)
+		}
+	})
+}
+
+// Segments come back, and stay for a day although retention keeps nothing local.
 func TestBringBack(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.opt.Retention.For = func(string) Rule { return Rule{Tiered: true} }

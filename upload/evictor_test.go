@@ -16,7 +16,7 @@ import (
 
 func fixed(r Rule) func(string) Rule { return func(string) Rule { return r } }
 
-var everything = map[string]uint64{"a-0": 1000, "a-1": 1000, "b-0": 1000, "c-0": 1000}
+var everything = map[string]uint64{"a-0": 1000, "a-1": 1000, "a-2": 1000, "a-3": 1000, "b-0": 1000, "c-0": 1000}
 
 // A segment's age is that of its records, or of its file if they have no times or times
 // in the future.

@@ -2,6 +2,7 @@ package upload
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -96,6 +97,44 @@ func TestHousekeepingWaitsForQuiet(t *testing.T) {
 		w.after(2 * time.Hour)
 		if w.passes() != 1 {
 			t.Errorf("%d passes after a busy day", w.passes())
+		}
+	})
+}
+
+// A pass that has waited for a busy mount begins soon after that gets quiet.
+func TestHousekeepingWhenQuiet(t *testing.T) {
+	bubble(t, func(w *world) {
+		w.housekept()
+		began := time.Now()
+		w.opt.Housekeeping.IdleTimeout, w.opt.Housekeeping.IdleRate = 10*time.Second, 10
+		w.opt.Housekeeping.Answered = func() int64 { // 100 a second for an hour, then 5
+			return int64(5*time.Since(began).Seconds() + 95*min(time.Since(began), time.Hour).Seconds())
+		}
+		w.fill("t-0", 3)
+		w.open()
+		w.after(time.Hour)
+		busy := w.passes()
+		w.after(30 * time.Second)
+		if busy != 0 || w.passes() != 1 {
+			t.Errorf("%d passes while it was busy, %d soon after", busy, w.passes())
+		}
+	})
+}
+
+// The log says how many requests a pass took.
+func TestHousekeepingCost(t *testing.T) {
+	bubble(t, func(w *world) {
+		w.housekept()
+		requests := func() int {
+			return w.store.Count("list") + w.store.Count("head") + w.store.Count("get") + w.store.Count("put") + w.store.Count("delete")
+		}
+		w.fill("t-0", 3)
+		w.open()
+		w.after(4 * time.Minute)
+		before := requests()
+		w.after(2 * time.Minute)
+		if want := fmt.Sprintf("msg=housekeeping requests=%d ", requests()-before); !strings.Contains(w.logs.String(), want) {
+			t.Errorf("want %q in\n%s", want, w.logs.String())
 		}
 	})
 }

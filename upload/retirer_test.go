@@ -103,3 +103,19 @@ func TestRetireWaits(t *testing.T) {
 func (w *world) objects() []string {
 	return slices.DeleteFunc(w.store.Keys(), func(key string) bool { return strings.Contains(key, "/.tierfs/") })
 }
+
+// A tombstone from the future, as after a clock was set back, waits for one grace and no longer. The clock of a bubble is years behind that of the disk.
+func TestRetireClockSetBack(t *testing.T) {
+	bubble(t, func(w *world) {
+		w.evicted("a-0")
+		w.do(w.v.Unlink(w.dir("a-0"), filepath.Base(logName("a-0", 0))))
+		w.close()
+		w.open()
+		w.after(59 * time.Minute)
+		waiting := len(w.v.Tombstones())
+		w.after(2 * time.Minute)
+		if left := len(w.v.Tombstones()); waiting != 1 || left != 0 {
+			t.Errorf("%d tombstones before the end of the grace, %d after it", waiting, left)
+		}
+	})
+}

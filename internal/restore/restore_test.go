@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/inventory/inventorytest"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/tier"
 )
 
@@ -203,6 +204,20 @@ func TestRestoreWhoLives(t *testing.T) {
 				t.Errorf("a refused restore leaves %v", left)
 			}
 		})
+	}
+}
+
+// The age of a sign of life is by the store's clock, also if ours is a day behind or ahead.
+func TestWhoLivesWithWrongClock(t *testing.T) {
+	for _, skew := range []time.Duration{-24 * time.Hour, 24 * time.Hour} {
+		for sign, lives := range map[time.Duration]bool{time.Minute: true, time.Hour: false} {
+			b := lost(t, 1, sign)
+			o := options(open(t, t.TempDir()), b)
+			o.Store = sim.Behind(o.Store, sim.Weather{Skew: skew})
+			if _, err := Run(t.Context(), o); lives && (err == nil || !strings.Contains(err.Error(), "in use")) || !lives && err != nil {
+				t.Errorf("the store's clock is %v ahead, the sign %v old: %v", skew, sign, err)
+			}
+		}
 	}
 }
 

@@ -132,6 +132,19 @@ func TestOrphans(t *testing.T) {
 	}
 }
 
+// The age of an orphan is by the store's clock, also if ours is a day behind or ahead.
+func TestOrphansWithWrongClock(t *testing.T) {
+	for _, skew := range []time.Duration{-24 * time.Hour, 24 * time.Hour} {
+		w := newWorld(t, 1, 1)
+		w.opt.Store = sim.Behind(w.store, sim.Weather{Skew: skew})
+		want := w.orphan(w.incs[0], 200, w.opt.MinAge+time.Hour, ".log")
+		w.orphan(w.incs[0], 300, w.opt.MinAge-time.Hour, ".log")
+		if w.run(""); len(w.buried) != 1 || w.buried[0].Record != want {
+			t.Errorf("the store's clock is %v ahead: buried %v", skew, w.buried)
+		}
+	}
+}
+
 // What records name and the store lacks is counted, or uploaded again where the local file is there. A record whose object has another
 // size counts, too.
 func TestMissing(t *testing.T) {
