@@ -113,6 +113,7 @@ func crashEverywhere(t *testing.T, older bool, steps []string) {
 		t.Errorf("the steps:\n%s", diff)
 	}
 	begun, ended := slices.Index(points, "begin:refuse:done"), slices.Index(points, "finish:identity:done")
+	planned := slices.Index(points, "journal:plan:done")
 	for i, point := range points {
 		t.Run(point, func(t *testing.T) {
 			o, b, dir := lay(t)
@@ -121,6 +122,9 @@ func crashEverywhere(t *testing.T, older bool, steps []string) {
 			crashAt(t, o, point)
 			if err := source.CheckState(t.Context(), o.Root); errors.Is(err, source.ErrUnfinished) != (begun <= i && i < ended) {
 				t.Errorf("a mount finds: %v", err)
+			}
+			if i >= planned { // the journal has it
+				o.Older = false
 			}
 			if i < ended { // from then on there is nothing to go on with, and all was said
 				got = mustRun(t, o)

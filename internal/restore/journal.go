@@ -34,7 +34,7 @@ func (r *run) keepPlan(c *inventory.Contents) error {
 		}
 		planned[p.Path] = one
 	}
-	r.journal = source.Journal{Partial: r.journal.Partial || c.Partial, Broker: c.Owner.Broker, Planned: planned, Found: r.found(c)}
+	r.journal = source.Journal{Older: r.Older, Partial: r.journal.Partial || c.Partial, Broker: c.Owner.Broker, Planned: planned, Found: r.found(c)}
 	return source.WriteJournal(r.staging, r.journal)
 }
 

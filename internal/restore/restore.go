@@ -97,6 +97,7 @@ func Run(ctx context.Context, o Options) (result Result, err error) {
 	if r.journal, err = source.ReadJournal(o.Root); err != nil {
 		return r.result, err
 	}
+	r.Older = r.Older || r.journal.Older
 	if _, complete, err := source.Restoring(o.Root); err != nil {
 		return r.result, err
 	} else if complete {

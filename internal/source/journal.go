@@ -18,6 +18,8 @@ const (
 
 // Journal is what a restore has found out, for the run that goes on after it: that one does not look at planted partitions again.
 type Journal struct {
+	// Older: the restore brings an older state up to date. A run that goes on does so, too, whatever it is told.
+	Older bool `json:"older,omitempty"`
 	// Partial: something in the store is left out that the broker may have needed.
 	Partial bool `json:"partial,omitempty"`
 	// Broker is what the owner object said of the broker before the restore claimed the volume.
