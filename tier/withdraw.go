@@ -58,7 +58,7 @@ func (v *Volume) Withdraw(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	if unknown != "" {
-		return true, fmt.Errorf("this source does not know %s", unknown)
+		return true, fmt.Errorf("unknown to this source: %s", unknown)
 	}
 	return true, nil
 }
@@ -90,7 +90,7 @@ func (v *Volume) allLeft() bool {
 
 // lastKeys returns what is to be deleted when the uploads are gone: the manifests, the signs of life, and last the owner object.
 //
-// unknown is the first other key below the volume, or "". It may be of an orphan, or of an earlier life of the volume. Then this mount's sign
+// unknown names what else the store has of the volume, or is "": an orphan, or something of an earlier life of the volume. Then this mount's sign
 // of life stays, because `tierfs gc` and `tierfs restore` list a volume by it.
 func (v *Volume) lastKeys(ctx context.Context) (keys []string, unknown string, err error) {
 	id := v.Identity()
@@ -119,10 +119,14 @@ func (v *Volume) lastKeys(ctx context.Context) (keys []string, unknown string, e
 	if err != nil && !errors.Is(err, errEnough) {
 		return nil, "", fmt.Errorf("list what is left of the volume: %w", err)
 	}
+	group := v.ShareGroup()
+	if unknown == "" && group != "" && !v.Housekeeping().Taken.IsZero() { // they lie beside the shared objects, among those of all volumes
+		unknown = "any holds on shared objects from before the volume was taken over"
+	}
 	if unknown == "" {
 		keys = append(keys, v.signKey(id.Epoch))
 	}
-	if group := v.ShareGroup(); group != "" {
+	if group != "" {
 		keys = append(keys, share.MemberKey(share.GroupDir(v.opt.Share.Prefix, group), v.group.Volume))
 	}
 	return append(keys, v.ownerKey()), unknown, nil

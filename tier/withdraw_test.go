@@ -116,3 +116,17 @@ func TestWithdrawLeavesUnknown(t *testing.T) {
 		t.Errorf("the store has %v, want %v", got, want)
 	}
 }
+
+// A volume that shares and was taken over may have holds that its source does not know. It stays where `tierfs gc` finds it.
+func TestWithdrawAfterTakeover(t *testing.T) {
+	w := newWorld(t, 3)
+	sharing(w)
+	claimed(w)
+	w.editOwner(func(rec *source.Owner) { rec.Nonce = "another" })
+	w.do(w.v.TakeOwnership(t.Context(), false))
+	w.do(endTiering(w))
+	done, err := w.v.Withdraw(t.Context())
+	if keys := w.store.Keys(); !done || err == nil || !slices.Equal(keys, []string{w.v.signKey(w.v.Identity().Epoch)}) {
+		t.Errorf("%v, %v, and the store has %v", done, err, keys)
+	}
+}
