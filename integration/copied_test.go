@@ -116,6 +116,25 @@ func TestRolledBackSource(t *testing.T) {
 	}
 }
 
+// TestSnapshotOfMount sets the source's knowledge of claims back to what it was during the last mount, as a snapshot of that time does. That is an
+// older state, too, also if the mount was paused at its end.
+func TestSnapshotOfMount(t *testing.T) {
+	t.Parallel()
+	p := newPlain(t, fsStore(t), soon, "a")
+	p.mount()
+	p.owns()
+	p.evict()
+	epoch, err := os.ReadFile(fmt.Sprintf("/proc/self/fd/%d/.tierfs/epoch", p.below.Fd()))
+	p.must(err)
+	_, err = p.daemon.Do(t.Context(), "pause", p.source)
+	p.must(err)
+	p.stop()
+	p.must(os.WriteFile(filepath.Join(p.source, ".tierfs", "epoch"), epoch, 0o600))
+	p.mount()
+	p.ownsNot("restore --older")
+	p.allWhole()
+}
+
 func copyTree(from, to string) error {
 	if out, err := exec.Command("cp", "-a", "-T", from, to).CombinedOutput(); err != nil {
 		return fmt.Errorf("cp -a %s: %w: %s", from, err, out)

@@ -67,6 +67,10 @@ func (v *Volume) raiseSerial(ctx context.Context) error {
 // signIsAhead reports whether the mount that made a claim has gone on beyond what this source knows. That is so in a snapshot
 // from the time of that mount. A sign that is missing or damaged says nothing.
 func (v *Volume) signIsAhead(ctx context.Context, claim source.Owner) (bool, error) {
+	own := v.Identity().previous
+	if own.Nonce != claim.Nonce { // a later mount has tried to claim, and an earlier version drops the serial then
+		return false, nil
+	}
 	key := v.signKey(claim.Epoch)
 	info, err := v.opt.Store.Head(ctx, key)
 	if errors.Is(err, objstore.ErrNotFound) || err == nil && (info.Size <= 0 || info.Size > maxOwnerRecord) {
@@ -80,7 +84,7 @@ func (v *Volume) signIsAhead(ctx context.Context, claim source.Owner) (bool, err
 		return false, err
 	}
 	var sign source.Sign
-	return json.Unmarshal(b, &sign) == nil && sign.Nonce == claim.Nonce && sign.Serial > v.Identity().previous.Serial, nil
+	return json.Unmarshal(b, &sign) == nil && sign.Nonce == claim.Nonce && sign.Serial > own.Serial, nil
 }
 
 func (v *Volume) putSign(ctx context.Context) error {

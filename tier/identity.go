@@ -82,7 +82,7 @@ func (v *Volume) mint() (id source.Identity, err error) {
 // raiseEpoch picks this mount's epoch. It becomes durable with the claim: a mount
 // that claims nothing leaves no trace, and a full disk does not stop one.
 func (v *Volume) raiseEpoch() error {
-	remedy := "restore it from a backup, or remove it and mount with --take-ownership"
+	remedy := "remove it and mount with --take-ownership"
 	if err := v.readState(source.EpochFile, &v.id.previous, remedy); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -135,6 +135,20 @@ func TestSnapshotOfLivingMount(t *testing.T) {
 	}
 }
 
+// A version that knows no serials drops the source's when it begins a claim. The source stays the owner if that claim has not reached the store.
+func TestSerialDroppedByEarlierVersion(t *testing.T) {
+	w := newWorld(t, 0)
+	claimed(w)
+	w.do(lastSign(w))
+	id := w.v.Identity()
+	w.close()
+	epoch, err := json.Marshal(source.Epoch{Epoch: id.Epoch + 1, Nonce: "failed", Claimed: true, Ours: []string{id.Nonce, "failed"}})
+	w.do(err)
+	w.write(".tierfs/epoch", epoch)
+	w.open()
+	w.do(w.v.CheckOwner(t.Context()))
+}
+
 func lastSign(w *world) error { return w.v.GiveLastSign(w.t.Context()) }
 
 // movedWorld is a claimed volume at its next start, on another machine.

@@ -78,22 +78,23 @@ func (m *Manifests) Run(ctx context.Context) {
 	}
 }
 
-// Finish writes what is not written yet, and a last sign of life, after Run has returned. Then the manifests say what the source has.
+// Finish gives a last sign of life after Run has returned. Unless the background is paused it also writes what is not written yet: then the manifests
+// say what the source has.
 func (m *Manifests) Finish(ctx context.Context) {
 	if _, away := m.b.opt.Away(); !away {
-		m.round(ctx, true)
 		m.giveLastSign(ctx)
+		m.round(ctx, true)
 	}
 	m.watch.Close()
 }
 
 // giveLastSign tells the store how far the mount has come, so that a snapshot from its time is known as an older state.
 func (m *Manifests) giveLastSign(ctx context.Context) {
-	if !m.b.mayAct() {
+	if m.b.opt.Volume.Owner() != nil {
 		return
 	}
 	if err := m.b.opt.Volume.GiveLastSign(ctx); err != nil {
-		m.b.opt.Log.Debug("no last sign of life", "err", err)
+		m.b.opt.Log.Info("no last sign of life: a snapshot from the last minutes of this mount would not be recognised as an older state", "err", err)
 	}
 }
 

@@ -87,7 +87,7 @@ the directory back to the broker by itself, and this one goes away.
 // A machine that shuts down waits for what an unmount still does in the store.
 const (
 	withdrawTime = time.Minute      // at most for deletions
-	manifestTime = 10 * time.Second // at most for the last manifests
+	manifestTime = 10 * time.Second // at most for the last sign of life and the last manifests
 )
 
 // finishManifests lets the store know what it has of the volume, once the mount is gone.
@@ -99,10 +99,13 @@ func (d *daemon) finishManifests() {
 
 // withdraw removes what the store has of a volume whose topics have all left tiering, once the mount is gone.
 func (d *daemon) withdraw() {
-	if !d.unmounted() || d.table.Paused() {
+	if !d.unmounted() {
 		return
 	}
 	d.finishManifests()
+	if d.table.Paused() {
+		return
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), withdrawTime)
 	defer cancel()
 	var err error

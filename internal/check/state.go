@@ -28,7 +28,7 @@ func (c *checker) state() (err error) {
 	}
 	for _, f := range []struct{ name, remedy string }{
 		{source.VolumeFile, restoreVolume},
-		{source.EpochFile, "restore it from a backup, or remove it and mount with --take-ownership"},
+		{source.EpochFile, "remove it and mount with --take-ownership"},
 		{source.RootFile, "restore it from a backup, or remove it and set mode and owner of the mount's root anew"},
 	} {
 		var into map[string]any
