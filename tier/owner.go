@@ -148,7 +148,7 @@ func (v *Volume) checkOwner(ctx context.Context, take taking) error {
 const howToTake = "if the original is gone for good, mount with --take-ownership, or run `tierfs take-ownership` on this mount"
 
 // howToMerge is what an operator does who has put a snapshot or a backup back.
-const howToMerge = "stop the broker, unmount, and run `tierfs restore --older`, which replaces the partitions of which the store has more"
+const howToMerge = "stop the broker, unmount, and run `tierfs restore --older --from STORE DIR`, which replaces the partitions of which the store has more"
 
 // stranger says why this source is not the one that claimed the volume last; "": it is.
 func (v *Volume) stranger(ctx context.Context, have source.Owner) (reason string, err error) {

@@ -120,6 +120,9 @@ func (p *program) restore(ctx context.Context, dir string, o restore.Options, lo
 		return fmt.Errorf("%s: %w", dir, err)
 	}
 	fmt.Fprintf(p.stdout, "%s has volume %s again: %d partitions, %s\n", dir, result.Volume, result.Partitions, segments(result.Segments, result.Bytes))
+	if result.Partitions == 0 {
+		fmt.Fprintln(p.stdout, "only .tierfs was made anew: partitions that were in the directory stay as they are, with their evicted segments")
+	}
 	fmt.Fprintf(p.stdout, "next: `tierfs mount %s` with the same store, then start the broker\n", dir)
 	return nil
 }

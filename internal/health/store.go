@@ -51,8 +51,8 @@ func notOwner(m mount) finding {
 	return finding{
 		problem: "another mount owns this volume, or the store has a later state of it: nothing is uploaded or evicted here, and the disk fills up",
 		detail:  m.OwnerWhy,
-		cure: "if no other machine uses this volume, " + m.command("take-ownership") + " says what stands against it, and takes it over; otherwise end one of the two; " +
-			"after a snapshot was put back, `tierfs restore --older` also brings what was uploaded since",
+		cure: "if a snapshot or a backup was put back, stop the broker, unmount, and run `tierfs restore --older --from STORE DIR`; " +
+			"else, if no other machine uses this volume, " + m.command("take-ownership") + " says what stands against it, and takes it over; otherwise end one of the two",
 	}
 }
 

@@ -51,8 +51,8 @@ func (r *run) mayTake(ctx context.Context, c *inventory.Contents) error {
 		return err
 	}
 	if age := now.Sub(c.Sign); age <= source.LivesFor {
-		return fmt.Errorf("volume %s is in use: its mount gave a sign of life %s ago (broker %q). When there was none for %s, run this again; if you know that the machine or its "+
-			"disk is gone for good, add --volume %[1]s --take-ownership; to only try a restore, add --as NAME", r.Volume, max(age, 0).Round(time.Second), c.Owner.Broker, source.LivesFor)
+		return fmt.Errorf("volume %s is in use: its mount gave a sign of life %s ago (broker %q). When there was none for %s, run this again; if you know that this mount has "+
+			"ended and will not come back, add --volume %[1]s --take-ownership; to only try a restore, add --as NAME", r.Volume, max(age, 0).Round(time.Second), c.Owner.Broker, source.LivesFor)
 	}
 	return nil
 }
