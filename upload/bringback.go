@@ -94,10 +94,22 @@ func (b *Background) BringBack(ctx context.Context, o BringBackOptions) (Brought
 			r.result.Before.add(s.Record.Size)
 		}
 	}
+	r.countQuarantined(parts)
 	r.progress(0)
 	err := r.all(ctx, segs)
 	b.opt.Log.Info("segments were brought back", "segments", r.result.Back.Segments, "bytes", r.result.Back.Bytes, "left_tiering", r.result.GivenUp.Segments, "err", err)
 	return r.result, err
+}
+
+// countQuarantined counts the segments that stay remote because nothing says which object is theirs.
+func (r *recall) countQuarantined(parts []*tier.Partition) {
+	for _, p := range parts {
+		for _, s := range p.Segments() {
+			if s.State == tier.Quarantined {
+				r.stayed(recalledSegment{s, p}, tier.ReasonQuarantine)
+			}
+		}
+	}
 }
 
 // all brings the segments back, a few at once.

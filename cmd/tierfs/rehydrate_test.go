@@ -55,6 +55,24 @@ func TestRehydrate(t *testing.T) {
 	w.stop()
 }
 
+// A segment whose marker is damaged cannot come back, and the command says so. After a repair it can, and the directory becomes a plain one.
+func TestRehydrateQuarantined(t *testing.T) {
+	w := newWorld(t, 4)
+	w.mount()
+	w.must("evict", "--all", w.source)
+	w.stop()
+	w.write("orders-0/00000000000000000040.remote", []byte("junk"))
+	w.mount()
+	w.fails(1, []string{"1 segments did not come back", "tierfs check"}, "rehydrate", "--off", w.source)
+	w.stop()
+	w.must("check", "--repair", "--store", "fs:"+w.store, w.source)
+	w.mount()
+	w.must("rehydrate", "--off", w.source)
+	w.must("unmount", w.source)
+	w.daemon.await(t, "the source is a plain directory", 1)
+	w.readBack()
+}
+
 // Where tiered storage is turned off for a topic, what is remote stays readable, and nothing is uploaded or evicted any more.
 func TestTieredStorageOff(t *testing.T) {
 	w := newWorld(t, 4)
