@@ -82,7 +82,8 @@ func (r *repairer) heldUploads(partition source.Registration, inc marker.Incarna
 			if err != nil {
 				return err
 			}
-			if ok {
+			// After a restore the volume may still have a hold of its lost disk. Either keeps the same object.
+			if ok && !slices.ContainsFunc(found, func(have marker.Record) bool { return have.UploadID == rec.UploadID }) {
 				found = append(found, rec)
 			}
 		}

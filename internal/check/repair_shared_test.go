@@ -76,3 +76,13 @@ func TestRepairShared(t *testing.T) {
 		})
 	}
 }
+
+// Two holds of the volume on one object, as after restores, leave no doubt which object a damaged marker meant.
+func TestRepairWithTwoHolds(t *testing.T) {
+	d, reg := newShared(t)
+	d.putBytes(share.Stem(reg.Stem(d.records[0])).Ref(marker.NewHoldID()), []byte(`{"volume":"p/v"}`))
+	d.write(d.name(0, ".remote"), "junk")
+	if result, found, repaired, err := d.repair(nil); err != nil || result.Findings > 0 || len(repaired) != 1 {
+		t.Errorf("found %q, repaired %q, %v", found, repaired, err)
+	}
+}
