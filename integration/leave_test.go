@@ -12,12 +12,14 @@ import (
 // directory.
 func TestLeave(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, fsStore(t), rig.Options{})
+	store := fsStore(t)
+	store.Env = append(store.Env, "TIERFS_STORE_SHARE=auto") // the default, which the rig turns off for a single broker
+	f := newFixture(t, store, rig.Options{})
 	f.up()
 	f.produce(few)
 	run := f.load()
-	if len(f.evicted("orders")) == 0 {
-		t.Fatal("nothing was evicted")
+	if len(f.evicted("orders")) == 0 || len(f.objects("/_shared/")) == 0 {
+		t.Fatal("nothing was evicted, or nothing is shared")
 	}
 	t.Log(f.tierfs("rehydrate", "--off", "--bandwidth", "4 MiB/s", f.View())) // for a second at least
 	f.must(run.More(f.ctx, 100))

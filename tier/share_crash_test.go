@@ -19,6 +19,7 @@ func TestCrashShared(t *testing.T) {
 		{"upload", local, uploadFirst, whole},
 		{"unlink remote", remote, unlink, gone},
 		{"renew", remote, renew, whole},
+		{"withdraw", left, withdraw, whole},
 		{"retire", func(w *world) { uploaded(w); w.do(write(w)) }, (*world).retireDue, changed},
 	} {
 		t.Run(op.name, func(t *testing.T) {

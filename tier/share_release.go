@@ -59,22 +59,22 @@ func (v *Volume) release(ctx context.Context, t Tombstone) (gone bool, err error
 	return false, nil
 }
 
-// releaseNow takes the next steps of a release. A volume that leaves the store cannot wait for them: it gives back its hold of a shared object, which another volume
-// then deletes if nobody needs it. For an object of its own it looks twice whether somebody else needs that.
+// releaseNow takes the next steps of a release. A volume that leaves the store cannot wait between them: see withdraw_shared.go. For an object of its own
+// it looks twice whether somebody else needs that.
 func (v *Volume) releaseNow(ctx context.Context, r *share.Release) (again time.Time, err error) {
 	if !v.leaving.Load() {
 		return v.group.Release(ctx, r)
 	}
+	if r.Hold != 0 && !v.lastMember.Load() {
+		return time.Time{}, v.opt.Store.Delete(ctx, r.Upload.Ref(r.Hold))
+	}
 	group := v.newGroup()
 	group.Wait = 1
-	if r.Hold == 0 {
-		r = &share.Release{Upload: r.Upload}
-		for again = time.Now(); err == nil && !again.IsZero(); {
-			again, err = group.Release(ctx, r)
-		}
-		return again, err
+	r = &share.Release{Upload: r.Upload, Hold: r.Hold}
+	for again = time.Now(); err == nil && !again.IsZero(); {
+		again, err = group.Release(ctx, r)
 	}
-	return time.Time{}, v.opt.Store.Delete(ctx, r.Upload.Ref(r.Hold))
+	return again, err
 }
 
 // releasers is how many releases ask the store at once.

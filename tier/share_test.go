@@ -350,6 +350,8 @@ func TestSharingVolumeLeaves(t *testing.T) {
 	all[1].remote(0)
 	w.do(leaveTiering(w))
 	w.do(w.v.GiveUpObject(w.segment("t-0", w.starts[1]).File))
+	_, err := all[1].v.Announce(t.Context())
+	w.do(err)
 	gone, err := w.v.Withdraw(t.Context())
 	if !gone || err != nil {
 		t.Fatalf("%v, %v", gone, err)

@@ -135,6 +135,7 @@ func tracedReturns() []tracedOperation {
 		{name: "end tiering", prepare: uploaded, run: endTiering},
 		{name: "give up object", prepare: uploaded, run: giveUp},
 		{name: "withdraw", prepare: left, run: withdraw},
+		{name: "withdraw as the last member", prepare: both(sharing, left), run: withdraw},
 		{name: "rehydrate from a bad object", prepare: func(w *world) {
 			remote(w)
 			w.store.Corrupt(w.logObjects()[0], func(b []byte) []byte { b[0]++; return b })

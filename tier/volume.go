@@ -31,18 +31,19 @@ type Volume struct {
 	asking chan struct{} // cap 1: held while the store is asked who owns the volume
 	asked  asked
 
-	swaps    swaps
-	reserve  *reserve.Reserve
-	retained retained
-	ticks    ticks
-	copies   copyPace
-	form     form
-	group    *share.Group
-	leaving  atomic.Bool // see release
-	renew    atomic.Bool // the holds in the records are in doubt: see RenewHolds
-	block    int64       // bytes of the disk that a small file takes
-	scanner  *scanner
-	planted  plantings
+	swaps      swaps
+	reserve    *reserve.Reserve
+	retained   retained
+	ticks      ticks
+	copies     copyPace
+	form       form
+	group      *share.Group
+	leaving    atomic.Bool // see release
+	lastMember atomic.Bool // it is leaving, and no other volume is in its groups
+	renew      atomic.Bool // the holds in the records are in doubt: see RenewHolds
+	block      int64       // bytes of the disk that a small file takes
+	scanner    *scanner
+	planted    plantings
 	// forgetting is held while entries of the registry are removed, and while an orphan gets a tombstone, which needs one. It is taken before mu.
 	forgetting sync.Mutex
 

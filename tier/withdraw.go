@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/objstore"
@@ -33,23 +32,16 @@ func (v *Volume) Withdraw(ctx context.Context) (bool, error) {
 	if err := v.CheckOwner(ctx); err != nil {
 		return false, err
 	}
-	v.leaving.Store(true)
-	for {
-		rest := v.Tombstones()
-		if len(rest) == 0 {
-			break
-		}
-		gone, err := v.Retire(ctx, rest[:min(len(rest), withdrawBatch)])
-		if err == nil && gone == 0 {
-			err = errors.New("the store refuses to delete them")
-		}
-		if err != nil {
-			return false, fmt.Errorf("the objects of %d segments stay in the store: %w", len(v.Tombstones()), err)
-		}
-	}
-	keys, unknown, err := v.lastKeys(ctx)
+	groups, err := v.leaveGroups(ctx)
 	if err != nil {
 		return false, err
+	}
+	if err := v.retireAll(ctx); err != nil {
+		return false, err
+	}
+	keys, unknown, err := v.lastKeys(ctx, groups)
+	if err != nil {
+		return false, fmt.Errorf("list what is left of the volume: %w", err)
 	}
 	if err := v.disclaim(ctx, keys); err != nil {
 		return false, err
@@ -61,6 +53,21 @@ func (v *Volume) Withdraw(ctx context.Context) (bool, error) {
 		return true, fmt.Errorf("unknown to this source: %s", unknown)
 	}
 	return true, nil
+}
+
+// retireAll deletes the objects of all tombstones, without their grace.
+func (v *Volume) retireAll(ctx context.Context) error {
+	v.leaving.Store(true)
+	for rest := v.Tombstones(); len(rest) > 0; rest = v.Tombstones() {
+		gone, err := v.Retire(ctx, rest[:min(len(rest), withdrawBatch)])
+		if err == nil && gone == 0 {
+			err = errors.New("the store refuses to delete them")
+		}
+		if err != nil {
+			return fmt.Errorf("the objects of %d segments stay in the store: %w", len(v.Tombstones()), err)
+		}
+	}
+	return nil
 }
 
 // anyTiered reports whether a partition that is known already is tiered.
@@ -90,9 +97,9 @@ func (v *Volume) allLeft() bool {
 
 // lastKeys returns what is to be deleted when the uploads are gone: the manifests, the signs of life, and last the owner object.
 //
-// unknown names what else the store has of the volume, or is "": an orphan, or something of an earlier life of the volume. Then this mount's sign
+// unknown names what else the store has of the volume, or is "": an orphan, or something of an earlier life of the volume or of its groups. Then this mount's sign
 // of life stays, because `tierfs gc` and `tierfs restore` list a volume by it.
-func (v *Volume) lastKeys(ctx context.Context) (keys []string, unknown string, err error) {
+func (v *Volume) lastKeys(ctx context.Context, groups []string) (keys []string, unknown string, err error) {
 	id := v.Identity()
 	v.mu.RLock()
 	manifests := []string{source.VolumeManifestKey(v.opt.Prefix, id.Name)}
@@ -116,18 +123,14 @@ func (v *Volume) lastKeys(ctx context.Context) (keys []string, unknown string, e
 		}
 		return nil
 	})
-	if err != nil && !errors.Is(err, errEnough) {
-		return nil, "", fmt.Errorf("list what is left of the volume: %w", err)
+	if err == nil {
+		unknown, err = v.leftInGroups(ctx, groups)
 	}
-	group := v.ShareGroup()
-	if unknown == "" && group != "" && !v.Housekeeping().Taken.IsZero() { // they lie beside the shared objects, among those of all volumes
-		unknown = "any holds on shared objects from before the volume was taken over"
+	if err != nil && !errors.Is(err, errEnough) {
+		return nil, "", err
 	}
 	if unknown == "" {
 		keys = append(keys, v.signKey(id.Epoch))
-	}
-	if group != "" {
-		keys = append(keys, share.MemberKey(share.GroupDir(v.opt.Share.Prefix, group), v.group.Volume))
 	}
 	return append(keys, v.ownerKey()), unknown, nil
 }

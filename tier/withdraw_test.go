@@ -8,7 +8,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -122,11 +124,68 @@ func TestWithdrawAfterTakeover(t *testing.T) {
 	w := newWorld(t, 3)
 	sharing(w)
 	claimed(w)
+	member := share.MemberKey(share.GroupDir(w.v.opt.Share.Prefix, "c"), "p/other")
+	w.do(w.store.Put(t.Context(), member, objstore.BytesBody([]byte("{}")), objstore.PutOptions{}))
 	w.editOwner(func(rec *source.Owner) { rec.Nonce = "another" })
 	w.do(w.v.TakeOwnership(t.Context(), false))
 	w.do(endTiering(w))
 	done, err := w.v.Withdraw(t.Context())
-	if keys := w.store.Keys(); !done || err == nil || !slices.Equal(keys, []string{w.v.signKey(w.v.Identity().Epoch)}) {
+	if keys := w.store.Keys(); !done || err == nil || len(keys) != 2 || !slices.Contains(keys, w.v.signKey(w.v.Identity().Epoch)) {
 		t.Errorf("%v, %v, and the store has %v", done, err, keys)
 	}
+}
+
+// members returns volumes that know of each other, and would wait an hour between the steps of a deletion.
+func members(t *testing.T, count int) []*world {
+	all := replicas(t, count, 3)
+	for _, w := range all {
+		w.tune = func(o *Options) { o.Share.Wait = time.Hour }
+		w.reopen()
+		claimed(w)
+		_, err := w.v.Announce(t.Context())
+		w.do(err)
+	}
+	return all
+}
+
+// When all volumes of a group have withdrawn, the last one has deleted what they shared. Until then it is there for the others.
+func TestGroupWithdraws(t *testing.T) {
+	for _, count := range []int{1, 3} {
+		all := members(t, count)
+		for _, w := range all {
+			remote(w)
+		}
+		for _, w := range all {
+			w.do(leaveTiering(w))
+			w.do(withdraw(w))
+		}
+		if keys := all[0].store.Keys(); len(keys) != 0 {
+			t.Errorf("of %d volumes objects stay: %v", count, keys)
+		}
+	}
+}
+
+// What only an earlier member had, and no sweep has found yet, is named by the last one, which stays where `tierfs gc` finds it.
+func TestLastMemberNamesOrphans(t *testing.T) {
+	all := members(t, 2)
+	first, last := all[0], all[1]
+	left(first)
+	first.do(withdraw(first))
+	last.do(endTiering(last))
+	done, err := last.v.Withdraw(t.Context())
+	if !done || err == nil || !strings.Contains(err.Error(), share.Dir) || !slices.Contains(last.store.Keys(), last.v.signKey(last.v.Identity().Epoch)) {
+		t.Errorf("%v, %v, and the store has %v", done, err, last.store.Keys())
+	}
+}
+
+// The last member takes nothing from a volume that holds an object and is no member.
+func TestLastMemberSparesHeld(t *testing.T) {
+	all := replicas(t, 2, 3)
+	last, silent := all[0], all[1]
+	remote(silent)
+	left(last)
+	if done, err := last.v.Withdraw(t.Context()); !done || err == nil {
+		t.Errorf("%v, %v", done, err)
+	}
+	silent.wantContent(silent.dir("t-0"), name(0), silent.logs[0])
 }

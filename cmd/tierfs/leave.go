@@ -118,7 +118,7 @@ func (d *daemon) withdraw() {
 	gc := "tierfs gc --from STORE --yes " + d.volume.Identity().Name
 	switch {
 	case err == nil && d.source.plain:
-		log.Info("the store has nothing of the volume any more")
+		log.Info("the store has nothing of the volume any more; what it shared with volumes that stay is theirs to delete")
 	case err == nil: // some topic is still tiered
 	case errors.Is(err, tier.ErrNotOwner): // another mount may need them
 		log.Warn(left+"; only its owner deletes them", "err", err)

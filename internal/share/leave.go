@@ -1,0 +1,44 @@
+package share
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Leave removes the volume from the members of a group, and reports whether it was the last one. Of several that leave at once, at least one
+// finds that it was. dir is that of [GroupDir].
+func (g *Group) Leave(ctx context.Context, dir string) (last bool, err error) {
+	own := MemberKey(dir, g.Volume)
+	if err := g.Store.Delete(ctx, own); err != nil {
+		return false, err
+	}
+	page, err := objstore.NextPage(ctx, g.Store, dir+"/"+membersDir+"/", "")
+	return err == nil && !slices.ContainsFunc(page.Objects, func(o objstore.Info) bool { return o.Key != own }), err
+}
+
+// Tidy is for the last volume that leaves a group, when it has released everything. It deletes the claims that are left. If there is anything
+// else, it returns the first such key instead: no member is left whose sweep would find it.
+func (g *Group) Tidy(ctx context.Context, dir string) (left string, err error) {
+	var claims []string
+	errLeft := errors.New("something is left")
+	err = objstore.EachPage(ctx, g.Store, dir+"/", func(page []objstore.Info) error {
+		for _, o := range page {
+			if k, ok := ParseKey(dir, o.Key); !ok || k.Kind != Claim {
+				left = o.Key
+				return errLeft
+			}
+			claims = append(claims, o.Key)
+		}
+		return nil
+	})
+	switch {
+	case errors.Is(err, errLeft):
+		return left, nil
+	case err != nil:
+		return "", err
+	}
+	return "", g.delete(ctx, claims)
+}
