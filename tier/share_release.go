@@ -68,13 +68,11 @@ func (v *Volume) releaseNow(ctx context.Context, r *share.Release) (again time.T
 	if r.Hold != 0 && !v.lastMember.Load() {
 		return time.Time{}, v.opt.Store.Delete(ctx, r.Upload.Ref(r.Hold))
 	}
-	group := v.newGroup()
-	group.Wait = 1
-	r = &share.Release{Upload: r.Upload, Hold: r.Hold}
-	for again = time.Now(); err == nil && !again.IsZero(); {
-		again, err = group.Release(ctx, r)
-	}
-	return again, err
+	one := &share.Deletions{Group: v.newGroup()}
+	one.Group.Wait = leavingWait
+	one.Add(share.Release{Upload: r.Upload, Hold: r.Hold})
+	_, err = one.Finish(ctx, func(int, time.Time) {})
+	return time.Time{}, err
 }
 
 // releasers is how many releases ask the store at once.

@@ -99,7 +99,7 @@ func (v *Volume) allLeft() bool {
 //
 // unknown names what else the store has of the volume, or is "": an orphan, or something of an earlier life of the volume or of its groups. Then this mount's sign
 // of life stays, because `tierfs gc` and `tierfs restore` list a volume by it.
-func (v *Volume) lastKeys(ctx context.Context, groups []string) (keys []string, unknown string, err error) {
+func (v *Volume) lastKeys(ctx context.Context, groups leftGroups) (keys []string, unknown string, err error) {
 	id := v.Identity()
 	v.mu.RLock()
 	manifests := []string{source.VolumeManifestKey(v.opt.Prefix, id.Name)}

@@ -4,19 +4,35 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Leave removes the volume from the members of a group, and reports whether it was the last one. Of several that leave at once, at least one
-// finds that it was. dir is that of [GroupDir].
+// listAgainAfter is the pause before a listing that was too old is made again.
+const listAgainAfter = time.Second
+
+// Leave removes the volume from the members of a group, and reports whether it was the last one that is present. Of several that leave at once, at
+// least one finds that it was. dir is that of [GroupDir].
 func (g *Group) Leave(ctx context.Context, dir string) (last bool, err error) {
 	own := MemberKey(dir, g.Volume)
 	if err := g.Store.Delete(ctx, own); err != nil {
 		return false, err
 	}
-	page, err := objstore.NextPage(ctx, g.Store, dir+"/"+membersDir+"/", "")
-	return err == nil && !slices.ContainsFunc(page.Objects, func(o objstore.Info) bool { return o.Key != own }), err
+	others, err := g.members(ctx, dir)
+	for err == nil && slices.ContainsFunc(others, func(o objstore.Info) bool { return o.Key == own }) {
+		select {
+		case <-ctx.Done():
+			return false, context.Cause(ctx)
+		case <-time.After(listAgainAfter):
+		}
+		others, err = g.members(ctx, dir)
+	}
+	if err != nil || len(others) == 0 {
+		return err == nil, err
+	}
+	now, err := g.storeTime(ctx, dir)
+	return err == nil && !slices.ContainsFunc(others, func(o objstore.Info) bool { return now.Sub(o.Modified) <= presentFor }), err
 }
 
 // Tidy is for the last volume that leaves a group, when it has released everything. It deletes the claims that are left. If there is anything

@@ -34,19 +34,15 @@ const (
 // MemberKey is the key of the object by which a volume says that it shares. dir is that of [GroupDir], volume is as in [Group].
 func MemberKey(dir, volume string) string { return path.Join(dir, membersDir, volume) }
 
-// Announce tells the other members of a group that this volume shares, and learns who they are. dir is that of [GroupDir]. Nothing but [Group.Turn] and people
-// depends on it.
+// Announce tells the other members of a group that this volume shares, and learns who they are. dir is that of [GroupDir]. What keeps an object
+// does not depend on it.
 func (g *Group) Announce(ctx context.Context, dir string) error {
 	own := MemberKey(dir, g.Volume)
 	if err := g.put(ctx, own); err != nil {
 		return err
 	}
 	below := dir + "/" + membersDir + "/"
-	var all []objstore.Info
-	err := objstore.EachPage(ctx, g.Store, below, func(page []objstore.Info) error {
-		all = append(all, page...)
-		return nil
-	})
+	all, err := g.members(ctx, dir)
 	if err != nil {
 		return err
 	}
@@ -66,6 +62,15 @@ func (g *Group) Announce(ctx context.Context, dir string) error {
 	}
 	g.setOthers(others)
 	return g.delete(ctx, old)
+}
+
+// members lists the objects by which volumes say that they share, however old.
+func (g *Group) members(ctx context.Context, dir string) (all []objstore.Info, err error) {
+	err = objstore.EachPage(ctx, g.Store, path.Join(dir, membersDir)+"/", func(page []objstore.Info) error {
+		all = append(all, page...)
+		return nil
+	})
+	return all, err
 }
 
 func (g *Group) setOthers(others []string) {
