@@ -2,6 +2,7 @@ package upload
 
 import (
 	"context"
+	"sort"
 	"time"
 
 	"github.com/tierfs/tierfs/layout"
@@ -44,9 +45,6 @@ const (
 	// evictNowPace is the time between two looks without an event: a reason against an
 	// upload can end without one.
 	evictNowPace = time.Second
-	// evictNowRest is how long nobody looks again for each segment that was looked at. That takes ten times as long as the look: each
-	// upload is an event, and looking at a large backlog after each would take longer than the uploads.
-	evictNowRest = 10 * time.Microsecond
 )
 
 // EvictNow uploads and evicts, of the topics that the function picks (nil: all),
@@ -92,9 +90,8 @@ func (b *Background) EvictNow(ctx context.Context, topics func(string) bool, all
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(time.Duration(r.looked) * evictNowRest):
+		case <-time.After(restAfter(pass.looked)):
 		}
-		r.looked = 0
 	}
 }
 
@@ -104,7 +101,6 @@ type request struct {
 	began       time.Time
 	progress    func(Step)
 	targets     []*target
-	looked      int // segments since the last rest
 	done, total int64
 	result      Result
 }
@@ -206,13 +202,9 @@ func (r *request) step(action string, t *target, s tier.Segment, bytes int64) {
 
 // advance evicts what can be evicted of a target now. It returns true when nothing is left to wait for.
 func (r *request) advance(ctx context.Context, t *target, pass *pass) bool {
-	all := t.p.Segments()
-	segs := make(map[uint64]tier.Segment, len(all))
-	for _, s := range all {
-		segs[s.Start] = s
-	}
-	r.looked += len(all)
-	r.result.looks += len(all)
+	segs := t.p.Segments()
+	pass.looked += len(segs)
+	r.result.looks += len(segs)
 	for i := range t.rest {
 		w := &t.rest[i]
 		if s, ok := w.find(segs); ok && s.Held() && !s.Empty && !w.uploaded {
@@ -251,14 +243,17 @@ func (r *request) advance(ctx context.Context, t *target, pass *pass) bool {
 	return len(t.rest) == 0
 }
 
-// find returns the wanted segment from the present ones. It is not there if the broker has deleted or replaced it.
-func (w wanted) find(segs map[uint64]tier.Segment) (tier.Segment, bool) {
-	s, ok := segs[w.start]
-	return s, ok && s.File == w.file
+// find returns the wanted segment from the present ones, which are in order. It is not there if the broker has deleted or replaced it.
+func (w wanted) find(segs []tier.Segment) (tier.Segment, bool) {
+	i := sort.Search(len(segs), func(i int) bool { return segs[i].Start >= w.start })
+	if i == len(segs) || segs[i].Start != w.start || segs[i].File != w.file {
+		return tier.Segment{}, false
+	}
+	return segs[i], true
 }
 
 // uploading reports whether the upload of any segment of the target is still worth waiting for, although the first one stays local.
-func (r *request) uploading(t *target, segs map[uint64]tier.Segment) bool {
+func (r *request) uploading(t *target, segs []tier.Segment) bool {
 	for _, w := range t.rest {
 		s, ok := w.find(segs)
 		if !ok || s.State != tier.Local || s.Empty {
@@ -301,7 +296,7 @@ func (r *request) evict(ctx context.Context, t *target, s tier.Segment, pass *pa
 
 // countRest counts the segments of a target that stay local: the first for the reason in stuck, each other one for its own
 // reason, or because it is behind the first.
-func (r *request) countRest(t *target, segs map[uint64]tier.Segment) {
+func (r *request) countRest(t *target, segs []tier.Segment) {
 	r.countStayed(t.stuck, t.rest[0].bytes)
 	reasons := r.b.reasons(t.p)
 	for _, w := range t.rest[1:] {

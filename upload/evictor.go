@@ -54,8 +54,7 @@ func (e *evictor) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-events:
-			e.changed(ctx, watch.Take())
-			pace.handled()
+			pace.handled(e.changed(ctx, watch.Take()))
 		case <-e.wakeup:
 			e.tick(ctx)
 		case <-tick.C:
@@ -65,13 +64,14 @@ func (e *evictor) run(ctx context.Context) {
 	}
 }
 
-// changed evicts what is due in partitions that have changed.
-func (e *evictor) changed(ctx context.Context, ps []*tier.Partition) {
+// changed evicts what is due in partitions that have changed, and returns how many segments it has looked at.
+func (e *evictor) changed(ctx context.Context, ps []*tier.Partition) (looked int) {
 	e.shares = shares(e.b.opt.Volume)
 	pass := e.pass()
 	for _, p := range ps {
 		e.evictDue(ctx, p, pass)
 	}
+	return pass.looked
 }
 
 // tick evicts what time, size or a full disk has made due.
@@ -92,6 +92,7 @@ func (e *evictor) tick(ctx context.Context) {
 func (e *evictor) evictDue(ctx context.Context, p *tier.Partition, pass *pass) {
 	rule := e.b.opt.Retention.For(p.Name().Topic)
 	segs := p.NotRemote()
+	pass.looked += len(segs)
 	if p.Reason() != "" || !rule.Tiered || len(segs) == 0 {
 		delete(e.partitions, p)
 		return
@@ -162,6 +163,7 @@ type pass struct {
 	read   bool
 	bounds layout.Bounds
 	err    error
+	looked int // segments
 }
 
 func (e *evictor) pass() *pass { return &pass{v: e.b.opt.Volume} }

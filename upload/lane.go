@@ -111,7 +111,8 @@ func (l *lane) update(segs []tier.Segment, now time.Time, event bool) (drop *att
 // toUpload lists the sealed segments without an object, oldest first and postponed ones
 // last. Rejected ones are left out.
 func (l *lane) toUpload(segs []tier.Segment) []tier.Segment {
-	var out, late []tier.Segment
+	var late []tier.Segment
+	out := make([]tier.Segment, 0, len(segs))
 	kept := 0
 	for _, s := range segs {
 		if s.Active || s.State != tier.Local || s.Empty {

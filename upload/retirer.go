@@ -25,7 +25,7 @@ func (r *retirer) run(ctx context.Context) {
 	pace := pacer{every: retirePace}
 	for {
 		next := r.pass(ctx)
-		pace.handled()
+		pace.handled(0)
 		for again := false; !again; {
 			events, later := pace.events(v.RetireC())
 			select {

@@ -74,5 +74,16 @@ func (p *pacer) events(c <-chan struct{}) (<-chan struct{}, time.Time) {
 	return c, time.Time{}
 }
 
-// handled begins the next pause. Call it after events were handled.
-func (p *pacer) handled() { p.until = time.Now().Add(p.every) }
+// handled begins the next pause. Call it after events were handled, with the number of segments that were looked at for that.
+func (p *pacer) handled(looked int) { p.until = time.Now().Add(max(p.every, restAfter(looked))) }
+
+const (
+	// restPerLook is how long nobody looks again for each segment that was looked at. It is some ten times what the look takes: each upload is an
+	// event, and looking at a large backlog after each would leave no time for uploads.
+	restPerLook = 25 * time.Microsecond
+	// longestRest keeps what is due from waiting for more than seconds.
+	longestRest = 5 * time.Second
+)
+
+// restAfter returns the pause after a look at so many segments.
+func restAfter(looked int) time.Duration { return min(time.Duration(looked)*restPerLook, longestRest) }

@@ -78,10 +78,11 @@ func (u *uploader) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-events:
+			looked := 0
 			for _, p := range watch.Take() {
-				u.refresh(p, true)
+				looked += u.refresh(p, true)
 			}
-			pace.handled()
+			pace.handled(looked)
 		case r := <-u.results:
 			u.finish(ctx, r)
 		case <-u.wakeup:
@@ -129,8 +130,8 @@ func (u *uploader) abort(a *attempt) {
 }
 
 // refresh updates the lane of a partition. event means that something changed there:
-// refused segments are then tried at once.
-func (u *uploader) refresh(p *tier.Partition, event bool) {
+// refused segments are then tried at once. It returns how many segments it has looked at.
+func (u *uploader) refresh(p *tier.Partition, event bool) (looked int) {
 	var segs []tier.Segment
 	if u.b.never(p) == "" {
 		segs = p.NotHeld()
@@ -160,6 +161,7 @@ func (u *uploader) refresh(p *tier.Partition, event bool) {
 	if waits {
 		u.waitForQuiet(l, next)
 	}
+	return len(segs)
 }
 
 // advance is refresh after an attempt, from what the lane keeps. It returns false if that is not enough.

@@ -1,0 +1,20 @@
+package upload
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// A loop that has looked at a large backlog takes no event for longer, but only for seconds.
+func TestPacerRests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for looked, want := range map[int]time.Duration{0: watchPace, 1000: watchPace, 100_000: 2500 * time.Millisecond, 10_000_000: longestRest} {
+			p := pacer{every: watchPace}
+			p.handled(looked)
+			if events, until := p.events(make(chan struct{})); events != nil || time.Until(until) != want {
+				t.Errorf("after %d looks it rests for %v, want %v", looked, time.Until(until), want)
+			}
+		}
+	})
+}
