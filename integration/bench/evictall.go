@@ -15,8 +15,23 @@ import (
 )
 
 // evictAllRows shows how time and memory of `tierfs evict --all` grow with the number of local segments.
-func evictAllRows(ctx context.Context, b bench) (rows []row, err error) {
-	for _, segments := range []int{b.scaled(4_000), b.scaled(40_000)} {
+func evictAllRows(ctx context.Context, b bench) ([]row, error) {
+	return evictBacklogs(ctx, b, b.scaled(4_000), b.scaled(40_000))
+}
+
+// largeRows has the rows of scaleRows, and those of a backlog of a fifth as many segments.
+func largeRows(ctx context.Context, b bench) ([]row, error) {
+	rows, err := scaleRows(ctx, b)
+	if err != nil {
+		return rows, err
+	}
+	more, err := evictBacklogs(ctx, b, b.segments/20*4) // the same number in each of four partitions
+	return append(rows, more...), err
+}
+
+// evictBacklogs measures backlogs of so many segments.
+func evictBacklogs(ctx context.Context, b bench, sizes ...int) (rows []row, err error) {
+	for _, segments := range sizes {
 		took, peak, err := evictAll(ctx, b, segments)
 		if err != nil {
 			return nil, err

@@ -58,7 +58,7 @@ var groups = []struct {
 	{"cold-seek", coldSeekRows}, {"cold-consumer", coldConsumerRows}, {"cold-backfill", backfillRows},
 	{"hot", hotRows}, {"takeover", takeoverRows}, {"memory", memoryRows}, {"many", manyRows}, {"pass", passRows}, {"start", startRows}, {"broker-start", brokerStartRows},
 	{"evict-all", evictAllRows}, {"rehydrate", rehydrateRows}, {"restore", restoreRows}, {"sweep", sweepRows}, {"replica", replicaRows}, {"iggy", iggyRows},
-	{asked, scaleRows},
+	{asked, largeRows},
 }
 
 // helpers are what this program is with such a word as its first argument.
