@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -100,17 +101,22 @@ func TestTimeOfNewFile(t *testing.T) {
 }
 
 const (
-	smallCap  = 2 << 20 // what the kernel may gather on a disk of 24 MiB
+	// smallCap is the kernel's limit of gathered bytes.
+	smallCap = 2 << 20
+	// mostGathered is how many bytes the kernel may really take. It looks at its limit only after a thread has written for some milliseconds at the
+	// speed that it assumes of a new device, which is 2 MiB more. A write beyond the reserve would wait for room for ever.
+	mostGathered = 4 * smallCap
+
 	fullChild = "full"
 )
 
 // The disk below becomes full. write(2) soon fails with ENOSPC, and every byte that it accepted before is in the files.
 func TestFullWhileGathering(t *testing.T) {
-	disk := tiertest.SmallDisk(t, 0)
+	disk := tiertest.Disk(t, 64<<20, 0)
 	m := mountTest(t, gathered, func(c *mountConfig) {
-		c.disk, c.options.DirtyCap, c.fs.MaxDirty = disk, smallCap, smallCap
+		c.disk, c.options.DirtyCap, c.fs.MaxDirty = disk, mostGathered, smallCap
 	})
-	if m.volume.LateReserve() < smallCap {
+	if m.volume.LateReserve() < mostGathered {
 		t.Fatalf("a reserve of %d bytes", m.volume.LateReserve())
 	}
 	log := m.path("t-0/00000000000000000000.log")
@@ -125,7 +131,7 @@ func TestFullWhileGathering(t *testing.T) {
 	}
 	check(t, os.Remove(filepath.Join(disk, "ballast")))
 	m.volume.CheckRoom()
-	if m.volume.Full() || m.volume.LateReserve() < smallCap {
+	if m.volume.Full() || m.volume.LateReserve() < mostGathered {
 		t.Errorf("there is room, but full %v, reserve %d", m.volume.Full(), m.volume.LateReserve())
 	}
 	out, err = child("append", log).CombinedOutput()
@@ -136,6 +142,7 @@ func TestFullWhileGathering(t *testing.T) {
 
 // fillChild writes until write(2) fails, and then checks all that it has written.
 func fillChild(args []string) error {
+	runtime.LockOSThread() // each thread may go beyond the kernel's limit
 	log, ballast := args[0], args[1]
 	f, err := os.OpenFile(log, os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o644)
 	if err != nil {
@@ -153,7 +160,7 @@ func fillChild(args []string) error {
 		if errors.Is(err, unix.ENOSPC) {
 			break
 		}
-		if err != nil || len(want) > 2*smallCap+smallCap/2 {
+		if err != nil || len(want) > mostGathered {
 			return fmt.Errorf("after %d bytes: %w", len(want), err)
 		}
 	}
