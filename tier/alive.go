@@ -55,13 +55,7 @@ func (v *Volume) raiseSerial(ctx context.Context) error {
 	defer done()
 	state := v.Identity().previous
 	state.Serial++
-	if err := v.point("sign:serial", func() error { return source.WriteJSON(v.dirs.base, source.EpochFile, state) }); err != nil {
-		return err
-	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.id.previous = state
-	return nil
+	return v.point("sign:serial", func() error { return v.writeEpoch(state) })
 }
 
 // signIsAhead reports whether the mount that made a claim has gone on beyond what this source knows. That is so in a snapshot
@@ -71,16 +65,8 @@ func (v *Volume) signIsAhead(ctx context.Context, claim source.Owner) (bool, err
 	if own.Nonce != claim.Nonce { // a later mount has tried to claim, and an earlier version drops the serial then
 		return false, nil
 	}
-	key := v.signKey(claim.Epoch)
-	info, err := v.opt.Store.Head(ctx, key)
-	if errors.Is(err, objstore.ErrNotFound) || err == nil && (info.Size <= 0 || info.Size > maxOwnerRecord) {
-		return false, nil
-	}
-	if err != nil {
-		return false, err
-	}
-	b, err := fetch(ctx, v.opt.Store, key, info.Size)
-	if err != nil {
+	b, err := v.readSmall(ctx, v.signKey(claim.Epoch))
+	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		return false, err
 	}
 	var sign source.Sign

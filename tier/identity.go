@@ -101,7 +101,12 @@ func (v *Volume) setEpoch(epoch uint64) {
 func (v *Volume) saveEpoch(step string, state source.Epoch) error {
 	id := v.Identity()
 	state.Epoch, state.Nonce, state.Serial = id.Epoch, id.Nonce, id.previous.Serial
-	if err := v.step(step, func() error { return source.WriteJSON(v.dirs.base, source.EpochFile, state) }); err != nil {
+	return v.step(step, func() error { return v.writeEpoch(state) })
+}
+
+// writeEpoch makes state durable, and then what this mount goes on from.
+func (v *Volume) writeEpoch(state source.Epoch) error {
+	if err := source.WriteJSON(v.dirs.base, source.EpochFile, state); err != nil {
 		return err
 	}
 	v.mu.Lock()

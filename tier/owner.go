@@ -5,13 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/objread"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
@@ -355,14 +355,7 @@ func (v *Volume) readOwner(ctx context.Context) (source.Owner, error) {
 	if v.opt.Store == nil {
 		return rec, fmt.Errorf("%w: no store is configured", ErrUnavailable)
 	}
-	info, err := v.opt.Store.Head(ctx, key)
-	if err != nil {
-		return rec, err
-	}
-	if info.Size <= 0 || info.Size > maxOwnerRecord {
-		return rec, fmt.Errorf("%w: %s is not an owner record", ErrNotOwner, key)
-	}
-	b, err := fetch(ctx, v.opt.Store, key, info.Size)
+	b, err := v.readSmall(ctx, key)
 	if err != nil {
 		return rec, err
 	}
@@ -372,16 +365,13 @@ func (v *Volume) readOwner(ctx context.Context) (source.Owner, error) {
 	return rec, nil
 }
 
-// fetch gets a whole small object.
-func fetch(ctx context.Context, s objstore.Store, key string, size int64) ([]byte, error) {
-	r, err := s.GetRange(ctx, key, 0, size)
-	if err != nil {
+// readSmall reads an owner object or a sign of life. It returns no bytes for an object that is too large to be one.
+func (v *Volume) readSmall(ctx context.Context, key string) ([]byte, error) {
+	info, err := v.opt.Store.Head(ctx, key)
+	if err != nil || info.Size <= 0 || info.Size > maxOwnerRecord {
 		return nil, err
 	}
-	defer r.Close()
-	b := make([]byte, size)
-	_, err = io.ReadFull(r, b)
-	return b, err
+	return objread.All(ctx, v.opt.Store, key, info.Size)
 }
 
 // brokerName is what the broker says of itself, for people who read the owner

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/objread"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/marker"
@@ -164,7 +165,7 @@ func (c *checker) deepObject(ctx context.Context, d *directory, o object) error 
 	beside, uploaded := c.besideRemote(d, o), []byte(nil) // a broker that made its index anew may have put in other batches
 	if o.record.IndexSize > 0 {
 		var err error
-		uploaded, err = c.content(ctx, index.Key, index.Size)
+		uploaded, err = objread.All(ctx, c.Store, index.Key, index.Size)
 		if objstore.Retryable(err) || ctx.Err() != nil {
 			return err
 		} // what is wrong with the object itself is found without its content
@@ -228,7 +229,7 @@ func (c *checker) deepSide(ctx context.Context, d *directory, o object) error {
 
 // listed reads an object whole. It returns nil, and notes the loss, if that is gone since it was listed.
 func (c *checker) listed(ctx context.Context, d *directory, o object) ([]byte, error) {
-	raw, err := c.content(ctx, o.Key, o.Size)
+	raw, err := objread.All(ctx, c.Store, o.Key, o.Size)
 	if errors.Is(err, objstore.ErrNotFound) {
 		c.gone(d, o)
 		return nil, nil
@@ -259,19 +260,6 @@ func (c *checker) besideRemote(d *directory, o object) (index []byte) {
 		return nil
 	})
 	return index
-}
-
-func (c *checker) content(ctx context.Context, key string, size int64) ([]byte, error) {
-	body, err := c.Store.GetRange(ctx, key, 0, size)
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", key, err)
-	}
-	defer body.Close()
-	b, err := io.ReadAll(body)
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", key, err)
-	}
-	return b, nil
 }
 
 // endingReader ends with the context, and keeps what it failed with.

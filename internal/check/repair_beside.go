@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/objread"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
@@ -83,7 +84,7 @@ func (r *repairer) beside(partition source.Registration, rec marker.Record) (map
 		if suffix == source.LogSuffix || o.Size == 0 || o.Size > maxIndexFile {
 			continue
 		}
-		content, err := r.c.content(r.ctx, o.Key, o.Size)
+		content, err := objread.All(r.ctx, r.c.Store, o.Key, o.Size)
 		if err != nil {
 			return nil, err
 		}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/objread"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/marker"
@@ -151,7 +152,7 @@ func (r *repairer) ownStore() (bool, error) {
 	}
 	owned := false
 	if err == nil && info.Size > 0 {
-		raw, err := r.c.content(r.ctx, key, info.Size)
+		raw, err := objread.All(r.ctx, r.c.Store, key, info.Size)
 		if err != nil {
 			return false, err
 		}

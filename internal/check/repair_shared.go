@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/objread"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
@@ -71,7 +72,7 @@ func (r *repairer) heldUploads(partition source.Registration, inc marker.Incarna
 			if !ok || k.Kind != share.Ref || o.Size <= 0 || o.Size > maxIndexFile {
 				continue
 			}
-			by, err := r.c.content(r.ctx, o.Key, o.Size)
+			by, err := objread.All(r.ctx, r.c.Store, o.Key, o.Size)
 			if err != nil {
 				return err
 			}

@@ -18,7 +18,7 @@ var floors = [][]string{
 	{"objstore/azure/azuretest", "objstore/gcs/form", "objstore/location"},
 	{"objstore/azure", "objstore/dirstore", "objstore/gcs", "objstore/s3", "objstore/sim"},
 	{"objstore/backend"},
-	{"marker"},
+	{"marker", "internal/objread"},
 	{"internal/share"},
 	{"internal/source"},
 	{"internal/inventory/inventorytest"},

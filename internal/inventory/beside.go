@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tierfs/tierfs/internal/objread"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -27,7 +28,7 @@ func (c candidate) beside(ctx context.Context, s objstore.Store) (map[string][]b
 			continue
 		}
 		key := c.life.key(c.up, b.Suffix)
-		content, err := get(ctx, s, key, b.Size)
+		content, err := objread.All(ctx, s, key, b.Size)
 		if err != nil {
 			return nil, err
 		}

@@ -3,10 +3,10 @@ package inventory
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 
+	"github.com/tierfs/tierfs/internal/objread"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -186,25 +186,11 @@ func (r *objectReader) ReadAt(p []byte, off int64) (int, error) {
 		return 0, io.ErrUnexpectedEOF
 	}
 	if off < r.at || off+int64(len(p)) > r.at+int64(len(r.kept)) {
-		b, err := getRange(r.ctx, r.store, r.key, off, min(max(block, int64(len(p))), r.size-off))
+		b, err := objread.Range(r.ctx, r.store, r.key, off, min(max(block, int64(len(p))), r.size-off))
 		if err != nil {
 			return 0, err
 		}
 		r.at, r.kept = off, b
 	}
 	return copy(p, r.kept[off-r.at:]), nil
-}
-
-// getRange reads a part of an object.
-func getRange(ctx context.Context, s objstore.Store, key string, off, n int64) ([]byte, error) {
-	r, err := s.GetRange(ctx, key, off, n)
-	if err != nil {
-		return nil, err
-	}
-	b := make([]byte, n)
-	_, err = io.ReadFull(r, b)
-	if err = errors.Join(err, r.Close()); err != nil {
-		return nil, fmt.Errorf("%s: %w", key, err)
-	}
-	return b, nil
 }

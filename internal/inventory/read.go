@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/internal/objread"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -140,7 +141,7 @@ func readManifest[M source.Manifest | source.VolumeManifest](ctx context.Context
 	if o == nil || o.Size <= 0 {
 		return nil, nil
 	}
-	b, err := get(ctx, r.Store, o.Key, o.Size)
+	b, err := objread.All(ctx, r.Store, o.Key, o.Size)
 	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrRange) { // it was written anew meanwhile
 		return nil, nil
 	}

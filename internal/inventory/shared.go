@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/internal/objread"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
@@ -163,7 +164,7 @@ func (r *reader) heldLater(ctx context.Context, all *stored, root *source.Volume
 	g.SetLimit(requests)
 	for i, h := range asked {
 		g.Go(func() error {
-			b, err := get(ctx, r.Store, h.stem.Ref(h.hold.id), h.hold.size)
+			b, err := objread.All(ctx, r.Store, h.stem.Ref(h.hold.id), h.hold.size)
 			if errors.Is(err, objstore.ErrNotFound) { // it has just been given back
 				return nil
 			}

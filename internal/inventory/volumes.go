@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/internal/objread"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -183,7 +184,7 @@ func readOwner(ctx context.Context, s objstore.Store, o objstore.Info) (source.O
 	if o.Size <= 0 || o.Size > maxOwner {
 		return source.Owner{}, nil
 	}
-	b, err := get(ctx, s, o.Key, o.Size)
+	b, err := objread.All(ctx, s, o.Key, o.Size)
 	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrRange) { // it was replaced meanwhile
 		return source.Owner{}, nil
 	}
@@ -195,9 +196,4 @@ func readOwner(ctx context.Context, s objstore.Store, o objstore.Info) (source.O
 		return source.Owner{}, nil
 	}
 	return owner, nil
-}
-
-// get reads a whole object of size bytes.
-func get(ctx context.Context, s objstore.Store, key string, size int64) ([]byte, error) {
-	return getRange(ctx, s, key, 0, size)
 }

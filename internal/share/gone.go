@@ -4,11 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"io"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tierfs/tierfs/internal/objread"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -97,12 +97,7 @@ func (f *finder) read(ctx context.Context, o objstore.Info, r Release) {
 
 // readSign reads who has put a small object. One that says nothing is of no volume.
 func readSign(ctx context.Context, s objstore.Store, key string, size int64) (by sign, err error) {
-	body, err := s.GetRange(ctx, key, 0, size)
-	if err != nil {
-		return by, err
-	}
-	defer body.Close()
-	b, err := io.ReadAll(body)
+	b, err := objread.All(ctx, s, key, size)
 	if err != nil || json.Unmarshal(b, &by) != nil {
 		return sign{}, err
 	}

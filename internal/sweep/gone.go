@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/objread"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
@@ -52,14 +52,15 @@ type Remains struct {
 	// Strange is a key that no version up to this one has written; "": there is none.
 	Strange string
 
-	store objstore.Store
-	dir   string
-	owner objstore.Info // of the owner object; zero if there is none
+	store  objstore.Store
+	prefix string // of all keys
+	dir    string
+	owner  objstore.Info // of the owner object; zero if there is none
 }
 
 // FindRemains lists what a store has of a volume. progress is told how many objects were listed.
 func FindRemains(ctx context.Context, s objstore.Store, prefix, volume string, progress func(objects int64)) (*Remains, error) {
-	r := &Remains{Volume: volume, store: s, dir: source.JoinKey(prefix, volume)}
+	r := &Remains{Volume: volume, store: s, prefix: prefix, dir: source.JoinKey(prefix, volume)}
 	ownerKey := source.OwnerKey(prefix, volume)
 	err := objstore.EachPage(ctx, r.store, r.dir+"/", func(page []objstore.Info) error {
 		for _, o := range page {
@@ -84,7 +85,7 @@ func FindRemains(ctx context.Context, s objstore.Store, prefix, volume string, p
 // known reports whether this version knows what an object is, the owner's aside.
 func (r *Remains) known(key string) bool {
 	if name, ok := strings.CutPrefix(key, r.dir+"/"+source.StateDir+"/"); ok {
-		return strings.HasPrefix(name, "alive-") || name == "manifest" || strings.HasPrefix(name, "manifest-")
+		return strings.HasPrefix(key, source.SignPrefix(r.prefix, r.Volume)) || name == "manifest" || strings.HasPrefix(name, "manifest-")
 	}
 	k, ok := source.ParseKey(r.dir, key)
 	return ok && (slices.Contains([]string{source.LogSuffix, source.SumsSuffix, source.SideSuffix}, k.Suffix) ||
@@ -98,12 +99,7 @@ func (r *Remains) readOwner(ctx context.Context, key string) (err error) {
 	if err != nil || r.owner.Size <= 0 || r.owner.Size > 64<<10 {
 		return err
 	}
-	body, err := r.store.GetRange(ctx, key, 0, r.owner.Size)
-	if err != nil {
-		return err
-	}
-	defer body.Close()
-	b, err := io.ReadAll(body)
+	b, err := objread.All(ctx, r.store, key, r.owner.Size)
 	if err != nil {
 		return err
 	}
@@ -182,7 +178,7 @@ func (r *Remains) stillGone(ctx context.Context) error {
 		return fmt.Errorf("%w: it was claimed just now", ErrLives)
 	}
 	if r.Owner.Signs {
-		sign, err := r.store.Head(ctx, fmt.Sprintf("%s/%s/alive-%d", r.dir, source.StateDir, r.Owner.Epoch))
+		sign, err := r.store.Head(ctx, source.SignKey(r.prefix, r.Volume, r.Owner.Epoch))
 		if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 			return err
 		}

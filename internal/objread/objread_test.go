@@ -1,0 +1,45 @@
+package objread
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/sim"
+)
+
+// cutShort is a store whose bodies end after one byte without an error.
+type cutShort struct{ objstore.Store }
+
+func (c cutShort) GetRange(ctx context.Context, key string, off, _ int64) (io.ReadCloser, error) {
+	return c.Store.GetRange(ctx, key, off, 1)
+}
+
+// A read gives all bytes that were asked for, or none and an error that names the key.
+func TestRange(t *testing.T) {
+	store := sim.New(sim.Options{})
+	if err := store.Put(t.Context(), "there", objstore.BytesBody([]byte("0123456789")), objstore.PutOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		name  string
+		store objstore.Store
+		key   string
+		off   int64
+		want  string
+		err   error
+	}{
+		{"inside", store, "there", 2, "2345", nil},
+		{"beyond the end", store, "there", 8, "", objstore.ErrRange},
+		{"no object", store, "missing", 0, "", objstore.ErrNotFound},
+		{"short body", cutShort{store}, "there", 0, "", io.ErrUnexpectedEOF},
+	} {
+		got, err := Range(t.Context(), c.store, c.key, c.off, 4)
+		if string(got) != c.want || !errors.Is(err, c.err) || err != nil && !strings.Contains(err.Error(), c.key) {
+			t.Errorf("%s: %q, %v; want %q, %v", c.name, got, err, c.want, c.err)
+		}
+	}
+}
