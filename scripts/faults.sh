@@ -7,6 +7,7 @@ faults+='|TestObviousRepair|TestPlantedReplica.*|TestSharingBrokers|TestSick.*|T
 
 set -euo pipefail
 cd "$(dirname "$0")/.."
+. scripts/logs.sh
 export GOFLAGS="${GOFLAGS-} -vet=off" # `make lint` has looked
-go test -p 2 -timeout 20m ./integration/crash ./integration/powercut
-go test -count=1 -timeout 40m -parallel 5 -run "$faults" ./integration
+go test -p 2 -timeout 20m ./integration/crash ./integration/powercut | tee "$logs/machines"
+go test -count=1 -timeout 40m -parallel 5 -run "$faults" ./integration | tee "$logs/integration"

@@ -3,24 +3,13 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/faults.sh
+. scripts/logs.sh
 
 brokers=github.com/tierfs/tierfs/integration
 packages=$(go list ./... | grep -vE "/internal/(imports|lint|released)$|^$brokers(/crash|/powercut)?$") # `make lint` runs the first three
 # These need a real disk, and wait most of the time: for it, for real programs and for limits of time.
 slow=$(grep -E '/(cmd/tierfs|integration|internal/sys|objstore/(azure|gcs|s3))(/|$)' <<<"$packages")
 units=$(grep -vxF "$slow" <<<"$packages" | grep -v '/fs$')
-
-logs=$(mktemp -d)
-# What failed is said again at the end, in few words: a dump of all goroutines or a broker's log may lie between.
-finish() {
-  local status=$?
-  wait # nothing goes on behind a failure
-  [ "$status" = 0 ] || {
-    echo "== failed"
-    grep -hE -A2 '^ *--- FAIL|^panic: |^FAIL.*\[|^WARNING: DATA RACE' "$logs"/* | cut -c -160 | head -n 12
-  } >&2
-}
-trap finish EXIT
 
 export GOFLAGS="${GOFLAGS-} -vet=off" # `make lint` has looked
 
