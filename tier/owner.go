@@ -48,8 +48,6 @@ const (
 	takeLost           // the same, though what only the store has is not there
 )
 
-const maxOwnerRecord = 64 << 10 // bytes
-
 // Owner tells whether this mount owns the volume: nil, ErrNotOwner with the
 // reason, or another error while nobody could ask the store yet.
 func (v *Volume) Owner() error {
@@ -368,7 +366,7 @@ func (v *Volume) readOwner(ctx context.Context) (source.Owner, error) {
 // readSmall reads an owner object or a sign of life. It returns no bytes for an object that is too large to be one.
 func (v *Volume) readSmall(ctx context.Context, key string) ([]byte, error) {
 	info, err := v.opt.Store.Head(ctx, key)
-	if err != nil || info.Size <= 0 || info.Size > maxOwnerRecord {
+	if err != nil || info.Size <= 0 || info.Size > source.MaxOwnerSize {
 		return nil, err
 	}
 	return objread.All(ctx, v.opt.Store, key, info.Size)

@@ -151,7 +151,7 @@ func (r *repairer) ownStore() (bool, error) {
 		return false, fmt.Errorf("look for %s: %w", key, err)
 	}
 	owned := false
-	if err == nil && info.Size > 0 {
+	if err == nil && info.Size > 0 && info.Size <= source.MaxOwnerSize {
 		raw, err := objread.All(r.ctx, r.c.Store, key, info.Size)
 		if err != nil {
 			return false, err

@@ -154,7 +154,7 @@ func (r *reader) heldLater(ctx context.Context, all *stored, root *source.Volume
 			from = since
 		}
 		for _, h := range u.holds {
-			if !named[h.id] && u.log > 0 && !h.put.Before(from) && h.size > 0 && h.size <= maxOwner {
+			if !named[h.id] && u.log > 0 && !h.put.Before(from) && h.size > 0 && h.size <= source.MaxOwnerSize {
 				asked = append(asked, heldUpload{u, h})
 			}
 		}

@@ -177,11 +177,9 @@ func (v *Volume) addShared(ctx context.Context, s objstore.Store, manifests map[
 	return g.Wait()
 }
 
-const maxOwner = 64 << 10 // bytes
-
 // readOwner reads an owner object. One that is damaged counts as unknown.
 func readOwner(ctx context.Context, s objstore.Store, o objstore.Info) (source.Owner, error) {
-	if o.Size <= 0 || o.Size > maxOwner {
+	if o.Size <= 0 || o.Size > source.MaxOwnerSize {
 		return source.Owner{}, nil
 	}
 	b, err := objread.All(ctx, s, o.Key, o.Size)

@@ -34,6 +34,9 @@ func ParseOwner(b []byte) (Owner, error) {
 	return o, err
 }
 
+// MaxOwnerSize is more than any object has that names a volume, in bytes: an owner object, a sign of life, a ref. A larger one is not read.
+const MaxOwnerSize = 64 << 10
+
 // LivesFor is how long the owner of a volume counts as alive after its last sign of life, by the store's clock.
 const LivesFor = 15 * time.Minute
 

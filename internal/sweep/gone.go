@@ -96,7 +96,7 @@ func (r *Remains) readOwner(ctx context.Context, key string) (err error) {
 	if r.owner, err = r.store.Head(ctx, key); errors.Is(err, objstore.ErrNotFound) {
 		return nil
 	}
-	if err != nil || r.owner.Size <= 0 || r.owner.Size > 64<<10 {
+	if err != nil || r.owner.Size <= 0 || r.owner.Size > source.MaxOwnerSize {
 		return err
 	}
 	b, err := objread.All(ctx, r.store, key, r.owner.Size)
