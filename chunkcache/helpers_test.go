@@ -133,6 +133,7 @@ func (f *fixture) settleDown() {
 				return false
 			}
 		}
+		files := len(f.space.undeleted)
 		for _, o := range f.objects {
 			if o.index != nil || o.readingNext {
 				return false
@@ -141,9 +142,13 @@ func (f *fixture) settleDown() {
 				if e.state < stored {
 					return false
 				}
+				if e.state == stored {
+					files++
+				}
 			}
 		}
-		return f.busy == 0 && f.writing == 0 && f.lingering == 0 && f.space.unlinking == 0
+		// An extent that was dropped during its fetch is in no object, and keeps its space until a moment after the fetch.
+		return f.busy == 0 && f.writing == 0 && f.lingering == 0 && f.space.unlinking == 0 && f.space.files <= files
 	})
 }
 

@@ -26,8 +26,9 @@ type model struct {
 	broken  bool // the directory is away
 	strays  bool // it was away: files may have come back that the cache had given up
 	mu      sync.Mutex
-	fail    int // GETs that still fail
-	mangle  int // GETs that still give wrong bytes
+	fail    int  // GETs that still fail
+	mangle  int  // GETs that still give wrong bytes
+	hit     bool // a GET has failed or given wrong bytes, and its load may not have ended
 }
 
 func newModel(t *rapid.T) *model {
@@ -49,6 +50,7 @@ func newModel(t *rapid.T) *model {
 		defer m.mu.Unlock()
 		if m.fail > 0 {
 			m.fail--
+			m.hit = true
 			return objstore.ErrTransient
 		}
 		return nil
@@ -58,6 +60,7 @@ func newModel(t *rapid.T) *model {
 		defer m.mu.Unlock()
 		if m.mangle > 0 && len(b) > batchHeader {
 			m.mangle--
+			m.hit = true
 			b[len(b)/2] ^= 0x40
 		}
 		return b
@@ -65,12 +68,22 @@ func newModel(t *rapid.T) *model {
 	return m
 }
 
+// faultsLeft reports whether GETs will still go wrong. If none will, it waits for the loads that did: a read that joins one gets its error.
+func (m *model) faultsLeft() bool {
+	m.mu.Lock()
+	left, hit := m.fail > 0 || m.mangle > 0, m.hit
+	m.hit = hit && left
+	m.mu.Unlock()
+	if hit && !left {
+		m.settleDown()
+	}
+	return left
+}
+
 // reads makes n reads at once; failing are allowed only when the store does.
 func (m *model) reads(t *rapid.T, n int) {
 	var wg sync.WaitGroup
-	m.mu.Lock()
-	mayFail := m.fail > 0 || m.mangle > 0
-	m.mu.Unlock()
+	mayFail := m.faultsLeft()
 	for i := range n {
 		k := rapid.IntRange(0, len(m.objects)-1).Draw(t, fmt.Sprint("object ", i))
 		o := m.objects[k]
@@ -98,6 +111,7 @@ func (m *model) scan(t *rapid.T) {
 	m.mu.Lock()
 	m.fail, m.mangle = 0, 0
 	m.mu.Unlock()
+	m.faultsLeft() // none, but a load may have got one
 	o, next := m.objects[k], m.objects[(k+1)%len(m.objects)]
 	o.Next = func() (Object, bool) { return next, true }
 	for off := int64(0); off < o.Size; off += step {
