@@ -13,6 +13,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -259,6 +260,30 @@ func (r *rig) says(text string) {
 			r.t.Fatalf("the supervisor never says %q", text)
 		}
 	}
+}
+
+// hangUp sends SIGHUP to the supervisor, and waits until it has forwarded it to its daemon d.
+func (r *rig) hangUp(d *tester) {
+	r.t.Helper()
+	check(r.t, r.cmd.Process.Signal(unix.SIGHUP))
+	d.want("hangup", "signal")
+}
+
+// descriptors returns how many descriptors the supervisor keeps open. d is its daemon, which has said that it is ready.
+func (r *rig) descriptors(d *tester) int {
+	r.t.Helper()
+	r.hangUp(d) // after that it has closed what it needed to start d
+	dir := filepath.Join("/proc", strconv.Itoa(r.cmd.Process.Pid), "fd")
+	entries, err := os.ReadDir(dir)
+	check(r.t, err)
+	n := 0
+	for _, e := range entries {
+		// dropStartPages has smaps open for a moment, which may end between the listing and this look.
+		if to, err := os.Readlink(filepath.Join(dir, e.Name())); err == nil && !strings.HasSuffix(to, "/smaps") {
+			n++
+		}
+	}
+	return n
 }
 
 // holdExit keeps a killed process from ending, as one that waits in the kernel, until the returned function is called.

@@ -2,7 +2,6 @@ package holder
 
 import (
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -251,8 +250,7 @@ func TestStoppedSupervisorKillsNobody(t *testing.T) {
 	r := startRig(t, plan{Hang: limit})
 	d := r.next()
 	d.ask("ready")
-	check(t, r.cmd.Process.Signal(unix.SIGHUP))
-	d.want("hangup", "signal") // so the supervisor has handled READY=1
+	r.hangUp(d) // so the supervisor has handled READY=1
 	check(t, r.cmd.Process.Signal(unix.SIGSTOP))
 	time.Sleep(2*limit + maxLateness)
 	check(t, r.cmd.Process.Signal(unix.SIGCONT))
@@ -271,15 +269,15 @@ func TestFlood(t *testing.T) {
 	r := startRig(t, plan{})
 	d := r.next()
 	d.ask("ready")
-	before := r.descriptors()
+	before := r.descriptors(d)
 	d.ask("flood")
 	r.says("not understood")
-	check(t, r.cmd.Process.Signal(unix.SIGTERM))
-	d.want("terminated", "signal")
+	r.hangUp(d)
 	d.ask("ready")
 	d.kill(unix.SIGKILL)
-	r.next().ask("ready")
-	if after := r.descriptors(); after != before {
+	d = r.next()
+	d.ask("ready")
+	if after := r.descriptors(d); after != before {
 		t.Errorf("%d descriptors are open, before there were %d", after, before)
 	}
 	if n := strings.Count(r.output(), "not understood"); n > 10 {
@@ -361,7 +359,7 @@ func TestNoDescriptorLeaks(t *testing.T) {
 	d.kill(unix.SIGKILL) // when the next one runs, the supervisor has handled all messages
 	d = r.next()
 	d.ask("ready")
-	holder, daemon := r.descriptors(), d.ask("fds")
+	holder, daemon := r.descriptors(d), d.ask("fds")
 	for i := range 20 {
 		d.ask("put table %d", i)
 		d.ask("get table")
@@ -375,24 +373,7 @@ func TestNoDescriptorLeaks(t *testing.T) {
 		d.ask("ready")
 		d.want(daemon, "fds")
 	}
-	for deadline := time.Now().Add(10 * time.Second); r.descriptors() > holder; {
-		if time.Now().After(deadline) {
-			t.Fatalf("the supervisor has %d descriptors open, before it had %d", r.descriptors(), holder)
-		}
+	if after := r.descriptors(d); after != holder {
+		t.Errorf("the supervisor has %d descriptors open, before it had %d", after, holder)
 	}
-}
-
-// descriptors returns how many descriptors the supervisor has open. Some are open only while it starts a daemon.
-func (r *rig) descriptors() int {
-	r.t.Helper()
-	dir := filepath.Join("/proc", strconv.Itoa(r.cmd.Process.Pid), "fd")
-	entries, err := os.ReadDir(dir)
-	check(r.t, err)
-	n := 0
-	for _, e := range entries {
-		if to, _ := os.Readlink(filepath.Join(dir, e.Name())); !strings.HasSuffix(to, "/smaps") { // open for a moment in dropStartPages
-			n++
-		}
-	}
-	return n
 }
