@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tierfs/tierfs/objstore"
@@ -143,6 +144,7 @@ func (l *sharedLife) note(p *world, what string) {
 
 // check looks for the object of each segment that a record names. It has the segment's bytes, but for the epoch of a leader.
 func (l *sharedLife) check() {
+	synctest.Wait() // a replica that has just come back may be evicting
 	for _, p := range l.all {
 		if p.v == nil {
 			continue

@@ -150,8 +150,8 @@ func (g *Group) delete(ctx context.Context, keys []string) error {
 	return g.Store.Delete(ctx, keys...)
 }
 
-// collect notes what is to be deleted: the objects, the segment last, so that none is there without its side files; then the marks of deletion, by whomever; and, if
-// nothing else is in the folder, the claims that are older than our mark, and so have been over for long.
+// collect notes what is to be deleted: the objects, the segment last, so that none is there without its side files; then the marks of deletion, by whomever; and
+// the claims that are older than our mark, and so have been over for long. They go whatever else is in the folder, which may be deleted at the same time.
 func (r *Release) collect(there contents) {
 	u := there.of(r.Upload)
 	log := r.Upload.Log()
@@ -163,9 +163,6 @@ func (r *Release) collect(there contents) {
 		if o.Key == r.Upload.doomed(r.attempt) {
 			marked = o.Modified
 		}
-	}
-	if len(there.uploads) > 1 {
-		return
 	}
 	for _, c := range there.claims {
 		if c.modified.Before(marked) {

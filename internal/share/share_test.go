@@ -142,6 +142,29 @@ func TestShare(t *testing.T) {
 	})
 }
 
+// Two copies of a segment that are deleted side by side leave no claim, although each deletion sees the other copy.
+func TestTwoCopiesGoTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := sim.New(sim.Options{})
+		a, b := newVolume(s, "a"), newVolume(s, "b")
+		deletions := &Deletions{Group: a.Group}
+		for _, v := range []*volume{a, b} {
+			if err := v.store(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			deletions.Add(Release{Upload: folder.Upload(v.upload), Hold: v.hold})
+			b.unfit = append(b.unfit, v.upload)
+			time.Sleep(time.Hour)
+		}
+		if deleted, err := deletions.Finish(t.Context(), func(int, time.Time) {}); deleted != 2 || err != nil {
+			t.Fatalf("%d copies were deleted: %v", deleted, err)
+		}
+		if keys := s.Keys(); len(keys) > 0 {
+			t.Errorf("left: %v", keys)
+		}
+	})
+}
+
 // While one uploads, another waits: for one claim's time if that one does not end.
 func TestClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
