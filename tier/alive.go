@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/objread"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -65,7 +66,7 @@ func (v *Volume) signIsAhead(ctx context.Context, claim source.Owner) (bool, err
 	if own.Nonce != claim.Nonce { // a later mount has tried to claim, and an earlier version drops the serial then
 		return false, nil
 	}
-	b, err := v.readSmall(ctx, v.signKey(claim.Epoch))
+	_, b, err := objread.Small(ctx, v.opt.Store, v.signKey(claim.Epoch), source.MaxOwnerSize)
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		return false, err
 	}

@@ -353,7 +353,7 @@ func (v *Volume) readOwner(ctx context.Context) (source.Owner, error) {
 	if v.opt.Store == nil {
 		return rec, fmt.Errorf("%w: no store is configured", ErrUnavailable)
 	}
-	b, err := v.readSmall(ctx, key)
+	_, b, err := objread.Small(ctx, v.opt.Store, key, source.MaxOwnerSize)
 	if err != nil {
 		return rec, err
 	}
@@ -361,15 +361,6 @@ func (v *Volume) readOwner(ctx context.Context) (source.Owner, error) {
 		return rec, fmt.Errorf("%w: %s is not an owner record", ErrNotOwner, key)
 	}
 	return rec, nil
-}
-
-// readSmall reads an owner object or a sign of life. It returns no bytes for an object that is too large to be one.
-func (v *Volume) readSmall(ctx context.Context, key string) ([]byte, error) {
-	info, err := v.opt.Store.Head(ctx, key)
-	if err != nil || info.Size <= 0 || info.Size > source.MaxOwnerSize {
-		return nil, err
-	}
-	return objread.All(ctx, v.opt.Store, key, info.Size)
 }
 
 // brokerName is what the broker says of itself, for people who read the owner

@@ -146,19 +146,12 @@ func (r *repairer) ownStore() (bool, error) {
 		return *r.owned, nil
 	}
 	key := source.OwnerKey(r.Prefix, r.id.Name)
-	info, err := r.Store.Head(r.ctx, key)
+	_, raw, err := objread.Small(r.ctx, r.Store, key, source.MaxOwnerSize)
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		return false, fmt.Errorf("look for %s: %w", key, err)
 	}
-	owned := false
-	if err == nil && info.Size > 0 && info.Size <= source.MaxOwnerSize {
-		raw, err := objread.All(r.ctx, r.c.Store, key, info.Size)
-		if err != nil {
-			return false, err
-		}
-		owner, err := source.ParseOwner(raw)
-		owned = err == nil && owner.Volume == r.id.ID
-	}
+	owner, err := source.ParseOwner(raw)
+	owned := err == nil && owner.Volume == r.id.ID
 	r.owned = &owned
 	return owned, nil
 }

@@ -69,7 +69,7 @@ func (r *repairer) heldUploads(partition source.Registration, inc marker.Incarna
 	err = objstore.EachPage(r.ctx, r.Store, partition.Shared+"/"+segment.Stem(start)+"-", func(page []objstore.Info) error {
 		for _, o := range page {
 			k, ok := share.ParseKey(share.DirOf(partition.Shared), o.Key)
-			if !ok || k.Kind != share.Ref || o.Size <= 0 || o.Size > maxIndexFile {
+			if !ok || k.Kind != share.Ref || o.Size <= 0 || o.Size > share.MaxSignSize {
 				continue
 			}
 			by, err := objread.All(r.ctx, r.c.Store, o.Key, o.Size)

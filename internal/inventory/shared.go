@@ -154,7 +154,7 @@ func (r *reader) heldLater(ctx context.Context, all *stored, root *source.Volume
 			from = since
 		}
 		for _, h := range u.holds {
-			if !named[h.id] && u.log > 0 && !h.put.Before(from) && h.size > 0 && h.size <= source.MaxOwnerSize {
+			if !named[h.id] && u.log > 0 && !h.put.Before(from) && h.size > 0 && h.size <= share.MaxSignSize {
 				asked = append(asked, heldUpload{u, h})
 			}
 		}

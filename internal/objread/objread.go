@@ -10,6 +10,16 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
+// Small reads an object whose size is not known, with a HEAD and a GET. It returns what the HEAD said, and no bytes if the object is empty or has more than limit bytes.
+func Small(ctx context.Context, s objstore.Store, key string, limit int64) (objstore.Info, []byte, error) {
+	info, err := s.Head(ctx, key)
+	if err != nil || info.Size <= 0 || info.Size > limit {
+		return info, nil, err
+	}
+	b, err := All(ctx, s, key, info.Size)
+	return info, b, err
+}
+
 // All reads a whole object of size bytes.
 func All(ctx context.Context, s objstore.Store, key string, size int64) ([]byte, error) {
 	return Range(ctx, s, key, 0, size)

@@ -43,3 +43,20 @@ func TestRange(t *testing.T) {
 		}
 	}
 }
+
+// An object that is empty or beyond the limit is not fetched.
+func TestSmall(t *testing.T) {
+	for content, want := range map[string]string{"": "", "1234": "1234", "12345": ""} {
+		store := sim.New(sim.Options{})
+		if err := store.Put(t.Context(), "key", objstore.BytesBody([]byte(content)), objstore.PutOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		info, got, err := Small(t.Context(), store, "key", 4)
+		if gets := store.Count("get"); err != nil || info.Size != int64(len(content)) || string(got) != want || gets != min(len(want), 1) {
+			t.Errorf("%q: size %d, %q with %d GETs, %v", content, info.Size, got, gets, err)
+		}
+		if _, _, err := Small(t.Context(), store, "missing", 4); !errors.Is(err, objstore.ErrNotFound) {
+			t.Errorf("no object: %v", err)
+		}
+	}
+}

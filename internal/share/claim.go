@@ -95,7 +95,7 @@ func (g *Group) isOwn(ctx context.Context, f Folder, c claim) (bool, error) {
 	g.mu.Lock()
 	known, begun := g.claims[f].number == c.number, g.clock.begun
 	g.mu.Unlock()
-	if known || c.modified.After(begun) || c.size <= 0 || c.size > maxSign {
+	if known || c.modified.After(begun) || c.size <= 0 || c.size > MaxSignSize {
 		return known, nil
 	}
 	by, err := readSign(ctx, g.Store, c.key, c.size)

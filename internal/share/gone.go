@@ -12,10 +12,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-const (
-	readers = 32      // how many refs are read at once
-	maxSign = 4 << 10 // bytes of a ref
-)
+// readers is how many refs are read at once.
+const readers = 32
 
 // finder looks for what a volume holds.
 type finder struct {
@@ -80,7 +78,7 @@ func (f *finder) found(r Release) {
 
 // read looks whose a ref is.
 func (f *finder) read(ctx context.Context, o objstore.Info, r Release) {
-	if o.Size <= 0 || o.Size > maxSign { // nobody knows whose it is
+	if o.Size <= 0 || o.Size > MaxSignSize { // nobody knows whose it is
 		return
 	}
 	f.reads.Go(func() error {

@@ -59,6 +59,9 @@ func (g *Group) random() uint64 {
 	return uint64(marker.NewUploadID())
 }
 
+// MaxSignSize is more than any ref, claim or mark of deletion has, in bytes. A larger one is not read.
+const MaxSignSize = 4 << 10
+
 // sign is the body of refs, claims and marks of deletion.
 type sign struct {
 	Volume string `json:"volume"`

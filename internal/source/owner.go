@@ -34,7 +34,7 @@ func ParseOwner(b []byte) (Owner, error) {
 	return o, err
 }
 
-// MaxOwnerSize is more than any object has that names a volume, in bytes: an owner object, a sign of life, a ref. A larger one is not read.
+// MaxOwnerSize is more than any owner object or sign of life has, in bytes. A larger one is not read.
 const MaxOwnerSize = 64 << 10
 
 // LivesFor is how long the owner of a volume counts as alive after its last sign of life, by the store's clock.

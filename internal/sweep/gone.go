@@ -92,17 +92,12 @@ func (r *Remains) known(key string) bool {
 		slices.ContainsFunc(layout.Brokers(), func(b *layout.Broker) bool { return slices.Contains(b.SideSuffixes(), k.Suffix) }))
 }
 
-func (r *Remains) readOwner(ctx context.Context, key string) (err error) {
-	if r.owner, err = r.store.Head(ctx, key); errors.Is(err, objstore.ErrNotFound) {
-		return nil
-	}
-	if err != nil || r.owner.Size <= 0 || r.owner.Size > source.MaxOwnerSize {
+func (r *Remains) readOwner(ctx context.Context, key string) error {
+	info, b, err := objread.Small(ctx, r.store, key, source.MaxOwnerSize)
+	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		return err
 	}
-	b, err := objread.All(ctx, r.store, key, r.owner.Size)
-	if err != nil {
-		return err
-	}
+	r.owner = info
 	if r.Owner, err = source.ParseOwner(b); err != nil {
 		r.Owner = source.Owner{} // nobody knows
 	}
