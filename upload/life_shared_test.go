@@ -67,6 +67,7 @@ func (l *sharedLife) live() {
 		defer p.close()
 		p.open()
 	}
+	l.check() // the store must not fail between a claim and its upload: only a sweep deletes such a claim
 	for range 30 {
 		p := l.all[l.random.IntN(len(l.all))]
 		l.act(p)
