@@ -30,10 +30,14 @@ func TestColdReadDeadline(t *testing.T) {
 	began := time.Now()
 	_, err := os.ReadFile(path)
 	wantErrno(t, "read", err, unix.EIO)
-	if took := time.Since(began); took < 900*time.Millisecond || took > 1900*time.Millisecond {
+	if took := time.Since(began); took < 900*time.Millisecond || took > 8*time.Second {
 		t.Errorf("it took %v", took)
 	}
-	if !strings.Contains(m.log.String(), "request failed") {
+	if f := m.server.ReadFailures(); f.Reads < 2 || f.Last.Sub(f.Since) > 900*time.Millisecond {
+		t.Errorf("%d READs have failed within %v", f.Reads, f.Last.Sub(f.Since))
+	}
+	// 700 ms are what the short wait of every read leaves of the second.
+	if log := m.log.String(); !strings.Contains(log, "request failed") || !strings.Contains(log, "not available after 700ms") {
 		t.Errorf("log: %s", m.log)
 	}
 }
@@ -157,24 +161,18 @@ func TestColdReadOfABrokerThatStarts(t *testing.T) {
 	m.tierOut()
 	path := m.path(segmentPath(0))
 	dropPages(t, path)
-	began := time.Now()
-	m.store.SetHook(func(ctx context.Context, op, key string) error {
-		select {
-		case <-time.After(time.Until(began.Add(5 * deadline))): // the store is back
-			return nil
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	})
-	defer m.store.SetHook(nil)
-	read := "dd if=$0 of=/dev/null bs=4096 count=1 iflag=direct"
-	if out, err := exec.Command("sh", "-c", read, path).CombinedOutput(); err == nil {
-		t.Errorf("a reader waits beyond the deadline: %s", out)
+	store := m.hang()
+	read := "dd if=$0 of=/dev/null bs=4096 count=1 iflag=direct status=none"
+	if err := launch(t, exec.Command("sh", "-c", read+" 2>/dev/null", path)).ends(t); err == nil {
+		t.Fatal("a reader does not fail at the deadline")
 	}
-	if out, err := exec.Command("sh", "-c", "exec 3<>$0; exec "+read, path).CombinedOutput(); err != nil {
-		t.Errorf("a broker that starts does not wait: %v: %s", err, out)
+	broker := launch(t, exec.Command("sh", "-c", "exec 3<>$0; exec "+read, path))
+	m.waitFor("the broker's read", func() bool { return m.cache.Stats().Waiting > 0 || len(broker.ended) > 0 })
+	select {
+	case err := <-broker.ended:
+		t.Fatalf("a broker that starts does not wait: %v", err)
+	case <-time.After(4 * deadline):
 	}
-	if took := time.Since(began); took < 4*deadline {
-		t.Errorf("the store was back after %v", took)
-	}
+	store.back()
+	check(t, <-broker.ended)
 }

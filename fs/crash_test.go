@@ -11,7 +11,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -37,20 +36,23 @@ var crashes = map[string]struct {
 	"stack overflow":           {func() { debug.SetMaxStack(1 << 16); _ = deep(0) }, true},
 	"fatal error":              {func() { new(sync.Mutex).Unlock() }, true},
 	"bus error":                {func() { os.Exit(int(beyondEnd()[0])) }, true},
-	"hang":                     {func() { hang(0) }, true},
-	"hang behind a slow one":   {func() { hang(2 * quickRequest) }, false},
+	"hang":                     {func() { hang(false) }, true},
+	"hang behind a slow one":   {func() { hang(true) }, false},
 	"panic of something else":  {func() { unlabelled <- struct{}{}; select {} }, false},
 	"killed":                   {func() { _ = unix.Kill(unix.Getpid(), unix.SIGKILL); select {} }, false},
 	"watchdog":                 {func() { _ = unix.Tgkill(unix.Getpid(), unix.Gettid(), unix.SIGABRT); select {} }, false},
 }
 
-// hang repeats requests as the daemon after one that hung: the WRITE guilty, whose handler takes a lock after a while and keeps it, and a READ, which
-// comes behind it.
-func hang(after time.Duration) {
+// hang repeats requests as the daemon after one that hung: the WRITE guilty, whose handler takes a lock and keeps it, and a READ, which comes behind
+// it. A slow handler takes the lock only when the daemon has stopped waiting for it, and has looked at the lock.
+func hang(slow bool) {
 	pprof.SetGoroutineLabels(context.Background())
 	var lock sync.Mutex
+	looked := make(chan struct{})
 	raw := &scripted{writev: func(*fuse.WriteIn, [][]byte) (uint32, fuse.Status) {
-		time.Sleep(after)
+		if slow {
+			<-looked
+		}
 		lock.Lock()
 		return 0, fuse.OK
 	}, read: func(<-chan struct{}, *fuse.ReadIn, []byte) (fuse.ReadResult, fuse.Status) { select {} }}
@@ -61,7 +63,7 @@ func hang(after time.Duration) {
 	slots := []session.RequestSlot{d.requests.Take(), d.requests.Take()}
 	copy(slots[0].Room(), requestBytes(opRead, guilty+2, 5, readBody(4096)))
 	copy(slots[1].Room(), requestBytes(opWrite, guilty, 5, writeBody(nil)))
-	rest := d.repeatInTurn(slots, func() { lock.Lock(); defer lock.Unlock() })
+	rest := d.repeatInTurn(slots, func() { lock.Lock(); defer lock.Unlock(); close(looked) })
 	if len(rest) != 1 || message(rest[0].Request()).unique() != guilty+2 {
 		os.Exit(0) // no crash: the test fails
 	}

@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/metrics"
 )
 
 const checkpointing = "checkpoint"
@@ -59,12 +58,10 @@ func TestKilledWhileRenaming(t *testing.T) {
 					t.Fatalf("the child was not killed: %v", err)
 				}
 				m.waitFor("the ctime has come or is known to be lost", func() bool { return !m.server.fs.ctimes.waiting() })
-				before := m.count(metrics.OpGetAttr)
-				m.waitFor("the kernel has been told", func() bool { // names are refreshed before attributes
-					m.server.fs.notify.changed(root)
-					stat(t, m.mnt)
-					return m.count(metrics.OpGetAttr) > before
-				})
+				for range 2 { // the watcher takes the first only when it has reported what is lost
+					m.server.fs.ctimes.wake <- struct{}{}
+				}
+				m.server.fs.notify.dropAttributes(root) // names are refreshed before attributes
 				fd, err := unix.Open(path, unix.O_RDONLY, 0)
 				check(t, err)
 				if err := unix.Close(fd); err != nil {
@@ -84,16 +81,16 @@ func TestPendingCtimes(t *testing.T) {
 	p := newPendingCtimes()
 	alive, lost := uint32(os.Getpid()), make(chan struct{}, 16)
 	quit, ended := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(ended)
-		p.watch(quit, func() { lost <- struct{}{} })
-	}()
 	p.expect(alive, 1)
 	const dead = 1<<31 - 2
 	p.expect(dead, 2)
 	p.received(dead, 2)
 	p.expect(dead-1, 3)
 	p.received(dead-1, 4) // the file that was replaced
+	go func() {
+		defer close(ended)
+		p.watch(quit, func() { lost <- struct{}{} })
+	}()
 	<-lost
 	p.mu.Lock()
 	if len(p.byThread) != 1 || p.byThread[alive].node != 1 {

@@ -145,7 +145,7 @@ func TestSeekDataAndHole(t *testing.T) {
 	check(t, err)
 	check(t, w.Truncate(2<<20))
 	check(t, w.Close())
-	m.waitFor("the handle is released", func() bool { return m.server.fs.handles.size() == 0 })
+	m.waitReleased()
 	f, err := os.Open(m.path("file"))
 	check(t, err)
 	defer f.Close()

@@ -62,7 +62,7 @@ func TestNotKept(t *testing.T) {
 	check(t, os.MkdirAll(m.path("dir", "sub"), 0o755))
 	before := len(openFDs(t))
 	wantErrno(t, "rmdir", unix.Rmdir(m.path("dir")), unix.ENOTEMPTY)
-	if after := len(openFDs(t)); after != before {
+	if after := len(openFDs(t)); after > before { // the garbage collector may close what other tests have left
 		t.Errorf("%d descriptors, %d before", after, before)
 	}
 }

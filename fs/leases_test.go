@@ -24,7 +24,7 @@ func heldByKafka(t *testing.T) (m *tieredMount, held *os.File, active string) {
 	for _, name := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
 		check(t, os.WriteFile(m.path(name), []byte("0\n1\nt 0 1000\n"), 0o640))
 	}
-	m.waitFor("the closes", func() bool { return m.server.fs.handles.size() == 0 })
+	m.waitReleased()
 	if n := m.tierOut(); n != 1 {
 		t.Fatalf("%d evicted", n)
 	}

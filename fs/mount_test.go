@@ -199,13 +199,21 @@ func (m *testMount) noPoll() {
 	check(m.t, unix.Close(fd))
 }
 
+// unmountAlone is Unmount, which it repeats while the mount has a copy: each mount namespace that a test of another package makes has one for a while.
+// One that is made in the middle of Unmount is not seen.
+func (m *testMount) unmountAlone() error {
+	for deadline := time.Now().Add(time.Minute); ; {
+		err := m.server.Unmount()
+		copied := err != nil && (disktest.Copied(err.Error()) || strings.Contains(err.Error(), "where that cannot be seen"))
+		if !copied || time.Now().After(deadline) {
+			return err
+		}
+	}
+}
+
 // unmount never leaves a mount behind: a test that failed may still have files open.
 func (m *testMount) unmount() {
-	err := m.server.Unmount()
-	for deadline := time.Now().Add(time.Minute); err != nil && disktest.Copied(err.Error()) && time.Now().Before(deadline); {
-		err = m.server.Unmount()
-	}
-	if err != nil {
+	if err := m.unmountAlone(); err != nil {
 		m.t.Errorf("unmount: %v", err)
 		if err := unix.Unmount(m.mnt, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW); err != nil {
 			m.t.Errorf("detach: %v", err)

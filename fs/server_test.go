@@ -24,7 +24,7 @@ func TestMountOverSource(t *testing.T) {
 	if got := m.sh("cat old dir/new && ls -A"); got != "oldnewdir\nold" {
 		t.Errorf("got %q", got)
 	}
-	check(t, m.server.Unmount())
+	check(t, m.unmountAlone())
 	m.server.Wait()
 	if got, err := os.ReadFile(m.src + "/dir/new"); string(got) != "new" || err != nil {
 		t.Errorf("in the source: %q, %v", got, err)
@@ -44,9 +44,9 @@ func TestUnmountBusy(t *testing.T) {
 	_, err = f.WriteString("still served")
 	check(t, err)
 	check(t, f.Close())
-	check(t, m.server.Unmount())
+	check(t, m.unmountAlone())
 	m.server.Wait()
-	check(t, m.server.Unmount())
+	check(t, m.unmountAlone())
 }
 
 // Unmount waits a moment for users that are just leaving.
@@ -56,7 +56,7 @@ func TestUnmountWaitsForLeaving(t *testing.T) {
 	check(t, err)
 	closed := make(chan error, 1)
 	time.AfterFunc(busyGrace/10, func() { closed <- f.Close() })
-	check(t, m.server.Unmount())
+	check(t, m.unmountAlone())
 	check(t, <-closed)
 }
 
@@ -139,8 +139,8 @@ func TestNoLeaks(t *testing.T) {
 		check(t, err)
 	}
 	m.sh("ls -lR . >/dev/null && find . -type f -exec cat {} + >/dev/null && rm -r dir*")
-	m.waitFor("all handles are released", func() bool { return m.server.fs.handles.size() == 0 })
 	m.waitFor("the kernel forgets what is gone", func() bool { return m.server.fs.inodes.size() == 1 })
+	m.waitReleased()
 	if after := len(openFDs(t)); after > before+2 {
 		t.Errorf("%d descriptors, %d before", after, before)
 	}
@@ -156,6 +156,18 @@ func (m *testMount) waitFor(what string, done func() bool) {
 		time.Sleep(10 * time.Millisecond)
 	}
 	m.t.Errorf("timeout: %s", what)
+}
+
+// waitReleased waits until all handles are released in full. A handle leaves the table before its descriptor is closed and the volume is told.
+func (m *testMount) waitReleased() {
+	m.t.Helper()
+	m.waitFor("all handles are released", func() bool { return m.server.fs.handles.size() == 0 })
+	m.waitFor("no request is under way", func() bool {
+		d := m.server.device
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		return d.running == d.idle
+	})
 }
 
 func openFDs(t *testing.T) []string {

@@ -142,9 +142,9 @@ func TestNotifier(t *testing.T) {
 	if got := <-k.told; got != b.id {
 		t.Errorf("told %d, want %d", got, b.id)
 	}
+	n.namesChanged()
+	n.namesChanged()
 	k.release <- struct{}{}
-	n.namesChanged()
-	n.namesChanged()
 	if got := <-k.told; got != allNames {
 		t.Errorf("told %d, want all names", got)
 	}

@@ -20,7 +20,7 @@ func TestMountByLink(t *testing.T) {
 		c.fs.ReadAhead = 1 << 20
 		c.prepare = func(src string) { check(t, os.Symlink(src, src+"-link")) }
 	})
-	check(t, m.server.Unmount())
+	check(t, m.unmountAlone())
 	m.server.Wait()
 	opt := Options{
 		Root: m.root, Volume: m.volume, FsName: "test-volume", Mountpoint: m.src + "-link",
@@ -32,7 +32,7 @@ func TestMountByLink(t *testing.T) {
 	if m.log.String() != "" {
 		t.Errorf("log:\n%s", m.log)
 	}
-	check(t, m.server.Unmount())
+	check(t, m.unmountAlone())
 }
 
 // What somebody has mounted over the mount is not ours to detach.
@@ -96,7 +96,7 @@ func TestUnmountWhileCopied(t *testing.T) {
 		check(t, in.Close())
 		check(t, cmd.Wait())
 	}
-	check(t, m.server.Unmount())
+	check(t, m.unmountAlone())
 }
 
 // TestUnmountPutBack: a copy of which nothing is to be seen is noticed by the session that does not end.
@@ -111,5 +111,5 @@ func TestUnmountPutBack(t *testing.T) {
 		t.Errorf("the mount has %q, %v", got, err)
 	}
 	check(t, unix.Unmount(other, 0))
-	check(t, m.server.Unmount())
+	check(t, m.unmountAlone())
 }
