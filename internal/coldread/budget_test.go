@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
@@ -71,41 +72,43 @@ func TestBudgetsAreForgotten(t *testing.T) {
 // TestReadsOfOneRequest guards that a broker's thread which has waited for one segment does not wait for the next, that this is fetched all the same,
 // and that nobody is told its error.
 func TestReadsOfOneRequest(t *testing.T) {
-	const short = 50 * time.Millisecond
-	asked := make(chan string, 100)
-	p := newPolicy(t, layout.Kafka, func(o *Options) {
-		o.MaxBlocked, o.ShortTimeout, o.Timeout = 1, short, time.Minute
-		o.Cache = &fakeCache{fetch: func(ctx context.Context, o chunkcache.Object) error {
-			asked <- o.Key
-			return hang(ctx, o)
-		}}
+	synctest.Test(t, func(t *testing.T) {
+		const short = 50 * time.Millisecond
+		asked := make(chan string, 100)
+		p := newPolicy(t, layout.Kafka, func(o *Options) {
+			o.MaxBlocked, o.ShortTimeout, o.Timeout = 1, short, time.Minute
+			o.Cache = &fakeCache{fetch: func(ctx context.Context, o chunkcache.Object) error {
+				asked <- o.Key
+				return hang(ctx, o)
+			}}
+		})
+		p.blocked.Store(1) // no place is free
+		ctx := nameThread(t, "request-handler")
+		p.Opened(Caller(ctx), Opening{Segment: new(Segment), Made: true})
+		var first, second Segment
+		waited := func(ctx context.Context, s *Segment, key string, want time.Duration) {
+			t.Helper()
+			r := request(s)
+			r.Object.Key = key
+			if err := p.Read(ctx, r); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("not available after %v:", want)) {
+				t.Errorf("%v, want one that waited %v", err, want)
+			}
+			if got := <-asked; got != key {
+				t.Errorf("asked for %s, want %s", got, key)
+			}
+		}
+		waited(ctx, &first, "first", short)
+		if p.budgets.of[Caller(ctx)].until.IsZero() {
+			t.Error("its next reads may wait at once")
+		}
+		p.budgets.of[Caller(ctx)] = budget{until: time.Now().Add(time.Hour)} // it is as if no time passed
+		waited(ctx, &second, "second", askTime)
+		if err := first.recall(0, 1); err == nil {
+			t.Error("the error of a read that waited is not remembered")
+		}
+		if err := second.recall(0, 1); err != nil {
+			t.Errorf("others are told %v", err)
+		}
+		waited(WithCaller(t.Context(), 1), &second, "second", short) // it is no broker
 	})
-	p.blocked.Store(1) // no place is free
-	ctx := nameThread(t, "request-handler")
-	p.Opened(Caller(ctx), Opening{Segment: new(Segment), Made: true})
-	var first, second Segment
-	waited := func(ctx context.Context, s *Segment, key string, want time.Duration) {
-		t.Helper()
-		r := request(s)
-		r.Object.Key = key
-		if err := p.Read(ctx, r); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("not available after %v:", want)) {
-			t.Errorf("%v, want one that waited %v", err, want)
-		}
-		if got := <-asked; got != key {
-			t.Errorf("asked for %s, want %s", got, key)
-		}
-	}
-	waited(ctx, &first, "first", short)
-	if p.budgets.of[Caller(ctx)].until.IsZero() {
-		t.Error("its next reads may wait at once")
-	}
-	p.budgets.of[Caller(ctx)] = budget{until: time.Now().Add(time.Hour)} // it is as if no time passed
-	waited(ctx, &second, "second", askTime)
-	if err := first.recall(0, 1); err == nil {
-		t.Error("the error of a read that waited is not remembered")
-	}
-	if err := second.recall(0, 1); err != nil {
-		t.Errorf("others are told %v", err)
-	}
-	waited(WithCaller(t.Context(), 1), &second, "second", short) // it is no broker
 }

@@ -81,22 +81,24 @@ func nameThread(t *testing.T, name string) context.Context {
 // TestRememberedError guards that a read which repeats a failed one does not wait again, and that this does not hold for Kafka's log cleaner: the
 // error would take the log directory offline.
 func TestRememberedError(t *testing.T) {
-	asked := 0
-	p := newPolicy(t, layout.Kafka, func(o *Options) {
-		o.Cache = &fakeCache{fetch: func(context.Context, chunkcache.Object) error { asked++; return nil }}
+	synctest.Test(t, func(t *testing.T) {
+		asked := 0
+		p := newPolicy(t, layout.Kafka, func(o *Options) {
+			o.Cache = &fakeCache{fetch: func(context.Context, chunkcache.Object) error { asked++; return nil }}
+		})
+		var s Segment
+		s.note(0, 4096, fmt.Errorf("%w: a consumer's", ErrUnavailable))
+		if err := p.Read(t.Context(), request(&s)); !errors.Is(err, ErrUnavailable) || asked != 0 {
+			t.Errorf("a consumer waits again: %v", err)
+		}
+		if err := p.Read(nameThread(t, "kafka-log-cleaner-thread-0"), request(&s)); err != nil || asked != 1 {
+			t.Errorf("the cleaner is told another reader's error: %v", err)
+		}
+		s.Forget()
+		if err := p.Read(t.Context(), request(&s)); err != nil || asked != 2 {
+			t.Errorf("an error that was forgotten is told: %v", err)
+		}
 	})
-	var s Segment
-	s.note(0, 4096, fmt.Errorf("%w: a consumer's", ErrUnavailable))
-	if err := p.Read(t.Context(), request(&s)); !errors.Is(err, ErrUnavailable) || asked != 0 {
-		t.Errorf("a consumer waits again: %v", err)
-	}
-	if err := p.Read(nameThread(t, "kafka-log-cleaner-thread-0"), request(&s)); err != nil || asked != 1 {
-		t.Errorf("the cleaner is told another reader's error: %v", err)
-	}
-	s.Forget()
-	if err := p.Read(t.Context(), request(&s)); err != nil || asked != 2 {
-		t.Errorf("an error that was forgotten is told: %v", err)
-	}
 }
 
 // TestDenied guards that a process which is denied gets an error, whatever its thread is called, and that the beginning of a long name is

@@ -3,6 +3,7 @@ package coldread
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
@@ -12,53 +13,55 @@ import (
 // TestSweep guards that places in other partitions are fetched only for a broker's thread that has come to a second partition of the topic,
 // a few for each that it comes to, and each once.
 func TestSweep(t *testing.T) {
-	var got, looks int
-	exact := false
-	p := newPolicy(t, layout.Kafka, func(o *Options) {
-		o.Cache = &fakeCache{fetch: func(context.Context, chunkcache.Object) error { return nil }}
-		o.Foresee = func(find func() []chunkcache.Place) { got += len(find()) }
-	})
-	ctx := nameThread(t, "request-handler")
-	read := func(ctx context.Context, topic string, size int) int {
-		t.Helper()
-		before := got
-		r := Request{Segment: new(Segment), Object: chunkcache.Object{Label: topic}, Buf: make([]byte, size)}
-		r.Alike = func(int64) []chunkcache.Place {
-			looks++
-			places := make([]chunkcache.Place, 3*foreseenEach+1)
-			if exact {
-				places = make([]chunkcache.Place, 2*maxForeseen)
-				places[0].Exact = true
+	synctest.Test(t, func(t *testing.T) {
+		var got, looks int
+		exact := false
+		p := newPolicy(t, layout.Kafka, func(o *Options) {
+			o.Cache = &fakeCache{fetch: func(context.Context, chunkcache.Object) error { return nil }}
+			o.Foresee = func(find func() []chunkcache.Place) { got += len(find()) }
+		})
+		ctx := nameThread(t, "request-handler")
+		read := func(ctx context.Context, topic string, size int) int {
+			t.Helper()
+			before := got
+			r := Request{Segment: new(Segment), Object: chunkcache.Object{Label: topic}, Buf: make([]byte, size)}
+			r.Alike = func(int64) []chunkcache.Place {
+				looks++
+				places := make([]chunkcache.Place, 3*foreseenEach+1)
+				if exact {
+					places = make([]chunkcache.Place, 2*maxForeseen)
+					places[0].Exact = true
+				}
+				return places
 			}
-			return places
+			if err := p.Read(ctx, r); err != nil {
+				t.Fatal(err)
+			}
+			return got - before
 		}
-		if err := p.Read(ctx, r); err != nil {
-			t.Fatal(err)
+		want := func(what string, got, want int) {
+			t.Helper()
+			if got != want {
+				t.Errorf("%s: %d places, want %d", what, got, want)
+			}
 		}
-		return got - before
-	}
-	want := func(what string, got, want int) {
-		t.Helper()
-		if got != want {
-			t.Errorf("%s: %d places, want %d", what, got, want)
+		want("no broker", read(ctx, "a", 4096)+read(ctx, "a", 4096), 0)
+		p.Opened(Caller(ctx), Opening{Segment: new(Segment), Made: true})
+		want("the first partition", read(ctx, "a", 4096), 0)
+		want("another topic", read(ctx, "b", 4096), 0)
+		want("no header", read(ctx, "b", 64<<10), 0)
+		want("the second partition", read(ctx, "b", 4096), 2*foreseenEach)
+		want("the third", read(ctx, "b", 4096), foreseenEach)
+		want("the fourth", read(ctx, "b", 4096), 1)
+		want("the fifth", read(ctx, "b", 4096), 0)
+		if looks != 1 {
+			t.Errorf("the places were looked for %d times", looks)
 		}
-	}
-	want("no broker", read(ctx, "a", 4096)+read(ctx, "a", 4096), 0)
-	p.Opened(Caller(ctx), Opening{Segment: new(Segment), Made: true})
-	want("the first partition", read(ctx, "a", 4096), 0)
-	want("another topic", read(ctx, "b", 4096), 0)
-	want("no header", read(ctx, "b", 64<<10), 0)
-	want("the second partition", read(ctx, "b", 4096), 2*foreseenEach)
-	want("the third", read(ctx, "b", 4096), foreseenEach)
-	want("the fourth", read(ctx, "b", 4096), 1)
-	want("the fifth", read(ctx, "b", 4096), 0)
-	if looks != 1 {
-		t.Errorf("the places were looked for %d times", looks)
-	}
-	exact = true
-	want("the first of exact ones", read(ctx, "c", 4096), 0)
-	want("the second", read(ctx, "c", 4096), 2*foreseenEach)
-	want("the third", read(ctx, "c", 4096), maxForeseen-2*foreseenEach)
-	p.sweeps.of[Caller(ctx)].at = time.Now().Add(-2 * sweepPause)
-	want("after a pause", read(ctx, "c", 4096), 0)
+		exact = true
+		want("the first of exact ones", read(ctx, "c", 4096), 0)
+		want("the second", read(ctx, "c", 4096), 2*foreseenEach)
+		want("the third", read(ctx, "c", 4096), maxForeseen-2*foreseenEach)
+		p.sweeps.of[Caller(ctx)].at = time.Now().Add(-2 * sweepPause)
+		want("after a pause", read(ctx, "c", 4096), 0)
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -18,26 +19,28 @@ import (
 
 // TestUnavailableSaysWhy: the error of a read that ran out of time has what the store said last, for the log.
 func TestUnavailableSaysWhy(t *testing.T) {
-	store := sim.New(sim.Options{})
-	store.SetHook(func(context.Context, string, string) error {
-		return fmt.Errorf("%w: its disk is full", objstore.ErrTransient)
+	synctest.Test(t, func(t *testing.T) {
+		store := sim.New(sim.Options{})
+		store.SetHook(func(context.Context, string, string) error {
+			return fmt.Errorf("%w: its disk is full", objstore.ErrTransient)
+		})
+		dir, err := unix.Open(t.TempDir(), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer unix.Close(dir)
+		cache, err := chunkcache.New(chunkcache.Options{Store: objstore.WithRetry(store, objstore.RetryOptions{Base: time.Millisecond}), Dir: dir, Size: 1 << 30})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cache.Close()
+		p := newPolicy(t, layout.Generic, func(o *Options) {
+			o.Cache, o.ShortTimeout, o.Timeout = cache, 50*time.Millisecond, 100*time.Millisecond
+		})
+		r := request(new(Segment))
+		r.Object = chunkcache.Object{Key: "k", Size: 1000}
+		if err := p.Read(t.Context(), r); !errors.Is(err, ErrUnavailable) || !strings.Contains(err.Error(), "its disk is full") {
+			t.Error(err)
+		}
 	})
-	dir, err := unix.Open(t.TempDir(), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer unix.Close(dir)
-	cache, err := chunkcache.New(chunkcache.Options{Store: objstore.WithRetry(store, objstore.RetryOptions{Base: time.Millisecond}), Dir: dir, Size: 1 << 30})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cache.Close()
-	p := newPolicy(t, layout.Generic, func(o *Options) {
-		o.Cache, o.ShortTimeout, o.Timeout = cache, 50*time.Millisecond, 100*time.Millisecond
-	})
-	r := request(new(Segment))
-	r.Object = chunkcache.Object{Key: "k", Size: 1000}
-	if err := p.Read(t.Context(), r); !errors.Is(err, ErrUnavailable) || !strings.Contains(err.Error(), "its disk is full") {
-		t.Error(err)
-	}
 }
