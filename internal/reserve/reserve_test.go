@@ -76,10 +76,19 @@ func (w *world) largeSize() int64 {
 	return st.Size
 }
 
+// sync flushes the world's disk alone. sync(2) would wait for the mounts of other tests, and send what their kernel has gathered.
+func (w *world) sync() {
+	w.t.Helper()
+	dir, err := os.Open(w.path)
+	w.do(err)
+	defer dir.Close()
+	_ = unix.Syncfs(int(dir.Fd())) // a full disk may report what it has not taken
+}
+
 func (w *world) eat() {
 	w.t.Helper()
 	w.do(disktest.Eat(filepath.Join(w.path, "fill")))
-	unix.Sync()
+	w.sync()
 }
 
 func (w *world) makeRoom() {
@@ -89,7 +98,7 @@ func (w *world) makeRoom() {
 	for _, name := range fills {
 		w.do(os.Remove(name))
 	}
-	unix.Sync()
+	w.sync()
 }
 
 func smallDisk(t *testing.T) string { return disktest.Mount(t, disktest.Ext4, 24<<20, "") }
@@ -133,7 +142,7 @@ func TestSmallFilesGrow(t *testing.T) {
 		for i := range smallFiles {
 			w.do(os.WriteFile(w.file(smallName(i)), make([]byte, smallLeast), 0o600))
 		}
-		unix.Sync()
+		w.sync()
 		w.eat()
 		w.reopen()
 		defer w.Close()
