@@ -219,6 +219,7 @@ func TestTableWriter(t *testing.T) {
 // A table is whole at whatever moment its writer is killed.
 func TestTableOfAKilledWriter(t *testing.T) {
 	table := smallTable(t)
+	written := false
 	for round := range 20 {
 		cmd := exec.Command(os.Args[0], "-test.run", "^TestTableWriter$")
 		cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d", tableWriterVar, round+1))
@@ -240,9 +241,11 @@ func TestTableOfAKilledWriter(t *testing.T) {
 		if err != nil {
 			t.Fatalf("round %d: %v", round, err)
 		}
+		// Each writer makes some fifty changes before it may be killed. One that is killed while it replaces the text leaves none.
+		written = written || contentOf(again).device != ""
 		must(t, again.Close())
 	}
-	if contentOf(table).device == "" { // each writer makes some fifty changes before it may be killed
+	if !written {
 		t.Error("nothing was written")
 	}
 }
