@@ -96,6 +96,9 @@ func (c *Cache) unreserve(e *extent) {
 
 // requestTrim wakes the trimming if three quarters of the space between the low watermark and the budget are used. c.mu is held.
 func (c *Cache) requestTrim() {
+	if !c.walked { // the files of earlier runs are not ranked yet: a trim would find none of them, and put off the next one
+		return
+	}
 	s := &c.space
 	high := func(limit int64) int64 { return limit - (limit-c.low(limit))/4 }
 	if s.used-s.unlinking > high(s.budget) || int64(s.files-s.unlinkingFiles) > high(int64(c.opts.MaxObjects)) {
