@@ -67,6 +67,8 @@ func (d *child) do(words []string) (string, error) {
 	switch k, arg := d.keeper, words[1]; words[0] {
 	case "ready":
 		return "", k.Ready()
+	case "crash": // as soon as it is ready
+		return "", errors.Join(k.Ready(), unix.Kill(os.Getpid(), unix.SIGKILL))
 	case "stopping":
 		return "", k.Stopping()
 	case "beat":

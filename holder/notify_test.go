@@ -164,8 +164,8 @@ func TestSystemdDoesNotAnswer(t *testing.T) {
 	address := filepath.Join(t.TempDir(), "notify")
 	systemd := startSystemd(t, address)
 	k := connect(t, map[string]string{"NOTIFY_SOCKET": address, "FDSTORE": "2"})
-	k.notify.wait = 50 * time.Millisecond
 	put(t, k, "a", "1")
+	k.notify.wait = 50 * time.Millisecond // only for what gets no answer
 	systemd.mu.Lock()
 	systemd.silent = true
 	systemd.mu.Unlock()

@@ -196,19 +196,20 @@ func TestSignalsWaitForReady(t *testing.T) {
 // that it stops.
 func TestHungDaemonIsReplaced(t *testing.T) {
 	t.Parallel()
-	const limit = 2 * time.Second
+	const limit = 3 * time.Second
 	r := startRig(t, plan{Hang: limit})
 	d := r.next()
-	d.want("1s", "every")
+	d.want("1.5s", "every")
 	time.Sleep(limit + limit/2) // longer than the limit: the first daemon is not killed before it is ready
 	d.ask("ready")
 	for begin := time.Now(); time.Since(begin) < limit+limit/2; time.Sleep(limit / 10) {
 		d.ask("beat")
 	}
 	begin := time.Now()
+	d.ask("beat")
 	d.kill(unix.SIGSTOP)
 	d = r.next()
-	if took := time.Since(begin); took < limit/2 {
+	if took := time.Since(begin); took < limit {
 		t.Errorf("replaced after %v", took)
 	}
 	d.ask("ready")
@@ -223,20 +224,19 @@ func TestHungDaemonIsReplaced(t *testing.T) {
 // A restarted daemon that hangs before it is ready is killed, after startFactor times the limit.
 func TestHungSuccessorIsReplaced(t *testing.T) {
 	t.Parallel()
-	const limit = 200 * time.Millisecond
+	const limit = 500 * time.Millisecond // too short for a ready daemon to wait for the test's next command
 	r := startRig(t, plan{Hang: limit})
 	d := r.next()
-	d.ask("ready")
-	d.kill(unix.SIGKILL)
 	begin := time.Now()
+	d.send("crash")
 	r.next() // this one hangs
 	d = r.next()
 	if took := time.Since(begin); took < startFactor*limit {
 		t.Errorf("replaced after %v", took)
 	}
 	r.says("SIGABRT: abort") // and then where it hung
-	d.ask("ready")
 	d.ask("stopping")
+	d.ask("ready")
 	d.ask("exit 0")
 	if got := r.exit(); got != 0 {
 		t.Errorf("exit status %d, want 0", got)
@@ -246,7 +246,7 @@ func TestHungSuccessorIsReplaced(t *testing.T) {
 // A supervisor that was stopped for longer than the limit does not kill the daemon, whose messages it could not read.
 func TestStoppedSupervisorKillsNobody(t *testing.T) {
 	t.Parallel()
-	const limit = 2 * time.Second
+	const limit = 3 * time.Second
 	r := startRig(t, plan{Hang: limit})
 	d := r.next()
 	d.ask("ready")
@@ -254,7 +254,7 @@ func TestStoppedSupervisorKillsNobody(t *testing.T) {
 	check(t, r.cmd.Process.Signal(unix.SIGSTOP))
 	time.Sleep(2*limit + maxLateness)
 	check(t, r.cmd.Process.Signal(unix.SIGCONT))
-	time.Sleep(limit / 4) // the daemon is silent for less than the limit
+	time.Sleep(limit / 6) // the daemon is silent for less than the limit
 	d.ask("beat")
 	d.ask("stopping")
 	d.ask("exit 0")

@@ -1,10 +1,10 @@
 package holder
 
 import (
-	"io"
 	"os"
 	"path/filepath"
 	"strconv"
+	"syscall"
 	"testing"
 	"time"
 
@@ -46,23 +46,25 @@ func gone(t *testing.T, pid int) {
 // copyOfBinary returns the path of a copy of this program.
 func (r *rig) copyOfBinary() string {
 	r.t.Helper()
-	from, err := os.Open("/proc/self/exe")
+	content, err := os.ReadFile("/proc/self/exe")
 	check(r.t, err)
-	path := filepath.Join(r.plan.Dir, "copy")
-	to, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o700)
-	check(r.t, err)
-	_, err = io.Copy(to, from)
-	check(r.t, err)
-	check(r.t, from.Close())
-	check(r.t, to.Close())
-	return path
+	return r.executable("copy", content)
 }
 
 // garbage returns the path of a file that cannot be executed.
 func (r *rig) garbage() string {
 	r.t.Helper()
-	path := filepath.Join(r.plan.Dir, "garbage")
-	check(r.t, os.WriteFile(path, []byte("no program"), 0o700))
+	return r.executable("garbage", []byte("no program"))
+}
+
+// executable writes a file and returns its path. No other test forks meanwhile: its child would have the file open for writing until it
+// executes its own program, and so long the file cannot be executed (ETXTBSY).
+func (r *rig) executable(name string, content []byte) string {
+	r.t.Helper()
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	path := filepath.Join(r.plan.Dir, name)
+	check(r.t, os.WriteFile(path, content, 0o700))
 	return path
 }
 
