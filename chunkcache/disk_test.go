@@ -156,7 +156,8 @@ func TestReadBeforeWalk(t *testing.T) {
 
 // A start that finds more chunk files than MaxObjects allows deletes the excess.
 func TestLeftovers(t *testing.T) {
-	f := newFixture(t, func(o *Options) { o.MaxObjects = 100 })
+	// A walk that takes a second meets a trim that finds nothing to drop yet. The next one must not be far.
+	f := newFixture(t, func(o *Options) { o.MaxObjects, o.TrimMinInterval = 100, time.Millisecond })
 	f.stop()
 	for i := range 3000 {
 		dir := filepath.Join(f.dir, chunksDir, dirName(hashKey(fmt.Sprint(i%300)), fmt.Sprint(i%300)))
@@ -226,6 +227,7 @@ func TestFullDisk(t *testing.T) {
 	for f.refreshBudget() {
 		f.trim()
 	}
+	f.settleDown() // the cache may have begun to remove files by itself
 	isLeft()
 	readAll()
 	if err := os.Remove(other); err != nil {

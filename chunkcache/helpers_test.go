@@ -121,7 +121,7 @@ func (f *fixture) tryRead(o Object, data []byte, off, n int64) error {
 	return nil
 }
 
-// settleDown waits until nothing is queued, fetched or written, and the walk is over.
+// settleDown waits until nothing is queued, fetched or written, the walk is over, and the indexes that were read are in memory.
 func (f *fixture) settleDown() {
 	f.t.Helper()
 	<-f.walkDone
@@ -150,6 +150,7 @@ func (f *fixture) settleDown() {
 		// An extent that was dropped during its fetch is in no object, and keeps its space until a moment after the fetch.
 		return f.busy == 0 && f.writing == 0 && f.lingering == 0 && f.space.unlinking == 0 && f.space.files <= files
 	})
+	f.memory.Wait()
 }
 
 func (f *fixture) until(what string, ok func() bool) {

@@ -49,6 +49,8 @@ func TestIndexWait(t *testing.T) {
 			<-resume
 			return real(ctx)
 		}
+		// When the last fetch has ended, the index has to be in memory, where it arrives in the background.
+		f.store.before = func(context.Context, get) error { f.memory.Wait(); return nil }
 		done := make(chan error)
 		for i := range 8 {
 			go func() { done <- f.tryRead(o, data, int64(i)*100_000, 1000) }()

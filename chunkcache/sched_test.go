@@ -60,6 +60,11 @@ func TestConcurrency(t *testing.T) {
 			o, data := f.store.object(fmt.Sprint("k", i), 900<<10, 3000)
 			f.read(o, data, 0, 1000)
 		}
+		f.until("filling", func() bool {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			return f.busyBackground > 0
+		})
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		if f.busyBackground != 1 || f.queues[filling].Len() > backgroundQueue*2 || f.queues[filling].Len() == 0 {
