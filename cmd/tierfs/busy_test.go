@@ -14,12 +14,12 @@ import (
 // the end is asked for by a command or by a signal, and is named.
 func TestUnmountCopied(t *testing.T) {
 	w := newWorld(t, 1)
-	w.mount()
 	held := map[string]string{"nothing open": "/dev/null"}
 	for name := range w.logs {
 		held["a segment open"] = filepath.Join(w.source, name)
 	}
 	for what, file := range held {
+		w.mount()
 		t.Run(what, func(t *testing.T) {
 			pid := hold(t, `exec unshare -m --propagation private sh -c '`+disktest.Alone(w.source)+`exec 3<"$0"; echo ready; read -r end; :' "$1"`, file)
 			who := fmt.Sprintf("process %d (sh)", pid)
@@ -30,6 +30,6 @@ func TestUnmountCopied(t *testing.T) {
 			w.daemon.await(t, who, 1)
 			w.readBack()
 		})
+		w.ended(0) // the process has left, and the signal still holds
 	}
-	w.stop()
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -22,6 +23,12 @@ func TestRemovedCache(t *testing.T) {
 	w.daemon.await(t, "if a disk belongs there", 1)
 	w.must("evict", "--all", w.source)
 	w.readBack()
+	// The cache is filled after a read is answered. A directory in which a file appears cannot be removed.
+	for deadline := time.Now().Add(patience); w.topic("orders").CachedBytes < int64(len(w.logs["orders-0/00000000000000000000.log"])); {
+		if time.Now().After(deadline) {
+			t.Fatalf("what was read is not cached: %+v", w.topic("orders"))
+		}
+	}
 	for i, again := range []bool{false, true} {
 		if err := os.RemoveAll(cache); err != nil {
 			t.Fatal(err)

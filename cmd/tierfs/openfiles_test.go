@@ -111,17 +111,10 @@ func TestWhoUsesSource(t *testing.T) {
 	})
 	t.Run("mapped, and closed", func(t *testing.T) {
 		program := filepath.Join(source, "orders-0", "program")
-		copyFile(t, "/bin/sleep", program)
-		cmd := exec.Command(program, "60") // its text is mapped, no descriptor is left
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
-		defer func() {
-			_ = cmd.Process.Kill()
-			_ = cmd.Wait()
-		}()
+		copyFile(t, "/bin/sh", program)
+		pid := hold(t, `exec "$1" -c 'echo ready; read x; :'`, program) // its text is mapped, no descriptor is left
 		u, ok, err := whoUsesSource(source)
-		if !ok || err != nil || u.pid != cmd.Process.Pid {
+		if !ok || err != nil || u.pid != pid {
 			t.Errorf("got %v, %v, %v", u, ok, err)
 		}
 	})

@@ -28,7 +28,7 @@ func TestCoveredMount(t *testing.T) {
 		t.Errorf("the cover is gone: %v", err)
 	}
 	w.readBack()
-	w.stop()
+	w.ended(0) // the signal still holds
 }
 
 // TestInsideMount: a command for a whole mount is not done for a path in it.

@@ -178,8 +178,9 @@ func (d *daemonProcess) await(t *testing.T, what string, times int) {
 		select {
 		case <-more:
 		case <-d.ended:
-			text, _ = d.log()
-			t.Fatalf("the daemon ended without saying %q:\n%s", what, text)
+			if text, _ = d.log(); strings.Count(text, what) < times {
+				t.Fatalf("the daemon ended without saying %q:\n%s", what, text)
+			}
 		case <-timeout:
 			t.Fatalf("the daemon does not say %q:\n%s", what, text)
 		}
@@ -216,10 +217,11 @@ func (w *world) launch(d *daemonProcess) *daemonProcess {
 	return d
 }
 
-// mount mounts and waits until reads work.
+// mount mounts and waits until reads work and the status is complete.
 func (w *world) mount(args ...string) {
 	w.t.Helper()
 	w.start(args...).await(w.t, "msg=mounted", 1)
+	w.daemon.await(w.t, "all directories are read", 1)
 }
 
 // result is how a command ended.
@@ -237,7 +239,7 @@ func (w *world) run(args ...string) result {
 	cmd.Env = append(append(os.Environ(), asProgram+"=1"), w.env...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	cmd.WaitDelay = time.Second // a mount that should have been refused leaves a daemon
+	cmd.WaitDelay = 10 * time.Second // a mount that should have been refused leaves a daemon
 	err := cmd.Run()
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) {
