@@ -86,10 +86,16 @@ func TestProbeSlowly(t *testing.T) {
 	if page, err := s.List(t.Context(), "", ""); err != nil || len(page.Objects) > 0 {
 		t.Errorf("left: %+v, %v", page, err)
 	}
-	if err := s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{}); err != nil {
-		t.Fatal(err)
+	for i := 0; ; i++ { // until two changes come within a second
+		key, began := fmt.Sprint("k", i), time.Now()
+		if err := s.Put(t.Context(), key, body(1, 1), objstore.PutOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		if err := s.Delete(t.Context(), key); err != nil || time.Since(began) < time.Second {
+			wantErr(t, err, objstore.ErrThrottled) // so the probe has met the limit, too
+			return
+		}
 	}
-	wantErr(t, s.Delete(t.Context(), "k"), objstore.ErrThrottled) // so the probe has met the limit, too
 }
 
 // TestInspect: the settings of a bucket that undo what tierfs does are said.

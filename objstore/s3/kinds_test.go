@@ -3,13 +3,13 @@ package s3_test
 import (
 	"context"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/proxytest"
 	"github.com/tierfs/tierfs/objstore/s3"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 	"github.com/tierfs/tierfs/objstore/storetest"
@@ -205,10 +205,18 @@ func TestDirectoryBucket(t *testing.T) {
 // TestSilentCredentials: a service of credentials that does not answer is not taken for the store.
 func TestSilentCredentials(t *testing.T) {
 	bareEnvironment(t)
-	t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://"+proxytest.SilentPort(t)+"/keys")
+	ctx, cancel := context.WithCancelCause(t.Context())
+	defer cancel(nil)
+	release := make(chan struct{})
+	silent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		cancel(context.DeadlineExceeded) // the call's time ends while it waits for this service, not before
+		<-release
+		w.WriteHeader(http.StatusForbidden) // so the SDK does not ask again
+	}))
+	defer silent.Close()
+	defer close(release)
+	t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", silent.URL+"/keys")
 	s := open(t, s3.Config{Bucket: "b", Endpoint: "http://127.0.0.1:1"})
-	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-	defer cancel()
 	err := s.Put(ctx, "k", body(1, 1), objstore.PutOptions{})
 	wantErr(t, err, context.DeadlineExceeded)
 	checkLine(t, err, "credentials", "container service")
