@@ -156,8 +156,7 @@ func TestReadBeforeWalk(t *testing.T) {
 
 // A start that finds more chunk files than MaxObjects allows deletes the excess.
 func TestLeftovers(t *testing.T) {
-	// A walk that takes a second meets a trim that finds nothing to drop yet. The next one must not be far.
-	f := newFixture(t, func(o *Options) { o.MaxObjects, o.TrimMinInterval = 100, time.Millisecond })
+	f := newFixture(t, func(o *Options) { o.MaxObjects = 100 })
 	f.stop()
 	for i := range 3000 {
 		dir := filepath.Join(f.dir, chunksDir, dirName(hashKey(fmt.Sprint(i%300)), fmt.Sprint(i%300)))
