@@ -102,6 +102,9 @@ func (s *Server) putBack() error {
 		return nil
 	default:
 	}
+	if errors.Is(err, unix.ENOTCONN) { // the kernel has ended the session, and the server is about to notice
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("it is still mounted elsewhere, and cannot be put back: %w", errors.Join(unix.EBUSY, err))
 	}

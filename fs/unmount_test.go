@@ -113,3 +113,14 @@ func TestUnmountPutBack(t *testing.T) {
 	check(t, unix.Unmount(other, 0))
 	check(t, m.unmountAlone())
 }
+
+// A mount is not put back, and that is no error, if the kernel has ended the session and the server has not noticed yet.
+func TestPutBackAfterTheEnd(t *testing.T) {
+	m := mountTest(t)
+	fd, err := unix.FcntlInt(uintptr(m.server.device.fd), unix.F_DUPFD_CLOEXEC, 0)
+	check(t, err)
+	defer unix.Close(fd)
+	check(t, m.unmountAlone())
+	unaware := &Server{mountpoint: m.mnt, source: m.server.source, device: &device{fd: fd}, fs: &fileSystem{base: t.Context()}}
+	check(t, unaware.putBack())
+}
