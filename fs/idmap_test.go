@@ -1,7 +1,6 @@
 package fs
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -15,23 +14,19 @@ import (
 	"github.com/tierfs/tierfs/internal/disktest"
 )
 
+// pod is the id, outside of a pod, of whoever is 0 in it.
+const pod = 1000
+
 // TestIdmapped guards that the mount can be shown with other owners, as in a pod with a user namespace of its own, and that what is created there
 // belongs below to whom it must.
 func TestIdmapped(t *testing.T) {
 	m := mountTest(t, kept)
-	m.sh("touch old; chmod 755 .")
-	shown := filepath.Join(t.TempDir(), "shown")
-	check(t, os.Mkdir(shown, 0o755))
-	tree, err := unix.OpenTree(unix.AT_FDCWD, m.mnt, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
-	check(t, err)
-	defer unix.Close(tree)
-	const pod = 1000 // the id outside of whoever is 0 in the pod
-	err = unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_IDMAP, Userns_fd: uint64(userNamespace(t, pod))})
-	if errors.Is(err, unix.EINVAL) && m.server.features&fuse.CAP_ALLOW_IDMAP == 0 {
+	if request, _ := m.cfg.fs.Table.Init(); offered(request)&fuse.CAP_ALLOW_IDMAP == 0 {
 		t.Skip("this kernel has no idmapped mounts of FUSE (Linux 6.12)")
 	}
+	m.sh("touch old; chmod 755 .")
+	shown, err := m.showToPod()
 	check(t, err)
-	check(t, unix.MoveMount(tree, "", unix.AT_FDCWD, shown, unix.MOVE_MOUNT_F_EMPTY_PATH))
 	defer disktest.Unmount(t, shown)
 	owner := func(path string, want uint32) {
 		t.Helper()
@@ -50,10 +45,35 @@ func TestIdmapped(t *testing.T) {
 	}
 	owner(filepath.Join(shown, "dir/new"), pod)
 	owner(m.below("dir/new"), 0)
+	owner(m.below("dir"), 0)
+}
+
+// A mount that was made by a version without idmapped mounts is taken over as it is.
+func TestWithoutIdmap(t *testing.T) {
+	m := mountTest(t, kept, func(c *mountConfig) { c.fs.noIDMap = true })
+	m.cfg.fs.noIDMap = false
+	m.takeOver()
+	m.sh("touch new")
+	_, err := m.showToPod()
+	wantErrno(t, "an idmapped mount", err, unix.EINVAL)
+}
+
+// showToPod mounts m once more, so that what belongs to 0 belongs to pod there. It returns where.
+func (m *testMount) showToPod() (string, error) {
+	shown := filepath.Join(filepath.Dir(m.mnt), "shown")
+	check(m.t, os.Mkdir(shown, 0o755))
+	attr := unix.MountAttr{Attr_set: unix.MOUNT_ATTR_IDMAP, Userns_fd: uint64(userNamespace(m.t, pod))}
+	tree, err := unix.OpenTree(unix.AT_FDCWD, m.mnt, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
+	check(m.t, err)
+	defer unix.Close(tree)
+	if err := unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH, &attr); err != nil {
+		return "", err
+	}
+	return shown, unix.MoveMount(tree, "", unix.AT_FDCWD, shown, unix.MOVE_MOUNT_F_EMPTY_PATH)
 }
 
 // userNamespace returns a descriptor of a user namespace in which an id of this one is 0.
-func userNamespace(t *testing.T, outside int) int {
+func userNamespace(t testing.TB, outside int) int {
 	t.Helper()
 	cmd := exec.Command("cat")
 	ids := []syscall.SysProcIDMap{{ContainerID: 0, HostID: outside, Size: 1}}

@@ -111,8 +111,9 @@ func mountOptions(opt Options) *fuse.MountOptions {
 		CongestionThreshold:      maxBackground,
 		MaxWrite:                 maxRequest,
 		ExplicitDataCacheControl: true,
-		EnableLocks:              false, // the kernel keeps flock, fcntl and OFD locks itself
-		EnableSymlinkCaching:     true,  // a symlink below never changes its target
+		EnableLocks:              false,        // the kernel keeps flock, fcntl and OFD locks itself
+		EnableSymlinkCaching:     true,         // a symlink below never changes its target
+		IDMappedMount:            !opt.noIDMap, // without it go-fuse drops CAP_ALLOW_IDMAP
 		ExtraCapabilities:        wantedFeatures(opt),
 		DisabledCapabilities:     unwantedFlags,
 		PanicHandler:             onPanic,
