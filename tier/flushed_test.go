@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -86,6 +87,10 @@ func (b *backWorld) wantWhole() {
 
 // What ends at a batch is whole to whoever walks it.
 func TestTailThatTheKernelHolds(t *testing.T) {
+	synctest.Test(t, tailThatTheKernelHolds) // the clock stands still, so no pause ends by itself
+}
+
+func tailThatTheKernelHolds(t *testing.T) {
 	b := newBackWorld(t, false)
 	b.do(b.upload("t-0", 0))
 	object, _ := b.store.Bytes(b.logObjects()[0])

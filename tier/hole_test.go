@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/source"
@@ -33,11 +34,12 @@ func holeWorld(t *testing.T) (w *world, logged *bytes.Buffer) {
 // wantHeldBack looks whether both objects stay in spite of the tombstone.
 func (w *world) wantHeldBack() {
 	w.t.Helper()
+	before := time.Now() // the tombstone is put off by a second only
 	w.retireAll()
 	if got := w.logObjects(); len(got) != 2 {
 		w.t.Fatalf("beside a hole the store has %v", got)
 	}
-	if due, next := w.v.Due(time.Now(), 10); len(due) != 0 || next.IsZero() {
+	if due, next := w.v.Due(before, 10); len(due) != 0 || next.IsZero() {
 		w.t.Fatalf("the tombstone is %v, next %v", due, next)
 	}
 	select {
@@ -162,6 +164,10 @@ func TestHolesOnly(t *testing.T) {
 // A segment that goes behind the volume's back is seen before anything is deleted,
 // but reported only if it stays away.
 func TestHoleAtRunTime(t *testing.T) {
+	synctest.Test(t, holeAtRunTime) // the clock stands still, so no hole gets old by itself
+}
+
+func holeAtRunTime(t *testing.T) {
 	logged := &bytes.Buffer{}
 	w := newWorld(t, 4)
 	w.tune = func(o *Options) { o.Log = slog.New(slog.NewTextHandler(logged, nil)) }

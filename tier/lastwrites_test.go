@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"golang.org/x/sys/unix"
 
@@ -73,6 +74,10 @@ func TestWriteJustBeforeEviction(t *testing.T) {
 
 // An eviction that does not learn what the kernel holds is undone, and is not begun again at once.
 func TestEvictionWithoutFlush(t *testing.T) {
+	synctest.Test(t, evictionWithoutFlush) // the clock stands still, so no pause ends by itself
+}
+
+func evictionWithoutFlush(t *testing.T) {
 	w := newWorld(t, 3)
 	fail := errors.New("no answer")
 	asked := 0

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"golang.org/x/sys/unix"
 
@@ -333,6 +334,10 @@ func TestTakeoverNeedsNoStoreForWholeBytes(t *testing.T) {
 
 // A broker that is about to delete an index leaves no hole.
 func TestTakeoverDuringADeletion(t *testing.T) {
+	synctest.Test(t, takeoverDuringADeletion) // the clock stands still, so no hole gets old by itself
+}
+
+func takeoverDuringADeletion(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
 	w.do(w.v.Unlink(d, first(w))) // a local one: no tombstone tells of it
