@@ -76,10 +76,8 @@ func TestRenumberedDisk(t *testing.T) {
 	for _, kind := range disktest.Kinds() {
 		t.Run(string(kind), func(t *testing.T) {
 			dir, store := t.TempDir(), sim.New(sim.Options{})
-			image, clone, spare := filepath.Join(dir, "image"), filepath.Join(dir, "clone"), filepath.Join(dir, "spare")
-			for _, path := range []string{image, spare} {
-				disktest.Run(t, "truncate", "-s", fmt.Sprint(disktest.Smallest), path)
-			}
+			image, clone := filepath.Join(dir, "image"), filepath.Join(dir, "clone")
+			disktest.Run(t, "truncate", "-s", fmt.Sprint(disktest.Smallest), image)
 			disktest.Run(t, append(formats[kind], image)...)
 			before, end := mountImage(t, kind, image, "")
 			check := func(point string, want error) {
@@ -94,8 +92,6 @@ func TestRenumberedDisk(t *testing.T) {
 			}
 			check(filepath.Join(dir, before), nil)
 			end()
-			_ = exec.Command("losetup", "/dev/"+before, spare).Run() // else another test has that number by now
-			defer func() { _ = exec.Command("losetup", "-d", "/dev/"+before).Run() }()
 			now, end := mountImage(t, kind, image, "")
 			defer end()
 			if now == before {
@@ -116,7 +112,8 @@ func TestRenumberedDisk(t *testing.T) {
 	}
 }
 
-// mountImage mounts an image from a loop device of its own, at the device's name beside the image.
+// mountImage mounts an image from a loop device of its own, at the device's name beside the image. end unmounts it. The device stays
+// attached until the test ends, so that neither a later mount nor another test gets its number.
 func mountImage(t *testing.T, kind disktest.Kind, image, options string) (name string, end func()) {
 	t.Helper()
 	out, err := exec.Command("losetup", "-f", "--show", image).Output()
@@ -124,10 +121,14 @@ func mountImage(t *testing.T, kind disktest.Kind, image, options string) (name s
 		t.Fatalf("losetup: %v", err)
 	}
 	device := strings.TrimSpace(string(out))
+	t.Cleanup(func() { _ = exec.Command("losetup", "-d", device).Run() })
 	point := filepath.Join(filepath.Dir(image), filepath.Base(device))
 	disktest.Run(t, "mkdir", "-p", point)
 	disktest.Run(t, "mount", "-t", string(kind), "-o", cmp.Or(options, "rw"), device, point)
-	return filepath.Base(device), func() { _ = exec.Command("sh", "-c", `umount "$0"; losetup -d "$1"`, point, device).Run() }
+	return filepath.Base(device), func() {
+		disktest.Unmount(t, point)
+		disktest.Run(t, "rmdir", point) // ends the copies of the mount in other tests' mount namespaces
+	}
 }
 
 func openAt(t *testing.T, path string, store *sim.Store) *Volume {
