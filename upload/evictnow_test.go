@@ -31,7 +31,7 @@ func TestEvictNowDue(t *testing.T) {
 			return keepAll().For(topic)
 		}
 		w.open()
-		close(g.release)
+		time.AfterFunc(time.Millisecond, func() { close(g.release) }) // when EvictNow waits: before that the background could do all of it
 		var steps []string
 		r, err := w.b.EvictNow(w.t.Context(), nil, false, func(s Step) {
 			steps = append(steps, s.Action+" "+short3(s.Segment))
