@@ -290,8 +290,9 @@ func (r *request) evict(ctx context.Context, t *target, s tier.Segment, pass *pa
 		r.b.opt.Log.Warn("eviction failed", "partition", t.p.Path(), "segment", s.Name(), "err", err)
 		return ReasonEvictionFailed, false
 	}
-	// What was refused because it changed is local again, and uploaded anew.
-	return why, why != "" && s.File.State() == tier.Local
+	// What was refused because it changed, or its object is lost, is uploaded anew. That may be done already: then it has another record.
+	now, held := s.File.Record()
+	return why, why != "" && (!held || now != s.Record)
 }
 
 // countRest counts the segments of a target that stay local: the first for the reason in stuck, each other one for its own
