@@ -149,12 +149,15 @@ var readCalls = map[int]bool{
 	unix.SYS_LSEEK: true,
 }
 
+// fallAsleep is how long a thread that has sent a request may take until it sleeps. On a busy machine it waits for a processor first.
+const fallAsleep = time.Second
+
 // isReading reports whether a thread that waits for an answer is in one of readCalls.
 func isReading(thread uint32) bool {
 	if thread == 0 {
 		return false
 	}
-	for range 100 { // the thread may still be on its way to sleep
+	for begun := time.Now(); time.Since(begun) < fallAsleep; {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/syscall", thread))
 		if err != nil {
 			return false
