@@ -118,8 +118,8 @@ func busyUnmount(t *testing.T, d *daemon.Daemon, source string) {
 	if err := file.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if r, err := d.Run(ctx, "unmount", source); err != nil || r.Code != 0 {
-		t.Errorf("unmount: %+v, %v", r, err)
+	if _, err := d.Do(ctx, "unmount", source); err != nil {
+		t.Error(err)
 	}
 	if mounted, err := daemon.Mounted(source); err != nil || mounted {
 		t.Errorf("still mounted after unmount: %v", err)

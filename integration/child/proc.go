@@ -59,7 +59,7 @@ const (
 	lastPort  = 32_000
 )
 
-// FreePorts returns n loopback TCP ports that nobody listens on at this moment, and that this process was not given before.
+// FreePorts returns n loopback TCP ports that nobody listens on at this moment, and that no living process was given before.
 func FreePorts(n int) ([]int, error) {
 	var ports []int
 	for tried := 0; len(ports) < n; tried++ {
@@ -67,17 +67,31 @@ func FreePorts(n int) ([]int, error) {
 			return nil, fmt.Errorf("no %d ports from %d to %d are free", n, firstPort, lastPort-1)
 		}
 		port := firstPort + (os.Getpid()*64+int(portsGiven.Add(1)))%(lastPort-firstPort)
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+		err := claim(port)
 		if errors.Is(err, syscall.EADDRINUSE) {
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
-		if err := l.Close(); err != nil {
-			return nil, err
-		}
 		ports = append(ports, port)
 	}
 	return ports, nil
+}
+
+// claim fails with EADDRINUSE unless a TCP port is free and nobody has claimed it. The claim is a socket on the UDP port of that number, which stays
+// open until this process ends: the tests of other packages run beside it, and nobody listens on a port while its server starts or is down.
+func claim(port int) error {
+	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_DGRAM|syscall.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	if err := syscall.Bind(fd, &syscall.SockaddrInet4{Port: port, Addr: [4]byte{127, 0, 0, 1}}); err != nil {
+		return errors.Join(err, syscall.Close(fd))
+	}
+	l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+	if err != nil {
+		return errors.Join(err, syscall.Close(fd))
+	}
+	return l.Close()
 }

@@ -24,6 +24,10 @@ import (
 // stopGrace is how long an unmount on SIGTERM may take.
 const stopGrace = 60 * time.Second
 
+// busyGrace is how long a daemon may go on trying after it has found its mount in use. Other tests use it for a moment: a new mount namespace has
+// a copy of it, and a forked child has the descriptors of its parent.
+const busyGrace = 10 * time.Second
+
 // Build compiles tierfs from the module that the current directory belongs to into the file at path, with the race detector if wanted, and
 // with build tags.
 func Build(ctx context.Context, path string, race bool, tags ...string) error {
@@ -174,7 +178,11 @@ func (d *Daemon) Stop() error {
 	ctx, cancel := context.WithTimeout(context.Background(), stopGrace)
 	defer cancel()
 	if err := d.output.Await(ctx, d.process, from, "not unmounted"); err == nil {
-		return fmt.Errorf("tierfs mount does not end: %s", d.output.Tail(1))
+		select {
+		case <-d.process.Done():
+		case <-time.After(busyGrace):
+			return fmt.Errorf("tierfs mount does not end: %s", d.output.Tail(1))
+		}
 	} else if ctx.Err() != nil {
 		return d.hangs()
 	}
