@@ -60,6 +60,9 @@ func TestDamagedCache(t *testing.T) {
 	}
 	for name := range damaged {
 		p.warm(name)
+		p.eventually(name+" is on the cache's disk", func() bool { // reads are answered from memory before that
+			return slices.ContainsFunc(p.chunksOf(name), func(path string) bool { return !strings.HasSuffix(path, ".part") })
+		})
 	}
 	if n := p.damageChunks(damaged); n < len(damaged) {
 		t.Errorf("%d chunks were there", n)
@@ -83,14 +86,21 @@ func TestDamagedCache(t *testing.T) {
 	p.stop()
 }
 
+// chunksOf are the paths of the cache's files of a segment.
+func (p *plain) chunksOf(name string) []string {
+	p.t.Helper()
+	dir, file := filepath.Split(name)
+	object := fmt.Sprintf("*_%s_*_%s-*", filepath.Clean(dir), strings.TrimSuffix(file, ".log"))
+	chunks, err := filepath.Glob(p.path(filepath.Join(".tierfs/cache/chunks", object, "*")))
+	p.must(err)
+	return chunks
+}
+
 // damageChunks damages the cache's files of segments, and returns how many there were. One that goes meanwhile is left out.
 func (p *plain) damageChunks(damaged map[string]string) (files int) {
 	p.t.Helper()
 	for name, how := range damaged {
-		dir, file := filepath.Split(name)
-		object := fmt.Sprintf("*_%s_*_%s-*", filepath.Clean(dir), strings.TrimSuffix(file, ".log"))
-		chunks, err := filepath.Glob(p.path(filepath.Join(".tierfs/cache/chunks", object, "*")))
-		p.must(err)
+		chunks := p.chunksOf(name)
 		files += len(chunks)
 		for _, path := range chunks {
 			if err := chunkDamages[how](path); err != nil && !errors.Is(err, fs.ErrNotExist) {

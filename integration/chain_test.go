@@ -3,6 +3,7 @@ package integration
 import (
 	"errors"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -35,7 +36,7 @@ func faultyStore(t *testing.T) (rig.Store, *proxy.Proxy) {
 // A segment with a record above one without is a hole, and fails the test. Nothing may be evicted or deleted meanwhile.
 func (f *fixture) held(topic string) map[string]int {
 	f.t.Helper()
-	records, all := map[string]bool{}, map[string][]string{}
+	records, all, newest := map[string]bool{}, map[string][]string{}, map[string]string{}
 	f.walk(f.Below(), func(path string, e fs.DirEntry) {
 		dir, name := filepath.Split(path)
 		stem, kind, _ := strings.Cut(name, ".")
@@ -47,7 +48,7 @@ func (f *fixture) held(topic string) map[string]int {
 			all[dir] = append(all[dir], stem)
 		case "remote", "uploaded":
 			all[dir] = append(all[dir], stem)
-			records[dir+stem] = true
+			records[dir+stem], newest[dir] = true, max(newest[dir], stem)
 		}
 	})
 	held := map[string]int{}
@@ -55,7 +56,7 @@ func (f *fixture) held(topic string) map[string]int {
 		slices.Sort(stems)
 		hole := false
 		for _, stem := range slices.Compact(stems) {
-			switch has := records[dir+stem]; {
+			switch has := records[dir+stem] || stem < newest[dir] && f.hasRecord(dir+stem); { // a listing may miss what is made meanwhile
 			case has && hole:
 				f.t.Errorf("%s%s has a record, and one below it has none", dir, stem)
 			case has:
@@ -66,6 +67,12 @@ func (f *fixture) held(topic string) map[string]int {
 		}
 	}
 	return held
+}
+
+// hasRecord reports whether a segment that is not evicted has a record now.
+func (f *fixture) hasRecord(stem string) bool {
+	_, err := os.Lstat(filepath.Join(f.Below(), stem+".uploaded"))
+	return err == nil
 }
 
 // sealedOf counts the sealed segments of each partition of a topic.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -88,6 +89,9 @@ func (c *cluster) plantInVain(f *fixture, topic string, partitions int) {
 	})
 }
 
+// plantedRow matches what `tierfs plant` says of a partition, up to the number of its segments.
+var plantedRow = regexp.MustCompile(`(?m)^\S+-\d+ +(\d+) `)
+
 // plant gives a broker the partitions of a topic, by the plan that moves them to it and the first one. Returned are its remote segments.
 func (c *cluster) plant(f *fixture, topic string, partitions int) map[string]int64 {
 	c.t.Helper()
@@ -100,7 +104,12 @@ func (c *cluster) plant(f *fixture, topic string, partitions int) map[string]int
 	f.eventually("the other brokers have described the partitions", 30*time.Second, func() (bool, error) {
 		r, err := f.Daemon.Run(c.ctx, "plant", "--dry-run", "--reassignment", plan, f.View())
 		c.t.Logf("%s%s", r.Stdout, r.Stderr)
-		return err == nil && r.Code == 0, err
+		segments := 0 // a manifest may be from the time of the first uploads
+		for _, row := range plantedRow.FindAllStringSubmatch(r.Stdout, -1) {
+			n, _ := strconv.Atoi(row[1]) // digits
+			segments += n
+		}
+		return r.Code == 0 && segments >= 4, err
 	})
 	if n := len(f.remote()); n > 0 {
 		c.t.Errorf("a dry run has planted %d segments", n)

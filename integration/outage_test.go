@@ -118,7 +118,7 @@ func (o *outage) away(prefix string, faults ...fault) {
 	for _, fault := range faults {
 		o.set(fault.mode)
 		if base == nil {
-			o.more(1) // what had been put is on record now
+			o.recorded(from)
 			base = o.held("hot")
 			o.do("alter", "topic="+compacted, "config.cleanup.policy=compact", "config.min.cleanable.dirty.ratio=0.001")
 		}
@@ -137,16 +137,25 @@ func (o *outage) away(prefix string, faults ...fault) {
 	if len(faults) == 1 && faults[0].mode == proxy.Hang {
 		o.more(60) // the first one has failed when it had got no answer in two tries, of 30 s each
 	}
-	for before := base; !maps.Equal(o.held("hot"), before); { // an upload was settled, see unmoved: the minute begins again
-		before = o.held("hot")
-		o.more(int(stallAfter/time.Second) + 15)
-		o.unmoved(base, faults[len(faults)-1])
-	}
-	o.stalled(base)
+	o.stalled(base, faults[len(faults)-1])
 	sealed := o.sealedOf("hot")
 	o.set(proxy.Pass)
 	o.back(sealed, waiting, compacted)
 	o.said(o.Daemon.Log().Text()[from:], slices.ContainsFunc(faults, func(f fault) bool { return !f.reads }))
+}
+
+// recorded waits until each segment of the topic "hot" that is in the store has its record. One whose answer was lost gets none: then it
+// waits until the log, behind a position, tells of an upload that has failed, which takes many seconds.
+func (o *outage) recorded(from int) {
+	o.t.Helper()
+	o.eventually("what was put is on record", time.Minute, func() (bool, error) {
+		stored := map[string]int{}
+		objects, err := o.store.Objects("/hot-", ".log")
+		for key := range objects {
+			stored[uploadKey.FindStringSubmatch(key)[2]+"/"]++
+		}
+		return maps.Equal(o.held("hot"), stored) || strings.Contains(o.Daemon.Log().Text()[from:], "upload failed"), err
+	})
 }
 
 // unmoved insists that local data are read, that the broker is well, and that no further segment counts as uploaded. The exception is a PUT that
@@ -177,10 +186,17 @@ func (o *outage) waits(c *kafka.Call) {
 }
 
 // stalled insists that tierfs says so, and that segments were sealed meanwhile.
-func (o *outage) stalled(base map[string]int) {
+func (o *outage) stalled(base map[string]int, last fault) {
 	o.t.Helper()
-	s := o.status()
-	if !s.UploadStalled || s.UploadLag == 0 || o.metric("tierfs_upload_stalled") != 1 {
+	// What tierfs says is read before the records, so that an upload which has ended the stall is among them.
+	s, metric := o.status(), o.metric("tierfs_upload_stalled")
+	for before := base; !maps.Equal(o.held("hot"), before); { // an upload was settled, see unmoved: the minute begins again
+		before = o.held("hot")
+		o.more(int(stallAfter/time.Second) + 15)
+		o.unmoved(base, last)
+		s, metric = o.status(), o.metric("tierfs_upload_stalled")
+	}
+	if !s.UploadStalled || s.UploadLag == 0 || metric != 1 {
 		o.t.Errorf("uploads are not stalled: %+v", s)
 	}
 	// Reachable tells of the last request only, and a short one gets through where bodies are cut.

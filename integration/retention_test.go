@@ -20,8 +20,8 @@ import (
 // trimmed has the broker delete the records below an offset (`kafka-delete-records`): the segments below it go, with their objects.
 func (f *fixture) trimmed() {
 	const offset = 1500 // of 2500 in each partition
-	f.do("trim", "topic=trimmed", "offset=1500")
 	before := len(f.evicted("trimmed"))
+	f.do("trim", "topic=trimmed", "offset=1500")
 	f.eventually("the oldest segments go", 30*time.Second, func() (bool, error) {
 		return !slices.ContainsFunc(f.evicted("trimmed"), func(path string) bool {
 			return strings.Contains(path, "/00000000000000000000.") || strings.Contains(path, ".deleted")

@@ -3,6 +3,7 @@ package integration
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -126,6 +127,23 @@ func (m *manager) await(line string, times int, p *child.Process) {
 	}
 }
 
+// catchUp waits until all that was sent so far is handled: a process can end before its last messages are read.
+func (m *manager) catchUp() {
+	m.t.Helper()
+	closed, barrier, err := os.Pipe()
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	defer closed.Close()
+	_, _, err = m.socket.WriteMsgUnix([]byte("BARRIER=1"), unix.UnixRights(int(barrier.Fd())), &net.UnixAddr{Name: m.path, Net: "unixgram"})
+	if err = errors.Join(err, barrier.Close()); err == nil {
+		_, err = io.ReadAll(closed)
+	}
+	if err != nil {
+		m.t.Fatal(err)
+	}
+}
+
 // command runs a service's command with what is kept; sh tells it its own pid, as systemd does.
 func (m *manager) command(env []string, args ...string) *exec.Cmd {
 	m.mu.Lock()
@@ -188,6 +206,7 @@ func TestSystemd(t *testing.T) {
 	t.Logf("probe: %d rounds, longest calls %v", seen.Rounds, seen.Longest)
 	p.must(process.Stop(60 * time.Second))
 	p.must(process.Err())
+	m.catchUp()
 	m.await("STOPPING=1", 1, process)
 	m.mu.Lock()
 	defer m.mu.Unlock()

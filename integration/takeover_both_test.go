@@ -34,6 +34,9 @@ func TestKilledBoth(t *testing.T) {
 			for _, w := range writers {
 				running.Go(func() { w.write(p) })
 			}
+			for _, w := range writers {
+				p.eventually(w.name+" has written", w.begun.Load)
+			}
 			time.Sleep(time.Duration(100+rand.IntN(500)) * time.Millisecond) // a random moment
 			p.must(p.daemon.Kill())
 			for _, w := range writers {
@@ -63,9 +66,10 @@ func TestKilledBoth(t *testing.T) {
 // ledger is somebody who writes, and remembers what was acknowledged.
 type ledger struct {
 	name  string
-	sync  bool // each record is, before it counts
-	names bool // each record is a file
-	acked int  // records
+	sync  bool        // each record is, before it counts
+	names bool        // each record is a file
+	acked int         // records
+	begun atomic.Bool // a record is acknowledged
 	over  atomic.Bool
 	ended error
 }
@@ -99,6 +103,7 @@ func (l *ledger) write(p *plain) {
 			return
 		}
 		l.acked++
+		l.begun.Store(true)
 	}
 }
 
@@ -131,9 +136,6 @@ func (l *ledger) file(p *plain, i int) error {
 // isIn insists that everything that was acknowledged is there.
 func (l *ledger) isIn(p *plain, dir string) {
 	p.t.Helper()
-	if l.acked == 0 {
-		p.t.Errorf("%s has written nothing: this shows nothing", l.name)
-	}
 	var whole []byte
 	var err error
 	if !l.names {

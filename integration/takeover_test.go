@@ -141,6 +141,7 @@ func TestKilledHolder(t *testing.T) {
 		p.must(p.daemon.TakenOver(p.ctx, i+1))
 		p.allWhole()
 	}
+	p.owns() // a successor serves before it has claimed the volume
 	if s := p.status(); s.PID == first.PID || s.Volume != first.Volume || !s.Owner {
 		t.Errorf("status says %+v", s)
 	}

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/integration/child"
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/rig"
 )
@@ -78,18 +80,17 @@ func (p *plain) leavesNothing(disk string, kept []string, free int64) {
 	p.t.Helper()
 	p.letsGo(kept)
 	p.eventually("its blocks are free", func() bool { return p.freeBytes(disk) >= free-unlinkedBytes })
-	if entries, err := os.ReadDir(p.path(".tierfs/unlinked")); err != nil && !errors.Is(err, os.ErrNotExist) || len(entries) > 0 {
-		p.t.Errorf("still unlinked: %v, %v", entries, err)
-	}
+	p.eventually("no name of tierfs' own is left", func() bool {
+		entries, err := os.ReadDir(p.path(".tierfs/unlinked"))
+		return len(entries) == 0 && (err == nil || errors.Is(err, os.ErrNotExist))
+	})
 	pid, err := p.daemon.PID(daemon.Serves)
 	p.must(err)
-	fds, err := os.ReadDir(procOf(pid, "fd"))
-	p.must(err)
-	for _, fd := range fds {
-		if name, err := os.Readlink(procOf(pid, "fd/"+fd.Name())); err == nil && strings.HasSuffix(name, "(deleted)") && strings.HasPrefix(name, disk) {
-			p.t.Errorf("the daemon has still open %s", name)
-		}
-	}
+	p.eventually("the daemon has nothing open that has no name", func() bool { // the kernel tells it of a close a little later
+		open, err := child.OpenFiles(pid, disk)
+		p.must(err)
+		return !slices.ContainsFunc(open, func(name string) bool { return strings.HasSuffix(name, "(deleted)") })
+	})
 }
 
 // unlinkedOpen is what is open and has no name.

@@ -134,8 +134,8 @@ func (c *cluster) away(f *fixture) map[string]bool {
 	topic := f.volume() + "main-"
 	old := f.uploads(topic)
 	c.do("reassign", "topic=main", c.brokers(f))
-	f.eventually("the directories are renamed", 20*time.Second, func() (bool, error) {
-		return len(f.directories("main-", "-delete")) == 2 && len(f.directories("main-", "")) == 2, nil
+	f.eventually("the directories are renamed", 20*time.Second, func() (bool, error) { // the broker removes each a second later
+		return len(f.directories("main-", "0"))+len(f.directories("main-", "1")) == 0, nil
 	})
 	back := f.Go("reassign", "topic=main", c.brokers(nil))
 	f.eventually("the directories are there again", 20*time.Second, func() (bool, error) {

@@ -86,23 +86,20 @@ func (p *plain) truth(t *testing.T) {
 	}
 }
 
-// free compares what a statfs says with what it says below. Others write to the same disk, so it is asked until nobody has.
+// free compares what a statfs says with what it says below. Others write to the same disk, so it is asked until nobody has. Two looks below
+// that agree do not show that: a file may have come and gone between them.
 func (p *plain) free(t *testing.T) {
-	for range 1000 {
-		var before, seen, after unix.Statfs_t
+	var before, seen, after unix.Statfs_t
+	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); {
 		p.must(unix.Statfs(p.path("."), &before))
 		p.must(unix.Statfs(p.view("."), &seen))
 		p.must(unix.Statfs(p.path("."), &after))
-		if before != after {
-			continue
-		}
 		seen.Type, seen.Fsid, seen.Flags = before.Type, before.Fsid, before.Flags
-		if seen != before {
-			t.Errorf("through the mount %+v, below %+v", seen, before)
+		if seen == before && seen == after {
+			return
 		}
-		return
 	}
-	t.Error("the disk never rests")
+	t.Errorf("through the mount %+v, below %+v and then %+v", seen, before, after)
 }
 
 // How a reader reads: ahead of what it asks for, past the page cache, and within it.
@@ -129,7 +126,7 @@ func TestKilledReaders(t *testing.T) {
 			{readAhead, syscall.SIGKILL}, {readAhead, syscall.SIGTERM}, {readAhead, syscall.SIGINT},
 			{direct, syscall.SIGKILL}, {direct, syscall.SIGTERM}, {buffered, syscall.SIGKILL}, {buffered, syscall.SIGTERM},
 		}},
-		{"2 s", []killed{{direct, syscall.SIGINT}, {buffered, syscall.SIGINT}}},
+		{"6 s", []killed{{direct, syscall.SIGINT}, {buffered, syscall.SIGINT}}}, // a reader has to be seen in its read before that
 	} {
 		t.Run(c.timeout, func(t *testing.T) {
 			t.Parallel()

@@ -37,7 +37,8 @@ func TestFailures(t *testing.T) {
 		t.Run(fmt.Sprint("persisted ", persisted), func(t *testing.T) {
 			t.Parallel()
 			disk := tiertest.Disk(t, 64<<20, 5)
-			m := newMounted(t, Config{Persisted: persisted}, "", "[fetch]\ntimeout = \"1 s\"\n[retention]\ndelete_grace = \"0 s\"\n"+
+			// The timeout lets reads succeed on a busy machine, and twice that is less than pollLimit.
+			m := newMounted(t, Config{Persisted: persisted}, "", "[fetch]\ntimeout = \"4 s\"\n[retention]\ndelete_grace = \"0 s\"\n"+
 				fmt.Sprintf("[cache]\npath = %q\nsize_percent = 100\n", filepath.Join(disk, "cache")))
 			m.serve()
 			for i, stage := range []struct {
