@@ -61,7 +61,7 @@ func TestLateWritesUnderQuota(t *testing.T) {
 	}
 	w.do(w.evict("t-0", w.starts[1])) // what makes room works
 	w.do(os.Remove(ballast))
-	unix.Sync()
+	disktest.Run(t, "sync", "-f", filepath.Dir(ballast)) // this disk alone: those of other tests may be frozen
 	w.v.CheckRoom()
 	if w.v.Full() || w.v.LateReserve() != 10<<20 {
 		t.Errorf("with room full: %v, reserve %d", w.v.Full(), w.v.LateReserve())
