@@ -73,16 +73,13 @@ func (e *evictedFile) names(t *testing.T) {
 }
 
 func (e *evictedFile) warm(t *testing.T) {
-	_, err := os.ReadFile(e.path)
-	check(t, err)
-	before := e.m.count(metrics.OpRead)
-	got, err := os.ReadFile(e.path)
-	if !bytes.Equal(got, e.want) || err != nil {
-		t.Errorf("%d bytes, %v", len(got), err)
-	}
-	if n := e.m.count(metrics.OpRead) - before; n != 0 {
-		t.Errorf("%d READs", n)
-	}
+	e.m.waitFor("the file is opened and read without a READ", func() bool { // the kernel may reclaim a page at any time
+		before := e.m.count(metrics.OpRead)
+		if got, err := os.ReadFile(e.path); !bytes.Equal(got, e.want) || err != nil {
+			t.Fatalf("%d bytes, %v", len(got), err)
+		}
+		return e.m.count(metrics.OpRead) == before
+	})
 }
 
 func (e *evictedFile) cold(t *testing.T) {
