@@ -157,7 +157,8 @@ func isReading(thread uint32) bool {
 	if thread == 0 {
 		return false
 	}
-	for begun := time.Now(); time.Since(begun) < fallAsleep; {
+	for begun, last := time.Now(), false; !last; {
+		last = time.Since(begun) >= fallAsleep // the last look comes after that time, however long this process has stalled
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/syscall", thread))
 		if err != nil {
 			return false
