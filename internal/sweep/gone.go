@@ -94,7 +94,10 @@ func (r *Remains) known(key string) bool {
 
 func (r *Remains) readOwner(ctx context.Context, key string) error {
 	info, b, err := objread.Small(ctx, r.store, key, source.MaxOwnerSize)
-	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+	if errors.Is(err, objstore.ErrNotFound) {
+		return nil
+	}
+	if err != nil {
 		return err
 	}
 	r.owner = info
