@@ -151,7 +151,8 @@ func (g *Group) delete(ctx context.Context, keys []string) error {
 }
 
 // collect notes what is to be deleted: the objects, the segment last, so that none is there without its side files; then the marks of deletion, by whomever; and
-// the claims that are older than our mark, and so have been over for long. They go whatever else is in the folder, which may be deleted at the same time.
+// the claims that are older than our mark. These go whatever else is in the folder, which may be deleted at the same time. A claim that goes too
+// early costs a second copy at most.
 func (r *Release) collect(there contents) {
 	u := there.of(r.Upload)
 	log := r.Upload.Log()
