@@ -102,7 +102,7 @@ func (g *Group) isOwn(ctx context.Context, f Folder, c claim) (bool, error) {
 	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrRange) {
 		return false, nil
 	}
-	if err != nil || by.Volume != g.Volume {
+	if err != nil || by != g.Volume {
 		return false, err
 	}
 	g.noteClaim(f, c.number)

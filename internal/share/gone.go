@@ -2,7 +2,6 @@ package share
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"sync"
 
@@ -86,18 +85,15 @@ func (f *finder) read(ctx context.Context, o objstore.Info, r Release) {
 		if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrRange) { // released meanwhile
 			return nil
 		}
-		if err == nil && by.Volume == f.volume {
+		if err == nil && by == f.volume {
 			f.found(r)
 		}
 		return err
 	})
 }
 
-// readSign reads who has put a small object. One that says nothing is of no volume.
-func readSign(ctx context.Context, s objstore.Store, key string, size int64) (by sign, err error) {
+// readSign reads which volume has put a small object; see [VolumeOf].
+func readSign(ctx context.Context, s objstore.Store, key string, size int64) (volume string, err error) {
 	b, err := objread.All(ctx, s, key, size)
-	if err != nil || json.Unmarshal(b, &by) != nil {
-		return sign{}, err
-	}
-	return by, nil
+	return VolumeOf(b), err
 }
