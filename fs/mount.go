@@ -78,7 +78,7 @@ func remedyOf(err error) string {
 	return ""
 }
 
-// wantedFeatures returns all features that the mount asks for.
+// wantedFeatures returns the features that the mount asks for besides those of go-fuse's options.
 func wantedFeatures(opt Options) uint64 {
 	flags := uint64(wantedFlags)
 	if !opt.NoResend {
@@ -92,9 +92,6 @@ func wantedFeatures(opt Options) uint64 {
 	}
 	if !opt.noAsyncDirect {
 		flags |= fuse.CAP_ASYNC_DIO
-	}
-	if !opt.noIDMap {
-		flags |= fuse.CAP_ALLOW_IDMAP
 	}
 	return flags
 }
@@ -113,7 +110,7 @@ func mountOptions(opt Options) *fuse.MountOptions {
 		ExplicitDataCacheControl: true,
 		EnableLocks:              false,        // the kernel keeps flock, fcntl and OFD locks itself
 		EnableSymlinkCaching:     true,         // a symlink below never changes its target
-		IDMappedMount:            !opt.noIDMap, // without it go-fuse drops CAP_ALLOW_IDMAP
+		IDMappedMount:            !opt.noIDMap, // go-fuse asks for CAP_ALLOW_IDMAP by this alone
 		ExtraCapabilities:        wantedFeatures(opt),
 		DisabledCapabilities:     unwantedFlags,
 		PanicHandler:             onPanic,
