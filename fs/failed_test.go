@@ -29,7 +29,7 @@ func TestAskedAgain(t *testing.T) {
 			path := m.path("file")
 			check(t, os.WriteFile(path, []byte("old"), 0o644))
 			check(t, os.WriteFile(path+".tmp", []byte("new"), 0o644))
-			m.waitFor("all handles are released", func() bool { return m.server.fs.handles.size() == 0 })
+			m.waitReleased()
 			stat(t, path)
 			_, err := os.Lstat(path + ".deleted") // the kernel caches that this name is missing
 			wantErrno(t, "stat", err, unix.ENOENT)

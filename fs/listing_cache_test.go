@@ -12,7 +12,7 @@ import (
 // listAlone returns the sorted names of a directory, read when no other handle is open, and how many requests for names that took.
 func (m *testMount) listAlone(dir string) (names []string, requests int) {
 	m.t.Helper()
-	m.waitFor("all handles to be released", func() bool { return m.server.fs.handles.size() == 0 })
+	m.waitReleased()
 	before := m.count(metrics.OpReadDir) + m.count(metrics.OpReadDirPlus)
 	entries, err := os.ReadDir(m.path(dir))
 	check(m.t, err)

@@ -87,7 +87,7 @@ func TestAnsweredBySuccessor(t *testing.T) {
 			if want := n.sh(tc.after); got != want {
 				t.Errorf("got %q, without a takeover %q", got, want)
 			}
-			m.waitFor("all handles are released", func() bool { return m.server.fs.handles.size() == 0 })
+			m.waitReleased()
 		})
 	}
 }
@@ -136,7 +136,7 @@ func TestHandlesOutliveServers(t *testing.T) {
 	wantErrno(t, "lock", unix.Flock(other, unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK)
 	check(t, errors.Join(unix.Close(other), f.Close(), nameless.Close(), dir.Close()))
 	m.waitFor("only the requests are kept", func() bool { return len(m.keeper.Names()) == 1 })
-	m.waitFor("all handles are released", func() bool { return m.server.fs.handles.size() == 0 })
+	m.waitReleased()
 	if got := m.cfg.fs.Table.Takeovers(); got != 10 {
 		t.Errorf("%d takeovers are counted", got)
 	}
