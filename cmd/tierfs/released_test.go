@@ -25,7 +25,7 @@ import (
 
 // TestReleasedNames guards that scripts, unit files, dashboards and settings that were written for the release go on working.
 func TestReleasedNames(t *testing.T) {
-	released.Compare(t, "testdata/released.txt", func([]string) []string {
+	released.Compare(t, "testdata/released", func([]string) []string {
 		root, _ := new(program).commands()
 		root.InitDefaultHelpCmd()
 		return slices.Concat(commandNames(root), exitStatuses(t), settingNames(), storeURLs(t), jsonNames(), routeNames(t), metricNames(t))
