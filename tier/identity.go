@@ -23,6 +23,7 @@ type Identity struct {
 	// Instance is the place where this source lives: a copy is another instance.
 	Instance string `json:"-"`
 	shares   bool   // see [source.Identity]
+	cloneOf  string // see [source.Identity]
 	Epoch    uint64 `json:"-"` // of this mount
 	Nonce    string `json:"-"` // of this mount
 	here     *here
@@ -54,7 +55,7 @@ func (v *Volume) loadIdentity() error {
 	if v.opt.Name != "" && v.opt.Name != id.Name {
 		return fmt.Errorf("store.volume is %q, but this source was minted as %q; its name cannot change", v.opt.Name, id.Name)
 	}
-	v.id = Identity{ID: id.ID, Name: id.Name, shares: id.Shares}
+	v.id = Identity{ID: id.ID, Name: id.Name, shares: id.Shares, cloneOf: id.CloneOf}
 	if v.id.here, err = v.whereabouts(); err != nil {
 		return err
 	}

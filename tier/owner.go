@@ -301,6 +301,7 @@ func (v *Volume) claim(ctx context.Context, first bool) error {
 	id := v.Identity()
 	want := source.Owner{
 		Volume: id.ID, Instance: id.Instance, Epoch: id.Epoch, Nonce: id.Nonce, Broker: v.brokerName(), Signs: true, Place: id.here.Place,
+		CloneOf: id.cloneOf,
 	}
 	b, err := json.Marshal(want)
 	if err != nil {

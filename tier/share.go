@@ -7,86 +7,12 @@ import (
 	"fmt"
 	"path"
 	"strings"
-	"time"
 
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/segment"
 )
-
-// ShareByCluster as [Sharing.Group] stands for the id of the broker's cluster. Without one nothing is shared.
-const ShareByCluster = "auto"
-
-// Sharing says with which other volumes a volume shares the objects of segments that are the same in all of them.
-type Sharing struct {
-	// Group names these volumes, or is ShareByCluster. "": nothing is shared.
-	Group string
-	// Prefix begins the keys of shared objects.
-	Prefix string
-	// Asked: somebody chose the group. Otherwise only volumes share that were made by a version which does so by itself.
-	Asked bool
-
-	// Wait and ClaimFor are those of [share.Group]. 0: its defaults.
-	Wait, ClaimFor time.Duration
-}
-
-// newGroup returns what the volume needs to share objects.
-func (v *Volume) newGroup() *share.Group {
-	return &share.Group{
-		Store: v.opt.Store, Volume: source.JoinKey(v.opt.Prefix, v.id.Name), NoClaims: v.opt.Unconditional,
-		Wait: v.opt.Share.Wait, ClaimFor: v.opt.Share.ClaimFor,
-	}
-}
-
-// ShareGroup returns the name of the group with which the volume shares what it uploads from now on. "": it shares nothing.
-func (v *Volume) ShareGroup() string {
-	s := v.opt.Share
-	if v.opt.Store == nil || s.Group != ShareByCluster {
-		return s.Group
-	}
-	broker := v.Broker()
-	if broker == nil || !s.Asked && !v.id.shares {
-		return ""
-	}
-	cluster := broker.Cluster(func(name string) ([]byte, error) { return readBelow(v.root, name) })
-	if !source.ValidGroup(cluster) {
-		return ""
-	}
-	return cluster
-}
-
-// AnnounceInterval is how often [Volume.Announce] has to be called.
-const AnnounceInterval = share.AnnounceInterval
-
-// Announce tells the volumes with which this one shares that it does, and learns who they are. It returns false if the volume shares nothing.
-func (v *Volume) Announce(ctx context.Context) (bool, error) {
-	group := v.ShareGroup()
-	if group == "" || v.opt.Store == nil {
-		return false, nil
-	}
-	return true, v.group.Announce(objstore.WithPriority(ctx, objstore.Housekeeping), share.GroupDir(v.opt.Share.Prefix, group))
-}
-
-// GroupMembers are the names of the other volumes with which this one shares, as of the last [Volume.Announce].
-func (v *Volume) GroupMembers() (names []string) {
-	for _, other := range v.group.Others() {
-		names = append(names, path.Base(other))
-	}
-	return names
-}
-
-// Turn is how long after its end a new segment is left to the other volumes that have the same one, if nothing presses. 0: there are none.
-func (v *Volume) Turn(p *Partition, s Segment) time.Duration {
-	if len(v.group.Others()) == 0 {
-		return 0
-	}
-	v.mu.RLock()
-	name := p.replicaPath()
-	v.mu.RUnlock()
-	return v.group.Turn(name + "/" + segment.Stem(s.Start))
-}
 
 // sharedKey begins the keys under which the partition's segments are shared. "": they are not shared. A partition stays in the group in which it
 // began, because its records name their objects by that.

@@ -12,6 +12,7 @@ var floors = [][]string{
 	{"metrics", "durable", "handle", "mountinfo", "integration/child"},
 	{"segment", "internal/session", "internal/reserve", "internal/cgroup", "internal/testserver"},
 	{"segment/segmenttest", "holder"},
+	{"internal/kafkalog"},
 	{"layout"},
 	{"objstore"},
 	{"objstore/wire", "objstore/storetest", "objstore/proxytest", "objstore/s3/s3test", "objstore/gcs/gcstest", "objstore/azure/form"},
@@ -22,12 +23,14 @@ var floors = [][]string{
 	{"internal/share"},
 	{"internal/source"},
 	{"internal/inventory/inventorytest"},
-	{"chunkcache", "tier/tiertest", "internal/inventory", "internal/plant"},
+	{"chunkcache", "tier/tiertest", "internal/inventory", "internal/catalog", "internal/plant"},
 	{"internal/coldread", "internal/sweep"},
 	{"tier", "internal/check"},
 	{"internal/replicatest"},
 	{"internal/restore", "internal/replica"},
 	{"upload", "fs"},
+	{"internal/gc"},
+	{"internal/disastertest"},
 	{"config"},
 	{"admin"},
 	{"internal/health", "internal/history"},
@@ -53,5 +56,5 @@ var onlyFor = map[string][]string{
 // testOnly names the packages that exist for tests: nothing that is linked into the daemon imports them.
 var testOnly = []string{
 	"segment/segmenttest", "objstore/storetest", "objstore/proxytest", "objstore/s3/s3test", "objstore/azure/azuretest", "objstore/gcs/gcstest",
-	"tier/tiertest", "internal/inventory/inventorytest", "internal/replicatest", "internal/rapidtest", "internal/disktest", "internal/testserver", "internal/kafkacalls", "internal/lint", "internal/released",
+	"tier/tiertest", "internal/inventory/inventorytest", "internal/replicatest", "internal/disastertest", "internal/rapidtest", "internal/disktest", "internal/testserver", "internal/kafkacalls", "internal/lint", "internal/released",
 }

@@ -65,6 +65,8 @@ const MaxSignSize = 4 << 10
 // sign is the body of refs, claims and marks of deletion.
 type sign struct {
 	Volume string `json:"volume"`
+	// ID is the volume's id. The released versions wrote only the name, which a new disk can reuse.
+	ID string `json:"id,omitempty"`
 	// Nonce makes a claim differ from all others: where the same bytes are, a put if absent succeeds.
 	Nonce string `json:"nonce,omitempty"`
 }

@@ -19,6 +19,7 @@ const (
 	sideSuffix   = ".side"
 	refSuffix    = ".ref"
 	doomedSuffix = ".doomed"
+	badSuffix    = ".bad"
 	claimPrefix  = "claim."
 )
 
@@ -66,6 +67,9 @@ func (s Stem) Side() string { return string(s) + sideSuffix }
 // Ref is the key that says that the upload is needed.
 func (s Stem) Ref(hold marker.HoldID) string { return string(s) + "." + hold.String() + refSuffix }
 
+// Bad is the key of the object that marks the upload's segment as damaged.
+func (s Stem) Bad() string { return string(s) + badSuffix }
+
 func (s Stem) doomed(attempt uint64) string {
 	return string(s) + "." + marker.HoldID(attempt).String() + doomedSuffix
 }
@@ -89,6 +93,7 @@ const (
 	Ref
 	Doomed
 	Claim
+	Bad
 )
 
 // Key is what a key in a folder says.
@@ -138,6 +143,8 @@ func ParseSuffix(suffix string) (kind Kind, hold marker.HoldID, ok bool) {
 		return Log, 0, true
 	case sideSuffix:
 		return Side, 0, true
+	case badSuffix:
+		return Bad, 0, true
 	}
 	dot := strings.LastIndexByte(suffix, '.')
 	if dot < 1 || suffix[0] != '.' {

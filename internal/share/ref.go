@@ -2,11 +2,20 @@ package share
 
 import "encoding/json"
 
-// VolumeOf returns the volume that has put a ref, from the ref's content: its [Group.Volume]. It is "" if the content says none.
-func VolumeOf(ref []byte) string {
+// Referrer is the volume that wrote a reference.
+type Referrer struct {
+	Volume string // its [Group.Volume]; empty if the reference is unreadable
+	ID     string // its id; empty in references of the released versions
+}
+
+// ReferrerOf parses the content of a reference.
+func ReferrerOf(ref []byte) Referrer {
 	var s sign
 	if json.Unmarshal(ref, &s) != nil {
-		return ""
+		return Referrer{}
 	}
-	return s.Volume
+	return Referrer{Volume: s.Volume, ID: s.ID}
 }
+
+// VolumeOf returns the [Group.Volume] in the content of a reference, or "".
+func VolumeOf(ref []byte) string { return ReferrerOf(ref).Volume }

@@ -58,6 +58,10 @@ type Identity struct {
 	Name string `json:"name"` // in keys; the id unless a name was configured at the first mount
 	// Shares: the volume was made by a version that shares objects unless the settings say otherwise.
 	Shares bool `json:"shares,omitempty"`
+	// CloneOf is the id of the volume that this one was cloned from: by a drill, or by taking
+	// ownership of a copied disk. A clone is a separate history. It is never a source for another
+	// volume, and it shares no new upload. Empty: the volume is an original.
+	CloneOf string `json:"clone_of,omitempty"`
 }
 
 // UnmarshalJSON reads an identity whose id has digits of any form.

@@ -15,6 +15,8 @@ type Owner struct {
 	Broker   string `json:"broker,omitempty"` // for people: what the broker calls itself
 	// Signs: a mount that made this claim gives signs of life: see [Sign].
 	Signs bool `json:"signs,omitempty"`
+	// CloneOf is [Identity.CloneOf].
+	CloneOf string `json:"clone_of,omitempty"`
 	Place
 }
 
@@ -49,4 +51,7 @@ type Sign struct {
 	Nonce    string `json:"nonce"`
 	// Serial is [Epoch.Serial] at the time of the sign.
 	Serial uint64 `json:"serial,omitempty"`
+	// Unmounted marks the last heartbeat of a mount that ended cleanly: the volume is not in use,
+	// however recent the heartbeat is.
+	Unmounted bool `json:"unmounted,omitempty"`
 }

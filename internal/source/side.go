@@ -35,6 +35,11 @@ const (
 	sideEntry   = 17 // bytes in the directory before the suffix
 )
 
+// MaxSideSize is the size in bytes above which a sidecar object is refused instead of being read
+// into memory. An upload leaves out files over 64 MiB, and a segment has at most four files and
+// its block checksums.
+const MaxSideSize = 4*64<<20 + 4<<20
+
 // ErrSide: these bytes are no whole side object.
 var ErrSide = errors.New("not a whole object of side files")
 

@@ -1,0 +1,52 @@
+package tier
+
+import (
+	"time"
+
+	"github.com/tierfs/tierfs/internal/share"
+	"github.com/tierfs/tierfs/internal/source"
+)
+
+// ShareByCluster as [Sharing.Group] stands for the id of the broker's cluster. Without one nothing is shared.
+const ShareByCluster = "auto"
+
+// Sharing says with which other volumes a volume shares the objects of segments that are the same in all of them.
+type Sharing struct {
+	// Group names these volumes, or is ShareByCluster. "": nothing is shared.
+	Group string
+	// Prefix begins the keys of shared objects.
+	Prefix string
+	// Asked: somebody chose the group. Otherwise only volumes share that were made by a version which does so by itself.
+	Asked bool
+
+	// Wait and ClaimFor are those of [share.Group]. 0: its defaults.
+	Wait, ClaimFor time.Duration
+}
+
+// newGroup returns what the volume needs to share objects.
+func (v *Volume) newGroup() *share.Group {
+	return &share.Group{
+		Store: v.opt.Store, Volume: source.JoinKey(v.opt.Prefix, v.id.Name), NoClaims: v.opt.Unconditional,
+		Wait: v.opt.Share.Wait, ClaimFor: v.opt.Share.ClaimFor,
+	}
+}
+
+// ShareGroup returns the name of the group with which the volume shares what it uploads from now on. "": it shares nothing.
+func (v *Volume) ShareGroup() string {
+	if v.id.cloneOf != "" { // a clone's uploads must not be taken for the original's
+		return ""
+	}
+	s := v.opt.Share
+	if v.opt.Store == nil || s.Group != ShareByCluster {
+		return s.Group
+	}
+	broker := v.Broker()
+	if broker == nil || !s.Asked && !v.id.shares {
+		return ""
+	}
+	cluster := broker.Cluster(func(name string) ([]byte, error) { return readBelow(v.root, name) })
+	if !source.ValidGroup(cluster) {
+		return ""
+	}
+	return cluster
+}
