@@ -1,6 +1,10 @@
 package config
 
-import "github.com/tierfs/tierfs/objstore/location"
+import (
+	"strings"
+
+	"github.com/tierfs/tierfs/objstore/location"
+)
 
 // storeURLPath is a line of the file that says what --store says. It stands for several settings, and is none itself.
 const storeURLPath = "store.url"
@@ -13,8 +17,8 @@ const (
 )
 
 // StoreURL turns the value of --store into settings; see location.ParseURL for
-// its forms. Without a prefix in it store.prefix stays what it is. where is the
-// flag's name.
+// its forms. A directory takes its prefix as fs:/dir?prefix=name. Without a prefix
+// in the URL store.prefix stays what it is. where is the flag's name.
 func StoreURL(raw, where string) ([]Setting, error) {
 	b, err := location.ParseURL(raw)
 	if err != nil {
@@ -27,6 +31,10 @@ func StoreURL(raw, where string) ([]Setting, error) {
 		return nil, &Error{Where: where, Problem: b.Backend + ": " + memoryProblem, Remedy: memoryRemedy}
 	}
 	list := []Setting{{Path: "store.backend", Value: b.Backend, Where: where}}
+	if dir, prefix, ok := strings.Cut(b.FS.Path, "?prefix="); ok {
+		b.FS.Path = dir
+		list = append(list, Setting{Path: "store.prefix", Value: prefix, Where: where})
+	}
 	for _, s := range []Setting{
 		{Path: "store.fs.path", Value: b.FS.Path},
 		{Path: "store.s3.bucket", Value: b.S3.Bucket},

@@ -27,24 +27,26 @@ func (v *Volume) GiveSign(ctx context.Context) error {
 	if last := v.owner.signed.Load(); last != nil && time.Since(*last) < SignInterval/2 {
 		return nil
 	}
-	return v.nextSign(ctx)
+	return v.nextSign(ctx, false)
 }
 
-// GiveLastSign is [Volume.GiveSign] for the end of a mount: it gives one however recent the last one is. A snapshot of the disk
-// from any time of this mount then counts as an older state.
+// GiveLastSign writes the last heartbeat of a mount, however recent the previous one is. It tells
+// readers of the store that the volume is no longer in use, and makes a snapshot of the disk from
+// any time of this mount count as an older state. Do not call it before a takeover, where the mount
+// continues.
 func (v *Volume) GiveLastSign(ctx context.Context) error {
 	if err := v.CheckOwner(ctx); err != nil {
 		return err
 	}
-	return v.nextSign(ctx)
+	return v.nextSign(ctx, true)
 }
 
 // nextSign gives a sign of life with a new serial, or with the last one if the disk takes no new one.
-func (v *Volume) nextSign(ctx context.Context) error {
+func (v *Volume) nextSign(ctx context.Context, unmounted bool) error {
 	if err := v.raiseSerial(ctx); err != nil {
 		v.log.Debug("a sign of life has the serial of the last one", "err", err)
 	}
-	return v.point("sign:store", func() error { return v.putSign(ctx) })
+	return v.point("sign:store", func() error { return v.putSign(ctx, unmounted) })
 }
 
 // raiseSerial makes the next serial durable before a sign has it. It takes nothing from the reserve, which is for steps that make room.
@@ -74,9 +76,11 @@ func (v *Volume) signIsAhead(ctx context.Context, claim source.Owner) (bool, err
 	return json.Unmarshal(b, &sign) == nil && sign.Nonce == claim.Nonce && sign.Serial > own.Serial, nil
 }
 
-func (v *Volume) putSign(ctx context.Context) error {
+func (v *Volume) putSign(ctx context.Context, unmounted bool) error {
 	id := v.Identity()
-	b, err := json.Marshal(source.Sign{Volume: id.ID, Instance: id.Instance, Epoch: id.Epoch, Nonce: id.Nonce, Serial: id.previous.Serial})
+	b, err := json.Marshal(source.Sign{
+		Volume: id.ID, Instance: id.Instance, Epoch: id.Epoch, Nonce: id.Nonce, Serial: id.previous.Serial, Unmounted: unmounted,
+	})
 	if err != nil {
 		return err
 	}
@@ -84,7 +88,11 @@ func (v *Volume) putSign(ctx context.Context) error {
 	if err := v.opt.Store.Put(ctx, v.signKey(id.Epoch), objstore.BytesBody(b), objstore.PutOptions{}); err != nil {
 		return err
 	}
-	v.owner.signed.Store(&began)
+	if unmounted {
+		v.owner.signed.Store(nil) // if the caller continues after all, its next heartbeat is due at once
+	} else {
+		v.owner.signed.Store(&began)
+	}
 	return nil
 }
 

@@ -24,6 +24,9 @@ type Options struct {
 	Store  objstore.Store    // nil: nothing is tiered, remote segments cannot be read
 	Cache  *chunkcache.Cache // nil together with Store
 	Prefix string            // of all keys
+	// Location is the URL of Store with Prefix, such as s3://bucket/prefix. The volume records it
+	// and claims itself nowhere else. If it is empty, only a change of the prefixes is detected.
+	Location string
 	// Name is a readable name for the volume, used in keys when it is minted.
 	Name string
 	// Share says with whom the volume shares its objects. The zero value: with nobody.

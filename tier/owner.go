@@ -313,7 +313,7 @@ func (v *Volume) claim(ctx context.Context, first bool) error {
 	if err := v.saveEpoch("epoch:local", state); err != nil {
 		return err
 	}
-	if err := v.point("sign:store", func() error { return v.putSign(ctx) }); err != nil {
+	if err := v.point("sign:store", func() error { return v.putSign(ctx, false) }); err != nil {
 		return err
 	}
 	err = v.point("epoch:store", func() error {

@@ -26,7 +26,7 @@ type Sharing struct {
 // newGroup returns what the volume needs to share objects.
 func (v *Volume) newGroup() *share.Group {
 	return &share.Group{
-		Store: v.opt.Store, Volume: source.JoinKey(v.opt.Prefix, v.id.Name), NoClaims: v.opt.Unconditional,
+		Store: v.opt.Store, Volume: source.JoinKey(v.opt.Prefix, v.id.Name), ID: v.id.ID, NoClaims: v.opt.Unconditional,
 		Wait: v.opt.Share.Wait, ClaimFor: v.opt.Share.ClaimFor,
 	}
 }

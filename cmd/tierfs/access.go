@@ -56,7 +56,7 @@ func openAccess(ctx context.Context, c *config.Config, src *sourceDir, takeover 
 	bare, location, err := openStore(ctx, c, src.fd, log)
 	if err != nil && takeover {
 		log.Error("the store cannot be opened; it is tried again when it is needed", "err", err)
-		location = c.Store.Backend
+		location = storeURL(c)
 		bare, err = newLazyStore(func(ctx context.Context) (objstore.Store, error) {
 			s, _, err := openStore(ctx, c, src.fd, log)
 			return s, err

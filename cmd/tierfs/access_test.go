@@ -75,7 +75,7 @@ func TestOpenAccess(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer a.close()
-		if !a.known().EnforcesChecksum || a.reachable() != nil || a.location != "fs:"+dir {
+		if !a.known().EnforcesChecksum || a.reachable() != nil || a.location != "fs:"+dir+"?prefix=tierfs" {
 			t.Errorf("got %+v", a.known())
 		}
 	})
@@ -117,7 +117,7 @@ func TestOpenAccess(t *testing.T) {
 			if entries, err := os.ReadDir(path); err != nil || len(entries) > 1 != opened {
 				t.Errorf("%v, %v; opened: want %v", entries, err, opened)
 			}
-			if err := a.probe(t.Context()); err != nil || a.location != "fs:"+path {
+			if err := a.probe(t.Context()); err != nil || a.location != "fs:"+path+"?prefix=tierfs" {
 				t.Errorf("%s: %v", a.location, err)
 			}
 		}

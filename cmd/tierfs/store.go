@@ -7,12 +7,14 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"path"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/backend"
 	"github.com/tierfs/tierfs/objstore/dirstore"
@@ -21,17 +23,35 @@ import (
 // noVolume stands for the descriptor of the source if there is no volume.
 const noVolume = -1
 
-// openStore opens the store of the settings. source is the descriptor of the volume's source, or noVolume. location describes the store
-// in messages. No request is sent to the store, and a directory need not exist yet.
+// openStore opens the store of the settings. source is the descriptor of the volume's source, or noVolume. location is the store's
+// [storeURL]. No request is sent to the store, and a directory need not exist yet.
 func openStore(ctx context.Context, c *config.Config, source int, log *slog.Logger) (store objstore.Store, location string, err error) {
 	if err := c.CheckStore(); err != nil {
 		return nil, "", usage(err)
 	}
 	if c.Store.Backend == "fs" && source != noVolume {
-		return directoryStore(c, source), "fs:" + c.Store.FS.Path, nil
+		return directoryStore(c, source), storeURL(c), nil
 	}
-	store, location, err = backend.Open(ctx, c.Store.Location(), log)
-	return store, location, withRemedy(err)
+	store, _, err = backend.Open(ctx, c.Store.Location(), log)
+	return store, storeURL(c), withRemedy(err)
+}
+
+// storeURL returns the canonical URL of the store in the settings, with the prefix, in the form
+// that --store and --from accept. It names the store in messages and is tier.Options.Location. The
+// endpoint is not part of it, because one bucket can be reached under several host names.
+func storeURL(c *config.Config) string {
+	switch s := c.Store; s.Backend {
+	case "fs":
+		return "fs:" + path.Clean(s.FS.Path) + "?prefix=" + s.Prefix
+	case "s3":
+		return "s3://" + source.JoinKey(s.S3.Bucket, s.Prefix)
+	case "gcs":
+		return "gs://" + source.JoinKey(s.GCS.Bucket, s.Prefix)
+	case "azure":
+		return "az://" + source.JoinKey(s.Azure.Account, s.Azure.Container, s.Prefix)
+	default:
+		return s.Backend + ":" + s.Prefix
+	}
 }
 
 // withRemedy adds what to do to an error about a missing directory.
@@ -93,6 +113,9 @@ func (p *program) probe(ctx context.Context, c *config.Config) (err error) {
 	}
 	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintf(table, "store\t%s\n", location)
+	if server, ok := store.(fmt.Stringer); ok { // it names the endpoint
+		fmt.Fprintf(table, "server\t%s\n", server)
+	}
 	for _, s := range report.Steps {
 		fmt.Fprintf(table, "%s\t%s\n", s.Name, s.Took.Round(10*time.Microsecond))
 	}

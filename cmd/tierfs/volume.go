@@ -61,6 +61,7 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 		Store:          d.access.store,
 		Cache:          d.cache,
 		Prefix:         c.Store.Prefix,
+		Location:       storeURL(c),
 		Name:           c.Store.Volume,
 		TakeOwnership:  c.Store.TakeOwnership,
 		Share:          sharing(c),

@@ -23,6 +23,8 @@ type Group struct {
 	Store objstore.Store
 	// Volume is written into refs, for people and for `tierfs gc`: what the volume's own keys begin with, without a slash at the end.
 	Volume string
+	// ID is the volume's id, which is written into references beside Volume.
+	ID string
 	// Wait is how long a deletion waits before each of its later steps. Listings and HEADs must not be older than that. 0: DefaultWait.
 	Wait time.Duration
 	// ClaimFor is how long others leave an upload to who has claimed it. 0: DefaultClaimFor. It must not be longer than Wait.
@@ -77,7 +79,7 @@ func (g *Group) put(ctx context.Context, key string) error {
 }
 
 func (g *Group) body(nonce string) objstore.Body {
-	b, _ := json.Marshal(sign{Volume: g.Volume, Nonce: nonce}) // strings always can be
+	b, _ := json.Marshal(sign{Volume: g.Volume, ID: g.ID, Nonce: nonce}) // strings always can be
 	return objstore.BytesBody(b)
 }
 
