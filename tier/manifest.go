@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/segment"
 )
 
 // Manifest returns what the store has of the partition, without a time; nil: it has nothing.
@@ -87,19 +88,47 @@ func (p *Partition) ManifestKey() (string, bool) {
 func (v *Volume) VolumeManifest() (m *source.VolumeManifest, key string, err error) {
 	id := v.Identity()
 	m = &source.VolumeManifest{Volume: id.ID, Partitions: map[string]string{}}
+	key, broker := source.VolumeManifestKey(v.opt.Prefix, id.Name), v.Broker()
+	if broker == nil {
+		return m, key, nil
+	}
+	m.Layout, m.Logs = broker.Kind(), map[string]source.LogState{}
 	for _, p := range v.Partitions() {
-		v.mu.RLock()
-		inc, at, entries := p.state.ID(), p.path, slices.Clone(p.segments)
-		v.mu.RUnlock()
-		if !inc.IsZero() && slices.ContainsFunc(entries, func(e segmentEntry) bool { return held(e.file.State()) }) {
-			m.Partitions[inc.String()] = at
+		if err := p.addTo(m, broker); err != nil {
+			return nil, key, err
 		}
 	}
-	if broker := v.Broker(); broker != nil {
-		m.Layout = broker.Kind()
-		m.Files, err = smallFiles(v.root, broker.RootFiles())
+	// Read last, so that the log start offsets are no older than the partitions' own files.
+	m.Files, err = smallFiles(v.root, broker.RootFiles())
+	return m, key, err
+}
+
+// addTo enters the partition into its volume's manifest.
+func (p *Partition) addTo(m *source.VolumeManifest, broker *layout.Broker) error {
+	p.v.mu.RLock()
+	inc, at, entries, tiered := p.state.ID(), p.path, slices.Clone(p.segments), p.reason == ""
+	p.v.mu.RUnlock()
+	if !inc.IsZero() && slices.ContainsFunc(entries, func(e segmentEntry) bool { return held(e.file.State()) }) {
+		m.Partitions[inc.String()] = at
 	}
-	return m, source.VolumeManifestKey(v.opt.Prefix, id.Name), err
+	names := slices.DeleteFunc(broker.PartitionFiles(0), func(name string) bool {
+		_, _, perSegment := segment.ParseStem(name)
+		return perSegment
+	})
+	if !tiered || len(entries) == 0 || len(names) == 0 {
+		return nil
+	}
+	dir, err := p.v.openDir(p.dir)
+	if errors.Is(err, unix.ESTALE) { // the broker has just removed the directory
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer unix.Close(dir)
+	files, err := smallFiles(dir, names)
+	m.Logs[at] = source.LogState{Start: entries[0].start, Files: files}
+	return err
 }
 
 // smallFiles reads those of a directory's files that are there, by their paths.

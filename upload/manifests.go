@@ -25,9 +25,9 @@ type Manifests struct {
 	watch *tier.Watch
 
 	due     map[*tier.Partition]struct{}
-	begun   bool // the volume's own was written, or there was nothing to say
-	stored  bool // the volume's own was written
-	owed    bool // a partition's has changed since
+	summary uint64 // summaryOf the volume's own as it was last written
+	stored  bool   // the volume's own was written with an uploaded partition in it
+	owed    bool   // a partition's has changed since
 	failing bool
 
 	mu      sync.Mutex                  // guards what follows
@@ -55,16 +55,10 @@ func (b *Background) Manifests(every time.Duration) *Manifests {
 	}
 }
 
-// Run writes the manifests of what changes, until ctx ends.
+// Run writes the manifests of what changes, until ctx ends. It compares the volume's own in every
+// interval, because a broker moves a log start offset without touching the partition.
 func (m *Manifests) Run(ctx context.Context) {
 	for {
-		if len(m.due) == 0 && m.begun && !m.owed {
-			select {
-			case <-ctx.Done():
-				return
-			case <-m.watch.C():
-			}
-		}
 		pause := m.every
 		if !m.stored {
 			pause = min(pause, firstManifests)
@@ -111,9 +105,8 @@ func (m *Manifests) round(ctx context.Context, last bool) {
 	confirmed := sync.OnceValue(func() error { return m.b.opt.Volume.CheckOwner(ctx) })
 	changed, err := m.partitions(ctx, confirmed)
 	m.owed = m.owed || changed
-	if err == nil && (m.owed || last || !m.begun) {
-		err = m.volume(ctx, confirmed)
-		m.owed = err != nil
+	if err == nil {
+		err = m.volume(ctx, confirmed, last)
 	}
 	m.report(ctx, err)
 }
@@ -168,8 +161,8 @@ func (m *Manifests) partition(ctx context.Context, p *tier.Partition, confirmed 
 	return true, err
 }
 
-// volume writes the volume's own manifest.
-func (m *Manifests) volume(ctx context.Context, confirmed func() error) error {
+// volume writes the volume's own manifest if it has changed, or if this is the last round.
+func (m *Manifests) volume(ctx context.Context, confirmed func() error, last bool) error {
 	there := map[*tier.Partition]bool{}
 	for _, p := range m.b.opt.Volume.Partitions() {
 		there[p] = true
@@ -179,17 +172,26 @@ func (m *Manifests) volume(ctx context.Context, confirmed func() error) error {
 	if err != nil {
 		return err
 	}
-	if !m.begun && len(manifest.Partitions) == 0 { // nothing was uploaded yet
-		m.begun = true
+	summary := summaryOf(manifest)
+	empty := m.summary == 0 && len(manifest.Partitions)+len(manifest.Logs) == 0
+	if !m.owed && !last && (empty || summary == m.summary) {
 		return nil
 	}
 	if err := confirmed(); err != nil {
 		return err
 	}
 	manifest.Written = time.Now()
-	err = put(ctx, m.b.opt.Store, key, *manifest)
-	m.begun, m.stored = m.begun || err == nil, m.stored || err == nil
-	return err
+	if err := put(ctx, m.b.opt.Store, key, *manifest); err != nil {
+		return err
+	}
+	m.stored, m.owed, m.summary = m.stored || len(manifest.Partitions) > 0, false, summary
+	return nil
+}
+
+// summaryOf is a digest of what must reach the store within an interval. It leaves out the high
+// watermarks and recovery points, which change with every record.
+func summaryOf(m *source.VolumeManifest) uint64 {
+	return digestOf([]any{m.Partitions, m.Logs, m.Files[source.LogStartFile]})
 }
 
 func put[M source.Manifest | source.VolumeManifest](ctx context.Context, s objstore.Store, key string, m M) error {
@@ -201,7 +203,7 @@ func put[M source.Manifest | source.VolumeManifest](ctx context.Context, s objst
 }
 
 // digestOf tells manifests without a time apart, and from none.
-func digestOf(m *source.Manifest) uint64 {
+func digestOf(m any) uint64 {
 	b, _ := json.Marshal(m) // what can be encoded for the store can be encoded here
 	return xxh3.Hash(b)
 }

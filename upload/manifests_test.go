@@ -204,3 +204,28 @@ func TestManifestsOfAnother(t *testing.T) {
 		}
 	})
 }
+
+// DeleteRecords moves the log start without a change in the partition's directory, and retention can
+// leave a partition without any upload. The volume's manifest records both within an interval.
+func TestLogStartReachesTheStore(t *testing.T) {
+	bubble(t, func(w *world) {
+		w.fill("a-0", 1)
+		w.write("a-0/partition.metadata", []byte("version: 0\ntopic_id: x"))
+		w.open()
+		defer w.manifests()()
+		w.after(3 * manifestPace)
+		const checkpoint = "0\n1\na 0 7\n"
+		w.write(source.LogStartFile, []byte(checkpoint))
+		w.after(manifestPace)
+		if _, root := w.stored(); string(root.Files[source.LogStartFile]) != checkpoint {
+			t.Errorf("after DeleteRecords the manifest has the files %q", root.Files)
+		}
+		w.do(w.v.Unlink(w.dir("a-0"), "00000000000000000000.log"))
+		w.do(w.v.Unlink(w.dir("a-0"), "00000000000000000000.index"))
+		w.after(manifestPace)
+		parts, root := w.stored()
+		if log := root.Logs["a-0"]; len(parts) != 0 || log.Start != perSegment || !strings.HasSuffix(string(log.Files[source.TopicFile]), " x") {
+			t.Errorf("after retention: %d partition manifests, and the logs %+v", len(parts), root.Logs)
+		}
+	})
+}

@@ -40,9 +40,31 @@ type VolumeManifest struct {
 	Layout  layout.Kind `json:"layout"`
 	// Partitions are the paths of the partitions that have a [Manifest], by their incarnations.
 	Partitions map[string]string `json:"partitions"`
+	// Logs has every tiered partition by its path, including those with nothing in the store. It is
+	// nil in manifests of the released versions.
+	Logs map[string]LogState `json:"logs,omitzero"`
 	// Files are the broker's small files in the root, by their names: of Kafka meta.properties and the checkpoints.
 	Files map[string][]byte `json:"files,omitempty"`
 }
+
+// LogState is where a replica's log begins and which history it has. It outlives the partition's
+// [Manifest], which is deleted with the last uploaded segment: without it, another replica's stale
+// manifest would bring the deleted records back.
+type LogState struct {
+	Start uint64 `json:"start"` // base offset of the first segment
+	// Files are Kafka's partition.metadata and leader-epoch-checkpoint.
+	Files map[string][]byte `json:"files,omitempty"`
+}
+
+// Kafka's files that manifests carry.
+const (
+	MetaFile      = "meta.properties"
+	WatermarkFile = "replication-offset-checkpoint"
+	LogStartFile  = "log-start-offset-checkpoint"
+
+	TopicFile       = "partition.metadata"
+	LeaderEpochFile = "leader-epoch-checkpoint"
+)
 
 // Records are written as their markers, one after the other.
 type Records []marker.Record
