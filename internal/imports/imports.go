@@ -22,7 +22,7 @@ var floors = [][]string{
 	{"marker", "internal/objread"},
 	{"internal/share"},
 	{"internal/source"},
-	{"internal/inventory/inventorytest"},
+	{"internal/catalog/catalogtest"},
 	{"chunkcache", "tier/tiertest", "internal/inventory", "internal/catalog", "internal/plant"},
 	{"internal/coldread", "internal/sweep"},
 	{"tier", "internal/check"},
@@ -56,5 +56,5 @@ var onlyFor = map[string][]string{
 // testOnly names the packages that exist for tests: nothing that is linked into the daemon imports them.
 var testOnly = []string{
 	"segment/segmenttest", "objstore/storetest", "objstore/proxytest", "objstore/s3/s3test", "objstore/azure/azuretest", "objstore/gcs/gcstest",
-	"tier/tiertest", "internal/inventory/inventorytest", "internal/replicatest", "internal/disastertest", "internal/rapidtest", "internal/disktest", "internal/testserver", "internal/kafkacalls", "internal/lint", "internal/released",
+	"tier/tiertest", "internal/catalog/catalogtest", "internal/replicatest", "internal/disastertest", "internal/rapidtest", "internal/disktest", "internal/testserver", "internal/kafkacalls", "internal/lint", "internal/released",
 }

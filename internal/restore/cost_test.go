@@ -9,21 +9,21 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/inventory/inventorytest"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
 
 // uploaded is a bucket with partitions of so many segments each, as this version uploads them where it shares nothing.
-func uploaded(t testing.TB, partitions, each int, manifests bool) *inventorytest.Bucket {
-	b := inventorytest.New(t)
+func uploaded(t testing.TB, partitions, each int, manifests bool) *catalogtest.Bucket {
+	b := catalogtest.New(t)
 	b.Payload, b.Side, b.About = 10, true, map[string]string{layout.TopicIDKey: topicID, layout.LeaderEpochKey: "0:0"}
 	b.Claim(time.Hour)
 	for n := range partitions {
 		inc := marker.NewIncarnation()
 		for i := range each {
-			b.Segment(fmt.Sprint("a-", n), inc, uint64(i*inventorytest.PerSegment), inventorytest.First)
+			b.Segment(fmt.Sprint("a-", n), inc, uint64(i*catalogtest.PerSegment), catalogtest.First)
 		}
 	}
 	if manifests {

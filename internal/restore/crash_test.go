@@ -12,20 +12,20 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/tierfs/tierfs/internal/inventory/inventorytest"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 )
 
 // scene returns a function that lays the same store and directory at each call: an empty directory, or an older state that lacks a segment of a-0. The
 // restore has losses to name, and notes of single partitions.
-func scene(t *testing.T, older bool) func(*testing.T) (Options, *inventorytest.Bucket, string) {
-	b, state := inventorytest.New(t), t.TempDir()
+func scene(t *testing.T, older bool) func(*testing.T) (Options, *catalogtest.Bucket, string) {
+	b, state := catalogtest.New(t), t.TempDir()
 	b.Payload = 10
 	b.Claim(time.Hour)
-	b.Segment("a-0", marker.NewIncarnation(), 0, inventorytest.First) // of a topic that was made anew
-	b.Segment("b-3", marker.NewIncarnation(), 0, inventorytest.First)
-	b.Segment("a-0", marker.NewIncarnation(), 0, inventorytest.First)
+	b.Segment("a-0", marker.NewIncarnation(), 0, catalogtest.First) // of a topic that was made anew
+	b.Segment("b-3", marker.NewIncarnation(), 0, catalogtest.First)
+	b.Segment("a-0", marker.NewIncarnation(), 0, catalogtest.First)
 	b.Next("b-3")
 	if older {
 		mustRun(t, options(open(t, state), b))
@@ -35,9 +35,9 @@ func scene(t *testing.T, older bool) func(*testing.T) (Options, *inventorytest.B
 	}
 	b.Next("a-0")
 	b.Describe(map[string][]byte{metaFile: []byte("node.id=7\n"), watermarkFile: checkpointOf("a 0 95"), logStartFile: checkpointOf("a 0 5")})
-	b.Later(source.VolumeManifestKey(inventorytest.Prefix, inventorytest.Volume))
-	return func(t *testing.T) (Options, *inventorytest.Bucket, string) {
-		own, dir := inventorytest.New(t), t.TempDir()
+	b.Later(source.VolumeManifestKey(catalogtest.Prefix, catalogtest.Volume))
+	return func(t *testing.T) (Options, *catalogtest.Bucket, string) {
+		own, dir := catalogtest.New(t), t.TempDir()
 		own.Store = b.Clone()
 		if err := os.CopyFS(dir, os.DirFS(state)); err != nil {
 			t.Fatal(err)

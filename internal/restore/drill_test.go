@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/inventory/inventorytest"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -18,7 +18,7 @@ import (
 func TestDrill(t *testing.T) {
 	b, dir := lost(t, 2, time.Minute), t.TempDir()
 	before := b.Keys()
-	owner, _ := b.Bytes(source.OwnerKey(inventorytest.Prefix, inventorytest.Volume))
+	owner, _ := b.Bytes(source.OwnerKey(catalogtest.Prefix, catalogtest.Volume))
 	root := open(t, dir)
 	o := options(root, b)
 	o.As = "drill"
@@ -34,7 +34,7 @@ func TestDrill(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, start := range []uint64{0, inventorytest.PerSegment} {
+	for _, start := range []uint64{0, catalogtest.PerSegment} {
 		if err := v.Unlink(tier.Dir{FD: fd, Handle: h}, source.SegmentName(start)); err != nil {
 			t.Fatal(err)
 		}
@@ -54,7 +54,7 @@ func TestDrill(t *testing.T) {
 			t.Errorf("%s is new", key)
 		}
 	}
-	if now, _ := b.Bytes(source.OwnerKey(inventorytest.Prefix, inventorytest.Volume)); string(now) != string(owner) {
+	if now, _ := b.Bytes(source.OwnerKey(catalogtest.Prefix, catalogtest.Volume)); string(now) != string(owner) {
 		t.Errorf("the owner was %s, is %s", owner, now)
 	}
 	o.Root = open(t, t.TempDir())

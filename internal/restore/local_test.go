@@ -9,13 +9,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/inventory/inventorytest"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 )
 
 // restored is a directory with a volume that was restored, and mounted once.
-func restored(t *testing.T, b *inventorytest.Bucket, segments int) (root int, dir string) {
+func restored(t *testing.T, b *catalogtest.Bucket, segments int) (root int, dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	root = open(t, dir)
@@ -47,7 +47,7 @@ func TestLostState(t *testing.T) {
 		if err := source.CheckState(t.Context(), root); err == nil {
 			t.Fatal("a mount would begin a new volume")
 		}
-		if _, err := Run(t.Context(), options(root, inventorytest.New(t))); err == nil || !strings.Contains(err.Error(), "is it the right volume") {
+		if _, err := Run(t.Context(), options(root, catalogtest.New(t))); err == nil || !strings.Contains(err.Error(), "is it the right volume") {
 			t.Errorf("from an empty store: %v", err)
 		}
 		o := options(root, b)
@@ -99,8 +99,8 @@ func TestOlderState(t *testing.T) {
 	}
 	a, b3 := incarnation("a-0"), incarnation("b-3")
 	for _, start := range []uint64{80, 120} { // another machine went on
-		b.Segment("a-0", a, start, inventorytest.First)
-		b.Segment("b-3", b3, start, inventorytest.First)
+		b.Segment("a-0", a, start, catalogtest.First)
+		b.Segment("b-3", b3, start, catalogtest.First)
 	}
 	o := options(root, b)
 	o.Typed, o.TakeOver, o.Older = true, true, true
@@ -135,7 +135,7 @@ func TestOlderStateBeforeGap(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.Segment("a-0", state.ID(), 120, inventorytest.First)
+	b.Segment("a-0", state.ID(), 120, catalogtest.First)
 	o := options(root, b)
 	o.Typed, o.TakeOver, o.Older, o.Gaps = true, true, true, CutAtGaps
 	if _, err := Run(t.Context(), o); err != nil {

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/inventory/inventorytest"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -23,13 +23,13 @@ import (
 const topicID = "AAAAAAAAAAAAAAAAAAAAAQ"
 
 // lost is a bucket whose volume had two topics of so many segments each. The last sign of life is so old.
-func lost(t *testing.T, segments int, sign time.Duration) *inventorytest.Bucket {
-	b := inventorytest.New(t)
+func lost(t *testing.T, segments int, sign time.Duration) *catalogtest.Bucket {
+	b := catalogtest.New(t)
 	b.Claim(sign)
 	for _, path := range []string{"a-0", "b-3"} {
 		inc := marker.NewIncarnation()
 		for i := range segments {
-			b.Segment(path, inc, uint64(i*inventorytest.PerSegment), inventorytest.First)
+			b.Segment(path, inc, uint64(i*catalogtest.PerSegment), catalogtest.First)
 		}
 	}
 	return b
@@ -45,17 +45,17 @@ func open(t *testing.T, dir string) int {
 	return root
 }
 
-func options(root int, b *inventorytest.Bucket) Options {
-	return Options{Root: root, Store: b, Prefix: inventorytest.Prefix, Volume: inventorytest.Volume, TopicIDs: map[string]string{"a": topicID, "b": topicID}}
+func options(root int, b *catalogtest.Bucket) Options {
+	return Options{Root: root, Store: b, Prefix: catalogtest.Prefix, Volume: catalogtest.Volume, TopicIDs: map[string]string{"a": topicID, "b": topicID}}
 }
 
 // mounted opens a directory as a mount does, and returns its volume.
-func mounted(t *testing.T, root int, b *inventorytest.Bucket) *tier.Volume {
+func mounted(t *testing.T, root int, b *catalogtest.Bucket) *tier.Volume {
 	t.Helper()
 	if err := source.CheckState(t.Context(), root); err != nil {
 		t.Fatal(err)
 	}
-	v, err := tier.Open(t.Context(), tier.Options{Root: root, Store: b, Prefix: inventorytest.Prefix})
+	v, err := tier.Open(t.Context(), tier.Options{Root: root, Store: b, Prefix: catalogtest.Prefix})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +64,7 @@ func mounted(t *testing.T, root int, b *inventorytest.Bucket) *tier.Volume {
 }
 
 // whole insists that a restored directory has all segments, all of them remote, and that the next mount owns the volume.
-func whole(t *testing.T, root int, b *inventorytest.Bucket, segments int) *tier.Volume {
+func whole(t *testing.T, root int, b *catalogtest.Bucket, segments int) *tier.Volume {
 	t.Helper()
 	v := mounted(t, root, b)
 	for _, path := range []string{"a-0", "b-3"} {
@@ -73,7 +73,7 @@ func whole(t *testing.T, root int, b *inventorytest.Bucket, segments int) *tier.
 			t.Fatalf("%s: %v", path, ok)
 		}
 		all := p.Segments()
-		if len(all) != segments+1 || !all[segments].Active || all[segments].Start != uint64(segments*inventorytest.PerSegment) {
+		if len(all) != segments+1 || !all[segments].Active || all[segments].Start != uint64(segments*catalogtest.PerSegment) {
 			t.Errorf("%s: %+v", path, all)
 		}
 		for _, s := range all[:segments] {
@@ -90,7 +90,7 @@ func whole(t *testing.T, root int, b *inventorytest.Bucket, segments int) *tier.
 		t.Fatal(err)
 	}
 	p, _ := v.PartitionOf("b-3")
-	if why := bounds.Evictable(p.Name(), uint64(segments*inventorytest.PerSegment)); why != "" {
+	if why := bounds.Evictable(p.Name(), uint64(segments*catalogtest.PerSegment)); why != "" {
 		t.Errorf("a start of the broker would read remote segments: %s", why)
 	}
 	return v
@@ -104,11 +104,11 @@ func TestRestore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if result.Partitions != 2 || result.Segments != 10 || result.Volume != inventorytest.Volume {
+	if result.Partitions != 2 || result.Segments != 10 || result.Volume != catalogtest.Volume {
 		t.Errorf("%+v", result)
 	}
 	v := whole(t, root, b, 5)
-	if id := v.Identity(); id.ID != inventorytest.ID || id.Name != inventorytest.Volume {
+	if id := v.Identity(); id.ID != catalogtest.ID || id.Name != catalogtest.Volume {
 		t.Errorf("the volume is %+v", id)
 	}
 	for name, want := range map[string]string{
@@ -188,7 +188,7 @@ func TestRestoreWhoLives(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			b := lost(t, 1, tc.sign)
-			before, _ := b.Bytes(source.OwnerKey(inventorytest.Prefix, inventorytest.Volume))
+			before, _ := b.Bytes(source.OwnerKey(catalogtest.Prefix, catalogtest.Volume))
 			dir := t.TempDir()
 			o := options(open(t, dir), b)
 			o.Typed, o.TakeOver = tc.typed, tc.takeOver
@@ -196,7 +196,7 @@ func TestRestoreWhoLives(t *testing.T) {
 			if tc.want == "" && err != nil || tc.want != "" && (err == nil || !strings.Contains(err.Error(), tc.want)) {
 				t.Fatalf("got %v, want %q", err, tc.want)
 			}
-			after, _ := b.Bytes(source.OwnerKey(inventorytest.Prefix, inventorytest.Volume))
+			after, _ := b.Bytes(source.OwnerKey(catalogtest.Prefix, catalogtest.Volume))
 			if changed := string(before) != string(after); changed != (tc.want == "") {
 				t.Errorf("the owner has changed: %v", changed)
 			}

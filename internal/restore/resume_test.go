@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/inventory/inventorytest"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -40,8 +40,8 @@ func mustRun(t *testing.T, o Options) Result {
 // What an interrupted run has cut off at a gap is kept from the sweep, although the next run does not look at that partition.
 func TestResumedCut(t *testing.T) {
 	b, dir, inc := lost(t, 1, time.Hour), t.TempDir(), marker.NewIncarnation()
-	b.Segment("a-1", inc, 0, inventorytest.First)
-	b.Segment("a-1", inc, 2*inventorytest.PerSegment, inventorytest.First)
+	b.Segment("a-1", inc, 0, catalogtest.First)
+	b.Segment("a-1", inc, 2*catalogtest.PerSegment, catalogtest.First)
 	o := options(open(t, dir), b)
 	o.Gaps = CutAtGaps
 	crashAt(t, o, "plant:done")

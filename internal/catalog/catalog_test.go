@@ -1,4 +1,4 @@
-package inventory
+package catalog
 
 import (
 	"context"
@@ -50,19 +50,24 @@ func TestVolumes(t *testing.T) {
 	putVolume(t, s, "a/deeper", "w", 1, 1)
 	put(t, s, "a/probe-x", nil, nil)
 	s.Touch(source.SignKey("a", "v", 3), time.Unix(1000, 0))
-	got, err := Volumes(t.Context(), s, "a", nil)
+	c, err := Open(t.Context(), Options{Store: s, Prefix: "a", SharePrefix: "a"})
 	if err != nil {
 		t.Fatal(err)
 	}
+	usage, err := c.Usage(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := c.Volumes()
 	var lines []string
 	for _, v := range got {
-		lines = append(lines, fmt.Sprintf("%s %d %d %d %s", v.Name, v.Partitions, v.Segments, v.Bytes, v.Owner.Volume))
+		lines = append(lines, fmt.Sprintf("%s %d %d %d %s", v.Name, usage[v.Name].Partitions, usage[v.Name].Segments, usage[v.Name].Bytes, v.Owner.Volume))
 	}
 	if want := []string{"v 2 600 1800 id-v", "v-1 1 2 6 id-v-1", "v0 3 3 9 id-v0"}; !slices.Equal(lines, want) {
 		t.Errorf("got %q, want %q", lines, want)
 	}
-	if got[0].Sign.Unix() != 1000 || !got[0].Seen.After(got[0].Sign) {
-		t.Errorf("last seen: %v, %v", got[0].Sign, got[0].Seen)
+	if got[0].Heartbeat.Unix() != 1000 || !got[0].Seen.After(got[0].Heartbeat) {
+		t.Errorf("last seen: %v, %v", got[0].Heartbeat, got[0].Seen)
 	}
 }
 
@@ -79,7 +84,7 @@ func TestVolumesFailedPage(t *testing.T) {
 		}
 		return nil
 	})
-	if got, err := Volumes(t.Context(), s, "a", nil); !errors.Is(err, objstore.ErrTransient) {
-		t.Errorf("Volumes = %v, %v", got, err)
+	if got, err := Open(t.Context(), Options{Store: s, Prefix: "a"}); !errors.Is(err, objstore.ErrTransient) {
+		t.Errorf("Open = %v, %v", got, err)
 	}
 }

@@ -1,5 +1,5 @@
-// Package inventorytest fills a store in memory as tierfs does, for tests of what is made from a store alone.
-package inventorytest
+// Package catalogtest fills a store in memory as tierfs does, for tests of what is made from a store alone.
+package catalogtest
 
 import (
 	"bytes"

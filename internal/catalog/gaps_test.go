@@ -1,11 +1,10 @@
-package inventory
+package catalog
 
 import (
 	"fmt"
 	"testing"
-	"time"
 
-	"github.com/tierfs/tierfs/internal/inventory/inventorytest"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -20,23 +19,23 @@ func TestGapsInManifest(t *testing.T) {
 		want                string
 	}{
 		"not uploaded":                       {named: []uint64{0, 80}, next: 40, want: "[{40 79}]"},
-		"not uploaded, behind an empty one":  {named: []uint64{0, 80}, empty: []uint64{40}, next: 50, want: "[{40 79}]"},
+		"not uploaded, behind an empty one":  {named: []uint64{0, 80}, empty: []uint64{40}, next: 50, want: "[{50 79}]"},
 		"the first one is not uploaded":      {named: []uint64{40, 80}, next: 0, want: "[{0 39}]"},
 		"uploaded since":                     {named: []uint64{40, 120}, later: []uint64{0, 80}, next: 0, want: "[]"},
 		"left out by the broker":             {named: []uint64{0, 80}, next: 120, want: "[]"},
 		"left out before one uploaded since": {named: []uint64{0}, empty: []uint64{40}, later: []uint64{80}, next: 80, want: "[]"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b, inc := inventorytest.New(t), marker.NewIncarnation()
+			b, inc := catalogtest.New(t), marker.NewIncarnation()
 			m := source.Manifest{Empty: c.empty, Next: c.next}
 			for _, start := range c.named {
-				m.Records = append(m.Records, b.Segment("t-0", inc, start, inventorytest.First))
+				m.Records = append(m.Records, b.Segment("t-0", inc, start, catalogtest.First))
 			}
 			putManifest(t, b, inc, m)
 			for _, start := range c.later {
-				b.Segment("t-0", inc, start, inventorytest.First)
+				b.Segment("t-0", inc, start, catalogtest.First)
 			}
-			if got := fmt.Sprint(read(t, b).Partitions[0].Missing); got != c.want {
+			if got := fmt.Sprint(gapsOf(read(t, b).Logs[0])); got != c.want {
 				t.Errorf("missing: %s, want %s", got, c.want)
 			}
 		})
@@ -47,9 +46,9 @@ func TestGapsInManifest(t *testing.T) {
 func TestCutSegmentsJoinNoLog(t *testing.T) {
 	second := func(uint64) int32 { return 1 }
 	t.Run("the manifest is from before", func(t *testing.T) {
-		b, inc, m := inventorytest.New(t), marker.NewIncarnation(), source.Manifest{Next: 120}
+		b, inc, m := catalogtest.New(t), marker.NewIncarnation(), source.Manifest{Next: 120}
 		for _, start := range []uint64{0, 40, 80} {
-			m.Records = append(m.Records, b.Segment("t-0", inc, start, inventorytest.First))
+			m.Records = append(m.Records, b.Segment("t-0", inc, start, catalogtest.First))
 		}
 		putManifest(t, b, inc, m)
 		b.Segment("t-0", inc, 40, second)
@@ -58,9 +57,9 @@ func TestCutSegmentsJoinNoLog(t *testing.T) {
 		}
 	})
 	t.Run("the new one is not uploaded", func(t *testing.T) {
-		b, inc := inventorytest.New(t), marker.NewIncarnation()
-		first := b.Segment("t-0", inc, 0, inventorytest.First)
-		b.Segment("t-0", inc, 40, inventorytest.First)
+		b, inc := catalogtest.New(t), marker.NewIncarnation()
+		first := b.Segment("t-0", inc, 0, catalogtest.First)
+		b.Segment("t-0", inc, 40, catalogtest.First)
 		putManifest(t, b, inc, source.Manifest{Next: 40, Records: source.Records{first, b.Segment("t-0", inc, 80, second)}})
 		if got := read(t, b).String(); got != "t-0 next 120: 0-39 80-119 missing [{40 79}]" {
 			t.Error(got)
@@ -69,7 +68,7 @@ func TestCutSegmentsJoinNoLog(t *testing.T) {
 }
 
 // putManifest stores m as the manifest of partition t-0.
-func putManifest(t *testing.T, b *inventorytest.Bucket, inc marker.Incarnation, m source.Manifest) {
+func putManifest(t *testing.T, b *catalogtest.Bucket, inc marker.Incarnation, m source.Manifest) {
 	t.Helper()
 	m.Path, m.Layout, m.Incarnation = "t-0", layout.Kafka, inc.String()
 	m.Registry = map[string]source.Registration{m.Incarnation: {Prefix: source.PartitionKey("p", "v", m.Path, inc), Path: m.Path, Layout: m.Layout}}
@@ -79,27 +78,4 @@ func putManifest(t *testing.T, b *inventorytest.Bucket, inc marker.Incarnation, 
 	}
 	b.Object(source.ManifestKey("p", "v", inc), raw, nil)
 	b.Later(source.ManifestKey("p", "v", inc))
-}
-
-// Of segments whose offsets overlap, the one that was stored last is right. Where times do not tell, the log gets no hole.
-func TestChoose(t *testing.T) {
-	at := func(start, end uint64, second int64) candidate {
-		return candidate{Record: marker.Record{Start: start, End: end}, up: upload{stored: time.Unix(second, 0)}}
-	}
-	for name, c := range map[string]struct {
-		all  []candidate
-		want string
-	}{
-		"grown over one that was cut off": {[]candidate{at(0, 11, 2), at(6, 11, 1), at(12, 17, 2)}, "[{0 11} {12 17}]"},
-		"the same within a second":        {[]candidate{at(0, 11, 1), at(6, 11, 1), at(12, 17, 1)}, "[{0 11} {12 17}]"},
-		"cut, and rolled there":           {[]candidate{at(0, 11, 1), at(0, 5, 2), at(6, 11, 2)}, "[{0 5} {6 11}]"},
-	} {
-		var got []Range
-		for _, s := range choose(c.all) {
-			got = append(got, Range{s.Start, s.End})
-		}
-		if fmt.Sprint(got) != c.want {
-			t.Errorf("%s: %v, want %s", name, got, c.want)
-		}
-	}
 }

@@ -1,0 +1,27 @@
+// Package catalog answers one question from a store alone: what is the log of this partition?
+//
+// Every command that recovers data uses the same answer, a [Log]: the log start offset, an ordered
+// chain of segments with every usable copy of each, and a [Finding] for each way in which the
+// answer may differ from what the cluster had. The package writes nothing to the store. A request
+// that fails is an error, never an empty result.
+//
+// The answer is built in four steps, each in its own file:
+//
+//	replicas.go  which volumes have the partition, and what their manifests report
+//	uploads.go   which objects exist; unnamed.go adds those that no manifest names yet
+//	history.go   which leader epochs are the cluster's, and so which replicas have diverged
+//	chain.go     which segments form the longest log from the log start
+//
+// The rules:
+//
+//   - A partition is identified by its topic id and number. Its name only says where to look.
+//   - A clone (a drill, a forked disk) is a separate history, and no source for any other volume.
+//   - The highest leader epoch defines the history. Times decide only where there are no epochs.
+//   - The log start offset is the highest that any replica recorded on that history.
+//   - All uploads of the same bytes are copies of one segment.
+//   - The newest manifest of a volume decides which partitions the volume has.
+//   - Keys are resolved against the prefix that the caller names, so a copied bucket works.
+//
+// A [Catalog] keeps a few hundred bytes per replica of a partition, and a [Log] a few hundred per
+// segment. The manifests and listings of other replicas are dropped after each partition.
+package catalog

@@ -1,0 +1,277 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/tierfs/tierfs/internal/kafkalog"
+	"github.com/tierfs/tierfs/internal/objread"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// Suffixes of Kafka's files beside a segment.
+const (
+	timeIndexSuffix = ".timeindex"
+	txnIndexSuffix  = ".txnindex"
+	snapshotSuffix  = ".snapshot"
+)
+
+var (
+	// ErrUnusable reports a segment of which no copy could be read. [Log.Retry] finds a way around it,
+	// or reports a gap.
+	ErrUnusable = errors.New("no copy of the segment can be read")
+
+	errSidecar = errors.New("its index files cannot be read")
+	errDigest  = errors.New("the object has other bytes than were uploaded")
+)
+
+// Files returns the small files of the partition's directory, by name: the topic id, the leader
+// epochs, and the producer snapshot at Next if a manifest has one.
+func (l *Log) Files() map[string][]byte {
+	var epochs []Epoch
+	for i, e := range l.history {
+		if ended := i+1 < len(l.history) && l.history[i+1].Start <= l.Start; !ended && e.Start < l.Next && l.Start < l.Next {
+			epochs = append(epochs, Epoch{e.Epoch, max(e.Start, l.Start)})
+		}
+	}
+	files := map[string][]byte{
+		source.TopicFile:       fmt.Appendf(nil, "version: 0\ntopic_id: %s", l.TopicID),
+		source.LeaderEpochFile: FormatEpochs(epochs),
+	}
+	if l.HasSnapshot() {
+		files[segment.Stem(l.Next)+snapshotSuffix] = l.snapshots[l.Next]
+	}
+	return files
+}
+
+// HasSnapshot reports whether [Log.Files] has the producer snapshot at Next. Without it a broker
+// reads the last segment when it opens the log.
+func (l *Log) HasSnapshot() bool { return len(l.Segments) > 0 && len(l.snapshots[l.Next]) > 0 }
+
+// EndAtSnapshot drops the last segment if that gives the log a producer snapshot at its end: the
+// snapshot of a segment's base offset is among its index files.
+func (l *Log) EndAtSnapshot(ctx context.Context) error {
+	if l.HasSnapshot() || len(l.Segments) == 0 {
+		return nil
+	}
+	last := l.Segments[len(l.Segments)-1]
+	files, err := l.storedSidecars(ctx, last)
+	if snapshot := files[snapshotSuffix]; len(snapshot) > 0 {
+		l.snapshots[last.Start] = snapshot
+		l.EndBefore(last.Start)
+	}
+	if errors.Is(err, errSidecar) {
+		return nil
+	}
+	return err
+}
+
+// Sidecars returns the index files of a segment by suffix, from any copy, or rebuilt from its
+// records. It fails with ErrUnusable if neither can be read. It may be called in parallel.
+func (l *Log) Sidecars(ctx context.Context, i int) (map[string][]byte, error) {
+	s := l.Segments[i]
+	files, cause := l.storedSidecars(ctx, s)
+	if !errors.Is(cause, errSidecar) {
+		return files, cause
+	}
+	l.replaying.Lock()
+	defer l.replaying.Unlock()
+	indexes, err := l.replay(ctx, s, nil)
+	if err == nil && indexes.AbortMarkers > 0 { // an aborted transaction may have begun in an earlier segment
+		var open []kafkalog.Transaction
+		if open, err = l.openBefore(ctx, i, len(l.Segments)); err == nil && len(open) > 0 {
+			indexes, err = l.replay(ctx, s, open)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	l.add(SidecarRebuilt, s.Start, s.End, "the index files of offsets %d to %d were rebuilt from the records: %v", s.Start, s.End, cause)
+	files = map[string][]byte{source.IndexSuffix: indexes.Offset, timeIndexSuffix: indexes.Time}
+	if len(indexes.Aborted) > 0 {
+		files[txnIndexSuffix] = indexes.Aborted
+	}
+	return files, nil
+}
+
+// storedSidecars returns the index files of the first copy that has them.
+func (l *Log) storedSidecars(ctx context.Context, s *Segment) (files map[string][]byte, err error) {
+	var first error
+	for _, c := range s.Copies {
+		if files, err = l.readSidecars(ctx, c); !errors.Is(err, errSidecar) {
+			return files, err
+		}
+		first = cmp.Or(first, err)
+	}
+	return nil, first
+}
+
+// readSidecars reads the index files of one copy. It fails with errSidecar if they are incomplete.
+func (l *Log) readSidecars(ctx context.Context, c *Copy) (map[string][]byte, error) {
+	bad := func(suffix string, why any) error { return fmt.Errorf("%w: %s%s: %v", errSidecar, c.stem, suffix, why) }
+	needed := []string{source.SideSuffix}
+	if c.Record.Flags&marker.FlagSide == 0 { // one object for each file
+		needed = []string{source.IndexSuffix, timeIndexSuffix}
+	}
+	for _, suffix := range needed {
+		if !slices.ContainsFunc(c.sidecars, func(s sidecar) bool { return s.suffix == suffix }) {
+			return nil, bad(suffix, "the object is missing")
+		}
+	}
+	files := map[string][]byte{}
+	for _, s := range c.sidecars {
+		if (s.suffix == source.SideSuffix) != (needed[0] == source.SideSuffix) || !slices.Contains(sidecarSuffixes(), s.suffix) {
+			continue
+		}
+		if s.size > source.MaxSideSize {
+			return nil, bad(s.suffix, fmt.Sprintf("the object has %d bytes, more than tierfs ever stores", s.size))
+		}
+		if files[s.suffix] = nil; s.size == 0 {
+			continue
+		}
+		var err error
+		if files[s.suffix], err = objread.All(ctx, l.c.opt.Store, c.stem+s.suffix, s.size); unreadable(err) {
+			return nil, bad(s.suffix, err)
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	if needed[0] != source.SideSuffix {
+		if n := int64(len(files[source.IndexSuffix])); c.Record.IndexSize > 0 && n != c.Record.IndexSize {
+			return nil, bad(source.IndexSuffix, fmt.Sprintf("the object has %d bytes instead of %d", n, c.Record.IndexSize))
+		}
+		return files, nil
+	}
+	files, err := source.ParseSide(files[source.SideSuffix])
+	if err != nil {
+		return nil, bad(source.SideSuffix, err)
+	}
+	delete(files, source.SumsSuffix)
+	return files, nil
+}
+
+func sidecarSuffixes() []string {
+	return []string{source.SideSuffix, source.IndexSuffix, timeIndexSuffix, txnIndexSuffix, snapshotSuffix}
+}
+
+// Read passes the bytes of a segment to use, from the first copy that has the right ones. use may be
+// called again for the next copy. Read fails with ErrUnusable if none has them.
+func (l *Log) Read(ctx context.Context, s *Segment, use func(io.Reader) error) error {
+	for _, c := range s.Copies {
+		err := l.readCopy(ctx, c, use)
+		if !unreadable(err) && !errors.Is(err, errDigest) && !errors.Is(err, kafkalog.ErrCorrupt) {
+			return err
+		}
+		l.Reject(c, err)
+	}
+	return fmt.Errorf("offsets %d to %d: %w", s.Start, s.End, ErrUnusable)
+}
+
+func (l *Log) readCopy(ctx context.Context, c *Copy, use func(io.Reader) error) error {
+	body, err := l.c.opt.Store.GetRange(ctx, c.stem+source.LogSuffix, 0, c.Record.Size)
+	if err != nil {
+		return err
+	}
+	defer body.Close() // the digest says whether all was read
+	sum := xxh3.New()
+	if err := use(io.TeeReader(body, sum)); err != nil {
+		return err
+	}
+	if sum.Sum128().Bytes() != c.Record.LogHash {
+		return errDigest
+	}
+	return nil
+}
+
+func (l *Log) replay(ctx context.Context, s *Segment, open []kafkalog.Transaction) (indexes kafkalog.Indexes, err error) {
+	err = l.Read(ctx, s, func(r io.Reader) (err error) {
+		indexes, err = kafkalog.Replay(r, s.Start, open)
+		return err
+	})
+	return indexes, err
+}
+
+// openBefore returns the transactions that are open where segment i begins, or at the end of the
+// log for i = len(l.Segments). It replays the segments since the last producer snapshot, but no more
+// than limit of them. The caller holds l.replaying.
+func (l *Log) openBefore(ctx context.Context, i, limit int) (open []kafkalog.Transaction, err error) {
+	from := i
+	for ; ; from-- {
+		var known bool
+		if open, known, err = l.openFromSnapshot(ctx, from); err != nil {
+			return nil, err
+		}
+		if known || from == 0 || i-from == limit {
+			break
+		}
+	}
+	for _, s := range l.Segments[from:i] {
+		indexes, err := l.replay(ctx, s, open)
+		if err != nil {
+			return nil, err
+		}
+		if open = indexes.Open; limit == len(l.Segments) {
+			if l.openAt == nil {
+				l.openAt = map[uint64][]kafkalog.Transaction{}
+			}
+			l.openAt[s.End+1] = open
+		}
+	}
+	return open, nil
+}
+
+// openFromSnapshot is openBefore without a replay. known is false if there is no usable snapshot.
+func (l *Log) openFromSnapshot(ctx context.Context, i int) (open []kafkalog.Transaction, known bool, err error) {
+	offset := l.Next
+	if i < len(l.Segments) {
+		offset = l.Segments[i].Start
+	}
+	if open, known = l.openAt[offset]; known {
+		return open, true, nil
+	}
+	snapshot := l.snapshots[offset]
+	if snapshot == nil && i < len(l.Segments) {
+		files, err := l.storedSidecars(ctx, l.Segments[i])
+		if err != nil && !errors.Is(err, errSidecar) {
+			return nil, false, err
+		}
+		snapshot = files[snapshotSuffix]
+	}
+	open, err = kafkalog.OpenTransactions(snapshot)
+	return open, err == nil, nil
+}
+
+// FindOpenTransactions adds a finding for each transaction that is open at the end of the log.
+// Without a producer snapshot there it reads the last segment, unless a running replica will deliver
+// the transactions' ends anyway. It fails with ErrUnusable if that segment cannot be read.
+func (l *Log) FindOpenTransactions(ctx context.Context) error {
+	if len(l.Segments) == 0 {
+		return nil
+	}
+	limit := 1
+	if len(l.Running) > 0 || !l.Segments[len(l.Segments)-1].Copies[0].verified() {
+		limit = 0
+	}
+	l.replaying.Lock()
+	defer l.replaying.Unlock()
+	open, err := l.openBefore(ctx, len(l.Segments), limit)
+	advice := "No running replica has its end, so read_committed consumers will wait there for ever. After the broker has started, run"
+	if len(l.Running) > 0 {
+		advice = "Its end will come from a running replica. Only if read_committed consumers wait there, run"
+	}
+	topic := TopicOf(l.Name)
+	for _, t := range open {
+		l.add(OpenTransaction, t.FirstOffset, l.Next-1, "the log ends inside a transaction of producer %d that began at offset %d. %s "+
+			"`kafka-transactions.sh --bootstrap-server HOST:PORT abort --topic %s --partition %s --start-offset %d`",
+			t.ProducerID, t.FirstOffset, advice, topic, l.Name[len(topic)+1:], t.FirstOffset)
+	}
+	return err
+}

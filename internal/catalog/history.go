@@ -1,0 +1,269 @@
+package catalog
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"sort"
+	"strconv"
+	"strings"
+)
+
+// Epoch is one entry of Kafka's leader-epoch-checkpoint: the first offset written in a leader epoch.
+type Epoch struct {
+	Epoch int32
+	Start uint64
+}
+
+const unknownEpoch = -1
+
+// history is a list of epochs, ascending in both fields. Two logs that have the same epoch at an
+// offset have the same records up to there, because only one leader writes in an epoch.
+type history []Epoch
+
+// at returns the epoch of an offset, or unknownEpoch for one before the first entry.
+func (h history) at(offset uint64) int32 {
+	i := sort.Search(len(h), func(i int) bool { return h[i].Start > offset })
+	if i == 0 {
+		return unknownEpoch
+	}
+	return h[i-1].Epoch
+}
+
+// has reports whether a record of that epoch and offset may be on the history.
+func (h history) has(epoch int32, offset uint64) bool {
+	own := h.at(offset)
+	return epoch == unknownEpoch || own == unknownEpoch || own == epoch
+}
+
+func (h history) last() Epoch {
+	if len(h) == 0 {
+		return Epoch{Epoch: unknownEpoch}
+	}
+	return h[len(h)-1]
+}
+
+// partsFrom returns the first offset at which two histories differ; ok is false if they do not.
+func (h history) partsFrom(other history) (offset uint64, ok bool) {
+	offset = Unbounded
+	for _, e := range slices.Concat(h, other) {
+		if !other.has(h.at(e.Start), e.Start) {
+			offset = min(offset, e.Start)
+		}
+	}
+	return offset, offset != Unbounded
+}
+
+// mergeHistories returns the history that ends in the highest epoch. Each witness is a part of one
+// replica's history; those of diverged replicas drop out because no later epoch builds on theirs.
+func mergeHistories(witnesses [][]Epoch) history {
+	// A replica raises the start of its first entry when it deletes records, so the lowest counts.
+	starts, before := map[int32]uint64{}, map[int32]int32{}
+	top := int32(unknownEpoch)
+	for _, w := range witnesses {
+		for i, e := range w {
+			if start, ok := starts[e.Epoch]; !ok || e.Start < start {
+				starts[e.Epoch] = e.Start
+			}
+			if i > 0 && w[i-1].Epoch < e.Epoch {
+				before[e.Epoch] = max(before[e.Epoch], w[i-1].Epoch)
+			}
+			top = max(top, e.Epoch)
+		}
+	}
+	var h history
+	for epoch := top; epoch != unknownEpoch; {
+		h = append(h, Epoch{epoch, starts[epoch]})
+		previous, witnessed := before[epoch]
+		if !witnessed || starts[previous] >= starts[epoch] {
+			previous = unknownEpoch
+			for e, start := range starts {
+				if e < epoch && start < starts[epoch] {
+					previous = max(previous, e)
+				}
+			}
+		}
+		epoch = previous
+	}
+	slices.Reverse(h)
+	return h
+}
+
+// decideHistory merges all epochs, and reports the replicas between which epochs cannot decide.
+func (m *merge) decideHistory() {
+	for i, r := range m.replicas {
+		for _, one := range r.reports {
+			m.witnesses = append(m.witnesses, one.epochs)
+		}
+		for _, other := range m.replicas[:i] {
+			m.compare(r, other)
+		}
+		if !slices.Contains(m.Sources, r.volume) {
+			m.Sources = append(m.Sources, r.volume)
+			if r.volume.Running && r.volume != m.q.Volume && !r.stray {
+				m.Running = append(m.Running, r.volume)
+			}
+		}
+	}
+	m.history = mergeHistories(m.witnesses)
+}
+
+// newest returns the replica's latest report, or nil.
+func (r *replica) newest() *report {
+	if len(r.reports) == 0 {
+		return nil
+	}
+	return slices.MaxFunc(r.reports, func(a, b *report) int { return a.at.compare(b.at) })
+}
+
+// compare reports two replicas that cannot both be of one cluster. One of them is a clone that the
+// store does not mark as one, and its higher epochs must not win.
+func (m *merge) compare(a, b *replica) {
+	x, y := a.newest(), b.newest()
+	if x == nil || y == nil || a.stray || b.stray {
+		return
+	}
+	if history(x.epochs).last().Epoch > history(y.epochs).last().Epoch {
+		a, b, x, y = b, a, y, x
+	}
+	lower, higher := history(x.epochs), history(y.epochs)
+	from, parted := lower.partsFrom(higher)
+	if !parted {
+		from = 0
+	}
+	conflict := func(why string) {
+		m.add(Conflict, from, Unbounded, "volumes %s and %s may have different records from offset %d on: %s. If one of them is a drill or a copied disk, unmount it and remove it with `tierfs gc`",
+			min(a.volume.Name, b.volume.Name), max(a.volume.Name, b.volume.Name), from, why)
+	}
+	twins := a.volume.sameNode(b.volume) && !a.future && !b.future
+	moved := a.volume.logDir != b.volume.logDir && lower.last() == higher.last()
+	switch {
+	case twins && a.volume.Running && b.volume.Running && !moved:
+		conflict("both are running as node " + a.volume.Node)
+	case twins && parted && a.manifest != nil && a.manifest.Next > from && x.at.compare(y.at) > 0 && a.volume.Seen.After(b.volume.Seen):
+		conflict("node " + a.volume.Node + " continued an older leader epoch after it had seen a newer one")
+	case len(lower) > 1 && slices.ContainsFunc(higher[1:], func(e Epoch) bool { return e.Epoch == lower.last().Epoch && e.Start != lower.last().Start }):
+		conflict(fmt.Sprintf("leader epoch %d begins at different offsets", lower.last().Epoch))
+	}
+}
+
+// decideStart sets the log start offset: the highest that a replica recorded on the history.
+func (m *merge) decideStart() {
+	known, exact := false, false
+	for _, r := range m.replicas {
+		for i, one := range r.reports {
+			known = m.raiseStart(one.start, one.epochs) || known
+			if i == 0 && r.listed { // the checkpoints are of this directory
+				exact = m.raiseStart(max(one.start, r.logStart), one.epochs) && !r.stray || exact
+				if r.watermark > 0 && m.history.has(history(one.epochs).at(r.watermark-1), r.watermark-1) {
+					m.Watermark = max(m.Watermark, r.watermark)
+				}
+			}
+		}
+	}
+	if !known && len(m.segments) > 0 {
+		m.Start = Unbounded
+		for _, s := range m.segments {
+			if m.history.has(s.epoch, s.End) {
+				m.Start = min(m.Start, s.Start)
+			}
+		}
+		if m.Start == Unbounded {
+			m.Start = 0
+		}
+	}
+	switch unlisted := m.unlisted(); {
+	case len(m.segments) == 0:
+	case !known:
+		m.add(UnknownStart, 0, Unbounded, "begins at offset %d, and no manifest says where the broker's log began. Compare it with `kafka-get-offsets.sh --time earliest`: "+
+			"if that is lower, remove the directory through the mount before the broker starts, so that Kafka copies it", m.Start)
+	case !exact:
+		m.add(UnknownStart, m.Start, Unbounded, "begins at offset %d; no volume manifest says whether records after that had been deleted with DeleteRecords", m.Start)
+	case unlisted != nil:
+		m.add(UnknownStart, m.Start, Unbounded, "begins at offset %d, but volume %s has nothing of it in the store any more: the records may have been deleted", m.Start, unlisted.Name)
+	case len(m.history) > 0 && m.own != nil && m.own.state == nil && m.firstEpochStart() > m.Start:
+		m.add(UnknownStart, m.Start, m.firstEpochStart()-1, "offsets %d to %d may have been deleted: the broker's leader epochs begin after them, but its last manifest has no such log start", m.Start, m.firstEpochStart()-1)
+	}
+}
+
+// firstEpochStart is where the own manifest's epochs begin. Kafka moves that with the log start, and
+// a released version then often kept the checkpoint of the minute before. It is no proof, because
+// the same results from deleting the file.
+func (m *merge) firstEpochStart() uint64 {
+	if r := m.own.newest(); r != nil && len(r.epochs) > 0 {
+		return r.epochs[0].Start
+	}
+	return 0
+}
+
+// unlisted returns a volume of a released version that has the partition without an upload, and has
+// said so after all replicas' manifests. Such a volume does not record where its log begins.
+func (m *merge) unlisted() *Volume {
+	for _, v := range m.c.volumes {
+		newer := func(r *replica) bool { return r.at.compare(v.described) >= 0 }
+		if v.uncharted[m.Name] && m.mayUse(v) && !slices.ContainsFunc(m.replicas, newer) {
+			return v
+		}
+	}
+	return nil
+}
+
+// raiseStart raises the log start to a replica's, and reports whether that was on the history.
+func (m *merge) raiseStart(start uint64, epochs history) bool {
+	if start > 0 && len(epochs) > 0 {
+		// The replica may have dropped the entry of the last deleted record, and kept only the next.
+		if before := epochs.at(start - 1); before != unknownEpoch {
+			if !m.history.has(before, start-1) {
+				return false
+			}
+		} else if next := epochs[0]; !m.history.has(next.Epoch, start-1) && !m.history.has(next.Epoch, max(start, next.Start)) {
+			return false
+		}
+	}
+	m.Start = max(m.Start, start)
+	return true
+}
+
+// ErrEpochs reports text that is not a leader-epoch-checkpoint.
+var ErrEpochs = errors.New("not a leader epoch checkpoint")
+
+// ParseEpochs parses a leader-epoch-checkpoint: the version 0, the number of entries, and one line
+// for each entry, ascending.
+func ParseEpochs(b []byte) ([]Epoch, error) {
+	lines := strings.Split(strings.TrimSpace(string(b)), "\n")
+	if len(lines) < 2 || lines[0] != "0" || lines[1] != strconv.Itoa(len(lines)-2) {
+		return nil, ErrEpochs
+	}
+	return parseEntries(lines[2:], " ")
+}
+
+// parseEpochList parses the epochs in an object's metadata. It returns nil for anything else: the
+// batches have the same epochs.
+func parseEpochList(value string) []Epoch {
+	epochs, _ := parseEntries(strings.Split(value, ","), ":")
+	return epochs
+}
+
+func parseEntries(entries []string, separator string) (out []Epoch, err error) {
+	for _, entry := range entries {
+		left, right, _ := strings.Cut(entry, separator)
+		epoch, errEpoch := strconv.ParseUint(left, 10, 31)
+		start, errStart := strconv.ParseUint(right, 10, 63)
+		if last := history(out).last(); errEpoch != nil || errStart != nil || int32(epoch) <= last.Epoch || start < last.Start {
+			return nil, fmt.Errorf("%w: %q", ErrEpochs, entry)
+		}
+		out = append(out, Epoch{int32(epoch), start})
+	}
+	return out, nil
+}
+
+// FormatEpochs is the inverse of [ParseEpochs].
+func FormatEpochs(epochs []Epoch) []byte {
+	var b bytes.Buffer
+	fmt.Fprintf(&b, "0\n%d\n", len(epochs))
+	for _, e := range epochs {
+		fmt.Fprintf(&b, "%d %d\n", e.Epoch, e.Start)
+	}
+	return b.Bytes()
+}

@@ -1,0 +1,180 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"path"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/share"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// upload is what a listing shows of one upload of a segment.
+type upload struct {
+	stem     string // its keys without their suffixes
+	start    uint64
+	id       marker.UploadID
+	size     int64     // of the segment in bytes; 0 if that object is missing
+	stored   time.Time // of the segment, by the store's clock
+	sidecars []sidecar
+
+	life *life // of a private upload
+
+	// Of a shared upload:
+	root   string // begins the keys of its partition, without the final slash
+	digest marker.Digest
+	refs   []ref
+	doomed bool // a volume is about to delete it
+	bad    bool // a volume found it damaged
+}
+
+// sidecar is an object with one or all of a segment's index files.
+type sidecar struct {
+	suffix string
+	size   int64
+}
+
+// ref is a reference on a shared upload.
+type ref struct {
+	hold   marker.HoldID
+	stored time.Time
+	size   int64
+	// volume is whose it is, once known is set; nil if no volume of the catalog wrote it.
+	volume *Volume
+	known  bool
+	// namesake is volume, or else the one that has since taken the writer's name.
+	namesake *Volume
+	// foreign: a released version wrote it under another prefix, as a copied disk does.
+	foreign bool
+}
+
+// life is what a volume has privately uploaded of one incarnation of a partition.
+type life struct {
+	inc     marker.Incarnation
+	path    string // of the directory, as far as keys keep it
+	prefix  string // begins its keys, without the final slash
+	uploads []*upload
+	newest  *upload // by the store's clock; nil if no upload has its segment
+}
+
+// listPrivate lists the private uploads whose keys begin with below. dir begins all keys of their
+// volume. Keys that tierfs did not write are ignored.
+func listPrivate(ctx context.Context, s objstore.Store, dir, below string) (lives []*life, err error) {
+	byPrefix, suffixes := map[string]*life{}, map[string]string{}
+	var u *upload
+	err = list(ctx, s, below, func(o objstore.Info) {
+		k, ok := source.ParseKey(dir, o.Key)
+		if !ok {
+			return
+		}
+		if stem := strings.TrimSuffix(o.Key, k.Suffix); u == nil || u.stem != stem {
+			l := byPrefix[path.Dir(stem)]
+			if l == nil {
+				l = &life{inc: k.Incarnation, path: k.Path, prefix: path.Dir(stem)}
+				byPrefix[l.prefix], lives = l, append(lives, l)
+			}
+			u = &upload{stem: stem, start: k.Start, id: k.Upload, life: l}
+			l.uploads = append(l.uploads, u)
+		}
+		if k.Suffix != source.LogSuffix {
+			if suffixes[k.Suffix] == "" { // one copy, so that no suffix keeps its whole key in memory
+				suffixes[k.Suffix] = strings.Clone(k.Suffix)
+			}
+			u.sidecars = append(u.sidecars, sidecar{suffixes[k.Suffix], o.Size})
+			return
+		}
+		u.size, u.stored = o.Size, o.Modified
+		if u.life.newest == nil || !u.stored.Before(u.life.newest.stored) {
+			u.life.newest = u
+		}
+	})
+	return lives, err
+}
+
+// eachSharedPartition lists the shared uploads whose keys begin with below, and passes them to
+// visit one partition at a time.
+func eachSharedPartition(ctx context.Context, s objstore.Store, below string, visit func(uploads []*upload) error) error {
+	var uploads []*upload
+	err := objstore.EachPage(ctx, s, below, func(page []objstore.Info) error {
+		for _, o := range page {
+			k, ok := share.ParseKey(share.DirOf(o.Key), o.Key)
+			if !ok || k.Kind == share.Claim {
+				continue
+			}
+			root, stem := path.Dir(string(k.Folder)), string(k.Folder.Upload(k.Upload))
+			if len(uploads) > 0 && uploads[0].root != root {
+				if err := visit(uploads); err != nil {
+					return err
+				}
+				uploads = nil
+			}
+			if len(uploads) > 0 {
+				root = uploads[0].root
+			}
+			if len(uploads) == 0 || uploads[len(uploads)-1].stem != stem {
+				uploads = append(uploads, &upload{stem: stem, root: root, start: k.Start, id: k.Upload, digest: k.Digest})
+			}
+			uploads[len(uploads)-1].addShared(k, o)
+		}
+		return nil
+	})
+	if err != nil || len(uploads) == 0 {
+		return err
+	}
+	return visit(uploads)
+}
+
+func (u *upload) addShared(k share.Key, o objstore.Info) {
+	switch k.Kind {
+	case share.Log:
+		u.size, u.stored = o.Size, o.Modified
+	case share.Side:
+		u.sidecars = []sidecar{{source.SideSuffix, o.Size}}
+	case share.Ref:
+		u.refs = append(u.refs, ref{hold: k.Hold, stored: o.Modified, size: o.Size})
+	case share.Doomed:
+		u.doomed = true
+	case share.Bad:
+		u.bad = true
+	}
+}
+
+// identify reads a reference to learn whose it is, unless a manifest has said so.
+func (c *Catalog) identify(ctx context.Context, u *upload, r *ref) error {
+	if r.known {
+		return nil
+	}
+	b, err := readSmall(ctx, c.opt.Store, objstore.Info{Key: share.Stem(u.stem).Ref(r.hold), Size: r.size}, share.MaxSignSize)
+	if err != nil {
+		return err
+	}
+	by := share.ReferrerOf(b)
+	r.known = by.Volume != ""
+	for _, v := range c.volumes {
+		if r.known && v.wrote(by) && (r.volume == nil || v.dir == by.Volume) {
+			r.volume = v
+		}
+		if v.dir == by.Volume {
+			r.namesake = v
+		}
+	}
+	r.namesake = cmp.Or(r.volume, r.namesake)
+	r.foreign = r.known && r.volume == nil && by.ID == "" && path.Dir(by.Volume) != path.Dir(source.JoinKey(c.opt.Prefix, "volume"))
+	return nil
+}
+
+// wrote reports whether a reference is the volume's. One without an id names only the prefix and the
+// name of its volume, and that prefix is the original's in a copied bucket.
+func (v *Volume) wrote(by share.Referrer) bool {
+	if path.Base(by.Volume) != path.Base(v.dir) {
+		return false
+	}
+	if by.ID != "" && v.Owner.Volume != "" {
+		return by.ID == v.Owner.Volume
+	}
+	return by.Volume == v.dir || by.Volume == v.home || v.home == ""
+}

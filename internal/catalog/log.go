@@ -1,0 +1,219 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/tierfs/tierfs/internal/kafkalog"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// Query asks for the log of a partition.
+type Query struct {
+	Name string // of the partition's directory, such as "orders-0"
+	// TopicID chooses among topics of the same name. Empty: the one that Volume had last, or else the
+	// one that the running volumes have.
+	TopicID string
+	// Volume is the one that is being restored or checked; it may be nil. Its own copies are preferred.
+	Volume *Volume
+	// Cluster limits the sources to volumes of a cluster. Empty: that of Volume, or any.
+	Cluster string
+	// Except is a volume that is no source; it may be nil.
+	Except *Volume
+	// Alone uses only what Volume itself has stored or referenced. It is implied for a clone.
+	Alone bool
+	// SharedOnly uses only shared objects, on which another volume can take a reference.
+	SharedOnly bool
+
+	unusable map[string]string // why, by the stem of an upload
+}
+
+// Log is a partition's log according to everything in the store.
+type Log struct {
+	Name    string
+	TopicID string // empty if nothing in the store says it
+	// Incarnation is that of the query's volume's directory; zero if it has none.
+	Incarnation marker.Incarnation
+	// Start is the log start offset. It may be inside the first segment, or beyond all uploads.
+	Start uint64
+	// Segments are ascending and do not overlap. They are contiguous unless a Gap says otherwise.
+	Segments []*Segment
+	// Empty are the base offsets of sealed segments without a byte.
+	Empty []uint64
+	// Next follows the last segment. It is Start if there are none.
+	Next uint64
+	// Watermark is the highest high watermark that a replica recorded; 0 if none did.
+	Watermark uint64
+	// Sources are the volumes whose manifests were merged. Running are those among them, other than
+	// the query's, that are running, and so can give a broker the records after Next.
+	Sources, Running []*Volume
+	// KeepsObjects: the volume has objects under this name that are not in the log, and that must not
+	// be collected as orphans.
+	KeepsObjects bool
+
+	c          *Catalog
+	q          Query
+	history    history
+	snapshots  map[uint64][]byte // producer snapshots from manifests, by offset
+	references []reference
+
+	mu       sync.Mutex // guards what follows
+	findings []Finding
+	rejected map[string]string
+
+	replaying sync.Mutex                        // held while segments are replayed; taken before mu
+	openAt    map[uint64][]kafkalog.Transaction // what replays have found, by offset
+}
+
+// Segment is one segment of a log.
+type Segment struct {
+	Start, End uint64 // offsets, both inclusive
+	Size       int64  // bytes
+	// Copies are the usable uploads, the preferred one first. A segment of a [Log] has at least one.
+	Copies []*Copy
+
+	epoch int32  // of its last batch; unknownEpoch if it has none, or if nothing says
+	named bool   // by a manifest
+	lost  string // why an upload of it is unusable
+}
+
+// Copy is one upload of a segment.
+type Copy struct {
+	// Record describes the upload. Its incarnation and reference are those of any volume that has it.
+	Record marker.Record
+	// Registration says where the objects are: Shared for a shared upload, Prefix for a private one.
+	Registration *source.Registration
+	// Owner is the other volume whose private object this is; nil for a shared or an own one. The
+	// owner deletes it without regard to any other volume.
+	Owner *Volume
+
+	*upload
+	own bool // the query's volume has stored it or holds a reference on it
+}
+
+// merge is the state of one call of [Catalog.Log].
+type merge struct {
+	*Log
+	replicas []*replica
+	own      *replica         // of the query's volume; it may be nil
+	clones   map[*Volume]bool // volumes that this partition's manifests show to be no source
+
+	uploads   map[string]*upload // by stem
+	listed    map[string]bool    // prefixes of keys
+	segments  map[segmentKey]*Segment
+	of        map[*upload]*Segment
+	witnesses [][]Epoch
+	skips     []skip
+}
+
+// segmentKey tells segments apart: uploads with the same one are copies of each other.
+type segmentKey struct {
+	start  uint64
+	digest marker.Digest
+}
+
+// Log returns the log of a partition. It may be called in parallel.
+func (c *Catalog) Log(ctx context.Context, q Query) (*Log, error) {
+	if q.Volume != nil {
+		q.Cluster, q.Alone = cmp.Or(q.Cluster, q.Volume.Cluster), q.Alone || q.Volume.Clone()
+	}
+	m := &merge{
+		Log:    &Log{Name: q.Name, c: c, q: q, snapshots: map[uint64][]byte{}},
+		clones: map[*Volume]bool{}, uploads: map[string]*upload{}, listed: map[string]bool{},
+		segments: map[segmentKey]*Segment{}, of: map[*upload]*Segment{},
+	}
+	if err := m.findReplicas(ctx); err != nil {
+		return nil, fmt.Errorf("%s: %w", q.Name, err)
+	}
+	if err := m.findSegments(ctx); err != nil {
+		return nil, fmt.Errorf("%s: %w", q.Name, err)
+	}
+	if m.own != nil {
+		m.Incarnation = m.own.inc
+	}
+	m.decideHistory()
+	m.decideStart()
+	m.decideChain()
+	if err := m.findReferences(ctx); err != nil {
+		return nil, fmt.Errorf("%s: %w", q.Name, err)
+	}
+	return m.Log, nil
+}
+
+// Findings returns the ways in which the log may differ from what the cluster had. Reading its
+// sidecars and transactions can add more.
+func (l *Log) Findings() []Finding {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.SortedStableFunc(slices.Values(l.findings), func(a, b Finding) int {
+		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Text, b.Text))
+	})
+}
+
+func (l *Log) add(kind Kind, from, to uint64, format string, args ...any) {
+	f := Finding{Kind: kind, Partition: l.Name, From: from, To: to, Text: fmt.Sprintf(format, args...)}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !slices.Contains(l.findings, f) {
+		l.findings = append(l.findings, f)
+	}
+}
+
+// Cut ends the log before its first gap or conflict.
+func (l *Log) Cut() {
+	if losses := Losses(l.Findings()); len(losses) > 0 {
+		l.EndBefore(losses[0].From)
+	}
+}
+
+// EndBefore removes the segments that have records at or after an offset.
+func (l *Log) EndBefore(offset uint64) {
+	n := slices.IndexFunc(l.Segments, func(s *Segment) bool { return s.End >= offset })
+	if n < 0 {
+		return
+	}
+	l.Next = max(l.Start, min(offset, l.Segments[n].Start))
+	l.Segments = l.Segments[:n]
+	l.Empty = slices.DeleteFunc(l.Empty, func(start uint64) bool { return start >= l.Next })
+}
+
+// Bytes is the size of all segments.
+func (l *Log) Bytes() (n int64) {
+	for _, s := range l.Segments {
+		n += s.Size
+	}
+	return n
+}
+
+// Reject notes that a copy has turned out to be unusable. See [Log.Retry].
+func (l *Log) Reject(c *Copy, why error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.rejected == nil {
+		l.rejected = map[string]string{}
+	}
+	l.rejected[c.stem] = why.Error()
+}
+
+// Rejected reports whether a copy has turned out to be unusable since the log was built.
+func (l *Log) Rejected() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.rejected) > 0
+}
+
+// Retry builds the log again without the rejected copies. A listing does not show that an object is
+// archived or damaged, so a caller tries all segments, and retries once for all that failed.
+func (l *Log) Retry(ctx context.Context) (*Log, error) {
+	q := l.q
+	l.mu.Lock()
+	q.unusable = maps.Collect(maps.All(l.rejected))
+	l.mu.Unlock()
+	maps.Copy(q.unusable, l.q.unusable)
+	return l.c.Log(ctx, q)
+}

@@ -1,0 +1,257 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"path"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/share"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Partitions returns the sorted names of the partitions that a volume had: those in its newest
+// manifest, and those whose uploads are newer than that. The findings name what is left out.
+//
+// It lists all of the volume's objects and all shared ones. No other method may run meanwhile.
+func (c *Catalog) Partitions(ctx context.Context, v *Volume) (names []string, findings []Finding, err error) {
+	if findings, err = c.findPrivate(ctx, v); err != nil {
+		return nil, nil, err
+	}
+	if err := c.findShared(ctx, v); err != nil {
+		return nil, nil, err
+	}
+	all := slices.Concat(slices.Collect(maps.Keys(v.dirs)), slices.Collect(maps.Keys(v.lives)))
+	slices.Sort(all)
+	for _, name := range slices.Compact(all) {
+		dirs := v.dirs[name]
+		if len(dirs) == 0 || !dirs[0].current {
+			findings = append(findings, About(LeftOut, name, "not restored: the broker had removed the partition by the time of its last manifest"))
+		} else if other := c.movedTo(v, name); other != nil {
+			findings = append(findings, About(LeftOut, name, "not restored: the partition is in another log directory of this broker, volume %s", other.Name))
+		} else {
+			names = append(names, name)
+		}
+	}
+	return names, slices.Concat(v.Findings, findings), nil
+}
+
+// Names returns the sorted names of the partitions that running volumes have, clones aside.
+func (c *Catalog) Names() []string {
+	names := map[string]bool{}
+	for _, v := range c.volumes {
+		for name := range v.dirs {
+			if v.Running && !v.Clone() && v.Has(name) {
+				names[name] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(names))
+}
+
+// movedTo returns the other log directory of the same broker that has a better claim to a
+// partition, or nil. Kafka does not start with a partition in two of them.
+func (c *Catalog) movedTo(v *Volume, name string) *Volume {
+	own := v.dirs[name][0]
+	for _, other := range c.volumes {
+		// A volume that was neither running with this one nor is running now is a replaced disk.
+		together := other.Running || other.Seen.Sub(v.Seen).Abs() <= source.LivesFor
+		if v.Clone() || other.Clone() || !v.sameNode(other) || v.logDir == other.logDir || !together || len(other.dirs[name]) == 0 {
+			continue
+		}
+		d := other.dirs[name][0]
+		if d.current && !d.stray && cmp.Or(rank(!d.future, !own.future), own.at.compare(d.at), cmp.Compare(other.Name, v.Name)) < 0 {
+			return other
+		}
+	}
+	return nil
+}
+
+func (v *Volume) sameNode(other *Volume) bool {
+	return v != other && v.Node != "" && v.Node == other.Node && v.Cluster == other.Cluster
+}
+
+// maxKeyName is the length at which keys cut a directory's name.
+const maxKeyName = 200
+
+// findPrivate lists the volume's private uploads, and enters the directories that only these show.
+func (c *Catalog) findPrivate(ctx context.Context, v *Volume) (findings []Finding, err error) {
+	lives, err := listPrivate(ctx, c.opt.Store, v.dir, v.dir+"/")
+	if err != nil {
+		return nil, err
+	}
+	names := map[marker.Incarnation]string{}
+	for name, dirs := range v.dirs {
+		for _, d := range dirs {
+			names[d.inc] = name
+		}
+	}
+	v.everyLife = map[marker.Incarnation]*life{}
+	for _, l := range lives {
+		v.everyLife[l.inc] = l
+	}
+	lives = slices.DeleteFunc(lives, func(l *life) bool { return l.newest == nil })
+	slices.SortFunc(lives, func(a, b *life) int {
+		return cmp.Or(a.newest.stored.Compare(b.newest.stored), compareIncarnations(a.inc, b.inc))
+	})
+	v.lives = map[string][]*life{}
+	for _, l := range lives {
+		name, known := names[l.inc]
+		if !known && len(l.path) < maxKeyName {
+			name, _, _ = partitionName(l.path)
+		}
+		if name == "" {
+			if v.later(l.newest.stored, v.described) || v.Files[source.MetaFile] == nil {
+				findings = append(findings, About(Unsupported, l.path, "not restored: it is no Kafka partition, or its keys have only the beginning of its name and it has no manifest"))
+			}
+			continue
+		}
+		v.lives[name] = append(v.lives[name], l)
+		if !known && v.later(l.newest.stored, v.lastDescribed(name)) {
+			if err := c.addUploaded(ctx, v, name, l.newest); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return findings, nil
+}
+
+// lastDescribed returns when the volume last said which topic a partition is of, or that it has none.
+func (v *Volume) lastDescribed(name string) stamp {
+	if dirs := v.dirs[name]; len(dirs) > 0 && dirs[0].current {
+		return dirs[0].at
+	}
+	return v.described
+}
+
+// findShared enters the directories that only the volume's newest references show.
+func (c *Catalog) findShared(ctx context.Context, v *Volume) error {
+	for _, group := range c.groupsOf(v.Cluster) {
+		err := eachSharedPartition(ctx, c.opt.Store, share.GroupDir(c.opt.SharePrefix, group)+"/", func(uploads []*upload) error {
+			name, _, _ := partitionName(path.Base(uploads[0].root))
+			if name == "" {
+				return nil
+			}
+			u, err := c.newestReferenced(ctx, v, uploads, v.lastDescribed(name))
+			if u == nil {
+				return err
+			}
+			return c.addUploaded(ctx, v, name, u)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// groupsOf returns the groups in which a cluster may have shared objects that no manifest names.
+func (c *Catalog) groupsOf(cluster string) []string {
+	if slices.Contains(c.groups, cluster) {
+		return []string{cluster}
+	}
+	return c.groups
+}
+
+// newestReferenced returns the upload with the volume's newest reference since a manifest, or nil.
+func (c *Catalog) newestReferenced(ctx context.Context, v *Volume, uploads []*upload, since stamp) (*upload, error) {
+	type held struct {
+		*upload
+		ref *ref
+	}
+	var recent []held
+	for _, u := range uploads {
+		for i, r := range u.refs {
+			ended := !v.Heartbeat.IsZero() && !since.stored.IsZero() && r.stored.Sub(v.Seen) > source.LivesFor
+			if u.size > 0 && v.later(r.stored, since) && !ended {
+				recent = append(recent, held{u, &u.refs[i]})
+			}
+		}
+	}
+	slices.SortStableFunc(recent, func(a, b held) int { return b.ref.stored.Compare(a.ref.stored) })
+	for batch := range slices.Chunk(recent, parallel) {
+		if err := each(ctx, batch, func(ctx context.Context, h held) error { return c.identify(ctx, h.upload, h.ref) }); err != nil {
+			return nil, err
+		}
+		if i := slices.IndexFunc(batch, func(h held) bool { return h.ref.volume == v }); i >= 0 {
+			found := *batch[i].upload
+			found.stored = batch[i].ref.stored
+			return &found, nil
+		}
+	}
+	return nil, nil
+}
+
+// addUploaded enters the directory of an upload that is newer than the volume's manifests, unless
+// they describe the same topic already.
+func (c *Catalog) addUploaded(ctx context.Context, v *Volume, name string, u *upload) error {
+	info, err := c.opt.Store.Head(ctx, u.stem+source.LogSuffix)
+	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+		return err
+	}
+	d := &directory{topicID: info.Metadata[layout.TopicIDKey], at: stamp{stored: u.stored}, current: true, shared: u.root}
+	if u.life != nil {
+		d.inc = u.life.inc
+	}
+	if dirs := v.dirs[name]; len(dirs) > 0 && dirs[0].current {
+		known := dirs[0]
+		if known.topicID == "" {
+			m, _, err := readManifest[source.Manifest](ctx, c.opt.Store, v.manifests[known.inc])
+			if err != nil {
+				return err
+			}
+			if m != nil {
+				known.topicID = topicIn(m.Files)
+			}
+		}
+		if d.topicID == known.topicID && (d.topicID != "" || d.inc.IsZero()) || d.topicID == "" && known.state != nil {
+			known.shared = cmp.Or(known.shared, d.shared)
+			if known.inc.IsZero() {
+				known.inc = d.inc
+			}
+			return nil
+		}
+	}
+	v.add(name, d)
+	return nil
+}
+
+// Registration returns the registry entry of an incarnation that a marker on the volume's disk
+// names; dir is the marker's directory. ok is false if the store has nothing of the incarnation.
+// [Catalog.Partitions] must have run.
+func (c *Catalog) Registration(ctx context.Context, v *Volume, inc marker.Incarnation, dir string) (reg source.Registration, ok bool, err error) {
+	name, _, _ := partitionName(dir)
+	keys := []marker.Incarnation{inc}
+	for _, d := range v.dirs[name] {
+		keys, reg.Shared = append(keys, d.inc), cmp.Or(reg.Shared, d.shared)
+	}
+	for _, key := range keys {
+		m, _, err := readManifest[source.Manifest](ctx, c.opt.Store, v.manifests[key])
+		if err != nil {
+			return reg, false, err
+		}
+		if m == nil {
+			continue
+		}
+		for id, named := range m.Registry {
+			if !v.Clone() {
+				named = c.rebased(named)
+			}
+			if id == inc.String() {
+				return named, true, nil
+			}
+			reg.Shared = cmp.Or(reg.Shared, named.Shared)
+		}
+	}
+	reg.Path, reg.Layout, reg.Prefix = dir, layout.Kafka, source.PartitionKey("", v.dir, dir, inc)
+	if l := v.everyLife[inc]; l != nil {
+		reg.Path, reg.Prefix = l.path, l.prefix
+		return reg, true, nil
+	}
+	return reg, reg.Shared != "", nil
+}

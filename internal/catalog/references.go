@@ -1,0 +1,75 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/tierfs/tierfs/marker"
+)
+
+// Reference is a reference of the query's volume on a shared upload.
+type Reference struct {
+	// Record has the base offset, the digest and the ids that make its key, but no incarnation.
+	Record marker.Record
+	Shared string // as in [source.Registration]
+}
+
+type reference struct {
+	Reference
+	// last is the segment, if it is on the history and no other volume is known to keep the upload.
+	last *Segment
+}
+
+// findReferences collects the references that the query's volume holds on the topic's uploads.
+func (m *merge) findReferences(ctx context.Context) error {
+	own := func(r ref) bool { return r.volume == m.q.Volume }
+	var uploads, unknown []*upload
+	for u := range m.of {
+		if u.life != nil || m.q.Volume == nil || !m.inPrefix(u) {
+			continue
+		}
+		if uploads = append(uploads, u); !slices.ContainsFunc(u.refs, own) {
+			unknown = append(unknown, u)
+		}
+	}
+	err := each(ctx, unknown, func(ctx context.Context, u *upload) (err error) {
+		for i := 0; i < len(u.refs) && err == nil; i++ {
+			err = m.c.identify(ctx, u, &u.refs[i])
+		}
+		return err
+	})
+	slices.SortFunc(uploads, func(a, b *upload) int { return cmp.Compare(a.stem, b.stem) })
+	for _, u := range uploads {
+		s := m.of[u]
+		for _, r := range u.refs {
+			if !own(r) {
+				continue
+			}
+			one := reference{Reference: Reference{Shared: u.root, Record: marker.Record{
+				Flags: marker.FlagShared, Start: s.Start, End: s.End, Size: s.Size, UploadID: u.id, LogHash: u.digest, Hold: r.hold,
+			}}}
+			if s.End >= m.Start && m.history.has(s.epoch, s.End) && !slices.ContainsFunc(u.refs, func(r ref) bool { return r.volume != nil && !own(r) }) {
+				one.last = s
+			}
+			m.references = append(m.references, one)
+		}
+		u.refs = nil
+	}
+	return err
+}
+
+// Releasable returns the references that the query's volume can give up once it has the log as it
+// is now. It leaves out those that alone keep records which the log lacks, and after a conflict all
+// that are outside the log.
+func (l *Log) Releasable() (out []Reference) {
+	losses := Losses(l.Findings())
+	conflict := slices.ContainsFunc(losses, func(f Finding) bool { return f.Kind != Gap })
+	for _, r := range l.references {
+		inLog := r.Record.End < l.Next && !slices.ContainsFunc(losses, func(f Finding) bool { return f.From <= r.Record.End && f.To >= r.Record.Start })
+		if conflict && inLog && r.Record.End >= l.Start || !conflict && (inLog || r.last == nil) {
+			out = append(out, r.Reference)
+		}
+	}
+	return out
+}

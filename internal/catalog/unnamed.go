@@ -1,0 +1,204 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// probe is an upload that no manifest names, with what a HEAD says of it.
+type probe struct {
+	*upload
+	info objstore.Info
+	rec  marker.Record
+	err  error // the metadata is unusable
+}
+
+// addUnnamed adds the uploads that are newer than the manifests, or whose manifests are lost.
+func (m *merge) addUnnamed(ctx context.Context, owners map[*life]*Volume) error {
+	wanted, err := m.wantedLives(ctx, owners)
+	if err != nil {
+		return err
+	}
+	var probes []*probe
+	for _, stem := range slices.Sorted(maps.Keys(m.uploads)) {
+		u := m.uploads[stem]
+		if m.of[u] == nil && u.size > 0 && (wanted[u.life] || u.life == nil && m.inPrefix(u)) && !m.superseded(u) {
+			probes = append(probes, &probe{upload: u})
+		}
+	}
+	if err := each(ctx, probes, m.head); err != nil {
+		return err
+	}
+	var undecided []*probe
+	for _, p := range probes {
+		topic := p.info.Metadata[layout.TopicIDKey]
+		switch {
+		case p.info.Size == 0: // deleted since the listing
+		case errors.Is(p.err, source.ErrLaterObject):
+			m.add(Unsupported, p.start, Unbounded, "the segment at offset %d needs a newer tierfs: %s: %v", p.start, p.stem, p.err)
+		case p.err != nil:
+			m.KeepsObjects = true
+			m.add(BadObject, p.start, Unbounded, "an upload of the segment at offset %d is left out: %s: %v", p.start, p.stem, p.err)
+		case topic != "" && m.TopicID != "" && topic != m.TopicID, p.life == nil && !m.heldBySource(p):
+		case p.life != nil && topic == "" && !m.isOwnLife(p.life):
+			undecided = append(undecided, p)
+		default:
+			m.TopicID = cmp.Or(m.TopicID, topic)
+			m.addProbed(p, owners[p.life])
+		}
+	}
+	m.joinEarlierLives(undecided)
+	return nil
+}
+
+// inPrefix reports whether a shared upload is under the prefix that the caller named.
+func (m *merge) inPrefix(u *upload) bool {
+	return m.c.rebased(source.Registration{Shared: u.root}).Shared == u.root
+}
+
+// isOwnLife reports whether private uploads are of the directory that the query's volume had.
+func (m *merge) isOwnLife(l *life) bool {
+	if m.own == nil {
+		return false
+	}
+	return l.inc == m.own.inc || m.own.manifest != nil && m.own.manifest.Registry[l.inc.String()].Prefix != ""
+}
+
+// wantedLives returns the private uploads that may be of this topic. One HEAD decides for all
+// uploads of a directory that no manifest knows.
+func (m *merge) wantedLives(ctx context.Context, owners map[*life]*Volume) (map[*life]bool, error) {
+	wanted := map[*life]bool{}
+	for l, v := range owners {
+		if wanted[l] = m.isOwnLife(l) || slices.ContainsFunc(m.replicas, func(r *replica) bool { return r.inc == l.inc }); wanted[l] || l.newest == nil {
+			continue
+		}
+		info, err := m.c.opt.Store.Head(ctx, l.newest.stem+source.LogSuffix)
+		if err != nil && !unreadable(err) {
+			return nil, err
+		}
+		topic := info.Metadata[layout.TopicIDKey]
+		wanted[l] = topic != "" && topic == m.TopicID || topic == "" && v == m.q.Volume
+		if !wanted[l] && v == m.q.Volume && v.described.stored.IsZero() {
+			m.leaveOut(len(l.uploads))
+		}
+	}
+	return wanted, nil
+}
+
+func (m *merge) leaveOut(segments int) {
+	m.KeepsObjects = true
+	m.add(LeftOut, 0, Unbounded, "%d segments of an earlier directory of that name are not restored: the topic was recreated, or the partition moved away and back", segments)
+}
+
+// superseded reports whether the own manifest had dropped a private upload when it was written.
+// Epochs say the same more exactly, so this is only for a manifest without them.
+func (m *merge) superseded(u *upload) bool {
+	if u.life == nil || !m.isOwnLife(u.life) || m.own.manifest == nil {
+		return false
+	}
+	r, records := m.own.reports[len(m.own.reports)-1], m.own.manifest.Records
+	described := m.own.manifest.Next
+	if len(records) > 0 {
+		described = max(described, records[len(records)-1].Start)
+	}
+	return len(r.epochs) == 0 && u.start < described && !u.stored.After(r.at.stored)
+}
+
+// head reads an upload's metadata, and whose its references are.
+func (m *merge) head(ctx context.Context, p *probe) (err error) {
+	if p.info, err = m.c.opt.Store.Head(ctx, p.stem+source.LogSuffix); errors.Is(err, objstore.ErrNotFound) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	if p.rec, p.err = source.RecordOf(p.info.Metadata); p.err != nil {
+		return nil
+	}
+	if p.rec.Start != p.start || p.rec.UploadID != p.id || p.life == nil && p.rec.LogHash != p.digest || p.life != nil && p.rec.Incarnation != p.life.inc {
+		p.err = fmt.Errorf("%w: it describes another upload", source.ErrMetadata)
+	}
+	for i := range p.refs {
+		if err := m.c.identify(ctx, p.upload, &p.refs[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// heldBySource reports whether a shared upload may be of this history. A clone of a released
+// version uploads into the original's group, and only its references tell.
+func (m *merge) heldBySource(p *probe) bool {
+	if m.segments[segmentKey{p.start, p.digest}] != nil { // the same bytes, whoever uploaded them
+		return true
+	}
+	if m.q.Alone {
+		return slices.ContainsFunc(p.refs, func(r ref) bool { return r.volume == m.q.Volume })
+	}
+	return len(p.refs) == 0 && !p.doomed || slices.ContainsFunc(p.refs, func(r ref) bool {
+		v := r.volume
+		if v == nil {
+			return !r.foreign
+		}
+		twin := len(v.dirs[m.Name]) == 0 && slices.ContainsFunc(m.replicas, func(r *replica) bool { return v.sameNode(r.volume) && v.Running && r.volume.Running })
+		return v == m.q.Volume || !v.Clone() && !m.clones[v] && !twin
+	})
+}
+
+func (m *merge) addProbed(p *probe, owner *Volume) {
+	reg := &source.Registration{Path: m.Name, Layout: layout.Kafka, Shared: p.root}
+	if p.life != nil {
+		reg.Path, reg.Prefix = p.life.path, p.life.prefix
+	} else {
+		p.rec.Flags |= marker.FlagShared
+	}
+	s := m.segment(p.rec)
+	if epochs := parseEpochList(p.info.Metadata[layout.LeaderEpochKey]); len(epochs) > 0 {
+		m.witnesses = append(m.witnesses, epochs)
+		s.epoch = history(epochs).at(s.End)
+	}
+	if p.info.Archived {
+		m.of[p.upload], s.lost = s, p.stem+source.LogSuffix+": "+objstore.ErrArchived.Error()
+		return
+	}
+	if c := m.addCopy(s, p.upload, p.rec, reg, owner); c != nil && m.q.Volume != nil {
+		c.own = c.own || slices.ContainsFunc(p.refs, func(r ref) bool { return r.volume == m.q.Volume })
+	}
+}
+
+// joinEarlierLives adds the uploads of the volume's earlier directories that say no topic id, if
+// they end exactly where the log begins: the directory then only got a new incarnation.
+func (m *merge) joinEarlierLives(undecided []*probe) {
+	for len(undecided) > 0 {
+		first := Unbounded
+		for key := range m.segments {
+			first = min(first, key.start)
+		}
+		ends := map[*life]uint64{}
+		for _, p := range undecided {
+			ends[p.life] = max(ends[p.life], p.rec.End)
+		}
+		i := slices.IndexFunc(undecided, func(p *probe) bool { return ends[p.life]+1 == first })
+		if i < 0 {
+			if m.q.Volume != nil && m.q.Volume.described.stored.IsZero() {
+				m.leaveOut(len(undecided))
+			}
+			return
+		}
+		joined := undecided[i].life
+		undecided = slices.DeleteFunc(undecided, func(p *probe) bool {
+			if p.life == joined {
+				m.addProbed(p, m.q.Volume)
+			}
+			return p.life == joined
+		})
+	}
+}

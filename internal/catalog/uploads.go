@@ -1,0 +1,224 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// findSegments collects every segment of the topic's partition that a manifest names or a listing
+// shows, with its copies.
+func (m *merge) findSegments(ctx context.Context) error {
+	owners, err := m.listCandidates(ctx)
+	if err != nil {
+		return err
+	}
+	for _, r := range m.replicas {
+		if err := m.addNamed(ctx, r); err != nil {
+			return err
+		}
+	}
+	if err := m.addUnnamed(ctx, owners); err != nil {
+		return err
+	}
+	return m.scanEpochs(ctx)
+}
+
+// listCandidates lists the places where uploads may be that no manifest names. It returns whose the
+// private ones are.
+func (m *merge) listCandidates(ctx context.Context) (map[*life]*Volume, error) {
+	owners := map[*life]*Volume{}
+	for _, v := range m.c.volumes {
+		if !m.mayHavePrivate(v) {
+			continue
+		}
+		lives := v.lives[m.Name]
+		if v.lives == nil {
+			var err error
+			if lives, err = listPrivate(ctx, m.c.opt.Store, v.dir, path.Dir(source.PartitionKey("", v.dir, m.Name, marker.Incarnation{}))+"/"); err != nil {
+				return nil, err
+			}
+		}
+		for _, l := range lives {
+			owners[l] = v
+			m.addLife(l)
+		}
+	}
+	var roots []string
+	for _, r := range m.replicas {
+		if r.manifest != nil {
+			for _, reg := range r.manifest.Registry {
+				roots = append(roots, m.c.rebased(reg).Shared)
+			}
+		}
+		roots = append(roots, r.shared)
+	}
+	if roots = slices.DeleteFunc(roots, func(root string) bool { return root == "" }); len(roots) == 0 {
+		for _, group := range m.c.groupsOf(m.q.Cluster) {
+			roots = append(roots, source.SharedKey(m.c.opt.SharePrefix, group, m.Name))
+		}
+	}
+	for _, root := range roots {
+		if err := m.listRoot(ctx, root); err != nil {
+			return nil, err
+		}
+	}
+	return owners, nil
+}
+
+// mayHavePrivate reports whether a volume's own prefix has to be listed for the partition.
+func (m *merge) mayHavePrivate(v *Volume) bool {
+	if v == m.q.Volume {
+		return true
+	}
+	i := slices.IndexFunc(m.replicas, func(r *replica) bool { return r.volume == v })
+	if i < 0 { // without a manifest only its objects can say that it has the partition
+		return m.TopicID != "" && m.mayUse(v) && !m.clones[v] && v.described.stored.IsZero() && !v.Seen.IsZero()
+	}
+	manifest := m.replicas[i].manifest
+	return manifest == nil || len(manifest.Records) == 0 || !manifest.Records[len(manifest.Records)-1].Shared()
+}
+
+func (m *merge) addLife(l *life) {
+	m.listed[l.prefix] = true
+	for _, u := range l.uploads {
+		m.uploads[u.stem] = u
+	}
+}
+
+// listRoot lists the shared uploads of the partition in one group, once.
+func (m *merge) listRoot(ctx context.Context, root string) error {
+	if m.listed[root] {
+		return nil
+	}
+	m.listed[root] = true
+	return eachSharedPartition(ctx, m.c.opt.Store, root+"/", func(uploads []*upload) error {
+		for _, u := range uploads {
+			m.uploads[u.stem] = u
+		}
+		return nil
+	})
+}
+
+// locate returns the upload that a record names, or nil.
+func (m *merge) locate(ctx context.Context, reg *source.Registration, rec marker.Record) (*upload, error) {
+	if rec.Shared() {
+		err := m.listRoot(ctx, reg.Shared)
+		return m.uploads[reg.Stem(rec)], err
+	}
+	if !m.listed[reg.Prefix] {
+		m.listed[reg.Prefix] = true
+		lives, err := listPrivate(ctx, m.c.opt.Store, path.Dir(path.Dir(reg.Prefix)), reg.Prefix+"/")
+		if err != nil {
+			return nil, err
+		}
+		for _, l := range lives {
+			m.addLife(l)
+		}
+	}
+	return m.uploads[reg.Stem(rec)], nil
+}
+
+// placesOf returns, by incarnation, where to look for the objects that a replica's manifest names.
+// The first place is under the caller's prefixes. A fork, and a volume whose prefix was changed
+// under a released version, still have objects where the manifest says: these are only read.
+func (m *merge) placesOf(r *replica) map[marker.Incarnation][]*source.Registration {
+	out := map[marker.Incarnation][]*source.Registration{}
+	for id, literal := range r.manifest.Registry {
+		inc, err := marker.ParseIncarnation(id)
+		if err != nil {
+			continue
+		}
+		here := m.c.rebased(literal)
+		if r.volume.elsewhere {
+			here.Prefix = literal.Prefix
+		}
+		if out[inc] = []*source.Registration{&here}; here != literal && r == m.own {
+			literal.Apart = true
+			out[inc] = append(out[inc], &literal)
+		}
+	}
+	return out
+}
+
+// addNamed adds the segments that a replica's manifest names.
+func (m *merge) addNamed(ctx context.Context, r *replica) error {
+	if r.manifest == nil {
+		return nil
+	}
+	epochs, places := history(r.reports[len(r.reports)-1].epochs), m.placesOf(r)
+	for _, rec := range r.manifest.Records {
+		s := m.segment(rec)
+		if s.named = true; s.epoch == unknownEpoch {
+			s.epoch = epochs.at(rec.End)
+		}
+		for i, reg := range places[rec.Incarnation] {
+			u, err := m.locate(ctx, reg, rec)
+			if err != nil && (i == 0 || !errors.Is(err, objstore.ErrAuth)) { // the other prefix may be closed to us
+				return err
+			}
+			if u == nil {
+				continue
+			}
+			c := m.addCopy(s, u, rec, reg, r.volume)
+			if i := slices.IndexFunc(u.refs, func(one ref) bool { return one.hold == rec.Hold }); i >= 0 {
+				u.refs[i].volume, u.refs[i].known = r.volume, true
+			}
+			if c != nil && r == m.own {
+				c.own, c.Owner, c.Registration = true, nil, reg
+			}
+			break
+		}
+	}
+	return nil
+}
+
+func (m *merge) segment(rec marker.Record) *Segment {
+	key := segmentKey{rec.Start, rec.LogHash}
+	if m.segments[key] == nil {
+		m.segments[key] = &Segment{Start: rec.Start, End: rec.End, Size: rec.Size, epoch: unknownEpoch}
+	}
+	return m.segments[key]
+}
+
+// addCopy adds an upload to its segment. It returns nil if the upload is unusable.
+func (m *merge) addCopy(s *Segment, u *upload, rec marker.Record, reg *source.Registration, by *Volume) *Copy {
+	if i := slices.IndexFunc(s.Copies, func(c *Copy) bool { return c.upload == u }); i >= 0 {
+		return s.Copies[i]
+	}
+	m.of[u] = s
+	if why := cmp.Or(m.q.unusable[u.stem], u.defect(rec)); why != "" {
+		s.lost = u.stem + source.LogSuffix + ": " + why
+		return nil
+	}
+	c := &Copy{Record: rec, Registration: reg, upload: u, own: by == m.q.Volume && by != nil}
+	if !rec.Shared() && !c.own {
+		c.Owner = by
+	}
+	s.Copies = append(s.Copies, c)
+	return c
+}
+
+// defect says why a listed upload cannot be that of a record; "" if it can.
+func (u *upload) defect(rec marker.Record) string {
+	switch {
+	case u.size == 0:
+		return "the object is missing"
+	case u.size != rec.Size:
+		return fmt.Sprintf("the object has %d bytes instead of %d", u.size, rec.Size)
+	case u.bad:
+		return "a volume has found the object damaged"
+	case u.doomed && len(u.refs) == 0:
+		return "the object is being deleted"
+	case rec.Flags&marker.FlagSums != 0 && len(u.sidecars) == 0:
+		return "its block checksums are missing"
+	}
+	return ""
+}

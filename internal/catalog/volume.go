@@ -1,0 +1,272 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/objread"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Volume is one log directory as the store knows it.
+type Volume struct {
+	Name  string
+	Owner source.Owner // the last claim; zero if the owner object is missing or damaged
+	// Cluster and Node are the broker's cluster id and node id; empty if unknown.
+	Cluster, Node string
+	// Heartbeat is when the mount that made the last claim wrote its last heartbeat; zero if never.
+	// Seen is when the owner object, a heartbeat or a manifest was last written. Both are by the
+	// store's clock.
+	Heartbeat, Seen time.Time
+	// Unmounted: the last heartbeat says that the mount ended cleanly.
+	Unmounted bool
+	// Running: the mount wrote a heartbeat within [source.LivesFor] and has not ended since.
+	Running bool
+	// Files are the broker's small files in the root; nil if the volume has no usable manifest.
+	Files map[string][]byte
+	// Findings concern the whole volume.
+	Findings []Finding
+
+	dir       string // begins its keys, without the final slash
+	home      string // dir at the time of its manifests: another one in a copied bucket
+	elsewhere bool   // it is a member of a group, under another prefix
+	logDir    string // Kafka's directory.id
+
+	legacyClone bool // see isLegacyClone
+
+	described stamp                                // of its own manifest; zero if there is none
+	manifests map[marker.Incarnation]objstore.Info // of partitions, including removed ones
+	dirs      map[string][]*directory              // by partition name, newest first
+	// uncharted are the partitions that a released version's manifest lists only in a checkpoint.
+	uncharted map[string]bool
+	// All of its private uploads, once [Catalog.Partitions] has run.
+	lives     map[string][]*life // by the name of a Kafka partition
+	everyLife map[marker.Incarnation]*life
+}
+
+// stamp is when a manifest was written.
+type stamp struct {
+	written time.Time // by the writer's clock; it survives a copy of the bucket
+	stored  time.Time // by the store's clock
+}
+
+func (s stamp) compare(other stamp) int {
+	if s.written.IsZero() || other.written.IsZero() {
+		return s.stored.Compare(other.stored)
+	}
+	return s.written.Compare(other.written)
+}
+
+// Clone reports whether the volume is a separate history: a drill, or a forked disk.
+func (v *Volume) Clone() bool { return v.Owner.CloneOf != "" || v.legacyClone }
+
+// Has reports whether the volume's newest manifests list a partition, by its directory name.
+func (v *Volume) Has(partition string) bool {
+	return v.uncharted[partition] || slices.ContainsFunc(v.dirs[partition], func(d *directory) bool { return d.current && !d.stray })
+}
+
+// copied reports whether the store's time of a manifest is that of a copy of the bucket. Times of
+// objects then say nothing about their order.
+func (v *Volume) copied(at stamp) bool {
+	return v.home != "" && v.home != v.dir || !at.written.IsZero() && at.stored.Sub(at.written) > source.LivesFor
+}
+
+// later reports whether an object is known to be no older than a manifest, or there is no manifest.
+func (v *Volume) later(stored time.Time, than stamp) bool {
+	return than.stored.IsZero() || !v.copied(than) && !stored.Before(than.stored)
+}
+
+func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
+	state := map[string]objstore.Info{}
+	v.manifests, v.dirs = map[marker.Incarnation]objstore.Info{}, map[string][]*directory{}
+	err := list(ctx, c.opt.Store, v.dir+"/"+source.StateDir+"/", func(o objstore.Info) {
+		v.see(o.Modified)
+		if inc, err := marker.ParseIncarnation(strings.TrimPrefix(path.Base(o.Key), "manifest-")); err == nil {
+			v.manifests[inc] = o
+		} else {
+			state[o.Key] = o
+		}
+	})
+	if err != nil {
+		return err
+	}
+	if err := c.readOwner(ctx, v, state); err != nil {
+		return err
+	}
+	info := state[source.VolumeManifestKey("", v.dir)]
+	m, problem, err := readManifest[source.VolumeManifest](ctx, c.opt.Store, info)
+	if err != nil {
+		return err
+	}
+	if problem != nil {
+		v.Findings = append(v.Findings, *problem)
+	}
+	if m != nil && (v.Owner.Volume == "" || m.Volume == v.Owner.Volume) { // not an earlier volume of the name
+		v.described = stamp{m.Written, info.Modified}
+		v.addListed(m)
+	}
+	about := properties(v.Owner.Broker + " " + string(v.Files[source.MetaFile]))
+	v.Cluster, v.Node, v.logDir = about["cluster.id"], cmp.Or(about["node.id"], about["broker.id"]), about["directory.id"]
+	return c.addUnlisted(ctx, v)
+}
+
+func (v *Volume) see(t time.Time) {
+	if t.After(v.Seen) {
+		v.Seen = t
+	}
+}
+
+// readOwner reads the owner object and the heartbeat that belongs to it.
+func (c *Catalog) readOwner(ctx context.Context, v *Volume, state map[string]objstore.Info) error {
+	info, b, err := objread.Small(ctx, c.opt.Store, source.OwnerKey("", v.dir), source.MaxOwnerSize)
+	if err != nil && !unreadable(err) {
+		return err
+	}
+	v.see(info.Modified)
+	if v.Owner, err = source.ParseOwner(b); err != nil {
+		v.Owner = source.Owner{}
+	}
+	beat := state[source.SignKey("", v.dir, v.Owner.Epoch)]
+	if v.Heartbeat = beat.Modified; v.Heartbeat.IsZero() {
+		return nil
+	}
+	if b, err = readSmall(ctx, c.opt.Store, beat, source.MaxOwnerSize); err != nil {
+		return err
+	}
+	var sign source.Sign
+	v.Unmounted = json.Unmarshal(b, &sign) == nil && sign.Unmounted
+	v.Running = !v.Unmounted && c.opt.Now.Sub(v.Heartbeat) <= source.LivesFor
+	return nil
+}
+
+// addUnlisted reads the partition manifests that the volume's own does not list: they are newer
+// than it, or left over from removed partitions. It also reads one that is listed, to learn
+// whether the bucket is a copy.
+func (c *Catalog) addUnlisted(ctx context.Context, v *Volume) error {
+	listed := map[marker.Incarnation]bool{}
+	for _, dirs := range v.dirs {
+		for _, d := range dirs {
+			listed[d.inc] = true
+		}
+	}
+	var wanted []marker.Incarnation
+	sampled := false
+	for _, inc := range slices.SortedFunc(maps.Keys(v.manifests), compareIncarnations) {
+		if !listed[inc] || !sampled {
+			wanted, sampled = append(wanted, inc), sampled || listed[inc]
+		}
+	}
+	var mu sync.Mutex
+	err := each(ctx, wanted, func(ctx context.Context, inc marker.Incarnation) error {
+		m, problem, err := readManifest[source.Manifest](ctx, c.opt.Store, v.manifests[inc])
+		mu.Lock()
+		defer mu.Unlock()
+		if problem != nil && !listed[inc] {
+			v.Findings = append(v.Findings, *problem)
+		}
+		if m == nil {
+			return err
+		}
+		v.legacyClone = v.legacyClone || listed[inc] && isLegacyClone(v, m)
+		if home := homeOf(m); home != "" && v.home != v.dir {
+			v.home = home
+		}
+		if !listed[inc] {
+			at := stamp{m.Written, v.manifests[inc].Modified}
+			v.add(m.Path, &directory{inc: inc, at: at, topicID: topicIn(m.Files), current: at.compare(v.described) > 0})
+		}
+		return nil
+	})
+	return err
+}
+
+// homeOf returns what began the volume's keys when a manifest was written; "" if it does not say.
+func homeOf(m *source.Manifest) string {
+	if reg, ok := m.Registry[m.Incarnation]; ok && !reg.Apart {
+		return path.Dir(path.Dir(reg.Prefix))
+	}
+	return ""
+}
+
+func compareIncarnations(a, b marker.Incarnation) int { return slices.Compare(a[:], b[:]) }
+
+// maxManifestSize bounds a stored manifest, in bytes: about two million segments of one partition.
+const maxManifestSize = 256 << 20
+
+// readManifest reads a manifest. It returns nil if there is none, with a finding if the object is
+// there but unusable.
+func readManifest[M source.Manifest | source.VolumeManifest](ctx context.Context, s objstore.Store, o objstore.Info) (*M, *Finding, error) {
+	if o.Key == "" {
+		return nil, nil, nil
+	}
+	var m M
+	err := fmt.Errorf("%w: it has %d bytes", source.ErrManifest, o.Size)
+	for try := 0; try < 3 && o.Size > 0 && o.Size <= maxManifestSize; try++ {
+		var b []byte
+		if b, err = objread.All(ctx, s, o.Key, o.Size); err == nil {
+			m, err = source.DecodeManifest[M](b)
+		}
+		if !errors.Is(err, source.ErrManifest) && !errors.Is(err, objstore.ErrRange) && !errors.Is(err, objstore.ErrShort) {
+			break
+		}
+		// A running volume may have replaced the manifest since the listing.
+		now, failed := s.Head(ctx, o.Key)
+		if err = cmp.Or(failed, err); failed != nil || now.Size == o.Size {
+			break
+		}
+		o = now
+	}
+	kind := BadObject
+	switch {
+	case err == nil:
+		return &m, nil, nil
+	case errors.Is(err, objstore.ErrNotFound):
+		return nil, nil, nil
+	case errors.Is(err, source.ErrLaterManifest):
+		kind = Unsupported
+	case !errors.Is(err, source.ErrManifest) && !unreadable(err):
+		return nil, nil, err
+	}
+	problem := About(kind, "", "%s cannot be used: %v", o.Key, err)
+	return nil, &problem, nil
+}
+
+// readSmall reads a listed object. It returns no bytes if the object is unreadable or oversized.
+func readSmall(ctx context.Context, s objstore.Store, o objstore.Info, limit int64) ([]byte, error) {
+	if o.Size <= 0 || o.Size > limit {
+		return nil, nil
+	}
+	b, err := objread.All(ctx, s, o.Key, o.Size)
+	if unreadable(err) {
+		return nil, nil
+	}
+	return b, err
+}
+
+// unreadable reports whether an error concerns one object, and would not pass with a retry.
+func unreadable(err error) bool {
+	return errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrRange) || errors.Is(err, objstore.ErrArchived) ||
+		errors.Is(err, objstore.ErrChecksum)
+}
+
+// properties parses words of the form key=value. A later word overrides an earlier one.
+func properties(text string) map[string]string {
+	out := map[string]string{}
+	for word := range strings.FieldsSeq(text) {
+		if key, value, ok := strings.Cut(word, "="); ok {
+			out[key] = value
+		}
+	}
+	return out
+}
