@@ -29,9 +29,8 @@
 // names the first key to list. What it repeats is left out; an older service that
 // does not know startFrom is read from the beginning, which is right and slow.
 //
-// In an account with a hierarchical namespace directories are real: listings go
-// through them one by one, in another order than that of the keys' bytes. List is
-// then ErrUnsupported as soon as the two differ; everything else works.
+// An account with a hierarchical namespace lists directory by directory, so "/" sorts
+// lowest. List restores the byte order with a few more requests per page.
 package azure
 
 import (
@@ -67,6 +66,9 @@ type Store struct {
 	stall  time.Duration // no byte of a body for so long ends it
 
 	versioned atomic.Bool // a Put made a version
+	// What listings have shown about the account's namespace. hierarchical takes precedence,
+	// because an account can be upgraded.
+	flat, hierarchical atomic.Bool
 }
 
 var _ objstore.Store = (*Store)(nil)

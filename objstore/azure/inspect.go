@@ -16,7 +16,7 @@ func (s *Store) Inspect(ctx context.Context, _ string) []string {
 	var warnings []string
 	says := func(h http.Header, name string) bool { return h.Get(name) == "true" }
 	if a, _, err := s.ask(ctx, s.get, http.MethodGet, s.containerURL()+"?restype=account&comp=properties"); err == nil && says(a.Header, "x-ms-is-hns-enabled") {
-		warnings = append(warnings, "the account has a hierarchical namespace: it lists by directory, so that a check of the store may be refused, and keeps empty directories")
+		warnings = append(warnings, "the account has a hierarchical namespace: listings take more requests, and empty directories stay")
 	}
 	if c, _, err := s.ask(ctx, s.get, http.MethodGet, s.containerURL()+"?restype=container"); err == nil {
 		if says(c.Header, "x-ms-has-immutability-policy") || says(c.Header, "x-ms-has-legal-hold") {

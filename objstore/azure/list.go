@@ -14,26 +14,48 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// List implements objstore.Store with List Blobs. What the service says besides
-// (keys up to after, keys outside prefix, directories) is left out; keys that do not
-// ascend are ErrUnsupported, for then no listing is ever complete.
+// List implements objstore.Store with List Blobs. It drops directories, keys up to after and keys
+// outside prefix from the response. It fails with ErrUnsupported if the keys ascend neither in byte
+// order nor in that of a hierarchical namespace, because such a listing may be incomplete.
 func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
-	if after > prefix && !strings.HasPrefix(after, prefix) {
-		return objstore.Page{}, nil // every key with prefix comes before it
-	}
 	var page objstore.Page
 	err := s.creds.Try(func() (err error) {
-		page, err = s.listOnce(ctx, prefix, after)
+		page, err = s.list(ctx, prefix, after)
 		return err
 	})
 	return page, err
 }
 
-func (s *Store) listOnce(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (s *Store) list(ctx context.Context, prefix, after string) (objstore.Page, error) {
+	if allBefore(prefix, after) {
+		return objstore.Page{}, nil
+	}
+	if after < prefix {
+		after = ""
+	}
+	page, err := s.scan(ctx, prefix, after)
+	if err != nil || s.flat.Load() && !s.hierarchical.Load() {
+		return page, err
+	}
+	return s.inByteOrder(ctx, prefix, after, page)
+}
+
+// allBefore reports whether every key with the prefix sorts before after.
+func allBefore(prefix, after string) bool {
+	return after > prefix && !strings.HasPrefix(after, prefix)
+}
+
+func listQuery(prefix string) url.Values {
 	q := url.Values{"restype": {"container"}, "comp": {"list"}, "maxresults": {strconv.Itoa(objstore.PageSize)}}
 	if prefix != "" {
 		q.Set("prefix", prefix)
 	}
+	return q
+}
+
+// scan returns the first keys above after in the service's own order. A page with More is not empty.
+func (s *Store) scan(ctx context.Context, prefix, after string) (objstore.Page, error) {
+	q := listQuery(prefix)
 	if after > prefix {
 		q.Set("startFrom", after)
 	}
@@ -42,22 +64,23 @@ func (s *Store) listOnce(ctx context.Context, prefix, after string) (objstore.Pa
 		if err != nil {
 			return objstore.Page{}, s.failure(ctx, "list", prefix, err)
 		}
+		if err := s.checkOrder(in); err != nil {
+			return objstore.Page{}, fmt.Errorf("list %s: %w", prefix, err)
+		}
 		page := objstore.Page{More: in.Next != ""}
-		last := after
 		for _, o := range in.Blobs {
-			if o.Directory || o.Name <= after || !strings.HasPrefix(o.Name, prefix) {
-				continue
+			if !o.Directory && o.Name > after && strings.HasPrefix(o.Name, prefix) {
+				page.Objects = append(page.Objects, objstore.Info{Key: o.Name, Size: o.Size, Modified: o.Modified})
 			}
-			if o.Name <= last {
-				return objstore.Page{}, fmt.Errorf("list %s: %w: keys do not ascend: %q after %q (a hierarchical namespace?)", prefix, objstore.ErrUnsupported, o.Name, last)
-			}
-			last = o.Name
-			page.Objects = append(page.Objects, objstore.Info{Key: o.Name, Size: o.Size, Modified: o.Modified})
 		}
 		if len(page.Objects) > 0 || !page.More {
 			return page, nil
 		}
 		q.Set("marker", in.Next)
+		if from := behindSiblings(in.Blobs, after); from > q.Get("startFrom") {
+			q.Set("startFrom", from)
+			q.Del("marker")
+		}
 	}
 }
 

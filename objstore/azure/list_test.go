@@ -21,7 +21,7 @@ func listing(next string, keys ...string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		var b strings.Builder
 		for _, k := range keys {
-			kind := "file"
+			kind := ""
 			if strings.HasSuffix(k, "/") {
 				k, kind = strings.TrimSuffix(k, "/"), "directory"
 			}

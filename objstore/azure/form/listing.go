@@ -12,6 +12,9 @@ import (
 type Listing struct {
 	Blobs []Blob
 	Next  string // marker of the next page; "": it is the last
+	// Hierarchical is set if an entry has a resource type, which only accounts with a hierarchical
+	// namespace report.
+	Hierarchical bool
 }
 
 // Blob is an object in a listing.
@@ -19,7 +22,7 @@ type Blob struct {
 	Name      string
 	Size      int64
 	Modified  time.Time // zero when the service does not say it
-	Directory bool      // one of an account with a hierarchical namespace
+	Directory bool      // a directory of a hierarchical namespace, or a prefix up to the delimiter
 }
 
 var errNoListing = errors.New("the document is no listing")
@@ -29,8 +32,9 @@ func ParseListing(body []byte) (Listing, error) {
 	var doc struct {
 		XMLName xml.Name `xml:"EnumerationResults"`
 		Blobs   *struct {
-			Blob []struct {
-				Name struct {
+			Entries []struct {
+				XMLName xml.Name // Blob or BlobPrefix
+				Name    struct {
 					Text    string `xml:",chardata"`
 					Encoded bool   `xml:",attr"` // it has characters that XML cannot have
 				}
@@ -39,7 +43,7 @@ func ParseListing(body []byte) (Listing, error) {
 					Modified string `xml:"Last-Modified"`
 					Type     string `xml:"ResourceType"`
 				}
-			}
+			} `xml:",any"`
 		}
 		NextMarker string
 	}
@@ -49,8 +53,13 @@ func ParseListing(body []byte) (Listing, error) {
 	if doc.Blobs == nil {
 		return Listing{}, errNoListing
 	}
-	l := Listing{Next: doc.NextMarker, Blobs: make([]Blob, 0, len(doc.Blobs.Blob))}
-	for _, b := range doc.Blobs.Blob {
+	l := Listing{Next: doc.NextMarker, Blobs: make([]Blob, 0, len(doc.Blobs.Entries))}
+	for _, b := range doc.Blobs.Entries {
+		prefix := b.XMLName.Local == "BlobPrefix"
+		if !prefix && b.XMLName.Local != "Blob" {
+			continue
+		}
+		l.Hierarchical = l.Hierarchical || b.Properties.Type != ""
 		name := b.Name.Text
 		if b.Name.Encoded {
 			var err error
@@ -59,7 +68,7 @@ func ParseListing(body []byte) (Listing, error) {
 			}
 		}
 		modified, _ := http.ParseTime(b.Properties.Modified)
-		l.Blobs = append(l.Blobs, Blob{name, b.Properties.Size, modified, b.Properties.Type == "directory"})
+		l.Blobs = append(l.Blobs, Blob{name, b.Properties.Size, modified, prefix || b.Properties.Type == "directory"})
 	}
 	return l, nil
 }
