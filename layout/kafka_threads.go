@@ -10,12 +10,27 @@ const threadName = 15
 //   - kafka-log-cleaner-thread-N takes the log directory offline;
 //   - ReplicaAlterLogDirsThread-N gives up the move of a partition to another log directory;
 //   - ReplicaFetcherThread-N-BROKER reads only to truncate, and then no longer follows the partition's leader;
-//   - log-recovery-DIRECTORY-N, a thread of a start, cuts the log or gives up the log directory.
+//   - log-recovery-DIRECTORY-N, a thread of a start, cuts the log or gives up the log directory;
+//   - kafka-N-metadata-loader-event-handler opens the log of a new replica, and marks the partition
+//     as failed until the broker restarts.
 //
 // Kafka's other threads read for clients, who ask again, or come back by themselves.
 func kafkaGivesUp(thread string) bool {
 	return hasName(thread, "kafka-log-cleaner-thread") || hasName(thread, "ReplicaAlterLogDirsThread") ||
-		hasName(thread, "ReplicaFetcherThread") || loadsLogs(thread)
+		hasName(thread, "ReplicaFetcherThread") || loadsLogs(thread) || appliesMetadata(thread)
+}
+
+// appliesMetadata reports whether the thread is kafka-N-metadata-loader-event-handler. A long node
+// id leaves little of the rest, so other threads of that node may match, too.
+func appliesMetadata(thread string) bool {
+	const rest = "-metadata-loader-event-handler"
+	id, ok := strings.CutPrefix(thread, "kafka-")
+	afterID := strings.TrimLeft(id, "0123456789")
+	if !ok || afterID == id || len(thread) < threadName {
+		return false
+	}
+	head, tail, _ := strings.Cut(afterID, "..")
+	return strings.HasPrefix(rest, head) && strings.HasSuffix(rest, tail)
 }
 
 // loadsLogs reports whether a Kafka that starts loads and recovers its logs on a thread of that name. Kafka before 3.1 has no

@@ -139,7 +139,10 @@ func (v *Volume) plant(ctx context.Context, m *source.Manifest, p Planting) erro
 		return err
 	}
 	defer unix.Close(d.FD)
-	err = v.enterPlanted(ctx, d, p.Name)
+	err = v.keepOpenTransactions(ctx, d.FD, m)
+	if err == nil {
+		err = v.enterPlanted(ctx, d, p.Name)
+	}
 	if err == nil {
 		err = v.placePlanted(parent, d.Handle, p.Name)
 	}

@@ -22,6 +22,7 @@ import (
 
 // Some brokers read a part of each sealed segment when they start, and take what they cannot read for lost. Those parts stay on the disk
 // when the segment is evicted, in a file beside it (see [source.NewStartFile]): a start then needs no store.
+// A seeded Kafka partition has such files for its open transactions; see keepOpenTransactions.
 
 // ReasonStart stands while it cannot be told what a start of the broker reads of a segment, or while that is too much to be kept.
 const ReasonStart layout.Reason = "its index does not fit"
@@ -103,7 +104,7 @@ func (e *eviction) keepStartLate(content []byte) {
 // the next eviction.
 func (v *Volume) dropStart(dir int, name string) {
 	below, ok := source.StartName(name)
-	if broker := v.Broker(); !ok || broker == nil || !broker.HasBootRanges() {
+	if !ok {
 		return
 	}
 	if err := sys.Unlink(dir, below, 0); err != nil && !errors.Is(err, unix.ENOENT) {
@@ -155,9 +156,8 @@ type startPages struct {
 
 // startPagesOf returns what is known to be kept of a remote segment; nil: nothing.
 func (v *Volume) startPagesOf(rec marker.Record, b beside) *startPages {
-	broker := v.Broker()
 	name, ok := source.StartName(b.place.name)
-	if broker == nil || !broker.HasBootRanges() || !ok {
+	if !ok {
 		return nil
 	}
 	dir, err := v.openDir(b.place.dir)

@@ -1,5 +1,5 @@
 // Package kafkalog decodes Kafka's producer snapshots and rebuilds a segment's index files from
-// its record batches. It does no I/O of its own, and it does not trust its input.
+// its record batches. It opens no file, and it does not trust its input.
 package kafkalog
 
 import (

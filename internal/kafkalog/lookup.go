@@ -1,0 +1,81 @@
+package kafkalog
+
+import (
+	"cmp"
+	"errors"
+	"io"
+	"slices"
+
+	"github.com/tierfs/tierfs/segment"
+)
+
+const (
+	pageSize = 4096
+	// The kernel's read-ahead starts with a window of firstWindow bytes and doubles up to maxWindow.
+	firstWindow = 4 * pageSize
+	maxWindow   = 128 << 10
+
+	offsetEntrySize = 8
+)
+
+// A Range is a part of a segment, in bytes.
+type Range struct{ Offset, Length int64 }
+
+// A Segment is a sealed segment with the content of its offset index.
+type Segment struct {
+	Log   io.ReaderAt
+	Size  int64
+	Base  uint64
+	Index []byte
+}
+
+// LookupRanges returns the pages that are read when Kafka looks up the positions of these offsets,
+// including the kernel's read-ahead. The ranges ascend and do not overlap. It reads only batch
+// headers.
+func (s Segment) LookupRanges(offsets []uint64) ([]Range, error) {
+	var headers []Range
+	done := errors.New("passed the offset")
+	for _, offset := range offsets {
+		// Kafka scans headers from the index entry on, and may read one beyond the batch it wants.
+		err := segment.Headers(s.Log, s.indexed(offset), s.Size, segment.Kafka, func(b segment.Batch) error {
+			from, to := b.Position&^(pageSize-1), (b.Position+headerSize+pageSize-1)&^(pageSize-1)
+			headers = append(headers, Range{from, to - from})
+			if b.Base > offset {
+				return done
+			}
+			return nil
+		})
+		if err != nil && err != done {
+			return nil, err
+		}
+	}
+	slices.SortFunc(headers, func(a, b Range) int { return cmp.Compare(a.Offset, b.Offset) })
+	ranges := coalesce(headers)
+	for i, r := range ranges {
+		ranges[i].Length = min(r.Length+min(3*(r.Length+firstWindow), 2*maxWindow), s.Size-r.Offset)
+	}
+	return coalesce(ranges), nil
+}
+
+// indexed returns the position in the last index entry at or below offset, or 0.
+func (s Segment) indexed(offset uint64) (position int64) {
+	for index := s.Index; len(index) >= offsetEntrySize; index = index[offsetEntrySize:] {
+		if s.Base+uint64(be.Uint32(index)) > offset {
+			break
+		}
+		position = max(position, int64(be.Uint32(index[4:]))) // an untrimmed index ends in zeros
+	}
+	return position
+}
+
+// coalesce joins sorted ranges that overlap or touch.
+func coalesce(ranges []Range) (joined []Range) {
+	for _, r := range ranges {
+		if n := len(joined) - 1; n >= 0 && r.Offset <= joined[n].Offset+joined[n].Length {
+			joined[n].Length = max(joined[n].Length, r.Offset+r.Length-joined[n].Offset)
+		} else {
+			joined = append(joined, r)
+		}
+	}
+	return joined
+}

@@ -1,0 +1,92 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/kafkalog"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// keepOpenTransactions writes start files for the segments of a seeded partition in which open
+// transactions begin. Kafka looks up such a transaction's first offset when it opens the log. For a
+// new replica it does so on its only metadata thread, which must not wait for the store.
+func (v *Volume) keepOpenTransactions(ctx context.Context, dir int, m *source.Manifest) error {
+	snapshot, err := durable.ReadFile(dir, segment.Stem(m.Next)+".snapshot", maxIndex)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	open, err := kafkalog.OpenTransactions(snapshot)
+	if err != nil { // Kafka discards it, too, and replays the log from an earlier one
+		v.log.Warn("the broker will need the store to open a seeded partition", "partition", m.Path, "err", err)
+		return nil
+	}
+	offsets := map[int][]uint64{} // by the index of the segment
+	for _, t := range open {
+		// Kafka reads at the log start if retention has deleted the transaction's first records.
+		if i := slices.IndexFunc(m.Records, func(r marker.Record) bool { return r.End >= t.FirstOffset }); i >= 0 {
+			offsets[i] = append(offsets[i], max(t.FirstOffset, m.Records[i].Start))
+		}
+	}
+	for i, in := range offsets {
+		if err := v.keepLookups(ctx, dir, m.Records[i], in); err != nil {
+			return fmt.Errorf("%s: fetch the beginning of the open transaction at offset %d: %w", m.Path, in[0], err)
+		}
+	}
+	return nil
+}
+
+// keepLookups writes a start file with what Kafka reads to find these offsets in a remote segment.
+func (v *Volume) keepLookups(ctx context.Context, dir int, rec marker.Record, offsets []uint64) error {
+	index, err := durable.ReadFile(dir, segment.Stem(rec.Start)+source.IndexSuffix, maxIndex)
+	if err != nil {
+		return err
+	}
+	object, err := v.object(rec, beside{})
+	if err != nil {
+		return err
+	}
+	defer v.opt.Cache.Drop(object.Key) // the chunks would only displace those of consumers
+	log := cachedObject{ctx, v.opt.Cache, object}
+	found, err := kafkalog.Segment{Log: log, Size: rec.Size, Base: rec.Start, Index: index}.LookupRanges(offsets)
+	if err != nil {
+		return err
+	}
+	var ranges []layout.Range
+	room := int64(source.MaxStart) // the earliest transaction comes first, and it is the one that matters
+	for _, r := range found {
+		if r.Length = min(r.Length, room); r.Length > 0 {
+			ranges, room = append(ranges, layout.Range(r)), room-r.Length
+		}
+	}
+	content, err := source.NewStartFile(rec, log, ranges)
+	if err != nil {
+		return err
+	}
+	name, _ := source.StartName(source.SegmentName(rec.Start))
+	return v.step("plant:start", func() error { return durable.WriteFile(dir, name, content, 0o644) })
+}
+
+// cachedObject reads an object through the cache, which verifies the bytes.
+type cachedObject struct {
+	ctx    context.Context
+	cache  *chunkcache.Cache
+	object chunkcache.Object
+}
+
+func (c cachedObject) ReadAt(p []byte, off int64) (int, error) {
+	if err := c.cache.ReadAt(c.ctx, c.object, p, off); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
