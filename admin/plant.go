@@ -34,11 +34,12 @@ type PlantResult struct {
 // Planted is one partition that was asked for.
 type Planted struct {
 	Partition string `json:"partition"`
-	Volume    string `json:"volume,omitempty"` // the name of the one that it was taken from
+	Volume    string `json:"volume,omitempty"` // the names of those that it was taken from, with commas between them
 	Segments  int64  `json:"segments"`
 	Bytes     int64  `json:"bytes"`
 	Next      uint64 `json:"next"`              // the offset from which the broker copies the rest
 	Refused   string `json:"refused,omitempty"` // why it was not planted
+	Notes     string `json:"notes,omitempty"`   // what the store lacks of it or had to be repaired, a line each
 }
 
 // plant answers with lines for the progress, and one for the result.

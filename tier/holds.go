@@ -3,8 +3,8 @@ package tier
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
@@ -56,15 +56,30 @@ func (h *Held) shared() []marker.Record {
 	return slices.DeleteFunc(slices.Clone(h.Records), func(rec marker.Record) bool { return !rec.Shared() })
 }
 
-// adopt asks the store for all objects, several at once.
+// adopt asks the store for all objects, several at once. If some cannot be adopted, it fails with a
+// [share.Unfit] that names all of them.
 func (h *Held) adopt(ctx context.Context) error {
+	var mu sync.Mutex
+	unfit := share.Unfit{}
 	g, asking := errgroup.WithContext(ctx)
 	g.SetLimit(holders)
 	return h.v.point("hold:adopt", func() error {
 		for _, rec := range h.shared() {
-			g.Go(func() error { return h.v.adopt(asking, rec) })
+			g.Go(func() error {
+				err := h.v.adopt(asking, rec)
+				if !errors.Is(err, share.ErrUnfit) {
+					return err
+				}
+				mu.Lock()
+				defer mu.Unlock()
+				unfit[rec.UploadID] = err
+				return nil
+			})
 		}
-		return g.Wait()
+		if err := g.Wait(); err != nil || len(unfit) == 0 {
+			return err
+		}
+		return unfit
 	})
 }
 
@@ -74,9 +89,6 @@ func (v *Volume) adopt(ctx context.Context, rec marker.Record) error {
 		return err
 	}
 	_, err = v.group.Adopt(ctx, share.Stem(reg.Stem(rec)), rec.Hold, share.Object{Size: rec.Size, LogHash: rec.LogHash})
-	if errors.Is(err, share.ErrUnfit) {
-		return fmt.Errorf("a segment went while it was looked at; try again: %w", err)
-	}
 	return err
 }
 

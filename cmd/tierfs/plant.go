@@ -197,14 +197,14 @@ func sameFile(a, b string) bool {
 // tellPlanted prints what became of each partition. It returns an error if one was refused.
 func (p *program) tellPlanted(result admin.PlantResult, what plantRequest) error {
 	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(table, "PARTITION\tSEGMENTS\tSIZE\tTHE BROKER COPIES FROM OFFSET")
+	fmt.Fprintln(table, "PARTITION\tSEGMENTS\tSIZE\tTHE BROKER COPIES FROM OFFSET\tSOURCE VOLUMES")
 	refused := 0
 	for _, one := range result.Partitions {
 		if one.Refused != "" {
 			refused++
 			continue
 		}
-		fmt.Fprintf(table, "%s\t%d\t%s\t%d\n", one.Partition, one.Segments, size(one.Bytes), one.Next)
+		fmt.Fprintf(table, "%s\t%d\t%s\t%d\t%s\n", one.Partition, one.Segments, size(one.Bytes), one.Next, one.Volume)
 	}
 	if refused < len(result.Partitions) {
 		if err := table.Flush(); err != nil {
@@ -212,6 +212,9 @@ func (p *program) tellPlanted(result admin.PlantResult, what plantRequest) error
 		}
 	}
 	for _, one := range result.Partitions {
+		for note := range strings.Lines(one.Notes) {
+			fmt.Fprintf(p.stdout, "note: %s: %s", one.Partition, note)
+		}
 		if one.Refused != "" {
 			fmt.Fprintf(p.stdout, "not planted: %s: %s\n", one.Partition, one.Refused)
 		}
@@ -244,17 +247,22 @@ func (d *daemon) Plant(ctx context.Context, what admin.PlantRequest, progress fu
 		total += int64(f.Segments)
 	}
 	for _, f := range found {
-		one := admin.Planted{Partition: f.Name, Volume: f.Volume, Segments: int64(f.Segments), Bytes: f.Bytes, Next: f.Next, Refused: f.Refused}
-		if one.Refused == "" && !what.DryRun {
+		if f.Refused == "" && !what.DryRun {
 			if err := f.Plant(ctx, d.volume, func() { done.Add(1) }); ctx.Err() != nil {
 				return result, ctx.Err()
 			} else if what.Topic != "" && errors.Is(err, plant.ErrExists) { // the broker has made it meanwhile
 				result.Present = append(result.Present, f.Name)
 				continue
 			} else if err != nil {
-				one.Refused = err.Error()
+				f.Refused = err.Error()
 			}
 			progress(admin.Progress{Done: done.Load(), Total: total})
+		}
+		one := admin.Planted{Partition: f.Name, Volume: f.Volume, Segments: int64(f.Segments), Bytes: f.Bytes, Next: f.Next, Refused: f.Refused}
+		for _, finding := range f.Findings {
+			if finding.Text != f.Refused {
+				one.Notes += finding.Text + "\n"
+			}
 		}
 		result.Partitions = append(result.Partitions, one)
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -17,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/inventory"
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/restore"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/mountinfo"
@@ -31,26 +32,31 @@ func (p *program) restoreCommand() *cobra.Command {
 		Short: "List the volumes in a store, or make an empty directory a lost broker's data directory again",
 		Long: `Without DIR: lists the volumes in a store.
 
-With an empty directory: restores what had been uploaded of a volume, without its data, which is read from the store when it is needed. Then mount
-the directory, and start the broker. The command can be interrupted, and goes on where it was when it is run again.
+With an empty directory: restores the partitions of a volume from what all of their replicas have uploaded. The data stays in the store and is
+read when it is needed. Then mount the directory, and start the broker. The command can be interrupted, and continues when it is run again.
 
-In a directory whose .tierfs is lost or damaged, only that is made anew.
+A partition that would lose records is left out, and the exit status is 1. Run the command again with --gaps to add it.
 
-The volume is taken over from its old mount, if that is known not to live. With --as nothing is taken over, and nothing of the
-volume in the store is ever changed: a drill, beside the living broker.`,
+In a directory whose .tierfs is lost or damaged, only that is recreated.
+
+The volume is taken over from its old mount, if that is known not to be running. With --as nothing is taken over, and nothing of the
+volume in the store is ever changed: a drill, beside the running broker.`,
 		Args: between(0, 1),
 	}
 	flags := addSettingFlags(cmd)
 	var o restore.Options
 	var topicIDs []string
 	var gaps string
+	var asJSON bool
 	cmd.Flags().Var(&storeFlag{&flags.settings}, "from", "the store, as for --store")
 	cmd.Flags().StringVar(&o.Volume, "volume", "", "the volume's name, as the list has it")
 	cmd.Flags().StringVar(&o.As, "as", "", "the name of a new volume that takes nothing over: a drill")
-	cmd.Flags().StringArrayVar(&topicIDs, "topic-id", nil, "TOPIC=ID, for segments that the first release uploaded; or @FILE with the output of kafka-topics.sh --describe, which also says where this broker was the only in-sync replica")
+	cmd.Flags().StringArrayVar(&topicIDs, "topic-id", nil, "TOPIC=ID, where the store has no id or several topics of that name; or @FILE with the output of kafka-topics.sh --describe, which also says where this broker was the only in-sync replica")
 	cmd.Flags().StringVar(&gaps, "gaps", "", "cut or keep: what to do with partitions of which segments are missing in the store")
 	cmd.Flags().BoolVar(&o.Older, "older", false, "DIR has an older state of the volume, from a snapshot or a backup: bring what was uploaded since")
 	cmd.Flags().BoolVar(&o.BrokerOnly, "broker-only", false, "the lost directory had no metadata log of a controller")
+	cmd.Flags().BoolVar(&o.Alone, "alone", false, "use only this volume's own objects, and nothing of other replicas")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result with its findings as JSON; the notes go to standard error")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		c, err := flags.load(p)
 		if err != nil {
@@ -58,6 +64,16 @@ volume in the store is ever changed: a drill, beside the living broker.`,
 		}
 		if o.TopicIDs, o.OnlyInSync, err = readTopics(topicIDs); err != nil {
 			return usage(err)
+		}
+		for _, value := range topicIDs {
+			if topic, _, _ := strings.Cut(value, "="); !strings.HasPrefix(value, "@") {
+				o.NamedTopics = append(o.NamedTopics, topic)
+			}
+		}
+		for _, name := range []string{"as", "topic-id", "gaps", "older", "broker-only", "alone"} {
+			if len(args) == 0 && cmd.Flags().Changed(name) {
+				return usage(fmt.Errorf("--%s needs the directory to restore into", name))
+			}
 		}
 		var ok bool
 		if o.Gaps, ok = map[string]restore.Gaps{"": restore.RefuseGaps, "cut": restore.CutAtGaps, "keep": restore.KeepGaps}[gaps]; !ok {
@@ -69,11 +85,10 @@ volume in the store is ever changed: a drill, beside the living broker.`,
 		o.Typed, o.TakeOver, o.Prefix, o.SharePrefix = o.Volume != "", c.Store.TakeOwnership, c.Store.Prefix, sharePrefix(c)
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
 			return p.fromStore(ctx, c, func(s objstore.Store, location string) error {
-				if len(args) == 0 {
-					return p.listVolumes(ctx, c, s, location)
+				if o.Store, o.Location = s, location; len(args) == 0 {
+					return p.listVolumes(ctx, o, asJSON)
 				}
-				o.Store = s
-				return p.restore(ctx, args[0], o, location)
+				return p.restore(ctx, args[0], o, asJSON)
 			})
 		})
 	}
@@ -81,7 +96,7 @@ volume in the store is ever changed: a drill, beside the living broker.`,
 }
 
 // restore restores a volume into a directory.
-func (p *program) restore(ctx context.Context, dir string, o restore.Options, location string) error {
+func (p *program) restore(ctx context.Context, dir string, o restore.Options, asJSON bool) error {
 	root, err := openTarget(ctx, dir, &o)
 	if err != nil {
 		return err
@@ -89,13 +104,17 @@ func (p *program) restore(ctx context.Context, dir string, o restore.Options, lo
 	defer unix.Close(root)
 	o.Root = root
 	if o.Volume == "" {
-		if o.Volume, err = onlyVolume(ctx, o, location); err != nil {
+		if o.Volume, err = onlyVolume(ctx, o); err != nil {
 			return err
 		}
 	}
+	out := p.stdout
+	if asJSON {
+		out = p.stderr
+	}
 	notes := func(lines []string) {
 		for _, line := range lines {
-			fmt.Fprintln(p.stdout, "note: "+line)
+			fmt.Fprintln(out, "note: "+line)
 		}
 	}
 	told := 0
@@ -108,23 +127,38 @@ func (p *program) restore(ctx context.Context, dir string, o restore.Options, lo
 	o.Prepared = func(result restore.Result) {
 		_ = bar.Clear() // it only draws
 		for _, line := range result.Lost {
-			fmt.Fprintln(p.stdout, "not in the store: "+line)
+			fmt.Fprintln(out, "not in the store: "+line)
 		}
 		notes(result.Notes[told:])
 	}
 	result, err := restore.Run(ctx, o)
-	if err = errors.Join(err, bar.Exit()); err != nil {
-		if ctx.Err() != nil {
-			return fmt.Errorf("%s: interrupted; run the command again to go on", dir)
-		}
+	switch err = errors.Join(err, bar.Exit()); {
+	case err != nil && ctx.Err() != nil:
+		return fmt.Errorf("%s: interrupted; run the command again to continue", dir)
+	case err != nil && !errors.Is(err, restore.ErrIncomplete):
 		return fmt.Errorf("%s: %w", dir, err)
 	}
-	fmt.Fprintf(p.stdout, "%s has volume %s again: %d partitions, %s\n", dir, result.Volume, result.Partitions, segments(result.Segments, result.Bytes))
+	fmt.Fprintf(out, "%s has volume %s again: %d partitions, %s\n", dir, result.Volume, result.Partitions, segments(result.Segments, result.Bytes))
 	if result.Partitions == 0 {
-		fmt.Fprintln(p.stdout, "only .tierfs was made anew: partitions that were in the directory stay as they are, with their evicted segments")
+		fmt.Fprintln(out, "only .tierfs was recreated: partitions that were in the directory stay as they are, with their evicted segments")
 	}
-	fmt.Fprintf(p.stdout, "next: `tierfs mount %s` with the same store, then start the broker\n", dir)
-	return nil
+	if err != nil {
+		err = fmt.Errorf("%s: %w", dir, err)
+	} else {
+		fmt.Fprintf(out, "next: `tierfs mount --store %s %s`, then start the broker\n", shellQuoted(o.Location), shellQuoted(dir))
+	}
+	if asJSON {
+		err = errors.Join(err, json.NewEncoder(p.stdout).Encode(result))
+	}
+	return err
+}
+
+// shellQuoted quotes a word of a printed command if a shell would change it.
+func shellQuoted(word string) string {
+	if strings.Trim(word, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./:") == "" {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
 // openTarget opens a directory into which a volume can be restored, and locks it against mounts and other restores.
@@ -160,11 +194,15 @@ func mayRestoreInto(ctx context.Context, root int, dir string, o *restore.Option
 	}
 	names := slices.DeleteFunc(candidate{fd: root}.names("."), func(name string) bool { return name == "lost+found" })
 	known, err := tier.Known(root)
+	stopped, errStopped := restore.Stopped(root)
 	switch {
-	case err != nil:
-		return err
-	case o.Older && whole:
-		if o.Volume == "" {
+	case err != nil || errStopped != nil:
+		return cmp.Or(err, errStopped)
+	case (o.Older || len(stopped) > 0) && whole:
+		if name := cmp.Or(o.As, o.Volume, id.Name); len(stopped) > 0 && name != id.Name {
+			return fmt.Errorf("%s has an incomplete restore of volume %s, not of %s; name that volume, or use an empty directory", dir, id.Name, name)
+		}
+		if o.Volume == "" && o.As == "" {
 			o.Volume = id.Name
 		}
 	case known && !whole: // .tierfs/volume is damaged
@@ -175,19 +213,29 @@ func mayRestoreInto(ctx context.Context, root int, dir string, o *restore.Option
 	return nil
 }
 
-// onlyVolume returns the name of the volume in a store that has only one.
-func onlyVolume(ctx context.Context, o restore.Options, location string) (string, error) {
-	volumes, err := inventory.Volumes(ctx, o.Store, o.Prefix, nil)
+// volumesIn opens the catalog of a store that must have a volume.
+func volumesIn(ctx context.Context, o restore.Options) (*catalog.Catalog, error) {
+	c, err := catalog.Open(ctx, catalog.Options{Store: o.Store, Prefix: o.Prefix, SharePrefix: o.SharePrefix})
+	if err == nil && len(c.Volumes()) == 0 {
+		err = noVolumes(o.Location, o.Prefix)
+	}
+	return c, err
+}
+
+// onlyVolume returns the name of the volume in a store that has only one, the drill being made aside.
+func onlyVolume(ctx context.Context, o restore.Options) (string, error) {
+	c, err := volumesIn(ctx, o)
 	if err != nil {
 		return "", err
 	}
-	switch len(volumes) {
-	case 0:
-		return "", noVolumes(location, o.Prefix)
-	case 1:
-		return volumes[0].Name, nil
+	volumes := c.Volumes()
+	if len(volumes) > 1 {
+		volumes = slices.DeleteFunc(volumes, func(v *catalog.Volume) bool { return v.Name == o.As })
 	}
-	return "", usage(fmt.Errorf("%s has %d volumes; choose one with --volume; `tierfs restore` without a directory lists them", location, len(volumes)))
+	if len(volumes) > 1 {
+		return "", usage(fmt.Errorf("%s has %d volumes; choose one with --volume; `tierfs restore` without a directory lists them", o.Location, len(volumes)))
+	}
+	return volumes[0].Name, nil
 }
 
 func noVolumes(location, prefix string) error {
@@ -211,31 +259,50 @@ func (p *program) fromStore(ctx context.Context, c *config.Config, f func(s objs
 	return errors.Join(err, closeStore(bare))
 }
 
-// listVolumes prints what is in a store.
-func (p *program) listVolumes(ctx context.Context, c *config.Config, s objstore.Store, location string) error {
-	volumes, err := inventory.Volumes(ctx, s, c.Store.Prefix, nil)
+// listedVolume is one line of the list of volumes.
+type listedVolume struct {
+	Volume     string    `json:"volume"`
+	Node       string    `json:"node,omitempty"`
+	Cluster    string    `json:"cluster,omitempty"`
+	Clone      bool      `json:"clone,omitempty"`
+	LastSeen   time.Time `json:"last_seen"`
+	Partitions int       `json:"partitions"`
+	Segments   int64     `json:"segments"`
+	Bytes      int64     `json:"bytes"`
+}
+
+// listVolumes prints the volumes in a store, or the one that the options name.
+func (p *program) listVolumes(ctx context.Context, o restore.Options, asJSON bool) error {
+	c, err := volumesIn(ctx, o)
 	if err != nil {
 		return err
 	}
-	if len(volumes) == 0 {
-		return noVolumes(location, c.Store.Prefix)
+	usage, err := c.Usage(ctx)
+	if err != nil {
+		return err
+	}
+	var all []listedVolume
+	for _, v := range c.Volumes() {
+		if u := usage[v.Name]; o.Volume == "" || o.Volume == v.Name {
+			all = append(all, listedVolume{v.Name, v.Node, v.Cluster, v.Clone(), v.Seen, u.Partitions, u.Segments, u.Bytes})
+		}
+	}
+	if len(all) == 0 {
+		return fmt.Errorf("%s has no volume %s; without --volume the command lists them", o.Location, o.Volume)
+	}
+	if asJSON {
+		return json.NewEncoder(p.stdout).Encode(all)
 	}
 	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "VOLUME\tNODE\tCLUSTER\tLAST SEEN\tPARTITIONS\tSEGMENTS\tSIZE")
-	for _, v := range volumes {
-		broker := properties(v.Owner.Broker)
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%d\t%s\n", v.Name, cmp.Or(broker["node.id"], broker["broker.id"], "-"), cmp.Or(broker["cluster.id"], "-"),
-			lastSeen(v), v.Partitions, v.Segments, size(v.Bytes))
+	for _, v := range all {
+		clone := ""
+		if v.Clone {
+			clone = "\t(a clone)"
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%d\t%s%s\n", v.Volume, cmp.Or(v.Node, "-"), cmp.Or(v.Cluster, "-"), ago(v.LastSeen), v.Partitions, v.Segments, size(v.Bytes), clone)
 	}
 	return table.Flush()
-}
-
-// lastSeen says when a volume's mount last showed that it lives. The versions that gave no signs of life show it by uploads only.
-func lastSeen(v inventory.Volume) string {
-	if v.Sign.IsZero() {
-		return ago(v.Seen) + " (an upload)"
-	}
-	return ago(v.Sign)
 }
 
 func ago(t time.Time) string { return humanize.Time(t) }

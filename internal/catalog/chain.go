@@ -20,13 +20,18 @@ func (m *merge) decideChain() {
 	m.readManifestsOnHistory()
 	all := m.onHistory()
 	chain, holes := m.longest(all, m.preferred)
-	if len(holes) > 0 && !m.q.SharedOnly {
+	if len(holes) > 0 && m.q.Group == "" {
 		enough := m.end(chain)
 		chain, _ = m.longest(all, func(*Copy) bool { return true })
 		for n := len(chain) - 1; n >= 0 && chain[n].Start >= enough && !m.preferred(chain[n].Copies[0]); n-- {
 			chain = chain[:n]
 		}
 		holes = m.holesIn(chain)
+	}
+	for _, s := range chain {
+		if m.q.Group != "" {
+			s.Copies = slices.DeleteFunc(s.Copies, func(c *Copy) bool { return !m.preferred(c) })
+		}
 	}
 	m.Segments, m.Next = chain, m.end(chain)
 	if last := m.lastStranded(all); last != nil {
@@ -51,8 +56,8 @@ func (s *Segment) overlaps(h hole) bool { return s.Start <= h.to && s.End >= h.f
 
 // preferred reports whether a copy can be used without downloading what Kafka would copy anyway.
 func (m *merge) preferred(c *Copy) bool {
-	if m.q.SharedOnly {
-		return c.Record.Shared()
+	if m.q.Group != "" {
+		return c.Record.Shared() && c.root == source.SharedKey(m.c.opt.SharePrefix, m.q.Group, m.Name)
 	}
 	return c.Owner == nil || !c.Owner.Running
 }
@@ -214,11 +219,6 @@ func (m *merge) longest(all []*Segment, usable func(*Copy) bool) (chain []*Segme
 		}
 		next = best[routes[0].Start]
 	}
-	if m.q.SharedOnly {
-		for _, s := range chain {
-			s.Copies = slices.DeleteFunc(s.Copies, func(c *Copy) bool { return !usable(c) })
-		}
-	}
 	return chain, m.holesIn(chain)
 }
 
@@ -235,11 +235,12 @@ func (m *merge) holesIn(chain []*Segment) (holes []hole) {
 // no running replica's private objects have: it is lost, or no chain leads to it.
 func (m *merge) lastStranded(all []*Segment) (last *Segment) {
 	var covered uint64
-	if chain, holes := m.longest(all, func(*Copy) bool { return !m.q.SharedOnly }); len(holes) == 0 {
+	if chain, holes := m.longest(all, func(*Copy) bool { return m.q.Group == "" }); len(holes) == 0 {
 		covered = m.end(chain)
 	}
 	for _, s := range all {
-		private := m.q.SharedOnly && slices.ContainsFunc(s.Copies, func(c *Copy) bool { return !c.Record.Shared() })
+		private := m.q.Group != "" && len(s.Copies) > 0 && !slices.ContainsFunc(s.Copies, m.preferred)
+		m.Private = m.Private || private
 		if s.End >= max(m.Next, covered) && !private && (last == nil || s.End > last.End) {
 			last = s
 		}
@@ -255,7 +256,7 @@ func (m *merge) reportHole(h hole, all []*Segment) bool {
 		case !s.overlaps(h):
 		case len(s.Copies) == 0:
 			why, lost = cmp.Or(s.lost, "a manifest names a segment whose object is missing"), true
-		case !lost && m.q.SharedOnly && !s.Copies[0].Record.Shared():
+		case !lost && m.q.Group != "" && !m.preferred(s.Copies[0]):
 			why = "they are only in one volume's private objects"
 		case !lost:
 			why = "they are only in a segment that begins where no other ends"

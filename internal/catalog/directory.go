@@ -125,8 +125,11 @@ func checkpoint(content []byte) map[string]uint64 {
 }
 
 // topicIn returns the topic id among a partition's small files, or "".
-func topicIn(files map[string][]byte) string {
-	_, id, _ := strings.Cut(string(files[source.TopicFile]), "topic_id:")
+func topicIn(files map[string][]byte) string { return TopicID(files[source.TopicFile]) }
+
+// TopicID returns the id in the content of a partition.metadata file, or "".
+func TopicID(metadata []byte) string {
+	_, id, _ := strings.Cut(string(metadata), "topic_id:")
 	return strings.TrimSpace(id)
 }
 

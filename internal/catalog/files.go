@@ -170,7 +170,7 @@ func (l *Log) Read(ctx context.Context, s *Segment, use func(io.Reader) error) e
 		if !unreadable(err) && !errors.Is(err, errDigest) && !errors.Is(err, kafkalog.ErrCorrupt) {
 			return err
 		}
-		l.Reject(c, err)
+		l.reject(c, err)
 	}
 	return fmt.Errorf("offsets %d to %d: %w", s.Start, s.End, ErrUnusable)
 }

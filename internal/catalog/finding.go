@@ -35,6 +35,8 @@ const (
 	OpenTransaction Kind = "open_transaction"
 	// LeftOut: the store has objects of a directory that the volume no longer had.
 	LeftOut Kind = "left_out"
+	// Moved: the partition is in another log directory of the same broker.
+	Moved Kind = "moved"
 	// Stray: the broker had set the partition's directory aside.
 	Stray Kind = "stray"
 )

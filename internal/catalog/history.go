@@ -162,7 +162,7 @@ func (m *merge) decideStart() {
 			}
 		}
 	}
-	if !known && len(m.segments) > 0 {
+	if m.StartKnown = known; !known && len(m.segments) > 0 {
 		m.Start = Unbounded
 		for _, s := range m.segments {
 			if m.history.has(s.epoch, s.End) {

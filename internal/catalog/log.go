@@ -3,12 +3,14 @@ package catalog
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"sync"
 
 	"github.com/tierfs/tierfs/internal/kafkalog"
+	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -27,8 +29,8 @@ type Query struct {
 	Except *Volume
 	// Alone uses only what Volume itself has stored or referenced. It is implied for a clone.
 	Alone bool
-	// SharedOnly uses only shared objects, on which another volume can take a reference.
-	SharedOnly bool
+	// Group uses only the shared objects of a group, on which a member can take a reference.
+	Group string
 
 	unusable map[string]string // why, by the stem of an upload
 }
@@ -40,7 +42,11 @@ type Log struct {
 	// Incarnation is that of the query's volume's directory; zero if it has none.
 	Incarnation marker.Incarnation
 	// Start is the log start offset. It may be inside the first segment, or beyond all uploads.
-	Start uint64
+	// StartKnown is false if no manifest says it, and it is only where the first upload begins.
+	Start      uint64
+	StartKnown bool
+	// Private: some segments are only in private objects, which a query for a group cannot use.
+	Private bool
 	// Segments are ascending and do not overlap. They are contiguous unless a Gap says otherwise.
 	Segments []*Segment
 	// Empty are the base offsets of sealed segments without a byte.
@@ -104,7 +110,7 @@ type merge struct {
 	clones   map[*Volume]bool // volumes that this partition's manifests show to be no source
 
 	uploads   map[string]*upload // by stem
-	listed    map[string]bool    // prefixes of keys
+	listed    map[string]int     // how many uploads there are below a prefix of keys
 	segments  map[segmentKey]*Segment
 	of        map[*upload]*Segment
 	witnesses [][]Epoch
@@ -124,7 +130,7 @@ func (c *Catalog) Log(ctx context.Context, q Query) (*Log, error) {
 	}
 	m := &merge{
 		Log:    &Log{Name: q.Name, c: c, q: q, snapshots: map[uint64][]byte{}},
-		clones: map[*Volume]bool{}, uploads: map[string]*upload{}, listed: map[string]bool{},
+		clones: map[*Volume]bool{}, uploads: map[string]*upload{}, listed: map[string]int{},
 		segments: map[segmentKey]*Segment{}, of: map[*upload]*Segment{},
 	}
 	if err := m.findReplicas(ctx); err != nil {
@@ -135,6 +141,10 @@ func (c *Catalog) Log(ctx context.Context, q Query) (*Log, error) {
 	}
 	if m.own != nil {
 		m.Incarnation = m.own.inc
+	}
+	if m.TopicID == "" && len(m.segments) > 0 {
+		m.add(WrongTopic, 0, Unbounded, "nothing in the store says the topic's id, without which a broker would not know the partition; "+
+			"give it with --topic-id %s=ID, or --topic-id @FILE with the output of `kafka-topics.sh --describe`", TopicOf(q.Name))
 	}
 	m.decideHistory()
 	m.decideStart()
@@ -190,8 +200,8 @@ func (l *Log) Bytes() (n int64) {
 	return n
 }
 
-// Reject notes that a copy has turned out to be unusable. See [Log.Retry].
-func (l *Log) Reject(c *Copy, why error) {
+// reject notes that a copy has turned out to be unusable.
+func (l *Log) reject(c *Copy, why error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.rejected == nil {
@@ -200,8 +210,19 @@ func (l *Log) Reject(c *Copy, why error) {
 	l.rejected[c.stem] = why.Error()
 }
 
-// Rejected reports whether a copy has turned out to be unusable since the log was built.
-func (l *Log) Rejected() bool {
+// CanRetry reports whether [Log.Retry] may get further. err is the result of taking references on
+// the log's preferred copies and of reading its files. It is true also for nil if a copy was
+// damaged and another one was read instead.
+func (l *Log) CanRetry(err error) bool {
+	var unfit share.Unfit
+	if err != nil && !errors.As(err, &unfit) && !errors.Is(err, ErrUnusable) {
+		return false
+	}
+	for _, s := range l.Segments {
+		if why := unfit[s.Copies[0].id]; why != nil {
+			l.reject(s.Copies[0], why)
+		}
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.rejected) > 0

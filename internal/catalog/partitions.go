@@ -33,7 +33,7 @@ func (c *Catalog) Partitions(ctx context.Context, v *Volume) (names []string, fi
 		if len(dirs) == 0 || !dirs[0].current {
 			findings = append(findings, About(LeftOut, name, "not restored: the broker had removed the partition by the time of its last manifest"))
 		} else if other := c.movedTo(v, name); other != nil {
-			findings = append(findings, About(LeftOut, name, "not restored: the partition is in another log directory of this broker, volume %s", other.Name))
+			findings = append(findings, About(Moved, name, "not restored: the partition is in another log directory of this broker, volume %s", other.Name))
 		} else {
 			names = append(names, name)
 		}
@@ -59,8 +59,8 @@ func (c *Catalog) Names() []string {
 func (c *Catalog) movedTo(v *Volume, name string) *Volume {
 	own := v.dirs[name][0]
 	for _, other := range c.volumes {
-		// A volume that was neither running with this one nor is running now is a replaced disk.
-		together := other.Running || other.Seen.Sub(v.Seen).Abs() <= source.LivesFor
+		// A volume that wrote manifests long after this one ended, and has ended too, only replaced it.
+		together := other.Running || other.described.stored.Sub(v.Seen) <= source.LivesFor
 		if v.Clone() || other.Clone() || !v.sameNode(other) || v.logDir == other.logDir || !together || len(other.dirs[name]) == 0 {
 			continue
 		}

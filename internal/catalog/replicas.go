@@ -35,6 +35,9 @@ type report struct {
 func (m *merge) findReplicas(ctx context.Context) error {
 	var all []*replica
 	for _, v := range m.c.volumes {
+		if i := slices.IndexFunc(v.Findings, func(f Finding) bool { return f.Kind == Unsupported }); i >= 0 && v != m.q.Volume && m.mayUse(v) {
+			m.add(Unsupported, 0, Unbounded, "volume %s may be a replica, and %s", v.Name, v.Findings[i].Text)
+		}
 		for _, d := range v.dirs[m.Name] {
 			if v == m.q.Volume || d.current && m.mayUse(v) {
 				all = append(all, &replica{volume: v, directory: d, topic: d.topicID})

@@ -188,9 +188,7 @@ func (m *merge) joinEarlierLives(undecided []*probe) {
 		}
 		i := slices.IndexFunc(undecided, func(p *probe) bool { return ends[p.life]+1 == first })
 		if i < 0 {
-			if m.q.Volume != nil && m.q.Volume.described.stored.IsZero() {
-				m.leaveOut(len(undecided))
-			}
+			m.leaveOut(len(undecided))
 			return
 		}
 		joined := undecided[i].life

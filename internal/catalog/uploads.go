@@ -61,7 +61,7 @@ func (m *merge) listCandidates(ctx context.Context) (map[*life]*Volume, error) {
 		roots = append(roots, r.shared)
 	}
 	if roots = slices.DeleteFunc(roots, func(root string) bool { return root == "" }); len(roots) == 0 {
-		for _, group := range m.c.groupsOf(m.q.Cluster) {
+		for _, group := range m.c.groupsOf(cmp.Or(m.q.Group, m.q.Cluster)) {
 			roots = append(roots, source.SharedKey(m.c.opt.SharePrefix, group, m.Name))
 		}
 	}
@@ -87,7 +87,7 @@ func (m *merge) mayHavePrivate(v *Volume) bool {
 }
 
 func (m *merge) addLife(l *life) {
-	m.listed[l.prefix] = true
+	m.listed[l.prefix] = len(l.uploads)
 	for _, u := range l.uploads {
 		m.uploads[u.stem] = u
 	}
@@ -95,11 +95,12 @@ func (m *merge) addLife(l *life) {
 
 // listRoot lists the shared uploads of the partition in one group, once.
 func (m *merge) listRoot(ctx context.Context, root string) error {
-	if m.listed[root] {
+	if _, done := m.listed[root]; done {
 		return nil
 	}
-	m.listed[root] = true
+	m.listed[root] = 0
 	return eachSharedPartition(ctx, m.c.opt.Store, root+"/", func(uploads []*upload) error {
+		m.listed[root] += len(uploads)
 		for _, u := range uploads {
 			m.uploads[u.stem] = u
 		}
@@ -113,8 +114,8 @@ func (m *merge) locate(ctx context.Context, reg *source.Registration, rec marker
 		err := m.listRoot(ctx, reg.Shared)
 		return m.uploads[reg.Stem(rec)], err
 	}
-	if !m.listed[reg.Prefix] {
-		m.listed[reg.Prefix] = true
+	if _, done := m.listed[reg.Prefix]; !done {
+		m.listed[reg.Prefix] = 0
 		lives, err := listPrivate(ctx, m.c.opt.Store, path.Dir(path.Dir(reg.Prefix)), reg.Prefix+"/")
 		if err != nil {
 			return nil, err
@@ -164,8 +165,10 @@ func (m *merge) addNamed(ctx context.Context, r *replica) error {
 			if err != nil && (i == 0 || !errors.Is(err, objstore.ErrAuth)) { // the other prefix may be closed to us
 				return err
 			}
-			if u == nil {
-				continue
+			if below := path.Dir(reg.Stem(rec)); u == nil && m.listed[below]+m.listed[path.Dir(below)] == 0 {
+				continue // nothing at all is in this place
+			} else if u == nil {
+				break
 			}
 			c := m.addCopy(s, u, rec, reg, r.volume)
 			if i := slices.IndexFunc(u.refs, func(one ref) bool { return one.hold == rec.Hold }); i >= 0 {

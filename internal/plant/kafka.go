@@ -10,13 +10,6 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// MetadataFile is Kafka's file with the id of the topic, in a partition's directory. A start takes a partition without it for one
-// that the cluster does not know.
-const MetadataFile = "partition.metadata"
-
-// Metadata returns the content of [MetadataFile]. The id is as Kafka's tools print it.
-func Metadata(topicID string) []byte { return fmt.Appendf(nil, "version: 0\ntopic_id: %s", topicID) }
-
 // Checkpoint returns the content of one of Kafka's offset checkpoints in the root: see [layout.ParseCheckpoint].
 func Checkpoint(offsets map[layout.Partition]uint64) []byte {
 	var b bytes.Buffer

@@ -9,12 +9,14 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/segment"
@@ -27,8 +29,9 @@ type Options struct {
 	UID, GID int
 	// Beside returns the files beside the segment of a record, by their suffixes.
 	Beside func(ctx context.Context, record int) (map[string][]byte, error)
-	// Apart: the objects belong to another volume. The first upload gets a new incarnation.
-	Apart bool
+	// Local has the segments that become local files instead of markers, by the index of their
+	// record. Each function writes its segment's bytes.
+	Local map[int]func(ctx context.Context, to *os.File) error
 	// Planted is told of each segment. It may be nil, and is called in parallel.
 	Planted func()
 }
@@ -116,10 +119,8 @@ func (o Options) fill(ctx context.Context, m *source.Manifest, name string) erro
 			return err
 		}
 	}
-	if !o.Apart {
-		if err := source.WriteJSON(dir, source.PartitionFile, source.PartitionState{Incarnation: m.Incarnation}); err != nil {
-			return err
-		}
+	if err := source.WriteJSON(dir, source.PartitionFile, source.PartitionState{Incarnation: m.Incarnation}); err != nil {
+		return err
 	}
 	if err := o.own(dir, name, dirMode); err != nil {
 		return err
@@ -127,16 +128,29 @@ func (o Options) fill(ctx context.Context, m *source.Manifest, name string) erro
 	return sys.PathError("syncfs", name, unix.Syncfs(dir)) // one wait instead of one for each file
 }
 
+// segments writes all segments. It tries the rest after an unusable one, so that the caller learns
+// of all of them in one pass.
 func (o Options) segments(ctx context.Context, dir int, m *source.Manifest) error {
+	var unusable atomic.Pointer[error]
 	g, each := errgroup.WithContext(ctx)
 	g.SetLimit(fetchers)
 	for i := range m.Records {
 		if each.Err() != nil {
 			break
 		}
-		g.Go(func() error { return o.segment(each, dir, m, i) })
+		g.Go(func() error {
+			err := o.segment(each, dir, m, i)
+			if errors.Is(err, catalog.ErrUnusable) {
+				unusable.Store(&err)
+				return nil
+			}
+			return err
+		})
 	}
-	return cmp.Or(g.Wait(), ctx.Err())
+	if err := cmp.Or(g.Wait(), ctx.Err()); err != nil || unusable.Load() == nil {
+		return err
+	}
+	return *unusable.Load()
 }
 
 // segment writes the record of a segment and the files beside it.
@@ -159,8 +173,13 @@ func (o Options) segment(ctx context.Context, dir int, m *source.Manifest, i int
 			return err
 		}
 	}
-	content := rec.Marshal()
-	if err := o.file(dir, source.RemoteName(source.SegmentName(rec.Start)), content[:], modified); err != nil {
+	if write := o.Local[i]; write != nil {
+		err = o.create(dir, source.SegmentName(rec.Start), modified, func(f *os.File) error { return write(ctx, f) })
+	} else {
+		content := rec.Marshal()
+		err = o.file(dir, source.RemoteName(source.SegmentName(rec.Start)), content[:], modified)
+	}
+	if err != nil {
 		return err
 	}
 	if o.Planted != nil {
@@ -190,21 +209,26 @@ func modifiedAt(maxTimestamp int64) time.Time {
 
 // file writes a file that is not durable yet, in place of what was there.
 func (o Options) file(dir int, name string, content []byte, modified time.Time) error {
+	return o.create(dir, name, modified, func(f *os.File) error {
+		_, err := f.WriteAt(content, 0)
+		return err
+	})
+}
+
+func (o Options) create(dir int, name string, modified time.Time, write func(*os.File) error) error {
 	fd, err := sys.Open(dir, name, unix.O_WRONLY|unix.O_CREAT|unix.O_TRUNC|unix.O_NOFOLLOW|unix.O_CLOEXEC, fileMode)
 	if err != nil {
 		return err
 	}
-	if len(content) > 0 {
-		_, err = sys.Writer(fd).WriteAt(content, 0)
-	}
-	if err == nil {
+	f := os.NewFile(uintptr(fd), name)
+	if err = write(f); err == nil {
 		err = o.own(fd, name, fileMode)
 	}
 	if err == nil {
 		at := unix.NsecToTimeval(modified.UnixNano())
 		err = sys.PathError("set times", name, unix.Futimes(fd, []unix.Timeval{at, at}))
 	}
-	return errors.Join(err, sys.PathError("close", name, unix.Close(fd)))
+	return errors.Join(err, f.Close())
 }
 
 // own gives an open file its owner and mode.

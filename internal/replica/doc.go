@@ -1,10 +1,11 @@
-// Package replica makes partitions of other brokers replicas of this one, without their data: from objects that the volumes share.
+// Package replica seeds a broker with partitions of other brokers, without their data: from the
+// objects that the volumes share.
 //
-// What it promises, because a broker and its cluster take what is planted for a log like every other:
+// A broker and its cluster treat a seeded partition like any other log, so the package guarantees:
 //
-//   - A replica begins no later than any living one. Kafka does not compare the begins of logs: one that begins later joins the replicas in sync, and when it leads, the others
-//     delete what they have before.
-//   - It has no gap, and ends where the store does. The broker copies the rest from the partition's leader.
-//   - Its topic is the one that lives now, not one of the same name that was deleted.
-//   - Nobody deletes its objects while it needs them.
+//   - The log begins no later than the log start offset. Kafka does not compare the beginnings of
+//     logs: a replica that begins later joins the ISR, and as leader makes the others delete their past.
+//   - The log has no gap. The broker copies what follows from the partition's leader.
+//   - The records are those of the running replicas: of the current topic, and never of a clone.
+//   - No volume deletes the objects while this one needs them.
 package replica

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -9,11 +8,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/inventory"
-	"github.com/tierfs/tierfs/internal/plant"
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -31,50 +28,41 @@ type Options struct {
 
 // Found is what the store has of a partition.
 type Found struct {
-	Name   string // of its directory
-	Volume string // the name of the one that describes it
+	Name string // of its directory
+	// Volume names the running volumes whose logs it is, with commas between them.
+	Volume string
 	// Refused says why it cannot be planted, and what to do; "": it can.
 	Refused  string
 	Segments int
 	Bytes    int64  // of the segments
 	Next     uint64 // the offset from which the broker copies it
+	// Findings are the catalog's. A gap loses nothing here: the log ends before it.
+	Findings []catalog.Finding
 
-	partition *inventory.Partition
-	shared    string
-	lives     bool // a living volume has it
+	log *catalog.Log
 }
 
-// readers is how many volumes are read at once.
-const readers = 8
+// readers is how many partitions are read at once.
+const readers = 16
 
 // Find looks for partitions, by the names of their directories, and changes nothing.
 func Find(ctx context.Context, o Options, names []string) ([]Found, error) {
-	shared, err := inventory.ListPartitions(ctx, o.Store, o.SharePrefix, o.Volume.ShareGroup(), names)
+	c, err := o.open(ctx)
 	if err != nil {
 		return nil, err
 	}
-	replicas, err := o.living(ctx, names, shared)
-	if err != nil {
-		return nil, err
-	}
-	out := make([]Found, len(names))
-	for i, name := range names {
-		if out[i], err = o.choose(ctx, name, replicas[name]); err != nil {
-			return nil, fmt.Errorf("%s: %w", name, err)
-		}
-	}
-	return out, nil
+	return o.find(ctx, c, names)
 }
 
-// FindMatching is Find for those of the group's shared partitions that are wanted. present names the ones that the volume has already. Partitions that no living volume has
-// are left out: the objects of a deleted topic stay for a while. The volume must be one that [tier.Volume.CanPlant].
+// FindMatching is Find for the wanted ones among the partitions of running volumes. present names
+// those that the volume has already. The volume must be one that [tier.Volume.CanPlant].
 func FindMatching(ctx context.Context, o Options, wanted func(layout.Partition) bool) (found []Found, present []string, err error) {
-	names, err := inventory.SharedNames(ctx, o.Store, o.SharePrefix, o.Volume.ShareGroup())
+	c, err := o.open(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	var missing []string
-	for _, name := range names {
+	for _, name := range c.Names() {
 		if p, why := o.Volume.Broker().Classify(name); why != "" || !wanted(p) {
 			continue
 		}
@@ -84,129 +72,86 @@ func FindMatching(ctx context.Context, o Options, wanted func(layout.Partition) 
 			missing = append(missing, name)
 		}
 	}
-	if len(missing) == 0 {
-		return nil, present, nil
-	}
-	found, err = Find(ctx, o, missing)
-	return slices.DeleteFunc(found, func(f Found) bool { return !f.lives }), present, err
+	found, err = o.find(ctx, c, missing)
+	// A partition of which nothing is in the store yet does not match.
+	return slices.DeleteFunc(found, func(f Found) bool { return f.Refused == nothingStored || f.Refused == noReplica() }), present, err
 }
 
-// copyOf is a partition as one living volume has it.
-type copyOf struct {
-	volume string
-	*inventory.Partition
-}
-
-// living returns what living volumes have of the partitions, by their names.
-func (o Options) living(ctx context.Context, names []string, shared *inventory.Shared) (map[string][]copyOf, error) {
-	volumes, err := inventory.VolumeNames(ctx, o.Store, o.Prefix)
-	if err != nil {
-		return nil, err
-	}
+func (o Options) open(ctx context.Context) (*catalog.Catalog, error) {
 	now, err := objstore.Clock(ctx, o.Store, o.Prefix)
 	if err != nil {
 		return nil, err
 	}
-	all := make([]*inventory.Contents, len(volumes))
-	g, reading := errgroup.WithContext(ctx)
+	return catalog.Open(ctx, catalog.Options{Store: o.Store, Prefix: o.Prefix, SharePrefix: o.SharePrefix, Now: now})
+}
+
+func (o Options) find(ctx context.Context, c *catalog.Catalog, names []string) ([]Found, error) {
+	query := catalog.Query{Except: c.Volume(o.Volume.Identity().Name), Group: o.Volume.ShareGroup()}
+	if query.Except != nil {
+		query.Cluster = query.Except.Cluster
+	}
+	if query.Cluster == "" && slices.ContainsFunc(c.Volumes(), func(v *catalog.Volume) bool { return v.Cluster == query.Group }) {
+		query.Cluster = query.Group // the volume was formatted after its claim
+	}
+	out := make([]Found, len(names))
+	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(readers)
-	for i, volume := range volumes {
-		if volume == o.Volume.Identity().Name {
-			continue
-		}
-		g.Go(func() (err error) {
-			all[i], err = inventory.Read(reading, inventory.Options{Store: o.Store, Prefix: o.Prefix, Volume: volume, Shared: shared, Only: names})
+	for i, name := range names {
+		g.Go(func() error {
+			q := query
+			q.Name, q.TopicID = name, o.TopicIDs[catalog.TopicOf(name)]
+			l, err := c.Log(ctx, q)
+			if err == nil {
+				out[i], err = judge(ctx, l, q.TopicID)
+			}
 			return err
 		})
 	}
-	if err := g.Wait(); err != nil {
-		return nil, err
-	}
-	out := map[string][]copyOf{}
-	for i, c := range all {
-		if c == nil || now.Sub(c.Sign) > source.LivesFor {
-			continue
-		}
-		for _, p := range c.Partitions {
-			out[p.Path] = append(out[p.Path], copyOf{volumes[i], p})
-		}
-	}
-	return out, nil
+	return out, g.Wait()
 }
 
-// choose takes the copy from which most can be planted, or says why none can be.
-func (o Options) choose(ctx context.Context, name string, all []copyOf) (Found, error) {
-	f := Found{Name: name, lives: len(all) > 0}
-	if id := o.TopicIDs[topicOf(name)]; id != "" { // others are of a topic that was deleted
-		all = slices.DeleteFunc(all, func(c copyOf) bool { return c.topicID() != id })
-	}
-	if f.Refused = refused(name, all); f.Refused != "" {
-		return f, nil
-	}
-	begin := all[0].Begin
-	for _, c := range all {
-		begin = min(begin, c.Begin)
-	}
-	var best *copyOf
-	private := false
-	for _, c := range all {
-		c.Cut()
-		shared := slices.IndexFunc(c.Records, func(rec marker.Record) bool { return !rec.Shared() })
-		if shared >= 0 {
-			private = true
-			continue
-		}
-		if len(c.Records) > 0 && c.Records[0].Start <= begin && (best == nil || c.Next > best.Next) {
-			best = &c
-		}
-	}
+const nothingStored = "no segment of it is in the store yet; let Kafka copy it"
+
+func noReplica() string {
+	return fmt.Sprintf("no broker whose tierfs has written a heartbeat within %v shares it in this store. Is the name right? A new partition is found when its broker's "+
+		"housekeeping.manifest_upload_interval is over. A tierfs without store.share leaves it to Kafka", source.LivesFor)
+}
+
+// judge shortens a log to what can be planted, or says why nothing can. id is the operator's topic id.
+func judge(ctx context.Context, l *catalog.Log, id string) (Found, error) {
+	f := Found{Name: l.Name, Findings: l.Findings(), log: l}
+	fatal := slices.IndexFunc(f.Findings, func(f catalog.Finding) bool { return f.Kind.Severity() == catalog.Loss && f.Kind != catalog.Gap })
+	l.Cut()
 	switch {
-	case best == nil && private:
-		f.Refused = "some of its segments are in the store for one broker only, because they were uploaded before it shared objects, or do not verify; let Kafka copy it"
-		return f, nil
-	case best == nil:
-		f.Refused = fmt.Sprintf("a replica has it from offset %d on, and the store does not: a new one that begins later could cost the others what they have before; let Kafka copy it", begin)
+	case fatal >= 0:
+		f.Refused = f.Findings[fatal].Text
+	case len(l.Running) == 0 && id != "":
+		f.Refused = fmt.Sprintf("with the topic id %s, %s", id, noReplica())
+	case len(l.Running) == 0:
+		f.Refused = noReplica()
+	case !l.StartKnown:
+		f.Refused = "no volume has recorded where its log begins; try again when housekeeping.manifest_upload_interval is over"
+	case len(l.Segments) == 0 && slices.ContainsFunc(f.Findings, func(f catalog.Finding) bool { return f.Kind == catalog.Gap || f.Kind == catalog.Pending }):
+		f.Refused = fmt.Sprintf("the log starts at offset %d, and the shared objects do not: a replica that begins later could make the others delete their past; let Kafka copy it", l.Start)
+	case len(l.Segments) == 0 && l.Private:
+		f.Refused = "its segments are in the store for one broker only, because they were uploaded without sharing, or do not verify; let Kafka copy it"
+	case len(l.Segments) == 0:
+		f.Refused = nothingStored
+	}
+	if f.Refused != "" {
 		return f, nil
 	}
-	if err := snapshot(ctx, best.Partition); err != nil {
-		return f, err
+	if err := l.EndAtSnapshot(ctx); err != nil {
+		return f, fmt.Errorf("%s: %w", l.Name, err)
 	}
-	if len(best.Records) == 0 {
+	if len(l.Segments) == 0 {
 		f.Refused = "only its last segment is in the store; let Kafka copy it"
 		return f, nil
 	}
-	f.Volume, f.Segments, f.Next, f.partition = best.volume, len(best.Records), best.Next, best.Partition
-	f.shared = best.Registry[best.Records[0].Incarnation.String()].Shared
-	for _, rec := range best.Records {
-		f.Bytes += rec.Size
+	var sources []string
+	for _, v := range l.Running {
+		sources = append(sources, v.Name)
 	}
+	f.Volume, f.Segments, f.Bytes, f.Next = strings.Join(sources, ","), len(l.Segments), l.Bytes(), l.Next
 	return f, nil
 }
-
-// refused says what stands against a partition before its segments are looked at.
-func refused(name string, all []copyOf) string {
-	if len(all) == 0 {
-		return fmt.Sprintf("no broker whose tierfs has given a sign of life within %v shares it in this store. Is the name right? A new partition is found when its broker's "+
-			"housekeeping.manifest_upload_interval is over. A tierfs of the first release, and one without store.share, leave it to Kafka", source.LivesFor)
-	}
-	for _, c := range all {
-		switch id := c.topicID(); {
-		case !c.Described:
-			return fmt.Sprintf("volume %s has not described it yet; try again when its housekeeping.manifest_upload_interval is over", c.volume)
-		case id == "":
-			return fmt.Sprintf("volume %s does not say the id of its topic; let Kafka copy it", c.volume)
-		case id != all[0].topicID():
-			return fmt.Sprintf("the topic was deleted and made again: volume %s has the id %s, and volume %s has %s. Say which one lives with --topic-id %s=ID; `kafka-topics.sh --describe` prints it",
-				all[0].volume, all[0].topicID(), c.volume, id, topicOf(name))
-		}
-	}
-	return ""
-}
-
-// topicID is that of the copy's topic; "": it is not known.
-func (c copyOf) topicID() string {
-	return cmp.Or(inventory.TopicIn(c.Files[plant.MetadataFile]), c.TopicID)
-}
-
-// topicOf is the topic of a partition's directory.
-func topicOf(name string) string { return name[:max(0, strings.LastIndexByte(name, '-'))] }

@@ -79,7 +79,7 @@ func TestPlantListsOnePartition(t *testing.T) {
 		}
 	}
 	s.SetHook(func(_ context.Context, op, key string) error {
-		if op == "list" && !strings.HasPrefix(key, replicatest.Prefix+"/a/.tierfs/") && !strings.Contains(key, replicatest.Partition) && key != replicatest.Prefix+"/" {
+		if op == "list" && !strings.HasSuffix(key, "/.tierfs/") && !strings.Contains(key, replicatest.Partition) && key != "p/" && key != "p/_shared/" {
 			t.Errorf("%q is listed", key)
 		}
 		return nil
@@ -104,7 +104,7 @@ func TestFindMatching(t *testing.T) {
 	b, _ := find(t, s, nil)
 	var pages atomic.Int64
 	s.SetHook(func(_ context.Context, op, key string) error {
-		if op == "list" && key+"gone-0" == gone {
+		if op == "list" && strings.HasPrefix(gone, key) {
 			pages.Add(1)
 		}
 		return nil
@@ -114,8 +114,8 @@ func TestFindMatching(t *testing.T) {
 	if err != nil || len(present) != 0 || len(found) != 1 || found[0].Name != replicatest.Partition || found[0].Segments != 3 {
 		t.Errorf("found %+v, present %q, %v", found, present, err)
 	}
-	if got := pages.Load(); got != 2 {
-		t.Errorf("%d pages are listed for the names of two partitions", got)
+	if got := pages.Load(); got > 4 {
+		t.Errorf("%d pages are listed above a deleted topic", got)
 	}
 }
 
@@ -144,14 +144,24 @@ func TestRefused(t *testing.T) {
 				b.Describe()
 			}
 		}, map[string]string{"t": otherID}, ""},
-		{"a replica has more before", func(t *testing.T, s *sim.Store) {
+		{"the first segment is in no store", func(t *testing.T, s *sim.Store) {
+			a := replicatest.New(t, s, "a", 3)
+			a.UploadFrom(replicatest.PerSegment)
+			a.Describe()
+		}, nil, "begins later"},
+		{"another replica has deleted the first segment", func(t *testing.T, s *sim.Store) {
 			a, b := replicatest.New(t, s, "a", 3), replicatest.New(t, s, "b", 3)
 			a.Delete(0)
 			a.Upload()
 			a.Describe()
-			b.UploadFrom(2 * replicatest.PerSegment) // its first segment is in no store
+			b.UploadFrom(2 * replicatest.PerSegment)
 			b.Describe()
-		}, nil, "begins later"},
+		}, nil, ""},
+		{"an id that no replica has", func(t *testing.T, s *sim.Store) {
+			a := replicatest.New(t, s, "a", 3)
+			a.Upload()
+			a.Describe()
+		}, map[string]string{"t": otherID}, "with the topic id"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s := sim.New(sim.Options{})

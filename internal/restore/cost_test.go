@@ -55,7 +55,8 @@ func TestCost(t *testing.T) {
 			mustRun(t, options(open(t, t.TempDir()), b))
 			want := map[string]int{"get .side": 2 * each}
 			if !manifests {
-				want["head .log"] = 2 * each
+				// Each partition's topic id takes a HEAD, and its open transactions take the last segment.
+				want = map[string]int{"get .side": 2*each + 2, "head .log": 2*each + 2, "get .log": 2}
 			}
 			if !maps.Equal(got, want) {
 				t.Errorf("manifests %v: got %v, want %v", manifests, got, want)

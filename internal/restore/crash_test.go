@@ -80,7 +80,7 @@ func order(partitions []string, files ...string) []string {
 	return slices.Concat(
 		each("begin:", "tidy", "refuse", "staging"), []string{"identify", "journal:plan", "plant"}, each("root:", files...),
 		[]string{"housekeeping", "journal:result", "finish:complete"}, each("finish:", partitions...), each("finish:move ", files...), []string{"finish:sync"},
-		each("finish:state ", source.PartitionsDir, source.IntentsDir, source.TombstonesDir, source.EpochFile, source.RootFile, source.HousekeepingFile),
+		each("finish:state ", source.PartitionsDir, source.IntentsDir, source.TombstonesDir, source.EpochFile, source.RootFile, source.HousekeepingFile, source.StoppedFile),
 		each("finish:", "drop", "identity", "tidy"),
 	)
 }

@@ -1,9 +1,14 @@
-// Package restore makes an empty directory the data directory of a lost broker again, from what tierfs has uploaded of it.
+// Package restore rebuilds a lost broker's data directory from the store.
 //
-// The order is: what the store has is read → the volume is claimed for this directory → each partition is planted (package plant) → the broker's files in
-// the root are written → everything moves to its place (source.FinishRestore). Until the last step the directory is refused by every mount. A restore
-// that was interrupted goes on when it is run again.
+// The steps are: ask the catalog for the log of each partition, and decide what its findings mean
+// (plan.go); claim the volume for this directory (owner.go); create the partitions (plant.go); write
+// the broker's files in the root (root.go); move everything into place (source.FinishRestore). Until
+// the last step every mount refuses the directory. An interrupted restore continues when it is run
+// again.
 //
-// A volume whose mount may still live is taken over only if the operator says so. With another name for the volume (Options.As) nothing is taken
-// over: the objects are read, and never deleted.
+// A finding that would lose records stops its partition, and only that one, unless [Options.Gaps]
+// accepts it. Running the restore again with that option adds the partition.
+//
+// A volume whose mount may still be running is taken over only if the operator says so. With
+// [Options.As] nothing is taken over: the result is a clone that never deletes the original's objects.
 package restore

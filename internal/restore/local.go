@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/inventory"
-	"github.com/tierfs/tierfs/internal/plant"
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/layout"
@@ -26,6 +26,9 @@ func (r *run) look(ctx context.Context) (err error) {
 	if r.named, r.form, err = source.Incarnations(ctx, r.Root); err != nil {
 		return err
 	}
+	if r.completing, err = Stopped(r.Root); err != nil {
+		return err
+	}
 	staging, err := sys.Open(r.Root, path.Join(source.StateDir, "restore"), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) {
 		return nil
@@ -38,41 +41,36 @@ func (r *run) look(ctx context.Context) (err error) {
 	return err
 }
 
+// Stopped returns the partitions that a restore into the directory has left out, and that the broker
+// has not created since. Running the restore again adds them.
+func Stopped(root int) ([]string, error) {
+	stopped, err := source.ReadStopped(root)
+	return slices.DeleteFunc(stopped, func(name string) bool {
+		var st unix.Stat_t
+		return sys.Stat(root, name, &st) == nil
+	}), err
+}
+
 // inUse reports whether the directory had a broker's partitions before: then only what is lost or older is made anew.
-func (r *run) inUse() bool { return len(r.local)+len(r.named) > 0 }
+func (r *run) inUse() bool { return len(r.local)+len(r.named)+len(r.completing) > 0 }
 
-// isThere reports whether a partition need not be planted: an interrupted run has done so, or the directory has it, and is not behind the store.
-func (r *run) isThere(at string, last uint64) bool {
-	if _, ok := r.planted[at]; ok {
-		return true
-	}
-	if r.inUse() && !r.Older {
-		return true
-	}
-	active, ok := r.local[at]
-	return ok && last < active
-}
+// restoresPartitions is false if only .tierfs is recreated.
+func (r *run) restoresPartitions() bool { return !r.inUse() || r.Older || len(r.completing) > 0 }
 
-// registration returns what the store says of an incarnation that a record in the directory names, at a path. Of one that has shared objects only, and no manifest, these say
-// only the partition.
-func (r *run) registration(c *inventory.Contents, inc marker.Incarnation, at string) (source.Registration, bool) {
-	if reg, ok := c.Registry[inc]; ok {
-		return reg, true
+// explain finds the registry entries for the markers in the directory. It fails if the volume in the
+// store has none of the objects that some name: then it is another volume.
+func (r *run) explain(ctx context.Context) error {
+	r.registry = map[marker.Incarnation]source.Registration{}
+	if len(r.completing) > 0 && !r.Older { // the earlier restore has written the registry
+		return nil
 	}
-	for _, reg := range c.Registry {
-		if reg.Shared != "" && reg.Path == path.Dir(at) {
-			reg.Prefix = source.PartitionKey(r.Prefix, r.Volume, reg.Path, inc)
-			return reg, true
-		}
-	}
-	return source.Registration{}, false
-}
-
-// explained returns an error if the volume in the store has none of the objects that records in the directory name: it is another one.
-func (r *run) explained(c *inventory.Contents) error {
 	missing, one := 0, ""
 	for inc, at := range r.named {
-		if _, ok := r.registration(c, inc, at); !ok {
+		reg, ok, err := r.catalog.Registration(ctx, r.volume, inc, path.Dir(at))
+		if err != nil {
+			return err
+		}
+		if r.registry[inc] = reg; !ok {
 			missing, one = missing+1, at
 		}
 	}
@@ -83,6 +81,17 @@ func (r *run) explained(c *inventory.Contents) error {
 		r.Volume, missing, len(r.named), one)
 }
 
+// localTopic returns the topic id of a partition in the directory; "" if it has none.
+func (r *run) localTopic(name string) string {
+	dir, err := sys.Open(r.Root, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return ""
+	}
+	defer unix.Close(dir)
+	b, _ := durable.ReadFile(dir, source.TopicFile, source.MaxCheckpoint) // without it the id is unknown
+	return catalog.TopicID(b)
+}
+
 // checkpoint returns the offsets in a checkpoint of the directory, or none.
 func (r *run) checkpoint(name string) map[layout.Partition]uint64 {
 	if b, err := durable.ReadFile(r.Root, name, source.MaxCheckpoint); err == nil && len(r.local) > 0 {
@@ -91,18 +100,6 @@ func (r *run) checkpoint(name string) map[layout.Partition]uint64 {
 		}
 	}
 	return map[layout.Partition]uint64{}
-}
-
-// merged returns a checkpoint of the directory in which the planted partitions have new offsets. One that has none there, or one beyond its end, is left out.
-func (r *run) merged(name string, ends, offsets map[layout.Partition]uint64) []byte {
-	all := r.checkpoint(name)
-	for p, end := range ends {
-		delete(all, p)
-		if offset, ok := offsets[p]; ok && offset <= end {
-			all[p] = offset
-		}
-	}
-	return plant.Checkpoint(all)
 }
 
 // keepRootAttr notes what the broker saw at the root, if the directory is closed and nothing says it any more: the owner of its partitions.
@@ -135,8 +132,13 @@ func (r *run) writeHousekeeping(ctx context.Context) error {
 	}
 	defer unix.Close(state)
 	h := source.Housekeeping{Renew: r.inUse()}
-	if r.journal.Partial || r.inUse() && !r.Older {
+	if r.journal.Partial || len(r.journal.Stopped) > 0 || r.inUse() && !r.Older {
 		if h.Taken, err = objstore.Clock(ctx, r.Store, r.Prefix); err != nil {
+			return err
+		}
+	}
+	if len(r.journal.Stopped)+len(r.completing) > 0 {
+		if err := source.WriteJSON(state, source.StoppedFile, r.journal.Stopped); err != nil {
 			return err
 		}
 	}

@@ -25,7 +25,7 @@ func TestNotUploaded(t *testing.T) {
 	}
 }
 
-// A partition that an older state keeps is named only for offsets beyond its own, whether or not others are replaced, and keeps the start of its log.
+// A partition that an older state keeps is named only for offsets beyond its own, whether or not others are replaced, and what was deleted since stays deleted.
 func TestOlderStateKeeps(t *testing.T) {
 	const behind = "b-3: offsets 90 to 98 at least were not uploaded, and are beyond the high watermark of this older state"
 	for _, tc := range []struct {
@@ -37,7 +37,7 @@ func TestOlderStateKeeps(t *testing.T) {
 	}{
 		{"nothing was written since", true, "b 3 90", nil, "a 0 50"},
 		{"some was written since", true, "b 3 99", []string{behind}, "a 0 50"},
-		{"nothing is replaced", false, "b 3 99", []string{behind}, "a 0 5"},
+		{"nothing is replaced", false, "b 3 99", []string{behind}, "a 0 50"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			b := lost(t, 2, time.Hour)

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -14,47 +15,48 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/inventory"
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
 )
 
-// mayTake returns an error if the volume must not be taken over yet.
-func (r *run) mayTake(ctx context.Context, c *inventory.Contents) error {
-	if r.As != "" {
-		_, err := r.Store.Head(ctx, source.OwnerKey(r.Prefix, r.As))
-		if err == nil && !r.claimed() {
+// mayTake returns an error if the volume must not be taken over yet. now is by the store's clock.
+func (r *run) mayTake(now time.Time) error {
+	v := r.volume
+	switch {
+	case r.claimed() || r.ownsAlready():
+		return nil // the store says whether the claim still applies
+	case r.As != "":
+		if r.catalog.Volume(r.As) != nil {
 			return fmt.Errorf("there is a volume %s in the store already; choose another name with --as", r.As)
 		}
-		if errors.Is(err, objstore.ErrNotFound) {
-			err = nil
-		}
-		return err
-	}
-	if r.claimed() || r.TakeOver && r.Typed {
-		return nil // the store says whether the claim still holds
-	}
-	if !c.Owner.Signs {
-		if r.Typed {
-			return nil
-		}
-		return fmt.Errorf("nothing says whether the mount that had volume %s still lives: the version that claimed it gave no signs of life. "+
+	case r.TakeOver && r.Typed:
+	case !v.Owner.Signs && !r.Typed:
+		return fmt.Errorf("nothing says whether the mount that had volume %s is still running: the version that claimed it wrote no heartbeats. "+
 			"If its disk or machine is gone for good, add --volume %[1]s", r.Volume)
-	}
-	if c.Sign.IsZero() {
-		return nil
-	}
-	now, err := objstore.Clock(ctx, r.Store, r.Prefix)
-	if err != nil {
-		return err
-	}
-	if age := now.Sub(c.Sign); age <= source.LivesFor {
-		return fmt.Errorf("volume %s is in use: its mount gave a sign of life %s ago (broker %q). When there was none for %s, run this again; if you know that this mount has "+
-			"ended and will not come back, add --volume %[1]s --take-ownership; to only try a restore, add --as NAME", r.Volume, max(age, 0).Round(time.Second), c.Owner.Broker, source.LivesFor)
+	case v.Running:
+		return fmt.Errorf("volume %s is in use: its mount wrote a heartbeat %s ago (broker %q). Run this again after %s without one; if you know that this mount has "+
+			"ended and will not come back, add --volume %[1]s --take-ownership; to only try a restore, add --as NAME", r.Volume, max(now.Sub(v.Heartbeat), 0).Round(time.Second), r.journal.Broker, source.LivesFor)
 	}
 	return nil
+}
+
+// ownsAlready reports whether the last claim in the store is by the restore that this run completes,
+// or by a mount of its directory.
+func (r *run) ownsAlready() bool {
+	v := r.catalog.Volume(r.result.Volume)
+	if len(r.completing) == 0 || v == nil {
+		return false
+	}
+	state, err := sys.Open(r.Root, source.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(state)
+	var epoch source.Epoch
+	return source.ReadJSON(state, source.EpochFile, &epoch) == nil && slices.Contains(epoch.Ours, v.Owner.Nonce)
 }
 
 // claimed reports whether an earlier run has begun to claim the volume for this directory.
@@ -67,12 +69,12 @@ func (r *run) claimed() bool {
 // taken the volume meanwhile.
 func (r *run) whileOwner(ctx context.Context, f func(context.Context, *tier.Volume) error) error {
 	before := r.claimed()
-	v, err := tier.Open(ctx, tier.Options{Root: r.staging, Store: r.Store, Prefix: r.Prefix, Log: r.Log})
+	v, err := tier.Open(ctx, tier.Options{Root: r.staging, Store: r.Store, Prefix: r.Prefix, Location: r.Location, Share: tier.Sharing{Prefix: r.SharePrefix}, Log: r.Log})
 	if err != nil {
 		return err
 	}
 	defer v.Close() // it has nothing that could be lost
-	if err = v.CheckOwner(ctx); errors.Is(err, tier.ErrNotOwner) && r.As == "" && (!before || r.TakeOver && r.Typed) {
+	if err = v.CheckOwner(ctx); errors.Is(err, tier.ErrNotOwner) && (r.As == "" || len(r.completing) > 0) && (!before || r.TakeOver && r.Typed) {
 		err = v.TakeOwnership(ctx, false)
 	}
 	if err != nil {
@@ -105,43 +107,65 @@ func (r *run) whileOwner(ctx context.Context, f func(context.Context, *tier.Volu
 }
 
 // identify writes who the volume is, if an earlier run has not done so.
-func (r *run) identify(c *inventory.Contents) error {
+func (r *run) identify() error {
 	state, err := durable.Mkdir(r.staging, source.StateDir, 0o700)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(state)
-	id := source.Identity{ID: c.Owner.Volume, Name: r.result.Volume, Shares: r.form >= source.SharedForm || hasRecord(c, marker.Record.Shared)}
+	id := r.identity()
 	var have source.Identity
 	switch err := source.ReadJSON(state, source.VolumeFile, &have); {
 	case err == nil && have.Name != id.Name:
 		return fmt.Errorf("a restore of volume %s into this directory is not finished; run it again, or empty the directory", have.Name)
 	case err == nil:
-		return r.refuseFirst(state, c)
+		return r.refuseOlder(state, id)
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
-	}
-	if r.As != "" || !id.Valid() {
-		var b [16]byte
-		_, _ = rand.Read(b[:]) // never fails, see its doc
-		id.ID = hex.EncodeToString(b[:])
 	}
 	if err := source.CreateJSON(state, source.VolumeFile, id); err != nil {
 		return err
 	}
-	return r.refuseFirst(state, c)
+	return r.refuseOlder(state, id)
 }
 
-// refuseFirst keeps the first release from a volume that it cannot serve: it does not know every form of records, and would delete objects that are
-// another volume's.
-func (r *run) refuseFirst(state int, c *inventory.Contents) error {
-	later := r.form > source.FirstForm || hasRecord(c, func(rec marker.Record) bool { return rec.Flags != 0 })
-	if !later && r.As == "" {
+// identity returns who the restored volume is: the lost one, or a new clone of it.
+func (r *run) identity() source.Identity {
+	owner := r.volume.Owner
+	id := source.Identity{ID: owner.Volume, Name: r.result.Volume, CloneOf: owner.CloneOf}
+	if r.As != "" {
+		id.ID, id.CloneOf = "", cmp.Or(owner.Volume, r.Volume)
+		if drill := r.catalog.Volume(r.As); drill != nil && len(r.completing) > 0 {
+			id.ID = drill.Owner.Volume
+		}
+	}
+	if r.volume.Clone() && id.CloneOf == "" {
+		id.CloneOf = "unknown" // a drill of a released version
+	}
+	id.Shares = id.CloneOf == "" && (r.form >= source.SharedForm || r.hasRecord(marker.Record.Shared))
+	if !id.Valid() {
+		var b [16]byte
+		_, _ = rand.Read(b[:]) // never fails, see its doc
+		id.ID = hex.EncodeToString(b[:])
+	}
+	return id
+}
+
+// refuseOlder keeps the versions that cannot serve the volume from it: they do not know the format of
+// its markers, or would delete objects of another volume.
+func (r *run) refuseOlder(state int, id source.Identity) error {
+	form := r.form
+	if id.CloneOf != "" || r.hasRecord(func(rec marker.Record) bool { return rec.Flags != 0 }) {
+		form = max(form, source.FlagsForm)
+	}
+	if form == source.FirstForm {
 		return nil
 	}
-	return source.RaiseForm(state, max(r.form, source.FlagsForm))
+	return source.RaiseForm(state, form)
 }
 
-func hasRecord(c *inventory.Contents, of func(marker.Record) bool) bool {
-	return slices.ContainsFunc(c.Partitions, func(p *inventory.Partition) bool { return slices.ContainsFunc(p.Records, of) })
+func (r *run) hasRecord(of func(marker.Record) bool) bool {
+	return slices.ContainsFunc(r.logs, func(l *catalog.Log) bool {
+		return slices.ContainsFunc(l.Segments, func(s *catalog.Segment) bool { return of(s.Copies[0].Record) })
+	})
 }

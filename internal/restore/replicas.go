@@ -4,31 +4,26 @@ import (
 	"maps"
 	"slices"
 	"strings"
-
-	"github.com/tierfs/tierfs/internal/inventory"
 )
 
 // noteOnlyReplicas says for which partitions the broker must not lead again. Only the cluster knows them.
-func (r *run) noteOnlyReplicas(c *inventory.Contents) {
+func (r *run) noteOnlyReplicas() {
 	if r.As != "" { // it leads nothing
 		return
 	}
-	own := slices.Collect(maps.Keys(r.planted))
-	for _, p := range c.Partitions {
-		own = append(own, p.Path)
-	}
+	own := slices.Concat(slices.Collect(maps.Keys(r.journal.Planned)), r.journal.Stopped)
 	own = slices.DeleteFunc(own, func(at string) bool {
 		node := r.OnlyInSync[at]
-		return node == "" || !strings.Contains(c.Owner.Broker+" ", "node.id="+node+" ")
+		return node == "" || !strings.Contains(r.journal.Broker+" ", "node.id="+node+" ")
 	})
 	slices.Sort(own)
 	const (
-		harm = "it would lead again with a shorter log, and the others would cut what they have more"
-		cure = "Before the broker starts, elect another leader with `kafka-leader-election.sh --election-type unclean`"
+		harm = "it would lead again with a shorter log, and the others would truncate their extra records"
+		fix  = "Before the broker starts, elect another leader with `kafka-leader-election.sh --election-type unclean`"
 	)
 	if len(own) > 0 {
-		r.note("this broker was the only in-sync replica of %s: %s. %s", strings.Join(own, ", "), harm, cure)
+		r.note("this broker was the only in-sync replica of %s: %s. %s", strings.Join(own, ", "), harm, fix)
 		return
 	}
-	r.note("if this broker was the only in-sync replica of a partition that has others, %s. `kafka-topics.sh --describe --unavailable-partitions` lists such partitions. %s", harm, cure)
+	r.note("if this broker was the only in-sync replica of a partition that has others, %s. `kafka-topics.sh --describe --unavailable-partitions` lists such partitions. %s", harm, fix)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -182,7 +183,7 @@ func TestRestoreWhoLives(t *testing.T) {
 		{"fresh sign", time.Minute, false, false, "in use"},
 		{"fresh sign, name typed", time.Minute, true, false, "in use"},
 		{"fresh sign, taken over", time.Minute, true, true, ""},
-		{"no signs", -1, false, false, "gave no signs"},
+		{"no signs", -1, false, false, "wrote no heartbeats"},
 		{"no signs, name typed", -1, true, false, ""},
 		{"old sign", time.Hour, false, false, ""},
 	} {
@@ -242,34 +243,88 @@ func TestRestoreTwice(t *testing.T) {
 	whole(t, second, b, 2)
 }
 
-// What an operator has to decide is asked before anything is changed.
+// Nothing is changed if no partition can be restored.
 func TestRestoreAsks(t *testing.T) {
 	b, dir := lost(t, 3, time.Hour), t.TempDir()
 	o := options(open(t, dir), b)
 	o.TopicIDs = nil
-	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "(a; b)") {
+	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "--topic-id a=ID") || !strings.Contains(err.Error(), "--topic-id b=ID") {
 		t.Errorf("without topic ids: %v", err)
 	}
 	o = options(o.Root, b)
-	for _, key := range b.Keys() {
-		if strings.Contains(key, "a-0/") && strings.Contains(key, "/00000000000000000040-") {
-			if err := b.Delete(t.Context(), key); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "a-0: offsets 40 to 79") {
-		t.Errorf("with a gap: %v", err)
+	o.NamedTopics = []string{"c"}
+	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "names the topic c") {
+		t.Errorf("with the id of a topic that is not there: %v", err)
 	}
 	if left, _ := os.ReadDir(dir); len(left) > 0 {
 		t.Errorf("a refused restore leaves %v", left)
 	}
-	o.Gaps = CutAtGaps
-	if _, err := Run(t.Context(), o); err != nil {
-		t.Fatal(err)
+}
+
+// A gap stops its partition and no other. The same command with --gaps then adds the partition.
+func TestGapStopsOnePartition(t *testing.T) {
+	for _, tc := range []struct {
+		name, as string
+		gaps     Gaps
+		starts   []uint64
+	}{
+		{"cut", "", CutAtGaps, []uint64{0, 40}},
+		{"keep", "", KeepGaps, []uint64{0, 80, 120}},
+		{"drill", "drill", KeepGaps, []uint64{0, 80, 120}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			b, dir := lost(t, 3, time.Hour), t.TempDir()
+			remove(t, b.Store, "a-0/", "/00000000000000000040-")
+			o := options(open(t, dir), b)
+			o.As = tc.as
+			result, err := Run(t.Context(), o)
+			if !errors.Is(err, ErrIncomplete) || !strings.Contains(err.Error(), "a-0: offsets 40 to 79") || !slices.Equal(result.Stopped, []string{"a-0"}) {
+				t.Fatalf("%+v, %v", result, err)
+			}
+			v := mounted(t, o.Root, b)
+			if _, ok := v.PartitionOf("a-0"); ok || !slices.Equal(starts(t, v, "b-3"), []uint64{0, 40, 80, 120}) || !unswept(t, dir) {
+				t.Errorf("a-0 is there: %v; b-3 has %v; a-0's objects are safe: %v", ok, starts(t, v, "b-3"), unswept(t, dir))
+			}
+			if err := errors.Join(v.CheckOwner(t.Context()), v.Close()); err != nil {
+				t.Fatal(err)
+			}
+			o.Gaps = tc.gaps
+			mustRun(t, o)
+			v = mounted(t, o.Root, b)
+			if got := starts(t, v, "a-0"); !slices.Equal(got, tc.starts) || len(starts(t, v, "b-3")) != 4 {
+				t.Errorf("a-0 has %v, want %v; b-3 has %v", got, tc.starts, starts(t, v, "b-3"))
+			}
+			if stopped, err := Stopped(o.Root); len(stopped) > 0 || errors.Join(err, v.CheckOwner(t.Context())) != nil {
+				t.Errorf("still stopped: %v, %v; owner: %v", stopped, err, v.Owner())
+			}
+		})
 	}
-	p, _ := mounted(t, o.Root, b).PartitionOf("a-0")
-	if all := p.Segments(); len(all) != 2 || all[1].Start != 40 {
-		t.Errorf("cut at the gap: %+v", all)
+}
+
+// remove deletes the objects whose keys contain all parts.
+func remove(t *testing.T, s *sim.Store, parts ...string) {
+	t.Helper()
+	keys := matching(s, parts...)
+	if err := s.Delete(t.Context(), keys...); err != nil || len(keys) == 0 {
+		t.Fatalf("remove %q: %d keys, %v", parts, len(keys), err)
 	}
+}
+
+func matching(s *sim.Store, parts ...string) []string {
+	return slices.DeleteFunc(s.Keys(), func(key string) bool {
+		return slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(key, part) })
+	})
+}
+
+// starts returns the base offsets of a partition's segments, the active one included.
+func starts(t *testing.T, v *tier.Volume, name string) (out []uint64) {
+	t.Helper()
+	p, ok := v.PartitionOf(name)
+	if !ok {
+		t.Fatalf("%s is not there", name)
+	}
+	for _, s := range p.Segments() {
+		out = append(out, s.Start)
+	}
+	return out
 }

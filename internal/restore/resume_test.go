@@ -57,7 +57,7 @@ func TestBrokerAfterClaim(t *testing.T) {
 	for _, tc := range []struct{ voter, elsewhere bool }{{true, false}, {true, true}, {false, false}} {
 		b, dir := lost(t, 1, time.Hour), t.TempDir()
 		if tc.voter {
-			b.Describe(map[string][]byte{metaFile: []byte("node.id=7\n"), quorumFile: []byte(`{"currentVoters":[{"voterId":7}]}`)})
+			b.Describe(map[string][]byte{metaFile: []byte("node.id=7\n"), quorumFile: []byte(`{"currentVoters":[{"voterId":7},{"voterId":8}]}`)})
 		}
 		o := options(open(t, dir), b)
 		o.BrokerOnly = !tc.voter

@@ -1,20 +1,19 @@
 package restore
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
 	"os"
 	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/inventory"
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/plant"
+	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -23,39 +22,39 @@ import (
 const (
 	// cleanFile says that the last stop was clean, and so that no record is lost. It never comes back, and an older state loses it.
 	cleanFile     = ".kafka_cleanshutdown"
-	metaFile      = "meta.properties"
+	metaFile      = source.MetaFile
 	recoveryFile  = plant.RecoveryFile
-	watermarkFile = "replication-offset-checkpoint"
-	logStartFile  = "log-start-offset-checkpoint"
+	watermarkFile = source.WatermarkFile
+	logStartFile  = source.LogStartFile
 	// quorumFile has the voters of the metadata log, if that was in the directory.
 	quorumFile = "__cluster_metadata-0/quorum-state"
 )
 
 // writeRoot writes the broker's files in the root.
-func (r *run) writeRoot(c *inventory.Contents) error {
+func (r *run) writeRoot() error {
 	next, err := activeSegments(r.staging)
 	if err != nil {
 		return err
 	}
 	ends := map[layout.Partition]uint64{}
 	for at, offset := range next {
-		topic, number := topicOf(at)
-		ends[layout.Partition{Topic: topic, Number: number}] = offset
+		ends[partitionOf(at)] = offset
 	}
-	if r.Older {
+	if r.Older || len(r.completing) > 0 {
 		if err := r.Step.Do("unclean", func() error { return durable.Unlink(r.Root, cleanFile) }); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
-	if len(ends) > 0 || r.Older {
-		r.notUploaded(c, ends)
-	}
-	if len(ends) == 0 { // only .tierfs is made anew
+	if !r.restoresPartitions() {
 		return r.keepRootAttr()
 	}
-	files := map[string][]byte{recoveryFile: r.merged(recoveryFile, ends, ends), watermarkFile: r.merged(watermarkFile, ends, ends)}
-	if starts, err := layout.ParseCheckpoint(c.Files[logStartFile]); err == nil {
-		files[logStartFile] = r.merged(logStartFile, ends, starts)
+	r.notUploaded(ends)
+	files := map[string][]byte{}
+	if len(ends) > 0 {
+		files[recoveryFile], files[watermarkFile] = r.merged(recoveryFile, ends), r.merged(watermarkFile, ends)
+	}
+	if starts := r.logStarts(ends); starts != nil {
+		files[logStartFile] = starts
 	}
 	if r.inUse() {
 		err = r.keepRootAttr()
@@ -76,86 +75,65 @@ func (r *run) writeRoot(c *inventory.Contents) error {
 	return nil
 }
 
-// metaProperties returns the content of meta.properties, or nil if it must not come back or is not known. It notes what to do then.
-func (r *run) metaProperties(c *inventory.Contents) []byte {
-	lines := slices.DeleteFunc(strings.Fields(c.Owner.Broker), func(word string) bool { return !strings.Contains(word, "=") || strings.HasPrefix(word, "#") })
-	content := c.Files[metaFile]
-	if content == nil && len(lines) > 0 {
-		content = []byte(strings.Join(lines, "\n") + "\n")
+// merged returns a checkpoint of the directory in which the planted partitions have new offsets.
+func (r *run) merged(name string, ends map[layout.Partition]uint64) []byte {
+	all := r.checkpoint(name)
+	maps.Copy(all, ends)
+	return plant.Checkpoint(all)
+}
+
+// logStarts returns the checkpoint of log start offsets; nil if it has no entry and there is none in
+// the directory. Kafka empties a log that ends below its entry.
+func (r *run) logStarts(ends map[layout.Partition]uint64) []byte {
+	all := r.checkpoint(logStartFile)
+	had := len(all)
+	for p := range ends {
+		delete(all, p)
 	}
-	cluster := "CLUSTER-ID"
-	for _, line := range lines {
-		if id, ok := strings.CutPrefix(line, "cluster.id="); ok {
-			cluster = id
+	for name, start := range r.journal.Starts {
+		if p := partitionOf(name); start > all[p] {
+			all[p] = start
 		}
 	}
-	format := fmt.Sprintf("`kafka-storage.sh format --ignore-formatted --cluster-id %s --config server.properties`", cluster)
-	voter, known := isVoter(c.Files, lines)
-	switch {
-	case r.As != "":
-		r.note("meta.properties was not written, so that no second broker joins the cluster under the same node id")
+	if had+len(all) == 0 {
 		return nil
-	case content == nil:
-		r.note("meta.properties is not known: after the mount, and before the broker starts, run %s", format)
-		return nil
-	case r.BrokerOnly, known && !voter:
-		return content
-	case voter:
-		r.note("the lost directory had the metadata log of a controller, which is never in the store. Let the other controllers elect a leader first, and follow Kafka's "+
-			"procedure for a controller whose disk was replaced; only then, after the mount, run %s", format)
-	default:
-		r.note("meta.properties was not written, because nothing says whether the lost directory had the metadata log of a controller. After the mount, and before the broker starts, run "+
-			"%s. If the node is a controller, too, and had its metadata log there, let the other controllers elect a leader first", format)
 	}
-	return nil
+	return plant.Checkpoint(all)
 }
 
-// isVoter reports whether the lost directory had the metadata log of a controller that votes; known: something says so.
-func isVoter(files map[string][]byte, about []string) (voter, known bool) {
-	raw, ok := files[quorumFile]
-	if !ok {
-		return false, files != nil // the manifest would have it
-	}
-	var quorum struct {
-		CurrentVoters []struct {
-			VoterID int `json:"voterId"`
-		} `json:"currentVoters"`
-	}
-	if err := json.Unmarshal(raw, &quorum); err != nil || len(quorum.CurrentVoters) == 0 {
-		return false, false
-	}
-	for _, v := range quorum.CurrentVoters {
-		voter = voter || slices.Contains(about, fmt.Sprint("node.id=", v.VoterID))
-	}
-	return voter, true
-}
-
-func (r *run) note(format string, args ...any) {
-	r.result.Notes = append(r.result.Notes, fmt.Sprintf(format, args...))
-}
-
-// notUploaded says which records had been written and are not there. The last high watermarks that the store has are the least that is known of it.
-func (r *run) notUploaded(c *inventory.Contents, ends map[layout.Partition]uint64) {
-	marks, err := layout.ParseCheckpoint(c.Files[watermarkFile])
+// notUploaded reports the records that are not in the store. The last high watermarks are the least
+// that is known of them.
+func (r *run) notUploaded(ends map[layout.Partition]uint64) {
+	marks, err := layout.ParseCheckpoint(r.volume.Files[watermarkFile])
 	if err != nil {
 		r.note("which records were written after the last uploads is not known")
-		return
+		marks = map[layout.Partition]uint64{}
+	}
+	for name, planned := range r.journal.Planned {
+		p := partitionOf(name)
+		marks[p] = max(marks[p], planned.Watermark)
 	}
 	own := r.checkpoint(watermarkFile)
 	for p, mark := range marks {
-		active, local := r.local[p.Topic+"-"+p.Number]
-		switch end, ok := ends[p]; {
-		case mark == 0:
-		case !ok && local:
-			if has := max(active, own[p]); has < mark {
-				r.result.Lost = append(r.result.Lost, fmt.Sprintf("%s-%s: offsets %d to %d at least were not uploaded, and are beyond the high watermark of this older state",
-					p.Topic, p.Number, has, mark-1))
-			}
-		case !ok:
-			r.result.Lost = append(r.result.Lost, fmt.Sprintf("%s-%s: nothing of it was uploaded, and it had offsets up to %d at least", p.Topic, p.Number, mark-1))
-		case end < mark:
-			r.result.Lost = append(r.result.Lost, fmt.Sprintf("%s-%s: offsets %d to %d at least were not uploaded", p.Topic, p.Number, end, mark-1))
+		name := p.Topic + "-" + p.Number
+		active, local := r.local[name]
+		end, planted := ends[p]
+		f := catalog.Finding{Kind: catalog.NotUploaded, Partition: name, From: end, To: catalog.Unbounded}
+		switch has := max(active, own[p]); {
+		case planted && end >= mark:
+			f.Text = fmt.Sprintf("records from offset %d on, if there were any, were not uploaded", end)
+			r.result.Findings = append(r.result.Findings, f)
+			continue
+		case planted:
+			f.Text = fmt.Sprintf("offsets %d to %d at least were not uploaded", end, mark-1)
+		case local && has < mark && r.Older:
+			f.From, f.Text = has, fmt.Sprintf("offsets %d to %d at least were not uploaded, and are beyond the high watermark of this older state", has, mark-1)
+		case local || mark == 0 || len(r.completing) > 0 || r.journal.leftOut(name):
+			continue
+		default:
+			f.Text = fmt.Sprintf("nothing of it was uploaded, and it had offsets up to %d at least", mark-1)
 		}
+		r.result.Findings, r.result.Lost = append(r.result.Findings, f), append(r.result.Lost, f.String())
 	}
 	slices.Sort(r.result.Lost)
 }
@@ -168,7 +146,7 @@ func activeSegments(root int) (map[string]uint64, error) {
 	}
 	out := map[string]uint64{}
 	for _, name := range names {
-		if topic, _ := topicOf(name); topic == "" {
+		if partitionOf(name).Topic == "" {
 			continue
 		}
 		starts, err := plant.LocalStarts(root, name)
@@ -182,32 +160,12 @@ func activeSegments(root int) (map[string]uint64, error) {
 	return out, nil
 }
 
-// topicOf splits the name of a partition's directory. It returns nothing for another name.
-func topicOf(name string) (topic, number string) {
+// partitionOf splits the name of a partition's directory. It returns nothing for another name.
+func partitionOf(name string) layout.Partition {
 	kafka, err := layout.Find(layout.Kafka, 0)
 	if err != nil {
-		return "", ""
+		return layout.Partition{}
 	}
 	p, _ := kafka.Classify(name)
-	return p.Topic, p.Number
-}
-
-// with returns a list that also has one.
-func with(list []string, one string) []string {
-	if slices.Contains(list, one) {
-		return list
-	}
-	return append(list, one)
-}
-
-// list writes some of many, to follow a sentence.
-func list(all []string) string {
-	const few = 5
-	switch {
-	case len(all) == 0:
-		return ""
-	case len(all) > few:
-		return fmt.Sprintf(" (%s; and %d more)", strings.Join(all[:few], "; "), len(all)-few)
-	}
-	return " (" + strings.Join(all, "; ") + ")"
+	return p
 }

@@ -4,9 +4,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/inventory"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/catalog"
 )
+
+const broker = "#Sun version=1 cluster.id=C node.id=7"
 
 // An emptied controller must not vote under its old identity: meta.properties comes back only where it is known that the directory had no voter's log, or
 // an operator says so.
@@ -22,16 +23,19 @@ func TestMetaProperties(t *testing.T) {
 		back       bool
 		note       string
 	}{
-		{"voter", quorum("7"), false, false, "metadata log of a controller"},
+		{"voter", quorum(`7},{"voterId":8`), false, false, "metadata log of a controller"},
+		{"all controllers may be lost", quorum(`7},{"voterId":8`), false, false, "renames every restored partition to -stray"},
+		{"only voter", quorum("7"), false, false, "Do not format"},
+		{"dynamic quorum", map[string][]byte{metaFile: []byte(meta), quorumFile: []byte(`{"leaderId":1,"data_version":1}`)}, false, false, "server.properties --no-initial-controllers`"},
 		{"follows others", quorum("1"), false, true, ""},
 		{"voters unknown", map[string][]byte{metaFile: []byte(meta), quorumFile: []byte(`{"data_version":1}`)}, false, false, "nothing says whether"},
 		{"metadata log elsewhere", map[string][]byte{metaFile: []byte(meta)}, false, true, ""},
 		{"no manifest", nil, false, false, "nothing says whether"},
 		{"no manifest, broker only", nil, true, true, ""},
 	} {
-		r := &run{Options: Options{BrokerOnly: tc.brokerOnly}}
-		got := r.metaProperties(&inventory.Contents{Files: tc.files, Owner: source.Owner{Broker: "#Sun version=1 cluster.id=C node.id=7"}})
-		if back := string(got) == meta; back != tc.back || !strings.Contains(strings.Join(r.result.Notes, " "), tc.note) {
+		r := &run{Options: Options{BrokerOnly: tc.brokerOnly}, catalog: &catalog.Catalog{}, volume: &catalog.Volume{Files: tc.files}, journal: journal{Broker: broker}}
+		got := r.metaProperties()
+		if back := string(got) == meta; back != tc.back || !strings.Contains(strings.Join(r.result.Notes, " "), tc.note) || r.result.NoMetadata != (tc.name == "only voter") {
 			t.Errorf("%s: %q, %q", tc.name, got, r.result.Notes)
 		}
 	}
@@ -40,10 +44,7 @@ func TestMetaProperties(t *testing.T) {
 // A broker that leads a partition again with a shorter log costs the other replicas what they have more: where it was the only in-sync replica is said by
 // name if that is known, and otherwise how to find out. A drill leads nothing.
 func TestOnlyReplicas(t *testing.T) {
-	c := &inventory.Contents{
-		Owner:      source.Owner{Broker: "#Sun version=1 cluster.id=C node.id=7"},
-		Partitions: []*inventory.Partition{{Manifest: source.Manifest{Path: "t-0"}}, {Manifest: source.Manifest{Path: "t-1"}}, {Manifest: source.Manifest{Path: "t-2"}}},
-	}
+	j := journal{Broker: broker, Planned: map[string]planned{"t-0": {}, "t-1": {}}, Stopped: []string{"t-2"}}
 	for _, tc := range []struct {
 		name string
 		as   string
@@ -55,8 +56,8 @@ func TestOnlyReplicas(t *testing.T) {
 		{"others' partitions", "", map[string]string{"t-1": "8"}, "lists such partitions"},
 		{"a drill", "drill", map[string]string{"t-0": "7"}, ""},
 	} {
-		r := &run{Options: Options{As: tc.as, OnlyInSync: tc.only}}
-		r.noteOnlyReplicas(c)
+		r := &run{Options: Options{As: tc.as, OnlyInSync: tc.only}, journal: j}
+		r.noteOnlyReplicas()
 		if got := strings.Join(r.result.Notes, " "); !strings.Contains(got, tc.note) || (got == "") != (tc.note == "") {
 			t.Errorf("%s: %q", tc.name, got)
 		}

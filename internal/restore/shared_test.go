@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/inventory"
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/replicatest"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/tier"
@@ -45,9 +45,12 @@ func TestRestoreShared(t *testing.T) {
 			lost.Upload()
 			lost.Close()
 
-			volumes, err := inventory.Volumes(t.Context(), s, replicatest.Prefix, nil)
-			if err != nil || len(volumes) != 2 || volumes[0].Name != "lost" || volumes[0].Segments != max(tc.when, 0) {
-				t.Errorf("the volumes are %+v, %v", volumes, err)
+			c, err := catalog.Open(t.Context(), catalog.Options{Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if usage, err := c.Usage(t.Context()); err != nil || len(usage) != 2 || usage["lost"].Segments != 4 {
+				t.Errorf("the volumes are %+v, %v", usage, err)
 			}
 			dir := t.TempDir()
 			o := Options{Root: open(t, dir), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", As: tc.as, Typed: true, TakeOver: true}
@@ -58,8 +61,8 @@ func TestRestoreShared(t *testing.T) {
 			if content, err := os.ReadFile(filepath.Join(dir, "t-0", "partition.metadata")); err != nil || !strings.Contains(string(content), replicatest.TopicID) {
 				t.Errorf("the topic is %s, %v", content, err)
 			}
-			if id, err := os.ReadFile(filepath.Join(dir, ".tierfs", "volume")); err != nil || !strings.Contains(string(id), `"shares":true`) {
-				t.Errorf("the volume does not go on sharing by itself: %s, %v", id, err)
+			if id, err := os.ReadFile(filepath.Join(dir, ".tierfs", "volume")); err != nil || strings.Contains(string(id), `"shares":true`) != (tc.as == "") {
+				t.Errorf("only the original continues to share: %s, %v", id, err)
 			}
 			v, err := tier.Open(t.Context(), tier.Options{Root: o.Root, Store: s, Prefix: replicatest.Prefix, Share: tier.Sharing{Group: replicatest.Group, Prefix: replicatest.Prefix, Wait: 1}})
 			if err != nil {
@@ -119,7 +122,7 @@ func TestRestoreOfUnknownBeginning(t *testing.T) {
 	lost.UploadFrom(replicatest.PerSegment)
 	lost.Close()
 	o := Options{Root: open(t, t.TempDir()), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", Typed: true, TakeOver: true}
-	if result, err := Run(t.Context(), o); err != nil || !strings.Contains(strings.Join(result.Notes, "\n"), "t-0 begins at offset") {
+	if result, err := Run(t.Context(), o); err != nil || !strings.Contains(strings.Join(result.Notes, "\n"), "t-0: begins at offset 40") {
 		t.Errorf("%+v, %v", result, err)
 	}
 }

@@ -161,7 +161,7 @@ func moveState(from, to int, step Steps) error {
 			return err
 		}
 	}
-	for _, name := range []string{EpochFile, RootFile, HousekeepingFile} {
+	for _, name := range []string{EpochFile, RootFile, HousekeepingFile, StoppedFile} {
 		if err := step.Do("finish:state "+name, func() error { return durable.Rename(state, name, to, name) }); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

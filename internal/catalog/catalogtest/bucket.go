@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"maps"
 	"strconv"
@@ -16,6 +17,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -138,13 +140,23 @@ func (b *Bucket) Describe(files map[string][]byte) {
 		last := records[len(records)-1]
 		inc := last.Incarnation
 		volume.Partitions[inc.String()] = path
+		small := map[string][]byte{source.LeaderEpochFile: []byte("0\n1\n0 0\n"), fmt.Sprintf("%020d.snapshot", last.End+1): EmptySnapshot()}
+		if id := b.About[layout.TopicIDKey]; id != "" {
+			small[source.TopicFile] = []byte("version: 0\ntopic_id: " + id)
+		}
 		b.Object(source.ManifestKey(Prefix, Volume, inc), b.must(source.EncodeManifest(source.Manifest{
 			Path: path, Incarnation: inc.String(), Records: records, Next: last.End + 1,
 			Registry: map[string]source.Registration{inc.String(): {Path: path, Prefix: source.PartitionKey(Prefix, Volume, path, inc)}},
-			Files:    map[string][]byte{"leader-epoch-checkpoint": []byte("0\n1\n0 0\n")},
+			Files:    small,
 		})), nil)
 	}
 	b.Object(source.VolumeManifestKey(Prefix, Volume), b.must(source.EncodeManifest(volume)), nil)
+}
+
+// EmptySnapshot returns a producer snapshot without producers.
+func EmptySnapshot() []byte {
+	count := make([]byte, 4)
+	return append(binary.BigEndian.AppendUint32([]byte{0, 1}, crc32.Checksum(count, crc32.MakeTable(crc32.Castagnoli))), count...)
 }
 
 // Next stores the segment that follows the last one of a partition.

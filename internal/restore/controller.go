@@ -1,0 +1,113 @@
+package restore
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tierfs/tierfs/internal/catalog"
+)
+
+// quorum is what the lost directory's quorum-state says of the cluster's controllers.
+type quorum struct {
+	// known: the store says whether the directory had the metadata log of a voter.
+	known, voter bool
+	sole         bool // it was the only voter
+	dynamic      bool // the file lists no voters
+}
+
+func quorumOf(files map[string][]byte, node string) quorum {
+	raw, ok := files[quorumFile]
+	if !ok {
+		return quorum{known: files != nil} // the manifest would have it
+	}
+	var state struct {
+		CurrentVoters []struct {
+			VoterID int `json:"voterId"`
+		} `json:"currentVoters"`
+	}
+	if err := json.Unmarshal(raw, &state); err != nil || len(state.CurrentVoters) == 0 {
+		return quorum{dynamic: true}
+	}
+	q := quorum{known: true}
+	for _, v := range state.CurrentVoters {
+		q.voter = q.voter || fmt.Sprint(v.VoterID) == node
+	}
+	q.sole = q.voter && len(state.CurrentVoters) == 1
+	return q
+}
+
+// strays is what becomes of restored partitions in a cluster that has lost its metadata.
+const strays = "a newly formatted cluster does not know the topics, and its broker renames every restored partition to -stray. " +
+	"The records stay in the store and can be read through the mount, for example with kafka-dump-log.sh"
+
+// metaProperties returns the content of meta.properties, or nil if it must not come back or is not
+// known. It notes what the operator has to do then.
+func (r *run) metaProperties() []byte {
+	lines := slices.DeleteFunc(strings.Fields(r.journal.Broker), func(word string) bool { return !strings.Contains(word, "=") || strings.HasPrefix(word, "#") })
+	value := func(key string) (value string) {
+		for _, line := range lines {
+			if rest, ok := strings.CutPrefix(line, key+"="); ok {
+				value = rest
+			}
+		}
+		return value
+	}
+	content := r.volume.Files[metaFile]
+	if content == nil && len(lines) > 0 {
+		content = []byte(strings.Join(lines, "\n") + "\n")
+	}
+	q := quorumOf(r.volume.Files, value("node.id"))
+	format := formatCommand(cmp.Or(value("cluster.id"), "CLUSTER-ID"), q)
+	switch {
+	case r.As != "":
+		r.note("meta.properties was not written, so that no second broker joins the cluster under the same node id")
+		return nil
+	case q.sole && !r.BrokerOnly:
+		r.result.NoMetadata = true
+		r.warnFirst("the lost directory had the metadata log of the cluster's only controller, which is never in the store. Do not format the directory and start the broker: %s. "+
+			"The broker comes back only with a backup of __cluster_metadata-0: copy that into the mount, and then run %s", strays, format)
+		return nil
+	case !r.othersRunning():
+		r.warnFirst("no other broker of this cluster is running on this store. If all controllers have lost their metadata log too, do not start the broker: %s", strays)
+	}
+	switch {
+	case content == nil:
+		r.note("meta.properties is not known: after the mount, and before the broker starts, run %s", format)
+	case r.BrokerOnly, q.known && !q.voter:
+		return content
+	case q.voter:
+		r.note("the lost directory had the metadata log of a controller, which is never in the store. Let the other controllers elect a leader first, and follow Kafka's "+
+			"procedure for a controller whose disk was replaced; only then, after the mount, run %s", format)
+	default:
+		r.note("meta.properties was not written, because nothing says whether the lost directory had the metadata log of a controller. After the mount, and before the broker starts, run "+
+			"%s. If the node is a controller, too, and had its metadata log there, let the other controllers elect a leader first", format)
+	}
+	return nil
+}
+
+// formatCommand returns the command that writes meta.properties. A controller of a dynamic quorum
+// needs --no-initial-controllers; --standalone would start a second quorum.
+func formatCommand(cluster string, q quorum) string {
+	command := "`kafka-storage.sh format --ignore-formatted --cluster-id " + cluster + " --config server.properties"
+	switch {
+	case q.dynamic:
+		return command + " --no-initial-controllers`"
+	case !q.known:
+		return command + "` (on a controller of a dynamic quorum with --no-initial-controllers, never with --standalone)"
+	}
+	return command + "`"
+}
+
+func (r *run) othersRunning() bool {
+	return slices.ContainsFunc(r.catalog.Volumes(), func(v *catalog.Volume) bool {
+		return v != r.volume && v.Running && !v.Clone() && v.Cluster == r.volume.Cluster
+	})
+}
+
+// warnFirst adds a note before all others.
+func (r *run) warnFirst(format string, args ...any) {
+	r.result.Notes = slices.Insert(r.result.Notes, 0, fmt.Sprintf(format, args...))
+}

@@ -1,0 +1,216 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tierfs/tierfs/internal/catalog"
+)
+
+// plan decides, for each partition of the volume, whether and how far it is restored.
+func (r *run) plan(ctx context.Context) error {
+	names, findings, err := r.catalog.Partitions(ctx, r.volume)
+	if err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(catalog.Losses(findings), func(f catalog.Finding) bool { return f.Partition == "" }); i >= 0 {
+		return fmt.Errorf("%s; nothing was changed", catalog.Losses(findings)[i])
+	}
+	if err := r.explain(ctx); err != nil || !r.restoresPartitions() {
+		return err
+	}
+	if len(r.completing) > 0 && !r.Older {
+		names, findings = slices.Clone(r.completing), nil
+	}
+	for _, topic := range r.NamedTopics {
+		if !slices.ContainsFunc(slices.Concat(names, slices.Collect(maps.Keys(r.local))), func(name string) bool { return catalog.TopicOf(name) == topic }) {
+			return fmt.Errorf("--topic-id names the topic %s, of which volume %s has no partition in the store; nothing was changed", topic, r.Volume)
+		}
+	}
+	names = r.resume(names, findings)
+	g, planning := errgroup.WithContext(ctx)
+	g.SetLimit(planners)
+	for _, name := range names {
+		g.Go(func() error {
+			l, err := r.catalog.Log(planning, catalog.Query{Name: name, Volume: r.volume, TopicID: r.TopicIDs[catalog.TopicOf(name)], Alone: r.Alone})
+			if err == nil {
+				l, err = r.decide(planning, l)
+			}
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			if l != nil {
+				r.logs = append(r.logs, l)
+			}
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	slices.SortFunc(r.logs, func(a, b *catalog.Log) int { return cmp.Compare(a.Name, b.Name) })
+	switch j := r.journal; {
+	case len(j.Planned) > 0:
+	case len(j.Stopped) > 0 && !r.Older:
+		return fmt.Errorf("%s; nothing was changed", whyStopped(j.Stopped, j.Findings))
+	case !r.inUse():
+		return fmt.Errorf("the store has no partition of volume %s that can be restored%s", r.Volume, list(j.Findings))
+	}
+	return nil
+}
+
+// resume keeps what the journal says of the partitions that an interrupted run has planted, adds
+// the volume's findings, and returns the partitions that are still to be decided.
+func (r *run) resume(names []string, findings []catalog.Finding) []string {
+	j := &r.journal
+	unplanted := func(name string) bool { _, ok := r.planted[name]; return !ok }
+	names = slices.DeleteFunc(names, func(name string) bool { return !unplanted(name) || j.moved(name) })
+	j.Findings = slices.DeleteFunc(j.Findings, func(f catalog.Finding) bool { return unplanted(f.Partition) && f.Kind != catalog.Moved })
+	earlier, starts := j.Planned, j.Starts
+	j.Planned, j.Starts, j.Stopped = map[string]planned{}, map[string]uint64{}, nil
+	for name := range r.planted {
+		j.Planned[name] = earlier[name]
+		if starts[name] > 0 {
+			j.Starts[name] = starts[name]
+		}
+	}
+	for _, f := range findings {
+		if _, local := r.local[f.Partition]; local || !unplanted(f.Partition) {
+			continue
+		}
+		j.Findings = append(j.Findings, f)
+		if f.Kind.Severity() == catalog.Loss && !slices.Contains(j.Stopped, f.Partition) {
+			j.Stopped = append(j.Stopped, f.Partition)
+		}
+		j.Partial = j.Partial || f.Kind != catalog.LeftOut
+	}
+	return names
+}
+
+// decide applies the operator's choices to a log, and enters the outcome into the journal. It
+// returns the log that is to be planted, or nil.
+func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) {
+	active, local := r.local[l.Name]
+	if local && l.Next <= active {
+		r.keepLocal(l)
+		return nil, nil
+	}
+	losses := catalog.Losses(l.Findings())
+	if slices.ContainsFunc(losses, func(f catalog.Finding) bool { return !r.Gaps.accepts(f.Kind) }) {
+		r.record(l, func(j *journal) { j.Stopped = append(j.Stopped, l.Name) })
+		return nil, nil
+	}
+	if r.Gaps == CutAtGaps {
+		l.Cut()
+	}
+	if local && l.Next <= active || l.Next == 0 && len(losses) == 0 {
+		r.record(l, func(*journal) {})
+		return nil, nil
+	}
+	if err := l.FindOpenTransactions(ctx); l.CanRetry(err) {
+		return r.retry(ctx, l)
+	} else if err != nil {
+		return nil, fmt.Errorf("%s: %w", l.Name, err)
+	}
+	r.record(l, func(j *journal) {
+		j.Planned[l.Name] = planned{Segments: int64(len(l.Segments)), Bytes: l.Bytes(), Watermark: l.Watermark}
+		if l.Start > 0 {
+			j.Starts[l.Name] = l.Start
+		}
+	})
+	return l, nil
+}
+
+// retry decides again about a log in which some copies have turned out to be unusable.
+func (r *run) retry(ctx context.Context, l *catalog.Log) (*catalog.Log, error) {
+	l, err := l.Retry(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return r.decide(ctx, l)
+}
+
+func (g Gaps) accepts(kind catalog.Kind) bool {
+	return kind == catalog.Gap && g != RefuseGaps || kind == catalog.Conflict && g == CutAtGaps
+}
+
+// record replaces what the journal says of a partition.
+func (r *run) record(l *catalog.Log, outcome func(*journal)) {
+	findings := l.Findings()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	j := &r.journal
+	j.forget(l.Name)
+	j.Findings = append(j.Findings, findings...)
+	j.Partial = j.Partial || l.KeepsObjects || slices.ContainsFunc(findings, func(f catalog.Finding) bool {
+		return f.Kind == catalog.Pending || f.Kind.Severity() == catalog.Loss
+	})
+	outcome(j)
+}
+
+// keepLocal leaves a partition of an older state as it is, except that records which were deleted
+// since then stay deleted.
+func (r *run) keepLocal(l *catalog.Log) {
+	own := r.localTopic(l.Name)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.journal.forget(l.Name)
+	r.journal.Partial = r.journal.Partial || l.KeepsObjects
+	switch {
+	case own != "" && l.TopicID != "" && own != l.TopicID:
+		r.journal.Partial = true
+		r.journal.Findings = append(r.journal.Findings, catalog.About(catalog.LeftOut, l.Name,
+			"the directory has the topic id %s and the store has %s; the directory stays as it is. Remove it and run this again to get the store's", own, l.TopicID))
+	case l.Start > 0 && !slices.ContainsFunc(catalog.Losses(l.Findings()), func(f catalog.Finding) bool { return f.Kind != catalog.Gap }):
+		r.journal.Starts[l.Name] = l.Start
+	}
+}
+
+// noteUnusedFlags says which options could have no effect on this directory.
+func (r *run) noteUnusedFlags() {
+	if !r.restoresPartitions() && (r.Gaps != RefuseGaps || r.Alone || len(r.TopicIDs) > 0) {
+		r.note("--gaps, --alone and --topic-id have no effect: only .tierfs is recreated. Add --older to restore partitions too")
+	}
+	if r.BrokerOnly && (r.inUse() || r.As != "") {
+		r.note("--broker-only has no effect: meta.properties is written only into an empty directory, and not for a drill")
+	}
+}
+
+// whyStopped says why partitions are left out, and what restores them.
+func whyStopped(stopped []string, findings []catalog.Finding) string {
+	losses := slices.DeleteFunc(catalog.Losses(findings), func(f catalog.Finding) bool { return !slices.Contains(stopped, f.Partition) })
+	slices.SortStableFunc(losses, func(a, b catalog.Finding) int { return cmp.Compare(a.Partition, b.Partition) })
+	text := fmt.Sprintf("%d partitions cannot be restored", len(stopped))
+	if len(stopped) == 1 {
+		text = "1 partition cannot be restored"
+	}
+	text += list(losses)
+	if slices.ContainsFunc(losses, func(f catalog.Finding) bool { return f.Kind == catalog.Gap }) {
+		text += "; run the command again with `--gaps cut` to end them before the gap, if other replicas have the rest, or with `--gaps keep` to let consumers skip it"
+	}
+	if slices.ContainsFunc(losses, func(f catalog.Finding) bool { return f.Kind == catalog.Conflict }) {
+		text += "; run the command again with `--gaps cut` to end them before the conflict, or with `--alone` to use only this volume's objects"
+	}
+	return text
+}
+
+// list writes some of many findings, to follow a sentence.
+func list(all []catalog.Finding) string {
+	const few = 5
+	var lines []string
+	for _, f := range all[:min(few, len(all))] {
+		lines = append(lines, f.String())
+	}
+	if len(all) > few {
+		lines = append(lines, fmt.Sprintf("and %d more", len(all)-few))
+	}
+	if len(lines) == 0 {
+		return ""
+	}
+	return " (" + strings.Join(lines, "; ") + ")"
+}
