@@ -21,7 +21,13 @@ func firstRelease(t *testing.T) string {
 	if !soak() {
 		t.Skip("it needs the first release, which the long form of the tests builds")
 	}
-	tierfs := filepath.Join(filepath.Dir(binary), "first-release")
+	return binaryOfCommit(t, release)
+}
+
+// binaryOfCommit builds tierfs as it was at a commit, once for all tests.
+func binaryOfCommit(t *testing.T, commit string) string {
+	t.Helper()
+	tierfs := filepath.Join(filepath.Dir(binary), "tierfs-"+commit)
 	if _, err := os.Stat(tierfs); err == nil {
 		return tierfs
 	}
@@ -30,9 +36,9 @@ func firstRelease(t *testing.T) string {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	script := fmt.Sprintf("git -C %q archive %s | tar -x -C %q && go build -C %[3]q -o %q ./cmd/tierfs", root, release, dir, tierfs)
+	script := fmt.Sprintf("git -C %q archive %s | tar -x -C %q && go build -C %[3]q -o %q ./cmd/tierfs", root, commit, dir, tierfs)
 	if out, err := exec.CommandContext(t.Context(), "bash", "-o", "pipefail", "-c", script).CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v: %s", release, err, out)
+		t.Fatalf("build %s: %v: %s", commit, err, out)
 	}
 	return tierfs
 }

@@ -88,6 +88,13 @@ func (v *Volume) putSign(ctx context.Context, unmounted bool) error {
 	if err := v.opt.Store.Put(ctx, v.signKey(id.Epoch), objstore.BytesBody(b), objstore.PutOptions{}); err != nil {
 		return err
 	}
+	if l := id.previous.Location; l != nil {
+		for _, key := range l.Heartbeats {
+			if err := v.opt.Store.Put(ctx, key, objstore.BytesBody(b), objstore.PutOptions{}); err != nil {
+				v.log.Warn("no heartbeat under a former prefix: `tierfs gc` would take the volume for gone there", "object", key, "err", err)
+			}
+		}
+	}
 	if unmounted {
 		v.owner.signed.Store(nil) // if the caller continues after all, its next heartbeat is due at once
 	} else {

@@ -29,9 +29,12 @@ func (v *Volume) refuseBefore(need source.Form) error {
 		return fmt.Errorf("keep older versions from the volume: %w", err)
 	}
 	v.form.now.Store(int32(need))
-	if need == source.SharedForm {
+	switch need {
+	case source.CloneForm:
+		v.log.Info("the volume is a clone, which earlier versions of tierfs do not know; they refuse the volume from now on")
+	case source.SharedForm:
 		v.log.Info("the volume now shares objects with others, which earlier versions of tierfs do not know; they refuse the volume from now on")
-	} else {
+	default:
 		v.log.Info("the volume now has segments that the first released version of tierfs cannot read; it refuses the volume from now on")
 	}
 	return nil
@@ -55,6 +58,9 @@ func (v *Volume) loadForm() error {
 	}
 	v.form.now.Store(int32(form))
 	v.tellForm(form)
+	if v.isClone() {
+		return v.refuseBefore(source.CloneForm)
+	}
 	return nil
 }
 

@@ -56,6 +56,7 @@ func (v *Volume) loadIdentity() error {
 		return fmt.Errorf("store.volume is %q, but this source was minted as %q; its name cannot change", v.opt.Name, id.Name)
 	}
 	v.id = Identity{ID: id.ID, Name: id.Name, shares: id.Shares, cloneOf: id.CloneOf}
+	v.owner.clone.Store(id.CloneOf != "")
 	if v.id.here, err = v.whereabouts(); err != nil {
 		return err
 	}
@@ -102,6 +103,7 @@ func (v *Volume) setEpoch(epoch uint64) {
 func (v *Volume) saveEpoch(step string, state source.Epoch) error {
 	id := v.Identity()
 	state.Epoch, state.Nonce, state.Serial = id.Epoch, id.Nonce, id.previous.Serial
+	state.Location = cmp.Or(state.Location, id.previous.Location)
 	return v.step(step, func() error { return v.writeEpoch(state) })
 }
 

@@ -50,6 +50,24 @@ func (v *Volume) findAmong(ctx context.Context, remote bool) (found bool, all, a
 	return false, len(records), asked, nil
 }
 
+// firstMissing returns the key of an evicted segment that the store lacks, or "". It checks a
+// sample that includes the newest one, which an outdated copy of a store lacks first.
+func (v *Volume) firstMissing(ctx context.Context) (string, error) {
+	if err := v.Complete(ctx); err != nil {
+		return "", fmt.Errorf("the source's segments are not all known yet: %w", err)
+	}
+	for _, rec := range spread(v.records(true), maxKnown) {
+		key, err := v.key(rec, source.LogSuffix)
+		if err != nil {
+			continue // its incarnation is unknown: it is quarantined
+		}
+		if info, err := v.opt.Store.Head(ctx, key); err != nil || info.Size != rec.Size {
+			return key, unlessMissing(err)
+		}
+	}
+	return "", nil
+}
+
 // records are those of the segments whose objects should be there, in a fixed order.
 func (v *Volume) records(remote bool) []marker.Record {
 	var all []marker.Record

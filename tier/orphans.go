@@ -153,7 +153,7 @@ func (b *burial) mayBury(u source.Upload) (verdict, error) {
 		most = maxPending
 	}
 	switch {
-	case !u.Newest.After(b.taken), registered && reg.Prefix != u.Prefix:
+	case !u.Newest.After(b.taken), registered && (reg.Prefix != u.Prefix || v.inherited(reg)):
 		return isForeign, nil
 	case b.use.holdsBack(u.Record), b.pending[inc] >= most:
 		return mustWait, nil

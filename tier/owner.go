@@ -18,8 +18,9 @@ import (
 )
 
 // ErrNotOwner: the store says that another instance owns the volume, or that this
-// source is an older state of it. Such a source is read, but it uploads, evicts and
-// deletes nothing. It may pass: whoever is told so asks again now and then.
+// source is an older state of it, or the options name another location than the
+// volume's. Such a source is read, but it uploads, evicts and deletes nothing. The
+// condition may pass, so the caller checks again periodically.
 var ErrNotOwner = errors.New("this source does not own its volume")
 
 // ownerState is what the store said.
@@ -29,6 +30,8 @@ type ownerState struct {
 
 	signed atomic.Pointer[time.Time] // when this mount gave its last sign of life; nil: never
 
+	clone atomic.Bool // the identity has a CloneOf
+
 	keeping sync.Mutex // held while the file that Housekeeping returns is read or written
 
 	// What follows is for whoever holds Volume.asking.
@@ -36,6 +39,8 @@ type ownerState struct {
 	missed  time.Time // since when the owner object, which was there, is missing; zero: it is not
 	clock   storeClock
 	left    string // what another volume has under this one's name; "": not looked at
+
+	location *source.Location // what the next claim records; nil: it keeps what is recorded
 }
 
 // taking says whether a mount may claim what the store says is not its own.
@@ -73,6 +78,9 @@ func (v *Volume) CheckOwner(ctx context.Context) error { return v.decideOwner(ct
 // TakeOwnership makes this mount the volume's owner, whoever was it, unless another
 // volume lives under the same name, or this store has none of the segments that only a
 // store has: then it fails with [ErrNotOwner], the latter not if they are lost.
+//
+// At another location than the volume's, it moves the volume if the prefix is the same and the
+// volume's owner object is there. Otherwise it forks the volume, which changes its id for good.
 func (v *Volume) TakeOwnership(ctx context.Context, lost bool) error {
 	if lost {
 		return v.decideOwner(ctx, takeLost)
@@ -112,6 +120,11 @@ func (v *Volume) decideOwner(ctx context.Context, take taking) error {
 }
 
 func (v *Volume) checkOwner(ctx context.Context, take taking) error {
+	if !v.owner.claimed {
+		if err := v.checkLocation(ctx, take); err != nil {
+			return err
+		}
+	}
 	have, err := v.readOwner(ctx)
 	if errors.Is(err, objstore.ErrNotFound) {
 		return v.claimMissing(ctx, take)
@@ -126,7 +139,9 @@ func (v *Volume) checkOwner(ctx context.Context, take taking) error {
 		if v.owner.claimed {
 			return nil
 		}
-		return v.saveEpoch("epoch:claimed", source.Epoch{Claimed: true, Ours: []string{id.Nonce}, Signs: id.previous.Signs}) // a claim whose answer was lost
+		return v.saveClaimed(id.previous.Signs) // a claim whose response was lost
+	case id.cloneOf != "" && have.Volume == id.cloneOf && !id.previous.Claimed && slices.Contains(id.previous.Ours, have.Nonce):
+		return v.claim(ctx, false) // a released version let this disk claim here before it was forked
 	case have.Volume != id.ID:
 		return v.claimName(ctx, have, take)
 	}
@@ -337,7 +352,12 @@ func (v *Volume) claim(ctx context.Context, first bool) error {
 	if have != want {
 		return fmt.Errorf("%w: instance %s claimed it at the same time", ErrNotOwner, have.Instance)
 	}
-	return v.saveEpoch("epoch:claimed", source.Epoch{Claimed: true, Ours: []string{id.Nonce}, Signs: v.dropSigns(ctx, state.Signs)})
+	return v.saveClaimed(v.dropSigns(ctx, state.Signs))
+}
+
+// saveClaimed records that this mount's claim has succeeded, and at which location.
+func (v *Volume) saveClaimed(signs []uint64) error {
+	return v.saveEpoch("epoch:claimed", source.Epoch{Claimed: true, Ours: []string{v.Identity().Nonce}, Signs: signs, Location: v.owner.location})
 }
 
 // with returns a list that also has one.
@@ -349,8 +369,11 @@ func with[T comparable](list []T, one T) []T {
 }
 
 func (v *Volume) readOwner(ctx context.Context) (source.Owner, error) {
+	return v.readOwnerAt(ctx, v.ownerKey())
+}
+
+func (v *Volume) readOwnerAt(ctx context.Context, key string) (source.Owner, error) {
 	var rec source.Owner
-	key := v.ownerKey()
 	if v.opt.Store == nil {
 		return rec, fmt.Errorf("%w: no store is configured", ErrUnavailable)
 	}

@@ -78,7 +78,7 @@ func TestReleasedVolumeOpens(t *testing.T) {
 	cache, err := chunkcache.New(chunkcache.Options{Dir: cacheDir, Store: store})
 	w.do(err)
 	defer cache.Close()
-	w.tune = func(o *Options) { o.Store, o.Cache = objstore.Store(store), cache }
+	w.tune = func(o *Options) { o.Store, o.Cache, o.Prefix = objstore.Store(store), cache, "tierfs" }
 	w.open()
 	defer w.close()
 	before, _, _ := w.identity()

@@ -86,6 +86,9 @@ func (v *Volume) renewHold(ctx context.Context, f *File) error {
 	}
 	next := rec
 	next.Hold = marker.NewHoldID()
+	if next.Incarnation, err = v.ownIncarnation(rec); err != nil {
+		return err
+	}
 	intent := source.UploadFile(next)
 	if err := v.step("renew:intent", func() error { return marker.Write(v.dirs.intents, intent, next) }); err != nil {
 		return err

@@ -111,9 +111,9 @@ type doomed struct {
 // keysOf are the keys of all objects that an upload may have put, and none if they belong to another volume.
 func (v *Volume) keysOf(rec marker.Record) ([]string, error) {
 	v.mu.RLock()
-	apart := v.registry[rec.Incarnation].Apart
+	reg, known := v.registry[rec.Incarnation]
 	v.mu.RUnlock()
-	if apart {
+	if known && v.inherited(reg) {
 		return nil, nil
 	}
 	var keys []string

@@ -33,7 +33,7 @@ func (v *Volume) newGroup() *share.Group {
 
 // ShareGroup returns the name of the group with which the volume shares what it uploads from now on. "": it shares nothing.
 func (v *Volume) ShareGroup() string {
-	if v.id.cloneOf != "" { // a clone's uploads must not be taken for the original's
+	if v.isClone() { // a clone's uploads must not be taken for the original's
 		return ""
 	}
 	s := v.opt.Share

@@ -62,6 +62,9 @@ func (v *Volume) release(ctx context.Context, t Tombstone) (gone bool, err error
 // releaseNow takes the next steps of a release. A volume that leaves the store cannot wait between them: see withdraw_shared.go. For an object of its own
 // it looks twice whether somebody else needs that.
 func (v *Volume) releaseNow(ctx context.Context, r *share.Release) (again time.Time, err error) {
+	if v.isClone() { // it created only the reference; the sweeps of the original's group delete the object
+		return time.Time{}, v.opt.Store.Delete(ctx, r.Upload.Ref(r.Hold))
+	}
 	if !v.leaving.Load() {
 		return v.group.Release(ctx, r)
 	}

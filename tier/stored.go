@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/source"
@@ -39,13 +38,14 @@ func (v *Volume) Stored() *Stored {
 // Registry returns where the objects of each incarnation are.
 func (s *Stored) Registry() map[marker.Incarnation]source.Registration { return s.registry }
 
-// Dirs are the directories of keys that are the volume's, ascending: store.prefix may have changed.
+// Dirs are the directories of keys that are the volume's, ascending: a released version may have
+// let store.prefix change. Those that a clone has inherited are the original's.
 func (s *Stored) Dirs() []string {
 	name := s.v.Identity().Name
 	dirs := []string{source.JoinKey(s.v.opt.Prefix, name)}
 	for _, r := range s.registry {
-		if before, _, ok := strings.Cut("/"+r.Prefix, "/"+name+"/"); ok {
-			dirs = append(dirs, source.JoinKey(strings.TrimPrefix(before, "/"), name))
+		if prefix, ok := r.PrefixOf(name); ok && !s.v.inherited(r) && !s.v.ownsKeys(r) {
+			dirs = append(dirs, source.JoinKey(prefix, name))
 		}
 	}
 	slices.Sort(dirs)

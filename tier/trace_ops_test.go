@@ -19,7 +19,7 @@ func leaving(w *world) {
 
 func tracedOperations() []tracedOperation {
 	var all []tracedOperation
-	for _, ops := range [][]tracedOperation{tracedUploads(), tracedMutations(), tracedMoves(), tracedReturns(), tracedBoots()} {
+	for _, ops := range [][]tracedOperation{tracedUploads(), tracedMutations(), tracedMoves(), tracedReturns(), tracedForks(), tracedBoots()} {
 		all = append(all, ops...)
 	}
 	return all
@@ -145,6 +145,22 @@ func tracedReturns() []tracedOperation {
 			}
 			return nil
 		}},
+	}
+}
+
+func tracedForks() []tracedOperation {
+	elsewhere := func(w *world) {
+		sharing(w)
+		remote(w)
+		claimed(w)
+		w.mountAt("", "q")
+		_, err := w.v.storeTime(w.t.Context()) // its probe has a random key
+		w.do(err)
+	}
+	fork := func(w *world) error { return w.v.TakeOwnership(w.t.Context(), false) }
+	return []tracedOperation{
+		{name: "fork", prepare: elsewhere, run: fork},
+		{name: "renew a hold in a fork", prepare: both(elsewhere, func(w *world) { w.do(fork(w)) }), run: renew},
 	}
 }
 

@@ -113,7 +113,7 @@ func (p *Proof) Begin() (_ *Upload, err error) {
 }
 
 // ensureIncarnation mints the partition's incarnation: the registry's entry first,
-// then the hidden file in the directory.
+// then the hidden file in the directory. A fork replaces the one that it inherited.
 func (p *Partition) ensureIncarnation() (marker.Incarnation, error) {
 	v := p.v
 	v.mu.RLock()
@@ -125,9 +125,9 @@ func (p *Partition) ensureIncarnation() (marker.Incarnation, error) {
 			return inc, err
 		}
 		v.mu.RLock()
-		_, ok := v.registry[inc]
+		reg, ok := v.registry[inc]
 		v.mu.RUnlock()
-		if ok {
+		if ok && !v.inherited(reg) {
 			return inc, nil
 		}
 	}

@@ -48,7 +48,7 @@ type Volume struct {
 	forgetting sync.Mutex
 
 	mu         sync.RWMutex   // guards what follows
-	id         Identity       // only its epoch and nonce change after Open
+	id         Identity       // its name never changes after Open
 	broker     *layout.Broker // nil while the layout is undecided
 	files      map[handle.Handle]*File
 	partitions map[handle.Handle]*Partition

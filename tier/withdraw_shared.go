@@ -21,7 +21,7 @@ type leftGroups struct {
 // leaveGroups takes the volume out of the groups with which it has shared.
 func (v *Volume) leaveGroups(ctx context.Context) (left leftGroups, err error) {
 	shared := v.Stored().Shared()
-	if shared == nil {
+	if shared == nil || v.isClone() { // a clone is no member
 		return left, nil
 	}
 	for _, dir := range shared.Dirs {

@@ -23,7 +23,8 @@ type Group struct {
 	Store objstore.Store
 	// Volume is written into refs, for people and for `tierfs gc`: what the volume's own keys begin with, without a slash at the end.
 	Volume string
-	// ID is the volume's id, which is written into references beside Volume.
+	// ID is the volume's id, which is written into references beside Volume. A fork changes it,
+	// before the volume has written anything.
 	ID string
 	// Wait is how long a deletion waits before each of its later steps. Listings and HEADs must not be older than that. 0: DefaultWait.
 	Wait time.Duration

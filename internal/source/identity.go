@@ -29,10 +29,14 @@ const (
 	FlagsForm
 	// SharedForm has records of objects that belong to several volumes.
 	SharedForm
+	// CloneForm is that of a volume with [Identity.CloneOf]. The released versions would let it
+	// upload into the original's group and delete objects there.
+	CloneForm
 )
 
-// digits are those of each form, by their value.
-var digits = [...]string{"0123456789abcdef", "ghijklmnopqrstuv", "GHIJKLMNOPQRSTUV"}
+// digits are those of each form, by their value. Too few letters are left for CloneForm, so it
+// shares half of its digits with SharedForm; one of the others in an id is enough.
+var digits = [...]string{"0123456789abcdef", "ghijklmnopqrstuv", "GHIJKLMNOPQRSTUV", "wxyzWXYZOPQRSTUV"}
 
 // FormOf returns the first form in which a volume may have the record.
 func FormOf(rec marker.Record) Form {
@@ -155,6 +159,13 @@ func RaiseForm(state int, form Form) error {
 		return sys.PathError("write", StateDir+"/"+VolumeFile, err)
 	}
 	return sys.PathError("fsync", StateDir+"/"+VolumeFile, unix.Fsync(fd))
+}
+
+// ReplaceIdentity gives the volume whose .tierfs is open as state another identity, atomically and
+// durably. The file gets a new inode.
+func ReplaceIdentity(state int, id Identity, form Form) error {
+	id.ID = withDigits(strings.ToLower(id.ID), form)
+	return WriteJSON(state, VolumeFile, id)
 }
 
 // RefusesFirst reports whether the first released version refuses the volume whose .tierfs is open as state.

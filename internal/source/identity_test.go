@@ -18,7 +18,7 @@ func TestForms(t *testing.T) {
 	if err := CreateJSON(state, VolumeFile, id); err != nil {
 		t.Fatal(err)
 	}
-	for _, form := range []Form{FirstForm, FlagsForm, SharedForm, FlagsForm} {
+	for _, form := range []Form{FirstForm, FlagsForm, SharedForm, FlagsForm, CloneForm, SharedForm} {
 		before, _ := ReadForm(state)
 		if err := RaiseForm(state, form); err != nil {
 			t.Fatal(err)
@@ -36,7 +36,7 @@ func TestForms(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(path, []byte(strings.Replace(string(b), "GHI", "gZI", 1)), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte(strings.Replace(string(b), "wxy", "gAy", 1)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	var got Identity

@@ -41,6 +41,9 @@ type Epoch struct {
 	Signs []uint64 `json:"signs,omitempty"`
 	// Serial rises before each sign of life but that of a claim. A source with a lower one than its last sign is an older state.
 	Serial uint64 `json:"serial,omitempty"`
+	// Location is where the volume was claimed; nil if that is not recorded. The released versions
+	// drop it with each claim, and may claim the volume elsewhere.
+	Location *Location `json:"location,omitempty"`
 }
 
 // RootAttr are the attributes of the volume's root as the broker sees them; the

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"strings"
 )
 
 // StoreDirs returns the directories of keys below which the volume whose source is root has its objects: that of its owner object
@@ -35,6 +34,9 @@ func StoreDirs(root int, prefix string) (dirs []string, claimed bool, err error)
 	if !epoch.Claimed {
 		return dirs, false, nil
 	}
+	if l := epoch.Location; l != nil && l.Prefix != prefix {
+		dirs = append(dirs, JoinKey(l.Prefix, id.Name))
+	}
 	earlier, err := s.registeredDirs(id.Name)
 	return append(dirs, earlier...), true, err
 }
@@ -51,8 +53,8 @@ func (s *State) registeredDirs(volume string) ([]string, error) {
 		if s.ReadJSON(PartitionsDir+"/"+e.Name, &r) != nil {
 			continue // the next mount reports it
 		}
-		before, _, ok := strings.Cut("/"+r.Prefix, "/"+volume+"/")
-		if dir := JoinKey(strings.TrimPrefix(before, "/"), volume); ok && !slices.Contains(dirs, dir) {
+		prefix, ok := r.PrefixOf(volume)
+		if dir := JoinKey(prefix, volume); ok && !slices.Contains(dirs, dir) {
 			dirs = append(dirs, dir)
 		}
 	}

@@ -17,6 +17,8 @@ type Shared struct {
 	Dirs  []string // directories of keys of groups; see [share.GroupDir]
 	// Release has an upload deleted that nobody needs, by the steps of [share.Release].
 	Release func(share.Stem)
+	// Clone is set for a volume that only has references in these groups. It deletes nothing there.
+	Clone bool
 }
 
 // unheld is a record whose volume has no ref in the listing.
@@ -27,7 +29,8 @@ type unheld struct {
 
 // unnamed notes what is to become of an upload that no record of the volume names.
 func (p *pass) unnamed(u source.Upload, shared bool) {
-	if !p.Sweep || p.Shared == nil && shared {
+	member := p.Shared != nil && !p.Shared.Clone
+	if !p.Sweep || shared && !member {
 		return
 	}
 	marked := false
@@ -39,7 +42,7 @@ func (p *pass) unnamed(u source.Upload, shared bool) {
 			marked = true
 		}
 	}
-	if shared || marked && p.Shared != nil {
+	if shared || marked && member {
 		p.released = append(p.released, u)
 	} else {
 		p.orphans = append(p.orphans, u)
@@ -58,7 +61,8 @@ func (p *pass) checkHold(recs *records, u source.Upload) {
 	}
 	p.SharedBytes += rec.Size
 	p.SharedPart += rec.Size / max(holds, 1)
-	if !own && len(p.unheld) < maxOrphans {
+	inherited := p.registry[rec.Incarnation].Apart // the reference is the original's
+	if !own && !inherited && len(p.unheld) < maxOrphans {
 		p.unheld = append(p.unheld, unheld{recs.now, rec})
 	}
 }
