@@ -40,6 +40,7 @@ type Store struct {
 	mu      sync.Mutex // guards what follows; never held in a hook
 	objects map[string]object
 	sorted  []string // the keys of all objects and of some that were deleted; nil: not known
+	added   []string // the keys that sorted lacks, ascending; a listing merges the two
 	counts  map[string]int
 	before  Hook
 	after   Hook
@@ -220,7 +221,7 @@ func (s *Store) store(key string, o object, ifAbsent bool) error {
 		}
 		return fmt.Errorf("put %s: %w", key, objstore.ErrExists)
 	} else if !ok {
-		s.sorted = nil
+		s.addKey(key)
 	}
 	s.objects[key] = o
 	return nil
@@ -340,8 +341,7 @@ func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, 
 		s.sorted = slices.Sorted(maps.Keys(s.objects))
 	}
 	var page objstore.Page
-	first, _ := slices.BinarySearch(s.sorted, max(prefix, after))
-	for _, key := range s.sorted[first:] {
+	for key := range s.keysFrom(max(prefix, after)) {
 		if !strings.HasPrefix(key, prefix) {
 			break
 		}

@@ -1,0 +1,40 @@
+package sim
+
+import (
+	"iter"
+	"slices"
+)
+
+// maxAdded is how many new keys are kept apart. Without that, a caller that alternates between PUT
+// and LIST would have all keys sorted each time.
+const maxAdded = 4096
+
+// addKey enters a new key into the order of listings. The caller holds s.mu.
+func (s *Store) addKey(key string) {
+	if s.sorted == nil {
+		return
+	}
+	_, old := slices.BinarySearch(s.sorted, key)
+	if i, found := slices.BinarySearch(s.added, key); !old && !found {
+		s.added = slices.Insert(s.added, i, key)
+	}
+	if len(s.added) > maxAdded {
+		s.sorted, s.added = slices.Collect(s.keysFrom("")), nil
+	}
+}
+
+// keysFrom yields the keys from one on, ascending, including deleted ones. The caller holds s.mu.
+func (s *Store) keysFrom(from string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		i, _ := slices.BinarySearch(s.sorted, from)
+		j, _ := slices.BinarySearch(s.added, from)
+		for a, b := s.sorted[i:], s.added[j:]; len(a)+len(b) > 0; a = a[1:] {
+			if len(a) == 0 || len(b) > 0 && b[0] < a[0] {
+				a, b = b, a
+			}
+			if !yield(a[0]) {
+				return
+			}
+		}
+	}
+}
