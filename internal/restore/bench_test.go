@@ -1,41 +1,56 @@
 package restore
 
 import (
+	"fmt"
 	"os"
 	"strconv"
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
 // BenchmarkRestore restores TIERFS_SEGMENTS segments (1,000 by default) in 100 partitions from a store that answers after 10 ms.
 func BenchmarkRestore(b *testing.B) {
-	b.Run("with manifests", func(b *testing.B) { benchRestore(b, true) })
-	b.Run("without manifests", func(b *testing.B) { benchRestore(b, false) })
+	const partitions = 100
+	segments, _ := strconv.Atoi(os.Getenv("TIERFS_SEGMENTS"))
+	each := max(segments, 1000) / partitions
+	b.Run("with manifests", func(b *testing.B) { benchRestore(b, uploaded(b, partitions, each, true)) })
+	b.Run("without manifests", func(b *testing.B) { benchRestore(b, uploaded(b, partitions, each, false)) })
+	b.Run("shared by 3", func(b *testing.B) { benchRestore(b, shared(b, 3, partitions, each)) })
 }
 
-func benchRestore(b *testing.B, manifests bool) {
-	segments, _ := strconv.Atoi(os.Getenv("TIERFS_SEGMENTS"))
-	const partitions = 100
-	store := uploaded(b, partitions, max(segments, 1000)/partitions, manifests)
-	for b.Loop() {
-		root, err := unix.Open(b.TempDir(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-		if err != nil {
-			b.Fatal(err)
+// shared is a bucket in which so many volumes have the same partitions. All but the last are running.
+func shared(t testing.TB, volumes, partitions, each int) *catalogtest.Bucket {
+	b := catalogtest.New(t)
+	bounds := make([]uint64, each+1)
+	for i := range bounds {
+		bounds[i] = uint64(i)
+	}
+	for node := range volumes {
+		name, heartbeat := fmt.Sprint("w", node), time.Minute
+		if node == volumes-1 {
+			name, heartbeat = catalogtest.Volume, time.Hour
 		}
+		r := b.Replica(name, node, heartbeat)
+		for n := range partitions {
+			r.Log(fmt.Sprint("a-", n)).Upload(bounds...).Snapshot = catalogtest.EmptySnapshot()
+		}
+		r.Describe()
+	}
+	return b
+}
+
+func benchRestore(b *testing.B, store *catalogtest.Bucket) {
+	for b.Loop() {
 		before := requests(store.Store)
-		o := options(root, store)
-		o.Store, o.Typed, o.TakeOver = sim.Behind(store, sim.Weather{Latency: 10 * time.Millisecond}), true, true
+		o := options(open(b, b.TempDir()), store)
+		o.Store, o.SharePrefix, o.Typed, o.TakeOver = sim.Behind(store, sim.Weather{Latency: 10 * time.Millisecond}), catalogtest.Prefix, true, true
 		if _, err := Run(b.Context(), o); err != nil {
 			b.Fatal(err)
 		}
 		b.ReportMetric(float64(requests(store.Store)-before), "requests/op")
-		if err := unix.Close(root); err != nil {
-			b.Fatal(err)
-		}
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"path"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -67,4 +68,32 @@ func TestCost(t *testing.T) {
 			t.Errorf("manifests %v: the other requests grow: %v", manifests, others)
 		}
 	}
+}
+
+// What a restore keeps in memory between planning and planting grows with the segments, and not with
+// the volumes that share them. More volumes cost one request for each of their partitions.
+func TestCostOfAGroup(t *testing.T) {
+	const partitions, each = 4, 150
+	measure := func(volumes int) (bytes int64, gets int) {
+		b := shared(t, volumes, partitions, each)
+		o := options(open(t, t.TempDir()), b)
+		o.SharePrefix = catalogtest.Prefix
+		before := liveHeap()
+		o.Begin = func([]string) { bytes, gets = liveHeap()-before, b.Count("get") }
+		mustRun(t, o)
+		return bytes, gets
+	}
+	few, _ := measure(2)
+	many, gets := measure(12)
+	if many > few*3/2 || gets > 12*(partitions+4)+partitions {
+		t.Errorf("12 volumes take %d bytes and %d GETs; 2 volumes take %d bytes", many, gets, few)
+	}
+}
+
+func liveHeap() int64 {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.GC() // the first one only moves what is pooled
+	runtime.ReadMemStats(&stats)
+	return int64(stats.HeapAlloc)
 }

@@ -36,7 +36,7 @@ func lost(t *testing.T, segments int, sign time.Duration) *catalogtest.Bucket {
 	return b
 }
 
-func open(t *testing.T, dir string) int {
+func open(t testing.TB, dir string) int {
 	t.Helper()
 	root, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {

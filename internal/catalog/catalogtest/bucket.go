@@ -11,11 +11,13 @@ import (
 	"io"
 	"maps"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -34,20 +36,21 @@ const (
 	ID     = "00112233445566778899aabbccddeeff"
 )
 
-// Bucket is a store with one volume.
+// Bucket is a store. Its own methods write one volume that shares nothing; see also [Bucket.Replica].
 type Bucket struct {
 	*sim.Store
-	Payload int                       // bytes of each record
-	About   map[string]string         // further metadata of each segment
-	Side    bool                      // one object has the files beside a segment; otherwise each has its own, as in the first release
-	records map[string]source.Records // of the last incarnation of each partition, by its path
+	Payload int                              // bytes of each record
+	About   map[string]string                // further metadata of each segment
+	Side    bool                             // one object has the files beside a segment; otherwise each has its own, as in the first release
+	records map[string]source.Records        // of the last incarnation of each partition, by its path
+	uploads map[share.Folder]marker.UploadID // the last one in each folder
 	t       testing.TB
 	clock   int64 // seconds: each segment is stored one after the one before
 }
 
 // New returns an empty bucket.
 func New(t testing.TB) *Bucket {
-	return &Bucket{Store: sim.New(sim.Options{}), Payload: 2000, records: map[string]source.Records{}, t: t, clock: 1000}
+	return &Bucket{Store: sim.New(sim.Options{}), Payload: 2000, records: map[string]source.Records{}, uploads: map[share.Folder]marker.UploadID{}, t: t, clock: 1000}
 }
 
 // Object stores an object.
@@ -89,11 +92,7 @@ func (b *Bucket) Segment(path string, inc marker.Incarnation, start uint64, epoc
 		Incarnation: inc, UploadID: marker.NewUploadID(), LogHash: xxh3.Hash128(log).Bytes(),
 	}
 	r := source.Registration{Prefix: source.PartitionKey(Prefix, Volume, path, inc)}
-	metadata := map[string]string{
-		"formatversion": "1", "startoffset": strconv.FormatUint(rec.Start, 10), "endoffset": strconv.FormatUint(rec.End, 10), "starttimestamp": "0",
-		"maxtimestamp": strconv.FormatInt(rec.MaxTimestamp, 10), "size": strconv.FormatInt(rec.Size, 10), "indexsize": strconv.FormatInt(rec.IndexSize, 10),
-		"incarnation": inc.String(), "uploadid": rec.UploadID.String(), "loghash": fmt.Sprintf("%x", rec.LogHash),
-	}
+	metadata := metadataOf(rec)
 	maps.Copy(metadata, b.About)
 	if b.Side {
 		rec.Flags = marker.FlagSide
@@ -110,6 +109,19 @@ func (b *Bucket) Segment(path string, inc marker.Incarnation, start uint64, epoc
 	b.Object(r.Key(rec, ".log"), log, metadata)
 	b.Later(r.Key(rec, ".log"))
 	return rec
+}
+
+// metadataOf returns what an upload says of itself.
+func metadataOf(rec marker.Record) map[string]string {
+	metadata := map[string]string{
+		"formatversion": "1", "startoffset": strconv.FormatUint(rec.Start, 10), "endoffset": strconv.FormatUint(rec.End, 10), "starttimestamp": "0",
+		"maxtimestamp": strconv.FormatInt(rec.MaxTimestamp, 10), "size": strconv.FormatInt(rec.Size, 10), "indexsize": strconv.FormatInt(rec.IndexSize, 10),
+		"incarnation": rec.Incarnation.String(), "uploadid": rec.UploadID.String(), "loghash": fmt.Sprintf("%x", rec.LogHash),
+	}
+	if rec.Flags != 0 {
+		metadata["formatversion"], metadata["flags"] = "2", fmt.Sprint(rec.Flags&^marker.FlagShared)
+	}
+	return metadata
 }
 
 // side returns the object that has both indexes of a segment.
@@ -168,3 +180,20 @@ func (b *Bucket) Next(path string) {
 
 // First is the epoch of every offset.
 func First(uint64) int32 { return 0 }
+
+// CopyTo returns a store with all objects under another prefix, as a copy of the bucket has them: with
+// their metadata, and with the time of the copy. Only heartbeats keep their age.
+func (b *Bucket) CopyTo(prefix string) *sim.Store {
+	b.t.Helper()
+	to := &Bucket{Store: sim.New(sim.Options{}), t: b.t}
+	for _, key := range b.Keys() {
+		info, err := b.Head(context.Background(), key)
+		content, _ := b.Bytes(key)
+		copied := prefix + strings.TrimPrefix(key, Prefix)
+		to.Object(copied, b.must(content, err), info.Metadata)
+		if strings.Contains(key, "/alive-") {
+			to.Touch(copied, info.Modified)
+		}
+	}
+	return to.Store
+}

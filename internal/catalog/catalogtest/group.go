@@ -1,0 +1,182 @@
+package catalogtest
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/tierfs/tierfs/internal/share"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/segment/segmenttest"
+)
+
+// Cluster is the cluster id of all replicas, and TopicID the id of their topic.
+const (
+	Cluster = "C"
+	TopicID = "AAAAAAAAAAAAAAAAAAAAAQ"
+)
+
+// Replica writes what one broker's volume stores of its partitions.
+type Replica struct {
+	Name  string
+	Owner source.Owner
+	// Private: the volume shares nothing.
+	Private bool
+	// Topic is the id of the topic of partitions that are added from now on.
+	Topic string
+	// Files are the broker's files in the root.
+	Files map[string][]byte
+	Logs  map[string]*Log // by the path of the directory
+
+	b *Bucket
+}
+
+// Log is a replica's partition.
+type Log struct {
+	// Start is the base offset of its first segment.
+	Start uint64
+	// Epochs are pairs of a leader epoch and its first offset.
+	Epochs  [][2]uint64
+	Records source.Records
+	// Snapshot is the producer snapshot after the last segment; it may be nil.
+	Snapshot []byte
+
+	r     *Replica
+	topic string
+	inc   marker.Incarnation
+	reg   source.Registration
+}
+
+// Replica claims a volume for a node. The last heartbeat has that age.
+func (b *Bucket) Replica(name string, node int, heartbeat time.Duration) *Replica {
+	r := &Replica{Name: name, Topic: TopicID, Logs: map[string]*Log{}, b: b}
+	meta := fmt.Sprintf("cluster.id=%s directory.id=%s node.id=%d", Cluster, name, node)
+	r.Owner = source.Owner{Volume: fmt.Sprintf("%x", xxh3.HashString128(name).Bytes()), Epoch: 1, Nonce: "n", Signs: true, Broker: meta}
+	r.Files = map[string][]byte{"meta.properties": []byte(strings.ReplaceAll(meta, " ", "\n"))}
+	r.Claim(heartbeat)
+	return r
+}
+
+// Claim stores the owner object and a heartbeat of that age.
+func (r *Replica) Claim(heartbeat time.Duration) {
+	for key, content := range map[string][]byte{source.OwnerKey(Prefix, r.Name): r.b.must(json.Marshal(r.Owner)), source.SignKey(Prefix, r.Name, 1): []byte("{}")} {
+		r.b.Object(key, content, nil)
+		r.b.Touch(key, time.Now().Add(-heartbeat))
+	}
+}
+
+// Log adds a partition with these epochs, or with epoch 0 alone.
+func (r *Replica) Log(path string, epochs ...[2]uint64) *Log {
+	if len(epochs) == 0 {
+		epochs = [][2]uint64{{0, 0}}
+	}
+	l := &Log{Epochs: epochs, r: r, topic: r.Topic, inc: marker.NewIncarnation()}
+	l.reg = source.Registration{Prefix: source.PartitionKey(Prefix, r.Name, path, l.inc), Path: path, Layout: layout.Kafka}
+	if name, _, _ := strings.Cut(path, "."); !r.Private {
+		l.reg.Shared = source.SharedKey(Prefix, Cluster, name)
+	}
+	r.Logs[path] = l
+	return l
+}
+
+// Upload uploads or adopts the segments between consecutive base offsets. Each batch has one record,
+// which depends on its offset, its epoch and the topic.
+func (l *Log) Upload(bounds ...uint64) *Log {
+	for i := range len(bounds) - 1 {
+		var content []byte
+		for offset := bounds[i]; offset < bounds[i+1]; offset++ {
+			epoch := l.Epochs[0][0]
+			for _, e := range l.Epochs {
+				if e[1] <= offset {
+					epoch = e[0]
+				}
+			}
+			batch := segmenttest.KafkaBatch(offset, segmenttest.Time(offset), [][]byte{fmt.Append(nil, l.topic, offset, epoch)})
+			binary.BigEndian.PutUint32(batch[12:], uint32(epoch))
+			content = append(content, batch...)
+		}
+		l.Store(bounds[i], bounds[i+1]-1, content, nil)
+	}
+	return l
+}
+
+// Store uploads a segment with these further files beside it, or adopts the first upload of the same
+// bytes that is still there.
+func (l *Log) Store(start, end uint64, content []byte, files map[string][]byte) marker.Record {
+	b := l.r.b
+	rec := marker.Record{
+		Flags: marker.FlagSide, Start: start, End: end, Size: int64(len(content)), Incarnation: l.inc, UploadID: marker.NewUploadID(), LogHash: xxh3.Hash128(content).Bytes(),
+	}
+	if !l.r.Private {
+		rec.Flags, rec.Hold = rec.Flags|marker.FlagShared, marker.NewHoldID()
+		folder := l.reg.Folder(rec)
+		if _, there := b.Bytes(folder.Upload(b.uploads[folder]).Log()); there {
+			rec.UploadID = b.uploads[folder]
+		}
+		b.uploads[folder] = rec.UploadID
+		b.Object(share.Stem(l.reg.Stem(rec)).Ref(rec.Hold), fmt.Appendf(nil, `{"volume":"%s/%s"}`, Prefix, l.r.Name), nil)
+	}
+	l.Records = append(l.Records, rec)
+	if _, there := b.Bytes(l.Key(rec, source.LogSuffix)); there {
+		return rec
+	}
+	side := []source.SideFile{{Suffix: ".index", R: bytes.NewReader(nil)}, {Suffix: ".timeindex", R: bytes.NewReader(nil)}}
+	for _, suffix := range slices.Sorted(maps.Keys(files)) {
+		side = append(side, source.SideFile{Suffix: suffix, Size: int64(len(files[suffix])), R: bytes.NewReader(files[suffix])})
+	}
+	object, size, err := source.NewSide(side)
+	b.Object(l.Key(rec, source.SideSuffix), b.must(io.ReadAll(io.NewSectionReader(object, 0, size))), nil)
+	b.must(nil, err)
+	metadata := metadataOf(rec)
+	kafka, _ := layout.Find(layout.Kafka, 0)
+	maps.Copy(metadata, kafka.AboutSegment(func(name string) ([]byte, error) { return l.files()[name], nil }, start, end))
+	b.Object(l.Key(rec, source.LogSuffix), content, metadata)
+	return rec
+}
+
+// Key is that of one of a record's objects.
+func (l *Log) Key(rec marker.Record, suffix string) string { return l.reg.Key(rec, suffix) }
+
+func (l *Log) files() map[string][]byte {
+	epochs := fmt.Appendf(nil, "0\n%d\n", len(l.Epochs))
+	for _, e := range l.Epochs {
+		epochs = fmt.Appendf(epochs, "%d %d\n", e[0], e[1])
+	}
+	return map[string][]byte{"partition.metadata": []byte("version: 0\ntopic_id: " + l.topic), "leader-epoch-checkpoint": epochs}
+}
+
+// Describe stores the volume's manifests. They leave out the segments below each log's Start.
+func (r *Replica) Describe() {
+	volume := source.VolumeManifest{Written: time.Now(), Volume: r.Owner.Volume, Partitions: map[string]string{}, Logs: map[string]source.LogState{}, Files: r.Files}
+	for path, l := range r.Logs {
+		volume.Logs[path] = source.LogState{Start: l.Start, Files: l.files()}
+		m := source.Manifest{
+			Written: volume.Written, Path: path, Incarnation: l.inc.String(), Registry: map[string]source.Registration{l.inc.String(): l.reg}, Next: l.Start, Files: l.files(),
+			Records: slices.DeleteFunc(slices.Clone(l.Records), func(rec marker.Record) bool { return rec.Start < l.Start }),
+		}
+		if len(m.Records) == 0 {
+			continue
+		}
+		for _, rec := range m.Records {
+			if rec.Start == m.Next {
+				m.Next = rec.End + 1
+			}
+		}
+		if l.Snapshot != nil {
+			m.Files[fmt.Sprintf("%020d.snapshot", m.Next)] = l.Snapshot
+		}
+		volume.Partitions[m.Incarnation] = path
+		r.b.Object(source.ManifestKey(Prefix, r.Name, l.inc), r.b.must(source.EncodeManifest(m)), nil)
+	}
+	r.b.Object(source.VolumeManifestKey(Prefix, r.Name), r.b.must(source.EncodeManifest(volume)), nil)
+}
