@@ -155,7 +155,9 @@ func (r *run) identity() source.Identity {
 // its markers, or would delete objects of another volume.
 func (r *run) refuseOlder(state int, id source.Identity) error {
 	form := r.form
-	if id.CloneOf != "" || r.hasRecord(func(rec marker.Record) bool { return rec.Flags != 0 }) {
+	if id.CloneOf != "" {
+		form = source.CloneForm
+	} else if r.hasRecord(func(rec marker.Record) bool { return rec.Flags != 0 }) {
 		form = max(form, source.FlagsForm)
 	}
 	if form == source.FirstForm {
