@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -16,170 +18,206 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/inventory"
-	"github.com/tierfs/tierfs/internal/sweep"
+	"github.com/tierfs/tierfs/internal/gc"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
 )
 
-// gcRequest is what `tierfs gc` is asked for.
+// gcRequest holds the arguments of `tierfs gc`.
 type gcRequest struct {
-	volume string
-	yes    bool
-	gone   string    // the volume's name, typed by who knows that it is gone
-	in     io.Reader // where it is asked for
+	gc.Target
+	yes  bool
+	gone string    // the volume's name again, as the operator's confirmation
+	in   io.Reader // from which the confirmation is read otherwise
 }
 
 func (p *program) gcCommand() *cobra.Command {
 	what := gcRequest{in: os.Stdin}
 	cmd := &cobra.Command{
 		Use:   "gc --from STORE [VOLUME]",
-		Short: "Delete what a volume that is gone for ever has left in a store",
-		Long: `Without VOLUME: lists the volumes in a store, and which of them may be gone.
+		Short: "Delete what a removed broker or a drill has left in a store",
+		Long: `Without VOLUME: lists the volumes in a store, which of them may be gone, and how many bytes these pin.
 
-With VOLUME: says what there is of it. With --yes all of it is deleted, also what no other place has: run "tierfs restore" first if you need it.
-The command can be interrupted, and goes on where it was when it is run again.
+With VOLUME: shows what the store has of it, and which records exist nowhere else. With --yes all of that is deleted: run "tierfs restore" first
+if you need it. Segments that another volume needs are kept. An interrupted command continues when it is run again.
 
-A volume that is in use is refused. Where nobody can know, because its mount was there in the last week or gave no signs of life, the volume's
-name has to be typed, or given with --volume-is-gone.`,
+A volume that is in use is refused. Unless its last heartbeat is more than a week old, the volume's name has to be typed, or given
+with --volume-is-gone.`,
 		Args: between(0, 1),
 	}
 	flags := addSettingFlags(cmd)
 	cmd.Flags().Var(&storeFlag{&flags.settings}, "from", "the store, as for --store")
 	cmd.Flags().BoolVar(&what.yes, "yes", false, "delete it")
 	cmd.Flags().StringVar(&what.gone, "volume-is-gone", "", "the volume's name again: you know that its disk and machine are gone for good")
+	cmd.Flags().BoolVar(&what.Earlier, "earlier", false, "only what an earlier disk has left under the name; the current volume may be in use")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := what.setVolume(args); err != nil {
+			return usage(err)
+		}
 		c, err := flags.load(p)
 		if err != nil {
 			return err
 		}
-		if len(args) == 1 {
-			what.volume = args[0]
-			if !tier.ValidName(what.volume) {
-				return usage(fmt.Errorf("%q is no volume's name; `tierfs gc --from STORE` lists them", what.volume))
-			}
-		}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
 			return p.fromStore(ctx, c, func(s objstore.Store, location string) error {
-				if what.volume == "" {
-					return p.listGone(ctx, c, s, location)
+				o := gc.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: sharePrefix(c)}
+				if what.Volume == "" {
+					return p.gcList(ctx, o, location)
 				}
-				return p.gc(ctx, c, s, location, what)
+				return p.gc(ctx, o, location, what)
 			})
 		})
 	}
 	return cmd
 }
 
-// storeClock returns the time by the store's clock, or by this machine's if nothing may be written there.
-func storeClock(ctx context.Context, s objstore.Store, c *config.Config) (time.Time, error) {
-	now, err := objstore.Clock(ctx, s, c.Store.Prefix)
-	if errors.Is(err, objstore.ErrAuth) {
-		return time.Now(), nil
+// setVolume takes the volume from the arguments, and rejects flags that would have no effect.
+func (r *gcRequest) setVolume(args []string) error {
+	if len(args) == 0 {
+		if r.yes || r.gone != "" || r.Earlier {
+			return errors.New("--yes, --volume-is-gone and --earlier need a VOLUME; `tierfs gc --from STORE` lists the volumes")
+		}
+		return nil
 	}
-	return now, err
+	switch r.Volume = args[0]; {
+	case !tier.ValidName(r.Volume):
+		return fmt.Errorf("%q is not a volume's name; `tierfs gc --from STORE` lists them", r.Volume)
+	case r.gone != "" && r.gone != r.Volume:
+		return fmt.Errorf("--volume-is-gone names %s, but the volume is %s; if that one is gone for good, use --volume-is-gone %[2]s", r.gone, r.Volume)
+	}
+	return nil
 }
 
-// lives says in a few words what gc makes of a volume.
-var lives = map[sweep.Life]string{sweep.Lives: "in use", sweep.MayLive: "may be in use", sweep.Gone: "gone"}
+// gcProgress makes the options show a progress bar, and returns it.
+func (p *program) gcProgress(o *gc.Options) *progressbar.ProgressBar {
+	bar := p.progress("reading", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
+	o.Progress = func(step string, done, total int64) {
+		bar.Describe(step)
+		showProgress(bar, done, max(total, done+1))
+	}
+	return bar
+}
 
-func (p *program) listGone(ctx context.Context, c *config.Config, s objstore.Store, location string) error {
-	volumes, err := inventory.Volumes(ctx, s, c.Store.Prefix, nil)
-	if err != nil {
+func (p *program) gcList(ctx context.Context, o gc.Options, location string) error {
+	bar := p.gcProgress(&o)
+	volumes, err := gc.List(ctx, o)
+	if err = errors.Join(err, bar.Clear()); err != nil {
 		return err
 	}
 	if len(volumes) == 0 {
-		return noVolumes(location, c.Store.Prefix)
-	}
-	now, err := storeClock(ctx, s, c)
-	if err != nil {
-		return err
+		return noVolumes(location, o.Prefix)
 	}
 	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(table, "VOLUME\tNODE\tLAST SEEN\tSEGMENTS\tSIZE\tSTATE")
+	fmt.Fprintln(table, "VOLUME\tNODE\tLAST SEEN\tSEGMENTS\tSIZE\tSTATE\tPINS\tCLONE")
 	for _, v := range volumes {
-		broker := properties(v.Owner.Broker)
-		fmt.Fprintf(table, "%s\t%s\t%s\t%d\t%s\t%s\n", v.Name, cmp.Or(broker["node.id"], broker["broker.id"], "-"), ago(v.Seen), v.Segments, size(v.Bytes),
-			lives[sweep.LifeOf(v.Owner, v.Seen, now)])
+		pins, clone := size(v.Pinned), "no"
+		if v.State == gc.InUse {
+			pins = "-"
+		}
+		if v.Clone {
+			clone = "yes"
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\n", v.Name, cmp.Or(v.Node, "-"), ago(v.Seen), v.Segments, size(v.Bytes), v.State, pins, clone)
 	}
-	return table.Flush()
+	err = table.Flush()
+	for _, v := range volumes {
+		if v.Earlier {
+			fmt.Fprintf(p.stdout, "An earlier disk has left objects under the name %s: `tierfs gc --from STORE --earlier %[1]s` shows them.\n", v.Name)
+		}
+	}
+	return err
 }
 
-// gc deletes what is left of a volume, or only says what there is.
-func (p *program) gc(ctx context.Context, c *config.Config, s objstore.Store, location string, what gcRequest) error {
-	bar := p.progress("listing", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
-	left, err := sweep.FindRemains(ctx, s, c.Store.Prefix, what.volume, func(n int64) { showProgress(bar, n, n+1) })
-	if err = errors.Join(err, bar.Exit()); err != nil {
+// gc shows what is left of a volume, and deletes it if the request says so.
+func (p *program) gc(ctx context.Context, o gc.Options, location string, what gcRequest) error {
+	o.Waiting = func(uploads int, until time.Time) {
+		fmt.Fprintf(p.stderr, "%s shared segments are needed by no other volume. A volume may be about to use them, so gc continues at %s.\n",
+			humanize.Comma(int64(uploads)), until.Format(time.TimeOnly))
+	}
+	bar := p.gcProgress(&o)
+	plan, err := gc.Prepare(ctx, o, what.Target)
+	switch err = errors.Join(err, bar.Clear()); {
+	case errors.Is(err, gc.ErrNothing):
+		return fmt.Errorf("%s: %w; `tierfs gc --from STORE` lists the volumes", location, err)
+	case err != nil:
 		return err
+	case plan.Refusal != nil:
+		return fmt.Errorf("%s; nothing is deleted: %w", gcSummary(plan), plan.Refusal)
 	}
-	if left.Objects == 0 {
-		return fmt.Errorf("%s has nothing of a volume %s under the prefix %q; `tierfs gc --from STORE` lists the volumes", location, what.volume, c.Store.Prefix)
+	printGCPlan(p.stdout, plan)
+	if !what.yes {
+		fmt.Fprintln(p.stdout, "nothing was deleted: add --yes to delete it")
+		return nil
 	}
-	now, err := storeClock(ctx, s, c)
-	if err != nil {
-		return err
+	if plan.State != gc.Gone && what.gone == "" {
+		if err := p.confirmGone(what); err != nil {
+			return err
+		}
 	}
-	shared, err := p.findShared(ctx, c, s, left)
-	if err != nil {
-		return err
+	shared, err := plan.Run(ctx)
+	if err = errors.Join(err, bar.Clear()); err != nil {
+		return fmt.Errorf("%s is not deleted completely: %w", gcSubject(plan), err)
 	}
-	life := sweep.LifeOf(left.Owner, left.Seen, now)
-	about := fmt.Sprintf("volume %s (%s): %s objects, %s, last written %s", what.volume, cmp.Or(left.Owner.Broker, "broker not known"),
-		humanize.Comma(left.Objects), size(left.Bytes), ago(left.Seen))
-	if n := len(shared.releases); n > 0 {
-		about += fmt.Sprintf(", and a share of %s other objects", humanize.Comma(int64(n)))
-	}
+	fmt.Fprintf(p.stdout, "%s is deleted: %s objects, %s, and %s shared segments\n",
+		gcSubject(plan), humanize.Comma(plan.Objects), size(plan.Bytes), humanize.Comma(int64(shared)))
+	return nil
+}
+
+func gcSubject(plan *gc.Plan) string {
 	switch {
-	case left.Strange != "":
-		return fmt.Errorf("%s; nothing is deleted: this version of tierfs does not know what %s is; use the version that wrote it, or remove it by hand if it is not tierfs'", about, left.Strange)
-	case life == sweep.Lives:
-		return fmt.Errorf("%s; nothing is deleted: its mount is in use, or was until just now; unmount it, and run this again after 15 minutes", about)
-	case !what.yes:
-		fmt.Fprintf(p.stdout, "%s; %s; nothing was deleted: add --yes to delete all of it\n", about, lives[life])
-		return nil
-	case life != sweep.Gone:
-		if err := p.confirmGone(about, what); err != nil {
-			return err
-		}
+	case plan.Earlier:
+		return "the earlier volume " + plan.Volume
+	case plan.Clone:
+		return "the clone " + plan.Volume
 	}
-	return p.removeGone(ctx, left, shared)
+	return "volume " + plan.Volume
 }
 
-// removeGone deletes a volume's part of what is shared, and then its own objects. A volume that comes back meanwhile gets its holds back.
-func (p *program) removeGone(ctx context.Context, left *sweep.Remains, shared goneShare) error {
-	err := p.releaseShared(ctx, shared)
-	if err == nil {
-		bar := p.progress("deleting", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
-		err = errors.Join(left.Remove(ctx, func(n int64) { showProgress(bar, n, left.Objects) }), bar.Exit())
+func gcSummary(plan *gc.Plan) string {
+	text := fmt.Sprintf("%s (%s): %s objects, %s, last written %s", gcSubject(plan), cmp.Or(plan.Broker, "broker not known"),
+		humanize.Comma(plan.Objects), size(plan.Bytes), ago(plan.Seen))
+	if plan.References > 0 {
+		text += fmt.Sprintf(", and a share of %s other objects", humanize.Comma(plan.References))
 	}
-	if err == nil {
-		fmt.Fprintf(p.stdout, "volume %s is deleted: %s objects, %s\n", left.Volume, humanize.Comma(left.Objects), size(left.Bytes))
-		return nil
-	}
-	next := "run the command again to go on"
-	if errors.Is(err, sweep.ErrLives) {
-		next = "`tierfs check` on its mount names what is deleted already"
-		if failed := shared.holdAgain(ctx); failed != nil {
-			next = fmt.Sprintf("it does not hold all its shared objects any more (%v): run `tierfs rehydrate` on its mount at once", failed)
-		}
-	}
-	return fmt.Errorf("volume %s is not deleted whole: %w; %s", left.Volume, err, next)
+	return text
 }
 
-// confirmGone makes sure that an operator knows what the store cannot know.
-func (p *program) confirmGone(about string, what gcRequest) error {
-	typed := what.gone
-	if typed == "" {
-		fmt.Fprintf(p.stderr, "%s. Nothing says that its disk and machine are gone for good.\nTo delete all of it, type the volume's name (%s): ", about, what.volume)
-		line, err := bufio.NewReader(what.in).ReadString('\n')
-		if err != nil && err != io.EOF {
-			return err
-		}
-		typed = strings.TrimSpace(line)
+// maxForeignKeys is how many keys of foreign objects a plan shows.
+const maxForeignKeys = 5
+
+func printGCPlan(w io.Writer, plan *gc.Plan) {
+	fmt.Fprintf(w, "%s; %s\n", gcSummary(plan), plan.State)
+	if plan.SharedSegments > 0 {
+		fmt.Fprintf(w, "no other volume references %s of the shared segments, %s\n", humanize.Comma(plan.SharedSegments), size(plan.SharedBytes))
 	}
-	if typed != what.volume {
-		return usage(fmt.Errorf("the volume's name was not typed, and nothing is deleted; if its disk and machine are gone for good, add --volume-is-gone %s", what.volume))
+	if len(plan.Lost) == 0 {
+		fmt.Fprintln(w, "the store loses no record of a partition's log")
+	} else {
+		fmt.Fprintln(w, "the store has these records only in objects of this volume:")
+	}
+	for _, r := range plan.Lost {
+		fmt.Fprintf(w, "  %s\n", r)
+	}
+	for _, name := range slices.Sorted(maps.Keys(plan.Kept)) {
+		fmt.Fprintf(w, "kept: %s segments that volume %s needs\n", humanize.Comma(int64(plan.Kept[name])), name)
+	}
+	if n := len(plan.Foreign); n > 0 {
+		fmt.Fprintf(w, "left alone: %s objects that tierfs did not write for this installation, such as:\n", humanize.Comma(int64(n)))
+		for _, key := range plan.Foreign[:min(n, maxForeignKeys)] {
+			fmt.Fprintf(w, "  %q\n", key)
+		}
+	}
+}
+
+// confirmGone makes the operator confirm what the store cannot know.
+func (p *program) confirmGone(what gcRequest) error {
+	fmt.Fprintf(p.stderr, "The store does not show that its disk is gone for good.\nTo delete it, type the volume's name (%s): ", what.Volume)
+	line, err := bufio.NewReader(what.in).ReadString('\n')
+	if err != nil && err != io.EOF {
+		return err
+	}
+	if strings.TrimSpace(line) != what.Volume {
+		return usage(fmt.Errorf("the volume's name was not typed, and nothing is deleted; if its disk and machine are gone for good, add --volume-is-gone %s", what.Volume))
 	}
 	return nil
 }

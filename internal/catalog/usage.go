@@ -4,6 +4,7 @@ import (
 	"context"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
@@ -12,41 +13,22 @@ import (
 
 // Usage is how much of a store a volume keeps from being deleted.
 type Usage struct {
-	// Partitions, Segments and Bytes count its private segments and the shared ones that it references.
+	// Partitions, Segments and Bytes count its private segments, the shared ones that it references,
+	// and for a clone also those that it reads from its original.
 	Partitions int
 	Segments   int64
 	Bytes      int64
-	// Pinned is the part of Bytes that no other running volume needs.
+	// Pinned is the part of Bytes that it has stored or referenced, and no other running volume needs.
 	Pinned int64
 }
 
 // Usage returns the usage of all volumes, by name. It lists all objects, and reads the references
 // that no manifest names. A reference counts for the volume that has the writer's name now.
 func (c *Catalog) Usage(ctx context.Context) (map[string]Usage, error) {
-	usage, partitions := map[string]Usage{}, map[[2]string]bool{}
-	count := func(v *Volume, partition string, u *upload, pinned bool) {
-		one := usage[v.Name]
-		if key := [2]string{v.Name, partition}; !partitions[key] {
-			partitions[key] = true
-			one.Partitions++
-		}
-		one.Segments, one.Bytes = one.Segments+1, one.Bytes+u.size
-		if pinned {
-			one.Pinned += u.size
-		}
-		usage[v.Name] = one
-	}
+	t := &tally{usage: map[string]Usage{}, partitions: map[[2]string]bool{}, ofClones: map[cloneUpload]bool{}}
 	for _, v := range c.Volumes() {
-		lives, err := listPrivate(ctx, c.opt.Store, v.dir, v.dir+"/")
-		if err != nil {
+		if err := c.tallyPrivate(ctx, t, v); err != nil {
 			return nil, err
-		}
-		for _, l := range lives {
-			for _, u := range l.uploads {
-				if u.size > 0 {
-					count(v, l.path, u, true)
-				}
-			}
 		}
 	}
 	err := eachSharedPartition(ctx, c.opt.Store, source.JoinKey(c.opt.SharePrefix, share.Dir)+"/", func(uploads []*upload) error {
@@ -57,14 +39,66 @@ func (c *Catalog) Usage(ctx context.Context) (map[string]Usage, error) {
 		for _, u := range uploads {
 			holders := u.holders()
 			for _, v := range holders {
-				if u.size > 0 {
-					count(v, partition, u, !slices.ContainsFunc(holders, func(other *Volume) bool { return other != v && other.Running }))
-				}
+				t.add(v, partition, u.id, u.size, !slices.ContainsFunc(holders, func(other *Volume) bool { return other != v && other.Running }))
 			}
 		}
 		return nil
 	})
-	return usage, err
+	for _, v := range c.Volumes() {
+		if err == nil && v.Clone() {
+			_, err = c.EachNamed(ctx, v, func(n Named) {
+				if n.Current {
+					t.add(v, path.Base(path.Dir(path.Dir(n.Stem))), n.Record.UploadID, n.Record.Size, false)
+				}
+			})
+		}
+	}
+	return t.usage, err
+}
+
+// tally is the state of one call of [Catalog.Usage].
+type tally struct {
+	usage      map[string]Usage
+	partitions map[[2]string]bool // by the names of the volume and the partition
+	ofClones   map[cloneUpload]bool
+}
+
+// cloneUpload is an upload that was counted for a clone, which both a listing and a manifest can show.
+type cloneUpload struct {
+	volume *Volume
+	id     marker.UploadID
+}
+
+func (t *tally) add(v *Volume, partition string, id marker.UploadID, size int64, pinned bool) {
+	if size == 0 || t.ofClones[cloneUpload{v, id}] {
+		return
+	}
+	if v.Clone() {
+		t.ofClones[cloneUpload{v, id}] = true
+	}
+	one := t.usage[v.Name]
+	if key := [2]string{v.Name, partition}; !t.partitions[key] {
+		t.partitions[key] = true
+		one.Partitions++
+	}
+	one.Segments, one.Bytes = one.Segments+1, one.Bytes+size
+	if pinned {
+		one.Pinned += size
+	}
+	t.usage[v.Name] = one
+}
+
+func (c *Catalog) tallyPrivate(ctx context.Context, t *tally, v *Volume) error {
+	lives, err := listPrivate(ctx, c.opt.Store, v.dir, v.dir+"/")
+	for _, l := range lives {
+		if v.Node != "" && strings.Contains(l.path, "/") { // another installation's: Kafka does not nest partitions
+			continue
+		}
+		for _, u := range l.uploads {
+			t.add(v, l.path, u.id, u.size, true)
+		}
+	}
+	return err
 }
 
 // holders returns the volumes under whose names the upload is referenced.
@@ -90,7 +124,7 @@ func (c *Catalog) identifyAll(ctx context.Context, partition string, uploads []*
 	}
 	named := map[marker.HoldID]*Volume{}
 	for _, r := range replicas {
-		if r.manifest != nil {
+		if r.manifest != nil && !r.volume.Clone() { // a clone can name the references of its original
 			for _, rec := range r.manifest.Records {
 				named[rec.Hold] = r.volume
 			}

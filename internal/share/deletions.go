@@ -131,7 +131,7 @@ func (d *Deletions) Finish(ctx context.Context, progress func(left int, next tim
 // the marks of those that have not begun to delete. The others keep theirs: a DELETE may still be on its way. It asks s, which is the group's store
 // or another way to it. No other method may run meanwhile, or be called afterwards.
 func (d *Deletions) Undo(ctx context.Context, s objstore.Store, releases []Release) error {
-	g := &Group{Store: s, Volume: d.Group.Volume}
+	g := &Group{Store: s, Volume: d.Group.Volume, ID: d.Group.ID}
 	var steps errgroup.Group
 	steps.SetLimit(deleters)
 	for _, r := range releases {

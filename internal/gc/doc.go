@@ -1,0 +1,18 @@
+// Package gc removes from a store what a volume has left there: a decommissioned broker, a drill,
+// or an earlier disk whose name another volume has taken.
+//
+// [List] shows the volumes. [Prepare] only reads, and returns a [Plan] that says what would be
+// deleted and which records exist nowhere else. [Plan.Run] deletes exactly that. The caller asks the
+// operator in between.
+//
+// The rules:
+//
+//   - A volume that is in use is refused, and a run stops as soon as a mount claims the volume.
+//   - An upload that another volume's manifest names is kept.
+//   - Objects that tierfs did not write are left alone, and are no evidence that a volume is in use.
+//     An object of a later version of tierfs stops the removal.
+//   - Outside the prefixes that the caller names, only the volume's own references are deleted. So
+//     the original of a copied bucket is never changed.
+//   - The objects that show that there was a volume are deleted last, so that an interrupted run
+//     can be repeated.
+package gc

@@ -1,0 +1,89 @@
+package gc
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/objread"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// earlier describes the volumes that had a name before its current owner. Each has left its last
+// heartbeat, because a mount deletes only those of its own disk.
+type earlier struct {
+	heartbeats []object
+	id         string    // of the last of these volumes
+	seen       time.Time // of its last heartbeat
+	// until separates the times of their objects from those of the current volume. A mount writes
+	// heartbeats more often than [source.LivesFor], and another volume cannot take the name sooner.
+	until time.Time
+}
+
+// findEarlier returns nil if the store shows no earlier volume of the name.
+func findEarlier(ctx context.Context, s objstore.Store, v *catalog.Volume, own *ownObjects) (*earlier, error) {
+	e := &earlier{}
+	for _, o := range own.heartbeats {
+		if v.Owner.Volume == "" || o.key == source.SignKey("", own.dir, v.Owner.Epoch) {
+			continue
+		}
+		_, sign, err := readHeartbeat(ctx, s, o.key)
+		if err != nil {
+			return nil, err
+		}
+		// A higher epoch is that of a volume that is taking the name just now.
+		if sign.Volume == "" || sign.Volume == v.Owner.Volume || sign.Epoch > v.Owner.Epoch {
+			continue
+		}
+		if e.heartbeats = append(e.heartbeats, o); o.stored.After(e.seen) {
+			e.id, e.seen, e.until = sign.Volume, o.stored, o.stored.Add(source.LivesFor)
+			if sign.Unmounted {
+				e.until = o.stored
+			}
+		}
+	}
+	if len(e.heartbeats) == 0 {
+		return nil, nil
+	}
+	return e, nil
+}
+
+// readHeartbeat returns zero values for a heartbeat that is missing, and no content for a damaged one.
+func readHeartbeat(ctx context.Context, s objstore.Store, key string) (objstore.Info, source.Sign, error) {
+	info, b, err := objread.Small(ctx, s, key, source.MaxOwnerSize)
+	var sign source.Sign
+	if json.Unmarshal(b, &sign) != nil {
+		sign = source.Sign{}
+	}
+	return info, sign, unlessUnreadable(err)
+}
+
+// wrote reports whether a reference under the volume's name is an earlier volume's. current is the
+// id of the volume that has the name now. References of the released versions have no id.
+func (e *earlier) wrote(r *reference, current string) bool {
+	if r.by.ID != "" {
+		return r.by.ID != current
+	}
+	return !r.stored.After(e.until)
+}
+
+// narrow reduces the objects below the volume's name to those of the earlier volumes.
+func (e *earlier) narrow(own *ownObjects) {
+	newer := func(o object) bool { return o.stored.After(e.until) }
+	own.private, own.manifests = slices.DeleteFunc(own.private, newer), slices.DeleteFunc(own.manifests, newer)
+	own.heartbeats, own.owner = e.heartbeats, nil
+}
+
+// separable fails unless the current volume has written its manifests since it took the name. Only
+// these say which of the earlier objects it has adopted, as a restore does.
+func (e *earlier) separable(v *catalog.Volume) error {
+	if !v.Described().After(e.until) {
+		return fmt.Errorf("%w: the current volume %s has written no manifest under this prefix yet; mount it, "+
+			"and run the command again after housekeeping.manifest_upload_interval", ErrUndecided, v.Name)
+	}
+	return nil
+}

@@ -1,0 +1,244 @@
+package gc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/share"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// Target is what is to be removed.
+type Target struct {
+	Volume string // its name
+	// Earlier selects only what the volumes have left that had the name before the current one.
+	Earlier bool
+}
+
+// Plan says what [Plan.Run] deletes.
+type Plan struct {
+	Target
+	Broker string    // what the broker calls itself; empty if unknown
+	Clone  bool      // the volume is a drill or a forked disk
+	Seen   time.Time // when tierfs last wrote an object of it, by the store's clock
+	State  State
+	// Refusal says why nothing may be deleted. It wraps [ErrInUse], [ErrLater] or [ErrUndecided].
+	Refusal error
+
+	// Objects and Bytes count what is deleted below the volume's name.
+	Objects, Bytes int64
+	// References counts the references on shared uploads that are deleted. SharedSegments and
+	// SharedBytes count the uploads that have no other reference.
+	References, SharedSegments, SharedBytes int64
+	// Lost are the records that the store has only in the deleted objects. It is nil after a refusal.
+	Lost []catalog.Range
+	// Kept counts the segments that stay because another volume needs them, by the name of that volume.
+	// The name of a volume under another prefix begins with that prefix.
+	Kept map[string]int
+	// Foreign are the keys that tierfs did not write. They are left alone.
+	Foreign []string
+
+	opt      Options
+	guard    *guard
+	id       string          // of the volume, for references that are written again
+	members  []string        // keys of its member objects
+	releases []share.Release // each deletes its upload if no other reference remains
+	drops    []share.Release // of these, only the reference is deleted
+	batches  [][]object      // its own objects, in the order of their deletion
+}
+
+// Prepare finds what the store has of a volume. It fails with [ErrNothing] if there is nothing.
+func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
+	c, now, err := o.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s := &survey{
+		Options: o, catalog: c, volume: c.Volume(t.Volume), shared: sharedObjects{members: map[string][]string{}},
+		private: map[string]bool{}, uploads: map[string]*upload{}, named: map[string]marker.HoldID{},
+		origins: map[string]bool{}, needed: map[string]*catalog.Volume{},
+	}
+	if s.volume == nil {
+		s.volume = &catalog.Volume{Name: t.Volume}
+	}
+	p := &Plan{Target: t, Kept: map[string]int{}, opt: o}
+	if err := p.judge(ctx, s, now); err != nil {
+		return nil, err
+	}
+	if err := s.findReferences(ctx); err != nil {
+		return nil, err
+	}
+	if err := s.findNeeded(ctx); err != nil {
+		return nil, err
+	}
+	deletions := slices.Concat(p.addShared(s), p.addOwn(s))
+	if s.own.seen.IsZero() {
+		if p.References == 0 && len(p.Kept) == 0 {
+			return nil, fmt.Errorf("%w: tierfs has written no object of a volume %s", ErrNothing, t.Volume)
+		}
+		p.State = stateOf(s.volume, p.Seen, now)
+		s.refuseIfInUse(p.State)
+	}
+	if p.Refusal = s.refusal; p.Refusal != nil {
+		return p, nil
+	}
+	p.Lost, err = c.Exclusive(ctx, c.Volume(t.Volume), deletions)
+	if errors.Is(err, source.ErrLaterObject) {
+		p.Refusal, p.Lost, err = fmt.Errorf("%w: %w; use that version", ErrLater, err), nil, nil
+	}
+	return p, err
+}
+
+// judge lists the objects below the volume's name, and decides whether they may be removed.
+func (p *Plan) judge(ctx context.Context, s *survey, now time.Time) (err error) {
+	v := s.volume
+	if s.own, err = listOwn(ctx, s.Options, v.Name); err != nil {
+		return err
+	}
+	e, err := findEarlier(ctx, s.Store, v, s.own)
+	if err != nil {
+		return err
+	}
+	var changed bool
+	if p.guard, changed, err = newGuard(ctx, s.Store, s.own.dir, v, !p.Earlier); err != nil {
+		return err
+	}
+	if s.own.later != "" {
+		s.refuseLater(s.own.later)
+	}
+	switch {
+	case p.Earlier && e == nil:
+		return fmt.Errorf("%w: the store has no heartbeat of an earlier volume named %s", ErrNothing, v.Name)
+	case p.Earlier:
+		s.earlier, p.id, p.Seen, p.State = e, e.id, e.seen, Replaced
+		s.refuse(e.separable(v))
+		e.narrow(s.own)
+	default:
+		p.id, p.Broker, p.Clone, p.Seen, p.State = v.Owner.Volume, v.Owner.Broker, v.Clone(), s.own.seen, stateOf(v, s.own.seen, now)
+	}
+	if changed {
+		p.State = InUse
+	}
+	if p.State == InUse && e != nil && !p.Earlier {
+		s.refuse(fmt.Errorf("%w; --earlier removes only what the earlier volume of that name has left", ErrInUse))
+	}
+	s.refuseIfInUse(p.State)
+	for _, o := range s.own.private {
+		stem, _ := s.own.parse(o)
+		s.private[stem] = true
+	}
+	return nil
+}
+
+func (s *survey) refuseLater(key string) {
+	s.refuse(fmt.Errorf("%w: this version does not know what %s is; use the version that wrote it, or remove it by hand if tierfs did not", ErrLater, key))
+}
+
+func (s *survey) refuseIfInUse(state State) {
+	if state == InUse {
+		s.refuse(fmt.Errorf("%w; unmount it, or if its mount has failed, run the command again after %.0f minutes", ErrInUse, source.LivesFor.Minutes()))
+	}
+}
+
+// keeps reports whether an upload stays because a volume needs it, and counts it. What the current
+// volume has adopted from an earlier one is not counted: it is now its own.
+func (p *Plan) keeps(s *survey, stem string, count bool) bool {
+	v := s.needed[stem]
+	if v != nil && v != s.volume && count {
+		p.Kept[v.Name]++
+	}
+	return v != nil
+}
+
+// addShared plans the removal of the volume's references, and returns the uploads that lose their last.
+func (p *Plan) addShared(s *survey) (deletions []catalog.Deletion) {
+	last, inUse := s.lastOfCluster(), s.groupsOfOthers()
+	p.Foreign = slices.Concat(s.own.foreign, s.shared.foreign)
+	for _, u := range s.shared.uploads {
+		stem := string(u.stem)
+		ours, others := u.count()
+		p.noteReferences(s, u)
+		// The sweep of any member deletes uploads without a reference. gc takes those that an interrupted
+		// run may have left, and all where no member remains.
+		unswept := last && !inUse[share.DirOf(stem)]
+		mayDelete := !u.outside && (!p.Clone || unswept)
+		orphan := len(u.refs) == 0 && mayDelete && (u.doomed || unswept || s.earlier == nil && s.named[stem] != 0)
+		if ours == 0 && !orphan || p.keeps(s, stem, ours > 0) {
+			continue
+		}
+		if u.later != "" {
+			s.refuseLater(u.later)
+		}
+		if mayDelete {
+			p.releases = append(p.releases, u.releases()...)
+		} else {
+			p.drops = append(p.drops, u.releases()...)
+		}
+		if p.References += int64(ours); others == 0 && u.size > 0 {
+			p.SharedSegments, p.SharedBytes = p.SharedSegments+1, p.SharedBytes+u.size
+			deletions = append(deletions, catalog.Deletion{Stem: stem, Path: u.partition, Start: u.start})
+		}
+	}
+	for dir, keys := range s.shared.members {
+		if s.earlier == nil && s.isName(dir) {
+			p.members = append(p.members, keys...)
+		}
+	}
+	return deletions
+}
+
+// noteReferences notes the references that tierfs did not write. It also dates a volume of which
+// only references are left.
+func (p *Plan) noteReferences(s *survey, u *upload) {
+	for _, r := range u.refs {
+		if !r.ours && r.by.Volume == "" && !u.outside {
+			p.Foreign = append(p.Foreign, r.key)
+		}
+		if r.ours && s.own.seen.IsZero() && r.stored.After(p.Seen) {
+			p.Seen = r.stored
+		}
+	}
+}
+
+// releases returns one release for each reference that is removed, or one for an upload without any.
+func (u *upload) releases() (out []share.Release) {
+	for _, r := range u.refs {
+		if r.ours {
+			out = append(out, share.Release{Upload: u.stem, Hold: r.hold})
+		}
+	}
+	if len(u.refs) == 0 {
+		out = append(out, share.Release{Upload: u.stem})
+	}
+	return out
+}
+
+// addOwn plans the removal of the objects below the volume's name, and returns its private uploads.
+func (p *Plan) addOwn(s *survey) (deletions []catalog.Deletion) {
+	private := slices.DeleteFunc(s.own.private, func(o object) bool {
+		stem, k := s.own.parse(o)
+		isSegment := k.Suffix == source.LogSuffix
+		if p.keeps(s, stem, isSegment) {
+			return true
+		}
+		if isSegment {
+			deletions = append(deletions, catalog.Deletion{Stem: stem, Path: k.Path, Start: k.Start})
+		}
+		return false
+	})
+	p.batches = [][]object{private, s.own.manifests}
+	if len(p.Kept) == 0 { // otherwise the volume stays in the list, for a later run
+		p.batches = append(p.batches, s.own.heartbeats, s.own.owner)
+	}
+	for _, batch := range p.batches {
+		for _, o := range batch {
+			p.Objects, p.Bytes = p.Objects+1, p.Bytes+o.size
+		}
+	}
+	return deletions
+}

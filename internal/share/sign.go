@@ -1,0 +1,14 @@
+package share
+
+import (
+	"context"
+
+	"github.com/tierfs/tierfs/internal/objread"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// readSign reads which volume has written a small object; see [VolumeOf].
+func readSign(ctx context.Context, s objstore.Store, key string, size int64) (volume string, err error) {
+	b, err := objread.All(ctx, s, key, size)
+	return VolumeOf(b), err
+}
