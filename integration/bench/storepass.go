@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"strconv"
+	"strings"
 )
 
 var (
@@ -12,11 +13,12 @@ var (
 	sweepLine   = regexp.MustCompile(`(\d+) objects, (\d+) requests, (\d+) ms, (\d+) KiB of memory`)
 )
 
-// restoreRows restores 100,000 segments of 100 partitions from a store in memory that answers after 10 ms, with manifests and without.
+// restoreRows restores 100,000 segments of 100 partitions from a store in memory that answers after 10 ms, private ones with and without
+// manifests, and shared ones.
 func restoreRows(ctx context.Context, b bench) (rows []row, err error) {
 	segments := b.scaled(100_000)
-	for _, with := range []string{"with", "without"} {
-		out, err := goTest(ctx, []string{fmt.Sprint("TIERFS_SEGMENTS=", segments)}, "-run", "^$", "-bench", "^BenchmarkRestore$/^"+with+"_manifests$", "-benchtime", "1x",
+	for _, with := range []string{"with manifests", "without manifests", "shared by 3"} {
+		out, err := goTest(ctx, []string{fmt.Sprint("TIERFS_SEGMENTS=", segments)}, "-run", "^$", "-bench", "^BenchmarkRestore$/^"+strings.ReplaceAll(with, " ", "_")+"$", "-benchtime", "1x",
 			"github.com/tierfs/tierfs/internal/restore")
 		if err != nil {
 			return nil, err
@@ -25,7 +27,7 @@ func restoreRows(ctx context.Context, b bench) (rows []row, err error) {
 		if err != nil {
 			return nil, err
 		}
-		what := fmt.Sprintf("restore of %d segments %s manifests, store at 10 ms: ", segments, with)
+		what := fmt.Sprintf("restore of %d segments %s, store at 10 ms: ", segments, with)
 		rows = append(rows,
 			row{what: what + "time", unit: "s", lefts: []float64{found[0] / 1e9}},
 			row{what: what + "requests", unit: "requests", lefts: []float64{found[1]}})
