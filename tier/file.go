@@ -110,6 +110,10 @@ type fileUse struct {
 	// distrusted is the upload whose index is not read from the file beside it any
 	// more; 0: none.
 	distrusted atomic.Uint64
+	// unindexed is the upload that is read without any index; 0: none.
+	unindexed atomic.Uint64
+	// fallback is the copy that reads use after the marker's upload failed; nil: none did.
+	fallback atomic.Pointer[fallback]
 
 	filling atomic.Pointer[chan struct{}] // cap 1: held while a rehydration runs; see turn
 	sizes   atomic.Pointer[sizeMemo]      // nil: nobody has asked the size

@@ -12,6 +12,7 @@ import (
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/marker"
@@ -101,6 +102,9 @@ func (v *Volume) askStore(ctx context.Context, rec marker.Record) (bool, error) 
 	if kept && err == nil && rec.Flags&marker.FlagSums != 0 {
 		kept, err = v.hasSums(wait, rec)
 	}
+	if kept && err == nil && rec.Shared() {
+		kept, err = v.isUnmarked(wait, rec)
+	}
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return false, ctx.Err()
@@ -167,6 +171,20 @@ func hasBytes(ctx context.Context, fd int, rec marker.Record) (bool, error) {
 		return false, err
 	}
 	return h.Sum128().Bytes() == rec.LogHash, nil
+}
+
+// isUnmarked reports whether the upload of a shared record is free of a damage marker.
+func (v *Volume) isUnmarked(ctx context.Context, rec marker.Record) (bool, error) {
+	partition, err := v.registration(rec)
+	if err != nil {
+		return false, err
+	}
+	stem := share.Stem(partition.Stem(rec))
+	bad, err := v.group.IsBad(ctx, stem)
+	if bad {
+		v.log.Warn("an object is marked as damaged", "object", stem.Log())
+	}
+	return !bad, err
 }
 
 // hasSums reports whether the store has the sums of a record with marker.FlagSums, without

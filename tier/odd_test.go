@@ -99,7 +99,8 @@ func TestOddSegmentDamagedInTheStore(t *testing.T) {
 		}
 		flip := func(b []byte) []byte { b = bytes.Clone(b); b[len(b)/2] ^= 1; return b }
 		w.store.Corrupt(key, flip)
-		if _, err := coldBytes(t, f); !errors.Is(err, chunkcache.ErrBadObject) {
+		// Damaged block checksums are rebuilt from the segment.
+		if _, err := coldBytes(t, f); errors.Is(err, chunkcache.ErrBadObject) != strings.HasSuffix(key, ".log") {
 			t.Errorf("%s: %v", key, err)
 		}
 		w.store.Corrupt(key, flip)

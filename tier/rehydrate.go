@@ -183,20 +183,29 @@ func (v *Volume) download(ctx context.Context, w *fill) error {
 	if v.opt.Store == nil {
 		return fmt.Errorf("%w: no store is configured", ErrUnavailable)
 	}
-	key, err := v.key(w.rec, source.LogSuffix)
+	return v.point("rehydrate:fill", func() error {
+		return w.f.withAnyCopy(ctx, w.rec, func(from marker.Record) error { return v.downloadUpload(ctx, w, from) })
+	})
+}
+
+// errDigest means that a downloaded object does not have the digest of its record.
+var errDigest = errors.New("does not have the bytes that its record says")
+
+// downloadUpload fills the file from one upload of its segment.
+func (v *Volume) downloadUpload(ctx context.Context, w *fill, from marker.Record) error {
+	key, err := v.key(from, source.LogSuffix)
 	if err != nil {
 		return err
 	}
-	return v.point("rehydrate:fill", func() error {
-		hash := xxh3.New()
-		if err := v.transfer(ctx, w, key, io.MultiWriter(w, hash)); err != nil {
-			return err
-		}
-		if hash.Sum128().Bytes() != w.rec.LogHash {
-			return fmt.Errorf("object %s does not have the bytes that its record says", key)
-		}
-		return w.cut()
-	})
+	w.off, w.flushed = 0, 0
+	hash := xxh3.New()
+	if err := v.transfer(ctx, w, key, io.MultiWriter(w, hash)); err != nil {
+		return err
+	}
+	if hash.Sum128().Bytes() != w.rec.LogHash {
+		return fmt.Errorf("object %s %w", key, errDigest)
+	}
+	return w.cut()
 }
 
 // transfer copies the object. Where it breaks off it goes on from there, as often

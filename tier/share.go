@@ -149,20 +149,18 @@ func (u *Upload) hold(ctx context.Context, prove func(context.Context, UploadObj
 	if err != nil {
 		return err
 	}
+	own, err := source.WithUpload(u.Record, u.Record.UploadID, held.Log.Metadata)
+	if err != nil {
+		return fmt.Errorf("%w: %s: %w", share.ErrUnfit, stem.Log(), err)
+	}
 	if prove != nil {
 		if err := prove(ctx, log); errors.Is(err, objstore.ErrChecksum) {
+			u.v.suspect(u.file, own, own, true)
 			return fmt.Errorf("%w: %w", share.ErrUnfit, err)
 		} else if err != nil {
 			return err
 		}
 	}
-	// The index beside it is that of the broker which uploaded it.
-	rec, err := source.RecordOf(held.Log.Metadata)
-	if err != nil {
-		return fmt.Errorf("%w: %s: %w", share.ErrUnfit, stem.Log(), err)
-	}
-	own := u.Record
-	own.Flags, own.IndexSize = rec.Flags|marker.FlagShared, rec.IndexSize
 	if objects := reg.Objects(own); len(objects) > 1 && !objects[1].Fits(held.Side) {
 		return fmt.Errorf("%w: %s has %d bytes", share.ErrUnfit, objects[1].Key, held.Side)
 	}

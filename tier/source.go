@@ -14,6 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/coldread"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -24,6 +25,7 @@ type Source struct {
 	f     *File
 	local bool
 	rec   marker.Record
+	from  marker.Record // the upload that is read: that of rec, or another copy
 	beside
 	err error
 }
@@ -95,15 +97,21 @@ func (s Source) ReadAt(ctx context.Context, p []byte, off int64) (int, error) {
 	if v.opt.Cache == nil {
 		return 0, fmt.Errorf("%w: no store is configured", ErrUnavailable)
 	}
-	s.ok = s.f.believes(s.beside, s.rec)
-	err := s.read(ctx, p, off)
-	if s.ok && errors.Is(err, chunkcache.ErrBadObject) && s.distrust(err) {
-		err = s.read(ctx, p, off)
-	}
+	err := s.f.withAnyCopy(ctx, s.rec, func(from marker.Record) error { return s.readUpload(ctx, from, p, off) })
 	if err != nil {
 		return 0, err
 	}
 	return len(p), eof
+}
+
+// readUpload reads from one upload: with the local index, and then with the uploaded one.
+func (s Source) readUpload(ctx context.Context, from marker.Record, p []byte, off int64) error {
+	s.from, s.ok = from, s.f.believes(s.beside, from)
+	err := s.read(ctx, p, off)
+	if s.ok && errors.Is(err, chunkcache.ErrBadObject) && s.distrust(ctx, err) {
+		err = s.read(ctx, p, off)
+	}
+	return err
 }
 
 func (s *Source) read(ctx context.Context, p []byte, off int64) error {
@@ -133,16 +141,19 @@ type remoteObject struct {
 
 // remote returns the file's remoteObject.
 func (s *Source) remote() (*remoteObject, error) {
-	if r := s.f.used().object.Load(); r != nil && r.rec == s.rec && r.beside == s.beside {
+	if r := s.f.used().object.Load(); r != nil && r.rec == s.from && r.beside == s.beside {
 		return r, nil
 	}
-	r := &remoteObject{f: s.f, rec: s.rec, beside: s.beside}
+	r := &remoteObject{f: s.f, rec: s.from, beside: s.beside}
 	var err error
 	if r.Object, err = s.f.v.object(r.rec, r.beside); err != nil {
 		return nil, err
 	}
+	if s.f.used().unindexed.Load() == uint64(r.rec.UploadID) {
+		r.Index = nil
+	}
 	r.Next, r.backfill = r.next, r.isBackfill
-	if start := s.f.v.startPagesOf(r.rec, r.beside); start != nil {
+	if start := s.f.v.startPagesOf(s.rec, r.beside); start != nil {
 		r.kept = start.readAt
 	}
 	if rules := s.f.v.Broker(); rules != nil && rules.ReadsOneByOne() {
@@ -156,18 +167,23 @@ func (s *Source) remote() (*remoteObject, error) {
 	return r, nil
 }
 
-// distrust gives up the index beside the segment, if there is another: cut where no
-// batch starts, good bytes look bad.
-func (s *Source) distrust(why error) bool {
+// distrust falls back from the local index to the uploaded one, if that is intact. A corrupt index
+// gives wrong batch boundaries, and intact data then fails its checksums.
+func (s *Source) distrust(ctx context.Context, why error) bool {
 	v := s.f.v
-	key, err := v.key(s.rec, source.LogSuffix)
-	if err != nil || s.rec.IndexSize == 0 {
+	partition, err := v.registration(s.from)
+	if err != nil || s.from.IndexSize == 0 {
 		return false
 	}
-	if s.f.used().distrusted.Swap(uint64(s.rec.UploadID)) != uint64(s.rec.UploadID) {
+	ctx, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Waiting), askTimeout)
+	defer cancel()
+	if intact, _ := partition.VerifyIndex(ctx, v.opt.Store, s.from); !intact { // after an error, the next read tries again
+		return false
+	}
+	if s.f.used().distrusted.Swap(uint64(s.from.UploadID)) != uint64(s.from.UploadID) {
 		v.log.Warn("an object looks bad; the index beside its segment may be wrong and is not used any more", "segment", s.place.name, "err", why)
 	}
-	v.opt.Cache.Drop(key)
+	v.opt.Cache.Drop(partition.Key(s.from, source.LogSuffix))
 	s.f.used().cold.Forget()
 	s.ok = false
 	return true

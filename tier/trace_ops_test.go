@@ -19,7 +19,7 @@ func leaving(w *world) {
 
 func tracedOperations() []tracedOperation {
 	var all []tracedOperation
-	for _, ops := range [][]tracedOperation{tracedUploads(), tracedMutations(), tracedMoves(), tracedReturns(), tracedForks(), tracedBoots()} {
+	for _, ops := range [][]tracedOperation{tracedUploads(), tracedMutations(), tracedMoves(), tracedReturns(), tracedSwitches(), tracedForks(), tracedBoots()} {
 		all = append(all, ops...)
 	}
 	return all

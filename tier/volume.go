@@ -44,6 +44,7 @@ type Volume struct {
 	block      int64       // bytes of the disk that a small file takes
 	scanner    *scanner
 	planted    plantings
+	suspects   suspects
 	// forgetting is held while entries of the registry are removed, and while an orphan gets a tombstone, which needs one. It is taken before mu.
 	forgetting sync.Mutex
 

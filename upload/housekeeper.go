@@ -173,11 +173,15 @@ func (k *housekeeper) compare(ctx context.Context, under source.Comparison, orph
 		orphans.Group = shared.Group
 		shared.Release = func(s share.Stem) { orphans.Add(share.Release{Upload: s}) }
 	}
+	watch := &damageWatch{Store: k.opt.Store, partitions: map[string]bool{}}
 	r, err := sweep.Run(ctx, sweep.Options{
-		Store: k.opt.Store, Volume: stored, Prefix: k.opt.Prefix, Dirs: stored.Dirs(), Owner: source.OwnerKey(k.opt.Prefix, v.Identity().Name),
+		Store: watch, Volume: stored, Prefix: k.opt.Prefix, Dirs: stored.Dirs(), Owner: source.OwnerKey(k.opt.Prefix, v.Identity().Name),
 		Shared: shared, Sweep: under.Sweep, MinAge: k.opt.MinAge, Verify: under.Verify, Quota: k.opt.Requests, Log: k.b.opt.Log,
 	}, under.At)
 	r.Requests += ownerRequests
+	if err == nil && under.Verify {
+		r = k.replaceUploads(ctx, stored, watch.partitions, under.At, r)
+	}
 	return r, err
 }
 

@@ -24,7 +24,7 @@ func (r *retirer) run(ctx context.Context) {
 	v := r.b.opt.Volume
 	pace := pacer{every: retirePace}
 	for {
-		next := r.pass(ctx)
+		next := earlier(r.pass(ctx), r.repairCopies(ctx))
 		pace.handled(0)
 		for again := false; !again; {
 			events, later := pace.events(v.RetireC())
@@ -40,6 +40,15 @@ func (r *retirer) run(ctx context.Context) {
 			}
 		}
 	}
+}
+
+// repairCopies repairs the segments whose upload a reader found unusable, and returns when to
+// continue; zero: not known. It runs in this loop because it releases references, too.
+func (r *retirer) repairCopies(ctx context.Context) time.Time {
+	if r.b.opt.Volume.Unread() > 0 || !r.b.mayAct() {
+		return time.Time{}
+	}
+	return r.b.opt.Volume.RepairCopies(ctx, time.Now())
 }
 
 // pass deletes all that is due, and returns when the next deletion is due; zero: not known.

@@ -18,9 +18,16 @@ var errNothingRemote = errors.New("nothing was repaired: no segment is only in t
 // repairer returns a check that first repairs what it can, while no daemon can serve the source. repaired is told of each repair.
 func repairer(c *config.Config, repaired func(admin.Repair)) checkRun {
 	return func(ctx context.Context, o check.Options, report func(admin.Finding), progress func(admin.Progress)) (admin.CheckResult, error) {
-		if parked, err := source.Parked(o.Root); err != nil {
+		options := check.RepairOptions{
+			Options: checkCalls(o, report, progress), Prefix: c.Store.Prefix, SharedDir: sharedDir(c, o.Rules, o.Root),
+			Repaired: func(path, done string) { repaired(admin.Repair{Path: path, Done: done}) },
+		}
+		switch parked, err := source.Parked(o.Root); {
+		case err != nil:
 			return admin.CheckResult{}, err
-		} else if parked { // the broker may be running on it
+		case parked && o.Deep: // the next mount would not notice damaged objects
+			return checkResult(check.MarkDamaged(ctx, options))
+		case parked: // the broker may be running on it
 			return admin.CheckResult{}, errNothingRemote
 		}
 		lock, err := source.Lock(o.Root)
@@ -33,9 +40,6 @@ func repairer(c *config.Config, repaired func(admin.Repair)) checkRun {
 			return admin.CheckResult{}, err
 		}
 		defer unix.Close(lock)
-		return checkResult(check.Repair(ctx, check.RepairOptions{
-			Options: checkCalls(o, report, progress), Prefix: c.Store.Prefix, SharedDir: sharedDir(c, o.Rules, o.Root),
-			Repaired: func(path, done string) { repaired(admin.Repair{Path: path, Done: done}) },
-		}))
+		return checkResult(check.Repair(ctx, options))
 	}
 }

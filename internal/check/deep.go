@@ -178,7 +178,7 @@ func (c *checker) deepObject(ctx context.Context, d *directory, o object) error 
 		c.gone(d, o)
 		return nil
 	case errors.Is(err, objstore.ErrArchived):
-		d.found(Archived, d.at(o), "its object "+o.Key+" is in an archive class and cannot be read", "restore the object, and change the lifecycle rule that archives it")
+		d.archived(o)
 		return nil
 	case err != nil:
 		return fmt.Errorf("read %s: %w", o.Key, err)
@@ -191,8 +191,7 @@ func (c *checker) deepObject(ctx context.Context, d *directory, o object) error 
 	case seen.read != nil: // says nothing of the bytes
 		return fmt.Errorf("read %s: %w", o.Key, seen.read)
 	case seen.hash != o.record.LogHash:
-		d.found(o.record.either(RemoteObjectBytes, LocalObjectBytes), d.at(o), "its object "+o.Key+" has other bytes than its record",
-			"restore the object; a segment that is still local can be uploaded again")
+		d.found(o.record.either(RemoteObjectBytes, LocalObjectBytes), d.at(o), "its object "+o.Key+" has other bytes than its record", o.record.remedy())
 	case seen.err != nil:
 		d.foundf(Odd, d.at(o), repairOdd, "does not verify: %v; its object %s has exactly its bytes", seen.err, o.Key)
 	case seen.index[0] != nil:
@@ -221,17 +220,27 @@ func (c *checker) deepSide(ctx context.Context, d *directory, o object) error {
 		}
 	}
 	if err != nil {
-		d.foundf(o.record.either(RemoteObjectBytes, LocalObjectBytes), d.at(o), "restore the object; a segment that is still local can be uploaded again",
+		d.foundf(o.record.either(RemoteObjectBytes, LocalObjectBytes), d.at(o), o.record.remedy(),
 			"its object %s is not what it should be: %v", o.Key, err)
 	}
 	return nil
 }
 
-// listed reads an object whole. It returns nil, and notes the loss, if that is gone since it was listed.
+func (d *directory) archived(o object) {
+	d.found(Archived, d.at(o), "its object "+o.Key+" is in an archive class and cannot be read",
+		"restore the object, and change the lifecycle rule that archives it")
+}
+
+// listed reads a whole object whose size fits its record. It returns nil, and notes a finding, if the
+// object is archived or has been deleted since it was listed.
 func (c *checker) listed(ctx context.Context, d *directory, o object) ([]byte, error) {
 	raw, err := objread.All(ctx, c.Store, o.Key, o.Size)
 	if errors.Is(err, objstore.ErrNotFound) {
 		c.gone(d, o)
+		return nil, nil
+	}
+	if errors.Is(err, objstore.ErrArchived) {
+		d.archived(o)
 		return nil, nil
 	}
 	return raw, err
@@ -244,7 +253,7 @@ func (c *checker) deepSums(ctx context.Context, d *directory, o object) error {
 		return err
 	}
 	if _, err := segment.ParseSums(raw, o.record.Size, o.record.LogHash); err != nil {
-		d.foundf(RemoteObjectBytes, d.at(o), "restore the object: without it the segment cannot be read", "its object %s is not what it should be: %v", o.Key, err)
+		d.foundf(RemoteObjectBytes, d.at(o), "restore the object: without it a mount downloads the whole segment before its first read", "its object %s is not what it should be: %v", o.Key, err)
 	}
 	return nil
 }

@@ -43,32 +43,68 @@ func (c *checker) objects(ctx context.Context, d *directory) error {
 		if i == 0 || r.keys() != d.records[i-1].keys() {
 			in = &listing{store: c.Store, prefix: r.keys() + "/"}
 		}
-		objects := r.partition.Objects(r.Record)
-		if r.Shared() {
-			objects = append(objects, source.Object{Key: share.Stem(r.partition.Stem(r.Record)).Ref(r.Hold), Suffix: refSuffix, Least: true})
+		lacking, err := c.upload(ctx, d, in, r)
+		if err != nil {
+			return err
 		}
-		slices.SortFunc(objects, func(a, b source.Object) int { return strings.Compare(a.Key, b.Key) })
-		for _, o := range objects {
-			size, ok, err := in.find(ctx, o.Key)
-			switch {
-			case err != nil:
-				return fmt.Errorf("list %s: %w", in.prefix, err)
-			case !ok:
-				missing = append(missing, object{o, r})
-				continue
-			}
-			if err := c.object(ctx, d, object{o, r}, size); err != nil {
-				return err
-			}
-		}
-		d.objects += int64(len(objects))
+		missing = append(missing, lacking...)
 		c.advance(1)
 	}
 	return c.missing(ctx, d, missing)
 }
 
-// refSuffix stands for the key that keeps a shared object for this volume.
-const refSuffix = ".ref"
+// upload checks the objects of one record that the listing has, and returns the others.
+func (c *checker) upload(ctx context.Context, d *directory, in *listing, r record) (missing []object, err error) {
+	objects := r.partition.Objects(r.Record)
+	if r.Shared() {
+		stem := share.Stem(r.partition.Stem(r.Record))
+		objects = append(objects,
+			source.Object{Key: stem.Ref(r.Hold), Suffix: refSuffix, Least: true}, source.Object{Key: stem.Bad(), Suffix: badSuffix})
+		d.objects-- // no record needs the damage marker
+	}
+	d.objects += int64(len(objects))
+	slices.SortFunc(objects, func(a, b source.Object) int { return strings.Compare(a.Key, b.Key) })
+	for _, o := range objects {
+		size, ok, err := in.find(ctx, o.Key)
+		switch {
+		case err != nil:
+			return nil, fmt.Errorf("list %s: %w", in.prefix, err)
+		case o.Suffix == badSuffix && ok:
+			c.marked(d, object{o, r})
+			return missing, nil // the marker sorts before the objects, which need not be read again
+		case o.Suffix == badSuffix:
+		case !ok:
+			missing = append(missing, object{o, r})
+		default:
+			if err := c.object(ctx, d, object{o, r}, size); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return missing, nil
+}
+
+// marked notes an upload that a mount or a repair has marked as damaged.
+func (c *checker) marked(d *directory, o object) {
+	if c.still(d, o) {
+		d.foundf(o.record.either(RemoteObjectBytes, LocalObjectBytes), d.at(o), o.record.remedy(),
+			"its object %s is marked as damaged by %s", o.record.partition.Key(o.record.Record, source.LogSuffix), path.Base(o.Key))
+	}
+}
+
+// remedy says what to do about a record whose upload is missing or damaged.
+func (r record) remedy() string {
+	if r.Shared() && strings.HasSuffix(r.name, source.RemoteSuffix) {
+		return "a mount or `tierfs check --repair` switches to another replica's copy once the store has one; otherwise restore the object"
+	}
+	return "restore the object; a segment that is still local can be uploaded again"
+}
+
+// Suffixes that stand for keys beside a shared upload.
+const (
+	refSuffix = ".ref" // this volume's reference
+	badSuffix = ".bad" // the damage marker
+)
 
 // keys begins those of the record's objects, and of others of its partition.
 func (r record) keys() string {
@@ -93,6 +129,9 @@ func (c *checker) object(ctx context.Context, d *directory, o object, size int64
 		least = "at least "
 	}
 	switch {
+	case o.Least && size > source.MaxSideSize:
+		d.foundf(o.record.either(RemoteObjectSize, LocalObjectSize), d.at(o), o.record.remedy(),
+			"its object %s has %d bytes and is not read; it can have at most %d", o.Key, size, source.MaxSideSize)
 	case !o.Fits(size):
 		d.foundf(o.record.either(RemoteObjectSize, LocalObjectSize), d.at(o), "restore the object",
 			"its object %s has %d bytes; it should have %s%d", o.Key, size, least, o.Size)
@@ -154,8 +193,7 @@ func (c *checker) gone(d *directory, o object) {
 			"a mount puts it there again within a day, `tierfs check --repair` at once")
 		return
 	}
-	d.found(o.record.either(RemoteObjectMissing, LocalObjectMissing), d.at(o), "its object "+o.Key+" is not in the store",
-		"restore the object; a segment that is still local can be uploaded again")
+	d.found(o.record.either(RemoteObjectMissing, LocalObjectMissing), d.at(o), "its object "+o.Key+" is not in the store", o.record.remedy())
 }
 
 // at returns the path of the record that names an object.

@@ -43,7 +43,7 @@ func Repairable(kind Kind) bool { return slices.Contains(repairable, kind) }
 // metadata, an entry of the registry from the keys in the store, an index from its object. Nothing is made of a copy that could be
 // the only one.
 func Repair(ctx context.Context, o RepairOptions) (Result, error) {
-	r := &repairer{RepairOptions: o, ctx: ctx}
+	r := &repairer{RepairOptions: o, ctx: ctx, replaced: map[string]bool{}}
 	defer r.close()
 	if err := r.open(); err != nil {
 		return Result{}, err
@@ -51,18 +51,18 @@ func Repair(ctx context.Context, o RepairOptions) (Result, error) {
 	if err := r.disk(); err != nil {
 		return Result{}, err
 	}
-	result, err := r.store()
+	result, err := r.store(r.object)
 	return result, errors.Join(r.err, err)
 }
 
-// store does the whole check, and repairs what it finds only with the store. What is repaired is not counted.
-func (r *repairer) store() (Result, error) {
+// store does the whole check, and passes each finding to repair. Those that it repairs are not counted.
+func (r *repairer) store(repair func(Finding) bool) (Result, error) {
 	var left groups
 	findings := int64(0)
 	o := r.Options
 	o.Each = 0
 	o.Report = func(f Finding) {
-		if r.object(f) {
+		if repair(f) {
 			return
 		}
 		findings++
@@ -89,11 +89,12 @@ type repairer struct {
 	c   *checker // of the disk alone
 	id  source.Identity
 
-	state, tombstones, partitions int // descriptors in .tierfs; 0: not open
+	state, intents, tombstones, partitions int // descriptors in .tierfs; 0: not open
 
 	leftovers []leftover
-	owned     *bool // whether the store is the volume's; nil: not known yet
-	err       error // which ended the repairs while the check went on
+	replaced  map[string]bool // paths of the markers whose upload was replaced; they may have further findings
+	owned     *bool           // whether the store is the volume's; nil: not known yet
+	err       error           // which ended the repairs while the check went on
 }
 
 // leftover is a record of an upload that stands beside nothing.
@@ -110,6 +111,9 @@ func (r *repairer) open() (err error) {
 	if r.tombstones, err = durable.Mkdir(r.state, source.TombstonesDir, 0o700); err != nil {
 		return err
 	}
+	if r.intents, err = durable.Mkdir(r.state, source.IntentsDir, 0o700); err != nil {
+		return err
+	}
 	if r.partitions, err = durable.Mkdir(r.state, source.PartitionsDir, 0o700); err != nil {
 		return err
 	}
@@ -121,7 +125,7 @@ func (r *repairer) open() (err error) {
 }
 
 func (r *repairer) close() {
-	for _, fd := range []int{r.state, r.tombstones, r.partitions} {
+	for _, fd := range []int{r.state, r.intents, r.tombstones, r.partitions} {
 		if fd > 0 {
 			_ = unix.Close(fd) // only opened to name what is in it
 		}

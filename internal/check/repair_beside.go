@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -78,18 +79,24 @@ func (r *repairer) beside(partition source.Registration, rec marker.Record) (map
 	files := map[string][]byte{}
 	for _, o := range page.Objects {
 		suffix := strings.TrimPrefix(o.Key, stem)
-		if kind, _, _ := share.ParseSuffix(suffix); kind == share.Ref || kind == share.Doomed {
+		if kind, _, _ := share.ParseSuffix(suffix); kind == share.Ref || kind == share.Doomed || kind == share.Bad {
 			continue
 		}
-		if suffix == source.LogSuffix || o.Size == 0 || o.Size > maxIndexFile {
+		if suffix == source.LogSuffix || o.Size == 0 || o.Size > source.MaxSideSize {
 			continue
 		}
 		content, err := objread.All(r.ctx, r.c.Store, o.Key, o.Size)
+		if errors.Is(err, objstore.ErrArchived) {
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}
 		if suffix == source.SideSuffix {
-			return source.ParseSide(content)
+			if files, err = source.ParseSide(content); errors.Is(err, source.ErrSide) {
+				return nil, nil // the finding stays, and the other repairs continue
+			}
+			return files, err
 		}
 		files[suffix] = content
 	}

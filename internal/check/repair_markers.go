@@ -93,6 +93,9 @@ func (r *repairer) object(f Finding) bool {
 	repaired := false
 	err = below(r.Root, path.Join(".", path.Dir(f.Path)), func(dir int) (err error) {
 		name := path.Base(f.Path)
+		if done, repaired, err = r.sharedUpload(dir, f); repaired || err != nil {
+			return err
+		}
 		switch f.Kind {
 		case BadIndex:
 			done, err = r.badIndex(dir, name)

@@ -125,12 +125,7 @@ func (r *repairer) holdAgain(dir int, name string) (string, error) {
 	if own, err := r.ownStore(); !own || !known || err != nil {
 		return "", err
 	}
-	group := share.Group{Store: r.Store, Volume: r.volumeKey()}
-	stem := share.Stem(partition.Stem(rec))
-	err = r.step("hold", func() error {
-		_, err := group.Adopt(r.ctx, stem, rec.Hold, share.Object{Size: rec.Size, LogHash: rec.LogHash})
-		return err
-	})
+	err = r.step("hold", func() error { return r.copies(partition).Adopt(r.ctx, rec) })
 	if errors.Is(err, share.ErrUnfit) { // the next check names the object
 		return "", nil
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// ErrUnfit: an upload cannot be adopted, because it is being deleted or is not what was looked for. The ref has to be released.
+// ErrUnfit: an upload cannot be adopted, because it is being deleted, is marked as damaged or is
+// not what was looked for. The ref has to be released.
 var ErrUnfit = errors.New("the upload in the store cannot be shared")
 
 // Object is what is known of a segment's object before it is looked at.
@@ -45,6 +46,9 @@ func (g *Group) Adopt(ctx context.Context, s Stem, hold marker.HoldID, want Obje
 	}
 	if len(u.doomed) > 0 {
 		return Held{}, fmt.Errorf("%w: %s is being deleted", ErrUnfit, s.Log())
+	}
+	if u.bad {
+		return Held{}, fmt.Errorf("%w: %s is marked as damaged", ErrUnfit, s.Log())
 	}
 	info, err := g.Store.Head(ctx, s.Log()) // not before the listing: see the package's comment
 	if errors.Is(err, objstore.ErrNotFound) {

@@ -57,7 +57,7 @@ func (g *Group) Look(ctx context.Context, f Folder, size int64, except ...marker
 // claim takes the upload of a folder for this volume. It returns false where the store has no claims, and fails with a *Claimed if another volume is at it. last is the
 // last claim that there is.
 func (g *Group) claim(ctx context.Context, f Folder, last claim) (bool, error) {
-	if last.key != "" {
+	if last.key != "" && !last.spent {
 		left, err := g.left(ctx, f, last)
 		if err != nil {
 			return false, err

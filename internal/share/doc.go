@@ -7,6 +7,7 @@
 //	    {upload id}.log, {upload id}.side   the objects of an upload
 //	    {upload id}.{hold id}.ref           somebody needs them; its body names the volume
 //	    {upload id}.{attempt id}.doomed     somebody is about to delete them
+//	    {upload id}.bad                     they are damaged, and must not be adopted
 //	    claim.{N}                           somebody is uploading
 //	{share_prefix}/_shared/{group}/
 //	    members/{volume}                    a volume that shares

@@ -70,6 +70,9 @@ func (s Stem) Ref(hold marker.HoldID) string { return string(s) + "." + hold.Str
 // Bad is the key of the object that marks the upload's segment as damaged.
 func (s Stem) Bad() string { return string(s) + badSuffix }
 
+// name is the last element of the stem.
+func (s Stem) name() string { return string(s)[strings.LastIndexByte(string(s), '/')+1:] }
+
 func (s Stem) doomed(attempt uint64) string {
 	return string(s) + "." + marker.HoldID(attempt).String() + doomedSuffix
 }

@@ -23,7 +23,9 @@ type upload struct {
 	stem    Stem
 	log     int64 // size in bytes; -1: not there
 	side    int64
-	objects []string // keys of all that is neither a ref nor a mark of deletion
+	bad     bool      // it is marked as damaged
+	stored  time.Time // when the segment was written
+	objects []string  // keys of all that is neither a ref nor a mark of deletion
 	refs    []string
 	doomed  []objstore.Info
 }
@@ -33,6 +35,7 @@ type claim struct {
 	number   uint64
 	modified time.Time
 	size     int64 // bytes
+	spent    bool  // its upload has ended and is marked as damaged, so there is nothing to wait for
 }
 
 // list reads all keys that begin with prefix, which ends with a slash or is a stem and a dot.
@@ -54,7 +57,7 @@ func (c *contents) add(dir string, o objstore.Info) {
 	name, suffix, _ := strings.Cut(o.Key[len(dir):], ".")
 	if name+"." == claimPrefix {
 		if n, err := strconv.ParseUint(suffix, 10, 64); err == nil {
-			c.claims = append(c.claims, claim{o.Key, n, o.Modified, o.Size})
+			c.claims = append(c.claims, claim{key: o.Key, number: n, modified: o.Modified, size: o.Size})
 		}
 		return
 	}
@@ -71,7 +74,9 @@ func (c *contents) add(dir string, o objstore.Info) {
 		u.doomed = append(u.doomed, o)
 		return
 	case Log:
-		u.log = o.Size
+		u.log, u.stored = o.Size, o.Modified
+	case Bad:
+		u.bad = true
 	case Side:
 		u.side = o.Size
 	}
@@ -90,15 +95,12 @@ func (c contents) of(stem Stem) *upload {
 
 // best is the upload that is to be adopted: the one that most have. 0: none.
 func (c contents) best(size int64, except []marker.UploadID) marker.UploadID {
-	var id marker.UploadID
-	most := -1
-	for _, u := range c.uploads {
-		one, err := marker.ParseUploadID(string(u.stem)[strings.LastIndexByte(string(u.stem), '/')+1:])
-		if err == nil && u.log == size && len(u.doomed) == 0 && len(u.refs) > most && !slices.Contains(except, one) {
-			id, most = one, len(u.refs)
+	for _, one := range c.copies(size) {
+		if !one.Bad && !one.Deleting && !slices.Contains(except, one.ID) {
+			return one.ID
 		}
 	}
-	return id
+	return 0
 }
 
 // lastClaim is the one with the highest number, or one without a key.
@@ -106,5 +108,6 @@ func (c contents) lastClaim() (last claim) {
 	if len(c.claims) > 0 {
 		last = slices.MaxFunc(c.claims, func(a, b claim) int { return cmp.Compare(a.number, b.number) })
 	}
+	last.spent = slices.ContainsFunc(c.uploads, func(u *upload) bool { return u.bad && !u.stored.Before(last.modified) })
 	return last
 }

@@ -62,8 +62,11 @@ type Object struct {
 	Least  bool   // it may have more bytes than Size: the record does not say how many
 }
 
-// Fits reports whether the object of a record can have so many bytes.
-func (o Object) Fits(size int64) bool { return size == o.Size || o.Least && size > o.Size }
+// Fits reports whether the object of a record can have so many bytes. One whose size the record
+// does not give has at most MaxSideSize, so that it can be read into memory.
+func (o Object) Fits(size int64) bool {
+	return size == o.Size || o.Least && size > o.Size && size <= MaxSideSize
+}
 
 // Objects are the segment's own and those beside it that its record tells of: the one with all side files, or, in the form of
 // the first release, those that reads may need. Others may have been uploaded with these.

@@ -1,0 +1,77 @@
+package integration
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/integration/rig"
+)
+
+// uploadedReplicas mounts three replicas that have uploaded or adopted all sealed segments. They
+// still have those of the topic "orders" locally, and have evicted those of the other topics.
+func uploadedReplicas(t *testing.T, topics ...string) (all []*plain) {
+	t.Helper()
+	store := rig.FS(t.TempDir())
+	store.Env = append(store.Env, "TIERFS_STORE_SHARE=replicas")
+	for range 3 {
+		p := newPlain(t, store, "", topics...)
+		p.mount()
+		p.evict()
+		_, err := p.daemon.Do(p.ctx, "rehydrate", "--topic", "orders", p.source)
+		p.must(err)
+		all = append(all, p)
+	}
+	return all
+}
+
+// TestFlippedBitInSharedObject: a repair on one of three replicas marks the damaged upload. No
+// replica evicts against it, and all read the segment from a new copy after its eviction.
+func TestFlippedBitInSharedObject(t *testing.T) {
+	t.Run("beside evicted segments", func(t *testing.T) { repairsFlippedBit(t, uploadedReplicas(t, "orders", "cold"), 0) })
+	// The repair then leaves the disk to the broker, so the finding remains until the next mount.
+	t.Run("nothing evicted", func(t *testing.T) { repairsFlippedBit(t, uploadedReplicas(t, "orders"), 1) })
+}
+
+func repairsFlippedBit(t *testing.T, all []*plain, exitStatus int) {
+	p := all[1]
+	damaged := p.object("orders-0", ".log")
+	object(".log", flipped)(p, "orders-0")
+	if found := p.check("--deep"); len(found) != 1 || !strings.Contains(found[0], "has other bytes") {
+		t.Fatalf("findings: %q", found)
+	}
+	mark := strings.TrimSuffix(damaged, ".log") + ".bad"
+	if _, err := os.Stat(mark); err == nil {
+		t.Error("a check without --repair wrote to the store")
+	}
+	p.stop()
+	r, err := p.daemon.Run(p.ctx, "check", "--deep", "--repair", "--config", p.daemon.Config(), p.source)
+	if err != nil || r.Code != exitStatus || !strings.Contains(r.Stdout, "repaired: ") {
+		t.Fatalf("%+v, %v", r, err)
+	}
+	_, err = os.Stat(mark)
+	p.must(err)
+	if found := all[0].check(); len(found) == 0 || !strings.Contains(found[0], "marked as damaged") {
+		t.Errorf("findings of another replica: %q", found)
+	}
+	p.mount()
+	for _, p := range all {
+		p.evict()
+		_, err := os.Stat(p.path("orders-0" + remote))
+		p.must(err)
+	}
+	for _, p := range all {
+		p.allWhole()
+		if found := p.check("--deep"); len(found) > 0 {
+			t.Errorf("findings: %q", found)
+		}
+	}
+	copies, err := p.store.Objects("orders-0/"+filepath.Base(filepath.Dir(damaged)), ".log")
+	p.must(err)
+	if len(copies) != 2 {
+		t.Errorf("the damaged upload and one new copy are expected: %q", slices.Sorted(maps.Keys(copies)))
+	}
+}

@@ -1,0 +1,43 @@
+package check
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// inflated lists every sidecar object with a size above the limit.
+type inflated struct{ objstore.Store }
+
+func (s inflated) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+	page, err := s.Store.List(ctx, prefix, after)
+	for i, o := range page.Objects {
+		if strings.HasSuffix(o.Key, source.SideSuffix) {
+			page.Objects[i].Size = source.MaxSideSize + 1
+		}
+	}
+	return page, err
+}
+
+func TestOversizedSidecarIsNotRead(t *testing.T) {
+	d := newDeepChecked(t)
+	rec := d.records[0]
+	rec.Flags, rec.IndexSize = marker.FlagSide, 0
+	d.record(segment.Stem(rec.Start)+".remote", rec)
+	d.putBytes(d.key(rec)+source.SideSuffix, []byte("small"))
+	d.store.SetHook(func(_ context.Context, op, key string) error {
+		if op == "get" && strings.HasSuffix(key, source.SideSuffix) {
+			t.Errorf("%s is read", key)
+		}
+		return nil
+	})
+	_, found, err := d.run(func(o *Options) { o.Deep, o.Store = true, inflated{d.store} })
+	if err != nil || len(found) != 1 || !strings.Contains(found[0], "is not read; it can have at most") {
+		t.Errorf("%q, %v", found, err)
+	}
+}

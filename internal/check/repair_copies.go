@@ -1,0 +1,174 @@
+package check
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/share"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// Kinds of findings that say that an upload may be unusable: by its content, or without reading it.
+var (
+	contentKinds = []Kind{RemoteObjectBytes, LocalObjectBytes, BadIndexObject}
+	uploadKinds  = []Kind{RemoteObjectMissing, LocalObjectMissing, RemoteObjectSize, LocalObjectSize, Archived, HoldMissing}
+)
+
+func (r *repairer) copies(partition source.Registration) source.Copies {
+	return source.Copies{Group: &share.Group{Store: r.Store, Volume: r.volumeKey()}, Partition: partition}
+}
+
+// sharedUpload repairs a finding about a shared upload, and reports whether it did. It marks the
+// upload if its stored bytes are damaged. An evicted segment then switches to another copy, and a
+// local one is left to be uploaded again.
+func (r *repairer) sharedUpload(dir int, f Finding) (done string, repaired bool, err error) {
+	content := slices.Contains(contentKinds, f.Kind)
+	if !content && !slices.Contains(uploadKinds, f.Kind) {
+		return "", false, nil
+	}
+	if r.replaced[f.Path] {
+		return "", true, nil
+	}
+	name := path.Base(f.Path)
+	rec, err := marker.Read(dir, name)
+	partition, known := r.c.registry[rec.Incarnation]
+	if err != nil || !known || !rec.Shared() {
+		return "", false, nil
+	}
+	if own, err := r.ownStore(); !own || err != nil {
+		return "", false, err
+	}
+	copies := r.copies(partition)
+	inspect := copies.Condition
+	if content {
+		inspect = copies.Verify
+	}
+	condition, err := inspect(r.ctx, rec)
+	switch _, remote := source.VisibleOfRemote(name); {
+	case err != nil:
+		return "", false, err
+	case condition == source.Usable && content && f.Kind != BadIndexObject:
+		return "has an intact object: a second read shows that the first one was damaged in transit", true, nil
+	case condition == source.Usable:
+		return "", false, nil
+	case remote:
+		done, err = r.switchCopy(dir, name, copies, rec, condition)
+	default:
+		done, err = r.giveUpShared(dir, name, copies, rec, condition, content)
+	}
+	if done == "" || err != nil {
+		return "", false, err
+	}
+	r.replaced[f.Path] = true
+	return done, true, nil
+}
+
+// MarkDamaged is the part of [Repair] that is possible on a source that was unmounted without an
+// evicted segment, and on which the broker may be running. It marks damaged shared uploads in the
+// store, so that the next mount evicts nothing against them, and changes nothing on the disk. The
+// markers still name those uploads, so their findings remain.
+func MarkDamaged(ctx context.Context, o RepairOptions) (Result, error) {
+	r := &repairer{RepairOptions: o, ctx: ctx, replaced: map[string]bool{}, c: &checker{Options: o.Options, registry: map[marker.Incarnation]source.Registration{}}}
+	var err error
+	if r.id, _, err = source.IdentityOf(o.Root); err != nil {
+		return Result{}, err
+	}
+	result, err := r.store(func(f Finding) bool {
+		if r.err != nil || r.replaced[f.Path] || !slices.Contains(contentKinds, f.Kind) {
+			return false
+		}
+		if err := below(r.Root, path.Join(".", path.Dir(f.Path)), func(dir int) error { return r.mark(dir, f.Path) }); err != nil {
+			r.err = fmt.Errorf("repair of %s: %w", f.Path, err)
+		}
+		return false
+	})
+	return result, errors.Join(r.err, err)
+}
+
+// mark verifies the shared upload of a local segment, and marks it if it is damaged.
+func (r *repairer) mark(dir int, at string) error {
+	rec, err := marker.Read(dir, path.Base(at))
+	if err != nil || !rec.Shared() {
+		return nil
+	}
+	partition, err := r.c.registration(rec.Incarnation)
+	if err != nil {
+		return err
+	}
+	if own, err := r.ownStore(); !own || err != nil {
+		return err
+	}
+	copies := r.copies(partition)
+	condition, err := copies.Verify(r.ctx, rec)
+	if condition == source.BadSidecar && err == nil {
+		var whole bool
+		if whole, err = r.hasBytes(dir, path.Base(at), rec); whole {
+			condition, err = source.Damaged, copies.MarkBad(r.ctx, rec)
+		}
+	}
+	if condition == source.Damaged && err == nil {
+		r.replaced[at] = true
+		r.Repaired(at, "its object is marked as damaged; the next mount uploads the segment again before it evicts it")
+	}
+	return err
+}
+
+// giveUpShared writes the tombstone of a local segment's unusable upload. content: the fault shows
+// only when the upload is read.
+func (r *repairer) giveUpShared(dir int, name string, copies source.Copies, rec marker.Record, condition source.Condition, content bool) (string, error) {
+	if condition == source.Archived { // the lifecycle rule would archive the next upload, too
+		return "", nil
+	}
+	if whole, err := r.hasBytes(dir, name, rec); !whole || err != nil {
+		return "", err
+	}
+	// Without a marker, the next mount would adopt the damaged sidecar object again. Only a replica
+	// that can upload the segment marks it for that, because the segment itself is intact.
+	if condition == source.BadSidecar && content {
+		if err := r.step("mark", func() error { return copies.MarkBad(r.ctx, rec) }); err != nil {
+			return "", err
+		}
+	}
+	return fmt.Sprintf("named a shared upload that is %s, and is removed%s", condition, uploadedAgain), r.bury(dir, name, rec)
+}
+
+// switchCopy makes the marker of an evicted segment name another copy, if there is one. The steps
+// are those of a mount, whose next startup releases the reference that the marker does not name.
+func (r *repairer) switchCopy(dir int, name string, copies source.Copies, rec marker.Record, condition source.Condition) (string, error) {
+	next, ok, err := copies.Replacement(r.ctx, rec, condition)
+	if !ok || err != nil {
+		return "", err
+	}
+	var st unix.Stat_t
+	if err := sys.Stat(dir, name, &st); err != nil {
+		return "", err
+	}
+	intent := source.UploadFile(next)
+	visible, _ := source.VisibleOfRemote(name)
+	for _, s := range []struct {
+		name string
+		do   func() error
+	}{
+		{"switch:intent", func() error { return marker.Write(r.intents, intent, next) }},
+		{"switch:adopt", func() error { return copies.Adopt(r.ctx, next) }},
+		{"switch:tombstone", func() error { return marker.Write(r.tombstones, source.UploadFile(rec), rec) }},
+		{"switch:marker", func() error { return overwrite(dir, name, next, &st) }},
+		{"switch:start", func() error { return source.RebindStartFile(dir, visible, rec, next) }},
+		{"switch:intent-gone", func() error { return durable.Unlink(r.intents, intent) }},
+	} {
+		if err := r.step(s.name, s.do); errors.Is(err, share.ErrUnfit) {
+			return "", r.bury(r.intents, intent, next)
+		} else if err != nil {
+			return "", err
+		}
+	}
+	return fmt.Sprintf("named a shared upload that is %s, and now names the copy %s", condition, copies.Partition.Key(next, source.LogSuffix)), nil
+}

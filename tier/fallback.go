@@ -1,0 +1,83 @@
+package tier
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// A reader whose upload is missing, archived or damaged continues with another upload of the same
+// bytes. It only reads the store and changes nothing on the disk, so this also works on a mount
+// that is paused or does not own its volume. RepairCopies makes the switch durable.
+
+// fallback is the upload that reads of a segment use. It is immutable.
+type fallback struct {
+	of    marker.Record // the file's record; the fallback applies only as long as that is the same
+	from  marker.Record
+	cause error // the last failure for which no other copy was found
+}
+
+// withAnyCopy calls read with one upload of rec's segment after the other, until it succeeds or
+// fails for a reason that another copy cannot fix. It returns the last error of read.
+func (f *File) withAnyCopy(ctx context.Context, rec marker.Record, read func(from marker.Record) error) error {
+	now := fallback{of: rec, from: rec}
+	if last := f.used().fallback.Load(); last != nil && last.of == rec {
+		now = *last
+	}
+	var tried []marker.UploadID
+	for {
+		err := read(now.from)
+		// The read policy repeats a recent failure without a request. That is no news.
+		if err == nil || !isUploadFault(err) || now.cause != nil && errors.Is(err, now.cause) {
+			return err
+		}
+		f.v.suspect(f, rec, now.from, hasBadBytes(err))
+		tried = append(tried, now.from.UploadID)
+		next, ok := f.v.nextCopy(ctx, rec, tried)
+		if !ok {
+			f.used().fallback.Store(&fallback{of: rec, from: now.from, cause: err})
+			return err
+		}
+		now = fallback{of: rec, from: next}
+		f.used().fallback.Store(&fallback{of: rec, from: next})
+		f.used().cold.Forget()
+	}
+}
+
+// hasBadBytes reports whether a read failed because the bytes from the store failed verification.
+func hasBadBytes(err error) bool {
+	return errors.Is(err, chunkcache.ErrBadObject) || errors.Is(err, errDigest)
+}
+
+// isUploadFault reports whether a read failed because of its upload, while the store is reachable.
+func isUploadFault(err error) bool {
+	return hasBadBytes(err) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrArchived) || errors.Is(err, objstore.ErrRange)
+}
+
+// nextCopy returns the best upload of a segment that is not in tried. One that is marked as
+// damaged is the last resort: each batch is verified, and the damage may be elsewhere.
+func (v *Volume) nextCopy(ctx context.Context, rec marker.Record, tried []marker.UploadID) (next marker.Record, ok bool) {
+	copies, err := v.copiesOf(rec)
+	if err != nil || !rec.Shared() {
+		return next, false
+	}
+	ctx, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Waiting), askTimeout)
+	defer cancel()
+	others, err := copies.Others(ctx, rec, tried...)
+	if err != nil {
+		v.log.Warn("cannot search for another copy of an unreadable object", "object", copies.Partition.Key(rec, source.LogSuffix), "err", err)
+	}
+	if len(others) == 0 {
+		return next, false
+	}
+	return others[0].Record, true
+}
+
+func (v *Volume) copiesOf(rec marker.Record) (source.Copies, error) {
+	partition, err := v.registration(rec)
+	return source.Copies{Group: v.group, Partition: partition}, err
+}

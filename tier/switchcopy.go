@@ -1,0 +1,121 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// replaceUpload makes a segment independent of its shared upload, whose condition is own, and
+// reports whether it did. A local segment is uploaded again, which adopts a good copy if there is
+// one. An evicted segment switches to another copy.
+func (v *Volume) replaceUpload(ctx context.Context, f *File, rec marker.Record, own source.Condition) (bool, error) {
+	f.mu.RLock()
+	state, same := f.state, f.rec == rec && len(f.links) > 0
+	f.mu.RUnlock()
+	switch {
+	case !same || own == source.Usable:
+		return false, nil
+	case state == Uploaded && own >= source.Damaged:
+		return true, v.GiveUpObject(f)
+	case state == Uploaded:
+		return false, nil
+	case state != Remote: // it is being evicted or rehydrated
+		return false, refuse(ReasonChanged)
+	}
+	copies, err := v.copiesOf(rec)
+	if err != nil {
+		return false, err
+	}
+	next, ok, err := copies.Replacement(ctx, rec, own)
+	if !ok || err != nil {
+		return false, err
+	}
+	if err := v.switchCopy(ctx, copies, f, rec, next); err != nil {
+		return false, err
+	}
+	v.log.Warn("an evicted segment has switched to another copy", "object", copies.Partition.Key(rec, source.LogSuffix),
+		"condition", own.String(), "copy", copies.Partition.Key(next, source.LogSuffix))
+	return true, nil
+}
+
+// switchCopy takes a reference on the upload that next names, and then makes next the marker of an
+// evicted segment. After a crash, the reference that the marker does not name is released.
+func (v *Volume) switchCopy(ctx context.Context, copies source.Copies, f *File, rec, next marker.Record) error {
+	intent := source.UploadFile(next)
+	if err := v.step("switch:intent", func() error { return marker.Write(v.dirs.intents, intent, next) }); err != nil {
+		return err
+	}
+	err := v.point("switch:adopt", func() error { return copies.Adopt(ctx, next) })
+	if err == nil {
+		err = v.replaceHold(f, rec, next)
+	}
+	if now, _ := f.Record(); now != next {
+		return errors.Join(err, v.buryMarker("switch:abort", v.dirs.intents, intent, next))
+	}
+	v.touched(f) // the manifest names the upload
+	return errors.Join(err, v.rebindStart(f, rec, next),
+		v.step("switch:intent-gone", func() error { return durable.Unlink(v.dirs.intents, intent) }))
+}
+
+// rebindStart keeps the start file of a segment valid after a switch to another copy.
+func (v *Volume) rebindStart(f *File, rec, next marker.Record) error {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	at, ok := f.place()
+	if !ok || f.rec != next {
+		return nil
+	}
+	dir, err := v.openDir(at.dir)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(dir)
+	defer f.used().object.Store(nil) // it may say that there is no start file
+	return source.RebindStartFile(dir, at.name, rec, next)
+}
+
+// ReplaceUploads repairs the segments of one shared partition whose upload is incomplete or marked
+// as damaged, without waiting for a reader. key begins the keys of the partition's shared objects.
+// It returns the number of repaired segments, and the records of the evicted segments whose upload
+// is marked as damaged and has no replacement.
+func (s *Stored) ReplaceUploads(ctx context.Context, key string) (repaired int, damaged []marker.Record, err error) {
+	listing, err := s.v.group.ListPartition(ctx, key)
+	if err != nil {
+		return 0, nil, fmt.Errorf("list %s: %w", key, err)
+	}
+	for inc, p := range s.partitions {
+		copies := source.Copies{Group: s.v.group, Partition: s.registry[inc]}
+		if copies.Partition.Shared != key {
+			continue
+		}
+		for _, seg := range p.Segments() {
+			rec := seg.Record
+			if seg.State != Uploaded && seg.State != Remote || !rec.Shared() || rec.Incarnation != inc {
+				continue
+			}
+			own, replaceable := copies.Listed(listing, rec)
+			done := false
+			if replaceable || own == source.Damaged && seg.State == Uploaded {
+				if own, err = copies.Condition(ctx, rec); err == nil { // the listing may be stale
+					done, err = s.v.replaceUpload(ctx, seg.File, rec, own)
+				}
+			}
+			if _, refused := errors.AsType[*Refused](err); err != nil && !refused {
+				return repaired, damaged, err
+			}
+			if err = nil; done {
+				repaired++
+			} else if own == source.Damaged && seg.State == Remote {
+				damaged = append(damaged, rec)
+			}
+		}
+	}
+	return repaired, damaged, nil
+}

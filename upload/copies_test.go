@@ -1,0 +1,81 @@
+package upload
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// evictedAndLocal returns two replicas with two uploaded segments. Only the first has evicted them.
+func evictedAndLocal(w *world) (evicted, local *world) {
+	w.housekept()
+	all := peers(w, 2, func(w *world) {
+		w.fill("a-0", 2)
+		w.checkpoint(map[string]uint64{"a-0": 1000})
+	})
+	for _, p := range all {
+		p.open()
+	}
+	w.after(time.Hour)
+	for _, s := range w.partition("a-0").Segments()[:2] {
+		w.do(w.v.Evict(w.t.Context(), w.partition("a-0"), s))
+	}
+	return all[0], all[1]
+}
+
+func (w *world) markBad(log string) {
+	w.t.Helper()
+	w.do(w.store.Put(w.t.Context(), strings.TrimSuffix(log, ".log")+".bad", objstore.BytesBody([]byte("{}")), objstore.PutOptions{}))
+}
+
+// Without any reader, the replica that has the segments uploads them again, and the one that has
+// evicted them switches to the new copies.
+func TestHousekeepingSwitchesCopies(t *testing.T) {
+	for name, fault := range map[string]func(w *world, log string){
+		"missing": func(w *world, log string) {
+			w.do(w.store.Delete(t.Context(), slices.DeleteFunc(w.store.Keys(), func(key string) bool {
+				return !strings.HasPrefix(key, strings.TrimSuffix(log, "log"))
+			})...))
+		},
+		"marked": (*world).markBad,
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(w *world) {
+				evicted, local := evictedAndLocal(w)
+				defer local.close()
+				old := w.shared(".log")[0]
+				fault(w, old)
+				w.after(2*day + 3*time.Hour)
+				evicted.want("a-0", "rrl")
+				local.want("a-0", "uul")
+				logs := w.shared(".log")
+				if len(logs) != 2 || slices.Contains(logs, old) || len(w.shared(".ref")) != 4 || len(w.shared(".bad")) > 0 {
+					t.Errorf("the store has %v", w.shared(""))
+				}
+				if a, b := evicted.partition("a-0").Segments()[0], local.partition("a-0").Segments()[0]; a.Record.UploadID != b.Record.UploadID {
+					t.Errorf("%+v and %+v", a.Record, b.Record)
+				}
+				if h := evicted.b.Housekept(); h.Missing != 0 {
+					t.Errorf("%+v", h)
+				}
+			})
+		})
+	}
+}
+
+// An evicted segment whose only copy is marked as damaged counts as missing, and keeps that copy.
+func TestHousekeepingCountsDamagedSegments(t *testing.T) {
+	bubble(t, func(w *world) {
+		evicted, local := evictedAndLocal(w)
+		local.close()
+		old := w.shared(".log")[0]
+		w.markBad(old)
+		w.after(2 * day)
+		if h := evicted.b.Housekept(); h.Missing != 1 || h.First != logName("a-0", 0) || !slices.Contains(w.shared(".log"), old) {
+			t.Errorf("%+v; the store has %v", h, w.shared(""))
+		}
+	})
+}
