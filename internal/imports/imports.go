@@ -23,7 +23,7 @@ var floors = [][]string{
 	{"internal/share"},
 	{"internal/source"},
 	{"internal/catalog/catalogtest"},
-	{"chunkcache", "tier/tiertest", "internal/inventory", "internal/catalog"},
+	{"chunkcache", "tier/tiertest", "internal/catalog"},
 	{"internal/plant"},
 	{"internal/coldread", "internal/sweep"},
 	{"tier", "internal/check"},
