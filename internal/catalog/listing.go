@@ -9,6 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -22,7 +23,8 @@ type upload struct {
 	stored   time.Time // of the segment, by the store's clock
 	sidecars []sidecar
 
-	life *life // of a private upload
+	life  *life   // of a private upload
+	topic *string // see [Catalog.topicOf]; nil until then
 
 	// Of a shared upload:
 	root   string // begins the keys of its partition, without the final slash
@@ -141,6 +143,18 @@ func (u *upload) addShared(k share.Key, o objstore.Info) {
 	case share.Bad:
 		u.bad = true
 	}
+}
+
+// topicOf returns the topic id in an upload's metadata, or "". It asks the store once.
+func (c *Catalog) topicOf(ctx context.Context, u *upload) (string, error) {
+	if u.topic == nil {
+		info, err := c.opt.Store.Head(ctx, u.stem+source.LogSuffix)
+		if err != nil && !unreadable(err) {
+			return "", err
+		}
+		u.topic = new(info.Metadata[layout.TopicIDKey])
+	}
+	return *u.topic, nil
 }
 
 // identify reads a reference to learn whose it is, unless a manifest has said so.

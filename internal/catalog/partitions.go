@@ -3,7 +3,6 @@ package catalog
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"path"
 	"slices"
@@ -12,7 +11,6 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 )
 
 // Partitions returns the sorted names of the partitions that a volume had: those in its newest
@@ -99,6 +97,15 @@ func (c *Catalog) findPrivate(ctx context.Context, v *Volume) (findings []Findin
 	slices.SortFunc(lives, func(a, b *life) int {
 		return cmp.Or(a.newest.stored.Compare(b.newest.stored), compareIncarnations(a.inc, b.inc))
 	})
+	err = each(ctx, lives, func(ctx context.Context, l *life) (err error) {
+		if names[l.inc] == "" { // in parallel, for the loop below
+			_, err = c.topicOf(ctx, l.newest)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
 	v.lives = map[string][]*life{}
 	for _, l := range lives {
 		name, known := names[l.inc]
@@ -190,11 +197,11 @@ func (c *Catalog) newestReferenced(ctx context.Context, v *Volume, uploads []*up
 // addUploaded enters the directory of an upload that is newer than the volume's manifests, unless
 // they describe the same topic already.
 func (c *Catalog) addUploaded(ctx context.Context, v *Volume, name string, u *upload) error {
-	info, err := c.opt.Store.Head(ctx, u.stem+source.LogSuffix)
-	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+	topic, err := c.topicOf(ctx, u)
+	if err != nil {
 		return err
 	}
-	d := &directory{topicID: info.Metadata[layout.TopicIDKey], at: stamp{stored: u.stored}, current: true, shared: u.root}
+	d := &directory{topicID: topic, at: stamp{stored: u.stored}, current: true, shared: u.root}
 	if u.life != nil {
 		d.inc = u.life.inc
 	}

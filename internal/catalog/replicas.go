@@ -9,7 +9,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -162,11 +161,10 @@ func (m *merge) decideTopic(ctx context.Context, all []*replica) error {
 func (m *merge) decideOwnTopic(ctx context.Context, all []*replica) error {
 	own := m.own
 	if l := own.volume.everyLife[own.inc]; own.topic == "" && own.manifest == nil && l != nil && l.newest != nil {
-		info, err := m.c.opt.Store.Head(ctx, l.newest.stem+source.LogSuffix)
-		if err != nil && !unreadable(err) {
+		var err error
+		if own.topic, err = m.c.topicOf(ctx, l.newest); err != nil {
 			return err
 		}
-		own.topic = info.Metadata[layout.TopicIDKey]
 	}
 	if m.TopicID = cmp.Or(own.topic, m.q.TopicID); m.q.TopicID != "" && m.TopicID != m.q.TopicID {
 		if slices.ContainsFunc(all, func(r *replica) bool { return r.topic == m.q.TopicID }) {

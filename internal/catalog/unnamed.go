@@ -81,11 +81,10 @@ func (m *merge) wantedLives(ctx context.Context, owners map[*life]*Volume) (map[
 		if wanted[l] = m.isOwnLife(l) || slices.ContainsFunc(m.replicas, func(r *replica) bool { return r.inc == l.inc }); wanted[l] || l.newest == nil {
 			continue
 		}
-		info, err := m.c.opt.Store.Head(ctx, l.newest.stem+source.LogSuffix)
-		if err != nil && !unreadable(err) {
+		topic, err := m.c.topicOf(ctx, l.newest)
+		if err != nil {
 			return nil, err
 		}
-		topic := info.Metadata[layout.TopicIDKey]
 		wanted[l] = topic != "" && topic == m.TopicID || topic == "" && v == m.q.Volume
 		if !wanted[l] && v == m.q.Volume && v.described.stored.IsZero() {
 			m.leaveOut(len(l.uploads))
