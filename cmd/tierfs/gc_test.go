@@ -122,3 +122,47 @@ func TestGCShared(t *testing.T) {
 		t.Errorf("%+v, %v", page, err)
 	}
 }
+
+// A flag that has no effect without a volume is an error.
+func TestGCFlagsNeedVolume(t *testing.T) {
+	store := remains(t, "kafka-1", source.Owner{Volume: "id", Epoch: 1, Signs: true}, 30*24*time.Hour)
+	for _, flag := range []string{"--yes", "--volume-is-gone=kafka-1", "--earlier"} {
+		if out, err := runHere(t, nil, "gc", "--from", store, flag); exitStatus(err) != 2 || !strings.Contains(err.Error(), "need a VOLUME") {
+			t.Errorf("%s: %v, %s", flag, err, out)
+		}
+	}
+	for _, args := range [][]string{{"--volume-is-gone=kafka-2"}, {"--earlier"}} {
+		if out, err := runHere(t, nil, append([]string{"gc", "--from", store, "--yes", "kafka-1"}, args...)...); err == nil || !there(t, store, "kafka-1") {
+			t.Errorf("%s: %v, %s", args, err, out)
+		}
+	}
+}
+
+// A mounted volume is refused. After a clean unmount it can be removed at once, with its name typed.
+func TestGCAfterUnmount(t *testing.T) {
+	w := newWorld(t, 2)
+	w.mount("--store-volume", "kafka-1")
+	w.must("evict", "--all", w.source)
+	args := []string{"gc", "--from", "fs:" + w.store, "--yes", "kafka-1"}
+	w.fails(1, []string{"in use"}, append(args, "--volume-is-gone", "kafka-1")...)
+	w.stop()
+	readme := filepath.Join(w.store, "tierfs", "kafka-1", "README")
+	if err := os.WriteFile(readme, []byte("ours"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if out := w.must(args[:3]...); !strings.Contains(out, "unmounted") {
+		t.Errorf("gc lists %s", out)
+	}
+	if out, err := runHere(t, nil, args...); exitStatus(err) != 2 {
+		t.Errorf("without the name: %v, %s", err, out)
+	}
+	out := w.must(append(args, "--volume-is-gone", "kafka-1")...)
+	for _, words := range []string{"orders-0: offsets 0 to ", "kafka-1/README", "is deleted"} {
+		if !strings.Contains(out, words) {
+			t.Errorf("%q is not in %s", words, out)
+		}
+	}
+	if _, err := os.Stat(readme); err != nil || there(t, "fs:"+w.store, "kafka-1") {
+		t.Errorf("the README is deleted, or the volume is not: %v", err)
+	}
+}

@@ -23,28 +23,31 @@ type Named struct {
 	Prefix string
 	// Apart: another volume stored the upload, and this one only reads it.
 	Apart bool
-	// Current: the volume had the manifest's partition at the time of its newest manifest.
-	Current bool
+	// Manifest is the incarnation of the directory whose manifest this is. Current is false if the
+	// volume is known to have removed that directory.
+	Manifest marker.Incarnation
+	Current  bool
 }
 
 // EachNamed calls visit, one call at a time, for each upload that a partition manifest of the volume
-// names. It returns a finding for each manifest of a current partition that cannot be read.
-func (c *Catalog) EachNamed(ctx context.Context, v *Volume, visit func(Named)) (findings []Finding, err error) {
-	removed := v.removed()
+// names. It returns a finding for each manifest of a current directory that cannot be read.
+func (c *Catalog) EachNamed(ctx context.Context, v *Volume, visit func(Named)) (map[marker.Incarnation]Finding, error) {
+	removed, findings := v.removed(), map[marker.Incarnation]Finding{}
 	var mu sync.Mutex
-	err = each(ctx, slices.Collect(maps.Keys(v.manifests)), func(ctx context.Context, inc marker.Incarnation) error {
+	err := each(ctx, slices.Collect(maps.Keys(v.manifests)), func(ctx context.Context, inc marker.Incarnation) error {
 		m, problem, err := readManifest[source.Manifest](ctx, c.opt.Store, v.manifests[inc])
 		mu.Lock()
 		defer mu.Unlock()
 		if problem != nil && !removed[inc] {
-			findings = append(findings, *problem)
+			findings[inc] = *problem
 		}
 		if m == nil {
 			return err
 		}
 		for _, rec := range m.Records {
 			literal := m.Registry[rec.Incarnation.String()]
-			n := Named{Record: rec, Literal: literal.Stem(rec), Prefix: prefixOf(literal), Apart: literal.Apart, Current: !removed[inc]}
+			n := Named{Record: rec, Literal: literal.Stem(rec), Prefix: prefixOf(literal), Apart: literal.Apart}
+			n.Manifest, n.Current = inc, !removed[inc]
 			if n.Stem = n.Literal; !v.elsewhere {
 				n.Stem = c.rebased(literal).Stem(rec)
 			}

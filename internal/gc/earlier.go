@@ -4,12 +4,15 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/objread"
 	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -22,6 +25,8 @@ type earlier struct {
 	// until separates the times of their objects from those of the current volume. A mount writes
 	// heartbeats more often than [source.LivesFor], and another volume cannot take the name sooner.
 	until time.Time
+	// directories are the incarnations of their partition manifests; see [earlier.narrow].
+	directories map[marker.Incarnation]bool
 }
 
 // findEarlier returns nil if the store shows no earlier volume of the name.
@@ -71,19 +76,36 @@ func (e *earlier) wrote(r *reference, current string) bool {
 	return !r.stored.After(e.until)
 }
 
-// narrow reduces the objects below the volume's name to those of the earlier volumes.
-func (e *earlier) narrow(own *ownObjects) {
-	newer := func(o object) bool { return o.stored.After(e.until) }
-	own.private, own.manifests = slices.DeleteFunc(own.private, newer), slices.DeleteFunc(own.manifests, newer)
-	own.heartbeats, own.owner = e.heartbeats, nil
-}
-
-// separable fails unless the current volume has written its manifests since it took the name. Only
-// these say which of the earlier objects it has adopted, as a restore does.
-func (e *earlier) separable(v *catalog.Volume) error {
-	if !v.Described().After(e.until) {
-		return fmt.Errorf("%w: the current volume %s has written no manifest under this prefix yet; mount it, "+
-			"and run the command again after housekeeping.manifest_upload_interval", ErrUndecided, v.Name)
+// narrow reduces the objects below the volume's name to those of the earlier volumes. It refuses the
+// removal unless the current volume has written its manifests since it took the name: only these say
+// which of the earlier objects it has adopted, as a restore does.
+func (e *earlier) narrow(ctx context.Context, s *survey) error {
+	own := s.own
+	_, b, err := objread.Small(ctx, s.Store, source.VolumeManifestKey("", own.dir), maxVolumeManifest)
+	if unlessUnreadable(err) != nil {
+		return err
 	}
+	current, err := source.DecodeManifest[source.VolumeManifest](b)
+	if err != nil || !s.volume.Described().After(e.until) {
+		s.refuse(fmt.Errorf("%w: the current volume %s has written no manifest under this prefix yet; mount it, "+
+			"and run the command again after housekeeping.manifest_upload_interval", ErrUndecided, s.volume.Name))
+	}
+	isCurrent := func(o object, inc marker.Incarnation) bool {
+		return o.stored.After(e.until) || current.Partitions[inc.String()] != ""
+	}
+	own.private = slices.DeleteFunc(own.private, func(o object) bool {
+		_, k := own.parse(o)
+		return isCurrent(o, k.Incarnation)
+	})
+	e.directories = map[marker.Incarnation]bool{}
+	own.manifests = slices.DeleteFunc(own.manifests, func(o object) bool {
+		inc, err := marker.ParseIncarnation(strings.TrimPrefix(path.Base(o.key), "manifest-"))
+		e.directories[inc] = err == nil && !isCurrent(o, inc)
+		return !e.directories[inc]
+	})
+	own.heartbeats, own.owner = e.heartbeats, nil
 	return nil
 }
+
+// maxVolumeManifest bounds the stored size of a volume's own manifest, in bytes.
+const maxVolumeManifest = 256 << 20

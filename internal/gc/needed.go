@@ -24,6 +24,11 @@ func (s *survey) findNeeded(ctx context.Context) error {
 		if v == s.volume && s.earlier == nil {
 			continue
 		}
+		dir := v.Name
+		if !slices.Contains(outside, v) {
+			dir = source.JoinKey(s.Prefix, v.Name)
+		}
+		s.clones[dir] = v.Clone()
 		if err := s.addNeeds(ctx, v, slices.Contains(outside, v)); err != nil {
 			return err
 		}
@@ -31,10 +36,11 @@ func (s *survey) findNeeded(ctx context.Context) error {
 	return nil
 }
 
+// addNeeds notes the uploads that one volume needs. outside: it is under another prefix.
 func (s *survey) addNeeds(ctx context.Context, v *catalog.Volume, outside bool) error {
 	names, namesOurs := 0, false
 	damaged, err := s.catalog.EachNamed(ctx, v, func(n catalog.Named) {
-		if !n.Current {
+		if v == s.volume && s.earlier.directories[n.Manifest] || v != s.volume && !n.Current {
 			return
 		}
 		names++
@@ -50,8 +56,12 @@ func (s *survey) addNeeds(ctx context.Context, v *catalog.Volume, outside bool) 
 	switch {
 	case err != nil:
 		return fmt.Errorf("volume %s: %w", v.Name, err)
-	case v == s.volume && len(damaged) > 0:
-		s.refuse(fmt.Errorf("%w: %s; run the command again when the mount has rewritten that manifest", ErrUndecided, damaged[0]))
+	case v == s.volume:
+		for inc, f := range damaged {
+			if !s.earlier.directories[inc] {
+				s.refuse(fmt.Errorf("%w: %s; run the command again when the mount has rewritten that manifest", ErrUndecided, f))
+			}
+		}
 	case id == "" || s.earlier != nil:
 	case outside && v.Owner.Volume == id && (namesOurs || names == 0 && v.Running && v.Owner.Epoch > s.volume.Owner.Epoch && len(s.origins) == 0):
 		s.refuse(fmt.Errorf("%w: its disk, or a copy of it, was mounted with the prefix %q and still uses the objects under this one; "+

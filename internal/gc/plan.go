@@ -61,7 +61,7 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 	s := &survey{
 		Options: o, catalog: c, volume: c.Volume(t.Volume), shared: sharedObjects{members: map[string][]string{}},
 		private: map[string]bool{}, uploads: map[string]*upload{}, named: map[string]marker.HoldID{},
-		origins: map[string]bool{}, needed: map[string]*catalog.Volume{},
+		origins: map[string]bool{}, needed: map[string]*catalog.Volume{}, clones: map[string]bool{},
 	}
 	if s.volume == nil {
 		s.volume = &catalog.Volume{Name: t.Volume}
@@ -116,8 +116,9 @@ func (p *Plan) judge(ctx context.Context, s *survey, now time.Time) (err error) 
 		return fmt.Errorf("%w: the store has no heartbeat of an earlier volume named %s", ErrNothing, v.Name)
 	case p.Earlier:
 		s.earlier, p.id, p.Seen, p.State = e, e.id, e.seen, Replaced
-		s.refuse(e.separable(v))
-		e.narrow(s.own)
+		if err := e.narrow(ctx, s); err != nil {
+			return err
+		}
 	default:
 		p.id, p.Broker, p.Clone, p.Seen, p.State = v.Owner.Volume, v.Owner.Broker, v.Clone(), s.own.seen, stateOf(v, s.own.seen, now)
 	}
@@ -155,7 +156,7 @@ func (p *Plan) keeps(s *survey, stem string, count bool) bool {
 	return v != nil
 }
 
-// addShared plans the removal of the volume's references, and returns the uploads that lose their last.
+// addShared plans the removal of the volume's references, and returns the uploads that leave its history.
 func (p *Plan) addShared(s *survey) (deletions []catalog.Deletion) {
 	last, inUse := s.lastOfCluster(), s.groupsOfOthers()
 	p.Foreign = slices.Concat(s.own.foreign, s.shared.foreign)
@@ -181,6 +182,8 @@ func (p *Plan) addShared(s *survey) (deletions []catalog.Deletion) {
 		}
 		if p.References += int64(ours); others == 0 && u.size > 0 {
 			p.SharedSegments, p.SharedBytes = p.SharedSegments+1, p.SharedBytes+u.size
+		}
+		if u.size > 0 && s.leavesHistory(u) {
 			deletions = append(deletions, catalog.Deletion{Stem: stem, Path: u.partition, Start: u.start})
 		}
 	}

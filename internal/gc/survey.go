@@ -33,6 +33,7 @@ type survey struct {
 	// references in the copy still name those.
 	origins map[string]bool
 	needed  map[string]*catalog.Volume // one volume that needs an upload, by its stem
+	clones  map[string]bool            // what begins the keys of other volumes that are clones
 	refusal error
 }
 
@@ -82,7 +83,7 @@ func (s *survey) readManifests(ctx context.Context) ([]string, error) {
 			s.origins[n.Prefix] = true
 		}
 	})
-	for _, f := range slices.Concat(s.volume.Findings, findings) {
+	for _, f := range slices.Concat(s.volume.Findings, slices.Collect(maps.Values(findings))) {
 		if f.Kind == catalog.Unsupported {
 			s.refuse(fmt.Errorf("%w: %s; use that version", ErrLater, f))
 		}
@@ -125,6 +126,18 @@ func (s *survey) wrote(u *upload, r *reference) bool {
 // isName reports whether a reference or a member object under our share prefix means the volume.
 func (s *survey) isName(dir string) bool {
 	return dir == s.own.dir || path.Base(dir) == s.volume.Name && s.origins[prefixOf(dir)]
+}
+
+// leavesHistory reports whether an upload is no longer part of the volume's history once its
+// references are deleted. A clone's references keep the objects, but no original is restored from them.
+func (s *survey) leavesHistory(u *upload) bool {
+	return !slices.ContainsFunc(u.refs, func(r *reference) bool {
+		dir := r.by.Volume
+		if s.origins[prefixOf(dir)] && !u.outside {
+			dir = source.JoinKey(s.Prefix, path.Base(dir))
+		}
+		return !r.ours && (s.volume.Clone() || !s.clones[dir])
+	})
 }
 
 // lastOfCluster reports whether no other volume remains whose daily sweep would delete shared uploads
