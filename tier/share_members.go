@@ -13,13 +13,32 @@ import (
 // AnnounceInterval is how often [Volume.Announce] has to be called.
 const AnnounceInterval = share.AnnounceInterval
 
-// Announce tells the volumes with which this one shares that it does, and learns who they are. It returns false if the volume shares nothing.
+// Announce publishes this volume's partitions to its group, and learns the other members and their
+// partitions. It returns false if the volume shares nothing.
 func (v *Volume) Announce(ctx context.Context) (bool, error) {
 	group := v.ShareGroup()
 	if group == "" || v.opt.Store == nil {
 		return false, nil
 	}
-	return true, v.group.Announce(objstore.WithPriority(ctx, objstore.Housekeeping), share.GroupDir(v.opt.Share.Prefix, group))
+	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
+	dir, partitions := share.GroupDir(v.opt.Share.Prefix, group), v.replicaPaths()
+	if err := v.group.Announce(ctx, dir, partitions...); err != nil {
+		return true, err
+	}
+	return true, v.roster.Refresh(ctx, v.group, dir, partitions)
+}
+
+// replicaPaths returns the partitions that this volume may upload, as all replicas name them.
+func (v *Volume) replicaPaths() (paths []string) {
+	partitions := v.Partitions()
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	for _, p := range partitions {
+		if p.reason == "" {
+			paths = append(paths, p.replicaPath())
+		}
+	}
+	return paths
 }
 
 // GroupMembers are the names of the other volumes with which this one shares, as of the last [Volume.Announce].
@@ -30,7 +49,8 @@ func (v *Volume) GroupMembers() (names []string) {
 	return names
 }
 
-// Turn is how long after its end a new segment is left to the other volumes that have the same one, if nothing presses. 0: there are none.
+// Turn returns how long a newly sealed segment is left to the other volumes that have its
+// partition, unless the upload is urgent. It is 0 for the first of them.
 func (v *Volume) Turn(p *Partition, s Segment) time.Duration {
 	if len(v.group.Others()) == 0 {
 		return 0
@@ -38,5 +58,5 @@ func (v *Volume) Turn(p *Partition, s Segment) time.Duration {
 	v.mu.RLock()
 	name := p.replicaPath()
 	v.mu.RUnlock()
-	return v.group.Turn(name + "/" + segment.Stem(s.Start))
+	return v.roster.Turn(v.group, name, segment.Stem(s.Start))
 }

@@ -38,6 +38,7 @@ type Volume struct {
 	copies     copyPace
 	form       form
 	group      *share.Group
+	roster     share.Roster
 	leaving    atomic.Bool // see release
 	lastMember atomic.Bool // it is leaving, and no other volume is in its groups
 	renew      atomic.Bool // the holds in the records are in doubt: see RenewHolds

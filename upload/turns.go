@@ -3,6 +3,7 @@ package upload
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/share"
@@ -13,9 +14,14 @@ import (
 // brokers at about the same time.
 const announceFirst = time.Minute
 
-// announce tells the other volumes with which this one shares that it does, for as long as it owns its volume.
+// announceChanges is the shortest time between two announcements that changed partitions cause. It
+// limits the requests of a cluster that creates topics continuously.
+const announceChanges = 5 * time.Minute
+
+// announce publishes the volume's partitions to its group, for as long as this mount is the owner.
 func (b *Background) announce(ctx context.Context) {
 	next := announceFirst
+	var announced []string
 	for {
 		changed := b.changed.wait()
 		if b.opt.Volume.Owner() != nil {
@@ -26,6 +32,7 @@ func (b *Background) announce(ctx context.Context) {
 			}
 			continue
 		}
+		partitions := b.tieredPaths()
 		try, cancel := context.WithTimeout(ctx, claimTimeout)
 		shares, err := b.opt.Volume.Announce(try)
 		cancel()
@@ -37,11 +44,40 @@ func (b *Background) announce(ctx context.Context) {
 			if len(b.opt.Volume.GroupMembers()) == 0 {
 				wait = min(wait, share.AloneInterval)
 			}
+			if !slices.Equal(partitions, announced) { // the other replicas may announce them later
+				wait = min(wait, announceChanges)
+			}
+			announced = partitions
 		}
-		if !pause(ctx, wait) {
+		if !b.awaitAnnouncement(ctx, wait, announced) {
 			return
 		}
 	}
+}
+
+// awaitAnnouncement waits until the next announcement is due: after wait, or earlier if the
+// volume's partitions differ from the announced ones. It returns false if ctx has ended.
+func (b *Background) awaitAnnouncement(ctx context.Context, wait time.Duration, announced []string) bool {
+	for step := announceChanges; wait > step; step = announceFirst {
+		if !pause(ctx, step) {
+			return false
+		}
+		if !slices.Equal(b.tieredPaths(), announced) {
+			return true
+		}
+		wait -= step
+	}
+	return pause(ctx, wait)
+}
+
+// tieredPaths returns the sorted paths of the partitions that the volume may upload.
+func (b *Background) tieredPaths() (paths []string) {
+	for _, p := range b.opt.Volume.Partitions() {
+		if p.Reason() == "" {
+			paths = append(paths, p.Path())
+		}
+	}
+	return paths
 }
 
 // awaitTurn puts a segment behind all others of its partition until this volume's turn comes to upload it.

@@ -10,7 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/tier"
 )
 
 const newPartitions = 6
@@ -122,6 +124,42 @@ func TestTurnsOverLongBacklog(t *testing.T) {
 		}
 		if uploaded != segments*segmentSize {
 			t.Errorf("%d bytes were uploaded of %d", uploaded, segments*segmentSize)
+		}
+	})
+}
+
+// A volume does not wait for members that lack the partition, and the members learn within minutes
+// that a partition has gained replicas.
+func TestTurnsFollowPartitions(t *testing.T) {
+	bubble(t, func(w *world) {
+		all := peers(w, 4, func(w *world) { w.fill("other-0", 0) })
+		w.fill("a-0", 20)
+		for _, p := range all {
+			p.open()
+			defer p.close()
+		}
+		longestTurn := func(w *world, partition string) (longest time.Duration) {
+			p := w.partition(partition)
+			for start := range uint64(100) {
+				longest = max(longest, w.v.Turn(p, tier.Segment{Start: start}))
+			}
+			return longest
+		}
+		w.after(2*time.Hour + 10*time.Minute)
+		if turn := longestTurn(w, "a-0"); turn != 0 {
+			t.Errorf("the only replica waits for up to %v", turn)
+		}
+		for _, p := range all[:2] {
+			p.do(os.Mkdir(filepath.Join(p.path, "new-0"), 0o755))
+			_, err := p.v.Lookup(p.dir("."), "new-0")
+			p.do(err)
+			p.create("new-0", filepath.Base(logName("new-0", 0)), nil).close()
+		}
+		w.after(2*announceChanges + announceFirst)
+		for _, p := range all[:2] {
+			if turn := longestTurn(p, "new-0"); turn != share.Turns/2 {
+				t.Errorf("one of two replicas waits for up to %v", turn)
+			}
 		}
 	})
 }

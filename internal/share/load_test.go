@@ -116,7 +116,7 @@ func TestSteadyLoad(t *testing.T) {
 						all.Go(func() {
 							time.Sleep(time.Duration(i) * 30 * time.Second)
 							w := &volume{Group: v.Group, folder: FolderOf(GroupDir("p", "cluster")+"/t-0", uint64(i), digest)}
-							time.Sleep(v.Turn(string(w.folder)))
+							time.Sleep(new(Roster).Turn(v.Group, "t-0", string(w.folder)))
 							if err := w.storeInTime(t.Context()); err != nil {
 								t.Error(err)
 							}

@@ -1,14 +1,12 @@
 package share
 
 import (
-	"cmp"
 	"context"
+	"encoding/json"
 	"path"
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/zeebo/xxh3"
 
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -27,18 +25,23 @@ const (
 	AloneInterval = 10 * time.Minute
 	// aloneAfter is how long nobody else must have been there before a volume counts as alone. The volumes of a new cluster come within minutes.
 	aloneAfter = 10 * time.Minute
-	// Turns is the time over which the members of a group spread their uploads of a new segment.
+	// Turns is the time over which the replicas of a partition spread their uploads of a new segment.
 	Turns = 5 * time.Minute
 )
 
 // MemberKey is the key of the object by which a volume says that it shares. dir is that of [GroupDir], volume is as in [Group].
 func MemberKey(dir, volume string) string { return path.Join(dir, membersDir, volume) }
 
-// Announce tells the other members of a group that this volume shares, and learns who they are. dir is that of [GroupDir]. What keeps an object
-// does not depend on it.
-func (g *Group) Announce(ctx context.Context, dir string) error {
+// Announce writes this volume's member object, which lists its partitions, and learns who the other
+// members are. dir is that of [GroupDir]. No object's lifetime depends on an announcement.
+func (g *Group) Announce(ctx context.Context, dir string, partitions ...string) error {
 	own := MemberKey(dir, g.Volume)
-	if err := g.put(ctx, own); err != nil {
+	// An empty list must not become null, which means that the partitions are unknown.
+	body, err := json.Marshal(announcement{Volume: g.Volume, Partitions: append([]string{}, partitions...)})
+	if err != nil {
+		return err
+	}
+	if err := g.Store.Put(ctx, own, objstore.BytesBody(body), objstore.PutOptions{}); err != nil {
 		return err
 	}
 	below := dir + "/" + membersDir + "/"
@@ -100,24 +103,6 @@ func (g *Group) Others() []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.others
-}
-
-// Turn is how long after its end this volume leaves a new segment to the others, if it is in no hurry. Replicas finish a segment at the same moment. The members come one
-// after the other, in an order that is another one for each segment: so mostly one has uploaded it before the next one looks. It is 0 for a volume that is alone.
-// segment names it in the same way for all members.
-func (g *Group) Turn(segment string) time.Duration {
-	others := g.Others()
-	if len(others) == 0 {
-		return 0
-	}
-	rank := func(volume string) uint64 { return xxh3.HashString(volume + "\n" + segment) }
-	own, before := rank(g.Volume), 0
-	for _, other := range others {
-		if cmp.Or(cmp.Compare(rank(other), own), cmp.Compare(other, g.Volume)) < 0 {
-			before++
-		}
-	}
-	return Turns * time.Duration(before) / time.Duration(len(others)+1)
 }
 
 // Forget removes what a volume that is gone for good has said about itself in groups. dir is the directory of keys in which these are.
