@@ -131,6 +131,8 @@ type Status struct {
 	IdleRules []string `json:"idle_rules,omitempty"`
 	// Fenced are the directories of partitions that the broker has set aside, below the mount point.
 	Fenced []string `json:"fenced,omitempty"`
+	// Strays are the partition directories that Kafka has renamed to end in -stray, sorted by path.
+	Strays []Stray `json:"strays,omitempty"`
 
 	BrokerStarts []BrokerStart `json:"broker_starts,omitempty"` // those that go on
 	Topics       []Topic       `json:"topics,omitempty"`
@@ -153,6 +155,10 @@ type Shared struct {
 	SavedBytes int64 `json:"saved_bytes"`
 	// Others are the names of the other volumes of the group that were there within hours.
 	Others []string `json:"others,omitempty"`
+	// Ratio is the bytes stored per byte of log, for recent segments. It is 0 until it is measured.
+	Ratio float64 `json:"ratio,omitempty"`
+	// Diverged are the partitions whose replicas have different segment boundaries, sorted by name.
+	Diverged []Diverged `json:"diverged,omitempty"`
 }
 
 // BrokerStart is how far the start of a broker has come. What it reads waits for the store without limit.

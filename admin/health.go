@@ -53,3 +53,21 @@ type FailedReads struct {
 	File  string    `json:"file,omitempty"`
 	Error string    `json:"error,omitempty"`
 }
+
+// Stray is a partition directory that Kafka does not serve, because the cluster's metadata does not
+// assign it to the broker.
+type Stray struct {
+	Path        string `json:"path"`         // below the mount point
+	RemoteBytes int64  `json:"remote_bytes"` // of its segments that are only in the store
+}
+
+// Diverged is a partition whose replicas have different segment boundaries and cannot share objects.
+type Diverged struct {
+	Partition string  `json:"partition"`
+	Ratio     float64 `json:"ratio"` // bytes stored per byte of its recent segments
+	// Cause is "jitter" if every replica differs, "replica" if one differs from a majority, and
+	// "unknown" otherwise.
+	Cause string `json:"cause"`
+	// Volume is the name of the volume whose replica differs from the majority, if it is known.
+	Volume string `json:"volume,omitempty"`
+}

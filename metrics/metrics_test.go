@@ -63,6 +63,7 @@ var own = map[string]string{
 	"tierfs_unstored_oldest_seconds":           "",
 	"tierfs_quarantined_segments":              "",
 	"tierfs_owner":                             "",
+	"tierfs_sharing_ratio":                     "",
 	"tierfs_build_info":                        "version",
 	"tierfs_problem":                           "code,severity",
 	"tierfs_paused":                            "",

@@ -68,6 +68,7 @@ var (
 	descDeletions     = desc{"tierfs_broker_deletions_total", "Segments that the broker deleted.", nil}
 	descRehydrations  = desc{"tierfs_rehydrations_total", "Remote segments brought back as local files.", nil}
 	descOwner         = desc{"tierfs_owner", "1 while the mount is known to own its volume; any other uploads, evicts and deletes nothing.", nil}
+	descSharingRatio  = desc{"tierfs_sharing_ratio", "Bytes stored per byte of log, for recent shared segments. 1: all replicas use the same objects. 0: nothing was measured.", nil}
 	descQuarantined   = desc{"tierfs_quarantined_segments", "Segments whose bytes cannot be found: a hole or an invalid marker.", nil}
 )
 

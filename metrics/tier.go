@@ -26,6 +26,7 @@ type Snapshot struct {
 	Tombstones   int64            // uploads whose objects are still to be deleted
 	Quarantined  int64            // segments whose bytes cannot be found
 	Owner        bool             // the mount is known to own its volume
+	SharingRatio float64          // bytes stored per byte of recent shared segments; 0 if unknown
 
 	Version      string
 	Problems     []Problem // all that there can be
@@ -132,7 +133,7 @@ func promDesc(d desc) *prometheus.Desc {
 }
 
 var tierDescs = []desc{
-	descSegments, descBytes, descNotEvictable, descStalled, descLag, descOldest, descUnstored, descTombstones, descQuarantined, descOwner,
+	descSegments, descBytes, descNotEvictable, descStalled, descLag, descOldest, descUnstored, descTombstones, descQuarantined, descOwner, descSharingRatio,
 	descBuild, descProblem, descPaused, descReachable, descDiskSize, descDiskUsed, descDiskFull, descReadFailures, descTopicBytes, descTopicLagBytes,
 }
 
@@ -165,6 +166,7 @@ func (c *tierCollector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descTombstones, float64(s.Tombstones))
 	gauge(descQuarantined, float64(s.Quarantined))
 	gauge(descOwner, zeroOrOne(s.Owner))
+	gauge(descSharingRatio, s.SharingRatio)
 	c.condition(&s, gauge)
 	ch <- prometheus.MustNewConstMetric(promDesc(descReadFailures), prometheus.CounterValue, float64(s.ReadFailures))
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/redundancy"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
@@ -35,6 +36,9 @@ type Status struct {
 	Unstored     Unstored
 	Shared       Shared
 	Fenced       []string // directories of partitions that their broker has set aside, sorted
+	// Strays has the remote bytes of each stray partition directory, by its path.
+	Strays     map[string]int64
+	Redundancy redundancy.Report // as of the last measurement
 
 	Topics []Topic // by name
 }
@@ -83,6 +87,7 @@ func (b *Background) Status() Status {
 	s.Running, s.Queued = b.uploader.counts()
 	s.Tombstones = int64(len(b.opt.Volume.Tombstones()))
 	s.Shared.Group, s.Shared.Others = b.opt.Volume.ShareGroup(), b.opt.Volume.GroupMembers()
+	s.Redundancy = b.redundancy.Report()
 	s.Stalled, s.StalledWhy = b.stalled(&s.Status, s.now)
 	return s.Status
 }
@@ -99,6 +104,7 @@ func (s *Status) Snapshot() metrics.Snapshot {
 		Segments: s.Segments, Bytes: s.Bytes, NotEvictable: map[string]int64{},
 		LagBytes: s.LagBytes, Oldest: s.Oldest, Unstored: s.Unstored.Age(time.Now()), Stalled: s.Stalled,
 		Tombstones: s.Tombstones, Quarantined: s.Quarantined, Owner: s.Owner == nil, Paused: s.Paused,
+		SharingRatio: s.Redundancy.Ratio,
 	}
 	for why, a := range s.NotEvictable {
 		out.NotEvictable[string(why)] = a.Bytes
@@ -149,7 +155,7 @@ type survey struct {
 func newSurvey(b *Background, pass *pass) *survey {
 	s := &survey{b: b, now: time.Now(), topics: map[string]*Topic{}, pass: pass}
 	s.Segments, s.Bytes, s.NotEvictable = map[string]int64{}, map[string]int64{}, map[layout.Reason]Amount{}
-	s.WaitingSince = map[layout.Reason]time.Time{}
+	s.WaitingSince, s.Strays = map[layout.Reason]time.Time{}, map[string]int64{}
 	return s
 }
 
@@ -167,6 +173,7 @@ func (s *survey) partition(p *tier.Partition) {
 	s.Quarantined += int64(len(p.Holes()))
 	tiered := s.b.never(p) == ""
 	remote, others := p.Survey()
+	remoteBefore := t.Remote
 	s.remote(t, remote)
 	segments := s.b.explain(p, others, s.pass)
 	for i, seg := range segments {
@@ -204,6 +211,9 @@ func (s *survey) partition(p *tier.Partition) {
 			t.LagBytes += seg.Usage.Size
 			s.Oldest = max(s.Oldest, s.now.Sub(seg.Usage.Modified))
 		}
+	}
+	if p.Reason() == layout.Stray {
+		s.Strays[p.Path()] = t.Remote - remoteBefore
 	}
 }
 

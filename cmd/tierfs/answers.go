@@ -62,7 +62,7 @@ func (d *daemon) statusOf(b *upload.Status, topics bool) admin.Status {
 		UploadsRunning:      int64(b.Running),
 		ColdReadsWaiting:    int64(c.Waiting),
 		Tombstones:          b.Tombstones,
-		Shared:              admin.Shared{Group: b.Shared.Group, Segments: b.Shared.Segments, Bytes: b.Shared.Bytes, Others: b.Shared.Others},
+		Shared:              sharedStatus(b),
 		Odd:                 b.Odd,
 		Quarantined:         b.Quarantined,
 		Cache: admin.Cache{

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -22,6 +23,9 @@ func (d *daemon) tellCondition(s *admin.Status, b *upload.Status) {
 	now := time.Now()
 	s.Started = d.began
 	s.Fenced = b.Fenced
+	for _, dir := range slices.Sorted(maps.Keys(b.Strays)) {
+		s.Strays = append(s.Strays, admin.Stray{Path: dir, RemoteBytes: b.Strays[dir]})
+	}
 	s.Disowned = errors.Is(b.Owner, tier.ErrNotOwner)
 	if since := d.pausedSince.Load(); b.Paused && since != nil {
 		s.PausedSince = *since

@@ -59,6 +59,15 @@ func savedBytes(shared int64, kept upload.Housekept, moved metrics.Moved) int64 
 	return int64(float64(shared) * (1 - float64(own)/float64(all)))
 }
 
+// sharedStatus converts what the background knows about sharing.
+func sharedStatus(b *upload.Status) admin.Shared {
+	s := admin.Shared{Group: b.Shared.Group, Segments: b.Shared.Segments, Bytes: b.Shared.Bytes, Others: b.Shared.Others, Ratio: b.Redundancy.Ratio}
+	for _, d := range b.Redundancy.Diverged {
+		s.Diverged = append(s.Diverged, admin.Diverged{Partition: d.Partition, Ratio: d.Ratio, Cause: string(d.Cause), Volume: d.Volume})
+	}
+	return s
+}
+
 // namedOthers is how many names of other volumes the status shows.
 const namedOthers = 8
 

@@ -134,6 +134,9 @@ func printStatus(w io.Writer, s *admin.Status) error {
 	if s.Shared.Group != "" || s.Shared.Segments > 0 {
 		row("shared", "%s", sharedWith(&s.Shared))
 	}
+	if s.Shared.Ratio > 0 {
+		row("sharing ratio", "%.2f bytes stored per byte of recent segments", s.Shared.Ratio)
+	}
 	if s.Odd > 0 {
 		row("kept as they are", "%d segments that do not verify; `tierfs ls` names them", s.Odd)
 	}

@@ -54,6 +54,8 @@ var rules = []rule{
 	{"checkpoints-unreadable", admin.SeverityWarning, checkpointsUnreadable},
 	{"objects-archived", admin.SeverityWarning, objectsArchived},
 	{"partition-file", admin.SeverityWarning, partitionFile},
+	{"stray-partitions", admin.SeverityWarning, strayPartitions},
+	{"replicas-diverged", admin.SeverityWarning, replicasDiverged},
 	{"rule-idle", admin.SeverityWarning, ruleIdle},
 	{"cache-disk", admin.SeverityWarning, cacheDisk},
 	{"cache-small", admin.SeverityWarning, cacheSmall},

@@ -54,10 +54,22 @@ var sick = map[string]struct {
 	"checkpoints-unreadable": {waiting("checkpoints cannot be read"), "checkpoint"},
 	"objects-archived":       {func(s *admin.Status) { s.NotEvictableBytes["its object is in an archive class"] = 1 << 30 }, "lifecycle rule|1.0 GiB"},
 	"partition-file":         {func(s *admin.Status) { s.NotEvictableBytes["its .tierfs-partition cannot be read"] = 1 << 30 }, ".tierfs-partition|backup"},
-	"rule-idle":              {func(s *admin.Status) { s.IdleRules = []string{"orders-*"} }, "orders-*|0/3|--topics"},
-	"cache-disk":             {func(s *admin.Status) { s.Cache.Degraded = true }, "disk fails|cache.path"},
-	"cache-small":            {func(s *admin.Status) { s.Cache.RefetchedBytes, s.Cache.WantedBytes = 2<<30, 9<<30 }, "2.0 GiB|cache.size to 9.0 GiB"},
-	"no-holder":              {func(s *admin.Status) { s.Holder.Kind = "none" }, "the daemon dies"},
+	"stray-partitions": {func(s *admin.Status) {
+		s.Strays = []admin.Stray{{Path: "a-0.1-stray", RemoteBytes: 1 << 30}, {Path: "a-1.2-stray", RemoteBytes: 2 << 30}}
+	}, "2 stray partition directories|a-0.1-stray, a-1.2-stray|3.0 GiB are only in the store|removing it deletes its objects"},
+	"replicas-diverged": {func(s *admin.Status) {
+		s.VolumeName = "kafka-1"
+		s.Shared.Diverged = []admin.Diverged{
+			{Partition: "a-0", Ratio: 3, Cause: "jitter"},
+			{Partition: "b-0", Ratio: 2, Cause: "replica", Volume: "kafka-1"},
+			{Partition: "c-0", Ratio: 2, Cause: "replica", Volume: "kafka-3"},
+		}
+	}, "3 partitions (a-0, b-0, c-0)|3.0 copies|a-0: every replica differs, probably because segment.jitter.ms|" +
+		"b-0: this broker's replica|c-0: the replica on volume kafka-3|DeleteRecords|tierfs plant|docs/sharing.md"},
+	"rule-idle":   {func(s *admin.Status) { s.IdleRules = []string{"orders-*"} }, "orders-*|0/3|--topics"},
+	"cache-disk":  {func(s *admin.Status) { s.Cache.Degraded = true }, "disk fails|cache.path"},
+	"cache-small": {func(s *admin.Status) { s.Cache.RefetchedBytes, s.Cache.WantedBytes = 2<<30, 9<<30 }, "2.0 GiB|cache.size to 9.0 GiB"},
+	"no-holder":   {func(s *admin.Status) { s.Holder.Kind = "none" }, "the daemon dies"},
 }
 
 // TestLastSegmentsOfIggy guards that an operator of Iggy is told by that broker's settings what keeps the disk full.
@@ -162,9 +174,13 @@ func TestOnlyCauses(t *testing.T) {
 
 // An operator who sees a code in an alert finds its section.
 func TestEachProblemIsInTheDocs(t *testing.T) {
-	page, err := os.ReadFile("../../docs/trouble.md")
-	if err != nil {
-		t.Fatal(err)
+	var page []byte
+	for _, name := range []string{"trouble.md", "monitor.md"} {
+		text, err := os.ReadFile("../../docs/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		page = append(page, text...)
 	}
 	for _, kind := range Kinds() {
 		if !strings.Contains(string(page), "\n### "+kind.Code+"\n") {

@@ -27,7 +27,7 @@ var floors = [][]string{
 	{"internal/plant"},
 	{"internal/coldread", "internal/sweep"},
 	{"tier", "internal/check"},
-	{"internal/replicatest"},
+	{"internal/replicatest", "internal/redundancy"},
 	{"internal/restore", "internal/replica"},
 	{"upload", "fs"},
 	{"internal/gc"},

@@ -1,0 +1,99 @@
+package health
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/redundancy"
+	"github.com/tierfs/tierfs/layout"
+)
+
+// namedItems is how many partitions or volumes a problem names. The JSON status lists all of them.
+const namedItems = 5
+
+// some joins the first names and counts the rest.
+func some(names []string) string {
+	if len(names) <= namedItems {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:namedItems], ", "), len(names)-namedItems)
+}
+
+// strayPartitions finds the directories that Kafka has renamed because the cluster's metadata does
+// not assign them to the broker.
+func strayPartitions(m mount) finding {
+	if len(m.Strays) == 0 {
+		return finding{}
+	}
+	var (
+		dirs   []string
+		remote int64
+	)
+	for _, s := range m.Strays {
+		dirs = append(dirs, s.Path)
+		remote += s.RemoteBytes
+	}
+	return finding{
+		problem: fmt.Sprintf("Kafka does not serve %s in %s (%s), of which %s are only in the store",
+			count(int64(len(dirs)), "stray partition directory", "stray partition directories"), m.Mountpoint, some(dirs), size(remote)),
+		cure: "keep a directory if its records may be needed, for example after the cluster's metadata was lost; " +
+			"removing it deletes its objects from the store, except those that another volume references",
+	}
+}
+
+// replicasDiverged finds partitions whose replicas no longer share their objects.
+func replicasDiverged(m mount) finding {
+	diverged := m.Shared.Diverged
+	if len(diverged) == 0 {
+		return finding{}
+	}
+	var (
+		names   []string
+		worst   float64
+		byCause = map[string][]string{}
+	)
+	for _, d := range diverged {
+		names, worst = append(names, d.Partition), max(worst, d.Ratio)
+		cause := m.divergenceCause(d)
+		byCause[cause] = append(byCause[cause], d.Partition)
+	}
+	var causes []string
+	for _, cause := range slices.Sorted(maps.Keys(byCause)) {
+		causes = append(causes, some(byCause[cause])+": "+cause)
+	}
+	f := finding{
+		problem: fmt.Sprintf("the replicas of %s (%s) have different segment boundaries, so the store keeps up to %.1f copies of their new segments",
+			count(int64(len(names)), "partition", "partitions"), some(names), worst),
+		detail: strings.Join(causes, "; "),
+		cure: "set segment.jitter.ms (log.roll.jitter.ms) to 0, then realign each replica that differs: reassign the partition away from its broker, " +
+			"run `tierfs plant` there, and assign it back (docs/sharing.md)",
+	}
+	if m.Layout != string(layout.Kafka) {
+		f.cure = "give all replicas the same segment size; docs/sharing.md explains how replicas share objects"
+	}
+	return f
+}
+
+// divergenceCause describes which replica differs, and what makes Kafka roll at other offsets.
+func (m mount) divergenceCause(d admin.Diverged) string {
+	const copied = "segment.bytes differs between brokers or changed while one was down, " +
+		"or Kafka copied a replica after DeleteRecords or a change of segment.bytes"
+	who, why := "the replicas differ", "segment.jitter.ms is set, "+copied
+	switch cause := redundancy.Cause(d.Cause); {
+	case cause == redundancy.Jitter:
+		who, why = "every replica differs", "segment.jitter.ms is set"
+	case cause == redundancy.Replica && d.Volume == m.VolumeName:
+		who, why = "this broker's replica differs", copied
+	case cause == redundancy.Replica && d.Volume != "":
+		who, why = "the replica on volume "+d.Volume+" differs", copied
+	case cause == redundancy.Replica:
+		who, why = "another broker's replica differs", copied
+	}
+	if m.Layout != string(layout.Kafka) {
+		return who
+	}
+	return who + ", probably because " + why
+}
