@@ -133,6 +133,8 @@ type Status struct {
 	Fenced []string `json:"fenced,omitempty"`
 	// Strays are the partition directories that Kafka has renamed to end in -stray, sorted by path.
 	Strays []Stray `json:"strays,omitempty"`
+	// SilentVolumes are the other volumes of the store that no mount serves, sorted by name.
+	SilentVolumes []SilentVolume `json:"silent_volumes,omitempty"`
 
 	BrokerStarts []BrokerStart `json:"broker_starts,omitempty"` // those that go on
 	Topics       []Topic       `json:"topics,omitempty"`

@@ -71,3 +71,16 @@ type Diverged struct {
 	// Volume is the name of the volume whose replica differs from the majority, if it is known.
 	Volume string `json:"volume,omitempty"`
 }
+
+// SilentVolume is another volume of the store that no mount serves.
+type SilentVolume struct {
+	Name      string    `json:"name"`
+	Node      string    `json:"node,omitempty"`      // the broker's node id
+	Since     time.Time `json:"since"`               // of its last write to the store
+	Unmounted bool      `json:"unmounted,omitempty"` // its mount ended cleanly
+	Clone     bool      `json:"clone,omitempty"`     // it is a drill or a forked disk
+	// PinnedBytes is the size of the segments that it references and no running volume needs, as of
+	// Counted. Counted is the zero time until the bytes have been counted.
+	PinnedBytes int64     `json:"pinned_bytes"`
+	Counted     time.Time `json:"counted,omitzero"`
+}

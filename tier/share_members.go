@@ -60,3 +60,6 @@ func (v *Volume) Turn(p *Partition, s Segment) time.Duration {
 	v.mu.RUnlock()
 	return v.roster.Turn(v.group, name, segment.Stem(s.Start))
 }
+
+// SharePrefix returns the [Sharing.Prefix] with which the volume was opened.
+func (v *Volume) SharePrefix() string { return v.opt.Share.Prefix }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/redundancy"
+	"github.com/tierfs/tierfs/internal/silent"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
@@ -107,6 +108,7 @@ type Background struct {
 
 	housekeeper *housekeeper
 	redundancy  redundancy.Monitor
+	silent      silent.Monitor
 	evicting    sync.Map // by *tier.File, a channel that is closed when its eviction has ended
 
 	stopped  chan struct{} // closed when Run has returned
@@ -137,7 +139,9 @@ func (b *Background) Run(ctx context.Context) error {
 	defer b.changed.fire()
 	defer close(b.stopped)
 	var g errgroup.Group
-	for _, loop := range []func(context.Context){b.keepOwnership, b.uploader.run, b.evictor.run, b.retirer.run, b.checkRoom, b.housekeeper.run, b.announce, b.observe} {
+	for _, loop := range []func(context.Context){
+		b.keepOwnership, b.uploader.run, b.evictor.run, b.retirer.run, b.checkRoom, b.housekeeper.run, b.announce, b.observeSharing, b.observeVolumes,
+	} {
 		g.Go(func() error {
 			loop(ctx)
 			return nil

@@ -1,22 +1,21 @@
 package upload
 
 import (
+	"cmp"
 	"context"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/silent"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/tier"
 )
 
-const (
-	// firstObservation is the longest time from the start to the first measurement.
-	firstObservation = time.Minute
-	// measureTimeout limits one pass of the sharing measurement.
-	measureTimeout = 2 * time.Minute
-)
+// firstObservation is the longest time from the start to the first pass of an observer.
+const firstObservation = time.Minute
 
-// observe reads from the store what Status reports about other volumes, once per housekeeping
-// interval. After a failure, Status continues to report the previous results.
-func (b *Background) observe(ctx context.Context) {
+// observe calls pass once per housekeeping interval, while this mount is the owner and the store is
+// reachable. After a failure, Status continues to report the previous results.
+func (b *Background) observe(ctx context.Context, subject string, timeout time.Duration, pass func(context.Context) error) {
 	opt := b.opt.Housekeeping
 	if opt.Store == nil {
 		return
@@ -26,11 +25,29 @@ func (b *Background) observe(ctx context.Context) {
 		if _, away := b.opt.Away(); away || b.opt.Volume.Owner() != nil {
 			continue
 		}
-		try, cancel := context.WithTimeout(ctx, measureTimeout)
-		err := b.redundancy.Pass(try, opt.Store, b.opt.Volume)
+		try, cancel := context.WithTimeout(ctx, timeout)
+		err := pass(try)
 		cancel()
 		if err != nil && ctx.Err() == nil {
-			b.opt.Log.Info("the sharing ratio is not up to date; the next pass tries again", "err", err)
+			b.opt.Log.Info("a part of the status is not up to date; a later pass tries again", "part", subject, "err", err)
 		}
 	}
+}
+
+// observeSharing keeps [Status.Redundancy] up to date.
+func (b *Background) observeSharing(ctx context.Context) {
+	b.observe(ctx, "sharing ratio", 2*time.Minute, func(ctx context.Context) error {
+		return b.redundancy.Pass(ctx, b.opt.Housekeeping.Store, b.opt.Volume)
+	})
+}
+
+// observeVolumes keeps [Status.Silent] up to date. A pass may list the whole store.
+func (b *Background) observeVolumes(ctx context.Context) {
+	b.observe(ctx, "silent volumes", 6*time.Hour, func(ctx context.Context) error {
+		opt, id := b.opt.Housekeeping, b.opt.Volume.Identity()
+		return b.silent.Pass(ctx, silent.Options{
+			Store: opt.Store, Prefix: opt.Prefix, SharePrefix: cmp.Or(b.opt.Volume.SharePrefix(), opt.Prefix),
+			Self: id.Name, Epoch: id.Epoch, HeartbeatInterval: tier.SignInterval, Restart: opt.Interval,
+		})
+	})
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/internal/redundancy"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment/segmenttest"
+	"github.com/tierfs/tierfs/tier"
 )
 
 // replicaLog describes one replica of a log that has one record per batch.
@@ -189,6 +190,59 @@ func TestStatusListsStrays(t *testing.T) {
 			w.close()
 			w.open()
 			w.after(time.Minute)
+		}
+	})
+}
+
+// The status lists a volume whose heartbeats have stopped, with the bytes that no running volume
+// needs. The store is listed for that once a day, and never while all volumes are running.
+func TestStatusListsSilentVolumes(t *testing.T) {
+	bubble(t, func(w *world) {
+		w.housekept()
+		all := peers(w, 2, func(w *world) {
+			w.fill("both-0", 3)
+			w.checkpoint(nil)
+		})
+		other := all[1]
+		other.fill("only-0", 2)
+		var counts atomic.Int64
+		w.store.SetHook(func(_ context.Context, op, key string) error {
+			if op == "get" && strings.HasSuffix(key, ".ref") { // there are no manifests to name the references
+				counts.Add(1)
+			}
+			return nil
+		})
+		w.open()
+		other.open()
+		defer other.close()
+		name := other.v.Identity().Name
+		w.after(3 * time.Hour)
+		if got := w.b.Status().Silent; len(got) != 0 || counts.Load() != 0 {
+			t.Fatalf("while all volumes are running, %d references were read and the status lists %+v", counts.Load(), got)
+		}
+
+		other.close()
+		stopped := time.Now()
+		w.after(90 * time.Minute)
+		got, first := w.b.Status().Silent, counts.Load()
+		if len(got) != 1 || got[0].Name != name || got[0].Pinned != 2*segmentSize || got[0].Since.Sub(stopped).Abs() > tier.SignInterval {
+			t.Fatalf("the status lists %+v, want %s with %d bytes", got, name, 2*segmentSize)
+		}
+		w.after(20 * time.Hour)
+		if got := w.b.Status().Silent; len(got) != 1 || got[0].Pinned != 2*segmentSize || first == 0 || counts.Load() != first {
+			t.Errorf("%d references were read, then %d; the status lists %+v", first, counts.Load()-first, got)
+		}
+
+		// Retention on the running broker leaves a segment to the silent one.
+		w.do(w.v.Unlink(w.dir("both-0"), filepath.Base(logName("both-0", 0))))
+		w.after(5 * time.Hour)
+		if got := w.b.Status().Silent; len(got) != 1 || got[0].Pinned != 3*segmentSize {
+			t.Errorf("a day later the status lists %+v", got)
+		}
+		other.open()
+		w.after(65 * time.Minute)
+		if got := w.b.Status().Silent; len(got) != 0 {
+			t.Errorf("after the volume has returned the status lists %+v", got)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/redundancy"
+	"github.com/tierfs/tierfs/internal/silent"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
@@ -39,6 +40,7 @@ type Status struct {
 	// Strays has the remote bytes of each stray partition directory, by its path.
 	Strays     map[string]int64
 	Redundancy redundancy.Report // as of the last measurement
+	Silent     []silent.Volume   // other volumes of the store that no mount serves, as of the last scan
 
 	Topics []Topic // by name
 }
@@ -87,7 +89,7 @@ func (b *Background) Status() Status {
 	s.Running, s.Queued = b.uploader.counts()
 	s.Tombstones = int64(len(b.opt.Volume.Tombstones()))
 	s.Shared.Group, s.Shared.Others = b.opt.Volume.ShareGroup(), b.opt.Volume.GroupMembers()
-	s.Redundancy = b.redundancy.Report()
+	s.Redundancy, s.Silent = b.redundancy.Report(), b.silent.Volumes()
 	s.Stalled, s.StalledWhy = b.stalled(&s.Status, s.now)
 	return s.Status
 }

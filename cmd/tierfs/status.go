@@ -137,6 +137,9 @@ func printStatus(w io.Writer, s *admin.Status) error {
 	if s.Shared.Ratio > 0 {
 		row("sharing ratio", "%.2f bytes stored per byte of recent segments", s.Shared.Ratio)
 	}
+	for _, v := range s.SilentVolumes {
+		row("silent volume", "%s", silentText(v, time.Now()))
+	}
 	if s.Odd > 0 {
 		row("kept as they are", "%d segments that do not verify; `tierfs ls` names them", s.Odd)
 	}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/redundancy"
@@ -96,4 +97,32 @@ func (m mount) divergenceCause(d admin.Diverged) string {
 		return who
 	}
 	return who + ", probably because " + why
+}
+
+// silentAfter is how long a volume must be silent before it is a problem. Restarts, upgrades and
+// most repairs of a broker take less.
+const silentAfter = 24 * time.Hour
+
+// silentVolumes finds other volumes that have kept objects in the store for long without a mount.
+func silentVolumes(m mount) finding {
+	var (
+		f     finding
+		names []string
+	)
+	for _, v := range m.SilentVolumes {
+		if v.PinnedBytes == 0 || m.now.Sub(v.Since) < silentAfter {
+			continue
+		}
+		names = append(names, v.Name+" pins "+size(v.PinnedBytes))
+		if f.since.IsZero() || v.Since.Before(f.since) {
+			f.since = v.Since
+		}
+	}
+	if len(names) == 0 {
+		return finding{}
+	}
+	f.problem = fmt.Sprintf("the store has %s without a heartbeat for more than a day: %s", count(int64(len(names)), "volume", "volumes"), some(names))
+	f.cure = "if the broker or drill is gone for good, `tierfs gc --from " + quoted(m.Store.Location) + " VOLUME` shows what it would delete; " +
+		"otherwise mount or restore the volume"
+	return f
 }

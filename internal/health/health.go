@@ -56,6 +56,7 @@ var rules = []rule{
 	{"partition-file", admin.SeverityWarning, partitionFile},
 	{"stray-partitions", admin.SeverityWarning, strayPartitions},
 	{"replicas-diverged", admin.SeverityWarning, replicasDiverged},
+	{"silent-volumes", admin.SeverityWarning, silentVolumes},
 	{"rule-idle", admin.SeverityWarning, ruleIdle},
 	{"cache-disk", admin.SeverityWarning, cacheDisk},
 	{"cache-small", admin.SeverityWarning, cacheSmall},

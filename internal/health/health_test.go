@@ -66,6 +66,9 @@ var sick = map[string]struct {
 		}
 	}, "3 partitions (a-0, b-0, c-0)|3.0 copies|a-0: every replica differs, probably because segment.jitter.ms|" +
 		"b-0: this broker's replica|c-0: the replica on volume kafka-3|DeleteRecords|tierfs plant|docs/sharing.md"},
+	"silent-volumes": {func(s *admin.Status) {
+		s.SilentVolumes = []admin.SilentVolume{{Name: "kafka-3", Since: now.Add(-25 * time.Hour), PinnedBytes: 1 << 30}}
+	}, "1 volume |kafka-3 pins 1.0 GiB|tierfs gc --from s3://logs/kafka-1 VOLUME"},
 	"rule-idle":   {func(s *admin.Status) { s.IdleRules = []string{"orders-*"} }, "orders-*|0/3|--topics"},
 	"cache-disk":  {func(s *admin.Status) { s.Cache.Degraded = true }, "disk fails|cache.path"},
 	"cache-small": {func(s *admin.Status) { s.Cache.RefetchedBytes, s.Cache.WantedBytes = 2<<30, 9<<30 }, "2.0 GiB|cache.size to 9.0 GiB"},
@@ -154,6 +157,12 @@ func TestOnlyCauses(t *testing.T) {
 			waiting("not uploaded yet")(s)
 		}, nil},
 		"a read that failed an hour ago": {func(s *admin.Status) { s.FailedReads = admin.FailedReads{Reads: 1, Last: now.Add(-time.Hour)} }, nil},
+		"a broker that is down for hours": {func(s *admin.Status) {
+			s.SilentVolumes = []admin.SilentVolume{{Name: "kafka-3", Since: now.Add(-5 * time.Hour), Unmounted: true, PinnedBytes: 1 << 30}}
+		}, nil},
+		"a silent volume that pins nothing": {func(s *admin.Status) {
+			s.SilentVolumes = []admin.SilentVolume{{Name: "kafka-3", Since: now.Add(-48 * time.Hour)}}
+		}, nil},
 		"errors come before warnings": {func(s *admin.Status) {
 			s.Paused, s.Quarantined = true, 1
 		}, []string{"segments-lost", "paused"}},

@@ -27,7 +27,7 @@ var floors = [][]string{
 	{"internal/plant"},
 	{"internal/coldread", "internal/sweep"},
 	{"tier", "internal/check"},
-	{"internal/replicatest", "internal/redundancy"},
+	{"internal/replicatest", "internal/redundancy", "internal/silent"},
 	{"internal/restore", "internal/replica"},
 	{"upload", "fs"},
 	{"internal/gc"},
