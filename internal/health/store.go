@@ -2,7 +2,10 @@ package health
 
 import (
 	"fmt"
+	"strings"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/source"
 )
 
 const (
@@ -47,6 +50,14 @@ func storeAway(m mount) finding {
 func notOwner(m mount) finding {
 	if m.Owner || !m.Disowned {
 		return finding{}
+	}
+	if strings.Contains(m.OwnerWhy, source.ErrLocation.Error()) {
+		return finding{
+			problem: "the settings name another bucket or prefix than this volume's: nothing is uploaded or evicted here, and the disk fills up",
+			detail:  m.OwnerWhy,
+			cure: "correct the settings, unmount, and mount again; if the change is intended, " + m.command("take-ownership") +
+				" says what it would do, and asks before it does it",
+		}
 	}
 	return finding{
 		problem: "another mount owns this volume, or the store has a later state of it: nothing is uploaded or evicted here, and the disk fills up",
