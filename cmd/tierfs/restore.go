@@ -136,7 +136,13 @@ func (p *program) restore(ctx context.Context, dir string, o restore.Options, as
 	case err != nil && ctx.Err() != nil:
 		return fmt.Errorf("%s: interrupted; run the command again to continue", dir)
 	case err != nil && !errors.Is(err, restore.ErrIncomplete):
-		return fmt.Errorf("%s: %w", dir, err)
+		for _, f := range catalog.Losses(result.Findings) {
+			notes([]string{f.String()})
+		}
+		if err = fmt.Errorf("%s: %w", dir, err); asJSON && len(result.Findings) > 0 {
+			err = errors.Join(err, json.NewEncoder(p.stdout).Encode(result))
+		}
+		return err
 	}
 	fmt.Fprintf(out, "%s has volume %s again: %d partitions, %s\n", dir, result.Volume, result.Partitions, segments(result.Segments, result.Bytes))
 	if result.Partitions == 0 {
@@ -194,17 +200,14 @@ func mayRestoreInto(ctx context.Context, root int, dir string, o *restore.Option
 	}
 	names := slices.DeleteFunc(candidate{fd: root}.names("."), func(name string) bool { return name == "lost+found" })
 	known, err := tier.Known(root)
-	stopped, errStopped := restore.Stopped(root)
+	earlier, errStopped := restore.ReadIncomplete(root)
 	switch {
 	case err != nil || errStopped != nil:
 		return cmp.Or(err, errStopped)
-	case (o.Older || len(stopped) > 0) && whole:
-		if name := cmp.Or(o.As, o.Volume, id.Name); len(stopped) > 0 && name != id.Name {
-			return fmt.Errorf("%s has an incomplete restore of volume %s, not of %s; name that volume, or use an empty directory", dir, id.Name, name)
-		}
-		if o.Volume == "" && o.As == "" {
-			o.Volume = id.Name
-		}
+	case len(earlier.Partitions) > 0 && whole:
+		o.Volume, o.As = cmp.Or(o.Volume, earlier.Volume), cmp.Or(o.As, earlier.As)
+	case o.Older && whole:
+		o.Volume = cmp.Or(o.Volume, id.Name)
 	case known && !whole: // .tierfs/volume is damaged
 	case len(names) > 0 || known:
 		return fmt.Errorf("%s is not empty: it holds %s; a volume is restored into an empty directory. If this one is an older state of the volume, from a snapshot or a backup, add --older",

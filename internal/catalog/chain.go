@@ -10,7 +10,10 @@ import (
 )
 
 // skip is a range of offsets between two segments in which a replica has no record.
-type skip struct{ from, next uint64 }
+type skip struct {
+	from, next uint64
+	by         *replica
+}
 
 // hole is a range of offsets, both inclusive, that a chain lacks.
 type hole struct{ from, to uint64 }
@@ -43,8 +46,9 @@ func (m *merge) decideChain() {
 		}
 	}
 	m.Empty = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(m.Empty))), func(start uint64) bool {
-		return start < m.Start || start >= m.Next || slices.ContainsFunc(m.Segments, func(s *Segment) bool { return s.Start <= start && start <= s.End })
+		return start < m.Start || start >= m.Next || m.covers(start, start)
 	})
+	m.reportSkips()
 	for _, s := range all {
 		if s.lost != "" && s.End < m.Next && !slices.ContainsFunc(holes, s.overlaps) {
 			m.add(BadObject, s.Start, s.End, "offsets %d to %d come from another copy: %s", s.Start, s.End, s.lost)
@@ -79,7 +83,7 @@ func (m *merge) readManifestsOnHistory() {
 				break
 			}
 			if from < rec.Start {
-				m.skips = append(m.skips, skip{from, rec.Start})
+				m.skips = append(m.skips, skip{from, rec.Start, r})
 			}
 			from = rec.End + 1
 		}
@@ -87,14 +91,39 @@ func (m *merge) readManifestsOnHistory() {
 			continue
 		}
 		if from < r.manifest.Next {
-			m.skips = append(m.skips, skip{from, r.manifest.Next})
+			m.skips = append(m.skips, skip{from, r.manifest.Next, r})
 		}
 		m.Empty = append(m.Empty, r.manifest.Empty...)
 		if snapshot := r.manifest.Files[segment.Stem(r.manifest.Next)+snapshotSuffix]; len(snapshot) > 0 {
 			m.snapshots[r.manifest.Next] = snapshot
 		}
 	}
-	slices.SortFunc(m.skips, func(a, b skip) int { return cmp.Compare(a.from, b.from) })
+	// A replica that was restored with a gap skips offsets that others have.
+	starts := map[uint64]bool{}
+	for _, s := range m.segments {
+		starts[s.Start] = starts[s.Start] || m.history.has(s.epoch, s.End)
+	}
+	m.skips = slices.DeleteFunc(m.skips, func(s skip) bool { return starts[s.from] })
+	slices.SortFunc(m.skips, func(a, b skip) int { return cmp.Or(cmp.Compare(a.from, b.from), rank(a.by == m.own, b.by == m.own)) })
+	m.skips = slices.CompactFunc(m.skips, func(a, b skip) bool { return a.from == b.from && a.next == b.next })
+}
+
+// reportSkips reports the offsets that the chain lacks on the word of another replica.
+func (m *merge) reportSkips() {
+	for _, s := range m.skips {
+		if s.by != m.own && s.from >= m.Start && s.next <= m.Next && !m.covers(s.from, s.next-1) {
+			m.add(Skipped, s.from, s.next-1, "offsets %d to %d have no records on volume %s: it has compacted them away, or was restored with a gap there", s.from, s.next-1, s.by.volume.Name)
+		}
+	}
+}
+
+// covers reports whether segments of the log contain both offsets.
+func (l *Log) covers(first, last uint64) bool {
+	contains := func(offset uint64) bool {
+		i, _ := slices.BinarySearchFunc(l.Segments, offset, func(s *Segment, offset uint64) int { return cmp.Compare(s.End, offset) })
+		return i < len(l.Segments) && l.Segments[i].Start <= offset
+	}
+	return contains(first) && contains(last)
 }
 
 // advance returns the first offset at or after the given one that may have a record.

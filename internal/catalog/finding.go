@@ -17,6 +17,8 @@ const (
 	Conflict Kind = "conflict"
 	// WrongTopic: the topic id is unknown, or is not the one that the caller asked for.
 	WrongTopic Kind = "wrong_topic"
+	// Duplicate: two log directories of one broker have the partition.
+	Duplicate Kind = "duplicate"
 	// Unsupported: the partition was stored in a format or by a broker that cannot be recovered.
 	Unsupported Kind = "unsupported"
 
@@ -29,6 +31,8 @@ const (
 	NotUploaded Kind = "not_uploaded"
 	// Pending: the log ends before a segment that a running replica has yet to upload.
 	Pending Kind = "pending"
+	// Skipped: the log has no records in a range, as another replica's has none.
+	Skipped Kind = "skipped"
 	// UnknownStart: the first records of the log may have been deleted, or earlier ones may exist.
 	UnknownStart Kind = "unknown_start"
 	// OpenTransaction: the log ends inside a transaction.
@@ -56,7 +60,7 @@ const (
 // Severity returns the severity of all findings of the kind.
 func (k Kind) Severity() Severity {
 	switch k {
-	case Gap, Conflict, WrongTopic, Unsupported:
+	case Gap, Conflict, WrongTopic, Duplicate, Unsupported:
 		return Loss
 	case BadObject, SidecarRebuilt:
 		return Repaired

@@ -99,11 +99,8 @@ func (m *merge) decideHistory() {
 		for _, other := range m.replicas[:i] {
 			m.compare(r, other)
 		}
-		if !slices.Contains(m.Sources, r.volume) {
-			m.Sources = append(m.Sources, r.volume)
-			if r.volume.Running && r.volume != m.q.Volume && !r.stray {
-				m.Running = append(m.Running, r.volume)
-			}
+		if r.volume.Running && r.volume != m.q.Volume && !r.stray {
+			m.Running = append(m.Running, r.volume)
 		}
 	}
 	m.history = mergeHistories(m.witnesses)
@@ -133,11 +130,12 @@ func (m *merge) compare(a, b *replica) {
 		from = 0
 	}
 	conflict := func(why string) {
+		a.suspect, b.suspect = a != m.own, b != m.own
 		m.add(Conflict, from, Unbounded, "volumes %s and %s may have different records from offset %d on: %s. If one of them is a drill or a copied disk, unmount it and remove it with `tierfs gc`",
 			min(a.volume.Name, b.volume.Name), max(a.volume.Name, b.volume.Name), from, why)
 	}
 	twins := a.volume.sameNode(b.volume) && !a.future && !b.future
-	moved := a.volume.logDir != b.volume.logDir && lower.last() == higher.last()
+	moved := !a.volume.sameLogDir(b.volume) && lower.last() == higher.last()
 	switch {
 	case twins && a.volume.Running && b.volume.Running && !moved:
 		conflict("both are running as node " + a.volume.Node)
@@ -150,8 +148,14 @@ func (m *merge) compare(a, b *replica) {
 
 // decideStart sets the log start offset: the highest that a replica recorded on the history.
 func (m *merge) decideStart() {
-	known, exact := false, false
+	known, exact := m.q.Start != nil, m.q.Start != nil
+	if known {
+		m.Start = *m.q.Start
+	}
 	for _, r := range m.replicas {
+		if r.suspect {
+			continue
+		}
 		for i, one := range r.reports {
 			known = m.raiseStart(one.start, one.epochs) || known
 			if i == 0 && r.listed { // the checkpoints are of this directory
@@ -223,6 +227,14 @@ func (m *merge) raiseStart(start uint64, epochs history) bool {
 	}
 	m.Start = max(m.Start, start)
 	return true
+}
+
+// PartsFrom compares the log's history with a replica's leader-epoch-checkpoint. It returns the first
+// offset at which they differ, or Unbounded, and whether the replica has seen the later epoch.
+func (l *Log) PartsFrom(checkpoint []byte) (offset uint64, newer bool) {
+	other, _ := ParseEpochs(checkpoint) // without epochs nothing differs
+	offset, _ = l.history.partsFrom(other)
+	return offset, history(other).last().Epoch > l.history.last().Epoch
 }
 
 // ErrEpochs reports text that is not a leader-epoch-checkpoint.

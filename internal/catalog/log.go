@@ -21,6 +21,8 @@ type Query struct {
 	// TopicID chooses among topics of the same name. Empty: the one that Volume had last, or else the
 	// one that the running volumes have.
 	TopicID string
+	// Start is a log start offset that the caller knows from an earlier answer; it may be nil.
+	Start *uint64
 	// Volume is the one that is being restored or checked; it may be nil. Its own copies are preferred.
 	Volume *Volume
 	// Cluster limits the sources to volumes of a cluster. Empty: that of Volume, or any.
@@ -55,9 +57,9 @@ type Log struct {
 	Next uint64
 	// Watermark is the highest high watermark that a replica recorded; 0 if none did.
 	Watermark uint64
-	// Sources are the volumes whose manifests were merged. Running are those among them, other than
-	// the query's, that are running, and so can give a broker the records after Next.
-	Sources, Running []*Volume
+	// Running are the running volumes, other than the query's, that have the partition. They can give
+	// a broker the records after Next.
+	Running []*Volume
 	// KeepsObjects: the volume has objects under this name that are not in the log, and that must not
 	// be collected as orphans.
 	KeepsObjects bool
@@ -160,18 +162,16 @@ func (c *Catalog) Log(ctx context.Context, q Query) (*Log, error) {
 func (l *Log) Findings() []Finding {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.SortedStableFunc(slices.Values(l.findings), func(a, b Finding) int {
+	return slices.Compact(slices.SortedFunc(slices.Values(l.findings), func(a, b Finding) int {
 		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.Text, b.Text))
-	})
+	}))
 }
 
 func (l *Log) add(kind Kind, from, to uint64, format string, args ...any) {
 	f := Finding{Kind: kind, Partition: l.Name, From: from, To: to, Text: fmt.Sprintf(format, args...)}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !slices.Contains(l.findings, f) {
-		l.findings = append(l.findings, f)
-	}
+	l.findings = append(l.findings, f)
 }
 
 // Cut ends the log before its first gap or conflict.

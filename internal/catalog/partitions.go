@@ -59,7 +59,7 @@ func (c *Catalog) movedTo(v *Volume, name string) *Volume {
 	for _, other := range c.volumes {
 		// A volume that wrote manifests long after this one ended, and has ended too, only replaced it.
 		together := other.Running || other.described.stored.Sub(v.Seen) <= source.LivesFor
-		if v.Clone() || other.Clone() || !v.sameNode(other) || v.logDir == other.logDir || !together || len(other.dirs[name]) == 0 {
+		if v.Clone() || other.Clone() || !v.sameNode(other) || v.sameLogDir(other) || !together || len(other.dirs[name]) == 0 {
 			continue
 		}
 		d := other.dirs[name][0]
@@ -73,6 +73,10 @@ func (c *Catalog) movedTo(v *Volume, name string) *Volume {
 func (v *Volume) sameNode(other *Volume) bool {
 	return v != other && v.Node != "" && v.Node == other.Node && v.Cluster == other.Cluster
 }
+
+// sameLogDir reports whether one volume is known to be a copy of the other's disk. Kafka has written
+// directory ids only since 3.7.
+func (v *Volume) sameLogDir(other *Volume) bool { return v.logDir != "" && v.logDir == other.logDir }
 
 // maxKeyName is the length at which keys cut a directory's name.
 const maxKeyName = 200

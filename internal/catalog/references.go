@@ -66,8 +66,8 @@ func (l *Log) Releasable() (out []Reference) {
 	losses := Losses(l.Findings())
 	conflict := slices.ContainsFunc(losses, func(f Finding) bool { return f.Kind != Gap })
 	for _, r := range l.references {
-		inLog := r.Record.End < l.Next && !slices.ContainsFunc(losses, func(f Finding) bool { return f.From <= r.Record.End && f.To >= r.Record.Start })
-		if conflict && inLog && r.Record.End >= l.Start || !conflict && (inLog || r.last == nil) {
+		inLog := l.covers(max(r.Record.Start, l.Start), r.Record.End) && !slices.ContainsFunc(losses, func(f Finding) bool { return f.From <= r.Record.End && f.To >= r.Record.Start })
+		if inLog && r.Record.End >= l.Start || !conflict && r.last == nil {
 			out = append(out, r.Reference)
 		}
 	}

@@ -20,11 +20,11 @@ type replica struct {
 	manifest *source.Manifest // nil if it has no usable one
 	reports  []*report
 	problem  *Finding // why its manifest is unusable
+	suspect  bool     // it is in a conflict, so its log start may be a clone's
 }
 
 // report is what one manifest says about a replica's log.
 type report struct {
-	volume *Volume
 	at     stamp
 	start  uint64  // base offset of the first segment
 	epochs []Epoch // empty if unknown
@@ -88,7 +88,7 @@ func (c *Catalog) readReplica(ctx context.Context, r *replica) (err error) {
 	}
 	r.topic = cmp.Or(r.topic, topicIn(r.manifest.Files))
 	at := stamp{r.manifest.Written, info.Modified}
-	r.reports = append(r.reports, &report{volume: r.volume, at: at, start: beginOf(r.manifest), epochs: epochsIn(r.manifest.Files)})
+	r.reports = append(r.reports, &report{at: at, start: beginOf(r.manifest), epochs: epochsIn(r.manifest.Files)})
 	return nil
 }
 

@@ -217,3 +217,45 @@ func TestCopiedBucket(t *testing.T) {
 		t.Errorf("the restore wrote under the original's prefix: %q", keys)
 	}
 }
+
+// After the loss of a whole cluster the brokers are restored one after another. A restored volume is
+// no running replica, so the second one gets the same answer as the first.
+func TestBrokersOneAfterAnother(t *testing.T) {
+	b, v, o, _ := group(t)
+	w := b.Replica("w", 2, time.Hour)
+	for _, r := range []*catalogtest.Replica{v, w} {
+		r.Log("t-0").Upload(0, 10).Upload(20, 30)
+		r.Describe()
+	}
+	o.Gaps = KeepGaps
+	for _, o.Volume = range []string{v.Name, w.Name} {
+		o.Root = open(t, t.TempDir())
+		if result := mustRun(t, o); result.Segments != 2 || len(findings(result, catalog.Gap)) != 1 {
+			t.Errorf("%+v", result)
+		}
+	}
+}
+
+// A mount replaces the lost volume's manifest. The run that adds a stopped partition afterwards still
+// knows its log start, and that the cluster's metadata is lost.
+func TestCompletingAfterAMount(t *testing.T) {
+	b, v, o, dir := group(t)
+	v.Log("whole-0").Upload(0, 10)
+	l := v.Log("t-0").Upload(0, 10, 20, 30, 40)
+	v.Files[source.LogStartFile], v.Files[quorumFile] = checkpointOf("t 0 15"), []byte(`{"currentVoters":[{"voterId":1}]}`)
+	v.Describe()
+	remove(t, b.Store, l.Key(l.Records[2], source.LogSuffix))
+	if result, err := Run(t.Context(), o); !errors.Is(err, ErrIncomplete) || len(result.Stopped) != 1 {
+		t.Fatalf("%+v, %v", result, err)
+	}
+	delete(v.Logs, "t-0")
+	delete(v.Files, source.LogStartFile)
+	v.Describe()
+	o.Gaps = KeepGaps
+	if result, err := Run(t.Context(), o); !errors.Is(err, ErrIncomplete) || len(result.Stopped) > 0 || !result.NoMetadata {
+		t.Fatalf("%+v, %v", result, err)
+	}
+	if got := starts(t, mounted(t, o.Root, b), "t-0"); !slices.Equal(got, []uint64{10, 30, 40}) || content(t, dir, logStartFile) != string(checkpointOf("t 0 15")) {
+		t.Errorf("the segments begin at %v, and the logs at %q", got, content(t, dir, logStartFile))
+	}
+}

@@ -44,6 +44,8 @@ type journal struct {
 	Starts   map[string]uint64  `json:"starts,omitempty"`
 	Stopped  []string           `json:"stopped,omitempty"`
 	Findings []catalog.Finding  `json:"findings,omitempty"`
+	// Known is what a later run needs to know of the stopped partitions.
+	Known map[string]stopped `json:"known,omitempty"`
 	// Found are the findings of a run by a released version, as text.
 	Found []string `json:"found,omitempty"`
 	// Result is there when all is prepared.
@@ -62,6 +64,18 @@ func (j *journal) forget(name string) {
 	delete(j.Starts, name)
 	j.Stopped = slices.DeleteFunc(j.Stopped, func(one string) bool { return one == name })
 	j.Findings = slices.DeleteFunc(j.Findings, func(f catalog.Finding) bool { return f.Partition == name })
+}
+
+// stop leaves a partition out.
+func (j *journal) stop(l *catalog.Log) {
+	known := stopped{TopicID: l.TopicID}
+	if l.StartKnown {
+		known.Start = &l.Start
+	}
+	if j.Known == nil {
+		j.Known = map[string]stopped{}
+	}
+	j.Stopped, j.Known[l.Name] = append(j.Stopped, l.Name), known
 }
 
 // leftOut reports whether a finding has already said that a partition is not restored.

@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"slices"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/layout"
@@ -26,7 +24,7 @@ func (r *run) look(ctx context.Context) (err error) {
 	if r.named, r.form, err = source.Incarnations(ctx, r.Root); err != nil {
 		return err
 	}
-	if r.completing, err = Stopped(r.Root); err != nil {
+	if err := r.readEarlier(); err != nil {
 		return err
 	}
 	staging, err := sys.Open(r.Root, path.Join(source.StateDir, "restore"), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -39,16 +37,6 @@ func (r *run) look(ctx context.Context) (err error) {
 	defer unix.Close(staging)
 	r.planted, err = activeSegments(staging)
 	return err
-}
-
-// Stopped returns the partitions that a restore into the directory has left out, and that the broker
-// has not created since. Running the restore again adds them.
-func Stopped(root int) ([]string, error) {
-	stopped, err := source.ReadStopped(root)
-	return slices.DeleteFunc(stopped, func(name string) bool {
-		var st unix.Stat_t
-		return sys.Stat(root, name, &st) == nil
-	}), err
 }
 
 // inUse reports whether the directory had a broker's partitions before: then only what is lost or older is made anew.
@@ -79,17 +67,6 @@ func (r *run) explain(ctx context.Context) error {
 	}
 	return fmt.Errorf("volume %s in the store has nothing of %d of the %d partitions here that were uploaded (such as %s); is it the right volume, and the right store? nothing was changed",
 		r.Volume, missing, len(r.named), one)
-}
-
-// localTopic returns the topic id of a partition in the directory; "" if it has none.
-func (r *run) localTopic(name string) string {
-	dir, err := sys.Open(r.Root, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return ""
-	}
-	defer unix.Close(dir)
-	b, _ := durable.ReadFile(dir, source.TopicFile, source.MaxCheckpoint) // without it the id is unknown
-	return catalog.TopicID(b)
 }
 
 // checkpoint returns the offsets in a checkpoint of the directory, or none.
@@ -138,7 +115,7 @@ func (r *run) writeHousekeeping(ctx context.Context) error {
 		}
 	}
 	if len(r.journal.Stopped)+len(r.completing) > 0 {
-		if err := source.WriteJSON(state, source.StoppedFile, r.journal.Stopped); err != nil {
+		if err := source.WriteJSON(state, source.StoppedFile, r.incomplete()); err != nil {
 			return err
 		}
 	}

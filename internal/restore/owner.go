@@ -100,8 +100,10 @@ func (r *run) whileOwner(ctx context.Context, f func(context.Context, *tier.Volu
 	if err != nil {
 		return err
 	}
-	if err := v.CheckOwner(ctx); err != nil {
-		return fmt.Errorf("volume %s was claimed by somebody else during the restore: %w", r.result.Volume, err)
+	// The last heartbeat says that no mount runs, so that the restore of another broker does not
+	// count on this one for missing records.
+	if err := v.GiveLastSign(ctx); err != nil {
+		return fmt.Errorf("confirm that volume %s is still this restore's: %w", r.result.Volume, err)
 	}
 	return nil
 }

@@ -8,7 +8,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/catalog"
 )
@@ -38,7 +40,7 @@ func (r *run) plan(ctx context.Context) error {
 	g.SetLimit(planners)
 	for _, name := range names {
 		g.Go(func() error {
-			l, err := r.catalog.Log(planning, catalog.Query{Name: name, Volume: r.volume, TopicID: r.TopicIDs[catalog.TopicOf(name)], Alone: r.Alone})
+			l, err := r.catalog.Log(planning, r.query(name))
 			if err == nil {
 				l, err = r.decide(planning, l)
 			}
@@ -64,6 +66,15 @@ func (r *run) plan(ctx context.Context) error {
 	return nil
 }
 
+// query asks for a partition, with what an earlier restore into the directory knew of it.
+func (r *run) query(name string) catalog.Query {
+	q := catalog.Query{Name: name, Volume: r.volume, TopicID: r.TopicIDs[catalog.TopicOf(name)], Alone: r.Alone}
+	if was := r.earlier.Partitions[name]; was.TopicID != "" && (q.TopicID == "" || q.TopicID == was.TopicID) {
+		q.TopicID, q.Start = was.TopicID, was.Start
+	}
+	return q
+}
+
 // resume keeps what the journal says of the partitions that an interrupted run has planted, adds
 // the volume's findings, and returns the partitions that are still to be decided.
 func (r *run) resume(names []string, findings []catalog.Finding) []string {
@@ -80,7 +91,11 @@ func (r *run) resume(names []string, findings []catalog.Finding) []string {
 		}
 	}
 	for _, f := range findings {
-		if _, local := r.local[f.Partition]; local || !unplanted(f.Partition) {
+		_, local := r.local[f.Partition]
+		if local && f.Kind == catalog.Moved {
+			f = catalog.About(catalog.Duplicate, f.Partition, "%s, and also in this older state. Remove it here through the mount: Kafka does not start with both",
+				strings.TrimPrefix(f.Text, "not restored: "))
+		} else if local || !unplanted(f.Partition) {
 			continue
 		}
 		j.Findings = append(j.Findings, f)
@@ -95,21 +110,29 @@ func (r *run) resume(names []string, findings []catalog.Finding) []string {
 // decide applies the operator's choices to a log, and enters the outcome into the journal. It
 // returns the log that is to be planted, or nil.
 func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) {
-	active, local := r.local[l.Name]
-	if local && l.Next <= active {
-		r.keepLocal(l)
-		return nil, nil
+	local, err := r.compareLocal(l)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", l.Name, err)
 	}
-	losses := catalog.Losses(l.Findings())
+	losses := slices.DeleteFunc(catalog.Losses(l.Findings()), local.makesUpFor)
 	if slices.ContainsFunc(losses, func(f catalog.Finding) bool { return !r.Gaps.accepts(f.Kind) }) {
-		r.record(l, func(j *journal) { j.Stopped = append(j.Stopped, l.Name) })
+		r.record(l, func(j *journal) { j.stop(l) })
 		return nil, nil
 	}
-	if r.Gaps == CutAtGaps {
+	if r.Gaps == CutAtGaps || local.hasMissing(l) {
 		l.Cut()
 	}
-	if local && l.Next <= active || l.Next == 0 && len(losses) == 0 {
-		r.record(l, func(*journal) {})
+	switch {
+	case local.stays(l):
+		r.record(l, func(j *journal) { local.keep(j, l) })
+		return nil, nil
+	case l.Next == 0 && len(losses) == 0:
+		r.record(l, func(j *journal) {
+			if slices.Contains(r.completing, l.Name) {
+				j.Findings = append(j.Findings, catalog.About(catalog.Gap, l.Name, "the store no longer has any of its segments"))
+				j.stop(l)
+			}
+		})
 		return nil, nil
 	}
 	if err := l.FindOpenTransactions(ctx); l.CanRetry(err) {
@@ -153,22 +176,26 @@ func (r *run) record(l *catalog.Log, outcome func(*journal)) {
 	outcome(j)
 }
 
-// keepLocal leaves a partition of an older state as it is, except that records which were deleted
-// since then stay deleted.
-func (r *run) keepLocal(l *catalog.Log) {
-	own := r.localTopic(l.Name)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.journal.forget(l.Name)
-	r.journal.Partial = r.journal.Partial || l.KeepsObjects
-	switch {
-	case own != "" && l.TopicID != "" && own != l.TopicID:
-		r.journal.Partial = true
-		r.journal.Findings = append(r.journal.Findings, catalog.About(catalog.LeftOut, l.Name,
-			"the directory has the topic id %s and the store has %s; the directory stays as it is. Remove it and run this again to get the store's", own, l.TopicID))
-	case l.Start > 0 && !slices.ContainsFunc(catalog.Losses(l.Findings()), func(f catalog.Finding) bool { return f.Kind != catalog.Gap }):
-		r.journal.Starts[l.Name] = l.Start
+// checkSpace says how much has to be downloaded, and fails if the disk cannot take it.
+func (r *run) checkSpace() error {
+	var needed uint64
+	for _, l := range r.logs {
+		for _, s := range l.Segments {
+			if s.Copies[0].Owner != nil {
+				needed += uint64(s.Size)
+			}
+		}
 	}
+	var disk unix.Statfs_t
+	if err := unix.Fstatfs(r.Root, &disk); err != nil || needed == 0 {
+		return err
+	}
+	what := humanize.IBytes(needed) + " are only in other volumes' private objects and have to be downloaded"
+	if free := disk.Bavail * uint64(disk.Bsize); free < needed {
+		return fmt.Errorf("%s, but the disk has %s free; use a larger one, or add --alone to use only this volume's objects; nothing was changed", what, humanize.IBytes(free))
+	}
+	r.note("%s; --alone uses only this volume's objects", what)
+	return nil
 }
 
 // noteUnusedFlags says which options could have no effect on this directory.

@@ -87,6 +87,7 @@ type run struct {
 	owner          unix.Stat_t
 	// completing are the partitions that an earlier restore into the directory has left out.
 	completing []string
+	earlier    Incomplete
 
 	catalog  *catalog.Catalog
 	volume   *catalog.Volume
@@ -121,6 +122,7 @@ func Run(ctx context.Context, o Options) (result Result, err error) {
 		return r.result, errors.New("a drill (--as) needs an empty directory: the partitions here would upload and delete among the original's objects; nothing was changed")
 	}
 	if err := r.check(ctx); err != nil {
+		r.result.Stopped, r.result.Findings = r.journal.Stopped, r.journal.Findings
 		return r.result, err
 	}
 	if o.Begin != nil {
@@ -176,6 +178,9 @@ func (r *run) check(ctx context.Context) error {
 		r.noteOnlyReplicas()
 	}
 	r.noteUnusedFlags()
+	if err := r.checkSpace(); err != nil {
+		return err
+	}
 	if !r.inUse() {
 		r.meta = r.metaProperties()
 	}

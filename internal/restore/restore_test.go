@@ -229,6 +229,10 @@ func TestRestoreTwice(t *testing.T) {
 	if _, err := Run(t.Context(), options(first, b)); err != nil {
 		t.Fatal(err)
 	}
+	v := mounted(t, first, b)
+	if err := errors.Join(v.CheckOwner(t.Context()), v.Close()); err != nil {
+		t.Fatal(err)
+	}
 	o := options(second, b)
 	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "in use") {
 		t.Errorf("the second one: %v", err)
@@ -294,7 +298,7 @@ func TestGapStopsOnePartition(t *testing.T) {
 			if got := starts(t, v, "a-0"); !slices.Equal(got, tc.starts) || len(starts(t, v, "b-3")) != 4 {
 				t.Errorf("a-0 has %v, want %v; b-3 has %v", got, tc.starts, starts(t, v, "b-3"))
 			}
-			if stopped, err := Stopped(o.Root); len(stopped) > 0 || errors.Join(err, v.CheckOwner(t.Context())) != nil {
+			if stopped, err := ReadIncomplete(o.Root); len(stopped.Partitions) > 0 || errors.Join(err, v.CheckOwner(t.Context())) != nil {
 				t.Errorf("still stopped: %v, %v; owner: %v", stopped, err, v.Owner())
 			}
 		})

@@ -41,11 +41,8 @@ func ReadJournal(root int, j any) error {
 	return readIfThere(root, path.Join(StateDir, dir, StateDir), journalFile, j)
 }
 
-// ReadStopped returns the content of [StoppedFile]; nil if there is none.
-func ReadStopped(root int) (partitions []string, err error) {
-	err = readIfThere(root, StateDir, StoppedFile, &partitions)
-	return partitions, err
-}
+// ReadStopped reads [StoppedFile]. Without one it leaves into as it is.
+func ReadStopped(root int, into any) error { return readIfThere(root, StateDir, StoppedFile, into) }
 
 func readIfThere(root int, dir, name string, into any) error {
 	state, err := openDir(root, dir)

@@ -48,6 +48,8 @@ type Log struct {
 	// Epochs are pairs of a leader epoch and its first offset.
 	Epochs  [][2]uint64
 	Records source.Records
+	// Contiguous: the replica has no other segments between the uploaded ones.
+	Contiguous bool
 	// Snapshot is the producer snapshot after the last segment; it may be nil.
 	Snapshot []byte
 
@@ -168,7 +170,7 @@ func (r *Replica) Describe() {
 			continue
 		}
 		for _, rec := range m.Records {
-			if rec.Start == m.Next {
+			if rec.Start == m.Next || l.Contiguous {
 				m.Next = rec.End + 1
 			}
 		}

@@ -1,0 +1,60 @@
+package restore
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/sys"
+)
+
+// Incomplete is what a restore that left partitions out has noted for the run that adds them. A mount
+// between the two replaces the lost volume's manifest, so the store may no longer say it.
+type Incomplete struct {
+	// Volume and As are those of the earlier run's [Options].
+	Volume     string             `json:"volume"`
+	As         string             `json:"as,omitempty"`
+	NoMetadata bool               `json:"no_metadata,omitempty"`
+	Partitions map[string]stopped `json:"partitions"`
+}
+
+type stopped struct {
+	TopicID string  `json:"topic_id,omitempty"`
+	Start   *uint64 `json:"start,omitempty"` // the log start offset, if it is known
+}
+
+// ReadIncomplete returns what a restore into the directory has left out, without the partitions that
+// the broker has created since.
+func ReadIncomplete(root int) (in Incomplete, err error) {
+	err = source.ReadStopped(root, &in)
+	maps.DeleteFunc(in.Partitions, func(name string, _ stopped) bool {
+		var st unix.Stat_t
+		return sys.Stat(root, name, &st) == nil
+	})
+	return in, err
+}
+
+// readEarlier finds out whether this run completes an earlier one.
+func (r *run) readEarlier() (err error) {
+	if r.earlier, err = ReadIncomplete(r.Root); err != nil || len(r.earlier.Partitions) == 0 {
+		return err
+	}
+	if r.earlier.Volume != r.Volume || r.earlier.As != r.As {
+		return fmt.Errorf("the directory has an incomplete restore of volume %s; leave --volume and --as out to complete it, or use an empty directory", r.earlier.Volume)
+	}
+	r.completing, r.result.NoMetadata = slices.Sorted(maps.Keys(r.earlier.Partitions)), r.earlier.NoMetadata
+	return nil
+}
+
+func (r *run) incomplete() Incomplete {
+	in := Incomplete{Volume: r.Volume, As: r.As, NoMetadata: r.result.NoMetadata, Partitions: map[string]stopped{}}
+	for _, name := range r.journal.Stopped {
+		if _, local := r.local[name]; !local { // --older is the way to try that one again
+			in.Partitions[name] = r.journal.Known[name]
+		}
+	}
+	return in
+}

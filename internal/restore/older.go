@@ -1,0 +1,143 @@
+package restore
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/plant"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// localLog is a partition of an older state, compared with the log in the store. A nil one stands for
+// a partition that the directory does not have.
+type localLog struct {
+	topicID string
+	first   uint64 // base offset of the first segment that is not evicted
+	end     uint64 // follows the last record that is on the store's history
+	// truncated: an election has since removed the records from end on.
+	truncated bool
+	// newer: it has a later leader epoch than the store, and so is no older state at all.
+	newer bool
+	// ahead: it has every record that the store's log has.
+	ahead bool
+	// unnamed: the store does not say the topic's id.
+	unnamed bool
+}
+
+// compareLocal reads the directory's own copy of a partition. It returns nil if there is none.
+func (r *run) compareLocal(l *catalog.Log) (*localLog, error) {
+	active, ok := r.local[l.Name]
+	if !ok {
+		return nil, nil
+	}
+	starts, err := plant.LocalStarts(r.Root, l.Name)
+	if err != nil {
+		return nil, err
+	}
+	dir, err := sys.Open(r.Root, l.Name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(dir)
+	// Without these files the topic and the epochs are unknown.
+	metadata, _ := durable.ReadFile(dir, source.TopicFile, source.MaxCheckpoint)
+	epochs, _ := durable.ReadFile(dir, source.LeaderEpochFile, source.MaxCheckpoint)
+	local := &localLog{topicID: catalog.TopicID(metadata), first: slices.Min(append(starts, active)), end: active, unnamed: l.TopicID == ""}
+	if local.otherTopic(l) {
+		local.ahead = l.Next <= active
+		return local, nil
+	}
+	parts, newer := l.PartsFrom(epochs)
+	if l.Next > active || parts != catalog.Unbounded {
+		if local.end, err = endOf(dir, active); err != nil {
+			return nil, err
+		}
+	}
+	if local.newer = newer && parts < l.Next; !newer && parts < local.end {
+		local.end, local.truncated = parts, true
+	}
+	local.ahead = l.Next <= local.end
+	return local, nil
+}
+
+// endOf returns the offset that follows the last whole batch of a segment.
+func endOf(dir int, start uint64) (uint64, error) {
+	fd, err := sys.Open(dir, source.SegmentName(start), unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return 0, err
+	}
+	f := os.NewFile(uintptr(fd), source.SegmentName(start))
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return 0, err
+	}
+	end := start
+	_, err = segment.Walk(f, info.Size(), start, segment.Kafka, func(b segment.Batch) error {
+		end = b.Last + 1
+		return nil
+	})
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		return 0, failed
+	}
+	return end, nil // the segment of a snapshot may end in a torn batch, which Kafka truncates as well
+}
+
+func (local *localLog) otherTopic(l *catalog.Log) bool {
+	return local.topicID != "" && l.TopicID != "" && local.topicID != l.TopicID
+}
+
+// makesUpFor reports whether a loss does not matter, because the directory stays and is not affected.
+func (local *localLog) makesUpFor(f catalog.Finding) bool {
+	if local == nil || !local.ahead {
+		return false
+	}
+	return f.Kind == catalog.Gap && f.To < local.end || f.Kind == catalog.WrongTopic && local.unnamed
+}
+
+// hasMissing reports whether the directory has records locally that are a gap in the store. Replacing
+// it would lose their only copy.
+func (local *localLog) hasMissing(l *catalog.Log) bool {
+	return local != nil && !local.otherTopic(l) && slices.ContainsFunc(l.Findings(), func(f catalog.Finding) bool {
+		return f.Kind == catalog.Gap && f.From < local.end && f.To >= local.first
+	})
+}
+
+// stays reports whether the directory is kept instead of the store's log.
+func (local *localLog) stays(l *catalog.Log) bool {
+	return local != nil && (local.newer || l.Next <= local.end)
+}
+
+// keep enters a partition that stays into the journal. Records that were deleted since stay deleted.
+func (local *localLog) keep(j *journal, l *catalog.Log) {
+	j.Findings = slices.DeleteFunc(j.Findings, func(f catalog.Finding) bool {
+		return f.Partition == l.Name && (f.Kind == catalog.UnknownStart || f.Kind == catalog.WrongTopic)
+	})
+	leftOut := func(from uint64, format string, args ...any) {
+		f := catalog.About(catalog.LeftOut, l.Name, "the directory stays as it is: "+format, args...)
+		f.From, j.Partial = from, true
+		j.Findings = append(j.Findings, f)
+	}
+	switch {
+	case local.otherTopic(l):
+		leftOut(0, "it has the topic id %s, and the store has %s. Remove it and run this again to get the store's", local.topicID, l.TopicID)
+		return
+	case local.hasMissing(l):
+		leftOut(local.end, "it has the only copy of records that the store lacks. What the store has from offset %d on is not restored", local.end)
+	case local.newer:
+		leftOut(local.end, "it has a later leader epoch than the store")
+	case local.truncated:
+		leftOut(local.end, "a later leader has truncated its records from offset %d on, and the store has none of the new ones. Let another replica lead", local.end)
+	}
+	if l.Start > 0 && l.StartKnown && !local.newer {
+		j.Starts[l.Name] = l.Start
+	}
+}
