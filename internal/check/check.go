@@ -68,6 +68,7 @@ type Result struct {
 type checker struct {
 	Options
 	registry map[marker.Incarnation]source.Registration // used by one goroutine: the one that reads directories
+	catalogs catalogs
 
 	mu         sync.Mutex // guards what follows, and is held while Report or Progress is called
 	result     Result
@@ -118,7 +119,10 @@ func (c *checker) check(ctx context.Context, dirs []string) error {
 			}
 			g.Go(func() error {
 				defer close(d.done)
-				return c.objects(ctx, d)
+				if err := c.objects(ctx, d); err != nil {
+					return err
+				}
+				return c.history(ctx, d)
 			})
 		}
 		return nil
@@ -172,6 +176,7 @@ type directory struct {
 	markers  int64    // all that were read
 	objects  int64    // those that were looked for
 	lost     lost
+	history  *historyQuery // nil: the catalog has no log of it
 	done     chan struct{}
 }
 

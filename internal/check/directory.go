@@ -71,6 +71,7 @@ func (c *checker) local(ctx context.Context, at string) (*directory, error) {
 			return err
 		}
 		d = &look.directory
+		d.history = c.historyOf(fd, at)
 		if c.Deep {
 			return c.deepPartition(ctx, fd, d, look.files)
 		}

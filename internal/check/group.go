@@ -32,6 +32,12 @@ const (
 	LocalObjectSize     Kind = "local-object-size"
 	HoldMissing         Kind = "hold" // nothing in the store says that the volume needs a shared object
 
+	// The catalog finds these in the log of a Kafka partition.
+
+	Gap       Kind = "gap"       // offsets have no usable copy in the store, and no segment here has them
+	Conflict  Kind = "conflict"  // the store has two histories, and leader epochs cannot decide
+	Unchecked Kind = "unchecked" // the store denies access to the other replicas
+
 	// A deep check also finds these.
 
 	RemoteObjectBytes Kind = "object-bytes" // an object has other bytes than its marker says
@@ -66,6 +72,10 @@ var about = map[Kind]struct{ problem, cause string }{
 	MissingIndex: {"have no index beside them", "were files deleted here, or the broker started while nothing was mounted? " +
 		"Kafka reads these segments whole when it starts, Iggy does not start; `tierfs check --repair` gets the indexes from the store"},
 	FencedPartition: {"are partitions that the broker has set aside", "was the store away, or a file missing, when the broker started? Put them back"},
+
+	Gap:       {"have offsets without a usable copy in the store", "were objects of other replicas deleted? Restore them from the bucket's earlier versions"},
+	Conflict:  {"have two histories in the store", "does a copied disk or a drill use this store.prefix? Unmount it, and remove it with `tierfs gc`"},
+	Unchecked: {"were not compared with their other replicas", "allow this volume to list and read all of store.prefix"},
 
 	RemoteObjectSize: {"have objects of another size", "did another program write into the bucket? Restore the objects from its earlier versions"},
 	HoldMissing: {"have shared objects that other volumes may delete", "was this volume taken for lost, or did somebody delete objects? A mount says again in the store that it needs them, " +
@@ -123,7 +133,11 @@ func (g *groups) add(f Finding) int64 {
 	if in.Findings == 1 || f.Path != in.file {
 		in.Files++
 	}
-	if dir := path.Dir(f.Path); in.Findings == 1 || dir != in.directory {
+	dir := path.Dir(f.Path)
+	if f.Kind == Gap || f.Kind == Conflict { // the path is that of the partition
+		dir = f.Path
+	}
+	if in.Findings == 1 || dir != in.directory {
 		in.Partitions++
 		in.directory = dir
 	}

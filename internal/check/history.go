@@ -1,0 +1,251 @@
+package check
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"slices"
+	"sort"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/share"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+)
+
+const (
+	// catalogAge is how long a catalog's view of the volumes is used. A deep check takes hours.
+	catalogAge = time.Minute
+	// maxMetadata is more than the size of any of the broker's files about a partition, in bytes.
+	maxMetadata = 4 << 20
+)
+
+// place is where a volume's objects are.
+type place struct{ prefix, sharePrefix string }
+
+// catalogs keeps a catalog for each place that the registry names. The zero value is empty.
+type catalogs struct {
+	mu     sync.Mutex
+	open   map[place]openCatalog
+	denied bool // the store has refused a request, and a finding says so
+}
+
+type openCatalog struct {
+	*catalog.Catalog
+	at time.Time
+}
+
+func (cs *catalogs) get(ctx context.Context, store objstore.Store, p place) (*catalog.Catalog, error) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if c, ok := cs.open[p]; ok && time.Since(c.at) < catalogAge {
+		return c.Catalog, nil
+	}
+	c, err := catalog.Open(ctx, catalog.Options{Store: store, Prefix: p.prefix, SharePrefix: p.sharePrefix})
+	if err != nil {
+		return nil, err
+	}
+	if cs.open == nil {
+		cs.open = map[place]openCatalog{}
+	}
+	cs.open[p] = openCatalog{c, time.Now()}
+	return c, nil
+}
+
+// historyQuery identifies the log of a Kafka partition in the store.
+type historyQuery struct {
+	place
+	volume, topicID string
+}
+
+// historyOf returns how to ask the catalog about a directory. It returns nil unless that is a Kafka
+// partition with a topic id, of which the volume has uploaded something.
+func (c *checker) historyOf(fd int, at string) *historyQuery {
+	broker, ok := c.Rules.(*layout.Broker)
+	if !ok || broker.Kind() != layout.Kafka {
+		return nil
+	}
+	if name, why := broker.Classify(at); why != "" || at != name.Topic+"-"+name.Number {
+		return nil
+	}
+	about := broker.AboutSegment(func(name string) ([]byte, error) { return durable.ReadFile(fd, name, maxMetadata) }, 0, 0)
+	state, err := source.ReadPartition(fd)
+	if err != nil || state.ID().IsZero() || about[layout.TopicIDKey] == "" {
+		return nil
+	}
+	reg, err := c.registration(state.ID())
+	if err != nil || reg.Apart {
+		return nil
+	}
+	// The registry's prefix is the store's, the volume's name, the directory and the incarnation.
+	prefix, volume := path.Split(path.Dir(path.Dir(reg.Prefix)))
+	prefix = strings.TrimSuffix(prefix, "/")
+	q := &historyQuery{place{prefix, prefix}, volume, about[layout.TopicIDKey]}
+	if group := share.DirOf(reg.Shared); group != "" {
+		q.sharePrefix = strings.TrimSuffix(strings.TrimSuffix(path.Dir(group), share.Dir), "/")
+	}
+	return q
+}
+
+// history compares a partition's directory with its log according to all replicas in the store.
+func (c *checker) history(ctx context.Context, d *directory) error {
+	if d.history == nil {
+		return nil
+	}
+	log, err := c.readLog(ctx, d)
+	if errors.Is(err, objstore.ErrAuth) {
+		c.denied(d, err)
+		return nil
+	}
+	if log == nil || err != nil {
+		return err
+	}
+	findings := log.Findings()
+	if slices.ContainsFunc(findings, func(f catalog.Finding) bool { return f.Kind == catalog.WrongTopic }) {
+		return nil // the topic was recreated, and the manifests do not say so yet
+	}
+	d.nameCopies(log, findings)
+	for _, f := range findings {
+		switch f.Kind {
+		case catalog.Conflict:
+			d.found(Conflict, d.path, f.Text, "a restore stops at that offset; find out which volume has the cluster's records")
+		case catalog.Gap:
+			if err := c.gap(d, f, len(log.Sources) > 1); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// readLog returns the log of a directory, or nil if the store has no key of the volume. Other
+// findings then say that its objects are missing.
+func (c *checker) readLog(ctx context.Context, d *directory) (*catalog.Log, error) {
+	bucket, err := c.catalogs.get(ctx, c.Store, d.history.place)
+	if err != nil {
+		return nil, fmt.Errorf("read the volumes in the store: %w", err)
+	}
+	volume := bucket.Volume(d.history.volume)
+	if volume == nil {
+		return nil, nil
+	}
+	return bucket.Log(ctx, catalog.Query{Name: d.path, TopicID: d.history.topicID, Volume: volume})
+}
+
+// denied notes, once for the whole check, that the credentials do not cover the other replicas.
+func (c *checker) denied(d *directory, err error) {
+	c.catalogs.mu.Lock()
+	defer c.catalogs.mu.Unlock()
+	if !c.catalogs.denied {
+		c.catalogs.denied = true
+		d.foundf(Unchecked, d.path, "allow this volume to list and read all of store.prefix", "was not compared with its other replicas: %v", err)
+	}
+}
+
+// nameCopies adds to each finding about the upload of an evicted segment what else the store has.
+func (d *directory) nameCopies(log *catalog.Log, findings []catalog.Finding) {
+	records := map[string]record{}
+	for i, f := range d.findings {
+		if !slices.Contains([]Kind{RemoteObjectMissing, RemoteObjectSize, RemoteObjectBytes, Archived}, f.Kind) {
+			continue
+		}
+		if len(records) == 0 {
+			for _, r := range d.records {
+				records[path.Join(d.path, r.name)] = r
+			}
+		}
+		r := records[f.Path]
+		if !strings.HasSuffix(r.name, source.RemoteSuffix) {
+			continue
+		}
+		inGap := func(f catalog.Finding) bool { return f.Kind == catalog.Gap && f.From <= r.End && f.To >= r.Start }
+		switch other := otherCopy(log, r.Record); {
+		case other != nil:
+			d.findings[i].Problem += ", and " + other.Registration.Key(other.Record, source.LogSuffix) + " is another copy"
+			if r.Shared() && other.Record.Shared() {
+				d.findings[i].Remedy = "a mount switches to it at the next failed read or within a day, `tierfs check --repair` at once"
+			}
+		case slices.ContainsFunc(findings, inGap):
+			d.findings[i].Problem += fmt.Sprintf(", and offsets %d to %d have no other copy", r.Start, r.End)
+		}
+	}
+}
+
+// otherCopy returns another upload of a record's bytes that the log can use, or nil.
+func otherCopy(log *catalog.Log, rec marker.Record) *catalog.Copy {
+	i := sort.Search(len(log.Segments), func(i int) bool { return log.Segments[i].Start >= rec.Start })
+	if i == len(log.Segments) {
+		return nil
+	}
+	for _, c := range log.Segments[i].Copies {
+		if c.Record.Start == rec.Start && c.Record.LogHash == rec.LogHash && c.Record.UploadID != rec.UploadID {
+			return c
+		}
+	}
+	return nil
+}
+
+// gap reports the parts of a gap in the store that no file of the directory accounts for. Manifests
+// lag behind the directory, so it is read after them, and decides about the rest:
+//
+//   - Offsets before its first segment are deleted.
+//   - A segment without a marker is still going to be uploaded.
+//   - The objects of a marker have been checked, and have findings of their own.
+//   - Offsets in its active segment or later count only if another replica may have uploaded them.
+func (c *checker) gap(d *directory, f catalog.Finding, replicated bool) error {
+	return below(c.Root, d.path, func(fd int) error {
+		entries, err := c.entries(fd)
+		if err != nil {
+			return fmt.Errorf("%s: %w", d.path, err)
+		}
+		for _, r := range unaccounted(fd, entries, replicated) {
+			if from, to := max(r.from, f.From), min(r.to, f.To); from <= to {
+				d.foundf(Gap, d.path, "restore their objects from the bucket's earlier versions, or keep a replica running that has the records locally",
+					"offsets %d to %d have no usable copy in the store", from, to)
+			}
+		}
+		return nil
+	})
+}
+
+// offsets is a range, both ends inclusive.
+type offsets struct{ from, to uint64 }
+
+// unaccounted returns the offsets after the directory's first one that none of its sealed segments has.
+func unaccounted(dir int, entries []os.DirEntry, withActive bool) (out []offsets) {
+	set, ends := map[uint64]bool{}, map[uint64]uint64{}
+	for _, e := range entries {
+		start, suffix, ok := segment.ParseStem(e.Name())
+		if ok && (suffix == source.LogSuffix || suffix == source.RemoteSuffix) {
+			set[start] = true
+		}
+		if ok && (suffix == source.UploadedSuffix || suffix == source.RemoteSuffix) {
+			if rec, err := marker.Read(dir, e.Name()); err == nil {
+				ends[start] = rec.End
+			}
+		}
+	}
+	starts := slices.Sorted(maps.Keys(set))
+	for i, start := range starts {
+		end, uploaded := ends[start]
+		switch {
+		case i == len(starts)-1:
+			if withActive {
+				out = append(out, offsets{start, catalog.Unbounded})
+			}
+		case uploaded && end+1 < starts[i+1]:
+			out = append(out, offsets{end + 1, starts[i+1] - 1})
+		}
+	}
+	return out
+}
