@@ -98,7 +98,7 @@ type eviction struct {
 // fails with a [*Refused] that says which does not. It returns when the disk space
 // is free; reads under way are waited for, new ones go to the store. Handles that
 // the broker holds stay valid. What stopped half way, an eviction or a rehydration, is
-// finished. The store is asked for the object just before, in one request: what it has
+// finished. The store is asked just before for the object and its damage marker: what it has
 // lost is local again, to be uploaded anew, and while it does not answer nothing goes. What the
 // kernel holds of the segment is asked for, too: see lastWrites.
 func (v *Volume) Evict(ctx context.Context, p *Partition, s Segment) error {

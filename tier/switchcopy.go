@@ -37,6 +37,9 @@ func (v *Volume) replaceUpload(ctx context.Context, f *File, rec marker.Record, 
 	if !ok || err != nil {
 		return false, err
 	}
+	if next.Incarnation, err = v.ownIncarnation(rec); err != nil {
+		return false, err
+	}
 	if err := v.switchCopy(ctx, copies, f, rec, next); err != nil {
 		return false, err
 	}
@@ -90,32 +93,50 @@ func (s *Stored) ReplaceUploads(ctx context.Context, key string) (repaired int, 
 	if err != nil {
 		return 0, nil, fmt.Errorf("list %s: %w", key, err)
 	}
-	for inc, p := range s.partitions {
-		copies := source.Copies{Group: s.v.group, Partition: s.registry[inc]}
-		if copies.Partition.Shared != key {
-			continue
-		}
-		for _, seg := range p.Segments() {
-			rec := seg.Record
-			if seg.State != Uploaded && seg.State != Remote || !rec.Shared() || rec.Incarnation != inc {
-				continue
+	for _, seg := range s.sharedUnder(key) {
+		rec := seg.Record
+		copies := source.Copies{Group: s.v.group, Partition: s.registry[rec.Incarnation]}
+		own, replaceable := copies.Listed(listing, rec)
+		if replaceable || own == source.Damaged && seg.State == Uploaded {
+			if own, err = copies.Condition(ctx, rec); err != nil { // the listing may be stale
+				return repaired, damaged, err
 			}
-			own, replaceable := copies.Listed(listing, rec)
-			done := false
-			if replaceable || own == source.Damaged && seg.State == Uploaded {
-				if own, err = copies.Condition(ctx, rec); err == nil { // the listing may be stale
-					done, err = s.v.replaceUpload(ctx, seg.File, rec, own)
-				}
-			}
+			done, err := s.v.replaceUpload(ctx, seg.File, rec, own)
 			if _, refused := errors.AsType[*Refused](err); err != nil && !refused {
 				return repaired, damaged, err
 			}
-			if err = nil; done {
+			if done {
 				repaired++
-			} else if own == source.Damaged && seg.State == Remote {
-				damaged = append(damaged, rec)
+				continue
 			}
+		}
+		if own == source.Damaged && seg.State == Remote {
+			damaged = append(damaged, rec)
 		}
 	}
 	return repaired, damaged, nil
+}
+
+// sharedUnder returns the uploaded and the evicted segments whose shared objects are under key. The
+// incarnation of such a segment need not be that of its partition, as in a clone.
+func (s *Stored) sharedUnder(key string) (found []Segment) {
+	partitions := map[*Partition]bool{}
+	for inc, reg := range s.registry {
+		if reg.Shared != key {
+			continue
+		}
+		if p := s.partitions[inc]; p != nil {
+			partitions[p] = true
+		} else if p, ok := s.v.PartitionOf(reg.Path); ok {
+			partitions[p] = true
+		}
+	}
+	for p := range partitions {
+		for _, seg := range p.Segments() {
+			if (seg.State == Uploaded || seg.State == Remote) && seg.Record.Shared() && s.registry[seg.Record.Incarnation].Shared == key {
+				found = append(found, seg)
+			}
+		}
+	}
+	return found
 }

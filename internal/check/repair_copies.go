@@ -23,7 +23,7 @@ var (
 )
 
 func (r *repairer) copies(partition source.Registration) source.Copies {
-	return source.Copies{Group: &share.Group{Store: r.Store, Volume: r.volumeKey()}, Partition: partition}
+	return source.Copies{Group: &share.Group{Store: r.Store, Volume: r.volumeKey(), ID: r.id.ID}, Partition: partition}
 }
 
 // sharedUpload repairs a finding about a shared upload, and reports whether it did. It marks the
@@ -76,7 +76,8 @@ func (r *repairer) sharedUpload(dir int, f Finding) (done string, repaired bool,
 // store, so that the next mount evicts nothing against them, and changes nothing on the disk. The
 // markers still name those uploads, so their findings remain.
 func MarkDamaged(ctx context.Context, o RepairOptions) (Result, error) {
-	r := &repairer{RepairOptions: o, ctx: ctx, replaced: map[string]bool{}, c: &checker{Options: o.Options, registry: map[marker.Incarnation]source.Registration{}}}
+	r := &repairer{RepairOptions: o, ctx: ctx, replaced: map[string]bool{}}
+	r.c = &checker{Options: o.Options, registry: map[marker.Incarnation]source.Registration{}}
 	var err error
 	if r.id, _, err = source.IdentityOf(o.Root); err != nil {
 		return Result{}, err
@@ -143,6 +144,9 @@ func (r *repairer) giveUpShared(dir int, name string, copies source.Copies, rec 
 // switchCopy makes the marker of an evicted segment name another copy, if there is one. The steps
 // are those of a mount, whose next startup releases the reference that the marker does not name.
 func (r *repairer) switchCopy(dir int, name string, copies source.Copies, rec marker.Record, condition source.Condition) (string, error) {
+	if copies.Partition.Apart { // its tombstones release nothing; a mount switches under an incarnation of its own
+		return "", nil
+	}
 	next, ok, err := copies.Replacement(r.ctx, rec, condition)
 	if !ok || err != nil {
 		return "", err
