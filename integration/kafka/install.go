@@ -6,6 +6,7 @@
 package kafka
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -55,6 +56,16 @@ func (i Install) java(logLevel string, flags []string, main string, args ...stri
 	line := append([]string{}, flags...)
 	line = append(line, "-cp", i.classpath, "-Dlog4j2.configurationFile="+i.log4j, "-Dlog.level="+logLevel, main)
 	return exec.Command("java", append(line, args...)...)
+}
+
+// Tool runs one of Kafka's command-line tools, given by its main class, and returns its output.
+func (i Install) Tool(ctx context.Context, main string, args ...string) (string, error) {
+	line := i.java("WARN", i.quick("256m"), main, args...).Args
+	out, err := exec.CommandContext(ctx, line[0], line[1:]...).CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("%s %s: %w\n%s", main, strings.Join(args, " "), err, out)
+	}
+	return string(out), nil
 }
 
 // quick are JVM flags for processes that live for seconds to minutes on few cores: no second compiler, the smallest collector, classes from the archive.

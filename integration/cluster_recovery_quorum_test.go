@@ -1,0 +1,61 @@
+package integration
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/integration/child"
+	"github.com/tierfs/tierfs/integration/rig"
+)
+
+// formatCommand matches the arguments of the kafka-storage.sh command that restore prints.
+var formatCommand = regexp.MustCompile("`kafka-storage\\.sh (format [^`]+)`")
+
+// TestRecoveryOfDynamicVoter restores the directory of a controller in a dynamic quorum. Kafka
+// accepts the format command that restore prints, and that command starts no second quorum.
+func TestRecoveryOfDynamicVoter(t *testing.T) {
+	t.Parallel()
+	const storageTool = "kafka.tools.StorageTool"
+	f := newFixture(t, fsStore(t), rig.Options{Settings: described})
+	ports, err := child.FreePorts(1)
+	f.must(err)
+	controller := fmt.Sprint("127.0.0.1:", ports[0])
+	f.must(f.Broker.Configure(map[string]string{
+		"controller.quorum.voters":            "",
+		"controller.quorum.bootstrap.servers": controller,
+		"listeners":                           "PLAINTEXT://" + f.Broker.Bootstrap() + ",CONTROLLER://" + controller,
+		"metadata.log.dir":                    f.View(),
+	}))
+	f.must(f.Daemon.Start(f.ctx))
+	_, err = install.Tool(f.ctx, storageTool, "format", "--standalone", "--cluster-id", "dGllcmZzLXRpZXJmcy0wMQ", "--config", f.Broker.Properties())
+	f.must(err)
+	f.must(f.Broker.Start(f.ctx))
+	f.do("create", "topic=orders", "min=1000", "max=3000", "config.segment.bytes=1048576")
+	f.do("produce", "topic=orders", "records=1000", "batch=65536")
+	f.archive("orders")
+	volume, id := f.status().Volume, f.topicID("orders-0")
+	f.must(f.Broker.Kill())
+	f.must(f.Daemon.Stop())
+	f.wipe()
+
+	said := f.tierfs("restore", "--config", f.Daemon.Config(), "--volume", volume, "--take-ownership", "--topic-id", "orders="+id, f.Source)
+	command := formatCommand.FindStringSubmatch(said)
+	if command == nil {
+		t.Fatalf("restore prints no format command:\n%s", said)
+	}
+	args := strings.Fields(command[1])
+	args[slices.Index(args, "--config")+1] = f.Broker.Properties()
+	f.must(f.Daemon.Start(f.ctx))
+	_, err = install.Tool(f.ctx, storageTool, args...)
+	f.must(err)
+	_, err = os.Stat(filepath.Join(f.View(), "meta.properties"))
+	f.must(err)
+	if voters, err := filepath.Glob(filepath.Join(f.View(), "__cluster_metadata-0", "*.checkpoint")); len(voters) > 0 || err != nil {
+		t.Errorf("the command has written a set of voters: %v, %v", voters, err)
+	}
+}
