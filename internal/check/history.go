@@ -120,7 +120,7 @@ func (c *checker) history(ctx context.Context, d *directory) error {
 		case catalog.Conflict:
 			d.found(Conflict, d.path, f.Text, "a restore stops at that offset; find out which volume has the cluster's records")
 		case catalog.Gap:
-			if err := c.gap(d, f, len(log.Sources) > 1); err != nil {
+			if err := c.gap(d, f, len(log.Running) > 0); err != nil {
 				return err
 			}
 		}
@@ -201,7 +201,7 @@ func otherCopy(log *catalog.Log, rec marker.Record) *catalog.Copy {
 //   - Offsets before its first segment are deleted.
 //   - A segment without a marker is still going to be uploaded.
 //   - The objects of a marker have been checked, and have findings of their own.
-//   - Offsets in its active segment or later count only if another replica may have uploaded them.
+//   - Offsets in its active segment or later count only if another replica is running.
 func (c *checker) gap(d *directory, f catalog.Finding, replicated bool) error {
 	return below(c.Root, d.path, func(fd int) error {
 		entries, err := c.entries(fd)
