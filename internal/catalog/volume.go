@@ -91,7 +91,9 @@ func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
 	state := map[string]objstore.Info{}
 	v.manifests, v.dirs = map[marker.Incarnation]objstore.Info{}, map[string][]*directory{}
 	err := list(ctx, c.opt.Store, v.dir+"/"+source.StateDir+"/", func(o objstore.Info) {
-		v.see(o.Modified)
+		if name := path.Base(o.Key); strings.HasPrefix(name, "manifest") || strings.HasPrefix(o.Key, source.SignPrefix("", v.dir)) {
+			v.see(o.Modified)
+		}
 		if inc, err := marker.ParseIncarnation(strings.TrimPrefix(path.Base(o.Key), "manifest-")); err == nil {
 			v.manifests[inc] = o
 		} else {

@@ -104,24 +104,3 @@ func (g *Group) Others() []string {
 	defer g.mu.Unlock()
 	return g.others
 }
-
-// Forget removes what a volume that is gone for good has said about itself in groups. dir is the directory of keys in which these are.
-func Forget(ctx context.Context, s objstore.Store, dir, volume string) error {
-	var keys []string
-	for after := ""; ; {
-		page, err := s.List(ctx, dir+"/", after)
-		if err != nil {
-			return err
-		}
-		if len(page.Objects) == 0 {
-			break
-		}
-		group, _, _ := strings.Cut(page.Objects[0].Key[len(dir)+1:], "/")
-		keys = append(keys, MemberKey(dir+"/"+group, volume))
-		after = dir + "/" + group + "0" // is behind all keys of that group: '0' follows '/'
-	}
-	if len(keys) == 0 {
-		return nil
-	}
-	return s.Delete(ctx, keys...)
-}

@@ -40,10 +40,7 @@ func TestMembers(t *testing.T) {
 		time.Sleep(forgottenAfter)
 		announce(a)
 		want()
-		if err := Forget(t.Context(), s, "p/"+Dir, "p/a"); err != nil {
-			t.Fatal(err)
-		}
-		if keys := s.Keys(); !slices.Equal(keys, []string{MemberKey(groupDir, "p/b")}) { // it was there within a week
+		if keys := s.Keys(); !slices.Equal(keys, []string{MemberKey(groupDir, "p/a"), MemberKey(groupDir, "p/b")}) { // p/b was there within a week
 			t.Errorf("left: %v", keys)
 		}
 	})
