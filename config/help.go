@@ -55,7 +55,7 @@ var help = map[string]string{
 	"retention.delete_batch_per_pass":        "Objects that are deleted in one go.",
 	"retention.delete_pending_per_partition": "Deletions of one partition that may wait before housekeeping adds no others.",
 
-	"housekeeping.interval":                 "Time between two passes. A pass compares the store with the records, or a part of it.",
+	"housekeeping.interval":                 "Time between two passes. A pass compares the store with the records, or a part of it. It also paces the measurement of the sharing ratio and the scan for silent volumes.",
 	"housekeeping.idle_timeout":             "How long the mount must have been quiet before a pass begins. One that is overdue by its whole interval does not wait.",
 	"housekeeping.idle_threshold_rps":       "Requests a second that count as quiet.",
 	"housekeeping.request_quota":            "Requests to the store in one pass, about; the next pass goes on there.",

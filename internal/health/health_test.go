@@ -183,13 +183,9 @@ func TestOnlyCauses(t *testing.T) {
 
 // An operator who sees a code in an alert finds its section.
 func TestEachProblemIsInTheDocs(t *testing.T) {
-	var page []byte
-	for _, name := range []string{"trouble.md", "monitor.md"} {
-		text, err := os.ReadFile("../../docs/" + name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		page = append(page, text...)
+	page, err := os.ReadFile("../../docs/trouble.md")
+	if err != nil {
+		t.Fatal(err)
 	}
 	for _, kind := range Kinds() {
 		if !strings.Contains(string(page), "\n### "+kind.Code+"\n") {
