@@ -31,7 +31,7 @@ func newChecked(t *testing.T, store *sim.Store, name string) *checked {
 	t.Helper()
 	c := &checked{replicatest.New(t, store, name, 2), t, store}
 	c.Close()
-	c.write("meta.properties", fmt.Sprintf("version=1\ncluster.id=%s\nnode.id=%d\n", replicatest.Group, name[0]))
+	c.write("meta.properties", fmt.Sprintf("version=1\ncluster.id=%s\nnode.id=%d\ndirectory.id=%[2]d\n", replicatest.Group, name[0]))
 	c.write("recovery-point-offset-checkpoint", "0\n1\nt 0 1000000\n")
 	c.write("replication-offset-checkpoint", "0\n1\nt 0 1000000\n")
 	c.Open()
