@@ -21,7 +21,7 @@ type hole struct{ from, to uint64 }
 // decideChain picks the log's segments, and reports what is missing among and after them.
 func (m *merge) decideChain() {
 	m.readManifestsOnHistory()
-	all := m.onHistory()
+	all := m.alignedWithReplicas(m.onHistory())
 	chain, holes := m.longest(all, m.preferred)
 	if len(holes) > 0 && m.q.Group == "" {
 		enough := m.end(chain)
