@@ -203,5 +203,5 @@ func TestCanPlant(t *testing.T) {
 func init() {
 	notTraced = append(notTraced,
 		"boot:planting", "hold:abort", "hold:adopt", "hold:intents", "hold:intents-gone", "hold:registry", "hold:tombstones",
-		"plant:fresh", "plant:fresh-gone", "plant:make", "plant:note", "plant:recovery-points", "plant:rename", "plant:taken", "plant:uproot")
+		"plant:fresh", "plant:fresh-gone", "plant:make", "plant:note", "plant:recovery-points", "plant:rename", "plant:start", "plant:taken", "plant:uproot")
 }
