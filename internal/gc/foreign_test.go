@@ -126,3 +126,20 @@ func TestLaterVersion(t *testing.T) {
 		})
 	}
 }
+
+// A volume that shares also deletes its private uploads in steps. If it is lost between them, it
+// leaves a deletion marker below its own name.
+func TestInterruptedDeletionOfPrivateUpload(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.lost("a", 1)
+		stem := share.Stem(privateStem("p/a"))
+		w.put(stem.Log(), "x")
+		group := share.Group{Store: w.Store, Volume: "p/a"}
+		_, err := group.Release(w.t.Context(), &share.Release{Upload: stem})
+		w.do(err)
+		w.same("markers", len(w.keys("p/a/", ".doomed")), 1)
+		time.Sleep(time.Hour)
+		w.do(w.run(w.plan("a")))
+		w.same("keys", w.Keys(), none)
+	})
+}
