@@ -66,12 +66,15 @@ func (v *Volume) fork(ctx context.Context, expected source.Location, take taking
 // owner object at the configured location, or zero.
 func (v *Volume) mayFork(ctx context.Context, expected source.Location, have source.Owner, take taking) error {
 	id := v.Identity()
-	if take == takeAtMount { // a forgotten setting and a mistyped prefix must not fork the original
+	if take == takeAtMount { // a forgotten setting and a mistyped location must not fork the original
 		original, err := v.readOwnerAt(ctx, source.OwnerKey(expected.Prefix, id.Name))
 		if unlessMissing(err) != nil {
 			return err
 		}
-		if err == nil && original.Volume == id.ID && id.here.kinOf(original) == sameSource {
+		if err != nil {
+			return fmt.Errorf("%w; store.take_ownership forks only a copy, and this store does not show that this disk is one", v.refuseLocation(expected))
+		}
+		if original.Volume == id.ID && id.here.kinOf(original) == sameSource {
 			return fmt.Errorf("%w; store.take_ownership forks only a copy, and this disk is the original", v.refuseLocation(expected))
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/sim"
 )
 
 // keysBelow lists the store's keys under a prefix.
@@ -159,4 +160,35 @@ func TestForkWithoutApart(t *testing.T) {
 		fork.do(fork.v.Register(inc, reg))
 	}
 	checkFork(original, fork, before)
+}
+
+// The start file still serves a startup of the broker once the segment has the fork's incarnation.
+func TestForkKeepsStartFile(t *testing.T) {
+	w := replicas(t, 1, 1)[0]
+	w.brief = true
+	iggyRemote(w)
+	before := w.segment(iggyPartition, 0).Record
+	w.mountAt("", "staging")
+	w.do(forkAndRenew(w))
+	if w.segment(iggyPartition, 0).Record.Incarnation == before.Incarnation {
+		t.Fatal("the segment has the original's incarnation")
+	}
+	cached(w, t.TempDir(), nil)
+	w.do(w.store.Delete(t.Context(), w.logObjects()...))
+	w.do(w.readsAtStart())
+}
+
+// A forgotten store.take_ownership and a mistyped bucket do not fork a volume, although it has no
+// evicted segment that the other bucket would lack.
+func TestSettingDoesNotForkInAnotherBucket(t *testing.T) {
+	w := newWorld(t, 4)
+	w.mountAt("s3://b", "p")
+	claimed(w)
+	w.store, w.take = sim.New(sim.Options{}), true
+	w.mountAt("s3://mistyped", "p")
+	w.wantElsewhere("s3://b/p", "store.take_ownership")
+	w.do(w.v.TakeOwnership(t.Context(), false))
+	if !w.v.isClone() {
+		t.Error("the command has not forked the volume")
+	}
 }

@@ -111,6 +111,11 @@ func (v *Volume) renewHold(ctx context.Context, f *File) error {
 	v.mu.Lock()
 	v.renewed[next.Hold] = true
 	v.mu.Unlock()
+	if next.Incarnation != rec.Incarnation { // a start file names the incarnation
+		if err := v.rebindStart(f, rec, next); err != nil {
+			v.log.Warn("a startup of the broker will read this segment from the store", "object", reg.Key(next, source.LogSuffix), "err", err)
+		}
+	}
 	return v.step("renew:intent-gone", func() error { return durable.Unlink(v.dirs.intents, intent) })
 }
 
