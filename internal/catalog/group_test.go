@@ -97,6 +97,13 @@ func TestGroup(t *testing.T) {
 			g.v.Log("t-0").Upload(0, 10, 20)
 			g.w.Log("t-0", epoch{0, 50}).Start = 50
 		}, "start 50:"},
+		"all records of an epoch were deleted before the next one began": {func(g group) {
+			g.v.Log("t-0", epoch{1, 0}).Upload(0, 10, 20)
+			g.v.Log("t-0", epoch{2, 25}).Start = 20
+			g.v.Files[source.LogStartFile] = []byte("0\n1\nt 0 25\n")
+			x := g.b.Replica("x", 3, running)
+			x.Log("t-0", epoch{3, 25}).Upload(25, 30)
+		}, "start 25: 25-29@3"},
 		"an unclean election truncated the lost volume's records": {func(g group) {
 			g.v.Log("t-0", epoch{1, 0}).Upload(0, 10, 20, 30, 40)
 			g.w.Log("t-0", epoch{1, 0}, epoch{3, 15}).Upload(0, 10, 20)

@@ -159,7 +159,8 @@ func (m *merge) decideStart() {
 		for i, one := range r.reports {
 			known = m.raiseStart(one.start, one.epochs) || known
 			if i == 0 && r.listed { // the checkpoints are of this directory
-				exact = m.raiseStart(max(one.start, r.logStart), one.epochs) && !r.stray || exact
+				raised := m.raiseStart(max(one.start, r.logStart), one.epochs)
+				known, exact = known || raised, exact || raised && !r.stray
 				if r.watermark > 0 && m.history.has(history(one.epochs).at(r.watermark-1), r.watermark-1) {
 					m.Watermark = max(m.Watermark, r.watermark)
 				}
@@ -221,7 +222,8 @@ func (m *merge) raiseStart(start uint64, epochs history) bool {
 			if !m.history.has(before, start-1) {
 				return false
 			}
-		} else if next := epochs[0]; !m.history.has(next.Epoch, start-1) && !m.history.has(next.Epoch, max(start, next.Start)) {
+		} else if next := epochs[0]; !m.history.has(next.Epoch, start-1) && !m.history.has(next.Epoch, max(start, next.Start)) &&
+			!m.mayEndAt(next.Epoch, start) {
 			return false
 		}
 	}
@@ -235,6 +237,17 @@ func (l *Log) PartsFrom(checkpoint []byte) (offset uint64, newer bool) {
 	other, _ := ParseEpochs(checkpoint) // without epochs nothing differs
 	offset, _ = l.history.partsFrom(other)
 	return offset, history(other).last().Epoch > l.history.last().Epoch
+}
+
+// mayEndAt reports whether an epoch that the history lacks may have ended at an offset. A replica
+// that has deleted all records of its last epoch no longer shows where that epoch began, so the
+// history omits it, unless a witness says which epoch came before the next one.
+func (m *merge) mayEndAt(epoch int32, offset uint64) bool {
+	following := m.history.at(offset)
+	return m.history.at(offset-1) < epoch && epoch < following && !slices.ContainsFunc(m.witnesses, func(w []Epoch) bool {
+		i := slices.IndexFunc(w, func(e Epoch) bool { return e.Epoch == following })
+		return i > 0 && w[i-1].Epoch != epoch
+	})
 }
 
 // ErrEpochs reports text that is not a leader-epoch-checkpoint.
