@@ -25,6 +25,27 @@ func TestNotUploaded(t *testing.T) {
 	}
 }
 
+// A partition that has nothing to restore is reported, even if the volume's own manifest is from
+// before its first record.
+func TestNothingToRestore(t *testing.T) {
+	for watermark, want := range map[string]string{
+		"t 0 0":  "t-0: records from offset 0 on, if there were any, were not uploaded",
+		"t 0 25": "t-0: nothing of it was uploaded, and it had offsets up to 24 at least",
+	} {
+		b, v, o, _ := group(t)
+		v.Log("other-0").Upload(0, 10)
+		v.Log("t-0")
+		v.Describe()
+		w := b.Replica("w", 2, time.Minute)
+		w.Private, w.Files[watermarkFile] = true, checkpointOf(watermark)
+		w.Log("t-0").Upload(0, 10, 20)
+		w.Describe()
+		if got := mustRun(t, o).Findings; len(got) != 2 || got[1].String() != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
 // A partition that an older state keeps is named only for offsets beyond its own, whether or not others are replaced, and what was deleted since stays deleted.
 func TestOlderStateKeeps(t *testing.T) {
 	const behind = "b-3: offsets 90 to 98 at least were not uploaded, and are beyond the high watermark of this older state"

@@ -131,6 +131,8 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 			if slices.Contains(r.completing, l.Name) {
 				j.Findings = append(j.Findings, catalog.About(catalog.Gap, l.Name, "the store no longer has any of its segments"))
 				j.stop(l)
+			} else {
+				r.empty[l.Name] = l.Watermark
 			}
 		})
 		return nil, nil

@@ -95,14 +95,15 @@ type run struct {
 	logs     []*catalog.Log                             // to be planted
 	meta     []byte                                     // content of meta.properties; nil: it is not written
 
-	mu      sync.Mutex // guards journal while partitions are planned or planted
+	mu      sync.Mutex // guards journal and empty while partitions are planned or planted
 	journal journal
+	empty   map[string]uint64 // the high watermarks of the partitions that have nothing to restore
 	result  Result
 }
 
 // Run restores a volume, or continues a restore that was interrupted or that left partitions out.
 func Run(ctx context.Context, o Options) (result Result, err error) {
-	r := &run{Options: o, result: Result{Volume: cmp.Or(o.As, o.Volume)}}
+	r := &run{Options: o, empty: map[string]uint64{}, result: Result{Volume: cmp.Or(o.As, o.Volume)}}
 	if r.Log == nil {
 		r.Log = slog.New(slog.DiscardHandler)
 	}

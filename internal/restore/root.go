@@ -113,14 +113,19 @@ func (r *run) notUploaded(ends map[layout.Partition]uint64) {
 		p := partitionOf(name)
 		marks[p] = max(marks[p], planned.Watermark)
 	}
+	for name, mark := range r.empty {
+		p := partitionOf(name)
+		marks[p] = max(marks[p], mark)
+	}
 	own := r.checkpoint(watermarkFile)
 	for p, mark := range marks {
 		name := p.Topic + "-" + p.Number
 		active, local := r.local[name]
 		end, planted := ends[p]
+		_, empty := r.empty[name]
 		f := catalog.Finding{Kind: catalog.NotUploaded, Partition: name, From: end, To: catalog.Unbounded}
 		switch has := max(active, own[p]); {
-		case planted && end >= mark:
+		case (planted || empty) && end >= mark:
 			f.Text = fmt.Sprintf("records from offset %d on, if there were any, were not uploaded", end)
 			r.result.Findings = append(r.result.Findings, f)
 			continue
