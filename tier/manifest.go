@@ -87,7 +87,7 @@ func (p *Partition) ManifestKey() (string, bool) {
 // VolumeManifest returns what the store has of the volume beside its partitions, without a time, and the key for it.
 func (v *Volume) VolumeManifest() (m *source.VolumeManifest, key string, err error) {
 	id := v.Identity()
-	m = &source.VolumeManifest{Volume: id.ID, Partitions: map[string]string{}}
+	m = &source.VolumeManifest{Volume: id.ID, Home: source.JoinKey(v.opt.Prefix, id.Name), Partitions: map[string]string{}}
 	key, broker := source.VolumeManifestKey(v.opt.Prefix, id.Name), v.Broker()
 	if broker == nil {
 		return m, key, nil

@@ -210,6 +210,22 @@ func TestUploadsAfterTheManifests(t *testing.T) {
 	}
 }
 
+// A copy of the bucket makes every object new. A partition that the volume had removed stays removed
+// there, also if the volume has no other partition whose manifest shows that the bucket is a copy.
+func TestRemovedPartitionInCopy(t *testing.T) {
+	b := catalogtest.New(t)
+	v := b.Replica("v", 1, dead)
+	v.Log("t-0").Upload(0, 10)
+	b.Replica("v", 1, dead).Describe()
+	s, now := b.CopyTo("copy"), time.Now()
+	for _, key := range s.Keys() {
+		s.Touch(key, now)
+	}
+	if c, err := readVolume(t.Context(), s, "copy", "v"); err != nil || len(c.Logs) != 0 {
+		t.Errorf("%v, %v", c, err)
+	}
+}
+
 // Kafka does not start with one partition in two log directories. The newest manifest decides, also
 // when the lost volume's own is from before the move.
 func TestMovedPartition(t *testing.T) {

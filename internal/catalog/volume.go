@@ -115,7 +115,7 @@ func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
 		v.Findings = append(v.Findings, *problem)
 	}
 	if m != nil && (v.Owner.Volume == "" || m.Volume == v.Owner.Volume) { // not an earlier volume of the name
-		v.described = stamp{m.Written, info.Modified}
+		v.described, v.home = stamp{m.Written, info.Modified}, m.Home
 		v.addListed(m)
 	}
 	about := properties(v.Owner.Broker + " " + string(v.Files[source.MetaFile]))

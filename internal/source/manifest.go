@@ -35,9 +35,12 @@ type Manifest struct {
 
 // VolumeManifest is what the store has of a volume, beside its partitions.
 type VolumeManifest struct {
-	Written time.Time   `json:"written"`
-	Volume  string      `json:"volume"` // its id
-	Layout  layout.Kind `json:"layout"`
+	Written time.Time `json:"written"`
+	Volume  string    `json:"volume"` // its id
+	// Home begins the volume's keys, which tells a copy of the bucket from the original. It is empty in
+	// manifests of the released versions.
+	Home   string      `json:"home,omitempty"`
+	Layout layout.Kind `json:"layout"`
 	// Partitions are the paths of the partitions that have a [Manifest], by their incarnations.
 	Partitions map[string]string `json:"partitions"`
 	// Logs has every tiered partition by its path, including those with nothing in the store. It is

@@ -160,6 +160,7 @@ func (l *Log) files() map[string][]byte {
 // Describe stores the volume's manifests. They leave out the segments below each log's Start.
 func (r *Replica) Describe() {
 	volume := source.VolumeManifest{Written: time.Now(), Volume: r.Owner.Volume, Partitions: map[string]string{}, Logs: map[string]source.LogState{}, Files: r.Files}
+	volume.Home = source.JoinKey(Prefix, r.Name)
 	for path, l := range r.Logs {
 		volume.Logs[path] = source.LogState{Start: l.Start, Files: l.files()}
 		m := source.Manifest{
