@@ -201,15 +201,17 @@ func (l *Log) replay(ctx context.Context, s *Segment, open []kafkalog.Transactio
 
 // openBefore returns the transactions that are open where segment i begins, or at the end of the
 // log for i = len(l.Segments). It replays the segments since the last producer snapshot, but no more
-// than limit of them. The caller holds l.replaying.
+// than limit of them, unless a damaged sidecar has taken the snapshot along. The caller holds l.replaying.
 func (l *Log) openBefore(ctx context.Context, i, limit int) (open []kafkalog.Transaction, err error) {
 	from := i
 	for ; ; from-- {
 		var known bool
-		if open, known, err = l.openFromSnapshot(ctx, from); err != nil {
+		open, known, err = l.openFromSnapshot(ctx, from)
+		damaged := errors.Is(err, errSidecar)
+		if err != nil && !damaged {
 			return nil, err
 		}
-		if known || from == 0 || i-from == limit {
+		if known || from == 0 || i-from >= limit && !damaged {
 			break
 		}
 	}
@@ -228,7 +230,8 @@ func (l *Log) openBefore(ctx context.Context, i, limit int) (open []kafkalog.Tra
 	return open, nil
 }
 
-// openFromSnapshot is openBefore without a replay. known is false if there is no usable snapshot.
+// openFromSnapshot is openBefore without a replay. known is false if there is no usable snapshot. It
+// fails with errSidecar if the snapshot's sidecar is damaged.
 func (l *Log) openFromSnapshot(ctx context.Context, i int) (open []kafkalog.Transaction, known bool, err error) {
 	offset := l.Next
 	if i < len(l.Segments) {
@@ -240,7 +243,7 @@ func (l *Log) openFromSnapshot(ctx context.Context, i int) (open []kafkalog.Tran
 	snapshot := l.snapshots[offset]
 	if snapshot == nil && i < len(l.Segments) {
 		files, err := l.storedSidecars(ctx, l.Segments[i])
-		if err != nil && !errors.Is(err, errSidecar) {
+		if err != nil {
 			return nil, false, err
 		}
 		snapshot = files[snapshotSuffix]

@@ -195,6 +195,19 @@ func TestOpenTransaction(t *testing.T) {
 	}
 }
 
+// The producer snapshot that knows of the transaction is lost with the last segment's sidecar.
+func TestOpenTransactionWithoutSidecar(t *testing.T) {
+	b, v, o, _ := group(t)
+	l := v.Log("t-0")
+	l.Store(0, 0, transactional(0, 7, false), nil)
+	last := l.Store(1, 2, slices.Concat(transactional(1, 8, false), transactional(2, 8, true)), nil)
+	v.Describe()
+	remove(t, b.Store, l.Key(last, source.SideSuffix))
+	if open := findings(mustRun(t, o), catalog.OpenTransaction); len(open) != 1 || open[0].From != 0 {
+		t.Errorf("findings: %+v", open)
+	}
+}
+
 // A restore from a copy of the bucket uses the copy's keys alone, shared and private ones.
 func TestCopiedBucket(t *testing.T) {
 	b, v, o, dir := group(t)
