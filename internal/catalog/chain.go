@@ -50,7 +50,7 @@ func (m *merge) decideChain() {
 	})
 	m.reportSkips()
 	for _, s := range all {
-		if s.lost != "" && s.End < m.Next && !slices.ContainsFunc(holes, s.overlaps) {
+		if s.damaged && s.End < m.Next && !slices.ContainsFunc(holes, s.overlaps) {
 			m.add(BadObject, s.Start, s.End, "offsets %d to %d come from another copy: %s", s.Start, s.End, s.lost)
 		}
 	}

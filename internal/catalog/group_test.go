@@ -84,6 +84,15 @@ func TestGroup(t *testing.T) {
 			l := g.v.Log("t-0").Upload(0, 10, 20, 30)
 			g.b.Object(l.Key(l.Records[1], ".bad"), nil, nil)
 		}, "start 0: 0-9 20-29 [gap 10-19]"},
+		"a released upload is no damage": {func(g group) {
+			g.v.Log("t-0").Upload(0, 20)
+			l := g.w.Log("t-0").Upload(0, 10)
+			stem := l.Key(l.Records[0], ".")
+			if err := g.b.Delete(g.Context(), stem+l.Records[0].Hold.String()+".ref"); err != nil {
+				g.Fatal(err)
+			}
+			g.b.Object(stem+"0000000000000001.doomed", []byte("{}"), nil)
+		}, "start 0: 0-19"},
 		"retention has moved on another replica": {func(g group) {
 			g.v.Log("t-0").Upload(0, 10, 20, 30)
 			g.w.Log("t-0").Upload(0, 10, 20, 30).Start = 20

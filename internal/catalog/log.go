@@ -85,9 +85,10 @@ type Segment struct {
 	// Copies are the usable uploads, the preferred one first. A segment of a [Log] has at least one.
 	Copies []*Copy
 
-	epoch int32  // of its last batch; unknownEpoch if it has none, or if nothing says
-	named bool   // by a manifest
-	lost  string // why an upload of it is unusable
+	epoch   int32  // of its last batch; unknownEpoch if it has none, or if nothing says
+	named   bool   // by a manifest
+	lost    string // why an upload of it is unusable
+	damaged bool   // that is not merely because the upload is being deleted
 }
 
 // Copy is one upload of a segment.

@@ -85,6 +85,7 @@ func (m *merge) scanRun(ctx context.Context, run []*Segment) error {
 	default:
 		s := run[0]
 		s.lost, s.Copies = fmt.Sprintf("%s%s: %v", s.Copies[0].stem, source.LogSuffix, err), s.Copies[1:]
+		s.damaged = true
 		if len(s.Copies) > 0 {
 			return m.scanRun(ctx, run)
 		}

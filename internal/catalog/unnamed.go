@@ -166,6 +166,7 @@ func (m *merge) addProbed(p *probe, owner *Volume) {
 	}
 	if p.info.Archived {
 		m.of[p.upload], s.lost = s, p.stem+source.LogSuffix+": "+objstore.ErrArchived.Error()
+		s.damaged = true
 		return
 	}
 	if c := m.addCopy(s, p.upload, p.rec, reg, owner); c != nil && m.q.Volume != nil {

@@ -199,7 +199,7 @@ func (m *merge) addCopy(s *Segment, u *upload, rec marker.Record, reg *source.Re
 	}
 	m.of[u] = s
 	if why := cmp.Or(m.q.unusable[u.stem], u.defect(rec)); why != "" {
-		s.lost = u.stem + source.LogSuffix + ": " + why
+		s.lost, s.damaged = u.stem+source.LogSuffix+": "+why, s.damaged || !u.released()
 		return nil
 	}
 	c := &Copy{Record: rec, Registration: reg, upload: u, own: by == m.q.Volume && by != nil}
@@ -210,6 +210,9 @@ func (m *merge) addCopy(s *Segment, u *upload, rec marker.Record, reg *source.Re
 	return c
 }
 
+// released reports whether all volumes have given up a shared upload, and one is deleting it.
+func (u *upload) released() bool { return u.doomed && len(u.refs) == 0 }
+
 // defect says why a listed upload cannot be that of a record; "" if it can.
 func (u *upload) defect(rec marker.Record) string {
 	switch {
@@ -219,7 +222,7 @@ func (u *upload) defect(rec marker.Record) string {
 		return fmt.Sprintf("the object has %d bytes instead of %d", u.size, rec.Size)
 	case u.bad:
 		return "a volume has found the object damaged"
-	case u.doomed && len(u.refs) == 0:
+	case u.released():
 		return "the object is being deleted"
 	case rec.Flags&marker.FlagSums != 0 && len(u.sidecars) == 0:
 		return "its block checksums are missing"
