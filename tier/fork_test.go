@@ -184,6 +184,7 @@ func TestSettingDoesNotForkInAnotherBucket(t *testing.T) {
 	w := newWorld(t, 4)
 	w.mountAt("s3://b", "p")
 	claimed(w)
+	w.do(w.upload("t-0", w.starts[0]))
 	w.store, w.take = sim.New(sim.Options{}), true
 	w.mountAt("s3://mistyped", "p")
 	w.wantElsewhere("s3://b/p", "store.take_ownership")

@@ -63,6 +63,9 @@ func (v *Volume) checkLocation(ctx context.Context, take taking) error {
 // has to ask for it.
 func (v *Volume) relocate(ctx context.Context, from source.Location, take taking) (bool, error) {
 	now := v.configured()
+	if take > takeAtMount && v.leavesNothing(from) { // not by a setting that may be forgotten
+		return true, nil
+	}
 	remounted := from.IsDirectory() && now.IsDirectory() && from.SameShared(now)
 	if from.Prefix != now.Prefix || take == takeNothing && !remounted {
 		return false, nil
@@ -95,6 +98,15 @@ func (v *Volume) relocate(ctx context.Context, from source.Location, take taking
 	return true, nil
 }
 
+// leavesNothing reports whether the volume would have nothing in common with its recorded location:
+// no key, and no group. That is so after a mistake in the settings of its first mount.
+func (v *Volume) leavesNothing(from source.Location) bool {
+	now := v.configured()
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return len(v.registry) == 0 && !from.SameStore(now) && (from.Prefix == now.Prefix || from.Shared == "" || from.Shared != now.Shared)
+}
+
 // wrongLocation returns an error that is both [ErrNotOwner] and [source.ErrLocation].
 func wrongLocation(format string, args ...any) error {
 	return fmt.Errorf("%w: %w: %s", ErrNotOwner, source.ErrLocation, fmt.Sprintf(format, args...))
@@ -105,6 +117,8 @@ func (v *Volume) refuseLocation(expected source.Location) error {
 	const forks = "forks it: it becomes a separate volume that reads the original's objects and never deletes them"
 	const says = "it is at %s, not at %s; correct the settings and mount again; "
 	switch now := v.configured(); {
+	case v.leavesNothing(expected):
+		return wrongLocation(says+"it has uploaded nothing yet, so if the new settings are the right ones, `tierfs take-ownership` moves it", expected, now)
 	case expected.SameStore(now):
 		return wrongLocation("it shares objects below %q, not %q; correct store.share_prefix and mount again; "+
 			"if the change is intended, `tierfs take-ownership` accepts it for new partitions", expected.Shared, now.Shared)

@@ -292,3 +292,18 @@ func TestForkIsRefused(t *testing.T) {
 		t.Errorf("a fork with the original's settings: %v", err)
 	}
 }
+
+// A mistake in the settings of a volume's first mount can be corrected without a fork.
+func TestMoveBeforeFirstUpload(t *testing.T) {
+	w := newWorld(t, 2)
+	w.group, w.brief = "c", true
+	w.mountAt("s3://b", "typo")
+	claimed(w)
+	id := w.v.Identity().ID
+	w.mountAt("s3://b", "p")
+	w.wantElsewhere("uploaded nothing yet")
+	w.do(w.v.TakeOwnership(t.Context(), false))
+	if got := w.recorded(); w.v.Identity().ID != id || w.v.ShareGroup() != "c" || got.URL != "s3://b/p" {
+		t.Errorf("the volume %s is now %s, in the group %q at %+v", id, w.v.Identity().ID, w.v.ShareGroup(), got)
+	}
+}
