@@ -29,6 +29,9 @@ type Query struct {
 	Cluster string
 	// Except is a volume that is no source; it may be nil.
 	Except *Volume
+	// Download: the caller downloads the copies for which [Copy.NeedsDownload] is true. The catalog then
+	// reads an upload that is marked as damaged, if a segment has no other one.
+	Download bool
 	// Alone uses only what Volume itself has stored or referenced. It is implied for a clone.
 	Alone bool
 	// Group uses only the shared objects of a group, on which a member can take a reference.
@@ -105,6 +108,9 @@ type Copy struct {
 	own bool // the query's volume has stored it or holds a reference on it
 }
 
+// NeedsDownload reports whether a volume cannot keep the upload in the store for itself.
+func (c *Copy) NeedsDownload() bool { return c.Owner != nil || c.bad }
+
 // merge is the state of one call of [Catalog.Log].
 type merge struct {
 	*Log
@@ -118,6 +124,7 @@ type merge struct {
 	of        map[*upload]*Segment
 	witnesses [][]Epoch
 	skips     []skip
+	marked    []*Copy // uploads with a .bad object
 }
 
 // segmentKey tells segments apart: uploads with the same one are copies of each other.

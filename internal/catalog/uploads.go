@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"path"
 	"slices"
 
@@ -28,7 +29,32 @@ func (m *merge) findSegments(ctx context.Context) error {
 	if err := m.addUnnamed(ctx, owners); err != nil {
 		return err
 	}
+	if err := m.rescueMarked(ctx); err != nil {
+		return err
+	}
 	return m.scanEpochs(ctx)
+}
+
+// rescueMarked gives a segment without a usable copy an upload that is marked as damaged, if its
+// bytes are right: a repair also marks an upload for its sidecar. No volume can take a reference on
+// such an upload, so it is only of use to one that downloads it.
+func (m *merge) rescueMarked(ctx context.Context) error {
+	for _, c := range m.marked {
+		s := m.of[c.upload]
+		if len(s.Copies) > 0 || !m.q.Download {
+			continue
+		}
+		err := m.readCopy(ctx, c, func(r io.Reader) error {
+			_, err := io.Copy(io.Discard, r)
+			return err
+		})
+		if err == nil {
+			s.Copies = append(s.Copies, c)
+		} else if !unreadable(err) && !errors.Is(err, errDigest) {
+			return err
+		}
+	}
+	return nil
 }
 
 // listCandidates lists the places where uploads may be that no manifest names. It returns whose the
@@ -200,6 +226,9 @@ func (m *merge) addCopy(s *Segment, u *upload, rec marker.Record, reg *source.Re
 	m.of[u] = s
 	if why := cmp.Or(m.q.unusable[u.stem], u.defect(rec)); why != "" {
 		s.lost, s.damaged = u.stem+source.LogSuffix+": "+why, s.damaged || !u.released()
+		if why == markedBad {
+			m.marked = append(m.marked, &Copy{Record: rec, Registration: reg, upload: u})
+		}
 		return nil
 	}
 	c := &Copy{Record: rec, Registration: reg, upload: u, own: by == m.q.Volume && by != nil}
@@ -213,6 +242,8 @@ func (m *merge) addCopy(s *Segment, u *upload, rec marker.Record, reg *source.Re
 // released reports whether all volumes have given up a shared upload, and one is deleting it.
 func (u *upload) released() bool { return u.doomed && len(u.refs) == 0 }
 
+const markedBad = "a volume has found the upload damaged"
+
 // defect says why a listed upload cannot be that of a record; "" if it can.
 func (u *upload) defect(rec marker.Record) string {
 	switch {
@@ -221,7 +252,7 @@ func (u *upload) defect(rec marker.Record) string {
 	case u.size != rec.Size:
 		return fmt.Sprintf("the object has %d bytes instead of %d", u.size, rec.Size)
 	case u.bad:
-		return "a volume has found the object damaged"
+		return markedBad
 	case u.released():
 		return "the object is being deleted"
 	case rec.Flags&marker.FlagSums != 0 && len(u.sidecars) == 0:

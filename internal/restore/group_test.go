@@ -272,3 +272,25 @@ func TestCompletingAfterAMount(t *testing.T) {
 		t.Errorf("the segments begin at %v, and the logs at %q", got, content(t, dir, logStartFile))
 	}
 }
+
+// A repair marks an upload whose sidecar is damaged, and its replica may be lost before it uploads the
+// segment again. The restore then downloads the marked upload, unless its bytes are wrong.
+func TestOnlyUploadIsMarked(t *testing.T) {
+	for _, flipped := range []bool{false, true} {
+		b, v, o, dir := group(t)
+		l := v.Log("t-0").Upload(0, 10, 20)
+		v.Describe()
+		key := l.Key(l.Records[0], source.LogSuffix)
+		b.Object(l.Key(l.Records[0], ".bad"), nil, nil)
+		if flipped {
+			b.Corrupt(key, func(data []byte) []byte { data[len(data)-1] ^= 1; return data })
+		}
+		result, err := Run(t.Context(), o)
+		if flipped != (err != nil) || flipped != (len(findings(result, catalog.Gap)) == 1) {
+			t.Fatalf("flipped %v: %+v, %v", flipped, result, err)
+		}
+		if want, _ := b.Bytes(key); !flipped && content(t, dir, "t-0", source.SegmentName(0)) != string(want) {
+			t.Error("the local segment differs from the object")
+		}
+	}
+}

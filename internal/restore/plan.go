@@ -68,7 +68,7 @@ func (r *run) plan(ctx context.Context) error {
 
 // query asks for a partition, with what an earlier restore into the directory knew of it.
 func (r *run) query(name string) catalog.Query {
-	q := catalog.Query{Name: name, Volume: r.volume, TopicID: r.TopicIDs[catalog.TopicOf(name)], Alone: r.Alone}
+	q := catalog.Query{Name: name, Volume: r.volume, TopicID: r.TopicIDs[catalog.TopicOf(name)], Alone: r.Alone, Download: true}
 	if was := r.earlier.Partitions[name]; was.TopicID != "" && (q.TopicID == "" || q.TopicID == was.TopicID) {
 		q.TopicID, q.Start = was.TopicID, was.Start
 	}
@@ -183,7 +183,7 @@ func (r *run) checkSpace() error {
 	var needed uint64
 	for _, l := range r.logs {
 		for _, s := range l.Segments {
-			if s.Copies[0].Owner != nil {
+			if s.Copies[0].NeedsDownload() {
 				needed += uint64(s.Size)
 			}
 		}
@@ -192,7 +192,7 @@ func (r *run) checkSpace() error {
 	if err := unix.Fstatfs(r.Root, &disk); err != nil || needed == 0 {
 		return err
 	}
-	what := humanize.IBytes(needed) + " are only in other volumes' private objects and have to be downloaded"
+	what := humanize.IBytes(needed) + " are only in objects that this volume cannot reference, such as other volumes' private ones, and have to be downloaded"
 	if free := disk.Bavail * uint64(disk.Bsize); free < needed {
 		return fmt.Errorf("%s, but the disk has %s free; use a larger one, or add --alone to use only this volume's objects; nothing was changed", what, humanize.IBytes(free))
 	}

@@ -108,8 +108,8 @@ func (r *run) plantPartition(ctx context.Context, v *tier.Volume, l *catalog.Log
 type partition struct {
 	source.Manifest
 	registry map[marker.Incarnation]source.Registration
-	// local are the segments that only another volume's private objects have. That volume may delete
-	// them, so they are downloaded, and the mount uploads them again.
+	// local are the segments whose objects the volume cannot keep in the store. They are downloaded,
+	// and the mount uploads them again.
 	local    map[int]func(context.Context, *os.File) error
 	released []marker.Record // the lost volume's references
 
@@ -128,7 +128,8 @@ func (r *run) layOut(l *catalog.Log) *partition {
 	p.Path, p.Layout, p.Next, p.Empty, p.Files = l.Name, layout.Kafka, l.Next, l.Empty, l.Files()
 	for i, s := range l.Segments {
 		c := s.Copies[0]
-		if p.Records = append(p.Records, c.Record); c.Owner != nil {
+		if p.Records = append(p.Records, c.Record); c.NeedsDownload() {
+			p.Records[i].Flags &^= marker.FlagShared // it gets no reference
 			p.local[i] = func(ctx context.Context, to *os.File) error {
 				return l.Read(ctx, s, func(from io.Reader) error {
 					_, err := io.Copy(io.NewOffsetWriter(to, 0), from)
