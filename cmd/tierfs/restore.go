@@ -70,14 +70,14 @@ volume in the store is ever changed: a drill, beside the running broker.`,
 				o.NamedTopics = append(o.NamedTopics, topic)
 			}
 		}
+		var ok bool
+		if o.Gaps, ok = map[string]restore.Gaps{"": restore.RefuseGaps, "cut": restore.CutAtGaps, "keep": restore.KeepGaps}[gaps]; !ok {
+			return usage(fmt.Errorf("--gaps %q: use cut or keep", gaps))
+		}
 		for _, name := range []string{"as", "topic-id", "gaps", "older", "broker-only", "alone"} {
 			if len(args) == 0 && cmd.Flags().Changed(name) {
 				return usage(fmt.Errorf("--%s needs the directory to restore into", name))
 			}
-		}
-		var ok bool
-		if o.Gaps, ok = map[string]restore.Gaps{"": restore.RefuseGaps, "cut": restore.CutAtGaps, "keep": restore.KeepGaps}[gaps]; !ok {
-			return usage(fmt.Errorf("--gaps %q: use cut or keep", gaps))
 		}
 		if o.As != "" && !tier.ValidName(o.As) {
 			return usage(fmt.Errorf("--as %q: use up to 63 letters, digits, '.', '_' and '-', a letter or digit first", o.As))
@@ -144,14 +144,18 @@ func (p *program) restore(ctx context.Context, dir string, o restore.Options, as
 		}
 		return err
 	}
-	fmt.Fprintf(out, "%s has volume %s again: %d partitions, %s\n", dir, result.Volume, result.Partitions, segments(result.Segments, result.Bytes))
+	fmt.Fprintf(out, "%s has volume %s again; this run restored %d partitions, %s\n", dir, result.Volume, result.Partitions, segments(result.Segments, result.Bytes))
 	if result.Partitions == 0 {
-		fmt.Fprintln(out, "only .tierfs was recreated: partitions that were in the directory stay as they are, with their evicted segments")
+		fmt.Fprintln(out, "the partitions that were in the directory stay as they are, with their evicted segments; .tierfs was recreated")
 	}
-	if err != nil {
+	mount := fmt.Sprintf("`tierfs mount --store %s %s`", shellQuoted(o.Location), shellQuoted(dir))
+	switch {
+	case err != nil:
 		err = fmt.Errorf("%s: %w", dir, err)
-	} else {
-		fmt.Fprintf(out, "next: `tierfs mount --store %s %s`, then start the broker\n", shellQuoted(o.Location), shellQuoted(dir))
+	case o.As != "":
+		fmt.Fprintf(out, "next: %s. A broker of the drill needs a cluster of its own. After the drill, unmount it and run `tierfs gc --from %s %s`\n", mount, shellQuoted(o.Location), o.As)
+	default:
+		fmt.Fprintf(out, "next: %s, follow the notes above, and then start the broker\n", mount)
 	}
 	if asJSON {
 		err = errors.Join(err, json.NewEncoder(p.stdout).Encode(result))

@@ -68,8 +68,9 @@ func (k Kind) Severity() Severity {
 	return Notice
 }
 
-// Unbounded is the value of [Finding.To] where the last affected offset is unknown.
-const Unbounded uint64 = math.MaxUint64
+// Unbounded is the value of [Finding.To] where the last affected offset is unknown. It is
+// Kafka's highest offset, so that it fits a JSON reader's 64-bit integer.
+const Unbounded uint64 = math.MaxInt64
 
 // Finding is one way in which a result may differ from what the cluster had.
 type Finding struct {

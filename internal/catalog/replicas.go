@@ -172,7 +172,7 @@ func (m *merge) decideOwnTopic(ctx context.Context, all []*replica) error {
 			m.KeepsObjects = true
 			return nil
 		}
-		m.add(WrongTopic, 0, Unbounded, "--topic-id says %s, but the store has the partition only with the id %s. The records of one topic cannot be restored as another", m.q.TopicID, own.topic)
+		m.add(WrongTopic, 0, Unbounded, "--topic-id says %s, but the store has the partition only with the id %s. The records of one topic cannot be restored as another; leave the option out to restore them with their own id", m.q.TopicID, own.topic)
 	}
 	if own.stray {
 		m.add(Stray, 0, Unbounded, "the broker had set the partition aside as a stray, because its cluster did not know the topic id %s. It will do so again unless the cluster's metadata has that id", own.topic)

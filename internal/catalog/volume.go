@@ -71,6 +71,18 @@ func (s stamp) compare(other stamp) int {
 // Clone reports whether the volume is a separate history: a drill, or a forked disk.
 func (v *Volume) Clone() bool { return v.Owner.CloneOf != "" || v.legacyClone }
 
+// Differs compares the volume's broker with the content of a meta.properties file. It returns the first
+// setting that both have and that differs, as "key=value" of the volume and of the file.
+func (v *Volume) Differs(meta []byte) (own, other string) {
+	about := properties(string(meta))
+	for _, one := range [][2]string{{"cluster.id", v.Cluster}, {"node.id", v.Node}, {"broker.id", v.Node}, {"directory.id", v.logDir}} {
+		if key, value := one[0], one[1]; value != "" && about[key] != "" && about[key] != value {
+			return key + "=" + value, key + "=" + about[key]
+		}
+	}
+	return "", ""
+}
+
 // Has reports whether the volume's newest manifests list a partition, by its directory name.
 func (v *Volume) Has(partition string) bool {
 	return v.uncharted[partition] || slices.ContainsFunc(v.dirs[partition], func(d *directory) bool { return d.current && !d.stray })

@@ -56,6 +56,7 @@ type planned struct {
 	Segments  int64  `json:"segments"`
 	Bytes     int64  `json:"bytes"`
 	Watermark uint64 `json:"watermark,omitempty"`
+	Stored    uint64 `json:"stored,omitempty"` // follows the last offset in the store, which a cut leaves out
 }
 
 // forget removes what the journal says of a partition.

@@ -45,6 +45,28 @@ func (r *run) inUse() bool { return len(r.local)+len(r.named)+len(r.completing) 
 // restoresPartitions is false if only .tierfs is recreated.
 func (r *run) restoresPartitions() bool { return !r.inUse() || r.Older || len(r.completing) > 0 }
 
+// sameVolume fails if the directory is known to be another volume's. Replicas have the same shared
+// objects, so its markers would not show that.
+func (r *run) sameVolume() error {
+	if !r.inUse() || len(r.completing) > 0 {
+		return nil
+	}
+	id, whole, err := source.IdentityOf(r.Root)
+	switch {
+	case err != nil:
+		return err
+	case whole && id.Name != r.Volume:
+		return fmt.Errorf("the directory is volume %s, not %s; leave --volume out, or use an empty directory; nothing was changed", id.Name, r.Volume)
+	case whole || r.claimed():
+		return nil
+	}
+	meta, _ := durable.ReadFile(r.Root, metaFile, source.MaxCheckpoint) // without it nothing differs
+	if own, other := r.volume.Differs(meta); own != "" {
+		return fmt.Errorf("volume %s has %s, but the directory's %s has %s; `tierfs restore` without a directory lists the volumes; nothing was changed", r.Volume, own, metaFile, other)
+	}
+	return nil
+}
+
 // explain finds the registry entries for the markers in the directory. It fails if the volume in the
 // store has none of the objects that some name: then it is another volume.
 func (r *run) explain(ctx context.Context) error {

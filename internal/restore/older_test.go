@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -84,4 +85,29 @@ func TestOlderStateAgainstTheStore(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Replicas have the same shared objects, so only the directory's identity or its meta.properties
+// shows that the operator has named the other replica's volume.
+func TestDirectoryOfAnotherVolume(t *testing.T) {
+	b, v, o, dir := group(t)
+	w := b.Replica("w", 2, time.Hour)
+	for _, r := range []*catalogtest.Replica{v, w} {
+		r.Log("t-0").Upload(0, 10)
+		r.Describe()
+	}
+	mustRun(t, o)
+	o.Volume, o.Older = w.Name, true
+	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "is volume v, not w") {
+		t.Errorf("an older state: %v", err)
+	}
+	if err := os.RemoveAll(filepath.Join(dir, source.StateDir)); err != nil {
+		t.Fatal(err)
+	}
+	o.Older = false
+	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "has node.id=1") {
+		t.Errorf("a lost .tierfs: %v", err)
+	}
+	o.Volume = v.Name
+	mustRun(t, o)
 }

@@ -119,6 +119,7 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 		r.record(l, func(j *journal) { j.stop(l) })
 		return nil, nil
 	}
+	stored := l.Next
 	if r.Gaps == CutAtGaps || local.hasMissing(l) {
 		l.Cut()
 	}
@@ -143,7 +144,11 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 		return nil, fmt.Errorf("%s: %w", l.Name, err)
 	}
 	r.record(l, func(j *journal) {
-		j.Planned[l.Name] = planned{Segments: int64(len(l.Segments)), Bytes: l.Bytes(), Watermark: l.Watermark}
+		j.Planned[l.Name] = planned{Segments: int64(len(l.Segments)), Bytes: l.Bytes(), Watermark: l.Watermark, Stored: stored}
+		if l.Next < stored {
+			j.Findings = append(j.Findings, catalog.Finding{Kind: catalog.LeftOut, Partition: l.Name, From: l.Next, To: stored - 1, Text: fmt.Sprintf(
+				"--gaps cut leaves out offsets %d to %d. What the store has of them stays there; before the broker starts, `--older --gaps keep` would add it", l.Next, stored-1)})
+		}
 		if l.Start > 0 {
 			j.Starts[l.Name] = l.Start
 		}

@@ -165,10 +165,10 @@ func (r *run) check(ctx context.Context) error {
 		return err
 	}
 	if r.volume = r.catalog.Volume(r.Volume); r.volume == nil {
-		return fmt.Errorf("the store has nothing of a volume %s; is it the right volume, and the right store? nothing was changed", r.Volume)
+		return fmt.Errorf("%s has nothing of a volume %s; is it the right volume, and the right store and prefix? nothing was changed", cmp.Or(r.Location, "the store"), r.Volume)
 	}
 	r.journal.Broker = r.broker()
-	if err := r.mayTake(now); err != nil {
+	if err := cmp.Or(r.sameVolume(), r.mayTake(now)); err != nil {
 		return err
 	}
 	if err := r.plan(ctx); err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
@@ -293,7 +294,9 @@ func TestGapStopsOnePartition(t *testing.T) {
 				t.Fatal(err)
 			}
 			o.Gaps = tc.gaps
-			mustRun(t, o)
+			if left := findings(mustRun(t, o), catalog.LeftOut); (tc.gaps == CutAtGaps) != (len(left) == 1 && left[0].From == 40 && left[0].To == 119) {
+				t.Errorf("left out: %v", left)
+			}
 			v = mounted(t, o.Root, b)
 			if got := starts(t, v, "a-0"); !slices.Equal(got, tc.starts) || len(starts(t, v, "b-3")) != 4 {
 				t.Errorf("a-0 has %v, want %v; b-3 has %v", got, tc.starts, starts(t, v, "b-3"))

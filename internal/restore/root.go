@@ -122,6 +122,7 @@ func (r *run) notUploaded(ends map[layout.Partition]uint64) {
 		name := p.Topic + "-" + p.Number
 		active, local := r.local[name]
 		end, planted := ends[p]
+		end = max(end, r.journal.Planned[name].Stored)
 		_, empty := r.empty[name]
 		f := catalog.Finding{Kind: catalog.NotUploaded, Partition: name, From: end, To: catalog.Unbounded}
 		switch has := max(active, own[p]); {
