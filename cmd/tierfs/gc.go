@@ -107,6 +107,7 @@ func (p *program) gcList(ctx context.Context, o gc.Options, location string) err
 	if len(volumes) == 0 {
 		return noVolumes(location, o.Prefix)
 	}
+	fmt.Fprintf(p.stdout, "store: %s\n", location)
 	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "VOLUME\tNODE\tLAST SEEN\tSEGMENTS\tSIZE\tSTATE\tPINS\tCLONE")
 	for _, v := range volumes {
@@ -142,8 +143,9 @@ func (p *program) gc(ctx context.Context, o gc.Options, location string, what gc
 	case err != nil:
 		return err
 	case plan.Refusal != nil:
-		return fmt.Errorf("%s; nothing is deleted: %w", gcSummary(plan), plan.Refusal)
+		return fmt.Errorf("%s: %s; nothing is deleted: %w", location, gcSummary(plan), plan.Refusal)
 	}
+	fmt.Fprintf(p.stdout, "store: %s\n", location)
 	printGCPlan(p.stdout, plan)
 	if !what.yes {
 		fmt.Fprintln(p.stdout, "nothing was deleted: add --yes to delete it")

@@ -166,3 +166,29 @@ func TestGCAfterUnmount(t *testing.T) {
 		t.Errorf("the README is deleted, or the volume is not: %v", err)
 	}
 }
+
+// A flag that contradicts --from is a usage error, in either order. One that adds to it is accepted.
+func TestFromDisagrees(t *testing.T) {
+	owner := source.Owner{Volume: "id", Epoch: 1, Signs: true}
+	a, b := remains(t, "kafka-1", owner, 30*24*time.Hour), remains(t, "kafka-1", owner, 30*24*time.Hour)
+	for _, flags := range [][]string{
+		{"--from", a, "--store", b}, {"--store", b, "--from", a}, {"--from", a + "?prefix=other", "--store-prefix", "tierfs"},
+	} {
+		for _, command := range [][]string{{"gc", "--yes", "kafka-1"}, {"restore"}} {
+			if out, err := runHere(t, nil, append(command, flags...)...); exitStatus(err) != 2 || !strings.Contains(err.Error(), "--from sets") {
+				t.Errorf("%s %s: %v, %s", command, flags, err, out)
+			}
+		}
+	}
+	if !there(t, a, "kafka-1") || !there(t, b, "kafka-1") {
+		t.Error("a volume is deleted")
+	}
+	for _, args := range [][]string{{"--store-prefix", "tierfs"}, {"--store", a + "/", "kafka-1"}} {
+		if out, err := runHere(t, nil, append([]string{"gc", "--from", a}, args...)...); err != nil || !strings.Contains(out, a+"?prefix=tierfs") {
+			t.Errorf("%s: %v, %s", args, err, out)
+		}
+	}
+	if _, err := runHere(t, nil, "gc", "--from", "ftp://x"); err == nil || !strings.Contains(err.Error(), "--from") || strings.Contains(err.Error(), "--store") {
+		t.Errorf("a wrong URL: %v", err)
+	}
+}

@@ -2,6 +2,8 @@ package main
 
 import (
 	"errors"
+	"fmt"
+	"path"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -31,17 +33,45 @@ func (f *settingFlag) Set(value string) error {
 	return nil
 }
 
-// storeFlag is --store.
+// urlFlag is a flag whose value is the URL of a store.
+type urlFlag struct {
+	into *[]config.Setting
+	flag string
+}
+
+func (f *urlFlag) String() string { return "" }
+func (f *urlFlag) Type() string   { return "URL" }
+
+// Set implements pflag.Value.
+func (f *urlFlag) Set(value string) error {
+	list, err := config.StoreURL(value, f.flag)
+	*f.into = append(*f.into, list...)
+	return err
+}
+
+const fromFlag = "--from"
+
+// storeFlag is --from, which names the store of a command that has no mount.
 type storeFlag struct{ into *[]config.Setting }
 
 func (f *storeFlag) String() string { return "" }
 func (f *storeFlag) Type() string   { return "URL" }
 
 // Set implements pflag.Value.
-func (f *storeFlag) Set(value string) error {
-	list, err := config.StoreURL(value, "--store")
-	*f.into = append(*f.into, list...)
-	return err
+func (f *storeFlag) Set(value string) error { return (&urlFlag{f.into, fromFlag}).Set(value) }
+
+// checkFrom fails if another flag contradicts --from. The later flag would otherwise win, and the
+// command would act on a store that --from does not name.
+func (f *settingFlags) checkFrom() error {
+	for _, from := range f.settings {
+		for _, other := range f.settings {
+			if from.Where == fromFlag && other.Path == from.Path && path.Clean(other.Value) != path.Clean(from.Value) {
+				return fmt.Errorf("%s sets %s to %q, but %s sets it to %q; name the store only once, with %[1]s",
+					fromFlag, from.Path, from.Value, other.Where, other.Value)
+			}
+		}
+	}
+	return nil
 }
 
 // shortFlags has the settings with a second flag, which is shorter.
@@ -55,7 +85,7 @@ func addSettingFlags(cmd *cobra.Command) *settingFlags {
 	f := &settingFlags{}
 	flags := cmd.Flags()
 	flags.StringVar(&f.file, "config", "", "file of settings (default "+config.DefaultFile+" if it is there)")
-	flags.Var(&storeFlag{&f.settings}, "store", "fs:/dir, s3://bucket/prefix, gs://bucket/prefix or az://account/container/prefix")
+	flags.Var(&urlFlag{&f.settings, "--store"}, "store", "fs:/dir, s3://bucket/prefix, gs://bucket/prefix or az://account/container/prefix")
 	for _, k := range config.Keys() {
 		if k.Secret { // every user can see the command line of a process
 			continue
@@ -88,6 +118,9 @@ func flagError(_ *cobra.Command, err error) error {
 
 // load returns the effective settings, validated. extra come from arguments.
 func (f *settingFlags) load(p *program, extra ...config.Setting) (*config.Config, error) {
+	if err := f.checkFrom(); err != nil {
+		return nil, usage(err)
+	}
 	return loadValid(f.input(p, extra...))
 }
 
