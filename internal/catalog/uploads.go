@@ -197,8 +197,7 @@ func (m *merge) addNamed(ctx context.Context, r *replica) error {
 				break
 			}
 			c := m.addCopy(s, u, rec, reg, r.volume)
-			if i := slices.IndexFunc(u.refs, func(one ref) bool { return one.hold == rec.Hold }); i >= 0 && !r.volume.Clone() {
-				// A fork's manifest names the original's references until it has taken its own.
+			if i := slices.IndexFunc(u.refs, func(one ref) bool { return one.hold == rec.Hold }); i >= 0 && r.volume.OwnsReferences() {
 				u.refs[i].volume, u.refs[i].known = r.volume, true
 			}
 			if c != nil && r == m.own {

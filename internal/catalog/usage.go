@@ -124,7 +124,7 @@ func (c *Catalog) identifyAll(ctx context.Context, partition string, uploads []*
 	}
 	named := map[marker.HoldID]*Volume{}
 	for _, r := range replicas {
-		if r.manifest != nil && !r.volume.Clone() { // a clone can name the references of its original
+		if r.manifest != nil && r.volume.OwnsReferences() {
 			for _, rec := range r.manifest.Records {
 				named[rec.Hold] = r.volume
 			}

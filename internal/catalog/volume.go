@@ -9,6 +9,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -83,6 +84,13 @@ func (v *Volume) Differs(meta []byte) (own, other string) {
 	return "", ""
 }
 
+// OwnsReferences reports whether the references that the volume's manifests name are its own. A clone
+// can name those of its original. So does a copy of a volume's objects under another name, whose
+// manifests were written below the original's name.
+func (v *Volume) OwnsReferences() bool {
+	return !v.Clone() && (v.home == "" || slices.Contains(strings.Split(v.home, "/"), path.Base(v.dir)))
+}
+
 // Has reports whether the volume's newest manifests list a partition, by its directory name.
 func (v *Volume) Has(partition string) bool {
 	return v.uncharted[partition] || slices.ContainsFunc(v.dirs[partition], func(d *directory) bool { return d.current && !d.stray })
@@ -103,14 +111,15 @@ func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
 	state := map[string]objstore.Info{}
 	v.manifests, v.dirs = map[marker.Incarnation]objstore.Info{}, map[string][]*directory{}
 	err := list(ctx, c.opt.Store, v.dir+"/"+source.StateDir+"/", func(o objstore.Info) {
-		if name := path.Base(o.Key); strings.HasPrefix(name, "manifest") || strings.HasPrefix(o.Key, source.SignPrefix("", v.dir)) {
-			v.see(o.Modified)
-		}
+		_, notHeartbeat := strconv.ParseUint(strings.TrimPrefix(o.Key, source.SignPrefix("", v.dir)), 10, 64)
 		if inc, err := marker.ParseIncarnation(strings.TrimPrefix(path.Base(o.Key), "manifest-")); err == nil {
 			v.manifests[inc] = o
-		} else {
+		} else if notHeartbeat == nil || o.Key == source.VolumeManifestKey("", v.dir) {
 			state[o.Key] = o
+		} else {
+			return // a foreign object, such as manifest.bak
 		}
+		v.see(o.Modified)
 	})
 	if err != nil {
 		return err
@@ -147,10 +156,16 @@ func (c *Catalog) readOwner(ctx context.Context, v *Volume, state map[string]obj
 	if err != nil && !unreadable(err) {
 		return err
 	}
-	v.see(info.Modified)
 	if v.Owner, err = source.ParseOwner(b); err != nil {
 		v.Owner = source.Owner{}
 	}
+	if v.Owner.Volume == "" && v.Seen.IsZero() && !info.Modified.IsZero() {
+		// A damaged owner object has uploads beside it. A foreign file of that name has none.
+		if ours, err := c.hasUploads(ctx, v); !ours || err != nil {
+			return err
+		}
+	}
+	v.see(info.Modified)
 	beat := state[source.SignKey("", v.dir, v.Owner.Epoch)]
 	if v.Heartbeat = beat.Modified; v.Heartbeat.IsZero() {
 		return nil
@@ -162,6 +177,15 @@ func (c *Catalog) readOwner(ctx context.Context, v *Volume, state map[string]obj
 	v.Unmounted = json.Unmarshal(b, &sign) == nil && sign.Unmounted
 	v.Running = !v.Unmounted && c.opt.Now.Sub(v.Heartbeat) <= source.LivesFor
 	return nil
+}
+
+// hasUploads reports whether the first page of the volume's keys has a private upload.
+func (c *Catalog) hasUploads(ctx context.Context, v *Volume) (bool, error) {
+	page, err := c.opt.Store.List(ctx, v.dir+"/", "")
+	return slices.ContainsFunc(page.Objects, func(o objstore.Info) bool {
+		_, ok := source.ParseKey(v.dir, o.Key)
+		return ok
+	}), err
 }
 
 // addUnlisted reads the partition manifests that the volume's own does not list: they are newer

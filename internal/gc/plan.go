@@ -100,6 +100,10 @@ func (p *Plan) judge(ctx context.Context, s *survey, now time.Time) (err error) 
 	if s.own, err = listOwn(ctx, s.Options, v.Name); err != nil {
 		return err
 	}
+	if own := s.own; v.Seen.IsZero() && len(own.owner) > 0 && len(own.private) == 0 && own.later == "" {
+		// The catalog found nothing of a volume here, so the file only has an owner object's name.
+		own.foreign, own.owner, own.seen = append(own.foreign, own.owner[0].key), nil, time.Time{}
+	}
 	e, err := findEarlier(ctx, s.Store, v, s.own)
 	if err != nil {
 		return err

@@ -76,7 +76,7 @@ func (s *survey) readManifests(ctx context.Context) ([]string, error) {
 		if n.Stem != n.Literal {
 			outside[share.DirOf(n.Literal)] = true
 		}
-		if !n.Apart && !s.volume.Clone() {
+		if !n.Apart && s.volume.OwnsReferences() {
 			s.named[n.Stem] = n.Record.Hold
 		}
 		if n.Stem != n.Literal && n.Prefix != s.Prefix {
