@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/source"
 )
 
 func (p *program) ownCommand() *cobra.Command {
@@ -20,6 +21,7 @@ func (p *program) ownCommand() *cobra.Command {
 		func(ctx context.Context, c *admin.Client) error { return p.own(ctx, c, os.Stdin, what) })
 	cmd.Long = `A mount that does not own its volume serves reads and writes, but uploads, evicts and deletes nothing: "tierfs status" says why.
 This makes it the owner, while the broker runs. Whoever owned the volume until now stops uploading: be sure that it is gone for good.
+If the mount has another prefix than the volume, this forks the volume instead, which cannot be undone.
 The volume's name has to be typed, or given with --volume.`
 	cmd.Flags().StringVar(&what.Volume, "volume", "", "the volume's name, as the status has it; else it is asked for")
 	cmd.Flags().BoolVar(&what.Lost, "lost", false, "also when the store has none of the segments that only a store has: they are lost")
@@ -36,7 +38,12 @@ func (p *program) own(ctx context.Context, c *admin.Client, in io.Reader, what a
 		return nil
 	}
 	if what.Volume == "" {
-		fmt.Fprintf(p.stderr, "%s: %s\nTo make this mount the owner all the same, type the volume's name (%s): ", before.Mountpoint, before.OwnerWhy, before.VolumeName)
+		fmt.Fprintf(p.stderr, "%s: %s\n", before.Mountpoint, before.OwnerWhy)
+		if strings.Contains(before.OwnerWhy, source.ErrLocation.Error()) && strings.Contains(before.OwnerWhy, "fork") {
+			fmt.Fprintf(p.stderr, "With another prefix, or a store that has no copy of the volume, this command forks the volume, "+
+				"even if this disk is the original. %s\n", forkWarning)
+		}
+		fmt.Fprintf(p.stderr, "To make this mount the owner all the same, type the volume's name (%s): ", before.VolumeName)
 		line, err := bufio.NewReader(in).ReadString('\n')
 		if what.Volume = strings.TrimSpace(line); what.Volume == "" {
 			if err != nil && err != io.EOF {
@@ -49,8 +56,18 @@ func (p *program) own(ctx context.Context, c *admin.Client, in io.Reader, what a
 		return fmt.Errorf("%s: %w", before.Mountpoint, err)
 	}
 	fmt.Fprintf(p.stdout, "%s owns volume %s now\n", before.Mountpoint, before.VolumeName)
+	after, err := c.Status(ctx, false)
+	if err != nil {
+		return fmt.Errorf("%s: find out whether the volume was forked: %w", before.Mountpoint, err)
+	}
+	if after.Volume != before.Volume { // only a fork changes the id
+		fmt.Fprintf(p.stdout, "The volume was forked: it is now a separate volume at %s. %s\n", after.Store.Location, forkWarning)
+	}
 	return nil
 }
+
+const forkWarning = "A fork cannot be undone. Its evicted segments still depend on the objects under the old prefix: " +
+	"keep those until `tierfs rehydrate --off` has finished."
 
 // TakeOwnership implements admin.Claimer.
 func (d *daemon) TakeOwnership(ctx context.Context, what admin.OwnRequest) error {

@@ -57,6 +57,23 @@ func TestTakeOwnership(t *testing.T) {
 	w.stop()
 }
 
+// The prompt and the result both say that taking ownership under another prefix is a fork.
+func TestTakeOwnershipForks(t *testing.T) {
+	w := newWorld(t, 3)
+	w.mount("--store-volume", "kafka-1")
+	w.must("evict", "--all", w.source)
+	w.stop()
+	w.mount("--store-prefix", "other")
+	w.daemon.await(t, "not the volume's owner", 1)
+	if r := w.run("take-ownership", w.source); r.code != 2 || !strings.Contains(r.stderr, "forks the volume") || !strings.Contains(r.stderr, forkWarning) {
+		t.Errorf("got %+v", r)
+	}
+	if out := w.must("take-ownership", "--volume", "kafka-1", w.source); !strings.Contains(out, "was forked") || !strings.Contains(out, forkWarning) {
+		t.Errorf("got %s", out)
+	}
+	w.stop()
+}
+
 // page asks the HTTP listener, whose address is in the log.
 func (w *world) page(path string) (code int, body string) {
 	w.t.Helper()
