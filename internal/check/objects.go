@@ -87,7 +87,7 @@ func (c *checker) upload(ctx context.Context, d *directory, in *listing, r recor
 // marked notes an upload that a mount or a repair has marked as damaged.
 func (c *checker) marked(d *directory, o object) {
 	if c.still(d, o) {
-		d.foundf(o.record.either(RemoteObjectBytes, LocalObjectBytes), d.at(o), o.record.remedy(),
+		d.foundf(o.record.either(RemoteObjectBytes, LocalObjectBytes), d.at(o), o.record.markedRemedy(),
 			"its object %s is marked as damaged by %s", o.record.partition.Key(o.record.Record, source.LogSuffix), path.Base(o.Key))
 	}
 }
@@ -98,6 +98,15 @@ func (r record) remedy() string {
 		return "a mount or `tierfs check --repair` switches to another replica's copy once the store has one; otherwise restore the object"
 	}
 	return "restore the object; a segment that is still local can be uploaded again"
+}
+
+// markedRemedy is the remedy for an upload that is marked as damaged. The mark outlasts a repair of
+// the object's bytes.
+func (r record) markedRemedy() string {
+	if !strings.HasSuffix(r.name, source.RemoteSuffix) {
+		return "mount the volume if it is not mounted: a mount uploads the local segment again before it evicts it"
+	}
+	return r.remedy() + ", and then delete " + share.Stem(r.partition.Stem(r.Record)).Bad()
 }
 
 // Suffixes that stand for keys beside a shared upload.

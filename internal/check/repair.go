@@ -57,6 +57,7 @@ func Repair(ctx context.Context, o RepairOptions) (Result, error) {
 
 // store does the whole check, and passes each finding to repair. Those that it repairs are not counted.
 func (r *repairer) store(repair func(Finding) bool) (Result, error) {
+	r.remedies = map[string]string{}
 	var left groups
 	findings := int64(0)
 	o := r.Options
@@ -64,6 +65,9 @@ func (r *repairer) store(repair func(Finding) bool) (Result, error) {
 	o.Report = func(f Finding) {
 		if repair(f) {
 			return
+		}
+		if remedy := r.remedies[f.Path]; remedy != "" && slices.Contains(contentKinds, f.Kind) {
+			f.Remedy = remedy
 		}
 		findings++
 		if n := left.add(f); r.Each == 0 || n <= r.Each {
@@ -92,9 +96,10 @@ type repairer struct {
 	state, intents, tombstones, partitions int // descriptors in .tierfs; 0: not open
 
 	leftovers []leftover
-	replaced  map[string]bool // paths of the markers whose upload was replaced; they may have further findings
-	owned     *bool           // whether the store is the volume's; nil: not known yet
-	err       error           // which ended the repairs while the check went on
+	replaced  map[string]bool   // paths of the markers whose upload was replaced; they may have further findings
+	remedies  map[string]string // for the markers whose upload this repair has marked, by path
+	owned     *bool             // whether the store is the volume's; nil: not known yet
+	err       error             // which ended the repairs while the check went on
 }
 
 // leftover is a record of an upload that stands beside nothing.

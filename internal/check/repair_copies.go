@@ -49,7 +49,7 @@ func (r *repairer) sharedUpload(dir int, f Finding) (done string, repaired bool,
 	copies := r.copies(partition)
 	inspect := copies.Condition
 	if content {
-		inspect = copies.Verify
+		inspect = func(context.Context, marker.Record) (source.Condition, error) { return r.verify(f.Path, copies, rec) }
 	}
 	condition, err := inspect(r.ctx, rec)
 	switch _, remote := source.VisibleOfRemote(name); {
@@ -62,7 +62,7 @@ func (r *repairer) sharedUpload(dir int, f Finding) (done string, repaired bool,
 	case remote:
 		done, err = r.switchCopy(dir, name, copies, rec, condition)
 	default:
-		done, err = r.giveUpShared(dir, name, copies, rec, condition, content)
+		done, err = r.giveUpShared(dir, f.Path, copies, rec, condition, content)
 	}
 	if done == "" || err != nil {
 		return "", false, err
@@ -71,19 +71,37 @@ func (r *repairer) sharedUpload(dir int, f Finding) (done string, repaired bool,
 	return done, true, nil
 }
 
+// verify is [source.Copies.Verify] that reports it if it marks the upload. at is the marker's path.
+func (r *repairer) verify(at string, copies source.Copies, rec marker.Record) (source.Condition, error) {
+	if condition, err := copies.Condition(r.ctx, rec); condition > source.BadSidecar || err != nil {
+		return condition, err // Verify would not read or mark it
+	}
+	condition, err := copies.Verify(r.ctx, rec)
+	if condition == source.Damaged && err == nil {
+		r.marked(at, copies, rec)
+	}
+	return condition, err
+}
+
+// marked reports that the repair has written the .bad object of an upload.
+func (r *repairer) marked(at string, copies source.Copies, rec marker.Record) {
+	r.remedies[at] = record{Record: rec, name: path.Base(at), partition: copies.Partition}.markedRemedy()
+	r.Repaired(at, "wrote "+share.Stem(copies.Partition.Stem(rec)).Bad()+", which marks its object as damaged for all replicas")
+}
+
 // MarkDamaged is the part of [Repair] that is possible on a source that was unmounted without an
 // evicted segment, and on which the broker may be running. It marks damaged shared uploads in the
 // store, so that the next mount evicts nothing against them, and changes nothing on the disk. The
 // markers still name those uploads, so their findings remain.
 func MarkDamaged(ctx context.Context, o RepairOptions) (Result, error) {
-	r := &repairer{RepairOptions: o, ctx: ctx, replaced: map[string]bool{}}
+	r := &repairer{RepairOptions: o, ctx: ctx}
 	r.c = &checker{Options: o.Options, registry: map[marker.Incarnation]source.Registration{}}
 	var err error
 	if r.id, _, err = source.IdentityOf(o.Root); err != nil {
 		return Result{}, err
 	}
 	result, err := r.store(func(f Finding) bool {
-		if r.err != nil || r.replaced[f.Path] || !slices.Contains(contentKinds, f.Kind) {
+		if r.err != nil || !slices.Contains(contentKinds, f.Kind) {
 			return false
 		}
 		if err := below(r.Root, path.Join(".", path.Dir(f.Path)), func(dir int) error { return r.mark(dir, f.Path) }); err != nil {
@@ -108,23 +126,29 @@ func (r *repairer) mark(dir int, at string) error {
 		return err
 	}
 	copies := r.copies(partition)
-	condition, err := copies.Verify(r.ctx, rec)
-	if condition == source.BadSidecar && err == nil {
-		var whole bool
-		if whole, err = r.hasBytes(dir, path.Base(at), rec); whole {
-			condition, err = source.Damaged, copies.MarkBad(r.ctx, rec)
-		}
+	condition, err := r.verify(at, copies, rec)
+	if condition != source.BadSidecar || err != nil {
+		return err
 	}
-	if condition == source.Damaged && err == nil {
-		r.replaced[at] = true
-		r.Repaired(at, "its object is marked as damaged; the next mount uploads the segment again before it evicts it")
+	if whole, err := r.hasBytes(dir, path.Base(at), rec); !whole || err != nil {
+		return err
+	}
+	return r.markBad(at, copies, rec)
+}
+
+// markBad marks an upload whose sidecar object is damaged.
+func (r *repairer) markBad(at string, copies source.Copies, rec marker.Record) error {
+	err := r.step("mark", func() error { return copies.MarkBad(r.ctx, rec) })
+	if err == nil {
+		r.marked(at, copies, rec)
 	}
 	return err
 }
 
 // giveUpShared writes the tombstone of a local segment's unusable upload. content: the fault shows
 // only when the upload is read.
-func (r *repairer) giveUpShared(dir int, name string, copies source.Copies, rec marker.Record, condition source.Condition, content bool) (string, error) {
+func (r *repairer) giveUpShared(dir int, at string, copies source.Copies, rec marker.Record, condition source.Condition, content bool) (string, error) {
+	name := path.Base(at)
 	if condition == source.Archived { // the lifecycle rule would archive the next upload, too
 		return "", nil
 	}
@@ -134,7 +158,7 @@ func (r *repairer) giveUpShared(dir int, name string, copies source.Copies, rec 
 	// Without a marker, the next mount would adopt the damaged sidecar object again. Only a replica
 	// that can upload the segment marks it for that, because the segment itself is intact.
 	if condition == source.BadSidecar && content {
-		if err := r.step("mark", func() error { return copies.MarkBad(r.ctx, rec) }); err != nil {
+		if err := r.markBad(at, copies, rec); err != nil {
 			return "", err
 		}
 	}

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -84,5 +85,30 @@ func TestRepairWithTwoHolds(t *testing.T) {
 	d.write(d.name(0, ".remote"), "junk")
 	if result, found, repaired, err := d.repair(nil); err != nil || result.Findings > 0 || len(repaired) != 1 {
 		t.Errorf("found %q, repaired %q, %v", found, repaired, err)
+	}
+}
+
+// A repair says once that it has marked an upload. Then and later, the finding's remedy takes the
+// mark into account.
+func TestRemedyOfMarkedUpload(t *testing.T) {
+	for i, repair := range []func(context.Context, RepairOptions) (Result, error){Repair, MarkDamaged} {
+		d, reg := newShared(t)
+		stem := share.Stem(reg.Stem(d.records[i])) // the first is evicted, the second is local
+		d.store.Corrupt(stem.Log(), func(b []byte) []byte { b[len(b)-1] ^= 1; return b })
+		var repaired, remedies []string
+		o := RepairOptions{Prefix: "p", SharedDir: d.sharing, Repaired: func(_, done string) { repaired = append(repaired, done) }}
+		o.Root, o.Store, o.Rules, o.Deep = d.open(d.path), d.store, d.rules(), true
+		o.Progress, o.Report = func(Progress) {}, func(f Finding) { remedies = append(remedies, f.Remedy) }
+		for range 2 {
+			_, err := repair(t.Context(), o)
+			d.do(err)
+		}
+		if len(repaired) != 1 || !strings.Contains(repaired[0], "wrote "+stem.Bad()) {
+			t.Errorf("repaired %q", repaired)
+		}
+		want := []string{"then delete " + stem.Bad(), "mount the volume"}[i]
+		if len(remedies) != 2 || remedies[0] != remedies[1] || !strings.Contains(remedies[0], want) {
+			t.Errorf("remedies %q, want %q", remedies, want)
+		}
 	}
 }
