@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/internal/gc"
+	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -131,10 +132,7 @@ func (p *program) gcList(ctx context.Context, o gc.Options, location string) err
 
 // gc shows what is left of a volume, and deletes it if the request says so.
 func (p *program) gc(ctx context.Context, o gc.Options, location string, what gcRequest) error {
-	o.Waiting = func(uploads int, until time.Time) {
-		fmt.Fprintf(p.stderr, "%s shared segments are needed by no other volume. A volume may be about to use them, so gc continues at %s.\n",
-			humanize.Comma(int64(uploads)), until.Format(time.TimeOnly))
-	}
+	o.Waiting = p.gcWaiting
 	bar := p.gcProgress(&o)
 	plan, err := gc.Prepare(ctx, o, what.Target)
 	switch err = errors.Join(err, bar.Clear()); {
@@ -160,9 +158,24 @@ func (p *program) gc(ctx context.Context, o gc.Options, location string, what gc
 	if err = errors.Join(err, bar.Clear()); err != nil {
 		return fmt.Errorf("%s is not deleted completely: %w", gcSubject(plan), err)
 	}
-	fmt.Fprintf(p.stdout, "%s is deleted: %s objects, %s, and %s shared segments\n",
-		gcSubject(plan), humanize.Comma(plan.Objects), size(plan.Bytes), humanize.Comma(int64(shared)))
+	fmt.Fprintf(p.stdout, "%s is deleted: %s, %s, and %s\n",
+		gcSubject(plan), counted(plan.Objects, "object"), size(plan.Bytes), counted(int64(shared), "shared segment"))
 	return nil
+}
+
+// gcWaiting explains a wait before the deletion of shared uploads.
+func (p *program) gcWaiting(uploads int, until time.Time) {
+	fmt.Fprintf(p.stderr, "No other volume needs %s. A volume may be about to use them, so gc waits twice for %.0f minutes; this wait ends at %s.\n"+
+		"Interrupting gc does not undo the deletion: the segments stay pending deletion, and the same command finishes it.\n",
+		counted(int64(uploads), "shared segment"), share.DefaultWait.Minutes(), until.Format(time.TimeOnly))
+}
+
+// counted returns a number with a noun that has a regular plural.
+func counted(n int64, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return humanize.Comma(n) + " " + noun
 }
 
 func gcSubject(plan *gc.Plan) string {
@@ -176,8 +189,8 @@ func gcSubject(plan *gc.Plan) string {
 }
 
 func gcSummary(plan *gc.Plan) string {
-	text := fmt.Sprintf("%s (%s): %s objects, %s, last written %s", gcSubject(plan), cmp.Or(plan.Broker, "broker not known"),
-		humanize.Comma(plan.Objects), size(plan.Bytes), ago(plan.Seen))
+	text := fmt.Sprintf("%s (%s): %s, %s, last written %s", gcSubject(plan), cmp.Or(plan.Broker, "broker not known"),
+		counted(plan.Objects, "object"), size(plan.Bytes), ago(plan.Seen))
 	if plan.References > 0 {
 		text += fmt.Sprintf(", and a share of %s other objects", humanize.Comma(plan.References))
 	}
@@ -201,10 +214,10 @@ func printGCPlan(w io.Writer, plan *gc.Plan) {
 		fmt.Fprintf(w, "  %s\n", r)
 	}
 	for _, name := range slices.Sorted(maps.Keys(plan.Kept)) {
-		fmt.Fprintf(w, "kept: %s segments that volume %s needs\n", humanize.Comma(int64(plan.Kept[name])), name)
+		fmt.Fprintf(w, "kept: %s that volume %s needs\n", counted(int64(plan.Kept[name]), "segment"), name)
 	}
 	if n := len(plan.Foreign); n > 0 {
-		fmt.Fprintf(w, "left alone: %s objects that tierfs did not write for this installation, such as:\n", humanize.Comma(int64(n)))
+		fmt.Fprintf(w, "left alone: %s that tierfs did not write for this installation, such as:\n", counted(int64(n), "object"))
 		for _, key := range plan.Foreign[:min(n, maxForeignKeys)] {
 			fmt.Fprintf(w, "  %q\n", key)
 		}
