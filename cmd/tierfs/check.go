@@ -14,6 +14,8 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/check"
+	"github.com/tierfs/tierfs/internal/share"
+	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/mountinfo"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -158,11 +160,21 @@ func (p *program) checkOffline(
 	if repaired != nil {
 		run = repairer(c, repaired)
 	}
-	result, err = run(ctx, check.Options{Root: root, Store: brief(store, nil, nil), Rules: rules, Deep: what.Deep, Each: what.Each}, report, progress)
+	o := check.Options{Root: root, Store: brief(store, nil, nil), Location: locationOf(c), Rules: rules, Deep: what.Deep, Each: what.Each}
+	result, err = run(ctx, o, report, progress)
 	if err != nil {
 		return result, fmt.Errorf("%s: %w", source, err)
 	}
 	return result, nil
+}
+
+// locationOf returns the location that a mount with these settings would record.
+func locationOf(c *config.Config) *source.Location {
+	l := &source.Location{URL: storeURL(c), Prefix: c.Store.Prefix}
+	if s := sharing(c); s.Group != "" {
+		l.Shared = source.JoinKey(s.Prefix, share.Dir)
+	}
+	return l
 }
 
 // checkRun runs a check and tells of it in the terms of the control socket.

@@ -71,3 +71,20 @@ func TestCheckRepair(t *testing.T) {
 	w.readBack()
 	w.stop()
 }
+
+// A check reports settings with which a mount would not own the volume, but not a directory store
+// at another path.
+func TestCheckOtherLocation(t *testing.T) {
+	w := newWorld(t, 3)
+	w.mount()
+	w.must("evict", "--all", w.source)
+	w.stop()
+	for flag, want := range map[string]string{"--store-prefix=other": w.store + "?prefix=tierfs", "--store-share-prefix=other": "tierfs/_shared"} {
+		if r := w.run("check", "--store", "fs:"+w.store, flag, w.source); r.code != 1 || !strings.Contains(r.stdout, want) {
+			t.Errorf("%s: %+v", flag, r)
+		}
+	}
+	moved := filepath.Join(t.TempDir(), "moved")
+	must(t, os.Rename(w.store, moved))
+	w.must("check", "--store", "fs:"+moved, w.source)
+}

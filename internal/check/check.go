@@ -27,6 +27,8 @@ type Options struct {
 	Store objstore.Store
 	Rules layout.Rules // nil while the layout is not known
 	Deep  bool         // read every byte, of the sealed segments and of the objects
+	// Location is what the settings name. It is compared with the recorded one, unless it is nil.
+	Location *source.Location
 	// Misplaced are brokers' log directories below the source, of which nothing is tiered.
 	Misplaced []string
 	// Steady runs list, which lists the directory that is open as dir, while no eviction renames anything there;

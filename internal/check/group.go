@@ -8,6 +8,7 @@ type Kind string
 // The kinds of findings.
 const (
 	BadState         Kind = "state"             // a file in .tierfs is missing or damaged
+	OtherLocation    Kind = "location"          // the settings name another store or prefix than the volume's
 	BadRegistry      Kind = "registry"          // an entry in .tierfs/partitions is damaged
 	BadIntent        Kind = "intent"            // the record of an upload that did not end is damaged
 	BadPartition     Kind = "partition-file"    // .tierfs-partition is damaged
@@ -52,6 +53,7 @@ const (
 // about has, for each kind, what is wrong with several files, and the likely cause with what to do about it. They make one sentence.
 var about = map[Kind]struct{ problem, cause string }{
 	BadState:         {"are missing or damaged", "restore .tierfs from a backup"},
+	OtherLocation:    {"record another location than the settings name", "correct the settings"},
 	BadRegistry:      {"are damaged", "is the disk failing? Restore .tierfs/partitions from a backup"},
 	BadIntent:        {"are damaged", "nothing has to be done: their names say all"},
 	BadPartition:     {"are damaged", "is the disk failing? Restore them from a backup"},

@@ -38,6 +38,7 @@ func (c *checker) state() (err error) {
 		}
 		l.readable(BadState, err, source.StateDir+"/"+f.name, f.remedy)
 	}
+	c.location(s, l)
 	for _, dir := range []string{source.IntentsDir, source.TombstonesDir} {
 		if err := l.uploads(s, dir); err != nil {
 			return err
@@ -47,6 +48,24 @@ func (c *checker) state() (err error) {
 		l.found(Misplaced, dir, "is a broker's log directory below the source, and nothing of it is tiered", "unmount, and mount that directory by itself")
 	}
 	return nil
+}
+
+// location notes settings with which a mount would not own the volume.
+func (c *checker) location(s *source.State, l *directory) {
+	var epoch source.Epoch
+	if c.Location == nil || s.ReadJSON(source.EpochFile, &epoch) != nil || epoch.Location == nil {
+		return
+	}
+	const at, remedy = source.StateDir + "/" + source.EpochFile, "correct the settings: a mount with these uploads and evicts nothing"
+	recorded, now := *epoch.Location, *c.Location
+	// A mount accepts a directory store at another path.
+	remounted := recorded.IsDirectory() && now.IsDirectory() && recorded.Prefix == now.Prefix
+	switch {
+	case !recorded.SameStore(now) && !remounted:
+		l.foundf(OtherLocation, at, remedy, "records that the volume is at %s, not at %s", recorded, now)
+	case !recorded.SameShared(now):
+		l.foundf(OtherLocation, at, remedy, "records that the volume shares objects below %q, not %q", recorded.Shared, now.Shared)
+	}
 }
 
 const restoreVolume = "restore it from a backup: it says whose objects are whose"
