@@ -120,7 +120,8 @@ bench-cold: setup build/bench-packages.stamp
 	@scripts/sandbox.sh go run ./integration/bench -only cold,cold-fio,cold-cost,cold-seek,cold-cached,cold-mounts,cold-consumer,cold-backfill -chart
 
 # Every fuzz target for a minute, the races with all of their interleavings, the integration tests with longer outages, more rounds
-# and every kind of disk, the contract of the stores with the race detector and against one more emulator, and a sweep over a million objects.
+# and every kind of disk, the contract of the stores with the race detector and against one more emulator, a sweep over a million objects,
+# and 20,000 seeds of the model test of disasters.
 soak: setup fuzz
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -race -count=1 -timeout 60m ./tier ./upload ./fs ./holder ./internal/session
 	scripts/sandbox.sh go test -race -count=1 -timeout 60m ./chunkcache -run TestModel -rapid.checks=1000
@@ -131,6 +132,7 @@ soak: setup fuzz
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 60m -v ./integration/crash ./integration/powercut
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 60m -v ./integration/iggybroker
 	TIERFS_SOAK=1 go test -count=1 -timeout 20m -v -run TestMillion ./internal/sweep
+	TIERFS_SOAK=1 scripts/sandbox.sh --memory go test -count=1 -timeout 180m ./internal/disastertest
 
 # A deb, an rpm, a tar.gz and a container image for each of ARCHS, in build/dist.
 packages:

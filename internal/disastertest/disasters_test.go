@@ -1,0 +1,395 @@
+package disastertest
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/tier"
+)
+
+// heartbeatTimeout is how long after its last heartbeat a volume may count as running.
+const heartbeatTimeout = 16 * time.Minute
+
+const movedPrefix = "moved/here"
+
+// damageAny damages a segment, a sidecar or a manifest. It chooses by offsets and volumes, because
+// keys contain random ids.
+func (w *world) damageAny() {
+	l := w.bucket.ledger()
+	position := w.random.IntN(1 << 20)
+	if w.chance(30) {
+		b, how, which := pick(w, w.brokers), pick(w, []damage{lost, stale}), pick(w, []string{"all", "volume", "a-0", "b-0"})
+		w.note("damage: manifests of %s (%s) %s", b.name, which, how)
+		for _, o := range l.all(func(o *object) bool { return o.writer == b }) {
+			if o.volume != nil && (which == "all" || which == "volume") || o.manifest != nil && (which == "all" || which == o.manifest.Path) {
+				w.must(w.bucket.harm(w.t.Context(), o.key, how, 0))
+			}
+		}
+		return
+	}
+	p := pick(w, w.livePartitions())
+	offset := p.start + w.random.Uint64N(p.tip.end()-p.start+1)*uint64(w.random.IntN(4))/3
+	how, sidecar, every := pick(w, []damage{lost, lost, flipped, archived}), w.chance(35), w.chance(30)
+	copies := l.all(func(o *object) bool {
+		return o.exists() && o.batches != nil && o.batches[0].topicID == p.topicID && o.segment().covers(offset)
+	})
+	slices.SortStableFunc(copies, func(a, b *object) int {
+		return cmp.Or(a.time.Compare(b.time), cmp.Compare(a.writer.name, b.writer.name))
+	})
+	if one := pick(w, copies); one != nil && !every {
+		copies = []*object{one}
+	}
+	for _, o := range copies {
+		key := o.key
+		if sidecar {
+			key = sidecarKey(key)
+		}
+		w.note("damage: %s %s (byte %d)", key, how, position/8%len(l[key].data))
+		w.must(w.bucket.harm(w.t.Context(), key, how, position))
+	}
+}
+
+// restoreLost destroys the disk of one broker, or of all, and restores one of them.
+func (w *world) restoreLost() {
+	b := pick(w, w.members())
+	if b == nil {
+		return
+	}
+	if w.chance(25) {
+		for _, other := range filter(w.runningBrokers(), func(other *broker) bool { return other != b }) {
+			w.stop(other)
+		}
+	}
+	w.loseDisk(b)
+	if w.chance(30) {
+		w.wait(pick(w, []time.Duration{2 * time.Minute, heartbeatTimeout}))
+	}
+	w.restoreAndStart(b, b)
+}
+
+// rehearse restores a broker as if its disk were lost now. It uses a copy of the bucket, so the
+// history continues undisturbed.
+func (w *world) rehearse() {
+	from := pick(w, w.members())
+	if from == nil {
+		return
+	}
+	original := w.bucket
+	into := &broker{w: w, name: from.name, node: from.node, prefix: w.prefix, shares: from.shares}
+	defer func() {
+		into.stop(false)
+		w.bucket = original
+	}()
+	w.bucket = original.fork()
+	w.note("on a copy of the bucket:")
+	w.restoreAndJudge(from, into)
+}
+
+// restoreMovedBucket restores a broker of a lost cluster from a copy of the bucket.
+func (w *world) restoreMovedBucket() {
+	b := pick(w, w.members())
+	if b == nil {
+		return
+	}
+	for _, other := range w.brokers {
+		other.stop(w.chance(50))
+		needs := map[string]string{}
+		for key, file := range other.needs {
+			needs[strings.Replace(key, w.prefix, movedPrefix, 1)] = file
+		}
+		other.needs = needs
+	}
+	w.note("all brokers stop, and the bucket moves to another prefix")
+	w.must(w.bucket.move(w.t.Context(), w.prefix, movedPrefix))
+	w.prefix, b.prefix, w.over = movedPrefix, movedPrefix, true
+	w.wait(heartbeatTimeout)
+	w.restoreAndStart(b, b)
+}
+
+// drill restores a volume under another name, and experiments with the result.
+func (w *world) drill() {
+	original := pick(w, w.members())
+	if original == nil {
+		return
+	}
+	b := &broker{w: w, name: fmt.Sprint("drill", len(w.brokers)), node: original.node, prefix: w.prefix, shares: original.shares, clone: true}
+	w.brokers = append(w.brokers, b)
+	if w.restoreAndStart(original, b); b.running() && !w.t.Failed() {
+		w.experiment(b)
+	}
+}
+
+// restoreAndJudge restores the volume of from into a new disk of into, and mounts it if that has
+// succeeded.
+func (w *world) restoreAndJudge(from, into *broker) (logs []*recoveredLog) {
+	j := w.newJudge(from, pick(w, []gapPolicy{refuseGaps, refuseGaps, cutAtGaps, keepGaps}))
+	j.takesOver = from == into
+	into.newDisk()
+	into.state.Store(nil)
+	j.outcome = w.restore(from, into, j.policy)
+	w.note("restore %s as %s, gaps: %s%s", from.name, into.name, j.policy, j.outcome)
+	if policy := pick(w, []gapPolicy{refuseGaps, cutAtGaps, keepGaps}); j.err != nil && j.policy == refuseGaps && policy != refuseGaps {
+		// The operator follows the advice of the error, and accepts the loss.
+		first := j.outcome
+		j.policy, j.outcome = policy, w.restore(from, into, policy)
+		w.note("the same again, gaps: %s%s", j.policy, j.outcome)
+		j.failed, j.reports = j.failed && first.failed, append(j.reports, first.reports...)
+	}
+	if j.failed {
+		into.dir = ""
+	} else {
+		into.open()
+		logs = into.readLogs()
+	}
+	j.judgeRestore(logs)
+	return logs
+}
+
+// restoreAndStart is restoreAndJudge, followed by a start of the broker.
+func (w *world) restoreAndStart(from, into *broker) {
+	w.settle()
+	for _, b := range w.brokers {
+		if b.replaced && b.name == into.name { // the restore may adopt its objects, and delete them later
+			b.needs, b.inherited = nil, true
+		}
+	}
+	for _, log := range w.restoreAndJudge(from, into) {
+		into.adopt(log)
+	}
+	if into.dir != "" {
+		into.start()
+	}
+}
+
+// adopt makes a recovered directory a replica. The operator deletes one that is incomplete, so that
+// it does not become the true log by an election.
+func (b *broker) adopt(log *recoveredLog) {
+	p := log.partition
+	b.lastHad[p] = time.Now()
+	if p == nil || !log.contiguous() || log.first() > p.everDeleted() || log.start > log.end() {
+		b.w.note("%s discards %s", b.name, log.name)
+		b.discard(log.name)
+		return
+	}
+	r := &replica{broker: b, partition: p, start: log.start, rollAfter: b.w.rollAfter}
+	for _, s := range log.segments {
+		r.segments = append(r.segments, s.segment)
+	}
+	r.tip = log.tip()
+	b.replicas[p.name] = r
+	r.writeEpochs()
+}
+
+// copyDisk mounts a copy of a broker's disk, usually under another prefix.
+func (w *world) copyDisk() {
+	original := pick(w, w.members())
+	if original == nil {
+		return
+	}
+	b := &broker{w: w, name: original.name, node: original.node, prefix: w.prefix, shares: original.shares, evicts: true, clone: true}
+	if w.chance(80) {
+		b.prefix = fmt.Sprint("staging", len(w.brokers))
+	}
+	w.brokers = append(w.brokers, b)
+	b.newDisk()
+	w.must(copyTree(original.dir, b.dir))
+	for name, r := range original.replicas {
+		copied := *r
+		copied.broker, copied.segments = b, slices.Clone(r.segments)
+		b.replicas[name] = &copied
+	}
+	b.start()
+	w.note("mount a copy of %s under the prefix %s", b.name, b.prefix)
+	if b.prefix != w.prefix && w.chance(50) {
+		w.note("the copy takes ownership: %v", b.background.TakeOwnership(w.t.Context(), false))
+	}
+	w.experiment(b)
+}
+
+// experiment writes to a clone's partitions or deletes them, as a cluster of its own.
+func (w *world) experiment(b *broker) {
+	for _, r := range b.sortedReplicas() {
+		p := new(*r.partition)
+		r.partition = p
+		p.elect(b)
+		switch {
+		case w.chance(35):
+			w.note("the clone deletes %s", p.name)
+			r.remove()
+		case w.chance(30):
+			w.note("the clone deletes the records of %s", p.name)
+			r.raiseStart(r.tip.end())
+			fallthrough
+		default:
+			w.produce(p)
+			w.produce(p)
+		}
+	}
+	b.cleanUp()
+	w.wait(pick(w, []time.Duration{3 * time.Minute, 2*time.Minute + deleteGrace + 2*shareWait}))
+	if w.chance(60) {
+		w.stop(b)
+	}
+}
+
+// seedReplica plants a partition on a broker, and then assigns it to that broker.
+func (w *world) seedReplica() {
+	p := w.onlinePartition()
+	if p == nil {
+		return
+	}
+	b := w.newHome(p)
+	if b == nil || !b.shares {
+		return
+	}
+	w.settle()
+	j := w.newJudge(b, refuseGaps)
+	j.seeding = true
+	topicIDs := map[string]string{}
+	if j.topicIDGiven = w.chance(50); j.topicIDGiven {
+		topicIDs[strings.TrimSuffix(p.name, "-0")] = p.topicID
+	}
+	j.outcome = w.plant(b, p.name, topicIDs)
+	w.note("plant %s on %s (topic id given: %t)%s", p.name, b.name, j.topicIDGiven, j.outcome)
+	if j.failed {
+		j.judgeSeed(p, nil)
+	} else {
+		log := b.readLog(p.name, 0)
+		j.judgeSeed(p, log)
+		active := b.openForBroker(p.name, segmentFile(log.end(), ".log"))
+		active.Closed(true)
+		active.Release()
+		b.adopt(log)
+	}
+	w.moveReplica(p, b)
+}
+
+// repair runs a deep check with repair on a stopped broker. Every damaged object of that volume
+// must be reported or repaired, and no segment that was still local may be lost to an eviction.
+func (w *world) repair() {
+	b := pick(w, w.runningBrokers())
+	if b == nil {
+		return
+	}
+	local := map[string]bool{}
+	for _, p := range b.volume.Partitions() {
+		for _, s := range p.Segments() {
+			local[p.Path()+"/"+s.Name()] = s.State == tier.Local || s.State == tier.Uploaded
+		}
+	}
+	w.stop(b)
+	before := w.bucket.ledger()
+	result := w.checkAndRepair(b)
+	w.note("check --deep --repair %s%s", b.name, result)
+	if !w.bucket.damaged && (result.failed || len(result.reports) > 0) {
+		w.fault(falseFinding, "check of %s%s", b.name, result)
+	}
+	for key, file := range b.needs {
+		name, base := path.Dir(file), before[key].segment().base
+		if !before.readable(key) && !local[file] && !result.covers(name, base) {
+			w.fault(silentLoss, "check of %s does not report %s, which is %s", b.name, key, before[key].damage)
+		}
+	}
+	b.evicts = true
+	b.start()
+	w.wait(7 * time.Minute)
+	for _, r := range b.sortedReplicas() {
+		for _, s := range r.segments {
+			name := segmentFile(s.base, ".log")
+			if _, err := b.read(r.partition.name, name); err != nil && local[r.partition.name+"/"+name] {
+				w.fault(unreadable, "%s/%s was intact on the disk of %s at the repair: %v", r.partition.name, name, b.name, err)
+			}
+		}
+	}
+}
+
+// collect runs gc for a removed broker or a drill, or for a running volume, which it must refuse.
+func (w *world) collect() {
+	if b := pick(w, w.runningBrokers()); b != nil && w.chance(15) {
+		w.note("gc of the running %s: %v", b.name, w.gc(b))
+		return
+	}
+	ended := func(b *broker) bool {
+		return !b.collected && (b.dir == "" || strings.HasPrefix(b.name, "drill"))
+	}
+	if !slices.ContainsFunc(w.brokers, ended) {
+		w.replaceBroker()
+	}
+	b := pick(w, filter(w.brokers, ended))
+	if b == nil {
+		return
+	}
+	w.loseDisk(b)
+	w.wait(heartbeatTimeout)
+	for _, other := range w.brokers { // the removal of a name includes the volumes that had it before
+		if other == b || other.replaced && other.name == b.name {
+			other.needs, other.leftOut, other.replicas, other.collected = nil, nil, nil, true
+		}
+	}
+	err := w.gc(b)
+	w.note("gc of %s: %v", b.name, err)
+	left := w.bucket.ledger().all(func(o *object) bool {
+		own := !isShared(o.key) && strings.HasPrefix(o.key, w.prefix+"/"+b.name+"/") || path.Ext(o.key) == ".ref"
+		return own && o.writer == b && o.exists() && !b.inherited
+	})
+	if len(left) > 0 && !keptForOthers(err) && !(undecided(err) && (b.replaced || w.bucket.damaged)) {
+		w.fault(leaked, "%d objects of %s, such as %s", len(left), b.name, left[0].key)
+	}
+}
+
+// checkNeeds verifies that tierfs has deleted no object that a marker names. A clone has no claim
+// to the private objects of its original, and a copied disk none to any object of the original.
+func (w *world) checkNeeds() {
+	for _, b := range w.brokers {
+		if b.running() {
+			b.noteNeeds()
+			w.checkLeftOut(b)
+		}
+		for _, key := range slices.Sorted(maps.Keys(b.needs)) {
+			for _, o := range []*object{w.bucket.object(key), w.bucket.object(sidecarKey(key))} {
+				if o == nil || o.deletedBy == nil || w.bucket.object(key).damage != intact {
+					continue
+				}
+				if !b.clone || o.writer == b || isShared(key) && strings.HasPrefix(b.name, "drill") {
+					w.fault(neededDeleted, "%s under %s has deleted %s, which %s needs", o.deletedBy.name, o.deletedBy.prefix, o.key, b.name)
+					w.t.FailNow()
+				}
+			}
+		}
+	}
+}
+
+// checkLeftOut verifies that a restored volume does not delete the only copy of records that its
+// restore has left out. A second restore with --gaps needs them.
+func (w *world) checkLeftOut(b *broker) {
+	for _, o := range b.leftOut {
+		last := o.batches[len(o.batches)-1]
+		needed := slices.ContainsFunc(w.livePartitions(), func(p *partition) bool {
+			return p.leader == nil && p.tip.contains(last) && last.next > p.everDeleted() && !slices.ContainsFunc(w.members(), func(m *broker) bool {
+				return m.replicas[p.name] != nil && m.replicas[p.name].tip.contains(last)
+			})
+		})
+		if now := w.bucket.object(o.key); needed && now != nil && now.deletedBy == b {
+			w.fault(neededDeleted, "%s has deleted %s, which its restore had left out", b.name, o.key)
+			w.t.FailNow()
+		}
+	}
+}
+
+// readEverything compares every running replica with what its broker wrote.
+func (w *world) readEverything() {
+	for _, b := range w.runningBrokers() {
+		for _, r := range b.sortedReplicas() {
+			for _, s := range r.segments {
+				if got := b.readSegment(r.partition.name, s.base); got.err == nil && !slices.Equal(got.batches, s.batches) {
+					w.fault(wrongRecords, "%s has other records in %s at %d than it wrote", b.name, r.partition.name, s.base)
+				}
+			}
+		}
+	}
+}

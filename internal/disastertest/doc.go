@@ -1,0 +1,22 @@
+// Package disastertest is a seeded model test of disaster recovery. It contains only tests.
+//
+// Each seed runs a small simulated Kafka cluster on real volumes, with their real uploaders,
+// against one in-memory store. It applies a random history and random damage to the store, and runs
+// restore, plant, check --repair and gc. An oracle that knows the true log of each partition, and
+// nothing of the recovery code, then checks four properties:
+//
+//   - The result equals the true log, or every difference was reported with its offsets.
+//   - Whatever a usable copy contains comes back.
+//   - An undamaged history has no findings.
+//   - No object that a volume still needs was deleted.
+//
+// The oracle excuses only what no reader of the bucket could know, such as an election that never
+// reached the store. It decides that from its own ledger of the writes to the store.
+//
+// A failing seed prints its history. To run seed 1234 alone:
+//
+//	go test ./internal/disastertest -first 1234 -seeds 1 -count 20
+//
+// A seed fixes the history. Object ids and the order of concurrent uploads still vary, so a failure
+// may need several runs.
+package disastertest

@@ -1,0 +1,190 @@
+package disastertest
+
+import (
+	"math"
+	"slices"
+	"time"
+)
+
+// evidence is what a reader of the bucket could know about a partition. It comes from the ledger
+// and from the simulated brokers. Clones contribute nothing.
+type evidence struct {
+	p *partition
+
+	witnesses []witness
+	// agreed is the offset up to which the store's newest history is the true one. It is below the
+	// end of the log if an election has not reached the store.
+	agreed uint64
+	misled bool
+
+	start uint64 // the highest log start offset that reached the store
+	// hintedStart may be higher: a partition's manifest shows a start inside a segment only by its
+	// first leader epoch, which also begins late if an operator has deleted the checkpoint.
+	hintedStart uint64
+	described   bool // a manifest says where the log starts
+	offered     bool // that manifest is of a running volume
+	named       []segment
+	stored      []*object // segments of the true log that tierfs has not deleted, damaged ones too
+	usable      []*object // those of them that a recovery must use
+}
+
+// witness is an object that shows a history: a segment, or a manifest with its leader epochs.
+type witness struct {
+	tip      *batch
+	epochs   []epochEntry
+	manifest bool
+}
+
+func (x witness) epoch() int { return x.epochs[len(x.epochs)-1].epoch }
+
+// truthful reports whether the witness's last leader epoch is part of the true log.
+func (x witness) truthful(p *partition) bool {
+	last := x.epochs[len(x.epochs)-1]
+	rest := p.tip.since(last.first)
+	if len(rest) == 0 || last.first == x.tip.end() && rest[0].epochFirst == last.first {
+		return p.tip.contains(x.tip) // an epoch that has no records, or none yet
+	}
+	return rest[0].epoch == last.epoch && p.tip.contains(x.tip)
+}
+
+func (j *judge) gather(p *partition) *evidence {
+	e := &evidence{p: p, agreed: p.tip.end()}
+	for _, o := range j.ledger.all(func(o *object) bool { return !o.writer.clone && o.deletedBy == nil }) {
+		switch {
+		case o.batches != nil && o.batches[0].topicID == p.topicID:
+			j.addSegment(e, o)
+		case !o.exists() || o.writer.replaced: // only the newest manifest under a name counts
+		case j.seeding && o.writer == j.volume: // the broker no longer has the partition
+		case o.describes(p.name) && !j.superseded(o):
+			e.addManifest(o)
+		}
+	}
+	e.start, e.hintedStart = min(e.start, p.start), min(e.hintedStart, p.start)
+	for _, x := range e.witnesses {
+		if !x.truthful(p) && !e.outdated(x) {
+			e.misled, e.agreed = true, min(e.agreed, x.tip.common(p.tip).end())
+		}
+	}
+	return e
+}
+
+// describes reports whether an object is a manifest of a partition or of a volume that had it.
+func (o *object) describes(name string) bool {
+	return o.state != nil && o.state.replicas[name].replica != nil && (o.volume != nil || o.manifest != nil && o.manifest.Path == name)
+}
+
+// superseded reports whether a partition's manifest is of a directory that its volume's newer
+// manifest no longer has.
+func (j *judge) superseded(o *object) bool {
+	return o.manifest != nil && len(j.ledger.all(func(newer *object) bool {
+		return newer.volume != nil && newer.writer == o.writer && newer.exists() && newer.state != nil && !newer.time.Before(o.time) &&
+			newer.state.replicas[o.manifest.Path].replica != o.state.replicas[o.manifest.Path].replica
+	})) > 0
+}
+
+func (j *judge) hasManifest(r *replica) bool {
+	name := r.partition.name
+	return len(j.ledger.all(func(o *object) bool { return o.exists() && o.describes(name) && o.state.replicas[name].replica == r })) > 0
+}
+
+// counts reports whether a replica was on the true history of the partition.
+func (e *evidence) counts(r replicaState) bool {
+	return r.replica != nil && r.replica.partition == e.p && e.p.tip.contains(r.tip)
+}
+
+func (e *evidence) addManifest(o *object) {
+	r := o.state.replicas[e.p.name]
+	if r.replica.partition != e.p {
+		return
+	}
+	if len(r.epochs) > 0 {
+		e.witnesses = append(e.witnesses, witness{r.tip, r.epochs, true})
+	}
+	if e.counts(r) {
+		e.start, e.hintedStart, e.described = max(e.start, r.firstBase), max(e.hintedStart, r.start), true
+		e.offered = e.offered || o.writer.running()
+	}
+	if o.volume != nil {
+		if e.counts(r) {
+			e.start = max(e.start, r.start)
+		}
+		return
+	}
+	for _, record := range o.manifest.Records {
+		if last := r.tip.before(record.End + 1); last.end() == record.End+1 && e.p.tip.contains(last) {
+			e.named = append(e.named, segment{record.Start, last.since(record.Start)})
+		}
+	}
+}
+
+func (j *judge) addSegment(e *evidence, o *object) {
+	tip := o.batches[len(o.batches)-1]
+	if o.exists() && (!o.writer.replaced || isShared(o.key) || !e.p.tip.contains(tip)) {
+		x := witness{tip: tip}
+		for _, b := range o.batches {
+			x.epochs = append(x.epochs, epochEntry{b.epoch, b.epochFirst})
+		}
+		e.witnesses = append(e.witnesses, x)
+	}
+	if !e.p.tip.contains(tip) {
+		return
+	}
+	e.stored = append(e.stored, o)
+	// An object that every volume has released is about to be deleted.
+	if o.damage == intact && j.needed[o.key] && !j.ledger.doomed(o) && (isShared(o.key) || !j.seeding) {
+		e.usable = append(e.usable, o)
+	}
+}
+
+// outdated reports whether a manifest shows that a later epoch has replaced a witness's history.
+func (e *evidence) outdated(x witness) bool {
+	return slices.ContainsFunc(e.witnesses, func(later witness) bool {
+		return later.manifest && later.truthful(e.p) && later.epoch() > x.epoch()
+	})
+}
+
+// refuted reports whether the store shows that an election has removed a batch from the log.
+func (e *evidence) refuted(b *batch) bool {
+	newest := -1 // of the witnesses that have the batch
+	for _, x := range e.witnesses {
+		if x.tip.contains(b) {
+			newest = max(newest, x.epoch())
+		}
+	}
+	return slices.ContainsFunc(e.witnesses, func(x witness) bool {
+		return x.truthful(e.p) && x.epoch() > newest &&
+			slices.ContainsFunc(x.epochs, func(later epochEntry) bool { return later.epoch > b.epoch && later.first <= b.base })
+	})
+}
+
+// beginning is the lowest offset at which a reader may expect the log to begin.
+func (e *evidence) beginning() uint64 {
+	if e.described || len(e.stored) == 0 {
+		return e.start
+	}
+	lowest := uint64(math.MaxUint64)
+	for _, o := range e.stored {
+		lowest = min(lowest, o.segment().base)
+	}
+	return max(lowest, e.start)
+}
+
+// reach returns the end of the longest chain of usable segments from the beginning of the log. A
+// chain changes between replicas only at a boundary that both have. It may end only with a segment
+// for which last is true.
+func (e *evidence) reach(last func(*object) bool) uint64 {
+	from := e.beginning()
+	reach, reached := from, map[uint64]bool{}
+	byBase := func(a, b *object) int { return int(a.segment().base) - int(b.segment().base) }
+	for _, o := range slices.SortedFunc(slices.Values(e.usable), byBase) {
+		if s := o.segment(); (s.covers(from) || reached[s.base]) && s.end() <= e.agreed {
+			if reached[s.end()] = true; last(o) {
+				reach = max(reach, s.end())
+			}
+		}
+	}
+	return reach
+}
+
+// mayBeRunning reports whether a volume's heartbeat may be recent.
+func (b *broker) mayBeRunning() bool { return b.running() || time.Since(b.stopped) < heartbeatTimeout }

@@ -1,0 +1,156 @@
+package disastertest
+
+import (
+	"flag"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/objstore/sim"
+)
+
+var (
+	firstSeed = flag.Uint64("first", 0, "the first seed")
+	seedCount = flag.Uint64("seeds", defaultSeeds(), "the number of seeds")
+	verbose   = flag.Bool("logs", false, "print the volumes' logs, and the bucket after a failure")
+)
+
+func defaultSeeds() uint64 {
+	if os.Getenv("TIERFS_SOAK") != "" {
+		return 20_000
+	}
+	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		return 20
+	}
+	return 200
+}
+
+func TestDisasters(t *testing.T) {
+	before := debug.SetGCPercent(800) // the heap is small, and each manifest allocates a compressor
+	t.Cleanup(func() { debug.SetGCPercent(before) })
+	for i := range *seedCount {
+		seed := *firstSeed + i
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, seed)
+				defer w.end()
+				w.run()
+			})
+		})
+	}
+}
+
+// property names a way in which a run can fail.
+type property string
+
+const (
+	wrongRecords      property = "wrong records"
+	resurrected       property = "deleted records came back"
+	wrongTransactions property = "wrong transaction state"
+	unnamedOpen       property = "open transaction not reported"
+	wrongMetadata     property = "wrong index or leader epochs"
+	wrongPartition    property = "removed partition came back"
+	silentLoss        property = "loss not reported"
+	unacceptedLoss    property = "loss not accepted by a flag"
+	unusedCopy        property = "usable copy not used"
+	unreadable        property = "segment unreadable"
+	falseFinding      property = "finding without damage"
+	neededDeleted     property = "needed object deleted"
+	leaked            property = "objects left after gc"
+)
+
+// world is the cluster and the bucket of one seed.
+type world struct {
+	t      *testing.T
+	seed   uint64
+	random *rand.Rand
+	dir    string
+	began  time.Time
+	bucket *bucket
+
+	prefix     string
+	rollAfter  int
+	brokers    []*broker    // all that there ever were, with the clones
+	partitions []*partition // with those of deleted topics
+	serial     int          // for unique names and bytes
+	history    []string
+	over       bool // the history cannot continue
+}
+
+func newWorld(t *testing.T, seed uint64) *world {
+	time.Sleep(time.Until(time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)))
+	return &world{
+		t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 0)), dir: t.TempDir(), began: time.Now(), prefix: "prod",
+		bucket: &bucket{store: sim.New(sim.Options{}), objects: map[string]*object{}, batches: map[string]*batch{}},
+	}
+}
+
+// end stops all mounts, and prints the history of a run that has failed.
+func (w *world) end() {
+	for _, b := range w.brokers {
+		b.stop(false)
+	}
+	if !w.t.Failed() {
+		return
+	}
+	w.t.Logf("rerun with -first %d -seeds 1; the history:\n%s", w.seed, strings.Join(w.history, "\n"))
+}
+
+// note adds a line to the history.
+func (w *world) note(format string, args ...any) {
+	w.history = append(w.history, fmt.Sprintf("%8s  ", time.Since(w.began).Round(time.Second))+fmt.Sprintf(format, args...))
+}
+
+// fault reports a violated property. The run ends after the current event.
+func (w *world) fault(p property, format string, args ...any) {
+	w.t.Helper()
+	w.t.Errorf("FAULT [%s] %s", p, fmt.Sprintf(format, args...))
+}
+
+func (w *world) must(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w *world) logger(volume string) *slog.Logger {
+	if !*verbose {
+		return slog.New(slog.DiscardHandler)
+	}
+	return slog.New(slog.NewTextHandler(w.t.Output(), nil)).With("volume", volume)
+}
+
+func (w *world) newDir() string {
+	w.serial++
+	dir := filepath.Join(w.dir, fmt.Sprint(w.serial))
+	w.must(os.Mkdir(dir, 0o755))
+	return dir
+}
+
+func (w *world) openDir(path string) int {
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	w.must(err)
+	return fd
+}
+
+func (w *world) chance(percent int) bool { return w.random.IntN(100) < percent }
+
+// pick returns a random element, or the zero value if there is none.
+func pick[T any](w *world, all []T) (one T) {
+	if n := w.random.Uint32(); len(all) > 0 {
+		one = all[int(n)%len(all)]
+	}
+	return one
+}
