@@ -31,6 +31,8 @@ const (
 	NotUploaded Kind = "not_uploaded"
 	// Pending: the log ends before a segment that a running replica has yet to upload.
 	Pending Kind = "pending"
+	// Cut: the operator has chosen to end the log before a gap or a conflict.
+	Cut Kind = "cut"
 	// Skipped: the log has no records in a range, as another replica's has none.
 	Skipped Kind = "skipped"
 	// UnknownStart: the first records of the log may have been deleted, or earlier ones may exist.

@@ -186,10 +186,18 @@ func TestLogStart(t *testing.T) {
 
 // A log that ends inside a transaction is restored, with the command that ends the transaction.
 func TestOpenTransaction(t *testing.T) {
-	_, v, o, _ := group(t)
+	b, v, o, _ := group(t)
 	v.Log("my-topic-3").Store(0, 2, slices.Concat(transactional(0, 8, false), transactional(1, 7, false), transactional(2, 8, true)), nil)
 	v.Describe()
 	open := findings(mustRun(t, o), catalog.OpenTransaction)
+	w := b.Replica("w", 2, time.Minute)
+	w.Log("my-topic-3")
+	w.Describe()
+	_, _, drill, _ := group(t)
+	drill.Store, drill.As = b, "drill"
+	if got := findings(mustRun(t, drill), catalog.OpenTransaction); !slices.Equal(got, open) {
+		t.Errorf("a drill beside a running replica finds %+v", got)
+	}
 	if len(open) != 1 || !strings.Contains(open[0].Text, "producer 7") || !strings.Contains(open[0].Text, "abort --topic my-topic --partition 3 --start-offset 1`") {
 		t.Errorf("findings: %+v", open)
 	}

@@ -138,6 +138,9 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 		})
 		return nil, nil
 	}
+	if r.As != "" { // the original's replicas give a drill nothing
+		l.Running = nil
+	}
 	if err := l.FindOpenTransactions(ctx); l.CanRetry(err) {
 		return r.retry(ctx, l)
 	} else if err != nil {
@@ -146,7 +149,7 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 	r.record(l, func(j *journal) {
 		j.Planned[l.Name] = planned{Segments: int64(len(l.Segments)), Bytes: l.Bytes(), Watermark: l.Watermark, Stored: stored}
 		if l.Next < stored {
-			j.Findings = append(j.Findings, catalog.Finding{Kind: catalog.LeftOut, Partition: l.Name, From: l.Next, To: stored - 1, Text: fmt.Sprintf(
+			j.Findings = append(j.Findings, catalog.Finding{Kind: catalog.Cut, Partition: l.Name, From: l.Next, To: stored - 1, Text: fmt.Sprintf(
 				"--gaps cut leaves out offsets %d to %d. What the store has of them stays there; before the broker starts, `--older --gaps keep` would add it", l.Next, stored-1)})
 		}
 		if l.Start > 0 {

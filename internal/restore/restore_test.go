@@ -294,7 +294,7 @@ func TestGapStopsOnePartition(t *testing.T) {
 				t.Fatal(err)
 			}
 			o.Gaps = tc.gaps
-			if left := findings(mustRun(t, o), catalog.LeftOut); (tc.gaps == CutAtGaps) != (len(left) == 1 && left[0].From == 40 && left[0].To == 119) {
+			if left := findings(mustRun(t, o), catalog.Cut); (tc.gaps == CutAtGaps) != (len(left) == 1 && left[0].From == 40 && left[0].To == 119) {
 				t.Errorf("left out: %v", left)
 			}
 			v = mounted(t, o.Root, b)
