@@ -28,7 +28,7 @@ func reportsOf(findings []catalog.Finding) (reports []report) {
 			notice: f.Kind.Severity() == catalog.Notice, loss: f.Kind.Severity() == catalog.Loss, text: string(f.Kind) + ": " + f.Text,
 		}
 		switch {
-		case r.loss, f.Kind == catalog.NotUploaded, f.Kind == catalog.Pending:
+		case r.loss, f.Kind == catalog.NotUploaded, f.Kind == catalog.Pending, f.Kind == catalog.Cut:
 			r.subject = missingRecords
 		case f.Kind == catalog.UnknownStart:
 			r.subject = uncertainStart
