@@ -38,7 +38,7 @@ func (m *life) loseDisk() bool {
 	m.must("lose the disk", errors.Join(os.RemoveAll(m.path+"/src"), os.RemoveAll(m.path+"/cache"), os.Mkdir(m.path+"/src", 0o755), os.Mkdir(m.path+"/cache", 0o755)))
 	root, err := unix.Open(m.path+"/src", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	m.must("open an empty directory", err)
-	const id = "AAAAAAAAAAAAAAAAAAAAAQ"
+	const id = "A" // as in partition.metadata
 	_, err = restore.Run(context.Background(), restore.Options{
 		Root: root, Store: m.store, Prefix: "p", Volume: volume, Typed: true, TakeOver: true, Gaps: restore.KeepGaps,
 		TopicIDs: map[string]string{"a": id, "b": id},
