@@ -6,11 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -19,6 +19,7 @@ import (
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/health"
 	"github.com/tierfs/tierfs/internal/restore"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/mountinfo"
@@ -62,25 +63,8 @@ volume in the store is ever changed: a drill, beside the running broker.`,
 		if err != nil {
 			return err
 		}
-		if o.TopicIDs, o.OnlyInSync, err = readTopics(topicIDs); err != nil {
-			return usage(err)
-		}
-		for _, value := range topicIDs {
-			if topic, _, _ := strings.Cut(value, "="); !strings.HasPrefix(value, "@") {
-				o.NamedTopics = append(o.NamedTopics, topic)
-			}
-		}
-		var ok bool
-		if o.Gaps, ok = map[string]restore.Gaps{"": restore.RefuseGaps, "cut": restore.CutAtGaps, "keep": restore.KeepGaps}[gaps]; !ok {
-			return usage(fmt.Errorf("--gaps %q: use cut or keep", gaps))
-		}
-		for _, name := range []string{"as", "topic-id", "gaps", "older", "broker-only", "alone"} {
-			if len(args) == 0 && cmd.Flags().Changed(name) {
-				return usage(fmt.Errorf("--%s needs the directory to restore into", name))
-			}
-		}
-		if o.As != "" && !tier.ValidName(o.As) {
-			return usage(fmt.Errorf("--as %q: use up to 63 letters, digits, '.', '_' and '-', a letter or digit first", o.As))
+		if err := parseRestoreFlags(cmd, len(args) > 0, &o, topicIDs, gaps); err != nil {
+			return err
 		}
 		o.Typed, o.TakeOver, o.Prefix, o.SharePrefix = o.Volume != "", c.Store.TakeOwnership, c.Store.Prefix, sharePrefix(c)
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
@@ -93,6 +77,31 @@ volume in the store is ever changed: a drill, beside the running broker.`,
 		})
 	}
 	return cmd
+}
+
+// parseRestoreFlags completes the options from the flags that need parsing or checking.
+func parseRestoreFlags(cmd *cobra.Command, hasDir bool, o *restore.Options, topicIDs []string, gaps string) (err error) {
+	if o.TopicIDs, o.OnlyInSync, err = readTopics(topicIDs); err != nil {
+		return usage(err)
+	}
+	for _, value := range topicIDs {
+		if topic, _, _ := strings.Cut(value, "="); !strings.HasPrefix(value, "@") {
+			o.NamedTopics = append(o.NamedTopics, topic)
+		}
+	}
+	var ok bool
+	if o.Gaps, ok = map[string]restore.Gaps{"": restore.RefuseGaps, "cut": restore.CutAtGaps, "keep": restore.KeepGaps}[gaps]; !ok {
+		return usage(fmt.Errorf("--gaps %q: use cut or keep", gaps))
+	}
+	for _, name := range []string{"as", "topic-id", "gaps", "older", "broker-only", "alone"} {
+		if !hasDir && cmd.Flags().Changed(name) {
+			return usage(fmt.Errorf("--%s needs the directory to restore into", name))
+		}
+	}
+	if o.As != "" && !tier.ValidName(o.As) {
+		return usage(fmt.Errorf("--as %q: use up to 63 letters, digits, '.', '_' and '-', a letter or digit first", o.As))
+	}
+	return nil
 }
 
 // restore restores a volume into a directory.
@@ -144,18 +153,9 @@ func (p *program) restore(ctx context.Context, dir string, o restore.Options, as
 		}
 		return err
 	}
-	fmt.Fprintf(out, "%s has volume %s again; this run restored %d partitions, %s\n", dir, result.Volume, result.Partitions, segments(result.Segments, result.Bytes))
-	if result.Partitions == 0 {
-		fmt.Fprintln(out, "the partitions that were in the directory stay as they are, with their evicted segments; .tierfs was recreated")
-	}
-	mount := fmt.Sprintf("`tierfs mount --store %s %s`", shellQuoted(o.Location), shellQuoted(dir))
-	switch {
-	case err != nil:
+	printRestored(out, dir, o, result, err == nil)
+	if err != nil {
 		err = fmt.Errorf("%s: %w", dir, err)
-	case o.As != "":
-		fmt.Fprintf(out, "next: %s. A broker of the drill needs a cluster of its own. After the drill, unmount it and run `tierfs gc --from %s %s`\n", mount, shellQuoted(o.Location), o.As)
-	default:
-		fmt.Fprintf(out, "next: %s, follow the notes above, and then start the broker\n", mount)
 	}
 	if asJSON {
 		err = errors.Join(err, json.NewEncoder(p.stdout).Encode(result))
@@ -163,12 +163,20 @@ func (p *program) restore(ctx context.Context, dir string, o restore.Options, as
 	return err
 }
 
-// shellQuoted quotes a word of a printed command if a shell would change it.
-func shellQuoted(word string) string {
-	if strings.Trim(word, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-./:") == "" {
-		return word
+// printRestored prints the summary of a restore, and the next steps if it is complete.
+func printRestored(out io.Writer, dir string, o restore.Options, result restore.Result, complete bool) {
+	fmt.Fprintf(out, "%s has volume %s again; this run restored %d partitions, %s\n", dir, result.Volume, result.Partitions, segments(result.Segments, result.Bytes))
+	if result.Partitions == 0 {
+		fmt.Fprintln(out, "the partitions that were in the directory stay as they are, with their evicted segments; .tierfs was recreated")
 	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+	mount := fmt.Sprintf("`tierfs mount --store %s %s`", health.Quoted(o.Location), health.Quoted(dir))
+	switch {
+	case !complete:
+	case o.As != "":
+		fmt.Fprintf(out, "next: %s. A broker of the drill needs a cluster of its own. After the drill, unmount it and run `tierfs gc --from %s %s`\n", mount, health.Quoted(o.Location), o.As)
+	default:
+		fmt.Fprintf(out, "next: %s, follow the notes above, and then start the broker\n", mount)
+	}
 }
 
 // openTarget opens a directory into which a volume can be restored, and locks it against mounts and other restores.
@@ -264,52 +272,6 @@ func (p *program) fromStore(ctx context.Context, c *config.Config, f func(s objs
 		err = f(brief(bare, nil, nil), location)
 	}
 	return errors.Join(err, closeStore(bare))
-}
-
-// listedVolume is one line of the list of volumes.
-type listedVolume struct {
-	Volume     string    `json:"volume"`
-	Node       string    `json:"node,omitempty"`
-	Cluster    string    `json:"cluster,omitempty"`
-	Clone      bool      `json:"clone,omitempty"`
-	LastSeen   time.Time `json:"last_seen"`
-	Partitions int       `json:"partitions"`
-	Segments   int64     `json:"segments"`
-	Bytes      int64     `json:"bytes"`
-}
-
-// listVolumes prints the volumes in a store, or the one that the options name.
-func (p *program) listVolumes(ctx context.Context, o restore.Options, asJSON bool) error {
-	c, err := volumesIn(ctx, o)
-	if err != nil {
-		return err
-	}
-	usage, err := c.Usage(ctx)
-	if err != nil {
-		return err
-	}
-	var all []listedVolume
-	for _, v := range c.Volumes() {
-		if u := usage[v.Name]; o.Volume == "" || o.Volume == v.Name {
-			all = append(all, listedVolume{v.Name, v.Node, v.Cluster, v.Clone(), v.Seen, u.Partitions, u.Segments, u.Bytes})
-		}
-	}
-	if len(all) == 0 {
-		return fmt.Errorf("%s has no volume %s; without --volume the command lists them", o.Location, o.Volume)
-	}
-	if asJSON {
-		return json.NewEncoder(p.stdout).Encode(all)
-	}
-	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(table, "VOLUME\tNODE\tCLUSTER\tLAST SEEN\tPARTITIONS\tSEGMENTS\tSIZE")
-	for _, v := range all {
-		clone := ""
-		if v.Clone {
-			clone = "\t(a clone)"
-		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%d\t%s%s\n", v.Volume, cmp.Or(v.Node, "-"), cmp.Or(v.Cluster, "-"), ago(v.LastSeen), v.Partitions, v.Segments, size(v.Bytes), clone)
-	}
-	return table.Flush()
 }
 
 func ago(t time.Time) string { return humanize.Time(t) }

@@ -13,8 +13,8 @@ var (
 	sweepLine   = regexp.MustCompile(`(\d+) objects, (\d+) requests, (\d+) ms, (\d+) KiB of memory`)
 )
 
-// restoreRows restores 100,000 segments of 100 partitions from a store in memory that answers after 10 ms, private ones with and without
-// manifests, and shared ones.
+// restoreRows restores 100,000 segments of 100 partitions from a store in memory with 10 ms of
+// latency: private ones with and without manifests, and shared ones.
 func restoreRows(ctx context.Context, b bench) (rows []row, err error) {
 	segments := b.scaled(100_000)
 	for _, with := range []string{"with manifests", "without manifests", "shared by 3"} {

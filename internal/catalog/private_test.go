@@ -78,7 +78,7 @@ func (c *contents) has(kind Kind) bool {
 	return slices.ContainsFunc(c.Findings, func(f Finding) bool { return f.Kind == kind })
 }
 
-// Without a manifest a listing, HEADs and the batches' headers tell all that a partition needs, and the files beside a segment come back.
+// Without a manifest, a listing, HEADs and the batch headers give all that a partition needs.
 func TestReadListing(t *testing.T) {
 	b, inc := catalogtest.New(t), marker.NewIncarnation()
 	epochOf := func(offset uint64) int32 {
@@ -114,21 +114,22 @@ func TestReadMetadata(t *testing.T) {
 	}
 }
 
-// Of several uploads of the same offsets the last one counts, also where the log was cut and is shorter now than what is left of before.
+// Of several uploads of the same offsets, the one with the later epoch counts, also if the log was
+// truncated and is shorter than before.
 func TestReadReplaced(t *testing.T) {
 	b, inc := catalogtest.New(t), marker.NewIncarnation()
 	one := func(uint64) int32 { return 1 }
 	b.Segment("t-0", inc, 0, catalogtest.First)
 	b.Segment("t-0", inc, 40, catalogtest.First)
 	b.Segment("t-0", inc, 80, catalogtest.First)
-	again := b.Segment("t-0", inc, 40, one) // the log was cut to 40 and written again: what begins at 80 is of nobody's log
+	again := b.Segment("t-0", inc, 40, one) // the log was truncated to 40, so the segment at 80 is obsolete
 	c := read(t, b)
 	if got := c.String(); got != "t-0 next 80: 0-39 40-79" || c.Logs[0].Segments[1].Copies[0].Record != again {
 		t.Error(got)
 	}
 }
 
-// What is missing between two segments is told, and an object that went without a trace is no reason to drop what follows.
+// A gap between two segments is reported, and the segments after it are kept.
 func TestReadGap(t *testing.T) {
 	b, inc := catalogtest.New(t), marker.NewIncarnation()
 	for _, start := range []uint64{0, 40, 120} {
@@ -139,7 +140,8 @@ func TestReadGap(t *testing.T) {
 	}
 }
 
-// A topic that was made anew never gets records of the one before, while a directory that only got a new incarnation keeps its own.
+// A recreated topic never gets the records of its predecessor. A directory that only got a new
+// incarnation keeps its own.
 func TestReadLives(t *testing.T) {
 	b := catalogtest.New(t)
 	old := marker.NewIncarnation()
@@ -158,7 +160,8 @@ func TestReadLives(t *testing.T) {
 	}
 }
 
-// A manifest spares the HEADs, has Kafka's small files, and says which of the objects nobody needs; what was uploaded after it is found all the same.
+// A manifest saves the HEADs, has Kafka's small files, and says which objects are deleted. Uploads
+// that are newer than the manifest are still found.
 func TestReadManifest(t *testing.T) {
 	b, inc := catalogtest.New(t), marker.NewIncarnation()
 	deleted := b.Segment("t-0", inc, 0, catalogtest.First)

@@ -136,7 +136,7 @@ func (m *merge) head(ctx context.Context, p *probe) (err error) {
 // heldBySource reports whether a shared upload may be of this history. A clone of a released
 // version uploads into the original's group, and only its references tell.
 func (m *merge) heldBySource(p *probe) bool {
-	if m.segments[segmentKey{p.start, p.digest}] != nil { // the same bytes, whoever uploaded them
+	if m.segments[segmentKey{p.start, p.digest}] != nil { // the same bytes as a replica has
 		return true
 	}
 	if m.q.Alone {

@@ -122,7 +122,7 @@ func silentVolumes(m mount) finding {
 		return finding{}
 	}
 	f.problem = fmt.Sprintf("the store has %s without a heartbeat for more than a day: %s", count(int64(len(names)), "volume", "volumes"), some(names))
-	f.cure = "if the broker or drill is gone for good, `tierfs gc --from " + quoted(m.Store.Location) + " VOLUME` shows what it would delete; " +
+	f.cure = "if the broker or drill is gone for good, `tierfs gc --from " + Quoted(m.Store.Location) + " VOLUME` shows what it would delete; " +
 		"otherwise mount or restore the volume"
 	return f
 }

@@ -85,11 +85,11 @@ func Problems(s *admin.Status, now time.Time) []admin.Problem {
 
 // command is a command of tierfs for this mount.
 func (m mount) command(words string) string {
-	return "`tierfs " + words + " " + quoted(m.Mountpoint) + "`"
+	return "`tierfs " + words + " " + Quoted(m.Mountpoint) + "`"
 }
 
-// quoted writes a path so that a shell reads it as one word.
-func quoted(path string) string {
+// Quoted writes a path so that a shell reads it as one word.
+func Quoted(path string) string {
 	plain := func(r rune) bool {
 		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("/._-+,:@%", r)
 	}

@@ -197,7 +197,7 @@ func TestEachProblemIsInTheDocs(t *testing.T) {
 // Commands can be copied, whatever the path.
 func TestQuoted(t *testing.T) {
 	for path, want := range map[string]string{"/var/lib/kafka": "/var/lib/kafka", "/a b": "'/a b'", "/it's": `'/it'\''s'`, "/$(x)": "'/$(x)'"} {
-		if got := quoted(path); got != want {
+		if got := Quoted(path); got != want {
 			t.Errorf("%s: got %s, want %s", path, got, want)
 		}
 	}

@@ -46,7 +46,8 @@ func TestNothingToRestore(t *testing.T) {
 	}
 }
 
-// A partition that an older state keeps is named only for offsets beyond its own, whether or not others are replaced, and what was deleted since stays deleted.
+// A partition that an older state keeps is reported only for offsets beyond its own. Records that
+// were deleted since the snapshot stay deleted.
 func TestOlderStateKeeps(t *testing.T) {
 	const behind = "b-3: offsets 90 to 98 at least were not uploaded, and are beyond the high watermark of this older state"
 	for _, tc := range []struct {
