@@ -124,7 +124,7 @@ func (p *program) gcList(ctx context.Context, o gc.Options, location string) err
 	err = table.Flush()
 	for _, v := range volumes {
 		if v.Earlier {
-			fmt.Fprintf(p.stdout, "An earlier disk has left objects under the name %s: `tierfs gc --from STORE --earlier %[1]s` shows them.\n", v.Name)
+			fmt.Fprintf(p.stdout, "An earlier disk has left objects under the name %s, and pins %s: `tierfs gc --from STORE --earlier %[1]s` shows them.\n", v.Name, size(v.PinnedEarlier))
 		}
 	}
 	return err

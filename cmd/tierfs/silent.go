@@ -12,7 +12,8 @@ import (
 func silentList(volumes []silent.Volume) (list []admin.SilentVolume) {
 	for _, v := range volumes {
 		list = append(list, admin.SilentVolume{
-			Name: v.Name, Node: v.Node, Since: v.Since, Unmounted: v.Unmounted, Clone: v.Clone, PinnedBytes: v.Pinned, Counted: v.Counted,
+			Name: v.Name, Node: v.Node, Since: v.Since, Unmounted: v.Unmounted, Clone: v.Clone, Earlier: v.Earlier,
+			PinnedBytes: v.Pinned, Counted: v.Counted,
 		})
 	}
 	return list
@@ -26,6 +27,9 @@ func silentText(v admin.SilentVolume, now time.Time) string {
 	}
 	if !v.Counted.IsZero() {
 		pins = "pins " + size(v.PinnedBytes)
+	}
+	if v.Earlier {
+		return fmt.Sprintf("an earlier disk of %s: replaced, no heartbeat for %s, %s; see `tierfs gc --earlier`", v.Name, duration(now.Sub(v.Since)), pins)
 	}
 	return fmt.Sprintf("%s%s%s: %s for %s, %s; if it is gone for good, see `tierfs gc`",
 		v.Name, when(v.Node != "", ", node "+v.Node), when(v.Clone, ", a clone"), state, duration(now.Sub(v.Since)), pins)

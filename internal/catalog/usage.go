@@ -20,6 +20,8 @@ type Usage struct {
 	Bytes      int64
 	// Pinned is the part of Bytes that it has stored or referenced, and no other running volume needs.
 	Pinned int64
+	// PinnedEarlier is the part of Bytes that only an earlier volume of the name keeps in the store.
+	PinnedEarlier int64
 }
 
 // Usage returns the usage of all volumes, by name. It lists all objects, and reads the references
@@ -40,6 +42,7 @@ func (c *Catalog) Usage(ctx context.Context) (map[string]Usage, error) {
 			holders := u.holders()
 			for _, v := range holders {
 				t.add(v, partition, u.id, u.size, !slices.ContainsFunc(holders, func(other *Volume) bool { return other != v && other.Running }))
+				t.addEarlier(v, u, u.pinnedByPredecessor(v))
 			}
 		}
 		return nil
@@ -88,6 +91,14 @@ func (t *tally) add(v *Volume, partition string, id marker.UploadID, size int64,
 	t.usage[v.Name] = one
 }
 
+func (t *tally) addEarlier(v *Volume, u *upload, pinned bool) {
+	if pinned && u.size > 0 {
+		one := t.usage[v.Name]
+		one.PinnedEarlier += u.size
+		t.usage[v.Name] = one
+	}
+}
+
 func (c *Catalog) tallyPrivate(ctx context.Context, t *tally, v *Volume) error {
 	lives, err := listPrivate(ctx, c.opt.Store, v.dir, v.dir+"/")
 	for _, l := range lives {
@@ -96,6 +107,7 @@ func (c *Catalog) tallyPrivate(ctx context.Context, t *tally, v *Volume) error {
 		}
 		for _, u := range l.uploads {
 			t.add(v, l.path, u.id, u.size, true)
+			t.addEarlier(v, u, v.byPredecessor(u.stored))
 		}
 	}
 	return err

@@ -30,6 +30,8 @@ type Volume struct {
 	// Seen is when the owner object, a heartbeat or a manifest was last written. Both are by the
 	// store's clock.
 	Heartbeat, Seen time.Time
+	// Replaced is the last heartbeat of an earlier volume of this name; zero if there was none.
+	Replaced time.Time
 	// Unmounted: the last heartbeat says that the mount ended cleanly.
 	Unmounted bool
 	// Running: the mount wrote a heartbeat within [source.LivesFor] and has not ended since.
@@ -43,6 +45,8 @@ type Volume struct {
 	home      string // dir at the time of its manifests: another one in a copied bucket
 	elsewhere bool   // it is a member of a group, under another prefix
 	logDir    string // Kafka's directory.id
+
+	replacedUntil time.Time // see [Volume.Predecessor]
 
 	legacyClone bool // see isLegacyClone
 
@@ -125,6 +129,9 @@ func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
 		return err
 	}
 	if err := c.readOwner(ctx, v, state); err != nil {
+		return err
+	}
+	if err := c.findPredecessor(ctx, v, state); err != nil {
 		return err
 	}
 	info := state[source.VolumeManifestKey("", v.dir)]

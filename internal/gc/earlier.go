@@ -22,8 +22,7 @@ type earlier struct {
 	heartbeats []object
 	id         string    // of the last of these volumes
 	seen       time.Time // of its last heartbeat
-	// until separates the times of their objects from those of the current volume. A mount writes
-	// heartbeats more often than [source.LivesFor], and another volume cannot take the name sooner.
+	// until separates the times of their objects from those of the current volume.
 	until time.Time
 	// directories are the incarnations of their partition manifests; see [earlier.narrow].
 	directories map[marker.Incarnation]bool
@@ -40,15 +39,12 @@ func findEarlier(ctx context.Context, s objstore.Store, v *catalog.Volume, own *
 		if err != nil {
 			return nil, err
 		}
-		// A higher epoch is that of a volume that is taking the name just now.
-		if sign.Volume == "" || sign.Volume == v.Owner.Volume || sign.Epoch > v.Owner.Epoch {
+		until, ok := v.Predecessor(sign, o.stored)
+		if !ok {
 			continue
 		}
 		if e.heartbeats = append(e.heartbeats, o); o.stored.After(e.seen) {
-			e.id, e.seen, e.until = sign.Volume, o.stored, o.stored.Add(source.LivesFor)
-			if sign.Unmounted {
-				e.until = o.stored
-			}
+			e.id, e.seen, e.until = sign.Volume, o.stored, until
 		}
 	}
 	if len(e.heartbeats) == 0 {

@@ -113,6 +113,9 @@ func silentVolumes(m mount) finding {
 		if v.PinnedBytes == 0 || m.now.Sub(v.Since) < silentAfter {
 			continue
 		}
+		if v.Earlier {
+			v.Name = "an earlier disk of " + v.Name + " (see --earlier)"
+		}
 		names = append(names, v.Name+" pins "+size(v.PinnedBytes))
 		if f.since.IsZero() || v.Since.Before(f.since) {
 			f.since = v.Since

@@ -30,6 +30,7 @@ type Volume struct {
 	Since     time.Time // of its last write to the store, by this machine's clock
 	Unmounted bool      // its mount ended cleanly
 	Clone     bool      // it is a drill or a forked disk
+	Earlier   bool      // another volume has since taken its name
 	// Pinned is the size of the segments that it references and no running volume needs, as of
 	// Counted. Counted is zero until a count has succeeded.
 	Pinned  int64
@@ -98,6 +99,9 @@ func (m *Monitor) Pass(ctx context.Context, o Options) error {
 	}
 	for i, v := range volumes {
 		volumes[i].Pinned, volumes[i].Counted = usage[v.Name].Pinned, time.Now()
+		if v.Earlier {
+			volumes[i].Pinned = usage[v.Name].PinnedEarlier
+		}
 	}
 	m.publish(volumes)
 	return nil
@@ -116,7 +120,17 @@ func storeTime(ctx context.Context, o Options) (time.Time, error) {
 
 // find returns the silent volumes of a catalog, with the counts that they have in previous.
 func find(c *catalog.Catalog, o Options, now time.Time, previous []Volume) (volumes []Volume) {
+	add := func(one Volume) {
+		i := slices.IndexFunc(previous, func(p Volume) bool { return p.Name == one.Name && p.Earlier == one.Earlier })
+		if i >= 0 && previous[i].Counted.After(one.Since) {
+			one.Pinned, one.Counted = previous[i].Pinned, previous[i].Counted
+		}
+		volumes = append(volumes, one)
+	}
 	for _, v := range c.Volumes() {
+		if !v.Replaced.IsZero() {
+			add(Volume{Name: v.Name, Since: time.Now().Add(v.Replaced.Sub(now)), Earlier: true})
+		}
 		silence, limit := now.Sub(v.Seen), source.LivesFor
 		if v.Unmounted {
 			limit = min(limit, o.Restart)
@@ -126,12 +140,7 @@ func find(c *catalog.Catalog, o Options, now time.Time, previous []Volume) (volu
 		if v.Name == o.Self || v.Running || noHeartbeats || silence < limit {
 			continue
 		}
-		one := Volume{Name: v.Name, Node: v.Node, Since: time.Now().Add(-silence), Unmounted: v.Unmounted, Clone: v.Clone()}
-		i := slices.IndexFunc(previous, func(p Volume) bool { return p.Name == v.Name })
-		if i >= 0 && previous[i].Counted.After(one.Since) {
-			one.Pinned, one.Counted = previous[i].Pinned, previous[i].Counted
-		}
-		volumes = append(volumes, one)
+		add(Volume{Name: v.Name, Node: v.Node, Since: time.Now().Add(-silence), Unmounted: v.Unmounted, Clone: v.Clone()})
 	}
 	return volumes
 }

@@ -1,0 +1,62 @@
+package catalog
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Predecessor reports whether a heartbeat under a volume's name is that of an earlier volume, which
+// had the name before the current one. A higher epoch is that of a volume that is taking the name just
+// now. until is the latest time at which the earlier volume can have stored an object: a mount writes
+// heartbeats more often than [source.LivesFor], and no other volume can take the name sooner.
+func (v *Volume) Predecessor(heartbeat source.Sign, stored time.Time) (until time.Time, ok bool) {
+	if v.Owner.Volume == "" || heartbeat.Volume == "" || heartbeat.Volume == v.Owner.Volume || heartbeat.Epoch > v.Owner.Epoch {
+		return time.Time{}, false
+	}
+	if heartbeat.Unmounted {
+		return stored, true
+	}
+	return stored.Add(source.LivesFor), true
+}
+
+// findPredecessor reads the heartbeats that are not the owner's. A mount deletes only those of its
+// own disk, so an earlier volume's last one stays.
+func (c *Catalog) findPredecessor(ctx context.Context, v *Volume, state map[string]objstore.Info) error {
+	for key, o := range state {
+		if !strings.HasPrefix(key, source.SignPrefix("", v.dir)) || key == source.SignKey("", v.dir, v.Owner.Epoch) {
+			continue
+		}
+		b, err := readSmall(ctx, c.opt.Store, o, source.MaxOwnerSize)
+		if err != nil {
+			return err
+		}
+		var heartbeat source.Sign
+		if json.Unmarshal(b, &heartbeat) != nil {
+			continue
+		}
+		if until, ok := v.Predecessor(heartbeat, o.Modified); ok && o.Modified.After(v.Replaced) {
+			v.Replaced, v.replacedUntil = o.Modified, until
+		}
+	}
+	return nil
+}
+
+// byPredecessor reports whether an earlier volume of the name stored an object at that time.
+func (v *Volume) byPredecessor(stored time.Time) bool {
+	return v != nil && !v.Replaced.IsZero() && !stored.After(v.replacedUntil)
+}
+
+// pinnedByPredecessor reports whether an earlier volume of v's name references a shared upload that no
+// running volume needs.
+func (u *upload) pinnedByPredecessor(v *Volume) bool {
+	return slices.ContainsFunc(u.refs, func(r ref) bool { return r.namesake == v && v.byPredecessor(r.stored) }) &&
+		!slices.ContainsFunc(u.refs, func(r ref) bool {
+			return r.namesake != nil && r.namesake.Running && !r.namesake.byPredecessor(r.stored)
+		})
+}
