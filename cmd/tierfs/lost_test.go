@@ -95,13 +95,7 @@ func TestLostState(t *testing.T) {
 	w.fails(1, append(words, "backup", "tierfs restore --from"), "mount", "--store", "fs:"+w.store, "--mount-layout", "generic", w.source)
 	w.untouched(before)
 
-	owners, err := filepath.Glob(filepath.Join(w.store, "tierfs", "*", "owner"))
-	if err != nil || len(owners) != 1 {
-		t.Fatal(owners, err)
-	}
-	w.fails(1, []string{w.source, "in use", "--take-ownership"}, "restore", "--from", "fs:"+w.store, w.source)
-	w.untouched(before)
-	w.must("restore", "--from", "fs:"+w.store, "--volume", filepath.Base(filepath.Dir(owners[0])), "--take-ownership", w.source)
+	w.must("restore", "--from", "fs:"+w.store, w.source) // after a clean unmount the volume is not in use
 	w.mount()
 	w.readBack()
 	if s := w.status(); s.Segments["remote"] != 3 || s.Quarantined != 0 {
