@@ -108,6 +108,7 @@ func TestReleaseHasNoCrashPoints(t *testing.T) {
 var notHere = []string{
 	"evict:flush", "leave:fsync", "leave:dirsync", "leave:tombstone", "withdraw:epoch", "withdraw:owner", "withdraw:forget", "withdraw:registry",
 	"sign:serial", "housekeeping:note", "sweep:registry", "sweep:tombstone", "hold:", "renew:", "plant:", "boot:planting", "evict:start",
+	"fork:", "switch:", // no volume here is copied or has a second upload; see tier's TestFork and TestCrashSwitchCopy
 }
 
 func isNotHere(step string) bool {
