@@ -252,14 +252,18 @@ func (l *Log) openFromSnapshot(ctx context.Context, i int) (open []kafkalog.Tran
 	return open, err == nil, nil
 }
 
+// maxReplayed is how many segments are read to find the open transactions. Kafka writes a producer
+// snapshot at each roll, so one is enough unless snapshots were lost.
+const maxReplayed = 4
+
 // FindOpenTransactions adds a finding for each transaction that is open at the end of the log.
-// Without a producer snapshot there it reads the last segment, unless a running replica will deliver
-// the transactions' ends anyway. It fails with ErrUnusable if that segment cannot be read.
+// Without a producer snapshot there it reads the segments since the last one, unless a running replica will deliver
+// the transactions' ends anyway. It fails with ErrUnusable if one of them cannot be read.
 func (l *Log) FindOpenTransactions(ctx context.Context) error {
 	if len(l.Segments) == 0 {
 		return nil
 	}
-	limit := 1
+	limit := maxReplayed
 	if len(l.Running) > 0 || !l.Segments[len(l.Segments)-1].Copies[0].verified() {
 		limit = 0
 	}

@@ -56,8 +56,10 @@ func TestCost(t *testing.T) {
 			mustRun(t, options(open(t, t.TempDir()), b))
 			want := map[string]int{"get .side": 2 * each}
 			if !manifests {
-				// Each partition's topic id takes a HEAD, and its open transactions take the last segment.
-				want = map[string]int{"get .side": 2*each + 2, "head .log": 2*each + 2, "get .log": 2}
+				// Each partition's topic id takes a HEAD, and its open transactions take up to four
+				// segments, because this bucket has no producer snapshots.
+				replayed := 2 * min(each, 4)
+				want = map[string]int{"get .side": 2*each + replayed, "head .log": 2*each + 2, "get .log": replayed}
 			}
 			if !maps.Equal(got, want) {
 				t.Errorf("manifests %v: got %v, want %v", manifests, got, want)
