@@ -211,7 +211,8 @@ func (l *Log) openBefore(ctx context.Context, i, limit int) (open []kafkalog.Tra
 		if err != nil && !damaged {
 			return nil, err
 		}
-		if known || from == 0 || i-from >= limit && !damaged {
+		// A segment that did not verify at its upload is usable, but cannot be replayed.
+		if known || from == 0 || i-from >= limit && !damaged || !l.Segments[from-1].Copies[0].verified() {
 			break
 		}
 	}
@@ -264,7 +265,7 @@ func (l *Log) FindOpenTransactions(ctx context.Context) error {
 		return nil
 	}
 	limit := maxReplayed
-	if len(l.Running) > 0 || !l.Segments[len(l.Segments)-1].Copies[0].verified() {
+	if len(l.Running) > 0 {
 		limit = 0
 	}
 	l.replaying.Lock()
