@@ -3,11 +3,9 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/dustin/go-humanize"
 	"github.com/schollz/progressbar/v3"
@@ -107,48 +105,6 @@ func printJSON(w io.Writer, v any) error {
 
 func size(n int64) string { return humanize.IBytes(uint64(max(n, 0))) }
 
-func (p *program) evictCommand() *cobra.Command {
-	var what admin.EvictRequest
-	cmd := p.onWhole("evict MOUNTPOINT", "Upload and evict now what retention says is due, and say what stayed and why",
-		func(ctx context.Context, c *admin.Client) error { return p.evict(ctx, c, what) })
-	cmd.Flags().StringVar(&what.Topic, "topic", "", `only topics that match, such as "orders-*"`)
-	cmd.Flags().BoolVar(&what.All, "all", false, "everything that may go, not only what is due")
-	return cmd
-}
-
-func (p *program) evict(ctx context.Context, c *admin.Client, what admin.EvictRequest) error {
-	bar := p.progress("evicting")
-	result, err := c.Evict(ctx, what, func(s admin.EvictStep) {
-		if s.Why != "" {
-			_ = bar.Clear() // an error means that the terminal is gone
-			fmt.Fprintf(p.stderr, "waiting for %s: %s\n", s.Segment, s.Why)
-		}
-		showProgress(bar, s.Done, s.Total)
-	})
-	if err = errors.Join(err, bar.Exit()); err == nil {
-		err = p.checkTopic(ctx, c, what.Topic) // only now has the daemon read all directories
-	}
-	if err != nil && len(result.Stayed) == 0 {
-		return err
-	}
-	return errors.Join(err, p.printEvicted(result))
-}
-
-func (p *program) printEvicted(result admin.EvictResult) error {
-	fmt.Fprintf(p.stdout, "uploaded %s%s\nevicted %s%s\n",
-		segments(result.Uploaded, result.UploadedBytes), before(result.UploadedBefore, result.UploadedBeforeBytes),
-		segments(result.Evicted, result.EvictedBytes), before(result.EvictedBefore, result.EvictedBeforeBytes))
-	if len(result.Stayed) == 0 {
-		return nil
-	}
-	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(table, "STAYED BECAUSE\tSEGMENTS\tSIZE")
-	for _, s := range result.Stayed {
-		fmt.Fprintf(table, "%s\t%d\t%s\n", s.Reason, s.Segments, size(s.Bytes))
-	}
-	return table.Flush()
-}
-
 // checkTopic fails if the mount has no topic of that name. It only warns if a pattern with wildcards
 // matches nothing, because a script can run before its topics are created.
 func (p *program) checkTopic(ctx context.Context, c *admin.Client, pattern string) error {
@@ -181,16 +137,6 @@ func noTopic(mountpoint, pattern string, topics []string) error {
 
 // warn prints a warning that does not change the exit status.
 func (p *program) warn(text string) { fmt.Fprintln(p.stderr, "tierfs: warning: "+text) }
-
-func segments(n, bytes int64) string { return fmt.Sprintf("%d segments, %s", n, size(bytes)) }
-
-// before describes what had been done when the command began; "" if nothing.
-func before(n, bytes int64) string {
-	if n == 0 {
-		return ""
-	}
-	return fmt.Sprintf(" (%s before)", segments(n, bytes))
-}
 
 // showProgress moves a progress bar.
 func showProgress(bar *progressbar.ProgressBar, done, total int64) {
