@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DELETE_ON_ERROR:
 
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
+VERSION ?= $(file <cmd/tierfs/VERSION)
 # Without the path of this directory, so that another clone need not compile everything again.
 export GOFLAGS := $(GOFLAGS) -trimpath
 GOFLAGS_BUILD := -ldflags "-s -w -X main.version=$(VERSION)"
@@ -150,7 +150,7 @@ packages:
 test-packages: packages build/packaging.stamp
 	cd packaging/packager && go vet . && go test .
 	rm -rf build/dist-old
-	VERSION=old SOURCE_DATE_EPOCH=0 KINDS=deb,rpm packaging/build.sh build/dist-old amd64
+	VERSION=0.0.1 SOURCE_DATE_EPOCH=0 KINDS=deb,rpm packaging/build.sh build/dist-old amd64
 	scripts/sandbox.sh packaging/test.sh build/dist-old build/dist
 	scripts/sandbox.sh packaging/goinstall.sh
 

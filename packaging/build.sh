@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # build.sh OUT ARCH...: makes a deb, an rpm, a tar.gz and a container image in OUT for each architecture (amd64, arm64).
-# VERSION is what `git describe` says, and SOURCE_DATE_EPOCH the time of all files in the packages: by default that of the commit.
+# VERSION overrides cmd/tierfs/VERSION. SOURCE_DATE_EPOCH is the time of all files in the packages: by default that of the commit.
 # KINDS chooses some of them: deb,rpm,tar,image. The same commit, Go and variables give the same packages.
 set -euo pipefail
 out=$(realpath -m "$1")
 shift
 cd "$(dirname "$0")/.."
-version=${VERSION:-$(git describe --tags --always --dirty)}
+version=${VERSION:-$(<cmd/tierfs/VERSION)}
 epoch=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
 export CGO_ENABLED=0 GOFLAGS="${GOFLAGS-} -trimpath"
 

@@ -15,18 +15,18 @@ import (
 
 // A release is what the packages are made of.
 type release struct {
-	described string    // the version as `git describe` says it: "v1.2.3-4-g0a1b2c3", or only a commit
-	arch      string    // in Go's words: amd64 or arm64
-	binary    string    // path of the program for that architecture
-	texts     string    // directory that `tierfs texts` has filled
-	project   string    // root of tierfs' source
-	made      time.Time // the time of all files in the packages
+	version string    // "1.2.3", or a pre-release such as "1.2.3-dev"
+	arch    string    // in Go's words: amd64 or arm64
+	binary  string    // path of the program for that architecture
+	texts   string    // directory that `tierfs texts` has filled
+	project string    // root of tierfs' source
+	made    time.Time // the time of all files in the packages
 }
 
 func main() {
 	var r release
 	var epoch int64
-	flag.StringVar(&r.described, "version", "", "version as `git describe` says it")
+	flag.StringVar(&r.version, "version", "", "version such as 1.2.3 or 1.2.3-dev")
 	flag.StringVar(&r.arch, "arch", "amd64", "amd64 or arm64")
 	flag.StringVar(&r.binary, "binary", "", "the program for that architecture")
 	flag.StringVar(&r.texts, "texts", "", "directory that `tierfs texts` has filled")
@@ -44,11 +44,13 @@ func main() {
 
 // write makes the packages of these kinds in a directory.
 func (r release) write(dir string, kinds []string) error {
-	version := packageVersion(r.described, r.made)
+	version, err := packageVersion(r.version, r.made)
+	if err != nil {
+		return err
+	}
 	for _, kind := range kinds {
 		var name string
 		var data []byte
-		var err error
 		switch kind {
 		case "deb":
 			name = fmt.Sprintf("tierfs_%s_%s.deb", version, r.arch)

@@ -1,31 +1,23 @@
 package main
 
 import (
+	"fmt"
 	"regexp"
-	"strings"
 	"time"
 )
 
-// tagged matches what `git describe --tags` says after a tag such as v1.2.3 or v1.2.3-rc1: the tag's number, what makes it a
-// preliminary one, and the commits since.
-var tagged = regexp.MustCompile(`^v?(\d+(?:\.\d+)*)(?:-([a-zA-Z][0-9A-Za-z.]*))??(?:-(\d+-g[0-9a-f]+))?(-dirty)?$`)
+// semantic matches a version number and its optional pre-release name.
+var semantic = regexp.MustCompile(`^v?(\d+\.\d+\.\d+)(?:-([a-zA-Z][0-9A-Za-z.]*))?$`)
 
-// packageVersion returns the version for package managers, which must sort after that of an earlier commit. A ~ sorts before the
-// end of a version, a + after it. Without a tag it is the time of the commit, below every tagged version.
-func packageVersion(described string, commit time.Time) string {
-	m := tagged.FindStringSubmatch(described)
-	if m == nil {
-		return "0~" + commit.UTC().Format("20060102150405") + "." + strings.ReplaceAll(described, "-", ".")
+// packageVersion returns the version for dpkg and rpm. A pre-release gets a "~", which sorts it
+// before its release, and the commit time, which sorts it after the builds of earlier commits.
+func packageVersion(version string, commit time.Time) (string, error) {
+	m := semantic.FindStringSubmatch(version)
+	switch {
+	case m == nil:
+		return "", fmt.Errorf("version %q: write it like 1.2.3 or 1.2.3-rc1", version)
+	case m[2] == "":
+		return m[1], nil
 	}
-	version := m[1]
-	if m[2] != "" {
-		version += "~" + m[2]
-	}
-	if m[3] != "" {
-		version += "+" + strings.ReplaceAll(m[3], "-", ".")
-	}
-	if m[4] != "" {
-		version += "+dirty"
-	}
-	return version
+	return m[1] + "~" + m[2] + "." + commit.UTC().Format("20060102150405"), nil
 }
