@@ -40,7 +40,7 @@ func repairsFlippedBit(t *testing.T, all []*plain, exitStatus int) {
 	p := all[1]
 	damaged := p.object("orders-0", ".log")
 	object(".log", flipped)(p, "orders-0")
-	if found := p.check("--deep"); len(found) != 1 || !strings.Contains(found[0], "has other bytes") {
+	if found := p.check("--deep"); len(found) != 1 || !strings.Contains(found[0], "does not match the checksum") {
 		t.Fatalf("findings: %q", found)
 	}
 	mark := strings.TrimSuffix(damaged, ".log") + ".bad"

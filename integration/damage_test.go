@@ -142,15 +142,15 @@ func outside(b []byte) []byte {
 // damagedRecords are what can be wrong with a marker.
 func damagedRecords() []damage {
 	quarantined := []string{"quarantined", remote[1:21]}
-	invalid := []string{remote, "is no valid marker"}
+	invalid := []string{remote, "is not a valid marker"}
 	return []damage{
 		{topic: "short", lost: true, plant: bytesOf(short), says: quarantined, finds: invalid},
 		{topic: "long", lost: true, plant: bytesOf(func(b []byte) []byte { return append(b, 0) }), says: quarantined, finds: invalid},
 		{topic: "empty", lost: true, plant: bytesOf(func(b []byte) []byte { return []byte{} }), says: quarantined, finds: invalid},
 		{topic: "magic", lost: true, plant: bytesOf(func(b []byte) []byte { b[0] ^= 1; return b }), says: quarantined, finds: invalid},
-		{topic: "version", lost: true, plant: bytesOf(func(b []byte) []byte { b[8]++; return b }), says: quarantined, finds: []string{remote, "is a marker of a later version"}},
+		{topic: "version", lost: true, plant: bytesOf(func(b []byte) []byte { b[8]++; return b }), says: quarantined, finds: []string{remote, "is a marker from a newer version"}},
 		{topic: "checksum", lost: true, plant: bytesOf(func(b []byte) []byte { b[104] ^= 1; return b }), says: quarantined, finds: invalid},
-		{topic: "unknown", lost: true, says: quarantined, finds: []string{remote, "names incarnation"},
+		{topic: "unknown", lost: true, says: quarantined, finds: []string{remote, "refers to incarnation"},
 			plant: record(func(_ *plain, rec *marker.Record) { rec.Incarnation = marker.NewIncarnation() })},
 		{topic: "other", lost: true, says: nil, finds: []string{remote, "is not in the store"},
 			plant: record(func(p *plain, rec *marker.Record) {
@@ -160,13 +160,13 @@ func damagedRecords() []damage {
 			})},
 		{topic: "dirmarker", differs: true, plant: made(remote, mkdir), finds: []string{remote, "is a directory"}},
 		{topic: "linkmarker", differs: true, plant: made(remote, linkTo("elsewhere")), finds: []string{remote, "is a symbolic link"}},
-		{topic: "nomarker", differs: true, plant: file(remote, gone), finds: []string{index, "is an index without its log"}},
-		{topic: "heldshort", repaired: true, says: []string{"a record cannot be used", first[1:]}, finds: []string{first + ".uploaded", "is no valid marker"},
+		{topic: "nomarker", differs: true, plant: file(remote, gone), finds: []string{index, "is an index file whose segment is missing"}},
+		{topic: "heldshort", repaired: true, says: []string{"a record cannot be used", first[1:]}, finds: []string{first + ".uploaded", "is not a valid marker"},
 			plant: file(first+".uploaded", short)},
 		{topic: "helddirrecord", finds: []string{first + ".uploaded", "is a directory"}, plant: made(first+".uploaded", mkdir)},
-		{topic: "heldbytes", deep: true, finds: []string{log, "has other bytes than its record"}, plant: file(log, flipped)},
+		{topic: "heldbytes", deep: true, finds: []string{log, "does not match the checksum in its marker"}, plant: file(log, flipped)},
 		{topic: "heldsize", repaired: true, finds: []string{first + ".uploaded", "has"}, plant: file(log, short)},
-		{topic: "heldgone", differs: true, finds: []string{index, "is an index without its log"}, plant: file(log, gone)},
+		{topic: "heldgone", differs: true, finds: []string{index, "is an index file whose segment is missing"}, plant: file(log, gone)},
 	}
 }
 
@@ -177,7 +177,7 @@ func damagedObjects() []damage {
 		{topic: "object-short", lost: true, plant: object(".log", short), finds: []string{remote, "bytes; it should have"}},
 		{topic: "object-long", plant: object(".log", func(b []byte) []byte { return append(b, 0) }), finds: []string{remote, "bytes; it should have"}},
 		{topic: "object-empty", lost: true, plant: object(".log", func([]byte) []byte { return []byte{} }), finds: []string{remote, "bytes; it should have"}},
-		{topic: "object-bytes", lost: true, plant: object(".log", flipped), deep: true, finds: []string{remote, "other bytes"}},
+		{topic: "object-bytes", lost: true, plant: object(".log", flipped), deep: true, finds: []string{remote, "does not match the checksum"}},
 		{topic: "object-side", plant: object(".side", gone), finds: []string{remote, "is not in the store"}},
 		{topic: "heldobject", plant: object(".log", gone), finds: []string{first + ".uploaded", "is not in the store"}},
 	}
@@ -188,16 +188,16 @@ func damagedFiles() []damage {
 	asItIs := func(dir string) []string { return []string{"it is uploaded as it is", dir, first[1:]} }
 	noise := func(b []byte) []byte { return bytes.Repeat([]byte("no batch "), len(b)/9+1)[:len(b)] }
 	return []damage{
-		{topic: "noise", says: asItIs("noise-0"), deep: true, finds: []string{remote, "does not verify"}, fresh: file(log, noise)},
-		{topic: "torn", says: asItIs("torn-0"), deep: true, finds: []string{remote, "does not verify"}, fresh: file(log, short)},
-		{topic: "crc", says: asItIs("crc-0"), deep: true, finds: []string{remote, "does not verify"}, fresh: file(log, flipped)},
+		{topic: "noise", says: asItIs("noise-0"), deep: true, finds: []string{remote, "fails verification"}, fresh: file(log, noise)},
+		{topic: "torn", says: asItIs("torn-0"), deep: true, finds: []string{remote, "fails verification"}, fresh: file(log, short)},
+		{topic: "crc", says: asItIs("crc-0"), deep: true, finds: []string{remote, "fails verification"}, fresh: file(log, flipped)},
 		{topic: "nothing", fresh: file(log, func([]byte) []byte { return []byte{} })},
-		{topic: "beyond", says: []string{"an index does not fit", first[1:]}, deep: true, finds: []string{index, "does not fit"}, fresh: file(index, outside)},
+		{topic: "beyond", says: []string{"an index does not fit", first[1:]}, deep: true, finds: []string{index, "does not match its segment"}, fresh: file(index, outside)},
 		{topic: "noindex", fresh: file(index, gone)},
-		{topic: "indexnoise", says: []string{"an index does not fit", first[1:]}, deep: true, finds: []string{index, "does not fit"}, fresh: file(index, noise)},
-		{topic: "indexlost", finds: []string{remote, "has no index beside it"}, plant: file(index, gone)},
-		{topic: "indexbeyond", plant: file(index, outside), deep: true, finds: []string{index, "does not fit"}},
-		{topic: "indexcut", plant: file(index, short), deep: true, finds: []string{index, "does not fit"}},
+		{topic: "indexnoise", says: []string{"an index does not fit", first[1:]}, deep: true, finds: []string{index, "does not match its segment"}, fresh: file(index, noise)},
+		{topic: "indexlost", finds: []string{remote, "has no index file"}, plant: file(index, gone)},
+		{topic: "indexbeyond", plant: file(index, outside), deep: true, finds: []string{index, "does not match its segment"}},
+		{topic: "indexcut", plant: file(index, short), deep: true, finds: []string{index, "does not match its segment"}},
 		{topic: "indexdir", fresh: made(index, mkdir), finds: []string{index, "is a directory"}},
 		{topic: "indexfifo", fresh: made(index, fifo), finds: []string{index, "is a pipe"}},
 		{topic: "indexlink", fresh: made(index, linkTo("../good-0"+index)), finds: []string{index, "is a symbolic link"}},
@@ -207,7 +207,7 @@ func damagedFiles() []damage {
 		{topic: "lognull", differs: true, fresh: made(log, null), finds: []string{log, "is a device"}},
 		{topic: "loglink", differs: true, fresh: made(log, linkTo("/nowhere/at/all")), finds: []string{log, "is a symbolic link"}},
 		{topic: "logoutside", differs: true, fresh: made(log, linkTo("/etc/passwd")), finds: []string{log, "is a symbolic link"}},
-		{topic: "heldtwin", says: []string{"is there twice", first[1:]}, finds: []string{"there twice"},
+		{topic: "heldtwin", says: []string{"is there twice", first[1:]}, finds: []string{"existed both as a local file and as this marker"},
 			plant: func(p *plain, dir string) { p.write(dir+remote, p.read(dir+first+".uploaded")) }},
 		{topic: "dirtwin", differs: true, finds: []string{log, "is a directory"}, plant: func(p *plain, dir string) { p.must(mkdir(p.path(dir + log))) }},
 		{topic: "heldremotedir", finds: []string{remote, "is a directory"}, plant: made(remote, mkdir)},

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/rig"
 	"github.com/tierfs/tierfs/segment/segmenttest"
@@ -194,7 +196,7 @@ func (p *plain) check(flags ...string) []string {
 	p.must(err)
 	lines := strings.Split(strings.TrimRight(r.Stdout, "\n"), "\n")
 	findings := lines[:len(lines)-1]
-	if want := min(len(findings), 1); r.Code != want || !strings.HasSuffix(lines[len(lines)-1], fmt.Sprintf(" %d findings", len(findings))) {
+	if want := min(len(findings), 1); r.Code != want || !strings.HasSuffix(lines[len(lines)-1], " "+english.Plural(len(findings), "finding", "")) {
 		p.t.Errorf("tierfs check: exit status %d, %d findings, %q: %s", r.Code, len(findings), lines[len(lines)-1], r.Stderr)
 	}
 	return findings

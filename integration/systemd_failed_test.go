@@ -52,7 +52,7 @@ func TestSystemdGivesUp(t *testing.T) {
 	if _, err := open.Readdirnames(1); !dead(err) {
 		t.Errorf("who had something open got %v", err)
 	}
-	if text := p.daemon.Log().Text(); !strings.Contains(text, "cannot be taken over and is made anew") {
+	if text := p.daemon.Log().Text(); !strings.Contains(text, "the takeover failed, so tierfs recreates the mount") {
 		t.Error("the log does not say why")
 	}
 	p.allWhole()

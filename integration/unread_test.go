@@ -34,7 +34,7 @@ func TestStartBeforeAllIsRead(t *testing.T) {
 	if n := f.metric("tierfs_cold_read_seconds_count"); n != 0 {
 		t.Errorf("%v reads of the broker's start waited for the store", n)
 	}
-	if status := f.tierfs("status", f.View()); !strings.Contains(status, "still to be read") {
+	if status := f.tierfs("status", f.View()); !strings.Contains(status, "still scanning some directories") {
 		t.Errorf("nothing is unread: %s", status)
 	}
 	f.do("consume", "topic=read")

@@ -56,7 +56,7 @@ func openAccess(ctx context.Context, c *config.Config, src *sourceDir, takeover 
 	files := stampsOf(c)
 	bare, location, err := openStore(ctx, c, src.fd, log)
 	if err != nil && takeover {
-		log.Error("the store cannot be opened; it is tried again when it is needed", "err", err)
+		log.Error("cannot open the store; tierfs retries when the store is needed", "err", err)
 		location = storeURL(c)
 		bare, err = newLazyStore(func(ctx context.Context) (objstore.Store, error) {
 			s, _, err := openStore(ctx, c, src.fd, log)
@@ -121,7 +121,7 @@ func (a *access) probe(ctx context.Context) error {
 		return err
 	}
 	for _, w := range report.Warnings {
-		a.log.Warn("the store's own settings work against tierfs", "store", a.location, "warning", w)
+		a.log.Warn("the store's configuration can interfere with tierfs", "store", a.location, "warning", w)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -180,9 +180,9 @@ func (a *access) recheck(ctx context.Context) {
 
 func awayMessage(err error) string {
 	if errors.Is(err, dirstore.ErrNotMounted) {
-		return "the store is not mounted yet; what is local is served, and the store as soon as it is mounted"
+		return "the store is not mounted yet; tierfs serves local data, and uses the store as soon as it is mounted"
 	}
-	return "the store does not answer as it should; what is local is served, it is tried again"
+	return "the store is unavailable; tierfs serves local data and keeps retrying"
 }
 
 // known returns what the store supports.

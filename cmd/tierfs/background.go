@@ -109,7 +109,7 @@ func (p *program) awaitMount(ctx context.Context, cmd *exec.Cmd, from io.Reader,
 	status := max(cmd.ProcessState.ExitCode(), 1)
 	switch {
 	case said == "" || said == starterReady:
-		said = fmt.Sprintf("the mount ended with status %d before it served; %s", status, log.hint)
+		said = fmt.Sprintf("the mount process exited with status %d before it was ready; %s", status, log.hint)
 		if ctx.Err() != nil {
 			said = "stopped while starting"
 		}
@@ -141,7 +141,7 @@ func readStarter(from io.Reader) (string, error) {
 func absoluteFiles(c *config.Config) error {
 	for path, value := range map[string]string{"store.ca_file": c.Store.CAFile, "store.gcs.credentials_file": c.Store.GCS.CredentialsFile} {
 		if value != "" && !strings.HasPrefix(value, "/") {
-			return &config.Error{Where: c.Origin(path).Where, Key: path, Value: value, Problem: "is not absolute", Remedy: "start it with /"}
+			return &config.Error{Where: c.Origin(path).Where, Key: path, Value: value, Problem: "is not an absolute path", Remedy: "use a path that starts with /"}
 		}
 	}
 	return nil

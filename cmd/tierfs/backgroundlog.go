@@ -44,13 +44,13 @@ func (p *program) openBackgroundLog(file string) (backgroundLog, error) {
 			return backgroundLog{log, "`journalctl -t tierfs` has the reason", false}, nil
 		}
 		if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ECONNREFUSED) {
-			return backgroundLog{}, fmt.Errorf("the journal: %w; name a file with --log-file", err)
+			return backgroundLog{}, fmt.Errorf("open the journal: %w; name a log file with --log-file", err)
 		}
 		file = defaultLogFile
 	}
 	log, err := os.OpenFile(file, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o640)
 	if err != nil {
-		return backgroundLog{}, fmt.Errorf("the log: %w; name another file with --log-file", err)
+		return backgroundLog{}, fmt.Errorf("open the log file: %w; name another file with --log-file", err)
 	}
 	return backgroundLog{log, file + " has the reason", false}, nil
 }

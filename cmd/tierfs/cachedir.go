@@ -31,14 +31,14 @@ func openCacheDir(c *config.Config, root int) (int, error) {
 // warnOfCachePath logs a warning if the cache's directory will be made together with the one above it: a disk may be missing there.
 func warnOfCachePath(c *config.Config, log *slog.Logger) {
 	if _, err := os.Stat(filepath.Dir(c.Cache.Path)); errors.Is(err, os.ErrNotExist) && ownCachePath(c) == "" {
-		log.Warn("the directory above the cache is missing, and is made; if a disk belongs there, mount it, and the cache moves to it", "cache.path", c.Cache.Path)
+		log.Warn("creating the missing parent directory of the cache; if a disk belongs there, mount it, and the cache moves to that disk", "cache.path", c.Cache.Path)
 	}
 }
 
 // lockCacheDir locks a cache's directory. Two caches in one would delete each other's chunks.
 func lockCacheDir(c *config.Config, fd int) error {
 	if err := unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		return fmt.Errorf("cache.path = %q: another tierfs has its cache there; give each mount a directory of its own", c.Cache.Path)
+		return fmt.Errorf("cache.path = %q: another tierfs mount uses this cache directory; give each mount its own directory", c.Cache.Path)
 	}
 	return nil
 }
@@ -92,10 +92,10 @@ func (d *daemon) keepCacheDir(ctx context.Context, pace time.Duration) {
 		switch {
 		case err != nil && err.Error() != said:
 			said = err.Error()
-			d.log.Warn("the cache's directory is gone, and cannot be replaced; reads go past the cache", "err", err)
+			d.log.Warn("the cache directory is gone and cannot be recreated; reads bypass the cache", "err", err)
 		case moved:
 			said = ""
-			d.log.Info("the cache has another directory now", "cache.path", d.cfg.Cache.Path)
+			d.log.Info("switched to a new cache directory", "cache.path", d.cfg.Cache.Path)
 		}
 	}
 }
@@ -132,7 +132,7 @@ func (d *daemon) renewCacheDir() (moved bool, err error) {
 	}
 	// The cache goes on with the same descriptor. It fetches again what it does not find.
 	if err := unix.Dup3(next, d.cache.Dir(), unix.O_CLOEXEC); err != nil {
-		return false, fmt.Errorf("replace the cache's directory: %w", err)
+		return false, fmt.Errorf("replace the cache directory: %w", err)
 	}
 	return true, d.keep.Put(keptCache, d.cache.Dir())
 }

@@ -38,7 +38,7 @@ func TestRemovedCache(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		w.daemon.await(t, "the cache has another directory now", i+1)
+		w.daemon.await(t, "switched to a new cache directory", i+1)
 		w.readBack()
 	}
 	if err := filepath.WalkDir(cache, func(path string, _ os.DirEntry, err error) error {
@@ -90,7 +90,7 @@ func TestStopWaits(t *testing.T) {
 	if err := w.daemon.cmd.Process.Signal(unix.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	w.daemon.await(t, "asked to stop, but not unmounted yet", 1)
+	w.daemon.await(t, "received a stop request, but not unmounted yet", 1)
 	if text, _ := w.daemon.log(); !strings.Contains(text, fmt.Sprintf("process %d (sh)", pid)) {
 		t.Errorf("the log does not name process %d:\n%s", pid, text)
 	}

@@ -40,7 +40,7 @@ func (s *sourceDir) checkPlace(c *config.Config, log *slog.Logger) error {
 		}
 	}
 	if err != nil && s.known {
-		log.Warn("this mount is hardly what you want; it is served as before", "err", err)
+		log.Warn("this directory is probably the wrong one to mount; serving it because it was mounted before", "err", err)
 		return nil
 	}
 	return err
@@ -58,9 +58,10 @@ func (d candidate) refuseSystemDir() error {
 		if !contains(d.path, dir) {
 			continue
 		}
-		err := fmt.Errorf("%s holds %s, which a mount would close to everybody but root; name the directory that the broker writes to", d.path, dir)
+		err := fmt.Errorf("%s contains %s, which a mount would make inaccessible to all users but root; name the directory that the broker writes to", d.path, dir)
 		if dir == d.path {
-			err = fmt.Errorf("%s is used by more than one program, and a mount would close it to everybody but root; name the directory that the broker writes to", d.path)
+			err = fmt.Errorf("%s is used by more than one program, and a mount would make it inaccessible "+
+				"to all users but root; name the directory that the broker writes to", d.path)
 		}
 		if logs := d.logsBelow(); len(logs) > 0 {
 			err = fmt.Errorf("%w: %s", err, commands(logs))
@@ -85,8 +86,8 @@ func refuseMountsBelow(c *config.Config) error {
 	for _, dir := range []string{c.Mount.Source, c.Mount.Mountpoint} {
 		for _, m := range mounts {
 			if m.Point != dir && contains(dir, m.Point) {
-				return fmt.Errorf("%s: another file system (%s) is mounted in it, on %s, which nobody could reach through the mount; "+
-					"mount each log directory by itself, such as `tierfs mount %[3]s`, or unmount that one first", dir, m.Type, m.Point)
+				return fmt.Errorf("%s: another file system (%s) is mounted inside it, on %s, and would be hidden by the mount; mount "+
+					"each log directory separately, such as `tierfs mount %[3]s`, or unmount that file system first", dir, m.Type, m.Point)
 			}
 		}
 	}
@@ -107,7 +108,8 @@ func (d candidate) refusePart() error {
 		return err
 	}
 	if root, ok := broker.RootOf(d.path); ok && filepath.Join("/", root) == whole {
-		return fmt.Errorf("%s is only a part of %s's directory %s, and the broker could not remove it while it is mounted; mount the whole: `tierfs mount %[3]s`",
+		return fmt.Errorf("%s is only a part of %s's directory %s, and the broker could not remove "+
+			"it while it is mounted; mount the whole directory: `tierfs mount %[3]s`",
 			d.path, broker.Kind(), whole)
 	}
 	return nil
@@ -123,14 +125,15 @@ func (d candidate) refuseWithoutLog() error {
 		return nil
 	}
 	if logs := d.elsewhere(); len(logs) > 0 {
-		return fmt.Errorf("%s: the broker's log is not here, but in a directory below, and nothing of it would be tiered; use %s", d.path, commands(logs))
+		return fmt.Errorf("%s: the broker's log directory is a subdirectory of this one, and would not be tiered; use %s", d.path, commands(logs))
 	}
 	if d.fixed != "" || kindOfDir(d.fd, ".") != "" {
 		return nil
 	}
 	contents, settings := whatBrokersHave()
-	return fmt.Errorf("%s is no broker's log directory: it holds %s, but neither %s, "+
-		"nor segments ({20 digits}.log); a mount would close it to everybody but root; name the right directory (%s), or, if you mean this one, add --mount-layout generic",
+	return fmt.Errorf("%s is not a broker's log directory: it contains %s, but neither %s, nor segments "+
+		"({20 digits}.log); a mount would make it inaccessible to all users but root; "+
+		"name the right directory (%s), or add --mount-layout generic if you mean this one",
 		d.path, some(names), contents, settings)
 }
 
@@ -166,7 +169,8 @@ func (d *daemon) watchElsewhere(ctx context.Context) {
 	source := candidate{path: d.cfg.Mount.Source, fd: d.source.fd}
 	for tick := time.Tick(elsewherePause); !source.hasPartitions(source.names(".")); {
 		if logs := source.logsBelow(); len(logs) > 0 {
-			d.log.Error("nothing is tiered: the broker's log is in a directory below the source; stop the broker, unmount, and mount that one by itself",
+			d.log.Error("nothing is tiered, because the broker's log directory is a subdirectory "+
+				"of the mount; stop the broker, unmount, and mount that subdirectory",
 				"source", source.path, "instead", commands(logs))
 			return
 		}

@@ -117,7 +117,7 @@ func TestSystemDirectory(t *testing.T) {
 	defer unix.Close(fd)
 	for _, path := range []string{"/", "/var", "/var/lib", "/etc", "/tmp"} {
 		err := candidate{path: path, fd: fd, fixed: "generic"}.refuseSystemDir()
-		if err == nil || !strings.Contains(err.Error(), "everybody but root") || !strings.Contains(err.Error(), "`tierfs mount "+filepath.Join(path, "kafka")+"`") {
+		if err == nil || !strings.Contains(err.Error(), "all users but root") || !strings.Contains(err.Error(), "`tierfs mount "+filepath.Join(path, "kafka")+"`") {
 			t.Errorf("%s: %v", path, err)
 		}
 	}
@@ -161,7 +161,7 @@ func TestLogElsewhere(t *testing.T) {
 	w.mount()
 	w.make("data/meta.properties")
 	w.daemon.await(t, "`tierfs mount "+filepath.Join(w.source, "data")+"`", 1)
-	if r := w.run("check", w.source); r.code != 1 || !strings.Contains(r.stdout, "data: is a broker's log directory") {
+	if r := w.run("check", w.source); r.code != 1 || !strings.Contains(r.stdout, "data: is a broker log directory") {
 		t.Errorf("got %+v", r)
 	}
 	w.stop()
@@ -176,7 +176,7 @@ func TestCheckParked(t *testing.T) {
 	}
 	w.stop()
 	before := w.pictured()
-	if out := w.must("check", "--deep", "--store", "fs:"+w.store, w.source); !strings.Contains(out, "1 partitions, 2 records, 4 objects: 0 findings") {
+	if out := w.must("check", "--deep", "--store", "fs:"+w.store, w.source); !strings.Contains(out, "1 partition, 2 uploaded segments, 4 objects: 0 findings") {
 		t.Errorf("got %s", out)
 	}
 	w.untouched(before)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
@@ -33,17 +34,35 @@ type checkOptions struct {
 
 func (p *program) checkCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "check SOURCE",
-		Short: "Look for records, segments and objects that are wrong or missing; mounted or not",
-		Args:  between(1, 1),
+		Use:   "check [DIR]",
+		Short: "Find damaged or missing segments, markers and objects",
+		Long: `Check compares a broker's data directory with the store. It verifies the marker file of each
+uploaded segment, and that each object exists and has the right size. With --deep it also reads all
+sealed segments and downloads all objects to verify their checksums.
+
+DIR may be mounted or unmounted, and can be omitted if there is exactly one mount. A mounted
+directory is checked by its daemon, with the mount's settings, while the broker keeps running. For
+an unmounted directory, name the store with --store or --config.
+
+Each finding names the file, the problem and the fix. Only --repair changes anything. The exit
+status is 1 if there are findings.`,
+		Example: `  # Check a running mount
+  tierfs check /var/lib/kafka
+
+  # Also verify every byte, and list all findings
+  tierfs check --deep --all /var/lib/kafka
+
+  # Repair an unmounted directory
+  tierfs check --repair --store s3://my-bucket/kafka /var/lib/kafka`,
+		Args: between(1, 1),
 	}
 	flags := addSettingFlags(cmd)
 	var what admin.CheckRequest
 	var show checkOptions
-	cmd.Flags().BoolVar(&what.Deep, "deep", false, "read every byte too, of the sealed segments and of the objects")
+	cmd.Flags().BoolVar(&what.Deep, "deep", false, "also read and verify every byte of the sealed segments and the objects")
 	cmd.Flags().BoolVar(&show.all, "all", false, fmt.Sprintf("print every finding, not only the first %d of each kind", checkEach))
-	cmd.Flags().BoolVar(&show.json, "json", false, "print JSON: a line for every finding, and one for the result")
-	cmd.Flags().BoolVar(&show.repair, "repair", false, "put right what can be without losing anything, and say what was done; only while nothing is mounted")
+	cmd.Flags().BoolVar(&show.json, "json", false, "print JSON: one line for each finding, and one for the result")
+	cmd.Flags().BoolVar(&show.repair, "repair", false, "make the repairs that lose no data, and list them; the directory must be unmounted")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return interruptible(cmd.Context(), func(ctx context.Context) error { return p.check(ctx, flags, args[0], what, show) })
 	}
@@ -75,7 +94,8 @@ func (p *program) check(ctx context.Context, flags *settingFlags, source string,
 	var repaired func(admin.Repair) // nil: only look
 	if show.repair {
 		if served {
-			return fmt.Errorf("%s is mounted, and a repair changes files below it: stop the broker, run `tierfs unmount %[1]s`, and repeat this", source)
+			return fmt.Errorf("%s is mounted, and a repair changes the backing files: stop "+
+				"the broker, run `tierfs unmount %[1]s`, and run this command again", source)
 		}
 		repaired = func(r admin.Repair) {
 			_ = bar.Clear()
@@ -120,14 +140,25 @@ func (p *program) printChecked(r admin.CheckResult, show checkOptions) {
 	repairable := false
 	for _, g := range r.ByKind() {
 		if !show.all && g.Findings > checkEach {
-			fmt.Fprintf(p.stdout, "%d files in %d directories %s: %s (--all lists them)\n", g.Files, g.Partitions, g.Problem, g.Cause)
+			fmt.Fprintf(p.stdout, "%s (--all lists them)\n", groupSummary(g))
 		}
 		repairable = repairable || check.Repairable(check.Kind(g.Kind))
 	}
 	if repairable && !show.all && !show.repair {
-		fmt.Fprintln(p.stdout, "some of it may be repaired without losing anything: unmount, and run `tierfs check --repair`")
+		fmt.Fprintln(p.stdout, "some findings may be repairable without data loss: unmount, and run `tierfs check --repair`")
 	}
-	fmt.Fprintf(p.stdout, "%d partitions, %d records, %d objects: %d findings\n", r.Partitions, r.Records, r.Objects, r.Findings)
+	fmt.Fprintf(p.stdout, "checked %s, %s, %s: %s\n", english.Plural(int(r.Partitions), "partition", ""),
+		english.Plural(int(r.Records), "uploaded segment", ""),
+		english.Plural(int(r.Objects), "object", ""), english.Plural(int(r.Findings), "finding", ""))
+}
+
+// groupSummary describes the findings of one kind. The group's problem has a plural verb, so it
+// is left out for a single file, whose first findings have been printed anyway.
+func groupSummary(g admin.FindingGroup) string {
+	if g.Files == 1 {
+		return fmt.Sprintf("1 file has %d findings of the kind %q: %s", g.Findings, g.Kind, g.Cause)
+	}
+	return fmt.Sprintf("%s in %s %s: %s", counted(g.Files, "file"), english.Plural(int(g.Partitions), "directory", ""), g.Problem, g.Cause)
 }
 
 // checkOffline looks itself, and repairs what it can if repaired is not nil.
@@ -135,7 +166,7 @@ func (p *program) checkOffline(
 	ctx context.Context, flags *settingFlags, source string, what admin.CheckRequest, repaired func(admin.Repair), report func(admin.Finding),
 	progress func(admin.Progress),
 ) (result admin.CheckResult, err error) {
-	c, err := flags.load(p, config.Setting{Path: "mount.source", Value: source, Where: "SOURCE"})
+	c, err := flags.load(p, config.Setting{Path: "mount.source", Value: source, Where: "DIR"})
 	if err != nil {
 		return result, err
 	}

@@ -17,9 +17,9 @@ func TestPrintChecked(t *testing.T) {
 		{Kind: "hole", Findings: 2, Files: 2, Partitions: 1, Problem: "are holes", Cause: "why"},
 		{Kind: "object-missing", Findings: 24, Files: 12, Partitions: 3, Problem: "have no objects", Cause: "is this the right bucket?"},
 	}}
-	const sum = "3 partitions, 50 records, 100 objects: 26 findings\n"
+	const sum = "checked 3 partitions, 50 uploaded segments, 100 objects: 26 findings\n"
 	group := "12 files in 3 directories have no objects: is this the right bucket? (--all lists them)\n"
-	const hint = "some of it may be repaired without losing anything: unmount, and run `tierfs check --repair`\n"
+	const hint = "some findings may be repairable without data loss: unmount, and run `tierfs check --repair`\n"
 	for show, want := range map[checkOptions]string{{}: group + hint + sum, {repair: true}: group + sum, {all: true}: sum} {
 		var out bytes.Buffer
 		(&program{stdout: &out}).printChecked(r, show)

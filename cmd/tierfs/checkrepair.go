@@ -13,7 +13,8 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-var errNothingRemote = errors.New("nothing was repaired: no segment is only in the store, and the next `tierfs mount` puts right what tierfs keeps here by itself")
+var errNothingRemote = errors.New("nothing was repaired: no segment is evicted, and the next `tierfs " +
+	"mount` repairs the tierfs state in this directory automatically")
 
 // repairer returns a check that first repairs what it can, while no daemon can serve the source. repaired is told of each repair.
 func repairer(c *config.Config, repaired func(admin.Repair)) checkRun {
@@ -35,7 +36,7 @@ func repairer(c *config.Config, repaired func(admin.Repair)) checkRun {
 		case errors.Is(err, fs.ErrNotExist): // the check says that there is nothing
 			return runCheck(ctx, o, report, progress)
 		case errors.Is(err, source.ErrServed):
-			return admin.CheckResult{}, errors.New("another tierfs serves this source; `findmnt -t fuse.tierfs` shows where, `tierfs unmount` ends it")
+			return admin.CheckResult{}, errors.New("another tierfs process is using this directory; `findmnt -t fuse.tierfs` shows its mount point, and `tierfs unmount` stops it")
 		case err != nil:
 			return admin.CheckResult{}, err
 		}

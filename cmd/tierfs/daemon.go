@@ -201,7 +201,7 @@ func (d *daemon) openVolume(ctx context.Context) error {
 // closeCache closes the cache. It only logs an error: the mount ends well without the saved access times.
 func (d *daemon) closeCache() error {
 	if err := d.cache.Close(); err != nil {
-		d.log.Warn("when the chunks of the cache were read last is not saved; at the next start they count by their age", "err", err)
+		d.log.Warn("cannot save the access times of cached chunks; after the next startup, the cache orders them by age", "err", err)
 	}
 	return nil
 }
@@ -275,7 +275,7 @@ func (d *daemon) mount(ctx context.Context) error {
 		return d.recordWriteMode(why)
 	}
 	if o.Crash, err = watchCrashes(d.keep); err != nil {
-		d.log.Warn("a request that makes each daemon crash or hang will not be found", "err", err)
+		d.log.Warn("cannot track requests across crashes; a poison request that crashes or hangs every daemon will not be detected", "err", err)
 	}
 	if d.takeover {
 		if o.Fuse, err = inherit(d.keep, keptFuse); err != nil {

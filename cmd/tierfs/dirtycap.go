@@ -20,7 +20,7 @@ const (
 func dirtyCap(dir int, takeover bool, memory int64) (most int64, why string, err error) {
 	disk, err := reserve.SpaceOf(dir)
 	if err != nil {
-		return 0, "", fmt.Errorf("size of the source's disk: %w", err)
+		return 0, "", fmt.Errorf("size of the backing disk: %w", err)
 	}
 	share := max(disk.Size/dirtyShare, leastDirty)
 	if fs.HasDirtyLimit() {
@@ -38,13 +38,15 @@ func capWithoutMaxBytes(own int64, err error, share, memory int64, takeover bool
 		return max(own, leastDirty), ""
 	}
 	if err != nil {
-		return 0, "how much this kernel gathers is not known: " + err.Error()
+		return 0, "the kernel's limit on dirty pages is unknown: " + err.Error()
 	}
 	if own > share {
-		return 0, fmt.Sprintf("this kernel may gather %s, which is too much for a reserve on this disk; Linux 6.8 takes a limit, and vm.dirty_bytes lowers it", size(own))
+		return 0, fmt.Sprintf("this kernel may keep %s of dirty pages, which is too much to reserve "+
+			"on this disk; lower vm.dirty_bytes, or use Linux 6.8 or later", size(own))
 	}
 	if tooMuchDirty(own, memory) {
-		return 0, fmt.Sprintf("this kernel may gather %s, which is too much for a memory limit of %s; Linux 6.8 takes a limit, and vm.dirty_bytes lowers it", size(own), size(memory))
+		return 0, fmt.Sprintf("this kernel may keep %s of dirty pages, which is too much for "+
+			"a memory limit of %s; lower vm.dirty_bytes, or use Linux 6.8 or later", size(own), size(memory))
 	}
 	return own, ""
 }

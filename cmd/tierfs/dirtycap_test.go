@@ -22,10 +22,10 @@ func TestCapWithoutMaxBytes(t *testing.T) {
 	}{
 		"small":                {own: 1 << 20, most: 1 << 20},
 		"just fits the disk":   {own: share, most: share},
-		"too much for it":      {own: share + 1, why: "may gather 64 MiB, which is too much for a reserve on this disk"},
+		"too much for it":      {own: share + 1, why: "may keep 64 MiB of dirty pages, which is too much to reserve on this disk"},
 		"just fits the memory": {own: 32 << 20, memory: 256 << 20, most: 32 << 20},
-		"too much for that":    {own: 32<<20 + 1, memory: 256 << 20, why: "may gather 32 MiB, which is too much for a memory limit of 256 MiB"},
-		"unknown":              {err: unknown, why: "not known: unreadable"},
+		"too much for that":    {own: 32<<20 + 1, memory: 256 << 20, why: "may keep 32 MiB of dirty pages, which is too much for a memory limit of 256 MiB"},
+		"unknown":              {err: unknown, why: "unknown: unreadable"},
 		"takeover, too much":   {own: 2 * share, memory: share, takeover: true, most: 2 * share},
 		"takeover, unknown":    {err: unknown, takeover: true, most: leastDirty},
 	} {

@@ -36,16 +36,27 @@ type diagnosis struct {
 func (p *program) doctorCommand() *cobra.Command {
 	var bundle string
 	cmd := &cobra.Command{
-		Use:   "doctor [SOURCE]",
-		Short: "Say what this machine lacks for a mount, and how to get it; change nothing",
-		Args:  between(0, 1),
+		Use:   "doctor [DIR]",
+		Short: "Check that this machine, a directory and a store are ready for a mount",
+		Long: `Doctor checks what a mount needs: root, the kernel, FUSE, the open file limit, the settings, the
+broker's data directory DIR, and the store. It prints OK, WARNING or ERROR for each, with the fix.
+For a mounted DIR it also prints the problems that "tierfs status" reports.
+
+Doctor changes nothing in DIR. It tests the store as "tierfs probe" does, with a test object that it
+deletes again. The exit status is 1 if there is an ERROR.`,
+		Example: `  # Check everything before the first mount
+  tierfs doctor /var/lib/kafka --store s3://my-bucket/kafka
+
+  # Collect status, settings, metrics and logs for a bug report
+  tierfs doctor --bundle help.tar.gz /var/lib/kafka`,
+		Args: between(0, 1),
 	}
 	flags := addSettingFlags(cmd)
-	cmd.Flags().StringVar(&bundle, "bundle", "", "also pack what a helper needs into this file (.tar.gz), without credentials")
+	cmd.Flags().StringVar(&bundle, "bundle", "", "also write a support bundle, without credentials, to `FILE` (.tar.gz)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var extra []config.Setting
 		if len(args) == 1 {
-			extra = append(extra, config.Setting{Path: "mount.source", Value: args[0], Where: "SOURCE"})
+			extra = append(extra, config.Setting{Path: "mount.source", Value: args[0], Where: "DIR"})
 		}
 		c, err := flags.load(p, extra...)
 		return interruptible(cmd.Context(), func(ctx context.Context) error { return p.doctor(ctx, c, err, bundle) })
@@ -57,7 +68,7 @@ func (p *program) doctorCommand() *cobra.Command {
 func (p *program) doctor(ctx context.Context, c *config.Config, wrong error, bundle string) error {
 	found := machine()
 	if wrong != nil {
-		found = append(found, diagnosis{what: "the settings are wrong: " + oneLine(wrong), cure: "correct them; `tierfs config` shows where each comes from"})
+		found = append(found, diagnosis{what: "the settings are invalid: " + oneLine(wrong), cure: "correct the settings; `tierfs config` shows where each value comes from"})
 	} else {
 		found = append(found, p.place(ctx, c)...)
 		found = append(found, storeOf(ctx, c)...)
@@ -72,7 +83,7 @@ func (p *program) doctor(ctx context.Context, c *config.Config, wrong error, bun
 		if err := p.pack(ctx, bundle, c, report.Bytes()); err != nil {
 			return err
 		}
-		fmt.Fprintf(p.stdout, "\n%s has names of topics, hosts and paths, but no credentials; look at it before you give it away\n", bundle)
+		fmt.Fprintf(p.stdout, "\nwrote %s: it contains names of topics, hosts and paths, but no credentials; review it before you share it\n", bundle)
 	}
 	if slices.ContainsFunc(found, func(d diagnosis) bool { return d.cure != "" && !d.hint }) {
 		return errFound
@@ -109,34 +120,37 @@ const leastFiles = 65536
 func machine() (found []diagnosis) {
 	add := func(what, cure string, hint bool) { found = append(found, diagnosis{what, cure, hint}) }
 	if os.Geteuid() != 0 {
-		add("this is not root", "run it as root: only root can mount", false)
+		add("tierfs is not running as root", "run the command as root: only root can mount", false)
 	}
 	var major, minor int
 	release := kernelRelease()
 	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err == nil && (major < leastKernel[0] || major == leastKernel[0] && minor < leastKernel[1]) {
-		add("Linux "+release, fmt.Sprintf("upgrade it: tierfs needs %d.%d or later", leastKernel[0], leastKernel[1]), false)
+		add("Linux "+release, fmt.Sprintf("upgrade the kernel: tierfs needs Linux %d.%d or later", leastKernel[0], leastKernel[1]), false)
 	} else {
 		add("Linux "+release, "", false)
 	}
 	switch _, minor, err := askFuse(); {
 	case errors.Is(err, unix.ENOENT), errors.Is(err, unix.ENODEV), errors.Is(err, unix.ENXIO):
-		add("there is no FUSE: "+err.Error(), "`modprobe fuse`; a container needs the device /dev/fuse as well (`--device /dev/fuse`)", false)
+		add("FUSE is not available: "+err.Error(), "run `modprobe fuse`; a container also needs the device /dev/fuse (`--device /dev/fuse`)", false)
 	case err != nil:
-		add("FUSE cannot be used: "+err.Error(), "run it as root; a container needs the device /dev/fuse and the capability SYS_ADMIN (`--device /dev/fuse --cap-add SYS_ADMIN`)", false)
+		add("FUSE cannot be used: "+err.Error(), "run the command as root; a container needs the device /dev/fuse "+
+			"and the capability SYS_ADMIN (`--device /dev/fuse --cap-add SYS_ADMIN`)", false)
 	default:
 		add(fmt.Sprintf("FUSE 7.%d", minor), "", false)
 	}
 	if moves, err := os.ReadFile("/proc/sys/vm/compact_unevictable_allowed"); err == nil && string(bytes.TrimSpace(moves)) != "0" {
-		add("the kernel moves locked memory: if the daemon is killed at such a moment, a call of the broker may fail with EIO",
-			"put `vm.compact_unevictable_allowed = 0` into /etc/sysctl.d/60-tierfs.conf, and run `sysctl --system`; the packages do that", true)
+		add("memory compaction may move locked pages: if the daemon is killed "+
+			"at that moment, a system call of the broker may fail with EIO",
+			"add `vm.compact_unevictable_allowed = 0` to /etc/sysctl.d/60-tierfs.conf, "+
+				"and run `sysctl --system`; the tierfs packages do this", true)
 	}
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err == nil {
 		cure := ""
 		if limit.Max < leastFiles {
-			cure = "set LimitNOFILE=1048576 in the units of tierfs and of the broker: a broker keeps each segment open"
+			cure = "set LimitNOFILE=1048576 in the systemd units of tierfs and of the broker: a broker keeps every segment open"
 		}
-		add(fmt.Sprintf("%d open files are allowed", limit.Max), cure, true)
+		add(fmt.Sprintf("the open file limit is %d", limit.Max), cure, true)
 	}
 	return found
 }
@@ -145,7 +159,7 @@ func machine() (found []diagnosis) {
 func (p *program) place(ctx context.Context, c *config.Config) []diagnosis {
 	source := c.Mount.Source
 	if source == "" {
-		return []diagnosis{{what: "no directory is named", cure: "name the broker's data directory: `tierfs doctor /var/lib/kafka`", hint: true}}
+		return []diagnosis{{what: "no directory was given, so none was checked", cure: "name the broker's data directory: `tierfs doctor /var/lib/kafka`", hint: true}}
 	}
 	for _, point := range []string{source, c.Mount.Mountpoint} { // also a dead one, which openSource would replace
 		if m, ok, err := mountinfo.At(point); point != "" && err == nil && ok && m.Type == mountinfo.FSType {
@@ -159,7 +173,7 @@ func (p *program) place(ctx context.Context, c *config.Config) []diagnosis {
 	dir, err := openSource(c, slog.New(slog.DiscardHandler))
 	if used, ok := errors.AsType[*usedError](err); ok {
 		what := fmt.Sprintf("%s can be mounted when process %d (%s) has been stopped", source, used.by.pid, used.by.command)
-		return []diagnosis{{what: what, cure: "stop it just before the mount, and start it again behind it", hint: true}}
+		return []diagnosis{{what: what, cure: "stop the process just before you mount, and start it again afterwards", hint: true}}
 	}
 	if err != nil {
 		return []diagnosis{{what: source + " cannot be mounted now", cure: oneLine(err)}}
@@ -176,7 +190,7 @@ func (p *program) mounted(ctx context.Context, source string) (found []diagnosis
 		s, err = client.Status(ctx, false)
 	}
 	if err != nil {
-		return []diagnosis{{what: source + " is a dead mount", cure: oneLine(err)}}
+		return []diagnosis{{what: source + " is a dead mount: its daemon does not respond", cure: oneLine(err)}}
 	}
 	for _, problem := range s.Problems {
 		found = append(found, diagnosis{problem.Problem, problem.Cure, problem.Severity == admin.SeverityWarning})
@@ -210,23 +224,23 @@ var fileSystems = map[int64]string{unix.EXT4_SUPER_MAGIC: "ext4", unix.XFS_SUPER
 func fileSystemOf(fd int, path string) diagnosis {
 	var st unix.Statfs_t
 	if err := unix.Fstatfs(fd, &st); err != nil {
-		return diagnosis{what: path + ": " + err.Error(), cure: "look at this disk"}
+		return diagnosis{what: path + ": " + err.Error(), cure: "check the disk for errors"}
 	}
 	name, known := fileSystems[int64(st.Type)]
 	free := size(int64(st.Bavail) * st.Bsize)
 	if known {
-		return diagnosis{what: fmt.Sprintf("its file system is %s, with %s free", name, free)}
+		return diagnosis{what: fmt.Sprintf("the file system is %s, with %s free", name, free)}
 	}
 	if st.Type == unix.OVERLAYFS_SUPER_MAGIC {
-		return diagnosis{what: path + " is on overlayfs, the root of a container", cure: "mount a volume there, with ext4, XFS or btrfs"}
+		return diagnosis{what: path + " is on overlayfs, the root file system of a container", cure: "mount a container volume with ext4, XFS or btrfs there"}
 	}
-	return diagnosis{what: fmt.Sprintf("its file system has the type %#x", st.Type), cure: "prefer ext4, XFS or btrfs: tierfs is tested with these", hint: true}
+	return diagnosis{what: fmt.Sprintf("the file system has the untested type %#x", st.Type), cure: "prefer ext4, XFS or btrfs: tierfs is tested with these", hint: true}
 }
 
 // storeOf tries the store of the settings, as `tierfs probe` does.
 func storeOf(ctx context.Context, c *config.Config) []diagnosis {
 	if c.Store.Backend == "" {
-		return []diagnosis{{what: "no store is named", cure: "add --store s3://bucket/prefix, or [store] to the settings", hint: true}}
+		return []diagnosis{{what: "no store was given, so none was checked", cure: "add --store s3://bucket/prefix, or [store] to the settings", hint: true}}
 	}
 	if c.Store.Backend == "fs" {
 		if err := unmountedStore(c); err != nil {
@@ -237,16 +251,16 @@ func storeOf(ctx context.Context, c *config.Config) []diagnosis {
 	defer cancel()
 	store, location, err := openStore(ctx, c, noVolume, slog.New(slog.DiscardHandler))
 	if err != nil {
-		return []diagnosis{{what: "the store cannot be used: " + oneLine(err), cure: "correct the settings of the store"}}
+		return []diagnosis{{what: "the store cannot be used: " + oneLine(err), cure: "correct the store settings"}}
 	}
 	defer closeStore(store)
 	report, err := objstore.Probe(ctx, store, c.Store.Prefix)
 	if err != nil {
-		return []diagnosis{{what: fmt.Sprintf("the store %s cannot be used: %s", location, oneLine(err)), cure: "docs/stores.md says what the store must allow; `tierfs probe` tries it again"}}
+		return []diagnosis{{what: fmt.Sprintf("the store %s cannot be used: %s", location, oneLine(err)), cure: "docs/stores.md lists the permissions and features that the store needs; `tierfs probe` repeats the test"}}
 	}
 	found := []diagnosis{{what: "the store " + location + " works"}}
 	for _, w := range report.Warnings {
-		found = append(found, diagnosis{what: "the store: " + w, cure: "see docs/stores.md", hint: true})
+		found = append(found, diagnosis{what: "store: " + w, cure: "see docs/stores.md", hint: true})
 	}
 	return found
 }

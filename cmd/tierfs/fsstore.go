@@ -44,9 +44,9 @@ func (o *ownStore) check(d dirstore.Found) error {
 	case slices.ContainsFunc(dirs, d.Has):
 		return nil
 	case claimed && !(o.take && d.Signed()):
-		return errors.New("nothing of this volume is in the directory")
+		return errors.New("the directory has no objects of this volume")
 	case !d.Signed() && !d.Tried():
-		return errors.New("the directory is no store of tierfs")
+		return errors.New("the directory is not a tierfs store")
 	}
 	return nil
 }

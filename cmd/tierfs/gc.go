@@ -36,21 +36,31 @@ func (p *program) gcCommand() *cobra.Command {
 	what := gcRequest{in: os.Stdin}
 	cmd := &cobra.Command{
 		Use:   "gc --from STORE [VOLUME]",
-		Short: "Delete what a removed broker or a drill has left in a store",
-		Long: `Without VOLUME: lists the volumes in a store, which of them may be gone, and how many bytes these pin.
+		Short: "Delete the objects of a decommissioned broker or a restore drill from a store",
+		Long: `A volume is one log directory as the store knows it. Without VOLUME, gc lists the volumes in the
+store, their state, and how many bytes each inactive volume pins (keeps from being deleted).
 
-With VOLUME: shows what the store has of it, and which records exist nowhere else. With --yes all of that is deleted: run "tierfs restore" first
-if you need it. Segments that another volume needs are kept. An interrupted command continues when it is run again.
+With VOLUME, gc shows the volume's objects and the records that exist nowhere else. With --yes it
+deletes them, so run "tierfs restore" first if you need those records. Segments that another volume
+references are kept. An interrupted gc continues when you run it again.
 
-A volume that is in use is refused. Unless its last heartbeat is more than a week old, the volume's name has to be typed, or given
-with --volume-is-gone.`,
+gc refuses to delete a volume that is in use. Unless the volume's last heartbeat is more than a week
+old, you must confirm its name at the prompt or with --volume-is-gone. See docs/housekeeping.md.`,
+		Example: `  # List the volumes in the store
+  tierfs gc --from s3://my-bucket/kafka
+
+  # Show what would be deleted
+  tierfs gc --from s3://my-bucket/kafka kafka-3
+
+  # Delete the objects of a decommissioned broker without a prompt
+  tierfs gc --from s3://my-bucket/kafka kafka-3 --yes --volume-is-gone kafka-3`,
 		Args: between(0, 1),
 	}
 	flags := addSettingFlags(cmd)
-	cmd.Flags().Var(&storeFlag{&flags.settings}, "from", "the store, as for --store")
-	cmd.Flags().BoolVar(&what.yes, "yes", false, "delete it")
-	cmd.Flags().StringVar(&what.gone, "volume-is-gone", "", "the volume's name again: you know that its disk and machine are gone for good")
-	cmd.Flags().BoolVar(&what.Earlier, "earlier", false, "only what an earlier disk has left under the name; the current volume may be in use")
+	cmd.Flags().Var(&storeFlag{&flags.settings}, "from", "the store: fs:/dir, s3://bucket/prefix, gs://bucket/prefix or az://account/container/prefix")
+	cmd.Flags().BoolVar(&what.yes, "yes", false, "delete the volume's objects; without this flag, gc only shows them")
+	cmd.Flags().StringVar(&what.gone, "volume-is-gone", "", "confirm, by repeating the volume's `NAME`, that its disk and machine are permanently gone")
+	cmd.Flags().BoolVar(&what.Earlier, "earlier", false, "delete only the objects of an earlier disk with the same volume name; the current volume may be in use")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := what.setVolume(args); err != nil {
 			return usage(err)
@@ -82,9 +92,9 @@ func (r *gcRequest) setVolume(args []string) error {
 	}
 	switch r.Volume = args[0]; {
 	case !tier.ValidName(r.Volume):
-		return fmt.Errorf("%q is not a volume's name; `tierfs gc --from STORE` lists them", r.Volume)
+		return fmt.Errorf("%q is not a valid volume name; `tierfs gc --from STORE` lists the volumes", r.Volume)
 	case r.gone != "" && r.gone != r.Volume:
-		return fmt.Errorf("--volume-is-gone names %s, but the volume is %s; if that one is gone for good, use --volume-is-gone %[2]s", r.gone, r.Volume)
+		return fmt.Errorf("--volume-is-gone names %s, but the volume is %s; if that volume is permanently gone, use --volume-is-gone %[2]s", r.gone, r.Volume)
 	}
 	return nil
 }
@@ -146,7 +156,7 @@ func (p *program) gc(ctx context.Context, o gc.Options, location string, what gc
 	fmt.Fprintf(p.stdout, "store: %s\n", location)
 	printGCPlan(p.stdout, plan)
 	if !what.yes {
-		fmt.Fprintln(p.stdout, "nothing was deleted: add --yes to delete it")
+		fmt.Fprintln(p.stdout, "nothing was deleted: add --yes to delete these objects")
 		return nil
 	}
 	if plan.State != gc.Gone && what.gone == "" {
@@ -156,7 +166,7 @@ func (p *program) gc(ctx context.Context, o gc.Options, location string, what gc
 	}
 	shared, err := plan.Run(ctx)
 	if err = errors.Join(err, bar.Clear()); err != nil {
-		return fmt.Errorf("%s is not deleted completely: %w", gcSubject(plan), err)
+		return fmt.Errorf("%s is not completely deleted: %w", gcSubject(plan), err)
 	}
 	fmt.Fprintf(p.stdout, "%s is deleted: %s, %s, and %s\n",
 		gcSubject(plan), counted(plan.Objects, "object"), size(plan.Bytes), counted(int64(shared), "shared segment"))
@@ -165,8 +175,9 @@ func (p *program) gc(ctx context.Context, o gc.Options, location string, what gc
 
 // gcWaiting explains a wait before the deletion of shared uploads.
 func (p *program) gcWaiting(uploads int, until time.Time) {
-	fmt.Fprintf(p.stderr, "No other volume needs %s. A volume may be about to use them, so gc waits twice for %.0f minutes; this wait ends at %s.\n"+
-		"Interrupting gc does not undo the deletion: the segments stay pending deletion, and the same command finishes it.\n",
+	fmt.Fprintf(p.stderr, "No other volume references %s. Another volume may be about to add a reference, so "+
+		"gc waits twice for %.0f minutes; this wait ends at %s.\nInterrupting gc does not "+
+		"undo the deletion: the segments stay pending deletion, and the same command finishes it.\n",
 		counted(int64(uploads), "shared segment"), share.DefaultWait.Minutes(), until.Format(time.TimeOnly))
 }
 
@@ -189,10 +200,10 @@ func gcSubject(plan *gc.Plan) string {
 }
 
 func gcSummary(plan *gc.Plan) string {
-	text := fmt.Sprintf("%s (%s): %s, %s, last written %s", gcSubject(plan), cmp.Or(plan.Broker, "broker not known"),
+	text := fmt.Sprintf("%s (%s): %s, %s, last written %s", gcSubject(plan), cmp.Or(plan.Broker, "unknown broker"),
 		counted(plan.Objects, "object"), size(plan.Bytes), ago(plan.Seen))
 	if plan.References > 0 {
-		text += fmt.Sprintf(", and a share of %s other objects", humanize.Comma(plan.References))
+		text += fmt.Sprintf(", and references to %s", counted(plan.References, "shared object"))
 	}
 	return text
 }
@@ -206,7 +217,7 @@ func printGCPlan(w io.Writer, plan *gc.Plan) {
 		fmt.Fprintf(w, "no other volume references %s of the shared segments, %s\n", humanize.Comma(plan.SharedSegments), size(plan.SharedBytes))
 	}
 	if len(plan.Lost) == 0 {
-		fmt.Fprintln(w, "the store loses no record of a partition's log")
+		fmt.Fprintln(w, "deleting these objects removes no record from any partition's log in the store")
 	} else {
 		fmt.Fprintln(w, "the store has these records only in objects of this volume:")
 	}
@@ -217,7 +228,7 @@ func printGCPlan(w io.Writer, plan *gc.Plan) {
 		fmt.Fprintf(w, "kept: %s that volume %s needs\n", counted(int64(plan.Kept[name]), "segment"), name)
 	}
 	if n := len(plan.Foreign); n > 0 {
-		fmt.Fprintf(w, "left alone: %s that tierfs did not write for this installation, such as:\n", counted(int64(n), "object"))
+		fmt.Fprintf(w, "ignored: %s that tierfs did not write for this installation, such as:\n", counted(int64(n), "object"))
 		for _, key := range plan.Foreign[:min(n, maxForeignKeys)] {
 			fmt.Fprintf(w, "  %q\n", key)
 		}
@@ -226,13 +237,14 @@ func printGCPlan(w io.Writer, plan *gc.Plan) {
 
 // confirmGone makes the operator confirm what the store cannot know.
 func (p *program) confirmGone(what gcRequest) error {
-	fmt.Fprintf(p.stderr, "The store does not show that its disk is gone for good.\nTo delete it, type the volume's name (%s): ", what.Volume)
+	fmt.Fprintf(p.stderr, "The store cannot tell whether the volume's disk is permanently gone.\nTo delete the volume's objects, type its name (%s): ", what.Volume)
 	line, err := bufio.NewReader(what.in).ReadString('\n')
 	if err != nil && err != io.EOF {
 		return err
 	}
 	if strings.TrimSpace(line) != what.Volume {
-		return usage(fmt.Errorf("the volume's name was not typed, and nothing is deleted; if its disk and machine are gone for good, add --volume-is-gone %s", what.Volume))
+		return usage(fmt.Errorf("the volume's name was not typed, so nothing was deleted; if "+
+			"its disk and machine are permanently gone, add --volume-is-gone %s", what.Volume))
 	}
 	return nil
 }

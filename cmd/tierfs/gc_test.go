@@ -111,7 +111,7 @@ func TestGCShared(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, err := runHere(t, nil, "gc", "--from", store, "kafka-1")
-	if err != nil || !strings.Contains(out, "a share of 1 other objects") {
+	if err != nil || !strings.Contains(out, "references to 1 shared object") {
 		t.Errorf("%s, %v", out, err)
 	}
 	if out, err = runHere(t, nil, "gc", "--from", store, "--yes", "kafka-1"); err != nil {

@@ -28,7 +28,7 @@ func (p *program) resume(ctx context.Context, keep *holder.Keeper, log *slog.Log
 	case err != nil:
 		return false, err
 	case starts > maxStarts:
-		err = fmt.Errorf("%d processes in a row have died before they had taken it over", maxStarts)
+		err = fmt.Errorf("%d daemons in a row died before they had taken the mount over", maxStarts)
 	default:
 		err = p.serveKept(ctx, keep, log)
 		if !errors.Is(err, fs.ErrCannotTakeOver) && !errors.Is(err, session.ErrVersion) && !errors.Is(err, session.ErrDamaged) {
@@ -83,7 +83,7 @@ func giveUp(keep *holder.Keeper, why error, log *slog.Logger) error {
 		return err
 	}
 	point := c.Mount.Mountpoint
-	log.Error("the mount cannot be taken over and is made anew; programs that use it get errors, and have to be started again", "mountpoint", point, "err", why)
+	log.Error("the takeover failed, so tierfs recreates the mount; programs that use the mount get errors and must be restarted", "mountpoint", point, "err", why)
 	m, ok, err := mountinfo.At(point)
 	if err != nil {
 		return err
@@ -91,7 +91,7 @@ func giveUp(keep *holder.Keeper, why error, log *slog.Logger) error {
 	if ok && m.Type == mountinfo.FSType {
 		// With MNT_FORCE the kernel ends the connection even if the mount is in use, which is the usual error.
 		if err := unix.Unmount(m.Point, unix.MNT_FORCE|unix.UMOUNT_NOFOLLOW); err != nil && err != unix.EBUSY {
-			return fmt.Errorf("end the mount on %s: %w", m.Point, err)
+			return fmt.Errorf("force the unmount of %s: %w", m.Point, err)
 		}
 	}
 	var errs []error

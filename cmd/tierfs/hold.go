@@ -39,7 +39,7 @@ const hangLimit = 30 * time.Second
 func (p *program) hold(ctx context.Context, c *config.Config, from settingsOrigin, outer string, log *slog.Logger) error {
 	binary, err := os.Open("/proc/self/exe")
 	if err != nil {
-		return fmt.Errorf("open the own binary: %w", err)
+		return fmt.Errorf("open the tierfs binary: %w", err)
 	}
 	settings, err := memory(keptSettings, c.Encode())
 	if err != nil {
@@ -82,7 +82,7 @@ func (p *program) supervise(ctx context.Context, o holder.Options) error {
 // exitError is the exit status of a daemon. The daemon has printed the reason.
 type exitError struct{ status int }
 
-func (e *exitError) Error() string { return fmt.Sprintf("the daemon ended with status %d", e.status) }
+func (e *exitError) Error() string { return fmt.Sprintf("the daemon exited with status %d", e.status) }
 
 // holderCommand is the process that a daemon starts when its holder has died.
 func (p *program) holderCommand() *cobra.Command {
@@ -114,7 +114,7 @@ func keepSettings(keep *holder.Keeper, c *config.Config) error {
 func settingsOf(keep *holder.Keeper) (*config.Config, error) {
 	fd, ok := keep.Take(keptSettings)
 	if !ok {
-		return nil, errors.New("this command is for tierfs itself; use `tierfs mount`")
+		return nil, errors.New("this command is internal to tierfs; use `tierfs mount`")
 	}
 	defer unix.Close(fd)
 	return loadSettings(fd)

@@ -23,7 +23,7 @@ func idleRules(broker *layout.Broker, rules []config.Topic, topics []string) (na
 		}
 		advice := config.SuggestPattern(rule.Name, topics)
 		if broker.TopicNumbers() && (strings.Trim(rule.Name, "0123456789/*?") != "" || !strings.ContainsAny(rule.Name, "/*?")) {
-			advice = `this broker's topics have numbers on the disk: write STREAM/TOPIC, such as "0/3" or "0/*"`
+			advice = `this broker's topics are numbered on disk: write STREAM/TOPIC, such as "0/3" or "0/*"`
 		}
 		if len(topics) > 0 || advice != "" {
 			names = append(names, rule.Name)

@@ -65,7 +65,7 @@ func newLossy(f *os.File) io.Writer {
 // Write writes one line. It returns no error, because there is no other place to report it.
 func (l *lossy) Write(line []byte) (int, error) {
 	if l.lost > 0 {
-		notice := fmt.Appendf(nil, "time=%s level=WARN msg=\"lines are missing here: nobody read the log\" lines=%d\n",
+		notice := fmt.Appendf(nil, "time=%s level=WARN msg=\"log lines were dropped because the log's reader was too slow\" lines=%d\n",
 			time.Now().Format(time.RFC3339), l.lost)
 		if !l.writeWhole(notice) {
 			l.lost++

@@ -76,7 +76,7 @@ func checkLines(t *testing.T, got []string, lines int) {
 	for _, line := range got {
 		var n int
 		switch {
-		case strings.Contains(line, "nobody read the log"):
+		case strings.Contains(line, "log lines were dropped"):
 			if _, err := fmt.Sscanf(line[strings.Index(line, "lines="):], "lines=%d", &n); err != nil {
 				t.Fatal(err)
 			}

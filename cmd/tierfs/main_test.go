@@ -44,7 +44,7 @@ func TestExitStatus(t *testing.T) {
 		{"mount a b c", 2, "usage: tierfs mount"},
 		{"probe", 2, "store.backend is missing"},
 		{"probe nothing", 2, "STORE"},
-		{"probe fs:/no/such/dir", 1, "make it"},
+		{"probe fs:/no/such/dir", 1, "create the directory"},
 		{"probe gs://bucket --store-gcs-endpoint here", 2, "store.gcs.endpoint"},
 		{"probe az://account", 2, "container"},
 		{"check /no/such/dir --store fs:/tmp", 1, "no such directory"},
@@ -127,7 +127,7 @@ func TestProbeCommand(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, word := range []string{"put ", "head ", "get ", "list ", "delete ", "enforces checksums   yes"} {
+	for _, word := range []string{"put ", "head ", "get ", "list ", "delete ", "enforces checksums  yes"} {
 		if !strings.Contains(out, word) {
 			t.Errorf("%q is missing in\n%s", word, out)
 		}

@@ -56,11 +56,12 @@ func fetchSizes(chunk, limit int64) (chunkSize, buffers int64) {
 // findMemoryLimit finds the memory limit of this process, and fails if that is too low for a mount.
 func (d *daemon) findMemoryLimit() (err error) {
 	if d.limits, err = cgroup.NewWatcher(); err != nil {
-		d.log.Warn("whether the memory of this process is limited is not known; with a low limit, writes may hang", "err", err)
+		d.log.Warn("cannot read the memory limit of this process; with a low limit, writes may hang", "err", err)
 	}
 	d.memory, d.limitChanged = d.limits.Limit(), make(chan struct{}, 1)
 	if limit := d.memory.Bytes; limit > 0 && limit < leastMemory && !d.takeover {
-		return fmt.Errorf("the memory limit of %s in %s is too low: tierfs needs %s, and the broker's own memory on top if it shares the limit; raise it",
+		return fmt.Errorf("the memory limit of %s in %s is too low: tierfs needs %s, plus "+
+			"the broker's memory if the broker shares the limit; raise the limit",
 			size(limit), d.memory.File, size(leastMemory))
 	}
 	limitHeap(d.memory.Bytes)
@@ -116,7 +117,7 @@ func memoryForDirty(limits *cgroup.Watcher, log *slog.Logger) func() int64 {
 		}
 		left, err := limit.ForCache()
 		if err != nil {
-			warn.Do(func() { log.Warn("how much memory is left is not known: appends are slower", "err", err) })
+			warn.Do(func() { log.Warn("cannot read how much memory is available; appends are slower", "err", err) })
 			return 0
 		}
 		if isLowMemory(limit.Bytes) {

@@ -50,7 +50,7 @@ func TestLife(t *testing.T) {
 	t.Run("ls", func(t *testing.T) { lsAfterEviction(t, w) })
 	t.Run("pause", func(t *testing.T) { pauseAndResume(t, w) })
 	t.Run("check", func(t *testing.T) {
-		if out := w.must("check", w.source); !strings.Contains(out, "1 partitions, 3 records, 6 objects: 0 findings") {
+		if out := w.must("check", w.source); !strings.Contains(out, "1 partition, 3 uploaded segments, 6 objects: 0 findings") {
 			t.Errorf("got %s", out)
 		}
 	})
@@ -224,7 +224,7 @@ func TestRefusals(t *testing.T) {
 		"no file of settings": {2, []string{"/no/such.toml"}, []string{"--config", "/no/such.toml", w.source}},
 		"no store":            {2, []string{"store.backend is missing", "--store"}, []string{w.source}},
 		"bad store":           {2, []string{"--store", "s3://bucket/prefix"}, []string{"--store", "bucket", w.source}},
-		"no such store":       {1, []string{"store.fs.path", "/no/such/store", "make it"}, []string{"--store", "fs:/no/such/store", w.source}},
+		"no such store":       {1, []string{"store.fs.path", "/no/such/store", "create the directory"}, []string{"--store", "fs:/no/such/store", w.source}},
 		"no source":           {1, []string{"/no/such/source", "no such directory"}, []string{"--store", store, "/no/such/source"}},
 		"source is a file":    {1, []string{file, "not a directory"}, []string{"--store", store, file}},
 		"cache in the source": {2, []string{"--cache-path", "inside", w.source}, []string{"--store", store, "--cache-path", w.source + "/cache", w.source}},

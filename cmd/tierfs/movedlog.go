@@ -33,7 +33,7 @@ func (l *movedLog) write(total metrics.Moved, now time.Time) {
 		l.logged = now
 		return
 	}
-	l.log.Info("segments were moved",
+	l.log.Info("tiering activity",
 		"uploaded", total.Uploads-l.told.Uploads, "uploaded_bytes", total.UploadedBytes-l.told.UploadedBytes,
 		"evicted", total.Evictions-l.told.Evictions, "evicted_bytes", total.EvictedBytes-l.told.EvictedBytes,
 		"deleted_by_broker", total.BrokerDeleted-l.told.BrokerDeleted, "deleted", total.Retired-l.told.Retired)

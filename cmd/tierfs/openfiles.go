@@ -69,7 +69,7 @@ const procDir = "/proc"
 func whoHas(proc string, links []string, wanted func(id inode, kind uint16) bool) (user, bool, error) {
 	processes, err := os.ReadDir(proc)
 	if err != nil {
-		return user{}, false, fmt.Errorf("list of processes: %w", err)
+		return user{}, false, fmt.Errorf("list processes: %w", err)
 	}
 	for _, p := range processes {
 		pid, err := strconv.Atoi(p.Name())
@@ -117,7 +117,7 @@ func findLinks(proc string, pid int, links []string, wanted func(id inode, kind 
 	case path, ok = <-found:
 		return path, ok, nil
 	case <-late.C:
-		return "", false, fmt.Errorf("process %d (%s) is stuck in the kernel, and what it has open cannot be seen; end what it waits for, and try again", pid, commandOf(pid))
+		return "", false, fmt.Errorf("process %d (%s) is blocked in the kernel, so tierfs cannot list its open files; unblock the process, and try again", pid, commandOf(pid))
 	}
 }
 
@@ -178,7 +178,7 @@ func whoUsesSource(source string) (user, bool, error) {
 	}
 	files, err := regularFiles(source)
 	if err != nil {
-		return user{}, false, fmt.Errorf("list of the source's files: %w", err)
+		return user{}, false, fmt.Errorf("list the files of the backing directory: %w", err)
 	}
 	return whoHas(procDir, []string{"fd", "map_files"}, func(id inode, kind uint16) bool {
 		return kind == unix.S_IFREG && files[id]

@@ -43,16 +43,29 @@ func (p *program) plantCommand() *cobra.Command {
 	var number uint32
 	cmd := &cobra.Command{
 		Use:   "plant [--topic GLOB] [--partition N] [--reassignment FILE] MOUNTPOINT [TOPIC-PARTITION...]",
-		Short: "Give a Kafka broker partitions of others without their data, before it is assigned to them",
-		Long: `The broker then copies only what the store does not have yet, and is in sync within seconds. It has to run. Right after this command run
+		Short: "Seed new Kafka replicas from the store before a partition reassignment",
+		Long: `Plant creates partitions on this broker from the segments that other brokers have uploaded, without
+downloading them. When Kafka then assigns the partitions to this broker, the broker copies only the
+records that are not in the store yet.
 
-  kafka-reassign-partitions.sh --execute --reassignment-json-file FILE
+This broker must be running. The brokers that have the partitions now must also run on tierfs, in
+the same store, with shared objects (store.share). MOUNTPOINT can be omitted if there is exactly one
+mount and no partition is named.
 
-with the same plan. A partition that the broker has not opened when it is started again is taken back.
+--topic selects among the partitions that other brokers share in the store, or among those of the
+plan. Partitions that the broker already has are left unchanged.
 
---topic chooses among the partitions that other brokers share in the store, or among those of the plan. Those that the broker has are left as they are.
+Execute the reassignment right after this command. If the broker restarts before it has opened a
+seeded partition, tierfs removes that partition again. See docs/replicas.md.`,
+		Example: `  # Seed the partitions that a plan assigns to this broker, then execute the plan
+  tierfs plant --reassignment plan.json /var/lib/kafka
+  kafka-reassign-partitions.sh --bootstrap-server localhost:9092 --execute --reassignment-json-file plan.json
 
-The brokers that have the partitions now run on tierfs, too, in the same store, and share objects (store.share).`,
+  # Show what would be seeded for some topics
+  tierfs plant --dry-run --topic 'orders-*' /var/lib/kafka
+
+  # Seed two partitions
+  tierfs plant /var/lib/kafka orders-0 orders-1`,
 		Args: between(1, 1+maxPlanted),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			what.names = args[1:]
@@ -60,7 +73,7 @@ The brokers that have the partitions now run on tierfs, too, in the same store, 
 				what.number = &number
 			}
 			if cmd.Flags().Changed("limit") && (what.limit == 0 || what.topic == "" || what.plan != "") {
-				return usage(errors.New("--limit takes a number above 0, and applies only to --topic without a plan"))
+				return usage(errors.New("--limit must be above 0, and applies only to --topic without --reassignment"))
 			}
 			if err := what.validate(); err != nil {
 				return usage(err)
@@ -68,12 +81,12 @@ The brokers that have the partitions now run on tierfs, too, in the same store, 
 			return interruptible(cmd.Context(), func(ctx context.Context) error { return p.plant(ctx, args[0], what) })
 		},
 	}
-	cmd.Flags().StringVar(&what.plan, "reassignment", "", "the plan for kafka-reassign-partitions.sh: all partitions that this broker gets")
-	cmd.Flags().StringVar(&what.topic, "topic", "", `the partitions of topics that match, such as "orders-*"`)
-	cmd.Flags().Uint32Var(&number, "partition", 0, "with --topic or a plan: only partition `N` of each topic")
-	cmd.Flags().Uint32Var(&what.limit, "limit", 0, fmt.Sprintf("with --topic and no plan: plant nothing if more than `N` partitions match (default %d)", maxPlanted))
-	cmd.Flags().BoolVar(&what.dryRun, "dry-run", false, "only say what would be planted")
-	cmd.Flags().StringArrayVar(&what.topicIDs, "topic-id", nil, "TOPIC=ID, or @FILE with the output of kafka-topics.sh --describe; for topics that were deleted and made again")
+	cmd.Flags().StringVar(&what.plan, "reassignment", "", "seed all partitions that the kafka-reassign-partitions.sh plan in `FILE` assigns to this broker")
+	cmd.Flags().StringVar(&what.topic, "topic", "", "seed the partitions of the topics that match `GLOB`, such as 'orders-*'")
+	cmd.Flags().Uint32Var(&number, "partition", 0, "with --topic or --reassignment: seed only partition `N` of each topic")
+	cmd.Flags().Uint32Var(&what.limit, "limit", 0, fmt.Sprintf("with --topic and no --reassignment: seed nothing if more than `N` partitions match (default %d)", maxPlanted))
+	cmd.Flags().BoolVar(&what.dryRun, "dry-run", false, "show what would be seeded, and change nothing")
+	cmd.Flags().StringArrayVar(&what.topicIDs, "topic-id", nil, "`TOPIC=ID` for a topic that was deleted and recreated; or @FILE with the output of kafka-topics.sh --describe")
 	return cmd
 }
 
@@ -81,11 +94,11 @@ The brokers that have the partitions now run on tierfs, too, in the same store, 
 func (what plantRequest) validate() error {
 	switch named := len(what.names) > 0; {
 	case named && what.plan != "":
-		return errors.New("give either a plan or the names of partitions")
+		return errors.New("give either --reassignment or partition names, not both")
 	case named && (what.topic != "" || what.number != nil):
-		return errors.New("give either --topic and --partition, or the names of partitions")
+		return errors.New("give either --topic and --partition, or partition names, not both")
 	case !named && what.plan == "" && what.topic == "":
-		return errors.New("say which partitions: --reassignment FILE, --topic GLOB with or without --partition N, or names such as orders-0")
+		return errors.New("select the partitions with --reassignment FILE, with --topic GLOB and optionally --partition N, or by names such as orders-0")
 	}
 	return nil
 }
@@ -113,7 +126,7 @@ func (p *program) plant(ctx context.Context, point string, what plantRequest) er
 		return err
 	}
 	if below != "" {
-		return usage(fmt.Errorf("%s: lies inside a mount; name the mount point itself", point))
+		return usage(fmt.Errorf("%s: is inside a mount; name the mount point itself", point))
 	}
 	request := admin.PlantRequest{DryRun: what.dryRun}
 	if request.TopicIDs, _, err = readTopics(what.topicIDs); err != nil {
@@ -129,16 +142,17 @@ func (p *program) plant(ctx context.Context, point string, what plantRequest) er
 		return err
 	}
 	if request.Topic == "" && len(request.Partitions) == 0 {
-		fmt.Fprintln(p.stdout, "nothing to plant: the broker has all partitions that it gets by this plan")
+		fmt.Fprintln(p.stdout, "nothing to seed: the broker already has all partitions that this plan assigns to it")
 		return nil
 	}
-	bar := p.progress("planting", progressbar.OptionShowBytes(false))
+	bar := p.progress("seeding", progressbar.OptionShowBytes(false))
 	result, err := client.Plant(ctx, request, func(s admin.Progress) { showProgress(bar, s.Done, s.Total) })
 	if err = errors.Join(err, bar.Exit()); err != nil {
 		return err
 	}
 	if len(result.Partitions)+len(result.Present) == 0 {
-		return fmt.Errorf("%s: no partition that a living broker shares in the store matches %s; `tierfs status --topics` on the other brokers lists their topics", point, what.filter())
+		return fmt.Errorf("%s: no partition that a running broker shares in the store matches "+
+			"%s; `tierfs status --topics` on the other brokers lists their topics", point, what.filter())
 	}
 	return p.tellPlanted(result, what)
 }
@@ -159,14 +173,14 @@ func (what plantRequest) partitions(point string) ([]string, error) {
 			return nil, err
 		}
 		if wanted = plan.ForNode(node); len(wanted) == 0 {
-			return nil, fmt.Errorf("%s: the plan gives broker %s, whose log directory %s is, no partition", what.plan, node, point)
+			return nil, fmt.Errorf("%s: the plan assigns no partition to broker %s, which owns the log directory %s", what.plan, node, point)
 		}
 		maps.DeleteFunc(wanted, func(name, _ string) bool {
 			dash := strings.LastIndexByte(name, '-')
 			return !partitionMatches(layout.Partition{Topic: name[:dash], Number: name[dash+1:]}, what.topic, what.number)
 		})
 		if len(wanted) == 0 {
-			return nil, fmt.Errorf("%s: no partition that the plan gives broker %s matches %s", what.plan, node, what.filter())
+			return nil, fmt.Errorf("%s: no partition that the plan assigns to broker %s matches %s", what.plan, node, what.filter())
 		}
 		for name := range wanted { // replicas that stay
 			if _, err := os.Lstat(filepath.Join(point, name)); err == nil {
@@ -188,7 +202,8 @@ func oneLogDir(point string, wanted map[string]string) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		if at := wanted[name]; at == "" || !slices.Contains(dirs, at) || !sameFile(at, point) {
-			return fmt.Errorf("the broker has %d log directories (%s), and may choose another one than %s for %s. Name this one in the plan: \"log_dirs\" has a path, or \"any\", for each of \"replicas\"",
+			return fmt.Errorf("the broker has %d log directories (%s), and may choose a different one than %s for %s; name "+
+				"this directory in the plan: \"log_dirs\" has a path, or \"any\", for each entry of \"replicas\"",
 				len(dirs), strings.Join(dirs, ", "), point, name)
 		}
 	}
@@ -223,17 +238,23 @@ func (p *program) tellPlanted(result admin.PlantResult, what plantRequest) error
 			fmt.Fprintf(p.stdout, "note: %s: %s", one.Partition, note)
 		}
 		if one.Refused != "" {
-			fmt.Fprintf(p.stdout, "not planted: %s: %s\n", one.Partition, one.Refused)
+			fmt.Fprintf(p.stdout, "not seeded: %s: %s\n", one.Partition, one.Refused)
 		}
 	}
 	if len(result.Present) > 0 {
-		fmt.Fprintln(p.stdout, "the broker has already: "+strings.Join(result.Present, ", "))
+		fmt.Fprintln(p.stdout, "already on the broker: "+strings.Join(result.Present, ", "))
 	}
-	if !what.dryRun && refused < len(result.Partitions) {
-		fmt.Fprintln(p.stdout, "next: `kafka-reassign-partitions.sh --execute` with the plan; a start of the broker before that takes back what was planted")
+	switch seeded := int64(len(result.Partitions) - refused); {
+	case seeded == 0:
+	case what.dryRun:
+		fmt.Fprintf(p.stdout, "dry run: would seed %s\n", counted(seeded, "partition"))
+	default:
+		fmt.Fprintf(p.stdout, "seeded %s\n", counted(seeded, "partition"))
+		fmt.Fprintln(p.stdout, "next: run `kafka-reassign-partitions.sh --execute` with the plan; "+
+			"if the broker restarts before that, the seeded partitions are removed")
 	}
 	if refused > 0 {
-		return fmt.Errorf("%d of %d partitions can not be planted", refused, len(result.Partitions))
+		return fmt.Errorf("%d of %s cannot be seeded", refused, counted(int64(len(result.Partitions)), "partition"))
 	}
 	return nil
 }
@@ -285,8 +306,8 @@ func (d *daemon) findReplicas(ctx context.Context, what admin.PlantRequest) (fou
 	}
 	found, present, err = replica.FindMatching(ctx, o, func(p layout.Partition) bool { return partitionMatches(p, what.Topic, what.Number) })
 	if limit := int(cmp.Or(what.Limit, maxPlanted)); err == nil && len(found) > limit {
-		err = fmt.Errorf("--topic %q matches %d partitions that the broker does not have, and the limit is %d; nothing was planted. "+
-			"Narrow the pattern, give the plan with --reassignment, or raise --limit", what.Topic, len(found), limit)
+		err = fmt.Errorf("--topic %q matches %d partitions that the broker does not have, and the limit is %d; "+
+			"nothing was seeded. Narrow the pattern, give the plan with --reassignment, or raise --limit", what.Topic, len(found), limit)
 	}
 	return found, present, err
 }

@@ -72,10 +72,10 @@ func TestPlant(t *testing.T) {
 		{[]string{"--topic", "*", "--limit", "8", "--dry-run"}, 0, "views-1", nil},
 		{[]string{"--topic", "ordrs*"}, 1, `matches --topic "ordrs*"`, nil},
 		{[]string{"--topic", "orders", "--partition", "7"}, 1, `matches --topic "orders" --partition 7`, nil},
-		{[]string{"--topic", "orders", "--partition", "0"}, 0, "has already: orders-0\n", nil},
+		{[]string{"--topic", "orders", "--partition", "0"}, 0, "already on the broker: orders-0\n", nil},
 		{[]string{"--topic", "orders*", "--partition", "1"}, 0, "next:", []string{"orders-1", "orders-eu-1"}},
-		{[]string{"--topic", "orders"}, 0, "has already: orders-0, orders-1\n", []string{"orders-10"}},
-		{[]string{"--reassignment", plan, "--topic", "orders*"}, 1, "no partition that the plan gives broker 2 matches", nil},
+		{[]string{"--topic", "orders"}, 0, "already on the broker: orders-0, orders-1\n", []string{"orders-10"}},
+		{[]string{"--reassignment", plan, "--topic", "orders*"}, 1, "no partition that the plan assigns to broker 2 matches", nil},
 		{[]string{"--reassignment", plan, "--topic", "v*", "--partition", "1"}, 0, "next:", []string{"views-1"}},
 		{[]string{"clicks-0", "orders-eu-0"}, 0, "next:", []string{"clicks-0", "orders-eu-0"}},
 		{[]string{"clicks-0", "clicks-1", "none-0"}, 1, "2 of 3 partitions", []string{"clicks-1"}},
@@ -97,9 +97,9 @@ func TestPlant(t *testing.T) {
 // TestPlantUsage guards that a command line which chooses no partitions, or chooses them twice, is refused before a mount is looked for.
 func TestPlantUsage(t *testing.T) {
 	for args, want := range map[string]string{
-		"":                              "say which",
+		"":                              "select the partitions",
 		"--limit 5 orders-0":            "--limit",
-		"--partition 0":                 "say which",
+		"--partition 0":                 "select the partitions",
 		"--topic orders orders-0":       "either",
 		"--partition 0 orders-0":        "either",
 		"--reassignment plan orders-0":  "either",

@@ -73,7 +73,8 @@ func (s *sourceDir) checkHandles(path string) error {
 	if _, err := handle.At(s.fd, ""); !errors.Is(err, unix.EOPNOTSUPP) {
 		return err
 	}
-	return fmt.Errorf("%s lies on a file system without file handles, such as the overlayfs of a container; use a directory on ext4, XFS or btrfs: in a container, a volume", path)
+	return fmt.Errorf("%s is on a file system without file handles, such as the overlayfs of "+
+		"a container; use a directory on ext4, XFS or btrfs (in a container, a volume)", path)
 }
 
 // checkState returns an error if something is missing in .tierfs that evicted segments need.
@@ -100,7 +101,7 @@ type usedError struct {
 }
 
 func (e *usedError) Error() string {
-	return fmt.Sprintf("%s is in use: %s open; stop it, mount, and start it again", e.path, e.by)
+	return fmt.Sprintf("%s is in use: %s open; stop that process, mount, and start it again", e.path, e.by)
 }
 
 // lock locks the source against other starts, and checks that no other tierfs serves it. It also sets
@@ -140,7 +141,7 @@ func (s *sourceDir) lock(path string) (err error) {
 }
 
 func inUse(path string) error {
-	return fmt.Errorf("%s: another tierfs serves this source; `findmnt -t %s` shows where, `tierfs unmount` ends it", path, mountinfo.FSType)
+	return fmt.Errorf("%s: another tierfs process is using this directory; `findmnt -t %s` shows its mount point, and `tierfs unmount` stops it", path, mountinfo.FSType)
 }
 
 // mustBeDirectory returns an error if a path is no directory.
@@ -148,7 +149,7 @@ func mustBeDirectory(path string) error {
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		return fmt.Errorf("%s: there is no such directory; make it, or correct the path", path)
+		return fmt.Errorf("%s: no such directory; create it, or correct the path", path)
 	case err != nil:
 		return err
 	case !info.IsDir():
@@ -175,7 +176,8 @@ func clearMount(path string, log *slog.Logger) error {
 			return err
 		}
 		if alive {
-			return fmt.Errorf("%s is mounted by tierfs already; `tierfs unmount %[1]s` ends that mount, `tierfs upgrade %[1]s` hands it over to this binary", m.Point)
+			return fmt.Errorf("%s is already mounted by tierfs; `tierfs unmount %[1]s` unmounts "+
+				"it, and `tierfs upgrade %[1]s` hands the mount over to this binary", m.Point)
 		}
 		log.Warn("replacing a dead tierfs mount", "mountpoint", m.Point, "volume", m.Source)
 		if err := unix.Unmount(m.Point, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW); err != nil {
@@ -200,7 +202,7 @@ func answers(point string) (bool, error) {
 		}
 		return true, nil // another error comes from a living daemon
 	case <-timer.C: // the goroutine ends with this process, which ends now
-		return false, fmt.Errorf("the tierfs mount on %s does not answer; end its process, then mount again", filepath.Clean(point))
+		return false, fmt.Errorf("the tierfs mount on %s does not respond; kill its process, then mount again", filepath.Clean(point))
 	}
 }
 
@@ -209,8 +211,8 @@ func raiseFileLimit(log *slog.Logger) {
 	limit, err := holder.RaiseFileLimit()
 	switch {
 	case err != nil:
-		log.Warn("the limit of open files stays as it is", "err", err)
+		log.Warn("cannot raise the open file limit", "err", err)
 	case limit < 65536:
-		log.Warn("the limit of open files is low for a broker; raise LimitNOFILE", "limit", limit)
+		log.Warn("the open file limit is too low for a broker; raise LimitNOFILE", "limit", limit)
 	}
 }

@@ -13,7 +13,7 @@ func TestProbeSays(t *testing.T) {
 	args := []string{"probe", "s3://" + s3test.Bucket + "/p", "--store-s3-endpoint", store.URL, "--store-s3-access-key", "a"}
 	env := []string{"TIERFS_STORE_S3_SECRET_KEY=hush"}
 	out, err := runHere(t, env, args...)
-	if err != nil || !strings.Contains(out, "enforces checksums   no") {
+	if err != nil || !strings.Contains(out, "enforces checksums  no") {
 		t.Errorf("%v\n%s", err, out)
 	}
 	store.Allow("s3:ListBucket", "s3:GetObject")

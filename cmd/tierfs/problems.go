@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"golang.org/x/term"
 
 	"github.com/tierfs/tierfs/admin"
@@ -25,7 +26,7 @@ func printProblems(w io.Writer, s *admin.Status, now time.Time) {
 	switch {
 	case len(s.Problems) > 0:
 	case s.Unread > 0:
-		out.line(green, "STARTING", "reads work; some directories are still to be read, and what is in them is missing below")
+		out.line(green, "STARTING", "reads work; tierfs is still scanning some directories, and the figures below do not include them yet")
 	default:
 		out.line(green, "OK", "nothing is wrong with "+s.Mountpoint)
 	}
@@ -66,7 +67,7 @@ func duration(d time.Duration) string {
 	case d >= 2*time.Minute:
 		return fmt.Sprintf("%d minutes", d/time.Minute)
 	}
-	return fmt.Sprintf("%d seconds", d/time.Second)
+	return english.Plural(int(d/time.Second), "second", "")
 }
 
 // Colours of a terminal.
@@ -132,11 +133,11 @@ func broken(text string, width int) []string {
 // diskUse says how full the disk is, and what tierfs does about it.
 func diskUse(d admin.Disk) string {
 	if d.Size == 0 {
-		return "not known"
+		return "unknown"
 	}
 	text := fmt.Sprintf("%.0f %% of %s used, %s free", d.UsedPercent(), size(d.Size), size(d.Available))
 	if d.HighPercent > 0 && d.HighPercent < 100 {
-		text += fmt.Sprintf("; above %d %% the oldest segments go, down to %d %%", d.HighPercent, d.LowPercent)
+		text += fmt.Sprintf("; above %d %% the oldest segments are evicted, down to %d %%", d.HighPercent, d.LowPercent)
 	}
 	return text
 }
@@ -147,13 +148,13 @@ func saved(bytes map[string]int64) string {
 	if local+remote == 0 {
 		return "nothing yet"
 	}
-	return fmt.Sprintf("%s of segments take %s of the disk (%.0f %% saved)", size(local+remote), size(local), 100*float64(remote)/float64(local+remote))
+	return fmt.Sprintf("%s of segments use %s of the disk (%.0f %% saved)", size(local+remote), size(local), 100*float64(remote)/float64(local+remote))
 }
 
 // requestsToday says what the store was asked for since midnight.
 func requestsToday(r admin.Requests) string {
 	if r.Since.IsZero() {
-		return "not known"
+		return "unknown"
 	}
 	return fmt.Sprintf("since %s: %s PUT, %s GET, %s others; %s sent, %s received", r.Since.Local().Format(time.TimeOnly), humanize.Comma(r.Put), humanize.Comma(r.Get),
 		humanize.Comma(r.Head+r.Delete+r.List), size(r.Sent), size(r.Received))

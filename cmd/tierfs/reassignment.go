@@ -30,13 +30,13 @@ func readReassignment(file string) (reassignment.Plan, error) {
 func nodeOf(point string) (string, error) {
 	text, err := os.ReadFile(filepath.Join(point, "meta.properties"))
 	if err != nil {
-		return "", fmt.Errorf("%s is not the log directory of a Kafka broker that has been formatted: %w", point, err)
+		return "", fmt.Errorf("%s is not a formatted Kafka log directory: %w", point, err)
 	}
 	about := properties(string(text))
 	if id := about["node.id"] + about["broker.id"]; id != "" {
 		return id, nil
 	}
-	return "", fmt.Errorf("%s/meta.properties says no node.id", point)
+	return "", fmt.Errorf("%s/meta.properties has no node.id", point)
 }
 
 // recoveryPoints is a file that a broker makes in each of its log directories, but not in one that has the cluster's metadata only (metadata.log.dir).

@@ -114,9 +114,9 @@ func (a *access) watchFiles(ctx context.Context, settings func() *config.Config,
 		seen, failed = now, err != nil
 		switch {
 		case err == nil:
-			a.log.Info("a file that the settings name has changed; it is used from now on", "store", a.location)
+			a.log.Info("reloaded a changed file that the store settings refer to", "store", a.location)
 		case changed && ctx.Err() == nil:
-			a.log.Warn("a file that the settings name has changed, but cannot be used; its old content stays in use, and the new one is retried", "err", err)
+			a.log.Warn("a file that the store settings refer to has changed but cannot be used; tierfs keeps the old content and retries", "err", err)
 		}
 	}
 }

@@ -60,7 +60,7 @@ func TestRenewedCertificate(t *testing.T) {
 		says    string
 		reached bool
 	}{
-		{server.Certificate().Raw, "used from now on", true},
+		{server.Certificate().Raw, "reloaded a changed file", true},
 		{nil, "cannot be used", true},
 		{otherAuthority(t), "cannot be used", true},
 	} {

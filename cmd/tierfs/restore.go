@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
@@ -30,18 +31,29 @@ import (
 func (p *program) restoreCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore --from STORE [DIR]",
-		Short: "List the volumes in a store, or make an empty directory a lost broker's data directory again",
-		Long: `Without DIR: lists the volumes in a store.
+		Short: "Rebuild a broker's data directory from a store, or list the store's volumes",
+		Long: `Restore rebuilds a lost data directory. A volume is one log directory as the store knows it;
+without DIR, restore lists the volumes in the store.
 
-With an empty directory: restores the partitions of a volume from what all of their replicas have uploaded. The data stays in the store and is
-read when it is needed. Then mount the directory, and start the broker. The command can be interrupted, and continues when it is run again.
+With an empty DIR, restore recreates the volume's partitions from the segments that all replicas
+have uploaded. The segment data stays in the store and is read on demand. Afterwards, mount DIR and
+start the broker. An interrupted restore continues when you run it again.
 
-A partition that would lose records is left out, and the exit status is 1. Run the command again with --gaps to add it.
+A partition that would lose records is left out, and the exit status is 1. Run the command again
+with --gaps to add it. If DIR has its partitions but .tierfs is lost or damaged, restore recreates
+only .tierfs.
 
-In a directory whose .tierfs is lost or damaged, only that is recreated.
+Restore takes ownership of the volume if the volume's previous mount is known to have stopped. With
+--as, restore runs a drill instead: it creates a new volume and never changes the original, whose
+broker can keep running. See docs/restore.md.`,
+		Example: `  # List the volumes in the store
+  tierfs restore --from s3://my-bucket/kafka
 
-The volume is taken over from its old mount, if that is known not to be running. With --as nothing is taken over, and nothing of the
-volume in the store is ever changed: a drill, beside the running broker.`,
+  # Rebuild the directory of a broker whose disk is lost
+  tierfs restore --from s3://my-bucket/kafka --volume kafka-1 /var/lib/kafka
+
+  # Rehearse the restore while the broker keeps running
+  tierfs restore --from s3://my-bucket/kafka --volume kafka-1 --as drill /mnt/drill`,
 		Args: between(0, 1),
 	}
 	flags := addSettingFlags(cmd)
@@ -49,15 +61,16 @@ volume in the store is ever changed: a drill, beside the running broker.`,
 	var topicIDs []string
 	var gaps string
 	var asJSON bool
-	cmd.Flags().Var(&storeFlag{&flags.settings}, "from", "the store, as for --store")
-	cmd.Flags().StringVar(&o.Volume, "volume", "", "the volume's name, as the list has it")
-	cmd.Flags().StringVar(&o.As, "as", "", "the name of a new volume that takes nothing over: a drill")
-	cmd.Flags().StringArrayVar(&topicIDs, "topic-id", nil, "TOPIC=ID, where the store has no id or several topics of that name; or @FILE with the output of kafka-topics.sh --describe, which also says where this broker was the only in-sync replica")
-	cmd.Flags().StringVar(&gaps, "gaps", "", "cut or keep: what to do with partitions of which segments are missing in the store")
-	cmd.Flags().BoolVar(&o.Older, "older", false, "DIR has an older state of the volume, from a snapshot or a backup: bring what was uploaded since")
-	cmd.Flags().BoolVar(&o.BrokerOnly, "broker-only", false, "the lost directory had no metadata log of a controller")
-	cmd.Flags().BoolVar(&o.Alone, "alone", false, "use only this volume's own objects, and nothing of other replicas")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result with its findings as JSON; the notes go to standard error")
+	cmd.Flags().Var(&storeFlag{&flags.settings}, "from", "the store: fs:/dir, s3://bucket/prefix, gs://bucket/prefix or az://account/container/prefix")
+	cmd.Flags().StringVar(&o.Volume, "volume", "", "the `NAME` of the volume to restore, as listed without DIR")
+	cmd.Flags().StringVar(&o.As, "as", "", "run a drill: restore into a new volume `NAME`, and leave the original untouched")
+	cmd.Flags().StringArrayVar(&topicIDs, "topic-id", nil, "`TOPIC=ID` for a topic with no id or several ids in the store; or @FILE with the output "+
+		"of kafka-topics.sh --describe, which also shows where this broker was the only in-sync replica")
+	cmd.Flags().StringVar(&gaps, "gaps", "", "`MODE` for partitions with missing segments: cut ends the log before the gap, keep also restores the later segments")
+	cmd.Flags().BoolVar(&o.Older, "older", false, "DIR is an older state of the volume, from a snapshot or a backup: add the segments uploaded since")
+	cmd.Flags().BoolVar(&o.BrokerOnly, "broker-only", false, "confirm that the lost directory had no controller metadata log")
+	cmd.Flags().BoolVar(&o.Alone, "alone", false, "use only this volume's own objects, not those of other replicas")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result and its findings as JSON; notes go to standard error")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		c, err := flags.load(p)
 		if err != nil {
@@ -99,7 +112,7 @@ func parseRestoreFlags(cmd *cobra.Command, hasDir bool, o *restore.Options, topi
 		}
 	}
 	if o.As != "" && !tier.ValidName(o.As) {
-		return usage(fmt.Errorf("--as %q: use up to 63 letters, digits, '.', '_' and '-', a letter or digit first", o.As))
+		return usage(fmt.Errorf("--as %q: use up to 63 letters, digits, '.', '_' and '-', starting with a letter or digit", o.As))
 	}
 	return nil
 }
@@ -131,7 +144,7 @@ func (p *program) restore(ctx context.Context, dir string, o restore.Options, as
 		notes(lines)
 		told = len(lines)
 	}
-	bar := p.progress("restoring")
+	bar := p.progress("restoring", progressbar.OptionShowBytes(false))
 	o.Progress = func(done, total int64) { showProgress(bar, done, total) }
 	o.Prepared = func(result restore.Result) {
 		_ = bar.Clear() // it only draws
@@ -165,15 +178,16 @@ func (p *program) restore(ctx context.Context, dir string, o restore.Options, as
 
 // printRestored prints the summary of a restore, and the next steps if it is complete.
 func printRestored(out io.Writer, dir string, o restore.Options, result restore.Result, complete bool) {
-	fmt.Fprintf(out, "%s has volume %s again; this run restored %d partitions, %s\n", dir, result.Volume, result.Partitions, segments(result.Segments, result.Bytes))
+	fmt.Fprintf(out, "restored volume %s into %s; this run restored %s, %s\n", result.Volume, dir,
+		counted(int64(result.Partitions), "partition"), segments(result.Segments, result.Bytes))
 	if result.Partitions == 0 {
-		fmt.Fprintln(out, "the partitions that were in the directory stay as they are, with their evicted segments; .tierfs was recreated")
+		fmt.Fprintln(out, ".tierfs was recreated; the partitions in the directory and their evicted segments are unchanged")
 	}
 	mount := fmt.Sprintf("`tierfs mount --store %s %s`", health.Quoted(o.Location), health.Quoted(dir))
 	switch {
 	case !complete:
 	case o.As != "":
-		fmt.Fprintf(out, "next: %s. A broker of the drill needs a cluster of its own. After the drill, unmount it and run `tierfs gc --from %s %s`\n", mount, health.Quoted(o.Location), o.As)
+		fmt.Fprintf(out, "next: %s. The drill's broker needs its own cluster. After the drill, unmount the directory and run `tierfs gc --from %s %s`\n", mount, health.Quoted(o.Location), o.As)
 	default:
 		fmt.Fprintf(out, "next: %s, follow the notes above, and then start the broker\n", mount)
 	}
@@ -222,7 +236,8 @@ func mayRestoreInto(ctx context.Context, root int, dir string, o *restore.Option
 		o.Volume = cmp.Or(o.Volume, id.Name)
 	case known && !whole: // .tierfs/volume is damaged
 	case len(names) > 0 || known:
-		return fmt.Errorf("%s is not empty: it holds %s; a volume is restored into an empty directory. If this one is an older state of the volume, from a snapshot or a backup, add --older",
+		return fmt.Errorf("%s is not empty: it contains %s; restore into an empty directory, or add "+
+			"--older if this one is an older state of the volume, from a snapshot or a backup",
 			dir, some(append(names, source.StateDir)))
 	}
 	return nil
@@ -254,7 +269,7 @@ func onlyVolume(ctx context.Context, o restore.Options) (string, error) {
 }
 
 func noVolumes(location, prefix string) error {
-	return fmt.Errorf("%s has no volume under the prefix %q; is it the right store, and the right prefix? `--store-prefix` sets another one", location, prefix)
+	return fmt.Errorf("%s has no volume under the prefix %q; check the store and the prefix (`--store-prefix` sets another prefix)", location, prefix)
 }
 
 // fromStore calls f with the store of the settings, which must be there.

@@ -40,7 +40,7 @@ func (p *program) listVolumes(ctx context.Context, o restore.Options, asJSON boo
 		}
 	}
 	if len(all) == 0 {
-		return fmt.Errorf("%s has no volume %s; without --volume the command lists them", o.Location, o.Volume)
+		return fmt.Errorf("%s has no volume %s; omit --volume to list the volumes", o.Location, o.Volume)
 	}
 	if asJSON {
 		return json.NewEncoder(p.stdout).Encode(all)

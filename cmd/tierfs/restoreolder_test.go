@@ -38,7 +38,7 @@ func TestRestoreOlder(t *testing.T) {
 	restore := []string{"restore", "--from", "fs:" + w.store, "--volume", "kafka-1", "--take-ownership", w.source}
 	w.fails(1, []string{"not empty", "--older"}, restore...)
 	out := w.must(append(restore, "--older")...)
-	if !strings.Contains(out, "1 partitions, 5 segments") || !strings.Contains(out, "not in the store: orders-0: offsets 200 to 209") || strings.Contains(out, "quiet-0") {
+	if !strings.Contains(out, "1 partition, 5 segments") || !strings.Contains(out, "not in the store: orders-0: offsets 200 to 209") || strings.Contains(out, "quiet-0") {
 		t.Errorf("got %s", out)
 	}
 	w.mount()

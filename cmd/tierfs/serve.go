@@ -47,8 +47,8 @@ func (p *program) daemonCommand() *cobra.Command {
 			return p.serveKept(cmd.Context(), keep, log)
 		},
 	}
-	cmd.Flags().BoolVar(&p.handedOver, "handed-over", false, "the predecessor has executed this binary in place")
-	cmd.Flags().BoolVar(&check, "check", false, "only say whether this binary can take the mount over")
+	cmd.Flags().BoolVar(&p.handedOver, "handed-over", false, "the previous daemon has executed this binary in place")
+	cmd.Flags().BoolVar(&check, "check", false, "only check whether this binary can take the mount over")
 	return cmd
 }
 
@@ -95,7 +95,7 @@ func (p *program) serve(ctx context.Context, keep *holder.Keeper, c *config.Conf
 	}
 	d.started()
 	if err := p.releaseStarter(keep); err != nil {
-		log.Warn("the holder keeps a descriptor that nobody needs", "name", keptStarter, "err", err)
+		log.Warn("the supervisor keeps a file descriptor that is no longer needed", "name", keptStarter, "err", err)
 	}
 	if os.Getenv("GOGC") == "" { // during the start, while the heap grows, a low percentage would mean many collections
 		debug.SetGCPercent(gcPercent)
@@ -137,7 +137,7 @@ func (d *daemon) wait(ctx context.Context, signals, hangups <-chan os.Signal) er
 			unmount = stop.try()
 			done = nil
 		case <-lost:
-			d.log.Warn("the holder has died; starting another one")
+			d.log.Warn("the supervisor has died; starting a new one")
 			again = d.replaceHolder()
 			lost = d.keep.Lost()
 		case <-again:
@@ -173,7 +173,7 @@ func (d *daemon) started() {
 	d.tellHolder("a heartbeat", d.keep.Beat)
 	d.tellHolder("ready", d.keep.Ready)
 	if err := forgetStarts(d.keep); err != nil {
-		d.log.Warn("the starts of this mount are counted on", "err", err)
+		d.log.Warn("cannot reset the count of failed daemon startups", "err", err)
 	}
 	d.log.Info(word, args...)
 }
@@ -192,7 +192,7 @@ func (d *daemon) beat(quit <-chan struct{}) {
 		case <-time.After(every):
 		}
 		d.server.Alive()
-		d.tellHolder("a sign of life", d.keep.Beat)
+		d.tellHolder("a heartbeat", d.keep.Beat)
 	}
 }
 
@@ -206,7 +206,7 @@ func (d *daemon) alive() {
 
 func (d *daemon) tellHolder(what string, send func() error) {
 	if err := send(); err != nil {
-		d.log.Warn("the holder cannot be told", "what", what, "err", err)
+		d.log.Warn("cannot notify the supervisor", "what", what, "err", err)
 	}
 }
 
@@ -219,9 +219,9 @@ func (d *daemon) replaceHolder() (again <-chan time.Time) {
 	err := d.keep.Adopt([]string{os.Args[0], "holder"}, d.environ)
 	switch {
 	case err == nil:
-		d.log.Info("another holder keeps the mount", "pid", d.keep.PID())
+		d.log.Info("started a new supervisor", "pid", d.keep.PID())
 	case !errors.Is(err, holder.ErrStopping):
-		d.log.Error("there is no holder: if this process dies, so does the mount", "err", err)
+		d.log.Error("there is no supervisor: if this process dies, the mount fails", "err", err)
 		return time.After(holderPause)
 	}
 	return nil
@@ -265,7 +265,7 @@ func (d *daemon) dropKept() error {
 func inherit(keep *holder.Keeper, name string) (int, error) {
 	fd, ok := keep.Take(name)
 	if !ok {
-		return -1, fmt.Errorf("the predecessor has not left %q; unmount, and mount again", name)
+		return -1, fmt.Errorf("the previous daemon did not hand over %q; unmount, and mount again", name)
 	}
 	return fd, nil
 }

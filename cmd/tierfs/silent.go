@@ -21,7 +21,7 @@ func silentList(volumes []silent.Volume) (list []admin.SilentVolume) {
 
 // silentText describes a silent volume in one line.
 func silentText(v admin.SilentVolume, now time.Time) string {
-	state, pins := "no heartbeat", "its bytes are not counted yet"
+	state, pins := "no heartbeat", "pinned bytes not counted yet"
 	if v.Unmounted {
 		state = "unmounted"
 	}
@@ -31,6 +31,6 @@ func silentText(v admin.SilentVolume, now time.Time) string {
 	if v.Earlier {
 		return fmt.Sprintf("an earlier disk of %s: replaced, no heartbeat for %s, %s; see `tierfs gc --earlier`", v.Name, duration(now.Sub(v.Since)), pins)
 	}
-	return fmt.Sprintf("%s%s%s: %s for %s, %s; if it is gone for good, see `tierfs gc`",
+	return fmt.Sprintf("%s%s%s: %s for %s, %s; if it is permanently gone, see `tierfs gc`",
 		v.Name, when(v.Node != "", ", node "+v.Node), when(v.Clone, ", a clone"), state, duration(now.Sub(v.Since)), pins)
 }

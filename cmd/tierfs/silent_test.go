@@ -21,8 +21,8 @@ func TestStatusPrintsSilentVolumes(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"kafka-3, node 3: no heartbeat for 3 days, pins 5.0 GiB; if it is gone for good, see `tierfs gc`",
-		"drill, a clone: unmounted for 3 days, its bytes are not counted yet",
+		"kafka-3, node 3: no heartbeat for 3 days, pins 5.0 GiB; if it is permanently gone, see `tierfs gc`",
+		"drill, a clone: unmounted for 3 days, pinned bytes not counted yet",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the status lacks %q:\n%s", want, out.String())

@@ -22,7 +22,7 @@ func (p *program) showRehydration(bar *progressbar.ProgressBar) (report func(adm
 	wg.Go(func() {
 		ticker := time.NewTicker(stallNoticeInterval)
 		defer ticker.Stop()
-		most, what := int64(-1), "the mount to read its directories" // precedes the first report
+		most, what := int64(-1), "the mount to scan its directories" // precedes the first report
 		for {
 			select {
 			case s, ok := <-reports:

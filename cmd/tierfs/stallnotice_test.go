@@ -23,7 +23,7 @@ func TestRehydrateSaysWhatItWaitsFor(t *testing.T) {
 		time.Sleep(time.Minute)
 		stop()
 		const store = "waiting for data from the store; `tierfs status` has the details\n"
-		if want := "waiting for the mount to read its directories\n" + store + store; out.String() != want {
+		if want := "waiting for the mount to scan its directories\n" + store + store; out.String() != want {
 			t.Errorf("got %q, want %q", &out, want)
 		}
 	})

@@ -18,9 +18,9 @@ import (
 // TestStatusOfLastSegments guards that the status says why the last segments stay, with a setting that this broker has, before any disk is full.
 func TestStatusOfLastSegments(t *testing.T) {
 	for kind, want := range map[string]string{
-		"iggy":    "never leaves; a smaller segment_size ",
-		"kafka":   "never leaves; a smaller segment.bytes ",
-		"generic": "never leaves)",
+		"iggy":    "is never evicted; a smaller segment_size ",
+		"kafka":   "is never evicted; a smaller segment.bytes ",
+		"generic": "is never evicted)",
 	} {
 		var out strings.Builder
 		err := printStatus(&out, &admin.Status{Layout: kind, NotEvictableBytes: map[string]int64{string(tier.ReasonActive): 1 << 30}})

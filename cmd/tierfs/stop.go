@@ -22,7 +22,7 @@ func (s *stopRequest) try() (again <-chan time.Time) {
 	}
 	if now := time.Now(); err.Error() != s.said || now.Sub(s.at) >= stopNews {
 		s.said, s.at = err.Error(), now
-		s.d.log.Warn("asked to stop, but not unmounted yet; serving on until nobody uses the mount", "err", err)
+		s.d.log.Warn("received a stop request, but not unmounted yet; serving until no process uses the mount", "err", err)
 	}
 	return time.After(stopPause)
 }

@@ -57,7 +57,7 @@ func storeURL(c *config.Config) string {
 // withRemedy adds what to do to an error about a missing directory.
 func withRemedy(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w; make it, or correct the path", err)
+		return fmt.Errorf("%w; create the directory, or correct the path", err)
 	}
 	return err
 }
@@ -74,8 +74,18 @@ func closeStore(s objstore.Store) error {
 func (p *program) probeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "probe [STORE]",
-		Short: "Try each operation on a store, and say what the store supports",
-		Args:  between(0, 1),
+		Short: "Test each operation that tierfs needs on a store",
+		Long: `Probe writes, reads, lists and deletes a test object, and prints how long each operation took. It
+also reports which optional features the store has, and warns about bucket settings that interfere
+with tierfs. Without STORE, probe tests the store in the settings.
+
+The exit status is 1 if an operation fails. docs/stores.md lists the required permissions.`,
+		Example: `  # Test a bucket
+  tierfs probe s3://my-bucket/kafka
+
+  # Test the store and the credentials in a settings file
+  tierfs probe --config /etc/tierfs/tierfs.toml`,
+		Args: between(0, 1),
 	}
 	flags := addSettingFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -109,7 +119,7 @@ func (p *program) probe(ctx context.Context, c *config.Config) (err error) {
 	defer func() { err = errors.Join(err, closeStore(store)) }()
 	report, err := objstore.Probe(ctx, store, c.Store.Prefix)
 	if c.Store.Backend == "fs" && !dirstore.Initialised(c.Store.FS.Path) {
-		report.Warnings = append(report.Warnings, "no volume has used this directory yet; if one has, its file system is not mounted yet")
+		report.Warnings = append(report.Warnings, "no volume has used this directory yet; if you expect one, the store's file system is not mounted yet")
 	}
 	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintf(table, "store\t%s\n", location)
@@ -121,7 +131,7 @@ func (p *program) probe(ctx context.Context, c *config.Config) (err error) {
 	}
 	if err == nil {
 		f := report.Features
-		fmt.Fprintf(table, "enforces checksums\t%s\nreturns checksums\t%s\nkeeps what is there\t%s\nkeeps metadata\t%s\n",
+		fmt.Fprintf(table, "enforces checksums\t%s\nreturns checksums\t%s\nconditional writes\t%s\nobject metadata\t%s\n",
 			yes(f.EnforcesChecksum), yes(f.ReturnsChecksum), yes(f.ConditionalPut), yes(f.Metadata))
 	}
 	for _, w := range report.Warnings {

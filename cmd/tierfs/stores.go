@@ -81,7 +81,7 @@ func (l *lazyStore) get(ctx context.Context) (objstore.Store, error) {
 	case store != nil || o != nil:
 	case l.closed:
 		l.mu.Unlock()
-		return nil, fmt.Errorf("%w: it is closed", objstore.ErrTransient)
+		return nil, fmt.Errorf("%w: the store is closed", objstore.ErrTransient)
 	default:
 		o = &opening{done: make(chan struct{})}
 		l.opening = o
@@ -125,7 +125,7 @@ func (l *lazyStore) try(o *opening) {
 	l.mu.Unlock()
 	if late {
 		_ = closeStore(o.store) // nobody has used it
-		o.err = errors.New("it is closed")
+		o.err = errors.New("the store is closed")
 	}
 	close(o.done)
 }

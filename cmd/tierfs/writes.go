@@ -29,15 +29,15 @@ func (d *daemon) mayGather() (may bool, why string) {
 	case d.cfg.Mount.Writes == through:
 		return false, ""
 	case d.keep.Kind() == holder.None:
-		return false, "there is no holder, and what the kernel has gathered would be lost with this process"
+		return false, "there is no supervisor, so dirty pages would be lost if the daemon died"
 	case d.sysWasReadOnly:
-		return false, "/sys is read-only, so how much the kernel may gather cannot be limited"
+		return false, "/sys is read-only, so tierfs cannot limit the kernel's dirty pages"
 	case !fs.Lockable():
 		return false, "memory cannot be locked; raise LimitMEMLOCK"
 	case quotaRefuses(d.source.fd):
-		return false, "the source's disk enforces quotas, and the broker could not be told that one refuses what the kernel has gathered"
+		return false, "the backing disk enforces quotas, and a quota error during write-back could not be reported to the broker"
 	case fileSizeLimited():
-		return false, "the size of files is limited for this process; set LimitFSIZE=infinity"
+		return false, "this process has a file size limit; set LimitFSIZE=infinity"
 	}
 	return true, ""
 }
@@ -49,7 +49,7 @@ func (d *daemon) gathers() (bool, string) {
 	case d.dirty == 0:
 		return false, d.writes.why
 	case !d.takeover && d.volume.LateReserve() < d.dirty:
-		return false, fmt.Sprintf("the disk has too little room for a reserve of as much as the kernel may gather, %s", size(d.dirty))
+		return false, fmt.Sprintf("the disk has too little free space to reserve %s for the kernel's dirty pages", size(d.dirty))
 	}
 	return true, ""
 }
@@ -64,7 +64,7 @@ func (d *daemon) recordWriteMode(why string) error {
 		d.writes = writes{mode: writeback}
 	case why != "" || d.cfg.Mount.Writes == through || d.takeover:
 	default:
-		d.writes.why = "the kernel does not agree"
+		d.writes.why = "the kernel did not enable the write-back cache"
 	}
 	if d.writes.mode == through && d.volume != nil {
 		d.volume.WritesThrough()

@@ -27,7 +27,7 @@ func (d *Daemon) Consistent(source string, announced ...string) error {
 		return fmt.Errorf("tierfs check at the end: %w", err)
 	}
 	lines := strings.Split(strings.TrimSpace(r.Stdout), "\n")
-	if last := lines[len(lines)-1]; r.Code > 1 || !strings.HasSuffix(last, " findings") {
+	if last := lines[len(lines)-1]; r.Code > 1 || !strings.HasSuffix(strings.TrimSuffix(last, "s"), " finding") {
 		return fmt.Errorf("tierfs check at the end: exit status %d: %s%s", r.Code, r.Stdout, r.Stderr)
 	}
 	for _, finding := range lines[:len(lines)-1] {

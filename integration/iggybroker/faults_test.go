@@ -151,7 +151,7 @@ func TestDamagedIndexes(t *testing.T) {
 	found, err := m.daemon.Run(m.ctx, "check", "--deep", "--all", "--config", m.daemon.Config(), m.config.Dir)
 	m.must(err)
 	advice := strings.ReplaceAll(found.Stdout, "do not delete", "")
-	if found.Code != 1 || strings.Count(advice, "does not fit its segment") != 2 || strings.Count(advice, "check --repair") != 2 ||
+	if found.Code != 1 || strings.Count(advice, "does not match its segment") != 2 || strings.Count(advice, "check --repair") != 2 ||
 		strings.Contains(advice, "delete") || strings.Contains(advice, "remove") {
 		t.Errorf("the check says, with status %d: %s%s", found.Code, found.Stdout, found.Stderr)
 	}

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/loopdisk"
 	"github.com/tierfs/tierfs/integration/rig"
@@ -223,12 +225,12 @@ func check(ctx context.Context, d *daemon.Daemon, l *ledger) (wrong []string, er
 	legal := 0
 	for line := range strings.Lines(r.Stdout) {
 		name, problem, ok := strings.Cut(strings.TrimSpace(line), ": ")
-		unsure := strings.HasPrefix(problem, "does not verify") || strings.HasPrefix(problem, "does not fit its segment")
+		unsure := strings.HasPrefix(problem, "fails verification") || strings.HasPrefix(problem, "does not match its segment")
 		base := strings.TrimSuffix(name, filepath.Ext(name)) // .log or .index, or .uploaded or .remote where it was uploaded as it is
 		switch {
 		case ok && unsure && (l.open(base+".log") || l.open(base+".index")):
 			legal++
-		case !strings.HasSuffix(line, fmt.Sprintf(": %d findings\n", legal)): // the last line is the sum
+		case !strings.HasSuffix(line, ": "+english.Plural(legal, "finding", "")+"\n"): // the last line is the sum
 			wrong = append(wrong, "check: "+line)
 		}
 	}

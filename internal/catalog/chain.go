@@ -112,7 +112,7 @@ func (m *merge) readManifestsOnHistory() {
 func (m *merge) reportSkips() {
 	for _, s := range m.skips {
 		if s.by != m.own && s.from >= m.Start && s.next <= m.Next && !m.covers(s.from, s.next-1) {
-			m.add(Skipped, s.from, s.next-1, "offsets %d to %d have no records on volume %s: it has compacted them away, or was restored with a gap there", s.from, s.next-1, s.by.volume.Name)
+			m.add(Skipped, s.from, s.next-1, "offsets %d to %d have no records on volume %s: compaction removed them, or the volume was restored with a gap there", s.from, s.next-1, s.by.volume.Name)
 		}
 	}
 }
@@ -168,7 +168,7 @@ func (m *merge) onHistory() (all []*Segment) {
 		if len(a.Copies) > 0 && len(b.Copies) > 0 {
 			x, y := a.Copies[0], b.Copies[0]
 			if x.verified() && y.verified() && (x.life == nil || x.life != y.life) {
-				m.add(Conflict, a.Start, Unbounded, "offsets %d to %d exist twice with different bytes, and leader epochs cannot decide: %s and %s",
+				m.add(Conflict, a.Start, Unbounded, "offsets %d to %d exist twice with different bytes, and the leader epochs do not show which copy is correct: %s and %s",
 					a.Start, a.End, min(x.stem, y.stem)+source.LogSuffix, max(x.stem, y.stem)+source.LogSuffix)
 			}
 		}
@@ -288,11 +288,12 @@ func (m *merge) reportHole(h hole, all []*Segment) bool {
 		case !lost && m.q.Group != "" && !m.preferred(s.Copies[0]):
 			why = "they are only in one volume's private objects"
 		case !lost:
-			why = "they are only in a segment that begins where no other ends"
+			why = "they are only in a segment whose base offset does not follow the end of another segment"
 		}
 	}
 	if !lost && len(m.Running) > 0 {
-		m.add(Pending, h.from, Unbounded, "the log ends before offset %d although the store has later records, and a running replica gives the rest. Offsets %d to %d cannot be used: %s", h.from, h.from, h.to, why)
+		m.add(Pending, h.from, Unbounded, "the log ends before offset %d although the store has later records; "+
+			"a running replica will supply the rest. Offsets %d to %d cannot be used: %s", h.from, h.from, h.to, why)
 		m.EndBefore(h.from)
 		return false
 	}

@@ -31,7 +31,7 @@ var (
 	ErrUnusable = errors.New("no copy of the segment can be read")
 
 	errSidecar = errors.New("its index files cannot be read")
-	errDigest  = errors.New("the object has other bytes than were uploaded")
+	errDigest  = errors.New("the object does not match the checksum of its upload")
 )
 
 // Files returns the small files of the partition's directory, by name: the topic id, the leader
@@ -277,9 +277,10 @@ func (l *Log) FindOpenTransactions(ctx context.Context) error {
 	l.replaying.Lock()
 	defer l.replaying.Unlock()
 	open, err := l.openBefore(ctx, len(l.Segments), limit)
-	advice := "No running replica has its end, so read_committed consumers will wait there for ever. After the broker has started, run"
+	advice := "No running replica has the end of the transaction, so read_committed " +
+		"consumers will block there indefinitely. After the broker has started, run"
 	if len(l.Running) > 0 {
-		advice = "Its end will come from a running replica. Only if read_committed consumers wait there, run"
+		advice = "A running replica will supply the end of the transaction. Only if read_committed consumers block there, run"
 	}
 	topic := TopicOf(l.Name)
 	for _, t := range open {

@@ -168,7 +168,7 @@ func TestGroup(t *testing.T) {
 		}, "start 0: 0-9 10-19<w"},
 		"the broker has set the partition aside": {func(g group) {
 			g.v.Log("t-0.0123456789abcdef0123456789abcdef-stray").Upload(0, 10, 20)
-		}, "start 0: 0-9 10-19 [unknown_start 0-] [stray 0-]"},
+		}, "start 0: 0-9 10-19 [stray 0-] [unknown_start 0-]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := catalogtest.New(t)
@@ -269,7 +269,7 @@ func TestTopicID(t *testing.T) {
 	}
 	for id, want := range map[string]string{
 		"":                       "start 0: 0-4 [left_out 0-]",
-		catalogtest.TopicID:      "start 0: 0-9 10-19 [left_out 0-] [unknown_start 0-] [stray 0-]",
+		catalogtest.TopicID:      "start 0: 0-9 10-19 [left_out 0-] [stray 0-] [unknown_start 0-]",
 		"CCCCCCCCCCCCCCCCCCCCCQ": "start 0: 0-4 [wrong_topic 0-] [left_out 0-]",
 	} {
 		l, err := c.Log(t.Context(), Query{Name: "t-0", Volume: c.Volume("v"), TopicID: id})

@@ -181,14 +181,16 @@ func (m *merge) decideStart() {
 	switch unlisted := m.unlisted(); {
 	case len(m.segments) == 0:
 	case !known:
-		m.add(UnknownStart, 0, Unbounded, "begins at offset %d, and no manifest says where the broker's log began. Compare it with `kafka-get-offsets.sh --time earliest`: "+
-			"if that is lower, remove the directory through the mount before the broker starts, so that Kafka copies it", m.Start)
+		m.add(UnknownStart, 0, Unbounded, "the log begins at offset %d, and no manifest records the broker's log start offset. "+
+			"Compare with `kafka-get-offsets.sh --time earliest`: if that offset is lower, remove "+
+			"the directory through the mount before the broker starts, so that Kafka copies the partition", m.Start)
 	case !exact:
-		m.add(UnknownStart, m.Start, Unbounded, "begins at offset %d; no volume manifest says whether records after that had been deleted with DeleteRecords", m.Start)
+		m.add(UnknownStart, m.Start, Unbounded, "the log begins at offset %d; no volume manifest records whether later records had been deleted with DeleteRecords", m.Start)
 	case unlisted != nil:
-		m.add(UnknownStart, m.Start, Unbounded, "begins at offset %d, but volume %s has nothing of it in the store any more: the records may have been deleted", m.Start, unlisted.Name)
+		m.add(UnknownStart, m.Start, Unbounded, "the log begins at offset %d, but volume %s no longer has any of its segments in the store: the records may have been deleted", m.Start, unlisted.Name)
 	case len(m.history) > 0 && m.own != nil && m.own.state == nil && m.firstEpochStart() > m.Start:
-		m.add(UnknownStart, m.Start, m.firstEpochStart()-1, "offsets %d to %d may have been deleted: the broker's leader epochs begin after them, but its last manifest has no such log start", m.Start, m.firstEpochStart()-1)
+		m.add(UnknownStart, m.Start, m.firstEpochStart()-1, "offsets %d to %d may have been deleted: the broker's leader epochs "+
+			"begin after them, but its last manifest has no such log start offset", m.Start, m.firstEpochStart()-1)
 	}
 }
 

@@ -189,7 +189,7 @@ func (m *merge) decideIggyHistory() {
 	case m.Listed == nil && m.own.volume.ListsIggy():
 		m.add(Conflict, 0, Unbounded, "the partition was created after the last copy of the server's metadata, so the server needs newer metadata to serve it")
 	case !m.StartKnown:
-		m.add(UnknownStart, 0, Unbounded, "begins at offset %d, and no manifest says where the server's log began: its messages may have been deleted since", m.Start)
+		m.add(UnknownStart, 0, Unbounded, "the log begins at offset %d, and no manifest records the server's log start offset: the messages may have been deleted since", m.Start)
 	}
 }
 
@@ -271,7 +271,7 @@ func (l *Log) StartAfterGaps() {
 			continue
 		}
 		if i > 0 {
-			l.add(Cut, l.Start, l.Segments[i-1].End, "--gaps keep leaves out offsets %d to %d, because Iggy cannot skip the gap after them. What the store has of them stays there", l.Start, l.Segments[i-1].End)
+			l.add(Cut, l.Start, l.Segments[i-1].End, "--gaps keep leaves out offsets %d to %d, because Iggy cannot skip the gap after them. Their objects stay in the store", l.Start, l.Segments[i-1].End)
 		}
 		l.Segments = l.Segments[i:]
 		l.Start = l.Segments[0].Start

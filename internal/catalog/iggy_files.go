@@ -21,7 +21,7 @@ func (l *Log) iggySidecars(ctx context.Context, s *Segment) (map[string][]byte, 
 	case cause == nil && (iggylog.IndexFits(files[source.IndexSuffix], s.Size) || !s.Copies[0].verified()):
 		return files, nil
 	case cause == nil:
-		cause = errors.New("the uploaded index does not fit the segment")
+		cause = errors.New("the uploaded index does not match the segment")
 	case !errors.Is(cause, errSidecar):
 		return nil, cause
 	}

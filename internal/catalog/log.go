@@ -182,8 +182,8 @@ func (m *merge) kafkaLog(ctx context.Context) error {
 		m.Incarnation = m.own.inc
 	}
 	if m.TopicID == "" && len(m.segments) > 0 {
-		m.add(WrongTopic, 0, Unbounded, "nothing in the store says the topic's id, without which a broker would not know the partition; "+
-			"give it with --topic-id %s=ID, or --topic-id @FILE with the output of `kafka-topics.sh --describe`", TopicOf(m.Name))
+		m.add(WrongTopic, 0, Unbounded, "the store does not record the topic id, without which a broker would not recognize the partition; give "+
+			"the id with --topic-id %s=ID, or with --topic-id @FILE and the output of `kafka-topics.sh --describe`", TopicOf(m.Name))
 	}
 	m.decideHistory()
 	m.decideStart()

@@ -122,7 +122,7 @@ func (c *Catalog) findPrivate(ctx context.Context, v *Volume) (findings []Findin
 		}
 		if name == "" {
 			if v.later(l.newest.stored, v.described) || v.Files[source.MetaFile] == nil {
-				findings = append(findings, About(Unsupported, l.path, "not restored: it is no partition of Kafka or Iggy, or its keys have only the beginning of its name and it has no manifest"))
+				findings = append(findings, About(Unsupported, l.path, "not restored: the directory is not a Kafka or Iggy partition, or its name is truncated in the keys and it has no manifest"))
 			}
 			continue
 		}

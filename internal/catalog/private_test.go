@@ -155,7 +155,7 @@ func TestReadLives(t *testing.T) {
 	if got := c.String(); got != "again-0 next 40: 0-39\ngoes-on-0 next 80: 0-39 40-79" {
 		t.Error(got)
 	}
-	if notes := fmt.Sprint(c.Findings); !strings.Contains(notes, "again-0: 3 segments of an earlier directory") {
+	if notes := fmt.Sprint(c.Findings); !strings.Contains(notes, "again-0: the restore leaves out 3 segments of an earlier directory") {
 		t.Errorf("notes: %s", notes)
 	}
 }

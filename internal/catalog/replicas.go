@@ -150,8 +150,8 @@ func (m *merge) decideTopic(ctx context.Context, all []*replica) error {
 		case first == nil:
 			first, m.TopicID = r, r.topic
 		case r.topic != first.topic:
-			m.add(WrongTopic, 0, Unbounded, "the topic was deleted and made again: volume %s has the id %s, and volume %s has %s. "+
-				"Choose one with --topic-id %s=ID; `kafka-topics.sh --describe` prints it", first.volume.Name, first.topic, r.volume.Name, r.topic, TopicOf(m.Name))
+			m.add(WrongTopic, 0, Unbounded, "the topic was deleted and recreated: volume %s has the id %s, and volume %s has %s. "+
+				"Choose one with --topic-id %s=ID; `kafka-topics.sh --describe` prints the current id", first.volume.Name, first.topic, r.volume.Name, r.topic, TopicOf(m.Name))
 			return nil
 		}
 	}
@@ -172,7 +172,8 @@ func (m *merge) decideOwnTopic(ctx context.Context, all []*replica) error {
 			m.KeepsObjects = true
 			return nil
 		}
-		m.add(WrongTopic, 0, Unbounded, "--topic-id says %s, but the store has the partition only with the id %s. The records of one topic cannot be restored as another; leave the option out to restore them with their own id", m.q.TopicID, own.topic)
+		m.add(WrongTopic, 0, Unbounded, "--topic-id says %s, but the store has the partition only with the id %s. The records of "+
+			"one topic cannot be restored as another; omit --topic-id to restore them with their own id", m.q.TopicID, own.topic)
 	}
 	if own.stray {
 		m.add(Stray, 0, Unbounded, "the broker had set the partition aside as a stray, because its cluster did not know the topic id %s. It will do so again unless the cluster's metadata has that id", own.topic)

@@ -8,6 +8,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -112,7 +114,8 @@ func (m *merge) wantedLives(ctx context.Context, owners map[*life]*Volume) (map[
 
 func (m *merge) leaveOut(segments int) {
 	m.KeepsObjects = true
-	m.add(LeftOut, 0, Unbounded, "%d segments of an earlier directory of that name are not restored: the topic was recreated, or the partition moved away and back", segments)
+	m.add(LeftOut, 0, Unbounded, "the restore leaves out %s of an earlier directory of that name: the topic was recreated, or the partition moved away and back",
+		english.Plural(segments, "segment", ""))
 }
 
 // superseded reports whether the own manifest had dropped a private upload when it was written.

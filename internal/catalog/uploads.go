@@ -241,7 +241,7 @@ func (m *merge) addCopy(s *Segment, u *upload, rec marker.Record, reg *source.Re
 // released reports whether all volumes have given up a shared upload, and one is deleting it.
 func (u *upload) released() bool { return u.doomed && len(u.refs) == 0 }
 
-const markedBad = "a volume has found the upload damaged"
+const markedBad = "a volume has marked the upload as damaged"
 
 // defect says why a listed upload cannot be that of a record; "" if it can.
 func (u *upload) defect(rec marker.Record) string {

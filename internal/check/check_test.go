@@ -177,11 +177,11 @@ func damages() map[string]damage {
 	return map[string]damage{
 		"a damaged marker": {
 			func(c *checked) { c.write(remote, strings.Repeat("x", marker.Size)) },
-			remote + ": is no valid marker: ",
+			remote + ": is not a valid marker: ",
 		},
 		"a damaged marker of an uploaded segment": {
 			func(c *checked) { c.write("orders-0/00000000000000000010.uploaded", "") },
-			"orders-0/00000000000000000010.uploaded: is no valid marker: ",
+			"orders-0/00000000000000000010.uploaded: is not a valid marker: ",
 		},
 		"a marker of another segment": {
 			func(c *checked) { c.record("00000000000000000000.remote", c.segment(5, ".tmp.uploaded")) },
@@ -193,7 +193,7 @@ func damages() map[string]damage {
 				rec.Incarnation = marker.NewIncarnation()
 				c.record("00000000000000000000.remote", rec)
 			},
-			remote + ": names incarnation ",
+			remote + ": refers to incarnation ",
 		},
 		"a damaged registry": {
 			func(c *checked) { c.write(".tierfs/partitions/"+c.inc.String(), "{") },
@@ -201,11 +201,11 @@ func damages() map[string]damage {
 		},
 		"a hole": {
 			func(c *checked) { c.write("orders-0/00000000000000000007.index", "") },
-			"orders-0/00000000000000000007.index: is an index without its log",
+			"orders-0/00000000000000000007.index: is an index file whose segment is missing",
 		},
 		"a local file of another size": {
 			func(c *checked) { c.write("orders-0/00000000000000000010.log", "short") },
-			"orders-0/00000000000000000010.uploaded: says that 00000000000000000010.log has 100 bytes; it has 5",
+			"orders-0/00000000000000000010.uploaded: records that 00000000000000000010.log has 100 bytes, but the file has 5",
 		},
 		"a missing object": {
 			func(c *checked) { c.delete(c.key(c.remote) + ".log") },
@@ -227,7 +227,7 @@ func misplaced() map[string]damage {
 	return map[string]damage{
 		"a directory for a marker": {
 			func(c *checked) { c.mkdir("orders-0/00000000000000000030.remote") },
-			"orders-0/00000000000000000030.remote: is a directory where a file should be",
+			"orders-0/00000000000000000030.remote: is a directory where a regular file is expected",
 		},
 		"a partition's file that cannot be read": {
 			func(c *checked) { c.write("orders-0/.tierfs-partition", "{") },
@@ -235,7 +235,7 @@ func misplaced() map[string]damage {
 		},
 		"a segment that is there twice": {
 			func(c *checked) { c.write("orders-0/00000000000000000000.log", "x") },
-			"orders-0/00000000000000000000.remote: is there although 00000000000000000000.log is",
+			"orders-0/00000000000000000000.remote: marks the segment as evicted, but 00000000000000000000.log also exists",
 		},
 		"a marker that was set aside": {
 			func(c *checked) { c.write("orders-0/.tierfs-twin-00000000000000000000.remote", "x") },
@@ -248,14 +248,14 @@ func misplaced() map[string]damage {
 		"an epoch that cannot be read": {func(c *checked) { c.write(".tierfs/epoch", "") }, ".tierfs/epoch: cannot be read: "},
 		"a stranger among the tombstones": {
 			func(c *checked) { c.mkdir(".tierfs/tombstones"); c.write(".tierfs/tombstones/x", "") },
-			".tierfs/tombstones/x: is no file of tierfs'",
+			".tierfs/tombstones/x: was not written by tierfs",
 		},
 		"a damaged intent": {
 			func(c *checked) {
 				c.mkdir(".tierfs/intents")
 				c.write(".tierfs/intents/"+c.inc.String()+"-00000000000000000040-0123456789abcdef", "")
 			},
-			"0123456789abcdef: is no valid record: ",
+			"0123456789abcdef: is not a valid upload intent: ",
 		},
 		"a registry entry without a prefix": {func(c *checked) { c.write(".tierfs/partitions/"+c.inc.String(), "{}") }, "cannot be read: it has the prefix"},
 	}
@@ -284,7 +284,7 @@ func TestCheckWithoutState(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(c.path, ".tierfs")); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := c.check(); err == nil || !strings.Contains(err.Error(), "never been mounted") {
+	if _, _, err := c.check(); err == nil || !strings.Contains(err.Error(), "has never mounted it") {
 		t.Errorf("got %v", err)
 	}
 }

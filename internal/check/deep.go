@@ -30,7 +30,7 @@ const (
 	// patience ends the reading of one that does not.
 	objectTime = 6 * time.Hour
 
-	repairOdd = "its broker has to repair or delete it, or gets it from a healthy replica; until then it is kept as it is"
+	repairOdd = "the broker must repair or delete the segment, or fetch it from a healthy replica; until then tierfs keeps it unchanged"
 )
 
 // deepPartition reads the sealed segments of a directory that are local: each has to
@@ -87,16 +87,17 @@ func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start ui
 	}
 	switch {
 	case recErr == nil && rec.Size == before.Size && rec.LogHash != w.hash:
-		d.found(OtherBytes, at+source.LogSuffix, "has other bytes than its record", "the file was changed without tierfs, or its disk is failing: the object has the bytes of the record")
+		d.found(OtherBytes, at+source.LogSuffix, "does not match the checksum in its marker", "the file was changed without tierfs, or the disk is failing; the object in the store has the original content")
 	case errors.Is(w.err, segment.ErrEmpty): // what a broker's cleaner leaves behind
 	case w.err != nil:
-		d.foundf(Odd, at+source.LogSuffix, repairOdd, "does not verify: %v", w.err)
+		d.foundf(Odd, at+source.LogSuffix, repairOdd, "fails verification: %v", w.err)
 	case w.index[0] != nil:
-		remedy := "stop the broker and delete it: the broker makes it anew"
+		remedy := "stop the broker and delete the index: the broker rebuilds it"
 		if needsIndex(c.Rules) {
-			remedy = "stop the broker, unmount, and run `tierfs check --repair`; do not delete it, because the broker does not start without it"
+			remedy = "stop the broker, unmount, and run `tierfs check --repair`; do " +
+				"not delete the index, because the broker does not start without it"
 		}
-		d.foundf(BadIndex, at+source.IndexSuffix, remedy, "does not fit its segment: %v", w.index[0])
+		d.foundf(BadIndex, at+source.IndexSuffix, remedy, "does not match its segment: %v", w.index[0])
 	}
 	return nil
 }
@@ -183,17 +184,17 @@ func (c *checker) deepObject(ctx context.Context, d *directory, o object) error 
 	case seen.read != nil: // says nothing of the bytes
 		return fmt.Errorf("read %s: %w", o.Key, seen.read)
 	case seen.hash != o.record.LogHash:
-		d.found(o.record.either(RemoteObjectBytes, LocalObjectBytes), d.at(o), "its object "+o.Key+" has other bytes than its record", o.record.remedy())
+		d.found(o.record.either(RemoteObjectBytes, LocalObjectBytes), d.at(o), "its object "+o.Key+" does not match the checksum in its marker", o.record.remedy())
 	case seen.err != nil:
-		d.foundf(Odd, d.at(o), repairOdd, "does not verify: %v; its object %s has exactly its bytes", seen.err, o.Key)
+		d.foundf(Odd, d.at(o), repairOdd, "fails verification: %v; its object %s is an exact copy of the segment", seen.err, o.Key)
 	case seen.index[0] != nil:
-		d.foundf(BadIndexObject, d.at(o), "restore the object", "its object %s does not fit the segment: %v", index.Key, seen.index[0])
+		d.foundf(BadIndexObject, d.at(o), "restore the object", "its object %s does not match the segment: %v", index.Key, seen.index[0])
 	case seen.index[1] != nil && c.still(d, o):
-		remedy := "stop the broker, and restore it from its object or delete it"
+		remedy := "stop the broker, then restore the index from its object or delete the index"
 		if needsIndex(c.Rules) {
 			remedy = "stop the broker, unmount, and run `tierfs check --repair`"
 		}
-		d.foundf(BadIndex, strings.TrimSuffix(d.at(o), source.RemoteSuffix)+source.IndexSuffix, remedy, "does not fit its segment: %v", seen.index[1])
+		d.foundf(BadIndex, strings.TrimSuffix(d.at(o), source.RemoteSuffix)+source.IndexSuffix, remedy, "does not match its segment: %v", seen.index[1])
 	}
 	return nil
 }
@@ -208,18 +209,18 @@ func (c *checker) deepSide(ctx context.Context, d *directory, o object) error {
 	if sums := o.record.partition.Sums(o.record.Record); err == nil && o.record.Flags&marker.FlagSums != 0 {
 		_, err = segment.ParseSums(files[source.SumsSuffix], o.record.Size, o.record.LogHash)
 		if err == nil && !bytes.HasPrefix(raw[sums.Offset:], files[source.SumsSuffix]) {
-			err = errors.New("its sums are not where its record says")
+			err = errors.New("the block checksums are not at the offset that the marker records")
 		}
 	}
 	if err != nil {
 		d.foundf(o.record.either(RemoteObjectBytes, LocalObjectBytes), d.at(o), o.record.remedy(),
-			"its object %s is not what it should be: %v", o.Key, err)
+			"its object %s is damaged: %v", o.Key, err)
 	}
 	return nil
 }
 
 func (d *directory) archived(o object) {
-	d.found(Archived, d.at(o), "its object "+o.Key+" is in an archive class and cannot be read",
+	d.found(Archived, d.at(o), "its object "+o.Key+" is in an archive storage class and cannot be read",
 		"restore the object, and change the lifecycle rule that archives it")
 }
 
@@ -245,7 +246,7 @@ func (c *checker) deepSums(ctx context.Context, d *directory, o object) error {
 		return err
 	}
 	if _, err := segment.ParseSums(raw, o.record.Size, o.record.LogHash); err != nil {
-		d.foundf(RemoteObjectBytes, d.at(o), "restore the object: without it a mount downloads the whole segment before its first read", "its object %s is not what it should be: %v", o.Key, err)
+		d.foundf(RemoteObjectBytes, d.at(o), "restore the object: without it, a mount downloads the whole segment before the first read", "its object %s is damaged: %v", o.Key, err)
 	}
 	return nil
 }

@@ -128,7 +128,7 @@ func deepDamages() map[string]deepDamage {
 		"nothing": {func(*deepChecked) {}, nil},
 		"a local segment": {
 			func(d *deepChecked) { d.write(d.name(2, ".log"), string(flip(d.logs[2]))) },
-			func(d *deepChecked) string { return d.name(2, ".log") + ": does not verify" },
+			func(d *deepChecked) string { return d.name(2, ".log") + ": fails verification" },
 		},
 		"an empty one": {
 			func(d *deepChecked) { d.write(d.name(2, ".log"), ""); d.write(d.name(2, ".index"), "") }, nil,
@@ -142,7 +142,7 @@ func deepDamages() map[string]deepDamage {
 		},
 		"one that is kept as it is": {
 			func(d *deepChecked) { d.odd(flip(d.logs[0])) },
-			func(d *deepChecked) string { return d.name(0, ".remote") + ": does not verify" },
+			func(d *deepChecked) string { return d.name(0, ".remote") + ": fails verification" },
 		},
 		"the sums of one that is kept as it is": {
 			func(d *deepChecked) {
@@ -156,15 +156,15 @@ func deepDamages() map[string]deepDamage {
 		},
 		"an uploaded one": {
 			func(d *deepChecked) { d.write(d.name(1, ".log"), string(flip(d.logs[1]))) },
-			func(d *deepChecked) string { return d.name(1, ".log") + ": has other bytes than its record" },
+			func(d *deepChecked) string { return d.name(1, ".log") + ": does not match the checksum in its marker" },
 		},
 		"an index beside a local segment": {
 			func(d *deepChecked) { d.write(d.name(2, ".index"), string(moved(d.indexes[2]))) },
-			func(d *deepChecked) string { return d.name(2, ".index") + ": does not fit its segment" },
+			func(d *deepChecked) string { return d.name(2, ".index") + ": does not match its segment" },
 		},
 		"an index beside a remote one": {
 			func(d *deepChecked) { d.write(d.name(0, ".index"), string(moved(d.indexes[0]))) },
-			func(d *deepChecked) string { return d.name(0, ".index") + ": does not fit its segment" },
+			func(d *deepChecked) string { return d.name(0, ".index") + ": does not match its segment" },
 		},
 		"an index that its broker made anew": { // with entries elsewhere, all of them right
 			func(d *deepChecked) { d.write(d.name(0, ".index"), string(d.indexes[0][8:])) }, nil,
@@ -175,7 +175,7 @@ func deepDamages() map[string]deepDamage {
 		},
 		"an index's object": {
 			func(d *deepChecked) { d.putBytes(d.key(d.records[0])+".index", moved(d.indexes[0])) },
-			func(d *deepChecked) string { return "does not fit the segment" },
+			func(d *deepChecked) string { return "does not match the segment" },
 		},
 	}
 }
@@ -236,7 +236,7 @@ func TestDeepCheckOfTheArchived(t *testing.T) {
 		return nil
 	})
 	found, err := d.check()
-	if err != nil || len(found) != 2 || !strings.Contains(found[0], d.key(d.records[0])+".log is in an archive class") {
+	if err != nil || len(found) != 2 || !strings.Contains(found[0], d.key(d.records[0])+".log is in an archive storage class") {
 		t.Errorf("found %q, %v", found, err)
 	}
 }

@@ -109,8 +109,9 @@ func (c *checker) look(fd int, at string) (*look, error) {
 	c.fenced(l)
 	c.neededIndexes(l, fd)
 	for _, start := range source.Holes(c.Rules, at, source.Counting(entries)) {
-		l.found(Hole, path.Join(at, segment.Stem(start)+source.IndexSuffix), "is an index without its log: the segment is gone",
-			"restore the .log or .remote from a backup; until then, or until the index is deleted too, nothing of the partition is deleted from the store")
+		l.found(Hole, path.Join(at, segment.Stem(start)+source.IndexSuffix), "is an index file whose segment is missing",
+			"restore the .log or .remote file from a backup; until then, or until the "+
+				"index is deleted too, no object of the partition is deleted from the store")
 	}
 	return l, nil
 }
@@ -143,12 +144,12 @@ func (c *checker) record(l *look, fd int, name string) {
 		return
 	}
 	if start, suffix, ok := segment.ParseStem(base); ok && suffix == "" && start != rec.Start {
-		l.foundf(WrongMarker, at, "restore it from a backup", "is the marker of segment %d", rec.Start)
+		l.foundf(WrongMarker, at, "restore the marker from a backup", "is the marker of segment %d", rec.Start)
 		return
 	}
 	partition, err := c.registration(rec.Incarnation)
 	if err != nil || lacksShared(partition, rec) {
-		l.foundf(UnknownPartition, at, "restore that entry from a backup", "names incarnation %s, which .tierfs/partitions does not have, or not whole", rec.Incarnation)
+		l.foundf(UnknownPartition, at, "restore that entry from a backup", "refers to incarnation %s, whose entry in .tierfs/partitions is missing or incomplete", rec.Incarnation)
 		return
 	}
 	if !remote && l.files[base+source.LogSuffix] {
@@ -173,21 +174,21 @@ func (c *checker) index(l *look, fd int, stem, at string, rec marker.Record) {
 	if _, why := c.Rules.Classify(l.path); why != "" || sys.Stat(fd, stem+c.Rules.IndexSuffix(), &st) == nil {
 		return
 	}
-	l.found(MissingIndex, at, "has no index beside it, so the broker reads the whole segment when it starts", "unmount, and get it from the store by `tierfs check --repair`")
+	l.found(MissingIndex, at, "has no index file, so the broker reads the whole segment at startup", "unmount, and run `tierfs check --repair` to download the index from the store")
 }
 
 // unreadable notes a marker that says nothing. uploaded: there is a record beside a remote segment.
 func (l *look) unreadable(at string, err error, remote, uploaded bool) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		l.found(Changing, at, "went away while it was looked at", "check again")
+		l.found(Changing, at, "disappeared during the check", "run the check again")
 	case remote && uploaded: // an eviction under way, or one that the next mount finishes
 	case errors.Is(err, marker.ErrEncoding), errors.Is(err, marker.ErrVersion):
-		l.foundf(LaterMarker, at, "use that version", "is a marker of a later version of tierfs: %v", err)
+		l.foundf(LaterMarker, at, "use that version of tierfs", "is a marker from a newer version of tierfs: %v", err)
 	case remote:
-		l.foundf(BadMarker, at, "reads of it fail; restore it from a backup", "is no valid marker: %v", err)
+		l.foundf(BadMarker, at, "reads of the segment fail; restore the marker from a backup", "is not a valid marker: %v", err)
 	default:
-		l.foundf(BadUploaded, at, "delete it: the segment is uploaded again", "is no valid marker: %v", err)
+		l.foundf(BadUploaded, at, "delete the marker, and tierfs uploads the segment again", "is not a valid marker: %v", err)
 	}
 }
 
@@ -196,7 +197,7 @@ func (l *look) size(fd int, name, at string, rec marker.Record) {
 	var st unix.Stat_t
 	err := sys.Stat(fd, name, &st)
 	if err == nil && st.Size != rec.Size {
-		l.foundf(OtherSize, at, "the file was changed without tierfs; delete the marker: the segment is uploaded again",
-			"says that %s has %d bytes; it has %d", name, rec.Size, st.Size)
+		l.foundf(OtherSize, at, "the segment was changed without tierfs; delete the marker, and tierfs uploads the segment again",
+			"records that %s has %d bytes, but the file has %d", name, rec.Size, st.Size)
 	}
 }

@@ -53,44 +53,44 @@ const (
 // about has, for each kind, what is wrong with several files, and the likely cause with what to do about it. They make one sentence.
 var about = map[Kind]struct{ problem, cause string }{
 	BadState:         {"are missing or damaged", "restore .tierfs from a backup"},
-	OtherLocation:    {"record another location than the settings name", "correct the settings"},
-	BadRegistry:      {"are damaged", "is the disk failing? Restore .tierfs/partitions from a backup"},
-	BadIntent:        {"are damaged", "nothing has to be done: their names say all"},
-	BadPartition:     {"are damaged", "is the disk failing? Restore them from a backup"},
-	Stranger:         {"are not tierfs' own, and have its names", "did somebody copy files there? Move them away"},
-	Misplaced:        {"are brokers' log directories below the source, and nothing of them is tiered", "mount each of them by itself"},
-	SetAside:         {"were set aside at a mount, because their segments were there twice", "was a backup put over the source? Look which copy is right"},
-	Twice:            {"are there although the segments are local", "was a backup put over the source? Look which copy is right, and move the other away"},
-	Hole:             {"are indexes without their segments", "were files deleted here while nothing was mounted? Restore the segments from a backup"},
-	Changing:         {"went away during the check", "check again"},
-	BadMarker:        {"are damaged markers, and reads of their segments fail", "is the disk failing? Restore them from a backup"},
-	BadUploaded:      {"are damaged markers of local segments", "is the disk failing? Delete them: the segments are uploaded again"},
-	LaterMarker:      {"are markers of a later version of tierfs", "use that version"},
-	WrongMarker:      {"are the markers of other segments", "were files renamed here while nothing was mounted? Restore them from a backup"},
-	UnknownPartition: {"name partitions that .tierfs/partitions does not have", "is .tierfs older than the segments? Restore the newest copy of it"},
-	OtherSize: {"say another size than their local segments have", "did the broker run without tierfs, or a backup come back? " +
-		"Delete them: the segments are uploaded again"},
+	OtherLocation:    {"record a different store location than the settings name", "correct the settings"},
+	BadRegistry:      {"are damaged", "check the disk for errors, and restore .tierfs/partitions from a backup"},
+	BadIntent:        {"are damaged", "no action is needed: the file names contain all that tierfs needs"},
+	BadPartition:     {"are damaged", "check the disk for errors, and restore the files from a backup"},
+	Stranger:         {"have names that tierfs reserves, but were not written by tierfs", "they may have been copied there; move them elsewhere"},
+	Misplaced:        {"are broker log directories inside the backing directory, and are not tiered", "mount each log directory separately"},
+	SetAside:         {"were set aside at a mount, because their segments also existed as local files", "a backup may have been restored over the directory; check which copy is correct"},
+	Twice:            {"mark segments as evicted that also exist locally", "a backup may have been restored over the directory; check which copy is correct, and move the other one elsewhere"},
+	Hole:             {"are index files whose segments are missing", "files may have been deleted while the directory was unmounted; restore the segments from a backup"},
+	Changing:         {"disappeared during the check", "run the check again"},
+	BadMarker:        {"are damaged markers, and reads of their segments fail", "check the disk for errors, and restore the files from a backup"},
+	BadUploaded:      {"are damaged markers of local segments", "check the disk for errors, and delete the markers: tierfs uploads the segments again"},
+	LaterMarker:      {"are markers from a newer version of tierfs", "use that version of tierfs"},
+	WrongMarker:      {"are the markers of other segments", "files may have been renamed while the directory was unmounted; restore them from a backup"},
+	UnknownPartition: {"refer to partitions that are missing from .tierfs/partitions", ".tierfs may be older than the segments; restore its newest copy"},
+	OtherSize:        {"record a different size than their local segments have", "the broker may have run without tierfs, or a backup was restored; delete the markers, and tierfs uploads the segments again"},
 
-	MissingIndex: {"have no index beside them, or an empty one", "were files deleted here, or the broker started while nothing was mounted? " +
-		"Kafka reads these segments whole when it starts, Iggy does not start; `tierfs check --repair` gets the indexes from the store, or rebuilds them"},
-	FencedPartition: {"have the segments of partitions that the broker has fenced", "was the store unreachable, or a file missing, when the broker started? " +
-		"Move the files back, never the directories; `tierfs check --all` prints the commands for each"},
+	MissingIndex: {"have a missing or empty index file", "files may have been deleted, or the broker was started while the directory " +
+		"was unmounted. Kafka reads these segments in full at startup, and Iggy " +
+		"does not start; `tierfs check --repair` downloads or rebuilds the indexes"},
+	FencedPartition: {"have the segments of partitions that the broker has fenced", "the store may have been unreachable, or a file missing, at broker startup. Move the " +
+		"files back, never the directories; `tierfs check --all` prints the commands for each"},
 
-	Gap:       {"have offsets without a usable copy in the store", "were objects of other replicas deleted? Restore them from the bucket's earlier versions"},
-	Conflict:  {"have two histories in the store", "does a copied disk or a drill use this store.prefix? Unmount it, and remove it with `tierfs gc`"},
+	Gap:       {"have offsets without a usable copy in the store", "objects of other replicas may have been deleted; restore them from the bucket's earlier versions"},
+	Conflict:  {"have two conflicting histories in the store", "a copied disk or a restore drill may be using this store.prefix; unmount it, and remove it with `tierfs gc`"},
 	Unchecked: {"were not compared with their other replicas", "allow this volume to list and read all of store.prefix"},
 
-	RemoteObjectSize: {"have objects of another size", "did another program write into the bucket? Restore the objects from its earlier versions"},
-	HoldMissing: {"have shared objects that other volumes may delete", "was this volume taken for lost, or did somebody delete objects? A mount says again in the store that it needs them, " +
-		"within a day; `tierfs check --repair` does so at once"},
-	LocalObjectSize:   {"are still local, and have objects of another size", "did another program write into the bucket?"},
-	RemoteObjectBytes: {"have objects with other bytes", "did another program write into the bucket? Restore the objects from its earlier versions"},
-	LocalObjectBytes:  {"are still local, and have objects with other bytes", "did another program write into the bucket?"},
-	OtherBytes:        {"have other bytes than their markers say", "did the broker run without tierfs, or is the disk failing? The objects have the markers' bytes"},
-	Odd:               {"do not verify", repairOdd},
-	BadIndex:          {"do not fit their segments", "unmount, and run `tierfs check --repair`"},
-	BadIndexObject:    {"have objects of indexes that do not fit", "restore the objects"},
-	Archived:          {"have objects in an archive class, which cannot be read", "which lifecycle rule archives them? Restore the objects, and change it"},
+	RemoteObjectSize: {"have objects of the wrong size", "another program may have written to the bucket; restore the objects from the bucket's earlier versions"},
+	HoldMissing: {"have shared objects without a reference, which other volumes may delete", "this volume may have been garbage-collected as lost, or the references were deleted; " +
+		"a mount recreates them within a day, and `tierfs check --repair` does so immediately"},
+	LocalObjectSize:   {"are still local, and have objects of the wrong size", "another program may have written to the bucket"},
+	RemoteObjectBytes: {"have damaged objects", "another program may have written to the bucket; restore the objects from the bucket's earlier versions"},
+	LocalObjectBytes:  {"are still local, and have damaged objects", "another program may have written to the bucket"},
+	OtherBytes:        {"do not match the checksums in their markers", "the broker may have run without tierfs, or the disk is failing; the objects in the store have the original content"},
+	Odd:               {"fail verification", repairOdd},
+	BadIndex:          {"do not match their segments", "unmount, and run `tierfs check --repair`"},
+	BadIndexObject:    {"have index objects that do not match the segments", "restore the objects"},
+	Archived:          {"have objects in an archive storage class, which cannot be read", "restore the objects, and change the lifecycle rule that archives them"},
 }
 
 const (
@@ -173,9 +173,11 @@ func (g *groups) finish(objects int64) (list []Group) {
 func (g *groups) whyMissing(all bool) string {
 	switch {
 	case all:
-		return "nothing that was looked for is there: is this the right bucket, and the right store.prefix?"
+		return "none of the expected objects exists; check that the bucket and store.prefix are correct"
 	case g.oldest && !g.mixed:
-		return "they are the oldest ones: does a lifecycle rule of the bucket delete them? Restore them from its earlier versions, and end the rule"
+		return "the oldest objects are missing, so a lifecycle rule may be deleting " +
+			"them; restore them from the bucket's earlier versions, and remove the rule"
 	}
-	return "did somebody or a clean-up delete them? Restore them from the bucket's earlier versions, if it keeps any"
+	return "a user or a cleanup job may have deleted the objects; restore " +
+		"them from the bucket's earlier versions, if versioning is enabled"
 }

@@ -173,7 +173,7 @@ func (d *directory) nameCopies(log *catalog.Log, findings []catalog.Finding) {
 		case other != nil:
 			d.findings[i].Problem += ", and " + other.Registration.Key(other.Record, source.LogSuffix) + " is another copy"
 			if r.Shared() && other.Record.Shared() {
-				d.findings[i].Remedy = "a mount switches to it at the next failed read or within a day, `tierfs check --repair` at once"
+				d.findings[i].Remedy = "a mount switches to that copy at the next failed read or within a day; `tierfs check --repair` switches immediately"
 			}
 		case slices.ContainsFunc(findings, inGap):
 			d.findings[i].Problem += fmt.Sprintf(", and offsets %d to %d have no other copy", r.Start, r.End)

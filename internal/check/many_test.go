@@ -177,9 +177,9 @@ func TestCheckOfMany(t *testing.T) {
 	}{
 		{"all there", all, 0, 0, partitions * 2, 0, ""},
 		{"an old listing", all, 20, 0, partitions * 2, 20, ""},
-		{"an empty bucket", nil, 0, partitions * segments, partitions, partitions * confirmations, "is this the right bucket"},
+		{"an empty bucket", nil, 0, partitions * segments, partitions, partitions * confirmations, "check that the bucket and store.prefix are correct"},
 		{"the oldest are gone", without(func(i int) bool { return inPartition(i) < 200*objects }), 0, partitions * 200, partitions, partitions * confirmations, "lifecycle rule"},
-		{"some are gone", without(func(i int) bool { return inPartition(i)%100 == 0 }), 0, partitions * 12, partitions * 2, partitions * confirmations, "clean-up"},
+		{"some are gone", without(func(i int) bool { return inPartition(i)%100 == 0 }), 0, partitions * 12, partitions * 2, partitions * confirmations, "cleanup job"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			m := many{whole.root, &listed{objects: tc.objects, behind: tc.behind}}

@@ -20,17 +20,18 @@ func (l *look) names(fd int, at string, entries []os.DirEntry) {
 		switch {
 		case !e.Type().IsRegular():
 			if fileName(name) && (at != "" || !source.IsGuard(name)) {
-				l.found(Stranger, where, "is "+kindOf(e.Type())+" where a file should be", "move it away")
+				l.found(Stranger, where, "is "+kindOf(e.Type())+" where a regular file is expected", "move it elsewhere")
 			}
 		case strings.HasPrefix(name, source.TwinPrefix):
-			l.found(SetAside, where, "was set aside at a mount: its segment was there twice, as a local file and as this marker",
-				"look which of them is right, and move this one away or in the other's place while nothing is mounted")
+			l.found(SetAside, where, "was set aside at a mount, because its segment existed both as a local file and as this marker",
+				"check which copy is correct; then, while the directory is unmounted, "+
+					"move this marker elsewhere or put it in the place of the local file")
 		case name == source.PartitionFile:
 			var into map[string]any
-			l.readable(BadPartition, source.ReadJSON(fd, name, &into), where, "restore it from a backup; without it the partition is uploaded under a new name")
+			l.readable(BadPartition, source.ReadJSON(fd, name, &into), where, "restore the file from a backup; without it, the partition is uploaded under a new name")
 		}
 		if stem, ok := strings.CutSuffix(name, source.RemoteSuffix); ok && l.files[name] && l.files[stem+source.LogSuffix] {
-			l.found(Twice, where, "is there although "+stem+source.LogSuffix+" is: the segment is there twice", "look which of them is right, and move the other away")
+			l.found(Twice, where, "marks the segment as evicted, but "+stem+source.LogSuffix+" also exists", "check which copy is correct, and move the other one elsewhere")
 		}
 	}
 }

@@ -50,7 +50,7 @@ func (c *checker) neededIndexes(l *look, fd int) {
 		case err == nil && (index.Size >= iggylog.IndexEntry || i == len(starts)-1):
 		case sys.Stat(fd, name, &log) != nil: // the broker has just deleted the segment
 		case errors.Is(err, unix.ENOENT):
-			l.found(MissingIndex, path.Join(l.path, name), "has no index beside it, without which the broker does not start", remedy)
+			l.found(MissingIndex, path.Join(l.path, name), "has no index file, without which the broker does not start", remedy)
 		case err == nil && log.Size > 0:
 			l.found(MissingIndex, path.Join(l.path, name), "has an empty index, so the broker reads the whole segment at every startup", remedy)
 		}
@@ -87,7 +87,7 @@ func (r *repairer) restoreIndex(dir int, name string, replace bool) (string, err
 		if sys.Stat(dir, file, &old) == nil && old.Size < iggylog.IndexEntry {
 			return "", nil
 		}
-		done = "has an empty index now, because the segment is empty or does not verify: the broker starts, and reads all of it"
+		done = "now has an empty index, because the segment is empty or fails verification: the broker starts, and reads the whole segment"
 	}
 	return done, r.step("index", func() error { return createLike(dir, file, index, &like) })
 }

@@ -95,7 +95,8 @@ func (c *checker) marked(d *directory, o object) {
 // remedy says what to do about a record whose upload is missing or damaged.
 func (r record) remedy() string {
 	if r.Shared() && strings.HasSuffix(r.name, source.RemoteSuffix) {
-		return "a mount or `tierfs check --repair` switches to another replica's copy once the store has one; otherwise restore the object"
+		return "a mount or `tierfs check --repair` switches to another replica's " +
+			"copy as soon as the store has one; otherwise restore the object"
 	}
 	return "restore the object; a segment that is still local can be uploaded again"
 }
@@ -140,7 +141,7 @@ func (c *checker) object(ctx context.Context, d *directory, o object, size int64
 	switch {
 	case o.Least && size > source.MaxSideSize:
 		d.foundf(o.record.either(RemoteObjectSize, LocalObjectSize), d.at(o), o.record.remedy(),
-			"its object %s has %d bytes and is not read; it can have at most %d", o.Key, size, source.MaxSideSize)
+			"its object %s has %d bytes and was not read; the maximum is %d", o.Key, size, source.MaxSideSize)
 	case !o.Fits(size):
 		d.foundf(o.record.either(RemoteObjectSize, LocalObjectSize), d.at(o), "restore the object",
 			"its object %s has %d bytes; it should have %s%d", o.Key, size, least, o.Size)
@@ -199,7 +200,7 @@ func (c *checker) gone(d *directory, o object) {
 	}
 	if o.Suffix == refSuffix {
 		d.found(HoldMissing, d.at(o), "other volumes may delete its shared object, because "+o.Key+" is not in the store",
-			"a mount puts it there again within a day, `tierfs check --repair` at once")
+			"a mount recreates this reference within a day; `tierfs check --repair` does so immediately")
 		return
 	}
 	d.found(o.record.either(RemoteObjectMissing, LocalObjectMissing), d.at(o), "its object "+o.Key+" is not in the store", o.record.remedy())

@@ -37,7 +37,7 @@ func TestOversizedSidecarIsNotRead(t *testing.T) {
 		return nil
 	})
 	_, found, err := d.run(func(o *Options) { o.Deep, o.Store = true, inflated{d.store} })
-	if err != nil || len(found) != 1 || !strings.Contains(found[0], "is not read; it can have at most") {
+	if err != nil || len(found) != 1 || !strings.Contains(found[0], "was not read; the maximum is") {
 		t.Errorf("%q, %v", found, err)
 	}
 }

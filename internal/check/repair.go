@@ -188,7 +188,7 @@ func (r *repairer) disk() error {
 func (r *repairer) wipeGuard() error {
 	repaired, err := source.RepairWipeGuard(r.Root)
 	if repaired {
-		r.Repaired(source.WipeGuard, "had lost the attribute \"immutable\", and has it again")
+		r.Repaired(source.WipeGuard, "restored the file attribute \"immutable\"")
 	}
 	return err
 }
@@ -278,7 +278,7 @@ func (r *repairer) sweep(fd int, l *look) error {
 			if err := r.step("temporary", func() error { return durable.SweepTemp(fd) }); err != nil {
 				return err
 			}
-			r.Repaired(path.Join(l.path, name), "was a temporary file of tierfs, and is removed")
+			r.Repaired(path.Join(l.path, name), "removed this temporary file of tierfs")
 			return nil
 		}
 	}

@@ -61,7 +61,7 @@ func (r *repairer) fetchBeside(dir int, name string, replace bool) (string, erro
 	if len(done) == 0 {
 		return "", nil
 	}
-	return "has its files again that were missing or damaged, from the store: " + strings.Join(done, ", "), nil
+	return "downloaded the missing or damaged files from the store: " + strings.Join(done, ", "), nil
 }
 
 func without(list []string, one string) (out []string) {
@@ -143,7 +143,7 @@ func (r *repairer) badIndex(dir int, index string) (string, error) {
 	case needsIndex(r.Rules):
 		return r.restoreIndex(dir, stem+source.LogSuffix, true)
 	}
-	return "did not fit its segment, and is removed: the broker makes it anew", r.step("index", func() error { return durable.Unlink(dir, index) })
+	return "removed this index, which did not match its segment; the broker rebuilds it", r.step("index", func() error { return durable.Unlink(dir, index) })
 }
 
 // findLeftovers notes the markers in a directory whose segments the broker has deleted. One between two segments is left alone: its
@@ -196,7 +196,7 @@ func (r *repairer) buryLeftovers(dirs []string) error {
 		if err != nil {
 			return err
 		}
-		r.Repaired(path.Join(one.dir, one.name), "was left of an upload that nothing needs, and is removed")
+		r.Repaired(path.Join(one.dir, one.name), "removed this leftover of an upload that is no longer needed")
 	}
 	return nil
 }

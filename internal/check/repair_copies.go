@@ -56,7 +56,7 @@ func (r *repairer) sharedUpload(dir int, f Finding) (done string, repaired bool,
 	case err != nil:
 		return "", false, err
 	case condition == source.Usable && content && f.Kind != BadIndexObject:
-		return "has an intact object: a second read shows that the first one was damaged in transit", true, nil
+		return "the object is intact: a second read shows that the first read was damaged in transit", true, nil
 	case condition == source.Usable:
 		return "", false, nil
 	case remote:
@@ -162,7 +162,7 @@ func (r *repairer) giveUpShared(dir int, at string, copies source.Copies, rec ma
 			return "", err
 		}
 	}
-	return fmt.Sprintf("named a shared upload that is %s, and is removed%s", condition, uploadedAgain), r.bury(dir, name, rec)
+	return fmt.Sprintf("removed this marker, whose shared upload is %s%s", condition, uploadedAgain), r.bury(dir, name, rec)
 }
 
 // switchCopy makes the marker of an evicted segment name another copy, if there is one. The steps
@@ -198,5 +198,5 @@ func (r *repairer) switchCopy(dir int, name string, copies source.Copies, rec ma
 			return "", err
 		}
 	}
-	return fmt.Sprintf("named a shared upload that is %s, and now names the copy %s", condition, copies.Partition.Key(next, source.LogSuffix)), nil
+	return fmt.Sprintf("the shared upload is %s, so the marker now refers to the copy %s", condition, copies.Partition.Key(next, source.LogSuffix)), nil
 }

@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	uploadedAgain = "; the segment is local, and is uploaded again"
-	forgotten     = "is a marker that was wrong, and is removed" + uploadedAgain
+	uploadedAgain = "; the segment is local and will be uploaded again"
+	forgotten     = "removed this incorrect marker" + uploadedAgain
 )
 
 // bury makes the marker beside a local segment the tombstone of its upload, as tierfs does before the first change of a segment.
@@ -45,7 +45,7 @@ func (r *repairer) dropDamaged(dir int, l *look, name string) (string, error) {
 	if !ok || !l.files[visible] || l.files[source.RemoteName(visible)] {
 		return "", nil
 	}
-	return "was damaged, and is removed" + uploadedAgain, r.step("drop", func() error { return durable.Unlink(dir, name) })
+	return "removed this damaged marker" + uploadedAgain, r.step("drop", func() error { return durable.Unlink(dir, name) })
 }
 
 // grown buries the marker of a local segment that has got more bytes since, if it still has all that the object has.
@@ -187,7 +187,7 @@ func (r *repairer) closeHole(dir int, l *look, index string) (string, error) {
 			return durable.SyncDir(dir)
 		})
 	}
-	return "has its segment again: the store has all bytes of it", err
+	return "recovered the segment from its complete copy in the store", err
 }
 
 // whole reports whether the store has an object of that size.

@@ -129,5 +129,5 @@ func (r *repairer) holdAgain(dir int, name string) (string, error) {
 	if errors.Is(err, share.ErrUnfit) { // the next check names the object
 		return "", nil
 	}
-	return "has its shared object for sure again: the store says that this volume needs it", err
+	return "recreated this volume's reference to the shared object", err
 }

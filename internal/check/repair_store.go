@@ -48,7 +48,7 @@ func (r *repairer) register(inc marker.Incarnation, at string, shared bool) (boo
 			return false, err
 		}
 		r.c.registry[inc] = reg
-		r.Repaired(path.Join(source.StateDir, source.PartitionsDir, inc.String()), "was missing or damaged, and is made anew from the keys in the store")
+		r.Repaired(path.Join(source.StateDir, source.PartitionsDir, inc.String()), "rebuilt this missing or damaged entry from the keys in the store")
 		return true, nil
 	}
 	return false, nil
@@ -94,7 +94,7 @@ func (r *repairer) partitionFile(dir int, l *look) (string, error) {
 		return "", nil
 	}
 	state := source.PartitionState{Incarnation: l.records[0].Incarnation.String()}
-	return "was damaged, and is made anew from the markers beside it",
+	return "rebuilt this damaged file from the partition's markers",
 		r.step("partition", func() error { return source.WriteJSON(dir, source.PartitionFile, state) })
 }
 
@@ -127,7 +127,7 @@ func (r *repairer) remake(dir int, l *look, name string) (string, error) {
 	if len(found) != 1 || !fits(l, found[0]) {
 		return "", nil
 	}
-	return "was damaged, and is made anew from the metadata of its object",
+	return "rebuilt this damaged marker from the metadata of its object",
 		r.step("marker", func() error { return overwrite(dir, name, found[0], &st) })
 }
 

@@ -28,8 +28,8 @@ func (c *checker) state() (err error) {
 	}
 	for _, f := range []struct{ name, remedy string }{
 		{source.VolumeFile, restoreVolume},
-		{source.EpochFile, "remove it and mount with --take-ownership"},
-		{source.RootFile, "restore it from a backup, or remove it and set mode and owner of the mount's root anew"},
+		{source.EpochFile, "remove the file and mount with --take-ownership"},
+		{source.RootFile, "restore the file from a backup, or remove it and set the mode and owner of the mount's root directory again"},
 	} {
 		var into map[string]any
 		err := s.ReadJSON(f.name, &into)
@@ -45,7 +45,7 @@ func (c *checker) state() (err error) {
 		}
 	}
 	for _, dir := range c.Misplaced {
-		l.found(Misplaced, dir, "is a broker's log directory below the source, and nothing of it is tiered", "unmount, and mount that directory by itself")
+		l.found(Misplaced, dir, "is a broker log directory inside the backing directory, and is not tiered", "unmount, and mount that directory instead")
 	}
 	return nil
 }
@@ -56,7 +56,7 @@ func (c *checker) location(s *source.State, l *directory) {
 	if c.Location == nil || s.ReadJSON(source.EpochFile, &epoch) != nil || epoch.Location == nil {
 		return
 	}
-	const at, remedy = source.StateDir + "/" + source.EpochFile, "correct the settings: a mount with these uploads and evicts nothing"
+	const at, remedy = source.StateDir + "/" + source.EpochFile, "correct the settings: with these settings, a mount uploads and evicts nothing"
 	recorded, now := *epoch.Location, *c.Location
 	// A mount accepts a directory store at another path.
 	remounted := recorded.IsDirectory() && now.IsDirectory() && recorded.Prefix == now.Prefix
@@ -68,9 +68,9 @@ func (c *checker) location(s *source.State, l *directory) {
 	}
 }
 
-const restoreVolume = "restore it from a backup: it says whose objects are whose"
+const restoreVolume = "restore the file from a backup: it identifies the objects that belong to this volume"
 
-var errNoState = errors.New("the directory has no .tierfs/partitions: it has never been mounted by tierfs, or lost its state")
+var errNoState = errors.New("the directory has no .tierfs/partitions: tierfs has never mounted it, or its state is lost")
 
 // loadRegistry reads what the incarnations stand for.
 func (c *checker) loadRegistry(s *source.State, l *directory) error {
@@ -92,7 +92,7 @@ func (c *checker) loadRegistry(s *source.State, l *directory) error {
 		switch {
 		case errors.Is(err, fs.ErrNotExist): // gone meanwhile
 		case err != nil:
-			l.foundf(BadRegistry, where+"/"+e.Name, "restore it from a backup", "cannot be read: %v", err)
+			l.foundf(BadRegistry, where+"/"+e.Name, "restore the file from a backup", "cannot be read: %v", err)
 		case stranger == nil:
 			c.registry[inc] = r
 		}
@@ -132,12 +132,12 @@ func (l *directory) uploads(s *source.State, dir string) error {
 		switch {
 		case strings.HasPrefix(e.Name, durable.TempPrefix):
 		case !e.Type.IsRegular():
-			l.found(Stranger, at, "is "+kindOf(e.Type)+" where a file should be", "move it away")
+			l.found(Stranger, at, "is "+kindOf(e.Type)+" where a regular file is expected", "move it elsewhere")
 		case !source.IsUpload(e.Name):
-			l.found(Stranger, at, "is no file of tierfs'", "move it away")
+			l.found(Stranger, at, "was not written by tierfs", "move it elsewhere")
 		case dir == source.IntentsDir:
 			if _, err := s.Record(dir + "/" + e.Name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				l.foundf(BadIntent, at, "nothing has to be done: its name says all", "is no valid record: %v", err)
+				l.foundf(BadIntent, at, "no action is needed: the file name contains all that tierfs needs", "is not a valid upload intent: %v", err)
 			}
 		}
 	}

@@ -60,7 +60,7 @@ func (g *guard) List(ctx context.Context, prefix, after string) (objstore.Page, 
 }
 
 func (g *guard) check(ctx context.Context) error {
-	if err := g.unchanged(ctx, g.ownerKey, g.owner, "a mount has just claimed it"); err != nil || g.heartbeatKey == "" {
+	if err := g.unchanged(ctx, g.ownerKey, g.owner, "a mount has just claimed the volume"); err != nil || g.heartbeatKey == "" {
 		return err
 	}
 	return g.unchanged(ctx, g.heartbeatKey, g.heartbeat, "its mount has just written a heartbeat")

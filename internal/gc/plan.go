@@ -79,7 +79,7 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 	deletions := slices.Concat(p.addShared(s), p.addOwn(s))
 	if s.own.seen.IsZero() {
 		if p.References == 0 && len(p.Kept) == 0 {
-			return nil, fmt.Errorf("%w: tierfs has written no object of a volume %s", ErrNothing, t.Volume)
+			return nil, fmt.Errorf("%w: the store has no tierfs objects of volume %s", ErrNothing, t.Volume)
 		}
 		p.State = stateOf(s.volume, p.Seen, now)
 		s.refuseIfInUse(p.State)
@@ -130,7 +130,7 @@ func (p *Plan) judge(ctx context.Context, s *survey, now time.Time) (err error) 
 		p.State = InUse
 	}
 	if p.State == InUse && e != nil && !p.Earlier {
-		s.refuse(fmt.Errorf("%w; --earlier removes only what the earlier volume of that name has left", ErrInUse))
+		s.refuse(fmt.Errorf("%w; --earlier removes only the objects of the earlier volume with that name", ErrInUse))
 	}
 	s.refuseIfInUse(p.State)
 	for _, o := range s.own.private {
@@ -141,12 +141,13 @@ func (p *Plan) judge(ctx context.Context, s *survey, now time.Time) (err error) 
 }
 
 func (s *survey) refuseLater(key string) {
-	s.refuse(fmt.Errorf("%w: this version does not know what %s is; use the version that wrote it, or remove it by hand if tierfs did not", ErrLater, key))
+	s.refuse(fmt.Errorf("%w: this version does not recognize %s; use the version that wrote "+
+		"the object, or delete the object manually if tierfs did not write it", ErrLater, key))
 }
 
 func (s *survey) refuseIfInUse(state State) {
 	if state == InUse {
-		s.refuse(fmt.Errorf("%w; unmount it, or if its mount has failed, run the command again after %.0f minutes", ErrInUse, source.LivesFor.Minutes()))
+		s.refuse(fmt.Errorf("%w; unmount it, or if its mount has crashed, run the command again after %.0f minutes", ErrInUse, source.LivesFor.Minutes()))
 	}
 }
 

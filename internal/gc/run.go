@@ -34,12 +34,12 @@ func (p *Plan) Run(ctx context.Context) (sharedDeleted int, err error) {
 	switch {
 	case errors.Is(err, ErrInUse):
 		if failed := deletions.Undo(ctx, p.opt.Store, slices.Concat(p.releases, p.drops)); failed != nil {
-			return sharedDeleted, fmt.Errorf("%w, and did not get all its references back (%w): run `tierfs rehydrate` on its mount at once", err, failed)
+			return sharedDeleted, fmt.Errorf("%w, and not all of its references could be recreated (%w): run `tierfs rehydrate` on its mount immediately", err, failed)
 		}
 		if p.Earlier { // usually a restart of the current volume, which has lost nothing
 			return sharedDeleted, fmt.Errorf("%w; run the command again to continue", err)
 		}
-		return sharedDeleted, fmt.Errorf("%w; `tierfs check` on its mount names what is already deleted", err)
+		return sharedDeleted, fmt.Errorf("%w; `tierfs check` on its mount lists the objects that are already deleted", err)
 	case err != nil:
 		return sharedDeleted, fmt.Errorf("%w; run the command again to continue", err)
 	case len(p.Kept) > 0:

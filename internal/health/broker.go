@@ -18,8 +18,8 @@ func segmentsLost(m mount) finding {
 		return finding{}
 	}
 	return finding{
-		problem: fmt.Sprintf("the bytes of %s cannot be found: reads of them fail, and nothing of their partitions is deleted from the store", count(m.Quarantined, "segment", "segments")),
-		cure:    m.command("check") + " names them, and says for each what to do",
+		problem: fmt.Sprintf("tierfs cannot find the data of %s: reads of that data fail, and no object of an affected partition is deleted from the store", count(m.Quarantined, "segment", "segments")),
+		cure:    m.command("check") + " lists the segments and the fix for each",
 	}
 }
 
@@ -28,7 +28,7 @@ func (m mount) failedRead() (result, retry string) {
 	if b, err := layout.Find(layout.Kind(m.Layout), 0); err == nil && b.EmptyAfterError() {
 		return "empty polls", "must keep polling: an empty poll is not the end of the log"
 	}
-	return "errors", "try again"
+	return "errors", "retry"
 }
 
 // namedFenced is how many directories partitionFenced names.
@@ -50,8 +50,8 @@ func partitionFenced(m mount) finding {
 		return finding{}
 	}
 	return finding{
-		problem: fmt.Sprintf("the broker has set %s aside (%s) and begun anew, empty: the old messages are not served", count(int64(max(len(m.Fenced), 1)), "partition", "partitions"), where),
-		cure:    m.command("check") + " says for each directory how to put it back",
+		problem: fmt.Sprintf("the broker has fenced %s (%s) and started an empty log in place of each: the old messages are not served", count(int64(max(len(m.Fenced), 1)), "partition", "partitions"), where),
+		cure:    m.command("check") + " prints the commands that move the segments back",
 	}
 }
 
@@ -60,7 +60,7 @@ func paused(m mount) finding {
 		return finding{}
 	}
 	return finding{
-		problem: "uploads, evictions and deletions are paused by `tierfs pause`: the disk fills up", since: m.PausedSince,
+		problem: "uploads, evictions and deletions are paused by `tierfs pause`, so the disk fills up", since: m.PausedSince,
 		cure: m.command("resume"),
 	}
 }
@@ -72,8 +72,8 @@ func recoveryPoint(m mount) finding {
 		return finding{}
 	}
 	return finding{
-		problem: fmt.Sprintf("%s cannot be evicted: the broker's recovery point has not moved, mostly since a crash", size(m.NotEvictableBytes[string(layout.RecoveryPoint)])), since: since,
-		cure: "it moves when the partition's next segment begins (segment.ms), or at once if the broker is stopped cleanly and started again",
+		problem: fmt.Sprintf("%s cannot be evicted: the broker's recovery point has not advanced, which usually follows a broker crash", size(m.NotEvictableBytes[string(layout.RecoveryPoint)])), since: since,
+		cure: "wait until the partition rolls its next segment (segment.ms), or stop the broker cleanly and start it again",
 	}
 }
 
@@ -83,8 +83,9 @@ func highWatermark(m mount) finding {
 		return finding{}
 	}
 	return finding{
-		problem: fmt.Sprintf("%s cannot be evicted: they are not on all replicas yet", size(m.NotEvictableBytes[string(layout.HighWatermark)])), since: since,
-		cure: "`kafka-topics.sh --describe --under-replicated-partitions` names the partitions; bring the missing replica back",
+		problem: fmt.Sprintf("%s cannot be evicted: the segments are above the high watermark, so not all replicas have them yet", size(m.NotEvictableBytes[string(layout.HighWatermark)])), since: since,
+		cure: "find the partitions with `kafka-topics.sh --describe --under-replicated-partitions`, " +
+			"and restart or repair the lagging replica",
 	}
 }
 
@@ -95,7 +96,7 @@ func checkpointsUnreadable(m mount) finding {
 	}
 	return finding{
 		problem: "nothing can be evicted: the broker's checkpoint files in " + m.Mountpoint + " cannot be read", since: since,
-		cure: "the log of tierfs names the file; the broker writes it anew within a minute if it runs",
+		cure: "find the file's name in the tierfs log; a running broker rewrites the file within a minute",
 	}
 }
 
@@ -105,8 +106,8 @@ func partitionFile(m mount) finding {
 		return finding{}
 	}
 	return finding{
-		problem: fmt.Sprintf("partitions with %s are not tiered: their hidden file .tierfs-partition cannot be read", size(bytes)),
-		cure:    m.command("check") + " names them; put the file back from a backup",
+		problem: fmt.Sprintf("%s of segments cannot be tiered: the hidden file .tierfs-partition in their partition directory cannot be read", size(bytes)),
+		cure:    m.command("check") + " lists the affected partitions; restore the file from a backup",
 	}
 }
 
@@ -115,8 +116,9 @@ func cacheDisk(m mount) finding {
 		return finding{}
 	}
 	return finding{
-		problem: "the cache's disk fails: each read of evicted data goes to the store, which is slow and may cost money",
-		cure:    "the log of tierfs has the error; free or repair the disk of cache.path (tierfs uses it again by itself)",
+		problem: "the cache disk fails: every read of evicted data goes to the store, which is slower and may cost money",
+		cure: "find the error in the tierfs log, then free space on the disk " +
+			"of cache.path or repair it; tierfs resumes caching automatically",
 	}
 }
 
@@ -126,7 +128,7 @@ func cacheSmall(m mount) finding {
 	}
 	return finding{
 		problem: fmt.Sprintf("the cache is too small: %s were fetched twice within an hour", size(m.Cache.RefetchedBytes)),
-		cure:    fmt.Sprintf("set cache.size to %s or more, if the disk has the room", size(m.Cache.WantedBytes)),
+		cure:    fmt.Sprintf("set cache.size to %s or more, if the disk has enough free space", size(m.Cache.WantedBytes)),
 	}
 }
 
@@ -135,7 +137,8 @@ func noHolder(m mount) finding {
 		return finding{}
 	}
 	return finding{
-		problem: "no other process keeps this mount: if the daemon dies, the broker loses its files until both are started again",
-		cure:    "the log of tierfs says why the holder could not be started; it is tried again every 5 seconds",
+		problem: "this mount has no supervisor process: if the daemon dies, the broker " +
+			"loses access to its files until tierfs and the broker are restarted",
+		cure: "find out from the tierfs log why the supervisor could not be started; tierfs retries every 5 seconds",
 	}
 }

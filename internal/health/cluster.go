@@ -38,7 +38,7 @@ func strayPartitions(m mount) finding {
 		remote += s.RemoteBytes
 	}
 	return finding{
-		problem: fmt.Sprintf("Kafka does not serve %s in %s (%s), of which %s are only in the store",
+		problem: fmt.Sprintf("Kafka does not serve %s in %s (%s); %s of that data are only in the store",
 			count(int64(len(dirs)), "stray partition directory", "stray partition directories"), m.Mountpoint, some(dirs), size(remote)),
 		cure: "keep a directory if its records may be needed, for example after the cluster's metadata was lost; " +
 			"removing it deletes its objects from the store, except those that another volume references",
@@ -125,7 +125,6 @@ func silentVolumes(m mount) finding {
 		return finding{}
 	}
 	f.problem = fmt.Sprintf("the store has %s without a heartbeat for more than a day: %s", count(int64(len(names)), "volume", "volumes"), some(names))
-	f.cure = "if the broker or drill is gone for good, `tierfs gc --from " + Quoted(m.Store.Location) + " VOLUME` shows what it would delete; " +
-		"otherwise mount or restore the volume"
+	f.cure = "if the broker or restore drill is permanently gone, `tierfs gc --from " + Quoted(m.Store.Location) + " VOLUME` shows what can be deleted; otherwise mount or restore the volume"
 	return f
 }

@@ -27,17 +27,17 @@ func diskFull(m mount) finding {
 	if m.Disk.FullWhy == "read-only file system" {
 		return finding{
 			problem: "the broker's writes fail: the disk of " + m.Source + " has become read-only",
-			cure:    "`dmesg` says why, mostly a broken disk; repair it and mount it again, then start tierfs and the broker again",
+			cure:    "find the cause with `dmesg` (usually a disk failure), repair and remount the file system, then restart tierfs and the broker",
 		}
 	}
 	f := finding{problem: fmt.Sprintf("the broker's writes fail: %s on the disk of %s (%s free)", m.Disk.FullWhy, m.Source, size(m.Disk.Available))}
 	switch free := m.freeable(); {
 	case m.Paused:
-		f.cure = m.command("resume") + " lets tierfs free the disk again; then start the broker again if it has stopped"
+		f.cure = m.command("resume") + " lets tierfs evict segments again; then restart the broker if it has stopped"
 	case free > littleFreeable && m.Store.Reachable && m.Owner:
-		f.cure = fmt.Sprintf("%s frees up to %s; then start the broker again if it has stopped", m.command("evict --all"), size(free))
+		f.cure = fmt.Sprintf("%s frees up to %s; then restart the broker if it has stopped", m.command("evict --all"), size(free))
 	default:
-		f.cure = "delete what is not the broker's from this disk, or make it larger" + m.alsoBecause() + "; then start the broker again if it has stopped"
+		f.cure = "delete files that do not belong to the broker from this disk, or enlarge the disk" + m.alsoBecause() + "; then restart the broker if it has stopped"
 	}
 	return f
 }
@@ -50,11 +50,11 @@ func diskHigh(m mount) finding {
 	f := finding{problem: fmt.Sprintf("the disk of %s is %.0f %% full, above disk_high_percent = %d; %s are free", m.Source, d.UsedPercent(), d.HighPercent, size(d.Available))}
 	switch {
 	case m.Paused:
-		f.cure = m.command("resume") + " lets tierfs free the disk"
+		f.cure = m.command("resume") + " lets tierfs evict segments again"
 	case m.freeable() > littleFreeable && m.Store.Reachable && m.Owner:
-		f.cure = "tierfs is evicting the oldest segments; nothing is to be done if the number falls"
+		f.cure = "tierfs is evicting the oldest segments; no action is needed if disk usage falls"
 	default:
-		f.cure = "make the disk larger, or delete what is not the broker's from it" + m.alsoBecause()
+		f.cure = "enlarge the disk, or delete files that do not belong to the broker from it" + m.alsoBecause()
 	}
 	return f
 }
@@ -62,35 +62,35 @@ func diskHigh(m mount) finding {
 // whyKept says for reasons that somebody can do something about what that is.
 var whyKept = map[string]string{
 	string(tier.ReasonActive):     "are being written",
-	string(tier.ReasonNotYet):     "are not in the store yet",
-	string(tier.ReasonAway):       "can go when the store answers",
+	string(tier.ReasonNotYet):     "are not uploaded yet",
+	string(tier.ReasonAway):       "can be evicted when the store is reachable again",
 	string(layout.RecoveryPoint):  "wait for the broker's next checkpoint",
-	string(layout.HighWatermark):  "wait for a replica that is behind",
-	string(layout.Compaction):     "are of compacted topics, which always stay",
-	string(layout.InternalTopic):  "are of the broker's internal topics, which always stay",
-	"tiered storage is off":       "are of topics with tiered_storage = false",
-	string(tier.ReasonLeft):       "are of topics whose tiering was ended",
-	string(tier.ReasonArchived):   "have objects in an archive class",
+	string(layout.HighWatermark):  "wait for a lagging replica",
+	string(layout.Compaction):     "belong to compacted topics, which stay local",
+	string(layout.InternalTopic):  "belong to the broker's internal topics, which stay local",
+	"tiered storage is off":       "belong to topics with tiered_storage = false",
+	string(tier.ReasonLeft):       "belong to topics whose tiering was turned off",
+	string(tier.ReasonArchived):   "have objects in an archive storage class",
 	string(tier.ReasonNotWhole):   "are damaged",
 	string(tier.ReasonHiddenFile): "have lost their .tierfs-partition",
 	string(tier.ReasonBounds):     "wait until the broker's checkpoints can be read",
-	string(tier.ReasonTooLarge):   "are larger than the store takes",
-	string(tier.ReasonFloor):      "are behind one that is not in the store yet",
+	string(tier.ReasonTooLarge):   "exceed the store's maximum object size",
+	string(tier.ReasonFloor):      "follow a segment that is not uploaded yet",
 	"upload fails":                "cannot be uploaded",
 	string(tier.ReasonQuarantine): "are quarantined",
-	string(layout.Future):         "are copies for another log directory",
-	string(tier.ReasonUnsent):     "may have writes that the kernel has not sent yet",
+	string(layout.Future):         "are being moved between log directories",
+	string(tier.ReasonUnsent):     "may have dirty pages that the kernel has not written back yet",
 	string(layout.Deleted):        "are about to be deleted by the broker",
 	string(tier.ReasonLinked):     "have more than one hard link",
-	string(tier.ReasonLost):       "have lost their objects and are uploaded again",
-	string(tier.ReasonChanged):    "have changed since their upload and are uploaded again",
-	string(tier.ReasonHiddenName): "are in directories with a name that old versions of tierfs do not see",
-	string(layout.Stray):          "are of replicas that the cluster does not know",
-	string(layout.Fenced):         "are of damaged partitions that the broker has set aside",
+	string(tier.ReasonLost):       "have lost their objects and will be uploaded again",
+	string(tier.ReasonChanged):    "have changed since their upload and will be uploaded again",
+	string(tier.ReasonHiddenName): "are in directories whose names older versions of tierfs hide",
+	string(layout.Stray):          "belong to stray replicas, which the cluster does not know",
+	string(layout.Fenced):         "belong to damaged partitions that the broker has fenced",
 	string(tier.ReasonWriting):    "are being written",
-	string(tier.ReasonStart):      "have an index that is missing or does not fit",
+	string(tier.ReasonStart):      "have an index that is missing or does not match",
 	string(tier.ReasonSideFile):   "have an index that is being written",
-	string(tier.ReasonNoPlace):    "have a directory where their record belongs",
+	string(tier.ReasonNoPlace):    "have a directory in the place of their marker file",
 	string(layout.Gap):            "have a gap in their offsets",
 	string(layout.Overlap):        "overlap with the next segment",
 }
@@ -114,7 +114,7 @@ func (m mount) alsoBecause() string {
 	text, ok := whyKept[most.why]
 	switch {
 	case !ok:
-		text = "stay: " + most.why
+		text = "stay local: " + most.why
 	case most.why == string(tier.ReasonActive):
 		text += ": " + LastSegments(m.Layout)
 	}
@@ -123,9 +123,9 @@ func (m mount) alsoBecause() string {
 
 // LastSegments says why active segments stay local, and which setting of a layout's broker makes them smaller.
 func LastSegments(kind string) string {
-	text := "the last segment of a partition never leaves"
+	text := "the active segment of a partition is never evicted"
 	if b, err := layout.Find(layout.Kind(kind), 0); err == nil && b.SizeSetting() != "" {
-		text += fmt.Sprintf("; a smaller %s of the largest topics keeps less", b.SizeSetting())
+		text += fmt.Sprintf("; a smaller %s on the largest topics keeps less data local", b.SizeSetting())
 	}
 	return text
 }

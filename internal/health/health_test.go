@@ -32,7 +32,7 @@ var sick = map[string]struct {
 		"writes fail|no space left on device|tierfs evict --all /var/lib/kafka|400 GiB"},
 	"store-away": {func(s *admin.Status) {
 		s.Store = admin.Store{Location: "s3://logs/kafka-1", Error: "access denied", Cause: "auth", Since: now.Add(-time.Minute)}
-	}, "s3://logs/kafka-1 refuses the credentials|access denied|check the credentials"},
+	}, "s3://logs/kafka-1 rejects the credentials|access denied|check the credentials"},
 	"not-owner": {func(s *admin.Status) { s.Owner, s.Disowned, s.OwnerWhy = false, true, "it is a copy" }, "it is a copy|tierfs take-ownership /var/lib/kafka"},
 	"uploads-fail": {func(s *admin.Status) {
 		s.UploadStalled, s.UploadStalledWhy, s.UploadLagBytes = true, "orders-0: too large", 1<<30
@@ -41,7 +41,7 @@ var sick = map[string]struct {
 		s.FailedReads.Unreadable = admin.ReadSeries{Reads: 3, Last: now, File: "/var/lib/kafka/a-0/0.log", Error: "bad object"}
 	}, "a-0/0.log|bad object|tierfs check"},
 	"reads-slow":    {timeouts(time.Minute, 0, "not available after 300ms"), "store is slow|not available after 300ms|latency"},
-	"segments-lost": {func(s *admin.Status) { s.Quarantined = 1 }, "1 segment |tierfs check /var/lib/kafka"},
+	"segments-lost": {func(s *admin.Status) { s.Quarantined = 1 }, "1 segment:|tierfs check /var/lib/kafka"},
 	"objects-missing": {func(s *admin.Status) { s.Missing, s.MissingFirst = 2, "orders-0/7" },
 		"2 objects|orders-0/7|older versions|tierfs check /var/lib/kafka"},
 	"partition-fenced": {func(s *admin.Status) { s.NotEvictableBytes["fenced"] = 0 }, ".fenced.|tierfs check /var/lib/kafka"},
@@ -52,7 +52,7 @@ var sick = map[string]struct {
 	}, "95 %|disk_high_percent = 90|400 GiB of segments are being written"},
 	"paused":                 {func(s *admin.Status) { s.Paused = true }, "tierfs resume /var/lib/kafka"},
 	"uploads-behind":         {waiting("not uploaded yet"), "uploads are behind|upload.bandwidth"},
-	"recovery-point":         {waiting("recovery point"), "recovery point|stopped cleanly"},
+	"recovery-point":         {waiting("recovery point"), "recovery point|stop the broker cleanly"},
 	"high-watermark":         {waiting("high watermark"), "replicas|--under-replicated-partitions"},
 	"checkpoints-unreadable": {waiting("checkpoints cannot be read"), "checkpoint"},
 	"objects-archived":       {func(s *admin.Status) { s.NotEvictableBytes["its object is in an archive class"] = 1 << 30 }, "lifecycle rule|1.0 GiB"},
@@ -65,7 +65,7 @@ var sick = map[string]struct {
 	}, "write-back|read-ahead|--privileged|remount,rw"},
 	"stray-partitions": {func(s *admin.Status) {
 		s.Strays = []admin.Stray{{Path: "a-0.1-stray", RemoteBytes: 1 << 30}, {Path: "a-1.2-stray", RemoteBytes: 2 << 30}}
-	}, "2 stray partition directories|a-0.1-stray, a-1.2-stray|3.0 GiB are only in the store|removing it deletes its objects"},
+	}, "2 stray partition directories|a-0.1-stray, a-1.2-stray|3.0 GiB of that data are only in the store|removing it deletes its objects"},
 	"replicas-diverged": {func(s *admin.Status) {
 		s.VolumeName = "kafka-1"
 		s.Shared.Diverged = []admin.Diverged{
@@ -97,8 +97,8 @@ func TestLastSegmentsOfIggy(t *testing.T) {
 // TestFencedPartitionsAreNamed guards that the problem has the paths of partitions that were set aside, and stays short when they are many.
 func TestFencedPartitionsAreNamed(t *testing.T) {
 	for want, dirs := range map[string][]string{
-		"1 partition aside (/var/lib/kafka/0.fenced.0)": {"0.fenced.0"},
-		"/var/lib/kafka/2.fenced.0 and 2 more)":         {"0.fenced.0", "1.fenced.0", "2.fenced.0", "3.fenced.0", "4.fenced.0"},
+		"fenced 1 partition (/var/lib/kafka/0.fenced.0)": {"0.fenced.0"},
+		"/var/lib/kafka/2.fenced.0 and 2 more)":          {"0.fenced.0", "1.fenced.0", "2.fenced.0", "3.fenced.0", "4.fenced.0"},
 	} {
 		s := well()
 		s.Fenced = dirs

@@ -29,7 +29,7 @@ func memoryLimit(m mount) finding {
 	limit := fmt.Sprintf("the memory limit is now %s (%s)", size(h.MemoryLimit), h.MemoryLimitFile)
 	switch h.MemoryNeeds {
 	case admin.NeedsMemory:
-		return finding{problem: limit + ", which is less than tierfs needs to mount: writes may hang", cure: "raise the limit; docs/guarantees.md says how much is needed"}
+		return finding{problem: limit + ", which is below the minimum for a mount: writes may hang", cure: "raise the limit; docs/guarantees.md says how much is needed"}
 	case admin.NeedsRemount:
 		return finding{
 			problem: limit + ", and this kernel cannot shrink the write-back cache to fit: writes may hang",
@@ -37,7 +37,7 @@ func memoryLimit(m mount) finding {
 		}
 	case admin.NeedsTakeover:
 		return finding{
-			problem: limit + ", but the buffers for reads of evicted data were sized for more: many such reads can exhaust it",
+			problem: limit + ", but the buffers for reads of evicted data were sized for a higher limit: many concurrent reads can exhaust the memory",
 			cure:    m.command("upgrade") + " restarts the daemon with smaller buffers while the broker keeps running; or raise the limit",
 		}
 	}

@@ -23,11 +23,12 @@ const (
 
 // storeTrouble has for each cause of admin.Store what the store does, and what to do.
 var storeTrouble = map[string]struct{ does, cure string }{
-	"auth":      {"refuses the credentials", "check the credentials, their end and their permissions (docs/stores.md lists them); `tierfs probe` with the settings of this mount tries each operation"},
-	"settings":  {"is not what the settings say", "correct the bucket, region or endpoint in the settings; `tierfs probe` with them tries each operation"},
-	"throttled": {"asks for fewer requests", "raise its limits, or lower upload.concurrency and fetch.concurrency"},
-	"unmounted": {"is not mounted", "mount the file system that the store is on; tierfs goes on by itself then"},
-	"away":      {"does not answer", "check the network and the store itself; tierfs goes on by itself when it answers"},
+	"auth": {"rejects the credentials", "check the credentials, their expiry and their permissions (see docs/stores.md); " +
+		"`tierfs probe` with the settings of this mount tests each operation"},
+	"settings":  {"does not match the settings", "correct the bucket, region or endpoint in the settings; `tierfs probe` with those settings tests each operation"},
+	"throttled": {"throttles requests", "raise the store's request limits, or lower upload.concurrency and fetch.concurrency"},
+	"unmounted": {"is not mounted", "mount the file system that contains the store; tierfs then resumes automatically"},
+	"away":      {"is unreachable", "check the network and the store; tierfs resumes automatically when the store responds"},
 }
 
 func (m mount) away() bool { return !m.Store.Reachable && m.lasts(m.Store.Since, awayAfter) }
@@ -41,13 +42,13 @@ func storeAway(m mount) finding {
 		is = storeTrouble["away"]
 	}
 	f := finding{since: m.Store.Since, cure: is.cure, detail: m.Store.Error}
-	f.problem = fmt.Sprintf("the store %s %s: recent data is served, evicted data only from the cache, and the disk fills up", m.Store.Location, is.does)
+	f.problem = fmt.Sprintf("the store %s %s: local data is still served, evicted data is served only from the cache, and the disk fills up", m.Store.Location, is.does)
 	if m.FailedReads.Reads > 0 && !m.FailedReads.Last.Before(m.Store.Since) {
 		result, retry := m.failedRead()
-		f.problem += "; consumers of old data get " + result + ", and " + retry
+		f.problem += "; consumers of evicted data get " + result + ", and " + retry
 	}
 	if len(m.BrokerStarts) > 0 {
-		f.problem += fmt.Sprintf("; the broker that is starting (process %d) may wait for it", m.BrokerStarts[0].PID)
+		f.problem += fmt.Sprintf("; the broker that is starting (process %d) may be waiting for the store", m.BrokerStarts[0].PID)
 	}
 	return f
 }
@@ -58,17 +59,19 @@ func notOwner(m mount) finding {
 	}
 	if strings.Contains(m.OwnerWhy, source.ErrLocation.Error()) {
 		return finding{
-			problem: "the settings name another bucket or prefix than this volume's: nothing is uploaded or evicted here, and the disk fills up",
-			detail:  m.OwnerWhy,
+			problem: "the settings name a different bucket or prefix than this volume has " +
+				"recorded: this mount uploads and evicts nothing, and the disk fills up",
+			detail: m.OwnerWhy,
 			cure: "correct the settings, unmount, and mount again; if the change is intended, " + m.command("take-ownership") +
-				" says what it would do, and asks before it does it",
+				" shows what would change and asks for confirmation",
 		}
 	}
 	return finding{
-		problem: "another mount owns this volume, or the store has a later state of it: nothing is uploaded or evicted here, and the disk fills up",
-		detail:  m.OwnerWhy,
-		cure: "if a snapshot or a backup was put back, stop the broker, unmount, and run `tierfs restore --older --from STORE DIR`; " +
-			"else, if no other machine uses this volume, " + m.command("take-ownership") + " says what stands against it, and takes it over; otherwise end one of the two",
+		problem: "another mount owns this volume, or the store has a newer state of " +
+			"the volume: this mount uploads and evicts nothing, and the disk fills up",
+		detail: m.OwnerWhy,
+		cure: "if the disk was rolled back to a snapshot or a backup, stop the broker, unmount, and " +
+			"run `tierfs restore --older --from STORE DIR`; if no other machine uses this volume, " + m.command("take-ownership") + " explains the conflict and takes ownership; otherwise stop one of the two mounts",
 	}
 }
 
@@ -77,8 +80,9 @@ func uploadsFail(m mount) finding {
 		return finding{}
 	}
 	return finding{
-		problem: fmt.Sprintf("uploads fail, and %s wait", size(m.UploadLagBytes)), detail: m.UploadStalledWhy,
-		cure: "`tierfs probe` with the settings of this mount shows which operation the store refuses; uploads are tried again by themselves",
+		problem: fmt.Sprintf("uploads fail, and %s are waiting to be uploaded", size(m.UploadLagBytes)), detail: m.UploadStalledWhy,
+		cure: "`tierfs probe` with the settings of this mount shows which operation " +
+			"the store rejects; tierfs retries the uploads automatically",
 	}
 }
 
@@ -89,7 +93,8 @@ func uploadsBehind(m mount) finding {
 	}
 	return finding{
 		problem: fmt.Sprintf("uploads are behind: %s are still only on this disk", size(m.UploadLagBytes)), since: since,
-		cure: "if the number does not fall, uploads are slower than the broker writes: raise upload.bandwidth and upload.concurrency, or use a faster network",
+		cure: "if the backlog does not shrink, the broker writes faster than tierfs uploads: " +
+			"raise upload.bandwidth and upload.concurrency, or use a faster network",
 	}
 }
 
@@ -110,12 +115,12 @@ func readsFail(m mount) finding {
 	if r := m.FailedReads.Unreadable; r.Reads > 0 && m.now.Sub(r.Last) < unreadableOver {
 		result, retry := m.failedRead()
 		return finding{
-			problem: "consumers get " + result + " for evicted data, last for " + r.File, detail: r.Error, since: r.Since,
+			problem: "consumers get " + result + " for evicted data, most recently for " + r.File, detail: r.Error, since: r.Since,
 			cure: m.command("check") + " finds damaged or missing objects; consumers " + retry,
 		}
 	}
 	if r := m.unavailableReads(); r != nil && denied(r) {
-		return finding{problem: "the store denies reads of evicted data, last for " + r.File, detail: r.Error, since: r.Since, cure: storeTrouble["auth"].cure}
+		return finding{problem: "the store denies reads of evicted data, most recently for " + r.File, detail: r.Error, since: r.Since, cure: storeTrouble["auth"].cure}
 	}
 	return finding{}
 }
@@ -127,7 +132,7 @@ func readsSlow(m mount) finding {
 	}
 	result, retry := m.failedRead()
 	return finding{
-		problem: "reads of evicted data time out because the store is slow or failing, last for " + r.File, detail: r.Error, since: r.Since,
+		problem: "reads of evicted data time out because the store is slow or failing, most recently for " + r.File, detail: r.Error, since: r.Since,
 		cure: "check the latency and the bandwidth of the store and the network; this warning ends when the store keeps up, and until then consumers get " + result + ", and " + retry,
 	}
 }
@@ -137,9 +142,10 @@ func objectsMissing(m mount) finding {
 		return finding{}
 	}
 	return finding{
-		problem: fmt.Sprintf("the store has lost %s, such as %s: reads of them fail", count(m.Missing, "object", "objects"), m.MissingFirst),
-		cure: "restore them from the bucket's older versions or a copy, or let the broker get the partition from another replica; look for a lifecycle rule that deletes them. " +
-			m.command("check") + " names all",
+		problem: fmt.Sprintf("the store has lost %s, such as %s: reads of the affected segments fail", count(m.Missing, "object", "objects"), m.MissingFirst),
+		cure: "restore the objects from the bucket's older versions or from a copy, or let the broker " +
+			"fetch the partition from another replica; check whether a lifecycle rule deletes objects. " +
+			m.command("check") + " lists all missing objects",
 	}
 }
 
@@ -149,7 +155,7 @@ func objectsArchived(m mount) finding {
 		return finding{}
 	}
 	return finding{
-		problem: fmt.Sprintf("a lifecycle rule of the store has moved objects to an archive class, from which they cannot be read: %s stay local", size(bytes)),
-		cure:    "remove that rule for this prefix, and restore the objects to a class that can be read at once",
+		problem: fmt.Sprintf("a lifecycle rule has moved objects to an archive storage class, from which tierfs cannot read them: %s stay local", size(bytes)),
+		cure:    "remove the lifecycle rule for this prefix, and restore the objects to a storage class with immediate access",
 	}
 }

@@ -48,7 +48,7 @@ const (
 )
 
 // ErrExists: there is a directory of that name.
-var ErrExists = errors.New("the directory exists already")
+var ErrExists = errors.New("the directory already exists")
 
 // Partition makes the directory that m describes, durably. Its name is the last one of m.Path. It fails with ErrExists if
 // something has that name. After any other error nothing has it.

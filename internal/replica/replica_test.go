@@ -135,7 +135,7 @@ func TestRefused(t *testing.T) {
 				b.Upload()
 				b.Describe()
 			}
-		}, nil, "made again"},
+		}, nil, "deleted and recreated"},
 		{"the one that lives", func(t *testing.T, s *sim.Store) {
 			for name, id := range map[string]string{"a": replicatest.TopicID, "b": otherID} {
 				b := replicatest.New(t, s, name, 2)

@@ -67,23 +67,26 @@ func (r *run) metaProperties() []byte {
 		return nil
 	case q.sole && !r.BrokerOnly:
 		r.result.NoMetadata = true
-		r.warnFirst("the lost directory had the metadata log of the cluster's only controller, which is never in the store. Do not format the directory and start the broker: %s. "+
-			"The broker comes back only with a backup of __cluster_metadata-0: copy that into the mount, and then run %s", strays, format)
+		r.warnFirst("the lost directory had the metadata log of the cluster's only controller, which tierfs never "+
+			"uploads. Do not format the directory and start the broker: %s. The broker can be recovered "+
+			"only with a backup of __cluster_metadata-0: copy the backup into the mount, and then run %s", strays, format)
 		return nil
 	case !r.othersRunning():
 		r.warnFirst("no other broker of this cluster is running on this store. If all controllers have lost their metadata log too, do not start the broker: %s", strays)
 	}
 	switch {
 	case content == nil:
-		r.note("meta.properties is not known: after the mount, and before the broker starts, run %s", format)
+		r.note("the store has no copy of meta.properties: after the mount, and before the broker starts, run %s", format)
 	case r.BrokerOnly, q.known && !q.voter:
 		return content
 	case q.voter:
-		r.note("the lost directory had the metadata log of a controller, which is never in the store. Let the other controllers elect a leader first, and follow Kafka's "+
+		r.note("the lost directory had the metadata log of a controller, which tierfs never "+
+			"uploads. Let the other controllers elect a leader first, and follow Kafka's "+
 			"procedure for a controller whose disk was replaced; only then, after the mount, run %s", format)
 	default:
-		r.note("meta.properties was not written, because nothing says whether the lost directory had the metadata log of a controller. After the mount, and before the broker starts, run "+
-			"%s. If the node is a controller, too, and had its metadata log there, let the other controllers elect a leader first", format)
+		r.note("meta.properties was not written, because tierfs cannot tell whether the lost directory had the "+
+			"metadata log of a controller. After the mount, and before the broker starts, run %s. If the node "+
+			"is also a controller and had its metadata log there, let the other controllers elect a leader first", format)
 	}
 	return nil
 }

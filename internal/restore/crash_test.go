@@ -103,7 +103,7 @@ func crashEverywhere(t *testing.T, older bool, steps []string) {
 	var points []string
 	o.Step = func(name string) { points = append(points, name) }
 	want, files := mustRun(t, o), filesOf(t, dir)
-	if len(want.Lost) != 1 || !strings.Contains(strings.Join(want.Notes, "\n"), "a-0: 1 segments of an earlier directory") {
+	if len(want.Lost) != 1 || !strings.Contains(strings.Join(want.Notes, "\n"), "a-0: the restore leaves out 1 segment of an earlier directory") {
 		t.Fatalf("without a crash: %+v", want)
 	}
 	if _, clean := files[cleanFile]; clean {

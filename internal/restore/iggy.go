@@ -36,7 +36,7 @@ const startFetchers = 16
 
 func newIggy(r *run) (rules, error) {
 	if r.BrokerOnly || len(r.TopicIDs) > 0 {
-		return nil, fmt.Errorf("--topic-id and --broker-only are for Kafka, and volume %s is Iggy's; leave them out; nothing was changed", r.Volume)
+		return nil, fmt.Errorf("--topic-id and --broker-only are for Kafka, but volume %s belongs to Iggy; omit these flags; nothing was changed", r.Volume)
 	}
 	b := &iggy{run: r, metadata: maps.Clone(r.volume.Files)}
 	maps.DeleteFunc(b.metadata, func(name string, _ []byte) bool { return !iggylog.IsMetadataFile(name) })
@@ -71,20 +71,21 @@ func (b *iggy) advise() {
 	if !b.restoresPartitions() {
 		return
 	}
-	const purges = "Copy each partition's purge.gen too, or the server purges a topic again that was once purged"
+	const purges = "Copy each partition's purge.gen too, or the server purges every previously purged topic again"
 	switch {
 	case b.keepsLaterMetadata():
-		b.note("the directory's metadata is newer than the copy in the store. It stays, and no partition is added or removed")
+		b.note("the directory's metadata is newer than the copy in the store, so it is kept, and no partition is added or removed")
 	case len(b.metadata) > 0 && len(b.local) > 0:
-		b.note("the streams, topics and users are those of the volume's last manifest, and so are the consumer offsets of the partitions that are restored. " +
-			"A partition that stays keeps its own consumer offsets")
+		b.note("the streams, topics, users and the consumer offsets of restored partitions come from " +
+			"the volume's last manifest. A partition that is not restored keeps its own consumer offsets")
 	case len(b.metadata) > 0:
-		b.note("the streams, topics, users and consumer offsets are those of the volume's last manifest")
+		b.note("the streams, topics, users and consumer offsets come from the volume's last manifest")
 	case b.volume.ListsIggy():
 		b.warnFirst("the server's metadata is not in the store, because it was outside the mounted directory. Start the server only with metadata that has these topics and their purges")
 	case b.hasMetadata:
-		b.warnFirst("the store has no copy of the server's metadata, so the directory keeps its own. If topics were created, purged or deleted since, " +
-			"copy metadata/snapshot.bin and metadata/journal.wal from a stopped node that knows of it. " + purges)
+		b.warnFirst("the store has no copy of the server's metadata, so the directory keeps its " +
+			"own. If topics were created, purged or deleted since, copy metadata/snapshot.bin " +
+			"and metadata/journal.wal from a stopped node that has those changes. " + purges)
 	default:
 		b.result.NoMetadata = true
 		b.warnFirst("the store has no copy of the server's metadata: the volume's manifest is lost, or an older tierfs wrote it. After the mount, and before the server starts, " +
@@ -216,7 +217,8 @@ func (b *iggy) guard() error {
 	}
 	defer unix.Close(dir)
 	if err = source.GuardWiped(dir); errors.Is(err, source.ErrMutableGuard) {
-		b.note("mount the directory before the server starts: nothing stops a start without tierfs, which deletes the restored indexes (%v)", err)
+		b.note("mount the directory before the server starts: nothing prevents "+
+			"a startup without tierfs, which deletes the restored indexes (%v)", err)
 		return nil
 	}
 	return err

@@ -45,7 +45,7 @@ func (r *run) readEarlier() (err error) {
 		return err
 	}
 	if r.earlier.Volume != r.Volume || r.earlier.As != r.As {
-		return fmt.Errorf("the directory has an incomplete restore of volume %s; leave --volume and --as out to complete it, or use an empty directory", r.earlier.Volume)
+		return fmt.Errorf("the directory has an incomplete restore of volume %s; omit --volume and --as to complete it, or use an empty directory", r.earlier.Volume)
 	}
 	r.completing, r.result.NoMetadata = slices.Sorted(maps.Keys(r.earlier.Partitions)), r.earlier.NoMetadata
 	return nil

@@ -56,7 +56,7 @@ func (r *run) sameVolume() error {
 	case err != nil:
 		return err
 	case whole && id.Name != r.Volume:
-		return fmt.Errorf("the directory is volume %s, not %s; leave --volume out, or use an empty directory; nothing was changed", id.Name, r.Volume)
+		return fmt.Errorf("the directory is volume %s, not %s; omit --volume, or use an empty directory; nothing was changed", id.Name, r.Volume)
 	case whole || r.claimed():
 		return nil
 	}
@@ -94,7 +94,8 @@ func (r *run) explain(ctx context.Context) error {
 	if missing == 0 {
 		return nil
 	}
-	return fmt.Errorf("volume %s in the store has nothing of %d of the %d partitions here that were uploaded (such as %s); is it the right volume, and the right store? nothing was changed",
+	return fmt.Errorf("volume %s in the store has no objects for %d of this directory's uploaded partitions "+
+		"(%d in total), such as %s; check the volume name and the store; nothing was changed",
 		r.Volume, missing, len(r.named), one)
 }
 

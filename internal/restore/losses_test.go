@@ -19,7 +19,7 @@ func checkpointOf(lines ...string) []byte {
 func TestNotUploaded(t *testing.T) {
 	b := lost(t, 2, time.Hour)
 	b.Describe(map[string][]byte{watermarkFile: checkpointOf("a 0 95", "b 3 80", "c 1 7", "d 0 0")})
-	want := []string{"a-0: offsets 80 to 94 at least were not uploaded", "c-1: nothing of it was uploaded, and it had offsets up to 6 at least"}
+	want := []string{"a-0: offsets 80 to 94 at least were not uploaded", "c-1: no segment was uploaded, and the partition had offsets up to at least 6"}
 	if got := mustRun(t, options(open(t, t.TempDir()), b)).Lost; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -30,7 +30,7 @@ func TestNotUploaded(t *testing.T) {
 func TestNothingToRestore(t *testing.T) {
 	for watermark, want := range map[string]string{
 		"t 0 0":  "t-0: records from offset 0 on, if there were any, were not uploaded",
-		"t 0 25": "t-0: nothing of it was uploaded, and it had offsets up to 24 at least",
+		"t 0 25": "t-0: no segment was uploaded, and the partition had offsets up to at least 24",
 	} {
 		b, v, o, _ := group(t)
 		v.Log("other-0").Upload(0, 10)

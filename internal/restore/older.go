@@ -126,20 +126,21 @@ func (local *localLog) keep(j *journal, l *catalog.Log) {
 		return f.Partition == l.Name && (f.Kind == catalog.UnknownStart || f.Kind == catalog.WrongTopic)
 	})
 	leftOut := func(from uint64, format string, args ...any) {
-		f := catalog.About(catalog.LeftOut, l.Name, "the directory stays as it is: "+format, args...)
+		f := catalog.About(catalog.LeftOut, l.Name, "the partition directory is left unchanged: "+format, args...)
 		f.From, j.Partial = from, true
 		j.Findings = append(j.Findings, f)
 	}
 	switch {
 	case local.otherTopic(l):
-		leftOut(0, "it has the topic id %s, and the store has %s. Remove it and run this again to get the store's", local.topicID, l.TopicID)
+		leftOut(0, "it has the topic id %s, but the store has %s. To restore the store's "+
+			"topic, remove the partition directory and run this command again", local.topicID, l.TopicID)
 		return
 	case local.hasMissing(l):
-		leftOut(local.end, "it has the only copy of records that the store lacks. What the store has from offset %d on is not restored", local.end)
+		leftOut(local.end, "it has the only copy of records that the store lacks. The store's records from offset %d on are not restored", local.end)
 	case local.newer != "":
 		leftOut(local.end, "%s", local.newer)
 	case local.truncated:
-		leftOut(local.end, "a later leader has truncated its records from offset %d on, and the store has none of the new ones. Let another replica lead", local.end)
+		leftOut(local.end, "a later leader has truncated the log at offset %d, and the store has none of the new records. Make another replica the leader", local.end)
 	case local.end < local.sealed:
 		j.Findings = append(j.Findings, catalog.Finding{Kind: catalog.NotUploaded, Partition: l.Name, From: local.end, To: catalog.Unbounded,
 			Text: fmt.Sprintf("offsets %d to %d at least were not uploaded, and are not in this older state", local.end, local.sealed-1)})

@@ -30,15 +30,16 @@ func (r *run) mayTake(now time.Time) error {
 		return nil // the store says whether the claim still applies
 	case r.As != "":
 		if r.catalog.Volume(r.As) != nil {
-			return fmt.Errorf("there is a volume %s in the store already; choose another name with --as", r.As)
+			return fmt.Errorf("volume %s already exists in the store; choose another name with --as", r.As)
 		}
 	case r.TakeOver && r.Typed:
 	case !v.Owner.Signs && !r.Typed:
-		return fmt.Errorf("nothing says whether the mount that had volume %s is still running: the version that claimed it wrote no heartbeats. "+
-			"If its disk or machine is gone for good, add --volume %[1]s", r.Volume)
+		return fmt.Errorf("tierfs cannot tell whether the mount of volume %s is still running, because its version "+
+			"wrote no heartbeats. If its disk or machine is permanently gone, add --volume %[1]s", r.Volume)
 	case v.Running:
-		return fmt.Errorf("volume %s is in use: its mount wrote a heartbeat %s ago (broker %q). Run this again after %s without one; if you know that this mount has "+
-			"ended and will not come back, add --volume %[1]s --take-ownership; to only try a restore, add --as NAME", r.Volume, max(now.Sub(v.Heartbeat), 0).Round(time.Second), r.journal.Broker, source.LivesFor)
+		return fmt.Errorf("volume %s is in use: its mount wrote a heartbeat %s ago (broker %q). Run this command "+
+			"again after %s without a heartbeat; if you know that the mount has stopped permanently, "+
+			"add --volume %[1]s --take-ownership; to rehearse a restore, add --as NAME", r.Volume, max(now.Sub(v.Heartbeat), 0).Round(time.Second), r.journal.Broker, source.LivesFor)
 	}
 	return nil
 }
@@ -87,7 +88,7 @@ func (r *run) whileOwner(ctx context.Context, f func(context.Context, *tier.Volu
 			select {
 			case <-tick:
 				if err := v.GiveSign(ctx); err != nil {
-					r.Log.Warn("no sign of life could be given", "err", err)
+					r.Log.Warn("cannot write a heartbeat", "err", err)
 				}
 			case <-stop:
 				return
@@ -103,7 +104,7 @@ func (r *run) whileOwner(ctx context.Context, f func(context.Context, *tier.Volu
 	// The last heartbeat says that no mount runs, so that the restore of another broker does not
 	// count on this one for missing records.
 	if err := v.GiveLastSign(ctx); err != nil {
-		return fmt.Errorf("confirm that volume %s is still this restore's: %w", r.result.Volume, err)
+		return fmt.Errorf("confirm that this restore still owns volume %s: %w", r.result.Volume, err)
 	}
 	return nil
 }
@@ -119,7 +120,7 @@ func (r *run) identify() error {
 	var have source.Identity
 	switch err := source.ReadJSON(state, source.VolumeFile, &have); {
 	case err == nil && have.Name != id.Name:
-		return fmt.Errorf("a restore of volume %s into this directory is not finished; run it again, or empty the directory", have.Name)
+		return fmt.Errorf("a restore of volume %s into this directory is not finished; run that restore again, or empty the directory", have.Name)
 	case err == nil:
 		return r.refuseOlder(state, id)
 	case !errors.Is(err, fs.ErrNotExist):

@@ -36,7 +36,7 @@ func (r *run) plan(ctx context.Context) error {
 	}
 	for _, topic := range r.NamedTopics {
 		if !slices.ContainsFunc(slices.Concat(names, slices.Collect(maps.Keys(r.local))), func(name string) bool { return catalog.TopicOf(name) == topic }) {
-			return fmt.Errorf("--topic-id names the topic %s, of which volume %s has no partition in the store; nothing was changed", topic, r.Volume)
+			return fmt.Errorf("--topic-id names the topic %s, but volume %s has no partition of that topic in the store; nothing was changed", topic, r.Volume)
 		}
 	}
 	names = r.resume(names, findings)
@@ -98,7 +98,7 @@ func (r *run) resume(names []string, findings []catalog.Finding) []string {
 	for _, f := range findings {
 		_, local := r.local[f.Partition]
 		if local && f.Kind == catalog.Moved {
-			f = catalog.About(catalog.Duplicate, f.Partition, "%s, and also in this older state. Remove it here through the mount: Kafka does not start with both",
+			f = catalog.About(catalog.Duplicate, f.Partition, "%s, and also in this older state. Remove this copy through the mount: Kafka does not start with both",
 				strings.TrimPrefix(f.Text, "not restored: "))
 		} else if local || !unplanted(f.Partition) {
 			continue
@@ -152,7 +152,8 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 		j.Planned[l.Name] = planned{Segments: int64(len(l.Segments)), Bytes: l.Bytes(), Watermark: l.Watermark, Stored: stored}
 		if l.Next < stored {
 			j.Findings = append(j.Findings, catalog.Finding{Kind: catalog.Cut, Partition: l.Name, From: l.Next, To: stored - 1, Text: fmt.Sprintf(
-				"--gaps cut leaves out offsets %d to %d. What the store has of them stays there; before the broker starts, `--older --gaps keep` would add it", l.Next, stored-1)})
+				"--gaps cut leaves out offsets %d to %d. Their objects stay in the "+
+					"store; before the broker starts, `--older --gaps keep` can still add them", l.Next, stored-1)})
 		}
 		if l.Start > 0 {
 			j.Starts[l.Name] = l.Start
@@ -202,9 +203,9 @@ func (r *run) checkSpace() error {
 	if err := unix.Fstatfs(r.Root, &disk); err != nil || needed == 0 {
 		return err
 	}
-	what := humanize.IBytes(needed) + " are only in objects that this volume cannot reference, such as other volumes' private ones, and have to be downloaded"
+	what := humanize.IBytes(needed) + " are only in objects that this volume cannot reference, such as the private objects of other volumes, and must be downloaded"
 	if free := disk.Bavail * uint64(disk.Bsize); free < needed {
-		return fmt.Errorf("%s, but the disk has %s free; use a larger one, or add --alone to use only this volume's objects; nothing was changed", what, humanize.IBytes(free))
+		return fmt.Errorf("%s, but the disk has %s free; use a larger disk, or add --alone to use only this volume's objects; nothing was changed", what, humanize.IBytes(free))
 	}
 	r.note("%s; --alone uses only this volume's objects", what)
 	return nil
@@ -230,10 +231,12 @@ func whyStopped(stopped []string, findings []catalog.Finding) string {
 		return text + "; run the command again with `--gaps cut` to end each log before a gap or a conflict, or with `--gaps keep` to begin it after the last one"
 	}
 	if slices.ContainsFunc(losses, func(f catalog.Finding) bool { return f.Kind == catalog.Gap }) {
-		text += "; run the command again with `--gaps cut` to end them before the gap, if other replicas have the rest, or with `--gaps keep` to let consumers skip it"
+		text += "; run the command again with `--gaps cut` to end each log before the gap, if " +
+			"other replicas have the rest, or with `--gaps keep` to let consumers skip the gap"
 	}
 	if slices.ContainsFunc(losses, func(f catalog.Finding) bool { return f.Kind == catalog.Conflict }) {
-		text += "; run the command again with `--gaps cut` to end them before the conflict, or with `--alone` to use only this volume's objects"
+		text += "; run the command again with `--gaps cut` to end each log before " +
+			"the conflict, or with `--alone` to use only this volume's objects"
 	}
 	return text
 }

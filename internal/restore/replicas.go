@@ -18,12 +18,13 @@ func (r *run) noteOnlyReplicas() {
 	})
 	slices.Sort(own)
 	const (
-		harm = "it would lead again with a shorter log, and the others would truncate their extra records"
+		harm = "it would become leader with a shorter log, and the followers would truncate their extra records"
 		fix  = "Before the broker starts, elect another leader with `kafka-leader-election.sh --election-type unclean`"
 	)
 	if len(own) > 0 {
 		r.note("this broker was the only in-sync replica of %s: %s. %s", strings.Join(own, ", "), harm, fix)
 		return
 	}
-	r.note("if this broker was the only in-sync replica of a partition that has others, %s. `kafka-topics.sh --describe --unavailable-partitions` lists such partitions. %s", harm, fix)
+	r.note("if this broker was the only in-sync replica of a replicated partition, %s. "+
+		"`kafka-topics.sh --describe --unavailable-partitions` lists such partitions. %s", harm, fix)
 }

@@ -121,7 +121,8 @@ func Run(ctx context.Context, o Options) (result Result, err error) {
 		return r.result, err
 	}
 	if o.As != "" && r.inUse() && len(r.completing) == 0 {
-		return r.result, errors.New("a drill (--as) needs an empty directory: the partitions here would upload and delete among the original's objects; nothing was changed")
+		return r.result, errors.New("a drill (--as) needs an empty directory: the existing partitions would " +
+			"upload and delete objects of the original volume; nothing was changed")
 	}
 	if err := r.check(ctx); err != nil {
 		r.result.Stopped, r.result.Findings = r.journal.Stopped, r.journal.Findings
@@ -166,7 +167,7 @@ func (r *run) check(ctx context.Context) error {
 		return err
 	}
 	if r.volume = r.catalog.Volume(r.Volume); r.volume == nil {
-		return fmt.Errorf("%s has nothing of a volume %s; is it the right volume, and the right store and prefix? nothing was changed", cmp.Or(r.Location, "the store"), r.Volume)
+		return fmt.Errorf("%s has no volume %s; check the volume name, the store and the prefix; nothing was changed", cmp.Or(r.Location, "the store"), r.Volume)
 	}
 	r.journal.Broker = r.broker()
 	if err := cmp.Or(r.sameVolume(), r.mayTake(now)); err != nil {

@@ -103,7 +103,7 @@ func (r *run) logStarts(ends map[layout.Partition]uint64) []byte {
 func (r kafka) notUploaded(ends map[layout.Partition]uint64) {
 	marks, err := layout.ParseCheckpoint(r.volume.Files[watermarkFile])
 	if err != nil {
-		r.note("which records were written after the last uploads is not known")
+		r.note("tierfs cannot tell which records were written after the last uploads")
 		marks = map[layout.Partition]uint64{}
 	}
 	for name, planned := range r.journal.Planned {
@@ -134,7 +134,7 @@ func (r kafka) notUploaded(ends map[layout.Partition]uint64) {
 		case local || mark == 0 || len(r.completing) > 0 || r.journal.leftOut(name):
 			continue
 		default:
-			f.Text = fmt.Sprintf("nothing of it was uploaded, and it had offsets up to %d at least", mark-1)
+			f.Text = fmt.Sprintf("no segment was uploaded, and the partition had offsets up to at least %d", mark-1)
 		}
 		r.result.Findings, r.result.Lost = append(r.result.Findings, f), append(r.result.Lost, f.String())
 	}

@@ -28,9 +28,9 @@ func TestMetaProperties(t *testing.T) {
 		{"only voter", quorum("7"), false, false, "Do not format"},
 		{"dynamic quorum", map[string][]byte{metaFile: []byte(meta), quorumFile: []byte(`{"leaderId":1,"data_version":1}`)}, false, false, "server.properties --no-initial-controllers`"},
 		{"follows others", quorum("1"), false, true, ""},
-		{"voters unknown", map[string][]byte{metaFile: []byte(meta), quorumFile: []byte(`{"data_version":1}`)}, false, false, "nothing says whether"},
+		{"voters unknown", map[string][]byte{metaFile: []byte(meta), quorumFile: []byte(`{"data_version":1}`)}, false, false, "cannot tell whether"},
 		{"metadata log elsewhere", map[string][]byte{metaFile: []byte(meta)}, false, true, ""},
-		{"no manifest", nil, false, false, "nothing says whether"},
+		{"no manifest", nil, false, false, "cannot tell whether"},
 		{"no manifest, broker only", nil, true, true, ""},
 	} {
 		r := &run{Options: Options{BrokerOnly: tc.brokerOnly}, catalog: &catalog.Catalog{}, volume: &catalog.Volume{Files: tc.files}, journal: journal{Broker: broker}}

@@ -122,7 +122,7 @@ func TestRestoreOfUnknownBeginning(t *testing.T) {
 	lost.UploadFrom(replicatest.PerSegment)
 	lost.Close()
 	o := Options{Root: open(t, t.TempDir()), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", Typed: true, TakeOver: true}
-	if result, err := Run(t.Context(), o); err != nil || !strings.Contains(strings.Join(result.Notes, "\n"), "t-0: begins at offset 40") {
+	if result, err := Run(t.Context(), o); err != nil || !strings.Contains(strings.Join(result.Notes, "\n"), "t-0: the log begins at offset 40") {
 		t.Errorf("%+v, %v", result, err)
 	}
 }

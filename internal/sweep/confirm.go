@@ -38,7 +38,7 @@ func (p *pass) confirm(ctx context.Context) error {
 		case err != nil:
 			return err
 		case there && !exact:
-			return fmt.Errorf("%w: it lacks %s, which is there", objstore.ErrListing, of.reg.Key(rec, source.LogSuffix))
+			return fmt.Errorf("%w: the listing lacks %s, which exists", objstore.ErrListing, of.reg.Key(rec, source.LogSuffix))
 		}
 		asked[rec.UploadID] = !there
 	}
@@ -68,7 +68,7 @@ func (p *pass) missing(ctx context.Context, of part, n source.Named, asked bool)
 		}
 		if again {
 			p.Again++
-			p.Log.Error("an object is lost; its segment is whole here and will be uploaded again", "object", of.reg.Key(n.Record, source.LogSuffix))
+			p.Log.Error("an object is missing; the local segment is intact and will be uploaded again", "object", of.reg.Key(n.Record, source.LogSuffix))
 			return nil
 		}
 	}
@@ -76,7 +76,7 @@ func (p *pass) missing(ctx context.Context, of part, n source.Named, asked bool)
 		p.First = of.reg.Path + "/" + source.SegmentName(n.Start)
 	}
 	if p.Missing <= maxHeads {
-		p.Log.Error("an object is missing, or has another size than its record", "segment", of.reg.Path+"/"+source.SegmentName(n.Start),
+		p.Log.Error("an object is missing, or its size differs from its marker", "segment", of.reg.Path+"/"+source.SegmentName(n.Start),
 			"object", of.reg.Key(n.Record, source.LogSuffix))
 	}
 	return nil
@@ -105,7 +105,7 @@ func (p *pass) listedAgain(ctx context.Context, of part, lost []source.Named) ([
 		}
 	}
 	if found := len(lost) - len(want); found > maxHeads {
-		return nil, fmt.Errorf("%w: another one has %d uploads more, from %s on", objstore.ErrListing, found, first)
+		return nil, fmt.Errorf("%w: a second listing has more uploads (%d), starting at %s", objstore.ErrListing, found, first)
 	}
 	return slices.DeleteFunc(lost, func(n source.Named) bool { _, missing := want[n.UploadID]; return !missing }), nil
 }

@@ -27,7 +27,7 @@ type listing struct {
 }
 
 // errFull: the listing has more, and no further request may be made.
-var errFull = errors.New("no request is left")
+var errFull = errors.New("the request budget is used up")
 
 // read returns the next upload. ok is false at the end of the listing. An upload whose objects may go on behind the last page that
 // could be read is not returned.

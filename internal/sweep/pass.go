@@ -107,7 +107,7 @@ func (p *pass) run(ctx context.Context) error {
 		return err
 	}
 	if from < p.Owner && p.Owner < p.At && !p.owner {
-		return fmt.Errorf("%w: it lacks %s", objstore.ErrListing, p.Owner)
+		return fmt.Errorf("%w: the listing lacks %s", objstore.ErrListing, p.Owner)
 	}
 	return p.bury(ctx)
 }
@@ -231,7 +231,7 @@ func (p *pass) bury(ctx context.Context) error {
 	}
 	now, err := objstore.Clock(ctx, p.Store, p.Prefix)
 	if err != nil {
-		return fmt.Errorf("ask for the store's time: %w", err)
+		return fmt.Errorf("read the store's clock: %w", err)
 	}
 	if len(p.orphans) > 0 {
 		p.Requests += 2 // of BuryOrphans

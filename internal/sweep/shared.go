@@ -92,11 +92,12 @@ func (p *pass) holdAgain(ctx context.Context) error {
 		_, err = p.Shared.Group.Adopt(ctx, stem, u.rec.Hold, share.Object{Size: u.rec.Size, LogHash: u.rec.LogHash})
 		switch {
 		case errors.Is(err, share.ErrUnfit):
-			p.Log.Error("nothing in the store said that this volume needs an object, which may be gone; the next comparison tells", "object", stem.Log(), "err", err)
+			p.Log.Error("this volume's reference to a shared object was missing, and the "+
+				"object may be deleted; the next comparison with the store will check", "object", stem.Log(), "err", err)
 		case err != nil:
 			return err
 		default:
-			p.Log.Warn("nothing in the store said that this volume needs an object; now it does. Was the volume taken for lost?", "object", stem.Log())
+			p.Log.Warn("recreated a missing reference to a shared object; check whether `tierfs gc` was run on this volume", "object", stem.Log())
 		}
 	}
 	return nil
