@@ -207,7 +207,7 @@ func damagedFiles() []damage {
 		{topic: "lognull", differs: true, fresh: made(log, null), finds: []string{log, "is a device"}},
 		{topic: "loglink", differs: true, fresh: made(log, linkTo("/nowhere/at/all")), finds: []string{log, "is a symbolic link"}},
 		{topic: "logoutside", differs: true, fresh: made(log, linkTo("/etc/passwd")), finds: []string{log, "is a symbolic link"}},
-		{topic: "heldtwin", says: []string{"is there twice", first[1:]}, finds: []string{"existed both as a local file and as this marker"},
+		{topic: "heldtwin", says: []string{"is there twice", first[1:]}, finds: []string{"the segment has two copies"},
 			plant: func(p *plain, dir string) { p.write(dir+remote, p.read(dir+first+".uploaded")) }},
 		{topic: "dirtwin", differs: true, finds: []string{log, "is a directory"}, plant: func(p *plain, dir string) { p.must(mkdir(p.path(dir + log))) }},
 		{topic: "heldremotedir", finds: []string{remote, "is a directory"}, plant: made(remote, mkdir)},

@@ -23,7 +23,7 @@ func (l *look) names(fd int, at string, entries []os.DirEntry) {
 				l.found(Stranger, where, "is "+kindOf(e.Type())+" where a regular file is expected", "move it elsewhere")
 			}
 		case strings.HasPrefix(name, source.TwinPrefix):
-			l.found(SetAside, where, "was set aside at a mount, because its segment existed both as a local file and as this marker",
+			l.found(SetAside, where, "was set aside at a mount, because the segment has two copies: a local file and this marker",
 				"check which copy is correct; then, while the directory is unmounted, "+
 					"move this marker elsewhere or put it in the place of the local file")
 		case name == source.PartitionFile:
@@ -31,7 +31,7 @@ func (l *look) names(fd int, at string, entries []os.DirEntry) {
 			l.readable(BadPartition, source.ReadJSON(fd, name, &into), where, "restore the file from a backup; without it, the partition is uploaded under a new name")
 		}
 		if stem, ok := strings.CutSuffix(name, source.RemoteSuffix); ok && l.files[name] && l.files[stem+source.LogSuffix] {
-			l.found(Twice, where, "marks the segment as evicted, but "+stem+source.LogSuffix+" also exists", "check which copy is correct, and move the other one elsewhere")
+			l.found(Twice, where, "marks the segment as evicted, but "+stem+source.LogSuffix+" also exists, so the segment has two copies", "check which copy is correct, and move the other one elsewhere")
 		}
 	}
 }
