@@ -19,7 +19,8 @@
 //
 // On the socket: HTTP with JSON bodies. GET /status (topics=true for the list
 // of topics), GET /segments?partition=PATH, POST /pause, /resume, /unmount, and
-// POST /evict, /check, /rehydrate and /plant, which answer with one JSON value a line: Line. POST /upgrade
+// POST /evict, /check, /rehydrate, /plant and /cache/warm, which answer with one JSON value a
+// line: Line. POST /cache/drop empties the chunk cache. POST /upgrade
 // answers before the daemon's binary is replaced, and with an error if it cannot be. POST
 // /own takes the volume over. An error is {"error": "one line"} with a status of 4xx or 5xx.
 package admin
@@ -358,5 +359,6 @@ type Line struct {
 	Checked    *CheckResult     `json:"checked,omitempty"`
 	Rehydrated *RehydrateResult `json:"rehydrated,omitempty"`
 	Planted    *PlantResult     `json:"planted,omitempty"`
+	Warmed     *WarmResult      `json:"warmed,omitempty"`
 	Error      string           `json:"error,omitempty"`
 }

@@ -24,6 +24,8 @@ type Client struct {
 	timeout time.Duration // of each wait for the daemon that reports no progress
 }
 
+var errOlderDaemon = errors.New("the running daemon is an older version that does not support this command; run `tierfs upgrade` first")
+
 // responseTimeout is longer than a daemon may take to start: connections wait during a takeover.
 const responseTimeout = 10 * time.Minute
 
@@ -225,7 +227,7 @@ func (c *Client) stream(ctx context.Context, path string, what any, each func(Li
 			return Line{}, fmt.Errorf("%s: the daemon went away: %w", c.socket, err)
 		case l.Error != "":
 			return l, errors.New(l.Error)
-		case l.Evicted != nil || l.Checked != nil || l.Rehydrated != nil || l.Planted != nil:
+		case l.Evicted != nil || l.Checked != nil || l.Rehydrated != nil || l.Planted != nil || l.Warmed != nil:
 			return l, nil
 		}
 		each(l)
@@ -252,11 +254,16 @@ func (c *Client) do(ctx context.Context, method, path string, body io.Reader, re
 
 // post sends a request with a JSON body.
 func (c *Client) post(ctx context.Context, path string, what any) (*http.Response, error) {
-	body, err := json.Marshal(what)
+	body, err := jsonBody(what)
 	if err != nil {
 		return nil, err
 	}
-	return c.send(ctx, http.MethodPost, path, bytes.NewReader(body))
+	return c.send(ctx, http.MethodPost, path, body)
+}
+
+func jsonBody(what any) (io.Reader, error) {
+	body, err := json.Marshal(what)
+	return bytes.NewReader(body), err
 }
 
 // send sends a request and returns the answer, or the daemon's error.
@@ -284,10 +291,13 @@ func (c *Client) send(ctx context.Context, method, path string, body io.Reader) 
 		reason, _ := io.ReadAll(resp.Body) // without it, the status remains
 		return nil, fmt.Errorf("%s: the daemon answered %s: %s", c.socket, resp.Status, bytes.TrimSpace(reason))
 	}
-	if err := json.NewDecoder(resp.Body).Decode(&e); err != nil || e.Error == "" {
-		return nil, fmt.Errorf("%s: the daemon answered %s", c.socket, resp.Status)
+	switch err := json.NewDecoder(resp.Body).Decode(&e); {
+	case err == nil && e.Error != "":
+		return nil, statusError(resp.StatusCode, e.Error)
+	case resp.StatusCode == http.StatusNotFound: // the daemon has no such route
+		return nil, fmt.Errorf("%s: %w", c.socket, errOlderDaemon)
 	}
-	return nil, statusError(resp.StatusCode, e.Error)
+	return nil, fmt.Errorf("%s: the daemon answered %s", c.socket, resp.Status)
 }
 
 // RemoteError is an error that the daemon has answered.

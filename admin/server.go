@@ -228,6 +228,8 @@ func (s *Server) routes() http.Handler {
 	mux.HandleFunc("POST /check", s.check)
 	mux.HandleFunc("POST /rehydrate", s.rehydrate)
 	mux.HandleFunc("POST /plant", s.plant)
+	mux.HandleFunc("POST /cache/drop", s.dropCache)
+	mux.HandleFunc("POST /cache/warm", s.warmCache)
 	return mux
 }
 
@@ -257,11 +259,7 @@ func (s *Server) evict(w http.ResponseWriter, r *http.Request) {
 	}
 	line := stream(w)
 	result, err := s.o.Daemon.Evict(r.Context(), what, func(step EvictStep) { line(Line{Step: &step}) })
-	last := Line{Evicted: &result}
-	if err != nil { // the result says what was done until then
-		last.Error = err.Error()
-	}
-	line(last)
+	endPartial(line, Line{Evicted: &result}, err)
 }
 
 // check answers with a line for each finding, and one for the result.
@@ -305,6 +303,14 @@ func stream(w http.ResponseWriter) func(Line) {
 func end(line func(Line), result Line, err error) {
 	if err != nil {
 		result = Line{Error: err.Error()}
+	}
+	line(result)
+}
+
+// endPartial sends the last line: the result, which says what was done, and the error if any.
+func endPartial(line func(Line), result Line, err error) {
+	if err != nil {
+		result.Error = err.Error()
 	}
 	line(result)
 }

@@ -117,40 +117,6 @@ func New(o Options) (*Cache, error) {
 	return c, nil
 }
 
-// Drop removes an object from the cache, its index included. Running reads are not affected. It does not wait for the store.
-func (c *Cache) Drop(key string) {
-	c.mu.Lock()
-	for c.byKey[key] == nil || c.byKey[key].scan != nil {
-		if c.closed || c.registerObject(c.ctx, key) != nil {
-			c.mu.Unlock()
-			return
-		}
-	}
-	obj := c.byKey[key]
-	obj.users++
-	obj.table = nil
-	c.memory.Del(tableKey(obj.hash))
-	var files []*extent
-	for len(obj.extents) > 0 {
-		e := obj.extents[0]
-		switch {
-		case e.state == queued && e.pins == 0:
-			c.abort(e, errGivenUp)
-		case e.state == held:
-			c.release(e)
-		case e.state == stored:
-			files = append(files, e)
-			fallthrough
-		default:
-			c.remove(e)
-		}
-	}
-	obj.users--
-	c.forgetIfUnused(obj)
-	c.mu.Unlock()
-	c.dispose(files)
-}
-
 // Stats returns the figures of the cache. At the start, files count when their directory has been read.
 func (c *Cache) Stats() Stats {
 	c.mu.Lock()

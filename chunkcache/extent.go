@@ -111,6 +111,12 @@ func (o *object) gaps(lo, hi int64) [][2]int64 {
 	return out
 }
 
+// within returns a copy of the list of extents that overlap [lo, hi).
+func (o *object) within(lo, hi int64) []*extent {
+	rest := o.extents[o.at(lo):]
+	return slices.Clone(rest[:sort.Search(len(rest), func(i int) bool { return rest[i].start >= hi })])
+}
+
 // insert adds e. It returns false, and adds nothing, if e overlaps another extent.
 func (o *object) insert(e *extent) bool {
 	i := o.at(e.start)

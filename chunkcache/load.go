@@ -49,6 +49,8 @@ type load struct {
 	consumed  chan struct{} // cap 1: that reader has come to its end; nil: it does not linger; set with Cache.mu held
 	direct    bool          // its file is written past the page cache
 
+	settled chan struct{} // closed when the extent is stored, kept in memory or given up
+
 	failure objstore.LastError // of its GET, which is tried again
 
 	memory []byte   // from Cache.buffers; buf begins as far into it as start is into its block, which a write past the page cache needs

@@ -17,6 +17,7 @@ const (
 	sending               // what a broker sends behind a header that was foreseen
 	filling               // the rest of a chunk, behind a read
 	ahead                 // read ahead
+	warming               // see Cache.Warm
 	classes
 )
 
@@ -40,7 +41,7 @@ func (c *Cache) add(obj *object, l *load) *extent {
 	if !obj.insert(e) {
 		panic(fmt.Sprintf("chunkcache: %s: [%d, %d) is taken", obj.dir, l.start, l.end))
 	}
-	l.ready, l.refs = l.start, 1
+	l.ready, l.refs, l.settled = l.start, 1, make(chan struct{})
 	l.object.Cold, l.object.Next = nil, nil // they belong to one reader
 	obj.loads++
 	obj.table = l.table
@@ -89,10 +90,7 @@ func (c *Cache) abandon(key string, lo, hi int64) {
 		return
 	}
 	var left []*extent
-	for _, e := range obj.extents[obj.at(lo):] {
-		if e.start >= hi {
-			break
-		}
+	for _, e := range obj.within(lo, hi) {
 		if e.state == queued && e.load.class == waiting && e.pins == 0 {
 			left = append(left, e)
 		}
@@ -116,6 +114,7 @@ func (c *Cache) abort(e *extent, err error) {
 	c.remove(e)
 	c.unref(l)
 	l.finish(err)
+	close(l.settled)
 }
 
 // dispatch starts the queued fetches that may start now. c.mu is held.
@@ -197,6 +196,7 @@ func (c *Cache) sweepGoesFirst() bool {
 // run fetches one extent and stores it.
 func (c *Cache) run(e *extent) {
 	l := e.load
+	defer close(l.settled)
 	room := c.reserve(e, l.background)
 	if !room && l.background && c.giveUp(e) {
 		return

@@ -48,10 +48,7 @@ func (r waitingRead) ask(ctx context.Context, request func(context.Context)) err
 // withAnyCopy calls read with one upload of rec's segment after the other, until it succeeds or
 // fails for a reason that another copy cannot fix. It returns the last error of read.
 func (f *File) withAnyCopy(ctx context.Context, rec marker.Record, reader waitingRead, read func(from marker.Record) error) error {
-	now := fallback{of: rec, from: rec}
-	if last := f.used().fallback.Load(); last != nil && last.of == rec {
-		now = *last
-	}
+	now := f.currentCopy(rec)
 	var tried []marker.UploadID
 	for {
 		err := read(now.from)

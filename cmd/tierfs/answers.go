@@ -14,6 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/cachectl"
 	"github.com/tierfs/tierfs/internal/check"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/mountinfo"
@@ -204,6 +205,16 @@ func (d *daemon) Evict(ctx context.Context, what admin.EvictRequest, progress fu
 		result.Stayed = append(result.Stayed, admin.Stayed{Reason: string(why), Segments: r.Stayed[why].Segments, Bytes: r.Stayed[why].Bytes})
 	}
 	return result, err
+}
+
+// DropCache serves `tierfs cache drop`.
+func (d *daemon) DropCache(ctx context.Context, what admin.CacheRequest) (admin.DropResult, error) {
+	return cachectl.DropChunks(ctx, d.volume, d.cache, what)
+}
+
+// WarmCache serves `tierfs cache warm`.
+func (d *daemon) WarmCache(ctx context.Context, what admin.CacheRequest, progress func(admin.Progress)) (admin.WarmResult, error) {
+	return cachectl.Warm(ctx, d.volume, d.cache, d.settings().Cache, what, progress)
 }
 
 // Check implements admin.Daemon.

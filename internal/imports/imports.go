@@ -35,7 +35,7 @@ var floors = [][]string{
 	{"internal/disastertest"},
 	{"config"},
 	{"admin"},
-	{"internal/health", "internal/history"},
+	{"internal/cachectl", "internal/health", "internal/history"},
 	{"cmd/tierfs"},
 	{"integration/proxy"},
 	{"integration/daemon", "integration/kafka", "integration/loopdisk"},

@@ -2,9 +2,6 @@ package sys
 
 import (
 	"errors"
-	"os"
-	"slices"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -50,16 +47,8 @@ func cachedByStat(fd int, off int64) (bool, error) {
 
 // cachedByMap is cachedByStat for older kernels. It maps the stretch and touches none of it.
 func cachedByMap(fd int, off int64) (bool, error) {
-	stretch, err := unix.Mmap(fd, off, ColdStretch, unix.PROT_NONE, unix.MAP_SHARED)
-	if err != nil {
-		return false, os.NewSyscallError("mmap", err)
-	}
-	pages := make([]byte, ColdStretch/os.Getpagesize()) // bit 0 of each: the page is in memory
-	_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&stretch[0])), ColdStretch, uintptr(unsafe.Pointer(&pages[0])))
-	if errno != 0 {
-		err = os.NewSyscallError("mincore", errno)
-	}
-	return slices.ContainsFunc(pages, func(p byte) bool { return p&1 != 0 }), errors.Join(err, unix.Munmap(stretch))
+	pages, err := mappedPages(fd, off, ColdStretch)
+	return pages > 0, err
 }
 
 // Drop lets the cold stretches go from memory. The file has been read; it is open

@@ -1,0 +1,124 @@
+package chunkcache
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+)
+
+// purgeTimeout is how long Purge waits for fetches in flight. Their bytes are discarded in any case.
+const purgeTimeout = 10 * time.Second
+
+// Drop removes an object from the cache, its index included. Running reads are not affected. It does not wait for the store.
+func (c *Cache) Drop(key string) {
+	c.mu.Lock()
+	for c.byKey[key] == nil || c.byKey[key].scan != nil {
+		if c.closed || c.registerObject(c.ctx, key) != nil {
+			c.mu.Unlock()
+			return
+		}
+	}
+	d := c.dropObject(c.byKey[key])
+	c.mu.Unlock()
+	c.dispose(d.files)
+}
+
+// Purge is Drop for several objects, and with all also for every other object that has chunks. It
+// returns the number of bytes removed. It waits until the cache's directory has been read, and
+// briefly for the objects' fetches in flight, so that these do not overlap with the next read.
+func (c *Cache) Purge(ctx context.Context, keys []string, all bool) (int64, error) {
+	if err := c.awaitWalk(ctx); err != nil {
+		return 0, err
+	}
+	var hashes []hash
+	if all {
+		c.mu.Lock()
+		hashes = slices.Collect(maps.Keys(c.objects))
+		c.mu.Unlock()
+	}
+	for _, key := range keys { // an index can be in memory although its object has no chunks
+		hashes = append(hashes, hashKey(key))
+	}
+	var bytes int64
+	var inFlight []<-chan struct{}
+	for _, h := range hashes {
+		d, err := c.dropHash(h)
+		if err != nil {
+			return bytes, err
+		}
+		c.dispose(d.files)
+		bytes, inFlight = bytes+d.bytes, append(inFlight, d.inFlight...)
+	}
+	wait, cancel := context.WithTimeout(ctx, purgeTimeout)
+	defer cancel()
+	for _, done := range inFlight {
+		_ = awaitUncounted(wait, done) // see purgeTimeout
+	}
+	return bytes, context.Cause(ctx)
+}
+
+// awaitWalk waits until the files of earlier runs are known.
+func (c *Cache) awaitWalk(ctx context.Context) error {
+	select {
+	case <-c.walkDone:
+		return nil
+	case <-c.ctx.Done():
+		return ErrClosed
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// dropped is what remains to be done after dropObject.
+type dropped struct {
+	bytes    int64             // that were cached or being fetched
+	files    []*extent         // for dispose
+	inFlight []<-chan struct{} // closed when the fetches have ended
+}
+
+// dropHash is dropObject for an object that the cache may not know.
+func (c *Cache) dropHash(h hash) (dropped, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return dropped{}, ErrClosed
+	}
+	if obj := c.objects[h]; obj != nil {
+		return c.dropObject(obj), nil
+	}
+	c.memory.Del(tableKey(h))
+	return dropped{}, nil
+}
+
+// dropObject removes the extents, the index and the pending read-ahead of an object. c.mu is held.
+func (c *Cache) dropObject(obj *object) (d dropped) {
+	obj.users++
+	obj.table, obj.streams = nil, nil
+	c.memory.Del(tableKey(obj.hash))
+	if call := obj.index; call != nil {
+		call.ahead = nil
+		d.inFlight = append(d.inFlight, call.done)
+	}
+	for len(obj.extents) > 0 {
+		e := obj.extents[0]
+		if e.state == queued && e.pins == 0 {
+			c.abort(e, errGivenUp)
+			continue
+		}
+		d.bytes += e.length()
+		switch e.state {
+		case held:
+			c.release(e)
+		case stored:
+			d.files = append(d.files, e)
+			c.remove(e)
+		default:
+			d.inFlight = append(d.inFlight, e.load.settled)
+			c.remove(e)
+		}
+	}
+	obj.users--
+	c.forgetIfUnused(obj)
+	return d
+}

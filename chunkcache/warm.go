@@ -1,0 +1,197 @@
+package chunkcache
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+)
+
+const (
+	// warmChunks is the number of chunks that one Warm loads at a time. Two chunks of the default
+	// size leave half of Options.Buffers to readers.
+	warmChunks = 2
+	// warmAttempts is how often Warm fetches a chunk that does not reach the disk.
+	warmAttempts = 3
+)
+
+var errNotStored = errors.New("the cache's disk is full or failing")
+
+// WarmResult is the result of [Cache.Warm], in bytes.
+type WarmResult struct {
+	Cached   int64 // of the requested bytes, those that are on the cache's disk at the end
+	Fetched  int64 // from the store
+	Capacity int64 // what the cache keeps after a trim
+}
+
+// Warm loads objects into the cache, each from Place.Off to its end, in order. Its fetches have the
+// lowest priority. The chunks count as just read, so they stay until the cache needs their space.
+// Warm stops before it would displace its own chunks, and at the first error; the result is valid
+// in both cases. progress gets the number of requested bytes that are done, from one goroutine at a
+// time.
+func (c *Cache) Warm(ctx context.Context, places []Place, progress func(done int64)) (WarmResult, error) {
+	if err := c.awaitWalk(ctx); err != nil {
+		return WarmResult{}, err
+	}
+	c.readers.Add(1)
+	defer c.readerLeft()
+	c.mu.Lock()
+	w := &warmer{c: c, progress: progress, space: c.low(c.space.budget), files: c.low(int64(c.opts.MaxObjects))}
+	c.mu.Unlock()
+	result := WarmResult{Capacity: w.space}
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(warmChunks)
+	err := w.queue(groupCtx, group, places)
+	err = cmp.Or(group.Wait(), err)
+	result.Fetched = w.fetched
+	for _, p := range places {
+		result.Cached += c.storedFrom(p)
+	}
+	return result, err
+}
+
+// warmer is one call of Warm.
+type warmer struct {
+	c            *Cache
+	space, files int64 // bytes and files that are left of the cache's capacity
+
+	mu            sync.Mutex // guards what follows
+	progress      func(done int64)
+	done, fetched int64
+}
+
+// queue starts the loading of one chunk after the other, for as long as the chunks fit.
+func (w *warmer) queue(ctx context.Context, group *errgroup.Group, places []Place) error {
+	for _, p := range places {
+		if p.Off < 0 || p.Off >= p.Object.Size {
+			return fmt.Errorf("%w: position %d of %s, which has %d bytes", ErrRange, p.Off, p.Object.Key, p.Object.Size)
+		}
+		t, err := w.c.tableOf(ctx, p.Object)
+		if err != nil {
+			return err
+		}
+		for k := t.chunkAt(p.Off); k < len(t.chunks); k++ {
+			lo, hi := t.chunk(k)
+			w.space, w.files = w.space-fileSize(lo, hi-lo), w.files-1
+			if w.space < 0 || w.files < 0 || ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			group.Go(func() error {
+				fetched, err := w.c.warmRange(ctx, p.Object, t, lo, hi)
+				w.mu.Lock()
+				defer w.mu.Unlock()
+				if w.fetched += fetched; err == nil {
+					w.done += hi - max(lo, p.Off)
+					w.progress(w.done)
+				}
+				return err
+			})
+		}
+	}
+	return nil
+}
+
+// tableOf returns the table of an object, which it loads if necessary. The directory has been read.
+func (c *Cache) tableOf(ctx context.Context, o Object) (*table, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	obj, err := c.objectOf(ctx, o.Key)
+	if err != nil {
+		return nil, err
+	}
+	defer c.forgetIfUnused(obj)
+	if t := c.cachedTable(obj, o.Size); t != nil {
+		return t, nil
+	}
+	return c.awaitTable(ctx, obj, o, awaitUncounted)
+}
+
+// objectOf registers an object. c.mu is held, and not released because the directory has been read.
+func (c *Cache) objectOf(ctx context.Context, key string) (*object, error) {
+	if c.closed {
+		return nil, ErrClosed
+	}
+	err := c.registerObject(ctx, key)
+	return c.byKey[key], err
+}
+
+// warmRange returns when [lo, hi) of an object is on the disk, with the number of bytes fetched.
+func (c *Cache) warmRange(ctx context.Context, o Object, t *table, lo, hi int64) (fetched int64, _ error) {
+	failure := errNotStored
+	for attempt := 0; ; attempt++ {
+		loads, complete, err := c.warmStep(ctx, o, t, lo, hi, attempt < warmAttempts)
+		if complete || err != nil {
+			return fetched, err
+		}
+		if attempt == warmAttempts {
+			return fetched, failure
+		}
+		for _, l := range loads {
+			if err := awaitUncounted(ctx, l.settled); err != nil {
+				return fetched, err
+			}
+			switch arrived, err := l.poll(l.end); {
+			case err != nil && !errors.Is(err, errGivenUp):
+				failure = err
+			case arrived && err == nil:
+				fetched += l.end - l.start
+			}
+		}
+	}
+}
+
+// warmStep marks the extents in [lo, hi) as just read, and reports whether all of the range is on
+// the disk. With fetch it queues what is missing. It returns the loads to wait for.
+func (c *Cache) warmStep(ctx context.Context, o Object, t *table, lo, hi int64, fetch bool) (loads []*load, complete bool, _ error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	obj, err := c.objectOf(ctx, o.Key)
+	if err != nil {
+		return nil, false, err
+	}
+	obj.users++ // it must not be forgotten while it has no extents
+	c.dropMisfits(obj, t, lo, hi)
+	for _, e := range obj.within(lo, hi) {
+		if e.state == held && fetch { // only a fetch writes a file
+			c.release(e)
+		}
+	}
+	if fetch {
+		for _, g := range obj.gaps(lo, hi) {
+			c.add(obj, &load{object: o, table: t, start: g[0], end: g[1], class: warming})
+		}
+	}
+	complete = len(obj.gaps(lo, hi)) == 0
+	for _, e := range obj.within(lo, hi) {
+		if e.cold {
+			c.unmarkCold(e)
+		}
+		c.touch(e)
+		if e.state != stored {
+			loads, complete = append(loads, e.load), false
+		}
+	}
+	obj.users--
+	c.forgetIfUnused(obj)
+	c.dispatch()
+	return loads, complete, nil
+}
+
+// storedFrom returns how many bytes of an object are on the disk, from a position on.
+func (c *Cache) storedFrom(p Place) (n int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	obj := c.objects[hashKey(p.Object.Key)]
+	if obj == nil {
+		return 0
+	}
+	for _, e := range obj.within(p.Off, p.Object.Size) {
+		if e.state == stored {
+			n += e.end - max(e.start, p.Off)
+		}
+	}
+	return n
+}

@@ -1,0 +1,152 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/dustin/go-humanize/english"
+	"github.com/schollz/progressbar/v3"
+	"github.com/spf13/cobra"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/cachectl"
+)
+
+func (p *program) cacheCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "cache",
+		Short: "Empty or fill the cache of evicted data",
+		Long: `tierfs keeps evicted data that was read recently in the chunk cache on the local disk.
+"drop" empties that cache for a repeatable benchmark, and "warm" fills it before a planned replay.`,
+		Example: `  # Make the next read of any evicted segment go to the store
+  tierfs cache drop /var/lib/kafka
+
+  # Load the last six hours of a topic
+  tierfs cache warm --since 6h /var/lib/kafka/orders-*`,
+		RunE: func(_ *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				return usage(fmt.Errorf("unknown command %q; use `tierfs cache drop` or `tierfs cache warm`", args[0]))
+			}
+			return usage(errors.New("no command given; use `tierfs cache drop` or `tierfs cache warm`"))
+		},
+	}
+	cmd.AddCommand(p.cacheDropCommand(), p.cacheWarmCommand())
+	return cmd
+}
+
+func (p *program) cacheDropCommand() *cobra.Command {
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "drop [PATH...]",
+		Short: "Empty the chunk cache and the page cache, so that the next read is cold",
+		Long: `Empty the chunk cache and the page cache for each PATH: a mount point, a partition directory or a
+segment's .log file. Without PATH, the command applies to the only mount.
+
+The next read of an evicted segment then goes to the store, and that of an uploaded segment to the
+local disk. Segments that are active or not uploaded yet are skipped, so producers are not affected.
+The exit status is 1 if data remains cached because a process is reading it or has mapped it.`,
+		Example: `  # Before each run of a cold-read benchmark
+  tierfs cache drop
+
+  # Only one partition
+  tierfs cache drop /var/lib/kafka/orders-0`,
+		RunE: func(cmd *cobra.Command, paths []string) error {
+			if len(paths) == 0 {
+				return usage(errors.New("no path given"))
+			}
+			return interruptible(cmd.Context(), func(ctx context.Context) error { return p.dropCache(ctx, paths, asJSON) })
+		},
+	}
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+func (p *program) dropCache(ctx context.Context, paths []string, asJSON bool) error {
+	targets, err := cachectl.Targets(p.runDir, paths)
+	if err != nil {
+		return err
+	}
+	bar := p.progress("dropping segments", progressbar.OptionShowBytes(false))
+	d, err := cachectl.Drop(ctx, targets, func(at admin.Progress) { showProgress(bar, at.Done, at.Total) })
+	if err = errors.Join(err, bar.Exit()); err != nil && d == (cachectl.Dropped{}) {
+		return err
+	}
+	if asJSON {
+		return errors.Join(err, printJSON(p.stdout, d))
+	}
+	fmt.Fprintf(p.stdout, "dropped %s from the chunk cache and %s from the page cache\n", size(d.ChunkCacheBytes), size(d.PageCacheBytes))
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(p.stdout, "%s will be read from the store\n", english.Plural(int(d.RemoteSegments), "evicted segment", ""))
+	if d.UploadedSegments > 0 {
+		fmt.Fprintf(p.stdout, "%s will be read from the local disk; to read from the store, run `tierfs evict --all` first\n",
+			english.Plural(int(d.UploadedSegments), "local segment", ""))
+	}
+	if d.SkippedSegments > 0 {
+		fmt.Fprintf(p.stdout, "skipped %s (active or not uploaded yet)\n", english.Plural(int(d.SkippedSegments), "local segment", ""))
+	}
+	return nil
+}
+
+func (p *program) cacheWarmCommand() *cobra.Command {
+	var asJSON bool
+	var since string
+	cmd := &cobra.Command{
+		Use:   "warm PATH...",
+		Short: "Load evicted data into the chunk cache, to prepare a replay",
+		Long: `Load the evicted segments of each PATH into the chunk cache, oldest first. PATH is a mount point, a
+partition directory or a segment's .log file. Consumers' reads have priority.
+
+The data stays cached until newer reads need its space. If it does not fit, the command loads the
+oldest part, names the setting to raise, and exits with status 1. After an interruption, run the
+command again to continue.`,
+		Example: `  # The last six hours of a topic
+  tierfs cache warm --since 6h /var/lib/kafka/orders-*
+
+  # One partition, from a date on
+  tierfs cache warm --since 2026-03-01 /var/lib/kafka/orders-0`,
+		RunE: func(cmd *cobra.Command, paths []string) (err error) {
+			if len(paths) == 0 {
+				return usage(errors.New("no path given; name a mount point, a partition directory or a segment"))
+			}
+			var from time.Time
+			if cmd.Flags().Changed("since") {
+				if from, err = cachectl.ParseTime(since, time.Now()); err != nil {
+					return usage(fmt.Errorf("--since: %w", err))
+				}
+			}
+			return interruptible(cmd.Context(), func(ctx context.Context) error { return p.warmCache(ctx, paths, from, asJSON) })
+		},
+	}
+	cmd.Flags().StringVar(&since, "since", "", "only records from this `TIME` on: RFC 3339, a date, or a duration such as 6h")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return cmd
+}
+
+func (p *program) warmCache(ctx context.Context, paths []string, since time.Time, asJSON bool) error {
+	targets, err := cachectl.Targets(p.runDir, paths)
+	if err != nil {
+		return err
+	}
+	bar := p.progress("warming")
+	r, err := cachectl.WarmAll(ctx, targets, since, func(at admin.Progress) { showProgress(bar, at.Done, at.Total) })
+	if err = errors.Join(err, bar.Exit()); err != nil && r == (admin.WarmResult{}) {
+		return err
+	}
+	if asJSON {
+		return errors.Join(err, printJSON(p.stdout, r))
+	}
+	if r.Segments == 0 {
+		fmt.Fprintf(p.stdout, "nothing to load: there are no evicted segments%s\n", when(!since.IsZero(), " with records since "+since.Format(time.RFC3339)))
+	} else {
+		fmt.Fprintf(p.stdout, "cached %s of %s in %s; fetched %s from the store\n",
+			size(r.CachedBytes), size(r.Bytes), english.Plural(int(r.Segments), "evicted segment", ""), size(r.FetchedBytes))
+	}
+	if r.LocalSegments > 0 {
+		fmt.Fprintf(p.stdout, "skipped %s\n", english.Plural(int(r.LocalSegments), "local segment", ""))
+	}
+	return err
+}

@@ -1,0 +1,114 @@
+package main
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/cachectl"
+	"github.com/tierfs/tierfs/segment/segmenttest"
+)
+
+// decoded runs a command with --json, which must exit with the given status.
+func decoded[T any](w *world, code int, args ...string) (result T, stderr string) {
+	w.t.Helper()
+	r := w.run(append(args, "--json")...)
+	if err := json.Unmarshal([]byte(r.stdout), &result); err != nil || r.code != code {
+		w.t.Fatalf("tierfs %s: exit status %d, want %d; %v: %s%s", strings.Join(args, " "), r.code, code, err, r.stdout, r.stderr)
+	}
+	return result, r.stderr
+}
+
+// chunksFetched reads all segments and returns how many chunks that took from the store.
+func (w *world) chunksFetched() int64 {
+	w.t.Helper()
+	before := w.status().Cache.Chunks
+	w.readBack()
+	return w.status().Cache.Chunks - before
+}
+
+func TestCacheDropAndWarm(t *testing.T) {
+	w := newWorld(t, 4)
+	w.mount("--cache-readahead-max", "0") // so that only reads fetch chunks
+	w.must("evict", "--all", w.source)
+	names := slices.Sorted(maps.Keys(w.logs))
+	first, each := filepath.Join(w.source, names[0]), len(w.logs[names[0]])
+	open, err := os.OpenFile(first, os.O_RDWR, 0) // as the broker has it
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer open.Close()
+	w.readBack()
+	for path, want := range map[string]int{w.source: 3, filepath.Dir(first): 3, first: 1} {
+		d, _ := decoded[cachectl.Dropped](w, 0, "cache", "drop", path, first)
+		if d.ChunkCacheBytes != int64(want*each) || d.PageCacheBytes < d.ChunkCacheBytes || d.RemoteSegments != int64(want) {
+			t.Errorf("drop %s: %+v", path, d)
+		}
+		if got := w.chunksFetched(); got != int64(want) {
+			t.Errorf("drop %s: reads fetched %d chunks, want %d", path, got, want)
+		}
+	}
+	if out := w.must("cache", "drop", w.source); !strings.Contains(out, "3 evicted segments will be read from the store\nskipped 1 local segment (") {
+		t.Errorf("drop: %s", out)
+	}
+	for _, fetched := range []int{3 * each, 0} {
+		want := admin.WarmResult{Segments: 3, Bytes: int64(3 * each), CachedBytes: int64(3 * each), FetchedBytes: int64(fetched), LocalSegments: 1}
+		if r, _ := decoded[admin.WarmResult](w, 0, "cache", "warm", w.source); r != want {
+			t.Errorf("warm: got %+v, want %+v", r, want)
+		}
+	}
+	if got := w.chunksFetched(); got != 0 {
+		t.Errorf("reads of warmed segments fetched %d chunks", got)
+	}
+
+	mapped, err := unix.Mmap(int(open.Fd()), 0, each, unix.PROT_READ, unix.MAP_SHARED|unix.MAP_POPULATE)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.fails(1, []string{"remained cached", "mapped"}, "cache", "drop", first)
+	if err := unix.Munmap(mapped); err != nil {
+		t.Fatal(err)
+	}
+	w.fails(1, []string{"orders-1", "not found"}, "cache", "drop", filepath.Join(w.source, "orders-1"))
+	w.fails(2, []string{"--since", "yesterday"}, "cache", "warm", "--since", "yesterday", w.source)
+	w.fails(2, []string{"no path"}, "cache", "warm")
+	w.fails(2, []string{"dorp"}, "cache", "dorp")
+}
+
+// TestCacheWarmSince: the time index selects the part of a segment, and a small cache is reported.
+func TestCacheWarmSince(t *testing.T) {
+	w := newWorld(t, 0)
+	const records = 1000 // in each segment, of 4 KiB each
+	for i := range uint64(4) {
+		log, index, _ := segmenttest.Kafka(i*records, records/10, 10, 4096)
+		name := fmt.Sprintf("orders-0/%020d", i*records)
+		middle := binary.BigEndian.AppendUint64(nil, uint64(segmenttest.Time(i*records+499).UnixMilli()))
+		w.write(name+".log", log)
+		w.write(name+".index", index)
+		w.write(name+".timeindex", binary.BigEndian.AppendUint32(middle, 499))
+	}
+	w.mount("--cache-size", "10 MiB", "--cache-chunk-size", "1 MiB")
+	w.must("evict", "--all", w.source)
+	r, _ := decoded[admin.WarmResult](w, 0, "cache", "warm", "--since", segmenttest.Time(records+500).Format(time.RFC3339Nano), w.source)
+	if r.Segments != 2 || r.CachedBytes != r.Bytes || r.Bytes/4096/100 != 15 {
+		t.Errorf("want one and a half segments: %+v", r)
+	}
+	r, stderr := decoded[admin.WarmResult](w, 1, "cache", "warm", w.source)
+	if r.Segments != 3 || r.CachedBytes == 0 || r.CachedBytes >= r.Bytes || !strings.Contains(stderr, "set cache.size to at least 17 MiB") {
+		t.Errorf("%+v: %s", r, stderr)
+	}
+	if out := w.must("cache", "warm", "--since", "9999-01-01", w.source); !strings.HasPrefix(out, "nothing to load") {
+		t.Errorf("got %s", out)
+	}
+	w.stop()
+}

@@ -1,0 +1,41 @@
+package sys
+
+import (
+	"errors"
+	"os"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// CachedBytes returns how much of an open file is in the page cache, in whole pages.
+func CachedBytes(fd int) (int64, error) {
+	var stat unix.Cachestat_t
+	if Retry(func() error { return unix.Cachestat(uint(fd), &unix.CachestatRange{}, &stat, 0) }) == nil {
+		return int64(stat.Cache) * int64(os.Getpagesize()), nil
+	}
+	var st unix.Stat_t // Linux before 6.5, or a seccomp filter
+	if err := unix.Fstat(fd, &st); err != nil || st.Size == 0 {
+		return 0, os.NewSyscallError("fstat", err)
+	}
+	pages, err := mappedPages(fd, 0, int(st.Size))
+	return pages * int64(os.Getpagesize()), err
+}
+
+// mappedPages counts the pages of a range that are in the page cache. It maps the range and touches
+// none of it.
+func mappedPages(fd int, off int64, length int) (n int64, err error) {
+	mapped, err := unix.Mmap(fd, off, length, unix.PROT_NONE, unix.MAP_SHARED)
+	if err != nil {
+		return 0, os.NewSyscallError("mmap", err)
+	}
+	pages := make([]byte, (length-1)/os.Getpagesize()+1) // bit 0 of each: the page is in memory
+	_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&mapped[0])), uintptr(length), uintptr(unsafe.Pointer(&pages[0])))
+	if errno != 0 {
+		err = os.NewSyscallError("mincore", errno)
+	}
+	for _, p := range pages {
+		n += int64(p & 1)
+	}
+	return n, errors.Join(err, unix.Munmap(mapped))
+}
