@@ -20,7 +20,8 @@
 // On the socket: HTTP with JSON bodies. GET /status (topics=true for the list
 // of topics), GET /segments?partition=PATH, POST /pause, /resume, /unmount, and
 // POST /evict, /check, /rehydrate, /plant and /cache/warm, which answer with one JSON value a
-// line: Line. POST /cache/drop empties the chunk cache. POST /upgrade
+// line: Line. POST /cache/drop empties the chunk cache, and POST /evict/dry-run predicts an
+// eviction. POST /upgrade
 // answers before the daemon's binary is replaced, and with an error if it cannot be. POST
 // /own takes the volume over. An error is {"error": "one line"} with a status of 4xx or 5xx.
 package admin
@@ -278,6 +279,8 @@ type EvictResult struct {
 	EvictedBefore       int64    `json:"evicted_before"` // of the topics asked for
 	EvictedBeforeBytes  int64    `json:"evicted_before_bytes"`
 	Stayed              []Stayed `json:"stayed"`
+	// Cause is the first error of an upload or an eviction that kept a segment local.
+	Cause string `json:"cause,omitempty"`
 }
 
 // Stayed is what stayed local, by reason.

@@ -57,11 +57,7 @@ func (s *Server) dropCache(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	result, err := d.DropCache(r.Context(), what)
-	if err != nil {
-		writeError(w, err)
-		return
-	}
-	writeJSON(w, result)
+	respond(w, result, err)
 }
 
 // warmCache responds with lines for the progress, and one for the result.
@@ -77,12 +73,7 @@ func (s *Server) warmCache(w http.ResponseWriter, r *http.Request) {
 
 // DropCache removes segments from the daemon's chunk cache. It leaves the mount's page cache alone.
 func (c *Client) DropCache(ctx context.Context, what CacheRequest) (DropResult, error) {
-	var result DropResult
-	body, err := jsonBody(what)
-	if err == nil {
-		err = c.do(ctx, http.MethodPost, "/cache/drop", body, &result)
-	}
-	return result, err
+	return call[DropResult](ctx, c, "/cache/drop", what)
 }
 
 // WarmCache loads evicted segments into the daemon's chunk cache. It fails if less than was

@@ -254,16 +254,20 @@ func (c *Client) do(ctx context.Context, method, path string, body io.Reader, re
 
 // post sends a request with a JSON body.
 func (c *Client) post(ctx context.Context, path string, what any) (*http.Response, error) {
-	body, err := jsonBody(what)
+	body, err := json.Marshal(what)
 	if err != nil {
 		return nil, err
 	}
-	return c.send(ctx, http.MethodPost, path, body)
+	return c.send(ctx, http.MethodPost, path, bytes.NewReader(body))
 }
 
-func jsonBody(what any) (io.Reader, error) {
+// call sends a request with a JSON body and decodes the response.
+func call[Result any](ctx context.Context, c *Client, path string, what any) (result Result, _ error) {
 	body, err := json.Marshal(what)
-	return bytes.NewReader(body), err
+	if err == nil {
+		err = c.do(ctx, http.MethodPost, path, bytes.NewReader(body), &result)
+	}
+	return result, err
 }
 
 // send sends a request and returns the answer, or the daemon's error.

@@ -40,11 +40,7 @@ func (s *Server) reload(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	result, err := d.Reload(r.Context())
-	if err != nil {
-		writeError(w, err)
-		return
-	}
-	writeJSON(w, result)
+	respond(w, result, err)
 }
 
 // Reload asks the daemon to read its settings again; see [Reloader].

@@ -200,11 +200,7 @@ func (s *Server) routes() http.Handler {
 	})
 	mux.HandleFunc("GET /segments", func(w http.ResponseWriter, r *http.Request) {
 		list, err := s.o.Daemon.Segments(r.URL.Query().Get("partition"))
-		if err != nil {
-			writeError(w, err)
-			return
-		}
-		writeJSON(w, list)
+		respond(w, list, err)
 	})
 	mux.HandleFunc("POST /pause", func(w http.ResponseWriter, _ *http.Request) {
 		s.o.Daemon.Pause(true)
@@ -225,6 +221,7 @@ func (s *Server) routes() http.Handler {
 	mux.HandleFunc("POST /own", s.own)
 	mux.HandleFunc("POST /reload", s.reload)
 	mux.HandleFunc("POST /evict", s.evict)
+	mux.HandleFunc("POST /evict/dry-run", s.planEviction)
 	mux.HandleFunc("POST /check", s.check)
 	mux.HandleFunc("POST /rehydrate", s.rehydrate)
 	mux.HandleFunc("POST /plant", s.plant)
@@ -313,6 +310,15 @@ func endPartial(line func(Line), result Line, err error) {
 		result.Error = err.Error()
 	}
 	line(result)
+}
+
+// respond sends the result, or the error.
+func respond(w http.ResponseWriter, result any, err error) {
+	if err != nil {
+		writeError(w, err)
+		return
+	}
+	writeJSON(w, result)
 }
 
 func writeJSON(w http.ResponseWriter, v any) {

@@ -3,6 +3,7 @@ package upload
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"sort"
 	"time"
 
@@ -38,6 +39,10 @@ type Result struct {
 	Uploaded, Evicted             Amount
 	UploadedBefore, EvictedBefore Amount // of what was to be evicted; of the topics asked for
 	Stayed                        map[layout.Reason]Amount
+	// NotDue counts the local segments that were not to be evicted. It is empty with all.
+	NotDue map[layout.Reason]Amount
+	// Cause is the first error of an upload or an eviction that kept a segment local, or nil.
+	Cause error
 
 	looks int // at a segment
 }
@@ -61,15 +66,14 @@ const (
 // mount does not own it, or with ctx's; the Result then says what was done. It also fails, after
 // it has finished the other partitions, if one makes no progress: see stallTimeout.
 func (b *Background) EvictNow(ctx context.Context, topics func(string) bool, all bool, progress func(Step)) (Result, error) {
-	r := &request{b: b, began: time.Now(), progress: progress, result: Result{Stayed: map[layout.Reason]Amount{}}}
-	if err := b.waitForOwner(ctx); err != nil {
+	r, err := b.newRequest(ctx, topics, all)
+	if err != nil {
 		return r.result, err
 	}
-	if err := b.awaitCatalog(ctx); err != nil {
-		return r.result, err
+	for _, t := range r.targets {
+		b.uploader.makeUrgent(t.p)
 	}
-	r.collect(topics, all)
-	r.noticed = time.Now()
+	r.progress, r.noticed = progress, time.Now()
 	b.opt.Volume.AskAgain()
 	for {
 		uploaded, changed := b.uploader.changed.wait(), b.changed.wait()
@@ -112,6 +116,19 @@ type request struct {
 	stalls      []error   // one for each partition that was abandoned
 }
 
+// newRequest lists the segments that are to be evicted. It returns a request with an error too.
+func (b *Background) newRequest(ctx context.Context, topics func(string) bool, all bool) (*request, error) {
+	r := &request{b: b, began: time.Now(), result: Result{Stayed: map[layout.Reason]Amount{}, NotDue: map[layout.Reason]Amount{}}}
+	if err := b.waitForOwner(ctx); err != nil {
+		return r, err
+	}
+	if err := b.awaitCatalog(ctx); err != nil {
+		return r, err
+	}
+	r.collect(topics, all)
+	return r, nil
+}
+
 // target is a partition with the segments that are to go.
 type target struct {
 	p          *tier.Partition
@@ -142,21 +159,15 @@ func (r *request) collect(topics func(string) bool, all bool) {
 		segs := p.Segments()
 		r.countRemote(segs)
 		never := r.b.never(p)
-		n := len(segs)
 		if !all {
-			segs, _ = withoutRecalled(segs, now)
-			n, _ = rule.surplus(segs, parts[topic], now)
-		}
-		if never != "" && !all {
-			continue
+			segs = r.due(segs, rule, parts[topic], never, now)
 		}
 		t := &target{p: p, progressed: now}
-		for _, s := range segs[:n] {
+		for _, s := range segs {
 			r.add(t, s, never)
 		}
 		if len(t.rest) > 0 {
 			r.targets = append(r.targets, t)
-			r.b.uploader.makeUrgent(p)
 		}
 	}
 }
@@ -190,10 +201,20 @@ func (r *request) add(t *target, s tier.Segment, never layout.Reason) {
 	}
 }
 
-func (r *request) countStayed(why layout.Reason, bytes int64) {
-	a := r.result.Stayed[why]
+func (r *request) countStayed(why layout.Reason, bytes int64) { count(r.result.Stayed, why, bytes) }
+
+// count adds one segment to the amount of a reason.
+func count(amounts map[layout.Reason]Amount, why layout.Reason, bytes int64) {
+	a := amounts[why]
 	a.add(bytes)
-	r.result.Stayed[why] = a
+	amounts[why] = a
+}
+
+// noteCause keeps the first error that left a segment of a partition local. err may be nil.
+func (r *request) noteCause(p *tier.Partition, err error) {
+	if err != nil && r.result.Cause == nil {
+		r.result.Cause = fmt.Errorf("%s: %w", p.Path(), err)
+	}
 }
 
 func (r *request) step(action string, t *target, s tier.Segment, bytes int64) {
@@ -305,6 +326,7 @@ func (r *request) evict(ctx context.Context, t *target, s tier.Segment, pass *pa
 		return "", true
 	case err != nil:
 		r.b.opt.Log.Warn("eviction failed", "partition", t.p.Path(), "segment", s.Name(), "err", err)
+		r.noteCause(t.p, err)
 		return ReasonEvictionFailed, false
 	}
 	// What was refused because it changed, or its object is lost, is uploaded anew. That may be done already: then it has another record.
@@ -316,6 +338,10 @@ func (r *request) evict(ctx context.Context, t *target, s tier.Segment, pass *pa
 // reason, or because it is behind the first.
 func (r *request) countRest(t *target, segs []tier.Segment) {
 	r.countStayed(t.stuck, t.rest[0].bytes)
+	r.noteCause(t.p, r.b.uploader.lastError(t.p))
+	if t.stuck == tier.ReasonAway {
+		r.noteCause(t.p, r.b.opt.Volume.StoreAway())
+	}
 	reasons := r.b.reasons(t.p)
 	for _, w := range t.rest[1:] {
 		if _, ok := w.find(segs); !ok {

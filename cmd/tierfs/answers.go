@@ -189,22 +189,39 @@ func stateName(s tier.Segment) string {
 
 // Evict implements admin.Daemon.
 func (d *daemon) Evict(ctx context.Context, what admin.EvictRequest, progress func(admin.EvictStep)) (admin.EvictResult, error) {
-	var topics func(string) bool
-	if what.Topic != "" {
-		topics = func(topic string) bool { return config.Match(what.Topic, topic) }
+	r, err := d.background.EvictNow(ctx, topicFilter(what.Topic), what.All, func(s upload.Step) { progress(admin.EvictStep(s)) })
+	return evictResult(r), err
+}
+
+// PlanEviction serves `tierfs evict --dry-run`.
+func (d *daemon) PlanEviction(ctx context.Context, what admin.EvictRequest) (admin.EvictResult, error) {
+	r, err := d.background.PlanEviction(ctx, topicFilter(what.Topic), what.All)
+	return evictResult(r), err
+}
+
+// topicFilter returns a function that matches topics against a pattern, or nil for all topics.
+func topicFilter(pattern string) func(string) bool {
+	if pattern == "" {
+		return nil
 	}
-	r, err := d.background.EvictNow(ctx, topics, what.All, func(s upload.Step) { progress(admin.EvictStep(s)) })
+	return func(topic string) bool { return config.Match(pattern, topic) }
+}
+
+func evictResult(r upload.Result) admin.EvictResult {
 	result := admin.EvictResult{
 		Uploaded: r.Uploaded.Segments, UploadedBytes: r.Uploaded.Bytes,
 		Evicted: r.Evicted.Segments, EvictedBytes: r.Evicted.Bytes,
 		UploadedBefore: r.UploadedBefore.Segments, UploadedBeforeBytes: r.UploadedBefore.Bytes,
 		EvictedBefore: r.EvictedBefore.Segments, EvictedBeforeBytes: r.EvictedBefore.Bytes,
-		Stayed: []admin.Stayed{},
+		Stayed: []admin.Stayed{}, Cause: message(r.Cause),
 	}
-	for _, why := range slices.SortedFunc(maps.Keys(r.Stayed), cmp.Compare) {
-		result.Stayed = append(result.Stayed, admin.Stayed{Reason: string(why), Segments: r.Stayed[why].Segments, Bytes: r.Stayed[why].Bytes})
+	reasons := slices.AppendSeq(slices.Collect(maps.Keys(r.Stayed)), maps.Keys(r.NotDue))
+	slices.Sort(reasons)
+	for _, why := range slices.Compact(reasons) {
+		due, notDue := r.Stayed[why], r.NotDue[why]
+		result.Stayed = append(result.Stayed, admin.Stayed{Reason: string(why), Segments: due.Segments + notDue.Segments, Bytes: due.Bytes + notDue.Bytes})
 	}
-	return result, err
+	return result
 }
 
 // DropCache serves `tierfs cache drop`.

@@ -4,23 +4,70 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"text/tabwriter"
+	"slices"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/upload"
 )
 
+// evictOptions are the flags of `tierfs evict`.
+type evictOptions struct {
+	admin.EvictRequest
+	dryRun, json bool
+}
+
 func (p *program) evictCommand() *cobra.Command {
-	var what admin.EvictRequest
-	cmd := p.onWhole("evict MOUNTPOINT", "Upload and evict now what retention says is due, and say what stayed and why",
-		func(ctx context.Context, c *admin.Client) error { return p.evict(ctx, c, what) })
-	cmd.Flags().StringVar(&what.Topic, "topic", "", `only topics that match, such as "orders-*"`)
-	cmd.Flags().BoolVar(&what.All, "all", false, "everything that may go, not only what is due")
+	var o evictOptions
+	cmd := p.onWhole("evict [MOUNTPOINT]", "Upload and evict segments now, and explain why others stay local",
+		func(ctx context.Context, c *admin.Client) error { return p.evict(ctx, c, o) })
+	cmd.Long = `Upload the segments whose local retention has expired, and free their disk space. The daemon does
+the same in the background; this command waits for the result. With --all, retention is ignored.
+
+The output lists the segments that stayed local, with the reason and the fix. The exit status is 1
+if an upload or an eviction failed.`
+	cmd.Example = `  # Show what could be evicted, without changing anything
+  tierfs evict --all --dry-run
+
+  # Evict as much as possible of some topics
+  tierfs evict --all --topic 'orders-*' /var/lib/kafka`
+	cmd.Flags().StringVar(&o.Topic, "topic", "", `only topics that match, such as "orders-*"`)
+	cmd.Flags().BoolVar(&o.All, "all", false, "also evict segments that are still within local retention")
+	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be uploaded and evicted")
+	cmd.Flags().BoolVar(&o.json, "json", false, "print JSON")
 	return cmd
 }
 
-func (p *program) evict(ctx context.Context, c *admin.Client, what admin.EvictRequest) error {
+func (p *program) evict(ctx context.Context, c *admin.Client, o evictOptions) (err error) {
+	var result admin.EvictResult
+	if o.dryRun {
+		result, err = c.PlanEviction(ctx, o.EvictRequest)
+	} else {
+		result, err = p.evictNow(ctx, c, o.EvictRequest)
+	}
+	if err == nil {
+		err = p.checkTopic(ctx, c, o.Topic) // only now has the daemon read all directories
+	}
+	if err != nil && len(result.Stayed) == 0 && result.Uploaded+result.Evicted == 0 {
+		return err
+	}
+	report := evictReport{DryRun: o.dryRun, EvictResult: result, Stayed: []explained{}}
+	for _, s := range result.Stayed {
+		report.Stayed = append(report.Stayed, explained{s, explainReason(s.Reason)})
+	}
+	if o.json {
+		return errors.Join(err, printJSON(p.stdout, report))
+	}
+	p.printEvicted(report)
+	return err
+}
+
+// evictNow evicts with a progress bar. It fails if an error has kept a segment local.
+func (p *program) evictNow(ctx context.Context, c *admin.Client, what admin.EvictRequest) (admin.EvictResult, error) {
 	bar := p.progress("evicting")
 	result, err := c.Evict(ctx, what, func(s admin.EvictStep) {
 		if s.Why != "" {
@@ -29,31 +76,46 @@ func (p *program) evict(ctx context.Context, c *admin.Client, what admin.EvictRe
 		}
 		showProgress(bar, s.Done, s.Total)
 	})
-	if err = errors.Join(err, bar.Exit()); err == nil {
-		err = p.checkTopic(ctx, c, what.Topic) // only now has the daemon read all directories
+	if err = errors.Join(err, bar.Exit()); err != nil {
+		return result, err
 	}
-	if err != nil && len(result.Stayed) == 0 {
-		return err
-	}
-	return errors.Join(err, p.printEvicted(result))
-}
-
-func (p *program) printEvicted(result admin.EvictResult) error {
-	fmt.Fprintf(p.stdout, "uploaded %s%s\nevicted %s%s\n",
-		segments(result.Uploaded, result.UploadedBytes), before(result.UploadedBefore, result.UploadedBeforeBytes),
-		segments(result.Evicted, result.EvictedBytes), before(result.EvictedBefore, result.EvictedBeforeBytes))
-	if len(result.Stayed) == 0 {
-		return nil
-	}
-	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(table, "STAYED BECAUSE\tSEGMENTS\tSIZE")
+	failures := []layout.Reason{upload.ReasonFailing, upload.ReasonEvictionFailed, tier.ReasonAway}
 	for _, s := range result.Stayed {
-		fmt.Fprintf(table, "%s\t%d\t%s\n", s.Reason, s.Segments, size(s.Bytes))
+		if slices.Contains(failures, layout.Reason(s.Reason)) {
+			return result, fmt.Errorf("not all segments were evicted: %s; the daemon keeps retrying, see `tierfs status`", orElse(result.Cause, s.Reason))
+		}
 	}
-	return table.Flush()
+	return result, nil
 }
 
-func segments(n, bytes int64) string { return fmt.Sprintf("%d segments, %s", n, size(bytes)) }
+// evictReport is what `tierfs evict --json` prints.
+type evictReport struct {
+	DryRun bool `json:"dry_run"`
+	admin.EvictResult
+	Stayed []explained `json:"stayed"`
+}
+
+type explained struct {
+	admin.Stayed
+	Explanation string `json:"explanation"`
+}
+
+func (p *program) printEvicted(r evictReport) {
+	uploaded, evicted, stayed := "uploaded", "evicted", "stayed"
+	if r.DryRun {
+		uploaded, evicted, stayed = "would upload", "would evict", "would stay"
+	}
+	fmt.Fprintf(p.stdout, "%s %s%s\n%s %s%s\n",
+		uploaded, segments(r.Uploaded, r.UploadedBytes), before(r.UploadedBefore, r.UploadedBeforeBytes),
+		evicted, segments(r.Evicted, r.EvictedBytes), before(r.EvictedBefore, r.EvictedBeforeBytes))
+	for _, s := range r.Stayed {
+		fmt.Fprintf(p.stdout, "\n%s local: %s (%s)\n  %s\n", stayed, segments(s.Segments, s.Bytes), s.Reason, s.Explanation)
+	}
+}
+
+func segments(n, bytes int64) string {
+	return english.Plural(int(n), "segment", "") + ", " + size(bytes)
+}
 
 // before describes what had been done when the command began; "" if nothing.
 func before(n, bytes int64) string {

@@ -1,0 +1,95 @@
+package upload
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/tier"
+)
+
+// ReasonRetention is the reason in [Result].NotDue for a segment that local retention still keeps.
+const ReasonRetention layout.Reason = "local retention"
+
+// due returns the segments of a partition that retention no longer keeps, and counts the other
+// local ones. never is why the partition is not tiered, or "".
+func (r *request) due(segs []tier.Segment, rule Rule, partitions int, never layout.Reason, now time.Time) []tier.Segment {
+	var due []tier.Segment
+	if never == "" {
+		candidates, _ := withoutRecalled(slices.Clone(segs), now)
+		n, _ := rule.surplus(candidates, partitions, now)
+		due = candidates[:n]
+	}
+	rest := due
+	for _, s := range segs {
+		switch {
+		case len(rest) > 0 && rest[0].File == s.File:
+			rest = rest[1:]
+		case !local(s) || s.Empty:
+		case s.Active:
+			count(r.result.NotDue, cmp.Or(never, tier.ReasonActive), localSize(s))
+		default:
+			count(r.result.NotDue, cmp.Or(never, ReasonRetention), localSize(s))
+		}
+	}
+	return due
+}
+
+// PlanEviction predicts the result of [Background.EvictNow] from the broker's checkpoints and the
+// last upload attempts. It changes nothing and sends no request to the store.
+func (b *Background) PlanEviction(ctx context.Context, topics func(string) bool, all bool) (Result, error) {
+	r, err := b.newRequest(ctx, topics, all)
+	pass := &pass{v: b.opt.Volume}
+	for _, t := range r.targets {
+		r.predict(t, pass)
+	}
+	return r.result, err
+}
+
+// predict counts what advance would do with a target.
+func (r *request) predict(t *target, pass *pass) {
+	segs := t.p.Segments()
+	r.noteCause(t.p, r.b.uploader.lastError(t.p))
+	var floor, behind layout.Reason // set once an earlier segment is not uploaded, or stays local
+	quarantined := slices.IndexFunc(segs, func(s tier.Segment) bool { return s.State == tier.Quarantined })
+	failing := false
+	for _, w := range t.rest {
+		s, ok := w.find(segs)
+		if !ok {
+			continue
+		}
+		if quarantined >= 0 && segs[quarantined].Start < s.Start {
+			floor = tier.ReasonFloor
+		}
+		var why layout.Reason
+		if s.State == tier.Local {
+			switch why = r.b.uploader.reasonLocal(t.p, s); {
+			case !slices.Contains([]layout.Reason{tier.ReasonNotYet, ReasonTurn, ReasonElsewhere}, why):
+				floor, failing = tier.ReasonFloor, failing || why == ReasonFailing
+			case !failing && r.b.away() == "":
+				why = ""
+				r.result.Uploaded.add(w.bytes)
+			}
+		}
+		if why = cmp.Or(why, floor, pass.heldByBroker(t.p, s), archived(s), r.b.away(), behind); why == "" {
+			r.result.Evicted.add(w.bytes)
+			continue
+		}
+		r.countStayed(why, w.bytes)
+		if !staysAlone(why) {
+			behind = ReasonBehind
+		}
+	}
+}
+
+// lastError returns the error of a partition's last upload, or nil if that succeeded.
+func (u *uploader) lastError(p *tier.Partition) error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if l := u.lanes[p]; l != nil && l.failures > 0 {
+		return l.lastErr
+	}
+	return nil
+}
