@@ -3,6 +3,7 @@
 //
 // It promises:
 //   - Only root can reach the control socket: it lies in a directory with mode 0700.
+//   - Every user can read the status from a second socket, which serves nothing else.
 //   - Each mount has a control socket of its own. Its name is the volume's id, with a
 //     number if another copy of the source is mounted on this machine. /proc/self/mountinfo
 //     shows that name as the source of the mount. So a command finds the daemon of a mount
@@ -16,6 +17,7 @@
 // stores.
 //
 // On disk: /run/tierfs/<volume id>.sock, or <volume id>-2.sock and so on, gone after a clean stop.
+// The status socket has the same name in /run/tierfs-status.
 //
 // On the socket: HTTP with JSON bodies. GET /status (topics=true for the list
 // of topics), GET /segments?partition=PATH, POST /pause, /resume, /unmount, and

@@ -24,7 +24,11 @@ type Client struct {
 	timeout time.Duration // of each wait for the daemon that reports no progress
 }
 
-var errOlderDaemon = errors.New("the running daemon is an older version that does not support this command; run `tierfs upgrade` first")
+var (
+	errOlderDaemon = errors.New("the running daemon is an older version that does not support this command; run `tierfs upgrade` first")
+	errNoDaemon    = errors.New("no daemon answers; the mount is dead, mount it again to replace it")
+	errNotRoot     = errors.New("permission denied; run this as root")
+)
 
 // responseTimeout is longer than a daemon may take to start: connections wait during a takeover.
 const responseTimeout = 10 * time.Minute
@@ -36,18 +40,28 @@ func (c *Client) bounded(ctx context.Context, what string) (context.Context, con
 
 // NewClient returns a client of a volume's daemon. It does not connect yet.
 func NewClient(runDir, volume string) *Client {
-	socket := SocketPath(runDir, volume)
+	// A running daemon creates its socket again if the directory was cleaned up.
+	return newClient(SocketPath(runDir, volume), responseTimeout, func(err error) bool { return errors.Is(err, unix.ENOENT) })
+}
+
+// newClient returns a client that keeps connecting for renewGrace while the error is transient.
+func newClient(socket string, timeout time.Duration, transient func(error) bool) *Client {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		var d net.Dialer
 		for deadline := time.Now().Add(renewGrace); ; {
 			conn, err := d.DialContext(ctx, "unix", socket)
-			if !errors.Is(err, unix.ENOENT) || time.Now().After(deadline) || ctx.Err() != nil {
+			if !transient(err) || time.Now().After(deadline) || ctx.Err() != nil {
 				return conn, err
 			}
-			time.Sleep(renewPause / 10) // somebody has cleaned the directory up, and a living daemon makes the socket again
+			time.Sleep(renewPause / 10)
 		}
 	}
-	return &Client{socket: socket, timeout: responseTimeout, http: &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}
+	return &Client{socket: socket, timeout: timeout, http: &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}
+}
+
+// isUnserved reports whether an error means that no process listens on a socket.
+func isUnserved(err error) bool {
+	return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ECONNREFUSED)
 }
 
 // Connect finds the daemon that serves path, and the path below its mount point.
@@ -59,7 +73,7 @@ func Connect(runDir, path string) (*Client, string, error) {
 	return NewClient(runDir, m.Source), below, nil
 }
 
-// Status asks for the status.
+// Status requests the status. Unlike the other methods, it does not need root.
 func (c *Client) Status(ctx context.Context, topics bool) (Status, error) {
 	var s Status
 	query := ""
@@ -67,6 +81,9 @@ func (c *Client) Status(ctx context.Context, topics bool) (Status, error) {
 		query = "?topics=true"
 	}
 	err := c.do(ctx, http.MethodGet, "/status"+query, nil, &s)
+	if errors.Is(err, errNotRoot) {
+		err = c.getUnprivileged(ctx, "/status"+query, &s)
+	}
 	return s, err
 }
 
@@ -280,10 +297,10 @@ func (c *Client) send(ctx context.Context, method, path string, body io.Reader) 
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return nil, fmt.Errorf("interrupted: %w", context.Cause(ctx))
-	case errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ECONNREFUSED):
-		return nil, fmt.Errorf("%s: no daemon answers; the mount is dead, mount it again to replace it", c.socket)
+	case isUnserved(err):
+		return nil, fmt.Errorf("%s: %w", c.socket, errNoDaemon)
 	case errors.Is(err, unix.EACCES) || errors.Is(err, unix.EPERM):
-		return nil, fmt.Errorf("%s: permission denied; run this as root", c.socket)
+		return nil, fmt.Errorf("%s: %w", c.socket, errNotRoot)
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", c.socket, err)
 	case resp.StatusCode < 300:

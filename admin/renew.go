@@ -24,6 +24,7 @@ func (s *Server) KeepSocket(ctx context.Context, keep func(fd int) error) {
 			return
 		case <-tick:
 		}
+		s.renewStatus()
 		if _, err := os.Lstat(path); !errors.Is(err, unix.ENOENT) {
 			continue
 		}

@@ -44,6 +44,7 @@ type Server struct {
 	mu         sync.Mutex   // guards what follows, and o.Listen
 	monitoring net.Listener // nil without an HTTP listener
 	page       *http.Server // answers on it
+	status     *http.Server // serves the status socket; nil without one
 	closed     bool
 }
 
@@ -116,6 +117,7 @@ func (s *Server) Serve() {
 	s.commands = s.serve(s.control, s.routes())
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.serveStatus()
 	if s.monitoring != nil {
 		s.page = s.serve(s.monitoring, public(s.o))
 	}
@@ -132,15 +134,19 @@ func (s *Server) Address() string {
 }
 
 func (s *Server) serve(l net.Listener, h http.Handler) *http.Server {
-	server := &http.Server{
+	server := s.newHTTPServer(h)
+	s.answer(server, l)
+	return server
+}
+
+func (s *Server) newHTTPServer(h http.Handler) *http.Server {
+	return &http.Server{
 		Handler:           h,
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       time.Minute,
 		BaseContext:       func(net.Listener) context.Context { return s.base },
 		ErrorLog:          slog.NewLogLogger(s.o.Log.Handler(), slog.LevelDebug),
 	}
-	s.answer(server, l)
-	return server
 }
 
 // answer answers the connections of one listener.
@@ -165,9 +171,9 @@ func (s *Server) Close() error {
 	s.cancel()
 	s.mu.Lock()
 	s.closed = true
-	page := s.page
+	page, status := s.page, s.status
 	s.mu.Unlock()
-	return errors.Join(shutdown(s.commands), shutdown(page), s.group.Wait())
+	return errors.Join(shutdown(s.commands), shutdown(page), shutdown(status), s.group.Wait())
 }
 
 // shutdown closes a server's listeners, and its connections when they are idle, or after closeGrace.

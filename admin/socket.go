@@ -108,18 +108,23 @@ func privateDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("directory of control sockets: %w", err)
 	}
-	var st unix.Stat_t
-	if err := unix.Lstat(dir, &st); err != nil {
-		return fmt.Errorf("%s: %w", dir, err)
-	}
-	if st.Mode&unix.S_IFMT != unix.S_IFDIR || int(st.Uid) != os.Geteuid() {
-		return fmt.Errorf("%s: not a directory of this user's; remove it", dir)
-	}
-	if st.Mode&0o077 == 0 {
-		return nil
+	if mode, err := ownDir(dir); err != nil || mode&0o077 == 0 {
+		return err
 	}
 	if err := os.Chmod(dir, 0o700); err != nil {
 		return fmt.Errorf("directory of control sockets: %w", err)
 	}
 	return nil
+}
+
+// ownDir returns the permissions of a directory. It fails unless this user owns the directory.
+func ownDir(dir string) (mode uint32, _ error) {
+	var st unix.Stat_t
+	if err := unix.Lstat(dir, &st); err != nil {
+		return 0, fmt.Errorf("%s: %w", dir, err)
+	}
+	if st.Mode&unix.S_IFMT != unix.S_IFDIR || int(st.Uid) != os.Geteuid() {
+		return 0, fmt.Errorf("%s: not a directory of this user's; remove it", dir)
+	}
+	return st.Mode & 0o777, nil
 }

@@ -1,0 +1,124 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"golang.org/x/net/netutil"
+	"golang.org/x/time/rate"
+)
+
+// The status socket serves GET /status, and nothing else, to users other than root. It is in a
+// directory of its own, because every released daemon resets the run directory to mode 0700. It is
+// not handed over at a takeover: an older successor would keep it open and never respond.
+
+// Limits of the status socket, which keep a local user from overloading the daemon.
+const (
+	statusConnections  = 16
+	statusPerSecond    = 10
+	statusReadTimeout  = 2 * time.Second
+	statusWriteTimeout = 30 * time.Second
+	statusHeaderBytes  = 4 << 10
+)
+
+// statusDir returns the directory of the status sockets.
+func statusDir(runDir string) string { return filepath.Clean(runDir) + "-status" }
+
+// serveStatus creates the status socket, or creates it again. The mount works without the socket,
+// so a failure is only logged. The caller holds mu.
+func (s *Server) serveStatus() {
+	_ = shutdown(s.status) // of a socket that was removed
+	s.status = nil
+	l, err := listenStatus(s.statusPath())
+	if err != nil {
+		s.o.Log.Warn("cannot create the status socket; `tierfs status` works only for root", "err", err)
+		return
+	}
+	s.status = s.newHTTPServer(s.statusRoutes())
+	s.status.ReadHeaderTimeout, s.status.ReadTimeout, s.status.WriteTimeout = statusReadTimeout, statusReadTimeout, statusWriteTimeout
+	s.status.MaxHeaderBytes = statusHeaderBytes
+	s.status.SetKeepAlivesEnabled(false)
+	s.answer(s.status, netutil.LimitListener(l, statusConnections))
+}
+
+func (s *Server) statusPath() string { return SocketPath(statusDir(s.o.RunDir), s.Name()) }
+
+// renewStatus creates the status socket again if it was removed.
+func (s *Server) renewStatus() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, err := os.Lstat(s.statusPath()); errors.Is(err, fs.ErrNotExist) && s.status != nil && !s.closed {
+		s.serveStatus()
+	}
+}
+
+// listenStatus listens at a path that all users may connect to. An existing directory keeps its
+// permissions, with which the administrator can restrict access.
+func listenStatus(path string) (net.Listener, error) {
+	dir := filepath.Dir(path)
+	err := os.Mkdir(dir, 0o755)
+	if err == nil {
+		err = os.Chmod(dir, 0o755) // regardless of the umask
+	}
+	if err != nil && !errors.Is(err, fs.ErrExist) {
+		return nil, err
+	}
+	mode, err := ownDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	if mode&0o022 != 0 { // another user could replace the socket
+		return nil, fmt.Errorf("%s: other users can write to the directory; run `chmod go-w` on it", dir)
+	}
+	// The owner of the control socket owns this name too, so an existing socket is a predecessor's.
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	l, err := net.Listen("unix", path)
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Chmod(path, 0o666); err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	return l, nil
+}
+
+// statusRoutes returns the handler of the status socket. It computes one status at a time.
+func (s *Server) statusRoutes() http.Handler {
+	var computing sync.Mutex
+	limiter := rate.NewLimiter(statusPerSecond, statusPerSecond)
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /status", func(w http.ResponseWriter, r *http.Request) {
+		if err := limiter.Wait(r.Context()); err != nil {
+			writeError(w, err)
+			return
+		}
+		computing.Lock()
+		status := s.o.Daemon.Status(r.URL.Query().Get("topics") == "true")
+		computing.Unlock()
+		writeJSON(w, status)
+	})
+	return mux
+}
+
+// statusTimeout is how long a client waits for a response on the status socket.
+const statusTimeout = time.Minute
+
+// getUnprivileged sends a GET request to the status socket.
+func (c *Client) getUnprivileged(ctx context.Context, path string, result any) error {
+	socket := filepath.Join(statusDir(filepath.Dir(c.socket)), filepath.Base(c.socket))
+	err := newClient(socket, statusTimeout, isUnserved).do(ctx, http.MethodGet, path, nil, result)
+	if errors.Is(err, errNoDaemon) {
+		return fmt.Errorf("%s: no status socket: the daemon is not running, is an older version, or could not create it; run this as root", socket)
+	}
+	return err
+}
