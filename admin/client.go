@@ -26,8 +26,8 @@ type Client struct {
 
 var (
 	errOlderDaemon = errors.New("the running daemon is an older version that does not support this command; run `tierfs upgrade` first")
-	errNoDaemon    = errors.New("no daemon answers; the mount is dead, mount it again to replace it")
-	errNotRoot     = errors.New("permission denied; run this as root")
+	errNoDaemon    = errors.New("no daemon answers; run `tierfs mount` again to replace the dead mount")
+	errNotRoot     = errors.New("permission denied: only `tierfs status` works for other users; run this as root")
 )
 
 // responseTimeout is longer than a daemon may take to start: connections wait during a takeover.
@@ -35,7 +35,7 @@ const responseTimeout = 10 * time.Minute
 
 // bounded returns a context that ends after the client's timeout. what says what did not happen.
 func (c *Client) bounded(ctx context.Context, what string) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(ctx, c.timeout, fmt.Errorf("%s: %s within %v; see the log of the mount", c.socket, what, c.timeout))
+	return context.WithTimeoutCause(ctx, c.timeout, fmt.Errorf("%s: %s within %v; see the daemon's log", c.socket, what, c.timeout))
 }
 
 // NewClient returns a client of a volume's daemon. It does not connect yet.
@@ -178,7 +178,7 @@ func waitExit(ctx context.Context, pidfd int) error {
 		switch {
 		case errors.Is(err, unix.EINTR):
 		case err != nil:
-			return fmt.Errorf("wait for the daemon's end: %w", err)
+			return fmt.Errorf("wait for the daemon to exit: %w", err)
 		case fds[0].Revents != 0:
 			return nil
 		default:
@@ -241,7 +241,7 @@ func (c *Client) stream(ctx context.Context, path string, what any, each func(Li
 		case err != nil && ctx.Err() != nil:
 			return Line{}, fmt.Errorf("interrupted: %w", context.Cause(ctx))
 		case err != nil:
-			return Line{}, fmt.Errorf("%s: the daemon went away: %w", c.socket, err)
+			return Line{}, fmt.Errorf("%s: lost the connection to the daemon: %w", c.socket, err)
 		case l.Error != "":
 			return l, errors.New(l.Error)
 		case l.Evicted != nil || l.Checked != nil || l.Rehydrated != nil || l.Planted != nil || l.Warmed != nil:
@@ -264,7 +264,7 @@ func (c *Client) do(ctx context.Context, method, path string, body io.Reader, re
 		return nil
 	}
 	if err := json.NewDecoder(resp.Body).Decode(result); err != nil {
-		return fmt.Errorf("%s: answer of the daemon: %w", c.socket, err)
+		return fmt.Errorf("%s: decode the daemon's response: %w", c.socket, err)
 	}
 	return nil
 }
@@ -310,7 +310,7 @@ func (c *Client) send(ctx context.Context, method, path string, body io.Reader) 
 	var e errorBody
 	if resp.StatusCode == http.StatusBadRequest { // its reason is plain text
 		reason, _ := io.ReadAll(resp.Body) // without it, the status remains
-		return nil, fmt.Errorf("%s: the daemon answered %s: %s", c.socket, resp.Status, bytes.TrimSpace(reason))
+		return nil, fmt.Errorf("%s: the daemon responded with %s: %s", c.socket, resp.Status, bytes.TrimSpace(reason))
 	}
 	switch err := json.NewDecoder(resp.Body).Decode(&e); {
 	case err == nil && e.Error != "":
@@ -318,7 +318,7 @@ func (c *Client) send(ctx context.Context, method, path string, body io.Reader) 
 	case resp.StatusCode == http.StatusNotFound: // the daemon has no such route
 		return nil, fmt.Errorf("%s: %w", c.socket, errOlderDaemon)
 	}
-	return nil, fmt.Errorf("%s: the daemon answered %s", c.socket, resp.Status)
+	return nil, fmt.Errorf("%s: the daemon responded with %s", c.socket, resp.Status)
 }
 
 // RemoteError is an error that the daemon has answered.

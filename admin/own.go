@@ -27,7 +27,7 @@ func (s *Server) own(w http.ResponseWriter, r *http.Request) {
 	}
 	claimer, ok := s.o.Daemon.(Claimer)
 	if !ok {
-		writeError(w, errors.New("this daemon cannot take a volume over"))
+		writeError(w, errors.New("this daemon does not support taking ownership"))
 		return
 	}
 	if err := claimer.TakeOwnership(r.Context(), what); err != nil {

@@ -52,7 +52,7 @@ func (s *Server) plant(w http.ResponseWriter, r *http.Request) {
 	}
 	d, ok := s.o.Daemon.(Planter)
 	if !ok {
-		writeError(w, errors.New("this daemon cannot plant partitions"))
+		writeError(w, errors.New("this daemon does not support seeding replicas"))
 		return
 	}
 	line := stream(w)

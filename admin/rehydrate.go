@@ -40,7 +40,7 @@ func (s *Server) rehydrate(w http.ResponseWriter, r *http.Request) {
 	}
 	d, ok := s.o.Daemon.(Rehydrater)
 	if !ok {
-		writeError(w, errors.New("this daemon cannot bring segments back"))
+		writeError(w, errors.New("this daemon does not support rehydration"))
 		return
 	}
 	line := stream(w)

@@ -46,7 +46,7 @@ func (s *Server) Relisten(address string, put func(fd int) error, drop func() er
 // warn logs an error that leaves an old listener open, or a new one unknown to the holder.
 func (s *Server) warn(err error) {
 	if err != nil {
-		s.o.Log.Warn("the next daemon may not get the listener of the page and the metrics, or get the old one", "err", err)
+		s.o.Log.Warn("cannot replace the HTTP listener cleanly; after a takeover it may be missing or use the old address", "err", err)
 	}
 }
 

@@ -36,7 +36,7 @@ func (s ChangedSetting) String() string {
 func (s *Server) reload(w http.ResponseWriter, r *http.Request) {
 	d, ok := s.o.Daemon.(Reloader)
 	if !ok {
-		writeError(w, errors.New("this daemon cannot read its settings again"))
+		writeError(w, errors.New("this daemon does not support reloading its settings"))
 		return
 	}
 	result, err := d.Reload(r.Context())

@@ -29,10 +29,10 @@ func (s *Server) KeepSocket(ctx context.Context, keep func(fd int) error) {
 			continue
 		}
 		if err := s.renewSocket(path, keep); err != nil {
-			s.o.Log.Warn("the control socket was removed, and cannot be made again", "path", path, "err", err)
+			s.o.Log.Warn("the control socket was removed and cannot be recreated", "path", path, "err", err)
 			continue
 		}
-		s.o.Log.Info("the control socket was removed; there is a new one", "path", path)
+		s.o.Log.Info("the control socket was removed and has been recreated", "path", path)
 	}
 }
 

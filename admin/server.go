@@ -76,7 +76,7 @@ func listenMonitoring(o Options) (net.Listener, error) {
 func listenError(address string, err error) error {
 	remedy := "choose another address"
 	if errors.Is(err, syscall.EADDRINUSE) {
-		remedy = "where several directories have the same settings, give each mount an address of its own, as with --admin-listen 127.0.0.1:9465"
+		remedy = "if several mounts share a settings file, give each its own address, for example with --admin-listen 127.0.0.1:9465"
 	}
 	return fmt.Errorf("admin.listen = %q: %w; %s", address, err, remedy)
 }

@@ -30,7 +30,7 @@ func SocketPath(runDir, name string) string {
 const maxCopies = 16
 
 // listenSocket opens the control socket of a volume. A socket on which nobody answers is
-// replaced. If another tierfs answers there, or a dead mount has the name, that is another
+// replaced. If another tierfs daemon is listening on the socket, or a dead mount has the name, that is another
 // copy of the source, because a source is served by one process only. This socket's name
 // then gets a number.
 func listenSocket(runDir, volume string) (*net.UnixListener, error) {
@@ -51,10 +51,10 @@ func listenSocket(runDir, volume string) (*net.UnixListener, error) {
 		}
 		name = fmt.Sprintf("%s-%d", volume, n+2)
 	}
-	return nil, fmt.Errorf("%s: %w, and so for %d copies of the volume; unmount one first", SocketPath(runDir, volume), errAnswers, maxCopies)
+	return nil, fmt.Errorf("%s: %w, and %d copies of the volume are already mounted; unmount one first", SocketPath(runDir, volume), errAnswers, maxCopies)
 }
 
-var errAnswers = errors.New("another tierfs answers there")
+var errAnswers = errors.New("another tierfs daemon is listening on the socket")
 
 func listenAt(path string) (*net.UnixListener, error) {
 	probe, err := net.DialTimeout("unix", path, 5*time.Second)
@@ -64,7 +64,7 @@ func listenAt(path string) (*net.UnixListener, error) {
 		return nil, errAnswers
 	case errors.Is(err, unix.ECONNREFUSED):
 		if err := os.Remove(path); err != nil {
-			return nil, fmt.Errorf("replace a dead control socket: %w", err)
+			return nil, fmt.Errorf("remove a stale control socket: %w", err)
 		}
 	case !errors.Is(err, unix.ENOENT):
 		return nil, fmt.Errorf("%s: %w; remove it if no tierfs serves this volume", path, err)
@@ -86,11 +86,11 @@ func listenAt(path string) (*net.UnixListener, error) {
 func inheritSocket(f *os.File) (*net.UnixListener, error) {
 	l, err := net.FileListener(f)
 	if err = errors.Join(err, f.Close()); err != nil {
-		return nil, fmt.Errorf("the predecessor's control socket: %w", err)
+		return nil, fmt.Errorf("inherit the control socket: %w", err)
 	}
 	control, ok := l.(*net.UnixListener)
 	if !ok {
-		return nil, errors.Join(errors.New("the predecessor's control socket is of another kind"), l.Close())
+		return nil, errors.Join(errors.New("the inherited control socket is not a Unix socket"), l.Close())
 	}
 	control.SetUnlinkOnClose(true) // a listener made from a file does not do so by default
 	return control, nil
@@ -124,7 +124,7 @@ func ownDir(dir string) (mode uint32, _ error) {
 		return 0, fmt.Errorf("%s: %w", dir, err)
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFDIR || int(st.Uid) != os.Geteuid() {
-		return 0, fmt.Errorf("%s: not a directory of this user's; remove it", dir)
+		return 0, fmt.Errorf("%s: not a directory owned by this user; remove it", dir)
 	}
 	return st.Mode & 0o777, nil
 }

@@ -115,7 +115,7 @@ func TestBadObjectLog(t *testing.T) {
 		}
 	}
 	f.stop() // nobody writes to out any more
-	if n := strings.Count(out.String(), "fail their check"); n != 1 {
+	if n := strings.Count(out.String(), "failed verification"); n != 1 {
 		t.Errorf("%d lines for 30 reads", n)
 	}
 }

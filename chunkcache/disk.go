@@ -74,7 +74,7 @@ func (d disk) create(dir, name string) (fd int, err error) {
 		}
 		for _, p := range []string{chunksDir, object} {
 			if err := unix.Mkdirat(d.dir, p, 0o700); err != nil && err != unix.EEXIST && err != unix.ENOENT {
-				return -1, fmt.Errorf("make %s: %w", p, err)
+				return -1, fmt.Errorf("mkdir %s: %w", p, err)
 			}
 		}
 	}
@@ -89,7 +89,7 @@ const mostSpare = 1 << 30
 func (d disk) room() (size, free int64, err error) {
 	disk, err := reserve.SpaceOf(d.dir)
 	if err != nil {
-		return 0, 0, fmt.Errorf("look at the disk: %w", err)
+		return 0, 0, fmt.Errorf("check free space: %w", err)
 	}
 	return disk.Size, disk.Available - min(mostSpare, disk.Size/32), nil
 }
@@ -98,7 +98,7 @@ func (d disk) room() (size, free int64, err error) {
 func (d disk) roomFor(n int64) error {
 	_, free, err := d.room()
 	if err == nil && n > free {
-		err = fmt.Errorf("%w for %d bytes: the cache may take %d more", unix.ENOSPC, n, free)
+		err = fmt.Errorf("%w for %d bytes: the cache may use only %d more", unix.ENOSPC, n, free)
 	}
 	return err
 }
@@ -166,7 +166,7 @@ func (f *chunkFile) check(e *extent) error {
 		return err
 	}
 	if h.object != e.obj.hash || h.start != e.start || h.length != e.length() || h.nonce != e.nonce {
-		return fmt.Errorf("%w: it belongs elsewhere", errBadChunk)
+		return fmt.Errorf("%w: the header is that of another chunk", errBadChunk)
 	}
 	f.sums = h.sums
 	return nil

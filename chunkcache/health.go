@@ -19,7 +19,7 @@ func (c *Cache) diskFailed(what string, err error) {
 	c.failing, c.retryAt = true, time.Now().Add(retryInterval)
 	c.mu.Unlock()
 	if changed {
-		c.log.Error("the cache's disk fails; reads go past it", "operation", what, "err", err)
+		c.log.Error("the cache disk is failing; reads bypass the cache", "operation", what, "err", err)
 	}
 }
 
@@ -30,6 +30,6 @@ func (c *Cache) diskWorked() {
 	c.failing = false
 	c.mu.Unlock()
 	if changed {
-		c.log.Info("the cache's disk works again")
+		c.log.Info("the cache disk has recovered")
 	}
 }

@@ -172,7 +172,7 @@ func (c *Cache) fetch(ctx context.Context, l *load) error {
 	}
 	c.opts.Metrics.BadBatch()
 	c.badBytes.Do(func() {
-		c.log.Warn("bytes from the store fail their check; fetching them again", "key", l.object.Key, "err", err)
+		c.log.Warn("data from the store failed verification; fetching it again", "key", l.object.Key, "err", err)
 	})
 	err = c.stream(objstore.WithPriority(ctx, objstore.Resumed), l) // it has memory that others may wait for
 	if !errors.Is(err, errCheck) {

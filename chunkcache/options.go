@@ -124,7 +124,7 @@ func (o Options) validate() error {
 	case o.Store == nil:
 		return errors.New("no store")
 	case o.ChunkSize < 0 || o.ChunkSize%plainStep != 0 || o.ChunkSize > maxGap:
-		return fmt.Errorf("chunk size %d is no multiple of %d up to %d", o.ChunkSize, plainStep, maxGap)
+		return fmt.Errorf("chunk size %d is not a multiple of %d up to %d", o.ChunkSize, plainStep, maxGap)
 	case o.SizePercent < 0 || o.SizePercent > 100 || o.LowWatermarkPercent < 0 || o.LowWatermarkPercent > 100:
 		return errors.New("a percentage is outside 1 to 100")
 	case o.Size < 0 || o.MaxObjects < 0 || o.FirstFetch < 0 || o.FirstAnswer < 0 || o.Concurrency < 0 || o.ReadaheadMax < 0 || o.Memory < 0 || o.Buffers < 0 || o.TrimMinInterval < 0 || o.Bandwidth < 0:

@@ -354,6 +354,6 @@ func (c *Cache) discard(e *extent, err error) {
 		c.diskFailed("read chunk", err)
 	}
 	c.opts.Metrics.BadChunk()
-	c.log.Warn("chunk dropped; it will be fetched again", "object", e.obj.dir, "chunk", fileName(e), "err", err)
+	c.log.Warn("dropped a corrupt chunk from the cache; the next read fetches it again", "object", e.obj.dir, "chunk", fileName(e), "err", err)
 	c.dispose([]*extent{e})
 }

@@ -31,7 +31,7 @@ func (k class) isGuess() bool { return k == foreseen || k == sending || k == ahe
 const backgroundQueue = 8
 
 // errGivenUp ends a load that was given up before it began, because no reader waited for it.
-var errGivenUp = errors.New("fetch given up before it began")
+var errGivenUp = errors.New("fetch canceled before it started")
 
 // add makes an extent and queues its load. c.mu is held; the range must be free.
 func (c *Cache) add(obj *object, l *load) *extent {

@@ -43,7 +43,7 @@ func (c *Cache) refreshBudget() (over bool) {
 	s.budget = budget
 	over = s.used-s.unlinking > budget
 	if over && scarce && !s.givingWay {
-		c.log.Warn("the disk of the cache is nearly full; the cache gives way to others", "keeps", budget, "of", s.used)
+		c.log.Warn("the cache disk is nearly full; shrinking the cache", "keeps", budget, "of", s.used)
 	}
 	s.givingWay = scarce && (over || s.givingWay)
 	c.requestTrim()

@@ -235,7 +235,7 @@ func (c *Cache) buildTable(h hash, o Object) (*table, time.Duration, error) {
 			return t, 0, nil
 		}
 	}
-	c.log.Warn("no usable index; the object is cut at plain offsets", "key", o.Key, "err", err)
+	c.log.Warn("no usable index; splitting the object at fixed offsets instead of batch boundaries", "key", o.Key, "err", err)
 	t, err := newTable(h, nil, o.Size, c.opts.ChunkSize)
 	if err != nil {
 		panic("chunkcache: a table of plain offsets cannot fail: " + err.Error())
@@ -250,14 +250,14 @@ func (c *Cache) provedTable(h hash, o Object) (*table, error) {
 		return nil, nil
 	}
 	if err == nil && (len(proof.Starts) == 0 || proof.Check == nil) {
-		err = errors.New("there is none")
+		err = errors.New("none were found")
 	}
 	var t *table
 	if err == nil {
 		t, err = newTable(h, proof.Starts, o.Size, c.opts.ChunkSize)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("what proves %s: %w", o.Key, err)
+		return nil, fmt.Errorf("load the block checksums of %s: %w", o.Key, err)
 	}
 	t.proof = proof
 	return t, nil

@@ -17,7 +17,7 @@ import (
 func (c *Cache) walk() {
 	table, err := c.loadAccess()
 	if err != nil {
-		c.log.Warn("access table not usable; files count by their age", "err", err)
+		c.log.Warn("cannot read the cache's access times; using the files' modification times", "err", err)
 	}
 	c.mu.Lock()
 	c.access = table
@@ -183,7 +183,7 @@ func (c *Cache) removeForeign(dir string, d fs.DirEntry) {
 		flags = unix.AT_REMOVEDIR
 	}
 	if err := unix.Unlinkat(c.opts.Dir, dir+"/"+d.Name(), flags); err != nil && err != unix.ENOENT {
-		c.log.Warn("something in the cache's directory is not the cache's and cannot be removed", "name", dir+"/"+d.Name(), "err", err)
+		c.log.Warn("cannot remove an unknown file from the cache directory", "name", dir+"/"+d.Name(), "err", err)
 	}
 }
 

@@ -103,7 +103,7 @@ func TestFullCacheDisk(t *testing.T) {
 		p.whole(known[0])
 		p.must(os.Remove(fill))
 	}
-	if told := strings.Count(p.daemon.Log().Text(), "gives way to others"); told == 0 || told > 2 {
+	if told := strings.Count(p.daemon.Log().Text(), "shrinking the cache"); told == 0 || told > 2 {
 		t.Errorf("it was told %d times", told)
 	}
 	p.must(tiertest.Eat(fill))
@@ -136,7 +136,7 @@ func TestSickCacheDisk(t *testing.T) {
 		return !p.status().Cache.Degraded
 	})
 	p.warm(known[0])
-	if !strings.Contains(p.daemon.Log().Text(), "the cache's disk works again") {
+	if !strings.Contains(p.daemon.Log().Text(), "the cache disk has recovered") {
 		t.Error("nobody said that it works again")
 	}
 	p.forgetDisk(disk.Point) // of what was written meanwhile not all has arrived
@@ -192,7 +192,7 @@ func (p *plain) degrades(name string, logged int) {
 	if p.metric("tierfs_cache_bypassed_reads_total") == bypassed {
 		p.t.Error("no read went past the cache")
 	}
-	if n := strings.Count(p.daemon.Log().Text()[logged:], "the cache's disk fails; reads go past it"); n != 1 {
+	if n := strings.Count(p.daemon.Log().Text()[logged:], "the cache disk is failing; reads bypass the cache"); n != 1 {
 		p.t.Errorf("it was told %d times", n)
 	}
 	if out, err := p.daemon.Do(p.ctx, "status", p.source); err != nil || !strings.Contains(out, "its disk fails") {

@@ -230,10 +230,10 @@ func (e *eviction) proveKept(ctx context.Context) error {
 		return nil
 	case same:
 		f.transfer().compared = before + 1
-		v.log.Error("an object is lost; its segment is whole here and will be uploaded again", "segment", f.moving().home.name, "upload", rec.UploadID)
+		v.log.Error("an object is lost; the local segment is intact and will be uploaded again", "segment", f.moving().home.name, "upload", rec.UploadID)
 	default:
 		why = ReasonChanged
-		v.log.Warn("a segment differs from the record found beside it; it will be uploaded again", "segment", f.moving().home.name)
+		v.log.Warn("a segment does not match its marker; it will be uploaded again", "segment", f.moving().home.name)
 	}
 	if err := v.forgetObject("evict:tombstone", f); err != nil {
 		return err

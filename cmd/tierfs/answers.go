@@ -148,7 +148,7 @@ func message(err error) string {
 func (d *daemon) Segments(partition string) ([]admin.Segment, error) {
 	p, ok := d.volume.PartitionOf(partition)
 	if !ok {
-		return nil, fmt.Errorf("%s: %w: there is no partition of that name, or it has no segments", partition, admin.ErrNotFound)
+		return nil, fmt.Errorf("%s: %w: no partition with that name has segments", partition, admin.ErrNotFound)
 	}
 	segments := d.background.Segments(p)
 	stays := d.background.Stays(p, segments)
@@ -263,7 +263,7 @@ func (d *daemon) ready() error {
 	default:
 	}
 	if err := d.volume.Owner(); errors.Is(err, tier.ErrNotOwner) {
-		return fmt.Errorf("nothing is uploaded, evicted or deleted: %w; `tierfs status` says what to do", err)
+		return fmt.Errorf("uploads, evictions and deletions are suspended: %w; `tierfs status` shows the fix", err)
 	}
 	return nil
 }
@@ -285,7 +285,7 @@ func (d *daemon) stillMounted() error {
 	point := d.cfg.Mount.Mountpoint
 	m, mounted, err := mountinfo.At(point)
 	if err == nil && mounted && m.Source == d.admin.Name() {
-		return fmt.Errorf("%s: the kernel ended the session; the dead mount stays, mount again to replace it", point)
+		return fmt.Errorf("%s: the kernel closed the FUSE connection; run `tierfs mount` again to replace the dead mount", point)
 	}
 	return err
 }

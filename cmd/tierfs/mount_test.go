@@ -197,7 +197,7 @@ func TestAbortedSession(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.ended(1)
-	if text, _ := w.daemon.log(); !strings.Contains(text, "the kernel ended the session") {
+	if text, _ := w.daemon.log(); !strings.Contains(text, "the kernel closed the FUSE connection") {
 		t.Errorf("got %s", text)
 	}
 	w.mount()

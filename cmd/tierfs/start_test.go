@@ -59,7 +59,7 @@ func TestStartFails(t *testing.T) {
 	}
 	t.Run("the address is taken", func(t *testing.T) {
 		w.start("--admin-listen", l.Addr().String())
-		w.failsToStart("give each mount an address of its own, as with --admin-listen")
+		w.failsToStart("give each its own address, for example with --admin-listen")
 		w.asIs()
 	})
 	if err := l.Close(); err != nil {
