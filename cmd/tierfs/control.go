@@ -8,42 +8,11 @@ import (
 	"strings"
 
 	"github.com/dustin/go-humanize"
-	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 )
-
-// onMount returns a command that talks to the daemon of a mount. Its argument is a path in that mount.
-func (p *program) onMount(use, short string, f func(ctx context.Context, c *admin.Client, path, below string) error) *cobra.Command {
-	return &cobra.Command{
-		Use:   use,
-		Short: short,
-		Args:  between(1, 1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return interruptible(cmd.Context(), func(ctx context.Context) error {
-				client, below, err := admin.Connect(p.runDir, args[0])
-				if err != nil {
-					return err
-				}
-				return f(ctx, client, args[0], below)
-			})
-		},
-	}
-}
-
-// onWhole returns a command for a whole mount. It refuses a path below the mount point.
-func (p *program) onWhole(use, short string, f func(ctx context.Context, c *admin.Client) error) *cobra.Command {
-	cmd := p.onMount(use, short, func(ctx context.Context, c *admin.Client, path, below string) error {
-		if below != "" {
-			return usage(fmt.Errorf("%s: lies inside a mount; name the mount point itself", path))
-		}
-		return f(ctx, c)
-	})
-	cmd.ValidArgsFunction = completeMounts
-	return cmd
-}
 
 func (p *program) unmountCommand() *cobra.Command {
 	return p.onWhole("unmount MOUNTPOINT", "Unmount if nobody uses it, and wait for the daemon's end",
@@ -137,20 +106,3 @@ func noTopic(mountpoint, pattern string, topics []string) error {
 
 // warn prints a warning that does not change the exit status.
 func (p *program) warn(text string) { fmt.Fprintln(p.stderr, "tierfs: warning: "+text) }
-
-// showProgress moves a progress bar.
-func showProgress(bar *progressbar.ProgressBar, done, total int64) {
-	bar.ChangeMax64(max(total, 1))
-	_ = bar.Set64(done) // an error means that the terminal is gone
-}
-
-// progress returns a progress bar on stderr, which counts bytes unless options say otherwise. It shows nothing if that is no terminal.
-func (p *program) progress(what string, options ...progressbar.Option) *progressbar.ProgressBar {
-	if !isTerminal(p.stderr) {
-		return progressbar.DefaultBytesSilent(1, what)
-	}
-	return progressbar.NewOptions64(1, append([]progressbar.Option{
-		progressbar.OptionSetWriter(p.stderr), progressbar.OptionSetDescription(what),
-		progressbar.OptionShowBytes(true), progressbar.OptionClearOnFinish(), progressbar.OptionThrottle(progressRate),
-	}, options...)...)
-}

@@ -22,6 +22,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/mountinfo"
 	"github.com/tierfs/tierfs/objstore/location"
 )
 
@@ -29,7 +30,7 @@ import (
 var version = ""
 
 func main() {
-	p := program{stdout: os.Stdout, stderr: os.Stderr, environ: os.Environ(), runDir: admin.RunDir, journal: journalSocket}
+	p := program{stdout: os.Stdout, stderr: os.Stderr, environ: os.Environ(), runDir: admin.RunDir, journal: journalSocket, mountTable: mountinfo.Mounts}
 	if helper := helperOf(os.Args[0]); helper != nil {
 		os.Exit(helper(&p, os.Args[1:]))
 	}
@@ -60,6 +61,10 @@ type program struct {
 	handedOver     bool     // set by --handed-over: see daemonCommand
 	forMount8      bool     // mount(8) runs this process, and takes any failure to mean "not mounted"
 	level          slog.LevelVar
+
+	// mountTable lists the mounts among which an omitted mount point is chosen. If it is nil there
+	// are none, so that a test never acts on the mount of another test.
+	mountTable func() ([]mountinfo.Mount, error)
 }
 
 // run runs one command.

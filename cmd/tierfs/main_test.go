@@ -33,7 +33,7 @@ func TestExitStatus(t *testing.T) {
 	}{
 		{"", 2, "no command"},
 		{"frobnicate", 2, "unknown command"},
-		{"status", 2, "usage: tierfs status"},
+		{"status", 2, "no tierfs is mounted"},
 		{"status a b", 2, "usage: tierfs status"},
 		{"status --frobnicate /x", 2, "unknown flag"},
 		{"status /", 1, "no tierfs is mounted"},

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"io"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -13,7 +14,7 @@ func TestRehydrateSaysWhatItWaitsFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		p := &program{stderr: &out}
-		report, stop := p.showRehydration(p.progress("test"))
+		report, stop := p.showRehydration((&program{stderr: io.Discard}).progress("test"))
 		time.Sleep(16 * time.Second)
 		for _, done := range []int64{0, 1, 2, 3, 0, 3} { // the last two are a retry, which is no progress
 			report(admin.Progress{Done: done, Total: 9})

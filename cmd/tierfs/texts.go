@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/mountinfo"
 )
 
 // textsCommand writes what a package has beside the program, and what it makes from the commands and settings.
@@ -55,18 +54,4 @@ func texts(root *cobra.Command) (map[string][]byte, error) {
 		files[page.path()] = []byte(page.text.String())
 	}
 	return files, nil
-}
-
-// completeMounts offers the mount points of tierfs to a shell that completes a command's argument.
-func completeMounts(_ *cobra.Command, args []string, _ string) (points []cobra.Completion, _ cobra.ShellCompDirective) {
-	mounts, err := mountinfo.Mounts()
-	if err != nil || len(args) > 0 {
-		return nil, cobra.ShellCompDirectiveDefault
-	}
-	for _, m := range mounts {
-		if m.Type == mountinfo.FSType {
-			points = append(points, m.Point)
-		}
-	}
-	return points, cobra.ShellCompDirectiveDefault
 }

@@ -245,7 +245,7 @@ func (w *world) run(args ...string) result {
 	if err != nil && !errors.As(err, &exit) {
 		w.t.Fatal(err)
 	}
-	return result{stdout.String(), stderr.String(), cmd.ProcessState.ExitCode()}
+	return result{stdout.String(), withoutProgress(stderr.String()), cmd.ProcessState.ExitCode()}
 }
 
 // must runs a command that has to succeed.

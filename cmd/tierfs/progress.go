@@ -1,0 +1,62 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/schollz/progressbar/v3"
+)
+
+const (
+	// progressRate is the time between two updates of a progress bar.
+	progressRate = 100 * time.Millisecond
+	// progressLineInterval is the time before the first progress line, and between two lines.
+	progressLineInterval = 5 * time.Second
+	// progressPrefix begins each progress line, so that scripts can filter them out.
+	progressPrefix = "progress: "
+)
+
+// progress returns a progress bar on stderr, which counts bytes unless options say otherwise. If
+// stderr is not a terminal, the bar prints plain lines instead, and nothing for a quick operation.
+func (p *program) progress(what string, options ...progressbar.Option) *progressbar.ProgressBar {
+	all := []progressbar.Option{
+		progressbar.OptionSetWriter(p.stderr), progressbar.OptionSetDescription(what),
+		progressbar.OptionShowBytes(true), progressbar.OptionUseIECUnits(true), progressbar.OptionShowCount(),
+		progressbar.OptionClearOnFinish(), progressbar.OptionThrottle(progressRate),
+	}
+	all = append(all, options...)
+	if !isTerminal(p.stderr) {
+		all = append(all,
+			progressbar.OptionSetWriter(&progressLines{out: p.stderr, last: time.Now()}),
+			progressbar.OptionSetTheme(progressbar.Theme{}),
+			progressbar.OptionSetPredictTime(false), progressbar.OptionSetElapsedTime(false))
+	}
+	return progressbar.NewOptions64(1, all...)
+}
+
+// showProgress moves a progress bar.
+func showProgress(bar *progressbar.ProgressBar, done, total int64) {
+	if done < total && bar.IsFinished() { // the total has grown, and a finished bar draws nothing
+		bar.Reset()
+	}
+	bar.ChangeMax64(max(total, 1))
+	_ = bar.Set64(done) // an error means that the terminal is gone
+}
+
+// progressLines turns the frames of a progress bar into occasional lines.
+type progressLines struct {
+	out  io.Writer
+	last time.Time // of the last line, or the start
+}
+
+// Write takes one frame. It never fails, because progress must not fail a command.
+func (l *progressLines) Write(frame []byte) (int, error) {
+	words := strings.Fields(string(frame)) // a frame that erases the bar has none
+	if len(words) > 0 && time.Since(l.last) >= progressLineInterval {
+		l.last = time.Now()
+		fmt.Fprintln(l.out, progressPrefix+strings.Join(words, " "))
+	}
+	return len(frame), nil
+}
