@@ -54,7 +54,8 @@ status is 1 if there are findings.`,
 
   # Repair an unmounted directory
   tierfs check --repair --store s3://my-bucket/kafka /var/lib/kafka`,
-		Args: between(1, 1),
+		Args:              between(0, 1),
+		ValidArgsFunction: completeMounts,
 	}
 	flags := addSettingFlags(cmd)
 	var what admin.CheckRequest
@@ -64,7 +65,11 @@ status is 1 if there are findings.`,
 	cmd.Flags().BoolVar(&show.json, "json", false, "print JSON: one line for each finding, and one for the result")
 	cmd.Flags().BoolVar(&show.repair, "repair", false, "make the repairs that lose no data, and list them; the directory must be unmounted")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return interruptible(cmd.Context(), func(ctx context.Context) error { return p.check(ctx, flags, args[0], what, show) })
+		dir, err := p.mountArgument(args)
+		if err != nil {
+			return err
+		}
+		return interruptible(cmd.Context(), func(ctx context.Context) error { return p.check(ctx, flags, dir, what, show) })
 	}
 	return cmd
 }

@@ -13,12 +13,14 @@ import (
 // TestPrintChecked: what was found often is one line with its cause. What was printed whole, and what a daemon without groups
 // has reported, is not printed again.
 func TestPrintChecked(t *testing.T) {
-	r := admin.CheckResult{Partitions: 3, Records: 50, Objects: 100, Findings: 26, Groups: &[]admin.FindingGroup{
+	r := admin.CheckResult{Partitions: 3, Records: 50, Objects: 100, Findings: 30, Groups: &[]admin.FindingGroup{
 		{Kind: "hole", Findings: 2, Files: 2, Partitions: 1, Problem: "are holes", Cause: "why"},
 		{Kind: "object-missing", Findings: 24, Files: 12, Partitions: 3, Problem: "have no objects", Cause: "is this the right bucket?"},
+		{Kind: "gap", Findings: 4, Files: 1, Partitions: 1, Problem: "have gaps", Cause: "restore them"},
 	}}
-	const sum = "checked 3 partitions, 50 uploaded segments, 100 objects: 26 findings\n"
-	group := "12 files in 3 directories have no objects: is this the right bucket? (--all lists them)\n"
+	const sum = "checked 3 partitions, 50 uploaded segments, 100 objects: 30 findings\n"
+	group := "12 files in 3 directories have no objects: is this the right bucket? (--all lists them)\n" +
+		"1 file has 4 findings of the kind \"gap\": restore them (--all lists them)\n"
 	const hint = "some findings may be repairable without data loss: unmount, and run `tierfs check --repair`\n"
 	for show, want := range map[checkOptions]string{{}: group + hint + sum, {repair: true}: group + sum, {all: true}: sum} {
 		var out bytes.Buffer

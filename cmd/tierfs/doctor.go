@@ -83,7 +83,7 @@ func (p *program) doctor(ctx context.Context, c *config.Config, wrong error, bun
 		if err := p.pack(ctx, bundle, c, report.Bytes()); err != nil {
 			return err
 		}
-		fmt.Fprintf(p.stdout, "\nwrote %s: it contains names of topics, hosts and paths, but no credentials; review it before you share it\n", bundle)
+		fmt.Fprintf(p.stdout, "wrote %s: it contains names of topics, hosts and paths, but no credentials; review it before you share it\n", bundle)
 	}
 	if slices.ContainsFunc(found, func(d diagnosis) bool { return d.cure != "" && !d.hint }) {
 		return errFound
@@ -96,18 +96,22 @@ type plainWriter struct{ io.Writer }
 
 func printDiagnoses(w io.Writer, found []diagnosis) {
 	out := textBlock{w: w}
+	var errs, warnings int64
 	for _, d := range found {
 		switch {
 		case d.cure == "":
 			out.line("", "OK", d.what)
 			continue
 		case d.hint:
+			warnings++
 			out.line("", "WARNING", d.what)
 		default:
+			errs++
 			out.line("", "ERROR", d.what)
 		}
 		out.line("", "what to do", d.cure)
 	}
+	fmt.Fprintf(w, "\nfound %s and %s\n", counted(errs, "error"), counted(warnings, "warning"))
 }
 
 // leastKernel is the oldest Linux on which tierfs works.

@@ -17,7 +17,7 @@ func TestDoctor(t *testing.T) {
 	if out := w.must("doctor", "--store", "fs:"+w.store, w.source); !strings.Contains(out, w.source+" can be mounted") || !strings.Contains(out, "works") {
 		t.Errorf("before the mount:\n%s", out)
 	}
-	if r := w.run("doctor", "--store", "fs:"+w.store, w.source+"/none"); r.code != 1 || !strings.Contains(r.stdout, "ERROR ") {
+	if r := w.run("doctor", "--store", "fs:"+w.store, w.source+"/none"); r.code != 1 || !strings.Contains(r.stdout, "ERROR ") || !strings.Contains(r.stdout, "found 1 error and ") {
 		t.Errorf("without a directory: exit status %d:\n%s%s", r.code, r.stdout, r.stderr)
 	}
 	w.mount()

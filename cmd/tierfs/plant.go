@@ -42,7 +42,7 @@ func (p *program) plantCommand() *cobra.Command {
 	var what plantRequest
 	var number uint32
 	cmd := &cobra.Command{
-		Use:   "plant [--topic GLOB] [--partition N] [--reassignment FILE] MOUNTPOINT [TOPIC-PARTITION...]",
+		Use:   "plant [--topic GLOB] [--partition N] [--reassignment FILE] [MOUNTPOINT [TOPIC-PARTITION...]]",
 		Short: "Seed new Kafka replicas from the store before a partition reassignment",
 		Long: `Plant creates partitions on this broker from the segments that other brokers have uploaded, without
 downloading them. When Kafka then assigns the partitions to this broker, the broker copies only the
@@ -66,9 +66,10 @@ seeded partition, tierfs removes that partition again. See docs/replicas.md.`,
 
   # Seed two partitions
   tierfs plant /var/lib/kafka orders-0 orders-1`,
-		Args: between(1, 1+maxPlanted),
+		Args:              between(0, 1+maxPlanted),
+		ValidArgsFunction: completeMounts,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			what.names = args[1:]
+			what.names = args[min(len(args), 1):]
 			if cmd.Flags().Changed("partition") {
 				what.number = &number
 			}
@@ -78,7 +79,11 @@ seeded partition, tierfs removes that partition again. See docs/replicas.md.`,
 			if err := what.validate(); err != nil {
 				return usage(err)
 			}
-			return interruptible(cmd.Context(), func(ctx context.Context) error { return p.plant(ctx, args[0], what) })
+			point, err := p.mountArgument(args)
+			if err != nil {
+				return err
+			}
+			return interruptible(cmd.Context(), func(ctx context.Context) error { return p.plant(ctx, point, what) })
 		},
 	}
 	cmd.Flags().StringVar(&what.plan, "reassignment", "", "seed all partitions that the kafka-reassign-partitions.sh plan in `FILE` assigns to this broker")
@@ -126,7 +131,7 @@ func (p *program) plant(ctx context.Context, point string, what plantRequest) er
 		return err
 	}
 	if below != "" {
-		return usage(fmt.Errorf("%s: is inside a mount; name the mount point itself", point))
+		return usage(fmt.Errorf("%s is inside a mount; name the mount point itself", point))
 	}
 	request := admin.PlantRequest{DryRun: what.dryRun}
 	if request.TopicIDs, _, err = readTopics(what.topicIDs); err != nil {

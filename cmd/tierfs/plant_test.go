@@ -68,6 +68,7 @@ func TestPlant(t *testing.T) {
 		plants []string
 	}{
 		{[]string{"--topic", "*", "--dry-run"}, 0, "views-1", nil},
+		{[]string{"--topic", "views", "--partition", "1", "--dry-run"}, 0, "would seed 1 partition\n", nil},
 		{[]string{"--topic", "*", "--limit", "7"}, 1, "matches 8 partitions", nil},
 		{[]string{"--topic", "*", "--limit", "8", "--dry-run"}, 0, "views-1", nil},
 		{[]string{"--topic", "ordrs*"}, 1, `matches --topic "ordrs*"`, nil},
@@ -77,7 +78,7 @@ func TestPlant(t *testing.T) {
 		{[]string{"--topic", "orders"}, 0, "already on the broker: orders-0, orders-1\n", []string{"orders-10"}},
 		{[]string{"--reassignment", plan, "--topic", "orders*"}, 1, "no partition that the plan assigns to broker 2 matches", nil},
 		{[]string{"--reassignment", plan, "--topic", "v*", "--partition", "1"}, 0, "next:", []string{"views-1"}},
-		{[]string{"clicks-0", "orders-eu-0"}, 0, "next:", []string{"clicks-0", "orders-eu-0"}},
+		{[]string{"clicks-0", "orders-eu-0"}, 0, "seeded 2 partitions\nnext:", []string{"clicks-0", "orders-eu-0"}},
 		{[]string{"clicks-0", "clicks-1", "none-0"}, 1, "2 of 3 partitions", []string{"clicks-1"}},
 	} {
 		r := w.run(append([]string{"plant", w.source}, step.args...)...)
