@@ -58,6 +58,7 @@ status is 1 if there are findings.`,
 		ValidArgsFunction: completeMounts,
 	}
 	flags := addSettingFlags(cmd)
+	hideUnusedFlags(cmd, "take-ownership")
 	var what admin.CheckRequest
 	var show checkOptions
 	cmd.Flags().BoolVar(&what.Deep, "deep", false, "also read and verify every byte of the sealed segments and the objects")

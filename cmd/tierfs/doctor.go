@@ -52,6 +52,7 @@ deletes again. The exit status is 1 if there is an ERROR.`,
 		Args: between(0, 1),
 	}
 	flags := addSettingFlags(cmd)
+	hideUnusedFlags(cmd, "take-ownership")
 	cmd.Flags().StringVar(&bundle, "bundle", "", "also write a support bundle, without credentials, to `FILE` (.tar.gz)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var extra []config.Setting

@@ -3,11 +3,33 @@ package main
 import (
 	"io"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/tierfs/tierfs/mountinfo"
 )
+
+// The help of each command lists the flags that apply to it, and no others.
+func TestReportsShowTheirFlags(t *testing.T) {
+	flag := regexp.MustCompile(`(?m)^ {6}--([a-z-]+)`)
+	for command, want := range map[string]string{
+		"doctor":  "bundle config layout store",
+		"check":   "all config deep json layout repair store",
+		"restore": "alone as broker-only config from gaps json older take-ownership topic-id volume",
+		"gc":      "config earlier from volume-is-gone yes",
+		"probe":   "config",
+	} {
+		help, err := runHere(t, nil, command, "--help")
+		var got []string
+		for _, match := range flag.FindAllStringSubmatch(help, -1) {
+			got = append(got, match[1])
+		}
+		if err != nil || strings.Join(got, " ") != want {
+			t.Errorf("%s: got %q, %v; want %q", command, got, err, want)
+		}
+	}
+}
 
 // check and plant choose the only mount if the command line names none.
 func TestReportsUseTheOnlyMount(t *testing.T) {
