@@ -54,7 +54,11 @@ The exit status is 1 if data remains cached because a process is reading it or h
   tierfs cache drop /var/lib/kafka/orders-0`,
 		RunE: func(cmd *cobra.Command, paths []string) error {
 			if len(paths) == 0 {
-				return usage(errors.New("no path given"))
+				point, err := p.mountArgument(nil)
+				if err != nil {
+					return err
+				}
+				paths = []string{point}
 			}
 			return interruptible(cmd.Context(), func(ctx context.Context) error { return p.dropCache(ctx, paths, asJSON) })
 		},

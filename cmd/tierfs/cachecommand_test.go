@@ -16,6 +16,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/cachectl"
+	"github.com/tierfs/tierfs/mountinfo"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
@@ -79,10 +80,22 @@ func TestCacheDropAndWarm(t *testing.T) {
 	if err := unix.Munmap(mapped); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func TestCacheArguments(t *testing.T) {
+	w := newWorld(t, 2)
+	w.mount()
+	m, _, err := mountinfo.At(w.source)
+	var out strings.Builder
+	p := program{stdout: &out, stderr: &out, runDir: admin.RunDir, mountTable: func() ([]mountinfo.Mount, error) { return []mountinfo.Mount{m}, err }}
+	if err := p.run(t.Context(), []string{"cache", "drop"}); err != nil || !strings.Contains(out.String(), "0 evicted segments") {
+		t.Errorf("without a path: %v: %s", err, &out)
+	}
 	w.fails(1, []string{"orders-1", "not found"}, "cache", "drop", filepath.Join(w.source, "orders-1"))
 	w.fails(2, []string{"--since", "yesterday"}, "cache", "warm", "--since", "yesterday", w.source)
 	w.fails(2, []string{"no path"}, "cache", "warm")
 	w.fails(2, []string{"dorp"}, "cache", "dorp")
+	w.stop()
 }
 
 // TestCacheWarmSince: the time index selects the part of a segment, and a small cache is reported.

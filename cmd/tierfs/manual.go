@@ -100,6 +100,7 @@ func manual(root *cobra.Command) []*manualPage {
 	top.macro("SH", "FILES")
 	top.item(config.DefaultFile, "Settings.")
 	top.item(admin.RunDir, "Control sockets of the mounts, for root only.")
+	top.item(admin.RunDir+"-status", "Read-only sockets, through which other users get the status.")
 	top.macro("SH", "SEE ALSO")
 	top.line(reference("tierfs.toml", 5))
 	return append(pages, helperPage(), settingsPage())

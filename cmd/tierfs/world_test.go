@@ -102,6 +102,7 @@ func (w *world) detach() {
 			return
 		}
 		_ = os.Remove(admin.SocketPath(admin.RunDir, m.Source)) // a killed daemon's, if it is there
+		_ = os.Remove(admin.SocketPath(admin.RunDir+"-status", m.Source))
 	}
 }
 
