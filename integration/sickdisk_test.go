@@ -195,7 +195,7 @@ func (p *plain) degrades(name string, logged int) {
 	if n := strings.Count(p.daemon.Log().Text()[logged:], "the cache disk is failing; reads bypass the cache"); n != 1 {
 		p.t.Errorf("it was told %d times", n)
 	}
-	if out, err := p.daemon.Do(p.ctx, "status", p.source); err != nil || !strings.Contains(out, "its disk fails") {
+	if out, err := p.daemon.Do(p.ctx, "status", p.source); err != nil || !strings.Contains(out, "its disk is failing") {
 		p.t.Errorf("status says %s, %v", out, err)
 	}
 }

@@ -35,7 +35,7 @@ func TestHousekeeping(t *testing.T) {
 	if _, err := os.Stat(orphan); err == nil || s.Missing != 1 || !strings.HasPrefix(s.MissingFirst, "orders-0/") {
 		t.Errorf("the orphan: %v; missing %d, %s", err, s.Missing, s.MissingFirst)
 	}
-	if out := w.must("status", w.source); !strings.Contains(out, "1 segments whose objects are not in the store") {
+	if out := w.must("status", w.source); !strings.Contains(out, "1 segment with no object in the store") {
 		t.Error(out)
 	}
 	w.stop()

@@ -152,10 +152,10 @@ func TestPrintStatus(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"id (kafka-1)", "no: it is a copy", "fs:/d, not reachable: away", "not known yet", "12,345 remote", "3.0 GiB local", "5.0 TiB remote",
-		"stalled: no answer", "7.0 MiB behind, oldest 1m30s", "1.0 MiB: high watermark", "2 segments whose bytes cannot be found", "compaction",
-		"process 9, since ", "1,234 segments opened, 2.0 GiB of evicted ones read",
-		"12 GiB were fetched again within the last hour; 6.0 GiB would have kept them",
+		"id (kafka-1)", "not owned by this mount: it is a copy", "fs:/d, unreachable: away", "not detected yet", "12,345 remote", "3.0 GiB local", "5.0 TiB remote",
+		"stalled: no answer", "lag 7.0 MiB, oldest 1m30s", "1.0 MiB: high watermark", "2 segments whose data cannot be located", "compaction",
+		"process 9, since ", "1,234 segments opened, 2.0 GiB of evicted data read",
+		"12 GiB downloaded again in the last hour; a cache of 6.0 GiB would have avoided that",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is missing in\n%s", want, out.String())

@@ -104,7 +104,7 @@ func statusOfNew(t *testing.T, w *world) {
 		!s.Store.Reachable || s.Store.Backend != "fs" || s.Mountpoint != w.source || len(s.Volume) != 32 {
 		t.Errorf("got %+v", s)
 	}
-	if out := w.must("status", "--topics", w.source); !strings.Contains(out, "orders  ") || !strings.Contains(out, "reachable") {
+	if out := w.must("status", "--topics", w.source); !strings.Contains(out, "orders  ") || !strings.Contains(out, ", reachable") {
 		t.Errorf("got %s", out)
 	}
 }

@@ -142,15 +142,6 @@ func diskUse(d admin.Disk) string {
 	return text
 }
 
-// saved says how much of the disk the store saves.
-func saved(bytes map[string]int64) string {
-	local, remote := bytes["local"], bytes["remote"]
-	if local+remote == 0 {
-		return "nothing yet"
-	}
-	return fmt.Sprintf("%s of segments use %s of the disk (%.0f %% saved)", size(local+remote), size(local), 100*float64(remote)/float64(local+remote))
-}
-
 // requestsToday says what the store was asked for since midnight.
 func requestsToday(r admin.Requests) string {
 	if r.Since.IsZero() {

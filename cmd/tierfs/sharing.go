@@ -6,8 +6,6 @@ import (
 	"os"
 	"strings"
 
-	"github.com/dustin/go-humanize"
-
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/share"
@@ -73,7 +71,7 @@ const namedOthers = 8
 
 // sharedWith describes what a volume shares.
 func sharedWith(s *admin.Shared) string {
-	text := fmt.Sprintf("%s segments, %s", humanize.Comma(s.Segments), size(s.Bytes))
+	text := fmt.Sprintf("%s, %s", quantity(s.Segments, "segment"), size(s.Bytes))
 	if s.SavedBytes > 0 {
 		text += fmt.Sprintf(", which saves about %s in the store", size(s.SavedBytes))
 	}
@@ -83,9 +81,9 @@ func sharedWith(s *admin.Shared) string {
 	text += "; group " + s.Group
 	switch n := len(s.Others); {
 	case n == 0:
-		return text + ", in which no other volume is"
+		return text + ", with no other volume yet"
 	case n > namedOthers:
-		return text + fmt.Sprintf(", with %s and %d other volumes", strings.Join(s.Others[:namedOthers], ", "), n-namedOthers)
+		return text + fmt.Sprintf(", with %s and %s", strings.Join(s.Others[:namedOthers], ", "), quantity(int64(n-namedOthers), "other volume"))
 	}
 	return text + ", with " + strings.Join(s.Others, ", ")
 }

@@ -3,22 +3,17 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 	"unicode"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/health"
-	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // watchInterval is how often --watch asks again.
@@ -26,7 +21,7 @@ const watchInterval = 2 * time.Second
 
 func (p *program) statusCommand() *cobra.Command {
 	var o statusOptions
-	cmd := p.onWhole("status MOUNTPOINT", "Show what is wrong and what to do, then what is where and what is under way",
+	cmd := p.onWhole("status [MOUNTPOINT]", "Show the health of a mount, its local and remote data, and its uploads",
 		func(ctx context.Context, c *admin.Client) error {
 			show := func() error { return p.showStatus(ctx, c, o) }
 			if !o.watch {
@@ -34,10 +29,25 @@ func (p *program) statusCommand() *cobra.Command {
 			}
 			return p.watch(ctx, show)
 		})
+	cmd.Long = `Show the problems of a mount and how to fix them, then its local and remote data, its uploads and
+its chunk cache. Users other than root can run this command too.
+
+A segment is active while the broker appends to it, sealed after the broker has rolled it,
+uploaded when it is both on the disk and in the store, and remote after tierfs has evicted it.
+
+Without --check, the exit status only says whether the daemon responded.`
+	cmd.Example = `  # Show the status of the only mount on this machine
+  tierfs status
+
+  # Show the local and remote size of each topic
+  tierfs status --topics /var/lib/kafka
+
+  # Use the exit status in a monitoring script
+  tierfs status --check /var/lib/kafka`
 	cmd.Flags().BoolVar(&o.json, "json", false, "print JSON")
-	cmd.Flags().BoolVar(&o.watch, "watch", false, "show it again every 2 seconds, until interrupted")
-	cmd.Flags().BoolVar(&o.topics, "topics", false, "list the topics as well")
-	cmd.Flags().BoolVar(&o.check, "check", false, "print only what is wrong; exit status 1 if that is more than warnings")
+	cmd.Flags().BoolVar(&o.watch, "watch", false, "refresh every 2 seconds until interrupted")
+	cmd.Flags().BoolVar(&o.topics, "topics", false, "also list the topics")
+	cmd.Flags().BoolVar(&o.check, "check", false, "print only the problems, and exit with status 1 if any is an error")
 	return cmd
 }
 
@@ -94,99 +104,6 @@ func (p *program) watch(ctx context.Context, show func() error) error {
 	}
 }
 
-func printStatus(w io.Writer, s *admin.Status) error {
-	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	row := func(name, format string, args ...any) {
-		fmt.Fprintf(table, "%s\t%s\n", name, printable(fmt.Sprintf(format, args...)))
-	}
-	row("disk", "%s", diskUse(s.Disk))
-	row("saved", "%s", saved(s.Bytes))
-	row("requests", "%s", requestsToday(s.Today))
-	if s.Cost != nil {
-		row("cost", "%s", costText(s.Cost))
-	}
-	row("mount", "%s, source %s, process %d", s.Mountpoint, s.Source, s.PID)
-	row("holder", "%s%s, %d takeovers", s.Holder.Kind, when(s.Holder.PID > 0, fmt.Sprintf(" %d", s.Holder.PID)), s.Takeovers)
-	row("writes", "%s", because(s.Writes, s.WritesWhy))
-	row("layout", "%s", orElse(s.Layout, "not known yet"))
-	row("volume", "%s%s", s.Volume, differs(s.VolumeName, s.Volume))
-	row("owner", "%s", because(yes(s.Owner), s.OwnerWhy))
-	row("store", "%s, %s", s.Store.Location, because(reachable(s.Store.Reachable), s.Store.Error))
-	if s.Unread > 0 {
-		row("start", "%d directories are still to be read, and are missing below", s.Unread)
-	}
-	row("segments", "%s", counts(s.Segments, metrics.States(), func(n int64) string { return humanize.Comma(n) }))
-	row("bytes", "%s", counts(s.Bytes, metrics.Places(), size))
-	row("cache", "%s of %s in %d chunks, %d hits, %d misses%s", size(s.Cache.Bytes), size(s.Cache.Budget), s.Cache.Chunks,
-		s.Cache.Hits, s.Cache.Misses, when(s.Cache.Degraded, ", its disk fails"))
-	if s.Cache.RefetchedBytes > 0 {
-		row("cache too small", "%s were fetched again within the last hour; %s would have kept them", size(s.Cache.RefetchedBytes), size(s.Cache.WantedBytes))
-	}
-	row("uploads", "%s, %d running, %d queued, %s behind%s", uploadState(s), s.UploadsRunning, s.UploadsQueued, size(s.UploadLagBytes),
-		when(s.UploadOldestSeconds > 0, ", oldest "+time.Duration(s.UploadOldestSeconds*float64(time.Second)).Round(time.Second).String()))
-	if s.UnstoredOldestSeconds > 0 {
-		row("only on this disk", "%s", unstored(s))
-	}
-	row("reads", "%d waiting for the store", s.ColdReadsWaiting)
-	for _, b := range s.BrokerStarts {
-		row("broker starts", "process %d, since %s: %s segments opened, %s of evicted ones read", b.PID,
-			b.Since.Local().Format(time.DateTime), humanize.Comma(b.SegmentsOpened), size(b.EvictedBytesRead))
-	}
-	row("deletions", "%d pending", s.Tombstones)
-	if s.Shared.Group != "" || s.Shared.Segments > 0 {
-		row("shared", "%s", sharedWith(&s.Shared))
-	}
-	if s.Shared.Ratio > 0 {
-		row("sharing ratio", "%.2f bytes stored per byte of recent segments", s.Shared.Ratio)
-	}
-	for _, v := range s.SilentVolumes {
-		row("silent volume", "%s", silentText(v, time.Now()))
-	}
-	if s.Odd > 0 {
-		row("kept as they are", "%d segments that do not verify; `tierfs ls` names them", s.Odd)
-	}
-	if s.Missing > 0 {
-		row("missing", "%d segments whose objects are not in the store, such as %s; see `tierfs check`", s.Missing, s.MissingFirst)
-	}
-	if s.Quarantined > 0 {
-		row("quarantine", "%d segments whose bytes cannot be found; see `tierfs check`", s.Quarantined)
-	}
-	for _, reason := range slices.Sorted(maps.Keys(s.NotEvictableBytes)) {
-		row("stays local", "%s: %s%s", size(s.NotEvictableBytes[reason]), reason, when(reason == string(tier.ReasonActive), " ("+health.LastSegments(s.Layout)+")"))
-	}
-	if err := table.Flush(); err != nil || len(s.Topics) == 0 {
-		return err
-	}
-	return printTopics(w, s.Topics)
-}
-
-// longUnstored is how old a segment has to be before the status says how its broker seals it earlier.
-const longUnstored = 24 * time.Hour
-
-// unstored describes the oldest segment that is in no store.
-func unstored(s *admin.Status) string {
-	age := time.Duration(s.UnstoredOldestSeconds * float64(time.Second))
-	text := fmt.Sprintf("the oldest since %s, in %s", age.Round(time.Second), s.UnstoredOldest)
-	if s.UnstoredOldestActive && age >= longUnstored && s.UnstoredOldestCure != "" {
-		text += fmt.Sprintf(", whose segment the broker has not sealed: a lower %s of the topic ends it earlier", s.UnstoredOldestCure)
-	}
-	return text
-}
-
-func printTopics(w io.Writer, topics []admin.Topic) error {
-	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(table, "\nTOPIC\tPARTITIONS\tSEGMENTS\tLOCAL\tREMOTE\tBEHIND\tCACHED\tOLDEST LOCAL RECORD\tSTAYS LOCAL\tNOT TIERED BECAUSE")
-	for _, t := range topics {
-		var segments int64
-		for _, n := range t.Segments {
-			segments += n
-		}
-		fmt.Fprintf(table, "%s\t%d\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", printable(t.Name), t.Partitions, segments, size(t.LocalBytes), size(t.RemoteBytes), size(t.LagBytes),
-			size(t.CachedBytes), moment(t.OldestLocal), orElse(t.Rule, "-"), t.Why)
-	}
-	return table.Flush()
-}
-
 // printable quotes a text with control characters, which would break a table. The directory names
 // of the generic layout can contain any.
 func printable(text string) string {
@@ -196,37 +113,9 @@ func printable(text string) string {
 	return strconv.Quote(text)
 }
 
-func uploadState(s *admin.Status) string {
-	switch {
-	case s.UploadStalled:
-		return because("stalled", s.UploadStalledWhy)
-	case s.Paused && !s.PausedSince.IsZero():
-		return "paused since " + s.PausedSince.Local().Format(time.DateTime)
-	case s.Paused:
-		return "paused"
-	}
-	return "going on"
-}
-
-func reachable(b bool) string {
-	if b {
-		return "reachable"
-	}
-	return "not reachable"
-}
-
-// counts lists values by name: first those in order, then the others by name.
-func counts(values map[string]int64, order []string, format func(int64) string) string {
-	var parts []string
-	for _, name := range order {
-		parts = append(parts, fmt.Sprintf("%s %s", format(values[name]), name))
-	}
-	for _, name := range slices.Sorted(maps.Keys(values)) {
-		if !slices.Contains(order, name) {
-			parts = append(parts, fmt.Sprintf("%s %s", format(values[name]), name))
-		}
-	}
-	return strings.Join(parts, ", ")
+// quantity writes a count with thousands separators, and the noun in the matching number.
+func quantity(n int64, noun string) string {
+	return humanize.Comma(n) + " " + english.PluralWord(int(n), noun, "")
 }
 
 func because(what, why string) string {
@@ -249,5 +138,3 @@ func orElse(text, otherwise string) string {
 	}
 	return text
 }
-
-func differs(name, id string) string { return when(name != id, " ("+name+")") }

@@ -1,0 +1,198 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"text/tabwriter"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/health"
+	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/tier"
+)
+
+// statusTable prints a status as rows of a name and a value.
+type statusTable struct{ w io.Writer }
+
+func (t statusTable) row(name, format string, args ...any) {
+	fmt.Fprintf(t.w, "%s\t%s\n", name, printable(fmt.Sprintf(format, args...)))
+}
+
+// printStatus prints the figures of a status, and its topics if it has any.
+func printStatus(w io.Writer, s *admin.Status) error {
+	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	t := statusTable{table}
+	for i, section := range []func(*admin.Status){t.data, t.traffic, t.daemon} {
+		if i > 0 {
+			fmt.Fprintln(table)
+		}
+		section(s)
+	}
+	if err := table.Flush(); err != nil || len(s.Topics) == 0 {
+		return err
+	}
+	return printTopics(w, s.Topics)
+}
+
+// data says where the log's bytes are.
+func (t statusTable) data(s *admin.Status) {
+	t.row("mount", "%s%s, layout %s", s.Mountpoint, when(s.Source != s.Mountpoint, ", backing directory "+s.Source), orElse(s.Layout, "not detected yet"))
+	t.row("store", "%s, %s", s.Store.Location, because(reachable(s.Store.Reachable), s.Store.Error))
+	if s.Unread > 0 {
+		t.row("startup", "%s still to be read, and not included below", quantity(s.Unread, "directory"))
+	}
+	t.row("log size", "%s", logSize(s.Bytes["local"], s.Bytes["remote"]))
+	t.row("segments", "%s", counts(s.Segments, metrics.States()))
+	t.row("disk", "%s", diskUse(s.Disk))
+	for _, reason := range slices.Sorted(maps.Keys(s.NotEvictableBytes)) {
+		t.row("stays local", "%s: %s%s", size(s.NotEvictableBytes[reason]), reason,
+			when(reason == string(tier.ReasonActive), " ("+health.LastSegments(s.Layout)+")"))
+	}
+	if s.Odd > 0 {
+		t.row("unverified", "%s that failed verification, kept unchanged; see `tierfs ls`", quantity(s.Odd, "segment"))
+	}
+	if s.Missing > 0 {
+		t.row("missing", "%s with no object in the store, such as %s; see `tierfs check`", quantity(s.Missing, "segment"), s.MissingFirst)
+	}
+	if s.Quarantined > 0 {
+		t.row("quarantined", "%s whose data cannot be located; see `tierfs check`", quantity(s.Quarantined, "segment"))
+	}
+}
+
+// traffic says what is sent to the store and read from it.
+func (t statusTable) traffic(s *admin.Status) {
+	t.row("uploads", "%s%d running, %d queued, lag %s%s", uploadState(s), s.UploadsRunning, s.UploadsQueued, size(s.UploadLagBytes),
+		when(s.UploadOldestSeconds > 0, ", oldest "+secondsAsDuration(s.UploadOldestSeconds).String()))
+	if s.UnstoredOldestSeconds > 0 {
+		t.row("not uploaded", "%s", unstored(s))
+	}
+	t.row("cold reads", "%d waiting for the store", s.ColdReadsWaiting)
+	t.row("chunk cache", "%s", cacheUse(s.Cache))
+	if s.Cache.RefetchedBytes > 0 {
+		t.row("cache too small", "%s downloaded again in the last hour; a cache of %s would have avoided that",
+			size(s.Cache.RefetchedBytes), size(s.Cache.WantedBytes))
+	}
+	for _, b := range s.BrokerStarts {
+		t.row("broker startup", "process %d, since %s: %s opened, %s of evicted data read", b.PID,
+			b.Since.Local().Format(time.DateTime), quantity(b.SegmentsOpened, "segment"), size(b.EvictedBytesRead))
+	}
+	t.row("deletions", "%d pending", s.Tombstones)
+	t.row("requests", "%s", requestsToday(s.Today))
+	if s.Cost != nil {
+		t.row("cost", "%s", costText(s.Cost))
+	}
+}
+
+// daemon describes the volume and the processes that serve it.
+func (t statusTable) daemon(s *admin.Status) {
+	owner := "owned by this mount"
+	if !s.Owner {
+		owner = because("not owned by this mount", s.OwnerWhy)
+	}
+	t.row("volume", "%s%s, %s", s.Volume, when(s.VolumeName != s.Volume, " ("+s.VolumeName+")"), owner)
+	if s.Shared.Group != "" || s.Shared.Segments > 0 {
+		t.row("shared", "%s", sharedWith(&s.Shared))
+	}
+	if s.Shared.Ratio > 0 {
+		t.row("sharing ratio", "%.2f bytes stored per byte of recent segments", s.Shared.Ratio)
+	}
+	for _, v := range s.SilentVolumes {
+		t.row("silent volume", "%s", silentText(v, time.Now()))
+	}
+	supervisor := s.Holder.Kind
+	if s.Holder.PID > 0 {
+		supervisor += fmt.Sprintf(" %d", s.Holder.PID)
+	}
+	t.row("daemon", "version %s, process %d, supervisor: %s, %s", s.Version, s.PID, supervisor, quantity(int64(s.Takeovers), "takeover"))
+	t.row("write mode", "%s", because(s.Writes, s.WritesWhy))
+}
+
+// logSize splits the size of the log between the local disk and the store.
+func logSize(local, remote int64) string {
+	if local+remote == 0 {
+		return size(0)
+	}
+	return fmt.Sprintf("%s: %s local, %s remote (%.0f %% saved)",
+		size(local+remote), size(local), size(remote), 100*float64(remote)/float64(local+remote))
+}
+
+func cacheUse(c admin.Cache) string {
+	text := fmt.Sprintf("%s of %s used", size(c.Bytes), size(c.Budget))
+	if reads := c.Hits + c.Misses; reads > 0 {
+		text += fmt.Sprintf(", hit rate %.0f %% of %s", 100*float64(c.Hits)/float64(reads), quantity(int64(reads), "read"))
+	}
+	return text + when(c.Degraded, ", its disk is failing")
+}
+
+// uploadState begins the row of uploads if they are stalled or paused.
+func uploadState(s *admin.Status) string {
+	switch {
+	case s.UploadStalled:
+		return because("stalled", s.UploadStalledWhy) + "; "
+	case s.Paused && !s.PausedSince.IsZero():
+		return "paused since " + s.PausedSince.Local().Format(time.DateTime) + "; "
+	case s.Paused:
+		return "paused; "
+	}
+	return ""
+}
+
+// longUnstored is the age of an active segment from which the status says how to roll it sooner.
+const longUnstored = 24 * time.Hour
+
+// unstored describes the oldest segment that is not uploaded.
+func unstored(s *admin.Status) string {
+	age := secondsAsDuration(s.UnstoredOldestSeconds)
+	text := fmt.Sprintf("the oldest data is %s old, in %s", age, s.UnstoredOldest)
+	if s.UnstoredOldestActive && age >= longUnstored && s.UnstoredOldestCure != "" {
+		text += fmt.Sprintf("; lower the topic's %s to roll its active segment sooner", s.UnstoredOldestCure)
+	}
+	return text
+}
+
+func secondsAsDuration(seconds float64) time.Duration {
+	return time.Duration(seconds * float64(time.Second)).Round(time.Second)
+}
+
+func reachable(b bool) string {
+	if b {
+		return "reachable"
+	}
+	return "unreachable"
+}
+
+// counts lists values by name: first those in order, then the others alphabetically.
+func counts(values map[string]int64, order []string) (text string) {
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(values)), func(name string) bool { return slices.Contains(order, name) })
+	for i, name := range slices.Concat(order, others) {
+		text += when(i > 0, ", ") + humanize.Comma(values[name]) + " " + name
+	}
+	return text
+}
+
+// sizeLegend explains the columns that the tables of topics and of partitions have in common.
+const sizeLegend = `
+The figures cover the replicas in this log directory, not the whole cluster.
+LOCAL: disk space in use, uploaded or not. REMOTE: evicted, and only in the store.
+UPLOAD LAG: sealed segments that are not uploaded yet.
+`
+
+func printTopics(w io.Writer, topics []admin.Topic) error {
+	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(table, "\nTOPIC\tPARTITIONS\tSEGMENTS\tLOCAL\tREMOTE\tUPLOAD LAG\tCACHED\tOLDEST LOCAL RECORD\tLOCAL RETENTION\tNOT TIERED BECAUSE")
+	for _, t := range topics {
+		var segments int64
+		for _, n := range t.Segments {
+			segments += n
+		}
+		fmt.Fprintf(table, "%s\t%d\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", printable(t.Name), t.Partitions, segments,
+			size(t.LocalBytes), size(t.RemoteBytes), size(t.LagBytes), size(t.CachedBytes), moment(t.OldestLocal), orElse(t.Rule, "-"), t.Why)
+	}
+	fmt.Fprintln(table, sizeLegend+"CACHED: the part of REMOTE that is in the chunk cache.")
+	return table.Flush()
+}
