@@ -42,7 +42,7 @@ func tiering() []*scenario {
 		steps: []string{"evict:back"},
 		run:   held("evict:leave:done", evicting, inRotation(touchFirst, renameFirst, unlinkFirst, emptyFirst)),
 	}, {
-		name: "evict what the store lost", finds: uploaded, quiet: true, says: "an object is missing; the local segment is intact",
+		name: "evict what the store lost", finds: uploaded, quiet: true, says: "an object is lost",
 		steps: []string{"evict:tombstone"},
 		before: func(v *volume, p *partition) error {
 			object, err := p.object(0)

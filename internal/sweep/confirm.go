@@ -68,7 +68,7 @@ func (p *pass) missing(ctx context.Context, of part, n source.Named, asked bool)
 		}
 		if again {
 			p.Again++
-			p.Log.Error("an object is missing; the local segment is intact and will be uploaded again", "object", of.reg.Key(n.Record, source.LogSuffix))
+			p.Log.Error("an object is lost; the local segment is intact and will be uploaded again", "object", of.reg.Key(n.Record, source.LogSuffix))
 			return nil
 		}
 	}
