@@ -22,9 +22,11 @@ func TestWarm(t *testing.T) {
 	f.read(old, oldData, 0, old.Size)
 	f.settleDown()
 	f.store.set(func(s *fakeStore) {
-		s.before = func(ctx context.Context, g get) error {
-			if p := objstore.PriorityOf(ctx); p != objstore.Ordinary {
-				t.Errorf("%v has priority %v", g, p)
+		s.before = func(_ context.Context, g get) error {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			if f.busy != f.busyBackground {
+				t.Errorf("%v has a reader's priority", g)
 			}
 			return nil
 		}
