@@ -90,15 +90,7 @@ The exit status is 1 if an operation fails. docs/stores.md lists the required pe
 	flags := addSettingFlags(cmd)
 	hideUnusedFlags(cmd, "store", "layout", "take-ownership")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		var extra []config.Setting
-		if len(args) == 1 {
-			list, err := config.StoreURL(args[0], "STORE")
-			if err != nil {
-				return usage(err)
-			}
-			extra = list
-		}
-		c, err := flags.load(p, extra...)
+		c, err := p.storeSettings(flags, args)
 		if err != nil {
 			return err
 		}
@@ -107,12 +99,27 @@ The exit status is 1 if an operation fails. docs/stores.md lists the required pe
 	return cmd
 }
 
-func (p *program) probe(ctx context.Context, c *config.Config) (err error) {
-	if c.Store.Backend == "fs" {
-		if err := unmountedStore(c); err != nil {
-			return err
+// storeSettings returns the settings of a command whose only argument is an optional STORE.
+func (p *program) storeSettings(flags *settingFlags, args []string) (c *config.Config, err error) {
+	var extra []config.Setting
+	if len(args) == 1 {
+		if extra, err = config.StoreURL(args[0], "STORE"); err != nil {
+			return nil, usage(err)
 		}
 	}
+	if c, err = flags.load(p, extra...); err != nil {
+		return nil, err
+	}
+	if err := c.CheckStore(); err != nil {
+		return nil, usage(err)
+	}
+	if c.Store.Backend == "fs" {
+		err = unmountedStore(c)
+	}
+	return c, err
+}
+
+func (p *program) probe(ctx context.Context, c *config.Config) (err error) {
 	store, location, err := openStore(ctx, c, noVolume, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ package imports
 // the test until it has been given its place.
 var floors = [][]string{
 	{"internal/rapidtest", "internal/disktest", "internal/kafkacalls", "internal/lint", "internal/released", "internal/sys"},
+	{"internal/barchart", "internal/kafkabatch"},
 	{"metrics", "durable", "handle", "mountinfo", "integration/child"},
 	{"segment", "internal/session", "internal/reserve", "internal/cgroup", "internal/flusher", "internal/testserver"},
 	{"segment/segmenttest", "holder"},
@@ -36,6 +37,7 @@ var floors = [][]string{
 	{"config"},
 	{"admin"},
 	{"internal/cachectl", "internal/health", "internal/history"},
+	{"internal/bench"},
 	{"cmd/tierfs"},
 	{"integration/proxy"},
 	{"integration/daemon", "integration/kafka", "integration/loopdisk"},

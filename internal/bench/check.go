@@ -1,0 +1,42 @@
+package bench
+
+import "fmt"
+
+// check returns why a sample does not measure reads from the source, or "" if it does.
+func check(j job, source Source, s sample) string {
+	d, reads := s.daemon, s.latencies.count()
+	switch source {
+	case Raw:
+		return ""
+	case Cold:
+		if !fetchedAll(j, s) {
+			return fmt.Sprintf("not cold: %d reads of %s caused only %d GETs of %s", reads, bytesText(s.bytes), d.gets, bytesText(d.received))
+		}
+		// A read is widened to whole batches. More bytes than that are a chunk fill or read-ahead,
+		// whose GETs could make up for reads that hit the cache.
+		if j.random() && d.received > s.bytes+reads*2*batchSize {
+			return fmt.Sprintf("not cold: tierfs prefetched, %s for reads of %s", bytesText(d.received), bytesText(s.bytes))
+		}
+		return ""
+	}
+	switch {
+	case d.misses > 0 || d.received >= batchSize: // the daemon's heartbeat reads far less than a batch
+		return fmt.Sprintf("not %s: the reads caused %d GETs of %s", source, d.gets, bytesText(d.received))
+	case source == Cached && d.hits == 0:
+		return "not cached: no read reached the chunk cache"
+	case source == Local && d.hits > 0:
+		return "not local: the reads came from the chunk cache"
+	}
+	return ""
+}
+
+// fetchedAll reports whether the daemon fetched every byte that was read, and for random reads
+// whether it sent a GET for each.
+func fetchedAll(j job, s sample) bool {
+	return s.daemon.received >= s.bytes && (!j.random() || s.daemon.gets >= s.latencies.count())
+}
+
+// fromMemory reports whether less than half of the bytes came from a block device.
+func fromMemory(source Source, s sample) bool {
+	return (source == Cached || source == Local) && s.daemon.diskBytes < s.bytes/2
+}
