@@ -3,13 +3,11 @@ package main
 import (
 	"fmt"
 	"io"
-	"math"
 	"strings"
 	"unicode/utf8"
-)
 
-// barWidth is the length of a row's longer bar, in characters.
-const barWidth = 20
+	"github.com/tierfs/tierfs/internal/barchart"
+)
 
 // chart draws the medians of rows of two sides as bars, each row at its own scale.
 func chart(w io.Writer, rows []row) error {
@@ -25,17 +23,9 @@ func chart(w io.Writer, rows []row) error {
 			name string
 			v    float64
 		}{{r.left, left}, {r.right, right}} {
-			fmt.Fprintf(&out, "  %-*s %s %s %s\n", width, s.name, bar(s.v/max(left, right)), number(s.v), r.unit)
+			fmt.Fprintf(&out, "  %-*s %s %s %s\n", width, s.name, barchart.Bar(s.v/max(left, right)), number(s.v), r.unit)
 		}
 	}
 	_, err := io.WriteString(w, out.String())
 	return err
-}
-
-// bar is as long as a share of the longest one says, but never nothing.
-func bar(share float64) string {
-	if n := int(math.Round(share * barWidth)); n > 0 {
-		return strings.Repeat("█", n)
-	}
-	return "▏"
 }

@@ -81,7 +81,7 @@ func (b bench) withColdRun(ctx context.Context, name string, segments int, rows 
 
 // evicted mounts the volume, evicts it, and opens the store for GETs by hand.
 func (c *coldRun) evicted(ctx context.Context, server *s3Server) (err error) {
-	const settings = fullCache + "size = \"16 GiB\"\nsize_percent = 90\n"
+	const settings = "[cache]\nsize = \"16 GiB\"\nsize_percent = 90\n"
 	store := server.at(c.link.Endpoint)
 	if err := c.v.mount(ctx, c.b, store, "layout = \"kafka\"", settings); err != nil {
 		return err

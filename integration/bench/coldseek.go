@@ -34,7 +34,7 @@ func coldSeekRows(ctx context.Context, b bench) (rows []row, err error) {
 	}
 	defer func() { err = joined(err, stop()) }()
 	store := server.at(link.Endpoint)
-	r, err := brokerRig(ctx, b.install, filepath.Join(b.root, "seek"), b.binary, store, "", fullCache)
+	r, err := brokerRig(ctx, b.install, filepath.Join(b.root, "seek"), b.binary, store, "", "")
 	if err != nil {
 		return nil, err
 	}

@@ -62,7 +62,7 @@ func coldConsumerRows(ctx context.Context, b bench) (_ []row, err error) {
 // withConsumers returns the rows that are measured with a warm client that reads a topic from its beginning: an evicted one of which the
 // chunk cache has nothing, or a local one. Neither has a page in the mount's page cache.
 func (b bench) withConsumers(ctx context.Context, store rig.Store, rows func(consumers) ([]row, error)) (_ []row, err error) {
-	r, err := brokerRig(ctx, b.install, filepath.Join(b.root, "consumer-"+store.Name), b.binary, store, "", localTopics+fullCache)
+	r, err := brokerRig(ctx, b.install, filepath.Join(b.root, "consumer-"+store.Name), b.binary, store, "", localTopics)
 	if err != nil {
 		return nil, err
 	}

@@ -35,7 +35,7 @@ func coldCostRows(ctx context.Context, b bench) ([]row, error) {
 			if _, err := readAll(c.paths); err != nil {
 				return err
 			}
-			return joined(dropChunks(ctx, c.v.d), dropLogs(c.v.source))
+			return dropCaches(ctx, c.v.d)
 		})
 	})
 }

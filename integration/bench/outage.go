@@ -40,7 +40,7 @@ func outageRows(ctx context.Context, b bench) (rows []row, err error) {
 	defer func() { err = joined(err, stop()) }()
 	root := filepath.Join(b.root, "outage")
 	r, err := rig.New(rig.Options{
-		Install: b.install, Root: root, Binary: b.binary, Store: server.at(store.Endpoint), Settings: localTopics + fullCache,
+		Install: b.install, Root: root, Binary: b.binary, Store: server.at(store.Endpoint), Settings: localTopics,
 		Broker: brokerSettings, TLS: true, Measured: true, Heap: "1g",
 	})
 	if err != nil {
