@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/reserve"
+	"github.com/tierfs/tierfs/internal/retention"
 	"github.com/tierfs/tierfs/tier"
 )
 
@@ -34,12 +35,7 @@ type Rule struct {
 }
 
 // limit returns how many bytes one partition may keep local, of a topic with so many partitions.
-func (r Rule) limit(partitions int) int64 {
-	if r.PerPartition || r.Size == Unlimited {
-		return r.Size
-	}
-	return r.Size / int64(max(partitions, 1))
-}
+func (r Rule) limit(partitions int) int64 { return retention.Rule(r).Limit(partitions) }
 
 // recalledTime is how long what BringBack brought back stays local, whatever retention says.
 const recalledTime = 24 * time.Hour
@@ -68,7 +64,6 @@ func (r Rule) surplus(segs []tier.Segment, share int, now time.Time) (n int, nex
 			total += localSize(s)
 		}
 	}
-	limit := r.limit(share)
 	for i, s := range segs {
 		switch {
 		case s.Active:
@@ -76,12 +71,11 @@ func (r Rule) surplus(segs []tier.Segment, share int, now time.Time) (n int, nex
 		case !local(s), s.Empty:
 			continue
 		}
-		due := lastRecord(s, now).Add(r.Age)
-		if total <= limit && due.After(now) {
+		if last := lastRecord(s, now); retention.Rule(r).Keeps(last, total, share, now) {
 			if int64(r.Age) == Unlimited {
-				due = time.Time{}
+				return n, time.Time{}
 			}
-			return n, due
+			return n, last.Add(r.Age)
 		}
 		total -= localSize(s)
 		n = i + 1
@@ -106,10 +100,8 @@ func localSize(s tier.Segment) int64 {
 // lastRecord is when a segment's last record was made: its largest timestamp, or
 // the time of its last write where there is none that can be true.
 func lastRecord(s tier.Segment, now time.Time) time.Time {
-	if s.Held() && s.Record.MaxTimestamp > 0 {
-		if t := time.UnixMicro(s.Record.MaxTimestamp); !t.After(now) {
-			return t
-		}
+	if last, ok := retention.LastRecord(s.Record.MaxTimestamp, now); ok && s.Held() {
+		return last
 	}
 	use, err := s.File.Usage()
 	if err != nil {

@@ -48,7 +48,7 @@ func (p *program) commands() (root *cobra.Command, started *bool) {
 	root.Flags().BoolVar(&showVersion, "version", false, "what `tierfs version` shows")
 	root.SetFlagErrorFunc(flagError)
 	root.AddCommand(
-		p.mountCommand(), p.daemonCommand(), p.holderCommand(), p.flusherCommand(), p.upgradeCommand(), p.unmountCommand(), p.reloadCommand(), p.statusCommand(), p.doctorCommand(), p.lsCommand(), p.evictCommand(), p.cacheCommand(), p.rehydrateCommand(),
+		p.estimateCommand(), p.mountCommand(), p.daemonCommand(), p.holderCommand(), p.flusherCommand(), p.upgradeCommand(), p.unmountCommand(), p.reloadCommand(), p.statusCommand(), p.doctorCommand(), p.lsCommand(), p.evictCommand(), p.cacheCommand(), p.rehydrateCommand(),
 		p.pauseCommand(), p.resumeCommand(), p.ownCommand(), p.checkCommand(), p.restoreCommand(), p.plantCommand(), p.gcCommand(), p.probeCommand(), p.benchCommand(), p.configCommand(), p.versionCommand(), p.textsCommand(),
 	)
 	return root, started

@@ -363,8 +363,9 @@ func newBackground(d *daemon) *upload.Background {
 }
 
 // rule returns the retention of a topic from the settings.
-func (d *daemon) rule(topic string) upload.Rule {
-	c := d.settings()
+func (d *daemon) rule(topic string) upload.Rule { return ruleOf(d.settings(), topic) }
+
+func ruleOf(c *config.Config, topic string) upload.Rule {
 	t := c.Retention.For(topic)
 	return upload.Rule{
 		Tiered: t.TieredStorage, Age: t.LocalRetentionAge.Std(),

@@ -1,0 +1,180 @@
+package main
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/estimate"
+	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/segment/segmenttest"
+)
+
+// agedPartition writes a Kafka partition with a 10 KiB segment for each age, in hours. The files
+// themselves are new, so that only the records tell the age.
+func (w *world) agedPartition(name string, hours ...int) {
+	w.mkdirAll(name)
+	for i, age := range hours {
+		at, stem := time.Now().Add(-time.Duration(age)*time.Hour), name+"/"+segment.Stem(uint64(i))
+		w.write(stem+".log", segmenttest.KafkaBatch(uint64(i), at, [][]byte{make([]byte, 10<<10)}))
+		w.write(stem+".index", nil)
+		w.write(stem+".timeindex", append(binary.BigEndian.AppendUint64(nil, uint64(at.UnixMilli())), 0, 0, 0, 0))
+	}
+}
+
+func (w *world) mkdirAll(name string) {
+	if err := os.MkdirAll(filepath.Join(w.source, name), 0o755); err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+// compareEstimate runs an estimate, then mounts and evicts with the same settings. For each topic,
+// both must agree with want on the number of evicted segments.
+func (w *world) compareEstimate(settings string, want map[string]int64) map[string]estimate.Topic {
+	t := w.t
+	file := filepath.Join(t.TempDir(), "tierfs.toml")
+	if err := os.WriteFile(file, []byte("[retention]\ndisk_high_percent = 100\n"+settings), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	var report estimate.Report
+	if err := json.Unmarshal([]byte(w.must("estimate", "--json", "--config", file, "--local-retention", "24h", w.source)), &report); err != nil {
+		t.Fatal(err)
+	}
+	w.mount("--config", file, "--retention-default-local-retention-age", "24h")
+	defer w.stop()
+	// A mount learns the timestamps of a segment when it uploads the segment.
+	for deadline := time.Now().Add(patience); w.status().UploadLagBytes > 0; time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the uploads do not finish")
+		}
+	}
+	w.run("evict", w.source) // the counts below tell whether it worked
+	w.fails(1, []string{"already managed", "tierfs status " + w.source}, "estimate", w.source)
+	var status admin.Status
+	if err := json.Unmarshal([]byte(w.must("status", "--json", "--topics", w.source)), &status); err != nil {
+		t.Fatal(err)
+	}
+	topics := map[string]estimate.Topic{}
+	for _, topic := range report.Topics {
+		topics[topic.Name] = topic
+	}
+	for _, real := range status.Topics {
+		if got := topics[real.Name].MoveSegments; got != real.Segments["remote"] || got != want[real.Name] {
+			t.Errorf("%s: estimated %d, evicted %d, want %d segments", real.Name, got, real.Segments["remote"], want[real.Name])
+		}
+	}
+	if len(status.Topics) != len(want) || len(topics) != len(want) {
+		t.Errorf("the mount has %d topics and the estimate %d, want %d", len(status.Topics), len(topics), len(want))
+	}
+	if stored := status.Segments["remote"] + status.Segments["uploaded"]; stored != report.Store.Segments {
+		t.Errorf("estimated %d segments in the store, uploaded %d", report.Store.Segments, stored)
+	}
+	return topics
+}
+
+func TestEstimateMatchesKafkaMount(t *testing.T) {
+	w := newWorld(t, 3) // orders-0 has no time indexes
+	checkpoint := "0\n11\norders 0 1000\nlagging 0 1\n"
+	for name, hours := range map[string][]int{
+		"aged-0": {72, 48, 2, 1}, "unordered-0": {72, 2, 48, 1}, "future-0": {72, -48, 1}, "linked-0": {72, 72, 72, 72},
+		"sized-0": {1, 1, 1, 1}, "sized-1": {1, 1, 1}, "off-0": {72, 72}, "table-0": {72, 72}, "__consumer_offsets-0": {72, 72},
+	} {
+		w.agedPartition(name, hours...)
+		checkpoint += strings.Replace(name, "-", " ", 1) + " 1000\n"
+	}
+	w.agedPartition("lagging-0", 72, 72, 72)
+	w.write("recovery-point-offset-checkpoint", []byte(checkpoint))
+	w.write("replication-offset-checkpoint", []byte(checkpoint))
+	w.write("cleaner-offset-checkpoint", []byte("0\n1\ntable 0 1\n"))
+	if err := os.Link(w.source+"/linked-0/"+segment.Stem(1)+".log", w.source+"/../backup"); err != nil {
+		t.Fatal(err)
+	}
+	topics := w.compareEstimate(`
+[[retention.topic]]
+name = "sized"
+local_retention_size = "50 KiB"
+[[retention.topic]]
+name = "off"
+tiered_storage = false
+`, map[string]int64{
+		"orders": 2, "aged": 2, "unordered": 1, "future": 1, "linked": 1, "sized": 3, "lagging": 1, "off": 0, "table": 0, "__consumer_offsets": 0,
+	})
+	for name, why := range map[string]estimate.Reason{
+		"orders": estimate.Active, "aged": estimate.Retention, "linked": estimate.HardLinks, "lagging": estimate.Checkpoint,
+		"off": estimate.Rule, "table": estimate.Compacted, "__consumer_offsets": estimate.Internal, "sized": estimate.Indexes,
+	} {
+		if topics[name].StayBytes[why] == 0 {
+			t.Errorf("%s: nothing stays for the reason %q: %v", name, why, topics[name].StayBytes)
+		}
+	}
+	w.fails(1, []string{"already managed", "not mounted"}, "estimate", w.source)
+}
+
+func TestEstimateMatchesIggyMount(t *testing.T) {
+	w := emptyWorld(t)
+	const dir = "streams/0/topics/1/partitions/0/"
+	w.mkdirAll(dir)
+	for i, start := 0, uint64(0); i < 4; i++ {
+		log, index, next := segmenttest.Iggy(start, 4, 5, 200)
+		if i == 1 {
+			index = nil
+		}
+		w.write(dir+segment.Stem(start)+".log", log)
+		w.write(dir+segment.Stem(start)+".index", index)
+		start = next
+	}
+	if topic := w.compareEstimate("", map[string]int64{"0/1": 2})["0/1"]; topic.StayBytes[estimate.BadIndex] == 0 {
+		t.Errorf("the segment with an empty index does not stay: %+v", topic)
+	}
+}
+
+func TestEstimateMatchesGenericMount(t *testing.T) {
+	w := emptyWorld(t)
+	w.mkdirAll("events")
+	for i, hours := range []time.Duration{72, 48, 2, 1} {
+		name := "events/" + segment.Stem(uint64(i)) + ".log"
+		w.write(name, []byte("a line\n"))
+		if err := os.Chtimes(filepath.Join(w.source, name), time.Time{}, time.Now().Add(-hours*time.Hour)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.compareEstimate("", map[string]int64{"events": 2})
+}
+
+func TestEstimateWithoutRoot(t *testing.T) {
+	w := newWorld(t, 3)
+	w.agedPartition("secret-0", 72, 72)
+	estimateAsNobody := func() (string, int) {
+		cmd := exec.Command("/proc/self/exe", "estimate", w.source)
+		cmd.Env = append(os.Environ(), asProgram+"=1")
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
+		out, _ := cmd.CombinedOutput() // the exit status tells
+		return string(out), cmd.ProcessState.ExitCode()
+	}
+	chmod := func(path string, mode fs.FileMode) {
+		if err := os.Chmod(filepath.Join(w.source, path), mode); err != nil {
+			t.Fatal(err)
+		}
+	}
+	chmod("..", 0o755)
+	chmod("../..", 0o755)
+	if out, code := estimateAsNobody(); code != 0 || !strings.Contains(out, "\nsecret ") || !strings.Contains(out, "a month now") {
+		t.Errorf("exit status %d:\n%s", code, out)
+	}
+	for _, path := range []string{"secret-0/" + segment.Stem(0) + ".timeindex", "secret-0"} {
+		chmod(path, 0o700)
+		out, code := estimateAsNobody()
+		if code != 1 || !strings.Contains(out, "\norders ") || !strings.Contains(out, fmt.Sprintf("Not counted: %s/secret-0", w.source)) {
+			t.Errorf("%s is unreadable: exit status %d:\n%s", path, code, out)
+		}
+	}
+}

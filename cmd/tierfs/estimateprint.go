@@ -1,0 +1,108 @@
+package main
+
+import (
+	"bufio"
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"unicode"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/estimate"
+)
+
+func printEstimate(out io.Writer, r estimateResult, c *config.Config) error {
+	w := bufio.NewWriter(out)
+	for _, d := range r.Directories {
+		fmt.Fprintf(w, "Log directory: %s (%s)\n", d.Path, d.Layout)
+	}
+	fmt.Fprintln(w)
+	printEstimatedTopics(w, r.Topics, c)
+	printEstimatedTotals(w, r)
+	for _, warning := range r.Warnings {
+		fmt.Fprintf(w, "Warning: %s\n", warning)
+	}
+	for _, problem := range r.Unreadable {
+		fmt.Fprintf(w, "Not counted: %s\n", problem)
+	}
+	return w.Flush()
+}
+
+// printEstimatedTopics prints a table with the largest topic first.
+func printEstimatedTopics(w io.Writer, topics []estimate.Topic, c *config.Config) {
+	if len(topics) == 0 {
+		fmt.Fprint(w, "No segments were found.\n\n")
+		return
+	}
+	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(table, "TOPIC\tPARTITIONS\tLOCAL RETENTION\tSIZE\tMOVES\tSTAYS\tWHY IT STAYS")
+	for _, t := range slices.SortedStableFunc(slices.Values(topics), func(a, b estimate.Topic) int { return cmp.Compare(b.Bytes, a.Bytes) }) {
+		reasons := slices.SortedFunc(maps.Keys(t.StayBytes), func(a, b estimate.Reason) int {
+			return cmp.Or(cmp.Compare(t.StayBytes[b], t.StayBytes[a]), cmp.Compare(a, b))
+		})
+		var why []string
+		for _, reason := range reasons {
+			why = append(why, reason.Label()+" "+size(t.StayBytes[reason]))
+		}
+		name, rule := t.Name, ruleText(c.Retention.For(t.Name))
+		if strings.ContainsFunc(name, unicode.IsControl) { // a generic topic is any directory
+			name = strconv.Quote(name)
+		}
+		if t.StayBytes[estimate.Internal]+t.StayBytes[estimate.Compacted]+t.StayBytes[estimate.Rule] == t.Bytes {
+			rule = "-"
+		}
+		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\t%s\t%s\n",
+			name, t.Replicas, rule, size(t.Bytes), size(t.MoveBytes), size(t.Bytes-t.MoveBytes), strings.Join(why, ", "))
+	}
+	fmt.Fprintln(table)
+	_ = table.Flush() // the caller's Flush reports the error
+}
+
+func printEstimatedTotals(w io.Writer, r estimateResult) {
+	d := r.Disk
+	fmt.Fprintf(w, "Disk:   %s now, %s with tierfs: %s\n", size(d.Before), size(d.After), change(float64(d.Before), float64(d.After), size(max(d.Saved, -d.Saved))))
+	fmt.Fprintf(w, "        %s stays, plus up to %s of chunk cache and %s for markers and the reserve\n",
+		size(d.Before-d.Moved), size(d.Cache), size(d.Overhead))
+	fmt.Fprintf(w, "Store:  %s, including the sealed segments that also stay local\n", size(r.Store.Bytes))
+	if r.Store.SharedBytes > 0 {
+		fmt.Fprintf(w, "        not counted again: %s of identical segments in other replicas\n", size(r.Store.SharedBytes))
+	}
+	if c := r.Cost; c != nil {
+		money := func(amount float64) string {
+			return strings.TrimSpace(humanize.FormatFloat("#,###.##", amount) + " " + c.Currency)
+		}
+		fmt.Fprintf(w, "Cost:   %s a month now, %s with tierfs: %s\n",
+			money(c.Before), money(c.After), change(c.Before, c.After, money(max(c.Before-c.After, c.After-c.Before))))
+		fmt.Fprintf(w, "        disk %s, storage %s, write requests %s; reads are not included\n",
+			money(c.AfterDisk), money(c.AfterStorage), money(c.AfterRequests))
+		fmt.Fprintf(w, "Prices: disk %s and storage %s %s per GiB and month, %s per 1,000 write requests\n",
+			config.Price(c.DiskGiBMonth), config.Price(c.StorageGiBMonth), c.Currency, config.Price(c.Writes1000))
+		if len(c.Assumed) > 0 {
+			fmt.Fprintf(w, "        AWS list prices (gp3, S3) stand in for %s\n", strings.Join(c.Assumed, ", "))
+		}
+	}
+	if r.Store.Sharing {
+		fmt.Fprint(w, "\nReplicas share one object for identical segments. With replication factor 3, the cluster's storage\n"+
+			"can be as little as a third of the sum of separate estimates for its brokers.\n")
+	} else {
+		fmt.Fprint(w, "\nReplicas would not share objects (see store.share), so each broker stores its own copy.\n")
+	}
+}
+
+// change describes the difference between two amounts.
+func change(before, after float64, difference string) string {
+	switch {
+	case after == before:
+		return "no change"
+	case after > before:
+		return difference + " more"
+	}
+	return fmt.Sprintf("saves %s (%.0f %%)", difference, 100*(before-after)/before)
+}

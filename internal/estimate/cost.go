@@ -1,0 +1,57 @@
+package estimate
+
+import "github.com/tierfs/tierfs/config"
+
+// Cost is the monthly cost before and after tiering, with the prices that it is based on.
+type Cost struct {
+	Currency        string  `json:"currency"`
+	DiskGiBMonth    float64 `json:"disk_gib_month"`
+	StorageGiBMonth float64 `json:"storage_gib_month"`
+	Writes1000      float64 `json:"writes_1000"`
+	// Assumed lists the settings that are not set, and for which an example price was used.
+	Assumed []string `json:"assumed"`
+
+	Before        float64 `json:"before"`
+	After         float64 `json:"after"`
+	AfterDisk     float64 `json:"after_disk"`
+	AfterStorage  float64 `json:"after_storage"`
+	AfterRequests float64 `json:"after_requests"`
+}
+
+// List prices in US dollars of a gp3 volume and of S3 Standard, in us-east-1.
+const (
+	exampleCurrency = "USD"
+	exampleDisk     = 0.08
+	exampleStorage  = 0.023
+	exampleWrites   = 0.005
+)
+
+// CostOf prices a report. Example prices replace those that the settings leave out. If the currency
+// is not that of the examples, CostOf returns no cost but the names of the missing settings.
+func CostOf(r *Report, c *config.Config) (cost *Cost, missing []string) {
+	missing = []string{}
+	price := func(key string, set config.Price, example float64) float64 {
+		if c.Origin(key).Source != config.FromDefault {
+			return float64(set)
+		}
+		missing = append(missing, key)
+		return example
+	}
+	cost = &Cost{
+		Currency:        c.Prices.Currency,
+		DiskGiBMonth:    price("prices.disk_gib_month", c.Prices.DiskGiBMonth, exampleDisk),
+		StorageGiBMonth: price("prices.storage_gib_month", c.Prices.StorageGiBMonth, exampleStorage),
+		Writes1000:      price("prices.writes_1000", c.Prices.Writes1000, exampleWrites),
+	}
+	if len(missing) > 0 && cost.Currency != exampleCurrency {
+		return nil, missing
+	}
+	gib := func(bytes int64) float64 { return float64(bytes) / float64(config.GiB) }
+	cost.Assumed = missing
+	cost.Before = gib(r.Disk.Before) * cost.DiskGiBMonth
+	cost.AfterDisk = gib(r.Disk.After) * cost.DiskGiBMonth
+	cost.AfterStorage = gib(r.Store.Bytes) * cost.StorageGiBMonth
+	cost.AfterRequests = float64(r.Store.WritesPerMonth) / 1000 * cost.Writes1000
+	cost.After = cost.AfterDisk + cost.AfterStorage + cost.AfterRequests
+	return cost, nil
+}
