@@ -13,7 +13,7 @@ import (
 )
 
 // emptyWhenWell are the panels that have nothing to show of a mount without failures.
-const emptyWhenWell = "Requests that failed"
+const emptyWhenWell = "Failed requests"
 
 // checkPanels has Prometheus' engine answer what each panel asks, from the scrape of a real mount, and wants values that fit the panel's unit.
 func checkPanels(t *testing.T, panels []panelQuery, scrape string) {

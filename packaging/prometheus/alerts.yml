@@ -1,5 +1,5 @@
-# Alert rules for tierfs. Put this file beside Prometheus' own settings, name it under rule_files, and call the scrape job "tierfs".
-# Each alert names the command that says what to do. docs/trouble.md has a section for each code.
+# Alert rules for tierfs. List this file under rule_files in prometheus.yml, and name the scrape job "tierfs".
+# docs/trouble.md has a section for each problem code.
 groups:
   - name: tierfs
     rules:
@@ -8,24 +8,24 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "tierfs on {{ $labels.instance }} does not answer"
-          description: "The broker may have lost its files. Look at the unit of tierfs (systemctl status, journalctl -u), then at the broker."
+          summary: "tierfs on {{ $labels.instance }} is unreachable"
+          description: "The broker may have lost access to its log directory. Check the tierfs unit (systemctl status, journalctl -u), then the broker."
       - alert: TierfsError
         expr: tierfs_problem{severity="error"} == 1
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "tierfs on {{ $labels.instance }}: {{ $labels.code }}"
-          description: "`tierfs status MOUNTPOINT` on that machine says what fails and what to do."
+          description: "Run `tierfs status MOUNTPOINT` on the host to see the error and how to fix it."
           runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/trouble.md#{{ $labels.code }}"
       - alert: TierfsWarning
-        # A broker that has no partition of a rule's topic reports rule-idle for as long as that lasts.
+        # rule-idle is normal on a broker that has no partition of a rule's topic.
         expr: tierfs_problem{severity="warning", code!="rule-idle"} == 1
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: "tierfs on {{ $labels.instance }}: {{ $labels.code }}"
-          description: "Nothing fails yet. `tierfs status MOUNTPOINT` on that machine says what to do."
+          description: "Nothing is failing yet. Run `tierfs status MOUNTPOINT` on the host to see the warning and how to fix it."
           runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/trouble.md#{{ $labels.code }}"
       - alert: TierfsDiskFillsUp
         expr: |
@@ -34,19 +34,19 @@ groups:
         for: 20m
         labels: {severity: critical}
         annotations:
-          summary: "the disk of the broker on {{ $labels.instance }} is full within 6 hours"
-          description: "Uploads or evictions do not keep up: `tierfs status MOUNTPOINT` says why. `tierfs evict --all MOUNTPOINT` frees what is in the store already."
+          summary: "the broker's disk on {{ $labels.instance }} will be full within 6 hours"
+          description: "Uploads or evictions are not keeping up. `tierfs status MOUNTPOINT` shows why. `tierfs evict --all MOUNTPOINT` evicts segments regardless of local retention."
           runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/trouble.md#disk-high"
       - alert: TierfsColdReadsSlow
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(tierfs_cold_read_seconds_bucket[10m]))) > 10
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "consumers of old data on {{ $labels.instance }} wait more than 10 seconds"
-          description: "The store or the way to it is slow. After 20 seconds such reads fail, and consumers try again."
+          summary: "p99 cold read latency on {{ $labels.instance }} is above 10 seconds"
+          description: "The store or the network is slow. Reads fail after fetch.timeout (20 seconds for Kafka by default), and consumers retry."
       - alert: TierfsRestarts
         expr: changes(process_start_time_seconds{job="tierfs"}[1h]) > 2
         labels: {severity: warning}
         annotations:
-          summary: "the daemon of tierfs on {{ $labels.instance }} was replaced more than twice within an hour"
-          description: "The broker sees pauses only, but something is wrong: the journal of the unit says why each daemon ended."
+          summary: "the tierfs daemon on {{ $labels.instance }} restarted more than twice within an hour"
+          description: "The broker sees only a pause at each restart. The unit's journal shows why the daemon exited."

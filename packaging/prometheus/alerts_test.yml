@@ -17,15 +17,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: tierfs, instance: a}
             exp_annotations:
-              summary: "tierfs on a does not answer"
-              description: "The broker may have lost its files. Look at the unit of tierfs (systemctl status, journalctl -u), then at the broker."
+              summary: "tierfs on a is unreachable"
+              description: "The broker may have lost access to its log directory. Check the tierfs unit (systemctl status, journalctl -u), then the broker."
       - eval_time: 14m
         alertname: TierfsError
         exp_alerts:
           - exp_labels: {severity: critical, code: store-away, instance: b}
             exp_annotations:
               summary: "tierfs on b: store-away"
-              description: "`tierfs status MOUNTPOINT` on that machine says what fails and what to do."
+              description: "Run `tierfs status MOUNTPOINT` on the host to see the error and how to fix it."
               runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/trouble.md#store-away"
       - eval_time: 31m
         alertname: TierfsWarning
@@ -33,15 +33,15 @@ tests:
           - exp_labels: {severity: warning, code: paused, instance: b}
             exp_annotations:
               summary: "tierfs on b: paused"
-              description: "Nothing fails yet. `tierfs status MOUNTPOINT` on that machine says what to do."
+              description: "Nothing is failing yet. Run `tierfs status MOUNTPOINT` on the host to see the warning and how to fix it."
               runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/trouble.md#paused"
       - eval_time: 6m
         alertname: TierfsRestarts
         exp_alerts:
           - exp_labels: {severity: warning, job: tierfs, instance: c}
             exp_annotations:
-              summary: "the daemon of tierfs on c was replaced more than twice within an hour"
-              description: "The broker sees pauses only, but something is wrong: the journal of the unit says why each daemon ended."
+              summary: "the tierfs daemon on c restarted more than twice within an hour"
+              description: "The broker sees only a pause at each restart. The unit's journal shows why the daemon exited."
   # A disk of 100 bytes that fills by a byte in five minutes, from 75 on: full within two hours.
   - interval: 1m
     input_series:
@@ -55,6 +55,6 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, instance: d}
             exp_annotations:
-              summary: "the disk of the broker on d is full within 6 hours"
-              description: "Uploads or evictions do not keep up: `tierfs status MOUNTPOINT` says why. `tierfs evict --all MOUNTPOINT` frees what is in the store already."
+              summary: "the broker's disk on d will be full within 6 hours"
+              description: "Uploads or evictions are not keeping up. `tierfs status MOUNTPOINT` shows why. `tierfs evict --all MOUNTPOINT` evicts segments regardless of local retention."
               runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/trouble.md#disk-high"
