@@ -79,6 +79,9 @@ type Status struct {
 	Mountpoint string `json:"mountpoint"`
 	Layout     string `json:"layout"` // "" while it is not known
 
+	Hostname string `json:"hostname,omitempty"`
+	BrokerID string `json:"broker_id,omitempty"` // Kafka's node.id
+
 	Volume     string `json:"volume"` // the id
 	VolumeName string `json:"volume_name"`
 	Owner      bool   `json:"owner"`

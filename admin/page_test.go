@@ -2,6 +2,9 @@ package admin
 
 import (
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"regexp"
 	"strings"
 	"testing"
@@ -11,7 +14,7 @@ import (
 )
 
 // markup is a name that would run a script if a page took it for markup.
-const markup = `<img src=x onerror="document.title='run'"><script>document.title='run'</script>&amp;`
+const markup = `<img src=x onerror="document.title='run'"><script>document.title='run'</script>&amp;#a=b+%41`
 
 // shown is a daemon whose every text is markup.
 type shown struct{ fake }
@@ -25,7 +28,10 @@ func (s *shown) History() History {
 	return History{Every: 10, Samples: []Sample{{At: now.Add(-10 * time.Second)}, {At: now, Sent: 1 << 30}}}
 }
 
-func (s *shown) Segments(string) ([]Segment, error) {
+func (s *shown) Segments(partition string) ([]Segment, error) {
+	if partition != markup+"-0" {
+		return nil, ErrNotFound
+	}
 	return []Segment{{Stem: "00000000000000000000", State: "remote", Size: 1 << 30, Object: markup, Why: markup, Kept: markup}}, nil
 }
 
@@ -34,9 +40,14 @@ func startPage(t *testing.T) *Server {
 	d := &shown{}
 	d.status = Status{
 		Mountpoint: "/" + markup, VolumeName: markup, Layout: markup, Version: markup, Store: Store{Location: markup},
-		Problems: []Problem{{Code: "paused", Severity: SeverityWarning, Problem: markup + " `" + markup + "`", Cure: markup, Detail: markup}},
-		Topics:   []Topic{{Name: markup, Partitions: 1, LocalBytes: 1 << 20, RemoteBytes: 1 << 30, Why: markup, Rule: markup}},
-		Cost:     &Cost{Currency: markup},
+		Hostname: "kafka-3.example", BrokerID: "3",
+		Problems: []Problem{
+			{Code: "paused", Severity: SeverityWarning, Problem: markup + " `" + markup + "`", Cure: markup, Detail: markup},
+			{Code: "quarantined", Severity: SeverityError, Problem: "a segment is missing", Cure: "`tierfs check` lists the segments"},
+			{Code: "disk-high", Severity: SeverityWarning, Problem: "tierfs cannot evict", Cure: "cache.size is too large"},
+		},
+		Topics: []Topic{{Name: markup, Partitions: 1, LocalBytes: 1 << 20, RemoteBytes: 1 << 30, Why: markup, Rule: markup}},
+		Cost:   &Cost{Currency: markup, StorageMonth: 123456.78},
 	}
 	s, _ := start(t, &d.fake, func(o *Options) {
 		o.Daemon, o.Listen, o.Metrics = d, "127.0.0.1:0", prometheus.NewRegistry()
@@ -97,6 +108,53 @@ func TestPageInBrowser(t *testing.T) {
 	if got := b.eval(`document.documentElement.scrollWidth <= window.innerWidth`); got != "true" {
 		t.Error("a phone has to scroll sideways")
 	}
+	if said := b.complaints(); len(said) > 0 {
+		t.Errorf("the browser complains: %q", said)
+	}
+}
+
+// startProxy serves the page at /brokers/3, with and without a trailing slash, and returns that URL.
+func startProxy(t *testing.T) string {
+	t.Helper()
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: startPage(t).Address()})
+	proxy.Transport = &http.Transport{DisableKeepAlives: true}
+	server := httptest.NewServer(http.StripPrefix("/brokers/3", proxy))
+	t.Cleanup(server.Close)
+	return server.URL + "/brokers/3"
+}
+
+func TestPageBehindProxy(t *testing.T) {
+	address := startProxy(t)
+	b := startBrowser(t, address)
+	b.await(`document.querySelector("#topics .row") !== null`)
+	for _, element := range []string{"document.title", `document.querySelector("h1").textContent`} {
+		if got := b.eval(element); !strings.Contains(got, "3 on kafka-3.example") {
+			t.Errorf("%s does not name the broker and the host: %q", element, got)
+		}
+	}
+	text := b.eval(`document.querySelector("#problems").innerText`) // as rendered, after CSS
+	for _, want := range []string{"A segment is missing", "tierfs check lists", "tierfs cannot evict", "cache.size is"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("%q is not in:\n%s", want, text)
+		}
+	}
+	if cut := b.eval(`[...document.querySelectorAll(".tile div, .row .name")].filter(e => e.scrollWidth > e.clientWidth).map(e => e.textContent).join()`); cut != "" {
+		t.Errorf("cut off on a phone: %s", cut)
+	}
+
+	for _, level := range []string{"#topics .row", ".cells .cell", ".cell.segment"} {
+		b.await(`document.querySelector("` + level + `") !== null`)
+		b.eval(`document.querySelector("` + level + `").click()`)
+	}
+	b.await(`document.querySelector(".detail") !== null`)
+	fragment := b.eval("location.hash")
+	b.eval("window.history.back()")
+	b.await(`document.querySelector(".detail") === null && document.querySelector(".cell.segment") !== null`)
+
+	b.call("Page.navigate", map[string]any{"url": address + "/" + fragment}, nil) // a link to the segment
+	b.await(`location.pathname.endsWith("/") && document.querySelector(".detail") !== null`)
+	b.eval(`location.hash = "topic=" + encodeURIComponent("<img src=x>")`)
+	b.await(`document.querySelector("#missing").innerText.includes("<img src=x>") && document.querySelector(".detail, img") === null`)
 	if said := b.complaints(); len(said) > 0 {
 		t.Errorf("the browser complains: %q", said)
 	}

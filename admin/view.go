@@ -54,7 +54,7 @@ type History struct {
 	Samples []Sample `json:"samples"`
 }
 
-var errNoView = errors.New("this daemon shows no more than its status")
+var errNoView = errors.New("this daemon provides only its status")
 
 // serveView adds what the page asks for.
 func serveView(mux *http.ServeMux, d Daemon) {

@@ -71,6 +71,7 @@ func (d *daemon) statusOf(b *upload.Status, topics bool) admin.Status {
 			RefetchedBytes: c.Refetched, WantedBytes: c.Wanted,
 		},
 	}
+	s.Hostname, s.BrokerID = d.hostAndBroker()
 	s.Bytes["cache"] = c.Bytes
 	tellAmounts(&s, b)
 	d.tellUnsafe(&s, b.Unstored)

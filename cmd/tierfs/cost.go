@@ -32,6 +32,6 @@ func costOf(p config.Prices, topics []upload.Topic, saved int64, today admin.Req
 // costText describes what the store costs.
 func costText(c *admin.Cost) string {
 	money := func(amount float64) string { return strings.TrimSpace(fmt.Sprintf("%.2f %s", amount, c.Currency)) }
-	return fmt.Sprintf("%s a month for what is stored, %s for today's requests; disks for what is evicted would cost %s a month",
+	return fmt.Sprintf("%s a month for storage, %s for today's requests; evicted data would cost %s a month on disk",
 		money(c.StorageMonth), money(c.RequestsToday), money(c.DiskMonth))
 }

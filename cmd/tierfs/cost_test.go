@@ -14,7 +14,7 @@ func TestCost(t *testing.T) {
 	prices := config.Prices{Currency: "USD", StorageGiBMonth: 0.02, DiskGiBMonth: 0.08, Writes1000: 0.005, Reads1000: 0.0004, ReceivedGiB: 0.09}
 	topics := []upload.Topic{{Uploaded: 100 * gib, Remote: 500 * gib}, {Remote: 500 * gib}}
 	today := admin.Requests{Put: 1500, List: 500, Get: 4000, Head: 1000, Delete: 9000, Received: 10 * gib}
-	const want = "20.00 USD a month for what is stored, 0.91 USD for today's requests; disks for what is evicted would cost 80.00 USD a month"
+	const want = "20.00 USD a month for storage, 0.91 USD for today's requests; evicted data would cost 80.00 USD a month on disk"
 	if got := costText(costOf(prices, topics, 100*gib, today)); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

@@ -125,7 +125,7 @@ func lsAfterEviction(t *testing.T, w *world) {
 		t.Errorf("records and objects: %+v and %+v", list[0], list[3])
 	}
 	w.must("rehydrate", w.source)
-	if out := w.must("ls", w.source+"/orders-0"); strings.Count(out, "brought back by tierfs rehydrate") != 3 || !strings.Contains(out, "STAYS UNTIL") {
+	if out := w.must("ls", w.source+"/orders-0"); strings.Count(out, "rehydrated on request") != 3 || !strings.Contains(out, "STAYS UNTIL") {
 		t.Errorf("until when segments stay:\n%s", out)
 	}
 	w.must("evict", "--all", w.source)

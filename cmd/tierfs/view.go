@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"regexp"
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/history"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -42,6 +45,13 @@ func (d *daemon) remember(ctx context.Context) {
 		case <-tick.C:
 		}
 	}
+}
+
+// hostAndBroker returns the host name and the broker's ID. Either is empty if it is unknown.
+func (d *daemon) hostAndBroker() (host, broker string) {
+	host, _ = os.Hostname() // empty after an error
+	about := properties(layout.About(func(name string) ([]byte, error) { return durable.ReadFile(d.source.fd, name, 4<<10) }))
+	return host, cmp.Or(about["node.id"], about["broker.id"])
 }
 
 // History implements admin.Viewer.
@@ -133,14 +143,14 @@ func ruleText(t config.Topic) string {
 func keptBy(s *upload.Stay) string {
 	switch {
 	case s.Recalled:
-		return "brought back by tierfs rehydrate"
+		return "rehydrated on request"
 	case s.Size == upload.Unlimited && s.Until.IsZero():
 		return "retention: until the disk is full"
 	case s.Size == upload.Unlimited:
 		return "retention: age"
 	case s.Until.IsZero():
-		return fmt.Sprintf("retention: until its partition has %s", size(s.Size))
+		return fmt.Sprintf("retention: until the partition exceeds %s", size(s.Size))
 	default:
-		return fmt.Sprintf("retention: age, or until its partition has %s", size(s.Size))
+		return fmt.Sprintf("retention: age, or until the partition exceeds %s", size(s.Size))
 	}
 }
