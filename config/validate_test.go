@@ -223,7 +223,7 @@ func wrongValues() map[string]wrongSetting {
 	return map[string]wrongSetting{
 		"archive": {
 			file: "[store.s3]\nstorage_class = \"glacier\"\n",
-			want: `FILE:2: store.s3.storage_class = "glacier" is an archive: what is in it cannot be read before it is restored: use a class that answers at once, such as "STANDARD_IA" (each object costs at least 30 days, each read costs, too) or "GLACIER_IR" (90 days)`,
+			want: `FILE:2: store.s3.storage_class = "glacier" is an archive storage class: objects cannot be read until they are restored: use a class with immediate access, such as "STANDARD_IA" (each object is billed for at least 30 days, and reads have a retrieval fee) or "GLACIER_IR" (90 days)`,
 		},
 		"layout": {
 			file: "[mount]\nlayout = \"redpanda\"\n",
@@ -239,27 +239,27 @@ func wrongValues() map[string]wrongSetting {
 		},
 		"half a pair of keys": {
 			file: "[store.s3]\nsecret_key = \"hush\"\n",
-			want: `store.s3.access_key = "" is missing: set it beside store.s3.secret_key`,
+			want: `store.s3.access_key = "" is missing: set it together with store.s3.secret_key`,
 		},
 		"endpoint": {
 			file: "[store.s3]\nendpoint = \"minio:9000\"\n",
-			want: `FILE:2: store.s3.endpoint = "minio:9000" is no URL: write it like "https://host:9000"`,
+			want: `FILE:2: store.s3.endpoint = "minio:9000" is not a URL: use the form "https://host:9000"`,
 		},
 		"endpoint with a password": {
 			file: "[store.s3]\nendpoint = \"https://me:hush@minio:9000\"\n",
-			want: `FILE:2: store.s3.endpoint = *** is no URL: write it like "https://host:9000"`,
+			want: `FILE:2: store.s3.endpoint = *** is not a URL: use the form "https://host:9000"`,
 		},
 		"endpoint with a signature": {
 			file: "[store.azure]\nendpoint = \"https://a.blob.core.windows.net/?sig=hush\"\n",
-			want: `FILE:2: store.azure.endpoint = *** is no URL: write it like "https://account.blob.core.windows.net"`,
+			want: `FILE:2: store.azure.endpoint = *** is not a URL: use the form "https://account.blob.core.windows.net"`,
 		},
 		"endpoint of gcs": {
 			file: "[store.gcs]\nendpoint = \"127.0.0.1:4443\"\n",
-			want: `FILE:2: store.gcs.endpoint = "127.0.0.1:4443" is no URL: write it like "https://host:443", or "" for storage.googleapis.com`,
+			want: `FILE:2: store.gcs.endpoint = "127.0.0.1:4443" is not a URL: use the form "https://host:443", or "" for storage.googleapis.com`,
 		},
 		"credentials in the clear": {
 			file: "[store.gcs]\nendpoint = \"http://127.0.0.1:4443\"\ncredentials_file = \"/f\"\n",
-			want: `FILE:3: store.gcs.credentials_file = "/f" would be used without TLS: give store.gcs.endpoint with https, or take the file out`,
+			want: `FILE:3: store.gcs.credentials_file = "/f" would be used without TLS: use https in store.gcs.endpoint, or remove this setting`,
 		},
 		"prefix": {
 			file: "[store]\nprefix = \"/kafka/\"\n",

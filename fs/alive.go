@@ -41,7 +41,7 @@ func CanTakeOver(request, reply []byte) error {
 // initKept fails with ErrCannotTakeOver if the INIT of a mount and its reply were not kept.
 func initKept(request, reply []byte) error {
 	if len(request) < inHeaderBytes || len(reply) < outHeaderBytes {
-		return fmt.Errorf("%w: it was never begun", ErrCannotTakeOver)
+		return fmt.Errorf("%w: its FUSE session was never initialized", ErrCannotTakeOver)
 	}
 	return nil
 }

@@ -37,7 +37,7 @@ func TestColdReadDeadline(t *testing.T) {
 		t.Errorf("%d READs have failed within %v", f.Reads, f.Last.Sub(f.Since))
 	}
 	// 700 ms are what the short wait of every read leaves of the second.
-	if log := m.log.String(); !strings.Contains(log, "request failed") || !strings.Contains(log, "not available after 700ms") {
+	if log := m.log.String(); !strings.Contains(log, "request failed") || !strings.Contains(log, "remote data is unavailable after 700ms") {
 		t.Errorf("log: %s", m.log)
 	}
 }

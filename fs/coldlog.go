@@ -66,7 +66,7 @@ func (l *coldLog) failed(op string, r coldRead, err error, now time.Time) bool {
 	if l.total == 1 {
 		l.log.Warn("request failed", "op", op, "file", l.nameOf(r.node), "err", err)
 	} else {
-		l.log.Warn("reads of evicted data go on failing", "reads", l.unlogged, "for", now.Sub(l.since).Round(time.Second), "file", l.nameOf(r.node), "err", err)
+		l.log.Warn("reads of evicted data are still failing", "reads", l.unlogged, "for", now.Sub(l.since).Round(time.Second), "file", l.nameOf(r.node), "err", err)
 	}
 	l.logged, l.unlogged, l.next = true, 0, now.Add(coldLogEvery)
 	return true
@@ -85,7 +85,7 @@ func (l *coldLog) worked(r coldRead, now time.Time) {
 	}
 	l.failing.Store(false)
 	if l.logged {
-		l.log.Info("reads of evicted data work again", "failed", l.total, "after", now.Sub(l.since).Round(time.Second))
+		l.log.Info("reads of evicted data have recovered", "failed", l.total, "after", now.Sub(l.since).Round(time.Second))
 		l.next = now.Add(coldLogQuiet)
 	}
 }

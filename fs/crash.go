@@ -65,7 +65,7 @@ func (d *device) refuseCulprit(slots []session.RequestSlot, pathOf func(node uin
 		return slots
 	}
 	request := message(slots[i].Request())
-	d.log.Error("a request has made two daemons crash or hang, and is answered with an input/output error; please report the stacks above", request.describe(pathOf)...)
+	d.log.Error("a request crashed or hung two daemons in a row and now fails with EIO; please report the stack traces above", request.describe(pathOf)...)
 	d.refuse(request)
 	if request.opcode() != opRead {
 		d.requests.Free(slots[i])

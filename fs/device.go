@@ -92,7 +92,7 @@ func (d *device) loop() {
 		slot := d.requests.Take()
 		n, err := d.read(slot.Room())
 		if err == nil && (n < inHeaderBytes || len(slot.Request()) != n) {
-			err = fmt.Errorf("a request of %d bytes", n)
+			err = fmt.Errorf("invalid FUSE request of %d bytes", n)
 		}
 		if err != nil {
 			d.requests.Free(slot)
@@ -160,7 +160,7 @@ func (d *device) reply(request message, reply []byte, n int, status fuse.Status)
 	}
 	setUnique(reply, request.unique()) // go-fuse was given another number if the request is repeated
 	if err := d.write(reply[:n]); err != nil {
-		d.log.Error("a reply was refused by the kernel", "operation", request.opcode(), "unique", request.unique(), "bytes", n, "err", err)
+		d.log.Error("the kernel rejected a FUSE reply", "operation", request.opcode(), "unique", request.unique(), "bytes", n, "err", err)
 	}
 }
 

@@ -153,7 +153,7 @@ func mlock2(p []byte, flags int) error {
 func (b *buffers) refused(err error) {
 	b.unlocked.Store(true)
 	b.warn.Do(func() {
-		b.log.Warn("request buffers are not locked in memory: a crash may fail a request that is under way", "err", err)
+		b.log.Warn("cannot lock the request buffers in memory; a daemon crash may fail a request that is in flight", "err", err)
 	})
 }
 

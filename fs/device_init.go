@@ -29,7 +29,7 @@ func (d *device) answerInit(choose func(request []byte), keep func(request, repl
 		return err
 	}
 	if err := d.write(reply); err != nil {
-		return fmt.Errorf("answer INIT: %w", err)
+		return fmt.Errorf("reply to INIT: %w", err)
 	}
 	return nil
 }
@@ -55,7 +55,7 @@ func (d *device) checkInitReply(request, reply []byte) error {
 		return fmt.Errorf("%w: %w", ErrCannotTakeOver, err)
 	}
 	if differs := initDifference(reply, now); differs != "" {
-		return fmt.Errorf("%w: it was made with %s", ErrCannotTakeOver, differs)
+		return fmt.Errorf("%w: it was mounted with different FUSE parameters: %s", ErrCannotTakeOver, differs)
 	}
 	return nil
 }

@@ -57,7 +57,7 @@ func (d *device) readFailed(err error) {
 	case unix.ENODEV:
 		d.end(nil)
 	default:
-		d.log.Error("requests can no longer be read", "err", err)
+		d.log.Error("cannot read FUSE requests any more", "err", err)
 		if d.hasSuccessor {
 			d.silent.Store(true) // the next daemon answers what is unanswered now, and not with an error
 		}

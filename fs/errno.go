@@ -112,11 +112,11 @@ func (f *fileSystem) status(op string, n *node, err error) fuse.Status {
 		f.descriptors.Do(func() {
 			var limit unix.Rlimit
 			_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &limit)
-			f.log.Error("requests fail: tierfs may open no more files; set LimitNOFILE of its unit (or ulimit -n) higher, and mount again", "limit", limit.Cur, "op", op, "err", err)
+			f.log.Error("requests are failing because tierfs has reached its open file limit; raise LimitNOFILE in its unit (or ulimit -n) and mount again", "limit", limit.Cur, "op", op, "err", err)
 		})
 	case unix.ENFILE:
 		f.descriptors.Do(func() {
-			f.log.Error("requests fail: this machine may open no more files; set the sysctl fs.file-max higher", "op", op, "err", err)
+			f.log.Error("requests are failing because the system has reached its open file limit; raise the sysctl fs.file-max", "op", op, "err", err)
 		})
 	}
 	return fuse.Status(errno)

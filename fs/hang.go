@@ -57,7 +57,7 @@ func (d *device) repeatInTurn(slots []session.RequestSlot, alive func()) []sessi
 		quick := returns(func() { d.repeat(slot) }, 1, quickRequest)
 		if !returns(alive, aliveChecks, alivePause) {
 			debug.SetTraceback("all")
-			panic("a repeated request makes the daemon hang")
+			panic("a replayed request hangs the daemon")
 		}
 		if !quick {
 			return slots[i+1:]

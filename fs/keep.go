@@ -60,7 +60,7 @@ func (f *fileSystem) keepWithHolder(n *node) {
 		return
 	}
 	if err := f.inodes.keeper.Put(keptName(n.id), fd); err != nil {
-		f.log.Warn("an open file that loses its name would not outlive this daemon", "inode", n.String(), "err", err)
+		f.log.Warn("cannot pass an open but unlinked file to the supervisor; the file would not survive a daemon restart", "inode", n.String(), "err", err)
 	}
 }
 

@@ -73,7 +73,7 @@ func (l dirtyLimit) set() error {
 
 // errNoMinimum means that the kernel took the maximum but refused the minimum, because the minimums of all mounts would be too much: writers may be
 // slowed before the limit.
-var errNoMinimum = errors.New("writers may be stopped for moments before the limit")
+var errNoMinimum = errors.New("the kernel may throttle writers briefly before they reach the dirty page limit")
 
 // keep sets the limit again if it is off by more than a 16th.
 func (l dirtyLimit) keep() error {

@@ -71,9 +71,10 @@ func attach(fd int, source, point string) error {
 func remedyOf(err error) string {
 	switch {
 	case errors.Is(err, unix.ENOENT), errors.Is(err, unix.ENODEV), errors.Is(err, unix.ENXIO):
-		return "; load FUSE with `modprobe fuse`, and give a container the device with --device /dev/fuse"
+		return "; load FUSE with `modprobe fuse`; in a container, pass --device /dev/fuse"
 	case errors.Is(err, unix.EPERM), errors.Is(err, unix.EACCES):
-		return "; the privilege CAP_SYS_ADMIN is missing: start a container with --cap-add SYS_ADMIN --device /dev/fuse, and if that is not enough, with --security-opt apparmor=unconfined"
+		return "; the capability CAP_SYS_ADMIN is missing: start the container with --cap-add SYS_ADMIN --device /dev/fuse, " +
+			"and if that is not enough, with --security-opt apparmor=unconfined"
 	}
 	return ""
 }

@@ -204,7 +204,7 @@ func (m *testMount) noPoll() {
 func (m *testMount) unmountAlone() error {
 	for deadline := time.Now().Add(time.Minute); ; {
 		err := m.server.Unmount()
-		copied := err != nil && (disktest.Copied(err.Error()) || strings.Contains(err.Error(), "where that cannot be seen"))
+		copied := err != nil && (disktest.Copied(err.Error()) || strings.Contains(err.Error(), "that tierfs cannot see"))
 		if !copied || time.Now().After(deadline) {
 			return err
 		}

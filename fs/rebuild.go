@@ -113,7 +113,7 @@ func (f *fileSystem) rebuildHandle(slot session.HandleSlot, h session.Open) {
 	var err error
 	if o.fd, err = f.openAgain(o); err != nil {
 		o.fd = -1
-		f.log.Error("an open file cannot be opened again after the takeover, which its next request tries once more",
+		f.log.Error("cannot reopen an open file after the takeover; the next request for the file retries",
 			"handle", o.id, "inode", n.String(), "err", err)
 	}
 	f.inodes.opened(n)

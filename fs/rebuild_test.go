@@ -166,7 +166,7 @@ func TestLostHandle(t *testing.T) {
 	if code := l.f.GetAttr(nil, &fuse.GetAttrIn{InHeader: l.request(node)}, &out); code != fuse.Status(unix.ESTALE) {
 		t.Errorf("getattr: %v", code)
 	}
-	if n := strings.Count(l.logged.String(), "cannot be opened again"); n != 1 {
+	if n := strings.Count(l.logged.String(), "cannot reopen an open file"); n != 1 {
 		t.Errorf("logged %d times", n)
 	}
 	l.takeOver()
@@ -211,7 +211,7 @@ func TestRebuildWithoutDescriptors(t *testing.T) {
 	if l.ok("create", l.f.Create(nil, &in, "created", &again)); again.Fh != created.Fh {
 		t.Errorf("handle %d, was %d", again.Fh, created.Fh)
 	}
-	if n := strings.Count(l.logged.String(), "cannot be opened again"); n != 3 {
+	if n := strings.Count(l.logged.String(), "cannot reopen an open file"); n != 3 {
 		t.Errorf("logged %d times", n)
 	}
 }

@@ -76,7 +76,7 @@ func (r *request) waitLimit(since time.Duration) time.Duration {
 func (r *request) forCaller(err error) error {
 	switch {
 	case errors.Is(err, errWaitLimit) && r.gathered:
-		return fmt.Errorf("bytes that the kernel had taken for a segment are lost, because nothing of the segment has come from the store for %v: %w", r.fs.lateLimit, unix.EIO)
+		return fmt.Errorf("write-back to a remote segment failed and the written data is lost, because the store sent no data of the segment for %v: %w", r.fs.lateLimit, unix.EIO)
 	case errors.Is(err, errWaitLimit) || err != nil && errors.Is(r.Err(), context.DeadlineExceeded):
 		return unix.EINTR
 	}

@@ -180,7 +180,7 @@ func TestMappedWriteWhileStoreHangs(t *testing.T) {
 		if err := writer.ends(t); err == nil {
 			t.Error("the writer was not told")
 		}
-		if !strings.Contains(m.log.String(), "are lost") {
+		if !strings.Contains(m.log.String(), "written data is lost") {
 			t.Errorf("log: %s", m.log)
 		}
 	})

@@ -28,7 +28,7 @@ type recall struct {
 }
 
 // errWaitLimit ends a wait because others may need a lock that the kernel holds meanwhile.
-var errWaitLimit = errors.New("the change has waited for as long as it may at a time")
+var errWaitLimit = errors.New("timed out waiting for the segment to be rehydrated")
 
 // recallIdleLimit is how long a recall goes on while no request waits for it.
 const recallIdleLimit = 30 * time.Second

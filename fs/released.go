@@ -27,10 +27,10 @@ func (s *Server) inheritReleased(opt Options) error {
 	switch {
 	case s.Resend():
 		if status := s.device.notify(notification(notifyResend, 0)); !status.Ok() {
-			return fmt.Errorf("ask the kernel for what was not answered: %w", errors.Join(ErrCannotTakeOver, unix.Errno(status)))
+			return fmt.Errorf("ask the kernel to resend unanswered requests: %w", errors.Join(ErrCannotTakeOver, unix.Errno(status)))
 		}
 	case !opt.Drained:
-		return fmt.Errorf("%w: its daemon was of a version that does not keep what it had not answered, and this kernel does not send it again", ErrCannotTakeOver)
+		return fmt.Errorf("%w: the previous daemon's version does not save unanswered requests, and this kernel cannot resend them", ErrCannotTakeOver)
 	}
 	return s.keepRequests(opt)
 }

@@ -195,7 +195,7 @@ func (s *Server) startSession(opt Options) error {
 	}, func(request, reply []byte) error {
 		s.features = negotiated(reply)
 		if missing := wantedFlags &^ offered(request); missing != 0 {
-			opt.Log.Warn("the kernel lacks FUSE features: the mount works, but slower", "missing", fmt.Sprintf("%#x", missing))
+			opt.Log.Warn("the kernel lacks some FUSE features; the mount works, but is slower", "missing", fmt.Sprintf("%#x", missing))
 		}
 		if opt.Table == nil {
 			return nil
@@ -262,22 +262,22 @@ func (s *Server) tune(opt Options) {
 		s.name = own.Device
 		if opt.Table != nil {
 			if err := opt.Table.SetMount(own.Device, opt.FsName); err != nil {
-				opt.Log.Error("the next daemon will not find its mount", "err", err)
+				opt.Log.Error("cannot record the mount in the session table; the next daemon will not find the mount", "err", err)
 			}
 		}
 		if s.Writeback() {
 			s.limit = dirtyLimit{own.Device, opt.MaxDirty, opt.DirtyRoom, opt.DirtyRoomChanged}
 			switch err := s.limit.set(); {
 			case errors.Is(err, errNoMinimum):
-				opt.Log.Warn("appends may be slower than they could be", "err", err)
+				opt.Log.Warn("cannot set the mount's minimum share of dirty pages; appends may be slower", "err", err)
 			case err != nil:
-				opt.Log.Error("the kernel's own limit of unwritten bytes holds, and may be more than the reserve", "err", err)
+				opt.Log.Error("cannot limit the mount's dirty pages; the kernel's default limit applies and may exceed the disk reserve", "err", err)
 			}
 		}
 		err = setReadAhead(own.Device, opt.ReadAhead)
 	}
 	if err != nil {
-		opt.Log.Warn("read-ahead keeps the kernel's default: cold sequential reads are slower", "err", err)
+		opt.Log.Warn("cannot set the read-ahead size; the kernel's default applies, so cold sequential reads are slower", "err", err)
 	}
 }
 
@@ -297,7 +297,7 @@ func (s *Server) keepLimit(tick <-chan time.Time) {
 		}
 		err, logged := s.limit.keep(), failed
 		if failed = err != nil && !errors.Is(err, errNoMinimum); failed && !logged { // errNoMinimum was logged by tune
-			s.device.log.Warn("how much the kernel may gather cannot be kept to the limit", "err", err)
+			s.device.log.Warn("cannot update the mount's dirty page limit", "err", err)
 		}
 	}
 }
@@ -329,18 +329,18 @@ func (s *Server) Done() <-chan struct{} { return s.done }
 func rootOf(fd int) (handle.Handle, unix.Stat_t, error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
-		return handle.Handle{}, st, fmt.Errorf("stat the source: %w", err)
+		return handle.Handle{}, st, fmt.Errorf("stat the backing directory: %w", err)
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFDIR {
-		return handle.Handle{}, st, errors.New("the source is not a directory")
+		return handle.Handle{}, st, errors.New("the backing path is not a directory")
 	}
 	h, err := handle.At(fd, "")
 	if err != nil {
-		return handle.Handle{}, st, fmt.Errorf("the source's file system has no file handles: %w", err)
+		return handle.Handle{}, st, fmt.Errorf("the backing file system does not support file handles: %w", err)
 	}
 	probe, err := h.Open(fd, unix.O_PATH)
 	if err != nil {
-		return handle.Handle{}, st, fmt.Errorf("open the source by its file handle: %w", err)
+		return handle.Handle{}, st, fmt.Errorf("open the backing directory by its file handle: %w", err)
 	}
 	_ = unix.Close(probe)
 	return h, st, nil

@@ -18,7 +18,7 @@ import (
 // another error, nothing has changed for the kernel, and opt.Fuse is still the caller's.
 func TakeOver(ctx context.Context, opt Options) (*Server, error) {
 	if opt.Table == nil || opt.Fuse <= 0 {
-		return nil, fmt.Errorf("%w: nothing was left", ErrCannotTakeOver)
+		return nil, fmt.Errorf("%w: the previous daemon left no FUSE session", ErrCannotTakeOver)
 	}
 	request, reply := opt.Table.Init()
 	if err := initKept(request, reply); err != nil {

@@ -39,11 +39,11 @@ func (s *Server) keepRequests(opt Options) error {
 // inheritRequests takes the memory for requests from the keeper.
 func inheritRequests(k Keeper, lock func([]byte)) (*session.Requests, error) {
 	if k == nil {
-		return nil, fmt.Errorf("%w: nobody has kept its requests", ErrCannotTakeOver)
+		return nil, fmt.Errorf("%w: its in-flight requests were not saved", ErrCannotTakeOver)
 	}
 	fd, ok := k.Take(keptRequests)
 	if !ok {
-		return nil, fmt.Errorf("%w: the holder does not have its requests", ErrCannotTakeOver)
+		return nil, fmt.Errorf("%w: the supervisor does not have its in-flight requests", ErrCannotTakeOver)
 	}
 	defer unix.Close(fd)
 	r, err := session.OpenRequests(fd, lock)
@@ -64,7 +64,7 @@ func (d *device) findUnanswered() ([]session.RequestSlot, error) {
 		case request.unique()&refusedBit == 0:
 			var err error
 			if waits, err = d.isWaitedFor(request.unique()); err != nil {
-				return nil, fmt.Errorf("%w: the kernel does not say whether it waits for an answer: %w", ErrCannotTakeOver, err)
+				return nil, fmt.Errorf("%w: cannot determine whether the kernel is waiting for a reply: %w", ErrCannotTakeOver, err)
 			}
 		case d.last != "":
 			d.refused[readOf(request)] = true

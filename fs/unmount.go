@@ -56,7 +56,7 @@ func (s *Server) Unmount() error {
 	case <-s.done:
 		return nil
 	case <-grace.C:
-		return fmt.Errorf("it is gone from %s, but still mounted elsewhere: %w", s.mountpoint, unix.EBUSY)
+		return fmt.Errorf("it was unmounted from %s, but is still mounted elsewhere: %w", s.mountpoint, unix.EBUSY)
 	}
 }
 
@@ -106,7 +106,7 @@ func (s *Server) putBack() error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("it is still mounted elsewhere, and cannot be put back: %w", errors.Join(unix.EBUSY, err))
+		return fmt.Errorf("it is still mounted elsewhere, and cannot be reattached to its mount point: %w", errors.Join(unix.EBUSY, err))
 	}
-	return fmt.Errorf("it is also mounted where that cannot be seen: %w", unix.EBUSY)
+	return fmt.Errorf("it is also mounted in a place that tierfs cannot see: %w", unix.EBUSY)
 }

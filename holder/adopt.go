@@ -13,7 +13,7 @@ import (
 )
 
 // ErrStopping means that the daemon is about to end, and gets no new holder.
-var ErrStopping = errors.New("this daemon is about to end")
+var ErrStopping = errors.New("this daemon is shutting down")
 
 // Adopt starts a new holder process for this daemon. It executes the kept Binary with args (args[0] is the program's name) and env in a new session,
 // and passes it all kept descriptors. That process must call [Inherit] and [Supervise]. When Adopt returns nil, the new holder keeps the descriptors
@@ -25,7 +25,7 @@ func (k *Keeper) Adopt(args, env []string) error {
 	k.sendMu.Lock()
 	defer k.sendMu.Unlock()
 	if k.Kind() == Systemd {
-		return errors.New("the service manager is the holder")
+		return errors.New("the service manager is the supervisor")
 	}
 	if k.isEnding() {
 		return ErrStopping // the new holder would not know that this daemon ends on purpose, and start another one
@@ -39,7 +39,7 @@ func (k *Keeper) Adopt(args, env []string) error {
 	defer k.mu.Unlock()
 	k.link, k.lost, k.beatLimit = l, make(chan struct{}), limit
 	if err != nil {
-		return fmt.Errorf("start a holder: %w", err)
+		return fmt.Errorf("start a supervisor: %w", err)
 	}
 	if hungUp(l.sock) { // the new holder died before k.link was set, so linkLost ignored it
 		k.link, k.lostLink = nil, l
@@ -125,14 +125,14 @@ func receiveLimit(sock int) (time.Duration, error) {
 			closeFD(fd)
 		}
 		if err != nil {
-			return 0, fmt.Errorf("the new holder died: %w", err)
+			return 0, fmt.Errorf("the new supervisor died: %w", err)
 		}
 		usec, ok := strings.CutPrefix(string(buf[:n]), "WATCHDOG_USEC=")
 		limit, err := strconv.ParseInt(usec, 10, 64)
 		if !ok || err != nil {
-			return 0, fmt.Errorf("the new holder died, or said %q", buf[:n])
+			return 0, fmt.Errorf("the new supervisor died or sent the unexpected response %q", buf[:n])
 		}
 		return time.Duration(limit) * time.Microsecond, nil
 	}
-	return 0, errors.New("the new holder says nothing")
+	return 0, errors.New("the new supervisor does not respond")
 }

@@ -24,10 +24,10 @@ const signalDelay = 50 * time.Millisecond
 // prepare sets limits that the daemon inherits. If the kernel refuses them, the mount works, but is less safe when memory or descriptors are short.
 func (s *supervisor) prepare() {
 	if err := os.WriteFile("/proc/self/oom_score_adj", []byte(oomScore), 0); err != nil {
-		s.warnWhenReady("the OOM score cannot be lowered", err)
+		s.warnWhenReady("cannot lower the OOM score", err)
 	}
 	if _, err := RaiseFileLimit(); err != nil {
-		s.warnWhenReady("the limit of open files cannot be raised", err)
+		s.warnWhenReady("cannot raise the open file limit", err)
 	}
 }
 
@@ -55,7 +55,7 @@ func (s *supervisor) start() error {
 	attr := &syscall.SysProcAttr{Setpgid: true}
 	pid, pidfd, err := spawn(s.kept, map[string]int{nameHolder: theirs}, s.opt.Args, env, attr, func(err error) {
 		if !s.ioFlusherRefused {
-			s.warnWhenReady("PR_SET_IO_FLUSHER was refused", err)
+			s.warnWhenReady("cannot set PR_SET_IO_FLUSHER", err)
 		}
 		s.ioFlusherRefused = true
 	})
@@ -65,7 +65,7 @@ func (s *supervisor) start() error {
 	}
 	s.pid, s.pidfd, s.sock = pid, pidfd, ours
 	s.ready, s.stopping, s.lastSignal, s.dyingSince, s.killAt, s.lastBeat = false, false, 0, time.Time{}, time.Time{}, time.Now()
-	s.log.Debug("the daemon was started", "pid", pid, "descriptors", len(s.kept))
+	s.log.Debug("started the daemon", "pid", pid, "descriptors", len(s.kept))
 	return nil
 }
 
@@ -89,7 +89,7 @@ func spawn(kept, more map[string]int, args, env []string, attr *syscall.SysProcA
 	}
 	at := slices.Index(names, Binary)
 	if at < 0 {
-		return 0, -1, fmt.Errorf("no %s is kept", Binary)
+		return 0, -1, fmt.Errorf("the descriptor store has no %s", Binary)
 	}
 	attr.PidFD = &pidfd
 	// The flag belongs to the thread that forks. The child inherits it.
@@ -106,7 +106,7 @@ func spawn(kept, more map[string]int, args, env []string, attr *syscall.SysProcA
 		_, _ = ioFlusher(false) // if the kernel refused to set the flag, it refuses this too, and nothing is to be undone
 	}
 	if err != nil {
-		return 0, -1, fmt.Errorf("execute the kept binary: %w", err)
+		return 0, -1, fmt.Errorf("execute the stored binary: %w", err)
 	}
 	if pidfd < 0 { // a kernel without CLONE_PIDFD. The pid is still the child's, because nobody has reaped it
 		if pidfd, err = unix.PidfdOpen(pid, 0); err != nil {
@@ -217,7 +217,7 @@ func (s *supervisor) forward() {
 // keepSignal keeps a signal until the next daemon is ready.
 func (s *supervisor) keepSignal(sig syscall.Signal) {
 	if !slices.Contains(s.keptSignals, sig) {
-		s.log.Info("a signal waits for the next daemon", "signal", sig.String())
+		s.log.Info("queued a signal for the next daemon", "signal", sig.String())
 		s.keptSignals = append(s.keptSignals, sig)
 	}
 }
@@ -226,8 +226,8 @@ func (s *supervisor) signal(sig syscall.Signal) {
 	if sig != unix.SIGHUP {
 		s.lastSignal, s.lastSignalAt = sig, time.Now()
 	}
-	s.log.Debug("a signal is passed on to the daemon", "signal", sig.String())
+	s.log.Debug("forwarding a signal to the daemon", "signal", sig.String())
 	if err := unix.PidfdSendSignal(s.pidfd, sig, nil, 0); err != nil {
-		s.log.Warn("a signal did not reach the daemon", "signal", sig.String(), "err", err)
+		s.log.Warn("cannot forward a signal to the daemon", "signal", sig.String(), "err", err)
 	}
 }

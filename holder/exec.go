@@ -13,7 +13,7 @@ import (
 )
 
 // ErrNoHolder means that nobody keeps the descriptors that the next daemon needs.
-var ErrNoHolder = errors.New("there is no holder")
+var ErrNoHolder = errors.New("there is no supervisor")
 
 // Exec replaces the program of this process by another binary, a descriptor that is open for reading. args[0] is the program's name. The pid, the
 // holder and the kept descriptors stay, and the new binary is kept as Binary. The new program must call [Connect].
@@ -38,7 +38,7 @@ func (k *Keeper) Exec(binary int, args, env []string) error {
 	err := k.exec(args, env)
 	if had {
 		if restored := k.put(Binary, before); restored != nil {
-			err = fmt.Errorf("%w (and the binary of before is not kept: %w)", err, restored)
+			err = fmt.Errorf("%w (and the previous binary could not be stored again: %w)", err, restored)
 		}
 	}
 	k.tryReport("READY=1")
@@ -93,7 +93,7 @@ func execve(binary int, inherit []int, args, env []string) error {
 	}()
 	for _, fd := range inherit {
 		if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0); err != nil {
-			return fmt.Errorf("let descriptor %d be inherited: %w", fd, err)
+			return fmt.Errorf("make descriptor %d inheritable: %w", fd, err)
 		}
 	}
 	// A holder process has set this flag for its daemon, but systemd has not. If the kernel refuses it, the daemon works without.

@@ -81,7 +81,7 @@ func (k *Keeper) connect(getenv func(string) string) error {
 		pid, err := strconv.Atoi(getenv("HOLDER_PID"))
 		if err != nil {
 			closeFD(sock)
-			return fmt.Errorf("HOLDER_PID=%q is not a process", getenv("HOLDER_PID"))
+			return fmt.Errorf("HOLDER_PID=%q is not a process ID", getenv("HOLDER_PID"))
 		}
 		k.notify, k.storeMax = nil, 0
 		if k.link, err = newLink(sock, pid, k.linkLost); err != nil {
@@ -181,15 +181,15 @@ func (k *Keeper) put(name string, fd int) error {
 	}
 	replaces, err := k.checkRoom(name)
 	if err != nil {
-		return fmt.Errorf("keep %s: %w", name, err)
+		return fmt.Errorf("store descriptor %s: %w", name, err)
 	}
 	dup, err := dupFD(fd)
 	if err != nil {
-		return fmt.Errorf("keep %s: %w", name, err)
+		return fmt.Errorf("store descriptor %s: %w", name, err)
 	}
 	if err := k.store(name, dup, replaces); err != nil {
 		closeFD(dup)
-		return fmt.Errorf("keep %s: %w", name, err)
+		return fmt.Errorf("store descriptor %s: %w", name, err)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -257,7 +257,7 @@ func (k *Keeper) Drop(name string) error {
 		k.send(l, removeText(name), -1)
 	case keeps:
 		if err := n.send(removeText(name), -1); err != nil {
-			return fmt.Errorf("drop %s: %w", name, err)
+			return fmt.Errorf("remove descriptor %s: %w", name, err)
 		}
 	}
 	return nil

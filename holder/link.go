@@ -39,7 +39,7 @@ func newLink(sock, pid int, lost func(*link)) (_ *link, err error) {
 func (l *link) open() (err error) {
 	kind, err := unix.GetsockoptInt(l.sock, unix.SOL_SOCKET, unix.SO_TYPE)
 	if err != nil || kind != unix.SOCK_SEQPACKET {
-		return fmt.Errorf("the holder's descriptor is no SOCK_SEQPACKET socket (%d, %w)", kind, err)
+		return fmt.Errorf("the supervisor's descriptor is not a SOCK_SEQPACKET socket (%d, %w)", kind, err)
 	}
 	if err := sendTimeout(l.sock, sendWait); err != nil {
 		return err

@@ -22,9 +22,9 @@ const (
 
 var (
 	// ErrFull means that no more descriptors can be kept.
-	ErrFull = errors.New("the holder keeps as many descriptors as it can")
+	ErrFull = errors.New("the supervisor's descriptor store is full")
 
-	errName    = errors.New("not a name for a kept descriptor")
+	errName    = errors.New("invalid name for a stored descriptor")
 	errMessage = errors.New("bad message")
 )
 
@@ -72,7 +72,7 @@ func (m message) check(fds int) error {
 		return fmt.Errorf("%w: it has %d descriptors, not %d", errMessage, fds, want)
 	}
 	if m.store && m.remove {
-		return fmt.Errorf("%w: stores and removes", errMessage)
+		return fmt.Errorf("%w: it both stores and removes a descriptor", errMessage)
 	}
 	if m.store || m.remove {
 		return checkName(m.name)

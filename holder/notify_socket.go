@@ -9,7 +9,7 @@ import (
 )
 
 // ErrNotTaken means that the service manager did not read a message in time.
-var ErrNotTaken = errors.New("the service manager does not answer")
+var ErrNotTaken = errors.New("the service manager does not respond")
 
 // A notifySocket is the service manager's datagram socket.
 type notifySocket struct {

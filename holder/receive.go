@@ -20,7 +20,7 @@ func (s *supervisor) receive(limit int) {
 			s.logBadMessage(err)
 			continue
 		case err != nil:
-			s.log.Error("messages of the daemon can no longer be read", "err", err)
+			s.log.Error("cannot read messages from the daemon any more", "err", err)
 			s.disconnected()
 			return
 		case size == 0 && len(fds) == 0 && hungUp(s.sock):
@@ -42,7 +42,7 @@ func (s *supervisor) receive(limit int) {
 // logBadMessage logs a message that cannot be parsed, one a second at most.
 func (s *supervisor) logBadMessage(err error) {
 	if now := time.Now(); now.Sub(s.badLoggedAt) >= time.Second {
-		s.log.Warn("the daemon sent a message that is not understood", "err", err)
+		s.log.Warn("the daemon sent an invalid message", "err", err)
 		s.badLoggedAt = now
 	}
 }
@@ -126,6 +126,6 @@ func (s *supervisor) notifyOuter(text string) {
 		return
 	}
 	if err := (notifySocket{path: s.opt.Notify, wait: time.Millisecond}).send(text, -1); err != nil {
-		s.log.Warn("the service manager was not told", "message", text, "err", err)
+		s.log.Warn("cannot notify the service manager", "message", text, "err", err)
 	}
 }

@@ -169,13 +169,13 @@ func (s *supervisor) takeFiles() (err error) {
 			return err
 		}
 		if s.kept[name], err = takeFile(file); err != nil {
-			return fmt.Errorf("keep %s: %w", name, err)
+			return fmt.Errorf("store descriptor %s: %w", name, err)
 		}
 	}
 	if s.opt.Binary != nil {
 		fd, err := takeFile(s.opt.Binary)
 		if err != nil {
-			return fmt.Errorf("keep %s: %w", Binary, err)
+			return fmt.Errorf("store descriptor %s: %w", Binary, err)
 		}
 		s.keep(Binary, fd)
 	}
@@ -199,9 +199,9 @@ func (s *supervisor) adopt() {
 	s.everReady, s.ready, s.lastBeat = true, true, time.Now()
 	dropStartPages()
 	if err := unix.Send(s.sock, []byte(watchdogVar(s.opt.Hang)), unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL); err != nil {
-		s.log.Warn("the adopted daemon does not listen", "err", err)
+		s.log.Warn("cannot send a message to the adopted daemon", "err", err)
 	}
-	s.log.Info("took over as the holder of a living daemon", "descriptors", len(s.kept))
+	s.log.Info("took over as the supervisor of a running daemon", "descriptors", len(s.kept))
 }
 
 // wait sleeps until there is an event, or something is due.
@@ -279,11 +279,11 @@ func (s *supervisor) startAgain() (done bool, status int, err error) {
 	case err == nil:
 		return false, 0, nil
 	case slices.ContainsFunc(temporary, func(e error) bool { return errors.Is(err, e) }):
-		s.log.Error("the daemon could not be started, which is tried again", "err", err, "in", maxDelay)
+		s.log.Error("cannot start the daemon; retrying", "err", err, "in", maxDelay)
 		s.startAt = time.Now().Add(maxDelay)
 		return false, 0, nil
 	default:
-		s.log.Error("the daemon could not be started", "err", err)
+		s.log.Error("cannot start the daemon", "err", err)
 		return s.failed(1)
 	}
 }
@@ -300,14 +300,14 @@ func (s *supervisor) checkHang(now time.Time) {
 		// The supervisor did not run either. Probably both were frozen, and the daemon does not hang.
 		s.lastBeat = now
 	case hangs:
-		s.log.Error("the daemon hangs and is killed", "silent", now.Sub(s.lastBeat))
+		s.log.Error("the daemon is unresponsive; killing it", "silent", now.Sub(s.lastBeat))
 		s.kill(unix.SIGABRT)
 		s.dyingSince, s.killAt, s.complainAt = now, now.Add(abortTime), now.Add(complainEvery)
 	case !s.killAt.IsZero() && !now.Before(s.killAt):
 		s.kill(unix.SIGKILL)
 		s.killAt = time.Time{}
 	case !s.dyingSince.IsZero() && !now.Before(s.complainAt):
-		s.log.Error("the daemon should be dead, but a thread of it is left, probably in the kernel; no other is started before it is gone",
+		s.log.Error("the daemon has not fully exited: one of its threads is probably blocked in the kernel; the next daemon starts when that thread exits",
 			"since", now.Sub(s.dyingSince))
 		s.complainAt = now.Add(complainEvery)
 	}
@@ -316,7 +316,7 @@ func (s *supervisor) checkHang(now time.Time) {
 // kill ends the daemon by a signal.
 func (s *supervisor) kill(sig unix.Signal) {
 	if err := unix.PidfdSendSignal(s.pidfd, sig, nil, 0); err != nil {
-		s.log.Error("the daemon could not be killed", "signal", sig.String(), "err", err)
+		s.log.Error("cannot kill the daemon", "signal", sig.String(), "err", err)
 	}
 }
 
@@ -330,7 +330,7 @@ func (s *supervisor) died() (done bool, status int, err error) {
 	}
 	if s.stopping || !s.everReady {
 		if s.everReady { // a daemon that refused to start has printed the reason, which stays the last line
-			s.log.Info("the daemon has ended", "status", status)
+			s.log.Info("the daemon exited", "status", status)
 		}
 		return true, status, nil
 	}
@@ -342,7 +342,7 @@ func (s *supervisor) died() (done bool, status int, err error) {
 		s.log.Error("the daemon died before it was ready", "status", status)
 		return s.failed(status)
 	}
-	s.log.Error("the daemon died and is replaced", "status", status)
+	s.log.Error("the daemon died; starting a replacement", "status", status)
 	s.ready, s.startAt = false, time.Now()
 	return false, 0, nil
 }
@@ -355,12 +355,12 @@ func (s *supervisor) failed(status int) (done bool, _ int, err error) {
 			ErrGaveUp, s.failures, status)
 	}
 	if s.previousBinary >= 0 {
-		s.log.Error("the new binary does not work, the one before is used again")
+		s.log.Error("the new binary failed to start; rolling back to the previous binary")
 		closeFD(s.kept[Binary])
 		s.kept[Binary], s.previousBinary = s.previousBinary, -1
 	}
 	wait := delay(s.failures)
-	s.log.Info("the daemon is started again", "in", wait, "failures", s.failures)
+	s.log.Info("restarting the daemon", "in", wait, "failures", s.failures)
 	s.startAt = time.Now().Add(wait)
 	return false, 0, nil
 }

@@ -48,7 +48,7 @@ func TestPutThenDeath(t *testing.T) {
 	if got := r.exitWithin(10 * patience); got != 42 {
 		t.Errorf("exit status %d, want 42", got)
 	}
-	if got := strings.Count(r.output(), "the daemon died and is replaced"); got != rounds {
+	if got := strings.Count(r.output(), "the daemon died; starting a replacement"); got != rounds {
 		t.Errorf("%d deaths, want %d", got, rounds)
 	}
 }
@@ -175,8 +175,8 @@ func TestSignalsWaitForReady(t *testing.T) {
 	d.kill(unix.SIGKILL)
 	d = r.next()
 	check(t, r.cmd.Process.Signal(unix.SIGTERM))
-	r.says("a signal waits for the next daemon")
-	if strings.Contains(r.output(), "passed on") {
+	r.says("queued a signal for the next daemon")
+	if strings.Contains(r.output(), "forwarding a signal") {
 		t.Error("the signal went to a daemon that was not ready")
 	}
 	d.ask("exit 1") // before the signal was forwarded: the next daemon gets it
@@ -271,7 +271,7 @@ func TestFlood(t *testing.T) {
 	d.ask("ready")
 	before := r.descriptors(d)
 	d.ask("flood")
-	r.says("not understood")
+	r.says("sent an invalid message")
 	r.hangUp(d)
 	d.ask("ready")
 	d.kill(unix.SIGKILL)
@@ -280,7 +280,7 @@ func TestFlood(t *testing.T) {
 	if after := r.descriptors(d); after != before {
 		t.Errorf("%d descriptors are open, before there were %d", after, before)
 	}
-	if n := strings.Count(r.output(), "not understood"); n > 10 {
+	if n := strings.Count(r.output(), "sent an invalid message"); n > 10 {
 		t.Errorf("%d lines in the log", n)
 	}
 }
@@ -330,8 +330,8 @@ func TestWhatADaemonInherits(t *testing.T) {
 	d.ask("stopping")
 	d.ask("exit 0")
 	r.exit()
-	if says := strings.Contains(r.output(), "PR_SET_IO_FLUSHER was refused"); says == mayUseResources(t) {
-		t.Errorf("the supervisor says that PR_SET_IO_FLUSHER was refused: %v", says)
+	if says := strings.Contains(r.output(), "cannot set PR_SET_IO_FLUSHER"); says == mayUseResources(t) {
+		t.Errorf("the supervisor says that cannot set PR_SET_IO_FLUSHER: %v", says)
 	}
 }
 

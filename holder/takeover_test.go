@@ -133,7 +133,7 @@ func TestAdoptedDaemonStops(t *testing.T) {
 	}
 	d.ask("exit 5")
 	waitFor(t, pid)
-	r.says(`msg="the daemon has ended" status=0`)
+	r.says(`msg="the daemon exited" status=0`)
 	r.none(100 * time.Millisecond)
 }
 
@@ -144,7 +144,7 @@ func TestAdoptWhileDying(t *testing.T) {
 	d := r.next()
 	d.ask("ready")
 	d.send("adopt")
-	r.says("took over as the holder")
+	r.says("took over as the supervisor")
 	d.kill(unix.SIGKILL)
 	d = r.next()
 	d.ask("ready")
@@ -190,7 +190,7 @@ func TestAdoptFails(t *testing.T) {
 	fds := d.ask("fds")
 	for range 2 {
 		d.send("adopt")
-		if got := d.read(); got != `error start a holder: the new holder died, or said ""` {
+		if got := d.read(); got != `error start a supervisor: the new supervisor died or sent the unexpected response ""` {
 			t.Errorf("adopt: %s", got)
 		}
 	}
@@ -283,7 +283,7 @@ func TestExecOfWhatDies(t *testing.T) {
 	d = r.next()
 	d.want(exe, "exe")
 	d.ask("ready")
-	r.says("the one before is used again")
+	r.says("rolling back to the previous binary")
 }
 
 // A binary that was put runs at the next start. If it dies before it is ready, the old one is used again.
@@ -297,7 +297,7 @@ func TestPutOfWhatDies(t *testing.T) {
 	d.kill(unix.SIGKILL)
 	d = r.next()
 	d.want(exe, "exe")
-	r.says("the one before is used again")
+	r.says("rolling back to the previous binary")
 	d.ask("ready")
 	copied := r.copyOfBinary()
 	d.ask("open binary %s", copied)
@@ -341,7 +341,7 @@ func TestExecWithoutHolder(t *testing.T) {
 	r.exit()
 	d.ask("lost")
 	d.send("exec %s", r.copyOfBinary())
-	if got := d.read(); got != "error there is no holder" {
+	if got := d.read(); got != "error there is no supervisor" {
 		t.Errorf("exec: %s", got)
 	}
 	d.want("none", "kind")

@@ -33,7 +33,7 @@ func TestCopiedSource(t *testing.T) {
 	p.mount()
 	p.owns()
 	c.mount()
-	c.ownsNot("it is a copy")
+	c.ownsNot("the directory is a copy")
 	if ours, theirs := p.status(), c.status(); ours.Volume != theirs.Volume || ours.PID == theirs.PID || ours.Holder.PID != p.daemon.Process().PID() {
 		t.Errorf("the original says %+v, the copy %+v", ours, theirs)
 	}
@@ -57,7 +57,7 @@ func TestCopiedSource(t *testing.T) {
 	p.must(p.daemon.Kill())
 	c.stop()
 	c.mount()
-	c.ownsNot("it is a copy")
+	c.ownsNot("the directory is a copy")
 	if r, err := p.daemon.Run(p.ctx, "status", p.source); err != nil || r.Code != 1 || !strings.Contains(r.Stderr, "no daemon answers") {
 		t.Errorf("who asks for the dead original is answered %+v, %v", r, err)
 	}
@@ -104,7 +104,7 @@ func TestRolledBackSource(t *testing.T) {
 	other.evict()
 	for range 2 {
 		p.mount()
-		p.ownsNot("it is an older state")
+		p.ownsNot("rolled back to an older state")
 		p.allWhole()
 		p.roll("b-0")
 		p.deletesNothing(other)

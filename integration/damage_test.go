@@ -161,7 +161,7 @@ func damagedRecords() []damage {
 		{topic: "dirmarker", differs: true, plant: made(remote, mkdir), finds: []string{remote, "is a directory"}},
 		{topic: "linkmarker", differs: true, plant: made(remote, linkTo("elsewhere")), finds: []string{remote, "is a symbolic link"}},
 		{topic: "nomarker", differs: true, plant: file(remote, gone), finds: []string{index, "is an index file whose segment is missing"}},
-		{topic: "heldshort", repaired: true, says: []string{"a record cannot be used", first[1:]}, finds: []string{first + ".uploaded", "is not a valid marker"},
+		{topic: "heldshort", repaired: true, says: []string{"a marker is unusable", first[1:]}, finds: []string{first + ".uploaded", "is not a valid marker"},
 			plant: file(first+".uploaded", short)},
 		{topic: "helddirrecord", finds: []string{first + ".uploaded", "is a directory"}, plant: made(first+".uploaded", mkdir)},
 		{topic: "heldbytes", deep: true, finds: []string{log, "does not match the checksum in its marker"}, plant: file(log, flipped)},
@@ -185,16 +185,16 @@ func damagedObjects() []damage {
 
 // damagedFiles are what can be wrong with a broker's own files.
 func damagedFiles() []damage {
-	asItIs := func(dir string) []string { return []string{"it is uploaded as it is", dir, first[1:]} }
+	asItIs := func(dir string) []string { return []string{"uploading it as it is", dir, first[1:]} }
 	noise := func(b []byte) []byte { return bytes.Repeat([]byte("no batch "), len(b)/9+1)[:len(b)] }
 	return []damage{
 		{topic: "noise", says: asItIs("noise-0"), deep: true, finds: []string{remote, "fails verification"}, fresh: file(log, noise)},
 		{topic: "torn", says: asItIs("torn-0"), deep: true, finds: []string{remote, "fails verification"}, fresh: file(log, short)},
 		{topic: "crc", says: asItIs("crc-0"), deep: true, finds: []string{remote, "fails verification"}, fresh: file(log, flipped)},
 		{topic: "nothing", fresh: file(log, func([]byte) []byte { return []byte{} })},
-		{topic: "beyond", says: []string{"an index does not fit", first[1:]}, deep: true, finds: []string{index, "does not match its segment"}, fresh: file(index, outside)},
+		{topic: "beyond", says: []string{"an index does not match", first[1:]}, deep: true, finds: []string{index, "does not match its segment"}, fresh: file(index, outside)},
 		{topic: "noindex", fresh: file(index, gone)},
-		{topic: "indexnoise", says: []string{"an index does not fit", first[1:]}, deep: true, finds: []string{index, "does not match its segment"}, fresh: file(index, noise)},
+		{topic: "indexnoise", says: []string{"an index does not match", first[1:]}, deep: true, finds: []string{index, "does not match its segment"}, fresh: file(index, noise)},
 		{topic: "indexlost", finds: []string{remote, "has no index file"}, plant: file(index, gone)},
 		{topic: "indexbeyond", plant: file(index, outside), deep: true, finds: []string{index, "does not match its segment"}},
 		{topic: "indexcut", plant: file(index, short), deep: true, finds: []string{index, "does not match its segment"}},
@@ -207,7 +207,7 @@ func damagedFiles() []damage {
 		{topic: "lognull", differs: true, fresh: made(log, null), finds: []string{log, "is a device"}},
 		{topic: "loglink", differs: true, fresh: made(log, linkTo("/nowhere/at/all")), finds: []string{log, "is a symbolic link"}},
 		{topic: "logoutside", differs: true, fresh: made(log, linkTo("/etc/passwd")), finds: []string{log, "is a symbolic link"}},
-		{topic: "heldtwin", says: []string{"is there twice", first[1:]}, finds: []string{"the segment has two copies"},
+		{topic: "heldtwin", says: []string{"has both a local and a remote file", first[1:]}, finds: []string{"the segment has two copies"},
 			plant: func(p *plain, dir string) { p.write(dir+remote, p.read(dir+first+".uploaded")) }},
 		{topic: "dirtwin", differs: true, finds: []string{log, "is a directory"}, plant: func(p *plain, dir string) { p.must(mkdir(p.path(dir + log))) }},
 		{topic: "heldremotedir", finds: []string{remote, "is a directory"}, plant: made(remote, mkdir)},

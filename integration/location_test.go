@@ -82,7 +82,7 @@ func (p *plain) forks(id string) {
 	p.t.Helper()
 	_, err := p.daemon.Do(p.ctx, "take-ownership", "--volume", id, p.source)
 	p.must(err)
-	p.must(p.daemon.Log().Await(p.ctx, p.daemon.Process(), 0, "holds its shared objects again"))
+	p.must(p.daemon.Log().Await(p.ctx, p.daemon.Process(), 0, "renewed the volume's references to shared objects"))
 	p.roll("a-0")
 	p.evict()
 	_, err = p.daemon.KillRole(daemon.Serves)

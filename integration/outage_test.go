@@ -234,9 +234,9 @@ func (o *outage) said(log string, reads bool) {
 	if n := strings.Count(log, "\n"); n > 25 {
 		o.t.Errorf("tierfs said %d lines", n)
 	}
-	want := []string{"upload failed", "uploads work again"}
+	want := []string{"upload failed", "uploads have recovered"}
 	if reads {
-		want = append(want, "request failed", "reads of evicted data work again")
+		want = append(want, "request failed", "reads of evicted data have recovered")
 	}
 	for _, want := range want {
 		if !strings.Contains(log, want) {

@@ -86,7 +86,7 @@ func TestIngestBeatsUpload(t *testing.T) {
 		t.Errorf("%d of %d segments were put: that is not more than the store takes", len(put), n)
 	}
 	t.Logf("of %d MiB %d segments were put", r.Int("bytes")>>20, len(put))
-	for _, bad := range []string{"level=ERROR", "upload failed", "left alone"} {
+	for _, bad := range []string{"level=ERROR", "upload failed", "left alone", "skipping the upload", "leaving it in place"} {
 		if strings.Contains(f.Daemon.Log().Text(), bad) {
 			t.Errorf("tierfs said %q:\n%s", bad, f.Daemon.Log().Tail(20))
 		}

@@ -96,7 +96,7 @@ func neverAppear(t *testing.T, s secretive) {
 	p.stop()
 	from := p.daemon.Log().Len()
 	p.mount() // needs no store
-	p.must(p.daemon.Log().Await(p.ctx, p.daemon.Process(), from, "cannot say who owns the volume"))
+	p.must(p.daemon.Log().Await(p.ctx, p.daemon.Process(), from, "cannot check the volume's owner"))
 	everyPage(p, all)
 	p.stop()
 	s.refuse(false)

@@ -124,7 +124,7 @@ func TestShareGroupInAnOutage(t *testing.T) {
 	from := f.Daemon.Log().Len()
 	p.Pace(time.Hour)
 	f.eventually("a read fails", 3*time.Minute, func() (bool, error) {
-		return strings.Contains(f.Daemon.Log().Text()[from:], "not available"), nil
+		return strings.Contains(f.Daemon.Log().Text()[from:], "remote data is unavailable"), nil
 	})
 	p.Pace(0)
 	r, err := member.Wait(f.ctx)

@@ -21,8 +21,8 @@ func TestTakeoverThatFails(t *testing.T) {
 		damage     func(p *plain, holder int)
 	}{
 		{"the table is damaged", "table of inodes and handles is damaged", func(p *plain, holder int) { p.patchTable(holder, 16, "\xff") }},
-		{"the table is of another version", "has a version that is not known", func(p *plain, holder int) { p.patchTable(holder, 8, "\xe7") }},
-		{"the binary is broken", "execute the kept binary", func(p *plain, _ int) { p.breakBinary() }},
+		{"the table is of another version", "has an unknown version", func(p *plain, holder int) { p.patchTable(holder, 8, "\xe7") }},
+		{"the binary is broken", "execute the stored binary", func(p *plain, _ int) { p.breakBinary() }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			eachWrites(t, func(t *testing.T, mode string) {

@@ -51,7 +51,7 @@ func TestHungDaemon(t *testing.T) {
 		if took < hungLimit/2 {
 			t.Errorf("replaced after %v", took)
 		}
-		if !strings.Contains(p.daemon.Log().Text(), "the daemon hangs and is killed") {
+		if !strings.Contains(p.daemon.Log().Text(), "the daemon is unresponsive; killing it") {
 			t.Error("nobody said that it hung")
 		}
 		p.allWhole()

@@ -46,7 +46,7 @@ func TestStartBeforeAllIsRead(t *testing.T) {
 	f.do("create", "topic=deleted", "partitions=3", "config.segment.bytes=1048576")
 	f.do("produce", "topic=deleted", "records=4000", "batch=65536")
 	f.must(os.Remove(orders))
-	f.must(f.Daemon.Log().Await(f.ctx, f.Daemon.Process(), from, "all directories are read"))
+	f.must(f.Daemon.Log().Await(f.ctx, f.Daemon.Process(), from, "scanned all directories"))
 	f.evict()
 	if now := len(f.remote()); evicted < 9 || now < evicted-9 {
 		t.Errorf("%d segments were evicted, and %d are now", evicted, now)

@@ -18,25 +18,25 @@ func ParseCheckpoint(b []byte) (map[Partition]uint64, error) {
 	first, rest, ok := strings.Cut(rest, "\n")
 	count, err := strconv.ParseUint(first, 10, 31)
 	if !ok || err != nil {
-		return nil, fmt.Errorf("%w: line 2: %.20q is no number of entries", ErrCheckpoint, first)
+		return nil, fmt.Errorf("%w: line 2: %.20q is not an entry count", ErrCheckpoint, first)
 	}
 	offsets := make(map[Partition]uint64)
 	for line := uint64(0); line < count; line++ {
 		var entry string
 		// Only the last line may lack its end.
 		if entry, rest, ok = strings.Cut(rest, "\n"); !ok && line+1 < count {
-			return nil, fmt.Errorf("%w: %d entries, line 2 says %d", ErrCheckpoint, line, count)
+			return nil, fmt.Errorf("%w: found %d entries, but line 2 declares %d", ErrCheckpoint, line, count)
 		}
 		p, offset, ok := parseEntry(entry)
 		if !ok {
-			return nil, fmt.Errorf("%w: line %d: %.300q is no entry", ErrCheckpoint, line+3, entry)
+			return nil, fmt.Errorf("%w: line %d: %.300q is not a valid entry", ErrCheckpoint, line+3, entry)
 		}
 		if before, twice := offsets[p]; !twice || offset < before {
 			offsets[p] = offset
 		}
 	}
 	if rest != "" {
-		return nil, fmt.Errorf("%w: more than the %d entries of line 2", ErrCheckpoint, count)
+		return nil, fmt.Errorf("%w: more entries than the %d that line 2 declares", ErrCheckpoint, count)
 	}
 	return offsets, nil
 }

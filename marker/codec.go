@@ -84,7 +84,7 @@ func Parse(b []byte) (Record, error) {
 		return Record{}, fmt.Errorf("marker: %w: %d", ErrVersion, version)
 	}
 	if want, got := le.Uint64(b[offChecksum:]), checksum(b, version); want != got {
-		return Record{}, fmt.Errorf("marker: %w: record says %016x, bytes give %016x", ErrChecksum, want, got)
+		return Record{}, fmt.Errorf("marker: %w: stored %016x, computed %016x", ErrChecksum, want, got)
 	}
 	if err := checkUnused(b, version); err != nil {
 		return Record{}, fmt.Errorf("marker: %w", err)

@@ -11,7 +11,7 @@ import (
 )
 
 // ErrOpen: the breaker is open, the store was not asked. It comes with [ErrTransient].
-var ErrOpen = errors.New("the store has not answered for a while")
+var ErrOpen = errors.New("circuit breaker open after repeated store failures")
 
 const (
 	// A breaker opens after breakerTries tries that failed one after the other, over breakerSpan or longer.

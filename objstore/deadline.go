@@ -50,7 +50,7 @@ func outcome(parent, try context.Context, limit time.Duration, op string, err er
 	if err == nil || err == io.EOF || parent.Err() != nil || try.Err() == nil {
 		return err
 	}
-	return fmt.Errorf("%w: %s not done within %v: %v", ErrTransient, op, limit, err)
+	return fmt.Errorf("%w: %s timed out after %v: %v", ErrTransient, op, limit, err)
 }
 
 func (b *bounded) do(ctx context.Context, op string, limit time.Duration, f func(context.Context) error) error {

@@ -19,12 +19,12 @@ var (
 	// region, an endpoint that is no object store.
 	ErrConfig = errors.New("wrong store settings")
 	// ErrThrottled: the store asks for fewer requests.
-	ErrThrottled = errors.New("store asks to slow down")
+	ErrThrottled = errors.New("store is throttling requests")
 	// ErrTransient: a failure that may pass: network, timeout, 5xx.
 	ErrTransient = errors.New("store unavailable")
 	// ErrArchived: the object is there, in a class from which it must be restored
 	// before it can be read. That takes hours, and somebody who asks for it.
-	ErrArchived = errors.New("object is in an archive class")
+	ErrArchived = errors.New("object is in an archive storage class")
 	// ErrUnsupported: the store cannot do this.
 	ErrUnsupported = errors.New("not supported by the store")
 	// ErrShort: a body from the store ended early.

@@ -94,7 +94,7 @@ func (g *Gate) enter(ctx context.Context, u *Urgency) (*caller, error) {
 	default:
 		g.queue.Remove(e)
 	}
-	return nil, fmt.Errorf("while the store asks for fewer requests: %w", context.Cause(ctx))
+	return nil, fmt.Errorf("while the store is throttling requests: %w", context.Cause(ctx))
 }
 
 // dispatch lets in all calls that may go. g.mu is held.

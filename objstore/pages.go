@@ -8,7 +8,7 @@ import (
 )
 
 // ErrListing means that a listing cannot be right, or does not show what is there.
-var ErrListing = errors.New("the store's listing is wrong or too old")
+var ErrListing = errors.New("the store's listing is inconsistent or stale")
 
 // NextPage is [Store.List] for what is concluded from keys that a listing lacks. It fails with [ErrListing] if the page does not have the keys that were asked
 // for, in their order: a listing that begins anew, or is of something else, would show a store as it is not.
@@ -20,7 +20,7 @@ func NextPage(ctx context.Context, s Store, prefix, after string) (Page, error) 
 	last := after
 	for _, o := range page.Objects {
 		if o.Key <= last || !strings.HasPrefix(o.Key, prefix) {
-			return Page{}, fmt.Errorf("%w: it has %q after %q", ErrListing, o.Key, last)
+			return Page{}, fmt.Errorf("%w: it returned %q after %q", ErrListing, o.Key, last)
 		}
 		last = o.Key
 	}

@@ -135,7 +135,7 @@ func (p *probe) head(ctx context.Context) error {
 		return err
 	}
 	if info.Size != int64(len(p.body)) {
-		return notAStore("an object of %d bytes came back with %d", len(p.body), info.Size)
+		return notAStore("an object of %d bytes was read back with %d", len(p.body), info.Size)
 	}
 	p.report.Features.Metadata = info.Metadata["probe"] == "1"
 	p.report.Features.ReturnsChecksum = info.HasCRC && info.CRC64NVME == BytesBody(p.body).CRC64NVME
@@ -149,7 +149,7 @@ func (p *probe) get(ctx context.Context) error {
 		return err
 	}
 	if !bytes.Equal(got, p.body[off:off+n]) {
-		return notAStore("a range came back with other bytes")
+		return notAStore("a ranged read returned the wrong bytes")
 	}
 	return nil
 }
@@ -167,7 +167,7 @@ func (p *probe) list(ctx context.Context) error {
 		return err
 	}
 	if len(page.Objects) != 1 || page.Objects[0].Key != p.key || page.Objects[0].Size != int64(len(p.body)) {
-		return notAStore("a listing does not show an object that is there")
+		return notAStore("a listing omits an existing object")
 	}
 	p.made = page.Objects[0].Modified
 	return nil
@@ -211,7 +211,7 @@ func (p *probe) delete(ctx context.Context) error {
 	}
 	if _, err := p.s.Head(ctx, p.key); !errors.Is(err, ErrNotFound) {
 		if err == nil {
-			return notAStore("an object is there after its delete")
+			return notAStore("an object still exists after it was deleted")
 		}
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 // probeTimeout bounds one attempt of a probe's request.
 const probeTimeout = 5 * time.Second
 
-var errProbeTimeout = fmt.Errorf("%w: request not done within %v", ErrTransient, probeTimeout)
+var errProbeTimeout = fmt.Errorf("%w: request timed out after %v", ErrTransient, probeTimeout)
 
 // probeClient sends the requests of a probe. It retries each request on its own, because a step of
 // several requests might never get past a rate limit as a whole.

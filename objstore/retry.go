@@ -105,7 +105,7 @@ func (j *job) pause(ctx context.Context, err error) error {
 	}
 	if !time.Now().Add(wait).Before(j.end(asked)) {
 		if asked > 0 {
-			return fmt.Errorf("%w (Retry-After is %v, which is beyond the timeout)", err, asked.Round(time.Second))
+			return fmt.Errorf("%w (Retry-After is %v, which exceeds the timeout)", err, asked.Round(time.Second))
 		}
 		return err
 	}

@@ -65,7 +65,7 @@ func PutResult(ctx context.Context, s Store, key string, body Body, opts PutOpti
 	case !errors.Is(putErr, ErrExists):
 		return putErr
 	case errors.Is(err, ErrNotFound):
-		return fmt.Errorf("put %s: %w: an object was in the way and is gone", key, ErrTransient)
+		return fmt.Errorf("put %s: %w: a conflicting object existed and has since been deleted", key, ErrTransient)
 	}
 	return err
 }

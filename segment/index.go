@@ -31,7 +31,7 @@ func Boundaries(index []byte, size int64, f Format) ([]int64, error) {
 
 func (c indexCodec) boundaries(index []byte, size int64) ([]int64, error) {
 	if len(index)%c.entrySize != 0 {
-		return nil, fmt.Errorf("%w: %d bytes are no multiple of %d", ErrIndex, len(index), c.entrySize)
+		return nil, fmt.Errorf("%w: %d bytes is not a multiple of %d", ErrIndex, len(index), c.entrySize)
 	}
 	n := len(index) / c.entrySize
 	if c.entries != nil {

@@ -9,7 +9,7 @@ import (
 )
 
 // ErrSums: these bytes are not the checksums of this segment.
-var ErrSums = errors.New("invalid sums")
+var ErrSums = errors.New("invalid block checksums")
 
 const (
 	// sumBlock is how many bytes of a segment one of its sums covers; the last one may cover fewer.
@@ -101,7 +101,7 @@ func ParseSums(b []byte, size int64, hash [16]byte) (*Sums, error) {
 		return nil, fmt.Errorf("%w: their own checksum is wrong", ErrSums)
 	}
 	if int64(le.Uint64(b[16:])) != size || [16]byte(b[24:sumsHeader]) != hash {
-		return nil, fmt.Errorf("%w: they are of another segment", ErrSums)
+		return nil, fmt.Errorf("%w: they belong to another segment", ErrSums)
 	}
 	s := &Sums{size: size, blocks: make([]uint64, sumBlocks(size))}
 	for i := range s.blocks {

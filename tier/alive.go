@@ -44,7 +44,7 @@ func (v *Volume) GiveLastSign(ctx context.Context) error {
 // nextSign gives a sign of life with a new serial, or with the last one if the disk takes no new one.
 func (v *Volume) nextSign(ctx context.Context, unmounted bool) error {
 	if err := v.raiseSerial(ctx); err != nil {
-		v.log.Debug("a sign of life has the serial of the last one", "err", err)
+		v.log.Debug("cannot persist a new heartbeat serial number; reusing the previous one", "err", err)
 	}
 	return v.point("sign:store", func() error { return v.putSign(ctx, unmounted) })
 }
@@ -91,7 +91,7 @@ func (v *Volume) putSign(ctx context.Context, unmounted bool) error {
 	if l := id.previous.Location; l != nil {
 		for _, key := range l.Heartbeats {
 			if err := v.opt.Store.Put(ctx, key, objstore.BytesBody(b), objstore.PutOptions{}); err != nil {
-				v.log.Warn("no heartbeat under a former prefix: `tierfs gc` would take the volume for gone there", "object", key, "err", err)
+				v.log.Warn("cannot write the heartbeat under a former prefix; `tierfs gc` could treat the volume as abandoned there", "object", key, "err", err)
 			}
 		}
 	}
@@ -148,7 +148,7 @@ func (v *Volume) dropSigns(ctx context.Context, epochs []uint64) []uint64 {
 		return epochs
 	}
 	if err := v.point("sign:delete", func() error { return v.opt.Store.Delete(ctx, keys...) }); err != nil {
-		v.log.Debug("old signs of life stay until the next mount", "first", keys[0], "err", err)
+		v.log.Debug("cannot delete old heartbeats; they remain until the next mount", "first", keys[0], "err", err)
 		return epochs
 	}
 	return []uint64{own}

@@ -29,7 +29,7 @@ func TestArchivedObject(t *testing.T) {
 	if n := w.store.Count("head") - heads; n != 2 || w.store.Count("put") != puts {
 		t.Errorf("%d HEADs, %d PUTs", n, w.store.Count("put")-puts)
 	}
-	if n := strings.Count(logged.String(), "archive class"); n != 1 {
+	if n := strings.Count(logged.String(), "archive storage class"); n != 1 {
 		t.Errorf("%d lines: %s", n, logged)
 	}
 	if may := w.partition("t-0").NotRemote(); len(may) != 2 || may[0].Start != w.starts[2] {

@@ -34,7 +34,7 @@ func (v *Volume) noteCompacted() {
 	v.mu.Unlock()
 	for _, p := range v.tieredOf(compacted) {
 		if err := p.disqualify(layout.Compaction); err != nil {
-			v.log.Error("cannot keep that a partition is never tiered", "partition", p.Path(), "reason", layout.Compaction, "err", err)
+			v.log.Error("cannot persist that a partition is excluded from tiering", "partition", p.Path(), "reason", layout.Compaction, "err", err)
 		}
 		remote := 0
 		for _, s := range p.Segments() {

@@ -35,7 +35,7 @@ func (v *Volume) storeDeleted(d doomed) {
 	}
 	what := "deleted from the store"
 	if d.Record.Shared() {
-		what = "a shared object is not needed here any more; it is deleted when no volume needs it"
+		what = "released the reference to a shared object; the object is deleted when no volume references it"
 	}
 	v.log.Debug(what, "object", d.keys[len(d.keys)-1], "bytes", d.Record.Size)
 }

@@ -26,7 +26,7 @@ func (p *Partition) EndTiering() error {
 	case never != "": // by its name: nothing of it was ever tiered, or it is about to go
 		return nil
 	case unread:
-		return fmt.Errorf("%s/%s cannot be read; put it back from a backup, or remove it while nothing is mounted", path, source.PartitionFile)
+		return fmt.Errorf("%s/%s cannot be read; restore it from a backup, or remove it while tierfs is not mounted", path, source.PartitionFile)
 	}
 	err := p.saveState("partition:never", func(s *source.PartitionState) { s.Never = ReasonLeft })
 	if err != nil { // not for this mount only: whoever asked must learn that it did not work, and ask again
@@ -57,7 +57,7 @@ func (v *Volume) noteLeft() {
 	v.mu.RUnlock()
 	for _, p := range added {
 		if err := p.disqualify(ReasonLeft); err != nil {
-			v.log.Error("cannot keep that a partition is never tiered", "partition", p.Path(), "reason", ReasonLeft, "err", err)
+			v.log.Error("cannot persist that a partition is excluded from tiering", "partition", p.Path(), "reason", ReasonLeft, "err", err)
 		}
 	}
 }

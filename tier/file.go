@@ -42,7 +42,7 @@ func (s State) readRemotely() bool { return s == Leaving || s == Remote || s == 
 // Sentinels of reads and mutations.
 var (
 	// ErrQuarantined: the record that says where the bytes are is missing or invalid.
-	ErrQuarantined = errors.New("segment is quarantined: its record is missing or invalid")
+	ErrQuarantined = errors.New("segment is quarantined: its marker is missing or invalid")
 )
 
 // link is one name of a file: the directory and the name as the broker sees it.

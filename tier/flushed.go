@@ -171,7 +171,7 @@ func (v *Volume) flush(ctx context.Context, f *File, fd int, path string, must f
 		return ctx.Err()
 	}
 	pause := f.used().flush.failed(time.Now())
-	v.log.Warn("the kernel does not hand on what it may hold of a file; it is asked again", "file", path, "in", pause, "err", err)
+	v.log.Warn("the kernel failed to write back a file's dirty pages; retrying", "file", path, "in", pause, "err", err)
 	return refuse(ReasonUnsent)
 }
 

@@ -84,7 +84,7 @@ func (v *Volume) mayFork(ctx context.Context, expected source.Location, have sou
 			return err
 		}
 		if !none && age <= source.LivesFor {
-			return wrongLocation("it is at %s, and is not forked: another mount has used %s within the last %s; set another store.prefix",
+			return wrongLocation("the volume is at %s and was not forked: another mount has used %s within the last %s; set a different store.prefix",
 				expected, v.ownerKey(), source.LivesFor)
 		}
 	}
@@ -104,10 +104,10 @@ func (v *Volume) resumeFork(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("%w: %w", ErrNotOwner, err)
 	case !f.Identity.Valid() || f.Identity.Name != v.id.Name || f.Identity.CloneOf == "":
-		return fmt.Errorf("%w: %s/%s is no fork of this volume; remove it, and take ownership again", ErrNotOwner, source.StateDir, source.ForkFile)
+		return fmt.Errorf("%w: %s/%s does not describe a fork of this volume; remove it, and take ownership again", ErrNotOwner, source.StateDir, source.ForkFile)
 	}
 	if err := v.finishFork(ctx, f); err != nil {
-		return fmt.Errorf("fork the volume (the mount tries again by itself): %w", err)
+		return fmt.Errorf("fork the volume (the mount retries automatically): %w", err)
 	}
 	return nil
 }

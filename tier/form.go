@@ -26,16 +26,17 @@ func (v *Volume) refuseBefore(need source.Form) error {
 	}
 	v.tellForm(need)
 	if err := v.step("volume:form", func() error { return source.RaiseForm(v.dirs.base, need) }); err != nil {
-		return fmt.Errorf("keep older versions from the volume: %w", err)
+		return fmt.Errorf("raise the volume's format version: %w", err)
 	}
 	v.form.now.Store(int32(need))
 	switch need {
 	case source.CloneForm:
-		v.log.Info("the volume is a clone, which earlier versions of tierfs do not know; they refuse the volume from now on")
+		v.log.Info("the volume is a clone, which earlier versions of tierfs do not support; they refuse to mount the volume from now on")
 	case source.SharedForm:
-		v.log.Info("the volume now shares objects with others, which earlier versions of tierfs do not know; they refuse the volume from now on")
+		v.log.Info("the volume now shares objects with other volumes, which earlier versions of tierfs do not support; " +
+			"they refuse to mount the volume from now on")
 	default:
-		v.log.Info("the volume now has segments that the first released version of tierfs cannot read; it refuses the volume from now on")
+		v.log.Info("the volume now has segments that tierfs 0.1.0 cannot read; that version refuses to mount the volume from now on")
 	}
 	return nil
 }
@@ -68,7 +69,7 @@ func (v *Volume) loadForm() error {
 // in the store: a record that they do not know is there.
 func (v *Volume) restoreForm(need source.Form) {
 	if err := v.refuseBefore(need); err != nil {
-		v.log.Warn("an earlier version of tierfs would take this volume, and quarantine segments", "err", err)
+		v.log.Warn("cannot raise the volume's format version; an earlier version of tierfs would mount this volume and quarantine segments", "err", err)
 	}
 }
 

@@ -64,7 +64,7 @@ func (p *Partition) holed() bool {
 		return false // the directory is gone
 	}
 	if err != nil {
-		v.log.Warn("cannot look for holes; nothing of the partition is deleted", "partition", p.Path(), "err", err)
+		v.log.Warn("cannot check for missing segments; no object of the partition is deleted", "partition", p.Path(), "err", err)
 		return true
 	}
 	v.mu.RLock()
@@ -115,7 +115,8 @@ func (p *Partition) noteHoles(alone []uint64, since time.Time, version int) bool
 	path := p.path
 	v.mu.Unlock()
 	for _, start := range tell {
-		v.log.Error("a segment is gone, only its index is left; nothing of the partition is deleted from the store until its .log or .remote is back or the index is gone",
+		v.log.Error("a segment is missing and only its index remains; no object of the partition is deleted from the store until "+
+			"the .log or .remote file is restored or the index is removed",
 			"segment", join(path, source.SegmentName(start)))
 	}
 	return len(found) > 0
@@ -272,7 +273,7 @@ func (v *Volume) buryKept(d Dir, name string) {
 		return
 	}
 	if err := v.buryLeftover(d.FD, source.UploadedName(source.SegmentName(start))); err != nil && !errors.Is(err, unix.ENOENT) {
-		v.log.Error("a record stays beside nothing until the next start", "segment", source.SegmentName(start), "err", err)
+		v.log.Error("cannot remove the marker of a deleted segment; it remains until the next mount", "segment", source.SegmentName(start), "err", err)
 	}
 }
 

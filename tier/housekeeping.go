@@ -23,7 +23,7 @@ func (v *Volume) loadHousekeeping() (h source.Housekeeping) {
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
 		return h
 	}
-	v.log.Warn("housekeeping begins anew", "err", err)
+	v.log.Warn("cannot read the housekeeping state; housekeeping starts over", "err", err)
 	return source.Housekeeping{Taken: time.Now(), Renew: true}
 }
 
@@ -44,7 +44,7 @@ func (v *Volume) noteTaken(ctx context.Context) error {
 		err = v.NoteHousekeeping(func(h *source.Housekeeping) { h.Taken, h.Renew = now, true })
 	}
 	if err != nil {
-		return fmt.Errorf("note that the volume is taken over: %w", err)
+		return fmt.Errorf("record the takeover of the volume: %w", err)
 	}
 	v.renew.Store(true)
 	return nil

@@ -48,12 +48,12 @@ func (v *Volume) loadIdentity() error {
 	}
 	switch {
 	case id.Later():
-		return fmt.Errorf("%s/%s was written by a later version of tierfs, which this one cannot serve; use that one", source.StateDir, source.VolumeFile)
+		return fmt.Errorf("%s/%s was written by a later version of tierfs; mount the volume with that version", source.StateDir, source.VolumeFile)
 	case !id.Valid():
-		return fmt.Errorf("%s/%s: not a volume's identity; restore the file from a backup", source.StateDir, source.VolumeFile)
+		return fmt.Errorf("%s/%s: not a valid volume identity; restore the file from a backup", source.StateDir, source.VolumeFile)
 	}
 	if v.opt.Name != "" && v.opt.Name != id.Name {
-		return fmt.Errorf("store.volume is %q, but this source was minted as %q; its name cannot change", v.opt.Name, id.Name)
+		return fmt.Errorf("store.volume is %q, but this volume was created as %q; its name cannot change", v.opt.Name, id.Name)
 	}
 	v.id = Identity{ID: id.ID, Name: id.Name, shares: id.Shares, cloneOf: id.CloneOf}
 	v.owner.clone.Store(id.CloneOf != "")
@@ -76,7 +76,7 @@ func (v *Volume) mint() (id source.Identity, err error) {
 	id.ID, id.Shares = randomHex(16), true
 	id.Name = cmp.Or(v.opt.Name, id.ID)
 	if !id.Valid() {
-		return id, fmt.Errorf("store.volume %q: use up to 63 letters, digits, '.', '_' and '-', a letter or digit first", id.Name)
+		return id, fmt.Errorf("store.volume %q: use up to 63 letters, digits, '.', '_' and '-', starting with a letter or digit", id.Name)
 	}
 	return id, v.step("mint:volume", func() error { return source.CreateJSON(v.dirs.base, source.VolumeFile, id) })
 }
@@ -122,13 +122,13 @@ func (v *Volume) writeEpoch(state source.Epoch) error {
 // first SetRootAttr they are those of the directory itself.
 func (v *Volume) RootAttr() (RootAttr, error) {
 	var a RootAttr
-	err := v.readState(source.RootFile, &a, "restore it from a backup, or remove it and set mode and owner of the mount's root anew")
+	err := v.readState(source.RootFile, &a, "restore it from a backup, or remove it and set the mode and owner of the mount's root again")
 	if !errors.Is(err, fs.ErrNotExist) {
 		return a, err
 	}
 	var st unix.Stat_t
 	if err := unix.Fstat(v.root, &st); err != nil {
-		return a, fmt.Errorf("stat of the source: %w", err)
+		return a, fmt.Errorf("stat the backing directory: %w", err)
 	}
 	return RootAttr{Mode: st.Mode & 0o7777, UID: st.Uid, GID: st.Gid}, nil
 }
@@ -162,7 +162,7 @@ func (v *Volume) loadRegistry() error {
 	for _, name := range names {
 		inc, err := marker.ParseIncarnation(name)
 		if err != nil {
-			v.log.Warn("stranger in the registry", "file", source.StateDir+"/partitions/"+name)
+			v.log.Warn("unexpected file in the partition registry", "file", source.StateDir+"/partitions/"+name)
 			continue
 		}
 		var e source.Registration
@@ -170,7 +170,7 @@ func (v *Volume) loadRegistry() error {
 			err = e.Check(name)
 		}
 		if err != nil {
-			v.log.Error("an entry of the registry cannot be read: what it explains is quarantined until it is restored from a backup",
+			v.log.Error("cannot read a partition registry entry; the partition's evicted segments are quarantined until the entry is restored from a backup",
 				"file", source.StateDir+"/partitions/"+name, "err", err)
 			continue
 		}

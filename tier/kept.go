@@ -47,7 +47,7 @@ func (a *asked) recall() error {
 	if a.fail == nil || !time.Now().Before(a.until) {
 		return nil
 	}
-	return fmt.Errorf("the store is not asked again yet: %w", a.fail)
+	return fmt.Errorf("backing off after a store failure: %w", a.fail)
 }
 
 // note keeps the outcome of a question.
@@ -115,7 +115,7 @@ func (v *Volume) askStore(ctx context.Context, rec marker.Record) (bool, error) 
 		return false, fmt.Errorf("%w: %w", refuse(ReasonArchived), err)
 	case err != nil && v.answersElse(ctx):
 		v.asked.note(nil)
-		return false, fmt.Errorf("the store does not say whether it still has the segment's object: %w", err)
+		return false, fmt.Errorf("cannot confirm that the store still has the segment's object: %w", err)
 	case err != nil:
 		v.asked.note(err)
 		return false, away(err)
@@ -152,7 +152,7 @@ func (v *Volume) hasObject(ctx context.Context, o source.Object) (bool, error) {
 	if err := v.CheckOwner(ctx); err != nil {
 		return false, err
 	}
-	v.log.Warn("an object is not what its record says", "object", o.Key, "bytes", o.Size, "found", info.Size, "err", err)
+	v.log.Warn("an object does not match its marker", "object", o.Key, "bytes", o.Size, "found", info.Size, "err", err)
 	return false, nil
 }
 
@@ -241,6 +241,6 @@ func (v *Volume) noteArchived(f *File, rec marker.Record) {
 		return
 	}
 	key, err := v.key(rec, source.LogSuffix)
-	v.log.Warn("objects are in an archive class, from which they cannot be read: their segments stay local; "+
-		"take tierfs' prefix out of the lifecycle rule that moves them, and restore them for good", "first", key, "err", err)
+	v.log.Warn("objects are in an archive storage class and cannot be read, so their segments stay local; "+
+		"exclude the tierfs prefix from the lifecycle rule that archives them, and restore them permanently", "first", key, "err", err)
 }

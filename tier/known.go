@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -24,7 +26,7 @@ func (v *Volume) findKnown(ctx context.Context, remote bool) (found bool, all, a
 			return found, all, asked, err
 		}
 		if err := v.Complete(ctx); err != nil {
-			return false, 0, 0, fmt.Errorf("the source's segments are not all known yet: %w", err)
+			return false, 0, 0, fmt.Errorf("the scan of the backing directory is not complete yet: %w", err)
 		}
 	}
 	return v.findAmong(ctx, remote)
@@ -54,7 +56,7 @@ func (v *Volume) findAmong(ctx context.Context, remote bool) (found bool, all, a
 // sample that includes the newest one, which an outdated copy of a store lacks first.
 func (v *Volume) firstMissing(ctx context.Context) (string, error) {
 	if err := v.Complete(ctx); err != nil {
-		return "", fmt.Errorf("the source's segments are not all known yet: %w", err)
+		return "", fmt.Errorf("the scan of the backing directory is not complete yet: %w", err)
 	}
 	for _, rec := range spread(v.records(true), maxKnown) {
 		key, err := v.key(rec, source.LogSuffix)
@@ -102,6 +104,7 @@ func (v *Volume) rightStore(ctx context.Context) error {
 	if err != nil || found || asked == 0 {
 		return err
 	}
-	return fmt.Errorf("%w, and is not taken over: of %d segments that only a store has, none of %d looked for is in this one; "+
-		"is it the right store, and is it mounted? if they are lost for good, say so with `tierfs take-ownership --lost`", ErrNotOwner, all, asked)
+	return fmt.Errorf("%w, and did not take ownership: tierfs checked %d of %s and found none in this store; "+
+		"is it the right store, and is it mounted? if the segments are permanently lost, run `tierfs take-ownership --lost`",
+		ErrNotOwner, asked, english.Plural(all, "evicted segment", ""))
 }

@@ -79,8 +79,8 @@ func (v *Volume) relocate(ctx context.Context, from source.Location, take taking
 	case from.SameStore(now):
 		// A copy that took ownership here would not be separate: it would displace the original.
 		if reason, err := v.stranger(ctx, have); err != nil || reason != "" {
-			return false, cmp.Or(err, wrongLocation("it shares objects below %q, not %q, and this disk is not the one that owns it; "+
-				"correct store.share_prefix, or give a copied disk a store.prefix of its own", from.Shared, now.Shared))
+			return false, cmp.Or(err, wrongLocation("the volume shares objects under %q, not %q, and this disk does not own the volume; "+
+				"correct store.share_prefix, or give a copied disk its own store.prefix", from.Shared, now.Shared))
 		}
 		return true, nil
 	case have.Volume != v.Identity().ID:
@@ -92,8 +92,8 @@ func (v *Volume) relocate(ctx context.Context, from source.Location, take taking
 	case err != nil:
 		return false, err
 	case key != "":
-		return false, wrongLocation("it is at %s, and the copy at %s lacks %s; correct the settings or complete the copy; "+
-			"if those segments are lost for good, run `tierfs take-ownership --lost`", from, now, key)
+		return false, wrongLocation("the volume is at %s, and the copy at %s lacks %s; correct the settings or complete the copy; "+
+			"if those segments are permanently lost, run `tierfs take-ownership --lost`", from, now, key)
 	}
 	return true, nil
 }
@@ -115,12 +115,12 @@ func wrongLocation(format string, args ...any) error {
 // refuseLocation says which location the volume expected, and what taking ownership would do.
 func (v *Volume) refuseLocation(expected source.Location) error {
 	const forks = "forks it: it becomes a separate volume that reads the original's objects and never deletes them"
-	const says = "it is at %s, not at %s; correct the settings and mount again; "
+	const says = "the volume is at %s, not at %s; correct the settings and mount again; "
 	switch now := v.configured(); {
 	case v.leavesNothing(expected):
-		return wrongLocation(says+"it has uploaded nothing yet, so if the new settings are the right ones, `tierfs take-ownership` moves it", expected, now)
+		return wrongLocation(says+"the volume has uploaded nothing yet, so if the new settings are correct, `tierfs take-ownership` moves it", expected, now)
 	case expected.SameStore(now):
-		return wrongLocation("it shares objects below %q, not %q; correct store.share_prefix and mount again; "+
+		return wrongLocation("the volume shares objects under %q, not %q; correct store.share_prefix and mount again; "+
 			"if the change is intended, `tierfs take-ownership` accepts it for new partitions", expected.Shared, now.Shared)
 	case expected.Prefix == now.Prefix:
 		return wrongLocation(says+"if the store was copied or moved there, `tierfs take-ownership` moves the volume; "+

@@ -208,7 +208,7 @@ func (v *Volume) detectLayout(name string) {
 		return
 	}
 	if err := v.decideLayout(); err != nil {
-		v.log.Error("cannot decide the layout", "err", err)
+		v.log.Error("cannot detect the layout", "err", err)
 	}
 }
 
@@ -239,7 +239,7 @@ func (v *Volume) enter(f *File, d Dir, start uint64) {
 	if p == nil {
 		path, err := v.pathOf(d.FD)
 		if err != nil {
-			v.log.Error("cannot name a directory, its segments are not tiered", "err", err)
+			v.log.Error("cannot resolve the path of a directory; its segments are not tiered", "err", err)
 			return
 		}
 		p = v.partition(d, path)
@@ -265,7 +265,7 @@ func (v *Volume) look(d Dir, name string) {
 		err = v.partition(d, path).disqualify(why)
 	}
 	if err != nil {
-		v.log.Error("cannot keep that a partition is never tiered", "partition", path, "reason", why, "err", err)
+		v.log.Error("cannot persist that a partition is excluded from tiering", "partition", path, "reason", why, "err", err)
 	}
 }
 

@@ -22,9 +22,9 @@ func TestCheckState(t *testing.T) {
 		says    string // "": it passes
 	}{
 		{"whole", evicted, "", ""},
-		{"all of it", evicted, ".tierfs", ".tierfs is missing, and the bytes of 1 evicted segments (t-0/00000000000000000000.remote"},
-		{"the identity", evicted, ".tierfs/volume", ".tierfs/volume is missing, and the bytes of 1 evicted"},
-		{"the registry", evicted, ".tierfs/partitions", ".tierfs/partitions/* is missing, and the bytes of 1 evicted"},
+		{"all of it", evicted, ".tierfs", ".tierfs is missing, and the data of 1 evicted segment (first: t-0/00000000000000000000.remote"},
+		{"the identity", evicted, ".tierfs/volume", ".tierfs/volume is missing, and the data of 1 evicted"},
+		{"the registry", evicted, ".tierfs/partitions", ".tierfs/partitions/* is missing, and the data of 1 evicted"},
 		{"all of it, nothing evicted", uploaded, ".tierfs", ""},
 		{"the identity, nothing evicted", uploaded, ".tierfs/volume", "remove .tierfs"},
 		{"the registry, nothing evicted", uploaded, ".tierfs/partitions", ""},

@@ -190,6 +190,6 @@ func (v *Volume) dropManifests(ctx context.Context, of []marker.Incarnation) {
 		return
 	}
 	if err := v.opt.Store.Delete(ctx, keys...); err != nil {
-		v.log.Debug("manifests of removed partitions stay in the store", "first", keys[0], "err", err)
+		v.log.Debug("cannot delete the manifests of removed partitions from the store", "first", keys[0], "err", err)
 	}
 }

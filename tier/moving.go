@@ -122,7 +122,7 @@ func (v *Volume) moveDelay() time.Duration {
 	delay := m.delay(now, local, free)
 	if delay > 0 && now.Sub(m.said) >= moveSay {
 		m.said = now
-		v.log.Info("a partition moves here faster than it can be uploaded and evicted: its copy is slowed down", "local", local, "free", free)
+		v.log.Info("a partition is moving here faster than it can be uploaded and evicted; throttling the copy", "local", local, "free", free)
 	}
 	return delay
 }

@@ -106,7 +106,7 @@ func (f *File) mutateTimes() (done func(), err error) {
 	}
 	return func() {
 		if err := f.keepTimes(fd); err != nil {
-			f.v.log.Warn("a change of times would not outlive a crash", "err", err)
+			f.v.log.Warn("cannot persist a timestamp change; a crash would undo it", "err", err)
 		}
 		_ = unix.Close(fd)
 		f.mu.Unlock()
@@ -201,7 +201,7 @@ func (v *Volume) rehydrateForWrite(ctx context.Context, f *File) error {
 		name = l.name
 	}
 	f.mu.RUnlock()
-	v.log.Warn("a write into a remote segment brings it back", "segment", name)
+	v.log.Warn("rehydrating a remote segment because of a write to it", "segment", name)
 	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 10*time.Second) {
 		err := v.Rehydrate(ctx, f)
 		if err == nil {
@@ -210,7 +210,7 @@ func (v *Volume) rehydrateForWrite(ctx context.Context, f *File) error {
 		if _, ofStore := errors.AsType[*storeError](err); !ofStore || coldread.IsFinal(err) {
 			return err
 		}
-		v.log.Warn("a write into a remote segment waits for the store", "segment", name, "err", err)
+		v.log.Warn("a write to a remote segment is waiting for the store", "segment", name, "err", err)
 		select {
 		case <-ctx.Done():
 			return ctx.Err()

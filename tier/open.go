@@ -100,7 +100,7 @@ func (v *Volume) boot(ctx context.Context) error {
 		return err
 	}
 	if err := v.loadPlanted(); err != nil {
-		return fmt.Errorf("planted partitions: %w", err)
+		return fmt.Errorf("seeded partitions: %w", err)
 	}
 	if err := v.scan(ctx); err != nil {
 		return err
@@ -162,7 +162,7 @@ func sameLock(base, inherited int) (int, error) {
 		return -1, err
 	}
 	if own.Dev != want.Dev || own.Ino != want.Ino {
-		return -1, fmt.Errorf("inherited descriptor %d is of another file", inherited)
+		return -1, fmt.Errorf("inherited descriptor %d refers to a different file", inherited)
 	}
 	return unix.FcntlInt(uintptr(inherited), unix.F_DUPFD_CLOEXEC, 0)
 }

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/objread"
 	"github.com/tierfs/tierfs/internal/source"
@@ -21,7 +23,7 @@ import (
 // source is an older state of it, or the options name another location than the
 // volume's. Such a source is read, but it uploads, evicts and deletes nothing. The
 // condition may pass, so the caller checks again periodically.
-var ErrNotOwner = errors.New("this source does not own its volume")
+var ErrNotOwner = errors.New("this mount does not own its volume")
 
 // ownerState is what the store said.
 type ownerState struct {
@@ -59,7 +61,7 @@ func (v *Volume) Owner() error {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	if !v.owner.decided {
-		return errors.New("the store has not been asked yet")
+		return errors.New("ownership has not been checked with the store yet")
 	}
 	return v.owner.err
 }
@@ -158,10 +160,11 @@ func (v *Volume) checkOwner(ctx context.Context, take taking) error {
 }
 
 // howToTake is what an operator does who knows better.
-const howToTake = "if the original is gone for good, mount with --take-ownership, or run `tierfs take-ownership` on this mount"
+const howToTake = "if the original is permanently gone, mount with --take-ownership, or run `tierfs take-ownership` on this mount"
 
 // howToMerge is what an operator does who has put a snapshot or a backup back.
-const howToMerge = "stop the broker, unmount, and run `tierfs restore --older --from STORE DIR`, which replaces the partitions of which the store has more"
+const howToMerge = "stop the broker, unmount, and run `tierfs restore --older --from STORE DIR`, " +
+	"which replaces the partitions for which the store has more data"
 
 // stranger says why this source is not the one that claimed the volume last; "": it is.
 func (v *Volume) stranger(ctx context.Context, have source.Owner) (reason string, err error) {
@@ -171,7 +174,7 @@ func (v *Volume) stranger(ctx context.Context, have source.Owner) (reason string
 	case v.owner.claimed && !known:
 		return fmt.Sprintf("since this mount claimed it, %s was taken over by instance %s", v.ownerKey(), have.Instance), nil
 	case kin == copied:
-		return "it is a copy, or moved to another machine or disk; " + howToTake + "; if it is a backup that was put back, " + howToMerge, nil
+		return "the directory is a copy, or was moved to another machine or disk; " + howToTake + "; if it was restored from a backup, " + howToMerge, nil
 	case !known:
 		return olderState(fmt.Sprintf("epoch %d, the store has seen %d", id.previous.Epoch, have.Epoch)), nil
 	case have.Signs:
@@ -179,12 +182,12 @@ func (v *Volume) stranger(ctx context.Context, have source.Owner) (reason string
 	case kin == sameSource:
 		return "", nil
 	}
-	return "it is a copy, or moved to another machine or disk, and the version that was there gave no signs of life; " + howToTake, nil
+	return "the directory is a copy, or was moved to another machine or disk, and the tierfs version that ran there wrote no heartbeats; " + howToTake, nil
 }
 
 // olderState is the reason why a source that was set back is not the owner.
 func olderState(evidence string) string {
-	return fmt.Sprintf("it is an older state: %s; to get what was uploaded since, %s; to do without that: %s", evidence, howToMerge, howToTake)
+	return fmt.Sprintf("the directory was rolled back to an older state: %s; to recover the data uploaded since then, %s; to continue without that data: %s", evidence, howToMerge, howToTake)
 }
 
 // strangerBySigns is stranger for a source that knows the last claim, by the signs of life of the mount that made it.
@@ -193,7 +196,7 @@ func (v *Volume) strangerBySigns(ctx context.Context, have source.Owner, kin kin
 	case err != nil:
 		return "", err
 	case ahead:
-		return olderState(fmt.Sprintf("the mount of epoch %d went on after it", have.Epoch)), nil
+		return olderState(fmt.Sprintf("the mount of epoch %d kept running after this state was saved", have.Epoch)), nil
 	case kin == sameSource:
 		return "", nil
 	}
@@ -202,11 +205,11 @@ func (v *Volume) strangerBySigns(ctx context.Context, have source.Owner, kin kin
 		return "", err
 	}
 	if none || age > source.LivesFor {
-		v.log.Info("the volume has moved here: nobody has given a sign of life for long", "from", have.Instance, "epoch", have.Epoch)
+		v.log.Info("the volume has moved here: the previous owner has no recent heartbeat", "from", have.Instance, "epoch", have.Epoch)
 		return "", nil
 	}
-	return fmt.Sprintf("it is a copy, or has just moved: the original gave a sign of life %s ago, on another machine or disk; "+
-		"this mount becomes the owner by itself when there was none for %s; %s", age.Round(time.Second), source.LivesFor, howToTake), nil
+	return fmt.Sprintf("the directory is a copy, or has just moved: the original wrote a heartbeat %s ago, "+
+		"on another machine or disk; this mount becomes the owner automatically after %s without a heartbeat; %s", age.Round(time.Second), source.LivesFor, howToTake), nil
 }
 
 // takeFrom claims the volume for an operator who says that it is this mount's. have is
@@ -220,7 +223,7 @@ func (v *Volume) takeFrom(ctx context.Context, have source.Owner, take taking, r
 	if err := v.noteTaken(ctx); err != nil {
 		return err
 	}
-	v.log.Warn("taking the volume over", "reason", reason, "from", have.Instance)
+	v.log.Warn("taking ownership of the volume", "reason", reason, "from", have.Instance)
 	if have.Epoch >= v.Identity().Epoch {
 		v.setEpoch(have.Epoch + 1)
 	}
@@ -239,7 +242,7 @@ func (v *Volume) claimMissing(ctx context.Context, take taking) error {
 		return v.claim(ctx, true)
 	}
 	if take != takeNothing {
-		return v.takeFrom(ctx, source.Owner{}, take, v.ownerKey()+" is gone")
+		return v.takeFrom(ctx, source.Owner{}, take, v.ownerKey()+" is missing")
 	}
 	if v.owner.missed.IsZero() {
 		v.owner.missed = time.Now()
@@ -250,12 +253,13 @@ func (v *Volume) claimMissing(ctx context.Context, take taking) error {
 			return err
 		}
 		if found {
-			v.log.Warn("the volume's owner object is gone, its segments are there: it is claimed again", "object", v.ownerKey())
+			v.log.Warn("the volume's owner object is missing but its segments are in the store; claiming the volume again", "object", v.ownerKey())
 			return v.claim(ctx, true)
 		}
 	}
-	return fmt.Errorf("%w: %s is gone, though this volume had it: is this the right store, and is it mounted? it is looked for again every minute; "+
-		"if the store is right, mount with --take-ownership, or run `tierfs take-ownership` on this mount", ErrNotOwner, v.ownerKey())
+	return fmt.Errorf("%w: the owner object %s is missing, although this volume had one: is this the right store, "+
+		"and is it mounted? tierfs checks again every minute; if the store is right, "+
+		"mount with --take-ownership, or run `tierfs take-ownership` on this mount", ErrNotOwner, v.ownerKey())
 }
 
 // claimName is for a name that belongs to another volume: a disk was replaced and
@@ -263,31 +267,31 @@ func (v *Volume) claimMissing(ctx context.Context, take taking) error {
 // name to this one, unless the other one lives. What that left keeps its keys, which are
 // never used again.
 func (v *Volume) claimName(ctx context.Context, have source.Owner, take taking) error {
-	lives, last := false, "a version that gave no signs of life claimed it last"
+	lives, last := false, "last claimed by a tierfs version that wrote no heartbeats"
 	if have.Signs {
 		age, none, err := v.lastSign(ctx, have.Epoch)
 		if err != nil {
 			return err
 		}
-		lives, last = !none && age <= source.LivesFor, "its last sign of life is "+age.Round(time.Second).String()+" old"
+		lives, last = !none && age <= source.LivesFor, "its last heartbeat is "+age.Round(time.Second).String()+" old"
 		if none {
-			last = "it gives no signs of life"
+			last = "it has no heartbeat"
 		}
 	}
 	// The setting may be an old one: it gives no name to a source that has had another.
 	if take > takeAtMount || take == takeAtMount && !v.Identity().previous.Claimed {
 		if !lives {
-			return v.takeFrom(ctx, have, take, "the name was that of volume "+have.Volume)
+			return v.takeFrom(ctx, have, take, "the name belonged to volume "+have.Volume)
 		}
 	}
 	left, err := v.whatIsLeft(ctx)
 	if err != nil {
 		return err
 	}
-	remedy := "set another store.volume or store.prefix"
+	remedy := "set a different store.volume or store.prefix"
 	if !lives {
-		remedy += "; or, if that volume is gone for good, mount with --take-ownership, or run `tierfs take-ownership` on this mount: " +
-			"the name is this one's then, and what is there stays as it is"
+		remedy += "; or, if that volume is permanently gone, mount with --take-ownership, or run `tierfs take-ownership` on this mount: " +
+			"this volume then takes the name, and the existing objects are left unchanged"
 	}
 	return fmt.Errorf("%w: %s belongs to volume %s (broker %q, %s; %s); %s", ErrNotOwner, v.ownerKey(), have.Volume, have.Broker, left, last, remedy)
 }
@@ -299,7 +303,7 @@ func (v *Volume) whatIsLeft(ctx context.Context) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		v.owner.left = fmt.Sprintf("%d objects", len(page.Objects))
+		v.owner.left = english.Plural(len(page.Objects), "object", "")
 		if page.More {
 			v.owner.left += " and more"
 		}
@@ -382,7 +386,7 @@ func (v *Volume) readOwnerAt(ctx context.Context, key string) (source.Owner, err
 		return rec, err
 	}
 	if rec, err = source.ParseOwner(b); err != nil {
-		return rec, fmt.Errorf("%w: %s is not an owner record", ErrNotOwner, key)
+		return rec, fmt.Errorf("%w: %s is not a valid owner object", ErrNotOwner, key)
 	}
 	return rec, nil
 }

@@ -93,12 +93,12 @@ func (v *Volume) partition(d Dir, path string) *Partition {
 		never = ReasonLeft
 	}
 	if isNew && err != nil {
-		v.log.Error("a partition is not tiered until its hidden file is put back from a backup, or removed",
+		v.log.Error("a partition is not tiered until its .tierfs-partition file is restored from a backup or removed",
 			"partition", path, "err", err)
 	}
 	if never != "" { // found while it could not be kept, or true of the whole topic
 		if err := p.disqualify(never); err != nil {
-			v.log.Error("cannot keep that a partition is never tiered", "partition", path, "reason", never, "err", err)
+			v.log.Error("cannot persist that a partition is excluded from tiering", "partition", path, "reason", never, "err", err)
 		}
 	}
 	return p

@@ -102,11 +102,11 @@ func (h *here) sameDisk(was instance, disk string) bool {
 func (v *Volume) whereabouts() (*here, error) {
 	id, err := handle.At(v.dirs.base, source.VolumeFile)
 	if err != nil {
-		return nil, fmt.Errorf("handle of %s/%s: %w", source.StateDir, source.VolumeFile, err)
+		return nil, fmt.Errorf("file handle of %s/%s: %w", source.StateDir, source.VolumeFile, err)
 	}
 	var fsys unix.Statfs_t
 	if err := unix.Fstatfs(v.root, &fsys); err != nil {
-		return nil, fmt.Errorf("statfs of the source: %w", err)
+		return nil, fmt.Errorf("statfs the backing directory: %w", err)
 	}
 	var st unix.Stat_t
 	if err := unix.Fstat(v.dirs.base, &st); err != nil {

@@ -69,11 +69,11 @@ func (v *Volume) CanPlant(ctx context.Context) error {
 	}
 	switch broker := v.Broker(); {
 	case broker == nil || broker.Kind() != layout.Kafka:
-		return errors.New("only Kafka takes up partitions that were planted")
+		return errors.New("replicas can be seeded only for Kafka")
 	case v.ShareGroup() == "":
-		return errors.New("this volume shares no objects with others; set store.share, mount again, and set it for the brokers that have the partitions, too")
+		return errors.New("this volume does not share objects; set store.share and mount again, both here and on the brokers that have the partitions")
 	case !v.brokerRuns():
-		return errors.New("no broker runs on this mount: start it first, because a start would take planted partitions for strays")
+		return errors.New("no broker is running on this mount: start the broker first, because at startup it would treat seeded partitions as strays")
 	}
 	return nil
 }
@@ -153,7 +153,7 @@ func (v *Volume) plant(ctx context.Context, m *source.Manifest, p Planting) erro
 		return errors.Join(err, v.takenUp(d.Handle), v.removePlanted(parent, p.Name))
 	}
 	if err := errors.Join(durable.SyncDir(v.root), durable.SyncDir(parent)); err != nil { // after a power loss it may not be there
-		v.log.Warn("a planted partition may not be durable yet", "partition", p.Name, "err", err)
+		v.log.Warn("a seeded partition may not be durable yet", "partition", p.Name, "err", err)
 	}
 	v.namesChanged()
 	return nil

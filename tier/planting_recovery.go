@@ -37,7 +37,7 @@ func (v *Volume) addRecoveryPoints() error {
 		failed := v.step("plant:recovery-points", func() error {
 			added, err := plant.AddRecoveryPoints(v.root, dir, names)
 			if added > 0 && err == nil {
-				v.log.Info("the broker has ended before it wrote the recovery points of planted partitions; they are added", "partitions", added)
+				v.log.Info("the broker stopped before it checkpointed the recovery points of seeded partitions; tierfs added them", "partitions", added)
 			}
 			return err
 		})

@@ -116,7 +116,7 @@ func (v *Volume) namedRemote(f *File) error {
 		h, err := handle.At(dir, source.RemoteName(l.name))
 		_ = unix.Close(dir)
 		if err != nil || h != f.handle {
-			return fmt.Errorf("%s is not the segment that is to be emptied: %w", source.RemoteName(l.name), cmp.Or(err, error(unix.EIO)))
+			return fmt.Errorf("%s is not the segment that is being truncated: %w", source.RemoteName(l.name), cmp.Or(err, error(unix.EIO)))
 		}
 	}
 	return nil

@@ -52,7 +52,7 @@ type fill struct {
 
 // errOvertaken ends a fill whose bytes nobody needs any more. It does not leave
 // the package.
-var errOvertaken = errors.New("the file is not being filled any more")
+var errOvertaken = errors.New("the rehydration is no longer needed")
 
 // Write appends to what the fill has written into the inode.
 func (w *fill) Write(p []byte) (int, error) {
@@ -135,7 +135,7 @@ func (v *Volume) beginFilling(f *File, fd int, cancel context.CancelFunc) (*fill
 	case Filling: // one that failed and could not be undone, or a predecessor's
 	case Remote:
 		if err := reserve.RoomFor(fd, f.rec.Size); err != nil { // before they are fetched
-			return nil, fmt.Errorf("bring a segment back: %w", err)
+			return nil, fmt.Errorf("rehydrate a segment: %w", err)
 		}
 		if err := v.unmark("rehydrate:record", f, fd); err != nil {
 			return nil, err
@@ -189,7 +189,7 @@ func (v *Volume) download(ctx context.Context, w *fill) error {
 }
 
 // errDigest means that a downloaded object does not have the digest of its record.
-var errDigest = errors.New("does not have the bytes that its record says")
+var errDigest = errors.New("does not match the digest in its marker")
 
 // downloadUpload fills the file from one upload of its segment.
 func (v *Volume) downloadUpload(ctx context.Context, w *fill, from marker.Record) error {
@@ -219,7 +219,7 @@ func (v *Volume) transfer(ctx context.Context, w *fill, key string, to io.Writer
 		if !ofStore || coldread.IsFinal(err) || ctx.Err() != nil || w.off == before {
 			return err
 		}
-		v.log.Info("the transfer of a segment broke off; it goes on", "object", key, "at", w.off, "err", err)
+		v.log.Info("the download of a segment was interrupted; resuming", "object", key, "at", w.off, "err", err)
 	}
 }
 

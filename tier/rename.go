@@ -263,9 +263,9 @@ func (v *Volume) moveRecord(src *locked, to nameIn) {
 	if err == nil {
 		return
 	}
-	v.log.Warn("the record of a renamed segment cannot follow it; it will be uploaded again", "segment", to.name, "err", err)
+	v.log.Warn("cannot rename the marker of a renamed segment; the segment will be uploaded again", "segment", to.name, "err", err)
 	if err := v.buryCopy("rename:tombstone", f.rec); err != nil {
-		v.log.Error("the object of a renamed segment is left for the sweep", "segment", to.name, "err", err)
+		v.log.Error("cannot write a tombstone for the old object of a renamed segment; the orphan sweep will delete it", "segment", to.name, "err", err)
 	}
 	f.state, f.rec = Local, marker.Record{}
 	f.endTransfer()

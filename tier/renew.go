@@ -45,7 +45,7 @@ func (v *Volume) RenewHolds(ctx context.Context) error {
 			err := v.renewHold(renewing, f)
 			if errors.Is(err, objstore.ErrNotFound) {
 				lost.Add(1)
-				v.log.Error("a shared object was deleted before the volume was taken over", "err", err)
+				v.log.Error("a shared object was deleted before this mount took ownership of the volume", "err", err)
 				return nil
 			}
 			kept.Add(1)
@@ -53,14 +53,14 @@ func (v *Volume) RenewHolds(ctx context.Context) error {
 		})
 	}
 	if err := g.Wait(); err != nil {
-		return fmt.Errorf("hold the volume's shared objects again: %w", err)
+		return fmt.Errorf("renew the volume's references to shared objects: %w", err)
 	}
 	err := v.NoteHousekeeping(func(h *source.Housekeeping) { h.Renew = h.Renew && !h.Taken.Equal(began) })
 	if err != nil {
 		return err
 	}
 	v.renew.Store(v.Housekeeping().Renew)
-	v.log.Info("the volume holds its shared objects again", "objects", kept.Load(), "lost", lost.Load())
+	v.log.Info("renewed the volume's references to shared objects", "objects", kept.Load(), "lost", lost.Load())
 	return nil
 }
 
@@ -97,7 +97,7 @@ func (v *Volume) renewHold(ctx context.Context, f *File) error {
 		_, err := v.group.Adopt(ctx, share.Stem(reg.Stem(next)), next.Hold, share.Object{Size: next.Size, LogHash: next.LogHash})
 		if errors.Is(err, share.ErrUnfit) && !errors.Is(err, objstore.ErrNotFound) {
 			// The segment has no other copy, and the mark of a mount that died stays for good. The new hold ends each deletion that is not decided yet.
-			v.log.Warn("a shared object is held again, but may be lost all the same; `tierfs check` tells", "err", err)
+			v.log.Warn("renewed the reference to a shared object, but the object may still be lost; run `tierfs check`", "err", err)
 			return nil
 		}
 		return err
@@ -155,7 +155,7 @@ func (v *Volume) replaceHold(f *File, rec, next marker.Record) error {
 	f.rec, f.transfer().home = next, at
 	if err != nil { // as after an eviction that the disk has failed
 		f.state, f.transfer().times = Filling, timesOf(&st)
-		v.log.Error("a segment's record could not be written; the one beside it counts", "segment", at.name, "err", err)
+		v.log.Error("cannot write a segment's marker; using the marker in its .uploaded file", "segment", at.name, "err", err)
 		return nil
 	}
 	err = v.unlinkRecord("renew:beside", f)

@@ -87,7 +87,7 @@ func (v *Volume) endReplace(dst *locked, newBelow string, record bool) {
 func (v *Volume) syncDirOrWarn(d Dir) bool {
 	err := durable.SyncDir(d.FD)
 	if err != nil {
-		v.log.Warn("leftovers of a rename stay until the next start", "err", err)
+		v.log.Warn("cannot remove the leftovers of a rename; they remain until the next mount", "err", err)
 	}
 	return err == nil
 }
@@ -97,6 +97,6 @@ func (v *Volume) syncDirOrWarn(d Dir) bool {
 func (v *Volume) discard(dir int, name string) {
 	err := v.step("rename:discard", func() error { return sys.Unlink(dir, name, 0) })
 	if err != nil && !errors.Is(err, unix.ENOENT) {
-		v.log.Warn("cannot remove a leftover", "file", name, "err", err)
+		v.log.Warn("cannot remove a leftover file", "file", name, "err", err)
 	}
 }

@@ -83,7 +83,7 @@ func (r *retained) drop(log *slog.Logger, name string) {
 		return
 	}
 	if err := sys.Unlink(dir, name, 0); err != nil && !errors.Is(err, unix.ENOENT) {
-		log.Warn("an unlinked segment keeps its bytes until the next start", "file", source.StateDir+"/"+unlinkedDir+"/"+name, "err", err)
+		log.Warn("cannot remove an unlinked segment; it uses disk space until the next mount", "file", source.StateDir+"/"+unlinkedDir+"/"+name, "err", err)
 	}
 }
 
@@ -95,7 +95,7 @@ func (v *Volume) retain(f *File) {
 	}
 	name := source.UploadFile(f.rec)
 	if err := v.reserve.Step(func() error { return v.linkRetained(f, name) }); err != nil {
-		v.log.Warn("an unlinked segment that is open would be lost to it if tierfs died", "upload", name, "err", err)
+		v.log.Warn("cannot retain an open but unlinked segment; it would become unreadable if the daemon died", "upload", name, "err", err)
 		return
 	}
 	f.used().retained.Store(&name)
@@ -209,7 +209,7 @@ func (v *Volume) namelessOf(dir int, name string, alone map[string]marker.Record
 	if err != nil {
 		var ok bool
 		if rec, ok = alone[name]; !ok {
-			n.state, n.why = Quarantined, "its record cannot be read"
+			n.state, n.why = Quarantined, "its marker cannot be read"
 			return n
 		}
 	}

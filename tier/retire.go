@@ -64,7 +64,7 @@ func (v *Volume) Retire(ctx context.Context, due []Tombstone) (int, error) {
 		}
 		keys, err := v.keysOf(t.Record)
 		if err != nil {
-			v.log.Error("a tombstone names no known partition", "tombstone", t.name, "err", err)
+			v.log.Error("a tombstone refers to an unknown partition", "tombstone", t.name, "err", err)
 			v.postpone(t, usedPause, false)
 			continue
 		}

@@ -68,7 +68,7 @@ func (f *File) AdmitStart(tid uint32) error {
 	if what := f.startFile(); what != firstSegment && what != laterSegment || !f.v.Starting(tid) || f.v.cold.Admit(tid, f.v.mayStart) {
 		return nil
 	}
-	return fmt.Errorf("no room for a start of the broker: %w", unix.ENOSPC)
+	return fmt.Errorf("not enough free space for broker startup: %w", unix.ENOSPC)
 }
 
 func (v *Volume) mayStart(pid uint32, inherited bool) bool {
@@ -76,7 +76,7 @@ func (v *Volume) mayStart(pid uint32, inherited bool) bool {
 	if has >= need || inherited {
 		return true
 	}
-	v.log.Error("the disk is full: the broker may not start, or it would cut its log; make room and start it again", "pid", pid, "need", need, "free", has)
+	v.log.Error("the disk is full; blocking broker startup, because the broker would truncate its log; free some space and start the broker again", "pid", pid, "need", need, "free", has)
 	return false
 }
 

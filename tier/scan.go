@@ -118,7 +118,7 @@ func newScanner(v *Volume) (*scanner, error) {
 	}
 	var st unix.Stat_t
 	if err := unix.Fstat(v.root, &st); err != nil {
-		return nil, fmt.Errorf("stat of the source: %w", err)
+		return nil, fmt.Errorf("stat the backing directory: %w", err)
 	}
 	s.dev = st.Dev
 	for inc := range v.registry {
@@ -145,7 +145,7 @@ func newScanner(v *Volume) (*scanner, error) {
 func (s *scanner) readRoot() error {
 	h, err := handle.At(s.v.root, "")
 	if err != nil {
-		return fmt.Errorf("handle of the source: %w", err)
+		return fmt.Errorf("file handle of the backing directory: %w", err)
 	}
 	return s.read(h, false).err
 }
@@ -192,7 +192,7 @@ func (s *scanner) behind() {
 			break
 		}
 		if err != nil {
-			s.v.log.Error("the catalog is not complete, and nothing is deleted from the store; it is tried again", "err", err)
+			s.v.log.Error("the scan of the backing directory is incomplete, so nothing is deleted from the store; retrying", "err", err)
 			select {
 			case <-s.ctx.Done():
 				return
@@ -204,7 +204,7 @@ func (s *scanner) behind() {
 		}
 	}
 	s.v.noteLeft()
-	s.v.log.Info("all directories are read", "partitions", len(s.v.Partitions()), "took", time.Since(began).Round(time.Millisecond))
+	s.v.log.Info("scanned all directories", "partitions", len(s.v.Partitions()), "took", time.Since(began).Round(time.Millisecond))
 }
 
 // all reads the root and what is in the queue until nothing is left. What cannot be read ends it, or is tried until it can be if the volume
@@ -245,7 +245,7 @@ func (s *scanner) take() (batch []unread, failed []failedRead) {
 
 // again reads directories that could not be read, after a pause.
 func (s *scanner) again(failed []failedRead) {
-	s.v.log.Error("directories cannot be read: whoever uses them gets errors; they are tried again", "directories", len(failed), "err", failed[0].err)
+	s.v.log.Error("cannot read some directories, and requests for them fail; retrying", "directories", len(failed), "err", failed[0].err)
 	select {
 	case <-s.ctx.Done():
 	case <-time.After(scanPause):

@@ -71,7 +71,7 @@ func (s *dirScan) leftover(d Dir, name string) error {
 		s.mu.Lock()
 		s.blind = true
 		s.mu.Unlock()
-		s.v.log.Warn("a record without a file cannot be read; left alone", "record", source.UploadedName(name), "err", err)
+		s.v.log.Warn("cannot read a marker that has no segment file; leaving it in place", "record", source.UploadedName(name), "err", err)
 		return nil
 	}
 	s.mu.Lock()

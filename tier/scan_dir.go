@@ -175,7 +175,7 @@ func (s *dirScan) links(d Dir, path string, files []string) error {
 			continue
 		}
 		s.linked = true
-		s.unmarked = append(s.unmarked, unmarked{d.Handle, path, name, errors.New("it is no marker")})
+		s.unmarked = append(s.unmarked, unmarked{d.Handle, path, name, errors.New("not a marker")})
 	}
 	return nil
 }

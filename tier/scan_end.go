@@ -74,7 +74,7 @@ func (s *scanner) endIntents() error {
 	for _, name := range intents {
 		rec, err := source.ParseUpload(name)
 		if err != nil {
-			v.log.Warn("stranger among the intents", "file", source.StateDir+"/intents/"+name)
+			v.log.Warn("unexpected file among the upload intents", "file", source.StateDir+"/intents/"+name)
 			continue
 		}
 		if named[keyOf(rec)] || s.kept[keyOf(rec)] {
@@ -83,7 +83,7 @@ func (s *scanner) endIntents() error {
 			err = v.buryMarker("boot:tombstone", v.dirs.intents, name, rec)
 		}
 		if err != nil {
-			return fmt.Errorf("end the upload %s: %w", name, err)
+			return fmt.Errorf("clean up the upload %s: %w", name, err)
 		}
 	}
 	return nil

@@ -176,7 +176,7 @@ func (r *dirScan) publish() {
 	v.mu.RUnlock()
 	if compacted {
 		if err := p.disqualify(layout.Compaction); err != nil {
-			v.log.Error("cannot keep that a partition is never tiered", "partition", p.Path(), "reason", layout.Compaction, "err", err)
+			v.log.Error("cannot persist that a partition is excluded from tiering", "partition", p.Path(), "reason", layout.Compaction, "err", err)
 		}
 	}
 	v.restoreForm(r.form)

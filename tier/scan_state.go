@@ -60,7 +60,7 @@ func (s *dirScan) pair(d Dir, name string, f *File) error {
 	v := s.v
 	rec, err := marker.Read(d.FD, source.UploadedName(name))
 	if err != nil {
-		v.log.Warn("a record cannot be used; the segment will be uploaded again", "segment", name, "err", err)
+		v.log.Warn("a marker is unusable; the segment will be uploaded again", "segment", name, "err", err)
 		return nil
 	}
 	var st unix.Stat_t
@@ -111,7 +111,7 @@ func (s *dirScan) remote(d Dir, path, name string, n names) error {
 			err = s.dropRecordBeside(d, name, rec)
 		}
 	case err == nil:
-		s.quarantine(f, path, name, "its record is of an unknown partition")
+		s.quarantine(f, path, name, "its marker refers to an unknown partition")
 		err = nil
 	case n.uploaded:
 		err = s.unfinished(d, path, name, f)
@@ -176,7 +176,7 @@ func (s *dirScan) unfinished(d Dir, path, name string, f *File) error {
 	v := s.v
 	rec, err := marker.Read(d.FD, source.UploadedName(name))
 	if err != nil || !s.explained(rec) {
-		s.quarantine(f, path, name, "neither its own record nor the one beside it is valid")
+		s.quarantine(f, path, name, "neither its .remote file nor its .uploaded file has a valid marker")
 		return nil
 	}
 	fd, err := f.open(unix.O_RDWR)
@@ -206,20 +206,20 @@ func (s *dirScan) unfinished(d Dir, path, name string, f *File) error {
 		return err
 	}
 	if whole && err == nil {
-		v.log.Info("an eviction is undone: the local copy is whole", "segment", join(path, name))
+		v.log.Info("rolled back an interrupted eviction: the local copy is intact", "segment", join(path, name))
 		if err := v.localName("boot:back", f, Uploaded); err != nil || !s.buried[keyOf(rec)] {
 			return err
 		}
 		return v.forgetObject("boot:tombstone", f)
 	}
-	v.log.Info("an eviction is finished", "segment", join(path, name))
+	v.log.Info("completed an interrupted eviction", "segment", join(path, name))
 	if err := s.unbury(rec); err != nil {
 		return err
 	}
 	f.state, f.transfer().times = Filling, kept
 	err = v.empty("boot", f, fd)
 	if errors.Is(err, unix.ENOSPC) {
-		v.log.Warn("an eviction stays unfinished: the disk is full", "segment", join(path, name), "err", err)
+		v.log.Warn("cannot complete an interrupted eviction: the disk is full", "segment", join(path, name), "err", err)
 		return nil
 	}
 	return err
@@ -240,7 +240,7 @@ func (s *dirScan) twins(d Dir, path, name string, n names) error {
 		}
 	} else {
 		aside := source.TwinPrefix + source.RemoteName(name)
-		s.v.log.Error("a segment is there twice, local and remote; the local one is served",
+		s.v.log.Error("a segment has both a local and a remote file; serving the local file",
 			"segment", join(path, name), "other", aside)
 		if err := sys.Rename(d.FD, source.RemoteName(name), d.FD, aside, unix.RENAME_NOREPLACE); err != nil {
 			return err

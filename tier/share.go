@@ -125,7 +125,7 @@ func (u *Upload) Hold(ctx context.Context, prove func(context.Context, UploadObj
 		if !errors.Is(err, share.ErrUnfit) {
 			return err
 		}
-		u.v.log.Info("a segment that another volume has uploaded cannot be shared; it is uploaded again", "segment", u.home.name, "err", err)
+		u.v.log.Info("cannot share a segment that another volume uploaded; uploading it again", "segment", u.home.name, "err", err)
 		if err := u.renew(ctx); err != nil {
 			return fmt.Errorf("%w: %w", refuse(ReasonChanged), err)
 		}

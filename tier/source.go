@@ -193,7 +193,7 @@ func (s *Source) distrust(ctx context.Context, reader waitingRead, why error) bo
 		return false
 	}
 	if s.f.used().distrusted.Swap(uint64(s.from.UploadID)) != uint64(s.from.UploadID) {
-		v.log.Warn("an object looks bad; the index beside its segment may be wrong and is not used any more", "segment", s.place.name, "err", why)
+		v.log.Warn("an object failed verification; the segment's local index may be corrupt and is no longer used", "segment", s.place.name, "err", why)
 	}
 	v.opt.Cache.Drop(partition.Key(s.from, source.LogSuffix))
 	s.f.used().cold.Forget()
@@ -249,7 +249,7 @@ func (v *Volume) boundaries(ctx context.Context, rec marker.Record, b beside, fo
 		defer unix.Close(dir)
 		var raw []byte
 		if raw, local = durable.ReadFile(dir, segment.Stem(rec.Start)+suffix, maxIndex); local == nil && int64(len(raw)) != rec.IndexSize && !rec.Shared() {
-			local = fmt.Errorf("the index beside the segment has %d bytes, not %d", len(raw), rec.IndexSize)
+			local = fmt.Errorf("the local index has %d bytes, not %d", len(raw), rec.IndexSize)
 		}
 		if local == nil {
 			var starts []int64
@@ -264,7 +264,7 @@ func (v *Volume) boundaries(ctx context.Context, rec marker.Record, b beside, fo
 	}
 	index := partition.Index(rec)
 	if rec.IndexSize > maxIndex {
-		return nil, fmt.Errorf("object %s: %d bytes are too many for an index", index.Key, rec.IndexSize)
+		return nil, fmt.Errorf("object %s: %d bytes is too large for an index", index.Key, rec.IndexSize)
 	}
 	raw, err := v.readPart(ctx, index, v.topicOf(b.place.dir))
 	if err != nil {

@@ -97,7 +97,7 @@ func (e *eviction) keepStartLate(content []byte) {
 		f.used().object.Store(nil)
 	}
 	if err != nil {
-		v.log.Warn("the next start of the broker needs the store for a segment", "segment", join(e.p.Path(), e.name), "err", err)
+		v.log.Warn("the next broker startup will need the store for a segment", "segment", join(e.p.Path(), e.name), "err", err)
 	}
 }
 
@@ -109,7 +109,7 @@ func (v *Volume) dropStart(dir int, name string) {
 		return
 	}
 	if err := sys.Unlink(dir, below, 0); err != nil && !errors.Is(err, unix.ENOENT) {
-		v.log.Warn("a file that nobody needs stays beside a segment", "file", below, "err", err)
+		v.log.Warn("cannot remove a segment's unused startup file", "file", below, "err", err)
 	}
 }
 
@@ -129,7 +129,7 @@ func (v *Volume) linkStart(fromDir int, fromName string, to nameIn) bool {
 		err = link()
 	}
 	if err != nil && !errors.Is(err, unix.ENOENT) {
-		v.log.Warn("the next start of the broker needs the store for a segment", "segment", to.name, "err", err)
+		v.log.Warn("the next broker startup will need the store for a segment", "segment", to.name, "err", err)
 		return false
 	}
 	return true
@@ -203,7 +203,7 @@ func (v *Volume) startPagesOf(rec marker.Record, b beside) *startPages {
 	f, err := openStart(dir, name, rec)
 	if err != nil {
 		if !errors.Is(err, unix.ENOENT) {
-			v.log.Warn("what a start of the broker reads of a segment comes from the store", "segment", b.place.name, "err", err)
+			v.log.Warn("broker startup is reading a segment from the store", "segment", b.place.name, "err", err)
 		}
 		return nil
 	}
@@ -218,7 +218,7 @@ func (s *startPages) readAt(p []byte, off int64) bool {
 	}
 	err := s.read(p, off)
 	if err != nil {
-		s.v.log.Warn("what was kept of a segment cannot be read; it comes from the store", "file", s.name, "err", err)
+		s.v.log.Warn("cannot read a segment's startup file; reading from the store instead", "file", s.name, "err", err)
 	}
 	return err == nil
 }
@@ -234,7 +234,7 @@ func (s *startPages) read(p []byte, off int64) error {
 	defer unix.Close(dir)
 	fd, err := sys.Open(dir, s.name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return fmt.Errorf("open what was kept: %w", err)
+		return fmt.Errorf("open the startup file: %w", err)
 	}
 	defer unix.Close(fd)
 	return s.table.ReadAt(sys.Reader(fd), p, off)

@@ -23,7 +23,7 @@ func (v *Volume) prepareStart() {
 	defer p.mu.Unlock()
 	v.takeBack()
 	if err := v.addRecoveryPoints(); err != nil {
-		v.log.Warn("the recovery points of planted partitions cannot be added: the broker may read these from the store while it starts", "err", err)
+		v.log.Warn("cannot add the recovery points of seeded partitions; the broker may read these partitions from the store during startup", "err", err)
 	}
 	clear(p.fresh)
 	p.anyFresh.Store(len(p.names) > 0) // of what could not be taken back, an open must still remove the note
@@ -52,7 +52,7 @@ func (v *Volume) takeBackOne(name string) error {
 	if err != nil {
 		return err
 	}
-	v.log.Info("a planted partition is taken back: the broker starts, and has not opened it", "partition", name)
+	v.log.Info("removed a seeded partition: the broker is starting and had not opened it", "partition", name)
 	v.moved(name, source.StateDir+"/"+plantingDir+"/"+hidden)
 	v.planted.work.Go(func() { v.discardHidden(hidden) })
 	return nil
@@ -68,7 +68,7 @@ func (v *Volume) notedDir(name string) (handle.Handle, bool) {
 	}
 	note, err := durable.ReadFile(v.planted.notes, name, maxNote)
 	if err != nil || string(note) != dir.String() {
-		v.log.Warn("a directory is not taken back, because it may be another than the one that was planted under its name", "partition", name, "err", err)
+		v.log.Warn("not removing a directory, because it may not be the partition that was seeded under this name", "partition", name, "err", err)
 		return handle.Handle{}, false
 	}
 	return dir, true
@@ -92,7 +92,7 @@ func (v *Volume) uproot(name string) (hidden string, err error) {
 }
 
 func (v *Volume) notTakenBack(name string, err error) {
-	v.log.Error("a planted partition that no broker has opened cannot be taken back: the broker will set it aside as a stray", "partition", name, "err", err)
+	v.log.Error("cannot remove a seeded partition that no broker has opened; the broker will set it aside as a stray", "partition", name, "err", err)
 }
 
 func (v *Volume) discardHidden(hidden string) {
@@ -102,7 +102,7 @@ func (v *Volume) discardHidden(hidden string) {
 		err = v.removePlanted(parent, hidden)
 	}
 	if err != nil {
-		v.log.Warn("what was planted and taken back goes at the next start", "directory", hidden, "err", err)
+		v.log.Warn("cannot delete the files of a removed seeded partition; they are deleted at the next mount", "directory", hidden, "err", err)
 	}
 }
 

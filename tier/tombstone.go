@@ -37,7 +37,7 @@ func (v *Volume) loadTombstones() error {
 	for _, name := range names {
 		rec, err := source.ParseUpload(name)
 		if err != nil {
-			v.log.Warn("stranger among the tombstones", "file", source.StateDir+"/tombstones/"+name)
+			v.log.Warn("unexpected file among the tombstones", "file", source.StateDir+"/tombstones/"+name)
 			continue
 		}
 		var st unix.Stat_t

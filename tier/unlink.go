@@ -67,7 +67,7 @@ func (v *Volume) notLocal(l *locked) {
 	if f.state != Local || l.below == l.name {
 		return
 	}
-	f.state, f.transfer().why = Quarantined, "it turned up beside no segment that is known"
+	f.state, f.transfer().why = Quarantined, "its .remote file appeared unexpectedly and matches no known segment"
 	v.log.Error("a segment is quarantined: reads of it fail", "segment", l.name, "reason", f.moving().why)
 	v.named(f, l.dir, l.name)
 }
@@ -163,7 +163,7 @@ func (v *Volume) dropFilling(l *locked) error {
 		err = v.buryMarker("unlink:tombstone", l.dir.FD, source.UploadedName(l.name), f.rec)
 	}
 	if err != nil {
-		v.log.Error("a record stays beside nothing until the next start", "segment", l.name, "err", err)
+		v.log.Error("cannot remove the marker of a deleted segment; it remains until the next mount", "segment", l.name, "err", err)
 	}
 	return nil
 }
@@ -340,7 +340,7 @@ func (v *Volume) sweepName(dir int, name string) error {
 func (v *Volume) buryLeftover(dir int, name string) error {
 	rec, err := marker.Read(dir, name)
 	if err != nil {
-		v.log.Warn("dropping a record without a file that cannot be read", "record", name, "err", err)
+		v.log.Warn("removing an unreadable marker that has no segment file", "record", name, "err", err)
 		return sys.Unlink(dir, name, 0)
 	}
 	return v.buryMarker("leftover:tombstone", dir, name, rec)

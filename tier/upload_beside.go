@@ -79,7 +79,7 @@ func (u *Upload) openSideFile(dir int, stem, suffix string) error {
 	case errors.Is(err, unix.ENOENT):
 		return nil
 	case errors.Is(err, unix.ELOOP), errors.Is(err, unix.ENXIO): // a symbolic link, a socket
-		u.v.log.Warn("a file beside a segment is no regular file; it is not uploaded", "file", name)
+		u.v.log.Warn("a segment's sidecar file is not a regular file and is not uploaded", "file", name)
 		return nil
 	case err != nil:
 		return err
@@ -90,7 +90,7 @@ func (u *Upload) openSideFile(dir int, stem, suffix string) error {
 		return sys.PathError("stat", name, err)
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFREG {
-		u.v.log.Warn("a file beside a segment is no regular file; it is not uploaded", "file", name)
+		u.v.log.Warn("a segment's sidecar file is not a regular file and is not uploaded", "file", name)
 		return nil
 	}
 	if st.Size <= maxSideFile {

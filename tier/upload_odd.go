@@ -19,7 +19,7 @@ import (
 // NotWhole says that a sealed segment is not what its broker writes, or not in a form that is known.
 type NotWhole struct{ Err error }
 
-func (e *NotWhole) Error() string { return "segment does not verify: " + e.Err.Error() }
+func (e *NotWhole) Error() string { return "segment failed verification: " + e.Err.Error() }
 func (e *NotWhole) Unwrap() error { return e.Err }
 
 // takeAsItIs prepares the upload of a segment whose bytes do not prove themselves.

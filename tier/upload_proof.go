@@ -230,7 +230,7 @@ func (u *Upload) useIndex(p *source.IndexProof) {
 	index := u.beside[i]
 	u.beside = slices.Delete(u.beside, i, i+1)
 	if p.Err() != nil {
-		u.v.log.Warn("an index does not fit its segment; it is not used", "segment", u.home.name)
+		u.v.log.Warn("an index does not match its segment and is not used", "segment", u.home.name)
 		return
 	}
 	u.Record.IndexSize = index.Size

@@ -18,6 +18,6 @@ func (v *Volume) guardWiped(d Dir, name string) {
 		return
 	}
 	if err := source.GuardWiped(d.FD); err != nil {
-		v.log.Warn("the broker might start while nothing is mounted, and lose the evicted segments: let its unit require the mount", "err", err)
+		v.log.Warn("the broker could start while tierfs is not mounted and lose the evicted segments; make the broker's unit require the mount", "err", err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
@@ -41,7 +42,7 @@ func (v *Volume) Withdraw(ctx context.Context) (bool, error) {
 	}
 	keys, unknown, err := v.lastKeys(ctx, groups)
 	if err != nil {
-		return false, fmt.Errorf("list what is left of the volume: %w", err)
+		return false, fmt.Errorf("list the volume's remaining objects: %w", err)
 	}
 	if err := v.disclaim(ctx, keys); err != nil {
 		return false, err
@@ -50,7 +51,7 @@ func (v *Volume) Withdraw(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	if unknown != "" {
-		return true, fmt.Errorf("unknown to this source: %s", unknown)
+		return true, fmt.Errorf("unknown to this mount: %s", unknown)
 	}
 	return true, nil
 }
@@ -64,7 +65,7 @@ func (v *Volume) retireAll(ctx context.Context) error {
 			err = errors.New("the store refuses to delete them")
 		}
 		if err != nil {
-			return fmt.Errorf("the objects of %d segments stay in the store: %w", len(v.Tombstones()), err)
+			return fmt.Errorf("the objects of %s stay in the store: %w", english.Plural(len(v.Tombstones()), "segment", ""), err)
 		}
 	}
 	return nil

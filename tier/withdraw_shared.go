@@ -46,7 +46,7 @@ func (v *Volume) leftInGroups(ctx context.Context, groups leftGroups) (string, e
 		}
 	}
 	if groups.others && !v.Housekeeping().Taken.IsZero() {
-		return "any holds on shared objects from before the volume was taken over", nil
+		return "any references to shared objects from before the change of ownership", nil
 	}
 	return "", nil
 }

@@ -100,7 +100,7 @@ func (u *uploader) runAttempt(ctx context.Context, l *lane, a *attempt) (r resul
 	r.claimed = claimedUntil(r.err)
 	if r.store = ctx.Err() == nil && r.claimed.IsZero() && !permanent(r.err); !r.store {
 		if err := a.abort(); err != nil {
-			r.err = fmt.Errorf("%w; and its intent stays until the next mount: %v", r.err, err)
+			r.err = fmt.Errorf("%w; its upload intent remains until the next mount: %v", r.err, err)
 		}
 	}
 	return r

@@ -239,7 +239,7 @@ func (b *Background) becameOwner() {
 	b.unknownSince, b.ownerErr, b.refused, b.wasOwner = time.Time{}, nil, false, true
 	b.mu.Unlock()
 	if back {
-		b.opt.Log.Info("the volume's owner now: uploads, evictions and deletions go on")
+		b.opt.Log.Info("this mount now owns the volume; uploads, evictions and deletions resume")
 	}
 	if news {
 		b.wakeAll()
@@ -257,7 +257,7 @@ func (b *Background) ownerUnknown(err error) {
 	b.mu.Unlock()
 	b.changed.fire()
 	if first {
-		b.opt.Log.Warn("the store cannot say who owns the volume; uploads, evictions and deletions wait", "err", err)
+		b.opt.Log.Warn("cannot check the volume's owner in the store; uploads, evictions and deletions are on hold", "err", err)
 	}
 }
 
@@ -268,7 +268,7 @@ func (b *Background) notTheOwner(err error) {
 	b.unknownSince, b.ownerErr, b.refused = time.Time{}, nil, true
 	b.mu.Unlock()
 	if first {
-		b.opt.Log.Error("not the volume's owner: nothing is uploaded, evicted or deleted; reads go on", "err", err)
+		b.opt.Log.Error("this mount is not the volume's owner: nothing is uploaded, evicted or deleted; reads continue", "err", err)
 	}
 	b.changed.fire()
 }

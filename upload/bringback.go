@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/source"
@@ -50,7 +51,8 @@ type NoRoomError struct {
 }
 
 func (e *NoRoomError) Error() string {
-	return fmt.Sprintf("%d segments need %d bytes, and the disk takes only %d more until it is %d %% full", e.Segments, e.Need, e.Room, e.Percent)
+	return fmt.Sprintf("rehydrating %s needs %d bytes, but only %d are available before the disk is %d %% full",
+		english.Plural(int(e.Segments), "segment", ""), e.Need, e.Room, e.Percent)
 }
 
 const (
@@ -97,7 +99,7 @@ func (b *Background) BringBack(ctx context.Context, o BringBackOptions) (Brought
 	r.countQuarantined(parts)
 	r.progress(0)
 	err := r.all(ctx, segs)
-	b.opt.Log.Info("segments were brought back", "segments", r.result.Back.Segments, "bytes", r.result.Back.Bytes, "left_tiering", r.result.GivenUp.Segments, "err", err)
+	b.opt.Log.Info("rehydrated segments", "segments", r.result.Back.Segments, "bytes", r.result.Back.Bytes, "left_tiering", r.result.GivenUp.Segments, "err", err)
 	return r.result, err
 }
 
@@ -118,7 +120,7 @@ func (r *recall) endTiering() ([]*tier.Partition, error) {
 			r.result.Partitions++
 		}
 	}
-	r.b.opt.Log.Info("tiering has ended for topics; their objects are deleted when their segments are local",
+	r.b.opt.Log.Info("tiering has ended for topics; their objects are deleted once their segments are local",
 		"partitions", len(parts), "future_topics", r.o.Topics == nil)
 	return parts, nil
 }

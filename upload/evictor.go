@@ -143,7 +143,7 @@ func (e *evictor) evict(ctx context.Context, l *evictionState, p *tier.Partition
 	}
 	l.notBefore = time.Now().Add(min(evictTick<<min(l.failures, 10), evictPause))
 	l.failures++
-	e.b.opt.Log.Warn("eviction failed; it is tried again", "partition", p.Path(), "segment", s.Name(), "failures", l.failures, "err", err)
+	e.b.opt.Log.Warn("eviction failed; retrying", "partition", p.Path(), "segment", s.Name(), "failures", l.failures, "err", err)
 	return false
 }
 
@@ -157,10 +157,10 @@ func staysAlone(reason layout.Reason) bool {
 func (e *evictor) noteAnswer(yes bool) {
 	switch log := e.b.opt.Log; {
 	case yes && !e.away.IsZero() && e.b.opt.Volume.StoreAway() == nil:
-		log.Info("the store answers again: evictions go on")
+		log.Info("the store is reachable again; evictions resume")
 		e.away = time.Time{}
 	case !yes && time.Since(e.away) >= evictPause:
-		log.Warn("eviction failed; it is tried again when the store answers", "err", e.b.opt.Volume.StoreAway())
+		log.Warn("eviction failed; retrying when the store is reachable", "err", e.b.opt.Volume.StoreAway())
 		e.away = time.Now()
 	}
 }

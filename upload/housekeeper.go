@@ -82,7 +82,7 @@ func (k *housekeeper) due(now time.Time) *source.Comparison {
 		Began: now, Sweep: passed(now, h.Swept, k.opt.SweepInterval/2), Verify: passed(now, h.Verified, k.opt.VerifyInterval/2),
 	}
 	if err := k.b.opt.Volume.NoteHousekeeping(func(h *source.Housekeeping) { h.Under = under }); err != nil {
-		k.b.opt.Log.Warn("no housekeeping: what it does cannot be kept", "err", err)
+		k.b.opt.Log.Warn("skipping housekeeping: cannot persist its state", "err", err)
 		return nil
 	}
 	return under
@@ -119,7 +119,7 @@ func (k *housekeeper) pass(ctx context.Context, under source.Comparison, orphans
 		return
 	}
 	if err != nil {
-		log.Warn("housekeeping failed, and has deleted nothing; it is tried again", "requests", r.Requests, "objects", r.Objects, "err", err)
+		log.Warn("housekeeping failed and deleted nothing; retrying", "requests", r.Requests, "objects", r.Objects, "err", err)
 		return
 	}
 	under.At = r.At
@@ -130,7 +130,7 @@ func (k *housekeeper) pass(ctx context.Context, under source.Comparison, orphans
 	under.SharedPart += r.SharedPart
 	err = v.NoteHousekeeping(func(h *source.Housekeeping) { note(h, under, r.Whole) })
 	if err != nil {
-		log.Warn("housekeeping begins anew at the next start: what it has done cannot be kept", "err", err)
+		log.Warn("cannot persist the progress of housekeeping; it starts over at the next mount", "err", err)
 	}
 	if r.Whole && under.Verify {
 		k.opt.Metrics.Missing(under.Missing)
@@ -196,7 +196,7 @@ func (k *housekeeper) release(ctx context.Context, orphans *share.Deletions) {
 		_, _, err = orphans.Go(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
-		k.b.opt.Log.Warn("shared objects that no volume needs cannot be deleted; it is tried again", "objects", orphans.Left(), "err", err)
+		k.b.opt.Log.Warn("cannot delete unreferenced shared objects; retrying", "objects", orphans.Left(), "err", err)
 	}
 }
 

@@ -91,7 +91,7 @@ func (m *Manifests) giveLastSign(ctx context.Context) {
 		return
 	}
 	if err := m.b.opt.Volume.GiveLastSign(ctx); err != nil {
-		m.b.opt.Log.Info("no last sign of life: a snapshot from the last minutes of this mount would not be recognised as an older state", "err", err)
+		m.b.opt.Log.Info("cannot write the final heartbeat; a rollback to a snapshot from the last minutes of this mount would not be detected", "err", err)
 	}
 }
 
@@ -238,9 +238,9 @@ func (m *Manifests) report(ctx context.Context, err error) {
 		m.b.learnedNotOwner(err)
 	case err != nil && ctx.Err() == nil && !m.failing:
 		m.failing = true
-		m.b.opt.Log.Warn("manifests are not written, and are tried again: after a loss of this disk a restore needs more requests to the store", "err", err)
+		m.b.opt.Log.Warn("cannot write manifests; retrying. If this disk is lost meanwhile, a restore needs more requests to the store", "err", err)
 	case err == nil && m.failing:
 		m.failing = false
-		m.b.opt.Log.Info("manifests are written again")
+		m.b.opt.Log.Info("manifest uploads have recovered")
 	}
 }

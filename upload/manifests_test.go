@@ -164,7 +164,7 @@ func TestManifestsFail(t *testing.T) {
 		finish := w.manifests()
 		w.after(5 * manifestPace)
 		w.want("a-0", "uul")
-		if _, root := w.stored(); len(root.Partitions) > 0 || strings.Count(w.logs.String(), "manifests are not written") != 1 {
+		if _, root := w.stored(); len(root.Partitions) > 0 || strings.Count(w.logs.String(), "cannot write manifests") != 1 {
 			t.Errorf("the volume's manifest has %v; log %s", root.Partitions, w.logs.String())
 		}
 		allowed.Store(true)

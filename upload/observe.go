@@ -29,7 +29,7 @@ func (b *Background) observe(ctx context.Context, subject string, timeout time.D
 		err := pass(try)
 		cancel()
 		if err != nil && ctx.Err() == nil {
-			b.opt.Log.Info("a part of the status is not up to date; a later pass tries again", "part", subject, "err", err)
+			b.opt.Log.Info("part of the status is out of date; a later pass retries", "part", subject, "err", err)
 		}
 	}
 }

@@ -86,11 +86,11 @@ func (u *uploader) succeeded(r result) {
 	u.outage, u.succeededAt = outage{}, time.Now()
 	u.mu.Unlock()
 	if over.logged {
-		opt.Log.Info("uploads work again", "failed", over.failures)
+		opt.Log.Info("uploads have recovered", "failed", over.failures)
 	}
 	if r.odd != nil {
 		opt.Metrics.Rejected(string(oddity(r.odd)))
-		opt.Log.Warn("a sealed segment is not what its broker writes; it is uploaded as it is",
+		opt.Log.Warn("a sealed segment failed verification; uploading it as it is",
 			"partition", r.a.p.Path(), "segment", r.a.s.Name(), "err", r.odd.Err)
 	}
 	opt.Log.Debug("uploaded", "partition", r.a.p.Path(), "segment", r.a.s.Name(), "bytes", size, "took", r.took, "by_another_volume", r.adopted)
@@ -102,7 +102,7 @@ func (u *uploader) rejected(r result, why layout.Reason) {
 	r.l.reject(r.a.s, r.a.changes, why, false)
 	u.mu.Unlock()
 	u.b.opt.Metrics.Rejected(string(why))
-	u.b.opt.Log.Warn("a sealed segment is left alone", "partition", r.a.p.Path(), "segment", r.a.s.Name(), "reason", why, "err", r.err)
+	u.b.opt.Log.Warn("skipping the upload of a sealed segment", "partition", r.a.p.Path(), "segment", r.a.s.Name(), "reason", why, "err", r.err)
 }
 
 // refused schedules another try of a segment that cannot be uploaded now. This is not counted as a failure.
@@ -160,7 +160,7 @@ func (u *uploader) failed(r result) {
 	all := u.outage.failures
 	u.mu.Unlock()
 	if say {
-		opt.Log.Warn("upload failed; it is tried again", "partition", r.a.p.Path(), "segment", r.a.s.Name(), "failures", failures, "of_all", all, "err", r.err)
+		opt.Log.Warn("upload failed; retrying", "partition", r.a.p.Path(), "segment", r.a.s.Name(), "failures", failures, "of_all", all, "err", r.err)
 	}
 }
 

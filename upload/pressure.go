@@ -19,7 +19,7 @@ func (e *evictor) relieve(ctx context.Context, pass *pass) {
 	disk, err := e.b.opt.Disk()
 	if err != nil {
 		if !e.diskFails {
-			e.b.opt.Log.Warn("cannot tell how full the disk is", "err", err)
+			e.b.opt.Log.Warn("cannot determine the disk usage", "err", err)
 		}
 		e.diskFails = true
 		return
@@ -29,7 +29,7 @@ func (e *evictor) relieve(ctx context.Context, pass *pass) {
 	switch {
 	case disk.over(r.DiskHigh) > 0:
 		if !e.relieving {
-			e.b.opt.Log.Info("the disk is above disk_high_percent; the oldest segments go", "bytes", disk.over(low))
+			e.b.opt.Log.Info("disk usage is above disk_high_percent; evicting the oldest segments", "bytes", disk.over(low))
 		}
 		e.relieving = true
 	case disk.over(low) <= 0:

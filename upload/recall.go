@@ -71,7 +71,7 @@ func (r *recall) segment(ctx context.Context, s recalledSegment) error {
 	defer r.alive()
 	if s.remote() {
 		if err := r.room([]recalledSegment{s}); err != nil {
-			return fmt.Errorf("the disk has filled up meanwhile: %w", err)
+			return fmt.Errorf("the disk filled up during rehydration: %w", err)
 		}
 		why, err := r.fetch(ctx, s)
 		if err != nil || why != "" {
@@ -124,7 +124,7 @@ func (r *recall) fetch(ctx context.Context, s recalledSegment) (layout.Reason, e
 		err := r.b.opt.Volume.BringBack(ctx, s.File, pace)
 		if err == nil {
 			r.progress(s.Record.Size - came)
-			r.b.opt.Log.Debug("brought back", "segment", s.String(), "bytes", s.Record.Size)
+			r.b.opt.Log.Debug("rehydrated a segment", "segment", s.String(), "bytes", s.Record.Size)
 			return "", nil
 		}
 		r.progress(-came)
@@ -144,10 +144,10 @@ func (r *recall) fetch(ctx context.Context, s recalledSegment) (layout.Reason, e
 		case reserve.NoSpace(err), errors.Is(err, objstore.ErrAuth), errors.Is(err, objstore.ErrConfig):
 			return "", fmt.Errorf("%s: %w", s, err)
 		case !objstore.Retryable(err):
-			r.b.opt.Log.Error("a segment cannot be brought back", "segment", s.String(), "err", err)
+			r.b.opt.Log.Error("cannot rehydrate a segment", "segment", s.String(), "err", err)
 			return ReasonUnreadable, nil
 		case time.Since(since) >= bringBackPatience:
-			return "", fmt.Errorf("%s: the store has failed for %v: %w", s, bringBackPatience, err)
+			return "", fmt.Errorf("%s: the store has been failing for %v: %w", s, bringBackPatience, err)
 		}
 		select {
 		case <-ctx.Done():

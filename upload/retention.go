@@ -129,7 +129,7 @@ func (d Disk) over(percent int) int64 { return d.Used - d.Total/100*int64(percen
 func diskOf(fd int) (Disk, error) {
 	disk, err := reserve.SpaceOf(fd)
 	if err != nil {
-		return Disk{}, fmt.Errorf("statfs of the source: %w", err)
+		return Disk{}, fmt.Errorf("statfs the backing directory: %w", err)
 	}
 	used := disk.Size - disk.Free
 	return Disk{Used: used, Total: used + disk.Available}, nil

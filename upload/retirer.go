@@ -85,7 +85,7 @@ func (r *retirer) failed(ctx context.Context, err error) time.Time {
 		return time.Time{}
 	}
 	if r.failures == 0 || time.Since(r.logged) >= logEvery {
-		r.b.opt.Log.Warn("objects cannot be deleted; it is tried again", "failures", r.failures+1, "err", err)
+		r.b.opt.Log.Warn("cannot delete objects; retrying", "failures", r.failures+1, "err", err)
 		r.logged = time.Now()
 	}
 	r.failures++

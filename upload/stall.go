@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
@@ -39,7 +41,8 @@ func (b *Background) awaitCatalog(ctx context.Context) error {
 			return err
 		}
 		if b.opt.Volume.Unread() == unread {
-			return fmt.Errorf("%w: %d directories are still unread after %v; the log of the mount says why", errStalled, unread, stallTimeout)
+			return fmt.Errorf("%w: %s still not scanned after %v; see the mount's log for the cause",
+				errStalled, english.Plural(unread, "directory is", "directories are"), stallTimeout)
 		}
 	}
 }
@@ -82,7 +85,8 @@ func (r *request) stallError() error {
 	if len(r.stalls) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w in %d partitions, whose uploads continue in the background: %w", errStalled, len(r.stalls), r.stalls[0])
+	return fmt.Errorf("%w in %s, whose uploads continue in the background: %w",
+		errStalled, english.Plural(len(r.stalls), "partition", ""), r.stalls[0])
 }
 
 // uploadWait describes the wait for a partition's next upload.

@@ -138,7 +138,7 @@ func (b *Background) stalled(s *Status, now time.Time) (bool, string) {
 	case ownerErr != nil && now.Sub(unknownSince) >= stalledAfter:
 		return true, ownerErr.Error()
 	case away:
-		return true, "the store has not answered since " + since.UTC().Format(time.RFC3339)
+		return true, "the store has been unreachable since " + since.UTC().Format(time.RFC3339)
 	case long >= stalledAfter:
 		return true, why
 	}

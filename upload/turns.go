@@ -38,7 +38,7 @@ func (b *Background) announce(ctx context.Context) {
 		cancel()
 		wait := announceFirst
 		if err != nil && ctx.Err() == nil {
-			b.opt.Log.Debug("the other volumes of the group are not known; it is tried again", "err", err)
+			b.opt.Log.Debug("cannot list the other volumes of the sharing group; retrying", "err", err)
 		} else if shares {
 			wait, next = next, min(2*next, tier.AnnounceInterval)
 			if len(b.opt.Volume.GroupMembers()) == 0 {

@@ -125,7 +125,7 @@ func (u *uploader) active() int {
 
 func (u *uploader) abort(a *attempt) {
 	if err := a.abort(); err != nil {
-		u.b.opt.Log.Warn("an upload that was given up stays an intent until the next mount", "partition", a.p.Path(), "segment", a.s.Name(), "err", err)
+		u.b.opt.Log.Warn("cannot clean up an aborted upload; its intent remains until the next mount", "partition", a.p.Path(), "segment", a.s.Name(), "err", err)
 	}
 }
 

@@ -80,7 +80,7 @@ func TestStoreMountedLater(t *testing.T) {
 	if out := w.must("check", w.source); !strings.Contains(out, "0 findings") {
 		t.Error(out)
 	}
-	if text, _ := w.daemon.log(); strings.Contains(text, "take-ownership") || strings.Contains(text, "is gone") {
+	if text, _ := w.daemon.log(); strings.Contains(text, "take-ownership") || strings.Contains(text, "is missing") {
 		t.Error(text)
 	}
 	w.stop()

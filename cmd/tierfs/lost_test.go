@@ -84,7 +84,7 @@ func TestLostState(t *testing.T) {
 	}
 	before := w.pictured()
 	words := []string{w.source, ".tierfs is missing", "3 evicted segments", "orders-0/", "nothing was changed"}
-	w.fails(1, append(words, "there is a copy"), "mount", "--store", "fs:"+w.store, w.source)
+	w.fails(1, append(words, "a saved copy exists"), "mount", "--store", "fs:"+w.store, w.source)
 	w.untouched(before)
 
 	guards, err := filepath.Glob(filepath.Join(w.source, "*RUN-tierfs-mount-FIRST*")) // this, too

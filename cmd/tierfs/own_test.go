@@ -29,7 +29,7 @@ func TestTakeOwnership(t *testing.T) {
 		t.Errorf("exit status %d: %s", r.code, r.stdout)
 	}
 	w.must("status", w.source) // scripts wait for the mount with it
-	w.fails(1, []string{id, "last sign of life"}, "take-ownership", "--volume", "kafka-1", w.source)
+	w.fails(1, []string{id, "last heartbeat"}, "take-ownership", "--volume", "kafka-1", w.source)
 
 	signs, err := filepath.Glob(filepath.Join(w.store, "tierfs/kafka-1/.tierfs/alive-*"))
 	if err != nil || len(signs) != 1 {

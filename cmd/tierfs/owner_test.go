@@ -189,7 +189,7 @@ func aClone(_ *testing.T, c *claims) {
 	original := c.open(dir, c.store, false)
 	c.owns(original)
 	clone := c.source(dir)
-	c.refused(c.open(clone, c.store, false), "it is a copy, or moved to another machine or disk; if the original is gone for good, mount with --take-ownership")
+	c.refused(c.open(clone, c.store, false), "the directory is a copy, or was moved to another machine or disk; if the original is permanently gone, mount with --take-ownership")
 	c.owns(original)
 	c.owns(c.open(c.source(dir), c.store, true))
 	c.refused(original, "was taken over by instance")

@@ -222,7 +222,7 @@ func (w *world) launch(d *daemonProcess) *daemonProcess {
 func (w *world) mount(args ...string) {
 	w.t.Helper()
 	w.start(args...).await(w.t, "msg=mounted", 1)
-	w.daemon.await(w.t, "all directories are read", 1)
+	w.daemon.await(w.t, "scanned all directories", 1)
 }
 
 // result is how a command ended.

@@ -75,7 +75,7 @@ func (s *scale) measure(ctx context.Context) error {
 		{"until it is ready, from a cold disk", "at most 10 s", func() error { return s.d.Start(ctx) }, false},
 		{"status, right after", "at most 1 s", status, false},
 		{"scrape, right after", "at most 1 s", scrape, false},
-		{"until all directories are read", "", func() error { return s.d.Log().Await(ctx, s.d.Process(), 0, "all directories are read") }, true},
+		{"until all directories are read", "", func() error { return s.d.Log().Await(ctx, s.d.Process(), 0, "scanned all directories") }, true},
 		{"status", "at most 1 s", status, false},
 		{"scrape", "at most 1 s", scrape, false},
 		{"a look at the attributes of each file", "", func() error { return s.find(ctx) }, true},

@@ -43,7 +43,7 @@ func refusedWrite(t *testing.T, order string) {
 			if deaths := strings.Count(said, "the daemon died"); deaths != 2 {
 				t.Errorf("%d daemons died", deaths)
 			}
-			_, line, _ := strings.Cut(said, "a request has made two daemons crash or hang")
+			_, line, _ := strings.Cut(said, "a request crashed or hung two daemons in a row")
 			line, _, _ = strings.Cut(line, "\n")
 			for _, want := range []string{"operation=write", path, "offset=", "bytes=", "pid="} {
 				if !strings.Contains(line, want) {

@@ -257,7 +257,7 @@ func misplaced() map[string]damage {
 			},
 			"0123456789abcdef: is not a valid upload intent: ",
 		},
-		"a registry entry without a prefix": {func(c *checked) { c.write(".tierfs/partitions/"+c.inc.String(), "{}") }, "cannot be read: it has the prefix"},
+		"a registry entry without a prefix": {func(c *checked) { c.write(".tierfs/partitions/"+c.inc.String(), "{}") }, "cannot be read: unexpected prefix"},
 	}
 }
 

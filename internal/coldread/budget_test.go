@@ -90,7 +90,7 @@ func TestReadsOfOneRequest(t *testing.T) {
 			t.Helper()
 			r := request(s)
 			r.Object.Key = key
-			if err := p.Read(ctx, r); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("not available after %v:", want)) {
+			if err := p.Read(ctx, r); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("remote data is unavailable after %v:", want)) {
 				t.Errorf("%v, want one that waited %v", err, want)
 			}
 			if got := <-asked; got != key {

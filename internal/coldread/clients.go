@@ -23,10 +23,10 @@ import (
 
 // ErrReadAhead is the error of a READ that the kernel made ahead of a send, and gave up on. The
 // broker does not see it: the kernel requests each page again when it is needed.
-var ErrReadAhead = errors.New("read-ahead was given up")
+var ErrReadAhead = errors.New("read-ahead was canceled")
 
 // errSend is the error of a READ that makes a send fail.
-var errSend = errors.New("a send to a consumer was given up")
+var errSend = errors.New("a send to a consumer was aborted")
 
 const (
 	// sendCredit is the waiting time that a network thread earns back for each MiB that it gets. A

@@ -19,9 +19,9 @@ import (
 // Errors of a read; test with errors.Is.
 var (
 	// ErrDenied: the reader is one of Options.Deny.
-	ErrDenied = errors.New("the settings deny this process evicted data (fetch.deny)")
+	ErrDenied = errors.New("fetch.deny forbids this process to read evicted data")
 	// ErrUnavailable: the store did not give the bytes before the read's deadline.
-	ErrUnavailable = errors.New("remote bytes are not available")
+	ErrUnavailable = errors.New("remote data is unavailable")
 )
 
 const (

@@ -60,7 +60,7 @@ func processID(tid uint32) (uint32, error) {
 			return uint32(pid), err
 		}
 	}
-	return 0, fmt.Errorf("/proc/%d/status names no process", tid)
+	return 0, fmt.Errorf("/proc/%d/status has no process ID", tid)
 }
 
 // birth reads a process' time of birth: field 22 of /proc/PID/stat, the 20th after

@@ -54,7 +54,7 @@ const (
 )
 
 // errNoWorker ends a read that kept the last worker of a ring.
-var errNoWorker = fmt.Errorf("%w while others need the thread that waits", ErrUnavailable)
+var errNoWorker = fmt.Errorf("%w while other requests need the waiting worker thread", ErrUnavailable)
 
 // ringOf returns the thread whose ring a thread reads for: its own number, but for a worker.
 func ringOf(tid uint32) uint32 {

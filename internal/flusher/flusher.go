@@ -148,7 +148,7 @@ func (f *Flusher) exchange(r request) error {
 	}
 	if err != nil {
 		f.stop()
-		return fmt.Errorf("the flusher: %w", err)
+		return fmt.Errorf("flusher process: %w", err)
 	}
 	if result.Error != "" {
 		return errors.New(result.Error)

@@ -33,7 +33,7 @@ func TestFlush(t *testing.T) {
 	inode := info.Sys().(*syscall.Stat_t).Ino
 	f := New(dir, os.Environ(), slog.New(slog.DiscardHandler))
 	defer f.Close()
-	if err := f.Flush(t.Context(), "file", inode+1); err == nil || !strings.Contains(err.Error(), "is inode") {
+	if err := f.Flush(t.Context(), "file", inode+1); err == nil || !strings.Contains(err.Error(), "is now inode") {
 		t.Errorf("another file of that name: %v", err)
 	}
 	f.Pause()

@@ -108,7 +108,7 @@ func (r syncFile) do() error {
 		return &os.PathError{Op: "stat", Path: path, Err: err}
 	}
 	if st.Ino != r.Inode {
-		return fmt.Errorf("%s: is inode %d by now, not %d", path, st.Ino, r.Inode)
+		return fmt.Errorf("%s: is now inode %d, not %d", path, st.Ino, r.Inode)
 	}
 	if err := unix.Fsync(fd); err != nil {
 		return &os.PathError{Op: "fsync", Path: path, Err: err}

@@ -110,7 +110,7 @@ func (r *repairer) repair(ctx context.Context, name string) error {
 		err = fmt.Errorf("%w; free some space, for example by removing %s/%s, and mount again", err, source.StateDir, reserve.Dir)
 	}
 	if err != nil {
-		return fmt.Errorf("%s lacks the offsets %s, and the segments after them cannot be set aside: %w", name, g, err)
+		return fmt.Errorf("%s is missing the offsets %s, and the segments after the gap cannot be set aside: %w", name, g, err)
 	}
 	r.Log.Error("a crash left an offset gap; the log now ends at the gap, and a follower fetches the rest from the leader. "+
 		"If no other replica has the later records, their only copy is in the set-aside directory",

@@ -110,11 +110,12 @@ func (o Options) find(ctx context.Context, c *catalog.Catalog, names []string) (
 	return out, g.Wait()
 }
 
-const nothingStored = "no segment of it is in the store yet; let Kafka copy it"
+const nothingStored = "none of its segments is in the store yet; let Kafka replicate it"
 
 func noReplica() string {
-	return fmt.Sprintf("no broker whose tierfs has written a heartbeat within %v shares it in this store. Is the name right? A new partition is found when its broker's "+
-		"housekeeping.manifest_upload_interval is over. A tierfs without store.share leaves it to Kafka", source.LivesFor)
+	return fmt.Sprintf("no broker with a tierfs heartbeat in the last %v shares it in this store. Check the name. "+
+		"A new partition appears after its broker's housekeeping.manifest_upload_interval. "+
+		"If that broker does not set store.share, let Kafka replicate the partition", source.LivesFor)
 }
 
 // judge shortens a log to what can be planted, or says why nothing can. id is the operator's topic id.
@@ -130,11 +131,13 @@ func judge(ctx context.Context, l *catalog.Log, id string) (Found, error) {
 	case len(l.Running) == 0:
 		f.Refused = noReplica()
 	case !l.StartKnown:
-		f.Refused = "no volume has recorded where its log begins; try again when housekeeping.manifest_upload_interval is over"
+		f.Refused = "no volume has recorded its log start offset; try again after housekeeping.manifest_upload_interval"
 	case len(l.Segments) == 0 && slices.ContainsFunc(f.Findings, func(f catalog.Finding) bool { return f.Kind == catalog.Gap || f.Kind == catalog.Pending }):
-		f.Refused = fmt.Sprintf("the log starts at offset %d, and the shared objects do not: a replica that begins later could make the others delete their past; let Kafka copy it", l.Start)
+		f.Refused = fmt.Sprintf("the log starts at offset %d, but the shared objects do not: "+
+			"a replica with a later start offset could make the other replicas delete their older records; let Kafka replicate it", l.Start)
 	case len(l.Segments) == 0 && l.Private:
-		f.Refused = "its segments are in the store for one broker only, because they were uploaded without sharing, or do not verify; let Kafka copy it"
+		f.Refused = "its segments are in the store for one broker only, " +
+			"because they were uploaded without sharing or failed verification; let Kafka replicate it"
 	case len(l.Segments) == 0:
 		f.Refused = nothingStored
 	}
@@ -145,7 +148,7 @@ func judge(ctx context.Context, l *catalog.Log, id string) (Found, error) {
 		return f, fmt.Errorf("%s: %w", l.Name, err)
 	}
 	if len(l.Segments) == 0 {
-		f.Refused = "only its last segment is in the store; let Kafka copy it"
+		f.Refused = "only its last segment is in the store; let Kafka replicate it"
 		return f, nil
 	}
 	var sources []string

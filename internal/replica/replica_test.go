@@ -127,7 +127,7 @@ func TestRefused(t *testing.T) {
 		ids     map[string]string
 		want    string // ""; it can be planted
 	}{
-		{"nobody has it", func(*testing.T, *sim.Store) {}, nil, "is the name right"},
+		{"nobody has it", func(*testing.T, *sim.Store) {}, nil, "check the name"},
 		{"a topic made again", func(t *testing.T, s *sim.Store) {
 			for name, id := range map[string]string{"a": replicatest.TopicID, "b": otherID} {
 				b := replicatest.New(t, s, name, 2)
@@ -148,7 +148,7 @@ func TestRefused(t *testing.T) {
 			a := replicatest.New(t, s, "a", 3)
 			a.UploadFrom(replicatest.PerSegment)
 			a.Describe()
-		}, nil, "begins later"},
+		}, nil, "later start offset"},
 		{"another replica has deleted the first segment", func(t *testing.T, s *sim.Store) {
 			a, b := replicatest.New(t, s, "a", 3), replicatest.New(t, s, "b", 3)
 			a.Delete(0)

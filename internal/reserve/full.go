@@ -62,9 +62,9 @@ func (r *Reserve) tell() {
 		now := s.full.Load()
 		if s.told.Swap(now) != now {
 			if now {
-				r.log.Warn("the disk or a quota has no room for more: the broker's writes fail until it has", "err", r.WhyFull())
+				r.log.Warn("the disk is full or a quota is exceeded; the broker's writes fail until space is freed", "err", r.WhyFull())
 			} else {
-				r.log.Warn("there is room again for the broker's writes")
+				r.log.Warn("disk space is available again; the broker's writes are accepted")
 			}
 			if f := s.onFull.Load(); f != nil {
 				(*f)(now)

@@ -88,7 +88,7 @@ func (r *Reserve) Begin(dirty int64) {
 	case need > 0:
 		r.writeback = need
 		if free := r.space().Available; free < largeTimes*need {
-			r.log.Warn("the disk has no room for a reserve for writeback", "need", largeTimes*need, "free", free)
+			r.log.Warn("not enough free space for the write-back reserve", "need", largeTimes*need, "free", free)
 			return
 		}
 		r.makeLarge(need)
@@ -163,7 +163,7 @@ func (r *Reserve) resize(starts int64) {
 func (r *Reserve) openLarge() bool {
 	err := r.large.open()
 	if err != nil {
-		r.log.Warn("there is no reserve for writeback", "err", err)
+		r.log.Warn("cannot allocate the write-back reserve", "err", err)
 	}
 	return err == nil
 }
@@ -180,10 +180,10 @@ func (r *Reserve) makeLarge(size int64) {
 		return
 	}
 	if beside == 0 { // under a quota each try fails until there is room
-		r.log.Warn("there is no reserve for writeback", "err", err)
+		r.log.Warn("cannot allocate the write-back reserve", "err", err)
 	}
 	if err := r.large.remove(); err != nil {
-		r.log.Warn("cannot give back the reserve for writeback", "err", err)
+		r.log.Warn("cannot release the write-back reserve", "err", err)
 	}
 }
 
@@ -191,7 +191,7 @@ func (r *Reserve) makeLarge(size int64) {
 func (r *Reserve) shrink(size int64) bool {
 	gave, err := r.large.shrink(size)
 	if err != nil {
-		r.log.Warn("cannot give back a part of the reserve for writeback", "err", err)
+		r.log.Warn("cannot release part of the write-back reserve", "err", err)
 	}
 	return gave
 }
@@ -232,7 +232,7 @@ func (r *Reserve) complete() {
 	if beside := r.quotaProbe(); r.large.size < r.size || beside > 0 {
 		if err := r.large.grow(r.size, beside); err != nil {
 			if beside == 0 { // under a quota each try fails until there is room
-				r.log.Warn("cannot complete the reserve for writeback", "err", err)
+				r.log.Warn("cannot refill the write-back reserve", "err", err)
 			}
 			return
 		}

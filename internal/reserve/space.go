@@ -57,7 +57,7 @@ func RoomFor(fd int, size int64) error {
 		return sys.PathError("statfs", "", err)
 	}
 	if missing := size - st.Blocks*512; missing > disk.Free {
-		return &Large{fmt.Errorf("%d bytes are missing, %d are free: %w", missing, disk.Free, unix.ENOSPC)}
+		return &Large{fmt.Errorf("%d more bytes are needed, %d are free: %w", missing, disk.Free, unix.ENOSPC)}
 	}
 	return nil
 }

@@ -24,7 +24,7 @@ const (
 // with room from the reserve, and then until there is room or ctx ends; do holds no lock in between. For everybody else it runs once.
 // starting is asked only after do has found no room.
 func (r *Reserve) WithRoom(ctx context.Context, starting func() bool, do func() error) error {
-	w := waiter{r: r, what: "the disk is full: the start of the broker waits for room, since it would take an error for a corrupt log"}
+	w := waiter{r: r, what: "the disk is full; broker startup is waiting for free space, because the broker would treat a write error as log corruption"}
 	for starts := false; ; {
 		seen := r.given.Load()
 		err := do()

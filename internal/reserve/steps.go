@@ -65,7 +65,7 @@ func (s *steps) open(stateDir int) {
 	s.dir, s.files = -1, map[int]bool{}
 	dir, err := durable.Mkdir(stateDir, Dir, 0o700)
 	if err != nil {
-		s.log.Warn("there is no reserve: uploads and evictions stop if the disk is full to the last block", "err", err)
+		s.log.Warn("cannot allocate the disk reserve; uploads and evictions stop if the disk fills up completely", "err", err)
 		return
 	}
 	s.dir, s.each = dir, smallFile{bytes: smallLeast}
@@ -137,11 +137,11 @@ func (s *steps) give() bool {
 			continue
 		}
 		if err != nil {
-			s.log.Warn("cannot give back a part of the reserve", "err", err)
+			s.log.Warn("cannot release part of the disk reserve", "err", err)
 			return false
 		}
 		delete(s.files, i)
-		s.log.Info("the disk is full; a part of the reserve is given back", "left", int64(len(s.files))*s.each.bytes)
+		s.log.Info("the disk is full; released part of the disk reserve", "left", int64(len(s.files))*s.each.bytes)
 		return true
 	}
 	return false
@@ -172,7 +172,7 @@ func (s *steps) fill() {
 			continue
 		}
 		if err := s.point("reserve:take", func() error { return s.each.create(s.dir, smallName(i)) }); err != nil {
-			s.log.Warn("cannot take a part of the reserve", "err", err)
+			s.log.Warn("cannot allocate part of the disk reserve", "err", err)
 			return
 		}
 		s.files[i] = true

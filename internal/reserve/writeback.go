@@ -23,7 +23,7 @@ const (
 // It also makes the volume full when a write leaves little room: the broker goes on writing until it learns of that. That costs a
 // statfs(2).
 func (r *Reserve) Writeback(ctx context.Context, do func() error) error {
-	w := waiter{r: r, what: "there is no room and the reserve cannot help: what the kernel has accepted waits for it"}
+	w := waiter{r: r, what: "the disk is full and the reserve cannot help; write-back of dirty pages is waiting for free space"}
 	for {
 		seen := r.given.Load()
 		err := do()
@@ -86,7 +86,7 @@ func (r *Reserve) give(seen, least int64) bool {
 		return false
 	}
 	r.given.Add(1)
-	r.log.Info("the disk is full; a write gets a part of the reserve", "left", r.large.size)
+	r.log.Info("the disk is full; released part of the write-back reserve for a write", "left", r.large.size)
 	return true
 }
 
@@ -110,7 +110,7 @@ func isPassing(err error) bool {
 // lost tells of bytes that the kernel has accepted and the disk has not. If the disk takes no others, the broker has to learn that
 // from its next write: the kernel would accept it.
 func (r *Reserve) lost(err error) {
-	r.log.Error("bytes that the kernel has accepted are lost; the next fsync of their file fails", "err", err)
+	r.log.Error("write-back failed and data that the kernel had accepted is lost; the next fsync of the file fails", "err", err)
 	r.mu.Lock()
 	broken := r.large.probe()
 	r.mu.Unlock()

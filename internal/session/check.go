@@ -33,19 +33,19 @@ func parseTable(mem []byte) (*Table, error) {
 // parseHeader checks only the header, which is whole at any time while a daemon runs.
 func parseHeader(mem []byte) (*Table, error) {
 	if len(mem) < slotsAt || string(mem[:8]) != tableMagic {
-		return nil, damaged("it does not begin as a table does")
+		return nil, damaged("wrong magic number")
 	}
 	version := binary.NativeEndian.Uint32(mem[versionAt:])
 	if version < firstVersion || version > sharedVersion {
 		return nil, ErrVersion
 	}
 	if binary.NativeEndian.Uint32(mem[sumAt:]) != headerSum(mem, version) {
-		return nil, damaged("the checksum of the header is wrong")
+		return nil, damaged("wrong header checksum")
 	}
 	t := &Table{mem: mem, fd: -1}
 	t.inodes, t.handles = t.get64(inodesAt), t.get64(handlesAt)
 	if t.inodes > maxInodes || t.handles > maxHandles || sizeOf(t.inodes, t.handles) != int64(len(mem)) {
-		return nil, damaged("room for %d inodes and %d handles in %d bytes", t.inodes, t.handles, len(mem))
+		return nil, damaged("capacity of %d inodes and %d handles in %d bytes", t.inodes, t.handles, len(mem))
 	}
 	return t, t.checkHeader()
 }
@@ -57,7 +57,7 @@ func (t *Table) checkHeader() error {
 			continue
 		}
 		if n > textRoom || t.get64(at+8) != xxh3.Hash(t.mem[at+16:at+16+int(n)]) {
-			return damaged("the text at %d is not what was written", at)
+			return damaged("the string at %d is corrupt", at)
 		}
 	}
 	if t.get64(lastNodeAt) < rootNumber || t.get64(pausedAt) > 1 {
@@ -82,16 +82,16 @@ func (t *Table) checkInodes() (map[uint64]bool, error) {
 		}
 		b := t.mem[at : at+inodeSize]
 		if n := b[26]; n == 0 || n > handleRoom || b[27] != 0 || binary.NativeEndian.Uint32(b[28:]) != inodeSum(b) {
-			return nil, damaged("inode slot %d: its checksum is wrong", s)
+			return nil, damaged("inode slot %d: wrong checksum", s)
 		}
 		in, _ := t.inode(s)
 		switch {
 		case numbers[in.Number]:
-			return nil, damaged("inode slot %d: the number %d is there twice", s, in.Number)
+			return nil, damaged("inode slot %d: duplicate number %d", s, in.Number)
 		case in.Number > last:
-			return nil, damaged("inode slot %d: the number %d was never given", s, in.Number)
+			return nil, damaged("inode slot %d: the number %d was never assigned", s, in.Number)
 		case files[in.Handle] && in.Lookups > 0:
-			return nil, damaged("inode slot %d: a second one of %s", s, in.Handle)
+			return nil, damaged("inode slot %d: duplicate file handle %s", s, in.Handle)
 		case !formats[in.Format]:
 			return nil, damaged("inode slot %d: format %o", s, in.Format)
 		case t.get32(at+16)&^(keptBit|errnoMask) != 0:
@@ -124,11 +124,11 @@ func (t *Table) checkHandles(nodes map[uint64]bool) error {
 		b := t.mem[at : at+handleSize]
 		switch {
 		case binary.NativeEndian.Uint32(b[28:]) != uint32(xxh3.Hash(b[:28])):
-			return damaged("handle slot %d: its checksum is wrong", s)
+			return damaged("handle slot %d: wrong checksum", s)
 		case numbers[o.Number]:
-			return damaged("handle slot %d: the number %d is there twice", s, o.Number)
+			return damaged("handle slot %d: duplicate number %d", s, o.Number)
 		case o.Number > last:
-			return damaged("handle slot %d: the number %d was never given", s, o.Number)
+			return damaged("handle slot %d: the number %d was never assigned", s, o.Number)
 		case !nodes[o.Node]:
 			return damaged("handle slot %d: there is no inode %d", s, o.Node)
 		}
@@ -145,7 +145,7 @@ func (t *Table) checkExchanges() error {
 		}
 		b := t.mem[at : at+exchangeSize]
 		if t.get64(at+8) != xxh3.Hash(b[16:]) {
-			return damaged("exchange %d: its checksum is wrong", i)
+			return damaged("exchange %d: wrong checksum", i)
 		}
 		for k := range 2 {
 			if n := binary.NativeEndian.Uint32(b[32+k*112+4:]); n == 0 || n > handleRoom {
@@ -154,7 +154,7 @@ func (t *Table) checkExchanges() error {
 		}
 		before := binary.NativeEndian.Uint64(b[16:])
 		if before%exchanges != uint64(i) {
-			return damaged("exchange %d: it is number %d", i, before)
+			return damaged("exchange %d: unexpected sequence number %d", i, before)
 		}
 		t.exchangesNoted = max(t.exchangesNoted, before+1)
 	}

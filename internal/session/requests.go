@@ -92,7 +92,7 @@ func NewRequests(lock func(mem []byte)) (*Requests, error) {
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("make the memory for requests: %w", err)
+		return nil, fmt.Errorf("create the request buffers: %w", err)
 	}
 	return mapRequests(fd, lock)
 }
@@ -101,7 +101,7 @@ func NewRequests(lock func(mem []byte)) (*Requests, error) {
 func OpenRequests(fd int, lock func(mem []byte)) (*Requests, error) {
 	own, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 3)
 	if err != nil {
-		return nil, fmt.Errorf("take the memory for requests: %w", err)
+		return nil, fmt.Errorf("inherit the request buffers: %w", err)
 	}
 	var st unix.Stat_t
 	seals, err := unix.FcntlInt(uintptr(own), unix.F_GET_SEALS, 0)
@@ -109,7 +109,7 @@ func OpenRequests(fd int, lock func(mem []byte)) (*Requests, error) {
 		err = unix.Fstat(own, &st)
 	}
 	if err != nil || seals&unix.F_SEAL_SHRINK == 0 || st.Size != requestsSize {
-		return nil, errors.Join(damaged("the memory for requests has %d bytes and the seals %#x (%v)", st.Size, seals, err), unix.Close(own))
+		return nil, errors.Join(damaged("the request buffers have %d bytes and the seals %#x (%v)", st.Size, seals, err), unix.Close(own))
 	}
 	r, err := mapRequests(own, lock)
 	if err != nil {
@@ -124,7 +124,7 @@ func OpenRequests(fd int, lock func(mem []byte)) (*Requests, error) {
 func mapRequests(fd int, lock func(mem []byte)) (*Requests, error) {
 	mem, err := unix.Mmap(fd, 0, requestsSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("map the memory for requests: %w", err), unix.Close(fd))
+		return nil, errors.Join(fmt.Errorf("map the request buffers: %w", err), unix.Close(fd))
 	}
 	r := &Requests{mem: mem, fd: fd, lock: lock, trimming: trimming{after: trimAfter}}
 	r.someFree.L = &r.mu
@@ -135,7 +135,7 @@ func mapRequests(fd int, lock func(mem []byte)) (*Requests, error) {
 func (r *Requests) findLeft() error {
 	small, large := *r.used(usedSmallAt), *r.used(usedLargeAt)
 	if small > smallSlots || large > largeSlots {
-		return damaged("%d small and %d large slots for requests in use", small, large)
+		return damaged("%d small and %d large request slots in use", small, large)
 	}
 	known := map[uint64]bool{}
 	keep := func(s RequestSlot) bool {

@@ -94,7 +94,7 @@ func (t *Table) checkStarts() error {
 	for i := range maxStarts {
 		at := startsAt + i*startSize
 		if pid, until, since := t.get64(at), t.get64(at+16), t.get64(at+24); pid > math.MaxUint32 || until > math.MaxInt64 || since > math.MaxInt64 {
-			return damaged("start %d: process %d, until %d, since %d", i, pid, until, since)
+			return damaged("broker startup %d: process %d, until %d, since %d", i, pid, until, since)
 		}
 	}
 	return nil

@@ -14,7 +14,7 @@ import (
 
 var (
 	// ErrVersion means that the table has a version that this binary does not know.
-	ErrVersion = errors.New("the table of inodes and handles has a version that is not known")
+	ErrVersion = errors.New("the table of inodes and handles has an unknown version")
 	// ErrDamaged means that the table holds what no daemon writes, wherever it was killed.
 	ErrDamaged = errors.New("the table of inodes and handles is damaged")
 	// ErrFull means that the table has no free slot, or that there is no memory for one.
@@ -49,7 +49,7 @@ func NewTable() (*Table, error) { return newTable(maxInodes, maxHandles) }
 func newTable(inodes, handles uint64) (*Table, error) {
 	fd, err := unix.MemfdCreate("tierfs-table", unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
 	if err != nil {
-		return nil, fmt.Errorf("make the table of inodes and handles: %w", err)
+		return nil, fmt.Errorf("create the table of inodes and handles: %w", err)
 	}
 	size := sizeOf(inodes, handles)
 	err = unix.Ftruncate(fd, size)
@@ -65,7 +65,7 @@ func newTable(inodes, handles uint64) (*Table, error) {
 	}
 	if err != nil {
 		_ = unix.Close(fd)
-		return nil, fmt.Errorf("make the table of inodes and handles: %w", err)
+		return nil, fmt.Errorf("create the table of inodes and handles: %w", err)
 	}
 	t := &Table{mem: mem, fd: fd, inodes: inodes, handles: handles}
 	t.format()
@@ -135,7 +135,7 @@ func sizeOf(inodes, handles uint64) int64 {
 func OpenTable(fd int) (*Table, error) {
 	own, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 3)
 	if err != nil {
-		return nil, fmt.Errorf("take the table of inodes and handles: %w", err)
+		return nil, fmt.Errorf("inherit the table of inodes and handles: %w", err)
 	}
 	t, err := openTable(own)
 	if err != nil {
@@ -254,7 +254,7 @@ func (t *Table) Mount() (device, name string) {
 
 func (t *Table) setText(at int, text []byte) error {
 	if len(text) > textRoom {
-		return fmt.Errorf("%d bytes are too many for the table: it keeps %d", len(text), textRoom)
+		return fmt.Errorf("a string of %d bytes does not fit the table: the limit is %d", len(text), textRoom)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -70,11 +70,11 @@ func (o Object) differs(info objstore.Info) string {
 	case info.Size != o.Size:
 		return fmt.Sprintf("has %d bytes, not %d", info.Size, o.Size)
 	case hash != "" && hash != fmt.Sprintf("%x", o.LogHash):
-		return "is of another segment, by its metadata"
+		return "belongs to another segment, according to its metadata"
 	case info.HasCRC && o.CRC64NVME != nil && info.CRC64NVME != *o.CRC64NVME:
-		return "has another checksum"
+		return "has a different checksum"
 	case info.Archived:
-		return "is in an archive class"
+		return "is in an archive storage class"
 	}
 	return ""
 }
@@ -91,7 +91,7 @@ func (g *Group) listWith(ctx context.Context, s Stem, ref string) (*upload, erro
 			return u, nil
 		}
 		if g.time().Sub(begun) >= g.wait() {
-			return nil, fmt.Errorf("%w: it lacks %s, which was put %v ago", objstore.ErrListing, ref, g.time().Sub(begun).Round(time.Second))
+			return nil, fmt.Errorf("%w: it does not include %s, which was written %v ago", objstore.ErrListing, ref, g.time().Sub(begun).Round(time.Second))
 		}
 		timer := time.NewTimer(pause)
 		select {

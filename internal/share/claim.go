@@ -19,7 +19,7 @@ var ErrClaimed = errors.New("another volume is uploading the same segment")
 type Claimed struct{ Until time.Time }
 
 func (c *Claimed) Error() string {
-	return fmt.Sprintf("%v, and has until %s", ErrClaimed, c.Until.Format(time.RFC3339))
+	return fmt.Sprintf("%v; its claim expires at %s", ErrClaimed, c.Until.Format(time.RFC3339))
 }
 func (c *Claimed) Unwrap() error { return ErrClaimed }
 

@@ -152,9 +152,10 @@ func savedState(root int) string {
 
 // wayBack says how lost state comes back.
 func wayBack(root int) string {
-	const otherwise = "`tierfs restore --from STORE DIR` makes it anew from the store; or put .tierfs back from a backup or a snapshot of this disk"
+	const otherwise = "run `tierfs restore --from STORE DIR` to rebuild the directory from the store, " +
+		"or restore .tierfs from a backup or a snapshot of this disk"
 	if at := savedState(root); at != "" {
-		return fmt.Sprintf("there is a copy: in this directory, `rm -rf .tierfs && mv %s/.tierfs* .`, then mount again", strings.TrimSuffix(at, "/"))
+		return fmt.Sprintf("a saved copy exists: in this directory, run `rm -rf .tierfs && mv %s/.tierfs* .`, then mount again", strings.TrimSuffix(at, "/"))
 	}
 	return otherwise
 }

@@ -144,11 +144,11 @@ func RaiseForm(state int, form Form) error {
 	}
 	at := idField.FindSubmatchIndex(b)
 	if at == nil {
-		return fmt.Errorf("%s/%s has no id any more; restore it from a backup", StateDir, VolumeFile)
+		return fmt.Errorf("%s/%s no longer has a volume ID; restore it from a backup", StateDir, VolumeFile)
 	}
 	plain, now := plainID(string(b[at[2]:at[3]]))
 	if _, err := hex.DecodeString(plain); err != nil {
-		return fmt.Errorf("%s/%s has an id that is not known; restore it from a backup", StateDir, VolumeFile)
+		return fmt.Errorf("%s/%s has an unrecognized volume ID; restore it from a backup", StateDir, VolumeFile)
 	}
 	fd, err := sys.Open(state, VolumeFile, unix.O_WRONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {

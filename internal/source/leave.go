@@ -155,10 +155,10 @@ func letIn(root int, a *RootAttr) error {
 
 func setRootAttr(root int, a RootAttr) error {
 	if err := unix.Fchown(root, int(a.UID), int(a.GID)); err != nil {
-		return fmt.Errorf("chown of the source: %w", err)
+		return fmt.Errorf("chown the backing directory: %w", err)
 	}
 	if err := unix.Fchmod(root, a.Mode&0o7777); err != nil {
-		return fmt.Errorf("chmod of the source: %w", err)
+		return fmt.Errorf("chmod the backing directory: %w", err)
 	}
 	return durable.SyncDir(root)
 }
@@ -167,7 +167,7 @@ func setRootAttr(root int, a RootAttr) error {
 func isClosed(root int) (bool, error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(root, &st); err != nil {
-		return false, fmt.Errorf("stat of the source: %w", err)
+		return false, fmt.Errorf("stat the backing directory: %w", err)
 	}
 	return st.Uid == 0 && st.Gid == 0 && st.Mode&0o7777 == closedMode, nil
 }

@@ -114,10 +114,10 @@ func TestReturnRefuses(t *testing.T) {
 	for content, says := range map[string]string{
 		"":               "cannot be read",
 		`{"version":2}`:  "newer tierfs",
-		`{"version":1}`:  "not what tierfs writes",
-		`{"version":0}`:  "not what tierfs writes",
+		`{"version":1}`:  "not a valid tierfs state file",
+		`{"version":0}`:  "not a valid tierfs state file",
 		`{"files":"no"}`: "cannot be read",
-		`{"version":1,"files":{"volume":"e30=","../../x":""}}`: "no file of tierfs'",
+		`{"version":1,"files":{"volume":"e30=","../../x":""}}`: "which is not a tierfs state file",
 	} {
 		w := newTree(t)
 		w.do(os.RemoveAll(filepath.Join(w.path, ".tierfs")))

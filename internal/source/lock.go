@@ -9,7 +9,7 @@ import (
 )
 
 // ErrServed: a tierfs serves the source.
-var ErrServed = errors.New("another tierfs serves this source")
+var ErrServed = errors.New("another tierfs process is already serving this directory")
 
 // Lock takes the lock of a source that nobody serves; closing the descriptor gives it back. It fails with [ErrServed], or with
 // fs.ErrNotExist where there is no directory .tierfs. root is a descriptor of the source's directory below.

@@ -10,6 +10,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/sys"
@@ -18,7 +19,7 @@ import (
 )
 
 // ErrLostState: what of .tierfs says where a source's objects are is not there.
-var ErrLostState = errors.New("what tierfs keeps of this source is lost")
+var ErrLostState = errors.New("the tierfs state of this directory is lost")
 
 // CheckState looks whether .tierfs has what the evicted segments of a source need, and
 // changes nothing: without the volume's identity, or with an empty registry, none of them
@@ -42,11 +43,12 @@ func CheckState(ctx context.Context, root int) error {
 	}
 	switch {
 	case e.segments > 0:
-		return fmt.Errorf("%w: %s is missing, and the bytes of %d evicted segments (%s is the first) are only in the store; "+
-			"start no broker here, nothing was changed; %s", ErrLostState, missing, e.segments, e.first, wayBack(root))
+		return fmt.Errorf("%w: %s is missing, and the data of %s (first: %s) is only in the store; "+
+			"nothing was changed; do not start a broker here; %s",
+			ErrLostState, missing, english.Plural(e.segments, "evicted segment", ""), e.first, wayBack(root))
 	case registered:
-		return fmt.Errorf("%w: %s is missing, and %s/partitions is not empty; put it back from a backup; as no segment is evicted, "+
-			"you can also remove %[3]s: everything is uploaded anew then, and the old objects stay in the store", ErrLostState, missing, StateDir)
+		return fmt.Errorf("%w: %s is missing, but %s/partitions is not empty; restore the file from a backup; because no segment is evicted, "+
+			"you can instead remove %[3]s: everything is then uploaded again, and the old objects stay in the store", ErrLostState, missing, StateDir)
 	}
 	return nil
 }
@@ -69,7 +71,7 @@ func missingState(root int) (missing string, registered bool, err error) {
 		_ = unix.Close(partitions)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", false, fmt.Errorf("%s/partitions cannot be read: %w; put it back from a backup", StateDir, err)
+		return "", false, fmt.Errorf("%s/partitions cannot be read: %w; restore it from a backup", StateDir, err)
 	}
 	for _, name := range names {
 		if _, err := marker.ParseIncarnation(name); err == nil {

@@ -98,7 +98,7 @@ func (r *Records) UnmarshalJSON(raw []byte) error {
 	for len(b) > 0 {
 		rec, err := marker.Parse(b[:min(len(b), marker.Size)])
 		if err != nil {
-			return fmt.Errorf("record %d: %w", len(*r), err)
+			return fmt.Errorf("marker %d: %w", len(*r), err)
 		}
 		*r, b = append(*r, rec), b[marker.Size:]
 	}
@@ -116,7 +116,7 @@ func VolumeManifestKey(prefix, volume string) string {
 }
 
 // ErrManifest: what was read is no whole manifest.
-var ErrManifest = errors.New("not a whole manifest")
+var ErrManifest = errors.New("corrupt or truncated manifest")
 
 // ErrLaterManifest: a later version of tierfs wrote the manifest, in a form that this one does not know.
 var ErrLaterManifest = errors.New("the manifest was written by a later version of tierfs")

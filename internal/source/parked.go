@@ -180,7 +180,7 @@ func Return(root int) error {
 		delete(files, RootFile)
 	}
 	if err := unpack(root, files); err != nil {
-		return errors.Join(fmt.Errorf("make %s a directory again: %w", StateDir, err), tidy(root))
+		return errors.Join(fmt.Errorf("convert %s back to a directory: %w", StateDir, err), tidy(root))
 	}
 	if err := exchange(root); err != nil {
 		return err
@@ -191,7 +191,7 @@ func Return(root int) error {
 // parkedFiles are the files of .tierfs in a source that was left to its broker, by their
 // paths below it.
 func parkedFiles(root int) (map[string][]byte, error) {
-	const remedy = "put it back from a backup, or remove it and .tierfs-volume: no segment is evicted, and everything is uploaded anew"
+	const remedy = "restore it from a backup, or remove it and .tierfs-volume: no segment is evicted, so everything is then uploaded again"
 	b, err := durable.ReadFile(root, StateDir, maxParked)
 	if err != nil {
 		return nil, fmt.Errorf("%s cannot be read: %w", StateDir, err)
@@ -201,9 +201,9 @@ func parkedFiles(root int) (map[string][]byte, error) {
 	case err != nil:
 		return nil, fmt.Errorf("%s cannot be read: %w; %s", StateDir, err, remedy)
 	case p.Version > parkedVersion:
-		return nil, fmt.Errorf("%s was written by a newer tierfs (version %d of its form, this one knows %d); mount with that one", StateDir, p.Version, parkedVersion)
+		return nil, fmt.Errorf("%s was written by a newer tierfs (format version %d; this tierfs supports %d); mount with the newer tierfs", StateDir, p.Version, parkedVersion)
 	case p.Version < 1 || p.Files[VolumeFile] == nil:
-		return nil, fmt.Errorf("%s is not what tierfs writes; %s", StateDir, remedy)
+		return nil, fmt.Errorf("%s is not a valid tierfs state file; %s", StateDir, remedy)
 	}
 	return p.Files, nil
 }
@@ -227,7 +227,7 @@ func unpack(root int, files map[string][]byte) error {
 	for name, data := range files {
 		dir, ok := dirs[path.Dir(name)]
 		if !ok || slices.Contains([]string{"", ".", ".."}, path.Base(name)) {
-			return fmt.Errorf("%s names %q, which is no file of tierfs'", StateDir, name)
+			return fmt.Errorf("%s lists %q, which is not a tierfs state file", StateDir, name)
 		}
 		if name == VolumeFile && sameVolume(root, data) {
 			err = sys.PathError("link", VolumeFile, unix.Linkat(root, parkedVolume, base, VolumeFile, 0))

@@ -41,10 +41,10 @@ const (
 const MaxSideSize = 4*64<<20 + 4<<20
 
 // ErrSide: these bytes are no whole side object.
-var ErrSide = errors.New("not a whole object of side files")
+var ErrSide = errors.New("corrupt or truncated sidecar object")
 
 // ErrLaterSide: a later version of tierfs wrote the side object, in a form that this one does not know.
-var ErrLaterSide = errors.New("the side files were written by a later version of tierfs")
+var ErrLaterSide = errors.New("the sidecar object was written by a later version of tierfs")
 
 // sideSuffix is what a file beside a segment can end with: the file is made anew under that name.
 var sideSuffix = regexp.MustCompile(`^\.[A-Za-z0-9._-]{1,100}$`)
@@ -63,7 +63,7 @@ func NewSide(files []SideFile) (content io.ReaderAt, size int64, err error) {
 	le := binary.LittleEndian
 	for _, f := range files {
 		if !sideSuffix.MatchString(f.Suffix) {
-			return nil, 0, fmt.Errorf("no file beside a segment ends with %q", f.Suffix)
+			return nil, 0, fmt.Errorf("unknown sidecar file suffix %q", f.Suffix)
 		}
 		sum := xxh3.New()
 		if n, err := io.Copy(sum, io.NewSectionReader(f.R, 0, f.Size)); err != nil {
@@ -122,7 +122,7 @@ func parseSide(b []byte) ([]parsedSide, error) {
 	le := binary.LittleEndian
 	for len(directory) > 0 {
 		if len(directory) < sideEntry || len(directory) < sideEntry+int(directory[sideEntry-1]) {
-			return nil, fmt.Errorf("%w: its directory ends early", ErrSide)
+			return nil, fmt.Errorf("%w: its directory is truncated", ErrSide)
 		}
 		size, sum, end := le.Uint64(directory), le.Uint64(directory[8:]), sideEntry+int(directory[sideEntry-1])
 		suffix := string(directory[sideEntry:end])
@@ -148,7 +148,7 @@ func parseSide(b []byte) ([]parsedSide, error) {
 func sideDirectory(b []byte) ([]byte, error) {
 	le := binary.LittleEndian
 	if len(b) < sideTrailer || string(b[len(b)-len(sideMagic):]) != sideMagic {
-		return nil, fmt.Errorf("%w: %d bytes without its end", ErrSide, len(b))
+		return nil, fmt.Errorf("%w: %d bytes without a trailer", ErrSide, len(b))
 	}
 	trailer := b[len(b)-sideTrailer:]
 	if version := le.Uint16(trailer[12:]); version > sideVersion {

@@ -45,7 +45,7 @@ const (
 )
 
 // ErrStartFile: a start file is damaged, or is of another upload.
-var ErrStartFile = errors.New("not a start file of the segment")
+var ErrStartFile = errors.New("invalid startup file for the segment")
 
 // StartName is what the start file of a segment is called; name is N.log. false: name is no segment's.
 func StartName(name string) (string, bool) {
@@ -74,7 +74,7 @@ func NewStartFile(rec marker.Record, log io.ReaderAt, ranges []layout.Range) ([]
 		}
 	}
 	if total > MaxStart || len(pieces)*startEntry > maxStartTable {
-		return nil, fmt.Errorf("a start reads %d bytes of the segment: more than %d are not kept", total, int64(MaxStart))
+		return nil, fmt.Errorf("broker startup reads %d bytes of the segment; at most %d can be kept locally", total, int64(MaxStart))
 	}
 	le := binary.LittleEndian
 	head := startHead(rec, len(pieces))
@@ -189,7 +189,7 @@ func (s *StartFile) ReadAt(file io.ReaderAt, b []byte, off int64) error {
 			part = make([]byte, min(p.size, maxStartPiece))
 		}
 		if n, err := file.ReadAt(part, p.at); n < len(part) || xxh3.Hash(part) != p.sum {
-			return fmt.Errorf("%w: %d of %d bytes of the piece at %d are there, or its checksum is wrong: %v", ErrStartFile, n, p.size, p.off, err)
+			return fmt.Errorf("%w: the extent is truncated (%d of %d bytes at %d) or its checksum is wrong: %v", ErrStartFile, n, p.size, p.off, err)
 		}
 		if !whole {
 			copy(b[max(0, p.off-off):], part[max(0, off-p.off):])

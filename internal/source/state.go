@@ -68,7 +68,7 @@ type Registration struct {
 // Check fails if this cannot be the registration of an incarnation.
 func (r Registration) Check(incarnation string) error {
 	if !strings.HasSuffix("/"+r.Prefix, "/"+incarnation) {
-		return fmt.Errorf("it has the prefix %q", r.Prefix)
+		return fmt.Errorf("unexpected prefix %q", r.Prefix)
 	}
 	return nil
 }

@@ -57,10 +57,10 @@ func (s Stored) RegistrationPrefix(dir string) string {
 }
 
 // ErrLaterObject: a later version of tierfs stored a segment in a form that this one does not know.
-var ErrLaterObject = errors.New("the object was stored by a later version of tierfs, in a form that this one cannot read")
+var ErrLaterObject = errors.New("the object was written by a later version of tierfs, in a format that this version cannot read")
 
 // ErrMetadata: an object has not the metadata that tierfs gives a segment. A copy of a bucket may have lost it.
-var ErrMetadata = errors.New("the object has not the metadata of a segment")
+var ErrMetadata = errors.New("the object does not have valid segment metadata")
 
 // RecordOf returns the record of a segment from the metadata of its object. It fails with ErrLaterObject or ErrMetadata.
 func RecordOf(metadata map[string]string) (marker.Record, error) {

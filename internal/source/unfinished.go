@@ -27,7 +27,7 @@ const (
 )
 
 // ErrUnfinished: a restore into this directory was interrupted.
-var ErrUnfinished = errors.New("a restore into this directory is not finished: run `tierfs restore` again; start no broker here")
+var ErrUnfinished = errors.New("a restore into this directory is not finished: run `tierfs restore` again, and do not start a broker here until it completes")
 
 // Steps is told the name of each durable step of a restore before it, and the name with ":done" after it. Tests end a restore there. It may be nil.
 type Steps func(name string)

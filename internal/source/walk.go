@@ -28,7 +28,7 @@ func walk(ctx context.Context, dir int, at string, visit func(dir int, path stri
 		err = visit(dir, at, entries)
 	}
 	if err != nil {
-		return fmt.Errorf("look into %q: %w", at, err)
+		return fmt.Errorf("scan %q: %w", at, err)
 	}
 	for _, e := range entries {
 		if e.IsDir() && !Reserved(dir, at == "", e.Name()) {
@@ -43,7 +43,7 @@ func walk(ctx context.Context, dir int, at string, visit func(dir int, path stri
 func walkInto(ctx context.Context, parent int, at, name string, visit func(int, string, []os.DirEntry) error) error {
 	fd, err := openDir(parent, name)
 	if err != nil {
-		return fmt.Errorf("look into %q: %w", at, err)
+		return fmt.Errorf("scan %q: %w", at, err)
 	}
 	defer unix.Close(fd)
 	var here, there unix.Stat_t

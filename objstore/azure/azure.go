@@ -100,7 +100,7 @@ func New(cfg Config) (*Store, error) {
 		s.where = fmt.Sprintf("https://%s.blob.core.windows.net", cfg.Account)
 	}
 	if s.key, err = base64.StdEncoding.DecodeString(cfg.AccountKey); err != nil {
-		return nil, errors.New("store.azure.account_key is not in base64")
+		return nil, errors.New("store.azure.account_key is not valid base64")
 	}
 	if cfg.AccountKey == "" {
 		tokenPool, err := wire.Transport(connections, tokenTimeout)
@@ -127,14 +127,14 @@ func check(c *Config) error {
 	case c.Account == "":
 		return fmt.Errorf("store.azure.account is not set")
 	case !accounts.MatchString(c.Account):
-		return fmt.Errorf("store.azure.account: %q is not 3 to 24 small letters and digits", c.Account)
+		return fmt.Errorf("store.azure.account: %q must be 3 to 24 lowercase letters and digits", c.Account)
 	case c.Container == "":
 		return fmt.Errorf("store.azure.container is not set")
 	case !containers.MatchString(c.Container) || len(c.Container) > 63:
-		return fmt.Errorf("store.azure.container: %q is not 3 to 63 small letters, digits and single dashes", c.Container)
+		return fmt.Errorf("store.azure.container: %q must be 3 to 63 lowercase letters, digits and single dashes", c.Container)
 	}
 	if c.AccountKey == "" && strings.HasPrefix(strings.ToLower(c.Endpoint), "http:") {
-		return fmt.Errorf("store.azure.endpoint must be https without store.azure.account_key: a token would be readable on the way")
+		return fmt.Errorf("store.azure.endpoint must be https unless store.azure.account_key is set: the token would be sent unencrypted")
 	}
 	if wrong := c.Check(); wrong != nil {
 		return wrong

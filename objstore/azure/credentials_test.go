@@ -143,7 +143,7 @@ func TestIdentityFails(t *testing.T) {
 		var i identity
 		s := i.start(t)
 		i.status.Store(401)
-		checkLine(t, s.Put(t.Context(), "k", body(1, 1), absent), "refuses the identity from AZURE_CLIENT_ID")
+		checkLine(t, s.Put(t.Context(), "k", body(1, 1), absent), "rejected the identity from AZURE_CLIENT_ID")
 		i.status.Store(0)
 		i.refuse.Store(1000)
 		i.code = "AuthenticationFailed"

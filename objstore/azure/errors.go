@@ -26,7 +26,7 @@ var codes = map[string]struct {
 }{
 	"BlobNotFound":                           {objstore.ErrNotFound, ""},
 	"ContainerNotFound":                      {objstore.ErrConfig, "store.azure.container: there is no such container"},
-	"ContainerBeingDeleted":                  {objstore.ErrConfig, "store.azure.container: it is being deleted"},
+	"ContainerBeingDeleted":                  {objstore.ErrConfig, "store.azure.container: the container is being deleted"},
 	"ContainerDisabled":                      {objstore.ErrAuth, "the container is disabled"},
 	"InvalidResourceName":                    {objstore.ErrInvalid, ""},
 	"BlobAlreadyExists":                      {objstore.ErrExists, ""},
@@ -35,11 +35,11 @@ var codes = map[string]struct {
 	"AuthenticationFailed":                   {objstore.ErrAuth, "store.azure.account_key: does not belong to the account"},
 	"InvalidAuthenticationInfo":              {objstore.ErrAuth, "the credentials are not accepted"},
 	"NoAuthenticationInformation":            {objstore.ErrAuth, "the credentials are not accepted"},
-	"AuthorizationFailure":                   {objstore.ErrAuth, "store.azure.account_key: may not do this, or the account's firewall is in the way"},
-	"AuthorizationPermissionMismatch":        {objstore.ErrAuth, "the credentials may not do this: the role Storage Blob Data Contributor is needed"},
-	"InsufficientAccountPermissions":         {objstore.ErrAuth, "the credentials may not do this"},
+	"AuthorizationFailure":                   {objstore.ErrAuth, "store.azure.account_key: the key is not authorized for this operation, or the account's firewall blocks the request"},
+	"AuthorizationPermissionMismatch":        {objstore.ErrAuth, "the credentials lack permission for this operation: assign the role Storage Blob Data Contributor"},
+	"InsufficientAccountPermissions":         {objstore.ErrAuth, "the credentials lack permission for this operation"},
 	"AccountIsDisabled":                      {objstore.ErrAuth, "the account is disabled"},
-	"KeyBasedAuthenticationNotPermitted":     {objstore.ErrAuth, "store.azure.account_key: the account does not take keys; leave it out to use an identity"},
+	"KeyBasedAuthenticationNotPermitted":     {objstore.ErrAuth, "store.azure.account_key: the account does not allow shared key access; remove the setting to use an identity"},
 	"AccountBeingCreated":                    {objstore.ErrTransient, ""},
 	"ServerBusy":                             {objstore.ErrThrottled, ""},
 	"InternalError":                          {objstore.ErrTransient, ""},
@@ -54,9 +54,9 @@ var codes = map[string]struct {
 	"InvalidBlobTier":                        {objstore.ErrConfig, "the account does not have this access tier"},
 	"ConditionHeadersNotSupported":           {objstore.ErrUnsupported, ""},
 	"UnsupportedHttpVerb":                    {objstore.ErrUnsupported, ""},
-	"BlobImmutableDueToPolicy":               {wire.ErrRefused, "an immutability policy or a legal hold keeps the object"},
+	"BlobImmutableDueToPolicy":               {wire.ErrRefused, "an immutability policy or a legal hold protects the object"},
 	"SnapshotsPresent":                       {wire.ErrRefused, "the object has snapshots, which have to be deleted first"},
-	"ImmutabilityPolicyDeleteOnLockedPolicy": {wire.ErrRefused, "an immutability policy keeps the object"},
+	"ImmutabilityPolicyDeleteOnLockedPolicy": {wire.ErrRefused, "an immutability policy protects the object"},
 }
 
 // failure gives the error of a call one of objstore's kinds, in one line that has no secrets.
@@ -73,13 +73,13 @@ func (s *Store) failure(ctx context.Context, op, key string, err error) error {
 func (s *Store) endpoint() wire.Endpoint { return wire.Endpoint{Setting: setting, Where: s.where} }
 
 // errForeign is an answer that Azure does not give.
-var errForeign = wire.WrongAnswer{Err: fmt.Errorf("%w: %s: the answer is not Azure's", objstore.ErrConfig, setting)}
+var errForeign = wire.WrongAnswer{Err: fmt.Errorf("%w: %s: the response is not from Azure Blob Storage", objstore.ErrConfig, setting)}
 
 // answer classifies what the service said: by its code, then by the status.
 func (s *Store) answer(r *wire.Refusal) (text string, kind error) {
 	said := form.ParseRefusal(r.Body)
 	code := wire.OneLine(cmp.Or(r.Header.Get("x-ms-error-code"), said.Code))
-	text = strings.TrimSpace(fmt.Sprintf("%s says %d %s", s.where, r.Status, code))
+	text = strings.TrimSpace(fmt.Sprintf("%s returned %d %s", s.where, r.Status, code))
 	if said.Message != "" {
 		text += ": " + wire.OneLine(said.Message)
 	}
@@ -115,7 +115,7 @@ func byStatus(status int, bare bool, text string) (string, error) {
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
 		return text, objstore.ErrAuth
 	case status >= 300 && status < 400:
-		return setting + ": the account is elsewhere: " + text, objstore.ErrConfig
+		return setting + ": the account is at a different endpoint: " + text, objstore.ErrConfig
 	case status == http.StatusRequestEntityTooLarge:
 		return text, objstore.ErrTooLarge
 	case status == http.StatusTooManyRequests:
@@ -157,10 +157,10 @@ func noToken(err error) error {
 		status = e.RawResponse.StatusCode
 	}
 	if _, ok := errors.AsType[net.Error](err); ok || status >= 500 || status == http.StatusTooManyRequests || status == http.StatusRequestTimeout {
-		return fmt.Errorf("%w: no token from the service that gives them (status %d)", objstore.ErrTransient, status)
+		return fmt.Errorf("%w: the token service returned no token (status %d)", objstore.ErrTransient, status)
 	}
 	if status != 0 {
-		return fmt.Errorf("%w: the token service refuses %s (status %d)", objstore.ErrAuth, identity(), status)
+		return fmt.Errorf("%w: the token service rejected %s (status %d)", objstore.ErrAuth, identity(), status)
 	}
 	return fmt.Errorf("%w: no credentials found (store.azure.account_key is not set): %s", objstore.ErrAuth, wire.OneLine(err.Error()))
 }

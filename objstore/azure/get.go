@@ -25,7 +25,7 @@ func (s *Store) GetRange(parent context.Context, key string, off, n int64) (io.R
 			return nil, s.failure(parent, "get", key, err)
 		}
 		if resp.StatusCode != http.StatusPartialContent {
-			return resp.Body, fmt.Errorf("get %s: %w: the answer to a ranged GET is %d, not 206", key, objstore.ErrUnsupported, resp.StatusCode)
+			return resp.Body, fmt.Errorf("get %s: %w: a ranged GET returned %d, not 206", key, objstore.ErrUnsupported, resp.StatusCode)
 		}
 		return resp.Body, r.CheckAnswer(resp.Header.Get("Content-Range"), resp.ContentLength)
 	})

@@ -2,8 +2,9 @@ package azure
 
 import (
 	"context"
-	"fmt"
 	"net/http"
+
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/azure/form"
@@ -17,23 +18,23 @@ func (s *Store) Inspect(ctx context.Context, _ string) []string {
 	var warnings []string
 	says := func(h http.Header, name string) bool { return h.Get(name) == "true" }
 	if a, _, err := s.properties(ctx, s.containerURL()+"?restype=account&comp=properties"); err == nil && says(a.Header, "x-ms-is-hns-enabled") {
-		warnings = append(warnings, "the account has a hierarchical namespace: listings take more requests, and empty directories stay")
+		warnings = append(warnings, "the account has a hierarchical namespace: listings take more requests, and empty directories are left behind")
 	}
 	if c, _, err := s.properties(ctx, s.containerURL()+"?restype=container"); err == nil {
 		if says(c.Header, "x-ms-has-immutability-policy") || says(c.Header, "x-ms-has-legal-hold") {
-			warnings = append(warnings, "the container has an immutability policy or a legal hold: objects cannot be deleted before it ends")
+			warnings = append(warnings, "the container has an immutability policy or a legal hold: objects cannot be deleted until it ends")
 		}
 		if says(c.Header, "x-ms-immutable-storage-with-versioning-enabled") {
-			warnings = append(warnings, "the container keeps versions immutable: objects may not be deleted for good")
+			warnings = append(warnings, "the container has version-level immutability: it may be impossible to delete objects permanently")
 		}
 	}
 	if _, body, err := s.properties(ctx, s.where+"/?restype=service&comp=properties"); err == nil {
 		if days := form.ParseRetention(body); days > 0 {
-			warnings = append(warnings, fmt.Sprintf("soft delete is on: deleted objects go on costing space for %d days", days))
+			warnings = append(warnings, "soft delete is on: deleted objects are billed for "+english.Plural(days, "day", ""))
 		}
 	}
 	if s.versioned.Load() {
-		warnings = append(warnings, "the account keeps versions: deleted objects go on costing space until a lifecycle rule deletes previous versions")
+		warnings = append(warnings, "the account has blob versioning: deleted objects are billed until a lifecycle rule deletes previous versions")
 	}
 	return warnings
 }

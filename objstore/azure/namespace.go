@@ -49,7 +49,7 @@ func (s *Store) checkOrder(in form.Listing) error {
 		inBytes = inBytes && last < o.Name
 		inDirectories = inDirectories && compareHierarchical(last, o.Name) < 0
 		if !inBytes && !inDirectories {
-			return fmt.Errorf("%w: keys do not ascend: %q after %q", objstore.ErrUnsupported, o.Name, last)
+			return fmt.Errorf("%w: keys are not in ascending order: %q after %q", objstore.ErrUnsupported, o.Name, last)
 		}
 		last = o.Name
 	}

@@ -117,7 +117,7 @@ func TestInspect(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := strings.Join(s.Inspect(t.Context(), "tierfs"), "\n")
-	for _, want := range []string{"hierarchical namespace", "immutability policy", "versions immutable", "7 days", "keeps versions"} {
+	for _, want := range []string{"hierarchical namespace", "immutability policy", "version-level immutability", "7 days", "blob versioning"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("nothing of %q in:\n%s", want, got)
 		}

@@ -34,7 +34,7 @@ func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts ob
 		return err
 	}
 	if body.Size > maxBlob {
-		return fmt.Errorf("put %s: %w: %d bytes; Azure takes %d", key, objstore.ErrTooLarge, body.Size, maxBlob)
+		return fmt.Errorf("put %s: %w: %d bytes; Azure's limit is %d", key, objstore.ErrTooLarge, body.Size, maxBlob)
 	}
 	err := s.creds.Try(func() error { return s.putOnce(ctx, key, body, opts) })
 	return objstore.PutResult(ctx, s, key, body, opts, err)

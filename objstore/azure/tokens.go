@@ -140,7 +140,7 @@ func (t *tokens) arrive(f *flight) {
 	if f.err == nil {
 		t.token, t.fresh = f.token, false
 	} else if left := time.Until(t.token.ExpiresOn); left > 0 && t.ctx.Err() == nil {
-		t.log.Warn("the token for the store cannot be renewed yet", "valid_for", left.Round(time.Second), "err", noToken(f.err))
+		t.log.Warn("cannot renew the store's access token yet", "valid_for", left.Round(time.Second), "err", noToken(f.err))
 	}
 }
 

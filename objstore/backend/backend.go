@@ -30,7 +30,7 @@ var kinds = map[string]open{
 	"gcs":   openGCS,
 	"azure": openAzure,
 	"sim": func(context.Context, location.Config, *slog.Logger) (objstore.Store, string, error) { // for tests: the settings refuse it
-		return sim.New(sim.Options{}), "sim: in memory, gone when tierfs ends", nil
+		return sim.New(sim.Options{}), "sim: in memory, lost when tierfs exits", nil
 	},
 }
 
@@ -46,7 +46,7 @@ func Open(ctx context.Context, c location.Config, log *slog.Logger) (objstore.St
 	if c.Backend == "" {
 		return nil, "", fmt.Errorf("store.backend is not set (%s or %s), and no --store is given", strings.Join(names[:last], ", "), names[last])
 	}
-	return nil, "", fmt.Errorf("store.backend: unknown backend %q; there are %s and %s", c.Backend, strings.Join(names[:last], ", "), names[last])
+	return nil, "", fmt.Errorf("store.backend: unknown backend %q; the backends are %s and %s", c.Backend, strings.Join(names[:last], ", "), names[last])
 }
 
 func openDirectory(_ context.Context, c location.Config, _ *slog.Logger) (objstore.Store, string, error) {

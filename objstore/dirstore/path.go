@@ -134,7 +134,7 @@ func (s *Store) failure(op, key string, err error) error {
 	case errors.Is(err, unix.ENAMETOOLONG):
 		kind = objstore.ErrInvalid
 	case errors.Is(err, unix.EISDIR), errors.Is(err, unix.ENOTDIR), errors.Is(err, unix.ELOOP), errors.Is(err, unix.ENOTEMPTY):
-		return fmt.Errorf("%s %s: %w: a key cannot be the directory of another in a file system: %w", op, key, objstore.ErrInvalid, err)
+		return fmt.Errorf("%s %s: %w: in a directory store, a key cannot also be the parent directory of another key: %w", op, key, objstore.ErrInvalid, err)
 	}
 	return fmt.Errorf("%s %s: %w: %w", op, key, kind, err)
 }

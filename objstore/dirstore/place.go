@@ -78,7 +78,7 @@ func (p *Place) enter(ctx context.Context) (*visit, error) {
 	p.mu.Lock()
 	if p.closed {
 		p.mu.Unlock()
-		return nil, fmt.Errorf("%w: it is closed", objstore.ErrTransient)
+		return nil, fmt.Errorf("%w: the store is closed", objstore.ErrTransient)
 	}
 	v := p.next
 	if v != nil && time.Since(v.began) > lookPatience<<min(p.hung, lookDoublings) {
@@ -96,7 +96,7 @@ func (p *Place) enter(ctx context.Context) (*visit, error) {
 	case <-v.done:
 	case <-ctx.Done():
 		p.leave(v)
-		return nil, fmt.Errorf("look for the store: %w", context.Cause(ctx))
+		return nil, fmt.Errorf("locate the store: %w", context.Cause(ctx))
 	}
 	if v.err != nil {
 		p.leave(v)

@@ -84,7 +84,7 @@ func (s *Store) publish(ctx context.Context, tmp *temp, key string, body objstor
 			return s.failure("put", key, err)
 		}
 	}
-	return fmt.Errorf("put %s: %w: its directory does not stay", key, objstore.ErrTransient)
+	return fmt.Errorf("put %s: %w: its directory keeps being removed", key, objstore.ErrTransient)
 }
 
 // place does one try: the directories, the link or the rename, and their sync.

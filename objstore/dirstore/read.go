@@ -104,7 +104,7 @@ func (r *reader) Close() error {
 // removes leftovers.
 func (s *Store) prepare() error {
 	if err := unix.Mkdirat(s.root, tmpDir, 0o700); err != nil && err != unix.EEXIST {
-		return fmt.Errorf("make %s: %w", tmpDir, err)
+		return fmt.Errorf("create %s: %w", tmpDir, err)
 	}
 	fd, err := unix.Openat(s.root, tmpDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -128,13 +128,13 @@ func (s *Store) tryOut() error {
 	defer t.remove()
 	if err := t.finish(objstore.BytesBody(nil), objstore.PutOptions{}); err != nil {
 		if errors.Is(err, unix.EOPNOTSUPP) {
-			return errors.New("its file system has no extended attributes (user.*), which the store keeps metadata in")
+			return errors.New("its file system does not support extended attributes (user.*), which the store needs for metadata")
 		}
 		return fmt.Errorf("write: %w", err)
 	}
 	link := t.name + ".link"
 	if err := unix.Linkat(s.tmp, t.name, s.tmp, link, 0); err != nil {
-		return fmt.Errorf("its file system has no hard links: %w", err)
+		return fmt.Errorf("its file system does not support hard links: %w", err)
 	}
 	return unix.Unlinkat(s.tmp, link, 0)
 }

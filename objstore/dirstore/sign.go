@@ -43,11 +43,11 @@ func (s *Store) sign() error {
 	}
 	fd, err := unix.Openat(s.root, signName, unix.O_WRONLY|unix.O_CREAT|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o644)
 	if err != nil {
-		return fmt.Errorf("make %s: %w", signName, err)
+		return fmt.Errorf("create %s: %w", signName, err)
 	}
 	err = errors.Join(pwriteAll(fd, []byte(signText), 0), unix.Fsync(fd), unix.Close(fd), unix.Fsync(s.root))
 	if err != nil {
-		return fmt.Errorf("make %s: %w", signName, err)
+		return fmt.Errorf("create %s: %w", signName, err)
 	}
 	return nil
 }

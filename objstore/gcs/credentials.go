@@ -23,7 +23,7 @@ import (
 )
 
 // searching is the source of credentials that are not found yet.
-const searching = "the search for them"
+const searching = "credential discovery"
 
 // tokenTimeout bounds the search for credentials and the fetch of a token.
 const tokenTimeout = 10 * time.Second
@@ -199,16 +199,16 @@ func (e credentialsError) Classify() error {
 		if status >= 500 || status == http.StatusTooManyRequests || status == http.StatusRequestTimeout {
 			kind = objstore.ErrTransient
 		}
-		return fmt.Errorf("%w: %s, %s: the server of tokens says %s", kind, hint, e.from, strings.TrimSpace(fmt.Sprint(status, " ", said)))
+		return fmt.Errorf("%w: %s, %s: the token server returned %s", kind, hint, e.from, strings.TrimSpace(fmt.Sprint(status, " ", said)))
 	}
 	if _, ok := errors.AsType[*url.Error](e.error); ok || errors.Is(e.error, context.DeadlineExceeded) {
-		return wire.Endpoint{Setting: hint, Where: "the server of tokens"}.Failure(e.error)
+		return wire.Endpoint{Setting: hint, Where: "the token server"}.Failure(e.error)
 	}
 	text := e.from
 	if cause := wire.Cause(e.error); cause != "" {
 		text += ": " + cause
 	}
-	return fmt.Errorf("%w: no %s: %s; gcloud auth application-default print-access-token, run by the same user, says more",
+	return fmt.Errorf("%w: no %s: %s; for details, run gcloud auth application-default print-access-token as the same user",
 		objstore.ErrAuth, hint, text)
 }
 

@@ -163,11 +163,11 @@ func TestTokenFailures(t *testing.T) {
 		says string
 	}{
 		"refused":   {echo(400, `{"error":"invalid_grant","error_description":"Invalid JWT Signature.","more":%q}`), objstore.ErrAuth, "invalid_grant Invalid JWT Signature."},
-		"echoed":    {echo(400, `you sent %s`), objstore.ErrAuth, "says 400"},
-		"down":      {echo(503, `%s`), objstore.ErrTransient, "says 503"},
-		"throttled": {echo(429, `%s`), objstore.ErrTransient, "says 429"},
+		"echoed":    {echo(400, `you sent %s`), objstore.ErrAuth, "returned 400"},
+		"down":      {echo(503, `%s`), objstore.ErrTransient, "returned 503"},
+		"throttled": {echo(429, `%s`), objstore.ErrTransient, "returned 429"},
 		"no_token":  {echo(200, `{"not_a_token":%q}`), objstore.ErrAuth, "credentials"},
-		"reset":     {reset, objstore.ErrTransient, "the server of tokens"},
+		"reset":     {reset, objstore.ErrTransient, "the token server"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.set(func() { c.sts = f.sts })
@@ -203,8 +203,8 @@ func TestTokenElsewhere(t *testing.T) {
 	}{
 		"printed":      {program("cat " + printed), nil, objstore.ErrAuth, []string{"external_account", "gcloud"}},
 		"fails":        {program("false"), nil, objstore.ErrAuth, []string{"external_account", "exit status 1"}},
-		"url_refuses":  {map[string]any{"url": c.URL + "/token"}, refuses(403), objstore.ErrAuth, []string{"external_account", "says 403"}},
-		"url_is_away":  {map[string]any{"url": c.URL + "/token"}, refuses(503), objstore.ErrTransient, []string{"external_account", "says 503"}},
+		"url_refuses":  {map[string]any{"url": c.URL + "/token"}, refuses(403), objstore.ErrAuth, []string{"external_account", "returned 403"}},
+		"url_is_away":  {map[string]any{"url": c.URL + "/token"}, refuses(503), objstore.ErrTransient, []string{"external_account", "returned 503"}},
 		"file_is_gone": {map[string]any{"file": "/none/such"}, nil, objstore.ErrAuth, []string{"external_account", "/none/such"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -261,7 +261,7 @@ func TestTokenHangs(t *testing.T) {
 	_, err := s.Head(ctx, "k")
 	close(release)
 	wantErr(t, err, context.DeadlineExceeded)
-	checkLine(t, err, "no answer from what gives credentials (service_account)")
+	checkLine(t, err, "no response from the credentials provider (service_account)")
 }
 
 // TestEnvironment: credentials from where the SDK looks for them, and nothing else

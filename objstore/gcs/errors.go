@@ -29,7 +29,7 @@ func (s *Store) failure(ctx context.Context, op, key string, err error) error {
 // answer classifies what the store said: by its reason, then by the status.
 func (s *Store) answer(ctx context.Context, op, key string, r *wire.Refusal) error {
 	reason, message := form.Words(string(r.Body))
-	text := strings.TrimSpace(fmt.Sprintf("%s says %d %s", s.where, r.Status, reason))
+	text := strings.TrimSpace(fmt.Sprintf("%s returned %d %s", s.where, r.Status, reason))
 	if message != "" {
 		text += ": " + message
 	}
@@ -60,7 +60,7 @@ func (s *Store) notFound(ctx context.Context, op, key, reason, message, text str
 	case err != nil:
 		return err
 	case len(page.Objects) > 0 && page.Objects[0].Key == key:
-		return fmt.Errorf("%w: a listing says that it is there: %s", objstore.ErrTransient, text)
+		return fmt.Errorf("%w: a listing shows that the object exists: %s", objstore.ErrTransient, text)
 	}
 	return fmt.Errorf("%w: %s", objstore.ErrNotFound, text)
 }

@@ -28,7 +28,7 @@ func (s *Store) GetRange(parent context.Context, key string, off, n int64) (io.R
 		if resp.ContentLength == 0 && resp.Header.Get("X-Goog-Stored-Content-Length") == "0" {
 			return resp.Body, fmt.Errorf("get %s: %w: the object is empty", key, objstore.ErrRange)
 		}
-		return resp.Body, fmt.Errorf("get %s: %w: the answer of %s to a ranged GET is %d, not 206", key, objstore.ErrUnsupported, s.where, resp.StatusCode)
+		return resp.Body, fmt.Errorf("get %s: %w: a ranged GET to %s returned %d, not 206", key, objstore.ErrUnsupported, s.where, resp.StatusCode)
 	})
 }
 
@@ -55,7 +55,7 @@ func (s *Store) headOnce(ctx context.Context, key string) (objstore.Info, error)
 		return objstore.Info{}, s.failure(ctx, "head", key, err)
 	}
 	if o.Name != key {
-		return objstore.Info{}, fmt.Errorf("head %s: %w: the answer is about %q", key, objstore.ErrTransient, o.Name)
+		return objstore.Info{}, fmt.Errorf("head %s: %w: the response describes %q", key, objstore.ErrTransient, o.Name)
 	}
 	info := objstore.Info{Key: key, Size: o.Size, Modified: o.Created}
 	for k, v := range o.Metadata {
@@ -72,7 +72,7 @@ func (s *Store) headOnce(ctx context.Context, key string) (objstore.Info, error)
 		return info, nil
 	}
 	if want := form.EncodeCRC32C(put.CRC32C); o.CRC32C != want {
-		return objstore.Info{}, fmt.Errorf("head %s: %w: the store has bytes with CRC-32C %s, not %s", key, objstore.ErrChecksum, wire.OneLine(o.CRC32C), want)
+		return objstore.Info{}, fmt.Errorf("head %s: %w: the stored object has CRC-32C %s, not %s", key, objstore.ErrChecksum, wire.OneLine(o.CRC32C), want)
 	}
 	info.CRC64NVME, info.HasCRC = put.CRC64NVME, true
 	return info, nil

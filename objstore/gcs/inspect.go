@@ -24,7 +24,7 @@ func (s *Store) Inspect(ctx context.Context, prefix string) []string {
 	}
 	var warnings []string
 	if b.Versioning.Enabled {
-		warnings = append(warnings, "the bucket is versioned: deleted objects go on costing space until a lifecycle rule deletes noncurrent versions")
+		warnings = append(warnings, "the bucket is versioned: deleted objects are billed until a lifecycle rule deletes noncurrent versions")
 	}
 	if n := b.RetentionPolicy.Seconds; n > 0 {
 		warnings = append(warnings, fmt.Sprintf("the bucket has a retention policy: objects cannot be deleted or replaced for %v", time.Duration(n)*time.Second))
@@ -33,14 +33,14 @@ func (s *Store) Inspect(ctx context.Context, prefix string) []string {
 		warnings = append(warnings, "the bucket puts a hold on each new object: objects cannot be deleted or replaced")
 	}
 	if n := b.SoftDeletePolicy.Seconds; n > 0 {
-		warnings = append(warnings, fmt.Sprintf("the bucket has soft delete: deleted objects go on costing space for %v", time.Duration(n)*time.Second))
+		warnings = append(warnings, fmt.Sprintf("the bucket has soft delete: deleted objects are billed for %v", time.Duration(n)*time.Second))
 	}
 	if b.HierarchicalNamespace.Enabled {
-		warnings = append(warnings, "the bucket has a hierarchical namespace: folders stay when their objects are deleted")
+		warnings = append(warnings, "the bucket has a hierarchical namespace: folders are left behind when their objects are deleted")
 	}
 	for i, rule := range b.Lifecycle.Rules {
 		if what := harm(rule, prefix); what != "" {
-			warnings = append(warnings, fmt.Sprintf("lifecycle rule %d %s: it must not touch what tierfs keeps", i+1, what))
+			warnings = append(warnings, fmt.Sprintf("lifecycle rule %d %s: it must not apply to the objects of tierfs", i+1, what))
 		}
 	}
 	return warnings

@@ -44,7 +44,7 @@ func (s *Store) listOnce(ctx context.Context, prefix, after string, size int) (o
 				continue
 			}
 			if o.Name <= last {
-				return objstore.Page{}, fmt.Errorf("list %s: %w: keys do not ascend: %q after %q", prefix, objstore.ErrUnsupported, o.Name, last)
+				return objstore.Page{}, fmt.Errorf("list %s: %w: keys are not in ascending order: %q after %q", prefix, objstore.ErrUnsupported, o.Name, last)
 			}
 			last = o.Name
 			page.Objects = append(page.Objects, objstore.Info{Key: o.Name, Size: o.Size, Modified: o.Created})

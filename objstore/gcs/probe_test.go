@@ -113,7 +113,7 @@ func TestInspect(t *testing.T) {
 		"no_versioning":    {m{"versioning": m{"enabled": false}}, nil},
 		"retention":        {m{"retentionPolicy": m{"retentionPeriod": "3600", "effectiveTime": "2026-01-01T00:00:00Z"}}, []string{"retention policy: objects cannot be deleted or replaced for 1h0m0s"}},
 		"hold":             {m{"defaultEventBasedHold": true}, []string{"hold"}},
-		"soft_delete":      {m{"softDeletePolicy": m{"retentionDurationSeconds": "604800"}}, []string{"soft delete: deleted objects go on costing space for 168h0m0s"}},
+		"soft_delete":      {m{"softDeletePolicy": m{"retentionDurationSeconds": "604800"}}, []string{"soft delete: deleted objects are billed for 168h0m0s"}},
 		"no_soft_delete":   {m{"softDeletePolicy": m{"retentionDurationSeconds": "0"}}, nil},
 		"namespace":        {m{"hierarchicalNamespace": m{"enabled": true}}, []string{"hierarchical namespace"}},
 		"expiry":           {rules(m{"action": expire, "condition": m{"age": 30}}), []string{"rule 1 deletes"}},

@@ -71,7 +71,7 @@ func (s *Store) putOnce(ctx context.Context, p *upload) error {
 	case err != nil:
 		return s.failure(ctx, "put", p.key, err)
 	case o.Name != p.key || o.Size != p.body.Size:
-		return fmt.Errorf("put %s: %w: the answer is about %q with %d bytes", p.key, objstore.ErrTransient, o.Name, o.Size)
+		return fmt.Errorf("put %s: %w: the response describes %q with %d bytes", p.key, objstore.ErrTransient, o.Name, o.Size)
 	}
 	if o.CRC32C == form.EncodeCRC32C(p.sums.CRC32C) {
 		objstore.Confirm(ctx)

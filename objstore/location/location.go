@@ -20,7 +20,7 @@ import (
 func ParseURL(raw string) (Config, error) {
 	scheme, rest, ok := strings.Cut(raw, ":")
 	if !ok {
-		return Config{}, fmt.Errorf("store %q does not say what kind of store it is", redact(raw))
+		return Config{}, fmt.Errorf("store %q has no scheme to identify the kind of store", redact(raw))
 	}
 	switch scheme = strings.ToLower(scheme); scheme {
 	case "fs":
@@ -30,7 +30,7 @@ func ParseURL(raw string) (Config, error) {
 	case "s3", "gs", "az":
 		return parseBucket(raw, scheme, rest)
 	}
-	return Config{}, fmt.Errorf("store %q: unknown scheme; there are fs, s3, gs and az", redact(raw))
+	return Config{}, fmt.Errorf("store %q: unknown scheme; the schemes are fs, s3, gs and az", redact(raw))
 }
 
 func parseFS(raw, rest string) (Config, error) {
@@ -47,10 +47,10 @@ func parseFS(raw, rest string) (Config, error) {
 func parseBucket(raw, scheme, rest string) (Config, error) {
 	u, err := url.Parse(raw)
 	if err != nil || !strings.HasPrefix(rest, "//") || u.Host == "" {
-		return Config{}, fmt.Errorf("store %q: no bucket; give it as %s://bucket/prefix", redact(raw), scheme)
+		return Config{}, fmt.Errorf("store %q: no bucket; use the form %s://bucket/prefix", redact(raw), scheme)
 	}
 	if u.User != nil || u.RawQuery != "" || u.Fragment != "" || u.Port() != "" {
-		return Config{}, fmt.Errorf("store %q: only a bucket and a prefix belong here; credentials and endpoint are settings", redact(raw))
+		return Config{}, fmt.Errorf("store %q: the URL takes only a bucket and a prefix; credentials and endpoint are separate settings", redact(raw))
 	}
 	c := Config{Prefix: strings.Trim(u.Path, "/")}
 	switch scheme {
@@ -61,7 +61,7 @@ func parseBucket(raw, scheme, rest string) (Config, error) {
 	case "az":
 		c.Backend, c.Azure.Account = "azure", u.Host
 		if c.Azure.Container, c.Prefix, _ = strings.Cut(c.Prefix, "/"); c.Azure.Container == "" {
-			return Config{}, fmt.Errorf("store %q: no container; give it as az://account/container/prefix", redact(raw))
+			return Config{}, fmt.Errorf("store %q: no container; use the form az://account/container/prefix", redact(raw))
 		}
 	}
 	if c.Prefix != "" {

@@ -37,22 +37,22 @@ func Kinds() (names []string) {
 
 // FS is a directory as a store.
 type FS struct {
-	Path string `toml:"path" help:"The directory that is the store."`
+	Path string `toml:"path" help:"The directory to use as the store."`
 }
 
 // S3 is AWS, or what speaks its protocol.
 type S3 struct {
 	Bucket            string `toml:"bucket" help:"The bucket."`
-	Region            string `toml:"region" help:"The region; empty: what the AWS SDK finds."` // with an endpoint: AWS_REGION, or the region that the store wants
-	Endpoint          string `toml:"endpoint" secret:"user" help:"The URL of another store than AWS."`
-	URLStyle          string `toml:"url_style" help:"path: endpoint/bucket/key. virtual: bucket.endpoint/key. auto: virtual for AWS and for stores that refuse path, path for others."`
-	AccessKey         string `toml:"access_key" help:"The id of a static key."`
-	SecretKey         string `toml:"secret_key" secret:"whole" help:"Its secret."`
-	CredentialsSource string `toml:"credentials_source" help:"static: only the key above. auto: that, or what the AWS SDK finds (environment, profile, instance)."`
+	Region            string `toml:"region" help:"The bucket's region. If empty, the AWS SDK's default region is used."` // with an endpoint: AWS_REGION, or the region that the store wants
+	Endpoint          string `toml:"endpoint" secret:"user" help:"The URL of an S3-compatible store other than AWS."`
+	URLStyle          string `toml:"url_style" help:"path: endpoint/bucket/key. virtual: bucket.endpoint/key. auto: virtual for AWS and for stores that reject path-style URLs, otherwise path."`
+	AccessKey         string `toml:"access_key" help:"The access key ID of static credentials."`
+	SecretKey         string `toml:"secret_key" secret:"whole" help:"The secret access key of static credentials."`
+	CredentialsSource string `toml:"credentials_source" help:"static: use only access_key and secret_key. auto: use them if set, otherwise the AWS SDK's default credentials (environment, profile, instance role)."`
 	// StorageClass is for whoever stores a segment, in objstore.PutOptions. The store itself does not look at it.
-	StorageClass string `toml:"storage_class" help:"The storage class of segments; empty: the bucket's. Archive classes are refused."`
-	SSE          string `toml:"sse" help:"Encryption by the store: AES256 or aws:kms; empty: what the bucket does."`
-	SSEKMSKey    string `toml:"sse_kms_key" help:"The key for aws:kms; empty: the account's."`
+	StorageClass string `toml:"storage_class" help:"The storage class of segments. If empty, the bucket's default applies. Archive classes are rejected."`
+	SSE          string `toml:"sse" help:"Server-side encryption: AES256 or aws:kms. If empty, the bucket's default applies."`
+	SSEKMSKey    string `toml:"sse_kms_key" help:"The KMS key for aws:kms. If empty, the account's default key is used."`
 
 	IdleTimeout        time.Duration // a connection idle for longer is not used again; 0 = 5 s
 	CAFile             string        // PEM certificates to trust beside the system's
@@ -66,8 +66,8 @@ type GCS struct {
 	Bucket string `toml:"bucket" help:"The bucket."`
 	// Endpoint is "" for storage.googleapis.com, else a URL of scheme, host and port.
 	// One with http is an emulator's: no credentials are sent to it.
-	Endpoint        string `toml:"endpoint" secret:"user" help:"The URL of another server than Google's."`
-	CredentialsFile string `toml:"credentials_file" help:"A file of credentials; empty: what Google's SDKs find."` // environment, gcloud's file, metadata server
+	Endpoint        string `toml:"endpoint" secret:"user" help:"The URL of a server other than Google's."`
+	CredentialsFile string `toml:"credentials_file" help:"The path of a credentials file. If empty, Application Default Credentials are used."` // environment, gcloud's file, metadata server
 
 	IdleTimeout time.Duration // a connection idle for longer is not used again; 0 = 5 s
 	CAFile      string        // PEM certificates to trust beside the system's
@@ -78,8 +78,8 @@ type GCS struct {
 type Azure struct {
 	Account    string `toml:"account" help:"The storage account."`
 	Container  string `toml:"container" help:"The container."`
-	Endpoint   string `toml:"endpoint" secret:"user" help:"The URL of another server than Azure's."`                             // of the account
-	AccountKey string `toml:"account_key" secret:"whole" help:"The account's key; empty: an identity that the Azure SDK finds."` // base64
+	Endpoint   string `toml:"endpoint" secret:"user" help:"The URL of a server other than Azure's."`                                          // of the account
+	AccountKey string `toml:"account_key" secret:"whole" help:"The storage account key. If empty, the Azure SDK's default identity is used."` // base64
 
 	IdleTimeout time.Duration // a connection idle for longer is not used again; 0 = 5 s
 	CAFile      string        // PEM certificates to trust beside the system's

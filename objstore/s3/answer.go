@@ -19,7 +19,7 @@ type strangeAnswer struct{ root string }
 
 func (e strangeAnswer) Error() string {
 	if e.root == "" {
-		return "it has no document"
+		return "the body has no XML document"
 	}
 	return fmt.Sprintf("it begins with <%s>", e.root)
 }
@@ -28,9 +28,9 @@ func (e strangeAnswer) Error() string {
 // for its status.
 func (s *Store) strange(e strangeAnswer) error {
 	if e.root == "Error" {
-		return fmt.Errorf("%w: %s says 200 with an error document", objstore.ErrTransient, s.where)
+		return fmt.Errorf("%w: %s returned 200 with an error document", objstore.ErrTransient, s.where)
 	}
-	return fmt.Errorf("%w: %s: the answer of %s is not S3's: %w", objstore.ErrConfig, s.endpoint().Setting, s.where, e)
+	return fmt.Errorf("%w: %s: the response of %s is not an S3 response: %w", objstore.ErrConfig, s.endpoint().Setting, s.where, e)
 }
 
 // saying has a call fail whose answer is another document than root, and without one.

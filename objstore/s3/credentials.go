@@ -108,9 +108,9 @@ func (e credentialsError) Classify() error {
 		text += ": " + cause
 	}
 	if status >= 500 || status == http.StatusTooManyRequests || status == 0 && e.had && broken(e.error) {
-		return fmt.Errorf("%w: what gives credentials is away: %s", objstore.ErrTransient, text)
+		return fmt.Errorf("%w: the credentials provider is unreachable: %s", objstore.ErrTransient, text)
 	}
-	return fmt.Errorf("%w: no credentials found (store.s3.access_key is not set): %s; aws sts get-caller-identity, run by the same user, says more",
+	return fmt.Errorf("%w: no credentials found (store.s3.access_key is not set): %s; for details, run aws sts get-caller-identity as the same user",
 		objstore.ErrAuth, text)
 }
 
@@ -128,7 +128,7 @@ var sources = map[aws.CredentialSource]string{
 	aws.CredentialSourceLogin:                "aws login",
 	aws.CredentialSourceProcess:              "credential_process",
 	aws.CredentialSourceHTTP:                 "container service",
-	aws.CredentialSourceIMDS:                 "machine's metadata service",
+	aws.CredentialSourceIMDS:                 "instance metadata service",
 }
 
 // sourceOf names the way by which a provider gets credentials.

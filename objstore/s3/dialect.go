@@ -91,7 +91,7 @@ func (s *Store) adapt(d *dialect, err error) bool {
 		return false
 	}
 	if s.dialect.CompareAndSwap(d, next) && why != "" {
-		s.cfg.Log.Info("the store wants other requests: "+why, "err", err)
+		s.cfg.Log.Info("adapting requests to the store: "+why, "err", err)
 	}
 	return why != ""
 }
@@ -113,15 +113,15 @@ func (s *Store) after(d *dialect, r refusal) (next *dialect, why string) {
 		return &n, "its region is " + n.region
 	case auto && !d.virtual && errors.Is(r, errPathStyle):
 		n.virtual = true
-		return &n, "it wants the bucket's name in the host's"
+		return &n, "it requires virtual-hosted-style URLs"
 	case d.certain, r.op != "put" && r.op != "head":
 		return nil, ""
 	case !d.plain && namesChecksum(r):
 		n.plain, n.keepsNone, n.md5 = true, true, md5Sent
-		return &n, "no x-amz-checksum headers"
+		return &n, "it does not support x-amz-checksum headers"
 	case !d.plain && unclear(r):
 		n.plain, n.keepsNone, n.md5, n.guess = true, true, md5Sent, true
-		return &n, "perhaps no x-amz-checksum headers"
+		return &n, "it may not support x-amz-checksum headers"
 	case d.guess && unclear(r): // that was not it
 		return &dialect{region: d.region, virtual: d.virtual}, ""
 	}
@@ -204,7 +204,7 @@ func (d *dialect) contentMD5(ctx context.Context, body objstore.Body) (sum strin
 	raw := h.Sum(nil)
 	if !same {
 		if d.md5 == md5Checked {
-			return "", true, fmt.Errorf("%w: the bytes have changed since their checksum was computed", objstore.ErrChecksum)
+			return "", true, fmt.Errorf("%w: the data changed after its checksum was computed", objstore.ErrChecksum)
 		}
 		raw[0] ^= 1
 	}

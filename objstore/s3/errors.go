@@ -29,28 +29,28 @@ var codes = map[string]struct {
 }{
 	"NoSuchKey":                          {objstore.ErrNotFound, ""},
 	"NoSuchBucket":                       {objstore.ErrConfig, "store.s3.bucket: there is no such bucket"},
-	"InvalidBucketName":                  {objstore.ErrConfig, "store.s3.bucket: not a bucket's name"},
-	"PermanentRedirect":                  {objstore.ErrConfig, "store.s3.region or store.s3.endpoint: the bucket is elsewhere"},
-	"TemporaryRedirect":                  {objstore.ErrConfig, "store.s3.region or store.s3.endpoint: the bucket is elsewhere"},
+	"InvalidBucketName":                  {objstore.ErrConfig, "store.s3.bucket: invalid bucket name"},
+	"PermanentRedirect":                  {objstore.ErrConfig, "store.s3.region or store.s3.endpoint: the bucket is in a different region or at a different endpoint"},
+	"TemporaryRedirect":                  {objstore.ErrConfig, "store.s3.region or store.s3.endpoint: the bucket is in a different region or at a different endpoint"},
 	"AuthorizationHeaderMalformed":       {errRegion, "store.s3.region: not the bucket's region"},
 	"IllegalLocationConstraintException": {objstore.ErrConfig, "store.s3.region: not the bucket's region"},
-	"SecondLevelDomainForbidden":         {errPathStyle, `store.s3.url_style: the store takes only "virtual"`}, // Alibaba OSS
-	"PathStyleDomainForbidden":           {errPathStyle, `store.s3.url_style: the store takes only "virtual"`}, // Tencent COS
-	"VirtualHostDomainRequired":          {errPathStyle, `store.s3.url_style: the store takes only "virtual"`}, // Huawei OBS
-	"IncorrectEndpoint":                  {objstore.ErrConfig, "store.s3.endpoint: the bucket is elsewhere"},
+	"SecondLevelDomainForbidden":         {errPathStyle, `store.s3.url_style: the store accepts only "virtual"`}, // Alibaba OSS
+	"PathStyleDomainForbidden":           {errPathStyle, `store.s3.url_style: the store accepts only "virtual"`}, // Tencent COS
+	"VirtualHostDomainRequired":          {errPathStyle, `store.s3.url_style: the store accepts only "virtual"`}, // Huawei OBS
+	"IncorrectEndpoint":                  {objstore.ErrConfig, "store.s3.endpoint: the bucket is at a different endpoint"},
 	"PreconditionFailed":                 {objstore.ErrExists, ""},
 	"ConditionalRequestConflict":         {objstore.ErrExists, ""},
 	"InvalidAccessKeyId":                 {objstore.ErrAuth, "store.s3.access_key: the store does not know this key"},
 	"InvalidAccessKey":                   {objstore.ErrAuth, "store.s3.access_key: the store does not know this key"},
 	"XAdminUserNotFound":                 {objstore.ErrAuth, "store.s3.access_key: the store does not know this key"}, // versitygw
 	"SignatureDoesNotMatch":              {objstore.ErrAuth, "store.s3.secret_key: does not belong to this access key"},
-	"AccessDenied":                       {objstore.ErrAuth, "the credentials may not do this in this bucket"},
+	"AccessDenied":                       {objstore.ErrAuth, "the credentials lack permission for this operation on this bucket"},
 	"AllAccessDisabled":                  {objstore.ErrAuth, "the bucket is disabled"},
 	"AccountProblem":                     {objstore.ErrAuth, "the account is disabled"},
-	"ExpiredToken":                       {objstore.ErrAuth, "the session's token has expired"},
-	"ExpiredTokenException":              {objstore.ErrAuth, "the session's token has expired"},
-	"TokenRefreshRequired":               {objstore.ErrAuth, "the session's token has expired"},
-	"InvalidToken":                       {objstore.ErrAuth, "the session's token is not valid"},
+	"ExpiredToken":                       {objstore.ErrAuth, "the session token has expired"},
+	"ExpiredTokenException":              {objstore.ErrAuth, "the session token has expired"},
+	"TokenRefreshRequired":               {objstore.ErrAuth, "the session token has expired"},
+	"InvalidToken":                       {objstore.ErrAuth, "the session token is not valid"},
 	"RequestTimeTooSkewed":               {wire.ErrSkew, ""},
 	"SlowDown":                           {objstore.ErrThrottled, ""},
 	"SlowDownRead":                       {objstore.ErrThrottled, ""},
@@ -67,13 +67,13 @@ var codes = map[string]struct {
 	"NotImplemented":                     {objstore.ErrUnsupported, ""},
 	"MethodNotAllowed":                   {objstore.ErrUnsupported, ""},
 	"InvalidObjectState":                 {objstore.ErrArchived, "restore the object, and change the lifecycle rule or the store.s3.storage_class that archives it"},
-	"InvalidStorageClass":                {objstore.ErrConfig, "store.s3.storage_class: the store does not have it"},
+	"InvalidStorageClass":                {objstore.ErrConfig, "store.s3.storage_class: the store does not support this storage class"},
 	"KeyTooLongError":                    {objstore.ErrInvalid, ""},
 	"EntityTooLarge":                     {objstore.ErrTooLarge, ""},
 	"InternalError":                      {objstore.ErrTransient, ""},
 	"RequestTimeout":                     {objstore.ErrTransient, ""},
 	"IncompleteBody":                     {objstore.ErrTransient, ""},
-	"ExistingObjectIsDirectory":          {objstore.ErrTransient, "the store keeps keys as directories, and this key is or was one"}, // versitygw, also beside a delete
+	"ExistingObjectIsDirectory":          {objstore.ErrTransient, "the store maps keys to directories, and this key is or was a directory"}, // versitygw, also beside a delete
 	"OperationAborted":                   {objstore.ErrTransient, ""},
 	"ServiceUnavailable":                 {objstore.ErrTransient, ""},
 }
@@ -117,7 +117,7 @@ var slower = regexp.MustCompile(`(?i)slow ?down|reduce your|request rate|rate li
 // answer classifies what the store said: by its code, then by the status. Whoever asks for fewer requests is heard first.
 func (s *Store) answer(r refusal) (text string, kind error) {
 	status, code, message := r.status, r.code, r.message
-	text = fmt.Sprintf("%s says %d %s", s.where, status, code)
+	text = fmt.Sprintf("%s returned %d %s", s.where, status, code)
 	if message != "" {
 		text += ": " + message
 	}
@@ -142,9 +142,9 @@ func (s *Store) answer(r refusal) (text string, kind error) {
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
 		return text, objstore.ErrAuth
 	case status == http.StatusMovedPermanently, status == http.StatusTemporaryRedirect, status == http.StatusFound:
-		return "store.s3.region or store.s3.endpoint: the bucket is elsewhere: " + text, objstore.ErrConfig
+		return "store.s3.region or store.s3.endpoint: the bucket is in a different region or at a different endpoint: " + text, objstore.ErrConfig
 	case status == http.StatusRequestEntityTooLarge:
-		return "what stands before the store takes no request of this size (nginx: client_max_body_size): " + text, objstore.ErrTooLarge
+		return "a proxy in front of the store rejects requests of this size (nginx: client_max_body_size): " + text, objstore.ErrTooLarge
 	case status == http.StatusPreconditionFailed:
 		return text, objstore.ErrExists
 	case status == http.StatusRequestedRangeNotSatisfiable:
@@ -156,7 +156,7 @@ func (s *Store) answer(r refusal) (text string, kind error) {
 	case status == http.StatusNotFound:
 		return "store.s3.endpoint: is this an S3 endpoint? " + text, objstore.ErrTransient
 	case status < 300:
-		return "store.s3.endpoint: the answer is not S3's: " + text, objstore.ErrConfig
+		return "store.s3.endpoint: the response is not an S3 response: " + text, objstore.ErrConfig
 	}
 	return text, wire.ErrRefused
 }
@@ -170,7 +170,7 @@ func broken(err error) bool {
 // network classifies failures without an answer.
 func (s *Store) network(err error) error {
 	if bad, ok := errors.AsType[*smithy.DeserializationError](err); ok && !broken(err) {
-		return fmt.Errorf("%w: %s: the answer of %s is not S3's: %s", objstore.ErrConfig, s.endpoint().Setting, s.where, wire.OneLine(bad.Err.Error()))
+		return fmt.Errorf("%w: %s: the response of %s is not an S3 response: %s", objstore.ErrConfig, s.endpoint().Setting, s.where, wire.OneLine(bad.Err.Error()))
 	}
 	return s.endpoint().Failure(err)
 }

@@ -33,7 +33,7 @@ func (s *Store) GetRange(parent context.Context, key string, off, n int64) (io.R
 				return nil, s.unlessMissing(parent, d, key, s.failure(parent, "get", key, err))
 			}
 			if status := statusOf(out.ResultMetadata); status != http.StatusPartialContent {
-				return out.Body, fmt.Errorf("get %s: %w: the answer to a ranged GET is %d, not 206", key, objstore.ErrUnsupported, status)
+				return out.Body, fmt.Errorf("get %s: %w: a ranged GET returned %d, not 206", key, objstore.ErrUnsupported, status)
 			}
 			length := int64(-1)
 			if out.ContentLength != nil {
@@ -89,7 +89,7 @@ func (s *Store) headOnce(ctx context.Context, d *dialect, key string) (objstore.
 		s.learn(func(d *dialect) { d.guess = false })
 	}
 	if out.ETag == nil && out.LastModified == nil {
-		return objstore.Info{}, fmt.Errorf("head %s: %w: %s: the answer of %s is not S3's", key, objstore.ErrConfig, s.endpoint().Setting, s.where)
+		return objstore.Info{}, fmt.Errorf("head %s: %w: %s: the response of %s is not an S3 response", key, objstore.ErrConfig, s.endpoint().Setting, s.where)
 	}
 	info := objstore.Info{Key: key, Size: aws.ToInt64(out.ContentLength), Modified: aws.ToTime(out.LastModified)}
 	if len(out.Metadata) > 0 {
@@ -128,9 +128,9 @@ func (s *Store) explain(ctx context.Context, d *dialect, key string, headErr err
 	}
 	switch status {
 	case http.StatusNotFound:
-		return fmt.Errorf("head %s: %w: HEAD says that it is missing, GET that it is there", key, objstore.ErrTransient)
+		return fmt.Errorf("head %s: %w: HEAD reports the object as missing, but GET finds it", key, objstore.ErrTransient)
 	case http.StatusServiceUnavailable:
-		return fmt.Errorf("head %s: %w: %s says 503 to a HEAD, and answers a GET", key, objstore.ErrThrottled, s.where)
+		return fmt.Errorf("head %s: %w: %s returned 503 for a HEAD, but serves a GET", key, objstore.ErrThrottled, s.where)
 	}
 	return s.failure(ctx, "head", key, headErr)
 }

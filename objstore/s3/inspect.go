@@ -19,11 +19,11 @@ func (s *Store) Inspect(ctx context.Context, prefix string) []string {
 	var warnings []string
 	if v, err := bucketSetting(ctx, s, s.get.GetBucketVersioning, &s3.GetBucketVersioningInput{Bucket: &s.cfg.Bucket}); err == nil &&
 		v.Status == types.BucketVersioningStatusEnabled {
-		warnings = append(warnings, "the bucket is versioned: deleted objects go on costing space until a lifecycle rule expires noncurrent versions")
+		warnings = append(warnings, "the bucket is versioned: deleted objects are billed until a lifecycle rule expires noncurrent versions")
 	}
 	if l, err := bucketSetting(ctx, s, s.get.GetObjectLockConfiguration, &s3.GetObjectLockConfigurationInput{Bucket: &s.cfg.Bucket}); err == nil &&
 		l.ObjectLockConfiguration != nil && l.ObjectLockConfiguration.Rule != nil {
-		warnings = append(warnings, "the bucket has object lock with a default retention: objects cannot be deleted before that")
+		warnings = append(warnings, "the bucket has object lock with a default retention: objects cannot be deleted until the retention ends")
 	}
 	l, err := bucketSetting(ctx, s, s.get.GetBucketLifecycleConfiguration, &s3.GetBucketLifecycleConfigurationInput{Bucket: &s.cfg.Bucket})
 	if err != nil {
@@ -31,7 +31,7 @@ func (s *Store) Inspect(ctx context.Context, prefix string) []string {
 	}
 	for _, rule := range l.Rules {
 		if what := harm(rule, prefix); what != "" {
-			warnings = append(warnings, fmt.Sprintf("lifecycle rule %q %s: it must not touch what tierfs keeps", aws.ToString(rule.ID), what))
+			warnings = append(warnings, fmt.Sprintf("lifecycle rule %q %s: it must not apply to the objects of tierfs", aws.ToString(rule.ID), what))
 		}
 	}
 	return warnings

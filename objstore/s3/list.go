@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
+	"github.com/dustin/go-humanize/english"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/wire"
 )
@@ -47,7 +48,7 @@ func (s *Store) listOnce(ctx context.Context, d *dialect, prefix, after string, 
 				continue
 			}
 			if key <= last {
-				return objstore.Page{}, fmt.Errorf("list %s: %w: keys do not ascend: %q after %q", prefix, objstore.ErrUnsupported, key, last)
+				return objstore.Page{}, fmt.Errorf("list %s: %w: keys are not in ascending order: %q after %q", prefix, objstore.ErrUnsupported, key, last)
 			}
 			last = key
 			page.Objects = append(page.Objects, objstore.Info{Key: key, Size: aws.ToInt64(o.Size), Modified: aws.ToTime(o.LastModified)})
@@ -56,7 +57,7 @@ func (s *Store) listOnce(ctx context.Context, d *dialect, prefix, after string, 
 			return page, nil
 		}
 		if aws.ToString(out.NextContinuationToken) == "" {
-			return objstore.Page{}, fmt.Errorf("list %s: %w: an empty page that goes on nowhere", prefix, objstore.ErrTransient)
+			return objstore.Page{}, fmt.Errorf("list %s: %w: an empty, truncated page has no continuation token", prefix, objstore.ErrTransient)
 		}
 		in.ContinuationToken = out.NextContinuationToken
 	}
@@ -89,7 +90,7 @@ func (s *Store) deleteBatch(ctx context.Context, keys []string) error {
 		if r, ok := errors.AsType[refusal](err); !ok || !unclear(r) && r.status != http.StatusMethodNotAllowed {
 			return err
 		}
-		s.cfg.Log.Info("the store does not take DeleteObjects: objects are deleted one by one", "err", err)
+		s.cfg.Log.Info("the store does not support DeleteObjects; deleting objects one by one", "err", err)
 		s.singleDeletes.Store(true)
 	}
 	return wire.DeleteEach(keys, func(key string) error { return s.deleteOne(ctx, key) })
@@ -119,7 +120,7 @@ func (s *Store) deleteMany(ctx context.Context, d *dialect, keys []string) error
 		Delete: &types.Delete{Objects: ids, Quiet: aws.Bool(true)},
 	}, d.options, saying("DeleteResult"), s3.WithAPIOptions(smithyhttp.AddContentChecksumMiddleware, onlyMD5))
 	if err != nil {
-		return s.failure(ctx, "delete", fmt.Sprintf("%d keys from %s", len(keys), keys[0]), err)
+		return s.failure(ctx, "delete", fmt.Sprintf("%s from %s", english.Plural(len(keys), "key", ""), keys[0]), err)
 	}
 	for _, e := range out.Errors {
 		code := aws.ToString(e.Code)
@@ -135,7 +136,7 @@ func (s *Store) deleteMany(ctx context.Context, d *dialect, keys []string) error
 		} else if code == "" {
 			kind = objstore.ErrTransient
 		}
-		return fmt.Errorf("delete %s (and %d more of %d): %w: %s says %s: %s", aws.ToString(e.Key), len(out.Errors)-1,
+		return fmt.Errorf("delete %s (and %d more of %d): %w: %s returned %s: %s", aws.ToString(e.Key), len(out.Errors)-1,
 			len(keys), kind, s.where, code, message)
 	}
 	return nil

@@ -91,7 +91,7 @@ func (s *Store) send(ctx context.Context, d *dialect, key string, body objstore.
 	}
 	out, err := s.put.PutObject(ctx, in, d.options, sayingNothing(), s3.WithAPIOptions(v4.SwapComputePayloadSHA256ForUnsignedPayloadMiddleware))
 	if err == nil && out.ETag == nil {
-		return nil, fmt.Errorf("put %s: %w: the answer of %s does not say what it stored", key, objstore.ErrTransient, s.where)
+		return nil, fmt.Errorf("put %s: %w: the response of %s does not confirm what was stored", key, objstore.ErrTransient, s.where)
 	}
 	if err != nil && r.Err() != nil && ctx.Err() == nil {
 		return nil, fmt.Errorf("put %s: %w", key, r.Err())

@@ -35,7 +35,7 @@ func CheckURL(setting, raw string) error {
 	}
 	u, err := url.Parse(raw)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-		return fmt.Errorf("%s is no URL of the form https://host:port", setting)
+		return fmt.Errorf("%s is not a URL of the form https://host:port", setting)
 	}
 	if u.User != nil || u.RawQuery != "" {
 		return fmt.Errorf("%s must not contain credentials or a query", setting)
@@ -53,7 +53,7 @@ func Call(op, key string) string {
 
 // Ended is the error of a call whose context ended before an answer came.
 func (e Endpoint) Ended(ctx context.Context) error {
-	return fmt.Errorf("no answer from %s, %s: %w", e.Setting, e.Where, context.Cause(ctx))
+	return fmt.Errorf("no response from %s, %s: %w", e.Setting, e.Where, context.Cause(ctx))
 }
 
 // NoCredentials is the error of a request that was not made, because there were no credentials for it.
@@ -73,7 +73,7 @@ func (e Endpoint) Failed(ctx context.Context, op, key string, err error, said fu
 	wrong, wrongAnswer := errors.AsType[WrongAnswer](err)
 	switch {
 	case noCredentials && ctx.Err() != nil:
-		err = fmt.Errorf("no answer from what gives credentials (%s): %w", missing.Source(), context.Cause(ctx))
+		err = fmt.Errorf("no response from the credentials provider (%s): %w", missing.Source(), context.Cause(ctx))
 	case noCredentials:
 		err = missing.Classify()
 	case ctx.Err() != nil:
@@ -97,7 +97,7 @@ func (e Endpoint) Failure(err error) error {
 		return fmt.Errorf("%w: store.ca_file: the certificate of %s is not trusted: %s", objstore.ErrConfig, e.Where, OneLine(cert.Err.Error()))
 	}
 	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok || strings.Contains(err.Error(), "HTTP response to HTTPS client") {
-		return fmt.Errorf("%w: %s: %s does not speak TLS (https)", objstore.ErrConfig, e.Setting, e.Where)
+		return fmt.Errorf("%w: %s: %s does not support TLS (https)", objstore.ErrConfig, e.Setting, e.Where)
 	}
 	if _, ok := errors.AsType[x509.HostnameError](err); ok {
 		return fmt.Errorf("%w: %s: the certificate is for another host", objstore.ErrConfig, e.Setting)
@@ -107,7 +107,7 @@ func (e Endpoint) Failure(err error) error {
 		return fmt.Errorf("%w: %s: %s cannot be reached: %w", objstore.ErrTransient, e.Setting, e.Where, cause)
 	}
 	if _, ok := errors.AsType[*net.DNSError](err); ok {
-		return fmt.Errorf("%w: %s: the host of %s is not known: %w", objstore.ErrTransient, e.Setting, e.Where, cause)
+		return fmt.Errorf("%w: %s: cannot resolve the host of %s: %w", objstore.ErrTransient, e.Setting, e.Where, cause)
 	}
 	return fmt.Errorf("%w: %s: %w", objstore.ErrTransient, e.Where, cause)
 }

@@ -26,7 +26,7 @@ type Refusal struct {
 	Body   []byte // the first 64 KiB
 }
 
-func (r *Refusal) Error() string { return fmt.Sprintf("the answer is %d", r.Status) }
+func (r *Refusal) Error() string { return fmt.Sprintf("HTTP status %d", r.Status) }
 
 // WrongAnswer is an answer with a status of success that is not what was asked for. Err has one of objstore's kinds.
 type WrongAnswer struct{ Err error }
@@ -118,7 +118,7 @@ func (b *sentBody) wait(ctx context.Context) error {
 		b.end(false)
 	}
 	if <-b.ended; !b.whole {
-		return WrongAnswer{fmt.Errorf("%w: the answer came before the whole body was sent", objstore.ErrTransient)}
+		return WrongAnswer{fmt.Errorf("%w: the response arrived before the whole body was sent", objstore.ErrTransient)}
 	}
 	return nil
 }

@@ -53,7 +53,7 @@ func Transport(o Options, answer time.Duration) (*http.Transport, error) {
 	if o.Proxy != "" {
 		u, err := url.Parse(o.Proxy)
 		if err != nil || u.Host == "" {
-			return nil, fmt.Errorf("store.proxy is no URL of the form http://host:port")
+			return nil, fmt.Errorf("store.proxy is not a URL of the form http://host:port")
 		}
 		proxy = http.ProxyURL(u)
 	}
@@ -141,7 +141,7 @@ func (o Options) certificates() (*x509.CertPool, error) {
 		pool = x509.NewCertPool()
 	}
 	if !pool.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("%s: %s holds no PEM certificate", o.CASetting, o.CAFile)
+		return nil, fmt.Errorf("%s: %s contains no PEM certificate", o.CASetting, o.CAFile)
 	}
 	return pool, nil
 }

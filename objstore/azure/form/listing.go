@@ -25,7 +25,7 @@ type Blob struct {
 	Directory bool      // a directory of a hierarchical namespace, or a prefix up to the delimiter
 }
 
-var errNoListing = errors.New("the document is no listing")
+var errNoListing = errors.New("the response is not a listing")
 
 // ParseListing reads a page of a listing, and takes no other document for an empty one.
 func ParseListing(body []byte) (Listing, error) {

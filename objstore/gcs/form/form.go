@@ -24,13 +24,13 @@ var reasons = map[string]struct {
 	"userRateLimitExceeded":     {objstore.ErrThrottled, ""},
 	"quotaExceeded":             {objstore.ErrThrottled, ""},
 	"conditionNotMet":           {objstore.ErrExists, ""},
-	"retentionPolicyNotMet":     {objstore.ErrUnsupported, "the bucket's retention policy keeps the object"},
-	"objectUnderActiveHold":     {objstore.ErrUnsupported, "a hold keeps the object"},
-	"orgPolicyConstraintFailed": {objstore.ErrConfig, "store.gcs.bucket: an organization's policy forbids it"},
-	"userProjectMissing":        {objstore.ErrConfig, "store.gcs.bucket: whoever asks pays for this bucket, which is not supported"},
+	"retentionPolicyNotMet":     {objstore.ErrUnsupported, "the bucket's retention policy protects the object"},
+	"objectUnderActiveHold":     {objstore.ErrUnsupported, "an object hold protects the object"},
+	"orgPolicyConstraintFailed": {objstore.ErrConfig, "store.gcs.bucket: an organization policy forbids the operation"},
+	"userProjectMissing":        {objstore.ErrConfig, "store.gcs.bucket: Requester Pays buckets are not supported"},
 	"accountDisabled":           {objstore.ErrAuth, "the account is disabled"},
 	"authError":                 {objstore.ErrAuth, "store.gcs.credentials_file: the credentials are not valid"},
-	"insufficientPermissions":   {objstore.ErrAuth, "the credentials may not do this in this bucket"},
+	"insufficientPermissions":   {objstore.ErrAuth, "the credentials lack permission for this operation on this bucket"},
 	"uploadBrokenConnection":    {objstore.ErrTransient, ""},
 	"operationAborted":          {objstore.ErrTransient, ""},
 }
@@ -40,12 +40,12 @@ var statuses = map[int]struct {
 	kind error
 	hint string
 }{
-	http.StatusMovedPermanently:             {objstore.ErrConfig, "store.gcs.endpoint: the store is elsewhere"},
-	http.StatusFound:                        {objstore.ErrConfig, "store.gcs.endpoint: the store is elsewhere"},
-	http.StatusTemporaryRedirect:            {objstore.ErrConfig, "store.gcs.endpoint: the store is elsewhere"},
-	http.StatusPermanentRedirect:            {objstore.ErrConfig, "store.gcs.endpoint: the store is elsewhere"},
+	http.StatusMovedPermanently:             {objstore.ErrConfig, "store.gcs.endpoint: the request was redirected to a different endpoint"},
+	http.StatusFound:                        {objstore.ErrConfig, "store.gcs.endpoint: the request was redirected to a different endpoint"},
+	http.StatusTemporaryRedirect:            {objstore.ErrConfig, "store.gcs.endpoint: the request was redirected to a different endpoint"},
+	http.StatusPermanentRedirect:            {objstore.ErrConfig, "store.gcs.endpoint: the request was redirected to a different endpoint"},
 	http.StatusUnauthorized:                 {objstore.ErrAuth, "store.gcs.credentials_file: the credentials are not valid"},
-	http.StatusForbidden:                    {objstore.ErrAuth, "the credentials may not do this in this bucket"},
+	http.StatusForbidden:                    {objstore.ErrAuth, "the credentials lack permission for this operation on this bucket"},
 	http.StatusMethodNotAllowed:             {objstore.ErrUnsupported, "store.gcs.endpoint: is this Cloud Storage?"},
 	http.StatusRequestTimeout:               {objstore.ErrTransient, ""},
 	http.StatusConflict:                     {objstore.ErrTransient, ""},
@@ -102,11 +102,11 @@ func CheckKind(b []byte) error {
 	var syntax *json.SyntaxError
 	switch err := json.Unmarshal(b, &answer); {
 	case len(b) == 0, errors.As(err, &syntax) && syntax.Offset == int64(len(b)):
-		return fmt.Errorf("%w: the answer ends early: %w", objstore.ErrTransient, io.ErrUnexpectedEOF)
+		return fmt.Errorf("%w: the response is truncated: %w", objstore.ErrTransient, io.ErrUnexpectedEOF)
 	case err != nil:
-		return fmt.Errorf("%w: store.gcs.endpoint: the answer is not Cloud Storage's: %s", objstore.ErrConfig, wire.OneLine(err.Error()))
+		return fmt.Errorf("%w: store.gcs.endpoint: the response is not from Cloud Storage: %s", objstore.ErrConfig, wire.OneLine(err.Error()))
 	case !strings.HasPrefix(answer.Kind, "storage#"):
-		return fmt.Errorf("%w: store.gcs.endpoint: the answer is not Cloud Storage's: kind %q", objstore.ErrTransient, wire.OneLine(answer.Kind))
+		return fmt.Errorf("%w: store.gcs.endpoint: the response is not from Cloud Storage: kind %q", objstore.ErrTransient, wire.OneLine(answer.Kind))
 	}
 	return nil
 }
@@ -117,9 +117,9 @@ func CheckNothing(b []byte) error {
 	var answer struct{ Error json.RawMessage }
 	switch {
 	case strings.HasPrefix(strings.TrimSpace(string(b)), "<"):
-		return fmt.Errorf("%w: store.gcs.endpoint: the answer is not Cloud Storage's", objstore.ErrConfig)
+		return fmt.Errorf("%w: store.gcs.endpoint: the response is not from Cloud Storage", objstore.ErrConfig)
 	case json.Unmarshal(b, &answer) == nil && answer.Error != nil:
-		return fmt.Errorf("%w: the answer is an error with a status of success", objstore.ErrTransient)
+		return fmt.Errorf("%w: the response has a success status but contains an error", objstore.ErrTransient)
 	}
 	return nil
 }

@@ -70,7 +70,7 @@ func Parse(b []byte, v any) error {
 		return err
 	}
 	if err := json.Unmarshal(b, v); err != nil {
-		return fmt.Errorf("%w: store.gcs.endpoint: the answer is not Cloud Storage's: %s", objstore.ErrConfig, wire.OneLine(err.Error()))
+		return fmt.Errorf("%w: store.gcs.endpoint: the response is not from Cloud Storage: %s", objstore.ErrConfig, wire.OneLine(err.Error()))
 	}
 	return nil
 }
