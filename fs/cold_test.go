@@ -59,7 +59,7 @@ func TestReadArchived(t *testing.T) {
 	if took := time.Since(began); took > 20*time.Second {
 		t.Errorf("it took %v", took)
 	}
-	for _, want := range []string{"request failed", m.store.Keys()[0], "in an archive class: restore the object"} {
+	for _, want := range []string{"request failed", m.store.Keys()[0], "in an archive storage class: restore the object"} {
 		if !strings.Contains(m.log.String(), want) {
 			t.Errorf("the log lacks %q: %s", want, m.log)
 		}
