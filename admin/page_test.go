@@ -133,7 +133,7 @@ func TestPageBehindProxy(t *testing.T) {
 		}
 	}
 	text := b.eval(`document.querySelector("#problems").innerText`) // as rendered, after CSS
-	for _, want := range []string{"A segment is missing", "tierfs check lists", "tierfs cannot evict", "cache.size is"} {
+	for _, want := range []string{"a segment is missing", "tierfs check lists", "tierfs cannot evict", "cache.size is"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is not in:\n%s", want, text)
 		}
