@@ -71,8 +71,7 @@ the same retention rules and settings file as a mount. See docs/estimate.md for 
 // estimateResult is what `tierfs estimate --json` prints.
 type estimateResult struct {
 	*estimate.Report
-	LocalRetention string         `json:"local_retention"`
-	Cost           *estimate.Cost `json:"cost"` // null if prices are missing
+	Cost *estimate.Cost `json:"cost"` // null if prices are missing
 }
 
 func (p *program) estimate(ctx context.Context, flags *settingFlags, dirs []string, asJSON bool) error {
@@ -93,9 +92,7 @@ func (p *program) estimate(ctx context.Context, flags *settingFlags, dirs []stri
 		warnings = append(warnings, fmt.Sprintf("the cost is not estimated; set %s in %s", strings.Join(missing, ", "), c.Prices.Currency))
 	}
 	report.Warnings = append(append(report.Warnings, warnings...), unmatchedRules(c, report)...)
-	result := estimateResult{report, ruleText(config.Topic{
-		TieredStorage: true, LocalRetentionAge: c.Retention.DefaultLocalRetentionAge, LocalRetentionSize: c.Retention.DefaultLocalRetentionSize,
-	}), cost}
+	result := estimateResult{report, cost}
 	if asJSON {
 		err = printJSON(p.stdout, result)
 	} else {

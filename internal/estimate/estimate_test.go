@@ -111,6 +111,8 @@ func TestWrongDirectories(t *testing.T) {
 	link, unmounted := filepath.Join(t.TempDir(), "link"), kafkaDir(t, "c", 2, "orders-0")
 	must(t, os.Symlink(dir, link))
 	must(t, os.Mkdir(unmounted+"/.tierfs", 0o700))
+	streams := t.TempDir()
+	write(t, streams+"/0/topics/0/partitions/0/"+segment.Stem(0)+".log", nil)
 	for _, c := range []struct {
 		dirs []string
 		want error
@@ -121,6 +123,8 @@ func TestWrongDirectories(t *testing.T) {
 		{[]string{dir + "/meta.properties"}, ErrNotLogDirectory, "not a directory"},
 		{[]string{filepath.Dir(dir)}, ErrNotLogDirectory, "a parent of one; run `tierfs estimate " + dir + "`"},
 		{[]string{dir + "/orders-0"}, ErrNotLogDirectory, "a part of one; run `tierfs estimate " + dir + "`"},
+		{[]string{streams + "/0/topics/0/partitions/0"}, ErrNotLogDirectory, "estimate " + streams + "`"},
+		{[]string{streams + "/0/topics/0/partitions"}, ErrNotLogDirectory, "estimate " + streams + "`"},
 		{[]string{dir, link}, ErrOverlap, dir},
 		{[]string{unmounted}, ErrManaged, "not mounted"},
 	} {

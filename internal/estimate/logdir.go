@@ -124,11 +124,28 @@ func (d *logDir) checkDistinct(others []*logDir) error {
 // checkWhole refuses a part of a log directory. A partition would pass for a generic directory.
 func (d *logDir) checkWhole() error {
 	for _, b := range layout.Brokers() {
-		if root, ok := b.RootOf(d.path); ok && d.detect(root) == b.Kind() {
+		if root, ok := rootOf(b, d.path); ok && d.detect(root) == b.Kind() {
 			return fmt.Errorf("%w, but a part of one; run `tierfs estimate %s`", ErrNotLogDirectory, root)
 		}
 	}
 	return nil
+}
+
+// rootOf returns the log directory that a path belongs to, going by names alone. Unlike
+// Broker.RootOf, it also finds an Iggy streams directory that has another name.
+func rootOf(b *layout.Broker, dir string) (root string, ok bool) {
+	if root, ok := b.RootOf(dir); ok {
+		return root, true
+	}
+	for root = filepath.Dir(dir); root != "/"; root = filepath.Dir(root) {
+		below := dir[len(root)+1:]
+		for _, partition := range []string{below, below + "/0"} {
+			if p, _ := b.Classify(partition); p.Number != "" {
+				return root, true
+			}
+		}
+	}
+	return "", false
 }
 
 // detect returns the layout of a directory, or "" if nothing in it tells.
