@@ -208,6 +208,7 @@ func (s *Server) routes() http.Handler {
 		list, err := s.o.Daemon.Segments(r.URL.Query().Get("partition"))
 		respond(w, list, err)
 	})
+	mux.HandleFunc("GET /partitions", s.partitions)
 	mux.HandleFunc("POST /pause", func(w http.ResponseWriter, _ *http.Request) {
 		s.o.Daemon.Pause(true)
 		writeJSON(w, struct{}{})

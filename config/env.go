@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/BurntSushi/toml"
+
+	"github.com/tierfs/tierfs/internal/suggest"
 )
 
 // FileVariable names the file of settings, as --config does.
@@ -63,7 +65,7 @@ func (l *loader) environment(environ []string) error {
 }
 
 func unknownVariable(name string, known []string) error {
-	near := nearest(name, known, 4)
+	near := suggest.Nearest(name, known, 4)
 	table, _, _ := strings.Cut(strings.TrimPrefix(name, "TIERFS_"), "_")
 	inTable := slices.ContainsFunc(known, func(k string) bool { return strings.HasPrefix(k, "TIERFS_"+table+"_") })
 	if near == "" && !inTable {
@@ -91,40 +93,8 @@ func (l *loader) topicVariable(value string, origin Origin) error {
 
 // suggestion is the remedy for a name that is not there.
 func suggestion(name string, names []string) string {
-	if n := nearest(name, names, 2+len(strings.TrimPrefix(name, parent(name)))/3); n != "" {
+	if n := suggest.Nearest(name, names, 2+len(strings.TrimPrefix(name, parent(name)))/3); n != "" {
 		return fmt.Sprintf("did you mean %s?", n)
 	}
 	return "take it out; `tierfs config` lists all settings"
-}
-
-// nearest is the name that is the nearest to name, if it is nearer than limit.
-func nearest(name string, names []string, limit int) string {
-	best := ""
-	for _, n := range names {
-		if d := editDistance(name, n); d < limit {
-			best, limit = n, d
-		}
-	}
-	return best
-}
-
-// editDistance is how many characters have to change to turn a into b.
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			change := diagonal
-			if a[i] != b[j] {
-				change++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(change, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }

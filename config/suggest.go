@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/tierfs/tierfs/internal/suggest"
 )
 
 // SuggestPattern returns advice about a topic pattern that matches none of the topics: what was
@@ -56,5 +58,5 @@ func nearestPattern(pattern string, topics []string) string {
 			candidates, spelling[lower] = append(candidates, lower), topic
 		}
 	}
-	return spelling[nearest(strings.ToLower(pattern), candidates, 1+len(stem)/3)]
+	return spelling[suggest.Nearest(strings.ToLower(pattern), candidates, 1+len(stem)/3)]
 }

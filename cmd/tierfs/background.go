@@ -50,6 +50,7 @@ func (p *program) mountInBackground(ctx context.Context, in config.Input, args [
 		if err := p.startMount(ctx, args, log); err != nil {
 			return err
 		}
+		fmt.Fprintf(p.stdout, "mounted %s with the store %s\n", orElse(c.Mount.Mountpoint, c.Mount.Source), storeURL(c))
 		return p.confirmOwnership(ctx, c)
 	})
 }

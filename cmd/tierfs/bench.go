@@ -43,6 +43,7 @@ func (p *program) benchCommand() *cobra.Command {
 		Long: benchLong, Example: benchExample, Args: between(0, 1),
 	}
 	flags := addSettingFlags(cmd)
+	hideUnusedFlags(cmd, "store", "layout", "take-ownership")
 	o := bench.Options{Binary: "/proc/self/exe", Environ: p.environ}
 	amount := cmd.Flags().String("size", size(bench.DefaultSize), "`SIZE` of the data to upload")
 	cmd.Flags().StringVar(&o.Dir, "dir", "", "`DIR` for the scratch directory; its disk decides the cached and local figures (default $TMPDIR or /var/tmp)")

@@ -25,10 +25,8 @@ func (p *program) cacheCommand() *cobra.Command {
 
   # Load the last six hours of a topic
   tierfs cache warm --since 6h /var/lib/kafka/orders-*`,
-		RunE: func(_ *cobra.Command, args []string) error {
-			if len(args) > 0 {
-				return usage(fmt.Errorf("unknown command %q; use `tierfs cache drop` or `tierfs cache warm`", args[0]))
-			}
+		Args: rejectUnknownCommand,
+		RunE: func(*cobra.Command, []string) error {
 			return usage(errors.New("no command given; use `tierfs cache drop` or `tierfs cache warm`"))
 		},
 	}

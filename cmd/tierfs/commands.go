@@ -4,20 +4,40 @@ import (
 	"context"
 	"fmt"
 	"os/signal"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 )
 
-const about = `tierfs is mounted over a log broker's data directory. The broker goes on reading and writing its segment files; behind
-the mount, sealed segments go to an object store, their local copies are dropped, and later reads fetch what they need.
+const about = `tierfs adds tiered storage to an unmodified Kafka or Iggy broker. It is a file system that is
+mounted over the broker's log directory. It uploads sealed segments to an object store, evicts
+their local copies, and fetches evicted data when the broker reads it.
 
-  tierfs mount /var/lib/kafka --store s3://bucket/kafka-1
+If the machine has exactly one tierfs mount, commands use it when MOUNTPOINT is left out.
 
-Settings come from flags, then from the environment (TIERFS_CACHE_SIZE for cache.size), then from the file. Every setting
-but a secret has a flag as well (--cache-size), beside those that are listed; "tierfs config" shows all of them.
+Flags override environment variables (TIERFS_CACHE_SIZE for cache.size), which override the
+settings file. The manual (docs/ in messages) is in /usr/share/doc/tierfs and at
+https://github.com/tierfs/tierfs/tree/main/docs`
 
-The pages of docs/ that messages name are in /usr/share/doc/tierfs, and at https://github.com/tierfs/tierfs/tree/main/docs`
+const rootExample = `  # Test a bucket
+  tierfs probe s3://my-bucket/kafka
+
+  # Mount a stopped broker's log directory, then start the broker
+  tierfs mount --background --store s3://my-bucket/kafka /var/lib/kafka
+
+  # Show what is local and what is remote
+  tierfs status`
+
+// commandGroups assigns the visible commands to the sections of the help.
+var commandGroups = []struct{ title, commands string }{
+	{"Evaluate", "estimate bench probe doctor"},
+	{"Mount", "mount unmount reload upgrade"},
+	{"Inspect", "status ls check config version"},
+	{"Control tiering", "evict rehydrate cache pause resume"},
+	{"Recover and move data", "restore plant take-ownership gc"},
+}
 
 // commands returns the tree of commands. started becomes true when one of them has started: until then an error is one of usage.
 func (p *program) commands() (root *cobra.Command, started *bool) {
@@ -27,16 +47,15 @@ func (p *program) commands() (root *cobra.Command, started *bool) {
 		Use:               "tierfs",
 		Short:             "Tiered storage for log brokers, as a file system",
 		Long:              about,
+		Example:           rootExample,
 		SilenceErrors:     true,
 		SilenceUsage:      true,
 		CompletionOptions: cobra.CompletionOptions{HiddenDefaultCmd: true},
-		PersistentPreRun:  func(*cobra.Command, []string) { *started = true },
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) > 0 {
-				return fmt.Errorf("unknown command %q; `tierfs help` lists them", args[0])
-			}
-			return nil
+		PersistentPreRun: func(cmd *cobra.Command, _ []string) {
+			*started = true
+			p.warnOfUnusedFlags(cmd)
 		},
+		Args: rejectUnknownCommand,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if showVersion {
 				return p.printVersion()
@@ -45,13 +64,27 @@ func (p *program) commands() (root *cobra.Command, started *bool) {
 			return usage(fmt.Errorf("no command given"))
 		},
 	}
-	root.Flags().BoolVar(&showVersion, "version", false, "what `tierfs version` shows")
+	root.Flags().BoolVar(&showVersion, "version", false, `print the same as "tierfs version"`)
 	root.SetFlagErrorFunc(flagError)
+	root.SetUsageFunc(printUsage)
+	root.SetHelpCommand(helpCommand())
 	root.AddCommand(
 		p.estimateCommand(), p.mountCommand(), p.daemonCommand(), p.holderCommand(), p.flusherCommand(), p.upgradeCommand(), p.unmountCommand(), p.reloadCommand(), p.statusCommand(), p.doctorCommand(), p.lsCommand(), p.evictCommand(), p.cacheCommand(), p.rehydrateCommand(),
 		p.pauseCommand(), p.resumeCommand(), p.ownCommand(), p.checkCommand(), p.restoreCommand(), p.plantCommand(), p.gcCommand(), p.probeCommand(), p.benchCommand(), p.configCommand(), p.versionCommand(), p.textsCommand(),
 	)
+	groupCommands(root)
 	return root, started
+}
+
+func groupCommands(root *cobra.Command) {
+	for _, group := range commandGroups {
+		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title})
+		for _, c := range root.Commands() {
+			if slices.Contains(strings.Fields(group.commands), c.Name()) {
+				c.GroupID = group.title
+			}
+		}
+	}
 }
 
 // interruptible runs f with a context that ends with Ctrl-C or SIGTERM.
@@ -65,7 +98,7 @@ func interruptible(ctx context.Context, f func(ctx context.Context) error) error
 func between(least, most int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) < least || len(args) > most {
-			return fmt.Errorf("%d arguments are given; usage: %s", len(args), cmd.UseLine())
+			return fmt.Errorf("got %s; usage: %s", quantity(int64(len(args)), "argument"), cmd.UseLine())
 		}
 		return nil
 	}

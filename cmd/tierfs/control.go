@@ -15,8 +15,15 @@ import (
 )
 
 func (p *program) unmountCommand() *cobra.Command {
-	return p.onWhole("unmount MOUNTPOINT", "Unmount if nobody uses it, and wait for the daemon's end",
-		p.unmount)
+	cmd := p.onWhole("unmount [MOUNTPOINT]", "Unmount, and wait for the daemon to exit", p.unmount)
+	cmd.Long = `Unmount, and wait for the daemon to exit. Stop the broker first: if a process uses the mount, the
+command fails and names that process.
+
+If segments are evicted, the broker cannot use the directory until the next mount. To run the
+broker without tierfs, run "tierfs rehydrate --off" before unmounting.`
+	cmd.Example = `  # Unmount after stopping the broker
+  tierfs unmount /var/lib/kafka`
+	return cmd
 }
 
 // unmount unmounts, and warns if evicted segments keep the broker from using the directory.
@@ -28,42 +35,55 @@ func (p *program) unmount(ctx context.Context, c *admin.Client) error {
 	if err := c.Unmount(ctx); err != nil {
 		return err
 	}
+	fmt.Fprintf(p.stdout, "unmounted %s\n", s.Mountpoint)
 	if n := s.Segments["remote"]; n > 0 {
-		p.warn(fmt.Sprintf("%s stays closed to the broker until the next mount, because %d segments are only in the store; "+
-			"to run without tierfs, mount it and run `tierfs rehydrate --off`", s.Source, n))
+		p.warn(fmt.Sprintf("%s stays closed to the broker until the next mount, because it has %s; "+
+			"to run without tierfs, mount it and run `tierfs rehydrate --off`", s.Source, quantity(n, "evicted segment")))
 	}
 	return nil
 }
 
 func (p *program) pauseCommand() *cobra.Command {
-	return p.onWhole("pause MOUNTPOINT", "Stop uploads, evictions and deletions; reads go on",
-		func(ctx context.Context, c *admin.Client) error { return c.Pause(ctx, true) })
+	cmd := p.onWhole("pause [MOUNTPOINT]", "Pause uploads, evictions and deletions",
+		func(ctx context.Context, c *admin.Client) error { return p.setPaused(ctx, c, true) })
+	cmd.Long = `Pause uploads, evictions and deletions in the store until "tierfs resume". The broker continues to
+read and write, so the disk fills up in the meantime. The pause survives a daemon crash and an
+upgrade, but not an unmount.`
+	cmd.Example = `  # Pause during maintenance of the store
+  tierfs pause /var/lib/kafka`
+	return cmd
 }
 
 func (p *program) resumeCommand() *cobra.Command {
-	return p.onWhole("resume MOUNTPOINT", "Let uploads, evictions and deletions go on",
-		func(ctx context.Context, c *admin.Client) error { return c.Pause(ctx, false) })
+	cmd := p.onWhole("resume [MOUNTPOINT]", "Resume uploads, evictions and deletions",
+		func(ctx context.Context, c *admin.Client) error { return p.setPaused(ctx, c, false) })
+	cmd.Long = `Resume the uploads, evictions and deletions that "tierfs pause" has paused.`
+	cmd.Example = `  # Resume after maintenance of the store
+  tierfs resume /var/lib/kafka`
+	return cmd
 }
 
-func (p *program) lsCommand() *cobra.Command {
-	var asJSON bool
-	cmd := p.onMount("ls MOUNTPOINT/PARTITION", "List a partition's segments: where each is, and why it stays",
-		func(ctx context.Context, c *admin.Client, path, below string) error {
-			if below == "" {
-				return usage(fmt.Errorf("%s: is the mount point; name a partition below it", path))
-			}
-			list, err := c.Segments(ctx, below)
-			if err != nil {
-				return err
-			}
-			addGathered(path, list)
-			if asJSON {
-				return printJSON(p.stdout, list)
-			}
-			return printSegments(p.stdout, list)
-		})
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
-	return cmd
+func (p *program) setPaused(ctx context.Context, c *admin.Client, paused bool) error {
+	before, err := c.Status(ctx, false)
+	if err != nil {
+		return err
+	}
+	if err := c.Pause(ctx, paused); err != nil {
+		return err
+	}
+	var done string
+	switch {
+	case paused && before.Paused:
+		done = "already paused"
+	case paused:
+		done = "paused uploads, evictions and deletions; reads and writes continue"
+	case before.Paused:
+		done = "resumed uploads, evictions and deletions"
+	default:
+		done = "not paused, so there is nothing to resume"
+	}
+	fmt.Fprintf(p.stdout, "%s: %s\n", before.Mountpoint, done)
+	return nil
 }
 
 func printJSON(w io.Writer, v any) error {

@@ -57,7 +57,7 @@ old, you must confirm its name at the prompt or with --volume-is-gone. See docs/
 		Args: between(0, 1),
 	}
 	flags := addSettingFlags(cmd)
-	hideUnusedFlags(cmd, "store", "layout", "take-ownership")
+	hideUnusedFlags(cmd, "store")
 	cmd.Flags().Var(&storeFlag{&flags.settings}, "from", "the store: fs:/dir, s3://bucket/prefix, gs://bucket/prefix or az://account/container/prefix")
 	cmd.Flags().BoolVar(&what.yes, "yes", false, "delete the volume's objects; without this flag, gc only shows them")
 	cmd.Flags().StringVar(&what.gone, "volume-is-gone", "", "confirm, by repeating the volume's `NAME`, that its disk and machine are permanently gone")

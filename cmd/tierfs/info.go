@@ -11,8 +11,17 @@ import (
 func (p *program) configCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
-		Short: "Show the effective settings and where each came from",
-		Args:  between(0, 0),
+		Short: "Show the effective settings and the origin of each",
+		Long: `Validate the settings and print each value with its origin: a flag, an environment variable, the
+settings file or the default. Secrets are masked. Values that look like mistakes get a warning.
+
+The output shows the settings that a new mount would use. The command does not query a running mount.`,
+		Example: `  # Show all settings
+  tierfs config
+
+  # Validate a file before installing it
+  tierfs config --config ./tierfs.toml`,
+		Args: between(0, 0),
 	}
 	flags := addSettingFlags(cmd)
 	cmd.RunE = func(*cobra.Command, []string) error {
@@ -21,7 +30,7 @@ func (p *program) configCommand() *cobra.Command {
 			return err
 		}
 		for _, doubt := range c.Doubts() {
-			fmt.Fprintln(p.stderr, "tierfs: is this meant? "+oneLine(doubt))
+			p.warn(oneLine(doubt))
 		}
 		table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
 		for _, l := range c.Lines() {

@@ -24,7 +24,7 @@ func (d *daemon) takeUp() error {
 		if !reserve.NoSpace(err) || !d.source.known {
 			return fmt.Errorf("%s: %w", d.cfg.Mount.Source, err)
 		}
-		d.log.Warn("the disk or a quota has no room for the directory that warns of a start without tierfs", "source", d.cfg.Mount.Source, "err", err)
+		d.log.Warn("the disk or a quota has no space for the guard directory that stops a broker from starting without tierfs", "source", d.cfg.Mount.Source, "err", err)
 	}
 	if err := source.Return(d.source.fd); err != nil {
 		return fmt.Errorf("%s: %w", d.cfg.Mount.Source, err)
@@ -39,36 +39,36 @@ func (d *daemon) closeSource() error {
 	}
 	returned, err := source.ReturnRecoveryPoints(d.source.fd)
 	if err != nil {
-		d.log.Warn("Kafka's recovery points are not put back; it may read every segment when it starts", "source", d.cfg.Mount.Source, "err", err)
+		d.log.Warn("Kafka's recovery points could not be restored; Kafka may read every segment at startup", "source", d.cfg.Mount.Source, "err", err)
 	}
 	if returned {
-		d.log.Info("a Kafka that was started while nothing was mounted has emptied its recovery points; they are put back", "source", d.cfg.Mount.Source)
+		d.log.Info("restored Kafka's recovery points, which a broker startup without the mount had emptied", "source", d.cfg.Mount.Source)
 	}
 	return nil
 }
 
 // readme is what an operator reads who looks at the source while nothing is mounted.
 func (d *daemon) readme() string {
-	const text = `Do not start the broker on this directory, and remove nothing here.
+	const text = `Do not start the broker on this directory, and do not remove anything here.
 
 %[1]s
 belongs to a broker whose old log segments are in an object store:
 %[3]s
-Their bytes are not on this disk. tierfs shows the whole log, but it is not mounted now.
-Started without it, %[4]s take the old segments for lost ones and forget them.
+Those segments are not on this disk. tierfs provides the whole log, but it is not mounted now.
+Without the mount, %[4]s treat the old segments as lost and drop them from the log.
 
 What to do:
 
-    tierfs mount %[1]s%[2]s       (with the settings as always; or start its systemd unit)
+    tierfs mount %[1]s%[2]s       (with the usual settings; or start its systemd unit)
 
 and then start the broker.
 
-These lines in a broker's log mean the same, that nothing is mounted:
+These lines in a broker's log also mean that tierfs is not mounted:
 
     %[5]s
 
-chown, chmod and rm do not help. Where no segment is in the store only, an unmount gives
-the directory back to the broker by itself, and this one goes away.
+chown, chmod and rm do not help. If no segment is evicted, an unmount returns the log directory
+to the broker automatically, and removes this guard directory.
 `
 	point := ""
 	if d.cfg.Mount.Mountpoint != d.cfg.Mount.Source {
@@ -111,14 +111,14 @@ func (d *daemon) withdraw() {
 	var err error
 	d.source.plain, err = d.volume.Withdraw(ctx)
 	const (
-		left = "tiering was ended for all topics, but the store still has objects of the volume"
-		byGC = "if no other copy of this directory needs them, run this command after 15 minutes, with the mount's store settings and credentials that may delete"
+		left = "tiering is off for all topics, but the store still has objects of the volume"
+		byGC = "if no other copy of this directory needs them, run this command after 15 minutes, with the mount's store settings and credentials that allow deletion"
 	)
 	log := d.log.With("store", d.access.location)
 	gc := "tierfs gc --from STORE --yes " + d.volume.Identity().Name
 	switch {
 	case err == nil && d.source.plain:
-		log.Info("the store has nothing of the volume any more; what it shared with volumes that stay is theirs to delete")
+		log.Info("the volume was removed from the store; objects that it shared now belong to the remaining volumes")
 	case err == nil: // some topic is still tiered
 	case errors.Is(err, tier.ErrNotOwner): // another mount may need them
 		log.Warn(left+"; only its owner deletes them", "err", err)
@@ -162,24 +162,24 @@ func (d *daemon) leave() {
 	left, err := source.Leave(context.Background(), d.source.fd)
 	switch {
 	case err != nil:
-		d.log.Warn("the source may stay closed to its broker; to open it, mount and unmount again", "source", path, "err", err)
+		d.log.Warn("the backing directory may remain inaccessible to the broker; to fix that, mount and unmount again", "source", path, "err", err)
 	case !d.ended: // the start has failed, and says why
 	case left.Evicted > 0:
 		if err := d.keepCopy(); err != nil {
-			d.log.Warn("there is no new copy of .tierfs beside it: keep a backup", "source", path, "err", err)
+			d.log.Warn("the backup copy of .tierfs could not be updated; keep your own backup", "source", path, "err", err)
 		}
 		segments := any(left.Evicted)
 		if left.More {
 			segments = fmt.Sprint(left.Evicted, " or more")
 		}
-		d.log.Warn("start no broker on the source before the next `tierfs mount`: evicted segments are only in the store",
+		d.log.Warn("do not start the broker on this directory before the next `tierfs mount`: evicted segments are only in the store",
 			"source", path, "segments", segments, "first", left.First)
 	case left.Uploads:
-		d.log.Info("no segment is evicted: the broker may also run without tierfs; .tierfs keeps what is uploaded for the next mount", "source", path)
+		d.log.Info("no segment is evicted: the broker may also run without tierfs; .tierfs records the uploads for the next mount", "source", path)
 	case d.source.plain:
-		d.log.Info("tiering was ended for all topics: the source is a plain directory", "source", path)
+		d.log.Info("tiering is off for all topics: the backing directory is a plain directory again", "source", path)
 	default:
-		d.log.Info("nothing was uploaded: the source is as before the mount", "source", path)
+		d.log.Info("nothing was uploaded: the backing directory is as it was before the mount", "source", path)
 	}
 }
 

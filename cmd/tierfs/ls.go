@@ -1,17 +1,131 @@
 package main
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"text/tabwriter"
 
+	"github.com/spf13/cobra"
+
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/mountinfo"
 )
+
+func (p *program) lsCommand() *cobra.Command {
+	var asJSON bool
+	cmd := p.onMount("ls [MOUNTPOINT[/TOPIC | /PARTITION]]", "List the partitions of a mount or a topic, or the segments of a partition",
+		func(ctx context.Context, c *admin.Client, path, below string) error {
+			return p.ls(ctx, c, path, below, asJSON)
+		})
+	cmd.Long = `For a mount or a topic, list the partitions with their local and remote sizes. For a partition,
+list the segments: their offsets, their state, and why and until when each stays local.
+
+If the machine has exactly one mount, the name of a topic or a partition is enough.`
+	cmd.Example = `  # List all partitions of a mount
+  tierfs ls /var/lib/kafka
+
+  # List the partitions of the topic "orders"
+  tierfs ls /var/lib/kafka/orders
+
+  # List the segments of a partition of the only mount, as JSON
+  tierfs ls --json orders-0`
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 || !isBareName(args[0]) {
+			return run(cmd, args)
+		}
+		point, err := p.mountArgument(nil)
+		if err != nil { // not a usage error: the argument may be a path that is not mounted
+			return fmt.Errorf("%s is not inside a mount, and %s", args[0], err.Error())
+		}
+		return run(cmd, []string{filepath.Join(point, args[0])})
+	}
+	return cmd
+}
+
+// isBareName reports whether an argument is the name of a topic or a partition rather than a path.
+func isBareName(arg string) bool {
+	if !filepath.IsLocal(arg) || arg == "." || strings.HasPrefix(arg, "./") {
+		return false
+	}
+	_, _, err := mountinfo.Find(arg)
+	return err != nil
+}
+
+// ls lists the segments of the partition at below. If there is none, it lists the partitions of the
+// topic with that name, or those in that directory.
+func (p *program) ls(ctx context.Context, c *admin.Client, path, below string, asJSON bool) error {
+	if below != "" {
+		switch list, err := c.Segments(ctx, below); {
+		case err == nil:
+			addGathered(path, list)
+			if asJSON {
+				return printJSON(p.stdout, list)
+			}
+			return printSegments(p.stdout, list)
+		case !errors.Is(err, admin.ErrNotFound):
+			return err
+		}
+	}
+	all, err := c.Partitions(ctx)
+	if err != nil {
+		return fmt.Errorf("%s is no partition, and listing the partitions failed: %w", path, err)
+	}
+	if all.Unread > 0 {
+		p.warn(fmt.Sprintf("the list is incomplete: the mount has %s still to be read", quantity(all.Unread, "directory")))
+	}
+	list, err := selectPartitions(all.Partitions, below)
+	switch {
+	case err != nil:
+		return fmt.Errorf("%s: %w", path, err)
+	case asJSON:
+		return printJSON(p.stdout, list)
+	}
+	return printPartitions(p.stdout, list)
+}
+
+// selectPartitions returns the partitions of a topic or below a directory, or all for "", sorted by
+// topic and number.
+func selectPartitions(all []admin.TopicPartition, name string) ([]admin.TopicPartition, error) {
+	list, topics := []admin.TopicPartition{}, []string(nil)
+	for _, t := range all {
+		if name == "" || t.Topic == name || strings.HasPrefix(t.Path, name+"/") {
+			list = append(list, t)
+		}
+		topics = append(topics, t.Topic)
+	}
+	if len(list) == 0 && name != "" {
+		problem := withAdvice("there is no partition or topic with this name", config.SuggestPattern(name, topics))
+		return nil, errors.New(problem + "; `tierfs ls` on the mount point lists them")
+	}
+	slices.SortFunc(list, func(a, b admin.TopicPartition) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(len(a.Path), len(b.Path)), cmp.Compare(a.Path, b.Path))
+	})
+	return list, nil
+}
+
+func printPartitions(w io.Writer, list []admin.TopicPartition) error {
+	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(table, "PARTITION\tTOPIC\tSEGMENTS\tLOCAL\tREMOTE\tUPLOAD LAG")
+	var segments, local, remote int64
+	for _, t := range list {
+		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\n", printable(t.Path), printable(t.Topic), t.Segments, size(t.LocalBytes), size(t.RemoteBytes), size(t.LagBytes))
+		segments, local, remote = segments+t.Segments, local+t.LocalBytes, remote+t.RemoteBytes
+	}
+	fmt.Fprintf(table, "\n%s, %s, %s\n%s", quantity(int64(len(list)), "partition"), quantity(segments, "segment"), logSize(local, remote), sizeLegend)
+	return table.Flush()
+}
 
 // addGathered corrects the sizes of segments that are being written. Where the kernel gathers writes, the daemon does not know of the latest ones, and
 // must not ask the kernel: it would wait for itself. This process may.
@@ -31,7 +145,7 @@ func addGathered(partition string, list []admin.Segment) {
 func printSegments(w io.Writer, list []admin.Segment) error {
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	odd := slices.ContainsFunc(list, func(s admin.Segment) bool { return s.Odd != "" })
-	fmt.Fprintln(table, "STEM\tEND\tSIZE\tLOCAL\tSTATE\tFIRST RECORD\tLAST RECORD\tSTAYS UNTIL\tBECAUSE"+when(odd, "\tKEPT AS IT IS"))
+	fmt.Fprintln(table, "BASE OFFSET\tLAST OFFSET\tSIZE\tLOCAL\tSTATE\tFIRST RECORD\tLAST RECORD\tLOCAL UNTIL\tLOCAL BECAUSE"+when(odd, "\tUNVERIFIED BECAUSE"))
 	for _, s := range list {
 		end := "-"
 		if s.End != nil {

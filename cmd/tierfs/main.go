@@ -82,7 +82,7 @@ func (p *program) run(ctx context.Context, args []string) error {
 }
 
 // errFound is the result of a check that has found and printed something.
-var errFound = errors.New("found something wrong")
+var errFound = errors.New("found a problem")
 
 // usageError is an error in the command line or the settings.
 type usageError struct{ err error }

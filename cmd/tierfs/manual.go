@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
@@ -59,7 +58,7 @@ func (m *manualPage) item(term, text string) {
 
 // prose adds paragraphs. Indented lines are examples and stay as they are.
 func (m *manualPage) prose(text string) {
-	for i, paragraph := range strings.Split(strings.TrimSpace(text), "\n\n") {
+	for i, paragraph := range strings.Split(strings.Trim(text, "\n"), "\n\n") {
 		if i > 0 {
 			m.macro("PP")
 		}
@@ -87,85 +86,100 @@ func manual(root *cobra.Command) []*manualPage {
 	top.macro("SH", "DESCRIPTION")
 	top.prose(root.Long)
 	top.macro("SH", "COMMANDS")
-	top.line("Each has a page of its own, such as " + reference("tierfs-mount", 8) + ".")
-	pages := []*manualPage{top}
-	for _, c := range root.Commands() {
-		if c.IsAvailableCommand() && c.Name() != "help" {
-			top.item(c.Name(), c.Short+".")
-			pages = append(pages, commandPage(c))
-		}
+	top.line("Each command has its own page, such as " + reference("tierfs-mount", 8) + ".")
+	for _, group := range root.Groups() {
+		top.macro("SS", group.Title)
+		top.commands(root, group.ID)
 	}
+	top.examples(root)
 	top.macro("SH", "EXIT STATUS")
-	top.line("0: done. 1: it failed, or found something wrong. 2: the command line or the settings are wrong.")
+	top.line("0: success. 1: the command failed or found a problem. 2: the command line or the settings are invalid.")
 	top.macro("SH", "FILES")
-	top.item(config.DefaultFile, "Settings.")
+	top.item(config.DefaultFile, "The settings file.")
 	top.item(admin.RunDir, "Control sockets of the mounts, for root only.")
+	top.item(admin.RunDir+"-status", "Read-only status sockets of the mounts, for other users.")
 	top.item(admin.RunDir+"-status", "Read-only sockets, through which other users get the status.")
 	top.macro("SH", "SEE ALSO")
 	top.line(reference("tierfs.toml", 5))
-	return append(pages, helperPage(), settingsPage())
+	return append(commandPages(root), top, helperPage(), settingsPage())
 }
 
 // helperPage is about what mount(8) calls.
 func helperPage() *manualPage {
 	m := newPage("mount.tierfs", 8, "mounts tierfs for mount(8) and /etc/fstab")
 	m.macro("SH", "DESCRIPTION")
-	m.prose(`mount(8) calls it for the type tierfs. The first path is the source, the second one the mount point:
+	m.prose(`mount(8) runs this helper for the file system type tierfs. The first argument is the backing directory or the store, and the second is the mount point:
 
-  mount -t tierfs -o store=s3://bucket/kafka-1 /var/lib/kafka /var/lib/kafka
+  mount -t tierfs -o store=s3://my-bucket/kafka /var/lib/kafka /var/lib/kafka
+  mount -t tierfs s3://my-bucket/kafka /var/lib/kafka
 
-All settings but secrets are options, such as cache.size=10GiB.`)
+Every setting except a secret is a mount option, such as cache.size=10GiB.`)
 	m.macro("SH", "SEE ALSO")
 	m.line(reference("tierfs-mount", 8) + ", " + reference("tierfs.toml", 5))
 	return m
 }
 
+// commands lists the subcommands in a group.
+func (m *manualPage) commands(parent *cobra.Command, group string) {
+	for _, c := range subcommands(parent) {
+		if c.GroupID == group {
+			m.item(c.Name(), c.Short+".")
+		}
+	}
+}
+
+func (m *manualPage) examples(c *cobra.Command) {
+	m.macro("SH", "EXAMPLES")
+	m.prose(c.Example)
+}
+
+// commandPages returns a page for each visible command below parent, at any depth.
+func commandPages(parent *cobra.Command) (pages []*manualPage) {
+	for _, c := range subcommands(parent) {
+		pages = append(append(pages, commandPage(c)), commandPages(c)...)
+	}
+	return pages
+}
+
+func pageName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(), " ", "-") }
+
 func commandPage(c *cobra.Command) *manualPage {
-	m := newPage("tierfs-"+c.Name(), 8, c.Short)
+	m := newPage(pageName(c), 8, c.Short)
 	m.macro("SH", "SYNOPSIS")
-	name, arguments, _ := strings.Cut(c.UseLine(), c.Name())
-	m.line(`\fB` + escaped(name+c.Name()) + `\fR` + escaped(arguments))
+	m.line(`\fB` + escaped(c.CommandPath()) + `\fR` + escaped(strings.TrimPrefix(synopsis(c), c.CommandPath())))
 	m.macro("SH", "DESCRIPTION")
-	if c.Long != "" {
-		m.prose(c.Long)
-	} else {
-		m.line(escaped(c.Short + "."))
+	m.prose(c.Long)
+	related := reference(pageName(c.Parent()), 8)
+	if c.HasSubCommands() {
+		m.macro("SH", "COMMANDS")
+		m.commands(c, "")
+		for _, sub := range subcommands(c) {
+			related += ", " + reference(pageName(sub), 8)
+		}
 	}
-	settings := false
 	m.macro("SH", "OPTIONS")
-	c.InitDefaultHelpFlag()
-	c.Flags().VisitAll(func(f *pflag.Flag) {
-		settings = settings || f.Name == "config"
-		if f.Hidden {
-			return
-		}
-		kind, text := pflag.UnquoteUsage(f)
-		term := "--" + f.Name
-		if f.Shorthand != "" {
-			term = "-" + f.Shorthand + ", " + term
-		}
-		if kind != "" {
-			term += " " + kind
-		}
-		m.item(term, text)
-	})
-	if settings {
-		m.macro("PP")
-		m.line("Every setting but a secret has a flag as well: " + `\fB\-\-cache\-size\fR` + " for cache.size. See " + reference("tierfs.toml", 5) + ".")
+	for _, f := range visibleFlags(c) {
+		m.item(describeFlag(f))
 	}
+	if c.Flags().Lookup("config") != nil {
+		m.macro("PP")
+		m.prose(settingFlagsNote)
+		related += ", " + reference("tierfs.toml", 5)
+	}
+	m.examples(c)
 	m.macro("SH", "SEE ALSO")
-	m.line(reference("tierfs", 8))
+	m.line(related)
 	return m
 }
 
 func settingsPage() *manualPage {
 	m := newPage("tierfs.toml", 5, "settings of tierfs")
 	m.macro("SH", "DESCRIPTION")
-	m.prose("The file " + config.DefaultFile + `, or the one that --config names, is written in TOML. Flags beat environment variables, those beat the file, and the file beats the defaults.
+	m.prose("The file " + config.DefaultFile + `, or the one that --config names, is written in TOML. Flags override environment variables, which override the file, which overrides the defaults.
 
-A line such as store.url = "s3://bucket/prefix" names the store, as --store and TIERFS_STORE do.
+A line such as store.url = "s3://my-bucket/kafka" names the store, as --store and TIERFS_STORE do.
 
-The flag of a setting such as cache.chunk_size is --cache-chunk-size, its variable is TIERFS_CACHE_CHUNK_SIZE.
+The flag of a setting such as cache.chunk_size is --cache-chunk-size, and its environment variable is TIERFS_CACHE_CHUNK_SIZE.
 
 Durations are written "300 ms", "6 h" or "1 d", sizes "64 MiB" or "4 GB".`)
 	section := ""

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"regexp"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -15,24 +17,58 @@ import (
 
 func (p *program) mountCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "mount [SOURCE [MOUNTPOINT]]",
-		Short: "Mount a broker's data directory, over itself without MOUNTPOINT, and serve it until SIGTERM",
-		Args:  between(0, 2),
+		Use:   "mount [STORE] [DIR [MOUNTPOINT]]",
+		Short: "Mount tierfs over a broker's log directory",
+		Long: `Mount tierfs over DIR, the log directory of a stopped broker, and serve it until SIGTERM. Then start
+the broker with its usual configuration. Mounting needs root.
+
+DIR remains the backing directory for local data. With MOUNTPOINT, the broker sees it there instead.
+
+Name the store with --store, in the settings file, or as an argument. Unlike rclone and
+mountpoint-s3, tierfs does not show the bucket's objects: the mount shows the files of DIR. To
+rebuild a directory from a store, use "tierfs restore".`,
+		Example: `  # Mount in the foreground, as a service does
+  tierfs mount --store s3://my-bucket/kafka /var/lib/kafka
+
+  # Give the store first, and return when the mount is ready
+  tierfs mount --background s3://my-bucket/kafka /var/lib/kafka
+
+  # Use an S3-compatible server
+  tierfs mount --store s3://my-bucket/kafka --store-s3-endpoint http://localhost:9000 /var/lib/kafka`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			return between(0, 2)(cmd, slices.DeleteFunc(slices.Clone(args), storeScheme.MatchString))
+		},
 	}
 	flags := addSettingFlags(cmd)
 	var background bool
-	cmd.Flags().BoolVar(&background, backgroundFlag, false, "return when reads work, and leave the mount behind; its log goes to the journal, or to log.file")
+	cmd.Flags().BoolVar(&background, backgroundFlag, false, "return when the mount is ready, and keep it running; it logs to the journal or to log.file")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		var extra []config.Setting
-		for i, path := range []string{"mount.source", "mount.mountpoint"}[:len(args)] {
-			extra = append(extra, config.Setting{Path: path, Value: args[i], Where: []string{"SOURCE", "MOUNTPOINT"}[i]})
+		if err := flags.addMountArguments(args); err != nil {
+			return usage(err)
 		}
 		if background {
-			return p.mountInBackground(cmd.Context(), flags.input(p, extra...), withoutFlag(p.args, backgroundFlag))
+			return p.mountInBackground(cmd.Context(), flags.input(p), withoutFlag(p.args, backgroundFlag))
 		}
-		return p.mount(cmd.Context(), flags.input(p, extra...))
+		return p.mount(cmd.Context(), flags.input(p))
 	}
 	return cmd
+}
+
+// storeScheme matches an argument that is the URL of a store rather than a directory.
+var storeScheme = regexp.MustCompile(`^(fs:|[A-Za-z][A-Za-z0-9]*://)`)
+
+// addMountArguments turns the arguments of `tierfs mount` into settings.
+func (f *settingFlags) addMountArguments(args []string) error {
+	paths := []config.Setting{{Path: "mount.source", Where: "DIR"}, {Path: "mount.mountpoint", Where: "MOUNTPOINT"}}
+	for _, arg := range args {
+		if !storeScheme.MatchString(arg) {
+			paths[0].Value = arg
+			f.settings, paths = append(f.settings, paths[0]), paths[1:]
+		} else if err := (&urlFlag{&f.settings, storeArgument}).Set(arg); err != nil {
+			return err
+		}
+	}
+	return f.checkFrom()
 }
 
 // mount mounts and returns when the mount is gone. This process is the holder of a daemon, or
@@ -102,7 +138,7 @@ func (p *program) mountSettings(in config.Input, log *slog.Logger) (*config.Conf
 		return nil, from, usage(err)
 	}
 	if os.Geteuid() != 0 {
-		return nil, from, fmt.Errorf("%s: only root can mount; run this as root", c.Mount.Source)
+		return nil, from, fmt.Errorf("%s: only root can mount; run this command as root", c.Mount.Source)
 	}
 	return c, from, nil
 }

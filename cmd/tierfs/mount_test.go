@@ -125,12 +125,11 @@ func lsAfterEviction(t *testing.T, w *world) {
 		t.Errorf("records and objects: %+v and %+v", list[0], list[3])
 	}
 	w.must("rehydrate", w.source)
-	if out := w.must("ls", w.source+"/orders-0"); strings.Count(out, "rehydrated on request") != 3 || !strings.Contains(out, "STAYS UNTIL") {
+	if out := w.must("ls", w.source+"/orders-0"); strings.Count(out, "rehydrated on request") != 3 || !strings.Contains(out, "LOCAL UNTIL") {
 		t.Errorf("until when segments stay:\n%s", out)
 	}
 	w.must("evict", "--all", w.source)
 	w.fails(1, []string{"orders-7", "no partition"}, "ls", w.source+"/orders-7")
-	w.fails(2, []string{"partition"}, "ls", w.source)
 }
 
 // Neither the unmount command nor SIGTERM ends a mount that is in use, and both name the

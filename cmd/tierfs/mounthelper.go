@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -93,6 +92,9 @@ func parseMountArgs(args []string) (*mountCall, error) {
 	var err1, err2 error
 	h.source, err1 = filepath.Abs(flags.Arg(0))
 	h.point, err2 = filepath.Abs(flags.Arg(1))
+	if storeScheme.MatchString(flags.Arg(0)) {
+		h.source, h.settings = h.point, []string{"--store=" + flags.Arg(0)}
+	}
 	return h, errors.Join(err1, err2, h.apply(splitOptions(strings.Join(*options, ",")), flags.Changed("flag-s")))
 }
 
@@ -129,42 +131,41 @@ func (h *mountCall) apply(options []string, sloppy bool) error {
 	for _, option := range options {
 		name, value, valued := strings.Cut(option, "=")
 		flag := strings.NewReplacer(".", "-", "_", "-").Replace(name)
+		_, secret := secretKey(flag)
 		switch {
 		case name == "ro":
 			h.flags |= unix.MS_RDONLY
 		case name == "noexec":
 			h.flags |= unix.MS_NOEXEC
 		case name == "remount":
-			return usage(errors.New("a mount cannot be changed by remount; change its settings, then `tierfs reload MOUNTPOINT`"))
+			return usage(errors.New("remount is not supported; change the settings and run `tierfs reload MOUNTPOINT`"))
 		case slices.Contains(accepted, name), strings.HasPrefix(name, "x-"), strings.HasPrefix(name, "X-"):
 		case known.Lookup(flag) != nil && flag != backgroundFlag && flag != "help":
 			if valued {
 				flag += "=" + value
 			}
 			h.settings = append(h.settings, "--"+flag)
-		case isSecret(flag):
-			return usage(fmt.Errorf("the option %s would show a secret to every user; put it into a file of settings, and name that by config=FILE", name))
+		case secret:
+			return usage(fmt.Errorf("the option %s would show a secret to every user; put it in a settings file, and name that file with config=FILE", name))
 		case !sloppy:
-			return usage(fmt.Errorf("the option %s is not known; the names of settings are options, such as store=s3://bucket/prefix or cache.size=10GiB, and `tierfs config` lists them", name))
+			near := nearestFlag(known, flag)
+			problem := withAdvice("the option "+name+" is not known", when(near != "", "did you mean "+near+"?"))
+			return usage(errors.New(problem + "; options are settings, such as store=s3://bucket/prefix or cache.size=10GiB, and `tierfs config` lists them"))
 		}
 	}
 	return nil
-}
-
-func isSecret(flag string) bool {
-	return slices.ContainsFunc(config.Keys(), func(k config.Key) bool { return k.Secret && k.Flag == flag })
 }
 
 // run mounts in the background. That the source is mounted there already is no error: `mount -a` does not see it, because the table of mounts has the volume's
 // name in the source's place.
 func (h *mountCall) run(p *program) error {
 	ctx := context.Background()
+	p.stdout = io.Discard // mount(8) is silent on success
 	if h.fake {
-		p.stdout = io.Discard
 		return p.run(ctx, append([]string{"config"}, h.settings...))
 	}
 	if h.mounted(ctx, p) {
-		fmt.Fprintf(p.stderr, "tierfs: %s is mounted already\n", h.point)
+		fmt.Fprintf(p.stderr, "tierfs: %s is already mounted\n", h.point)
 		return nil
 	}
 	args := append([]string{"mount", "--" + backgroundFlag, h.source}, h.settings...)

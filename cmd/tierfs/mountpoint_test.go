@@ -1,9 +1,13 @@
 package main
 
 import (
+	"encoding/json"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -33,5 +37,50 @@ func TestOmittedMountPoint(t *testing.T) {
 		if point, err := p.mountArgument([]string{"/given"}); point != "/given" || err != nil {
 			t.Errorf("%s: an argument became %q, %v", name, point, err)
 		}
+	}
+}
+
+// runOnOwnMount runs a command in this process, as if the world's mount were the only one.
+func (w *world) runOnOwnMount(args ...string) string {
+	w.t.Helper()
+	var stdout, stderr strings.Builder
+	p := program{stdout: &stdout, stderr: &stderr, runDir: admin.RunDir}
+	p.mountTable = func() ([]mountinfo.Mount, error) { return mountinfo.Stack(w.source) }
+	if err := p.run(w.t.Context(), args); err != nil || !strings.Contains(stderr.String(), w.source) {
+		w.t.Fatalf("tierfs %s: %v; stderr should name the mount: %s", args, err, &stderr)
+	}
+	return strings.Join(strings.Fields(stdout.String()), " ")
+}
+
+// A session with the store as the first argument and no mount point: each command says what it did.
+func TestCommandsOnTheOnlyMount(t *testing.T) {
+	w := newWorld(t, 2)
+	for _, name := range []string{"orders-10", "orders-2", "clicks-0"} {
+		must(t, os.CopyFS(filepath.Join(w.source, name), os.DirFS(filepath.Join(w.source, "orders-0"))))
+	}
+	out := w.must("mount", "--background", "--log-file", filepath.Join(t.TempDir(), "log"), "fs:"+w.store, w.source)
+	if !strings.HasPrefix(out, "mounted "+w.source+" with the store fs:"+w.store) {
+		t.Errorf("mount said %q", out)
+	}
+	w.must("evict", w.source) // waits until all directories are read
+	for _, step := range [][2]string{
+		{"status", "mount " + w.source},
+		{"pause", ": paused uploads"}, {"pause", "already paused"}, {"resume", ": resumed uploads"}, {"resume", "not paused"},
+		{"reload", "nothing has changed"}, {"reload --json", "{"}, {"take-ownership", "already owns"},
+		{"rehydrate", "rehydrated "}, {"rehydrate --json", `"segments":`},
+		{"ls", "4 partitions, 8 segments"}, {"ls clicks", "1 partition, 2 segments"}, {"ls orders-2", "BASE OFFSET"},
+	} {
+		if out := w.runOnOwnMount(strings.Fields(step[0])...); !strings.Contains(out, step[1]) {
+			t.Errorf("tierfs %s: %q is not in %q", step[0], step[1], out)
+		}
+	}
+	var list []admin.TopicPartition
+	must(t, json.Unmarshal([]byte(w.must("ls", "--json", filepath.Join(w.source, "orders"))), &list))
+	if len(list) != 3 || list[1].Path != "orders-2" || list[2].Path != "orders-10" || list[0].Topic != "orders" || list[0].Segments != 2 {
+		t.Errorf("the partitions of a topic: %+v", list)
+	}
+	w.fails(1, []string{`did you mean "orders"?`}, "ls", filepath.Join(w.source, "ordres"))
+	if out := w.must("unmount", w.source); out != "unmounted "+w.source+"\n" {
+		t.Errorf("unmount said %q", out)
 	}
 }

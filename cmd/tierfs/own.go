@@ -17,14 +17,23 @@ import (
 
 func (p *program) ownCommand() *cobra.Command {
 	var what admin.OwnRequest
-	cmd := p.onWhole("take-ownership MOUNTPOINT", "Make this mount the owner of its volume, which the store says is another one's",
+	cmd := p.onWhole("take-ownership [MOUNTPOINT]", "Make a mount the owner of its volume after an ownership conflict",
 		func(ctx context.Context, c *admin.Client) error { return p.own(ctx, c, os.Stdin, what) })
-	cmd.Long = `A mount that does not own its volume serves reads and writes, but uploads, evicts and deletes nothing: "tierfs status" says why.
-This makes it the owner, while the broker runs. Whoever owned the volume until now stops uploading: be sure that it is gone for good.
-If the mount has another prefix than the volume, this forks the volume instead, which cannot be undone.
-The volume's name has to be typed, or given with --volume.`
-	cmd.Flags().StringVar(&what.Volume, "volume", "", "the volume's name, as the status has it; else it is asked for")
-	cmd.Flags().BoolVar(&what.Lost, "lost", false, "also when the store has none of the segments that only a store has: they are lost")
+	cmd.Long = `Make this mount the owner of its volume while the broker runs. A volume is one log directory as the
+store knows it. A mount that does not own its volume serves reads and writes, but does not upload,
+evict or delete; "tierfs status" says why.
+
+The previous owner stops uploading, so make sure that it is permanently gone. If the mount has a
+different prefix than the volume, this command forks the volume instead, which cannot be undone.
+
+To confirm, type the volume's name or pass it with --volume.`
+	cmd.Example = `  # Take ownership after moving the disk to another machine
+  tierfs take-ownership /var/lib/kafka
+
+  # Confirm without a prompt
+  tierfs take-ownership --volume kafka-1 /var/lib/kafka`
+	cmd.Flags().StringVar(&what.Volume, "volume", "", "confirm with the volume's `NAME`, as \"tierfs status\" shows it")
+	cmd.Flags().BoolVar(&what.Lost, "lost", false, "continue even if the evicted segments are missing from the store, and accept their loss")
 	return cmd
 }
 
@@ -34,7 +43,7 @@ func (p *program) own(ctx context.Context, c *admin.Client, in io.Reader, what a
 		return err
 	}
 	if before.Owner {
-		fmt.Fprintf(p.stdout, "%s owns volume %s already\n", before.Mountpoint, before.VolumeName)
+		fmt.Fprintf(p.stdout, "%s already owns volume %s\n", before.Mountpoint, before.VolumeName)
 		return nil
 	}
 	if what.Volume == "" {
@@ -43,7 +52,7 @@ func (p *program) own(ctx context.Context, c *admin.Client, in io.Reader, what a
 			fmt.Fprintf(p.stderr, "With another prefix, or a store that has no copy of the volume, this command forks the volume, "+
 				"even if this disk is the original. %s\n", forkWarning)
 		}
-		fmt.Fprintf(p.stderr, "To make this mount the owner all the same, type the volume's name (%s): ", before.VolumeName)
+		fmt.Fprintf(p.stderr, "To make this mount the owner anyway, type the volume's name (%s): ", before.VolumeName)
 		line, err := bufio.NewReader(in).ReadString('\n')
 		if what.Volume = strings.TrimSpace(line); what.Volume == "" {
 			if err != nil && err != io.EOF {
@@ -55,7 +64,7 @@ func (p *program) own(ctx context.Context, c *admin.Client, in io.Reader, what a
 	if err := c.TakeOwnership(ctx, what); err != nil {
 		return fmt.Errorf("%s: %w", before.Mountpoint, err)
 	}
-	fmt.Fprintf(p.stdout, "%s owns volume %s now\n", before.Mountpoint, before.VolumeName)
+	fmt.Fprintf(p.stdout, "%s now owns volume %s\n", before.Mountpoint, before.VolumeName)
 	after, err := c.Status(ctx, false)
 	if err != nil {
 		return fmt.Errorf("%s: find out whether the volume was forked: %w", before.Mountpoint, err)
@@ -75,7 +84,7 @@ func (d *daemon) TakeOwnership(ctx context.Context, what admin.OwnRequest) error
 	case what.Volume == "":
 		return errors.New("the volume's name is missing")
 	case what.Volume != name:
-		return fmt.Errorf("the volume here is called %s, not %s; nothing was changed", name, what.Volume)
+		return fmt.Errorf("the volume of this mount is %s, not %s; nothing was changed", name, what.Volume)
 	}
 	return d.background.TakeOwnership(ctx, what.Lost)
 }

@@ -45,7 +45,7 @@ func TestTakeOwnership(t *testing.T) {
 	}
 	cmd := exec.Command("/proc/self/exe", "take-ownership", w.source)
 	cmd.Env, cmd.Stdin = append(os.Environ(), asProgram+"=1"), strings.NewReader("kafka-1\n")
-	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), id) || !strings.Contains(string(out), "owns volume kafka-1 now") {
+	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), id) || !strings.Contains(string(out), "now owns volume kafka-1") {
 		t.Fatalf("%v: %s", err, out)
 	}
 	w.isReady(http.StatusOK, "ready")

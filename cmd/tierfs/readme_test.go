@@ -13,7 +13,7 @@ func TestReadme(t *testing.T) {
 	c.Mount.Source, c.Mount.Mountpoint = "/data", "/data"
 	text := (&daemon{cfg: c, access: &access{location: "s3://bucket"}}).readme()
 	for _, want := range []string{
-		"\nStarted without it, Kafka and Iggy take the old segments for lost ones and forget them.\n",
+		"\nWithout the mount, Kafka and Iggy treat the old segments as lost and drop them from the log.\n",
 		"\n\n    AccessDeniedException: /data/meta.properties\n    Found directory ... is not in the form of topic-partition\n    Error: Iggy(CannotRemoveRuntimeDirectory(\"/data/runtime\"))\n\n",
 	} {
 		if !strings.Contains(text, want) {

@@ -19,43 +19,69 @@ import (
 func (p *program) rehydrateCommand() *cobra.Command {
 	var what admin.RehydrateRequest
 	var bandwidth string
-	cmd := p.onWhole("rehydrate MOUNTPOINT", "Bring segments back from the store as local files, the oldest first",
+	var asJSON bool
+	cmd := p.onWhole("rehydrate [MOUNTPOINT]", "Download evicted segments, or turn tiering off",
 		func(ctx context.Context, c *admin.Client) error {
 			rate, err := config.ParseRate(bandwidth)
 			if err != nil {
 				return usage(fmt.Errorf("--bandwidth %q %w", bandwidth, err))
 			}
 			what.Bandwidth = int64(rate)
-			return p.rehydrate(ctx, c, what)
+			return p.rehydrate(ctx, c, what, asJSON)
 		})
-	cmd.Long = `Reads and writes go on meanwhile. If the disk has no room for all segments, nothing is changed. The command can be
-interrupted, and goes on where it was when it is run again.
+	cmd.Long = `Download evicted segments and make them local files again, oldest first. The broker continues to
+read and write. If the disk lacks space for all segments, nothing is changed. An interrupted
+command continues when it is run again.
 
-What comes back stays local for a day at least, unless the disk gets fuller than retention.disk_high_percent. To keep it
-for longer, raise retention.default_local_retention_age first.
+Rehydrated segments stay local for at least a day, unless disk usage exceeds
+retention.disk_high_percent. To keep them longer, first raise retention.default_local_retention_age.
 
-With --off the topics are not tiered any more, also after a restart: nothing of them is uploaded or evicted, and their
-objects are deleted after retention.delete_grace. Without --topic this includes topics that are created later.`
-	cmd.Flags().StringVar(&what.Topic, "topic", "", `only topics that match, such as "orders-*"`)
-	cmd.Flags().BoolVar(&what.Off, "off", false, "end tiering for these topics, and delete their objects")
-	cmd.Flags().StringVar(&bandwidth, "bandwidth", "unlimited", "bytes a second from the store, such as 100 MiB/s; fetch.bandwidth counts, too")
+With --off, tiering is turned off for the topics, also after a restart: tierfs no longer uploads or
+evicts their segments, and deletes their objects after retention.delete_grace. Without --topic,
+this includes topics that are created later.`
+	cmd.Example = `  # Make some topics local again, at a limited rate
+  tierfs rehydrate --topic 'orders-*' --bandwidth 100MiB/s /var/lib/kafka
+
+  # Stop using tierfs: download everything, and delete the objects
+  tierfs rehydrate --off /var/lib/kafka`
+	cmd.Flags().StringVar(&what.Topic, "topic", "", "only the topics that match this `GLOB`, such as \"orders-*\"")
+	cmd.Flags().BoolVar(&what.Off, "off", false, "turn tiering off for these topics, and delete their objects")
+	cmd.Flags().StringVar(&bandwidth, "bandwidth", "unlimited", "maximum download `RATE`, such as 100MiB/s; fetch.bandwidth also applies")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
 	return cmd
 }
 
-func (p *program) rehydrate(ctx context.Context, c *admin.Client, what admin.RehydrateRequest) error {
-	bar := p.progress("bringing back")
+func (p *program) rehydrate(ctx context.Context, c *admin.Client, what admin.RehydrateRequest, asJSON bool) error {
+	bar := p.progress("rehydrating")
 	report, stop := p.showRehydration(bar)
 	result, err := c.Rehydrate(ctx, what, report)
 	stop()
 	if err = errors.Join(err, bar.Exit()); err != nil {
 		if ctx.Err() != nil {
-			return errors.New("interrupted: what came back stays local; run the command again to go on")
+			return errors.New("interrupted: rehydrated segments stay local; run the command again to continue")
 		}
 		return err
 	}
-	fmt.Fprintf(p.stdout, "brought back %s\n", segments(result.Segments, result.Bytes))
-	if what.Off {
-		fmt.Fprintf(p.stdout, "tiering has ended for %d partitions; the objects of %d segments are deleted after retention.delete_grace\n", result.Partitions, result.Deleted)
+	if asJSON {
+		err = printJSON(p.stdout, result)
+	} else {
+		err = p.printRehydrated(result, what.Off)
+	}
+	if len(result.Stayed) == 0 {
+		return err
+	}
+	var failed int64
+	for _, s := range result.Stayed {
+		failed += s.Segments
+	}
+	return errors.Join(err, fmt.Errorf("%s could not be rehydrated; `tierfs check` has the details", quantity(failed, "segment")))
+}
+
+func (p *program) printRehydrated(result admin.RehydrateResult, off bool) error {
+	fmt.Fprintf(p.stdout, "rehydrated %s\n", segments(result.Segments, result.Bytes))
+	if off {
+		fmt.Fprintf(p.stdout, "tiering is off for %s; the objects of %s will be deleted after retention.delete_grace\n",
+			quantity(result.Partitions, "partition"), quantity(result.Deleted, "segment"))
 	}
 	if result.AllTopics {
 		fmt.Fprintln(p.stdout, "topics that are created later are not tiered either")
@@ -65,12 +91,10 @@ func (p *program) rehydrate(ctx context.Context, c *admin.Client, what admin.Reh
 	}
 	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "STILL REMOTE BECAUSE\tSEGMENTS\tSIZE")
-	total := int64(0)
 	for _, s := range result.Stayed {
 		fmt.Fprintf(table, "%s\t%d\t%s\n", s.Reason, s.Segments, size(s.Bytes))
-		total += s.Segments
 	}
-	return errors.Join(table.Flush(), fmt.Errorf("%d segments did not come back; `tierfs check` names them", total))
+	return table.Flush()
 }
 
 // Rehydrate implements admin.Rehydrater.
@@ -95,10 +119,10 @@ func (d *daemon) Rehydrate(ctx context.Context, what admin.RehydrateRequest, pro
 	case errors.Is(err, upload.ErrNoTopic):
 		err = noTopic(d.cfg.Mount.Mountpoint, what.Topic, d.topicNames())
 	case errors.As(err, &room) && r.Back.Segments == 0:
-		err = fmt.Errorf("%s: no room: %d segments need %s, and the disk takes %s more until it is %d %% full; nothing was changed. Make room, or choose fewer topics with --topic",
-			d.cfg.Mount.Source, room.Segments, size(room.Need), size(room.Room), room.Percent)
+		err = fmt.Errorf("%s: not enough free space: rehydrating %s needs %s, but only %s is free until the disk is %d %% full; nothing was changed. Free some space, or choose fewer topics with --topic",
+			d.cfg.Mount.Source, quantity(int64(room.Segments), "segment"), size(room.Need), size(room.Room), room.Percent)
 	case err != nil:
-		err = fmt.Errorf("%w; %s are back, run the command again to go on", err, segments(r.Back.Segments, r.Back.Bytes))
+		err = fmt.Errorf("%w; rehydrated %s so far; run the command again to continue", err, segments(r.Back.Segments, r.Back.Bytes))
 	}
 	return result, err
 }

@@ -18,13 +18,13 @@ func TestRehydrate(t *testing.T) {
 	w.must("evict", "--all", w.source)
 	w.fails(1, []string{"no topic matches", "tierfs status --topics"}, "rehydrate", "--topic", "none", w.source)
 	w.fails(2, []string{"--bandwidth", "unit"}, "rehydrate", "--bandwidth", "3 miles", w.source)
-	if out := w.must("rehydrate", "--bandwidth", "100 MiB/s", w.source); !strings.Contains(out, "brought back 3 segments") {
+	if out := w.must("rehydrate", "--bandwidth", "100 MiB/s", w.source); !strings.Contains(out, "rehydrated 3 segments") {
 		t.Errorf("got %s", out)
 	}
 	w.readBack()
 	w.must("evict", "--all", w.source)
 	out := w.must("rehydrate", "--off", "--topic", "ord*", w.source)
-	if !strings.Contains(out, "brought back 3 segments") || !strings.Contains(out, "ended for 1 partitions; the objects of 3 segments") {
+	if !strings.Contains(out, "rehydrated 3 segments") || !strings.Contains(out, "off for 1 partition; the objects of 3 segments") {
 		t.Errorf("got %s", out)
 	}
 	if out := w.must("evict", "--all", w.source); !strings.Contains(out, "tiering was ended") {
@@ -35,7 +35,7 @@ func TestRehydrate(t *testing.T) {
 	}
 	w.readBack()
 	w.must("unmount", w.source)
-	w.daemon.await(t, "the source is a plain directory", 1)
+	w.daemon.await(t, "the backing directory is a plain directory", 1)
 	if _, err := os.Lstat(filepath.Join(w.source, ".tierfs")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf(".tierfs is there: %v", err)
 	}
@@ -65,13 +65,13 @@ func TestRehydrateQuarantined(t *testing.T) {
 	w.stop()
 	w.write("orders-0/00000000000000000040.remote", []byte("junk"))
 	w.mount()
-	w.fails(1, []string{"1 segments did not come back", "tierfs check"}, "rehydrate", "--off", w.source)
+	w.fails(1, []string{"1 segment could not be rehydrated", "tierfs check"}, "rehydrate", "--off", w.source)
 	w.stop()
 	w.must("check", "--repair", "--store", "fs:"+w.store, w.source)
 	w.mount()
 	w.must("rehydrate", "--off", w.source)
 	w.must("unmount", w.source)
-	w.daemon.await(t, "the source is a plain directory", 1)
+	w.daemon.await(t, "the backing directory is a plain directory", 1)
 	w.readBack()
 }
 

@@ -23,7 +23,8 @@ import (
 )
 
 func (p *program) reloadCommand() *cobra.Command {
-	cmd := p.onWhole("reload MOUNTPOINT", "Read the settings again and apply what can change while mounted; say what cannot",
+	var asJSON bool
+	cmd := p.onWhole("reload [MOUNTPOINT]", "Reload the settings of a running mount",
 		func(ctx context.Context, c *admin.Client) error {
 			result, err := c.Reload(ctx)
 			if err != nil {
@@ -32,11 +33,26 @@ func (p *program) reloadCommand() *cobra.Command {
 			for _, warning := range result.Warnings {
 				p.warn(warning)
 			}
-			return printReloaded(p.stdout, result)
+			if asJSON {
+				err = printJSON(p.stdout, result)
+			} else {
+				err = printReloaded(p.stdout, result)
+			}
+			if err == nil && result.Failed != "" {
+				return errFound
+			}
+			return err
 		})
-	cmd.Long = `Reads the file, the flags and the environment of the mount again. If something in them is wrong, nothing changes. SIGHUP does the same, and logs the result.
+	cmd.Long = `Read the mount's settings file again, together with the flags and the environment that it started
+with. The output says for each changed setting whether it applies now, after the next upgrade, or
+after the next mount. If any setting is invalid, nothing changes. SIGHUP does the same, and logs
+the result.
 
-New credentials, certificates and proxies are tried first. If the store refuses them or is unreachable, nothing changes.`
+New credentials, certificates and proxies are tested first. If the store rejects them or is
+unreachable, nothing changes.`
+	cmd.Example = `  # Apply changes to /etc/tierfs/tierfs.toml while the broker runs
+  tierfs reload /var/lib/kafka`
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
 	return cmd
 }
 
@@ -56,12 +72,9 @@ func printReloaded(w io.Writer, result admin.Reloaded) error {
 		text += "not changed: " + result.Failed + "\n"
 	}
 	if text == "" {
-		text = "nothing has changed\n"
+		text = "reloaded the settings; nothing has changed\n"
 	}
 	_, err := io.WriteString(w, text)
-	if err == nil && result.Failed != "" {
-		return errFound
-	}
 	return err
 }
 
@@ -81,7 +94,7 @@ func originFromHolder(keep *holder.Keeper) (o settingsOrigin, err error) {
 	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", keep.PID()))
 	args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
 	if err != nil || keep.Kind() != holder.Process || len(args) < 2 || args[1] != "mount" {
-		return o, errors.New("the version that made this mount has not kept where its settings come from; unmount and mount once, and they can be read again")
+		return o, errors.New("the older version that created this mount did not record where its settings come from; unmount and mount once to enable reloading")
 	}
 	cmd := &cobra.Command{}
 	flags := addSettingFlags(cmd)
@@ -124,7 +137,7 @@ func (d *daemon) Reload(ctx context.Context) (admin.Reloaded, error) {
 	changes := before.Changes(read, from.Fixed)
 	now, later := before.With(read, changes, config.AtOnce), before.With(read, changes, config.AtUpgrade)
 	if err := errors.Join(now.Validate(), later.Validate()); err != nil {
-		return admin.Reloaded{}, fmt.Errorf("nothing was changed: beside what only a new mount changes, the settings make no sense: %w", err)
+		return admin.Reloaded{}, fmt.Errorf("nothing was changed: the new settings conflict with settings that only a new mount can change: %w", err)
 	}
 	listening := d.relisten(now.Admin.Listen)
 	if listening != nil { // mostly because another mount has the same settings: the others change all the same
@@ -143,7 +156,7 @@ func (d *daemon) Reload(ctx context.Context) (admin.Reloaded, error) {
 // logDoubts logs the settings that are valid but look like mistakes, and returns a line for each.
 func logDoubts(log *slog.Logger, c *config.Config) (lines []string) {
 	for _, doubt := range c.Doubts() {
-		log.Warn("is this setting meant so?", "setting", doubt)
+		log.Warn("a setting looks like a mistake", "setting", doubt)
 		lines = append(lines, doubt.Error())
 	}
 	return lines
@@ -186,13 +199,13 @@ func (d *daemon) apply(ctx context.Context, c *config.Config, changes []config.C
 func (d *daemon) hangup() {
 	result, err := d.Reload(context.Background())
 	if err != nil {
-		d.log.Error("the settings were read again, but are not used", "err", err)
+		d.log.Error("reloading the settings failed", "err", err)
 		return
 	}
 	if result.Failed != "" {
 		d.log.Error("a setting was not changed", "err", result.Failed)
 	}
-	d.log.Info("the settings were read again", "changed", result.Applied, "with_the_next_upgrade", result.AtUpgrade, "with_the_next_mount", result.AtMount)
+	d.log.Info("reloaded the settings", "changed", result.Applied, "with_the_next_upgrade", result.AtUpgrade, "with_the_next_mount", result.AtMount)
 }
 
 // relisten moves the page and the metrics to another address.
@@ -201,7 +214,7 @@ func (d *daemon) relisten(address string) error {
 	err := d.admin.Relisten(address,
 		func(fd int) error { return d.keep.Put(keptMonitoring, fd) }, func() error { return d.keep.Drop(keptMonitoring) })
 	if now := d.admin.Address(); now != before {
-		d.log.Info("the page and the metrics have another address", "monitoring", now)
+		d.log.Info("the HTTP listener has a new address", "monitoring", now)
 	}
 	return err
 }

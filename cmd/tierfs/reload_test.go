@@ -35,7 +35,7 @@ func TestReload(t *testing.T) {
 		}
 	}
 	high(98)
-	if out := w.must("reload", w.source); out != "nothing has changed\n" {
+	if out := w.must("reload", w.source); out != "reloaded the settings; nothing has changed\n" {
 		t.Errorf("got %s", out)
 	}
 
@@ -96,7 +96,7 @@ changed: admin.listen = "127.0.0.1:0" (was "")
 	if err := w.daemon.cmd.Process.Signal(unix.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	w.daemon.await(t, "the settings were read again", 1)
+	w.daemon.await(t, "reloaded the settings", 1)
 	high(96)
 	w.readBack()
 	w.stop()

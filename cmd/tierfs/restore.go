@@ -57,7 +57,7 @@ broker can keep running. See docs/restore.md.`,
 		Args: between(0, 1),
 	}
 	flags := addSettingFlags(cmd)
-	hideUnusedFlags(cmd, "store", "layout")
+	hideUnusedFlags(cmd, "store")
 	var o restore.Options
 	var topicIDs []string
 	var gaps string

@@ -44,7 +44,7 @@ func TestReloadVerifiesCredentials(t *testing.T) {
 	useKey("second")
 	w.fails(1, []string{"nothing was changed", "store.s3.access_key", "do not work"}, "reload", w.source)
 	must(t, w.daemon.cmd.Process.Signal(unix.SIGHUP))
-	w.daemon.await(t, "but are not used", 1)
+	w.daemon.await(t, "reloading the settings failed", 1)
 	w.must("upgrade", w.source) // the next daemon must not get the refused key either
 	w.readBack()
 

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"path"
 	"strings"
@@ -49,7 +48,11 @@ func (f *urlFlag) Set(value string) error {
 	return err
 }
 
-const fromFlag = "--from"
+// fromFlag and storeArgument are the origins of a store that no other flag may contradict.
+const (
+	fromFlag      = "--from"
+	storeArgument = "STORE"
+)
 
 // storeFlag is --from, which names the store of a command that has no mount.
 type storeFlag struct{ into *[]config.Setting }
@@ -60,14 +63,14 @@ func (f *storeFlag) Type() string   { return "URL" }
 // Set implements pflag.Value.
 func (f *storeFlag) Set(value string) error { return (&urlFlag{f.into, fromFlag}).Set(value) }
 
-// checkFrom fails if another flag contradicts --from. The later flag would otherwise win, and the
-// command would act on a store that --from does not name.
+// checkFrom fails if another flag contradicts --from or STORE. The later flag would otherwise win, and the
+// command would act on a store that the user did not mean.
 func (f *settingFlags) checkFrom() error {
 	for _, from := range f.settings {
 		for _, other := range f.settings {
-			if from.Where == fromFlag && other.Path == from.Path && path.Clean(other.Value) != path.Clean(from.Value) {
+			if (from.Where == fromFlag || from.Where == storeArgument) && other.Path == from.Path && path.Clean(other.Value) != path.Clean(from.Value) {
 				return fmt.Errorf("%s sets %s to %q, but %s sets it to %q; name the store only once, with %[1]s",
-					fromFlag, from.Path, from.Value, other.Where, other.Value)
+					from.Where, from.Path, from.Value, other.Where, other.Value)
 			}
 		}
 	}
@@ -80,12 +83,13 @@ var shortFlags = map[string]string{
 	"mount.layout":         "layout",
 }
 
-// addSettingFlags gives a command --config, --store and a flag for each setting.
+// addSettingFlags gives a command --config, --store and a flag for each setting. Flags that
+// have no effect on the command are hidden; see commandSettings.
 func addSettingFlags(cmd *cobra.Command) *settingFlags {
 	f := &settingFlags{}
 	flags := cmd.Flags()
-	flags.StringVar(&f.file, "config", "", "file of settings (default "+config.DefaultFile+" if it is there)")
-	flags.Var(&urlFlag{&f.settings, "--store"}, "store", "fs:/dir, s3://bucket/prefix, gs://bucket/prefix or az://account/container/prefix")
+	flags.StringVar(&f.file, "config", "", "read the settings from this `FILE` (default "+config.DefaultFile+", if it exists)")
+	flags.Var(&urlFlag{&f.settings, "--store"}, "store", "the object store: fs:/dir, s3://bucket/prefix, gs://bucket/prefix or az://account/container/prefix")
 	for _, k := range config.Keys() {
 		if k.Secret { // every user can see the command line of a process
 			continue
@@ -95,25 +99,17 @@ func addSettingFlags(cmd *cobra.Command) *settingFlags {
 			names = append(names, short)
 		}
 		for i, name := range names {
-			flag := flags.VarPF(&settingFlag{&f.settings, k, name}, name, "", k.Help+" Sets "+k.Path)
+			flag := flags.VarPF(&settingFlag{&f.settings, k, name}, name, "", k.Help+" Sets "+k.Path+".")
 			flag.Hidden = i == 0
+			if !affects(k, cmd.Name()) {
+				flag.Hidden, flag.Annotations = true, map[string][]string{noEffect: {}}
+			}
 			if k.Bool {
 				flag.NoOptDefVal = "true"
 			}
 		}
 	}
 	return f
-}
-
-// flagError removes the value from an error about a flag, because it may be a secret.
-func flagError(_ *cobra.Command, err error) error {
-	if wrong, ok := errors.AsType[*config.Error](err); ok {
-		return wrong // it has no secrets
-	}
-	if before, _, ok := strings.Cut(err.Error(), "="); ok { // as in "unknown shorthand flag: 'p' in -password=..."
-		return errors.New(before + "=***")
-	}
-	return err
 }
 
 // load returns the effective settings, validated. extra come from arguments.

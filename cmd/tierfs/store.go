@@ -88,7 +88,7 @@ The exit status is 1 if an operation fails. docs/stores.md lists the required pe
 		Args: between(0, 1),
 	}
 	flags := addSettingFlags(cmd)
-	hideUnusedFlags(cmd, "store", "layout", "take-ownership")
+	hideUnusedFlags(cmd, "store")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		c, err := p.storeSettings(flags, args)
 		if err != nil {

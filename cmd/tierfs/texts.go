@@ -16,7 +16,7 @@ import (
 func (p *program) textsCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:    "texts DIRECTORY",
-		Short:  "Write man pages, shell completions and a settings file with the defaults below a directory such as /usr/local/share",
+		Short:  "Write man pages, shell completions and a sample settings file to a directory such as /usr/local/share",
 		Hidden: true, // once for each installation
 		Args:   between(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {

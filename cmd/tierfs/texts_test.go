@@ -29,9 +29,13 @@ func TestTexts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, commands, _ := strings.Cut(help, "Available Commands:")
-	for _, line := range regexp.MustCompile(`(?m)^  ([a-z-]+)  +(.*)`).FindAllStringSubmatch(commands, -1) {
-		if line[1] != "help" && !strings.Contains(page("man/man8/tierfs-"+line[1]+".8"), escaped(line[2])) {
+	_, commands, _ := strings.Cut(help, rootExample)
+	listed := regexp.MustCompile(`(?m)^  ([a-z][a-z-]+)  +(.*)`).FindAllStringSubmatch(commands, -1)
+	if root, _ := new(program).commands(); len(listed) != len(subcommands(root)) {
+		t.Errorf("the help lists %d commands:\n%s", len(listed), help)
+	}
+	for _, line := range listed {
+		if !strings.Contains(page("man/man8/tierfs-"+line[1]+".8"), escaped(line[2])) {
 			t.Errorf("the page of %s does not say %q", line[1], line[2])
 		}
 	}

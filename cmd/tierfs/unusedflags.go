@@ -1,9 +1,51 @@
 package main
 
-import "github.com/spf13/cobra"
+import (
+	"fmt"
+	"slices"
+	"strings"
 
-// hideUnusedFlags removes flags that addSettingFlags has added from a command's help, because they
-// have no effect on that command or duplicate another flag. The command still accepts them.
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/tierfs/tierfs/config"
+)
+
+// noEffect annotates a flag that a command accepts for compatibility, but does not use.
+const noEffect = "no-effect"
+
+// connectionSettings are the settings with which a command reaches the store. An entry that ends
+// with a dot stands for a whole table.
+const connectionSettings = "store.backend store.prefix store.connection_idle_timeout store.ca_file store.proxy " +
+	"store.fs. store.s3. store.gcs. store.azure. "
+
+// commandSettings lists the settings that each command uses. Other commands use all settings.
+var commandSettings = map[string]string{
+	"probe":   connectionSettings,
+	"gc":      connectionSettings + "store.share_prefix",
+	"restore": connectionSettings + "store.share_prefix store.take_ownership",
+	"check":   connectionSettings + "store.share_prefix store.share store.take_ownership mount.layout mount.generic_quiet_time",
+}
+
+// affects reports whether a setting has an effect on a command.
+func affects(k config.Key, command string) bool {
+	used, limited := commandSettings[command]
+	return !k.Unused && (!limited || slices.ContainsFunc(strings.Fields(used), func(path string) bool {
+		return k.Path == path || strings.HasSuffix(path, ".") && strings.HasPrefix(k.Path, path)
+	}))
+}
+
+// warnOfUnusedFlags warns about each flag on the command line that has no effect.
+func (p *program) warnOfUnusedFlags(cmd *cobra.Command) {
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		if f.Annotations[noEffect] != nil {
+			p.warn(fmt.Sprintf("--%s has no effect on `%s`", f.Name, cmd.CommandPath()))
+		}
+	})
+}
+
+// hideUnusedFlags hides flags of addSettingFlags that duplicate another flag or argument, or that
+// matter to the command only in rare cases.
 func hideUnusedFlags(cmd *cobra.Command, names ...string) {
 	for _, name := range names {
 		cmd.Flags().Lookup(name).Hidden = true

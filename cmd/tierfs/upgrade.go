@@ -19,7 +19,7 @@ import (
 
 func (p *program) upgradeCommand() *cobra.Command {
 	var all bool
-	cmd := p.onWhole("upgrade MOUNTPOINT", "Hand a living mount over to this binary; nobody in the mount notices",
+	cmd := p.onWhole("upgrade [MOUNTPOINT]", "Switch a running mount to this binary, without restarting the broker",
 		func(ctx context.Context, c *admin.Client) error {
 			binary, err := os.Readlink("/proc/self/exe")
 			if err != nil {
@@ -27,7 +27,15 @@ func (p *program) upgradeCommand() *cobra.Command {
 			}
 			return p.upgrade(ctx, c, binary)
 		})
-	cmd.Flags().BoolVar(&all, "all", false, "every mount that an earlier file of this binary's path serves, as a package needs it")
+	cmd.Long = `Replace the daemon of a running mount with the binary that runs this command. The broker keeps its
+open files, and its requests wait during the takeover. If the new binary cannot take over, the
+running version continues to serve the mount. The packages run "tierfs upgrade --all" for you.`
+	cmd.Example = `  # Upgrade one mount after installing a new binary
+  tierfs upgrade /var/lib/kafka
+
+  # Upgrade every mount that was started from this binary's path
+  tierfs upgrade --all`
+	cmd.Flags().BoolVar(&all, "all", false, "upgrade every mount whose daemon was started from this binary's path")
 	one, oneMount := cmd.Args, cmd.RunE
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if all {
@@ -63,12 +71,12 @@ func (p *program) upgrade(ctx context.Context, c *admin.Client, binary string) e
 		after, err := c.Status(ctx, false)
 		switch {
 		case ctx.Err() != nil:
-			return fmt.Errorf("%s: the daemon does not answer after the upgrade: %w; see its log", before.Mountpoint, context.Cause(ctx))
+			return fmt.Errorf("%s: the daemon does not respond after the upgrade: %w; see its log", before.Mountpoint, context.Cause(ctx))
 		case err != nil || after.Takeovers == before.Takeovers:
 			time.Sleep(5 * time.Millisecond) // a connection to the old binary ends with it
 			continue
 		case after.Binary != binary:
-			return fmt.Errorf("%s: %s did not take the mount over, %s serves on; the log of the mount says why", after.Mountpoint, binary, after.Binary)
+			return fmt.Errorf("%s: %s did not take the mount over, and %s continues to serve it; see the mount's log", after.Mountpoint, binary, after.Binary)
 		}
 		fmt.Fprintf(p.stdout, "%s: %s %s took over from %s %s after %s\n", after.Mountpoint, after.Binary, after.Version,
 			before.Binary, before.Version, time.Since(began).Round(time.Millisecond))
@@ -89,7 +97,7 @@ const checkPatience = 20 * time.Second
 // would leave to it.
 func (d *daemon) Upgrade(ctx context.Context, what admin.UpgradeRequest) (commit func() error, err error) {
 	if d.keep.Kind() == holder.None {
-		return nil, errors.New("this mount has no holder, so nothing can take it over; unmount, and mount again")
+		return nil, errors.New("this mount has no supervisor, so it cannot be upgraded in place; unmount, and mount again")
 	}
 	binary, err := os.Open(what.Binary)
 	if err != nil {
@@ -105,7 +113,7 @@ func (d *daemon) Upgrade(ctx context.Context, what admin.UpgradeRequest) (commit
 		case d.upgrades <- u:
 			return <-u.failed
 		case <-d.server.Done():
-			return errors.New("unmounted meanwhile")
+			return errors.New("the directory was unmounted during the upgrade")
 		}
 	}, nil
 }
@@ -129,7 +137,7 @@ func (d *daemon) askBinary(ctx context.Context, binary *os.File) error {
 	var said strings.Builder
 	cmd.Stderr = &said
 	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("%s cannot take the mount over: %s (%w); the running version serves on", binary.Name(), strings.TrimSpace(said.String()), err)
+		return fmt.Errorf("%s cannot take the mount over: %s (%w); the running version continues to serve it", binary.Name(), strings.TrimSpace(said.String()), err)
 	}
 	return nil
 }
@@ -147,7 +155,7 @@ func checkTakeover() error {
 		return err
 	}
 	if c.Store.Backend == "sim" { // earlier versions had it
-		return errors.New("the store is in the memory of the version that runs, and would be lost; bring everything back, unmount, and mount with another store")
+		return errors.New("the store is in the running daemon's memory and would be lost; rehydrate everything, unmount, and mount with another store")
 	}
 	request, reply, err := session.InitOf(checkedTable)
 	if err != nil {

@@ -48,7 +48,7 @@ func (p *program) upgradeOwn(ctx context.Context, c *admin.Client, binary string
 	case err != nil:
 		return err
 	case strings.TrimSuffix(s.Binary, deletedMark) != binary:
-		fmt.Fprintf(p.stdout, "%s: runs %s, which stays\n", s.Mountpoint, s.Binary)
+		fmt.Fprintf(p.stdout, "%s: skipped, because it runs a different binary, %s\n", s.Mountpoint, s.Binary)
 		return nil
 	}
 	return p.upgrade(ctx, c, binary)

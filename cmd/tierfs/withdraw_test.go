@@ -49,7 +49,7 @@ func TestWithdrawBesideOrphan(t *testing.T) {
 	w.must("rehydrate", "--off", w.source)
 	w.stop()
 	log, _ := w.daemon.log()
-	for words, want := range map[string]bool{orphan: true, "tierfs gc": true, "the source is a plain directory": true, "has nothing of the volume": false} {
+	for words, want := range map[string]bool{orphan: true, "tierfs gc": true, "the backing directory is a plain directory": true, "the volume was removed from the store": false} {
 		if strings.Contains(log, words) != want {
 			t.Errorf("%q is in the log: %v\n%s", words, !want, log)
 		}

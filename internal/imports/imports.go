@@ -8,7 +8,7 @@ package imports
 // floors lists the packages by their path within the module, ground floor first. A package that is missing here fails
 // the test until it has been given its place.
 var floors = [][]string{
-	{"internal/rapidtest", "internal/disktest", "internal/kafkacalls", "internal/lint", "internal/released", "internal/sys"},
+	{"internal/rapidtest", "internal/disktest", "internal/kafkacalls", "internal/lint", "internal/released", "internal/suggest", "internal/sys"},
 	{"internal/barchart", "internal/kafkabatch"},
 	{"metrics", "durable", "handle", "mountinfo", "integration/child"},
 	{"segment", "internal/session", "internal/reserve", "internal/retention", "internal/cgroup", "internal/flusher", "internal/testserver"},

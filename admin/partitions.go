@@ -1,0 +1,43 @@
+package admin
+
+import (
+	"context"
+	"net/http"
+)
+
+// TopicPartition is a partition with the name of its topic: one line of `tierfs ls` on a mount.
+type TopicPartition struct {
+	Topic string `json:"topic"`
+	Partition
+}
+
+// PartitionList is the response to GET /partitions on the control socket.
+type PartitionList struct {
+	Partitions []TopicPartition `json:"partitions"`
+	// Unread counts the directories that a starting daemon has not scanned yet. Their partitions
+	// are missing from the list.
+	Unread int64 `json:"unread,omitempty"`
+}
+
+// Partitions lists all partitions of the mount.
+func (c *Client) Partitions(ctx context.Context) (PartitionList, error) {
+	var list PartitionList
+	err := c.do(ctx, http.MethodGet, "/partitions", nil, &list)
+	return list, err
+}
+
+func (s *Server) partitions(w http.ResponseWriter, r *http.Request) {
+	viewer, ok := s.o.Daemon.(Viewer)
+	if !ok {
+		http.NotFound(w, r)
+		return
+	}
+	status := s.o.Daemon.Status(true)
+	list := PartitionList{Unread: status.Unread}
+	for _, topic := range status.Topics {
+		for _, p := range viewer.Partitions(topic.Name) {
+			list.Partitions = append(list.Partitions, TopicPartition{topic.Name, p})
+		}
+	}
+	writeJSON(w, list)
+}

@@ -1,0 +1,63 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/suggest"
+)
+
+// flagError adds advice to an error about a flag. It removes the value, which may be a secret.
+func flagError(cmd *cobra.Command, err error) error {
+	if wrong, ok := errors.AsType[*config.Error](err); ok {
+		return wrong // it has no secrets
+	}
+	if cmd.HasSubCommands() && cmd.Flags().NArg() > 0 { // the flag belongs to a mistyped command
+		return rejectUnknownCommand(cmd, cmd.Flags().Args())
+	}
+	unknown, isUnknown := errors.AsType[*pflag.NotExistError](err)
+	if before, _, ok := strings.Cut(err.Error(), "="); ok { // as in "unknown shorthand flag: 'p' in -password=..."
+		err = errors.New(before + "=***")
+	}
+	if !isUnknown {
+		return err
+	}
+	name, _, _ := strings.Cut(orElse(unknown.GetSpecifiedShortnames(), unknown.GetSpecifiedName()), "=")
+	return fmt.Errorf("%w; %s", err, flagAdvice(cmd, name))
+}
+
+func flagAdvice(cmd *cobra.Command, name string) string {
+	if k, ok := secretKey(name); ok {
+		return fmt.Sprintf("other users can read a command line, so set %s, or %s in the settings file", k.Env, k.Path)
+	}
+	if near := nearestFlag(cmd.Flags(), name); near != "" {
+		return "did you mean --" + near + "?"
+	}
+	return "`" + helpLine(cmd) + "` lists the flags"
+}
+
+// nearestFlag returns the flag that was probably meant by name, or "".
+func nearestFlag(flags *pflag.FlagSet, name string) string {
+	var names []string
+	flags.VisitAll(func(f *pflag.Flag) {
+		if f.Annotations[noEffect] == nil {
+			names = append(names, f.Name)
+		}
+	})
+	return suggest.Name(name, names)
+}
+
+// secretKey returns the secret setting that would have this flag.
+func secretKey(flag string) (config.Key, bool) {
+	for _, k := range config.Keys() {
+		if k.Secret && k.Flag == flag {
+			return k, true
+		}
+	}
+	return config.Key{}, false
+}
