@@ -26,13 +26,13 @@ func (k key) doubt(written string) *Error {
 		}
 	}
 	if on, err := parseBool(written); k.path == "store.share" && err == nil && written != "off" {
-		meant := map[bool]string{true: "auto", false: "off"}[on]
-		return &Error{Key: k.path, Value: fmt.Sprintf("%q", written), Problem: "is the name of a group that shares objects", Remedy: fmt.Sprintf("write %q if you mean a switch", meant)}
+		remedy := map[bool]string{true: `write "auto" to turn sharing on`, false: `write "off" to turn sharing off`}[on]
+		return &Error{Key: k.path, Value: fmt.Sprintf("%q", written), Problem: "is the name of a group that shares objects", Remedy: remedy}
 	}
 	if isSize && strings.HasSuffix(k.path, "local_retention_size") && size > 0 && size < smallestSegment && strings.Trim(written, " _0123456789") == "" {
 		return &Error{
-			Key: k.path, Value: written, Problem: fmt.Sprintf("is %d bytes, less than any segment has", size),
-			Remedy: fmt.Sprintf(`write "%d GiB" if you mean that, or "0" to keep nothing that may go`, size),
+			Key: k.path, Value: written, Problem: fmt.Sprintf("is %d bytes, which is smaller than any segment", size),
+			Remedy: fmt.Sprintf(`write "%d GiB" if you mean that, or "0" to evict every evictable segment`, size),
 		}
 	}
 	return nil
@@ -48,13 +48,13 @@ func (c *Config) Doubts() []*Error {
 		path := fmt.Sprintf("%s.%d.name", topicPath, i)
 		e := &Error{Where: c.Origin(path).Where, Key: path, Value: fmt.Sprintf("%q", t.Name), Problem: "has no effect"}
 		if strings.Contains(t.Name, ",") {
-			e.Problem, e.Remedy = "is the name of one topic, comma included", "write an entry for each topic"
+			e.Problem, e.Remedy = "is a single topic name that contains a comma", "write a rule for each topic"
 			list = append(list, e)
 			continue
 		}
 		for _, before := range c.Retention.Topic[:i] {
 			if covers(before.Name, t.Name) {
-				e.Remedy = fmt.Sprintf("put it before the entry of %q, which matches the same topics", before.Name)
+				e.Remedy = fmt.Sprintf("put it before the rule for %q, which matches the same topics", before.Name)
 				list = append(list, e)
 				break
 			}

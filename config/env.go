@@ -18,6 +18,9 @@ const FileVariable = "TIERFS_CONFIG"
 // storeVariables are what --store is on the command line.
 var storeVariables = []string{"TIERFS_STORE", "TIERFS_STORE_URL"}
 
+// shortVariables are the variables that do not name a single setting.
+var shortVariables = append([]string{FileVariable}, storeVariables...)
+
 // serviceVariable matches what Kubernetes and Docker put into the environment
 // for a service that is called tierfs: nobody's settings.
 var serviceVariable = regexp.MustCompile(`^TIERFS_(.*_)?(SERVICE_(HOST|PORT)|PORT)(_[0-9A-Z_]+)?$`)
@@ -40,7 +43,7 @@ func (l *loader) environment(environ []string) error {
 	}
 	for _, entry := range slices.Sorted(slices.Values(environ)) {
 		name, value, _ := strings.Cut(entry, "=")
-		if !strings.HasPrefix(name, "TIERFS_") || name == FileVariable || slices.Contains(storeVariables, name) {
+		if !strings.HasPrefix(name, "TIERFS_") || slices.Contains(shortVariables, name) {
 			continue
 		}
 		origin := Origin{FromEnv, name}
@@ -59,6 +62,9 @@ func (l *loader) environment(environ []string) error {
 			if e := unknownVariable(name, slices.Sorted(maps.Keys(byEnv))); e != nil {
 				return e
 			}
+			if near := suggest.Nearest(name, shortVariables, 3); near != "" { // only a warning: releases accept it
+				l.cfg.doubts[name] = &Error{Where: name, Problem: "is not a setting", Remedy: "did you mean " + near + "?"}
+			}
 		}
 	}
 	return nil
@@ -71,11 +77,11 @@ func unknownVariable(name string, known []string) error {
 	if near == "" && !inTable {
 		return nil
 	}
-	remedy := "take it out; `tierfs config` lists all settings"
-	if near != "" {
+	remedy := "remove it; `tierfs config` lists all settings"
+	if near = suggest.Nearest(name, slices.Concat(known, shortVariables), 4); near != "" {
 		remedy = fmt.Sprintf("did you mean %s?", near)
 	}
-	return &Error{Where: name, Problem: "names no setting", Remedy: remedy}
+	return &Error{Where: name, Problem: "is not a setting", Remedy: remedy}
 }
 
 // topicVariable reads TIERFS_RETENTION_TOPIC: the list as TOML writes it in
@@ -96,5 +102,9 @@ func suggestion(name string, names []string) string {
 	if n := suggest.Nearest(name, names, 2+len(strings.TrimPrefix(name, parent(name)))/3); n != "" {
 		return fmt.Sprintf("did you mean %s?", n)
 	}
-	return "take it out; `tierfs config` lists all settings"
+	leaf := name[strings.LastIndexByte(name, '.')+1:] // the key may be in the wrong table
+	if found := slices.DeleteFunc(slices.Clone(names), func(n string) bool { return !strings.HasSuffix(n, "."+leaf) }); len(found) > 0 {
+		return fmt.Sprintf("did you mean %s?", strings.Join(found, " or "))
+	}
+	return "remove it; `tierfs config` lists all settings"
 }

@@ -142,7 +142,7 @@ func setStrings(p *[]string, items []any) error {
 	for _, item := range items {
 		s, ok := item.(string)
 		if !ok {
-			return errors.New("holds something that is not a string in quotes")
+			return errors.New("contains an item that is not a string in quotes")
 		}
 		*p = append(*p, s)
 	}
@@ -217,6 +217,12 @@ func (k key) text() string {
 
 // example is how a value of the field's type is written, for remedies.
 func (k key) example() string {
+	if k.path == "store.share" {
+		return `write "auto" to share within a Kafka cluster, "off" not to share, or a group's name in quotes`
+	}
+	if words := k.words(); words != nil {
+		return fmt.Sprintf("use one of %q", words)
+	}
 	switch k.field.Interface().(type) {
 	case bool:
 		return "write true or false"

@@ -25,10 +25,10 @@ func TestEveryLayout(t *testing.T) {
 		}
 		says("mount.layout", string(b.Kind()))
 		if wait := b.FetchTimeout(); wait != generic.FetchTimeout() {
-			says("fetch.timeout", fmt.Sprintf("%.0f s under %s", wait.Seconds(), b.Name()))
+			says("fetch.timeout", fmt.Sprintf("%.0f s for %s", wait.Seconds(), b.Name()))
 		}
 		if b.MaxBlocked(4) != generic.MaxBlocked(4) {
-			says("fetch.max_blocked", " under "+b.Name())
+			says("fetch.max_blocked", " for "+b.Name())
 		}
 	}
 }

@@ -176,8 +176,8 @@ func (l *loader) value(path string, v any, origin Origin) error {
 	}
 	if _, dotted := v.(map[string]any); !ok && dotted && knownTable(path[strings.LastIndexByte(path, '.')+1:]) {
 		return &Error{
-			Where: origin.Where, Key: path, Problem: "is no setting: in a file, what follows a line in brackets belongs to that",
-			Remedy: "move this line above the first one in brackets",
+			Where: origin.Where, Key: path, Problem: "is not a setting: in TOML, the keys after a [table] header belong to that table",
+			Remedy: "move this line above the first table header",
 		}
 	}
 	if !ok {
@@ -246,14 +246,14 @@ func wrong(k key, value string, err error, origin Origin) *Error {
 
 // unknown is the error for a key that is not there.
 func (l *loader) unknown(path string, origin Origin) *Error {
-	names := make(map[string]bool)
+	names := map[string]bool{storeURLPath: true}
 	for name := range l.keys {
 		for at := name; at != ""; at = parent(at) {
 			names[at] = true
 		}
 	}
 	return &Error{
-		Where: origin.Where, Key: path, Problem: "is no setting",
+		Where: origin.Where, Key: path, Problem: "is not a setting",
 		Remedy: suggestion(path, slices.Sorted(maps.Keys(names))),
 	}
 }

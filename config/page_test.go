@@ -25,7 +25,7 @@ func settingsPage() string {
 		dot := strings.LastIndexByte(k.Path, '.')
 		if k.Path[:dot] != section {
 			section = k.Path[:dot]
-			fmt.Fprintf(&b, "\n## [%s]\n\n| key | default | |\n|---|---|---|\n", section)
+			fmt.Fprintf(&b, "\n## [%s]\n\n| Key | Default | Description |\n|---|---|---|\n", section)
 		}
 		value, text := k.Default, k.Help
 		if value != "" {

@@ -19,7 +19,7 @@ func (v *validator) topics() {
 			v.keys[k.path] = k
 		}
 		v.must(t.Name != "", prefix+"name", "is missing", `name the topics, such as name = "orders-*"`)
-		v.must(!strings.ContainsAny(t.Name, `[]{}\`), prefix+"name", "is no pattern", "use * for any characters and ? for one")
+		v.must(!strings.ContainsAny(t.Name, `[]{}\`), prefix+"name", "is not a valid pattern", "use * for any characters and ? for one")
 		v.duration(prefix+"local_retention_age", t.LocalRetentionAge, 0, 100*year, Unlimited)
 	}
 }
@@ -37,7 +37,7 @@ func (c *Config) CheckStore() error {
 	case c.Store.Backend == "fs" && !filepath.IsAbs(c.Store.FS.Path):
 		return &Error{
 			Where: c.Origin("store.fs.path").Where, Key: "store.fs.path", Value: c.Store.FS.Path,
-			Problem: "is not absolute", Remedy: "start it with /",
+			Problem: "is not an absolute path", Remedy: "use a path that starts with /",
 		}
 	case c.Store.Backend == "s3" && c.Store.S3.Bucket == "":
 		return missing("store.s3.bucket", "name the bucket, or use --store s3://bucket/prefix")
@@ -58,7 +58,7 @@ func (c *Config) CheckStore() error {
 func (c *Config) Resolve() error {
 	m := &c.Mount
 	if m.Source == "" {
-		return &Error{Key: "mount.source", Problem: "is missing", Remedy: "name the directory: tierfs mount SOURCE --store fs:/dir"}
+		return &Error{Key: "mount.source", Problem: "is missing", Remedy: "name the directory: tierfs mount DIR --store fs:/dir"}
 	}
 	if m.Mountpoint == "" {
 		m.Mountpoint = m.Source
@@ -73,7 +73,7 @@ func (c *Config) Resolve() error {
 	if m.Mountpoint != m.Source && within(m.Mountpoint, m.Source) {
 		return &Error{
 			Where: c.Origin("mount.mountpoint").Where, Key: "mount.mountpoint", Value: m.Mountpoint,
-			Problem: "lies inside the source", Remedy: "leave it out to mount over the source, or choose a directory outside of it",
+			Problem: "is inside the backing directory", Remedy: "omit it to mount over the backing directory, or choose a directory outside of it",
 		}
 	}
 	own := filepath.Join(m.Source, ".tierfs")
@@ -103,14 +103,14 @@ func (c *Config) outside(path, value, own string) error {
 		return &Error{Where: c.Origin(path).Where, Key: path, Value: value, Problem: problem, Remedy: remedy}
 	}
 	if !filepath.IsAbs(value) {
-		return wrong("is not absolute", "start it with /")
+		return wrong("is not an absolute path", "use a path that starts with /")
 	}
 	if path != "store.fs.path" && (within(value, own) || within(real(value), own)) {
 		return nil
 	}
 	for _, dir := range []string{c.Mount.Source, c.Mount.Mountpoint} {
 		if within(value, dir) || within(real(value), real(dir)) {
-			return wrong("lies inside "+dir, "choose a directory outside of the mount")
+			return wrong("is inside "+dir, "choose a directory outside of the mount")
 		}
 	}
 	return nil

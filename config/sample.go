@@ -9,23 +9,24 @@ import (
 // sampleWidth is where the comments of a sample file wrap, in columns.
 const sampleWidth = 100
 
-const sampleHead = `# Settings of tierfs. Each line that begins with # and a name shows a default: take the # away to change it.
-# "tierfs config" prints what is in force and where it came from: flags beat environment variables, those beat this file.
-# "tierfs reload MOUNTPOINT" reads this file again while the broker runs.
+const sampleHead = `# Settings of tierfs. Each setting is shown with its default. To change one, remove the leading #.
+# Flags override environment variables, which override this file.
+# "tierfs config" prints the effective settings and their origins.
+# "tierfs reload" reads this file again while the broker runs.
 
-# The store: fs:/dir, s3://bucket/prefix, gs://bucket/prefix or az://account/container/prefix. What else it needs stands below, such as
-# store.s3.endpoint for a store that is not of AWS.
+# The store: fs:/dir, s3://bucket/prefix, gs://bucket/prefix or az://account/container/prefix.
+# Further settings of the store follow, such as store.s3.endpoint for an S3-compatible store.
 #store.url = "s3://my-bucket/kafka"
 `
 
 const sampleTopic = `
 
-# What stays local can be set for each topic. The first entry that matches counts. What it leaves out has the default.
+# Local retention can be set per topic. The first matching rule applies; omitted keys have defaults.
 #[[retention.topic]]
 #name = "orders-*"
 #tiered_storage = true
 #local_retention_age = "6 h"
-#local_retention_size = "50 GiB"   # of the topic, divided by its partitions
+#local_retention_size = "50 GiB"   # for the topic, divided among its partitions
 `
 
 // Sample returns a settings file that explains every setting and sets none: each stands there with its default, commented out, but for the store's URL.

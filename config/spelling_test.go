@@ -96,15 +96,15 @@ func TestMisspelt(t *testing.T) {
 		"[retention]\ndisk_high_percent: 90\n":                     `FILE:2: retention.disk_high_percent = 90 has a colon where an equals sign belongs: write disk_high_percent = 90`,
 		"[cache]\nsize: \"4 GiB\"\n":                               `FILE:2: cache.size = "4 GiB" has a colon where an equals sign belongs: write size = "4 GiB"`,
 		"[cache]\nsize = “4 GiB”\n":                                `FILE:2: cache.size = “4 GiB” is not in quotes: write size = "4 GiB"`,
-		"[upload]\nconcurrency = 04\n":                             `FILE:2: upload.concurrency = 04 is not as TOML has it: write concurrency = 4`,
-		"[retention]\ntiered_storage = True\n":                     `FILE:2: retention.tiered_storage = True is not as TOML has it: write tiered_storage = true`,
+		"[upload]\nconcurrency = 04\n":                             `FILE:2: upload.concurrency = 04 is not valid TOML: write concurrency = 4`,
+		"[retention]\ntiered_storage = True\n":                     `FILE:2: retention.tiered_storage = True is not valid TOML: write tiered_storage = true`,
 		"[retention]\ndefault_local_retention_age = \"1,5 d\"\n":   `FILE:2: retention.default_local_retention_age = 1,5 d has a comma: write "1.5 d"`,
-		"[cache]\nsize = \"1,500 MiB\"\n":                          `FILE:2: cache.size = 1,500 MiB has a comma, which may stand for thousands or for a point: write "1500 MiB" or "1.5 MiB"`,
+		"[cache]\nsize = \"1,500 MiB\"\n":                          `FILE:2: cache.size = 1,500 MiB has a comma, which could be a thousands separator or a decimal point: write "1500 MiB" or "1.5 MiB"`,
 		"[upload]\nbandwidth = \"100 Mb/s\"\n":                     `FILE:2: upload.bandwidth = 100 Mb/s has the unit "Mb", which may be bits: write "MB" for bytes`,
 		"[store.s3]\nbucket = \"s3://my-bucket\"\n":                `FILE:2: store.s3.bucket = "s3://my-bucket" is a URL: use only the name, "my-bucket"`,
 		"[store.gcs]\nbucket = \"gs://my-bucket/p\"\n":             `FILE:2: store.gcs.bucket = "gs://my-bucket/p" is a URL: use only the name, "my-bucket", and put the rest in store.prefix`,
 		"[store]\nproxy = http://me:hush@proxy:3128\n":             `FILE:2: store.proxy = *** is not in quotes: write proxy = "..."`,
-		"[cache]\nsize =\u00a0\"4 GiB\"\n":                         `FILE:2: cache.size is not TOML: expected value but found '\u00a0' instead: type the blanks of this line anew: one is a no-break space, as web pages have them`,
+		"[cache]\nsize =\u00a0\"4 GiB\"\n":                         `FILE:2: cache.size is not TOML: expected value but found '\u00a0' instead: retype the spaces in this line: one is a no-break space, probably copied from a web page`,
 		"[mount]\nsource = \"/m\xfcller\"\n":                       `FILE:2: mount.source is not TOML: invalid UTF-8 byte: 0xfc: save the file as UTF-8`,
 		"[cache]\nsize = \"-1\"\nmemory = \"-1\"\n":                `FILE:3: cache.memory = "-1" is out of range: use 1 MiB to 1 TiB`,
 		"[x]\nsecret = '''\nsize = hush:y\n[cache]\nsize = hush\n": `FILE:5: not TOML: unexpected EOF; expected "'''": correct this line`,
@@ -112,8 +112,8 @@ func TestMisspelt(t *testing.T) {
 		"[store\n":                           `FILE:2: not TOML: expected '.' or ']' to end table name, but got '\n' instead: correct this line`,
 		"x = [1 2]\n":                        `FILE:1: not TOML: expected a comma (',') or array terminator (']'), but got '2': correct this line`,
 		"x = hush\n":                         `FILE:1: not TOML: expected value but found *** instead: correct this line`,
-		"x =\u00a01\n":                       `FILE:1: not TOML: expected value but found '\u00a0' instead: type the blanks of this line anew: one is a no-break space, as web pages have them`,
-		"[retention]\ntiered_storage = no\n": `FILE:2: retention.tiered_storage = no is not as TOML has it: write tiered_storage = false`,
+		"x =\u00a01\n":                       `FILE:1: not TOML: expected value but found '\u00a0' instead: retype the spaces in this line: one is a no-break space, probably copied from a web page`,
+		"[retention]\ntiered_storage = no\n": `FILE:2: retention.tiered_storage = no is not valid TOML: write tiered_storage = false`,
 		"[retention]\ntiered_storage = 2\n":  `FILE:2: retention.tiered_storage = 2 is neither true nor false: write true or false`,
 	} {
 		file := writeFile(t, text)
@@ -160,16 +160,16 @@ func TestFileInUTF16(t *testing.T) {
 // TestDoubts guards that settings that are taken, as the release took them, are asked back about where they probably mean something else.
 func TestDoubts(t *testing.T) {
 	for text, want := range map[string]string{
-		"[retention]\ndefault_local_retention_size = 50\n":                                     `FILE:2: retention.default_local_retention_size = 50 is 50 bytes, less than any segment has: write "50 GiB" if you mean that, or "0" to keep nothing that may go`,
+		"[retention]\ndefault_local_retention_size = 50\n":                                     `FILE:2: retention.default_local_retention_size = 50 is 50 bytes, which is smaller than any segment: write "50 GiB" if you mean that, or "0" to evict every evictable segment`,
 		"[retention]\ndefault_local_retention_size = 0\n":                                      "",
 		"[retention]\ndefault_local_retention_size = 53687091200\n":                            "",
 		"[retention]\ndefault_local_retention_size = \"1.000 GiB\"\n":                          `FILE:2: retention.default_local_retention_size = "1.000 GiB" is 1 GiB: write "1000 GiB" if you mean that`,
-		"[store]\nshare = \"no\"\n":                                                            `FILE:2: store.share = "no" is the name of a group that shares objects: write "off" if you mean a switch`,
+		"[store]\nshare = \"no\"\n":                                                            `FILE:2: store.share = "no" is the name of a group that shares objects: write "off" to turn sharing off`,
 		"[store]\nshare = \"off\"\n":                                                           "",
 		"[cache]\nsize = \"1.5 GiB\"\n":                                                        "",
-		"[[retention.topic]]\nname = \"a\"\nlocal_retention_size = 7\n":                        `FILE:3: retention.topic.0.local_retention_size = 7 is 7 bytes, less than any segment has: write "7 GiB" if you mean that, or "0" to keep nothing that may go`,
-		"[[retention.topic]]\nname = \"orders,clicks\"\n":                                      `FILE:2: retention.topic.0.name = "orders,clicks" is the name of one topic, comma included: write an entry for each topic`,
-		"[[retention.topic]]\nname = \"*\"\n[[retention.topic]]\nname = \"orders-*\"\n":        `FILE:4: retention.topic.1.name = "orders-*" has no effect: put it before the entry of "*", which matches the same topics`,
+		"[[retention.topic]]\nname = \"a\"\nlocal_retention_size = 7\n":                        `FILE:3: retention.topic.0.local_retention_size = 7 is 7 bytes, which is smaller than any segment: write "7 GiB" if you mean that, or "0" to evict every evictable segment`,
+		"[[retention.topic]]\nname = \"orders,clicks\"\n":                                      `FILE:2: retention.topic.0.name = "orders,clicks" is a single topic name that contains a comma: write a rule for each topic`,
+		"[[retention.topic]]\nname = \"*\"\n[[retention.topic]]\nname = \"orders-*\"\n":        `FILE:4: retention.topic.1.name = "orders-*" has no effect: put it before the rule for "*", which matches the same topics`,
 		"[[retention.topic]]\nname = \"orders-?\"\n[[retention.topic]]\nname = \"orders-*\"\n": "",
 	} {
 		file := writeFile(t, text)
@@ -195,7 +195,7 @@ func TestDoubts(t *testing.T) {
 func TestBelowAnotherTable(t *testing.T) {
 	for table, key := range map[string]string{"[admin]\nlisten = \"\"\n": "admin.store", "[[retention.topic]]\nname = \"a\"\n": "retention.topic.0.store"} {
 		file := writeFile(t, table+"store.url = \"s3://b\"\n")
-		want := file + ":3: " + key + " is no setting: in a file, what follows a line in brackets belongs to that: move this line above the first one in brackets"
+		want := file + ":3: " + key + " is not a setting: in TOML, the keys after a [table] header belong to that table: move this line above the first table header"
 		if _, err := Load(Input{File: file}); err == nil || err.Error() != want {
 			t.Errorf("got  %v\nwant %s", err, want)
 		}

@@ -12,7 +12,7 @@ const storeURLPath = "store.url"
 // inMemory is a store for tests. It is refused here, where a user would choose it.
 const (
 	inMemory      = "sim"
-	memoryProblem = "keeps everything in memory: all of it would be lost when tierfs ends, dies or is upgraded"
+	memoryProblem = "keeps everything in memory: all data would be lost when tierfs exits, crashes or is upgraded"
 	memoryRemedy  = "name a directory, such as fs:/dir, or a bucket"
 )
 

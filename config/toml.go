@@ -48,7 +48,7 @@ func remedyOfText(message string) string {
 	case strings.Contains(message, "UTF-8"):
 		return "save the file as UTF-8"
 	case strings.Contains(message, `\u00a0`):
-		return "type the blanks of this line anew: one is a no-break space, as web pages have them"
+		return "retype the spaces in this line: one is a no-break space, probably copied from a web page"
 	}
 	return "correct this line"
 }
@@ -161,7 +161,7 @@ func (a assignment) misspelt() *Error {
 	problem := "is not in quotes"
 	switch try.field.Interface().(type) {
 	case int, bool:
-		problem = "is not as TOML has it"
+		problem = "is not valid TOML"
 		if err != nil {
 			value = try.text()
 		}

@@ -122,7 +122,7 @@ func plainNumbers(s string) (string, error) {
 	case len(found[2]) == 3:
 		whole := strings.NewReplacer(",", "", ".", "").Replace(found[1])
 		return "", &misspelt{
-			"has a comma, which may stand for thousands or for a point",
+			"has a comma, which could be a thousands separator or a decimal point",
 			fmt.Sprintf("write %q or %q", whole+found[2]+found[3], found[1]+"."+strings.TrimRight(found[2], "0")+found[3]),
 		}
 	}

@@ -33,7 +33,7 @@ func (c *Config) Validate() error {
 	v.word("log.level", c.Log.Level)
 	if c.Admin.Listen != "" {
 		_, port, err := net.SplitHostPort(c.Admin.Listen)
-		v.must(err == nil && port != "", "admin.listen", "is no address", `write it like "127.0.0.1:9464", or "" for none`)
+		v.must(err == nil && port != "", "admin.listen", "is not an address", `write it like "127.0.0.1:9464", or "" for none`)
 	}
 	if v.err == nil {
 		return nil
@@ -105,17 +105,17 @@ func (v *validator) mount() {
 
 func (v *validator) store() {
 	s := &v.cfg.Store
-	v.must(s.Volume == "" || tier.ValidName(s.Volume), "store.volume", "is no name",
-		"use up to 63 letters, digits, dots, dashes and underlines, a letter or digit first")
-	v.must(source.ValidGroup(s.Share), "store.share", "is no name", `use "auto", "off", or up to 63 letters, digits, dots, dashes and underlines`)
-	v.must(s.SharePrefix == "" || objstore.CheckKey(s.SharePrefix) == nil, "store.share_prefix", "cannot start a key",
-		`use names joined by "/", without one at either end`)
-	v.must(s.Prefix == "" || objstore.CheckKey(s.Prefix) == nil, "store.prefix", "cannot start a key",
-		`use names joined by "/", without one at either end`)
+	v.must(s.Volume == "" || tier.ValidName(s.Volume), "store.volume", "is not a valid name",
+		"use up to 63 letters, digits, dots, dashes and underscores, starting with a letter or digit")
+	v.must(source.ValidGroup(s.Share), "store.share", "is not a valid name", `use "auto", "off", or up to 63 letters, digits, dots, dashes and underscores`)
+	v.must(s.SharePrefix == "" || objstore.CheckKey(s.SharePrefix) == nil, "store.share_prefix", "is not a valid key prefix",
+		`use names joined by "/", without a leading or trailing slash`)
+	v.must(s.Prefix == "" || objstore.CheckKey(s.Prefix) == nil, "store.prefix", "is not a valid key prefix",
+		`use names joined by "/", without a leading or trailing slash`)
 	v.word("store.verify_uploads", s.VerifyUploads)
 	v.duration("store.connection_idle_timeout", s.ConnectionIdleTimeout, Duration(100*time.Millisecond), Duration(time.Hour))
 	v.size("store.part_size", s.PartSize, 5*MiB, 5*GiB)
-	v.must(s.Proxy == "" || isURL(s.Proxy), "store.proxy", "is no URL", `write it like "http://proxy:3128"`)
+	v.must(s.Proxy == "" || isURL(s.Proxy), "store.proxy", "is not a URL", `write it like "http://proxy:3128"`)
 	if s.Backend != "" {
 		v.must(s.Backend != inMemory, "store.backend", memoryProblem, memoryRemedy)
 		v.word("store.backend", s.Backend)
@@ -145,7 +145,7 @@ func (v *validator) transfers() {
 	v.duration("fetch.busy_timeout", f.BusyTimeout, Duration(time.Millisecond), Duration(time.Hour))
 	v.rate("fetch.bandwidth", f.Bandwidth)
 	for _, name := range f.Deny {
-		v.must(name != "" && strings.TrimSpace(name) == name, "fetch.deny", "holds a name that is empty, or has blanks around it", "list names of processes")
+		v.must(name != "" && strings.TrimSpace(name) == name, "fetch.deny", "contains a name that is empty or surrounded by spaces", "list names of processes")
 	}
 }
 

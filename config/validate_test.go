@@ -113,19 +113,19 @@ func wrongKeys() map[string]wrongSetting {
 	return map[string]wrongSetting{
 		"unknown key": {
 			file: "[cache]\nsize = \"1 GiB\"\nchunksize = \"8 MiB\"\n",
-			want: `FILE:3: cache.chunksize is no setting: did you mean cache.chunk_size?`,
+			want: `FILE:3: cache.chunksize is not a setting: did you mean cache.chunk_size?`,
 		},
 		"unknown table": {
 			file: "# x\n[cahce]\nsize = \"1 GiB\"\n",
-			want: `FILE:2: cahce is no setting: did you mean cache?`,
+			want: `FILE:2: cahce is not a setting: did you mean cache?`,
 		},
 		"far from any": {
 			file: "zookeeper = \"z\"\n",
-			want: "FILE:1: zookeeper is no setting: take it out; `tierfs config` lists all settings",
+			want: "FILE:1: zookeeper is not a setting: remove it; `tierfs config` lists all settings",
 		},
 		"unknown key of a topic": {
 			file: "[[retention.topic]]\nname = \"a\"\n[[retention.topic]]\nname = \"b\"\ncompacted = true\n",
-			want: "FILE:5: retention.topic.1.compacted is no setting: take it out; `tierfs config` lists all settings",
+			want: "FILE:5: retention.topic.1.compacted is not a setting: remove it; `tierfs config` lists all settings",
 		},
 		"value for a table": {
 			file: "store = \"s3\"\n",
@@ -141,7 +141,7 @@ func wrongKeys() map[string]wrongSetting {
 		},
 		"topic with brackets": {
 			file: "[[retention.topic]]\nname = \"a[0-9]\"\n",
-			want: `FILE:2: retention.topic.0.name = "a[0-9]" is no pattern: use * for any characters and ? for one`,
+			want: `FILE:2: retention.topic.0.name = "a[0-9]" is not a valid pattern: use * for any characters and ? for one`,
 		},
 	}
 }
@@ -159,15 +159,15 @@ func wrongPlaces() map[string]wrongSetting {
 		},
 		"unknown variable": {
 			env:  "TIERFS_CACHE_SIZ=1 GiB",
-			want: `TIERFS_CACHE_SIZ: names no setting: did you mean TIERFS_CACHE_SIZE?`,
+			want: `TIERFS_CACHE_SIZ: is not a setting: did you mean TIERFS_CACHE_SIZE?`,
 		},
 		"unknown variable of a table": {
 			env:  "TIERFS_CACHE_ENTIRELY_DIFFERENT=1",
-			want: "TIERFS_CACHE_ENTIRELY_DIFFERENT: names no setting: take it out; `tierfs config` lists all settings",
+			want: "TIERFS_CACHE_ENTIRELY_DIFFERENT: is not a setting: remove it; `tierfs config` lists all settings",
 		},
 		"slip in the table": {
 			env:  "TIERFS_CAHCE_SIZE=1 GiB",
-			want: `TIERFS_CAHCE_SIZE: names no setting: did you mean TIERFS_CACHE_SIZE?`,
+			want: `TIERFS_CAHCE_SIZE: is not a setting: did you mean TIERFS_CACHE_SIZE?`,
 		},
 		"flag": {
 			flag: Setting{"retention.tiered_storage", "maybe", "--retention-tiered-storage"},
@@ -235,7 +235,7 @@ func wrongValues() map[string]wrongSetting {
 		},
 		"a store in memory": {
 			file: "[store]\nbackend = \"sim\"\n",
-			want: `FILE:2: store.backend = "sim" keeps everything in memory: all of it would be lost when tierfs ends, dies or is upgraded: name a directory, such as fs:/dir, or a bucket`,
+			want: `FILE:2: store.backend = "sim" keeps everything in memory: all data would be lost when tierfs exits, crashes or is upgraded: name a directory, such as fs:/dir, or a bucket`,
 		},
 		"half a pair of keys": {
 			file: "[store.s3]\nsecret_key = \"hush\"\n",
@@ -263,15 +263,15 @@ func wrongValues() map[string]wrongSetting {
 		},
 		"prefix": {
 			file: "[store]\nprefix = \"/kafka/\"\n",
-			want: `FILE:2: store.prefix = "/kafka/" cannot start a key: use names joined by "/", without one at either end`,
+			want: `FILE:2: store.prefix = "/kafka/" is not a valid key prefix: use names joined by "/", without a leading or trailing slash`,
 		},
 		"volume": {
 			file: "[store]\nvolume = \"../x\"\n",
-			want: `FILE:2: store.volume = "../x" is no name: use up to 63 letters, digits, dots, dashes and underlines, a letter or digit first`,
+			want: `FILE:2: store.volume = "../x" is not a valid name: use up to 63 letters, digits, dots, dashes and underscores, starting with a letter or digit`,
 		},
 		"listen": {
 			file: "[admin]\nlisten = \"9464\"\n",
-			want: `FILE:2: admin.listen = "9464" is no address: write it like "127.0.0.1:9464", or "" for none`,
+			want: `FILE:2: admin.listen = "9464" is not an address: write it like "127.0.0.1:9464", or "" for none`,
 		},
 	}
 }
@@ -282,7 +282,7 @@ func TestCheckStore(t *testing.T) {
 	for file, want := range map[string]string{
 		"":                            "store.backend is missing: name a store, such as --store fs:/dir or --store s3://bucket/prefix",
 		"[store]\nbackend = \"fs\"\n": "FILE:2: store.fs.path is missing: name the store's directory, or use --store fs:/dir",
-		"[store]\nbackend = \"fs\"\n[store.fs]\npath = \"rel\"\n":        "FILE:4: store.fs.path = rel is not absolute: start it with /",
+		"[store]\nbackend = \"fs\"\n[store.fs]\npath = \"rel\"\n":        "FILE:4: store.fs.path = rel is not an absolute path: use a path that starts with /",
 		"[store]\nbackend = \"s3\"\n":                                    "FILE:2: store.s3.bucket is missing: name the bucket, or use --store s3://bucket/prefix",
 		"[store]\nbackend = \"gcs\"\n":                                   "FILE:2: store.gcs.bucket is missing: name the bucket, or use --store gs://bucket/prefix",
 		"[store]\nbackend = \"fs\"\n[store.fs]\npath = \"/abs\"\n":       "",

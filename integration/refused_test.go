@@ -24,11 +24,11 @@ func TestRefusedPaths(t *testing.T) {
 		{"negative time", "[fetch]\ntimeout = \"-1 s\"\n", "", []string{"timeout", "-1 s"}},
 		{"wrong unit", "[retention]\ndelete_grace = \"5 GiB\"\n", "", []string{"delete_grace", "5 gib"}},
 		{"unknown table", "[tiering]\nx = 1\n", "", []string{"tiering", "tierfs.toml:"}},
-		{"cache in the source", "[cache]\npath = \"@/data/cache\"\n", "", []string{"cache.path", "lies inside"}},
-		{"cache in the mount", "[cache]\npath = \"@/view/cache\"\n", "mountpoint = \"@/view\"\n", []string{"cache.path", "lies inside"}},
-		{"cache by a link into the mount", "[cache]\npath = \"@/link/cache\"\n", "mountpoint = \"@/view\"\n", []string{"cache.path", "lies inside"}},
-		{"state in the source", "", "state_dir = \"@/data/state\"\n", []string{"state_dir", "lies inside"}},
-		{"mount point in the source", "", "mountpoint = \"@/data/t-0\"\n", []string{"mountpoint", "lies inside"}},
+		{"cache in the source", "[cache]\npath = \"@/data/cache\"\n", "", []string{"cache.path", "is inside"}},
+		{"cache in the mount", "[cache]\npath = \"@/view/cache\"\n", "mountpoint = \"@/view\"\n", []string{"cache.path", "is inside"}},
+		{"cache by a link into the mount", "[cache]\npath = \"@/link/cache\"\n", "mountpoint = \"@/view\"\n", []string{"cache.path", "is inside"}},
+		{"state in the source", "", "state_dir = \"@/data/state\"\n", []string{"state_dir", "is inside"}},
+		{"mount point in the source", "", "mountpoint = \"@/data/t-0\"\n", []string{"mountpoint", "is inside"}},
 		{"cache that is a file", "[cache]\npath = \"@/file\"\n", "", []string{"cache.path", "not a directory"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -45,7 +45,7 @@ func TestRefusedPaths(t *testing.T) {
 	}
 	t.Run("store in the source", func(t *testing.T) {
 		p := newPlain(t, rig.Store{}, "", "t")
-		p.refused([]string{"--store", "fs:" + p.source + "/store"}, "store.fs.path", "lies inside")
+		p.refused([]string{"--store", "fs:" + p.source + "/store"}, "store.fs.path", "is inside")
 	})
 }
 
