@@ -39,7 +39,7 @@ func TestTakeOwnership(t *testing.T) {
 	if err := os.Chtimes(signs[0], before, before); err != nil {
 		t.Fatal(err)
 	}
-	w.fails(1, []string{"called kafka-1"}, "take-ownership", "--volume", "kafka-2", w.source)
+	w.fails(1, []string{"this mount is kafka-1"}, "take-ownership", "--volume", "kafka-2", w.source)
 	if w.status().Owner {
 		t.Error("it is the owner by a wrong name")
 	}
