@@ -12,7 +12,7 @@ import (
 
 // The help of each command lists the flags that apply to it, and no others.
 func TestReportsShowTheirFlags(t *testing.T) {
-	flag := regexp.MustCompile(`(?m)^ {6}--([a-z-]+)`)
+	flag := regexp.MustCompile(`(?m)^ {2}--([a-z-]+)`)
 	for command, want := range map[string]string{
 		"doctor":  "bundle config layout store",
 		"check":   "all config deep json layout repair store",
