@@ -212,10 +212,11 @@ func kafkaCompacted(read ReadFile) ([]Partition, error) {
 	return slices.Collect(maps.Keys(cleaned)), err
 }
 
-// readCheckpoint returns no offsets for a file that is missing.
+// readCheckpoint returns no offsets for a file that is missing or empty. Kafka creates each
+// checkpoint as an empty file at startup, and writes it only when there is an entry.
 func readCheckpoint(read ReadFile, name string) (map[Partition]uint64, error) {
 	b, err := read(name)
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) || err == nil && len(b) == 0 {
 		return nil, nil
 	}
 	if err != nil {

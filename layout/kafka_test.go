@@ -208,6 +208,9 @@ func TestKafkaCompacted(t *testing.T) {
 	if got, err := c.Compacted(files{}.read); err != nil || len(got) != 0 {
 		t.Errorf("without the file: %v, %v", got, err)
 	}
+	if got, err := c.Compacted(files{c.CompactedFile(): ""}.read); err != nil || len(got) != 0 {
+		t.Errorf("with the empty file of a new broker: %v, %v", got, err)
+	}
 	if _, err := c.Compacted(files{c.CompactedFile(): "1\n"}.read); !errors.Is(err, layout.ErrCheckpoint) {
 		t.Errorf("of another version: %v", err)
 	}

@@ -2,7 +2,6 @@ package tier
 
 import (
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -221,12 +220,7 @@ func (v *Volume) Bounds() (layout.Bounds, error) {
 	return rules.Bounds(v.readCheckpoint)
 }
 
-// readCheckpoint reads a broker's checkpoint file. Kafka makes each of them empty at its start and writes it when there is something
-// to say: until then it is as if it were not there.
+// readCheckpoint reads a broker's checkpoint file.
 func (v *Volume) readCheckpoint(name string) ([]byte, error) {
-	b, err := durable.ReadFile(v.root, name, 64<<20)
-	if err == nil && len(b) == 0 {
-		err = fs.ErrNotExist
-	}
-	return b, err
+	return durable.ReadFile(v.root, name, 64<<20)
 }
