@@ -42,7 +42,7 @@ func coldCostRows(ctx context.Context, b bench) ([]row, error) {
 
 // costRows measures a daemon's processor time for work, which moves costMiB and removes what it has left on the disk.
 func (b bench) costRows(ctx context.Context, d *daemon.Daemon, what, goal string, work func() error) ([]row, error) {
-	what = "daemon's processor time per GiB " + what
+	what = "daemon's CPU time per GiB " + what
 	values, err := measure(ctx, b.rounds, what, []side{{run: func(ctx context.Context) (float64, error) {
 		before, err := d.Metric(ctx, "process_cpu_seconds_total")
 		if err = joined(err, work()); err != nil {

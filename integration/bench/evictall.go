@@ -39,7 +39,7 @@ func evictBacklogs(ctx context.Context, b bench, sizes ...int) (rows []row, err 
 		what := fmt.Sprintf("evict --all over %d local segments of 16 KiB: ", segments)
 		rows = append(rows,
 			row{what: what + "time for each", unit: "ms", lefts: []float64{1000 * took.Seconds() / float64(segments)}},
-			row{what: what + "most memory of the daemon", unit: "MiB", lefts: []float64{peak}})
+			row{what: what + "peak RSS", unit: "MiB", lefts: []float64{peak}})
 	}
 	return rows, nil
 }

@@ -41,7 +41,7 @@ func describe(ctx context.Context) (string, error) {
 	if err != nil {
 		commit = []byte("unknown") // a source tree without its history
 	}
-	return fmt.Sprintf("%s. %d cores (%s), %d GiB of memory, Linux %s, %s below, Go %s, Kafka's broker, its client and tierfs on the same cores. Commit %s.",
+	return fmt.Sprintf("Measured on %s: %d cores (%s), %d GiB of memory, Linux %s, %s, %s, commit %s.",
 		time.Now().UTC().Format("2006-01-02"), runtime.NumCPU(), model, info.Totalram*uint64(info.Unit)>>30,
 		unix.ByteSliceToString(uts.Release[:]), fsName(int64(disk.Type)), runtime.Version(), strings.TrimSpace(string(commit))), nil
 }

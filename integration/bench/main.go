@@ -1,6 +1,6 @@
 // Bench measures what docs/benchmarks.md reports: what the mount costs a broker against the same disk without it, and what tierfs makes
-// of its store. It prints a markdown table: ratios, each the median of those of alternating rounds in one run, and absolute numbers,
-// with every number that they come from.
+// of its store. It prints a Markdown table of absolute figures and ratios, each the median of
+// alternating rounds in one run.
 //
 // It works in a temporary directory and leaves nothing behind, also when it is interrupted.
 package main
@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -48,10 +49,13 @@ func (b bench) bucket() (string, error) { return os.MkdirTemp(b.root, "bucket-")
 // asked is a group that takes long, and is measured only if somebody names it.
 const asked = "scale"
 
-var groups = []struct {
+// A group is a set of rows that share their set-up.
+type group struct {
 	name string
 	rows func(context.Context, bench) ([]row, error)
-}{
+}
+
+var groups = []group{
 	{"fio", fioRows}, {"appends", appendRows}, {"append-cost", appendCostRows}, {"producer", producerRows}, {"latency", latencyRows},
 	{"upload", uploadRows}, {"upload-cost", uploadCostRows}, {"store", stackRows}, {"consumer", consumerRows},
 	{"cold", coldRows}, {"cold-fio", coldFioRows}, {"cold-cost", coldCostRows}, {"cold-cached", cachedRows}, {"cold-mounts", rivalRows},
@@ -85,6 +89,7 @@ func main() {
 	flag.StringVar(&b.disk, "disk", "", "a file that keeps the segments of the group "+asked+", so that they need not be made again")
 	flag.IntVar(&b.segments, "segments", 1_000_000, "remote segments of the group "+asked)
 	charted := flag.Bool("chart", false, "draw the rows below the table, too")
+	svgFile := flag.String("svg", "", "a file into which the headline rows are drawn")
 	flag.Parse()
 	if b.rounds == 0 {
 		b.rounds = 5
@@ -93,7 +98,7 @@ func main() {
 		}
 	}
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, b, *only, *charted)
+	err := run(ctx, b, *only, *charted, *svgFile)
 	cancel()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
@@ -101,7 +106,11 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, b bench, only string, charted bool) (err error) {
+func run(ctx context.Context, b bench, only string, charted bool, svgFile string) (err error) {
+	selected, err := selectGroups(only)
+	if err != nil {
+		return err
+	}
 	b.install, err = kafka.Locate()
 	if err != nil {
 		return err
@@ -121,22 +130,37 @@ func run(ctx context.Context, b bench, only string, charted bool) (err error) {
 			return err
 		}
 	}
-	all, failed := b.measure(ctx, only)
+	all, failed := b.measure(ctx, selected)
 	fmt.Printf("%s\n\n", machine)
 	err = table(os.Stdout, all)
 	if err == nil && charted {
 		fmt.Println()
 		err = chart(os.Stdout, all)
 	}
+	if err == nil && svgFile != "" {
+		err = os.WriteFile(svgFile, []byte(svg(all)), 0o644)
+	}
 	return joined(err, failed)
 }
 
-// measure returns the rows of the groups, up to the first one that fails.
-func (b bench) measure(ctx context.Context, only string) (all []row, err error) {
-	for _, group := range groups {
-		if only == "" && group.name == asked || only != "" && !strings.Contains(","+only+",", ","+group.name+",") {
-			continue
+// selectGroups returns the groups of a comma-separated list, in its order.
+func selectGroups(only string) (selected []group, err error) {
+	if only == "" {
+		return slices.DeleteFunc(slices.Clone(groups), func(g group) bool { return g.name == asked }), nil
+	}
+	for name := range strings.SplitSeq(only, ",") {
+		i := slices.IndexFunc(groups, func(g group) bool { return g.name == name })
+		if i < 0 {
+			return nil, fmt.Errorf("-only: no group %q; -help lists them", name)
 		}
+		selected = append(selected, groups[i])
+	}
+	return selected, nil
+}
+
+// measure returns the rows of the groups, up to the first one that fails.
+func (b bench) measure(ctx context.Context, selected []group) (all []row, err error) {
+	for _, group := range selected {
 		began := time.Now()
 		rows, err := group.rows(ctx, b)
 		fmt.Fprintf(os.Stderr, "measured: %s, in %v\n", group.name, time.Since(began).Round(time.Second))

@@ -34,7 +34,7 @@ func manyRows(ctx context.Context, b bench) ([]row, error) {
 	}
 	ready := row{what: "mount over 100,000 remote segments: until it is ready", unit: "s", goal: "at most 5 s"}
 	rss := row{what: "mount over 100,000 remote segments: RSS when it is ready", unit: "MiB", goal: "at most 300 MiB"}
-	known := row{what: "mount over 100,000 remote segments: peak RSS after a look at the attributes of each", unit: "MiB"}
+	known := row{what: "mount over 100,000 remote segments: peak RSS after a stat of each", unit: "MiB"}
 	for round := -1; round < b.rounds; round++ {
 		took, at, after, err := mountMany(ctx, b, source, rig.FS(bucket), partitions)
 		if err != nil {

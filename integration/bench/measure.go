@@ -3,9 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -149,44 +147,4 @@ func (r row) ratio() float64 {
 		ratios = append(ratios, left/r.rights[i])
 	}
 	return median(ratios)
-}
-
-// table writes the rows as markdown: the ratios, or the medians, and every number that they come from.
-func table(w io.Writer, rows []row) error {
-	var out strings.Builder
-	out.WriteString("| what | result | must reach | left, median | right, median | left, all rounds | right, all rounds |\n")
-	out.WriteString("|---|---|---|---|---|---|---|\n")
-	for _, r := range rows {
-		goal := r.goal
-		if goal == "" {
-			goal = "reported"
-		}
-		left := number(median(r.lefts)) + " " + r.unit
-		if r.right == "" {
-			fmt.Fprintf(&out, "| %s | %s | %s | | | %s | |\n", r.what, left, goal, numbers(r.lefts))
-			continue
-		}
-		fmt.Fprintf(&out, "| %s: %s / %s | %.2f | %s | %s | %s | %s | %s |\n", r.what, r.left, r.right, r.ratio(), goal,
-			left, number(median(r.rights))+" "+r.unit, numbers(r.lefts), numbers(r.rights))
-	}
-	_, err := io.WriteString(w, out.String())
-	return err
-}
-
-func number(v float64) string {
-	switch {
-	case v >= 100:
-		return fmt.Sprintf("%.0f", v)
-	case v >= 1:
-		return fmt.Sprintf("%.1f", v)
-	}
-	return fmt.Sprintf("%.3f", v)
-}
-
-func numbers(values []float64) string {
-	var words []string
-	for _, v := range values {
-		words = append(words, number(v))
-	}
-	return strings.Join(words, ", ")
 }

@@ -41,12 +41,12 @@ func TestCompare(t *testing.T) {
 		t.Errorf("rows against the first %+v, %v", rows, err)
 	}
 	var out strings.Builder
-	if err := table(&out, []row{r}); err != nil || !strings.Contains(out.String(), "| x: a / b | 0.50 | 0.9 | 3.0 MiB/s | 2.0 MiB/s | 1.0, 5.0, 3.0 | 2.0, 2.0, 8.0 |") {
+	if err := table(&out, []row{r}); err != nil || !strings.Contains(out.String(), "| x: a vs. b | 3.0 MiB/s (1.0–5.0) | 2.0 MiB/s (2.0–8.0) | 0.50 | higher | 0.9 |") {
 		t.Errorf("table: %v\n%s", err, out.String())
 	}
 	out.Reset()
 	one := row{what: "y", unit: "s", goal: "at most 5 s", lefts: []float64{3, 0.05, 7}}
-	if err := table(&out, []row{one}); err != nil || !strings.Contains(out.String(), "| y | 3.0 s | at most 5 s | | | 3.0, 0.050, 7.0 | |\n") {
+	if err := table(&out, []row{one}); err != nil || !strings.Contains(out.String(), "| y | 3.0 s (0.050–7.0) |  |  | lower | at most 5 s |\n") {
 		t.Errorf("table: %v\n%s", err, out.String())
 	}
 	out.Reset()
@@ -57,5 +57,27 @@ func TestCompare(t *testing.T) {
 	failing := side{run: func(context.Context) (float64, error) { return 0, errors.New("broken") }}
 	if _, err := compare(t.Context(), 1, "x", "", "", failing, failing); err == nil {
 		t.Error("a side that fails was measured")
+	}
+}
+
+func TestSVG(t *testing.T) {
+	shown := row{what: "cold scan <1>", unit: "MiB/s", left: "tierfs", right: "s3fs", lefts: []float64{200}, rights: []float64{50}}
+	other := shown
+	other.what = "no headline"
+	got := svg([]row{shown, other})
+	for _, want := range []string{"cold scan &lt;1&gt;</tspan> (higher is better)", `width="500"`, `width="125"`, ">50.0 MiB/s<"} {
+		if !strings.Contains(got, want) || strings.Contains(got, other.what) {
+			t.Errorf("want %q and no other row in\n%s", want, got)
+		}
+	}
+}
+
+func TestSelectGroups(t *testing.T) {
+	got, err := selectGroups("memory,fio")
+	if err != nil || len(got) != 2 || got[0].name != "memory" || got[1].name != "fio" {
+		t.Errorf("got %v, %v", got, err)
+	}
+	if _, err := selectGroups("fio,fido"); err == nil {
+		t.Error("a mistyped group is ignored")
 	}
 }

@@ -107,7 +107,7 @@ func uploadCostRows(ctx context.Context, b bench) (rows []row, err error) {
 	gib := float64(bigs*b.scaled(bigPieces)) / bigPieces
 	return []row{
 		{what: what + "peak RSS above idle", unit: "MiB", goal: "at most 64 MiB (aim 16)", lefts: []float64{peak - idle}},
-		{what: what + "processor time per GiB", unit: "ms", goal: "at most 550 ms", lefts: []float64{cpu * 1000 / gib}},
+		{what: what + "CPU time per GiB", unit: "ms", goal: "at most 550 ms", lefts: []float64{cpu * 1000 / gib}},
 	}, joined(err, cpuErr)
 }
 

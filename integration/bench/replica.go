@@ -26,7 +26,7 @@ type replicaRun struct {
 // replicaRows compares how long it takes until a second broker has a partition of 2 GiB in sync: planted from the store, and copied by Kafka, on native
 // directories and from evicted segments.
 func replicaRows(ctx context.Context, b bench) (rows []row, err error) {
-	planted, err := newReplicaRun(ctx, b, "planted")
+	planted, err := newReplicaRun(ctx, b, "seeded")
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func (r *replicaRun) against(ctx context.Context, b bench, name string) (result 
 		return row{}, err
 	}
 	defer func() { err = joined(err, copied.c.Close()) }()
-	return compare(ctx, b.rounds, "a new replica of a partition with 2 GiB, until it is in sync", "s", "at most 0.05", side{name: "planted", run: r.run}, side{name: "copied, " + name, run: copied.run})
+	return compare(ctx, b.rounds, "a new replica of a partition with 2 GiB, until it is in sync", "s", "at most 0.05", side{name: "seeded", run: r.run}, side{name: "copied, " + name, run: copied.run})
 }
 
 func newReplicaRun(ctx context.Context, b bench, name string) (r *replicaRun, err error) {
@@ -63,7 +63,7 @@ func newReplicaRun(ctx context.Context, b bench, name string) (r *replicaRun, er
 		o.Binary, o.Store = b.binary, rig.FS(bucket)
 		o.Settings = "[retention]\ndefault_local_retention_size = \"0\"\n"
 	}
-	if name == "planted" {
+	if name == "seeded" {
 		o.Store.Env = append(o.Store.Env, "TIERFS_STORE_SHARE=auto")
 		o.Settings += "[housekeeping]\nmanifest_upload_interval = \"1 s\"\n"
 		r.plan = filepath.Join(b.root, "plan.json")

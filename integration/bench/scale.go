@@ -104,7 +104,7 @@ func (s *scale) measure(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		s.add("most memory of the daemon up to then", "MiB", "at most 1024 MiB", peak)
+		s.add("peak RSS up to then", "MiB", "at most 1024 MiB", peak)
 	}
 	return nil
 }
