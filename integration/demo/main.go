@@ -60,7 +60,7 @@ func run(ctx context.Context) (err error) {
 			err = errors.Join(err, closeErr)
 		}
 		if err == nil {
-			fmt.Println("\nAll stopped, unmounted and removed.")
+			fmt.Println("\nThe demo has stopped its processes, unmounted tierfs and removed its files.")
 		}
 	}()
 	s := &story{rig: r, store: rig.FS(bucket), started: time.Now()}
@@ -71,7 +71,7 @@ func run(ctx context.Context) (err error) {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			return fmt.Errorf("%w\ntierfs said last:\n%s", err, r.Daemon.Log().Tail(15))
+			return fmt.Errorf("%w\nthe last lines of the tierfs log:\n%s", err, r.Daemon.Log().Tail(15))
 		}
 	}
 	return nil

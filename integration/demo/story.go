@@ -48,7 +48,7 @@ func (s *story) chapter(title string) {
 func (s *story) say(format string, args ...any) { fmt.Printf("       "+format+"\n", args...) }
 
 func (s *story) native(ctx context.Context) error {
-	s.chapter("A Kafka broker runs on a plain directory, as it does everywhere.")
+	s.chapter("A Kafka broker runs on a plain directory.")
 	if err := s.rig.Client.Format(ctx, s.rig.Broker); err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func (s *story) native(ctx context.Context) error {
 		}
 	}
 	used, err := s.rig.Used()
-	s.say("its directory takes %s", size(used))
+	s.say("the directory uses %s", size(used))
 	return err
 }
 
@@ -85,7 +85,7 @@ func (s *story) refused(ctx context.Context) error {
 		return err
 	}
 	if r.Code == 0 {
-		return errors.New("it did")
+		return errors.New("the mount succeeded")
 	}
 	s.say("%s", strings.TrimSpace(r.Stderr))
 	return nil
@@ -103,13 +103,13 @@ func (s *story) adopt(ctx context.Context) error {
 	if r, err := s.rig.Do(ctx, "produce", "topic=orders", "records=2000", "batch=65536"); err != nil {
 		return err
 	} else {
-		s.say("produced %d records more, through the mount", r.Int("acked"))
+		s.say("produced %d more records through the mount", r.Int("acked"))
 	}
 	return nil
 }
 
 func (s *story) evict(ctx context.Context) error {
-	s.chapter("tierfs uploads the sealed segments and drops their local copies, while the broker holds them open.")
+	s.chapter("tierfs uploads the sealed segments and evicts their local copies while the broker holds them open.")
 	if err := s.rig.Checkpointed(ctx); err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (s *story) evict(ctx context.Context) error {
 	}
 	s.say("disk before: %s, after: %s; %d segments, %s, are in the store", size(s.full), size(used), len(objects), size(total(objects)))
 	if used > s.full/5 {
-		return fmt.Errorf("the directory still takes %s of %s", size(used), size(s.full))
+		return fmt.Errorf("the directory still uses %s of %s", size(used), size(s.full))
 	}
 	return s.sameBroker()
 }
@@ -163,7 +163,7 @@ func (s *story) readCold(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.say("that took %.0f GETs", gets)
+	s.say("tierfs sent %.0f GETs to the store", gets)
 	if gets == 0 {
 		return errors.New("nothing came from the store")
 	}
@@ -172,7 +172,7 @@ func (s *story) readCold(ctx context.Context) error {
 
 // kill ends the daemon while the broker runs.
 func (s *story) kill(ctx context.Context) error {
-	s.chapter("tierfs is killed with -9 under the running broker; its successor takes the mount over.")
+	s.chapter("The tierfs daemon is killed with SIGKILL under the running broker. A new daemon takes the mount over.")
 	killed, err := s.rig.Daemon.KillRole(daemon.Serves)
 	if err != nil {
 		return err
@@ -184,7 +184,7 @@ func (s *story) kill(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.say("pid %d is dead, pid %d serves", killed, now)
+	s.say("killed pid %d; pid %d now serves the mount", killed, now)
 	if err := s.consume(ctx, "read again"); err != nil {
 		return err
 	}
@@ -201,7 +201,7 @@ func (s *story) consume(ctx context.Context, word string) error {
 			if err != nil {
 				return err
 			}
-			s.say("%s %s: %d records, %s, all right%s", word, topic.name, r.Int("records"), size(r.Int("bytes")), aside(isolation))
+			s.say("%s %s: %d records, %s, all correct%s", word, topic.name, r.Int("records"), size(r.Int("bytes")), aside(isolation))
 		}
 	}
 	return nil
@@ -243,23 +243,23 @@ func (s *story) restart(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.say("and 50 random offsets: %d records, all right", r.Int("records"))
+	s.say("read at 50 random offsets: %d records, all correct", r.Int("records"))
 	return nil
 }
 
 func (s *story) deleteTopic(ctx context.Context) error {
-	s.chapter("A topic is deleted with Kafka's own means: that is the broker's retention, tierfs has none of its own.")
+	s.chapter("A topic is deleted in Kafka. tierfs deletes objects only after the broker has deleted their segments.")
 	before, err := s.store.Objects("clicks-", "")
 	if err != nil {
 		return err
 	}
 	if len(before) == 0 {
-		return errors.New("it has no object in the store")
+		return errors.New("the topic has no object in the store")
 	}
 	if _, err := s.rig.Do(ctx, "delete", "topic=clicks"); err != nil {
 		return err
 	}
-	s.say("its %d objects, %s, leave the store when the broker has let go of the files and delete_grace (here %s) is over", len(before), size(total(before)), deleteGrace)
+	s.say("its %d objects, %s, are deleted once the broker has closed the files and retention.delete_grace (here %s) has passed", len(before), size(total(before)), deleteGrace)
 	start := time.Now()
 	if err := s.gone(ctx, "clicks-"); err != nil {
 		return err
@@ -268,7 +268,7 @@ func (s *story) deleteTopic(ctx context.Context) error {
 	if _, err := s.rig.Do(ctx, "consume", "topic=orders"); err != nil {
 		return err
 	}
-	s.say("the others are as they were")
+	s.say("the topic orders is still complete")
 	return nil
 }
 
