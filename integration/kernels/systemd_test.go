@@ -122,7 +122,7 @@ func onEachSystemd(t *testing.T, script string, prepare func(work string)) {
 			for boot := 1; boot <= 2 && !t.Failed(); boot++ {
 				check(t, os.WriteFile(filepath.Join(work, "run.sh"), fmt.Appendf(nil, "exec bash /trial/%s %d %d 2>&1\n", script, boot, v), 0o644))
 				check(t, os.WriteFile(filepath.Join(work, "said"), nil, 0o644))
-				bootSystemd(t, root, work, units)
+				bootSystemd(t, root, work, units, 3*time.Minute)
 				said, err := os.ReadFile(filepath.Join(work, "said"))
 				check(t, err)
 				t.Logf("boot %d:\n%s", boot, said)
@@ -174,7 +174,7 @@ func replace(t *testing.T, path, from, to string) {
 }
 
 // bootSystemd runs the systemd of a file system in namespaces and a cgroup of its own, until it ends.
-func bootSystemd(t *testing.T, root, work, units string) {
+func bootSystemd(t *testing.T, root, work, units string, timeout time.Duration) {
 	t.Helper()
 	group := makeGroup(t)
 	script := `echo $$ >"$0/cgroup.procs" && exec unshare --mount --pid --cgroup --net --uts --ipc --fork --kill-child bash testdata/boot.sh "$@"`
@@ -183,7 +183,7 @@ func bootSystemd(t *testing.T, root, work, units string) {
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
 	check(t, cmd.Start())
-	limit := time.AfterFunc(3*time.Minute, func() { _ = cmd.Process.Kill() })
+	limit := time.AfterFunc(timeout, func() { _ = cmd.Process.Kill() })
 	defer limit.Stop()
 	err := cmd.Wait()
 	// A reboot ends the first process of a namespace by SIGHUP, switching off by SIGINT. unshare then ends itself by the same signal.
