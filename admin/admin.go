@@ -20,7 +20,7 @@
 // The status socket has the same name in /run/tierfs-status.
 //
 // On the socket: HTTP with JSON bodies. GET /status (topics=true for the list
-// of topics), GET /segments?partition=PATH, POST /pause, /resume, /unmount, and
+// of topics), GET /partitions, GET /segments?partition=PATH, POST /pause, /resume, /unmount, and
 // POST /evict, /check, /rehydrate, /plant and /cache/warm, which answer with one JSON value a
 // line: Line. POST /cache/drop empties the chunk cache, and POST /evict/dry-run predicts an
 // eviction. POST /upgrade

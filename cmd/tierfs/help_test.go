@@ -86,6 +86,7 @@ func TestDidYouMean(t *testing.T) {
 		"mount --cache-sise=1GiB /x":         "did you mean --cache-size?",
 		"mount --store-s3-secret-key=x /x":   "set TIERFS_STORE_S3_SECRET_KEY",
 		"mount s3://a/k --store s3://b/k /x": "name the store only once",
+		"probe fs:/a --store fs:/b":          "name the store only once",
 		"mount s3://a/k s3://b/k /x":         "name the store only once",
 	} {
 		if _, err := runHere(t, nil, strings.Fields(args)...); exitStatus(err) != 2 || !strings.Contains(err.Error(), want) {

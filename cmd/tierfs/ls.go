@@ -80,7 +80,7 @@ func (p *program) ls(ctx context.Context, c *admin.Client, path, below string, a
 	}
 	all, err := c.Partitions(ctx)
 	if err != nil {
-		return fmt.Errorf("%s is no partition, and listing the partitions failed: %w", path, err)
+		return fmt.Errorf("%s: list the partitions: %w", path, err)
 	}
 	if all.Unread > 0 {
 		p.warn(fmt.Sprintf("the list is incomplete: the mount has %s still to be read", quantity(all.Unread, "directory")))

@@ -68,7 +68,7 @@ func (f *settingFlags) addMountArguments(args []string) error {
 			return err
 		}
 	}
-	return f.checkFrom()
+	return checkOneStore(f.settings)
 }
 
 // mount mounts and returns when the mount is gone. This process is the holder of a daemon, or

@@ -63,11 +63,11 @@ func (f *storeFlag) Type() string   { return "URL" }
 // Set implements pflag.Value.
 func (f *storeFlag) Set(value string) error { return (&urlFlag{f.into, fromFlag}).Set(value) }
 
-// checkFrom fails if another flag contradicts --from or STORE. The later flag would otherwise win, and the
+// checkOneStore fails if another flag contradicts --from or STORE. The later flag would otherwise win, and the
 // command would act on a store that the user did not mean.
-func (f *settingFlags) checkFrom() error {
-	for _, from := range f.settings {
-		for _, other := range f.settings {
+func checkOneStore(settings []config.Setting) error {
+	for _, from := range settings {
+		for _, other := range settings {
 			if (from.Where == fromFlag || from.Where == storeArgument) && other.Path == from.Path && path.Clean(other.Value) != path.Clean(from.Value) {
 				return fmt.Errorf("%s sets %s to %q, but %s sets it to %q; name the store only once, with %[1]s",
 					from.Where, from.Path, from.Value, other.Where, other.Value)
@@ -114,10 +114,11 @@ func addSettingFlags(cmd *cobra.Command) *settingFlags {
 
 // load returns the effective settings, validated. extra come from arguments.
 func (f *settingFlags) load(p *program, extra ...config.Setting) (*config.Config, error) {
-	if err := f.checkFrom(); err != nil {
+	in := f.input(p, extra...)
+	if err := checkOneStore(in.Flags); err != nil {
 		return nil, usage(err)
 	}
-	return loadValid(f.input(p, extra...))
+	return loadValid(in)
 }
 
 // input says where the settings come from.

@@ -103,7 +103,7 @@ The exit status is 1 if an operation fails. docs/stores.md lists the required pe
 func (p *program) storeSettings(flags *settingFlags, args []string) (c *config.Config, err error) {
 	var extra []config.Setting
 	if len(args) == 1 {
-		if extra, err = config.StoreURL(args[0], "STORE"); err != nil {
+		if extra, err = config.StoreURL(args[0], storeArgument); err != nil {
 			return nil, usage(err)
 		}
 	}
