@@ -25,7 +25,8 @@ func (t statusTable) row(name, format string, args ...any) {
 
 // printStatus prints the figures of a status, and its topics if it has any.
 func printStatus(w io.Writer, s *admin.Status) error {
-	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	const nameWidth = 15 // aligns the sections with each other
+	table := tabwriter.NewWriter(w, nameWidth, 8, 2, ' ', 0)
 	t := statusTable{table}
 	for i, section := range []func(*admin.Status){t.data, t.traffic, t.daemon} {
 		if i > 0 {
