@@ -31,7 +31,7 @@ type benchRun struct {
 
 func newBenchRun(t *testing.T, store rig.Store, args ...string) *benchRun {
 	t.Helper()
-	b := &benchRun{t: t, store: store, dir: t.TempDir(), production: filepath.Join(store.Root, "tierfs", "tierfs-bench")}
+	b := &benchRun{t: t, store: store, dir: t.TempDir(), production: filepath.Join(store.Root, "tierfs", "_tierfs-bench")}
 	file := filepath.Join(t.TempDir(), "tierfs.toml")
 	settings := store.Settings + "[retention]\ntiered_storage = false\n[fetch]\ndeny = [\"fio\"]\ntimeout = \"block\"\nbusy_timeout = \"10 s\"\n"
 	for path, content := range map[string]string{file: settings, b.production: "kept"} {
@@ -52,7 +52,7 @@ func newBenchRun(t *testing.T, store rig.Store, args ...string) *benchRun {
 // checkClean fails if the run has left anything behind, or has removed the production object.
 func (b *benchRun) checkClean() {
 	b.t.Helper()
-	if objects, err := b.store.Objects("", ""); err != nil || fmt.Sprint(objects) != "map[tierfs/tierfs-bench:4]" {
+	if objects, err := b.store.Objects("", ""); err != nil || fmt.Sprint(objects) != "map[tierfs/_tierfs-bench:4]" {
 		b.t.Errorf("the store has %v, %v", objects, err)
 	}
 	if left, err := os.ReadDir(b.dir); err != nil || len(left) > 0 {

@@ -19,7 +19,7 @@ const benchLong = `Bench measures how fast tierfs reads evicted data from a stor
 scratch volume to a scratch prefix below STORE, and runs fio on them: a sequential scan, and random
 reads of 4 KiB and 1 MiB at several queue depths. Each job runs cold, from the chunk cache and on
 local segments, beside raw GETs of the same objects. A run takes about two minutes, and downloads up
-to five times --size. It requires root and fio.
+to about five times --size. It requires root and fio.
 
 Bench takes the endpoint, the credentials and the upload, fetch and cache tuning from the settings,
 and ignores all other settings. Without STORE, it uses the store in the settings. It deletes the

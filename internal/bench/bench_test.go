@@ -126,7 +126,7 @@ log = {file = "/var/log/tierfs.log"}
 func TestScratchSettings(t *testing.T) {
 	user := load(t, production)
 	scratch := load(t, string(scratchSettings(user, "/tmp/tierfs-bench-x", DefaultSize).Encode()))
-	if err := scratch.Validate(); err != nil || scratch.Store.Prefix != "kafka/tierfs-bench-x" {
+	if err := scratch.Validate(); err != nil || scratch.Store.Prefix != "kafka/_tierfs-bench-x" {
 		t.Fatalf("prefix %q, %v", scratch.Store.Prefix, err)
 	}
 	for _, l := range user.Lines() {

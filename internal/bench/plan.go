@@ -109,7 +109,8 @@ func tuning(c *config.Config) ([]string, error) {
 
 // scratchSettings returns the defaults, with the settings of the user for which applies is true.
 func scratchSettings(user *config.Config, dir string, size int64) *config.Config {
-	c, defaults, name := config.Default(), config.Default(), filepath.Base(dir)
+	c, defaults := config.Default(), config.Default()
+	name := "_" + filepath.Base(dir) // not a valid volume name, so the user's mounts skip it in listings
 	c.Mount.Source, c.Mount.Mountpoint = filepath.Join(dir, "data"), filepath.Join(dir, "mount")
 	c.Mount.Layout, c.Mount.ReadAhead = "kafka", user.Mount.ReadAhead
 	c.Store, c.Upload, c.Fetch, c.Cache = user.Store, user.Upload, user.Fetch, user.Cache
