@@ -58,7 +58,7 @@ func TestUnmatchedPatternsWarn(t *testing.T) {
 	says(`no topic matches "nosuch*"`, "evict", "--topic", "nosuch*")
 	w.fails(1, []string{`each of ["a" "b"]`}, "evict", "--topic", "a|b", w.source)
 	replaceFile(t, file, []byte("[[retention.topic]]\nname = '*'\nlocal_retention_size = 50\n[[retention.topic]]\nname = 'orders'\n"))
-	says(`put it before the entry of "*"`, "reload")
+	says(`put it before the rule for "*"`, "reload")
 	says(`write "50 GiB"`, "reload")
 	rule("orders")
 	if r := w.run("reload", w.source); r.stderr != "" || len(w.status().IdleRules) > 0 {
