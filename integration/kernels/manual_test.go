@@ -32,7 +32,7 @@ func TestManualCommands(t *testing.T) {
 		check(t, os.WriteFile(filepath.Join(work, name), []byte(text), 0o644))
 	}
 	units := copyUnits(t, version(t, "/"))
-	replace(t, filepath.Join(units, "trial.target"), " kafka.service", "") // the script starts it
+	check(t, os.RemoveAll(filepath.Join(units, "kafka.service.d"))) // the broker is not on tierfs yet
 	bootSystemd(t, "/", work, units, 15*time.Minute)
 
 	said := readText(t, filepath.Join(work, "said"))

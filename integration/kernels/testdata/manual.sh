@@ -3,6 +3,7 @@
 # line of its output says "passed".
 set -eu
 trap 'systemctl --force poweroff' EXIT
+mount -o remount,rw /sys
 mount --bind /trial/scratch /var/tmp
 mount --bind /trial/scratch /tmp
 printf '127.0.0.1 localhost %s\n' "$(cat /proc/sys/kernel/hostname)" >/etc/hosts
@@ -23,9 +24,9 @@ END
 # The README's broker gets the log directory that the tutorial has produced.
 bash -e -c 'rm() { cp -a /var/tmp/trial/kafka/. /var/lib/kafka && command rm "$@"; }; . /trial/tutorial.sh'
 find /var/lib/kafka -name '.tierfs*' -delete
-systemctl start kafka
 
-read -r _ < <(/trial/versitygw /trial/s3 127.0.0.1:9000 us-east-1 access secret) # it listens
+exec 3< <(/trial/versitygw /trial/s3 127.0.0.1:9000 us-east-1 access secret)
+grep -q '^listening' <&3
 mkdir -p /etc/tierfs
 cat >/etc/tierfs/tierfs.toml <<END
 store.s3.endpoint = "http://127.0.0.1:9000"
