@@ -8,7 +8,7 @@ package imports
 // floors lists the packages by their path within the module, ground floor first. A package that is missing here fails
 // the test until it has been given its place.
 var floors = [][]string{
-	{"internal/rapidtest", "internal/disktest", "internal/kafkacalls", "internal/lint", "internal/released", "internal/suggest", "internal/sys"},
+	{"internal/rapidtest", "internal/disktest", "internal/kafkacalls", "internal/lint", "internal/manual", "internal/released", "internal/suggest", "internal/sys"},
 	{"internal/barchart", "internal/kafkabatch"},
 	{"metrics", "durable", "handle", "mountinfo", "integration/child"},
 	{"segment", "internal/session", "internal/reserve", "internal/retention", "internal/cgroup", "internal/flusher", "internal/testserver"},
@@ -60,5 +60,5 @@ var onlyFor = map[string][]string{
 // testOnly names the packages that exist for tests: nothing that is linked into the daemon imports them.
 var testOnly = []string{
 	"segment/segmenttest", "objstore/storetest", "objstore/proxytest", "objstore/s3/s3test", "objstore/azure/azuretest", "objstore/gcs/gcstest",
-	"tier/tiertest", "internal/catalog/catalogtest", "internal/replicatest", "internal/disastertest", "internal/rapidtest", "internal/disktest", "internal/testserver", "internal/kafkacalls", "internal/lint", "internal/released",
+	"tier/tiertest", "internal/catalog/catalogtest", "internal/replicatest", "internal/disastertest", "internal/rapidtest", "internal/disktest", "internal/testserver", "internal/kafkacalls", "internal/lint", "internal/manual", "internal/released",
 }

@@ -1,0 +1,2 @@
+// Package manual has no code. Its tests check the project's Markdown pages.
+package manual
