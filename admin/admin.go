@@ -243,6 +243,8 @@ type Segment struct {
 	Allocated int64  `json:"allocated"`
 	State     string `json:"state"`
 	Why       string `json:"why,omitempty"` // why it may not be evicted
+	// WhyLabel is Why in words for people, which may change between versions.
+	WhyLabel string `json:"why_label,omitempty"`
 	// First and Last are when its first and its last record were made, as far as that is known.
 	First time.Time `json:"first_record,omitzero"`
 	Last  time.Time `json:"last_record,omitzero"`

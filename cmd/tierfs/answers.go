@@ -157,6 +157,7 @@ func (d *daemon) Segments(partition string) ([]admin.Segment, error) {
 	for i, s := range segments {
 		line := admin.Segment{
 			Stem: segment.Stem(s.Start), Size: s.Usage.Size, Allocated: s.Usage.Allocated, State: stateName(s.Segment), Why: string(s.Why), Odd: string(s.Odd()),
+			WhyLabel: reasonLabel(string(s.Why)),
 		}
 		if s.Held() && !s.Empty {
 			line.End = &s.Record.End

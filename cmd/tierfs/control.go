@@ -37,7 +37,7 @@ func (p *program) unmount(ctx context.Context, c *admin.Client) error {
 	}
 	fmt.Fprintf(p.stdout, "unmounted %s\n", s.Mountpoint)
 	if n := s.Segments["remote"]; n > 0 {
-		p.warn(fmt.Sprintf("%s stays closed to the broker until the next mount, because it has %s; "+
+		p.warn(fmt.Sprintf("%s stays locked until the next mount, because it has %s; "+
 			"to run without tierfs, mount it and run `tierfs rehydrate --off`", s.Source, quantity(n, "evicted segment")))
 	}
 	return nil

@@ -72,7 +72,7 @@ func (p *program) evictNow(ctx context.Context, c *admin.Client, what admin.Evic
 	result, err := c.Evict(ctx, what, func(s admin.EvictStep) {
 		if s.Why != "" {
 			_ = bar.Clear() // an error means that the terminal is gone
-			fmt.Fprintf(p.stderr, "waiting for %s: %s\n", s.Segment, s.Why)
+			fmt.Fprintf(p.stderr, "waiting for %s: %s\n", s.Segment, reasonLabel(s.Why))
 		}
 		showProgress(bar, s.Done, s.Total)
 	})
@@ -82,7 +82,7 @@ func (p *program) evictNow(ctx context.Context, c *admin.Client, what admin.Evic
 	failures := []layout.Reason{upload.ReasonFailing, upload.ReasonEvictionFailed, tier.ReasonAway}
 	for _, s := range result.Stayed {
 		if slices.Contains(failures, layout.Reason(s.Reason)) {
-			return result, fmt.Errorf("not all segments were evicted: %s; the daemon keeps retrying, see `tierfs status`", orElse(result.Cause, s.Reason))
+			return result, fmt.Errorf("not all segments were evicted: %s; the daemon keeps retrying, see `tierfs status`", orElse(result.Cause, reasonLabel(s.Reason)))
 		}
 	}
 	return result, nil
@@ -109,7 +109,7 @@ func (p *program) printEvicted(r evictReport) {
 		uploaded, segments(r.Uploaded, r.UploadedBytes), before(r.UploadedBefore, r.UploadedBeforeBytes),
 		evicted, segments(r.Evicted, r.EvictedBytes), before(r.EvictedBefore, r.EvictedBeforeBytes))
 	for _, s := range r.Stayed {
-		fmt.Fprintf(p.stdout, "\n%s local: %s (%s)\n  %s\n", stayed, segments(s.Segments, s.Bytes), s.Reason, s.Explanation)
+		fmt.Fprintf(p.stdout, "\n%s local: %s (%s)\n  %s\n", stayed, segments(s.Segments, s.Bytes), reasonLabel(s.Reason), s.Explanation)
 	}
 }
 

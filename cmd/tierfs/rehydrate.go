@@ -92,7 +92,7 @@ func (p *program) printRehydrated(result admin.RehydrateResult, off bool) error 
 	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "STILL REMOTE BECAUSE\tSEGMENTS\tSIZE")
 	for _, s := range result.Stayed {
-		fmt.Fprintf(table, "%s\t%d\t%s\n", s.Reason, s.Segments, size(s.Bytes))
+		fmt.Fprintf(table, "%s\t%d\t%s\n", reasonLabel(s.Reason), s.Segments, size(s.Bytes))
 	}
 	return table.Flush()
 }

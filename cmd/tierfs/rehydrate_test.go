@@ -123,7 +123,7 @@ func TestRehydrateOffAndLaterTopics(t *testing.T) {
 			if out := w.must("evict", "--all", w.source); (w.status().Segments["remote"] > 0) != tiered {
 				t.Errorf("got %s", out)
 			}
-			if r := w.run("unmount", w.source); r.code == 0 && strings.Contains(r.stderr, "stays closed") != tiered {
+			if r := w.run("unmount", w.source); r.code == 0 && strings.Contains(r.stderr, "stays locked") != tiered {
 				t.Errorf("unmount says %q", r.stderr)
 			} else if r.code != 0 { // another test's mount namespace has a copy of the mount
 				w.must("unmount", w.source)

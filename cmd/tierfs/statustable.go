@@ -51,7 +51,7 @@ func (t statusTable) data(s *admin.Status) {
 	t.row("segments", "%s", counts(s.Segments, metrics.States()))
 	t.row("disk", "%s", diskUse(s.Disk))
 	for _, reason := range slices.Sorted(maps.Keys(s.NotEvictableBytes)) {
-		t.row("stays local", "%s: %s%s", size(s.NotEvictableBytes[reason]), reason,
+		t.row("stays local", "%s: %s%s", size(s.NotEvictableBytes[reason]), reasonLabel(reason),
 			when(reason == string(tier.ReasonActive), " ("+health.LastSegments(s.Layout)+")"))
 	}
 	if s.Odd > 0 {
@@ -192,7 +192,7 @@ func printTopics(w io.Writer, topics []admin.Topic) error {
 			segments += n
 		}
 		fmt.Fprintf(table, "%s\t%d\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", printable(t.Name), t.Partitions, segments,
-			size(t.LocalBytes), size(t.RemoteBytes), size(t.LagBytes), size(t.CachedBytes), moment(t.OldestLocal), orElse(t.Rule, "-"), t.Why)
+			size(t.LocalBytes), size(t.RemoteBytes), size(t.LagBytes), size(t.CachedBytes), moment(t.OldestLocal), orElse(t.Rule, "-"), reasonLabel(t.Why))
 	}
 	fmt.Fprintln(table, sizeLegend+"CACHED: the part of REMOTE that is in the chunk cache.")
 	return table.Flush()

@@ -41,7 +41,7 @@ type parked struct {
 const (
 	parkedVersion = 1
 	aboutParked   = "tierfs was unmounted here while no segment was evicted, so the broker may run on this directory. " +
-		"`tierfs mount` goes on from this file. Without it and .tierfs-volume everything is uploaded anew, and the old objects stay in the store."
+		"The next `tierfs mount` continues from this file. Without this file and .tierfs-volume, all segments are uploaded again, and the old objects stay in the store."
 )
 
 // keptDirs are the directories below .tierfs that outlive an unmount in a file. The others

@@ -11,7 +11,7 @@ esac
 
 # The settings are no file of the package: an upgrade would stop at the question whose version is to stay. They may get secrets.
 settings=/etc/tierfs/tierfs.toml
-[ -e "$settings" ] || (umask 077 && cp /usr/share/tierfs/tierfs.toml "$settings") || echo "tierfs: $settings could not be made" >&2
+[ -e "$settings" ] || (umask 077 && cp /usr/share/tierfs/tierfs.toml "$settings") || echo "tierfs: $settings could not be created" >&2
 
 if [ -d /run/systemd/system ]; then
   /usr/lib/systemd/systemd-sysctl 60-tierfs.conf || echo "tierfs: vm.compact_unevictable_allowed could not be set; \`tierfs doctor\` says what it is for" >&2
@@ -22,7 +22,7 @@ fi
 if [ "$upgraded" = yes ]; then
   # The new program takes the running mounts over. Their brokers see a pause of less than a second.
   /usr/bin/tierfs upgrade --all ||
-    echo "tierfs: the mounts that are named above go on with the version before; when the cause is gone, run: tierfs upgrade MOUNTPOINT" >&2
+    echo "tierfs: the mounts that are named above continue with the previous version; fix the cause, and run: tierfs upgrade MOUNTPOINT" >&2
 fi
 
 # systemd-257.conf explains why it needs that version. Earlier packages enabled it from version 254

@@ -11,6 +11,6 @@ esac
 mounted=$(awk '/ - fuse\.tierfs / { print $5 }' /proc/self/mountinfo 2>/dev/null || true)
 [ -n "$mounted" ] || exit 0
 for point in $mounted; do
-  echo "tierfs: $point is mounted, so the package stays; stop the broker and the unit that mounts it, or run: tierfs unmount $point" >&2
+  echo "tierfs: $point is mounted, so the package cannot be removed; stop the broker and the unit that mounts it, or run: tierfs unmount $point" >&2
 done
 exit 1

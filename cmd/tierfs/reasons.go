@@ -6,8 +6,28 @@ import (
 	"github.com/tierfs/tierfs/upload"
 )
 
-// explainReason says why segments stay local, and what the operator can do. The reasons themselves
-// are released as JSON values and metric labels, so their wording is fixed.
+// reasonLabel returns the words that people see for a reason why a segment stays local. The reasons
+// themselves are released as JSON values and metric labels, so their wording is fixed.
+func reasonLabel(reason string) string {
+	return orElse(map[layout.Reason]string{
+		upload.ReasonBehind:     "an earlier segment stays local",
+		upload.ReasonTurn:       "waiting for another replica's upload",
+		upload.ReasonElsewhere:  "another replica is uploading it",
+		upload.ReasonUnreadable: "rehydration failed, see the log",
+		tier.ReasonFloor:        "an earlier segment is not uploaded",
+		tier.ReasonAway:         "store unreachable",
+		tier.ReasonSideFile:     "an index file is being written",
+		tier.ReasonNotWhole:     "fails verification",
+		tier.ReasonNoPlace:      "a directory has the marker's name",
+		tier.ReasonEmpty:        "empty",
+		tier.ReasonStart:        "index missing or damaged",
+		tier.ReasonUnsent:       "may have dirty pages",
+		tier.ReasonRenewing:     "reference to the shared object not renewed yet",
+		tier.ReasonHiddenName:   "reserved directory name",
+	}[layout.Reason(reason)], reason)
+}
+
+// explainReason says why segments stay local, and what the operator can do.
 func explainReason(reason string) string {
 	const (
 		retry     = " Run the command again."
