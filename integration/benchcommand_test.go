@@ -77,7 +77,8 @@ func TestBenchCommand(t *testing.T) {
 		t.Errorf("the upload is not announced:\n%s", &stderr)
 	}
 	var report struct {
-		Results []struct {
+		Complete bool
+		Results  []struct {
 			Job, Source, Failed string
 			Reads, Gets         int
 			Rate                float64 `json:"mb_per_second"`
@@ -85,7 +86,7 @@ func TestBenchCommand(t *testing.T) {
 			P99                 float64 `json:"p99_ms"`
 		}
 	}
-	if err := json.Unmarshal(b.stdout.Bytes(), &report); err != nil || len(report.Results) != 3*4 {
+	if err := json.Unmarshal(b.stdout.Bytes(), &report); err != nil || len(report.Results) != 3*4 || !report.Complete {
 		t.Fatalf("%v:\n%s", err, &b.stdout)
 	}
 	for i, r := range report.Results {

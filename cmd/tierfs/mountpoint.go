@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/bench"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -50,12 +51,13 @@ func (p *program) onlyMount() (string, error) {
 	return "", fmt.Errorf("there are %d tierfs mounts; name one of them: %s", len(points), strings.Join(points, ", "))
 }
 
-// mountPoints returns one mount point for each tierfs mount. A bind mount has the same source as
-// its original, which precedes it in the table.
+// mountPoints returns one mount point for each tierfs mount, except the scratch mount of a
+// running `tierfs bench`. A bind mount has the same source as its original, which precedes it in
+// the table.
 func mountPoints(table []mountinfo.Mount) (points []string) {
 	seen := make(map[string]bool)
 	for _, m := range table {
-		if m.Type == mountinfo.FSType && !seen[m.Source] && !slices.Contains(points, m.Point) {
+		if m.Type == mountinfo.FSType && !bench.IsScratchMount(m.Point) && !seen[m.Source] && !slices.Contains(points, m.Point) {
 			points = append(points, m.Point)
 			seen[m.Source] = true
 		}

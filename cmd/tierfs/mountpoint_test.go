@@ -20,10 +20,11 @@ func TestOmittedMountPoint(t *testing.T) {
 		table       []mountinfo.Mount
 		point, fail string
 	}{
-		"none":       {table: []mountinfo.Mount{disk}, fail: "no tierfs is mounted"},
-		"one":        {table: []mountinfo.Mount{disk, tierfs("/a", "1")}, point: "/a"},
-		"bind mount": {table: []mountinfo.Mount{tierfs("/a", "1"), tierfs("/b", "1")}, point: "/a"},
-		"several":    {table: []mountinfo.Mount{tierfs("/a", "1"), tierfs("/b", "2")}, fail: "name one of them: /a, /b"},
+		"none":        {table: []mountinfo.Mount{disk}, fail: "no tierfs is mounted"},
+		"one":         {table: []mountinfo.Mount{disk, tierfs("/a", "1")}, point: "/a"},
+		"bind mount":  {table: []mountinfo.Mount{tierfs("/a", "1"), tierfs("/b", "1")}, point: "/a"},
+		"a benchmark": {table: []mountinfo.Mount{tierfs("/a", "1"), tierfs("/var/tmp/tierfs-bench-x/mount", "2")}, point: "/a"},
+		"several":     {table: []mountinfo.Mount{tierfs("/a", "1"), tierfs("/b", "2")}, fail: "name one of them: /a, /b"},
 	} {
 		var stderr strings.Builder
 		p := program{stderr: &stderr, mountTable: func() ([]mountinfo.Mount, error) { return c.table, nil }}

@@ -61,7 +61,7 @@ func (p *Plan) Run(ctx context.Context, progress func(step string)) (report Repo
 			err = fmt.Errorf("interrupted: %w", context.Cause(ctx))
 		}
 		progress("removing the scratch volume")
-		err = errors.Join(err, r.cleanUp(context.WithoutCancel(ctx)))
+		err = errors.Join(err, r.cleanUp(ctx))
 	}()
 	if err := r.setUp(ctx); err != nil {
 		return report, err
@@ -70,6 +70,7 @@ func (p *Plan) Run(ctx context.Context, progress func(step string)) (report Repo
 	if report.Results = r.results; err != nil {
 		return report, err
 	}
+	report.Complete = true
 	return report, report.failedCheck()
 }
 
@@ -126,14 +127,17 @@ func (p *Plan) directories() []string {
 	return []string{p.Dir}
 }
 
-// cleanUp stops the daemon and removes the scratch prefix and the scratch directory.
+// cleanUp stops the daemon and removes the scratch prefix and the scratch directory, also if ctx
+// is cancelled.
 func (r *run) cleanUp(ctx context.Context) (err error) {
 	if r.volume != nil {
 		err = r.volume.stop()
 	}
-	if r.volume != nil && r.settings.Store.Backend != "fs" {
-		if failed := deletePrefix(ctx, r.store, r.settings.Store.Prefix); failed != nil {
-			err = errors.Join(err, fmt.Errorf("objects remain under %s; delete them: %w", r.Store, failed))
+	// A cancelled probe can leave its object behind.
+	written := r.volume != nil || r.store != nil && ctx.Err() != nil
+	if written && r.settings.Store.Backend != "fs" {
+		if failed := deletePrefix(context.WithoutCancel(ctx), r.store, r.settings.Store.Prefix); failed != nil {
+			err = errors.Join(err, fmt.Errorf("objects may remain under %s; delete them: %w", r.Store, failed))
 		}
 	}
 	if closer, ok := r.store.(io.Closer); ok {

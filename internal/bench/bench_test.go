@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -11,6 +12,8 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/dirstore"
 )
 
 const fioOutput = `{"jobs": [{"error": 0, "read": {"io_bytes": 409600, "runtime": 200,
@@ -86,7 +89,7 @@ func TestFailedCheckIsReported(t *testing.T) {
 	s := sample{bytes: 100 * smallRead, elapsed: time.Second, latencies: histogram{time.Millisecond: 100}}
 	r.record(r.jobs[1], Local, s)
 	r.record(r.jobs[1], Cold, s)
-	report := Report{Results: r.results}
+	report := Report{Results: r.results, Complete: true}
 	var out strings.Builder
 	if err := errors.Join(report.Print(&out), report.failedCheck()); !errors.Is(err, ErrCheck) {
 		t.Errorf("got %v", err)
@@ -95,6 +98,43 @@ func TestFailedCheckIsReported(t *testing.T) {
 		if strings.Contains(out.String(), text) != want {
 			t.Errorf("%q present: want %v in\n%s", text, want, &out)
 		}
+	}
+}
+
+func TestOnlyACompleteRunPasses(t *testing.T) {
+	for _, complete := range []bool{false, true} {
+		var out strings.Builder
+		err := Report{Complete: complete}.Print(&out)
+		if err != nil || strings.Contains(out.String(), "Checks passed") != complete || strings.Contains(out.String(), "Incomplete") == complete {
+			t.Errorf("complete is %v: %v\n%s", complete, err, &out)
+		}
+	}
+}
+
+func TestOwnershipChecksAreNotShownAsGets(t *testing.T) {
+	for received, want := range map[int64]int64{200: 0, batchSize: 2} {
+		r := &run{Plan: &Plan{jobs: jobsFor([]int{1})}}
+		r.record(r.jobs[1], Cached, sample{daemon: counters{hits: 1, gets: 2, received: received}})
+		if got := r.results[0]; got.Gets != want || (got.Failed == "") != (want == 0) {
+			t.Errorf("%d bytes received: %+v", received, got)
+		}
+	}
+}
+
+func TestCancelledProbeIsCleanedUp(t *testing.T) {
+	store, err := dirstore.Open(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &run{Plan: &Plan{settings: load(t, production)}, store: struct{ objstore.Store }{store}}
+	ctx, cancel := context.WithCancel(t.Context())
+	err = store.Put(ctx, "kafka/probe-x", objstore.BytesBody([]byte("x")), objstore.PutOptions{})
+	cancel()
+	if err := errors.Join(err, r.cleanUp(ctx)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := store.Head(t.Context(), "kafka/probe-x"); !errors.Is(err, objstore.ErrNotFound) {
+		t.Errorf("the probe's object remains: %v", err)
 	}
 }
 

@@ -20,7 +20,7 @@ func check(j job, source Source, s sample) string {
 		return ""
 	}
 	switch {
-	case d.misses > 0 || d.received >= batchSize: // the daemon's heartbeat reads far less than a batch
+	case fetchedAny(s):
 		return fmt.Sprintf("not %s: the reads caused %d GETs of %s", source, d.gets, bytesText(d.received))
 	case source == Cached && d.hits == 0:
 		return "not cached: no read reached the chunk cache"
@@ -29,6 +29,10 @@ func check(j job, source Source, s sample) string {
 	}
 	return ""
 }
+
+// fetchedAny reports whether the daemon fetched segment data. Its periodic ownership check reads
+// far less than a batch.
+func fetchedAny(s sample) bool { return s.daemon.misses > 0 || s.daemon.received >= batchSize }
 
 // fetchedAll reports whether the daemon fetched every byte that was read, and for random reads
 // whether it sent a GET for each.

@@ -48,10 +48,16 @@ func jobsFor(depths []int) []job {
 }
 
 // measureAll measures each job with each source. The cold scan is the last cold job, because it
-// fills the chunk cache for the cached jobs.
+// loads most or all of the chunks that the cached jobs need.
 func (r *run) measureAll(ctx context.Context) error {
 	done, total := 0, len(r.jobs)*len(sources())
 	for _, phase := range [][]Source{{Cold, Raw}, {Cached, Local}} {
+		if phase[0] == Cached { // the cache skips chunks while its disk is slower than the store
+			r.progress("filling the chunk cache")
+			if err := r.volume.warmChunks(ctx); err != nil {
+				return fmt.Errorf("fill the chunk cache: %w", err)
+			}
+		}
 		for _, j := range slices.Concat(r.jobs[1:], r.jobs[:1]) {
 			for _, source := range phase {
 				done++

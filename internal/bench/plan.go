@@ -21,6 +21,14 @@ const (
 	minRuntime = 10 * time.Millisecond
 )
 
+// The scratch directory is scratchName with a random suffix. mountName is the mount point in it.
+const scratchName, mountName = "tierfs-bench-", "mount"
+
+// IsScratchMount reports whether a mount point is that of a benchmark's scratch volume.
+func IsScratchMount(point string) bool {
+	return filepath.Base(point) == mountName && strings.HasPrefix(filepath.Base(filepath.Dir(point)), scratchName)
+}
+
 // Plan says what a run will do. Making a plan changes nothing.
 type Plan struct {
 	Store         string   `json:"store"` // URL of the scratch prefix
@@ -46,7 +54,7 @@ func NewPlan(o Options, describe func(*config.Config) string) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	name := "tierfs-bench-" + strings.ToLower(rand.Text()[:12])
+	name := scratchName + strings.ToLower(rand.Text()[:12])
 	p := &Plan{Dir: filepath.Join(parent, name), options: o, Warnings: []string{}}
 	p.data = newDataset(o.Size, int64(o.Settings.Cache.ChunkSize))
 	if err := p.validate(); err != nil {
@@ -111,7 +119,7 @@ func tuning(c *config.Config) ([]string, error) {
 func scratchSettings(user *config.Config, dir string, size int64) *config.Config {
 	c, defaults := config.Default(), config.Default()
 	name := "_" + filepath.Base(dir) // not a valid volume name, so the user's mounts skip it in listings
-	c.Mount.Source, c.Mount.Mountpoint = filepath.Join(dir, "data"), filepath.Join(dir, "mount")
+	c.Mount.Source, c.Mount.Mountpoint = filepath.Join(dir, "data"), filepath.Join(dir, mountName)
 	c.Mount.Layout, c.Mount.ReadAhead = "kafka", user.Mount.ReadAhead
 	c.Store, c.Upload, c.Fetch, c.Cache = user.Store, user.Upload, user.Fetch, user.Cache
 	c.Store.Volume, c.Store.TakeOwnership, c.Store.Share, c.Store.SharePrefix = "", false, "off", ""

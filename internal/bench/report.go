@@ -29,6 +29,8 @@ func sources() []Source { return []Source{Raw, Cold, Cached, Local} }
 type Report struct {
 	*Plan
 	Results []Result `json:"results"` // by job, then by source
+	// Complete is false if an error or an interruption ended the run before its last measurement.
+	Complete bool `json:"complete"`
 }
 
 // Result is the measurement of one job with one source.
@@ -41,7 +43,8 @@ type Result struct {
 	MBPerSec  float64 `json:"mb_per_second"` // 1 MB is 1,000,000 bytes
 	P50       float64 `json:"p50_ms"`
 	P99       float64 `json:"p99_ms"`
-	// Gets and ReceivedBytes count the requests to the store during the measurement.
+	// Gets and ReceivedBytes count the requests to the store during the measurement. They are 0
+	// if no segment data was fetched.
 	Gets          int64 `json:"gets"`
 	ReceivedBytes int64 `json:"received_bytes"`
 	// FromMemory is set if the kernel did not report that the bytes were read from a disk.
@@ -60,8 +63,10 @@ func (r *run) record(j job, source Source, s sample) {
 	result := Result{
 		Job: j.name, Source: source, ReadBytes: j.size, Depth: max(j.depth, 1), Reads: s.latencies.count(),
 		MBPerSec: float64(s.bytes) / 1e6 / s.elapsed.Seconds(), P50: milliseconds(50), P99: milliseconds(99),
-		Gets: s.daemon.gets, ReceivedBytes: s.daemon.received,
 		FromMemory: fromMemory(source, s), Failed: check(j, source, s), order: slices.Index(r.jobs, j),
+	}
+	if fetchedAny(s) {
+		result.Gets, result.ReceivedBytes = s.daemon.gets, s.daemon.received
 	}
 	if source == Raw {
 		result.ReadBytes, result.Depth = r.rawShape(j)
@@ -121,7 +126,9 @@ func (r Report) Print(w io.Writer) error {
 	if slices.ContainsFunc(r.Results, func(result Result) bool { return result.FromMemory }) {
 		out.WriteString("* Probably read from memory: the kernel counted few or no reads from a disk.\n")
 	}
-	if r.failedCheck() == nil {
+	if !r.Complete {
+		out.WriteString("Incomplete: the run ended early, so some measurements and their checks are missing.\n")
+	} else if r.failedCheck() == nil {
 		out.WriteString("Checks passed: all cold reads came from the store, and no cached or local read did.\n")
 	}
 	_, err := io.WriteString(w, out.String())

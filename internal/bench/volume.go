@@ -161,6 +161,12 @@ func (v *volume) dropChunks(ctx context.Context) error {
 	return err
 }
 
+// warmChunks loads the chunks that are missing from the chunk cache, as `tierfs cache warm` does.
+func (v *volume) warmChunks(ctx context.Context) error {
+	_, err := v.client.WarmCache(ctx, admin.CacheRequest{Paths: []string{tieredPartition}}, func(admin.Progress) {})
+	return err
+}
+
 // dropPages removes all files below dir from the page cache.
 func dropPages(dir string) error {
 	return filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
