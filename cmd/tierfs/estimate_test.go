@@ -150,6 +150,21 @@ func TestEstimateMatchesGenericMount(t *testing.T) {
 	w.compareEstimate("", map[string]int64{"events": 2})
 }
 
+func TestEstimateExplainsASmallNewDirectory(t *testing.T) {
+	w := emptyWorld(t)
+	w.agedPartition("orders-0", 72, 72)
+	w.write("meta.properties", []byte("cluster.id=c\n"))
+	for _, name := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
+		w.write(name, []byte("0\n1\norders 0 0\n"))
+	}
+	out := w.must("estimate", w.source)
+	for text, want := range map[string]bool{"once a minute": true, "fixed cost": true, "chunk cache": false, "storage 0.00": false} {
+		if strings.Contains(out, text) != want {
+			t.Errorf("%q present: want %v in\n%s", text, want, out)
+		}
+	}
+}
+
 func TestEstimateWithoutRoot(t *testing.T) {
 	w := newWorld(t, 3)
 	w.agedPartition("secret-0", 72, 72)

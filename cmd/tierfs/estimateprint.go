@@ -63,14 +63,27 @@ func printEstimatedTopics(w io.Writer, topics []estimate.Topic, c *config.Config
 	}
 	fmt.Fprintln(table)
 	_ = table.Flush() // the caller's Flush reports the error
+	if slices.ContainsFunc(topics, func(t estimate.Topic) bool { return t.StayBytes[estimate.Checkpoint] > 0 }) {
+		fmt.Fprint(w, "\"checkpoint\" is usually temporary: Kafka writes its checkpoints once a minute, and newer segments wait for that.\n\n")
+	}
 }
 
 func printEstimatedTotals(w io.Writer, r estimateResult) {
 	d := r.Disk
 	fmt.Fprintf(w, "Disk:   %s now, %s with tierfs: %s\n", size(d.Before), size(d.After), change(float64(d.Before), float64(d.After), size(max(d.Saved, -d.Saved))))
-	fmt.Fprintf(w, "        %s stays, plus up to %s of chunk cache and %s for markers and the reserve\n",
-		size(d.Before-d.Moved), size(d.Cache), size(d.Overhead))
-	fmt.Fprintf(w, "Store:  %s, including the sealed segments that also stay local\n", size(r.Store.Bytes))
+	added := size(d.Overhead) + " for markers and the reserve"
+	if d.Cache > 0 {
+		added = "up to " + size(d.Cache) + " of chunk cache and " + added
+	}
+	fmt.Fprintf(w, "        %s stays, plus %s\n", size(d.Before-d.Moved), added)
+	if d.Saved < 0 {
+		fmt.Fprintln(w, "        the reserve is a fixed cost for each log directory: it does not grow with the data")
+	}
+	if r.Store.Bytes > 0 {
+		fmt.Fprintf(w, "Store:  %s, including the sealed segments that also stay local\n", size(r.Store.Bytes))
+	} else {
+		fmt.Fprintln(w, "Store:  nothing to upload yet")
+	}
 	if r.Store.SharedBytes > 0 {
 		fmt.Fprintf(w, "        not counted again: %s of identical segments in other replicas\n", size(r.Store.SharedBytes))
 	}
@@ -78,10 +91,15 @@ func printEstimatedTotals(w io.Writer, r estimateResult) {
 		money := func(amount float64) string {
 			return strings.TrimSpace(humanize.FormatFloat("#,###.##", amount) + " " + c.Currency)
 		}
-		fmt.Fprintf(w, "Cost:   %s a month now, %s with tierfs: %s\n",
-			money(c.Before), money(c.After), change(c.Before, c.After, money(max(c.Before-c.After, c.After-c.Before))))
-		fmt.Fprintf(w, "        disk %s, storage %s, write requests %s; reads are not included\n",
-			money(c.AfterDisk), money(c.AfterStorage), money(c.AfterRequests))
+		difference := change(c.Before, c.After, money(max(c.Before-c.After, c.After-c.Before)))
+		if money(c.Before) == money(c.After) {
+			difference = "about the same"
+		}
+		fmt.Fprintf(w, "Cost:   %s a month now, %s with tierfs: %s\n", money(c.Before), money(c.After), difference)
+		parts := slices.DeleteFunc(
+			[]string{"disk " + money(c.AfterDisk), "storage " + money(c.AfterStorage), "write requests " + money(c.AfterRequests)},
+			func(part string) bool { return strings.HasSuffix(part, " "+money(0)) })
+		fmt.Fprintf(w, "        %s\n", strings.TrimPrefix(strings.Join(parts, ", ")+"; reads are not included", "; "))
 		fmt.Fprintf(w, "Prices: disk %s and storage %s %s per GiB and month, %s per 1,000 write requests\n",
 			config.Price(c.DiskGiBMonth), config.Price(c.StorageGiBMonth), c.Currency, config.Price(c.Writes1000))
 		if len(c.Assumed) > 0 {

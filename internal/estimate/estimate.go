@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/retention"
@@ -137,7 +138,7 @@ func Run(ctx context.Context, paths []string, o Options) (*Report, error) {
 	}
 	t := totals{
 		Report: Report{Topics: []Topic{}, Warnings: []string{}, Unreadable: []string{}},
-		topics: map[string]*Topic{}, stored: map[objectID]bool{},
+		topics: map[string]*Topic{}, stored: map[objectID]bool{}, young: map[string]bool{},
 	}
 	for _, d := range dirs {
 		t.addLogDir(d, o)
@@ -148,6 +149,11 @@ func Run(ctx context.Context, paths []string, o Options) (*Report, error) {
 	t.Disk.After = t.Disk.Before - t.Disk.Moved + t.Disk.Cache + t.Disk.Overhead
 	t.Disk.Saved = t.Disk.Before - t.Disk.After
 	t.Store.WritesPerMonth = int64(t.writes)
+	if young := slices.Sorted(maps.Keys(t.young)); len(young) > 0 {
+		t.Warnings = append(t.Warnings, fmt.Sprintf("write requests may be underestimated for %s, such as %q: "+
+			"less than a day of segments was found and counted as a whole day's",
+			english.Plural(len(young), "topic", ""), young[0]))
+	}
 	return &t.Report, nil
 }
 
@@ -198,7 +204,8 @@ type totals struct {
 	Report
 	topics map[string]*Topic
 	stored map[objectID]bool
-	writes float64 // per month
+	writes float64         // per month
+	young  map[string]bool // topics with a partition whose segments span less than a day
 }
 
 func (t *totals) addLogDir(d *logDir, o Options) {
@@ -258,7 +265,11 @@ func (t *totals) addUploads(p *partition, now time.Time) {
 		return
 	}
 	const day = 24 * time.Hour
-	months := float64(max(now.Sub(p.uploads[0].modified), day)) / float64(30*day)
+	span := now.Sub(p.uploads[0].modified)
+	if span < day {
+		t.young[p.name.Topic] = true
+	}
+	months := float64(max(span, day)) / float64(30*day)
 	for _, s := range p.uploads {
 		id := objectID{p.root.group, p.name, s.start, s.next, s.size}
 		writes := writesUnshared

@@ -98,6 +98,17 @@ func TestReplicasAreStoredOnce(t *testing.T) {
 	}
 }
 
+func TestLessThanADayOfSegmentsIsAWarning(t *testing.T) {
+	dir, o := kafkaDir(t, "c", 2, "orders-0", "orders-1"), options()
+	if w := run(t, o, dir).Warnings; len(w) != 1 || !strings.Contains(w[0], `underestimated for 1 topic, such as "orders"`) {
+		t.Errorf("with new segments: %q", w)
+	}
+	o.Now = o.Now.Add(48 * time.Hour)
+	if w := run(t, o, dir).Warnings; len(w) > 0 {
+		t.Errorf("two days later: %q", w)
+	}
+}
+
 func TestPreallocatedIndexesCountAsAllocated(t *testing.T) {
 	dir := kafkaDir(t, "c", 2, "orders-0")
 	must(t, os.Truncate(dir+"/orders-0/"+segment.Stem(10)+".index", 10<<20))
