@@ -29,6 +29,12 @@ func (p *program) rehydrateCommand() *cobra.Command {
 			what.Bandwidth = int64(rate)
 			return p.rehydrate(ctx, c, what, asJSON)
 		})
+	cmd.PreRunE = func(_ *cobra.Command, args []string) error {
+		if what.Off && len(args) == 0 { // such as an empty variable in a script
+			return usage(errors.New("--off turns tiering off permanently and deletes objects, so it requires MOUNTPOINT"))
+		}
+		return nil
+	}
 	cmd.Long = `Download evicted segments and make them local files again, oldest first. The broker continues to
 read and write. If the disk lacks space for all segments, nothing is changed. An interrupted
 command continues when it is run again.
@@ -38,7 +44,7 @@ retention.disk_high_percent. To keep them longer, first raise retention.default_
 
 With --off, tiering is turned off for the topics, also after a restart: tierfs no longer uploads or
 evicts their segments, and deletes their objects after retention.delete_grace. Without --topic,
-this includes topics that are created later.`
+this includes topics that are created later. --off requires MOUNTPOINT.`
 	cmd.Example = `  # Make some topics local again, at a limited rate
   tierfs rehydrate --topic 'orders-*' --bandwidth 100MiB/s /var/lib/kafka
 

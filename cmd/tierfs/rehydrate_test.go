@@ -17,6 +17,7 @@ func TestRehydrate(t *testing.T) {
 	w.mount()
 	w.must("evict", "--all", w.source)
 	w.fails(1, []string{"no topic matches", "tierfs status --topics"}, "rehydrate", "--topic", "none", w.source)
+	w.fails(2, []string{"requires MOUNTPOINT"}, "rehydrate", "--off")
 	w.fails(2, []string{"--bandwidth", "unit"}, "rehydrate", "--bandwidth", "3 miles", w.source)
 	if out := w.must("rehydrate", "--bandwidth", "100 MiB/s", w.source); !strings.Contains(out, "rehydrated 3 segments") {
 		t.Errorf("got %s", out)
