@@ -251,6 +251,8 @@ type Segment struct {
 	// Until is when retention ends for a local segment that may be evicted, and Kept says which rule that is.
 	Until time.Time `json:"until,omitzero"`
 	Kept  string    `json:"kept,omitempty"`
+	// KeptLabel is Kept in words for people, which may change between versions.
+	KeptLabel string `json:"kept_label,omitempty"`
 	// Object is the key of its object in the store.
 	Object string `json:"object,omitempty"`
 	Odd    string `json:"odd,omitempty"` // in what way it is not what its broker writes; it is kept as it is

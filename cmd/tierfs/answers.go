@@ -167,6 +167,7 @@ func (d *daemon) Segments(partition string) ([]admin.Segment, error) {
 		line.Object = d.volume.ObjectKey(s.Segment)
 		if stay := stays[i]; stay != nil {
 			line.Until, line.Kept = encodable(stay.Until), keptBy(stay)
+			line.KeptLabel = reasonLabel(line.Kept)
 		}
 		list = append(list, line)
 	}

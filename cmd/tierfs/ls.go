@@ -152,7 +152,7 @@ func printSegments(w io.Writer, list []admin.Segment) error {
 			end = strconv.FormatUint(*s.End, 10)
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s%s\n", s.Stem, end, size(s.Size), size(s.Allocated), s.State,
-			moment(s.First), moment(s.Last), moment(s.Until), orElse(reasonLabel(s.Why), s.Kept), when(odd, "\t"+s.Odd))
+			moment(s.First), moment(s.Last), moment(s.Until), reasonLabel(orElse(s.Why, s.Kept)), when(odd, "\t"+s.Odd))
 	}
 	return table.Flush()
 }

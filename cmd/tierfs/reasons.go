@@ -1,6 +1,8 @@
 package main
 
 import (
+	"strings"
+
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
@@ -10,6 +12,7 @@ import (
 // themselves are released as JSON values and metric labels, so their wording is fixed.
 func reasonLabel(reason string) string {
 	return orElse(map[layout.Reason]string{
+		keptRehydrated:          "rehydrated on request",
 		upload.ReasonBehind:     "an earlier segment stays local",
 		upload.ReasonTurn:       "waiting for another replica's upload",
 		upload.ReasonElsewhere:  "another replica is uploading it",
@@ -24,7 +27,7 @@ func reasonLabel(reason string) string {
 		tier.ReasonUnsent:       "may have dirty pages",
 		tier.ReasonRenewing:     "reference to the shared object not renewed yet",
 		tier.ReasonHiddenName:   "reserved directory name",
-	}[layout.Reason(reason)], reason)
+	}[layout.Reason(reason)], strings.Replace(reason, "until its partition has", "until the partition exceeds", 1))
 }
 
 // explainReason says why segments stay local, and what the operator can do.

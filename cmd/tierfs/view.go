@@ -139,18 +139,20 @@ func ruleText(t config.Topic) string {
 	}
 }
 
-// keptBy says which rule keeps a segment local.
+const keptRehydrated = "brought back by tierfs rehydrate"
+
+// keptBy says which rule keeps a segment local. The values are released; people see reasonLabel's.
 func keptBy(s *upload.Stay) string {
 	switch {
 	case s.Recalled:
-		return "rehydrated on request"
+		return keptRehydrated
 	case s.Size == upload.Unlimited && s.Until.IsZero():
 		return "retention: until the disk is full"
 	case s.Size == upload.Unlimited:
 		return "retention: age"
 	case s.Until.IsZero():
-		return fmt.Sprintf("retention: until the partition exceeds %s", size(s.Size))
+		return fmt.Sprintf("retention: until its partition has %s", size(s.Size))
 	default:
-		return fmt.Sprintf("retention: age, or until the partition exceeds %s", size(s.Size))
+		return fmt.Sprintf("retention: age, or until its partition has %s", size(s.Size))
 	}
 }
