@@ -281,7 +281,7 @@ func (c *Cache) keep(e *extent, l *load) {
 
 // write writes e's file. It returns nil if that fails or must not be done.
 func (c *Cache) write(e *extent, l *load) *chunkFile {
-	if !c.diskUsable() || !c.mayWrite(e, l.writingBytes()) {
+	if !c.diskUsable() || !c.mayWrite(e, l) {
 		c.opts.Metrics.Bypass()
 		return nil
 	}
@@ -324,10 +324,12 @@ func (c *Cache) withSpace(size int64, write func() error) error {
 }
 
 // mayWrite reserves space for e if it has none, and reports whether e may be written. It may not if the extents that are being
-// written have three quarters of Options.Buffers with its n bytes. At the start it waits until the directory has been read.
-func (c *Cache) mayWrite(e *extent, n int64) bool {
+// written have three quarters of Options.Buffers with its bytes. At the start it waits until the directory has been read.
+// Warm is exempt from that limit: warmChunks bounds its memory, and it would only fetch e again.
+func (c *Cache) mayWrite(e *extent, l *load) bool {
+	n := l.writingBytes()
 	c.mu.Lock()
-	ok := e.state != gone && (n == 0 || c.writing == 0 || c.writing+n <= c.opts.Buffers*3/4)
+	ok := e.state != gone && (n == 0 || l.class == warming || c.writing == 0 || c.writing+n <= c.opts.Buffers*3/4)
 	if ok {
 		c.writing += n
 	}

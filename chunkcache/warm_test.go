@@ -101,3 +101,15 @@ func TestPurgeDuringAFetch(t *testing.T) {
 		})
 	}
 }
+
+// Warm stores its chunks also while other writes have used up their share of the memory.
+func TestWarmWithABusyDisk(t *testing.T) {
+	f := newFixture(t, nil)
+	o, _ := f.store.object("a", 1<<20, 3000)
+	f.mu.Lock()
+	f.writing = f.opts.Buffers
+	f.mu.Unlock()
+	if r, err := f.warm(Place{Object: o}); err != nil || r.Cached != o.Size || r.Fetched != o.Size {
+		t.Errorf("%+v, %v", r, err)
+	}
+}
