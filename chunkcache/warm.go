@@ -5,9 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/tierfs/tierfs/objstore"
 )
 
 const (
@@ -29,9 +33,9 @@ type WarmResult struct {
 
 // Warm loads objects into the cache, each from Place.Off to its end, in order. Its fetches have the
 // lowest priority. The chunks count as just read, so they stay until the cache needs their space.
-// Warm stops before it would displace its own chunks, and at the first error; the result is valid
-// in both cases. progress gets the number of requested bytes that are done, from one goroutine at a
-// time.
+// Warm skips a lost, archived or corrupt object, and returns the first such error at the end. It
+// stops at any other error, and before it would displace its own chunks. The result is always
+// valid. progress gets the number of requested bytes that are done, from one goroutine at a time.
 func (c *Cache) Warm(ctx context.Context, places []Place, progress func(done int64)) (WarmResult, error) {
 	if err := c.awaitWalk(ctx); err != nil {
 		return WarmResult{}, err
@@ -45,7 +49,7 @@ func (c *Cache) Warm(ctx context.Context, places []Place, progress func(done int
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(warmChunks)
 	err := w.queue(groupCtx, group, places)
-	err = cmp.Or(group.Wait(), err)
+	err = cmp.Or(group.Wait(), err, w.unreadable)
 	result.Fetched = w.fetched
 	for _, p := range places {
 		result.Cached += c.storedFrom(p)
@@ -61,6 +65,19 @@ type warmer struct {
 	mu            sync.Mutex // guards what follows
 	progress      func(done int64)
 	done, fetched int64
+	unreadable    error // of the first object that was skipped
+}
+
+// skips reports whether err concerns only one object, and then remembers it.
+func (w *warmer) skips(o Object, err error) bool {
+	ofObject := []error{ErrBadObject, ErrRange, objstore.ErrNotFound, objstore.ErrArchived, objstore.ErrRange}
+	if !slices.ContainsFunc(ofObject, func(target error) bool { return errors.Is(err, target) }) {
+		return false
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.unreadable = cmp.Or(w.unreadable, fmt.Errorf("skipped the unreadable object %s: %w", o.Key, err))
+	return true
 }
 
 // queue starts the loading of one chunk after the other, for as long as the chunks fit.
@@ -70,10 +87,14 @@ func (w *warmer) queue(ctx context.Context, group *errgroup.Group, places []Plac
 			return fmt.Errorf("%w: position %d of %s, which has %d bytes", ErrRange, p.Off, p.Object.Key, p.Object.Size)
 		}
 		t, err := w.c.tableOf(ctx, p.Object)
+		if w.skips(p.Object, err) {
+			continue
+		}
 		if err != nil {
 			return err
 		}
-		for k := t.chunkAt(p.Off); k < len(t.chunks); k++ {
+		var skipped atomic.Bool
+		for k := t.chunkAt(p.Off); k < len(t.chunks) && !skipped.Load(); k++ {
 			lo, hi := t.chunk(k)
 			w.space, w.files = w.space-fileSize(lo, hi-lo), w.files-1
 			if w.space < 0 || w.files < 0 || ctx.Err() != nil {
@@ -81,9 +102,13 @@ func (w *warmer) queue(ctx context.Context, group *errgroup.Group, places []Plac
 			}
 			group.Go(func() error {
 				fetched, err := w.c.warmRange(ctx, p.Object, t, lo, hi)
+				if w.skips(p.Object, err) {
+					skipped.Store(true)
+					err = nil
+				}
 				w.mu.Lock()
 				defer w.mu.Unlock()
-				if w.fetched += fetched; err == nil {
+				if w.fetched += fetched; err == nil && !skipped.Load() {
 					w.done += hi - max(lo, p.Off)
 					w.progress(w.done)
 				}

@@ -56,9 +56,11 @@ func TestWarmKeepsTheBeginning(t *testing.T) {
 	}
 }
 
-func TestWarmReportsTheStoresError(t *testing.T) {
+// A lost object is reported, and does not keep later objects from being loaded.
+func TestWarmSkipsALostObject(t *testing.T) {
 	f := newFixture(t, nil)
-	if r, err := f.warm(Place{Object: Object{Key: "missing", Size: 1 << 20}}); !errors.Is(err, objstore.ErrNotFound) || r.Cached != 0 {
+	o, _ := f.store.object("a", 1<<20, 3000)
+	if r, err := f.warm(Place{Object: Object{Key: "missing", Size: 1 << 20}}, Place{Object: o}); !errors.Is(err, objstore.ErrNotFound) || r.Cached != o.Size {
 		t.Errorf("%+v, %v", r, err)
 	}
 	f.settleDown()
