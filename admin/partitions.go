@@ -27,17 +27,10 @@ func (c *Client) Partitions(ctx context.Context) (PartitionList, error) {
 }
 
 func (s *Server) partitions(w http.ResponseWriter, r *http.Request) {
-	viewer, ok := s.o.Daemon.(Viewer)
+	lister, ok := s.o.Daemon.(interface{ PartitionList() PartitionList })
 	if !ok {
 		http.NotFound(w, r)
 		return
 	}
-	status := s.o.Daemon.Status(true)
-	list := PartitionList{Unread: status.Unread}
-	for _, topic := range status.Topics {
-		for _, p := range viewer.Partitions(topic.Name) {
-			list.Partitions = append(list.Partitions, TopicPartition{topic.Name, p})
-		}
-	}
-	writeJSON(w, list)
+	writeJSON(w, lister.PartitionList())
 }

@@ -52,15 +52,26 @@ type PartitionStatus struct {
 
 // Partitions returns the status of each partition of a topic.
 func (b *Background) Partitions(topic string) []PartitionStatus {
+	return b.partitions(func(name string) bool { return name == topic })
+}
+
+// AllPartitions returns the status of each partition of the volume, in one pass.
+func (b *Background) AllPartitions() []PartitionStatus {
+	return b.partitions(func(string) bool { return true })
+}
+
+func (b *Background) partitions(selected func(topic string) bool) []PartitionStatus {
 	var out []PartitionStatus
 	pass := &pass{v: b.opt.Volume}
 	for _, p := range b.opt.Volume.Partitions() {
-		if p.Name().Topic != topic {
+		if !selected(p.Name().Topic) {
 			continue
 		}
 		s := newSurvey(b, pass)
 		s.partition(p)
-		out = append(out, PartitionStatus{p.Path(), *s.topics[topic]})
+		for _, t := range s.topics { // exactly one; a rename may have changed its name meanwhile
+			out = append(out, PartitionStatus{p.Path(), *t})
+		}
 	}
 	return out
 }

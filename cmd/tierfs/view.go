@@ -61,13 +61,26 @@ func (d *daemon) History() admin.History { return d.history.Samples() }
 func (d *daemon) Partitions(topic string) []admin.Partition {
 	list := []admin.Partition{}
 	for _, p := range d.background.Partitions(topic) {
-		line := admin.Partition{Path: p.Path, LocalBytes: p.Local, UploadedBytes: p.Uploaded, RemoteBytes: p.Remote, LagBytes: p.LagBytes}
-		for _, n := range p.Segments {
-			line.Segments += n
-		}
-		list = append(list, line)
+		list = append(list, partitionLine(p))
 	}
 	return list
+}
+
+// PartitionList serves `tierfs ls` on a mount or a topic.
+func (d *daemon) PartitionList() admin.PartitionList {
+	list := admin.PartitionList{Unread: int64(d.volume.Unread())}
+	for _, p := range d.background.AllPartitions() {
+		list.Partitions = append(list.Partitions, admin.TopicPartition{Topic: p.Name, Partition: partitionLine(p)})
+	}
+	return list
+}
+
+func partitionLine(p upload.PartitionStatus) admin.Partition {
+	line := admin.Partition{Path: p.Path, LocalBytes: p.Local, UploadedBytes: p.Uploaded, RemoteBytes: p.Remote, LagBytes: p.LagBytes}
+	for _, n := range p.Segments {
+		line.Segments += n
+	}
+	return line
 }
 
 // topicList is what the status says of topics.
