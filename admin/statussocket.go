@@ -24,6 +24,7 @@ import (
 const (
 	statusConnections  = 16
 	statusPerSecond    = 10
+	statusMaxAge       = time.Second
 	statusReadTimeout  = 2 * time.Second
 	statusWriteTimeout = 30 * time.Second
 	statusHeaderBytes  = 4 << 10
@@ -92,9 +93,15 @@ func listenStatus(path string) (net.Listener, error) {
 	return l, nil
 }
 
-// statusRoutes returns the handler of the status socket. It computes one status at a time.
+// statusRoutes returns the handler of the status socket. It computes one status at a time, and
+// reuses it for statusMaxAge, because computing the status of a large volume is expensive.
 func (s *Server) statusRoutes() http.Handler {
+	type result struct {
+		status  Status
+		expires time.Time
+	}
 	var computing sync.Mutex
+	recent := map[bool]result{} // with and without topics
 	limiter := rate.NewLimiter(statusPerSecond, statusPerSecond)
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, r *http.Request) {
@@ -102,8 +109,12 @@ func (s *Server) statusRoutes() http.Handler {
 			writeError(w, err)
 			return
 		}
+		topics := r.URL.Query().Get("topics") == "true"
 		computing.Lock()
-		status := s.o.Daemon.Status(r.URL.Query().Get("topics") == "true")
+		if !time.Now().Before(recent[topics].expires) {
+			recent[topics] = result{s.o.Daemon.Status(topics), time.Now().Add(statusMaxAge)}
+		}
+		status := recent[topics].status
 		computing.Unlock()
 		writeJSON(w, status)
 	})

@@ -3,10 +3,14 @@ package admin
 import (
 	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // TestStatusSocket guards that the socket for all users serves the status and nothing else.
@@ -67,4 +71,25 @@ func TestNoStatusSocket(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "older version") {
 		t.Errorf("got %v", err)
 	}
+}
+
+func TestStatusSocketReusesTheStatus(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fake{}
+		routes := (&Server{o: Options{Daemon: f}}).statusRoutes()
+		get := func() string {
+			f.status.PID++
+			w := httptest.NewRecorder()
+			routes.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/status", nil))
+			return w.Body.String()
+		}
+		first := get()
+		if get() != first {
+			t.Error("the status was computed again at once")
+		}
+		time.Sleep(statusMaxAge)
+		if get() == first {
+			t.Error("the status was not computed again")
+		}
+	})
 }
