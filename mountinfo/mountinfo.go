@@ -42,6 +42,9 @@ type Mount struct {
 	master     string // the peer group from which it receives mounts without passing on its own; "": none
 }
 
+// IsSubdirectory reports whether m is a bind mount of only a part of its file system.
+func (m Mount) IsSubdirectory() bool { return m.root != "/" }
+
 // Mounts reads the mounts that this process sees, in the kernel's order: of
 // several on one point the last is on top.
 func Mounts() ([]Mount, error) { return of("self") }

@@ -125,3 +125,13 @@ func TestCacheWarmSince(t *testing.T) {
 	}
 	w.stop()
 }
+
+// A bind mount of a partition must not be taken for the whole volume.
+func TestCacheRefusesABindMountOfAPartition(t *testing.T) {
+	w := newWorld(t, 2)
+	w.mount()
+	bound := t.TempDir()
+	must(t, unix.Mount(filepath.Join(w.source, "orders-0"), bound, "", unix.MS_BIND, ""))
+	defer func() { must(t, unix.Unmount(bound, unix.MNT_DETACH)) }()
+	w.fails(1, []string{"bind mount"}, "cache", "drop", bound)
+}

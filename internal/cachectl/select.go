@@ -30,6 +30,9 @@ func Targets(runDir string, paths []string) ([]Target, error) {
 		if err != nil {
 			return nil, err
 		}
+		if m.IsSubdirectory() {
+			return nil, fmt.Errorf("%s is a bind mount of a part of a tierfs mount; use the path in the original mount", m.Point)
+		}
 		i := slices.IndexFunc(targets, func(t Target) bool { return t.Mountpoint == m.Point })
 		if i < 0 {
 			i, targets = len(targets), append(targets, Target{Client: admin.NewClient(runDir, m.Source), Mountpoint: m.Point})
