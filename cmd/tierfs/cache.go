@@ -43,7 +43,10 @@ func (p *program) cacheDropCommand() *cobra.Command {
 segment's .log file. Without PATH, the command applies to the only mount.
 
 The next read of an evicted segment then goes to the store, and that of an uploaded segment to the
-local disk. Segments that are active or not uploaded yet are skipped, so producers are not affected.
+local disk. Segments that are active or not uploaded yet are skipped. If a consumer is reading the
+selected segments, a network thread of the broker may wait for the store. That delays the thread's
+other clients, including producers, and may close the consumer's connection.
+
 The exit status is 1 if data remains cached because a process is reading it or has mapped it.`,
 		Example: `  # Before each run of a cold-read benchmark
   tierfs cache drop
