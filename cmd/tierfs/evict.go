@@ -28,8 +28,12 @@ func (p *program) evictCommand() *cobra.Command {
 	cmd.Long = `Upload the segments whose local retention has expired, and free their disk space. The daemon does
 the same in the background; this command waits for the result. With --all, retention is ignored.
 
-The output lists the segments that stayed local, with the reason and the fix. The exit status is 1
-if an upload or an eviction failed.`
+The output lists the segments that stayed local, with the reason and the fix.
+
+The exit status is 1 if an upload or an eviction failed, if the store is unreachable, or if the
+broker's checkpoints or a partition's .tierfs-partition file cannot be read. Status 0 means that none
+of these errors kept a segment local. Segments may still have stayed local for the listed reasons,
+including damage. With --dry-run, predicted failures do not change the exit status.`
 	cmd.Example = `  # Show what could be evicted, without changing anything
   tierfs evict --all --dry-run
 
@@ -83,6 +87,11 @@ func (p *program) evictNow(ctx context.Context, c *admin.Client, what admin.Evic
 	for _, s := range result.Stayed {
 		if slices.Contains(failures, layout.Reason(s.Reason)) {
 			return result, fmt.Errorf("not all segments were evicted: %s; the daemon keeps retrying, see `tierfs status`", orElse(result.Cause, reasonLabel(s.Reason)))
+		}
+	}
+	for _, s := range result.Stayed {
+		if why := layout.Reason(s.Reason); why == tier.ReasonBounds || why == tier.ReasonHiddenFile {
+			return result, fmt.Errorf("not all segments were evicted: %s; `tierfs status` shows the fix", reasonLabel(s.Reason))
 		}
 	}
 	return result, nil

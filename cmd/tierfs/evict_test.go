@@ -79,3 +79,17 @@ func (w *world) makeStoreReadOnly() {
 		w.t.Fatal(err)
 	}
 }
+
+func TestEvictFailsWithUnreadableFiles(t *testing.T) {
+	for file, want := range map[string]string{
+		"recovery-point-offset-checkpoint": "checkpoints cannot be read",
+		"orders-0/.tierfs-partition":       ".tierfs-partition cannot be read",
+	} {
+		t.Run(filepath.Base(file), func(t *testing.T) {
+			w := newWorld(t, 2)
+			w.write(file, []byte("garbage"))
+			w.mount()
+			w.fails(1, []string{want}, "evict", "--all", w.source)
+		})
+	}
+}

@@ -55,7 +55,7 @@ func explainReason(reason string) string {
 
 		upload.ReasonOff:      "tiered_storage is false for the topic. Change the setting and run `tierfs reload`.",
 		tier.ReasonLeft:       "Tiering was turned off with `tierfs rehydrate --off`. See docs/leave.md.",
-		tier.ReasonBounds:     "The broker's checkpoint files are missing or invalid. See docs/trouble.md#checkpoints-unreadable.",
+		tier.ReasonBounds:     "The broker's checkpoint files are unreadable or invalid. See docs/trouble.md#checkpoints-unreadable.",
 		tier.ReasonHiddenFile: "The partition's .tierfs-partition file is unreadable. See docs/trouble.md#partition-file.",
 		tier.ReasonHiddenName: "Directories with such a name are never tiered. Rename the directory.",
 
