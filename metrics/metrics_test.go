@@ -180,15 +180,15 @@ func TestValues(t *testing.T) {
 	reg := prometheus.NewPedanticRegistry()
 	useAll(New(reg))
 	want := `
-# HELP tierfs_bytes Bytes by where they are: allocated bytes of local logs, bytes of remote segments, bytes in the chunk cache.
+# HELP tierfs_bytes Bytes by location: allocated bytes of local segments, bytes of remote segments, and bytes in the chunk cache.
 # TYPE tierfs_bytes gauge
 tierfs_bytes{where="cache"} 99
 tierfs_bytes{where="local"} 0
 tierfs_bytes{where="remote"} 0
-# HELP tierfs_not_evictable_bytes Local bytes that may not be evicted, by reason.
+# HELP tierfs_not_evictable_bytes Local bytes that cannot be evicted, by reason.
 # TYPE tierfs_not_evictable_bytes gauge
 tierfs_not_evictable_bytes{reason="high watermark"} 12
-# HELP tierfs_owner 1 while the mount is known to own its volume; any other uploads, evicts and deletes nothing.
+# HELP tierfs_owner 1 if the mount has confirmed that it owns its volume. Otherwise the mount does not upload, evict or delete.
 # TYPE tierfs_owner gauge
 tierfs_owner 1
 # HELP tierfs_segments Segments by state.
@@ -197,21 +197,21 @@ tierfs_segments{state="active"} 0
 tierfs_segments{state="remote"} 7
 tierfs_segments{state="sealed"} 0
 tierfs_segments{state="uploaded"} 0
-# HELP tierfs_upload_oldest_seconds Age of the oldest sealed segment that is not uploaded.
+# HELP tierfs_upload_oldest_seconds Age of the oldest sealed segment that is not uploaded yet.
 # TYPE tierfs_upload_oldest_seconds gauge
 tierfs_upload_oldest_seconds 90
-# HELP tierfs_upload_stalled 1 while uploads are due and fail: for 60 seconds or more, or the store's breaker is open.
+# HELP tierfs_upload_stalled 1 if pending uploads have been failing for at least 60 seconds, or the store's circuit breaker is open.
 # TYPE tierfs_upload_stalled gauge
 tierfs_upload_stalled 1
 # HELP tierfs_uploads_total Segment uploads by result.
 # TYPE tierfs_uploads_total counter
 tierfs_uploads_total{result="auth"} 1
 tierfs_uploads_total{result="ok"} 1
-# HELP tierfs_store_bytes_total Bytes of bodies sent to and read from the object store.
+# HELP tierfs_store_bytes_total Body bytes sent to and received from the object store.
 # TYPE tierfs_store_bytes_total counter
 tierfs_store_bytes_total{op="get"} 0
 tierfs_store_bytes_total{op="put"} 100
-# HELP tierfs_evicted_bytes_total Bytes of local copies that were dropped.
+# HELP tierfs_evicted_bytes_total Bytes of segments evicted from the local disk.
 # TYPE tierfs_evicted_bytes_total counter
 tierfs_evicted_bytes_total 1000
 `
