@@ -111,7 +111,7 @@ func TestMisspelt(t *testing.T) {
 		"stor: x\n":                          `FILE:1: not TOML: expected '.' or '=', but got ':' instead: correct this line`,
 		"[store\n":                           `FILE:2: not TOML: expected '.' or ']' to end table name, but got '\n' instead: correct this line`,
 		"x = [1 2]\n":                        `FILE:1: not TOML: expected a comma (',') or array terminator (']'), but got '2': correct this line`,
-		"x = hush\n":                         `FILE:1: not TOML: expected value but found *** instead: correct this line`,
+		"x = hush\n":                         `FILE:1: not TOML: expected value but found *** instead: put the value in quotes`,
 		"x =\u00a01\n":                       `FILE:1: not TOML: expected value but found '\u00a0' instead: retype the spaces in this line: one is a no-break space, probably copied from a web page`,
 		"[retention]\ntiered_storage = no\n": `FILE:2: retention.tiered_storage = no is not valid TOML: write tiered_storage = false`,
 		"[retention]\ntiered_storage = 2\n":  `FILE:2: retention.tiered_storage = 2 is neither true nor false: write true or false`,

@@ -49,6 +49,8 @@ func remedyOfText(message string) string {
 		return "save the file as UTF-8"
 	case strings.Contains(message, `\u00a0`):
 		return "retype the spaces in this line: one is a no-break space, probably copied from a web page"
+	case strings.Contains(message, "expected value but found ***"):
+		return "put the value in quotes"
 	}
 	return "correct this line"
 }

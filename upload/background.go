@@ -26,7 +26,7 @@ const Unlimited int64 = math.MaxInt64
 // Errors of EvictNow.
 var (
 	// ErrPaused: uploads, evictions and deletions are paused.
-	ErrPaused = errors.New("uploads and evictions are paused")
+	ErrPaused = errors.New("uploads and evictions are paused; run `tierfs resume`")
 	// ErrStopped: the background has ended.
 	ErrStopped = errors.New("uploads and evictions have stopped")
 )

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/holder"
 )
@@ -51,8 +52,21 @@ func (p *program) mountInBackground(ctx context.Context, in config.Input, args [
 			return err
 		}
 		fmt.Fprintf(p.stdout, "mounted %s with the store %s\n", orElse(c.Mount.Mountpoint, c.Mount.Source), storeURL(c))
+		p.warnIfUnreachable(ctx, orElse(c.Mount.Mountpoint, c.Mount.Source))
 		return p.confirmOwnership(ctx, c)
 	})
+}
+
+// warnIfUnreachable warns if a new mount already knows that its store is unreachable. It does not
+// wait for the store, and a failed status request does not fail the mount.
+func (p *program) warnIfUnreachable(ctx context.Context, point string) {
+	client, _, err := admin.Connect(p.runDir, point)
+	if err != nil {
+		return
+	}
+	if s, err := client.Status(ctx, false); err == nil && !s.Store.Reachable && s.Store.Error != "" {
+		p.warn("the store is unreachable: " + s.Store.Error + "; see `tierfs status`")
+	}
 }
 
 // startMount starts `tierfs mount` with args and waits for what it says about its start.

@@ -55,6 +55,9 @@ func (p *program) benchCommand() *cobra.Command {
 			return usage(errors.New("both STORE and --store name a store; remove one of them"))
 		}
 		bytes, err := config.ParseBytes(*amount)
+		if err == nil && lacksUnit(*amount) {
+			err = errors.New("has no unit")
+		}
 		if err != nil {
 			return usage(fmt.Errorf("--size %q %w; write it like 512MiB", *amount, err))
 		}

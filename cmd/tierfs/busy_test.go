@@ -33,3 +33,12 @@ func TestUnmountCopied(t *testing.T) {
 		w.ended(0) // the process has left, and the signal still holds
 	}
 }
+
+func TestUnmountFromInside(t *testing.T) {
+	w := newWorld(t, 1)
+	w.mount()
+	t.Run("inside", func(t *testing.T) {
+		t.Chdir(w.source)
+		w.fails(1, []string{"in use", "your current directory"}, "unmount", ".")
+	})
+}

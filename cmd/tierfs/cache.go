@@ -24,7 +24,7 @@ func (p *program) cacheCommand() *cobra.Command {
   tierfs cache drop /var/lib/kafka
 
   # Load the last six hours of a topic
-  tierfs cache warm --since 6h /var/lib/kafka/orders-*`,
+  tierfs cache warm --since 6h /var/lib/kafka/orders-[0-9]*`,
 		Args: rejectUnknownCommand,
 		RunE: func(*cobra.Command, []string) error {
 			return usage(errors.New("no command given; use `tierfs cache drop` or `tierfs cache warm`"))
@@ -109,7 +109,7 @@ The data stays cached until newer reads need its space. If it does not fit, the 
 oldest part, names the setting to raise, and exits with status 1. After an interruption, run the
 command again to continue.`,
 		Example: `  # The last six hours of a topic
-  tierfs cache warm --since 6h /var/lib/kafka/orders-*
+  tierfs cache warm --since 6h /var/lib/kafka/orders-[0-9]*
 
   # One partition, from a date on
   tierfs cache warm --since 2026-03-01 /var/lib/kafka/orders-0`,

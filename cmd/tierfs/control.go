@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/mountinfo"
 )
 
 func (p *program) unmountCommand() *cobra.Command {
@@ -33,6 +35,9 @@ func (p *program) unmount(ctx context.Context, c *admin.Client) error {
 		return err
 	}
 	if err := c.Unmount(ctx); err != nil {
+		if m, _, findErr := mountinfo.Find("."); errors.Is(err, admin.ErrBusy) && findErr == nil && m.Point == s.Mountpoint {
+			return fmt.Errorf("%s: %w: your current directory is inside the mount; cd out of it first", s.Mountpoint, admin.ErrBusy)
+		}
 		return err
 	}
 	fmt.Fprintf(p.stdout, "unmounted %s\n", s.Mountpoint)
@@ -90,6 +95,11 @@ func printJSON(w io.Writer, v any) error {
 	out := json.NewEncoder(w)
 	out.SetIndent("", "  ")
 	return out.Encode(v)
+}
+
+// lacksUnit reports whether a size or a rate is only a number.
+func lacksUnit(value string) bool {
+	return strings.Trim(strings.TrimSuffix(value, "/s"), "0123456789._, ") == ""
 }
 
 func size(n int64) string { return humanize.IBytes(uint64(max(n, 0))) }

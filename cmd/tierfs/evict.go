@@ -39,7 +39,7 @@ including damage. With --dry-run, predicted failures do not change the exit stat
 
   # Evict as much as possible of some topics
   tierfs evict --all --topic 'orders-*' /var/lib/kafka`
-	cmd.Flags().StringVar(&o.Topic, "topic", "", `only topics that match, such as "orders-*"`)
+	cmd.Flags().Var(topicFlag{&o.Topic}, "topic", "only the topics that match this `GLOB`, such as \"orders-*\"")
 	cmd.Flags().BoolVar(&o.All, "all", false, "also evict segments that are still within local retention")
 	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "only show what would be uploaded and evicted")
 	cmd.Flags().BoolVar(&o.json, "json", false, "print JSON")
@@ -115,8 +115,8 @@ func (p *program) printEvicted(r evictReport) {
 		uploaded, evicted, stayed = "would upload", "would evict", "would stay"
 	}
 	fmt.Fprintf(p.stdout, "%s %s%s\n%s %s%s\n",
-		uploaded, segments(r.Uploaded, r.UploadedBytes), before(r.UploadedBefore, r.UploadedBeforeBytes),
-		evicted, segments(r.Evicted, r.EvictedBytes), before(r.EvictedBefore, r.EvictedBeforeBytes))
+		uploaded, segments(r.Uploaded, r.UploadedBytes), already("uploaded", r.UploadedBefore, r.UploadedBeforeBytes),
+		evicted, segments(r.Evicted, r.EvictedBytes), already("evicted", r.EvictedBefore, r.EvictedBeforeBytes))
 	for _, s := range r.Stayed {
 		fmt.Fprintf(p.stdout, "\n%s local: %s (%s)\n  %s\n", stayed, segments(s.Segments, s.Bytes), reasonLabel(s.Reason), s.Explanation)
 	}
@@ -126,10 +126,10 @@ func segments(n, bytes int64) string {
 	return english.Plural(int(n), "segment", "") + ", " + size(bytes)
 }
 
-// before describes what had been done when the command began; "" if nothing.
-func before(n, bytes int64) string {
+// already describes what had been done when the command began; "" if nothing.
+func already(done string, n, bytes int64) string {
 	if n == 0 {
 		return ""
 	}
-	return fmt.Sprintf(" (%s before)", segments(n, bytes))
+	return fmt.Sprintf(" (%s already %s)", segments(n, bytes), done)
 }

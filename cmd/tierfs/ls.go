@@ -106,7 +106,11 @@ func selectPartitions(all []admin.TopicPartition, name string) ([]admin.TopicPar
 		topics = append(topics, t.Topic)
 	}
 	if len(list) == 0 && name != "" {
-		problem := withAdvice("there is no partition or topic with this name", config.SuggestPattern(name, topics))
+		advice := "ls takes one name, not a pattern or a list"
+		if !strings.ContainsAny(name, `*?^$|,()[]+\`) {
+			advice = config.SuggestPattern(name, topics)
+		}
+		problem := withAdvice("there is no partition or topic with this name", advice)
 		return nil, errors.New(problem + "; `tierfs ls` on the mount point lists them")
 	}
 	slices.SortFunc(list, func(a, b admin.TopicPartition) int {

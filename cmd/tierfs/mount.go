@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/mountinfo"
 )
 
 func (p *program) mountCommand() *cobra.Command {
@@ -135,10 +136,22 @@ func (p *program) mountSettings(in config.Input, log *slog.Logger) (*config.Conf
 		return nil, from, usage(err)
 	}
 	if err := c.CheckStore(); err != nil {
-		return nil, from, usage(err)
+		return nil, from, usage(fmt.Errorf("%w%s", err, missingStoreHint(c)))
 	}
 	if os.Geteuid() != 0 {
 		return nil, from, fmt.Errorf("%s: only root can mount; run this command as root", c.Mount.Source)
 	}
 	return c, from, nil
+}
+
+// missingStoreHint returns the likely reason why a mount command names no store, or "".
+func missingStoreHint(c *config.Config) string {
+	if c.Store.Backend != "" {
+		return ""
+	}
+	if _, below, err := mountinfo.Find(c.Mount.Mountpoint); err == nil && below == "" {
+		return "; note that " + c.Mount.Mountpoint + " is already mounted"
+	}
+	return when(c.Mount.Source != c.Mount.Mountpoint,
+		fmt.Sprintf("; %s was taken as DIR, so write fs:%[1]s if it is the store", c.Mount.Source))
 }

@@ -100,10 +100,13 @@ func (p *program) onMount(use, short string, f func(ctx context.Context, c *admi
 
 // onWhole returns a command for a whole mount. It refuses a path below the mount point.
 func (p *program) onWhole(use, short string, f func(ctx context.Context, c *admin.Client) error) *cobra.Command {
-	return p.onMount(use, short, func(ctx context.Context, c *admin.Client, path, below string) error {
+	var cmd *cobra.Command
+	cmd = p.onMount(use, short, func(ctx context.Context, c *admin.Client, path, below string) error {
 		if below != "" {
-			return usage(fmt.Errorf("%s is inside a mount; name the mount point itself", path))
+			return usage(fmt.Errorf("%s is inside a mount; name the mount point itself%s", path,
+				when(cmd.Flags().Lookup("topic") != nil, ", and select a topic with --topic")))
 		}
 		return f(ctx, c)
 	})
+	return cmd
 }

@@ -81,6 +81,11 @@ func TestCommandsOnTheOnlyMount(t *testing.T) {
 		t.Errorf("the partitions of a topic: %+v", list)
 	}
 	w.fails(1, []string{`did you mean "orders"?`}, "ls", filepath.Join(w.source, "ordres"))
+	w.fails(1, []string{"not a pattern"}, "ls", filepath.Join(w.source, "orders-*"))
+	w.fails(1, []string{"TOPIC-[0-9]*"}, "cache", "warm", filepath.Join(w.source, "orders"))
+	w.fails(2, []string{"with --topic"}, "evict", filepath.Join(w.source, "orders-0"))
+	w.fails(2, []string{"already mounted"}, "mount", w.source)
+	w.fails(2, []string{"was taken as DIR"}, "mount", t.TempDir(), t.TempDir())
 	if out := w.must("unmount", w.source); out != "unmounted "+w.source+"\n" {
 		t.Errorf("unmount said %q", out)
 	}

@@ -87,7 +87,7 @@ seeded partition, tierfs removes that partition again. See docs/replicas.md.`,
 		},
 	}
 	cmd.Flags().StringVar(&what.plan, "reassignment", "", "seed all partitions that the kafka-reassign-partitions.sh plan in `FILE` assigns to this broker")
-	cmd.Flags().StringVar(&what.topic, "topic", "", "seed the partitions of the topics that match `GLOB`, such as 'orders-*'")
+	cmd.Flags().Var(topicFlag{&what.topic}, "topic", "seed the partitions of the topics that match `GLOB`, such as 'orders-*'")
 	cmd.Flags().Uint32Var(&number, "partition", 0, "with --topic or --reassignment: seed only partition `N` of each topic")
 	cmd.Flags().Uint32Var(&what.limit, "limit", 0, fmt.Sprintf("with --topic and no --reassignment: seed nothing if more than `N` partitions match (default %d)", maxPlanted))
 	cmd.Flags().BoolVar(&what.dryRun, "dry-run", false, "show what would be seeded, and change nothing")

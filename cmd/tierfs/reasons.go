@@ -18,6 +18,7 @@ func reasonLabel(reason string) string {
 		upload.ReasonElsewhere:  "another replica is uploading it",
 		upload.ReasonUnreadable: "rehydration failed, see the log",
 		tier.ReasonFloor:        "an earlier segment is not uploaded",
+		tier.ReasonLeft:         "tiering off",
 		tier.ReasonAway:         "store unreachable",
 		tier.ReasonSideFile:     "an index file is being written",
 		tier.ReasonNotWhole:     "fails verification",

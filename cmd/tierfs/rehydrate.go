@@ -26,6 +26,9 @@ func (p *program) rehydrateCommand() *cobra.Command {
 			if err != nil {
 				return usage(fmt.Errorf("--bandwidth %q %w", bandwidth, err))
 			}
+			if rate > 0 && lacksUnit(bandwidth) {
+				p.warn(fmt.Sprintf("--bandwidth %q has no unit, so the limit is %s/s; write it like 100MiB/s", bandwidth, size(int64(rate))))
+			}
 			what.Bandwidth = int64(rate)
 			return p.rehydrate(ctx, c, what, asJSON)
 		})
@@ -50,7 +53,7 @@ this includes topics that are created later. --off requires MOUNTPOINT.`
 
   # Stop using tierfs: download everything, and delete the objects
   tierfs rehydrate --off /var/lib/kafka`
-	cmd.Flags().StringVar(&what.Topic, "topic", "", "only the topics that match this `GLOB`, such as \"orders-*\"")
+	cmd.Flags().Var(topicFlag{&what.Topic}, "topic", "only the topics that match this `GLOB`, such as \"orders-*\"")
 	cmd.Flags().BoolVar(&what.Off, "off", false, "turn tiering off for these topics, and delete their objects")
 	cmd.Flags().StringVar(&bandwidth, "bandwidth", "unlimited", "maximum download `RATE`, such as 100MiB/s; fetch.bandwidth also applies")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON")
@@ -64,7 +67,8 @@ func (p *program) rehydrate(ctx context.Context, c *admin.Client, what admin.Reh
 	stop()
 	if err = errors.Join(err, bar.Exit()); err != nil {
 		if ctx.Err() != nil {
-			return errors.New("interrupted: rehydrated segments stay local; run the command again to continue")
+			return fmt.Errorf("interrupted: rehydrated segments stay local%s; run the command again to continue",
+				when(what.Off, ", and tiering stays off where the command has already turned it off"))
 		}
 		return err
 	}

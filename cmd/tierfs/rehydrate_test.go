@@ -18,6 +18,9 @@ func TestRehydrate(t *testing.T) {
 	w.must("evict", "--all", w.source)
 	w.fails(1, []string{"no topic matches", "tierfs status --topics"}, "rehydrate", "--topic", "none", w.source)
 	w.fails(2, []string{"requires MOUNTPOINT"}, "rehydrate", "--off")
+	if r := w.run("rehydrate", "--topic", "none", "--bandwidth", "100", w.source); !strings.Contains(r.stderr, "the limit is 100 B/s") {
+		t.Errorf("got %q", r.stderr)
+	}
 	w.fails(2, []string{"--bandwidth", "unit"}, "rehydrate", "--bandwidth", "3 miles", w.source)
 	if out := w.must("rehydrate", "--bandwidth", "100 MiB/s", w.source); !strings.Contains(out, "rehydrated 3 segments") {
 		t.Errorf("got %s", out)
@@ -28,7 +31,7 @@ func TestRehydrate(t *testing.T) {
 	if !strings.Contains(out, "rehydrated 3 segments") || !strings.Contains(out, "off for 1 partition; the objects of 3 segments") {
 		t.Errorf("got %s", out)
 	}
-	if out := w.must("evict", "--all", w.source); !strings.Contains(out, "tiering was ended") {
+	if out := w.must("evict", "--all", w.source); !strings.Contains(out, "(tiering off)") {
 		t.Errorf("got %s", out)
 	}
 	if s := w.status(); s.Segments["remote"]+s.Segments["uploaded"] != 0 || s.Tombstones != 3 {
@@ -51,7 +54,7 @@ func TestRehydrate(t *testing.T) {
 	}
 	w.readBack()
 	w.mount()
-	if out := w.must("evict", "--all", w.source); !strings.Contains(out, "evicted 0 segments") || !strings.Contains(out, "tiering was ended") {
+	if out := w.must("evict", "--all", w.source); !strings.Contains(out, "evicted 0 segments") || !strings.Contains(out, "(tiering off)") {
 		t.Errorf("after a remount: got %s", out)
 	}
 	w.readBack()
@@ -115,7 +118,11 @@ func TestRehydrateOffAndLaterTopics(t *testing.T) {
 			w := newWorld(t, 2)
 			w.mount()
 			w.must("evict", "--all", w.source)
-			if out := w.must("rehydrate", "--off", "--topic="+topic, w.source); strings.Contains(out, "created later") == tiered {
+			args := []string{"rehydrate", "--off", w.source}
+			if topic != "" {
+				args = append(args, "--topic", topic)
+			}
+			if out := w.must(args...); strings.Contains(out, "created later") == tiered {
 				t.Errorf("got %s", out)
 			}
 			must(t, os.RemoveAll(filepath.Join(w.source, "orders-0")))

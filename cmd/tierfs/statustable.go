@@ -149,7 +149,7 @@ const longUnstored = 24 * time.Hour
 // unstored describes the oldest segment that is not uploaded.
 func unstored(s *admin.Status) string {
 	age := secondsAsDuration(s.UnstoredOldestSeconds)
-	text := fmt.Sprintf("the oldest data is %s old, in %s", age, s.UnstoredOldest)
+	text := fmt.Sprintf("including active segments, the oldest data is %s old, in %s", age, s.UnstoredOldest)
 	if s.UnstoredOldestActive && age >= longUnstored && s.UnstoredOldestCure != "" {
 		text += fmt.Sprintf("; lower the topic's %s to roll its active segment sooner", s.UnstoredOldestCure)
 	}

@@ -10,9 +10,9 @@ import (
 func TestDescribeUnstored(t *testing.T) {
 	const day = 24 * 60 * 60
 	for want, s := range map[string]admin.Status{
-		"the oldest data is 1h0m0s old, in quiet-0":  {UnstoredOldestSeconds: day / 24, UnstoredOldest: "quiet-0", UnstoredOldestActive: true, UnstoredOldestCure: "segment.ms"},
-		"the oldest data is 48h0m0s old, in quiet-0": {UnstoredOldestSeconds: 2 * day, UnstoredOldest: "quiet-0"},
-		"the oldest data is 72h0m0s old, in quiet-0; lower the topic's segment.ms to roll its active segment sooner": {
+		"including active segments, the oldest data is 1h0m0s old, in quiet-0":  {UnstoredOldestSeconds: day / 24, UnstoredOldest: "quiet-0", UnstoredOldestActive: true, UnstoredOldestCure: "segment.ms"},
+		"including active segments, the oldest data is 48h0m0s old, in quiet-0": {UnstoredOldestSeconds: 2 * day, UnstoredOldest: "quiet-0"},
+		"including active segments, the oldest data is 72h0m0s old, in quiet-0; lower the topic's segment.ms to roll its active segment sooner": {
 			UnstoredOldestSeconds: 3 * day, UnstoredOldest: "quiet-0", UnstoredOldestActive: true, UnstoredOldestCure: "segment.ms",
 		},
 	} {

@@ -84,7 +84,7 @@ func (p *Plan) validate() error {
 	case p.data.coldReads() < slices.Max(o.Depths):
 		depth := slices.Max(o.Depths)
 		need := int64((depth+minSegments-1)/minSegments*minSegments) * p.data.stride
-		return fmt.Errorf("%w: --size must be at least %s for %d cold reads at once; raise it, or lower --iodepth",
+		return fmt.Errorf("%w: --size must be at least %s for a queue depth of %d; raise it, or lower --iodepth",
 			ErrOptions, bytesText(need), depth)
 	}
 	return nil

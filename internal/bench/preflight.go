@@ -90,11 +90,8 @@ func inspect(dir string) (d disk, err error) {
 	if d.Type == mountinfo.FSType {
 		return d, fmt.Errorf("%s is in a tierfs mount", dir)
 	}
-	switch _, err := os.Stat(filepath.Join(dir, "meta.properties")); {
-	case err == nil: // Kafka does not start beside a directory that is not a partition
-		return d, fmt.Errorf("%s is a Kafka log directory", dir)
-	case errors.Is(err, unix.ENOTDIR):
-		return d, fmt.Errorf("%s is not a directory", dir)
+	if err := outsideLogDirectory(dir); err != nil {
+		return d, err
 	}
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {
@@ -102,4 +99,21 @@ func inspect(dir string) (d disk, err error) {
 	}
 	d.free, d.size = int64(st.Bavail)*st.Bsize, int64(st.Blocks)*st.Bsize
 	return d, nil
+}
+
+// outsideLogDirectory fails unless dir is a directory outside every Kafka log directory. Kafka does
+// not start if its log directory has a subdirectory that is not a partition.
+func outsideLogDirectory(dir string) error {
+	for at := dir; ; at = filepath.Dir(at) {
+		switch _, err := os.Stat(filepath.Join(at, "meta.properties")); {
+		case err == nil && at == dir:
+			return fmt.Errorf("%s is a Kafka log directory", dir)
+		case err == nil:
+			return fmt.Errorf("%s is inside the Kafka log directory %s", dir, at)
+		case errors.Is(err, unix.ENOTDIR):
+			return fmt.Errorf("%s is not a directory", dir)
+		case at == filepath.Dir(at):
+			return nil
+		}
+	}
 }

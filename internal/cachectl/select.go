@@ -69,7 +69,8 @@ func selectSegments(ctx context.Context, v *tier.Volume, paths []string) ([]sele
 	}
 	for _, p := range paths {
 		if !matched[path.Clean(p)] {
-			return nil, fmt.Errorf("%s: %w: expected a mount point, a partition directory or a segment's .log file", p, admin.ErrNotFound)
+			return nil, fmt.Errorf("%s: %w: expected a mount point, a partition directory or a segment's .log file; "+
+				"for a topic, use the shell pattern MOUNTPOINT/TOPIC-[0-9]*", p, admin.ErrNotFound)
 		}
 	}
 	return list, nil

@@ -27,7 +27,7 @@ var storeTrouble = map[string]struct{ does, cure string }{
 		"`tierfs probe` with the settings of this mount tests each operation"},
 	"settings":  {"does not match the settings", "correct the bucket, region or endpoint in the settings; `tierfs probe` with those settings tests each operation"},
 	"throttled": {"throttles requests", "raise the store's request limits, or lower upload.concurrency and fetch.concurrency"},
-	"unmounted": {"is not mounted", "mount the file system that contains the store; tierfs then resumes automatically"},
+	"unmounted": {"is not mounted", "mount the file system that contains the store (tierfs then resumes automatically), or correct the path"},
 	"away":      {"is unreachable", "check the network and the store; tierfs resumes automatically when the store responds"},
 }
 
