@@ -50,8 +50,9 @@
 // Cache.Foresee fetches what somebody may be about to read in other objects: no more than a read of a batch header waits for. What a broker
 // sends behind the header follows when such a read comes.
 //
-// Fetches for waiting readers go first, then what was foreseen, the rest of a chunk, read-ahead, and Cache.Warm. A quarter of Options.Concurrency is
-// for waiting readers alone. Options.Bandwidth is shared in the same way: the background gets what readers leave.
+// Fetches for waiting readers go first, then prefetches, the rest of a chunk, read-ahead, and
+// Cache.Warm. A quarter of Options.Concurrency is for waiting readers alone. Options.Bandwidth is
+// shared in the same way: the background gets what readers leave.
 //
 // # What is dropped first
 //

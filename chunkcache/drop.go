@@ -10,7 +10,8 @@ import (
 // purgeTimeout is how long Purge waits for fetches in flight. Their bytes are discarded in any case.
 const purgeTimeout = 10 * time.Second
 
-// Drop removes an object from the cache, its index included. Running reads are not affected. It does not wait for the store.
+// Drop removes an object from the cache, its index included. Running reads are not affected. It
+// does not wait for the store.
 func (c *Cache) Drop(key string) {
 	c.mu.Lock()
 	for c.byKey[key] == nil || c.byKey[key].scan != nil {

@@ -323,9 +323,10 @@ func (c *Cache) withSpace(size int64, write func() error) error {
 	return write()
 }
 
-// mayWrite reserves space for e if it has none, and reports whether e may be written. It may not if the extents that are being
-// written have three quarters of Options.Buffers with its bytes. At the start it waits until the directory has been read.
-// Warm is exempt from that limit: warmChunks bounds its memory, and it would only fetch e again.
+// mayWrite reserves space for e if it has none, and reports whether e may be written. It may not if
+// the extents that are being written have three quarters of Options.Buffers with its bytes. At the
+// start it waits until the directory has been read. Warm is exempt from that limit: warmChunks
+// bounds its memory, and it would only fetch e again.
 func (c *Cache) mayWrite(e *extent, l *load) bool {
 	n := l.writingBytes()
 	c.mu.Lock()

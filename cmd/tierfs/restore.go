@@ -28,11 +28,7 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-func (p *program) restoreCommand() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "restore --from STORE [DIR]",
-		Short: "Rebuild a broker's data directory from a store, or list the store's volumes",
-		Long: `Restore rebuilds a lost data directory. A volume is one log directory as the store knows it;
+const restoreHelp = `Restore rebuilds a lost data directory. A volume is one log directory as the store knows it;
 without DIR, restore lists the volumes in the store.
 
 With an empty DIR, restore recreates the volume's partitions from the segments that all replicas
@@ -45,7 +41,13 @@ only .tierfs.
 
 Restore takes ownership of the volume if the volume's previous mount is known to have stopped. With
 --as, restore runs a drill instead: it creates a new volume and never changes the original, whose
-broker can keep running. See docs/restore.md.`,
+broker can keep running. See docs/restore.md.`
+
+func (p *program) restoreCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "restore --from STORE [DIR]",
+		Short: "Rebuild a broker's data directory from a store, or list the store's volumes",
+		Long:  restoreHelp,
 		Example: `  # List the volumes in the store
   tierfs restore --from s3://my-bucket/kafka
 
