@@ -118,7 +118,7 @@ build/kernels.stamp: scripts/kernels.sh scripts/packages.sh
 demo: build/kafka/classes.stamp
 	@scripts/sandbox.sh go run ./integration/demo
 
-# The ratios of docs/benchmarks.md, as a markdown table on stdout.
+# All benchmarks, as a Markdown table on stdout. docs/benchmarks.md shows one run.
 bench: setup build/bench-packages.stamp
 	@scripts/sandbox.sh go run ./integration/bench
 
