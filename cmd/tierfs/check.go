@@ -164,7 +164,7 @@ func groupSummary(g admin.FindingGroup) string {
 	if g.Files == 1 {
 		return fmt.Sprintf("1 file has %d findings of the kind %q: %s", g.Findings, g.Kind, g.Cause)
 	}
-	return fmt.Sprintf("%s in %s %s: %s", counted(g.Files, "file"), english.Plural(int(g.Partitions), "directory", ""), g.Problem, g.Cause)
+	return fmt.Sprintf("%s in %s %s: %s", quantity(g.Files, "file"), english.Plural(int(g.Partitions), "directory", ""), g.Problem, g.Cause)
 }
 
 // checkOffline looks itself, and repairs what it can if repaired is not nil.

@@ -112,7 +112,7 @@ func printDiagnoses(w io.Writer, found []diagnosis) {
 		}
 		out.line("", "what to do", d.cure)
 	}
-	fmt.Fprintf(w, "\nfound %s and %s\n", counted(errs, "error"), counted(warnings, "warning"))
+	fmt.Fprintf(w, "\nfound %s and %s\n", quantity(errs, "error"), quantity(warnings, "warning"))
 }
 
 // leastKernel is the oldest Linux on which tierfs works.

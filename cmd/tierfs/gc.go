@@ -170,7 +170,7 @@ func (p *program) gc(ctx context.Context, o gc.Options, location string, what gc
 		return fmt.Errorf("%s is not completely deleted: %w", gcSubject(plan), err)
 	}
 	fmt.Fprintf(p.stdout, "%s is deleted: %s, %s, and %s\n",
-		gcSubject(plan), counted(plan.Objects, "object"), size(plan.Bytes), counted(int64(shared), "shared segment"))
+		gcSubject(plan), quantity(plan.Objects, "object"), size(plan.Bytes), quantity(int64(shared), "shared segment"))
 	return nil
 }
 
@@ -179,15 +179,7 @@ func (p *program) gcWaiting(uploads int, until time.Time) {
 	fmt.Fprintf(p.stderr, "No other volume references %s. Another volume may be about to add a reference, so "+
 		"gc waits twice for %.0f minutes; this wait ends at %s.\nInterrupting gc does not "+
 		"undo the deletion: the segments stay pending deletion, and the same command finishes it.\n",
-		counted(int64(uploads), "shared segment"), share.DefaultWait.Minutes(), until.Format(time.TimeOnly))
-}
-
-// counted returns a number with a noun that has a regular plural.
-func counted(n int64, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return humanize.Comma(n) + " " + noun
+		quantity(int64(uploads), "shared segment"), share.DefaultWait.Minutes(), until.Format(time.TimeOnly))
 }
 
 func gcSubject(plan *gc.Plan) string {
@@ -202,9 +194,9 @@ func gcSubject(plan *gc.Plan) string {
 
 func gcSummary(plan *gc.Plan) string {
 	text := fmt.Sprintf("%s (%s): %s, %s, last written %s", gcSubject(plan), cmp.Or(plan.Broker, "unknown broker"),
-		counted(plan.Objects, "object"), size(plan.Bytes), ago(plan.Seen))
+		quantity(plan.Objects, "object"), size(plan.Bytes), ago(plan.Seen))
 	if plan.References > 0 {
-		text += fmt.Sprintf(", and references to %s", counted(plan.References, "shared object"))
+		text += fmt.Sprintf(", and references to %s", quantity(plan.References, "shared object"))
 	}
 	return text
 }
@@ -226,10 +218,10 @@ func printGCPlan(w io.Writer, plan *gc.Plan) {
 		fmt.Fprintf(w, "  %s\n", r)
 	}
 	for _, name := range slices.Sorted(maps.Keys(plan.Kept)) {
-		fmt.Fprintf(w, "kept: %s that volume %s needs\n", counted(int64(plan.Kept[name]), "segment"), name)
+		fmt.Fprintf(w, "kept: %s that volume %s needs\n", quantity(int64(plan.Kept[name]), "segment"), name)
 	}
 	if n := len(plan.Foreign); n > 0 {
-		fmt.Fprintf(w, "ignored: %s that tierfs did not write for this installation, such as:\n", counted(int64(n), "object"))
+		fmt.Fprintf(w, "ignored: %s that tierfs did not write for this installation, such as:\n", quantity(int64(n), "object"))
 		for _, key := range plan.Foreign[:min(n, maxForeignKeys)] {
 			fmt.Fprintf(w, "  %q\n", key)
 		}

@@ -19,7 +19,6 @@ import (
 //
 // Every command that takes a running mount uses it, directly or through onMount: write
 // [MOUNTPOINT] in Use, accept no arguments, and call it in RunE. That includes check and plant.
-// A command that also works without a mount, such as doctor, calls onlyMount and ignores the error.
 func (p *program) mountArgument(args []string) (string, error) {
 	if len(args) > 0 {
 		return args[0], nil

@@ -252,14 +252,14 @@ func (p *program) tellPlanted(result admin.PlantResult, what plantRequest) error
 	switch seeded := int64(len(result.Partitions) - refused); {
 	case seeded == 0:
 	case what.dryRun:
-		fmt.Fprintf(p.stdout, "dry run: would seed %s\n", counted(seeded, "partition"))
+		fmt.Fprintf(p.stdout, "dry run: would seed %s\n", quantity(seeded, "partition"))
 	default:
-		fmt.Fprintf(p.stdout, "seeded %s\n", counted(seeded, "partition"))
+		fmt.Fprintf(p.stdout, "seeded %s\n", quantity(seeded, "partition"))
 		fmt.Fprintln(p.stdout, "next: run `kafka-reassign-partitions.sh --execute` with the plan; "+
 			"if the broker restarts before that, the seeded partitions are removed")
 	}
 	if refused > 0 {
-		return fmt.Errorf("%d of %s cannot be seeded", refused, counted(int64(len(result.Partitions)), "partition"))
+		return fmt.Errorf("%d of %s cannot be seeded", refused, quantity(int64(len(result.Partitions)), "partition"))
 	}
 	return nil
 }

@@ -182,7 +182,7 @@ func (p *program) restore(ctx context.Context, dir string, o restore.Options, as
 // printRestored prints the summary of a restore, and the next steps if it is complete.
 func printRestored(out io.Writer, dir string, o restore.Options, result restore.Result, complete bool) {
 	fmt.Fprintf(out, "restored volume %s into %s; this run restored %s, %s\n", result.Volume, dir,
-		counted(int64(result.Partitions), "partition"), segments(result.Segments, result.Bytes))
+		quantity(int64(result.Partitions), "partition"), segments(result.Segments, result.Bytes))
 	if result.Partitions == 0 {
 		fmt.Fprintln(out, ".tierfs was recreated; the partitions in the directory and their evicted segments are unchanged")
 	}
