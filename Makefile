@@ -72,9 +72,9 @@ build/promtool: scripts/promtool.sh
 lint: build/packages.stamp
 	@unformatted=$$(find . -path ./build -prune -o -name '*.go' -print0 | xargs -0 gofmt -l); \
 	if [ -n "$$unformatted" ]; then echo "not formatted by gofmt:"; echo "$$unformatted"; exit 1; fi
-	go build -o build/lint ./internal/lint
+	go build -o build/lint ./internal/tools/lint
 	go vet -vettool=$(CURDIR)/build/lint ./... # all checks of vet and staticcheck
-	go test -count=1 ./internal/imports ./internal/lint ./internal/released # -count=1: the cache of results does not know what `go list` reads
+	go test -count=1 ./internal/tools/imports ./internal/tools/lint ./internal/tools/released # -count=1: the cache of results does not know what `go list` reads
 	go test -run TestReleased ./cmd/tierfs
 
 # All tests but the next ones, up to a real mount under a real Kafka. On a new machine much of the set-up waits for registries: compile meanwhile.
@@ -139,7 +139,7 @@ soak: setup fuzz
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 60m -v ./integration/crash ./integration/powercut
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 60m -v ./integration/iggybroker
 	TIERFS_SOAK=1 go test -count=1 -timeout 20m -v -run TestMillion ./internal/sweep
-	TIERFS_SOAK=1 scripts/sandbox.sh --memory go test -count=1 -timeout 180m ./internal/disastertest
+	TIERFS_SOAK=1 scripts/sandbox.sh --memory go test -count=1 -timeout 180m ./internal/testutil/disastertest
 
 # A deb, an rpm, a tar.gz and a container image for each of ARCHS, in build/dist.
 packages:

@@ -13,7 +13,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/tierfs/tierfs/internal/rapidtest"
+	"github.com/tierfs/tierfs/internal/testutil/rapidtest"
 	"github.com/tierfs/tierfs/objstore"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
 // pod is the id, outside of a pod, of whoever is 0 in it.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/kafkacalls"
+	"github.com/tierfs/tierfs/internal/testutil/kafkacalls"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/metrics"
 )

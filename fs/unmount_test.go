@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
 // An operator may name a mount point by a link.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
 // TestContainers has tierfs and a broker in containers of their own, with mounts as Docker and Kubernetes pass them on: a killed daemon, a restart of either

@@ -8,7 +8,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/rig"
-	"github.com/tierfs/tierfs/internal/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
 // TestMoveToASmallDisk has Kafka move a partition to a log directory whose disk is smaller than the partition. Kafka copies it

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/rig"
-	"github.com/tierfs/tierfs/internal/testserver"
+	"github.com/tierfs/tierfs/internal/testutil/testserver"
 )
 
 // release is the commit of the first release, which knows no shared objects.

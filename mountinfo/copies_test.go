@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
 // TestLeft reads which copies the kernel takes along off what directories pass on.

@@ -6,7 +6,7 @@ cd "$(dirname "$0")/.."
 . scripts/logs.sh
 
 brokers=github.com/tierfs/tierfs/integration
-packages=$(go list ./... | grep -vE "/internal/(imports|lint|released)$|^$brokers(/crash|/powercut)?$") # `make lint` runs the first three
+packages=$(go list ./... | grep -vE "/internal/tools/(imports|lint|released)$|^$brokers(/crash|/powercut)?$") # `make lint` runs the first three
 # These need a real disk, and wait most of the time: for it, for real programs and for limits of time.
 slow=$(grep -E '/(cmd/tierfs|integration|internal/sys|objstore/(azure|gcs|s3))(/|$)' <<<"$packages")
 units=$(grep -vxF "$slow" <<<"$packages" | grep -v '/fs$')

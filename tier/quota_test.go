@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
 // quotaWorld is a volume below a quota of 100 MB, of which statfs says nothing, and a kernel that may gather 8 MiB.

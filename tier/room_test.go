@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/disktest"
 	"github.com/tierfs/tierfs/internal/reserve"
+	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
 // tmpfs mounts a small disk until the test ends, and returns its path and a

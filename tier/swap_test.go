@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/disktest"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
 // Lookups and listings that run while a segment's name below is swapped to and fro

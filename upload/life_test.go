@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/tierfs/tierfs/internal/rapidtest"
+	"github.com/tierfs/tierfs/internal/testutil/rapidtest"
 )
 
 // lifeTime is how long the model looks for a life that goes wrong.

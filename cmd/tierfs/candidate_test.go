@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
 // make makes directories and empty files; a name that ends in / is a directory.

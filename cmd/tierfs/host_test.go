@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/disktest"
 	"github.com/tierfs/tierfs/internal/health"
+	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
 // TestReadOnlySys: doctor warns about a read-only /sys before a mount, and status and doctor warn

@@ -19,7 +19,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/released"
+	"github.com/tierfs/tierfs/internal/tools/released"
 	"github.com/tierfs/tierfs/metrics"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/tierfs/tierfs/integration/child"
 	"github.com/tierfs/tierfs/integration/kafka"
 	"github.com/tierfs/tierfs/integration/rig"
-	"github.com/tierfs/tierfs/internal/testserver"
+	"github.com/tierfs/tierfs/internal/testutil/testserver"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/kafkacalls"
+	"github.com/tierfs/tierfs/internal/testutil/kafkacalls"
 )
 
 // startPartitions is how many partitions the broker has whose file system calls are measured.

@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/child"
-	"github.com/tierfs/tierfs/internal/disktest"
-	"github.com/tierfs/tierfs/internal/testserver"
+	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/testserver"
 )
 
 // stopGrace is how long an unmount on SIGTERM may take.

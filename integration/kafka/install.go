@@ -13,7 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/tierfs/tierfs/internal/testserver"
+	"github.com/tierfs/tierfs/internal/testutil/testserver"
 )
 
 // Install says where Kafka's jars and the client are.

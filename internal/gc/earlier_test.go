@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/gc"
-	"github.com/tierfs/tierfs/internal/replicatest"
 	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/testutil/replicatest"
 	"github.com/tierfs/tierfs/tier"
 )
 

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/gc"
-	"github.com/tierfs/tierfs/internal/replicatest"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/testutil/replicatest"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
 // world is a directory that stands for .tierfs, with its reserve.

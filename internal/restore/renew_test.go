@@ -3,7 +3,7 @@ package restore
 import (
 	"testing"
 
-	"github.com/tierfs/tierfs/internal/replicatest"
+	"github.com/tierfs/tierfs/internal/testutil/replicatest"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/tier"

@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/disktest"
 	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
 // tree is a source that nobody serves.

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/testserver"
+	"github.com/tierfs/tierfs/internal/testutil/testserver"
 	"github.com/tierfs/tierfs/objstore/azure/form"
 	"github.com/tierfs/tierfs/objstore/wire"
 )

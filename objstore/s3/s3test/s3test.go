@@ -18,7 +18,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"github.com/tierfs/tierfs/internal/testserver"
+	"github.com/tierfs/tierfs/internal/testutil/testserver"
 )
 
 // What every Server accepts.

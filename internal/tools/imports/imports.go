@@ -8,10 +8,11 @@ package imports
 // floors lists the packages by their path within the module, ground floor first. A package that is missing here fails
 // the test until it has been given its place.
 var floors = [][]string{
-	{"internal/rapidtest", "internal/disktest", "internal/kafkacalls", "internal/lint", "internal/manual", "internal/released", "internal/suggest", "internal/sys"},
+	{"internal/testutil/wait"},
+	{"internal/testutil/rapidtest", "internal/testutil/disktest", "internal/testutil/kafkacalls", "internal/tools/lint", "internal/tools/manual", "internal/tools/released", "internal/suggest", "internal/sys"},
 	{"internal/barchart", "internal/kafkabatch"},
 	{"metrics", "durable", "handle", "mountinfo", "integration/child"},
-	{"segment", "internal/session", "internal/reserve", "internal/retention", "internal/cgroup", "internal/flusher", "internal/testserver"},
+	{"segment", "internal/session", "internal/reserve", "internal/retention", "internal/cgroup", "internal/flusher", "internal/testutil/testserver"},
 	{"segment/segmenttest", "holder"},
 	{"internal/kafkalog"},
 	{"layout"},
@@ -29,11 +30,11 @@ var floors = [][]string{
 	{"internal/loggap", "internal/plant"},
 	{"internal/coldread", "internal/sweep"},
 	{"tier", "internal/check"},
-	{"internal/replicatest", "internal/redundancy", "internal/silent"},
+	{"internal/testutil/replicatest", "internal/redundancy", "internal/silent"},
 	{"internal/restore", "internal/replica"},
 	{"upload", "fs"},
 	{"internal/gc"},
-	{"internal/disastertest"},
+	{"internal/testutil/disastertest"},
 	{"config"},
 	{"admin", "internal/estimate"},
 	{"internal/cachectl", "internal/health", "internal/history"},
@@ -43,7 +44,7 @@ var floors = [][]string{
 	{"integration/daemon", "integration/kafka", "integration/loopdisk"},
 	{"integration/rig", "integration/iggybroker"},
 	{"integration", "integration/bench", "integration/crash", "integration/demo", "integration/kernels", "integration/kernels/guest", "integration/powercut"},
-	{"internal/imports"},
+	{"internal/tools/imports"},
 }
 
 // onlyFor names, for a module from outside, the packages that may know it. Everything else reaches it through them.
@@ -57,8 +58,16 @@ var onlyFor = map[string][]string{
 	"github.com/spf13/cobra":              {"cmd/tierfs"},
 }
 
-// testOnly names the packages that exist for tests: nothing that is linked into the daemon imports them.
+// testOnly lists the packages that exist for tests and live beside the package that they serve.
+// Everything below internal/testutil and internal/tools is test-only too. No product package may
+// import a test-only package.
 var testOnly = []string{
-	"segment/segmenttest", "objstore/storetest", "objstore/proxytest", "objstore/s3/s3test", "objstore/azure/azuretest", "objstore/gcs/gcstest",
-	"tier/tiertest", "internal/catalog/catalogtest", "internal/replicatest", "internal/disastertest", "internal/rapidtest", "internal/disktest", "internal/testserver", "internal/kafkacalls", "internal/lint", "internal/manual", "internal/released",
+	"internal/catalog/catalogtest",
+	"objstore/azure/azuretest",
+	"objstore/gcs/gcstest",
+	"objstore/proxytest",
+	"objstore/s3/s3test",
+	"objstore/storetest",
+	"segment/segmenttest",
+	"tier/tiertest",
 }

@@ -41,7 +41,7 @@ func anchors(page string) (list []string) {
 
 // TestLinks checks that every relative link has a target, and that every page has a link to it.
 func TestLinks(t *testing.T) {
-	project := os.DirFS("../..")
+	project := os.DirFS("../../..")
 	texts, linked := pages(t, project), map[string]bool{"README.md": true}
 	for name, text := range texts {
 		for _, m := range regexp.MustCompile(`\]\(([^):#]*)(?:#([^)]*))?\)`).FindAllStringSubmatch(text, -1) {

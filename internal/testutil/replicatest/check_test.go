@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/check"
-	"github.com/tierfs/tierfs/internal/replicatest"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/testutil/replicatest"
 	"github.com/tierfs/tierfs/objstore/sim"
 	"github.com/tierfs/tierfs/tier"
 )

@@ -15,7 +15,7 @@
 //
 // A failing seed prints its history. To run seed 1234 alone:
 //
-//	go test ./internal/disastertest -first 1234 -seeds 1 -count 20
+//	go test ./internal/testutil/disastertest -first 1234 -seeds 1 -count 20
 //
 // A seed fixes the history. Object ids and the order of concurrent uploads still vary, so a failure
 // may need several runs.

@@ -68,11 +68,16 @@ func TestOutsideModules(t *testing.T) {
 				}
 			}
 			name := strings.TrimPrefix(path, module)
-			if slices.Contains(testOnly, name) && !slices.Contains(testOnly, p.name()) && !strings.HasPrefix(p.name(), "integration") {
+			if isTestOnly(name) && !isTestOnly(p.name()) {
 				t.Errorf("%s imports %s outside its tests", p.name(), name)
 			}
 		}
 	}
+}
+
+func isTestOnly(name string) bool {
+	return slices.Contains(testOnly, name) || strings.HasPrefix(name, "integration") ||
+		strings.HasPrefix(name, "internal/testutil/") || strings.HasPrefix(name, "internal/tools/")
 }
 
 // packages returns every package of the module that has Go files.
