@@ -196,9 +196,9 @@ func (d *daemon) beat(quit <-chan struct{}) {
 	}
 }
 
-// alive takes the lock of the volume.
+// alive takes the locks of the volume.
 func (d *daemon) alive() {
-	d.volume.Identity()
+	d.volume.Ping()
 	if d.step != nil {
 		d.step("alive")
 	}

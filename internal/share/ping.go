@@ -1,0 +1,9 @@
+package share
+
+import "github.com/tierfs/tierfs/internal/sys"
+
+// Ping acquires and releases the group's lock, for the liveness probe.
+func (g *Group) Ping() { sys.PingLocks(&g.mu) }
+
+// Ping acquires and releases the roster's lock, for the liveness probe.
+func (r *Roster) Ping() { sys.PingLocks(&r.mu) }
