@@ -4,7 +4,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
+
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/marker"
 )
 
 // An entry of the registry that cannot be read costs what it explains, and nothing
@@ -74,4 +78,19 @@ func TestLostIdentity(t *testing.T) {
 	}
 	w.reopen()
 	w.wantContent(w.dir("t-0"), name(w.starts[0]), w.logs[w.starts[0]])
+}
+
+// A background scan looks up incarnations while uploads register new ones. The race detector fails
+// this test if the lookup takes no lock.
+func TestScanReadsRegistryConcurrently(t *testing.T) {
+	w := newWorld(t, 0)
+	inc := marker.NewIncarnation()
+	scan := &dirScan{scanner: w.v.scanner}
+	var lookup sync.WaitGroup
+	lookup.Go(func() { scan.explained(marker.Record{Incarnation: inc}) })
+	err := w.v.Register(inc, source.Registration{Prefix: "p/" + inc.String()})
+	lookup.Wait()
+	if err != nil || !scan.explained(marker.Record{Incarnation: inc}) {
+		t.Errorf("the scan does not find a registered incarnation: %v", err)
+	}
 }

@@ -85,8 +85,8 @@ func (s *dirScan) name(rec marker.Record) {
 // explained reports whether the registry knows where a record's object is. The
 // broker may have given the segment another name since, also another start's.
 func (s *dirScan) explained(rec marker.Record) bool {
-	reg, ok := s.v.registry[rec.Incarnation]
-	return ok && (reg.Shared != "" || !rec.Shared())
+	reg, err := s.v.registration(rec)
+	return err == nil && (reg.Shared != "" || !rec.Shared())
 }
 
 // remote enters a file whose name below is N.remote: a marker, or an eviction or a
