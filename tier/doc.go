@@ -25,6 +25,7 @@
 // # Locks
 //
 // In this order: two files' locks in the order of their handles; then the lock of
-// a directory's listings; then the volume's catalog lock, which is a leaf. Lookups
-// take no lock.
+// a directory's listings; then the volume's catalog lock; then the lock of the
+// registry's entries, which is a leaf. [source.Registry.Lock] comes before the catalog
+// lock. Lookups take no lock.
 package tier

@@ -1,7 +1,6 @@
 package tier
 
 import (
-	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/coldread"
+	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -42,7 +42,7 @@ func (s State) readRemotely() bool { return s == Leaving || s == Remote || s == 
 // Sentinels of reads and mutations.
 var (
 	// ErrQuarantined: the record that says where the bytes are is missing or invalid.
-	ErrQuarantined = errors.New("segment is quarantined: its marker is missing or invalid")
+	ErrQuarantined = source.ErrQuarantined
 )
 
 // link is one name of a file: the directory and the name as the broker sees it.

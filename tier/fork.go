@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 
 	"github.com/zeebo/xxh3"
 
@@ -153,15 +152,12 @@ func (v *Volume) disinherit(ctx context.Context) error {
 	if err := v.Complete(ctx); err != nil {
 		return err
 	}
-	v.mu.RLock()
-	registry := maps.Clone(v.registry)
-	v.mu.RUnlock()
-	for inc, reg := range registry {
+	for inc, reg := range v.registry.All() {
 		if reg.Apart {
 			continue
 		}
 		reg.Apart = true
-		if err := v.putInRegistry("fork:registry", source.WriteJSON, inc, reg); err != nil {
+		if err := v.registry.Put("fork:registry", inc, reg); err != nil {
 			return err
 		}
 	}
@@ -186,11 +182,11 @@ func (v *Volume) ownIncarnation(rec marker.Record) (marker.Incarnation, error) {
 	}
 	id := v.Identity()
 	rec.Incarnation = xxh3.HashString128(id.ID + rec.Incarnation.String()).Bytes()
-	v.forgetting.Lock() // one of the parallel renewals writes the entry
-	defer v.forgetting.Unlock()
+	v.registry.Lock() // one of the parallel renewals writes the entry
+	defer v.registry.Unlock()
 	if _, err := v.registration(rec); err == nil {
 		return rec.Incarnation, nil
 	}
 	reg.Prefix, reg.Apart = source.PartitionKey(v.opt.Prefix, id.Name, reg.Path, rec.Incarnation), false
-	return rec.Incarnation, v.putInRegistry("renew:registry", source.WriteJSON, rec.Incarnation, reg)
+	return rec.Incarnation, v.registry.Put("renew:registry", rec.Incarnation, reg)
 }

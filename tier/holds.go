@@ -158,7 +158,7 @@ func writeRecordFile(dir int, name string, rec marker.Record) error {
 
 // Register enters an incarnation into the registry, durably.
 func (v *Volume) Register(inc marker.Incarnation, reg source.Registration) error {
-	v.forgetting.Lock() // an entry that is removed must not come back
-	defer v.forgetting.Unlock()
-	return v.putInRegistry("hold:registry", source.WriteJSON, inc, reg)
+	v.registry.Lock() // an entry that is removed must not come back
+	defer v.registry.Unlock()
+	return v.registry.Put("hold:registry", inc, reg)
 }

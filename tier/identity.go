@@ -12,8 +12,6 @@ import (
 
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
-	"github.com/tierfs/tierfs/layout"
-	"github.com/tierfs/tierfs/marker"
 )
 
 // Identity is who a volume is. Nothing in it comes from the broker.
@@ -152,53 +150,6 @@ func (v *Volume) CloseSource() error {
 		}
 	}
 	return source.Shut(v.root)
-}
-
-func (v *Volume) loadRegistry() error {
-	names, err := sys.Names(v.dirs.partitions)
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		inc, err := marker.ParseIncarnation(name)
-		if err != nil {
-			v.log.Warn("unexpected file in the partition registry", "file", source.StateDir+"/partitions/"+name)
-			continue
-		}
-		var e source.Registration
-		if err = source.ReadJSON(v.dirs.partitions, name, &e); err == nil {
-			err = e.Check(name)
-		}
-		if err != nil {
-			v.log.Error("cannot read a partition registry entry; the partition's evicted segments are quarantined until the entry is restored from a backup",
-				"file", source.StateDir+"/partitions/"+name, "err", err)
-			continue
-		}
-		v.registry[inc] = e
-	}
-	return nil
-}
-
-// register mints an incarnation for a partition: the registry first, so that a
-// record can never name an incarnation that nothing explains.
-func (v *Volume) register(path string, kind layout.Kind) (marker.Incarnation, error) {
-	inc := marker.NewIncarnation()
-	e := source.Registration{
-		Prefix: source.PartitionKey(v.opt.Prefix, v.id.Name, path, inc),
-		Path:   path, Layout: kind,
-	}
-	return inc, v.putInRegistry("mint:registry", source.CreateJSON, inc, e)
-}
-
-// putInRegistry puts an entry into the registry, durably: write is [source.WriteJSON], or [source.CreateJSON] for one that must not be there.
-func (v *Volume) putInRegistry(step string, write func(dir int, name string, from any) error, inc marker.Incarnation, reg source.Registration) error {
-	if err := v.step(step, func() error { return write(v.dirs.partitions, inc.String(), reg) }); err != nil {
-		return err
-	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.registry[inc] = reg
-	return nil
 }
 
 // readState reads one of the volume's own files. What is wrong with it is said

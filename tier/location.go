@@ -102,9 +102,7 @@ func (v *Volume) relocate(ctx context.Context, from source.Location, take taking
 // no key, and no group. That is so after a mistake in the settings of its first mount.
 func (v *Volume) leavesNothing(from source.Location) bool {
 	now := v.configured()
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	return len(v.registry) == 0 && !from.SameStore(now) && (from.Prefix == now.Prefix || from.Shared == "" || from.Shared != now.Shared)
+	return v.registry.Len() == 0 && !from.SameStore(now) && (from.Prefix == now.Prefix || from.Shared == "" || from.Shared != now.Shared)
 }
 
 // wrongLocation returns an error that is both [ErrNotOwner] and [source.ErrLocation].
@@ -158,18 +156,14 @@ func (v *Volume) inferLocation(ctx context.Context, take taking) error {
 // segmentsConfirm reports whether the store has segments of the volume, or the volume has uploaded
 // none. It does not delay a claim until all directories are read.
 func (v *Volume) segmentsConfirm(ctx context.Context) bool {
-	v.mu.RLock()
-	unused := len(v.registry) == 0
-	v.mu.RUnlock()
+	unused := v.registry.Len() == 0
 	found, _, asked, _ := v.findAmong(ctx, false) // after an error nothing is found
 	return unused || found || asked == 0 && v.Unread() == 0
 }
 
 // otherPrefixes returns the prefixes, other than the configured one, under which the volume has keys.
 func (v *Volume) otherPrefixes() (prefixes []string) {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	for _, reg := range v.registry {
+	for _, reg := range v.registry.All() {
 		if prefix, ok := reg.PrefixOf(v.id.Name); ok && !reg.Apart && !v.ownsKeys(reg) {
 			prefixes = append(prefixes, prefix)
 		}

@@ -45,7 +45,6 @@ func Open(ctx context.Context, opt Options) (*Volume, error) {
 		opt: opt, root: opt.Root, log: opt.Log,
 		files:      map[handle.Handle]*File{},
 		partitions: map[handle.Handle]*Partition{},
-		registry:   map[marker.Incarnation]source.Registration{},
 		tombstones: map[string]*Tombstone{},
 		releases:   map[string]*releasing{},
 		renewed:    map[marker.HoldID]bool{},
@@ -81,7 +80,7 @@ func Open(ctx context.Context, opt Options) (*Volume, error) {
 	return v, nil
 }
 
-func (v *Volume) boot(ctx context.Context) error {
+func (v *Volume) boot(ctx context.Context) (err error) {
 	if err := v.findBlock(); err != nil {
 		return err
 	}
@@ -93,7 +92,7 @@ func (v *Volume) boot(ctx context.Context) error {
 	if err := v.loadForm(); err != nil {
 		return err
 	}
-	if err := v.loadRegistry(); err != nil {
+	if v.registry, err = source.LoadRegistry(v.dirs.partitions, v.step, v.log); err != nil {
 		return err
 	}
 	if err := v.decideLayout(); err != nil {

@@ -50,8 +50,8 @@ func (v *Volume) BuryOrphans(ctx context.Context, all []source.Upload, before ti
 
 // bury makes a tombstone of an upload that nothing names, if it may, and counts it.
 func (b *burial) bury(u source.Upload, done *source.Buried) error {
-	b.v.forgetting.Lock() // the tombstone needs the registry's entry of its incarnation, which nothing else may need
-	defer b.v.forgetting.Unlock()
+	b.v.registry.Lock() // the tombstone needs the registry's entry of its incarnation, which nothing else may need
+	defer b.v.registry.Unlock()
 	switch may, err := b.mayBury(u); {
 	case err != nil:
 		return err
@@ -145,10 +145,8 @@ const (
 // mayBury decides about an upload that neither the catalog nor .tierfs names.
 func (b *burial) mayBury(u source.Upload) (verdict, error) {
 	v, inc := b.v, u.Record.Incarnation
-	v.mu.RLock()
-	reg, registered := v.registry[inc]
+	reg, registered := v.registry.Get(inc)
 	most := v.opt.DeletePending
-	v.mu.RUnlock()
 	if most <= 0 {
 		most = maxPending
 	}
@@ -197,7 +195,7 @@ func (b *burial) adopt(u source.Upload) (verdict, error) {
 	}
 	path := strings.TrimSuffix(strings.TrimPrefix(u.Prefix, root), "/"+inc.String())
 	reg := source.Registration{Prefix: u.Prefix, Path: path, Layout: rules.Kind()}
-	err := v.putInRegistry("sweep:registry", source.CreateJSON, inc, reg)
+	err := v.registry.Create("sweep:registry", inc, reg)
 	if errors.Is(err, unix.EEXIST) { // it is there and cannot be read
 		return mustWait, nil
 	}

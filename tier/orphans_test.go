@@ -27,7 +27,7 @@ func (w *world) orphan(prefix string, inc marker.Incarnation, suffixes ...string
 // ownOrphan is one of the partition t-0.
 func (w *world) ownOrphan(suffixes ...string) source.Upload {
 	inc := w.partition("t-0").state.ID()
-	return w.orphan(w.v.registry[inc].Prefix, inc, suffixes...)
+	return w.orphan(w.v.registry.All()[inc].Prefix, inc, suffixes...)
 }
 
 // later is a time before which all objects were written.
@@ -92,7 +92,7 @@ func TestSweep(t *testing.T) {
 
 // listed is what a listing has of the upload that a record names.
 func (w *world) listed(rec marker.Record) source.Upload {
-	return source.Upload{Prefix: w.v.registry[rec.Incarnation].Prefix, Record: rec, Suffixes: []string{".log"}, Sizes: []int64{rec.Size}}
+	return source.Upload{Prefix: w.v.registry.All()[rec.Incarnation].Prefix, Record: rec, Suffixes: []string{".log"}, Sizes: []int64{rec.Size}}
 }
 
 // Nothing is swept that a record, an intent or an open handle names, whatever the listing took it for; nor what is young, or was not

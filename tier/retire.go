@@ -110,9 +110,7 @@ type doomed struct {
 
 // keysOf are the keys of all objects that an upload may have put, and none if they belong to another volume.
 func (v *Volume) keysOf(rec marker.Record) ([]string, error) {
-	v.mu.RLock()
-	reg, known := v.registry[rec.Incarnation]
-	v.mu.RUnlock()
+	reg, known := v.registry.Get(rec.Incarnation)
 	if known && v.inherited(reg) {
 		return nil, nil
 	}
@@ -183,11 +181,9 @@ func refusal(err error) bool {
 
 // suffixes are those of all objects that an upload of the partition may have put.
 func (v *Volume) suffixes(rec marker.Record) []string {
-	v.mu.RLock()
-	kind := v.registry[rec.Incarnation].Layout
-	v.mu.RUnlock()
+	reg, _ := v.registry.Get(rec.Incarnation)
 	var files []string
-	if rules, err := layout.New(kind, 0); err == nil {
+	if rules, err := layout.New(reg.Layout, 0); err == nil {
 		files = rules.SideSuffixes()
 	}
 	return source.Suffixes(rec, files)
@@ -332,8 +328,8 @@ func (v *Volume) takeVacant() []marker.Incarnation {
 // forgetIncarnations removes those of the registry's entries whose partitions are
 // gone and of which no record is left, and returns these.
 func (v *Volume) forgetIncarnations(of []marker.Incarnation) (gone []marker.Incarnation) {
-	v.forgetting.Lock()
-	defer v.forgetting.Unlock()
+	v.registry.Lock()
+	defer v.registry.Unlock()
 	if of = v.placeless(of); len(of) == 0 {
 		return nil
 	}
@@ -356,14 +352,10 @@ func (v *Volume) forgetIncarnations(of []marker.Incarnation) (gone []marker.Inca
 			continue
 		}
 		used[inc] = true
-		err := v.step("retire:registry", func() error { return durable.Unlink(v.dirs.partitions, inc.String()) })
-		if err != nil {
+		if err := v.registry.Remove("retire:registry", inc); err != nil {
 			v.log.Warn("cannot remove a registry entry", "incarnation", inc, "err", err)
 			continue
 		}
-		v.mu.Lock()
-		delete(v.registry, inc)
-		v.mu.Unlock()
 		gone = append(gone, inc)
 	}
 	return gone

@@ -121,7 +121,7 @@ func newScanner(v *Volume) (*scanner, error) {
 		return nil, fmt.Errorf("stat the backing directory: %w", err)
 	}
 	s.dev = st.Dev
-	for inc := range v.registry {
+	for inc := range v.registry.All() {
 		s.registered = append(s.registered, inc)
 	}
 	var err error

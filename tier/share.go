@@ -24,7 +24,7 @@ func (p *Partition) sharedKey() string {
 	}
 	v.mu.RLock()
 	defer v.mu.RUnlock()
-	if reg := v.registry[p.state.ID()]; reg.Shared != "" {
+	if reg, _ := v.registry.Get(p.state.ID()); reg.Shared != "" {
 		return reg.Shared
 	}
 	return source.SharedKey(v.opt.Share.Prefix, group, p.replicaPath())
@@ -42,11 +42,9 @@ func (p *Partition) replicaPath() string {
 
 // joinGroup notes in the registry, durably and before the first shared record of an incarnation, where its shared objects are.
 func (v *Volume) joinGroup(inc marker.Incarnation, key string) error {
-	v.forgetting.Lock() // an entry that is removed must not come back
-	defer v.forgetting.Unlock()
-	v.mu.RLock()
-	reg, ok := v.registry[inc]
-	v.mu.RUnlock()
+	v.registry.Lock() // an entry that is removed must not come back
+	defer v.registry.Unlock()
+	reg, ok := v.registry.Get(inc)
 	switch {
 	case !ok:
 		return refuse(ReasonGone)
@@ -56,7 +54,7 @@ func (v *Volume) joinGroup(inc marker.Incarnation, key string) error {
 		return refuse(ReasonChanged)
 	}
 	reg.Shared = key
-	return v.putInRegistry("share:registry", source.WriteJSON, inc, reg)
+	return v.registry.Put("share:registry", inc, reg)
 }
 
 // sharedUpload is what an upload has to know of the other volumes.

@@ -70,8 +70,8 @@ func (v *Volume) SharedTopics() map[string]string {
 	defer v.mu.RUnlock()
 	topics := map[string]string{}
 	for _, p := range v.partitions {
-		if shared := v.registry[p.state.ID()].Shared; shared != "" {
-			topics[shared] = p.name.Topic
+		if reg, _ := v.registry.Get(p.state.ID()); reg.Shared != "" {
+			topics[reg.Shared] = p.name.Topic
 		}
 	}
 	return topics

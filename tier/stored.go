@@ -3,7 +3,6 @@ package tier
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -26,7 +25,7 @@ func (v *Volume) Stored() *Stored {
 	s := &Stored{v: v, partitions: map[marker.Incarnation]*Partition{}}
 	v.mu.RLock()
 	defer v.mu.RUnlock()
-	s.registry = maps.Clone(v.registry)
+	s.registry = v.registry.All() // under v.mu, so that no partition has a newer incarnation
 	for _, p := range v.partitions {
 		if inc := p.state.ID(); !inc.IsZero() {
 			s.partitions[inc] = p

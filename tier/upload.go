@@ -124,15 +124,14 @@ func (p *Partition) ensureIncarnation() (marker.Incarnation, error) {
 		if err != nil {
 			return inc, err
 		}
-		v.mu.RLock()
-		reg, ok := v.registry[inc]
-		v.mu.RUnlock()
+		reg, ok := v.registry.Get(inc)
 		if ok && !v.inherited(reg) {
 			return inc, nil
 		}
 	}
-	inc, err := v.register(path, rules.Kind())
-	if err != nil {
+	inc := marker.NewIncarnation()
+	reg := source.Registration{Prefix: source.PartitionKey(v.opt.Prefix, v.id.Name, path, inc), Path: path, Layout: rules.Kind()}
+	if err := v.registry.Create("mint:registry", inc, reg); err != nil {
 		return inc, err
 	}
 	return inc, p.saveState("mint:partition", func(s *source.PartitionState) { s.Incarnation = inc.String() })

@@ -1,7 +1,6 @@
 package tier
 
 import (
-	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -26,6 +25,8 @@ type Volume struct {
 	log  *slog.Logger
 	dirs stateDirs
 
+	registry *source.Registry
+
 	cold   *coldread.Policy
 	asking chan struct{} // cap 1: held while the store is asked who owns the volume
 	asked  asked
@@ -45,15 +46,12 @@ type Volume struct {
 	scanner    *scanner
 	planted    plantings
 	suspects   suspects
-	// forgetting is held while entries of the registry are removed, and while an orphan gets a tombstone, which needs one. It is taken before mu.
-	forgetting sync.Mutex
 
 	mu         sync.RWMutex   // guards what follows
 	id         Identity       // its name never changes after Open
 	broker     *layout.Broker // nil while the layout is undecided
 	files      map[handle.Handle]*File
 	partitions map[handle.Handle]*Partition
-	registry   map[marker.Incarnation]source.Registration
 	tombstones map[string]*Tombstone         // by name
 	renewed    map[marker.HoldID]bool        // holds that RenewHolds has made
 	releases   map[string]*releasing         // deletions of shared objects that have begun, by the names of their tombstones
@@ -183,22 +181,12 @@ func (v *Volume) dropIfUnused(f *File) {
 // key returns where a record's object is, with the suffix of the file: ".log" for
 // the segment, ".side" for the files beside it.
 func (v *Volume) key(rec marker.Record, suffix string) (string, error) {
-	e, err := v.registration(rec)
-	if err != nil {
-		return "", err
-	}
-	return e.Key(rec, suffix), nil
+	return v.registry.Key(rec, suffix)
 }
 
 // registration returns the entry of the registry that says where a record's objects are.
 func (v *Volume) registration(rec marker.Record) (source.Registration, error) {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	e, ok := v.registry[rec.Incarnation]
-	if !ok {
-		return e, fmt.Errorf("%w: incarnation %s is not in the registry", ErrQuarantined, rec.Incarnation)
-	}
-	return e, nil
+	return v.registry.Lookup(rec)
 }
 
 // Broker returns whose the volume is, nil while that is not known.

@@ -47,7 +47,7 @@ func (v *Volume) Withdraw(ctx context.Context) (bool, error) {
 	if err := v.disclaim(ctx, keys); err != nil {
 		return false, err
 	}
-	if err := v.forgetRegistry(); err != nil {
+	if err := v.registry.Clear("withdraw:registry"); err != nil {
 		return false, err
 	}
 	if unknown != "" {
@@ -102,12 +102,10 @@ func (v *Volume) allLeft() bool {
 // of life stays, because `tierfs gc` and `tierfs restore` list a volume by it.
 func (v *Volume) lastKeys(ctx context.Context, groups leftGroups) (keys []string, unknown string, err error) {
 	id := v.Identity()
-	v.mu.RLock()
 	manifests := []string{source.VolumeManifestKey(v.opt.Prefix, id.Name)}
-	for inc := range v.registry {
+	for inc := range v.registry.All() {
 		manifests = append(manifests, source.ManifestKey(v.opt.Prefix, id.Name, inc))
 	}
-	v.mu.RUnlock()
 	slices.Sort(manifests)
 	keys = slices.Clone(manifests)
 	errEnough := errors.New("enough is listed")
@@ -147,22 +145,6 @@ func (v *Volume) disclaim(ctx context.Context, keys []string) error {
 		return fmt.Errorf("the object %s stays in the store: %w", v.ownerKey(), err)
 	}
 	return v.step("withdraw:forget", func() error { return unlinked(durable.Unlink(v.dirs.base, source.EpochFile)) })
-}
-
-// forgetRegistry removes the registry's entries: there is no object left that they could name.
-func (v *Volume) forgetRegistry() error {
-	names, err := sys.Names(v.dirs.partitions)
-	if err != nil {
-		return err
-	}
-	return v.step("withdraw:registry", func() error {
-		for _, name := range names {
-			if err := unlinked(sys.Unlink(v.dirs.partitions, name, 0)); err != nil {
-				return err
-			}
-		}
-		return durable.SyncDir(v.dirs.partitions)
-	})
 }
 
 // unlinked takes a name that is gone already for removed: a step may run twice.
