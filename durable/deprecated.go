@@ -6,19 +6,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// RenameNoReplace is Rename for a new name that must not exist; EEXIST if it
-// does.
+// RenameNoReplace is like Rename, but fails with EEXIST if newName exists.
 //
-// Deprecated: tierfs does not use it.
+// Deprecated: tierfs does not use this function.
 func RenameNoReplace(oldDir int, oldName string, newDir int, newName string) error {
 	return disk{}.rename(oldDir, oldName, newDir, newName, unix.RENAME_NOREPLACE)
 }
 
-// MkdirAll is Mkdir for each component of path, which is relative to dir and
-// has components that are separated by single slashes; ".." is refused. A
-// crash can leave the first ones made and the others not.
+// MkdirAll calls Mkdir for each component of path. The path is relative to dir, its components are
+// separated by single slashes, and ".." is rejected. A crash can leave only the first components
+// created.
 //
-// Deprecated: tierfs does not use it. Call Mkdir for each component.
+// Deprecated: tierfs does not use this function. Call Mkdir for each component.
 func MkdirAll(dir int, path string, perm uint32) (fd int, err error) {
 	return disk{}.mkdirAll(dir, path, perm)
 }

@@ -11,15 +11,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// disk makes the system calls. Its zero value is what everybody uses but tests.
+// disk makes the system calls. Only tests use anything but its zero value.
 type disk struct {
-	// before is called ahead of each system call, with the paths that it is
-	// about. Its error takes the place of the call. nil: there is none.
+	// before, if not nil, is called before each system call with the affected paths. If it returns
+	// an error, that error replaces the system call.
 	before func(op, paths string) error
 }
 
-// call makes a system call by f, again if a signal interrupts it, and names the
-// file in its error. An empty name means the descriptor itself.
+// call runs the system call f, retries it on EINTR, and adds the file's path to any error. An empty
+// name refers to the descriptor itself.
 func (d disk) call(op string, dir int, name string, f func() error) error {
 	err := d.repeat(op, func() string { return pathOf(dir, name) }, f)
 	if err != nil {
@@ -28,7 +28,7 @@ func (d disk) call(op string, dir int, name string, f func() error) error {
 	return nil
 }
 
-// repeat calls f until no signal interrupts it.
+// retryEINTR calls f until f returns something other than EINTR.
 func (d disk) repeat(op string, paths func() string, f func() error) error {
 	for {
 		var err error
@@ -55,9 +55,8 @@ func (d disk) open(dir int, name string, flags int, mode uint32) (fd int, err er
 	return fd, nil
 }
 
-// close closes a descriptor that was only read, or is synced already, so that an
-// error means nothing. It is not repeated: Linux frees the number even if a
-// signal interrupts it.
+// close closes a descriptor that was only read or is already synced, so errors can be ignored. It
+// does not retry on EINTR, because Linux frees the descriptor even then.
 func (d disk) close(fd int) {
 	if d.before != nil {
 		_ = d.before("close", pathOf(fd, ""))
@@ -86,15 +85,15 @@ func (d disk) unlinkat(dir int, name string, flags int) error {
 	return d.call(op, dir, name, func() error { return unix.Unlinkat(dir, name, flags) })
 }
 
-// discard removes a temporary file or directory after a failure. If that fails
-// too, SweepTemp removes it later.
+// discard removes a temporary file or directory after a failure. If the removal fails too,
+// SweepTemp removes the file later.
 func (d disk) discard(dir int, temp string, flags int) {
 	_ = d.unlinkat(dir, temp, flags)
 }
 
-// syncable returns a descriptor of the directory dir that fsync accepts: dir
-// itself, or another one, which done closes. It is made before the change that
-// it is to make durable, so that afterwards nothing but the disk can fail.
+// syncable returns a descriptor of the directory dir that fsync accepts: either dir itself or a new
+// descriptor, which done closes. Callers obtain it before they change the directory, so that only
+// the disk can fail after the change.
 func (d disk) syncable(dir int) (fd int, done func(), err error) {
 	flags := 0
 	err = d.call("fcntl", dir, "", func() (err error) {
@@ -128,7 +127,7 @@ func (d disk) syncDir(dir int) error {
 	return d.fsync(dir)
 }
 
-// sameDir reports whether two descriptors are of one directory.
+// sameDir reports whether two descriptors refer to the same directory.
 func (d disk) sameDir(a, b int) (bool, error) {
 	if a == b {
 		return true, nil
@@ -147,7 +146,7 @@ func (d disk) stat(fd int, st *unix.Stat_t) error {
 	return d.call("fstat", fd, "", func() error { return unix.Fstat(fd, st) })
 }
 
-// checkName refuses what is no single path component, and names of temporary files.
+// checkName rejects names that are not a single path component, and names of temporary files.
 func checkName(op string, dir int, name string) error {
 	if name == "" || name == "." || name == ".." || strings.ContainsAny(name, "/\x00") || strings.HasPrefix(name, TempPrefix) {
 		return &fs.PathError{Op: op, Path: pathOf(dir, name), Err: unix.EINVAL}
@@ -155,7 +154,7 @@ func checkName(op string, dir int, name string) error {
 	return nil
 }
 
-// pathOf returns the path of a file for an error message. Nothing is opened by it.
+// pathOf returns the path of a file for use in error messages. The path is never opened.
 func pathOf(dir int, name string) string {
 	base, err := os.Readlink("/proc/self/fd/" + strconv.Itoa(dir))
 	if err != nil {

@@ -1,28 +1,26 @@
-// Package durable holds the ways to put something on disk so that a crash, of
-// the process or of the machine, at any point leaves either the state from
-// before the call or the state after it.
+// Package durable changes files and directories atomically: a crash of the process or the machine
+// at any point leaves either the state before the call or the state after it.
 //
-// When a function returns nil, the new state survives a power loss. When it
-// returns an error, the state is the old one or the new one, never a third. It
-// is the new one, and perhaps not durable, only if the last step failed: the
-// fsync of a directory. Then the disk is failing.
+// When a function returns nil, the new state survives a power loss. When it returns an error, the
+// disk is in the old state or the new state, never in between. The new state, possibly not yet
+// durable, occurs only if the final fsync of a directory failed, which means that the disk is
+// failing.
 //
-// Directories are file descriptors, and names are single path components:
-// nothing is reached by a path, so nothing depends on what is mounted over the
-// source. The descriptor of a directory may be O_PATH. fsync refuses such a one,
-// so "." is opened below it for the call. Symlinks are never followed. System
-// calls that a signal interrupts are repeated.
+// Directories are passed as file descriptors, and names are single path components. Nothing is
+// resolved by path, so a mount over the backing directory has no effect. A directory descriptor may
+// be O_PATH; because fsync rejects such descriptors, the package then opens "." below it. Symlinks
+// are never followed. System calls are retried on EINTR.
 //
-// A crash can leave temporary files and empty directories, whose names IsTemp
-// knows. SweepTemp removes them.
+// A crash can leave temporary files and empty temporary directories. IsTemp recognizes their names,
+// and SweepTemp removes them.
 //
-// A name that is there need not be durable: the process that made it may have
-// been killed before its fsync. The next process calls SweepTemp or SyncDir for
-// a directory before it acts on what it finds there.
+// An existing name is not necessarily durable: the process that created it may have been killed
+// before its fsync. The next process must call SweepTemp or SyncDir on a directory before it acts
+// on the directory's entries.
 //
-// All functions may be called in parallel, but SweepTemp only as it says. Errors are *fs.PathError or *os.LinkError around the errno and name
-// the file with its directory. The file system must support renameat2 with
-// RENAME_NOREPLACE, as ext4, XFS, btrfs, tmpfs and overlayfs do.
+// All functions are safe for concurrent use, except as noted for SweepTemp. Errors are
+// *fs.PathError or *os.LinkError values that wrap the errno and contain the full path. The file
+// system must support renameat2 with RENAME_NOREPLACE, as ext4, XFS, btrfs, tmpfs and overlayfs do.
 package durable
 
 import (
@@ -34,13 +32,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TempPrefix begins the name of every temporary file and directory. Names that
-// begin with it are refused (EINVAL).
+// TempPrefix is the prefix of every temporary file and directory. The functions of this package
+// reject names with this prefix (EINVAL).
 const TempPrefix = ".tierfs-tmp-"
 
-// IsTemp reports whether a name is that of a temporary file or directory:
-// TempPrefix and 16 hex digits. A broker may have made any other one: the
-// directory of a Kafka topic ends in a dash and at most 10 digits.
+// IsTemp reports whether name is a temporary name: TempPrefix followed by 16 hex digits. Any other
+// name with the prefix may belong to the broker, since a Kafka partition directory is a topic name,
+// a dash and at most 10 digits.
 func IsTemp(name string) bool {
 	id, ok := strings.CutPrefix(name, TempPrefix)
 	if !ok || len(id) != 2*tempBytes {
@@ -49,50 +47,48 @@ func IsTemp(name string) bool {
 	return strings.Trim(id, "0123456789abcdef") == ""
 }
 
-// WriteFile makes data the whole content of name, with exactly the permission
-// bits perm whatever the umask, replacing what was there: temporary file,
-// fsync, rename, fsync of the directory. A reader sees the old file or the new.
+// WriteFile atomically replaces the content of name with data. It writes a temporary file, syncs
+// it, renames it and syncs the directory, so a reader sees either the old file or the new file. The
+// file's permission bits are exactly perm, regardless of the umask.
 func WriteFile(dir int, name string, data []byte, perm uint32) error {
 	return disk{}.writeFile(dir, name, data, perm, 0)
 }
 
-// CreateFile is WriteFile for a name that must not exist. If something has that
-// name, it stays as it is, and the error is EEXIST. Of several callers at once
-// exactly one succeeds.
+// CreateFile is like WriteFile, but fails with EEXIST and changes nothing if name exists. Exactly
+// one of several concurrent callers succeeds.
 func CreateFile(dir int, name string, data []byte, perm uint32) error {
 	return disk{}.writeFile(dir, name, data, perm, unix.RENAME_NOREPLACE)
 }
 
-// Rename renames oldName to newName, replacing what was there, and fsyncs both
-// directories, the new one first, or the one if they are the same. The file's
-// content is not synced. As in POSIX, it does nothing if both names are links
-// to one inode.
+// Rename renames oldName to newName, replacing any existing file, and syncs the new directory and
+// then the old directory (once if they are the same). It does not sync the file's content. As in
+// POSIX, it does nothing if both names are links to the same inode.
 func Rename(oldDir int, oldName string, newDir int, newName string) error {
 	return disk{}.rename(oldDir, oldName, newDir, newName, 0)
 }
 
-// Unlink removes name, which is no directory, and fsyncs the directory. It
-// frees nothing while a link or a descriptor of the inode is left.
+// Unlink removes name, which must not be a directory, and syncs the directory. No space is freed
+// while another link or an open descriptor refers to the inode.
 func Unlink(dir int, name string) error {
 	return disk{}.unlink(dir, name)
 }
 
-// Mkdir opens the directory name, made durably if it is missing, with exactly
-// the permission bits perm whatever the umask; one that is there keeps its
-// own. The parent is fsynced in either case. The descriptor is a readable one,
-// for the caller to close. ENOTDIR if name is something else.
+// Mkdir opens the directory name, and first creates it durably if it is missing. A new directory
+// has exactly the permission bits perm, regardless of the umask; an existing directory keeps its
+// mode. The parent is synced in both cases. The caller must close the returned descriptor, which is
+// open for reading. The error is ENOTDIR if name is not a directory.
 func Mkdir(dir int, name string, perm uint32) (fd int, err error) {
 	return disk{}.mkdir(dir, name, perm)
 }
 
-// SyncDir makes the names in dir, as they are at the call, durable.
+// SyncDir makes the current entries of dir durable.
 func SyncDir(dir int) error {
 	return disk{}.syncDir(dir)
 }
 
-// SyncFile makes the content and the attributes of the open file fd durable,
-// not its name. After an error the content is unknown: the kernel reports a
-// failed write once, and then takes the page for written.
+// SyncFile makes the content and attributes of the open file fd durable, but not its name. After an
+// error the content on disk is unknown, because the kernel reports a failed write only once and
+// then marks the page clean.
 func SyncFile(fd int) error {
 	return disk{}.fsync(fd)
 }
@@ -117,8 +113,8 @@ func (d disk) writeFile(dir int, name string, data []byte, perm uint32, flags ui
 	return d.fsync(dir)
 }
 
-// writeTemp makes a temporary file, syncs it and returns its name. After an error
-// there is no such file.
+// writeTemp creates a temporary file, syncs it and returns its name. It leaves no file after an
+// error.
 func (d disk) writeTemp(dir int, data []byte, perm uint32) (string, error) {
 	for {
 		name := tempName()
@@ -139,8 +135,8 @@ func (d disk) writeTemp(dir int, data []byte, perm uint32) (string, error) {
 	}
 }
 
-// fill writes data into a new file, sets its mode and syncs it. name is the
-// file's, in the directory dir.
+// writeAndSync writes data to the new file fd, sets its mode and syncs it. dir and name identify
+// the file in errors.
 func (d disk) fill(fd, dir int, name string, data []byte, perm uint32) error {
 	for len(data) > 0 {
 		n := 0
@@ -183,7 +179,7 @@ func (d disk) rename(oldDir int, oldName string, newDir int, newName string, fla
 	if err := d.renameat2(oldDir, oldName, newDir, newName, flags); err != nil {
 		return err
 	}
-	// The new name first: after a crash a file may have two names, but must have one.
+	// Sync the new directory first: after a crash the file may have both names, but never neither.
 	if err := d.fsync(newDir); err != nil || same {
 		return err
 	}
@@ -218,7 +214,7 @@ func (d disk) mkdir(dir int, name string, perm uint32) (int, error) {
 	if errors.Is(err, unix.ENOENT) {
 		fd, err = d.makeDir(dir, name, perm)
 	}
-	if errors.Is(err, unix.EEXIST) { // somebody else was faster
+	if errors.Is(err, unix.EEXIST) { // another caller created the directory first
 		fd, err = d.openDir(dir, name)
 	}
 	if err != nil {
@@ -231,8 +227,8 @@ func (d disk) mkdir(dir int, name string, perm uint32) (int, error) {
 	return fd, nil
 }
 
-// makeDir makes a directory under a temporary name and renames it, so that it
-// never has its own name with another mode.
+// makeDir creates a directory under a temporary name and renames it, so that the final name never
+// exists with the wrong mode.
 func (d disk) makeDir(dir int, name string, perm uint32) (int, error) {
 	temp := tempName()
 	err := d.call("mkdirat", dir, temp, func() error { return unix.Mkdirat(dir, temp, 0o700) })
@@ -255,7 +251,7 @@ func (d disk) makeDir(dir int, name string, perm uint32) (int, error) {
 	return fd, nil
 }
 
-// tempBytes is how many random bytes make a temporary name.
+// tempBytes is the number of random bytes in a temporary name.
 const tempBytes = 8
 
 func tempName() string {

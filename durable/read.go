@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ReadFile returns the content of the regular file name. Its errors are EFBIG for
-// more than limit bytes, ELOOP for a symlink, EISDIR for a directory and EINVAL
-// for any other kind of file. It does not wait for the writer of a pipe.
+// ReadFile returns the content of the regular file name. It fails with EFBIG for more than limit
+// bytes, ELOOP for a symlink, EISDIR for a directory and EINVAL for any other file type. It does
+// not block on a named pipe.
 func ReadFile(dir int, name string, limit int64) ([]byte, error) {
 	return disk{}.readFile(dir, name, limit)
 }
@@ -31,7 +31,7 @@ func (d disk) readFile(dir int, name string, limit int64) ([]byte, error) {
 	if err := readable(st, limit); err != nil {
 		return nil, &fs.PathError{Op: "read", Path: pathOf(dir, name), Err: err}
 	}
-	data := make([]byte, 0, st.Size+1) // with room for one more byte: the last read finds the end
+	data := make([]byte, 0, st.Size+1) // one spare byte, so the last read can see EOF
 	for {
 		n := 0
 		err := d.call("read", dir, name, func() (err error) {
@@ -51,7 +51,7 @@ func (d disk) readFile(dir int, name string, limit int64) ([]byte, error) {
 	}
 }
 
-// readable refuses what is no regular file, or is larger than limit.
+// checkReadable returns an error unless st describes a regular file of at most limit bytes.
 func readable(st unix.Stat_t, limit int64) error {
 	switch {
 	case st.Mode&unix.S_IFMT == unix.S_IFDIR:
@@ -64,11 +64,10 @@ func readable(st unix.Stat_t, limit int64) error {
 	return nil
 }
 
-// SweepTemp removes the temporary files and directories that crashes have left in
-// dir itself, not below it, and then fsyncs dir: afterwards every name in it is
-// durable. It must not run while another function of this package works in dir,
-// which would lose its temporary file. It goes on after a name that it cannot
-// remove, and returns all errors together.
+// SweepTemp removes the temporary files and directories that crashes left directly in dir, and then
+// syncs dir, so that all remaining entries are durable. It must not run concurrently with another
+// function of this package on dir, which would lose its temporary file. SweepTemp continues after a
+// failed removal and returns all errors joined.
 func SweepTemp(dir int) error {
 	return disk{}.sweepTemp(dir)
 }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// headerSize is how many bytes of the binary form of a handle stand before its own:
+// headerSize is the size of the header in a handle's binary encoding:
 //
 //	offset  size  field
 //	0       4     type, i32 little-endian, chosen by the file system
@@ -13,10 +13,10 @@ import (
 //	5       n     handle bytes, opaque
 const headerSize = 5
 
-// AppendBinary appends the binary form to b. It fails with ErrInvalid for the
-// zero value and for more bytes than the kernel allows.
+// AppendBinary appends the binary encoding of h to b. It fails with ErrInvalid for the zero value
+// and for a handle that is longer than the kernel allows.
 //
-// Deprecated: tierfs does not use it. Keep Type and Bytes.
+// Deprecated: tierfs does not use this method. Store Type and Bytes instead.
 func (h Handle) AppendBinary(b []byte) ([]byte, error) {
 	if err := h.validate(); err != nil {
 		return b, err
@@ -26,10 +26,9 @@ func (h Handle) AppendBinary(b []byte) ([]byte, error) {
 	return append(b, h.Bytes...), nil
 }
 
-// Parse reads the binary form of one handle, which must fill b. It fails with
-// ErrInvalid.
+// Parse decodes the binary encoding of a handle, which must fill b exactly. Errors wrap ErrInvalid.
 //
-// Deprecated: tierfs does not use it. Keep Type and Bytes.
+// Deprecated: tierfs does not use this function. Store Type and Bytes instead.
 func Parse(b []byte) (Handle, error) {
 	if len(b) < headerSize {
 		return Handle{}, fmt.Errorf("%w: %d bytes, need at least %d", ErrInvalid, len(b), headerSize)

@@ -1,16 +1,16 @@
-// Package handle names inodes of the source by their kernel file handles.
+// Package handle identifies inodes of the backing file system by their kernel file handles.
 //
-// An inode number alone is not enough: when its file is gone, another one gets it.
-// A file handle has the generation, too. So it means one inode for as long as that
-// exists, and nothing afterwards, through renames, hard links, restarts of the
-// daemon and reboots. Nothing here keeps a path or an open descriptor.
+// An inode number is not enough, because the file system reuses it after the file is deleted. A
+// file handle also contains the inode's generation. A handle therefore refers to the same inode
+// across renames, hard links, daemon restarts and reboots, and to nothing once that inode is
+// deleted. This package keeps no paths and no open descriptors.
 //
-// A handle is only unique within one file system, and is opened through a
-// descriptor of that file system. Taking one needs no privilege, opening one
-// needs CAP_DAC_READ_SEARCH. The file system has to support both (ext4, XFS,
-// btrfs and tmpfs do; overlayfs only with nfs_export=on).
+// A handle is unique only within its file system, and is opened through a descriptor on that file
+// system. Obtaining a handle needs no privilege; opening it needs CAP_DAC_READ_SEARCH. The file
+// system must support both operations (ext4, XFS, btrfs and tmpfs do; overlayfs only with
+// nfs_export=on).
 //
-// All functions may be called in parallel.
+// All functions are safe for concurrent use.
 package handle
 
 import (
@@ -27,33 +27,32 @@ import (
 const (
 	maxBytes = 128 // the kernel's MAX_HANDLE_SZ
 
-	maxReuse   = 100 // how often Open tries again while the kernel reuses an inode number
+	maxReuse   = 100 // how often Open retries while the kernel reuses an inode number
 	reusePause = time.Millisecond
 )
 
-// ErrInvalid is wrapped by Parse, AppendBinary and Open for bytes that cannot
-// be a handle.
+// ErrInvalid is wrapped by Parse, AppendBinary and Open when the bytes are not a valid handle.
 var ErrInvalid = errors.New("invalid file handle")
 
-// Handle identifies one inode of a file system. It is comparable: two handles
-// of the same file system are equal exactly when they mean the same inode. The
-// zero value means no inode.
+// Handle identifies an inode of a file system. Handles are comparable: two handles from the same
+// file system are equal if and only if they refer to the same inode. The zero value refers to no
+// inode.
 type Handle struct {
 	Type  int32
 	Bytes string
 }
 
-// At returns the handle of name in the directory dirfd; an empty name means
-// dirfd itself, which may then be any kind of file. For a symlink it is the handle
-// of the link itself. The descriptor may be O_PATH. Errors are *fs.PathError around the
-// errno: ENOENT, or EOPNOTSUPP when the file system has no handles.
+// At returns the handle of name in the directory dirfd. An empty name refers to dirfd itself, which
+// may then be any type of file. At does not follow symlinks. The descriptor may be O_PATH. Errors
+// are *fs.PathError values that wrap the errno: ENOENT, or EOPNOTSUPP if the file system does not
+// support handles.
 func At(dirfd int, name string) (Handle, error) {
 	flags := 0
 	if name == "" {
 		flags = unix.AT_EMPTY_PATH
 	}
 	for {
-		// The wrapper grows its buffer and asks again on EOVERFLOW.
+		// The wrapper grows its buffer and retries on EOVERFLOW.
 		fh, _, err := unix.NameToHandleAt(dirfd, name, flags)
 		switch {
 		case err == nil:
@@ -64,12 +63,11 @@ func At(dirfd int, name string) (Handle, error) {
 	}
 }
 
-// Open opens the inode with the given flags and O_CLOEXEC. mountFD is
-// a descriptor of anything on the handle's file system, but not an O_PATH one,
-// which kernels refuse with EBADF. The flag O_PATH opens every kind of inode, and
-// is the only way to open a symlink. The caller closes the descriptor.
-// Errors are *fs.PathError around the errno, with the handle's String as path;
-// ESTALE means that the inode is gone for good.
+// Open opens the inode with the given flags and O_CLOEXEC. mountFD is a descriptor of any file on
+// the handle's file system; the kernel rejects an O_PATH descriptor here with EBADF. The flag
+// O_PATH opens every type of inode, and is the only way to open a symlink. The caller must close
+// the returned descriptor. Errors are *fs.PathError values that wrap the errno and have h.String()
+// as the path. ESTALE means that the inode was deleted.
 func (h Handle) Open(mountFD int, flags int) (int, error) {
 	if err := h.validate(); err != nil {
 		return -1, err
@@ -82,8 +80,8 @@ func (h Handle) Open(mountFD int, flags int) (int, error) {
 			return fd, nil
 		case errors.Is(err, unix.EINTR):
 		case errors.Is(err, unix.ENOMEM) && try < maxReuse:
-			// The kernel says so while it gives the number of a deleted inode to a new
-			// file. That takes a moment, and nothing tells when it is over.
+			// The kernel returns ENOMEM while it reassigns the number of a deleted inode to a new
+			// file. The window is short, and there is no event to wait for.
 			time.Sleep(reusePause)
 		default:
 			return -1, &fs.PathError{Op: "open_by_handle_at", Path: h.String(), Err: err}
@@ -94,8 +92,8 @@ func (h Handle) Open(mountFD int, flags int) (int, error) {
 // IsZero reports whether h is the zero value.
 func (h Handle) IsZero() bool { return h == Handle{} }
 
-// String returns the type in decimal and the bytes in hex, as "1:0c00…". It is
-// for logs; it is stable and differs for different handles.
+// String returns the type in decimal and the bytes in hex, as in "1:0c00…". The result is meant for
+// logs, is stable, and differs for different handles.
 func (h Handle) String() string {
 	return strconv.Itoa(int(h.Type)) + ":" + hex.EncodeToString([]byte(h.Bytes))
 }

@@ -1,8 +1,9 @@
 package layout
 
-// AboutSegment returns what the metadata of a segment's object has beside its record. The keys are small letters. start and end
-// are the segment's first and last offset, and read returns the content of a file in the partition's directory. What cannot be read
-// is left out.
+// AboutSegment returns the broker-specific metadata that a segment's object carries in addition to
+// the marker's fields. The keys are lowercase. start and end are the segment's first and last
+// offsets, and read returns the content of a file in the partition directory. Values that cannot be
+// read are omitted.
 func (b *Broker) AboutSegment(read ReadFile, start, end uint64) map[string]string {
 	if b.aboutSegment == nil {
 		return nil
@@ -10,8 +11,8 @@ func (b *Broker) AboutSegment(read ReadFile, start, end uint64) map[string]strin
 	return b.aboutSegment(read, start, end)
 }
 
-// PartitionFiles returns the names of the small files in a partition's directory without which it cannot be made anew. next is the
-// offset that follows the last segment which is kept.
+// PartitionFiles returns the names of the small files that are needed to recreate a partition
+// directory. next is the offset that follows the last preserved segment.
 func (b *Broker) PartitionFiles(next uint64) []string {
 	if b.partitionFiles == nil {
 		return nil
@@ -19,11 +20,12 @@ func (b *Broker) PartitionFiles(next uint64) []string {
 	return b.partitionFiles(next)
 }
 
-// RootFiles returns the paths of the small files that say who the broker is and how far its partitions are.
+// RootFiles returns the paths of the small files that contain the broker's identity and the
+// checkpoints of its partitions.
 func (b *Broker) RootFiles() []string { return b.rootFiles }
 
-// Cluster returns the id of the broker's cluster, which all its replicas have. read returns the content of a file in the root of the data directory.
-// Empty: it is not known, or the broker has none.
+// Cluster returns the id of the broker's cluster, or "" if the id is unknown or the broker has no
+// such id. read returns the content of a file in the root of the data directory.
 func (b *Broker) Cluster(read ReadFile) string {
 	if b.cluster == nil {
 		return ""

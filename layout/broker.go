@@ -10,41 +10,43 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// brokers has each broker, in the order in which Detect asks them. A new one has its own file here and a place in this list. The
-// tests then say what is missing. The generic one is last.
+// brokers lists the supported brokers in the order in which Detect tries them; generic is last. To
+// add a broker, declare it in a file of its own and add it here. The tests then report missing
+// fields.
 var brokers = []*Broker{&kafka, &iggy, &generic}
 
-// A Broker declares what one broker does with its data directory. The first four fields are needed. Each of the others is for
-// something that may be special about a broker, and is left out where nothing is. A field without a comment is explained at the
-// method of the same name.
+// A Broker describes how a broker uses its data directory. The first four fields are required. The
+// others describe special behavior and stay zero if the broker does not have it. A field without a
+// comment is documented at the method of the same name.
 type Broker struct {
 	kind     Kind
 	name     string
 	format   segment.Format
 	classify func(path string) (Partition, Reason)
 
-	// How its data directory is known; the methods are in detect.go.
+	// Detection of the data directory; the methods are in detect.go.
 
-	// ownsRoot reports whether these are the names in the root of its data directory. list returns the names in a directory
-	// of the root.
+	// ownsRoot reports whether names are the entries in the root of this broker's data directory.
+	// list returns the entries of a subdirectory of the root.
 	ownsRoot func(names []string, list func(dir string) []string) bool
-	// ownsDirectory reports whether only this broker makes a directory of this name, with these names in it, in the root.
+	// ownsDirectory reports whether only this broker creates a subdirectory of the root with this
+	// name and these entries.
 	ownsDirectory func(dir string, names []string) bool
-	// mayOwnDirectory reports whether the broker may have given a directory in the root this name. If so, segments in it are not
-	// taken for generic ones.
+	// mayOwnDirectory reports whether the broker could have created a subdirectory of the root with
+	// this name. Segments in such a directory are not detected as generic.
 	mayOwnDirectory func(dir string) bool
 	rootOf          func(path string) (root string, ok bool)
 	contents        []string
 	rootSetting     string
 	manyRoots       bool
 	aboutFile       string
-	unmountedErrors []string // with %s for the path of the data directory
+	unmountedErrors []string // %s stands for the path of the data directory
 	emptiedFile     string
-	emptyContent    string // of emptiedFile
+	emptyContent    string // the content of emptiedFile when it is empty
 	program         string // name of the broker's process
 	wipedDir        string
 
-	// What lies in a partition.
+	// The files of a partition.
 
 	sideSuffixes []string
 	indexSuffix  string
@@ -52,20 +54,20 @@ type Broker struct {
 	anchorSuffix string
 	topicNumbers bool
 	closesFull   bool
-	noGaps       bool // offsets may be missing between two segments only where an anchor says so
+	noGaps       bool // a gap between two segments is legal only with an anchor file
 	disqualifies func(name string) Reason
 	moving       func(path string) bool
 
-	// What a directory needs to be made anew; the methods are in about.go.
+	// The data needed to recreate a directory; the methods are in about.go.
 
 	aboutSegment   func(read ReadFile, start, end uint64) map[string]string
 	partitionFiles func(next uint64) []string
 	rootFiles      []string
 	cluster        func(read ReadFile) string
 
-	// When a segment is sealed, and when it may lose its local copy.
+	// When a segment is sealed, and when it may be evicted.
 
-	sealedByRest  bool // only the time since its last change tells that a segment is sealed
+	sealedByRest  bool // a segment counts as sealed only after quietTime without changes
 	quietTime     time.Duration
 	sealSetting   string
 	sizeSetting   string
@@ -73,14 +75,14 @@ type Broker struct {
 	compactedFile string
 	compacted     func(read ReadFile) ([]Partition, error)
 
-	// How it reads; the methods are in reads.go.
+	// The broker's read behavior; the methods are in reads.go.
 
-	fetchTimeout     time.Duration      // 0: 30 seconds
-	maxBlocked       func(cpus int) int // nil: 64
-	firstFetch       int64              // 0: 64 KiB
-	firstAnswer      int64              // 0: firstFetch
+	fetchTimeout     time.Duration      // 0 means 30 seconds
+	maxBlocked       func(cpus int) int // nil means 64
+	firstFetch       int64              // 0 means 64 KiB
+	firstAnswer      int64              // 0 means firstFetch
 	readsOneByOne    bool
-	firstTopic       string // the topic whose partitions are used first; empty: none is
+	firstTopic       string // the topic that the broker opens first, if any
 	servingFile      string
 	readsBeforeOpens bool
 	emptyAfterError  bool
@@ -90,19 +92,20 @@ type Broker struct {
 	bootRanges       func(index []byte, log io.ReaderAt, size int64) ([]Range, error)
 }
 
-// ReadFile returns the content of a file in the root of the data directory. Its error is fs.ErrNotExist where there is none.
+// ReadFile returns the content of a file in the root of the data directory, or fs.ErrNotExist if
+// the file is missing.
 type ReadFile = func(name string) ([]byte, error)
 
-// Brokers returns all that tierfs knows; the last one is Generic.
+// Brokers returns all supported brokers. The last element is the generic broker.
 func Brokers() []*Broker { return slices.Clone(brokers) }
 
-// New returns what Find does, as Rules.
+// New is like Find, but returns the broker as Rules.
 func New(kind Kind, quiet time.Duration) (Rules, error) {
 	b, err := Find(kind, quiet)
 	return b.Rules(), err
 }
 
-// Rules returns the broker as such. It is nil if b is.
+// Rules returns b as a Rules value, which is nil if b is nil.
 func (b *Broker) Rules() Rules {
 	if b == nil {
 		return nil
@@ -110,7 +113,8 @@ func (b *Broker) Rules() Rules {
 	return b
 }
 
-// Find returns the broker of a layout. quiet is the QuietTime of the generic one; the others do not use it.
+// Find returns the broker for a layout. quiet sets the QuietTime of the generic broker; the other
+// brokers ignore it.
 func Find(kind Kind, quiet time.Duration) (*Broker, error) {
 	i := slices.IndexFunc(brokers, func(b *Broker) bool { return b.kind == kind })
 	if i < 0 {
@@ -127,7 +131,7 @@ func Find(kind Kind, quiet time.Duration) (*Broker, error) {
 	return &b, nil
 }
 
-// kinds lists all layouts in words.
+// kinds lists the layouts for an error message.
 func kinds() string {
 	var names []string
 	for _, b := range brokers {
@@ -137,20 +141,22 @@ func kinds() string {
 	return strings.Join(names[:last], ", ") + " or " + names[last]
 }
 
-// Kind returns the name of the layout in settings.
+// Kind returns the layout's name as it appears in the settings.
 func (b *Broker) Kind() Kind { return b.kind }
 
-// Name returns the broker's name as people write it.
+// Name returns the broker's display name.
 func (b *Broker) Name() string { return b.name }
 
-// Format returns how the bytes of its segments are laid out.
+// Format returns the byte format of the broker's segments.
 func (b *Broker) Format() segment.Format { return b.format }
 
-// Classify returns which partition a directory holds, and why that is not tiered. path is relative to the root of the data
-// directory and separated by '/'; the root itself is "" or ".". The Partition is also returned with a Reason, if it is known.
+// Classify returns the partition that a directory contains and, if the directory is not tiered, the
+// reason. path is slash-separated and relative to the root of the data directory; the root itself
+// is "" or ".". The Partition is returned even with a Reason, if the partition is known.
 func (b *Broker) Classify(path string) (Partition, Reason) { return b.classify(path) }
 
-// Disqualifies returns why a partition with a file of this name in it must never be tiered. Empty: the file does not matter.
+// Disqualifies returns the reason why a partition that contains a file of this name must never be
+// tiered, or "" if the file does not affect tiering.
 func (b *Broker) Disqualifies(name string) Reason {
 	if b.disqualifies == nil {
 		return ""
@@ -158,20 +164,25 @@ func (b *Broker) Disqualifies(name string) Reason {
 	return b.disqualifies(name)
 }
 
-// Moving reports whether the broker is still copying a partition into this directory, from another of its data directories.
+// Moving reports whether the broker is still copying a partition into this directory from another
+// of its data directories.
 func (b *Broker) Moving(path string) bool { return b.moving != nil && b.moving(path) }
 
-// SideSuffixes returns the suffixes of the files beside a .log that belong to it and are uploaded with it.
+// SideSuffixes returns the suffixes of a segment's sidecar files, which are uploaded with the .log
+// file.
 func (b *Broker) SideSuffixes() []string { return b.sideSuffixes }
 
-// IndexSuffix returns the suffix of the index, which has the positions of batches. Empty: there is none.
+// IndexSuffix returns the suffix of the index file that contains batch positions, or "" if the
+// broker has no index.
 func (b *Broker) IndexSuffix() string { return b.indexSuffix }
 
-// AnchorSuffix returns the suffix of the file that makes a gap before a segment legal. Empty: there is none.
+// AnchorSuffix returns the suffix of the anchor file, which makes an offset gap before its segment
+// legal, or "" if the broker has no anchor files.
 func (b *Broker) AnchorSuffix() string { return b.anchorSuffix }
 
-// Follows returns why a segment that ends at offset end (inclusive) cannot be directly before one that starts at next. Empty: it
-// can. anchored: the later one has a file with AnchorSuffix beside it.
+// Follows returns the reason why a segment that ends at offset end (inclusive) cannot directly
+// precede a segment with base offset next, or "" if it can. anchored tells whether the later
+// segment has an anchor file.
 func (b *Broker) Follows(end, next uint64, anchored bool) Reason {
 	switch {
 	case next <= end:
@@ -182,16 +193,20 @@ func (b *Broker) Follows(end, next uint64, anchored bool) Reason {
 	return ""
 }
 
-// QuietTime returns how long a segment must be unchanged before it counts as sealed. 0: it does as soon as there is a next one.
+// QuietTime returns how long a segment must be unchanged before it counts as sealed. 0 means that a
+// segment is sealed as soon as the next segment exists.
 func (b *Broker) QuietTime() time.Duration { return b.quietTime }
 
-// SealSetting returns the broker's setting that seals a segment after a time, however little is written. Empty: there is none.
+// SealSetting returns the name of the broker setting that rolls a segment after a time, regardless
+// of its size, or "" if there is no such setting.
 func (b *Broker) SealSetting() string { return b.sealSetting }
 
-// SizeSetting returns the broker's setting for the size at which it seals a topic's segments. Empty: none is known.
+// SizeSetting returns the name of the broker setting for a topic's segment size, or "" if no such
+// setting is known.
 func (b *Broker) SizeSetting() string { return b.sizeSetting }
 
-// Bounds reads the broker's own checkpoints. Where a file is missing, nothing may be evicted. Other errors are returned, wrapped.
+// Bounds reads the broker's checkpoints. If a checkpoint file is missing, the result allows no
+// eviction. Other errors are wrapped and returned.
 func (b *Broker) Bounds(read func(name string) ([]byte, error)) (Bounds, error) {
 	if b.bounds == nil {
 		return unbounded{}, nil
@@ -199,11 +214,12 @@ func (b *Broker) Bounds(read func(name string) ([]byte, error)) (Bounds, error) 
 	return b.bounds(read)
 }
 
-// CompactedFile returns the name of the file in the root that lists the partitions which the broker compacts, and which it
-// replaces by a rename. Their segments are read and written again and again, so none of them may be tiered. Empty: there is none.
+// CompactedFile returns the name of the file in the root that lists the partitions which the broker
+// compacts, or "" if there is no such file. The broker replaces the file by a rename. Compaction
+// repeatedly reads and rewrites segments, so these partitions must not be tiered.
 func (b *Broker) CompactedFile() string { return b.compactedFile }
 
-// Compacted returns the partitions that CompactedFile lists, in no order.
+// Compacted returns the partitions that CompactedFile lists, in no particular order.
 func (b *Broker) Compacted(read func(name string) ([]byte, error)) ([]Partition, error) {
 	if b.compacted == nil {
 		return nil, nil
@@ -211,7 +227,7 @@ func (b *Broker) Compacted(read func(name string) ([]byte, error)) ([]Partition,
 	return b.compacted(read)
 }
 
-// unbounded is for brokers without checkpoints that forbid an eviction.
+// unbounded implements Bounds for brokers that have no checkpoints which restrict eviction.
 type unbounded struct{}
 
 func (unbounded) Evictable(Partition, uint64) Reason { return "" }

@@ -12,7 +12,8 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// samples has, for each broker, the least that tells whose data directory it is, and a partition in it that is tiered.
+// samples has, for each broker, the least that tells whose data directory it is, and a partition in
+// it that is tiered.
 var samples = map[layout.Kind]struct {
 	names     tree
 	partition string

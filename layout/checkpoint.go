@@ -7,9 +7,10 @@ import (
 	"strings"
 )
 
-// ParseCheckpoint decodes one of Kafka's offset checkpoint files: text of a line with the version, 0, a line with the
-// number of entries, and a line "topic partition offset" for each. An entry that comes twice counts with its lower
-// offset. Everything else that Kafka does not write is ErrCheckpoint, with its line.
+// ParseCheckpoint decodes one of Kafka's offset checkpoint files. The file has a line with the
+// version (0), a line with the number of entries, and a line "topic partition offset" for each
+// entry. For a duplicate entry the lower offset applies. Any other content that Kafka does not
+// write results in ErrCheckpoint with the line number.
 func ParseCheckpoint(b []byte) (map[Partition]uint64, error) {
 	version, rest, ok := strings.Cut(string(b), "\n")
 	if !ok || version != "0" {
@@ -23,7 +24,7 @@ func ParseCheckpoint(b []byte) (map[Partition]uint64, error) {
 	offsets := make(map[Partition]uint64)
 	for line := uint64(0); line < count; line++ {
 		var entry string
-		// Only the last line may lack its end.
+		// Only the last line may lack a newline.
 		if entry, rest, ok = strings.Cut(rest, "\n"); !ok && line+1 < count {
 			return nil, fmt.Errorf("%w: found %d entries, but line 2 declares %d", ErrCheckpoint, line, count)
 		}

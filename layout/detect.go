@@ -7,14 +7,17 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// maxLooked is how many directories in the root Detect looks into.
+// maxProbedDirs is the maximum number of subdirectories that Detect lists.
 const maxLooked = 1000
 
-// Detect tells by the names in the root and one level below whose data directory this is. names returns the names in a
-// directory, by its path from the root, "" for the root itself. An error, as for a name that is no directory, counts as no names.
-// ok is false while nothing tells, or nothing that tells brokers apart: a wrong guess could evict what a broker still needs.
+// Detect determines which broker owns a data directory from the names in the root and one level
+// below. names returns the entries of a directory, given its path relative to the root ("" for the
+// root itself). An error, such as for a path that is not a directory, counts as an empty directory.
+// ok is false if the evidence is missing or ambiguous, because a wrong guess could evict data that
+// the broker still needs.
 //
-// Generic is what has segments in the root, or in directories that no broker would have made.
+// The result is Generic if there are segments in the root, or in directories that no known broker
+// would have created.
 func Detect(names func(dir string) ([]string, error)) (kind Kind, ok bool) {
 	list := func(dir string) []string {
 		found, err := names(dir)
@@ -32,7 +35,7 @@ func Detect(names func(dir string) ([]string, error)) (kind Kind, ok bool) {
 	return detectBelow(root, list)
 }
 
-// detectBelow goes by what the directories in the root hold.
+// detectBelow detects the broker from the contents of the root's subdirectories.
 func detectBelow(root []string, list func(string) []string) (Kind, bool) {
 	segments, unclear := slices.ContainsFunc(root, isLog), false
 	looked := 0
@@ -60,8 +63,8 @@ func detectBelow(root []string, list func(string) []string) (Kind, bool) {
 	return "", false
 }
 
-// RootOf returns the data directory to which path belongs, if path is a directory that the broker makes and removes there. It looks
-// only at the names in path.
+// RootOf returns the data directory that contains path, if path is a directory that the broker
+// creates and removes. RootOf examines only the components of path, not the disk.
 func (b *Broker) RootOf(path string) (root string, ok bool) {
 	if b.rootOf == nil {
 		return "", false
@@ -69,16 +72,19 @@ func (b *Broker) RootOf(path string) (root string, ok bool) {
 	return b.rootOf(path)
 }
 
-// Contents returns, for people, by what they recognise the root of the data directory.
+// Contents describes, for use in messages, the entries by which a user can recognize the root of
+// the data directory.
 func (b *Broker) Contents() []string { return slices.Clone(b.contents) }
 
-// RootSetting returns the name of the broker's own setting for its data directory.
+// RootSetting returns the name of the broker setting for the data directory.
 func (b *Broker) RootSetting() string { return b.rootSetting }
 
-// ManyRoots reports whether the broker may have several data directories, some of them without a partition.
+// ManyRoots reports whether the broker can have several data directories, some of which may contain
+// no partition.
 func (b *Broker) ManyRoots() bool { return b.manyRoots }
 
-// UnmountedErrors returns the lines in the broker's own log that mean that it was started on dir while tierfs was not mounted there.
+// UnmountedErrors returns the lines that the broker logs when it is started on dir while tierfs is
+// not mounted there.
 func (b *Broker) UnmountedErrors(dir string) []string {
 	lines := slices.Clone(b.unmountedErrors)
 	for i := range lines {
@@ -87,12 +93,14 @@ func (b *Broker) UnmountedErrors(dir string) []string {
 	return lines
 }
 
-// EmptiedFile returns the name of the file in the root that the broker empties when it is started while tierfs is not mounted, and
-// what an empty one contains. The broker refuses to go on then and loads no log, so the former content is still right. No name:
-// there is no such file.
+// EmptiedFile returns the name of the file in the root that the broker empties when it is started
+// while tierfs is not mounted, and the content of the emptied file. The broker then exits without
+// loading any log, so the file's previous content is still correct. name is "" if there is no such
+// file.
 func (b *Broker) EmptiedFile() (name, empty string) { return b.emptiedFile, b.emptyContent }
 
-// About returns, for people and on one line, what a broker says of itself in a file of its data directory. Empty: nothing.
+// About returns the content of the broker's identity file on a single line, for use in messages, or
+// "" if there is no such file.
 func About(read ReadFile) string {
 	for _, b := range brokers {
 		if b.aboutFile == "" {
@@ -105,7 +113,7 @@ func About(read ReadFile) string {
 	return ""
 }
 
-// isLog reports whether a name is that of a segment.
+// isLog reports whether name is the name of a segment file.
 func isLog(name string) bool {
 	_, suffix, ok := segment.ParseStem(name)
 	return ok && suffix == ".log"

@@ -6,8 +6,9 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// generic is for files of which only the names are known: stems with .log in any directory. Nothing is known of who writes and
-// reads them, so nothing but rest tells that a segment is sealed, and nothing stands against an eviction.
+// generic is the layout for segments that are recognized only by name: a 20-digit base offset and
+// .log, in any directory. The writer and the readers are unknown, so a segment counts as sealed
+// only after a time without changes, and no checkpoint restricts eviction.
 var generic = Broker{
 	kind:         Generic,
 	name:         "generic",
@@ -16,7 +17,7 @@ var generic = Broker{
 	sealedByRest: true,
 }
 
-// classifyGeneric takes every directory for one that may hold segments; its path is the topic.
+// classifyGeneric treats every directory as a partition, with the directory's path as the topic.
 func classifyGeneric(path string) (Partition, Reason) {
 	if isRoot(path) {
 		return Partition{Topic: "."}, ""

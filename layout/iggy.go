@@ -13,21 +13,25 @@ import (
 
 const (
 	pageSize = 4096
-	// firstWindow is what the kernel reads, in bytes, when a program reads the first page of a file.
+	// firstWindow is the number of bytes that the kernel reads when a program reads the first page
+	// of a file.
 	firstWindow = 4 * pageSize
-	// readAheadReach bounds the kernel's read-ahead for any mount.read_ahead: it ends within this
-	// multiple of the bytes that the reader has passed. A window is at most 4 times the one before it,
-	// and entering one starts the next: 1 + 4 + 16.
+	// readAheadReach bounds the kernel's read-ahead for any mount.read_ahead: read-ahead ends
+	// within this multiple of the bytes that the reader has passed. A window is at most 4 times the
+	// previous window, and entering a window starts the next: 1 + 4 + 16.
 	readAheadReach = 21
-	// iggyHeader is what Iggy reads at the start of each batch, iggyIndexEntry the size of an index entry, both in bytes.
+	// iggyHeader is the size of a batch header, and iggyIndexEntry the size of an index entry, both
+	// in bytes.
 	iggyHeader     = 256
 	iggyIndexEntry = 24
-	// keepTail: what follows the last index entry is kept whole if it is at most one part in so many of the segment.
+	// tailFraction limits the tail that stays local: the bytes after the last index entry are all
+	// kept if they are at most 1/tailFraction of the segment.
 	keepTail = 256
 )
 
-// iggy is Iggy 0.9. Its data directory, or the streams directory in it, has partitions as
-// streams/STREAM/topics/TOPIC/partitions/N. It keeps no checkpoint that matters here: sealed segments hold committed data only.
+// iggy describes Iggy 0.9. Partitions are at streams/STREAM/topics/TOPIC/partitions/N, and the
+// mount may be on the data directory or on its streams directory. No checkpoint restricts eviction,
+// because sealed segments contain only committed data.
 var iggy = Broker{
 	kind:     Iggy,
 	name:     "Iggy",
@@ -56,14 +60,14 @@ var iggy = Broker{
 
 	fetchTimeout:     9 * time.Second,
 	maxBlocked:       func(cpus int) int { return max(1, 4*cpus-1) },
-	servingFile:      "runtime/current_config.toml", // not there if only the streams directory is mounted
+	servingFile:      "runtime/current_config.toml", // absent if only streams is mounted
 	readsBeforeOpens: true,
 	emptyAfterError:  true,
 	usesRing:         true,
 	bootRanges:       iggyBootRanges,
 }
 
-// ownsIggyRoot recognises a directory of streams, which may still be empty.
+// ownsIggyRoot recognizes a root with a streams directory, which may still be empty.
 func ownsIggyRoot(root []string, list func(dir string) []string) bool {
 	if !slices.Contains(root, "streams") {
 		return false
@@ -75,7 +79,7 @@ func ownsIggyRoot(root []string, list func(dir string) []string) bool {
 	return len(streams) > 0 || slices.Contains(root, "metadata") || slices.Contains(root, "state") || slices.Contains(root, "runtime")
 }
 
-// insideIggy matches the paths that Iggy makes and removes in its data directory.
+// insideIggy matches the paths that Iggy creates and removes in its data directory.
 var insideIggy = regexp.MustCompile(`^(.*)/streams/[0-9]+(/topics(/[0-9]+(/partitions(/[^/]+)?)?)?)?$`)
 
 func iggyRootOf(path string) (string, bool) {
@@ -104,10 +108,11 @@ func classifyIggy(path string) (Partition, Reason) {
 	return p, ""
 }
 
-// iggyBootRanges returns the pages of the batch headers from the last whole index entry to the end,
-// which a startup of Iggy 0.9 reads one by one. Later versions read all bytes from there on, so
-// these are all kept if they are few. It fails if the index has no whole entry: Iggy then reads the
-// whole segment at every startup, and never refills the index.
+// iggyBootRanges returns the pages of the batch headers from the last complete index entry to the
+// end of the segment, which Iggy 0.9 reads one by one at startup. Later versions read all bytes
+// from that entry on, so the whole tail is returned if it is small. The function fails if the index
+// has no complete entry: Iggy then reads the whole segment at every startup, and never rebuilds the
+// index.
 func iggyBootRanges(index []byte, log io.ReaderAt, size int64) ([]Range, error) {
 	index = index[:len(index)-len(index)%iggyIndexEntry]
 	if len(index) == 0 {
@@ -135,13 +140,14 @@ func iggyBootRanges(index []byte, log io.ReaderAt, size int64) ([]Range, error) 
 // headerReads collects the pages that the kernel may request while a program reads batch headers in
 // ascending order.
 type headerReads struct {
-	size   int64 // of the segment
-	end    int64 // of the last page with a header so far
+	size   int64 // size of the segment
+	end    int64 // end of the last page so far that contains a header
 	ranges []Range
 }
 
-// add records the read of the header at pos. The kernel reads an isolated header's pages and no
-// more. It reads ahead if the header is in, or just after, pages that it has read before.
+// add records the read of the header at pos. For an isolated header the kernel reads only the
+// header's pages. The kernel reads ahead if the header is in, or just after, pages that it has
+// already read.
 func (h *headerReads) add(pos int64) {
 	from, to := pos&^(pageSize-1), (pos+iggyHeader+pageSize-1)&^(pageSize-1)
 	if to == h.end {
@@ -149,7 +155,7 @@ func (h *headerReads) add(pos int64) {
 	}
 	h.end = to
 	if n := len(h.ranges); n > 0 {
-		// A read that ends on a page boundary counts as one of the next page.
+		// A read that ends on a page boundary counts as a read of the next page.
 		if last := &h.ranges[n-1]; from <= last.Offset+last.Length+pageSize {
 			last.Length = min(readAheadReach*(to-last.Offset), h.size-last.Offset)
 			return

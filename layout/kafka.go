@@ -23,15 +23,16 @@ const (
 	futureSuffix  = "-future"
 	metadataTopic = "__cluster_metadata"
 	maxTopicName  = 249 // Kafka's limit on the length of a topic's name
-	maxFileName   = 255 // the limit of file systems on the length of a name
+	maxFileName   = 255 // NAME_MAX of common file systems
 )
 
-// kafka is Kafka 4. Its log directory has partitions as directories TOPIC-N of the root. While a partition moves there from
-// another log directory of the broker, its copy grows as TOPIC-N.UUID-future. Kafka writes the recovery point and the high
-// watermark of that copy under the partition's own name, and renames the directory at the end.
+// kafka describes Kafka 4. Partitions are directories named TOPIC-N in the root of the log
+// directory. While a partition moves in from another log directory of the same broker, its copy
+// grows in TOPIC-N.UUID-future. Kafka writes the recovery point and the high watermark of that copy
+// under the partition's own name, and renames the directory when the move completes.
 //
-// There are no bootRanges: after a clean stop Kafka reads no byte of a sealed segment, and after any other stop none below the
-// recovery point, where evicted segments lie.
+// Kafka needs no bootRanges: it reads no sealed segment after a clean shutdown, and after an
+// unclean shutdown nothing below the recovery point, where the evicted segments are.
 var kafka = Broker{
 	kind:     Kafka,
 	name:     "Kafka",
@@ -55,7 +56,7 @@ var kafka = Broker{
 		"AccessDeniedException: %s/" + aboutFile,
 		"Found directory ... is not in the form of topic-partition",
 	},
-	// With no recovery points, the next start would read every segment from its beginning.
+	// Without recovery points, the next startup would read every segment from its beginning.
 	emptiedFile:  recoveryPointFile,
 	emptyContent: "0\n0\n",
 
@@ -67,7 +68,7 @@ var kafka = Broker{
 	aboutSegment:   aboutKafkaSegment,
 	partitionFiles: kafkaPartitionFiles,
 	rootFiles: []string{aboutFile, recoveryPointFile, highWatermarkFile, logStartFile, cleanerFile,
-		metadataTopic + "-0/quorum-state"}, // which says whether it is a controller that votes
+		metadataTopic + "-0/quorum-state"}, // shows whether the node is a voting controller
 	cluster:       kafkaCluster,
 	sealSetting:   "segment.ms",
 	sizeSetting:   "segment.bytes",
@@ -77,20 +78,22 @@ var kafka = Broker{
 
 	fetchTimeout: 20 * time.Second,
 	maxBlocked:   func(int) int { return 4 },
-	// A consumer gets up to 1 MiB from the batch whose header was looked at. Of a file that it reads in order the kernel asks for 1.9 MiB
-	// meanwhile, and the fetch may begin some batches before the header.
+	// A consumer receives up to 1 MiB, starting at the batch whose header the broker has read.
+	// Meanwhile the kernel requests 1.9 MiB of a file that is read sequentially, and the fetch may
+	// begin a few batches before that header.
 	firstFetch:    5 << 19,
 	firstAnswer:   1 << 20,
 	readsOneByOne: true,
 	firstTopic:    metadataTopic,
-	// Kafka writes the high watermarks of the partitions that it serves every few seconds, whether or not it is written to. A
-	// start that fails, or is stopped, serves none.
+	// Kafka writes the high watermarks of the partitions that it serves every few seconds, even
+	// when idle. A broker whose startup fails or is interrupted serves no partition.
 	servingFile:   highWatermarkFile,
 	givesUp:       kafkaGivesUp,
 	servesClients: kafkaServesClients,
 }
 
-// isKafkaRootFile reports whether only Kafka puts a file of this name into the root of a log directory.
+// isKafkaRootFile reports whether only Kafka creates a file of this name in the root of a log
+// directory.
 func isKafkaRootFile(name string) bool {
 	switch name {
 	case aboutFile, ".kafka_cleanshutdown", recoveryPointFile, highWatermarkFile, logStartFile, cleanerFile:
@@ -99,7 +102,8 @@ func isKafkaRootFile(name string) bool {
 	return false
 }
 
-// isKafkaPartitionFile reports whether only Kafka puts a file of this name into a partition.
+// isKafkaPartitionFile reports whether only Kafka creates a file of this name in a partition
+// directory.
 func isKafkaPartitionFile(name string) bool {
 	return name == partitionMetadataFile || name == leaderEpochFile
 }
@@ -121,10 +125,11 @@ func classifyKafka(path string) (Partition, Reason) {
 	case strings.HasSuffix(path, "-stray"):
 		leaving = Stray
 	case future && len(path) == maxFileName:
-		leaving = Future // Kafka may have cut the topic's name
+		leaving = Future // Kafka may have truncated the topic name
 	}
 	if leaving != "" || future {
-		// TOPIC-N.UUID-delete. Kafka cuts the topic's name if the whole would be too long for a directory.
+		// The name is TOPIC-N.UUID-delete or similar. Kafka truncates the topic name if the
+		// directory name would be too long.
 		name = path[:max(0, strings.LastIndexByte(path, '.'))]
 	}
 	p, ok := kafkaPartition(name)
@@ -150,13 +155,13 @@ func kafkaPartition(name string) (Partition, bool) {
 	return Partition{Topic: name[:dash], Number: name[dash+1:]}, true
 }
 
-// partitionNumber reports whether s is an int32 that is not negative.
+// partitionNumber reports whether s is a non-negative int32.
 func partitionNumber(s string) bool {
 	const highest = "2147483647"
 	return decimal(s) && (len(s) < len(highest) || len(s) == len(highest) && s <= highest)
 }
 
-// topicName reports whether s is legal for a topic.
+// topicName reports whether s is a legal topic name.
 func topicName(s string) bool {
 	if s == "" || s == "." || s == ".." || len(s) > maxTopicName {
 		return false
@@ -171,7 +176,8 @@ func topicName(s string) bool {
 	return true
 }
 
-// internalTopic reports whether Kafka itself reads or rewrites the records of a topic, or needs them to start.
+// internalTopic reports whether Kafka itself reads or rewrites the records of a topic, or needs
+// them at startup.
 func internalTopic(topic string) bool {
 	switch topic {
 	case metadataTopic, "__consumer_offsets", "__transaction_state", "__share_group_state":
@@ -180,7 +186,7 @@ func internalTopic(topic string) bool {
 	return false
 }
 
-// disqualifiesKafka knows the files that Kafka's log cleaner makes.
+// disqualifiesKafka recognizes the files that Kafka's log cleaner creates.
 func disqualifiesKafka(name string) Reason {
 	_, suffix, ok := segment.ParseStem(name)
 	if ok && (strings.HasSuffix(suffix, ".cleaned") || strings.HasSuffix(suffix, ".swap")) {
@@ -205,8 +211,9 @@ func readKafkaBounds(read ReadFile) (Bounds, error) {
 	return kafkaBounds{recovery: recovery, watermark: watermark, cleaned: cleaned}, nil
 }
 
-// kafkaCompacted returns the partitions that the log cleaner lists after each of its passes: those that it has ever cleaned in
-// this log directory and that still exist, also if old segments are deleted from them.
+// kafkaCompacted returns the partitions that the log cleaner lists after each pass: every existing
+// partition that it has ever cleaned in this log directory, even if retention also deletes old
+// segments of that partition.
 func kafkaCompacted(read ReadFile) ([]Partition, error) {
 	cleaned, err := readCheckpoint(read, cleanerFile)
 	return slices.Collect(maps.Keys(cleaned)), err
@@ -229,7 +236,7 @@ func readCheckpoint(read ReadFile, name string) (map[Partition]uint64, error) {
 	return offsets, nil
 }
 
-// kafkaBounds has an offset of each partition from each checkpoint. One that is missing counts as 0.
+// kafkaBounds contains each partition's offset from each checkpoint. A missing offset counts as 0.
 type kafkaBounds struct{ recovery, watermark, cleaned map[Partition]uint64 }
 
 func (b kafkaBounds) Evictable(p Partition, next uint64) Reason {

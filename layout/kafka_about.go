@@ -12,18 +12,21 @@ const (
 	partitionMetadataFile = "partition.metadata"
 	leaderEpochFile       = "leader-epoch-checkpoint"
 
-	// maxEpochs is how many bytes the epochs of one segment may take. All metadata of an object in S3 may have 2 KiB.
+	// maxEpochs is the maximum size in bytes of one segment's encoded leader epochs. S3 limits an
+	// object's metadata to 2 KiB in total.
 	maxEpochs = 1000
 )
 
-// Keys of AboutSegment.
+// The keys in the result of AboutSegment.
 const (
-	TopicIDKey     = "topicid"      // as Kafka writes it in partition.metadata
-	LeaderEpochKey = "leaderepochs" // EPOCH:FIRST_OFFSET of each epoch that has records in the segment, with commas between them
+	TopicIDKey = "topicid" // the id as written in partition.metadata
+	// LeaderEpochKey has a comma-separated EPOCH:FIRST_OFFSET pair for each leader epoch with
+	// records in the segment.
+	LeaderEpochKey = "leaderepochs"
 )
 
-// aboutKafkaSegment leaves the epochs out if there are too many. They can also be read from the batches, as those of segments that
-// the first release has uploaded.
+// aboutKafkaSegment omits the leader epochs if there are too many. Readers then take the epochs
+// from the batches, as they do for older objects without this metadata.
 func aboutKafkaSegment(read ReadFile, start, end uint64) map[string]string {
 	about := map[string]string{}
 	if b, err := read(partitionMetadataFile); err == nil {
@@ -41,8 +44,10 @@ func aboutKafkaSegment(read ReadFile, start, end uint64) map[string]string {
 	return about
 }
 
-// kafkaEpochs returns the epochs with records in a segment, of a file that has a line with the version 0, one with the number of
-// entries, and a line for each, ascending: EPOCH FIRST_OFFSET. It returns nothing for another file.
+// kafkaEpochs returns the leader epochs that have records in a segment. file is the content of the
+// leader epoch checkpoint: a line with the version (0), a line with the number of entries, and a
+// line "EPOCH FIRST_OFFSET" for each entry, in ascending order. The result is "" for any other
+// content.
 func kafkaEpochs(file string, start, end uint64) string {
 	lines := strings.Split(strings.TrimSpace(file), "\n")
 	if len(lines) < 3 || lines[0] != "0" || lines[1] != strconv.Itoa(len(lines)-2) {
@@ -56,7 +61,7 @@ func kafkaEpochs(file string, start, end uint64) string {
 			return ""
 		}
 		if offset <= start {
-			out = nil // the earlier ones end before the segment
+			out = nil // the earlier epochs end before the segment
 		}
 		if offset <= end {
 			out = append(out, epoch+":"+first)

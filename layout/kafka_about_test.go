@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// Of a segment's leader epochs those come along that have records in it, and none if they would not fit.
+// Of a segment's leader epochs those come along that have records in it, and none if they would not
+// fit.
 func TestAboutKafkaSegment(t *testing.T) {
 	many := "0\n200\n"
 	for i := range 200 {

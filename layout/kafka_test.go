@@ -76,7 +76,8 @@ func TestKafkaClassify(t *testing.T) {
 		{"orders-0.1d3f9f4d9d6d4d0f9d6f4d0f9d6f4d0f-future", part("orders", "0"), ""},
 		{"__consumer_offsets-0.1d3f9f4d9d6d4d0f9d6f4d0f9d6f4d0f-future", part("__consumer_offsets", "0"), layout.InternalTopic},
 		{"xxxx.1d3f9f4d9d6d4d0f9d6f4d0f9d6f4d0f-future", none, layout.Future},
-		{long[:255-2-1-32-7] + "-0.1d3f9f4d9d6d4d0f9d6f4d0f9d6f4d0f-future", part(long[:213], "0"), layout.Future}, // perhaps cut
+		// perhaps cut
+		{long[:255-2-1-32-7] + "-0.1d3f9f4d9d6d4d0f9d6f4d0f9d6f4d0f-future", part(long[:213], "0"), layout.Future},
 		{"orders-0.1d3f9f4d9d6d4d0f9d6f4d0f9d6f4d0f-stray", part("orders", "0"), layout.Stray},
 		{"-delete", none, layout.Deleted},
 

@@ -2,27 +2,29 @@ package layout
 
 import "strings"
 
-// threadName is how many bytes of a thread's name the kernel keeps.
+// threadNameLen is the number of bytes of a thread's name that the kernel keeps.
 const threadName = 15
 
-// kafkaGivesUp knows the threads of Kafka that do not try again after an I/O error:
+// kafkaGivesUp recognizes the Kafka threads that do not retry after an I/O error:
 //
 //   - kafka-log-cleaner-thread-N takes the log directory offline;
-//   - ReplicaAlterLogDirsThread-N gives up the move of a partition to another log directory;
-//   - ReplicaFetcherThread-N-BROKER reads only to truncate, and then no longer follows the partition's leader;
-//   - log-recovery-DIRECTORY-N, a thread of a start, cuts the log or gives up the log directory;
+//   - ReplicaAlterLogDirsThread-N abandons the move of a partition to another log directory;
+//   - ReplicaFetcherThread-N-BROKER reads only to truncate, and then stops following the
+//     partition's leader;
+//   - log-recovery-DIRECTORY-N, which runs at startup, truncates the log or takes the log directory
+//     offline;
 //   - kafka-N-metadata-loader-event-handler opens the log of a new replica, and marks the partition
 //     as failed until the broker restarts.
 //
-// Kafka's other threads read for clients, who ask again, or come back by themselves.
+// Kafka's other threads either read on behalf of clients, which retry, or retry on their own.
 func kafkaGivesUp(thread string) bool {
 	return hasName(thread, "kafka-log-cleaner-thread") || hasName(thread, "ReplicaAlterLogDirsThread") ||
 		hasName(thread, "ReplicaFetcherThread") || loadsLogs(thread) || appliesMetadata(thread)
 }
 
 // kafkaServesClients reports whether the thread is a request handler or a network thread. Their
-// names begin with data-plane-kafka. Java 26 keeps less of that, and the end of the name, which for
-// a network thread is part of its listener's protocol.
+// names begin with data-plane-kafka. Java 26 keeps a shorter prefix plus the end of the name, which
+// for a network thread is part of its listener's protocol.
 func kafkaServesClients(thread string) bool {
 	const name = "data-plane-kafka"
 	head, _, shortened := strings.Cut(thread, "..")
@@ -30,7 +32,7 @@ func kafkaServesClients(thread string) bool {
 }
 
 // appliesMetadata reports whether the thread is kafka-N-metadata-loader-event-handler. A long node
-// id leaves little of the rest, so other threads of that node may match, too.
+// id leaves little of the rest of the name, so other threads of that node may match too.
 func appliesMetadata(thread string) bool {
 	const rest = "-metadata-loader-event-handler"
 	id, ok := strings.CutPrefix(thread, "kafka-")
@@ -42,15 +44,16 @@ func appliesMetadata(thread string) bool {
 	return strings.HasPrefix(rest, head) && strings.HasSuffix(rest, tail)
 }
 
-// loadsLogs reports whether a Kafka that starts loads and recovers its logs on a thread of that name. Kafka before 3.1 has no
-// name for them.
+// loadsLogs reports whether Kafka loads and recovers logs at startup on a thread of this name.
+// Kafka before 3.1 does not name these threads.
 func loadsLogs(thread string) bool {
-	const name = "log-recovery-/" // and the directory's path
+	const name = "log-recovery-/" // followed by the directory's path
 	return strings.HasPrefix(thread, name) || strings.HasPrefix(thread, name[:6]) && strings.Contains(thread, "..")
 }
 
-// hasName reports whether thread is what the kernel keeps of the full name and a number: its beginning. Java 26 shortens
-// the name itself, to the beginning, two dots, and the end.
+// hasName reports whether thread is the shortened form of full followed by a number. The kernel
+// keeps only the beginning of a name. Java 26 shortens the name itself, to the beginning, two dots
+// and the end.
 func hasName(thread, full string) bool {
 	if strings.HasPrefix(thread, full[:threadName]) {
 		return true

@@ -6,7 +6,8 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// Threads are known by what the kernel keeps of their names, and by what newer versions of Java give it.
+// Threads are known by what the kernel keeps of their names, and by what newer versions of Java
+// give it.
 func TestThreads(t *testing.T) {
 	for name, want := range map[string]bool{
 		"kafka-log-clean": true,

@@ -1,9 +1,10 @@
-// Package layout holds the rules of each broker, in one place each: how its directories and files are named, which of them are
-// tiered, what lies beside a segment, when a sealed segment may lose its local copy, what a start of the broker reads, and how
-// long its reads may wait. docs/extend.md says how to add one.
+// Package layout contains the rules of each supported broker: how its directories and files are
+// named, which of them are tiered, which sidecar files a segment has, when a sealed segment may be
+// evicted, which bytes the broker reads at startup, and how long its reads may block.
+// docs/extend.md explains how to add a broker.
 //
-// The package opens no file and writes nothing. It sees names and the broker's checkpoint files through functions that the
-// caller gives. Everything may be called in parallel, and nothing here changes.
+// The package does no I/O. It obtains directory entries and checkpoint files through functions that
+// the caller supplies. All values are immutable and safe for concurrent use.
 package layout
 
 import (
@@ -14,7 +15,7 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// Kind names a layout, as it is written in settings.
+// Kind is the name of a layout, as written in the settings.
 type Kind string
 
 // The layouts.
@@ -24,44 +25,44 @@ const (
 	Generic Kind = "generic"
 )
 
-// Reason is a short phrase that says why something is not done. It never changes, because metrics have it as a label. Empty:
-// nothing forbids it.
+// Reason is a short phrase that explains why an action is not allowed; "" means that the action is
+// allowed. The values are stable, because metrics use them as labels.
 type Reason string
 
-// Why something is not tiered, not sealed or not evictable.
+// The reasons why a directory is not tiered, or a segment is not sealed or not evictable.
 const (
 	NotPartition  Reason = "not a partition"
 	InternalTopic Reason = "internal topic"
 	Deleted       Reason = "deleted"        // the broker is about to remove the directory
-	Future        Reason = "future"         // a copy for another log directory, of an unknown partition
-	Stray         Reason = "stray"          // a replica that the cluster does not know
-	Fenced        Reason = "fenced"         // a damaged partition that was set aside
-	Compaction    Reason = "compaction"     // segments are rewritten
-	RecoveryPoint Reason = "recovery point" // the broker may read or cut it at its next start
-	HighWatermark Reason = "high watermark" // not yet on all replicas: it may be truncated
+	Future        Reason = "future"         // a moving replica of an unknown partition
+	Stray         Reason = "stray"          // a replica that is not assigned to this broker
+	Fenced        Reason = "fenced"         // a damaged partition that Iggy has set aside
+	Compaction    Reason = "compaction"     // the log cleaner rewrites the segments
+	RecoveryPoint Reason = "recovery point" // log recovery may read or truncate the segment
+	HighWatermark Reason = "high watermark" // not yet on all replicas, so truncation is possible
 	Gap           Reason = "offset gap"     // offsets are missing before the next segment
-	Overlap       Reason = "offset overlap" // offsets reach into the next segment
+	Overlap       Reason = "offset overlap" // offsets extend into the next segment
 )
 
-// Errors of this package; test with errors.Is.
+// The errors of this package. Test for them with errors.Is.
 var (
-	// ErrKind: there is no such layout.
+	// ErrKind reports an unknown layout.
 	ErrKind = errors.New("unknown layout")
-	// ErrCheckpoint: a checkpoint file is not what its broker writes.
+	// ErrCheckpoint reports a malformed checkpoint file.
 	ErrCheckpoint = errors.New("invalid checkpoint")
 )
 
-// Partition is a partition as its broker names it.
+// Partition identifies a partition by the names that its broker uses.
 type Partition struct {
 	Topic  string // Iggy: "stream/topic"; generic: the directory's path, "." for the root
 	Number string // decimal; empty for generic
 }
 
-// Range is a part of a file, in bytes.
+// Range is a byte range of a file.
 type Range struct{ Offset, Length int64 }
 
-// Rules are what a program of the first release may ask of a [Broker], which explains each method. They do not grow: somebody
-// else may implement them.
+// Rules is the released subset of the methods of [Broker], where each method is documented. No
+// method may be added, because other programs may implement the interface.
 type Rules interface {
 	Kind() Kind
 	Format() segment.Format
@@ -81,17 +82,19 @@ type Rules interface {
 	QuietTime() time.Duration
 }
 
-// Bounds are a broker's checkpoints as they were on disk at one time. They only move up while a partition lives, so old Bounds
-// allow too little, never too much, until the partition is truncated or made anew.
+// Bounds is a snapshot of a broker's checkpoints. A partition's checkpoints only advance, so stale
+// Bounds are conservative unless the partition has been truncated or recreated since.
 type Bounds interface {
-	// Evictable returns why a segment must keep its local copy. next is the offset at which the next segment starts.
+	// Evictable returns the reason why a segment must stay local, or "" if it may be evicted. next
+	// is the base offset of the following segment.
 	Evictable(p Partition, next uint64) Reason
 }
 
-// isRoot reports whether a path means the root of the data directory.
+// isRoot reports whether path refers to the root of the data directory.
 func isRoot(path string) bool { return path == "" || path == "." }
 
-// decimal reports whether s is a number of at most 20 digits as brokers write them: no sign, no leading zero.
+// decimal reports whether s is a number as brokers write it: at most 20 digits, without a sign or a
+// leading zero.
 func decimal(s string) bool {
 	if s == "" || len(s) > 20 || (s[0] == '0' && len(s) > 1) {
 		return false

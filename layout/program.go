@@ -1,23 +1,27 @@
 package layout
 
-// Program returns the name of the broker's process. Empty: others have it, too.
+// Program returns the name of the broker's process, or "" if the name is not distinctive.
 func (b *Broker) Program() string { return b.program }
 
-// WipedDir returns the name of the directory in the root that the broker removes and makes anew each time it starts. If it cannot, it does
-// not start. Empty: there is none.
+// WipedDir returns the name of the directory in the root that the broker removes and recreates at
+// every startup, or "" if there is no such directory. The broker does not start if the removal
+// fails.
 func (b *Broker) WipedDir() string { return b.wipedDir }
 
-// NeedsIndex reports whether the broker does not start on a segment that has no index. It fills an empty one.
+// NeedsIndex reports whether the broker refuses to start when a segment has no index file. Such a
+// broker rebuilds an empty index file.
 func (b *Broker) NeedsIndex() bool { return b.needsIndex }
 
-// EmptyAfterError reports whether the broker answers a consumer whose read has failed as if there were no data.
+// EmptyAfterError reports whether the broker sends a consumer an empty response when a read fails.
 func (b *Broker) EmptyAfterError() bool { return b.emptyAfterError }
 
-// UsesRing reports whether the broker reads and writes its files through io_urings.
+// UsesRing reports whether the broker reads and writes its files through io_uring.
 func (b *Broker) UsesRing() bool { return b.usesRing }
 
-// TopicNumbers reports whether the broker's streams and topics have numbers for names on the disk, as in "0/3", whatever its clients call them.
+// TopicNumbers reports whether the broker names streams and topics by number on disk, as in "0/3",
+// regardless of the names that clients use.
 func (b *Broker) TopicNumbers() bool { return b.topicNumbers }
 
-// ClosesFull reports whether the broker closes a segment that is full, and writes nothing to the partition until that is done.
+// ClosesFull reports whether the broker closes a full segment, and blocks writes to the partition
+// until the close returns.
 func (b *Broker) ClosesFull() bool { return b.closesFull }

@@ -5,17 +5,17 @@ import (
 	"strings"
 )
 
-// A Copy is a mount of the same file system, as a process sees it.
+// A Copy is another mount of the same file system, as seen by some process.
 type Copy struct {
-	PID   int // of a process that sees it; 0: this process
+	PID   int // a process that sees the mount; 0 for this process
 	Point string
 }
 
-// Left returns a copy of a mount that would still be there after umount(2) of the mount
-// itself: a bind mount, or one that a process has in its own mount namespace. Whoever uses
-// the copy goes on with it, while everybody else sees what was below the mount. Copies that
-// the kernel unmounts in the same step do not count: those in a mount that receives mounts
-// and unmounts from another one (see mount_namespaces(7)), as most services have them.
+// Left returns a copy of m that would remain after umount(2) of m: a bind mount, or a mount in
+// another process's mount namespace. Users of that copy would continue to use the file system,
+// while all other processes would see the directory under the mount point. Left ignores copies that
+// the kernel unmounts along with m through mount propagation (see mount_namespaces(7)), such as
+// those in the namespaces of most services.
 func Left(m Mount) (Copy, bool, error) {
 	var namespaces []namespace
 	err := eachNamespace(func(n namespace) bool {
@@ -29,8 +29,8 @@ func Left(m Mount) (Copy, bool, error) {
 	return c, found, nil
 }
 
-// left is Left for all namespaces, of which the first is that of m. The number of a
-// mount is unique in all of them together.
+// left implements Left for the given namespaces, of which the first contains m. Mount ids are
+// unique across all namespaces.
 func left(namespaces []namespace, m Mount) (Copy, bool) {
 	below, ok := namespaces[0].find(m.parent)
 	groups := receivers(namespaces, below.shared)
@@ -50,7 +50,8 @@ func left(namespaces []namespace, m Mount) (Copy, bool) {
 	return Copy{}, false
 }
 
-// receivers returns the peer groups that receive what is mounted and unmounted in the mounts of group, itself included.
+// receivers returns the peer groups to which mount and unmount events in group propagate, including
+// group itself.
 func receivers(namespaces []namespace, group string) map[string]bool {
 	groups := map[string]bool{}
 	if group == "" {
@@ -70,18 +71,19 @@ func receivers(namespaces []namespace, group string) map[string]bool {
 	return groups
 }
 
-// inside returns the path of a directory in the mount, from the root of its file system.
+// inside converts the path of a directory in the mount to a path from the root of the mounted file
+// system.
 func (m Mount) inside(dir string) string {
 	return strings.TrimSuffix(m.root, "/") + "/" + strings.TrimPrefix(strings.TrimPrefix(dir, m.Point), "/")
 }
 
-// A namespace has the mounts of one mount namespace.
+// A namespace lists the mounts of one mount namespace.
 type namespace struct {
-	pid    int // of a process in it; 0: this process
+	pid    int // a process in the namespace; 0 for this process
 	mounts []Mount
 }
 
-// find returns the mount with a number.
+// find returns the mount with the given id.
 func (n namespace) find(id string) (Mount, bool) {
 	i := slices.IndexFunc(n.mounts, func(m Mount) bool { return m.id == id })
 	if i < 0 {

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 )
 
-// At returns the mount at a path, of several the one on top. ok is false if there is none.
+// At returns the topmost mount at path. ok is false if path is not a mount point.
 func At(path string) (m Mount, ok bool, err error) {
 	on, err := Stack(path)
 	if err != nil || len(on) == 0 {
@@ -15,7 +15,7 @@ func At(path string) (m Mount, ok bool, err error) {
 	return on[len(on)-1], true, nil
 }
 
-// Stack returns all mounts at a path, the one on top last.
+// Stack returns all mounts at path, with the topmost mount last.
 func Stack(path string) ([]Mount, error) {
 	mounts, err := Mounts()
 	if err != nil {
@@ -38,8 +38,8 @@ func stack(mounts []Mount, point string) []Mount {
 	return on
 }
 
-// Find returns the tierfs mount in which path lies, and the path below its mount
-// point ("" for the mount point itself).
+// Find returns the tierfs mount that contains path, and the path relative to the mount point (""
+// for the mount point itself).
 func Find(path string) (m Mount, below string, err error) {
 	mounts, err := Mounts()
 	if err != nil {
@@ -68,11 +68,11 @@ func Find(path string) (m Mount, below string, err error) {
 	return Mount{}, "", fmt.Errorf("%s: no tierfs is mounted there; `findmnt -t %s` lists the mounts", path, FSType)
 }
 
-// maxLinks is how many links one path may lead through, as for the kernel.
+// maxLinks is the maximum number of symlinks in a path resolution, as in the kernel.
 const maxLinks = 40
 
-// Clean returns the absolute path without symbolic links, as the table has it. A path
-// whose links lead in a circle is returned with them.
+// Clean returns path as the mount table has it: absolute and without symlinks. A path with a
+// symlink loop is returned unresolved.
 func Clean(path string) (string, error) {
 	abs, err := filepath.Abs(path)
 	if err != nil {
@@ -85,12 +85,12 @@ func Clean(path string) (string, error) {
 		}
 		dir, err := filepath.EvalSymlinks(filepath.Dir(at))
 		if err != nil {
-			return at, nil // below a dead mount, or missing: nothing can be looked up
+			return at, nil // missing, or below a dead mount: lookups fail
 		}
 		at = filepath.Join(dir, filepath.Base(at))
 		target, err := os.Readlink(at)
 		if err != nil {
-			return at, nil // no link, or a dead mount
+			return at, nil // not a symlink, or a dead mount
 		}
 		if !filepath.IsAbs(target) {
 			target = filepath.Join(dir, target)

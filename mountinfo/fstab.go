@@ -8,11 +8,12 @@ import (
 	"strings"
 )
 
-// Fstab is where the machine's mounts are configured.
+// Fstab is the path of the file that configures the machine's mounts.
 const Fstab = "/etc/fstab"
 
-// Awaited returns the mount point of the file system in which path lies by the file fstab, if that is not mounted yet: path itself, or the
-// nearest directory above it that the file names. Otherwise it returns "". A missing file names no mount point.
+// Awaited returns the mount point of the file system that contains path according to the file
+// fstab, if that file system is not mounted yet. The mount point is path itself or its nearest
+// ancestor in fstab. In all other cases, including a missing fstab, the result is "".
 func Awaited(fstab, path string) (string, error) {
 	b, err := os.ReadFile(fstab)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -2,8 +2,8 @@ package mountinfo
 
 import "strings"
 
-// Inside reports whether something is mounted in a mount of the device, in any mount
-// namespace: a container may have mounts there that this process does not see.
+// Inside reports whether another file system is mounted below a mount of device, in any mount
+// namespace. A container can have such mounts without this process seeing them.
 func Inside(device string) (found bool, err error) {
 	err = eachNamespace(func(n namespace) bool {
 		found = inside(n.mounts, device)

@@ -1,20 +1,19 @@
-// Package mountinfo finds mounts in the kernel's table, /proc/self/mountinfo. So
-// nobody has to touch a mount to learn of it: a dead one does not answer, and a
-// daemon must not wait for its own.
+// Package mountinfo finds mounts in the kernel's mount table, /proc/self/mountinfo. Callers can
+// thus inspect a mount without accessing it, which matters because a dead mount does not respond
+// and a daemon must not wait for its own mount.
 //
-// It promises:
-//   - Nothing is looked up in the mount whose mount point a path names, only in
-//     the directories above it.
-//   - Of several mounts on one point, the one on top is found.
+// The package guarantees:
+//   - If a path is a mount point, lookups happen only in its ancestors, never in the mount.
+//   - If several mounts share a mount point, the topmost mount is found.
 //
-// A line of the table (proc_pid_mountinfo(5)), fields separated by blanks:
+// A line of the table has these space-separated fields (see proc_pid_mountinfo(5)):
 //
 //	id, parent, major:minor, root, mount point, options, any number of optional
-//	fields, "-", type, source, options of the super block
+//	fields, "-", type, source, superblock options
 //
-// Blanks and backslashes inside a field are written as octal escapes ("\040").
+// Spaces and backslashes inside a field are written as octal escapes ("\040").
 //
-// All functions may be called in parallel.
+// All functions are safe for concurrent use.
 package mountinfo
 
 import (
@@ -26,30 +25,30 @@ import (
 	"strings"
 )
 
-// FSType is the type of a tierfs mount.
+// FSType is the file system type of a tierfs mount.
 const FSType = "fuse.tierfs"
 
-// Mount is one line of the table.
+// Mount is one line of the mount table.
 type Mount struct {
 	Device string // "0:57"
 	Point  string // mount point
 	Type   string // file system type
-	Source string // mount source: of a tierfs mount, the volume id
+	Source string // mount source; for a tierfs mount, the volume id
 
-	id, parent string // numbers of this mount and of the one in which its point is
-	root       string // the directory of the file system that is mounted
-	shared     string // its peer group: what is mounted in one of them is mounted in all; "": none
-	master     string // the peer group from which it receives mounts without passing on its own; "": none
+	id, parent string // ids of this mount and of its parent mount
+	root       string // the mounted directory within the file system
+	shared     string // the peer group with which the mount shares events, if any
+	master     string // the peer group from which the mount only receives events, if any
 }
 
-// IsSubdirectory reports whether m is a bind mount of only a part of its file system.
+// IsSubdirectory reports whether m is a bind mount of a subdirectory of its file system.
 func (m Mount) IsSubdirectory() bool { return m.root != "/" }
 
-// Mounts reads the mounts that this process sees, in the kernel's order: of
-// several on one point the last is on top.
+// Mounts returns the mounts that this process sees, in the kernel's order: of several mounts at one
+// mount point, the last is topmost.
 func Mounts() ([]Mount, error) { return of("self") }
 
-// of reads the mounts that a process sees.
+// mountsOf returns the mounts that a process sees.
 func of(process string) ([]Mount, error) {
 	f, err := os.Open("/proc/" + process + "/mountinfo")
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// eachNamespace calls look with the mounts of each mount namespace in which there is a process, until look returns
-// false. This process' own namespace comes first.
+// eachNamespace calls visit for each mount namespace that contains a process, until visit returns
+// false. The namespace of this process comes first.
 func eachNamespace(look func(namespace) bool) error {
 	own, err := Mounts()
 	if err != nil {
@@ -35,7 +35,7 @@ func eachNamespace(look func(namespace) bool) error {
 		}
 		name, err := os.Readlink("/proc/" + e.Name() + "/ns/mnt")
 		if err != nil || seen[name] {
-			continue // a thread of the kernel, a process that has ended, or a namespace that was looked at
+			continue // a kernel thread, an exited process, or a namespace that was already visited
 		}
 		mounts, err := of(e.Name())
 		if ended(err) {
@@ -52,7 +52,7 @@ func eachNamespace(look func(namespace) bool) error {
 	return nil
 }
 
-// ended reports whether an error only means that a process has ended.
+// processExited reports whether err only means that a process has exited.
 func ended(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) || errors.Is(err, unix.EINVAL)
 }

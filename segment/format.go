@@ -2,43 +2,47 @@ package segment
 
 import "fmt"
 
-// Format says how the bytes of a segment are laid out.
+// Format identifies the byte layout of a segment.
 type Format uint8
 
-// The formats. The zero Format is none of them.
+// The supported formats. The zero Format is invalid.
 const (
-	Kafka   Format = iota + 1 // record batches, and messages, the format before them
+	Kafka   Format = iota + 1 // record batches, and legacy messages (magic 0 and 1)
 	Iggy                      // batches of message frames, as of Iggy 0.9
-	Generic                   // opaque bytes without boundaries
+	Generic                   // opaque bytes without batch boundaries
 )
 
-// codecs has each format. A new one has its own file here, a constant above, and a place in this list. The tests then say what
-// is missing.
+// codecs maps each Format to its codec. To add a format, declare its codec in a file of its own,
+// and add a constant above and an entry here. The tests then report missing fields.
 var codecs = [...]*codec{Kafka: &kafka, Iggy: &iggy, Generic: &generic}
 
-// A codec declares what one format looks like. The zero value of each field but name suits a format without batches.
+// A codec describes a format. For a format without batches, every field except name is zero.
 type codec struct {
 	name string
 
-	// headerSize is how many bytes parse wants at most. 0: there are no batches.
+	// headerSize is the maximum number of bytes that parse needs, or 0 if the format has no
+	// batches.
 	headerSize int
-	// parse decodes the header of a batch, without its position. h is shorter than headerSize only where the data ends.
+	// parse decodes a batch header and leaves Position unset. h is shorter than headerSize only at
+	// the end of the data.
 	parse func(h []byte) (Batch, error)
-	// newVerifier returns what checks one batch after the other in one pass.
+	// newVerifier returns a verifier for a single pass over consecutive batches.
 	newVerifier func() verifier
-	// startsAtStem: the first batch begins with the offset in the file's name, never with a higher one.
+	// startsAtStem is set if the first batch must begin exactly at the base offset in the file
+	// name.
 	startsAtStem bool
 
 	index indexCodec
 }
 
-// A verifier consumes the batch b, all of whose bytes are still in the window, and compares them with its checksums.
+// A verifier consumes the batch b, which starts at the window's position, and verifies the batch's
+// checksums.
 type verifier func(w *window, b Batch) error
 
-// generic is for bytes of which nothing is known.
+// generic is the codec for opaque bytes.
 var generic = codec{name: "generic"}
 
-// codec returns the declaration of the format, nil for an unknown one.
+// codec returns the format's codec, or nil if the format is unknown.
 func (f Format) codec() *codec {
 	if int(f) < len(codecs) {
 		return codecs[f]
@@ -46,7 +50,7 @@ func (f Format) codec() *codec {
 	return nil
 }
 
-// batchCodec is codec for a format that must have batches. ErrFormat: it has none.
+// batchCodec is like codec, but returns ErrFormat if the format has no batches.
 func (f Format) batchCodec() (*codec, error) {
 	if c := f.codec(); c != nil && c.headerSize > 0 {
 		return c, nil

@@ -10,7 +10,8 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// makers makes segments of each format that has batches, with their indexes. next is the offset after the last record.
+// makers makes segments of each format that has batches, with their indexes. next is the offset
+// after the last record.
 var makers = map[segment.Format]func(start uint64, batches, recordsPerBatch, payload int) (log, index []byte, next uint64){
 	segment.Kafka: segmenttest.Kafka,
 	segment.Iggy:  segmenttest.Iggy,
@@ -26,7 +27,8 @@ func made(f segment.Format, start uint64) (log, index []byte, next uint64) {
 	return segmenttest.Payload(1, 7000), nil, start
 }
 
-// Each format with batches goes through the tests of this package, and is compared with what a real broker wrote.
+// Each format with batches goes through the tests of this package, and is compared with what a real
+// broker wrote.
 func TestEveryFormat(t *testing.T) {
 	for f := segment.Format(1); f.String() != "unknown format"; f++ {
 		if err := segment.Headers(nil, 0, 0, f, nil); errors.Is(err, segment.ErrFormat) {

@@ -10,10 +10,10 @@ import (
 
 const (
 	iggyHeaderSize  = 256
-	iggyProducer    = 52 // the flag that marks a batch of an idempotent producer
+	iggyProducer    = 52 // position of the flag that marks a batch from an idempotent producer
 	iggyFrameHeader = 48
 	iggyMaxBatch    = 64<<20 + iggyHeaderSize
-	iggyFrameWhole  = 64 << 10 // a frame up to this size is hashed by one call
+	iggyFrameWhole  = 64 << 10 // a frame up to this size is hashed in a single call
 )
 
 // iggy is the format of Iggy's segments.
@@ -26,7 +26,7 @@ var iggy = codec{
 	index:        indexCodec{entrySize: 24, entry: iggyEntry},
 }
 
-// parseIggy decodes the header of a batch, without its position.
+// parseIggy decodes a batch header and leaves Position unset.
 func parseIggy(h []byte) (Batch, error) {
 	if len(h) < iggyHeaderSize {
 		return Batch{}, fmt.Errorf("%w: %d bytes of a header", ErrTorn, len(h))
@@ -49,7 +49,7 @@ func parseIggy(h []byte) (Batch, error) {
 	return Batch{Size: int64(length), Base: base, Last: base + messages - 1, FirstTimestamp: stamp, MaxTimestamp: stamp}, nil
 }
 
-// iggyReservedZero reports whether all bytes of a header that no checksum covers are zero.
+// iggyReservedZero reports whether the header bytes that no checksum covers are all zero.
 func iggyReservedZero(h []byte) bool {
 	if h[iggyProducer] == 1 {
 		return zeros(h[53:56]) && zeros(h[66:68]) && zeros(h[72:])
@@ -66,7 +66,7 @@ func zeros(b []byte) bool {
 	return true
 }
 
-// An iggyVerifier has the hashers of the current batch and of the current frame.
+// An iggyVerifier contains the hashers of the current batch and the current frame.
 type iggyVerifier struct{ batch, frame xxh3.Hasher }
 
 func (v *iggyVerifier) verify(w *window, b Batch) error {
@@ -101,8 +101,8 @@ func (v *iggyVerifier) verify(w *window, b Batch) error {
 	return nil
 }
 
-// verifyFrame consumes frame number i of a batch, adds its checksum to that of the batch, and returns its size. left is
-// how many bytes of the batch are not consumed yet.
+// verifyFrame consumes frame number i of a batch, adds the frame's checksum to the batch's
+// checksum, and returns the frame's size. left is the number of unconsumed bytes in the batch.
 func (v *iggyVerifier) verifyFrame(w *window, i uint64, left int64) (int64, error) {
 	if left < iggyFrameHeader {
 		return 0, fmt.Errorf("%w: the batch is too short for its message count", ErrNotBatch)
@@ -133,7 +133,7 @@ func (v *iggyVerifier) verifyFrame(w *window, i uint64, left int64) (int64, erro
 	return size, nil
 }
 
-// hashFrame consumes a frame of size bytes and returns the XXH3-64 of all but its first 8.
+// hashFrame consumes a frame of size bytes and returns the XXH3-64 of all but its first 8 bytes.
 func (v *iggyVerifier) hashFrame(w *window, size int64) (uint64, error) {
 	if size <= iggyFrameWhole {
 		p, err := w.peek(int(size))

@@ -2,19 +2,21 @@ package segment
 
 import "fmt"
 
-// An indexCodec declares the entries of an index file.
+// An indexCodec describes the entries of an index file.
 type indexCodec struct {
-	entrySize int // 0: there is no index
-	// entry decodes one. A negative position makes it invalid.
+	entrySize int // 0 if the format has no index
+	// entry decodes an entry. A negative position marks the entry as invalid.
 	entry func(b []byte) (offset uint64, position int64)
-	// entries returns how many entries there are in a file that has space behind them. nil: they fill it.
+	// entries returns the number of entries in a preallocated file. It is nil if entries always
+	// fill the file.
 	entries func(index []byte) int
 }
 
-// Boundaries decodes an index file into the batch starts that it names, ascending, as positions in a segment of size
-// bytes; 0 always comes first. The zeros behind a live Kafka index are ignored. Positions and offsets must ascend and
-// positions must lie in the segment, otherwise ErrIndex. Whether a batch really starts there only Walk can tell.
-// Generic segments have the boundary 0.
+// Boundaries decodes an index file and returns the positions of the indexed batches in a segment of
+// size bytes, in ascending order and always starting with 0. The zero padding of an active Kafka
+// index is ignored. Positions and offsets must ascend, and positions must be inside the segment;
+// otherwise the error is ErrIndex. Only Walk can tell whether a batch really starts at a position.
+// A generic segment has the single boundary 0.
 func Boundaries(index []byte, size int64, f Format) ([]int64, error) {
 	if size <= 0 {
 		return nil, fmt.Errorf("%w: of a segment of %d bytes", ErrIndex, size)

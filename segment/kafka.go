@@ -9,13 +9,13 @@ import (
 
 const (
 	kafkaHeaderSize = 61
-	kafkaPrefixSize = 12 // base offset and length; the length is that of what follows
-	kafkaCRCFrom    = 21 // the checksum covers the batch from here on
+	kafkaPrefixSize = 12 // base offset and length; the length excludes this prefix
+	kafkaCRCFrom    = 21 // the checksum covers the batch from this byte on
 	kafkaMagic      = 2
-	kafkaEntrySize  = 8 // of the index
+	kafkaEntrySize  = 8 // size of an offset index entry
 
 	kafkaLogAppendTime = 1 << 3 // attribute: every record has the max timestamp
-	kafkaDeleteHorizon = 1 << 6 // attribute: the base timestamp is the time after which compaction may remove tombstones
+	kafkaDeleteHorizon = 1 << 6 // attribute: the base timestamp is the delete horizon of tombstones
 )
 
 // kafka is the format of Kafka's segments.
@@ -29,7 +29,7 @@ var kafka = codec{
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// parseKafka decodes the header of a record batch or of a message.
+// parseKafka decodes the header of a record batch or a legacy message.
 func parseKafka(h []byte) (Batch, error) {
 	switch {
 	case len(h) <= messageMagicAt:
@@ -70,8 +70,8 @@ func parseKafka(h []byte) (Batch, error) {
 	return b, nil
 }
 
-// microseconds converts a timestamp from milliseconds. A negative one means none. Producers may send any number, so a
-// very high one becomes the highest.
+// microseconds converts a timestamp from milliseconds. A negative timestamp means that there is no
+// timestamp, and becomes 0. Producers can send any value, so the conversion saturates.
 func microseconds(ms int64) int64 {
 	switch {
 	case ms < 0:
@@ -82,7 +82,7 @@ func microseconds(ms int64) int64 {
 	return ms * 1000
 }
 
-// verifyKafka is the verifier of Kafka's batches, and of the messages that came before them.
+// verifyKafka is the verifier for Kafka's record batches and legacy messages.
 func verifyKafka(w *window, b Batch) error {
 	if b.Old {
 		return verifyMessage(w, b)
@@ -94,7 +94,8 @@ func verifyKafka(w *window, b Batch) error {
 	return verifyCRC(w, b.Size, kafkaCRCFrom, binary.BigEndian.Uint32(h[17:]), castagnoli)
 }
 
-// verifyCRC consumes a batch of size bytes, whose checksum covers all of them from byte from on.
+// verifyCRC consumes a batch of size bytes and verifies its checksum, which covers the bytes
+// starting at position from.
 func verifyCRC(w *window, size int64, from int, want uint32, table *crc32.Table) error {
 	w.skip(from)
 	var sum uint32
@@ -112,7 +113,7 @@ func verifyCRC(w *window, size int64, from int, want uint32, table *crc32.Table)
 	return nil
 }
 
-// kafkaEntries counts the entries before the zero tail.
+// kafkaEntries counts the entries before the zero padding.
 func kafkaEntries(index []byte) int {
 	n := len(index) / kafkaEntrySize
 	for n > 0 && binary.NativeEndian.Uint64(index[(n-1)*kafkaEntrySize:]) == 0 {
@@ -121,7 +122,8 @@ func kafkaEntries(index []byte) int {
 	return n
 }
 
-// kafkaEntry decodes an entry. Neither number may be negative: the position then is.
+// kafkaEntry decodes an index entry. The returned position is negative if either stored number is
+// negative.
 func kafkaEntry(b []byte) (offset uint64, position int64) {
 	relative, at := int32(binary.BigEndian.Uint32(b)), int32(binary.BigEndian.Uint32(b[4:]))
 	if relative < 0 {

@@ -7,20 +7,21 @@ import (
 	"sort"
 )
 
-// Sizes of an entry of Kafka's offset index and of its time index.
+// The entry sizes of Kafka's offset index and time index.
 const (
 	offsetEntry = 8  // relative offset i32, position i32
 	timeEntry   = 12 // timestamp i64, relative offset i32
 )
 
-// KafkaTimes finds positions in a sealed segment of Kafka by time, from the two indexes beside it. Both are sparse: what is found may be
-// some KiB too early. Nothing is checked.
+// KafkaTimes maps between positions and timestamps in a sealed Kafka segment, using the segment's
+// offset index and time index. Both indexes are sparse, so a result can be a few KiB too early. The
+// indexes are not validated.
 type KafkaTimes struct {
 	Offsets, Times         io.ReaderAt
 	OffsetsSize, TimesSize int64 // bytes
 }
 
-// TimeAt returns the timestamp of the records at a position, in ms.
+// TimeAt returns the timestamp, in milliseconds, of the records at a position.
 func (k KafkaTimes) TimeAt(position int64) (int64, error) {
 	entry, err := lastEntry(k.Offsets, k.OffsetsSize, offsetEntry, func(b []byte) bool { return int64(binary.BigEndian.Uint32(b[4:])) <= position })
 	if err != nil {
@@ -31,7 +32,7 @@ func (k KafkaTimes) TimeAt(position int64) (int64, error) {
 	return int64(binary.BigEndian.Uint64(entry)), err
 }
 
-// PositionAt returns the position of the first records that may have a timestamp.
+// PositionAt returns the position of the first records that can have the given timestamp.
 func (k KafkaTimes) PositionAt(timestamp int64) (int64, error) {
 	entry, err := lastEntry(k.Times, k.TimesSize, timeEntry, func(b []byte) bool { return int64(binary.BigEndian.Uint64(b)) < timestamp })
 	if err != nil {
@@ -42,7 +43,8 @@ func (k KafkaTimes) PositionAt(timestamp int64) (int64, error) {
 	return int64(binary.BigEndian.Uint32(entry[4:])), err
 }
 
-// lastEntry returns the last entry of an index that holds, where all before it hold, too. Before the first one it is zeros.
+// lastEntry returns the last index entry for which matches is true; matches must be true for a
+// prefix of the entries. The result is all zeros if no entry matches.
 func lastEntry(r io.ReaderAt, size int64, width int, holds func([]byte) bool) ([]byte, error) {
 	b := make([]byte, width)
 	var failed error

@@ -6,25 +6,26 @@ import (
 	"hash/crc32"
 )
 
-// Kafka's messages, the format before record batches; see the package comment.
+// The layout of Kafka's legacy messages (magic 0 and 1); see the package comment.
 const (
 	messageMagic0 = 0
 	messageMagic1 = 1
 
 	messageMagicAt   = 16
-	messageCRCFrom   = 16 // the checksum covers the message from here on
-	messageHeader0   = 18 // up to the attributes
-	messageHeader1   = 26 // up to the timestamp
-	messageLeast0    = 26 // with lengths of key and value
+	messageCRCFrom   = 16 // the checksum covers the message from this byte on
+	messageHeader0   = 18 // header size, up to and including the attributes
+	messageHeader1   = 26 // header size, up to and including the timestamp
+	messageLeast0    = 26 // minimum size: the header and the lengths of key and value
 	messageLeast1    = 34
 	messageTimestamp = 18
 )
 
-// isMessage reports whether a header is that of a message and not of a record batch. h has at least 17 bytes.
+// isMessage reports whether h is the header of a legacy message rather than a record batch. h must
+// have at least 17 bytes.
 func isMessage(h []byte) bool { return h[messageMagicAt] < kafkaMagic }
 
-// parseMessage decodes the header of a message. That of a compressed set has only the offset of the last message in it, and
-// the highest timestamp.
+// parseMessage decodes the header of a legacy message. The header of a compressed message set
+// contains only the set's last offset and highest timestamp.
 func parseMessage(h []byte) (Batch, error) {
 	be := binary.BigEndian
 	header, least := messageHeader0, int64(messageLeast0)
@@ -50,7 +51,7 @@ func parseMessage(h []byte) (Batch, error) {
 	return b, nil
 }
 
-// verifyMessage is verifyKafka for a message.
+// verifyMessage is the part of verifyKafka that handles a legacy message.
 func verifyMessage(w *window, b Batch) error {
 	h, err := w.peek(messageCRCFrom)
 	if err != nil {

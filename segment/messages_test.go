@@ -13,7 +13,8 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// What Kafka's own classes wrote in its old formats, mixed with the present one, is proved to the last offset.
+// What Kafka's own classes wrote in its old formats, mixed with the present one, is proved to the
+// last offset.
 func TestRealOldFormats(t *testing.T) {
 	log := load(t, "kafka/old-0/00000000000000000000.log")
 	sum, batches, err := walk(log, 0, segment.Kafka)

@@ -1,15 +1,18 @@
-// Package segment knows the byte formats of log segments: Kafka's record batches and offset index, Iggy's batches,
-// message frames and index, and generic files of which only the name is known. It opens no file and starts no goroutine,
-// and every function may be called in parallel. docs/extend.md says how to add a format.
+// Package segment decodes and verifies the byte formats of log segments: Kafka's record batches and
+// offset index, Iggy's batches, message frames and index, and opaque generic files. The package
+// opens no files and starts no goroutines, and all functions are safe for concurrent use.
+// docs/extend.md explains how to add a format.
 //
-// What Walk accepts is whole: every batch, and under Iggy every frame, matches its own checksum, offsets ascend from
-// the offset in the file's name (the stem), and the last batch ends exactly at the given size. A length in the data is
-// compared with what is there before it is used, so damaged data cannot take more memory than whole data.
+// Walk accepts a segment only if every batch (and in Iggy every frame) matches its checksum, the
+// offsets ascend from the base offset in the file name, and the last batch ends exactly at the
+// given size. Every length field is checked against the available data before it is used, so
+// corrupt data cannot cause larger allocations than intact data.
 //
 // # Kafka, big-endian
 //
-// A segment is record batches of version 2, back to back (Kafka's implementation notes, "Record Batch"), and messages of
-// versions 0 and 1, which brokers before 0.11 wrote and later ones leave as they are, in any order. A batch:
+// A segment is a sequence of record batches of version 2 (see "Record Batch" in Kafka's
+// documentation) and legacy messages of versions 0 and 1, in any order. Brokers before 0.11 wrote
+// the legacy messages, and later brokers leave them unchanged. A record batch has this header:
 //
 //	 0 i64 base offset             23 i32 last offset delta
 //	 8 i32 length of what follows  27 i64 base timestamp, ms
@@ -19,19 +22,20 @@
 //	21 i16 attributes              53 i32 base sequence
 //	                               57 i32 record count, then the records
 //
-// A message may be a compressed set of other messages. In this package each one is a Batch:
+// A legacy message may be a compressed set of messages. This package treats each top-level message
+// as a Batch:
 //
-//	 0 i64 offset; of a set that of its last message
+//	 0 i64 offset; for a set, the offset of its last message
 //	 8 i32 length of what follows  17 i8  attributes
 //	12 u32 CRC-32 of bytes 16 on   18 i64 timestamp, ms, in version 1 only
-//	16 i8  magic, 0 or 1           then key and value, each behind its length, i32
+//	16 i8  magic, 0 or 1           then key and value, each after an i32 length
 //
-// The offset index has entries of 8 bytes: offset relative to the stem i32, position i32. A live one is preallocated
-// with zeros and trimmed when the segment is rolled.
+// The offset index has entries of 8 bytes: offset relative to the base offset i32, position i32.
+// The index of an active segment is preallocated with zeros and trimmed when the segment is rolled.
 //
 // # Iggy, little-endian
 //
-// A segment is batches, back to back, each a header of 256 bytes and its message frames:
+// A segment is a sequence of batches. A batch is a header of 256 bytes followed by message frames:
 //
 //	 0 u64 partition id            32 u64 length, header included
 //	 8 u64 base offset             40 u64 batch checksum
@@ -51,52 +55,58 @@
 //	28 u32  timestamp delta        40 u64 zero
 //
 // The batch checksum is XXH3-64 of header bytes 0 to 39 and 48 to 51, of the four producer fields
-// if they are present, and then of each frame's stored checksum.
-// The index has entries of 24 bytes, one per flush: offset u64, timestamp u64, position u64. Iggy up to 0.8 wrote another
-// format; such files do not verify.
+// if they are present, and then of each frame's stored checksum. The index has entries of 24 bytes,
+// one per flush: offset u64, timestamp u64, position u64. Iggy up to 0.8 wrote a different format,
+// which fails verification.
 package segment
 
 import "errors"
 
-// What can be wrong with a segment. Errors wrap one of these and name the position.
+// The ways in which a segment can be invalid. Returned errors wrap one of these values and state
+// the position.
 var (
-	// ErrTorn: the data ends within a batch, or before the given size.
+	// ErrTorn reports that the data ends inside a batch, or before the given size.
 	ErrTorn = errors.New("torn")
-	// ErrChecksum: a batch or a frame does not match its own checksum.
+	// ErrChecksum reports that a batch or a frame does not match its checksum.
 	ErrChecksum = errors.New("checksum mismatch")
-	// ErrNotBatch: where a batch should start, there is none of this format and version.
+	// ErrNotBatch reports that no batch of this format and version starts where a batch is
+	// expected.
 	ErrNotBatch = errors.New("not a batch")
-	// ErrOrder: a batch's offsets are not above those before it, or are below the stem.
+	// ErrOrder reports that a batch's offsets do not exceed those of the previous batch, or are
+	// below the segment's base offset.
 	ErrOrder = errors.New("offsets out of order")
-	// ErrEmpty: a segment without a single byte has no end offset.
+	// ErrEmpty reports a segment of zero bytes, which has no end offset.
 	ErrEmpty = errors.New("empty segment")
-	// ErrIndex: an index's entries do not ascend, lie outside the segment, or are cut short.
+	// ErrIndex reports index entries that do not ascend, point outside the segment, or are
+	// truncated.
 	ErrIndex = errors.New("invalid index")
-	// ErrFormat: the Format is unknown, or has no batches where batches are asked for.
+	// ErrFormat reports an unknown Format, or a format without batches where batches are required.
 	ErrFormat = errors.New("wrong format")
 )
 
-// Batch is one batch of a segment.
+// Batch describes one batch of a segment.
 type Batch struct {
-	Position int64  // where it starts, in bytes from the start of the segment
+	Position int64  // in bytes from the start of the segment
 	Size     int64  // in bytes, header included
 	Base     uint64 // first offset
-	Last     uint64 // last offset, inclusive; under Kafka some between the two may be missing
-	// Timestamps are µs since 1970; 0 means unknown. Under Kafka the producer or the broker has set them, as the topic
-	// says. Compaction may have taken the FirstTimestamp away. Under Iggy both are the server's base timestamp.
+	Last     uint64 // last offset, inclusive; in Kafka, offsets in between may be missing
+	// Timestamps are microseconds since 1970; 0 means unknown. In Kafka, the producer or the broker
+	// sets them, depending on the topic's configuration, and compaction can erase FirstTimestamp.
+	// In Iggy, both fields are the server's base timestamp.
 	FirstTimestamp int64
 	MaxTimestamp   int64
-	Old            bool // one of Kafka's messages of version 0 or 1
+	Old            bool // set for a legacy Kafka message (magic 0 or 1)
 }
 
 // Summary describes a whole segment.
 type Summary struct {
-	Start uint64 // the stem
+	Start uint64 // the base offset from the file name
 	End   uint64 // last offset, inclusive; Start for Generic
 	Size  int64  // bytes
-	// Timestamps are µs since 1970; 0 means unknown. FirstTimestamp is that of the first batch that has one.
+	// Timestamps are microseconds since 1970; 0 means unknown. FirstTimestamp comes from the first
+	// batch that has a timestamp.
 	FirstTimestamp int64
 	MaxTimestamp   int64
 	Batches        int64 // 0 for Generic
-	Old            bool  // there are messages of Kafka's versions 0 and 1
+	Old            bool  // set if the segment contains legacy Kafka messages
 }

@@ -4,9 +4,9 @@ import "math"
 
 const stemDigits = 20
 
-// ParseStem splits a file name into its start offset and what follows the 20 digits: "00000000000000000042.log" gives
-// 42 and ".log". The suffix is empty or starts with a dot. ok is false for any other name, and for a number that does
-// not fit 64 bits.
+// ParseStem splits a file name into the 20-digit base offset and the suffix:
+// "00000000000000000042.log" gives 42 and ".log". The suffix is empty or starts with a dot. ok is
+// false for any other name, and for a number that does not fit in 64 bits.
 func ParseStem(name string) (start uint64, suffix string, ok bool) {
 	if len(name) < stemDigits || (len(name) > stemDigits && name[stemDigits] != '.') {
 		return 0, "", false
@@ -21,7 +21,8 @@ func ParseStem(name string) (start uint64, suffix string, ok bool) {
 	return start, name[stemDigits:], true
 }
 
-// Stem returns start as the 20 decimal digits with which file names and keys begin.
+// Stem formats the base offset start as the 20 decimal digits that begin file names and object
+// keys.
 func Stem(start uint64) string {
 	var b [stemDigits]byte
 	for i := stemDigits - 1; i >= 0; i-- {

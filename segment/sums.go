@@ -8,11 +8,12 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// ErrSums: these bytes are not the checksums of this segment.
+// ErrSums reports data that is not a valid set of block checksums for the segment.
 var ErrSums = errors.New("invalid block checksums")
 
 const (
-	// sumBlock is how many bytes of a segment one of its sums covers; the last one may cover fewer.
+	// sumBlock is the number of segment bytes that each checksum covers. The last block may be
+	// shorter.
 	sumBlock = 64 << 10
 
 	sumsMagic   = "TIERFSSU"
@@ -21,30 +22,31 @@ const (
 	sumsTrailer = 8
 )
 
-// Sums are checksums of each 64 KiB of a segment whose own checksums do not prove its bytes. In an object they are,
-// little-endian:
+// Sums contains a checksum for each 64 KiB block of a segment whose own checksums are not
+// sufficient to verify its bytes. The stored format is little-endian:
 //
 //	 0 magic "TIERFSSU"
 //	 8 version u16 = 1, 10 zeros u16
-//	12 bytes that each sum covers, u32 = 65536
+//	12 block size in bytes, u32 = 65536
 //	16 size of the segment in bytes, u64
 //	24 XXH3-128 of the segment, high half first, big-endian
-//	40 XXH3-64 of each block, u64, then that of all before it
+//	40 XXH3-64 of each block, u64, then the XXH3-64 of all preceding bytes
 type Sums struct {
 	size   int64
 	blocks []uint64
 }
 
-// SumsSize returns how many bytes the sums of a segment of size bytes have in an object.
+// SumsSize returns the stored size of the block checksums for a segment of size bytes.
 func SumsSize(size int64) int64 { return sumsHeader + 8*sumBlocks(size) + sumsTrailer }
 
 func sumBlocks(size int64) int64 { return (size + sumBlock - 1) / sumBlock }
 
-// A SumsWriter computes the Sums of what is written to it. Its zero value is ready to use. Write never fails.
+// A SumsWriter computes the Sums of the bytes written to it. The zero value is ready to use. Write
+// never fails.
 type SumsWriter struct {
 	sums Sums
 	hash xxh3.Hasher
-	have int // bytes of the current block so far
+	have int // bytes written to the current block
 }
 
 // Write implements io.Writer.
@@ -68,8 +70,8 @@ func (s *SumsWriter) endBlock() {
 	s.have = 0
 }
 
-// Marshal returns the sums as they are in an object. hash is the XXH3-128 of the whole segment. Nothing may be written
-// afterwards.
+// Marshal returns the checksums in their stored format. hash is the XXH3-128 of the whole segment.
+// Write must not be called afterwards.
 func (s *SumsWriter) Marshal(hash [16]byte) []byte {
 	if s.have > 0 {
 		s.endBlock()
@@ -87,7 +89,8 @@ func (s *SumsWriter) Marshal(hash [16]byte) []byte {
 	return le.AppendUint64(b, xxh3.Hash(b))
 }
 
-// ParseSums reads what Marshal returned for a segment of size bytes whose XXH3-128 is hash. Anything else is ErrSums.
+// ParseSums decodes the result of Marshal for a segment of size bytes whose XXH3-128 is hash. Any
+// other input results in ErrSums.
 func ParseSums(b []byte, size int64, hash [16]byte) (*Sums, error) {
 	le := binary.LittleEndian
 	if size <= 0 || int64(len(b)) != SumsSize(size) || string(b[:len(sumsMagic)]) != sumsMagic {
@@ -110,7 +113,7 @@ func ParseSums(b []byte, size int64, hash [16]byte) (*Sums, error) {
 	return s, nil
 }
 
-// Starts returns the positions where blocks begin, ascending from 0.
+// Starts returns the start positions of the blocks, ascending from 0.
 func (s *Sums) Starts() []int64 {
 	out := make([]int64, len(s.blocks))
 	for i := range out {
@@ -119,11 +122,12 @@ func (s *Sums) Starts() []int64 {
 	return out
 }
 
-// Cost returns about how many bytes of memory the sums and their Starts take.
+// Cost estimates the memory, in bytes, that s and the result of Starts use.
 func (s *Sums) Cost() int64 { return 16 * int64(len(s.blocks)) }
 
-// Check verifies every whole block in data and returns how many bytes they cover. at is the position of data in the
-// segment, where a block must start. On an error, covered is where the bad block starts in data.
+// Check verifies every complete block in data and returns the number of bytes that these blocks
+// cover. at is the position of data in the segment, and must be the start of a block. On an error,
+// covered is the position of the corrupt block in data.
 func (s *Sums) Check(at int64, data []byte) (covered int64, err error) {
 	if at < 0 || at%sumBlock != 0 || at+int64(len(data)) > s.size {
 		return 0, fmt.Errorf("%w: %d bytes at %d of %d", ErrSums, len(data), at, s.size)

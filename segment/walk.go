@@ -6,12 +6,14 @@ import (
 	"io"
 )
 
-// Walk reads a segment of size bytes and the stem start from r, in one pass and to its last byte, and proves it whole;
-// see the package comment. each is called for every batch, in order, after it was verified, and may be nil; its error
-// ends the walk and is returned as it is. All other errors are wrapped. Walk takes 256 KiB of memory for any segment and allocates nothing per batch. It reads no byte beyond size.
+// Walk reads a segment of size bytes with base offset start from r in a single pass, and verifies
+// it as the package comment describes. If each is not nil, Walk calls it for every verified batch,
+// in order; an error from each ends the walk and is returned unchanged. All other errors are
+// wrapped. Walk uses 256 KiB of memory for any segment, allocates nothing per batch, and never
+// reads beyond size.
 //
-// The first batch's base offset is at least start under Kafka, where compaction and deletions leave gaps, and start
-// itself under Iggy. Generic data is read to size, and its End is start.
+// In Kafka, where compaction and deletions leave gaps, the first batch's base offset must be at
+// least start; in Iggy it must equal start. Generic data is read up to size, and its End is start.
 func Walk(r io.Reader, size int64, start uint64, f Format, each func(Batch) error) (Summary, error) {
 	sum := Summary{Start: start, End: start, Size: size}
 	if size <= 0 {
@@ -51,12 +53,14 @@ func Walk(r io.Reader, size int64, start uint64, f Format, each func(Batch) erro
 	return sum, nil
 }
 
-// Check verifies every whole batch in data, which starts where a batch starts, and returns how many bytes they cover.
-// A last batch of which data has only a part is not covered, and is no error. On an error, covered is where the bad batch
-// starts. If the offsets of two batches do not ascend, either may be bad, and it is where the first one starts. Generic data
-// is covered as it is.
+// Check verifies every complete batch in data, which must begin at a batch boundary, and returns
+// the number of bytes that these batches cover. An incomplete final batch is not covered, and is
+// not an error. On an error, covered is the position of the corrupt batch. If the offsets of two
+// batches do not ascend, either batch may be corrupt, and covered is the position of the first.
+// Generic data is accepted without verification.
 //
-// Offsets must lie between first and last, both inclusive: a batch's checksum does not cover its base offset.
+// All offsets must be between first and last, inclusive, because a batch's checksum does not cover
+// its base offset.
 func Check(data []byte, f Format, first, last uint64) (covered int64, err error) {
 	if f == Generic {
 		return int64(len(data)), nil
@@ -65,7 +69,7 @@ func Check(data []byte, f Format, first, last uint64) (covered int64, err error)
 	if err != nil {
 		return 0, err
 	}
-	before := int64(0) // where the previous batch starts
+	before := int64(0) // position of the previous batch
 	for s.remaining() > 0 {
 		b, err := s.next()
 		switch {
@@ -84,8 +88,9 @@ func Check(data []byte, f Format, first, last uint64) (covered int64, err error)
 	return covered, nil
 }
 
-// Headers reads only the headers of the batches between the positions from, where a batch starts, and size. It calls each
-// for every one, until that fails. It verifies no checksum. It fails as Walk does if the last batch does not end at size.
+// Headers reads only the batch headers between the positions from, which must be a batch boundary,
+// and size. It calls each for every batch, and stops at the first error. Headers verifies no
+// checksums. Like Walk, it fails if the last batch does not end at size.
 func Headers(r io.ReaderAt, from, size int64, f Format, each func(Batch) error) error {
 	c, err := f.batchCodec()
 	if err != nil {
@@ -116,13 +121,13 @@ func Headers(r io.ReaderAt, from, size int64, f Format, each func(Batch) error) 
 	return nil
 }
 
-// A scanner verifies the batches of a segment one after the other.
+// A scanner verifies the batches of a segment in order.
 type scanner struct {
 	window
 	*codec
 	verify verifier
 	begun  bool
-	last   uint64 // the offset of the last record so far; before the first batch the lowest offset that is allowed
+	last   uint64 // the last offset seen; before the first batch, the lowest allowed offset
 }
 
 func newScanner(w window, f Format, first uint64) (*scanner, error) {
@@ -133,7 +138,7 @@ func newScanner(w window, f Format, first uint64) (*scanner, error) {
 	return &scanner{window: w, codec: c, verify: c.newVerifier(), last: first}, nil
 }
 
-// next verifies and consumes one batch. ErrTorn: it is not whole.
+// next verifies and consumes one batch. It returns ErrTorn if the batch is incomplete.
 func (s *scanner) next() (Batch, error) {
 	pos := s.pos
 	b, err := s.header()
@@ -164,7 +169,7 @@ func (s *scanner) header() (Batch, error) {
 	return b, err
 }
 
-// checkOrder refuses a batch whose offsets are not above those before it.
+// checkOrder rejects a batch whose offsets do not exceed those of the previous batch.
 func (s *scanner) checkOrder(b Batch) error {
 	if b.Base < s.last || (s.begun && b.Base == s.last) {
 		return fmt.Errorf("%w: base offset %d after %d", ErrOrder, b.Base, s.last)

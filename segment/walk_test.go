@@ -182,8 +182,8 @@ func TestTornAnywhere(t *testing.T) {
 	}
 }
 
-// TestEveryByteCounts flips each byte of a segment. Kafka's checksum leaves out the base offset, of which the order
-// shows a part, and the leader epoch.
+// TestEveryByteCounts flips each byte of a segment. Kafka's checksum leaves out the base offset, of
+// which the order shows a part, and the leader epoch.
 func TestEveryByteCounts(t *testing.T) {
 	for _, f := range batched {
 		t.Run(f.String(), func(t *testing.T) {

@@ -6,13 +6,13 @@ import (
 	"io"
 )
 
-// windowSize is how much of a segment is in memory during a Walk.
+// windowSize is the number of segment bytes that Walk keeps in memory.
 const windowSize = 256 << 10
 
-// A window has a part of a segment in memory and moves over it from start to end. The slices that it returns are valid
-// until the next call.
+// A window buffers a part of a segment and slides over the segment from start to end. Returned
+// slices are valid until the next call.
 type window struct {
-	r      io.Reader // nil: buf has the whole segment
+	r      io.Reader // nil if buf contains the whole segment
 	buf    []byte
 	lo, hi int   // buf[lo:hi] is read and not yet consumed
 	unread int64 // bytes of the segment still in r
@@ -23,7 +23,7 @@ func newWindow(r io.Reader, size int64) window {
 	return window{r: r, buf: make([]byte, min(size, windowSize)), unread: size}
 }
 
-// remaining returns how many bytes of the segment are not consumed yet.
+// remaining returns the number of unconsumed bytes in the segment.
 func (w *window) remaining() int64 { return int64(w.hi-w.lo) + w.unread }
 
 // peek returns the next n bytes without consuming them; n must be at most windowSize.
@@ -36,7 +36,8 @@ func (w *window) peek(n int) ([]byte, error) {
 	return w.buf[w.lo : w.lo+n], nil
 }
 
-// read consumes and returns at least one and at most limit bytes; limit must be positive and at most remaining.
+// read consumes and returns between 1 and limit bytes. limit must be positive and at most
+// w.remaining().
 func (w *window) read(limit int64) ([]byte, error) {
 	if w.hi == w.lo {
 		if err := w.fill(1); err != nil {
@@ -49,13 +50,13 @@ func (w *window) read(limit int64) ([]byte, error) {
 	return b, nil
 }
 
-// skip consumes n bytes, which peek has returned.
+// skip consumes n bytes that peek has returned.
 func (w *window) skip(n int) {
 	w.lo += n
 	w.pos += int64(n)
 }
 
-// fill reads until there are n bytes to peek at, and as much more as there is room for.
+// fill reads until n bytes are buffered, and reads ahead as far as the buffer allows.
 func (w *window) fill(n int) error {
 	if int64(n) > w.remaining() {
 		return ErrTorn

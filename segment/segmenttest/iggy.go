@@ -8,11 +8,12 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// iggyFlush is how many batches are written per flush, each flush being one index entry.
+// iggyFlush is the number of batches per flush. Each flush adds one index entry.
 const iggyFlush = 2
 
-// Iggy makes a segment that starts at offset start and has batches batches, each of messagesPerBatch messages of payload
-// bytes, and its index. next is the offset after the last message.
+// Iggy builds an Iggy segment with base offset start, and its index. The segment has the given
+// number of batches, each with messagesPerBatch messages of payload bytes. next is the offset after
+// the last message.
 func Iggy(start uint64, batches, messagesPerBatch, payload int) (log, index []byte, next uint64) {
 	next = start
 	for i := range batches {
@@ -27,7 +28,8 @@ func Iggy(start uint64, batches, messagesPerBatch, payload int) (log, index []by
 	return log, index, next
 }
 
-// IggyBatch makes one batch of partition 0 with one message per payload and 3 bytes of user headers each.
+// IggyBatch builds a batch for partition 0, with one message per payload and 3 bytes of user
+// headers in each message.
 func IggyBatch(base uint64, stamp time.Time, messages [][]byte) []byte {
 	le := binary.LittleEndian
 	b := make([]byte, 256)
@@ -48,7 +50,8 @@ func IggyBatch(base uint64, stamp time.Time, messages [][]byte) []byte {
 	return b
 }
 
-// IggySeal sets the length and every checksum of a batch to what its bytes ask for. The frames must fill the batch.
+// IggySeal sets the length and all checksums of a batch from its contents. The frames must fill the
+// batch.
 func IggySeal(b []byte) {
 	le := binary.LittleEndian
 	le.PutUint64(b[32:], uint64(len(b)))

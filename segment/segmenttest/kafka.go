@@ -10,8 +10,9 @@ import (
 // kafkaIndexInterval is Kafka's default for index.interval.bytes.
 const kafkaIndexInterval = 4096
 
-// Kafka makes a segment that starts at offset start and has batches record batches, each of recordsPerBatch records of
-// payload bytes, and its trimmed offset index. next is the offset after the last record.
+// Kafka builds a Kafka segment with base offset start, and its trimmed offset index. The segment
+// has the given number of batches, each with recordsPerBatch records of payload bytes. next is the
+// offset after the last record.
 func Kafka(start uint64, batches, recordsPerBatch, payload int) (log, index []byte, next uint64) {
 	next = start
 	indexed := 0
@@ -29,7 +30,7 @@ func Kafka(start uint64, batches, recordsPerBatch, payload int) (log, index []by
 	return log, index, next
 }
 
-// KafkaBatch makes one uncompressed record batch: see [kafkabatch.Encode].
+// KafkaBatch builds an uncompressed record batch; see [kafkabatch.Encode].
 func KafkaBatch(base uint64, first time.Time, values [][]byte) []byte {
 	return kafkabatch.Encode(base, first, values)
 }

@@ -8,10 +8,11 @@ import (
 	"time"
 )
 
-const kafkaGzip = 1 // the attributes of a message that is a set compressed with gzip
+const kafkaGzip = 1 // the attributes of a gzip-compressed message set
 
-// KafkaOld is Kafka for a segment that a broker of before 0.11 began: of each five batches the first four are messages of
-// version 0 and a compressed set of them, and the same of version 1.
+// KafkaOld is like Kafka, but mixes in the formats of brokers before 0.11. Each group of five
+// batches consists of plain and compressed messages of version 0, plain and compressed messages of
+// version 1, and a record batch.
 func KafkaOld(start uint64, batches, recordsPerBatch, payload int) (log, index []byte, next uint64) {
 	next = start
 	indexed := 0
@@ -38,7 +39,8 @@ func KafkaOld(start uint64, batches, recordsPerBatch, payload int) (log, index [
 	return log, index, next
 }
 
-// KafkaMessages makes messages of version 0 or 1, one per value and without keys, each a millisecond after the one before.
+// KafkaMessages builds legacy messages of version 0 or 1, one per value, without keys and a
+// millisecond apart.
 func KafkaMessages(base uint64, version byte, first time.Time, values [][]byte) []byte {
 	var b []byte
 	for i, v := range values {
@@ -47,21 +49,22 @@ func KafkaMessages(base uint64, version byte, first time.Time, values [][]byte) 
 	return b
 }
 
-// KafkaMessageSet makes one message of version 0 or 1 that holds those of KafkaMessages, compressed with gzip.
+// KafkaMessageSet builds a legacy message of version 0 or 1 that contains the result of
+// KafkaMessages, compressed with gzip.
 func KafkaMessageSet(base uint64, version byte, first time.Time, values [][]byte) []byte {
 	inner := base
 	if version == 1 {
-		inner = 0 // their offsets are relative
+		inner = 0 // the inner offsets are relative
 	}
 	var packed bytes.Buffer
 	z := gzip.NewWriter(&packed)
-	_, _ = z.Write(KafkaMessages(inner, version, first, values)) // into memory
+	_, _ = z.Write(KafkaMessages(inner, version, first, values)) // writing to memory cannot fail
 	_ = z.Close()
 	last := len(values) - 1
 	return kafkaMessage(base+uint64(last), version, kafkaGzip, first.Add(time.Duration(last)*time.Millisecond), nil, packed.Bytes())
 }
 
-// KafkaMessage makes one message of version 0 or 1; a nil key is none.
+// KafkaMessage builds a legacy message of version 0 or 1. A nil key is encoded as null.
 func KafkaMessage(offset uint64, version byte, at time.Time, key, value []byte) []byte {
 	return kafkaMessage(offset, version, 0, at, key, value)
 }
@@ -85,7 +88,7 @@ func kafkaMessage(offset uint64, version, attributes byte, at time.Time, key, va
 	return b
 }
 
-// KafkaMessageSeal sets the length and the checksum of a message to what its bytes ask for.
+// KafkaMessageSeal sets the length and the checksum of a legacy message from its contents.
 func KafkaMessageSeal(b []byte) {
 	binary.BigEndian.PutUint32(b[8:], uint32(len(b)-12))
 	binary.BigEndian.PutUint32(b[12:], crc32.ChecksumIEEE(b[16:]))

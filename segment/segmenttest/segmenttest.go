@@ -1,6 +1,7 @@
-// Package segmenttest makes valid segments and indexes for tests: Kafka's and Iggy's formats as package segment
-// describes them, written independently of its decoders. The bytes are a function of the arguments alone. It panics on
-// arguments that no broker could write; nothing but tests may import it.
+// Package segmenttest builds valid segments and indexes for tests, in the Kafka and Iggy formats
+// that package segment documents. The encoders are independent of that package's decoders, and
+// their output depends only on their arguments. They panic on arguments that no broker could write.
+// Only tests may import this package.
 package segmenttest
 
 import (
@@ -8,13 +9,14 @@ import (
 	"time"
 )
 
-// Epoch is the time of the record at offset 0 in Kafka and Iggy; each further offset is a millisecond later.
+// Epoch is the timestamp of the record at offset 0. Each following offset is a millisecond later.
 var Epoch = time.UnixMilli(1_700_000_000_000)
 
-// Time is when the record at offset was made.
+// Time returns the timestamp of the record at offset.
 func Time(offset uint64) time.Time { return Epoch.Add(time.Duration(offset) * time.Millisecond) }
 
-// Payload is the n bytes of the record at offset: pseudo-random, so that no two records are alike.
+// Payload returns the n bytes of the record at offset. The bytes are pseudo-random, so that all
+// records differ.
 func Payload(offset uint64, n int) []byte {
 	p := make([]byte, 0, n+8)
 	for x := offset; len(p) < n; {
@@ -27,7 +29,7 @@ func Payload(offset uint64, n int) []byte {
 	return p[:n]
 }
 
-// payloads are those of count records from base on.
+// payloads returns the payloads of count records, starting at offset base.
 func payloads(base uint64, count, n int) [][]byte {
 	out := make([][]byte, count)
 	for i := range out {
