@@ -21,7 +21,7 @@ type disk struct {
 // call runs the system call f, retries it on EINTR, and adds the file's path to any error. An empty
 // name refers to the descriptor itself.
 func (d disk) call(op string, dir int, name string, f func() error) error {
-	err := d.repeat(op, func() string { return pathOf(dir, name) }, f)
+	err := d.retryEINTR(op, func() string { return pathOf(dir, name) }, f)
 	if err != nil {
 		return &fs.PathError{Op: op, Path: pathOf(dir, name), Err: err}
 	}
@@ -29,7 +29,7 @@ func (d disk) call(op string, dir int, name string, f func() error) error {
 }
 
 // retryEINTR calls f until f returns something other than EINTR.
-func (d disk) repeat(op string, paths func() string, f func() error) error {
+func (d disk) retryEINTR(op string, paths func() string, f func() error) error {
 	for {
 		var err error
 		if d.before != nil {
@@ -70,7 +70,7 @@ func (d disk) renameat2(oldDir int, oldName string, newDir int, newName string, 
 		op = "renameat2 noreplace"
 	}
 	paths := func() string { return pathOf(oldDir, oldName) + " " + pathOf(newDir, newName) }
-	err := d.repeat(op, paths, func() error { return unix.Renameat2(oldDir, oldName, newDir, newName, flags) })
+	err := d.retryEINTR(op, paths, func() error { return unix.Renameat2(oldDir, oldName, newDir, newName, flags) })
 	if err != nil {
 		return &os.LinkError{Op: op, Old: pathOf(oldDir, oldName), New: pathOf(newDir, newName), Err: err}
 	}

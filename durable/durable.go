@@ -125,7 +125,7 @@ func (d disk) writeTemp(dir int, data []byte, perm uint32) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		err = d.fill(fd, dir, name, data, perm)
+		err = d.writeAndSync(fd, dir, name, data, perm)
 		d.close(fd)
 		if err != nil {
 			d.discard(dir, name, 0)
@@ -137,7 +137,7 @@ func (d disk) writeTemp(dir int, data []byte, perm uint32) (string, error) {
 
 // writeAndSync writes data to the new file fd, sets its mode and syncs it. dir and name identify
 // the file in errors.
-func (d disk) fill(fd, dir int, name string, data []byte, perm uint32) error {
+func (d disk) writeAndSync(fd, dir int, name string, data []byte, perm uint32) error {
 	for len(data) > 0 {
 		n := 0
 		err := d.call("write", dir, name, func() (err error) {
@@ -237,7 +237,7 @@ func (d disk) makeDir(dir int, name string, perm uint32) (int, error) {
 	}
 	fd, err := d.openDir(dir, temp)
 	if err == nil {
-		if err = d.fill(fd, dir, temp, nil, perm); err == nil {
+		if err = d.writeAndSync(fd, dir, temp, nil, perm); err == nil {
 			err = d.renameat2(dir, temp, dir, name, unix.RENAME_NOREPLACE)
 		}
 		if err != nil {

@@ -28,7 +28,7 @@ func (d disk) readFile(dir int, name string, limit int64) ([]byte, error) {
 	if err := d.stat(fd, &st); err != nil {
 		return nil, err
 	}
-	if err := readable(st, limit); err != nil {
+	if err := checkReadable(st, limit); err != nil {
 		return nil, &fs.PathError{Op: "read", Path: pathOf(dir, name), Err: err}
 	}
 	data := make([]byte, 0, st.Size+1) // one spare byte, so the last read can see EOF
@@ -52,7 +52,7 @@ func (d disk) readFile(dir int, name string, limit int64) ([]byte, error) {
 }
 
 // checkReadable returns an error unless st describes a regular file of at most limit bytes.
-func readable(st unix.Stat_t, limit int64) error {
+func checkReadable(st unix.Stat_t, limit int64) error {
 	switch {
 	case st.Mode&unix.S_IFMT == unix.S_IFDIR:
 		return unix.EISDIR

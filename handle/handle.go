@@ -27,8 +27,8 @@ import (
 const (
 	maxBytes = 128 // the kernel's MAX_HANDLE_SZ
 
-	maxReuse   = 100 // how often Open retries while the kernel reuses an inode number
-	reusePause = time.Millisecond
+	maxReuseRetries = 100 // how often Open retries while the kernel reuses an inode number
+	reuseBackoff    = time.Millisecond
 )
 
 // ErrInvalid is wrapped by Parse, AppendBinary and Open when the bytes are not a valid handle.
@@ -79,10 +79,10 @@ func (h Handle) Open(mountFD int, flags int) (int, error) {
 		case err == nil:
 			return fd, nil
 		case errors.Is(err, unix.EINTR):
-		case errors.Is(err, unix.ENOMEM) && try < maxReuse:
+		case errors.Is(err, unix.ENOMEM) && try < maxReuseRetries:
 			// The kernel returns ENOMEM while it reassigns the number of a deleted inode to a new
 			// file. The window is short, and there is no event to wait for.
-			time.Sleep(reusePause)
+			time.Sleep(reuseBackoff)
 		default:
 			return -1, &fs.PathError{Op: "open_by_handle_at", Path: h.String(), Err: err}
 		}

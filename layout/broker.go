@@ -48,17 +48,17 @@ type Broker struct {
 
 	// The files of a partition.
 
-	sideSuffixes []string
-	indexSuffix  string
-	needsIndex   bool
-	anchorSuffix string
-	topicNumbers bool
-	closesFull   bool
-	noGaps       bool // a gap between two segments is legal only with an anchor file
-	disqualifies func(name string) Reason
-	moving       func(path string) bool
+	sidecarSuffixes []string
+	indexSuffix     string
+	needsIndex      bool
+	anchorSuffix    string
+	topicNumbers    bool
+	closesFull      bool
+	noGaps          bool // a gap between two segments is legal only with an anchor file
+	disqualifies    func(name string) Reason
+	moving          func(path string) bool
 
-	// The data needed to recreate a directory; the methods are in about.go.
+	// The data needed to recreate a directory; the methods are in metadata.go.
 
 	aboutSegment   func(read ReadFile, start, end uint64) map[string]string
 	partitionFiles func(next uint64) []string
@@ -67,13 +67,13 @@ type Broker struct {
 
 	// When a segment is sealed, and when it may be evicted.
 
-	sealedByRest  bool // a segment counts as sealed only after quietTime without changes
-	quietTime     time.Duration
-	sealSetting   string
-	sizeSetting   string
-	bounds        func(read ReadFile) (Bounds, error)
-	compactedFile string
-	compacted     func(read ReadFile) ([]Partition, error)
+	sealedWhenIdle bool // a segment counts as sealed only after quietTime without changes
+	quietTime      time.Duration
+	sealSetting    string
+	sizeSetting    string
+	bounds         func(read ReadFile) (Bounds, error)
+	compactedFile  string
+	compacted      func(read ReadFile) ([]Partition, error)
 
 	// The broker's read behavior; the methods are in reads.go.
 
@@ -120,7 +120,7 @@ func Find(kind Kind, quiet time.Duration) (*Broker, error) {
 	if i < 0 {
 		return nil, fmt.Errorf("%w %q: it must be %s", ErrKind, string(kind), kinds())
 	}
-	if !brokers[i].sealedByRest {
+	if !brokers[i].sealedWhenIdle {
 		return brokers[i], nil
 	}
 	if quiet < 0 {
@@ -170,7 +170,7 @@ func (b *Broker) Moving(path string) bool { return b.moving != nil && b.moving(p
 
 // SideSuffixes returns the suffixes of a segment's sidecar files, which are uploaded with the .log
 // file.
-func (b *Broker) SideSuffixes() []string { return b.sideSuffixes }
+func (b *Broker) SideSuffixes() []string { return b.sidecarSuffixes }
 
 // IndexSuffix returns the suffix of the index file that contains batch positions, or "" if the
 // broker has no index.

@@ -8,7 +8,7 @@ import (
 )
 
 // maxProbedDirs is the maximum number of subdirectories that Detect lists.
-const maxLooked = 1000
+const maxProbedDirs = 1000
 
 // Detect determines which broker owns a data directory from the names in the root and one level
 // below. names returns the entries of a directory, given its path relative to the root ("" for the
@@ -37,14 +37,14 @@ func Detect(names func(dir string) ([]string, error)) (kind Kind, ok bool) {
 
 // detectBelow detects the broker from the contents of the root's subdirectories.
 func detectBelow(root []string, list func(string) []string) (Kind, bool) {
-	segments, unclear := slices.ContainsFunc(root, isLog), false
-	looked := 0
+	segments, ambiguous := slices.ContainsFunc(root, isLog), false
+	probed := 0
 	for _, dir := range root {
 		_, _, stem := segment.ParseStem(dir)
 		if stem || strings.HasPrefix(dir, ".") {
 			continue
 		}
-		if looked++; looked > maxLooked {
+		if probed++; probed > maxProbedDirs {
 			break
 		}
 		names := list(dir)
@@ -53,11 +53,11 @@ func detectBelow(root []string, list func(string) []string) (Kind, bool) {
 			if b.ownsDirectory != nil && b.ownsDirectory(dir, names) {
 				return b.kind, true
 			}
-			unclear = unclear || hasLog && b.mayOwnDirectory != nil && b.mayOwnDirectory(dir)
+			ambiguous = ambiguous || hasLog && b.mayOwnDirectory != nil && b.mayOwnDirectory(dir)
 		}
 		segments = segments || hasLog
 	}
-	if segments && !unclear {
+	if segments && !ambiguous {
 		return Generic, true
 	}
 	return "", false

@@ -10,11 +10,11 @@ import (
 // .log, in any directory. The writer and the readers are unknown, so a segment counts as sealed
 // only after a time without changes, and no checkpoint restricts eviction.
 var generic = Broker{
-	kind:         Generic,
-	name:         "generic",
-	format:       segment.Generic,
-	classify:     classifyGeneric,
-	sealedByRest: true,
+	kind:           Generic,
+	name:           "generic",
+	format:         segment.Generic,
+	classify:       classifyGeneric,
+	sealedWhenIdle: true,
 }
 
 // classifyGeneric treats every directory as a partition, with the directory's path as the topic.

@@ -26,7 +26,7 @@ const (
 	iggyIndexEntry = 24
 	// tailFraction limits the tail that stays local: the bytes after the last index entry are all
 	// kept if they are at most 1/tailFraction of the segment.
-	keepTail = 256
+	tailFraction = 256
 )
 
 // iggy describes Iggy 0.9. Partitions are at streams/STREAM/topics/TOPIC/partitions/N, and the
@@ -48,13 +48,13 @@ var iggy = Broker{
 
 	unmountedErrors: []string{`Error: Iggy(CannotRemoveRuntimeDirectory("%s/runtime"))`},
 
-	sideSuffixes: []string{".index"},
-	indexSuffix:  ".index",
-	anchorSuffix: ".anchor",
-	topicNumbers: true,
-	closesFull:   true,
-	needsIndex:   true,
-	noGaps:       true,
+	sidecarSuffixes: []string{".index"},
+	indexSuffix:     ".index",
+	anchorSuffix:    ".anchor",
+	topicNumbers:    true,
+	closesFull:      true,
+	needsIndex:      true,
+	noGaps:          true,
 
 	sizeSetting: "segment_size",
 
@@ -131,7 +131,7 @@ func iggyBootRanges(index []byte, log io.ReaderAt, size int64) ([]Range, error) 
 	if err != nil {
 		return nil, err
 	}
-	if from &^= pageSize - 1; size-from <= size/keepTail {
+	if from &^= pageSize - 1; size-from <= size/tailFraction {
 		return []Range{{Offset: from, Length: size - from}}, nil
 	}
 	return reads.ranges, nil

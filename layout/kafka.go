@@ -60,10 +60,10 @@ var kafka = Broker{
 	emptiedFile:  recoveryPointFile,
 	emptyContent: "0\n0\n",
 
-	sideSuffixes: []string{".index", ".timeindex", ".txnindex", ".snapshot"},
-	indexSuffix:  ".index",
-	disqualifies: disqualifiesKafka,
-	moving:       func(path string) bool { return strings.HasSuffix(path, futureSuffix) },
+	sidecarSuffixes: []string{".index", ".timeindex", ".txnindex", ".snapshot"},
+	indexSuffix:     ".index",
+	disqualifies:    disqualifiesKafka,
+	moving:          func(path string) bool { return strings.HasSuffix(path, futureSuffix) },
 
 	aboutSegment:   aboutKafkaSegment,
 	partitionFiles: kafkaPartitionFiles,
@@ -117,25 +117,25 @@ func classifyKafka(path string) (Partition, Reason) {
 	if isRoot(path) || strings.Contains(path, "/") {
 		return Partition{}, NotPartition
 	}
-	name, leaving := path, Reason("")
+	name, excluded := path, Reason("")
 	future := strings.HasSuffix(path, futureSuffix)
 	switch {
 	case strings.HasSuffix(path, "-delete"):
-		leaving = Deleted
+		excluded = Deleted
 	case strings.HasSuffix(path, "-stray"):
-		leaving = Stray
+		excluded = Stray
 	case future && len(path) == maxFileName:
-		leaving = Future // Kafka may have truncated the topic name
+		excluded = Future // Kafka may have truncated the topic name
 	}
-	if leaving != "" || future {
+	if excluded != "" || future {
 		// The name is TOPIC-N.UUID-delete or similar. Kafka truncates the topic name if the
 		// directory name would be too long.
 		name = path[:max(0, strings.LastIndexByte(path, '.'))]
 	}
 	p, ok := kafkaPartition(name)
 	switch {
-	case leaving != "":
-		return p, leaving
+	case excluded != "":
+		return p, excluded
 	case !ok && future:
 		return p, Future
 	case !ok:

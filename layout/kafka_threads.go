@@ -3,7 +3,7 @@ package layout
 import "strings"
 
 // threadNameLen is the number of bytes of a thread's name that the kernel keeps.
-const threadName = 15
+const threadNameLen = 15
 
 // kafkaGivesUp recognizes the Kafka threads that do not retry after an I/O error:
 //
@@ -28,7 +28,7 @@ func kafkaGivesUp(thread string) bool {
 func kafkaServesClients(thread string) bool {
 	const name = "data-plane-kafka"
 	head, _, shortened := strings.Cut(thread, "..")
-	return strings.HasPrefix(thread, name[:threadName]) || shortened && len(head) >= 6 && strings.HasPrefix(name, head)
+	return strings.HasPrefix(thread, name[:threadNameLen]) || shortened && len(head) >= 6 && strings.HasPrefix(name, head)
 }
 
 // appliesMetadata reports whether the thread is kafka-N-metadata-loader-event-handler. A long node
@@ -37,7 +37,7 @@ func appliesMetadata(thread string) bool {
 	const rest = "-metadata-loader-event-handler"
 	id, ok := strings.CutPrefix(thread, "kafka-")
 	afterID := strings.TrimLeft(id, "0123456789")
-	if !ok || afterID == id || len(thread) < threadName {
+	if !ok || afterID == id || len(thread) < threadNameLen {
 		return false
 	}
 	head, tail, _ := strings.Cut(afterID, "..")
@@ -55,9 +55,9 @@ func loadsLogs(thread string) bool {
 // keeps only the beginning of a name. Java 26 shortens the name itself, to the beginning, two dots
 // and the end.
 func hasName(thread, full string) bool {
-	if strings.HasPrefix(thread, full[:threadName]) {
+	if strings.HasPrefix(thread, full[:threadNameLen]) {
 		return true
 	}
-	head, tail, cut := strings.Cut(thread, "..")
-	return cut && len(head) >= 6 && strings.HasPrefix(full, head) && strings.HasSuffix(full, strings.TrimRight(tail, "-0123456789"))
+	head, tail, shortened := strings.Cut(thread, "..")
+	return shortened && len(head) >= 6 && strings.HasPrefix(full, head) && strings.HasSuffix(full, strings.TrimRight(tail, "-0123456789"))
 }

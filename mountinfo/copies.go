@@ -32,16 +32,16 @@ func Left(m Mount) (Copy, bool, error) {
 // left implements Left for the given namespaces, of which the first contains m. Mount ids are
 // unique across all namespaces.
 func left(namespaces []namespace, m Mount) (Copy, bool) {
-	below, ok := namespaces[0].find(m.parent)
-	groups := receivers(namespaces, below.shared)
-	at := below.inside(m.Point)
+	parent, ok := namespaces[0].find(m.parent)
+	groups := receivers(namespaces, parent.shared)
+	at := parent.inside(m.Point)
 	for _, n := range namespaces {
 		for _, c := range n.mounts {
 			if c.Device != m.Device || c.id == m.id {
 				continue
 			}
 			on, known := n.find(c.parent)
-			unmountedToo := ok && known && (groups[on.shared] || groups[on.master]) && on.Device == below.Device && on.inside(c.Point) == at
+			unmountedToo := ok && known && (groups[on.shared] || groups[on.master]) && on.Device == parent.Device && on.inside(c.Point) == at
 			if !unmountedToo {
 				return Copy{n.pid, c.Point}, true
 			}

@@ -46,10 +46,10 @@ func (m Mount) IsSubdirectory() bool { return m.root != "/" }
 
 // Mounts returns the mounts that this process sees, in the kernel's order: of several mounts at one
 // mount point, the last is topmost.
-func Mounts() ([]Mount, error) { return of("self") }
+func Mounts() ([]Mount, error) { return mountsOf("self") }
 
 // mountsOf returns the mounts that a process sees.
-func of(process string) ([]Mount, error) {
+func mountsOf(process string) ([]Mount, error) {
 	f, err := os.Open("/proc/" + process + "/mountinfo")
 	if err != nil {
 		return nil, fmt.Errorf("list of mounts: %w", err)

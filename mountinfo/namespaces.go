@@ -12,12 +12,12 @@ import (
 
 // eachNamespace calls visit for each mount namespace that contains a process, until visit returns
 // false. The namespace of this process comes first.
-func eachNamespace(look func(namespace) bool) error {
+func eachNamespace(visit func(namespace) bool) error {
 	own, err := Mounts()
 	if err != nil {
 		return err
 	}
-	if !look(namespace{0, own}) {
+	if !visit(namespace{0, own}) {
 		return nil
 	}
 	processes, err := os.ReadDir("/proc")
@@ -37,15 +37,15 @@ func eachNamespace(look func(namespace) bool) error {
 		if err != nil || seen[name] {
 			continue // a kernel thread, an exited process, or a namespace that was already visited
 		}
-		mounts, err := of(e.Name())
-		if ended(err) {
+		mounts, err := mountsOf(e.Name())
+		if processExited(err) {
 			continue
 		}
 		if err != nil {
 			return err
 		}
 		seen[name] = true
-		if !look(namespace{pid, mounts}) {
+		if !visit(namespace{pid, mounts}) {
 			return nil
 		}
 	}
@@ -53,6 +53,6 @@ func eachNamespace(look func(namespace) bool) error {
 }
 
 // processExited reports whether err only means that a process has exited.
-func ended(err error) bool {
+func processExited(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ESRCH) || errors.Is(err, unix.EINVAL)
 }

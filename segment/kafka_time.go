@@ -45,7 +45,7 @@ func (k KafkaTimes) PositionAt(timestamp int64) (int64, error) {
 
 // lastEntry returns the last index entry for which matches is true; matches must be true for a
 // prefix of the entries. The result is all zeros if no entry matches.
-func lastEntry(r io.ReaderAt, size int64, width int, holds func([]byte) bool) ([]byte, error) {
+func lastEntry(r io.ReaderAt, size int64, width int, matches func([]byte) bool) ([]byte, error) {
 	b := make([]byte, width)
 	var failed error
 	read := func(n int) {
@@ -55,7 +55,7 @@ func lastEntry(r io.ReaderAt, size int64, width int, holds func([]byte) bool) ([
 	}
 	n := sort.Search(int(size)/width, func(n int) bool {
 		read(n)
-		return failed != nil || !holds(b)
+		return failed != nil || !matches(b)
 	})
 	if n == 0 || failed != nil {
 		clear(b)

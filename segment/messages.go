@@ -15,8 +15,8 @@ const (
 	messageCRCFrom   = 16 // the checksum covers the message from this byte on
 	messageHeader0   = 18 // header size, up to and including the attributes
 	messageHeader1   = 26 // header size, up to and including the timestamp
-	messageLeast0    = 26 // minimum size: the header and the lengths of key and value
-	messageLeast1    = 34
+	messageMinSize0  = 26 // minimum size: the header and the lengths of key and value
+	messageMinSize1  = 34
 	messageTimestamp = 18
 )
 
@@ -28,9 +28,9 @@ func isMessage(h []byte) bool { return h[messageMagicAt] < kafkaMagic }
 // contains only the set's last offset and highest timestamp.
 func parseMessage(h []byte) (Batch, error) {
 	be := binary.BigEndian
-	header, least := messageHeader0, int64(messageLeast0)
+	header, minSize := messageHeader0, int64(messageMinSize0)
 	if h[messageMagicAt] == messageMagic1 {
-		header, least = messageHeader1, messageLeast1
+		header, minSize = messageHeader1, messageMinSize1
 	}
 	if len(h) < header {
 		return Batch{}, fmt.Errorf("%w: %d bytes of a message", ErrTorn, len(h))
@@ -38,7 +38,7 @@ func parseMessage(h []byte) (Batch, error) {
 	offset := int64(be.Uint64(h))
 	size := kafkaPrefixSize + int64(int32(be.Uint32(h[8:])))
 	switch {
-	case size < least:
+	case size < minSize:
 		return Batch{}, fmt.Errorf("%w: a message of %d bytes", ErrNotBatch, size)
 	case offset < 0:
 		return Batch{}, fmt.Errorf("%w: offset %d", ErrNotBatch, offset)

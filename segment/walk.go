@@ -69,21 +69,21 @@ func Check(data []byte, f Format, first, last uint64) (covered int64, err error)
 	if err != nil {
 		return 0, err
 	}
-	before := int64(0) // position of the previous batch
+	previous := int64(0) // position of the previous batch
 	for s.remaining() > 0 {
 		b, err := s.next()
 		switch {
 		case errors.Is(err, ErrTorn):
 			return covered, nil
 		case errors.Is(err, ErrOrder):
-			return before, err
+			return previous, err
 		case err == nil && b.Last > last:
 			err = fmt.Errorf("batch at %d: %w: last offset %d, the segment ends at %d", b.Position, ErrOrder, b.Last, last)
 		}
 		if err != nil {
 			return covered, err
 		}
-		before, covered = b.Position, b.Position+b.Size
+		previous, covered = b.Position, b.Position+b.Size
 	}
 	return covered, nil
 }
@@ -96,9 +96,9 @@ func Headers(r io.ReaderAt, from, size int64, f Format, each func(Batch) error) 
 	if err != nil {
 		return err
 	}
-	room := make([]byte, c.headerSize)
+	buf := make([]byte, c.headerSize)
 	for from < size {
-		h := room[:min(int64(c.headerSize), size-from)]
+		h := buf[:min(int64(c.headerSize), size-from)]
 		if got, err := r.ReadAt(h, from); got < len(h) {
 			if errors.Is(err, io.EOF) {
 				err = ErrTorn
@@ -125,9 +125,9 @@ func Headers(r io.ReaderAt, from, size int64, f Format, each func(Batch) error) 
 type scanner struct {
 	window
 	*codec
-	verify verifier
-	begun  bool
-	last   uint64 // the last offset seen; before the first batch, the lowest allowed offset
+	verify  verifier
+	started bool
+	last    uint64 // the last offset seen; before the first batch, the lowest allowed offset
 }
 
 func newScanner(w window, f Format, first uint64) (*scanner, error) {
@@ -152,7 +152,7 @@ func (s *scanner) next() (Batch, error) {
 	if err != nil {
 		return Batch{}, fmt.Errorf("batch at %d: %w", pos, err)
 	}
-	s.last, s.begun = b.Last, true
+	s.last, s.started = b.Last, true
 	return b, nil
 }
 
@@ -171,7 +171,7 @@ func (s *scanner) header() (Batch, error) {
 
 // checkOrder rejects a batch whose offsets do not exceed those of the previous batch.
 func (s *scanner) checkOrder(b Batch) error {
-	if b.Base < s.last || (s.begun && b.Base == s.last) {
+	if b.Base < s.last || (s.started && b.Base == s.last) {
 		return fmt.Errorf("%w: base offset %d after %d", ErrOrder, b.Base, s.last)
 	}
 	return nil

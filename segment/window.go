@@ -63,8 +63,8 @@ func (w *window) fill(n int) error {
 	}
 	w.hi = copy(w.buf, w.buf[w.lo:w.hi])
 	w.lo = 0
-	room := min(int64(len(w.buf)-w.hi), w.unread)
-	got, err := io.ReadAtLeast(w.r, w.buf[w.hi:w.hi+int(room)], n-w.hi)
+	free := min(int64(len(w.buf)-w.hi), w.unread)
+	got, err := io.ReadAtLeast(w.r, w.buf[w.hi:w.hi+int(free)], n-w.hi)
 	w.hi += got
 	w.unread -= int64(got)
 	switch {

@@ -28,20 +28,20 @@ const (
 // aboutKafkaSegment omits the leader epochs if there are too many. Readers then take the epochs
 // from the batches, as they do for older objects without this metadata.
 func aboutKafkaSegment(read ReadFile, start, end uint64) map[string]string {
-	about := map[string]string{}
+	metadata := map[string]string{}
 	if b, err := read(partitionMetadataFile); err == nil {
 		for line := range strings.Lines(string(b)) {
 			if id, ok := strings.CutPrefix(strings.TrimSpace(line), "topic_id: "); ok && topicName(id) {
-				about[TopicIDKey] = id
+				metadata[TopicIDKey] = id
 			}
 		}
 	}
 	if b, err := read(leaderEpochFile); err == nil {
 		if epochs := kafkaEpochs(string(b), start, end); epochs != "" && len(epochs) <= maxEpochs {
-			about[LeaderEpochKey] = epochs
+			metadata[LeaderEpochKey] = epochs
 		}
 	}
-	return about
+	return metadata
 }
 
 // kafkaEpochs returns the leader epochs that have records in a segment. file is the content of the
