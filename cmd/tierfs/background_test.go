@@ -10,9 +10,10 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // TestBackground: `tierfs mount --background` returns when reads work and leaves the mount behind, or says why it failed. The log goes to a file.
@@ -31,11 +32,9 @@ func TestBackground(t *testing.T) {
 			t.Errorf("process %d keeps the directory %s: %v", pid, cwd, err)
 		}
 	}
-	for deadline := time.Now().Add(patience); hasPipe(t, s.Holder.PID); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the holder keeps a pipe: that to the command that has ended, or one that the command has inherited")
-		}
-	}
+	wait.Eventually(t, "the supervisor to close the pipe to the command, and those that it inherited", func() bool {
+		return !hasPipe(t, s.Holder.PID)
+	})
 	w.fails(1, []string{"already", "tierfs upgrade"}, args...)
 	w.must("unmount", w.source)
 	w.fails(1, []string{w.source + "-none", "no such"}, slices.Replace(slices.Clone(args), len(args)-1, len(args), w.source+"-none")...)

@@ -9,9 +9,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // TestRemovedCache guards that the cache works again when its directory was removed, and made again, while mounted; and that nobody is left in the dark
@@ -24,11 +25,9 @@ func TestRemovedCache(t *testing.T) {
 	w.must("evict", "--all", w.source)
 	w.readBack()
 	// The cache is filled after a read is answered. A directory in which a file appears cannot be removed.
-	for deadline := time.Now().Add(patience); w.topic("orders").CachedBytes < int64(len(w.logs["orders-0/00000000000000000000.log"])); {
-		if time.Now().After(deadline) {
-			t.Fatalf("what was read is not cached: %+v", w.topic("orders"))
-		}
-	}
+	wait.Eventually(t, "the segment to be cached", func() bool {
+		return w.topic("orders").CachedBytes >= int64(len(w.logs["orders-0/00000000000000000000.log"]))
+	})
 	for i, again := range []bool{false, true} {
 		if err := os.RemoveAll(cache); err != nil {
 			t.Fatal(err)

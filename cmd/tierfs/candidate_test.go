@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // make makes directories and empty files; a name that ends in / is a directory.
@@ -171,9 +172,10 @@ func TestLogElsewhere(t *testing.T) {
 func TestCheckParked(t *testing.T) {
 	w := newWorld(t, 3)
 	w.mount()
-	for w.status().Segments["uploaded"] < 2 {
+	wait.Eventually(t, "two uploads", func() bool {
 		w.must("evict", "--topic", "none*", w.source)
-	}
+		return w.status().Segments["uploaded"] >= 2
+	})
 	w.stop()
 	before := w.pictured()
 	if out := w.must("check", "--deep", "--store", "fs:"+w.store, w.source); !strings.Contains(out, "1 partition, 2 uploaded segments, 4 objects: 0 findings") {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/estimate"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/segment"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -52,11 +53,7 @@ func (w *world) compareEstimate(settings string, want map[string]int64) map[stri
 	w.mount("--config", file, "--retention-default-local-retention-age", "24h")
 	defer w.stop()
 	// A mount learns the timestamps of a segment when it uploads the segment.
-	for deadline := time.Now().Add(patience); w.status().UploadLagBytes > 0; time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the uploads do not finish")
-		}
-	}
+	wait.Eventually(t, "the uploads", func() bool { return w.status().UploadLagBytes == 0 })
 	w.run("evict", w.source) // the counts below tell whether it worked
 	w.fails(1, []string{"already managed", "tierfs status " + w.source}, "estimate", w.source)
 	var status admin.Status

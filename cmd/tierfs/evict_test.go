@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 func stayedSegments(r evictReport) map[string]int64 {
@@ -71,10 +73,11 @@ func TestEvictFailsWithItsUploads(t *testing.T) {
 // makeStoreReadOnly remounts the store. That fails while the daemon is writing a heartbeat.
 func (w *world) makeStoreReadOnly() {
 	w.t.Helper()
-	err := error(unix.EBUSY)
-	for err == unix.EBUSY {
+	var err error
+	wait.Eventually(w.t, "the store to have no writer", func() bool {
 		err = unix.Mount("", w.store, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY, "")
-	}
+		return err != unix.EBUSY
+	})
 	if err != nil {
 		w.t.Fatal(err)
 	}

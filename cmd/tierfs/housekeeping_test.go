@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // A mount compares its store with its records by itself: what nothing names goes, what is missing shows in the status.
@@ -28,10 +30,8 @@ func TestHousekeeping(t *testing.T) {
 	}
 	w.mount("--housekeeping-interval", "1 s", "--housekeeping-idle-timeout", "0 s", "--retention-delete-grace", "0 s")
 	w.daemon.await(t, "orphans=1", 1)
+	wait.Eventually(t, "the deletion of the orphan", func() bool { return w.status().Tombstones == 0 })
 	s := w.status()
-	for began := time.Now(); s.Tombstones > 0 && time.Since(began) < patience; {
-		s = w.status()
-	}
 	if _, err := os.Stat(orphan); err == nil || s.Missing != 1 || !strings.HasPrefix(s.MissingFirst, "orders-0/") {
 		t.Errorf("the orphan: %v; missing %d, %s", err, s.Missing, s.MissingFirst)
 	}

@@ -45,7 +45,8 @@ func TestStalledLogReader(t *testing.T) {
 			for i := range lines {
 				log.Info(text, "n", i)
 			}
-			if took := time.Since(began); took > 30*logPatience {
+			// The promise: only the first blocked line waits. A wait per line would take an hour.
+			if took := time.Since(began); took > lines*logPatience/100 {
 				t.Errorf("%d lines took %v", lines, took)
 			}
 			read := make(chan []string)

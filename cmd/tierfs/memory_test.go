@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // TestSharedMemoryLimit: writers that are faster than the disk share the lowest limit with tierfs. All of them end, and nobody is killed. tierfs may not set
@@ -192,13 +193,7 @@ func newMemoryGroup(t *testing.T, limit int) *memoryGroup {
 }
 
 func (g *memoryGroup) remove() {
-	for range 100 {
-		if err := unix.Rmdir(g.dir); err == nil {
-			return
-		}
-		time.Sleep(50 * time.Millisecond) // its last processes are ending
-	}
-	g.t.Errorf("%s cannot be removed", g.dir)
+	wait.Eventually(g.t, "the last process to leave "+g.dir, func() bool { return unix.Rmdir(g.dir) == nil })
 }
 
 // command returns a command that runs in the group, without CAP_SYS_RESOURCE.
@@ -229,10 +224,10 @@ func (g *memoryGroup) mount(w *world, args ...string) {
 
 // rescue frees processes that are stuck after a while: it removes the limit, and later aborts the mount. Nobody could end them otherwise.
 func (g *memoryGroup) rescue(w *world) {
-	stuck := time.AfterFunc(patience, func() {
+	stuck := time.AfterFunc(wait.Timeout(), func() {
 		g.t.Errorf("writers and tierfs wait for each other; the limit is removed now: %v", os.WriteFile(g.limit, []byte("-1"), 0))
 	})
-	hopeless := time.AfterFunc(2*patience, func() {
+	hopeless := time.AfterFunc(2*wait.Timeout(), func() {
 		g.t.Errorf("they still wait; the mount is aborted now: %v", unix.Unmount(w.source, unix.MNT_FORCE))
 	})
 	g.t.Cleanup(func() { stuck.Stop(); hopeless.Stop() })

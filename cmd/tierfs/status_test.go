@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -63,11 +63,7 @@ func TestStatusOfTopics(t *testing.T) {
 					t.Fatal(err)
 				}
 				// The cache is filled after a read is answered.
-				for deadline := time.Now().Add(patience); w.topic(name).CachedBytes < int64(len(read)); {
-					if time.Now().After(deadline) {
-						t.Fatalf("after a read of %d bytes: %+v", len(read), w.topic(name))
-					}
-				}
+				wait.Eventually(t, "the segment to be cached", func() bool { return w.topic(name).CachedBytes >= int64(len(read)) })
 				if got := w.topic(name); got.CachedBytes > got.RemoteBytes || got.OldestLocal.Before(segmenttest.Time(3*40)) {
 					t.Errorf("three segments of 40 records are evicted: %+v", got)
 				}
@@ -88,7 +84,7 @@ func TestStatusOfTopics(t *testing.T) {
 func TestStatusWatch(t *testing.T) {
 	w := newWorld(t, 1)
 	w.mount()
-	ctx, interrupt := context.WithTimeout(t.Context(), patience)
+	ctx, interrupt := context.WithTimeout(t.Context(), wait.Timeout())
 	defer interrupt()
 	shown, stdout := io.Pipe()
 	defer shown.Close()

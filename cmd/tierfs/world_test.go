@@ -21,6 +21,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/mountinfo"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -36,9 +37,6 @@ func TestMain(m *testing.M) {
 	}
 	goleak.VerifyTestMain(m)
 }
-
-// patience is how long a test waits for what must happen.
-const patience = 60 * time.Second
 
 // world is a source as Kafka left it, a store, and a tierfs binary.
 type world struct {
@@ -170,7 +168,7 @@ func (d *daemonProcess) kill() {
 // await waits until the log says something so many times.
 func (d *daemonProcess) await(t *testing.T, what string, times int) {
 	t.Helper()
-	timeout := time.After(patience)
+	timeout := time.After(wait.Timeout())
 	for {
 		text, more := d.log()
 		if strings.Count(text, what) >= times {
@@ -234,7 +232,7 @@ type result struct {
 // run runs a command of tierfs.
 func (w *world) run(args ...string) result {
 	w.t.Helper()
-	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(w.t.Context(), wait.Timeout())
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", args...)
 	cmd.Env = append(append(os.Environ(), asProgram+"=1"), w.env...)
@@ -252,10 +250,11 @@ func (w *world) run(args ...string) result {
 // must runs a command that has to succeed.
 func (w *world) must(args ...string) string {
 	w.t.Helper()
-	r := w.run(args...)
-	for deadline := time.Now().Add(patience); args[0] == "unmount" && disktest.Copied(r.stderr) && time.Now().Before(deadline); {
+	var r result
+	wait.Eventually(w.t, "other tests to drop their copies of the mount", func() bool {
 		r = w.run(args...)
-	}
+		return args[0] != "unmount" || !disktest.Copied(r.stderr)
+	})
 	if r.code != 0 {
 		w.t.Fatalf("tierfs %s: exit status %d: %s%s", strings.Join(args, " "), r.code, r.stdout, r.stderr)
 	}
@@ -310,7 +309,7 @@ func (w *world) ended(code int) {
 	w.t.Helper()
 	select {
 	case <-w.daemon.ended:
-	case <-time.After(patience):
+	case <-time.After(wait.Timeout()):
 		text, _ := w.daemon.log()
 		w.t.Fatalf("the daemon does not end:\n%s", text)
 	}
