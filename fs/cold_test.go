@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -30,6 +31,7 @@ func TestColdReadDeadline(t *testing.T) {
 	began := time.Now()
 	_, err := os.ReadFile(path)
 	wantErrno(t, "read", err, unix.EIO)
+	// The promise: FetchTimeout ends the read. The default of these tests is 10 s.
 	if took := time.Since(began); took < 900*time.Millisecond || took > 8*time.Second {
 		t.Errorf("it took %v", took)
 	}
@@ -44,7 +46,7 @@ func TestColdReadDeadline(t *testing.T) {
 
 // A read of an archived object fails at once, and the log names the object and says what to do.
 func TestReadArchived(t *testing.T) {
-	m := tieredTest(t, func(c *mountConfig) { c.options.FetchTimeout = time.Minute })
+	m := tieredTest(t, func(c *mountConfig) { c.options.FetchTimeout = wait.Timeout() })
 	m.fill(1, 200000)
 	path := m.path(segmentPath(0))
 	m.tierOut()
@@ -56,7 +58,8 @@ func TestReadArchived(t *testing.T) {
 	began := time.Now()
 	_, err := os.ReadFile(path)
 	wantErrno(t, "read", err, unix.EIO)
-	if took := time.Since(began); took > 20*time.Second {
+	// The promise: the read does not wait for FetchTimeout.
+	if took := time.Since(began); took > wait.Timeout()/2 {
 		t.Errorf("it took %v", took)
 	}
 	for _, want := range []string{"request failed", m.store.Keys()[0], "in an archive storage class: restore the object"} {
@@ -97,7 +100,7 @@ func signalColdReaders(t *testing.T, mode func(*mountConfig)) {
 		return cmd
 	}
 	victim, survivor := start(), start()
-	m.waitFor("a fetch", func() bool { return waiting.Load() > 0 })
+	wait.Eventually(t, "a fetch", func() bool { return waiting.Load() > 0 })
 	for range 3 {
 		check(t, survivor.Process.Signal(unix.SIGURG))
 		check(t, victim.Process.Signal(unix.SIGURG))
@@ -111,7 +114,7 @@ func signalColdReaders(t *testing.T, mode func(*mountConfig)) {
 		if err == nil {
 			t.Error("the victim has read something")
 		}
-	case <-time.After(5 * time.Second):
+	case <-time.After(wait.Timeout()):
 		t.Error("the victim does not die")
 		close(release)
 		<-dead
@@ -124,7 +127,7 @@ func signalColdReaders(t *testing.T, mode func(*mountConfig)) {
 // The read-ahead of a killed reader still waits for the store. That does not delay the end of the mount, whoever unmounts it.
 func TestUnmountDuringColdRead(t *testing.T) {
 	for name, unmount := range map[string]func(m *tieredMount) error{
-		"by the server": func(m *tieredMount) error { return m.server.Unmount() },
+		"by the server": func(m *tieredMount) error { return m.unmountAlone() },
 		"by others":     func(m *tieredMount) error { return unix.Unmount(m.mnt, 0) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -140,13 +143,13 @@ func TestUnmountDuringColdRead(t *testing.T) {
 			})
 			reader := exec.Command("cat", m.path(segmentPath(0)))
 			check(t, reader.Start())
-			m.waitFor("a fetch", func() bool { return waiting.Load() > 0 })
+			wait.Eventually(t, "a fetch", func() bool { return waiting.Load() > 0 })
 			check(t, reader.Process.Kill())
 			_ = reader.Wait()
-			m.waitFor("nobody is in it", func() bool { return unmount(m) == nil })
+			wait.Eventually(t, "nobody is in it", func() bool { return unmount(m) == nil })
 			select {
 			case <-m.server.Done():
-			case <-time.After(5 * time.Second):
+			case <-time.After(wait.Timeout()):
 				t.Error("the server does not end")
 			}
 		})
@@ -167,7 +170,7 @@ func TestColdReadOfABrokerThatStarts(t *testing.T) {
 		t.Fatal("a reader does not fail at the deadline")
 	}
 	broker := launch(t, exec.Command("sh", "-c", "exec 3<>$0; exec "+read, path))
-	m.waitFor("the broker's read", func() bool { return m.cache.Stats().Waiting > 0 || len(broker.ended) > 0 })
+	wait.Eventually(t, "the broker's read", func() bool { return m.cache.Stats().Waiting > 0 || len(broker.ended) > 0 })
 	select {
 	case err := <-broker.ended:
 		t.Fatalf("a broker that starts does not wait: %v", err)

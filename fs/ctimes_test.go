@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 const checkpointing = "checkpoint"
@@ -57,7 +58,8 @@ func TestKilledWhileRenaming(t *testing.T) {
 				if err := cmd.Wait(); !errors.As(err, &exit) || exit.Exited() {
 					t.Fatalf("the child was not killed: %v", err)
 				}
-				m.waitFor("the ctime has come or is known to be lost", func() bool { return !m.server.fs.ctimes.waiting() })
+				// The promise: the thread's exit ends the wait for its ctime, and not ctimeLimit.
+				check(t, wait.Within(t.Context(), ctimeLimit/2, func() (bool, error) { return !m.server.fs.ctimes.waiting(), nil }))
 				for range 2 { // the watcher takes the first only when it has reported what is lost
 					m.server.fs.ctimes.wake <- struct{}{}
 				}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // Reads with O_DIRECT that one thread has queued wait for the store side by side, however few reads may block.
@@ -20,7 +22,7 @@ func TestQueuedDirectReads(t *testing.T) {
 	store := m.hang()
 	fio := launch(t, exec.Command("fio", "--name=job", "--filename="+m.path(segmentPath(0)), "--readonly", "--rw=randread", "--bs=64k",
 		"--ioengine=libaio", "--direct=1", "--iodepth=40"))
-	m.waitFor("all reads", func() bool {
+	wait.Eventually(t, "all reads", func() bool {
 		return m.cache.Stats().Waiting == directAtOnce && m.server.fs.direct.queuedReads.Load() == 40-directAtOnce
 	})
 	store.back()
@@ -35,7 +37,7 @@ func TestDirectReadsOfManyHandles(t *testing.T) {
 	store := m.hang()
 	fio := launch(t, exec.Command("fio", "--name=job", "--filename="+m.path(segmentPath(0)), "--readonly", "--rw=randread", "--bs=64k", "--thread",
 		"--ioengine=libaio", "--direct=1", fmt.Sprint("--iodepth=", directAtOnce), fmt.Sprint("--numjobs=", directCold/directAtOnce+1)))
-	m.waitFor("all reads", func() bool {
+	wait.Eventually(t, "all reads", func() bool {
 		return m.cache.Stats().Waiting == directCold && m.server.fs.direct.queuedReads.Load() == directAtOnce
 	})
 	store.back()
@@ -128,7 +130,7 @@ func TestQueuedDirectWrites(t *testing.T) {
 		fio := launch(t, exec.Command("fio", "--name=job", "--filename="+m.path("f"), "--rw=write", "--bs=4k", "--buffer_pattern=0x78",
 			"--ioengine=libaio", "--direct=1", fmt.Sprint("--iodepth=", queued)))
 		var writes int
-		m.waitFor("no goroutine reads requests", func() bool {
+		wait.Eventually(t, "no goroutine reads requests", func() bool {
 			d := m.server.device
 			d.mu.Lock()
 			defer d.mu.Unlock()

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/metrics"
 )
 
@@ -49,7 +50,7 @@ type evictedFile struct {
 }
 
 func (e *evictedFile) attributes(t *testing.T) {
-	e.m.waitFor("the kernel is told", func() bool { return stat(t, e.path).Blocks < e.before.Blocks })
+	wait.Eventually(t, "the kernel is told", func() bool { return stat(t, e.path).Blocks < e.before.Blocks })
 	after := stat(t, e.path)
 	below := stat(t, e.m.below("t-0", "00000000000000000000.remote"))
 	if after.Blocks != below.Blocks || below.Ino != e.before.Ino {
@@ -73,7 +74,7 @@ func (e *evictedFile) names(t *testing.T) {
 }
 
 func (e *evictedFile) warm(t *testing.T) {
-	e.m.waitFor("the file is opened and read without a READ", func() bool { // the kernel may reclaim a page at any time
+	wait.Eventually(t, "the file is opened and read without a READ", func() bool { // the kernel may reclaim a page at any time
 		before := e.m.count(metrics.OpRead)
 		if got, err := os.ReadFile(e.path); !bytes.Equal(got, e.want) || err != nil {
 			t.Fatalf("%d bytes, %v", len(got), err)

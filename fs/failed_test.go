@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/metrics"
 )
 
@@ -36,7 +37,7 @@ func TestAskedAgain(t *testing.T) {
 			check(t, os.RemoveAll(m.below(tc.swapped)))
 			check(t, os.Mkdir(m.below(tc.swapped), 0o755))
 			wantErrno(t, name, tc.fail(path), unix.EISDIR)
-			m.waitFor("the kernel asks again", func() bool {
+			wait.Eventually(t, "the kernel asks again", func() bool {
 				info, err := os.Lstat(m.path(tc.swapped))
 				return err == nil && info.IsDir()
 			})
@@ -47,7 +48,7 @@ func TestAskedAgain(t *testing.T) {
 		stat(t, m.mnt)
 		wantErrno(t, "chmod", os.Chmod(m.mnt, 0o700), unix.ENOSPC)
 		before := m.count(metrics.OpGetAttr)
-		m.waitFor("the kernel asks again", func() bool {
+		wait.Eventually(t, "the kernel asks again", func() bool {
 			stat(t, m.mnt)
 			return m.count(metrics.OpGetAttr) > before
 		})
@@ -79,7 +80,7 @@ func TestToldOfNamesUnderLock(t *testing.T) {
 	root, err := handle.At(m.root, "")
 	check(t, err)
 	before := m.count(metrics.OpGetAttr)
-	m.waitFor("the kernel is told of something else", func() bool {
+	wait.Eventually(t, "the kernel is told of something else", func() bool {
 		m.server.fs.notify.changed(root)
 		stat(t, m.mnt)
 		return m.count(metrics.OpGetAttr) > before

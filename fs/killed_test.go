@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/session"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // kills is how many servers TestKilledServers kills in each mode. One takes about 15 ms of a processor.
@@ -71,7 +72,7 @@ func TestKilledServers(t *testing.T) {
 			}
 			for range kills() {
 				server := serve(false)
-				watch := time.AfterFunc(10*time.Second, func() { _ = server.Process.Signal(unix.SIGTERM) }) // it gets no requests
+				watch := time.AfterFunc(wait.Timeout(), func() { _ = server.Process.Signal(unix.SIGTERM) }) // it gets no requests
 				err := server.Wait()
 				watch.Stop()
 				if err == nil || err.Error() != "signal: killed" {
@@ -83,7 +84,7 @@ func TestKilledServers(t *testing.T) {
 			_ = more.Close() // an error means that the writer has ended
 			select {
 			case err = <-done:
-			case <-time.After(2 * time.Minute):
+			case <-time.After(wait.Timeout()):
 				err = errors.New("a call hangs")
 			}
 			check(t, last.Process.Kill())

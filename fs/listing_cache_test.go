@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/metrics"
 )
 
@@ -30,7 +31,7 @@ func TestCachedListings(t *testing.T) {
 	} {
 		m.sh(step.change)
 		// The kernel may drop cached pages at any time, and the release of the last handle may still be under way.
-		m.waitFor("a listing without requests after "+step.change, func() bool {
+		wait.Eventually(t, "a listing without requests after "+step.change, func() bool {
 			names, requests := m.listAlone("d")
 			if fmt.Sprint(names) != step.want {
 				t.Fatalf("after %q: %v", step.change, names)
@@ -45,7 +46,7 @@ func TestCachedListings(t *testing.T) {
 func TestStaleListingIsDropped(t *testing.T) {
 	m := mountTest(t)
 	m.sh("mkdir d; touch d/a")
-	m.waitFor("a cached listing", func() bool {
+	wait.Eventually(t, "a cached listing", func() bool {
 		_, requests := m.listAlone("d")
 		return requests == 0
 	})
@@ -54,7 +55,7 @@ func TestStaleListingIsDropped(t *testing.T) {
 	check(t, err)
 	cached := stat(t, m.below("d")).Ctim
 	check(t, os.WriteFile(m.below("d", "b"), nil, 0o644))
-	m.waitFor("a new ctime", func() bool { // it has the resolution of the kernel's tick
+	wait.Eventually(t, "a new ctime", func() bool { // it has the resolution of the kernel's tick
 		check(t, os.Chmod(m.below("d"), 0o755))
 		return stat(t, m.below("d")).Ctim != cached
 	})

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 const (
@@ -88,7 +90,7 @@ func runModel(t *testing.T, m *testMount, seed uint64, tiered bool, answers map[
 	var problem bytes.Buffer
 	cmd.Stderr = &problem
 	check(t, cmd.Start())
-	dead := time.AfterFunc(5*time.Minute*time.Duration(slowness(t)), func() { _ = cmd.Process.Kill() })
+	dead := time.AfterFunc(2*wait.Timeout()*time.Duration(slowness(t)), func() { _ = cmd.Process.Kill() })
 	defer dead.Stop()
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		answers[lines.Text()]()

@@ -21,7 +21,8 @@ import (
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/serial"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -199,17 +200,8 @@ func (m *testMount) noPoll() {
 	check(m.t, unix.Close(fd))
 }
 
-// unmountAlone is Unmount, which it repeats while the mount has a copy: each mount namespace that a test of another package makes has one for a while.
-// One that is made in the middle of Unmount is not seen.
-func (m *testMount) unmountAlone() error {
-	for deadline := time.Now().Add(time.Minute); ; {
-		err := m.server.Unmount()
-		copied := err != nil && (disktest.Copied(err.Error()) || strings.Contains(err.Error(), "that tierfs cannot see"))
-		if !copied || time.Now().After(deadline) {
-			return err
-		}
-	}
-}
+// unmountAlone is Unmount at a moment when no other test has a copy of the mount.
+func (m *testMount) unmountAlone() error { return serial.Do(serial.Unmount, m.server.Unmount) }
 
 // unmount never leaves a mount behind: a test that failed may still have files open.
 func (m *testMount) unmount() {
@@ -221,7 +213,7 @@ func (m *testMount) unmount() {
 	}
 	select {
 	case <-m.server.Done():
-	case <-time.After(2 * time.Minute):
+	case <-time.After(wait.Timeout()):
 		m.t.Fatal("the server does not end")
 	}
 	if m.t.Failed() && m.log.String() != "" {

@@ -6,12 +6,12 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/tier"
 )
 
@@ -84,9 +84,7 @@ func TestPruneInKernel(t *testing.T) {
 				t.Fatal(info, err)
 			}
 		}
-		for table.size() > most+10 { // the test's own limit ends this
-			time.Sleep(time.Millisecond)
-		}
+		wait.Eventually(t, "the kernel to forget inodes", func() bool { return table.size() <= most+10 })
 	}
 	b := make([]byte, 5)
 	if _, err := open.ReadAt(b, 0); err != nil || string(b) != "bytes" {

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/tier"
 )
 
@@ -58,7 +59,7 @@ func TestRaces(t *testing.T) {
 		length = time.Minute
 	}
 	t.Logf("seed %d", seed)
-	ctx, stop := context.WithTimeout(t.Context(), time.Minute+length)
+	ctx, stop := context.WithTimeout(t.Context(), wait.Timeout()+length)
 	defer stop()
 	begin := time.Now()
 	var hands sync.WaitGroup
@@ -93,7 +94,7 @@ func (c *race) checkEnd(t *testing.T) {
 	for _, r := range c.all {
 		check(t, c.agrees(r))
 	}
-	c.m.waitFor("the closes have come", func() bool { // the kernel sends them after close(2) has returned
+	wait.Eventually(t, "the closes have come", func() bool { // the kernel sends them after close(2) has returned
 		check(t, c.retire(t.Context(), nil))
 		held := 0
 		for _, s := range c.m.volume.Partitions()[0].Segments() {

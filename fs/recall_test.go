@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/metrics"
 )
 
@@ -61,8 +62,8 @@ func launch(t *testing.T, cmd *exec.Cmd) launched {
 	return l
 }
 
-// longestWait is how long others may have to wait for a writer.
-const longestWait = changeLimit + 3*time.Second
+// longestWait checks the promise that others wait for a writer for at most changeLimit.
+const longestWait = 5 * changeLimit
 
 // ends returns the result of the process. It fails the test if that takes longer than longestWait.
 func (l launched) ends(t *testing.T) error {
@@ -97,7 +98,7 @@ func writeChild(args []string) error {
 func TestWriteWhileStoreHangs(t *testing.T) {
 	inBothModes(t, func(t *testing.T, mode func(*mountConfig)) {
 		const size = 300000
-		m := tieredTest(t, mode)
+		m := tieredTest(t, mode, func(c *mountConfig) { c.options.FetchTimeout = -1 }) // no timeout releases the others
 		m.fill(2, size)
 		written, removed := m.path(segmentPath(0)), m.path(segmentPath(1000))
 		for _, path := range []string{written, removed} { // open for writing, as in a broker
@@ -111,7 +112,7 @@ func TestWriteWhileStoreHangs(t *testing.T) {
 		store := m.hang()
 		victims := []launched{launch(t, child("write", written, "5", "victim")), launch(t, child("write", removed, "5", "victim"))}
 		survivor := launch(t, child("write", written, "100", "survivor"))
-		m.waitFor("the writes", func() bool { return store.asked.Load() >= 2 })
+		wait.Eventually(t, "the writes", func() bool { return store.asked.Load() >= 2 })
 		others := []launched{
 			launch(t, exec.Command("head", "-c", "10", written)),
 			launch(t, exec.Command("sync", "-f", m.mnt)),
@@ -169,7 +170,7 @@ func TestMappedWriteWhileStoreHangs(t *testing.T) {
 		check(t, exec.Command("cat", path).Run()) // the page is cached
 		m.hang()
 		writer := launch(t, child("write mapped", path))
-		m.waitFor("the write", func() bool {
+		wait.Eventually(t, "the write", func() bool {
 			r := &m.server.fs.recalls
 			r.mu.Lock()
 			defer r.mu.Unlock()

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // A mount can cover its own source.
@@ -64,19 +66,10 @@ func TestUnmountWaitsForLeaving(t *testing.T) {
 func TestUnmountedByOthers(t *testing.T) {
 	m := mountTest(t)
 	check(t, os.WriteFile(m.path("file"), []byte("x"), 0o644))
-	for try := 0; ; try++ {
-		out, err := exec.Command("umount", m.mnt).CombinedOutput()
-		if err == nil {
-			break
-		}
-		if try == 100 {
-			t.Fatalf("umount: %s", out)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+	wait.Eventually(t, "umount to succeed", func() bool { return exec.Command("umount", m.mnt).Run() == nil })
 	select {
 	case <-m.server.Done():
-	case <-time.After(10 * time.Second):
+	case <-time.After(wait.Timeout()):
 		t.Fatal("the server does not notice")
 	}
 }
@@ -139,30 +132,18 @@ func TestNoLeaks(t *testing.T) {
 		check(t, err)
 	}
 	m.sh("ls -lR . >/dev/null && find . -type f -exec cat {} + >/dev/null && rm -r dir*")
-	m.waitFor("the kernel forgets what is gone", func() bool { return m.server.fs.inodes.size() == 1 })
+	wait.Eventually(t, "the kernel forgets what is gone", func() bool { return m.server.fs.inodes.size() == 1 })
 	m.waitReleased()
 	if after := len(openFDs(t)); after > before+2 {
 		t.Errorf("%d descriptors, %d before", after, before)
 	}
 }
 
-// waitFor waits until a condition holds that depends on the kernel. what names it.
-func (m *testMount) waitFor(what string, done func() bool) {
-	m.t.Helper()
-	for range 3000 { // a busy machine takes seconds to start a program
-		if done() {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	m.t.Errorf("timeout: %s", what)
-}
-
 // waitReleased waits until all handles are released in full. A handle leaves the table before its descriptor is closed and the volume is told.
 func (m *testMount) waitReleased() {
 	m.t.Helper()
-	m.waitFor("all handles are released", func() bool { return m.server.fs.handles.size() == 0 })
-	m.waitFor("no request is under way", func() bool {
+	wait.Eventually(m.t, "all handles are released", func() bool { return m.server.fs.handles.size() == 0 })
+	wait.Eventually(m.t, "no request is under way", func() bool {
 		d := m.server.device
 		d.mu.Lock()
 		defer d.mu.Unlock()

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/session"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/tier"
 )
 
@@ -39,7 +40,7 @@ func (m *testMount) forget() {
 	for _, s := range m.past {
 		select {
 		case <-s.Done():
-		case <-time.After(2 * time.Minute):
+		case <-time.After(wait.Timeout()):
 			m.t.Fatal("a server that was left does not end")
 		}
 	}
@@ -146,7 +147,7 @@ func (m *testMount) unanswered(op uint32, call func() error) (answer chan error)
 	case <-m.wasCut:
 	case err := <-answer:
 		m.t.Fatalf("nothing was cut: %v", err)
-	case <-time.After(2 * time.Minute):
+	case <-time.After(wait.Timeout()):
 		m.t.Fatal("the kernel does not send the request")
 	}
 	return answer

@@ -16,6 +16,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/posixtest"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/metrics"
 )
 
@@ -135,7 +136,7 @@ func TestHandlesOutliveServers(t *testing.T) {
 	check(t, err)
 	wantErrno(t, "lock", unix.Flock(other, unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK)
 	check(t, errors.Join(unix.Close(other), f.Close(), nameless.Close(), dir.Close()))
-	m.waitFor("only the requests are kept", func() bool { return len(m.keeper.Names()) == 1 })
+	wait.Eventually(t, "only the requests are kept", func() bool { return len(m.keeper.Names()) == 1 })
 	m.waitReleased()
 	if got := m.cfg.fs.Table.Takeovers(); got != 10 {
 		t.Errorf("%d takeovers are counted", got)
@@ -176,11 +177,11 @@ func coldReadersOutliveServer(t *testing.T, noAsyncDirect bool) {
 	victim := start()
 	<-fetching
 	survivor := start()
-	m.waitFor("both wait", func() bool { return m.cache.Stats().Waiting == 2 })
+	wait.Eventually(t, "both wait", func() bool { return m.cache.Stats().Waiting == 2 })
 	check(t, victim.Process.Signal(unix.SIGUSR1)) // dd survives this signal
-	m.waitFor("the kernel's interrupt", func() bool { return !noAsyncDirect || m.interrupts.Load() > 0 })
+	wait.Eventually(t, "the kernel's interrupt", func() bool { return !noAsyncDirect || m.interrupts.Load() > 0 })
 	m.takeOver()
-	m.waitFor("the first server is done", func() bool { return m.count(metrics.OpRead) >= before+2 })
+	wait.Eventually(t, "the first server is done", func() bool { return m.count(metrics.OpRead) >= before+2 })
 	check(t, victim.Process.Kill())
 	dead := make(chan error, 1)
 	go func() { dead <- victim.Wait() }()
@@ -189,7 +190,7 @@ func coldReadersOutliveServer(t *testing.T, noAsyncDirect bool) {
 		if err == nil {
 			t.Error("the victim has read something")
 		}
-	case <-time.After(5 * time.Second):
+	case <-time.After(wait.Timeout()):
 		t.Error("the victim does not die")
 	}
 	close(release)
@@ -274,8 +275,13 @@ func TestModelTakeOverWithEvictions(t *testing.T) {
 	}
 }
 
-// The POSIX tests pass while the mount is taken over every few milliseconds. One of them needs takeovers that never meet the same call twice:
-// TestOpenOfReplacedAtTakeOver has its race.
+// The POSIX tests pass while the mount is taken over every few milliseconds.
+//
+// OpenSymlinkRace is left out because it can fail with ESTALE. It opens a name that it keeps
+// replacing. Only the daemon's descriptor keeps a replaced inode alive, so a takeover between LOOKUP
+// and OPEN (or READLINK) frees the inode, and the next daemon answers ESTALE. The kernel repeats the
+// lookup once, and returns the error if a second takeover hits the repetition. docs/operate.md lists
+// that limit. TestOpenOfReplacedAtTakeOver runs the same race with one takeover per call.
 func TestPosixTakeOver(t *testing.T) {
 	for _, name := range slices.DeleteFunc(posixTests(), func(name string) bool { return name == "OpenSymlinkRace" }) {
 		t.Run(name, func(t *testing.T) {
@@ -306,7 +312,7 @@ func TestUnreadableDevice(t *testing.T) {
 	for what, end := range map[string]<-chan struct{}{"said": m.server.Failed(), "over": m.server.Done()} {
 		select {
 		case <-end:
-		case <-time.After(2 * time.Minute):
+		case <-time.After(wait.Timeout()):
 			t.Fatalf("not %s", what)
 		}
 	}
@@ -338,7 +344,7 @@ func TestNamesAfterTakeover(t *testing.T) {
 		t.Fatalf("%d lookups of what was looked up", n)
 	}
 	m.takeOver()
-	m.waitFor("a lookup", func() bool {
+	wait.Eventually(t, "a lookup", func() bool {
 		stat(t, m.path("file"))
 		return m.count(metrics.OpLookup) > lookups
 	})

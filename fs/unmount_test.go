@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/serial"
 )
 
 // An operator may name a mount point by a link.
@@ -80,14 +80,14 @@ func TestUnmountWhileCopied(t *testing.T) {
 	m := mountTest(t)
 	check(t, os.WriteFile(m.path("file"), []byte("x"), 0o644))
 	for what, held := range map[string]string{"a copy": "/dev/null", "an open file": m.path("file")} {
-		cmd := exec.Command("unshare", "-m", "--propagation", "private", "sh", "-c", disktest.Alone(m.mnt)+`exec 3<"$0"; echo ready; read -r end; :`, held)
+		cmd := serial.Unshare(t.Context(), m.mnt, "sh", "-c", `exec 3<"$0"; echo ready; read -r end; :`, held)
 		in, err1 := cmd.StdinPipe()
 		out, err2 := cmd.StdoutPipe()
 		check(t, errors.Join(err1, err2, cmd.Start()))
 		_, err := out.Read(make([]byte, 10))
 		check(t, err)
 		var copied *CopyError
-		if err := m.server.Unmount(); !errors.As(err, &copied) || copied.PID != cmd.Process.Pid || !errors.Is(err, unix.EBUSY) {
+		if err := m.unmountAlone(); !errors.As(err, &copied) || copied.PID != cmd.Process.Pid || !errors.Is(err, unix.EBUSY) {
 			t.Errorf("%s: %v", what, err)
 		}
 		if got, err := os.ReadFile(m.path("file")); string(got) != "x" || err != nil {

@@ -10,7 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/serial"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // TestLeft reads which copies the kernel takes along off what directories pass on.
@@ -57,6 +58,7 @@ func TestLeft(t *testing.T) {
 func TestLeftByKernel(t *testing.T) {
 	for _, propagation := range []string{"private", "slave", "shared"} {
 		t.Run(propagation, func(t *testing.T) {
+			serial.Lock(t, serial.CopyMounts) // serial.Unshare makes only private namespaces
 			base := t.TempDir()
 			dir := filepath.Join(base, "in")
 			for _, m := range []struct {
@@ -74,7 +76,7 @@ func TestLeftByKernel(t *testing.T) {
 				}
 				defer unix.Unmount(m.point, unix.MNT_DETACH)
 			}
-			cmd := exec.Command("unshare", "-m", "--propagation", propagation, "sh", "-c", disktest.Alone("")+`echo ready; while read -r x; do grep -c " $0 " /proc/self/mountinfo; done`, dir)
+			cmd := exec.Command("unshare", "-m", "--propagation", propagation, "sh", "-c", `echo ready; while read -r x; do grep -c " $0 " /proc/self/mountinfo; done`, dir)
 			in, err1 := cmd.StdinPipe()
 			out, err2 := cmd.StdoutPipe()
 			if err1 != nil || err2 != nil || cmd.Start() != nil {
@@ -94,7 +96,7 @@ func TestLeftByKernel(t *testing.T) {
 			if err != nil || left && c.PID != cmd.Process.Pid {
 				t.Errorf("%+v, %v", c, err)
 			}
-			disktest.Unmount(t, dir)
+			wait.Eventually(t, "the unmount", func() bool { return unix.Unmount(dir, 0) == nil })
 			if _, err := in.Write([]byte("\n")); err != nil {
 				t.Fatal(err)
 			}

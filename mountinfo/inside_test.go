@@ -2,13 +2,12 @@ package mountinfo
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/serial"
 )
 
 // Only a mount below a device's mount point is inside it, not one over it or beside it.
@@ -52,7 +51,7 @@ func TestInsideElsewhere(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(dir, "in"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command("unshare", "-m", "sh", "-c", disktest.Alone("")+`mount -t tmpfs inner "$0"/in && echo mounted && read -r end`, dir)
+	cmd := serial.Unshare(t.Context(), "", "sh", "-c", `mount -t tmpfs inner "$0"/in && echo mounted && read -r end`, dir)
 	in, err1 := cmd.StdinPipe()
 	out, err2 := cmd.StdoutPipe()
 	if err1 != nil || err2 != nil {

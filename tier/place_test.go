@@ -116,11 +116,7 @@ func TestRenumberedDisk(t *testing.T) {
 // attached until the test ends, so that neither a later mount nor another test gets its number.
 func mountImage(t *testing.T, kind disktest.Kind, image, options string) (name string, end func()) {
 	t.Helper()
-	out, err := exec.Command("losetup", "-f", "--show", image).Output()
-	if err != nil {
-		t.Fatalf("losetup: %v", err)
-	}
-	device := strings.TrimSpace(string(out))
+	device := strings.TrimSpace(disktest.Attach(t, "losetup", "-f", "--show", image))
 	t.Cleanup(func() { _ = exec.Command("losetup", "-d", device).Run() })
 	point := filepath.Join(filepath.Dir(image), filepath.Base(device))
 	disktest.Run(t, "mkdir", "-p", point)

@@ -1,13 +1,14 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"path/filepath"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/serial"
 )
 
 // TestUnmountCopied: a process that has a copy of the mount in a namespace of its own keeps the mount for everybody, whether
@@ -21,7 +22,8 @@ func TestUnmountCopied(t *testing.T) {
 	for what, file := range held {
 		w.mount()
 		t.Run(what, func(t *testing.T) {
-			pid := hold(t, `exec unshare -m --propagation private sh -c '`+disktest.Alone(w.source)+`exec 3<"$0"; echo ready; read -r end; :' "$1"`, file)
+			const script = `exec 3<"$0"; echo ready; read -r end; :`
+			pid := holdWith(t, serial.Unshare(context.Background(), w.source, "sh", "-c", script, file))
 			who := fmt.Sprintf("process %d (sh)", pid)
 			w.fails(1, []string{"in use", who}, "unmount", w.source)
 			if err := w.daemon.cmd.Process.Signal(unix.SIGTERM); err != nil {

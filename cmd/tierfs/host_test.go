@@ -2,13 +2,11 @@ package main
 
 import (
 	"os"
-	"os/exec"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/health"
-	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/serial"
 )
 
 // TestReadOnlySys: doctor warns about a read-only /sys before a mount, and status and doctor warn
@@ -31,9 +29,8 @@ echo ---
 echo ---
 mount -o remount,bind,rw /sys # the mount is still in write-through mode
 "$0" status "$1"`
-	cmd := exec.CommandContext(t.Context(), "/bin/sh", "-c", disktest.Alone("")+script, self, w.source, "fs:"+w.store, t.TempDir()+"/log")
+	cmd := serial.Unshare(t.Context(), "", "sh", "-c", script, self, w.source, "fs:"+w.store, t.TempDir()+"/log")
 	cmd.Env = append(os.Environ(), asProgram+"=1")
-	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v:\n%s", err, out)

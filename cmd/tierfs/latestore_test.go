@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/serial"
 )
 
 // diskStore is a store on a disk of its own, which can be mounted and unmounted.
@@ -128,7 +129,9 @@ func TestFirstMountBeforeItsDisk(t *testing.T) {
 	}
 	for _, command := range []string{"mount " + w.source + " --store fs:" + w.store, "probe fs:" + w.store} {
 		cmd := w.command()
-		cmd.cmd.Path, cmd.cmd.Args = "/usr/bin/unshare", []string{"unshare", "-m", "sh", "-c", disktest.Alone("") + "mount --bind " + fstab + " /etc/fstab && exec /proc/" + strconv.Itoa(os.Getpid()) + "/exe " + command}
+		script := "mount --bind " + fstab + " /etc/fstab && exec /proc/" + strconv.Itoa(os.Getpid()) + "/exe " + command
+		unshared := serial.Unshare(t.Context(), "", "sh", "-c", script)
+		cmd.cmd.Path, cmd.cmd.Args = unshared.Path, unshared.Args
 		w.launch(cmd)
 		w.ended(1)
 		if text, _ := cmd.log(); strings.Count(text, "\n") != 1 || !strings.Contains(text, w.store+" is not mounted yet: /etc/fstab has a file system for") {

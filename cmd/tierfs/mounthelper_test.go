@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -11,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/serial"
 )
 
 // TestMountArgs guards which options are settings, which are mount(2)'s, which say nothing, and which are errors.
@@ -88,7 +87,7 @@ umount -c "$2/source"
 mount -t tierfs "$2/none" "$2/source" -o "$3"; say missing
 mount -t tierfs source "$2/source" -o "$3,stoer=x"; say misspelt
 `
-	cmd := exec.Command("unshare", "-m", "--propagation", "private", "sh", "-c", disktest.Alone("")+script, "sh", sbin, dir, options)
+	cmd := serial.Unshare(t.Context(), "", "sh", "-c", script, "sh", sbin, dir, options)
 	cmd.Env = append(os.Environ(), asProgram+"=1")
 	out, err := cmd.Output()
 	const want = "fstab: 0\nagain: 0\nnode.id=1\nbusy: 32\numount: 0\n1\nro: 0\n1\nmissing: 32\nmisspelt: 1\n"

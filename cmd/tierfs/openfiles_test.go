@@ -16,7 +16,12 @@ import (
 // hold runs a process that does something to a file and keeps it.
 func hold(t *testing.T, script, file string) int {
 	t.Helper()
-	cmd := exec.Command("/bin/sh", "-c", script, "sh", file)
+	return holdWith(t, exec.Command("/bin/sh", "-c", script, "sh", file))
+}
+
+// holdWith is hold for any command that prints "ready" and exits at the end of its input.
+func holdWith(t *testing.T, cmd *exec.Cmd) int {
+	t.Helper()
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)

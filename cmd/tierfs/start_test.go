@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"net"
@@ -13,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/serial"
 )
 
 // asIs wants the source as the broker left it.
@@ -41,10 +42,9 @@ func (w *world) failsToStart(word string) {
 
 // withoutFuse lets a daemon start where there is no FUSE.
 func withoutFuse(d *daemonProcess) *daemonProcess {
-	args := append([]string{"-c", disktest.Alone("") + `mount --bind /dev/null /dev/fuse && exec "$@"`, "sh", os.Args[0]}, d.cmd.Args[1:]...)
-	script := exec.Command("/bin/sh", args...)
+	args := append([]string{"sh", "-c", `mount --bind /dev/null /dev/fuse && exec "$@"`, "sh", os.Args[0]}, d.cmd.Args[1:]...)
+	script := serial.Unshare(context.Background(), "", args...)
 	script.Env, script.Stderr = d.cmd.Env, d.cmd.Stderr
-	script.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNS}
 	d.cmd = script
 	return d
 }

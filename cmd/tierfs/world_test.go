@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/serial"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/mountinfo"
 	"github.com/tierfs/tierfs/segment/segmenttest"
@@ -239,7 +239,12 @@ func (w *world) run(args ...string) result {
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	cmd.WaitDelay = 10 * time.Second // a mount that should have been refused leaves a daemon
-	err := cmd.Run()
+	var err error
+	if len(args) > 0 && args[0] == "unmount" {
+		err = serial.Do(serial.Unmount, cmd.Run)
+	} else {
+		err = cmd.Run()
+	}
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) {
 		w.t.Fatal(err)
@@ -250,11 +255,7 @@ func (w *world) run(args ...string) result {
 // must runs a command that has to succeed.
 func (w *world) must(args ...string) string {
 	w.t.Helper()
-	var r result
-	wait.Eventually(w.t, "other tests to drop their copies of the mount", func() bool {
-		r = w.run(args...)
-		return args[0] != "unmount" || !disktest.Copied(r.stderr)
-	})
+	r := w.run(args...)
 	if r.code != 0 {
 		w.t.Fatalf("tierfs %s: exit status %d: %s%s", strings.Join(args, " "), r.code, r.stdout, r.stderr)
 	}

@@ -17,15 +17,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/child"
-	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/serial"
 	"github.com/tierfs/tierfs/internal/testutil/testserver"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// stopGrace is how long an unmount on SIGTERM may take.
-const stopGrace = 60 * time.Second
-
-// busyGrace is how long a daemon may go on trying after it has found its mount in use. Other tests use it for a moment: a new mount namespace has
-// a copy of it, and a forked child has the descriptors of its parent.
+// busyGrace is how long a daemon may keep trying after it has found its mount in use. A child that
+// another test has forked has the descriptors of this process until it calls execve.
 const busyGrace = 10 * time.Second
 
 // Build compiles tierfs from the module that the current directory belongs to into the file at path, with the race detector if wanted, and
@@ -171,11 +169,15 @@ func (d *Daemon) Stop() error {
 	if d.process == nil || !d.process.Running() {
 		return nil
 	}
+	return serial.Do(serial.Unmount, d.stop)
+}
+
+func (d *Daemon) stop() error {
 	from := d.output.Len()
 	if err := d.process.Signal(unix.SIGTERM); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), stopGrace)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout())
 	defer cancel()
 	if err := d.output.Await(ctx, d.process, from, "not unmounted"); err == nil {
 		select {
@@ -199,12 +201,11 @@ func (d *Daemon) Stop() error {
 func (d *Daemon) hangs() error {
 	from := d.output.Len()
 	if pid, err := d.PID(Serves); err == nil && unix.Kill(pid, unix.SIGQUIT) == nil {
-		for deadline := time.Now().Add(10 * time.Second); d.Processes()[pid] != "" && time.Now().Before(deadline); {
-			time.Sleep(10 * time.Millisecond)
-		}
+		// If the daemon does not even exit on SIGQUIT, the report below has no stacks.
+		_ = wait.Until(context.Background(), func() (bool, error) { return d.Processes()[pid] == "", nil })
 	}
 	err := d.Kill()
-	return errors.Join(fmt.Errorf("tierfs mount did not end within %v of SIGTERM; it was killed in this state:\n%s", stopGrace, d.output.Text()[from:]), err)
+	return errors.Join(fmt.Errorf("tierfs mount did not end within %v of SIGTERM; it was killed in this state:\n%s", wait.Timeout(), d.output.Text()[from:]), err)
 }
 
 // Close takes everything down, whatever state it is in: the process, the mount, the log. Errors of a clean stop are returned.
@@ -235,7 +236,18 @@ func (d *Daemon) Run(ctx context.Context, args ...string) (Result, error) {
 	return d.runWith(ctx, d.options.Binary, args...)
 }
 
-func (d *Daemon) runWith(ctx context.Context, binary string, args ...string) (Result, error) {
+func (d *Daemon) runWith(ctx context.Context, binary string, args ...string) (r Result, err error) {
+	if len(args) == 0 || args[0] != "unmount" {
+		return d.run(ctx, binary, args)
+	}
+	err = serial.Do(serial.Unmount, func() (err error) {
+		r, err = d.run(ctx, binary, args)
+		return err
+	})
+	return r, err
+}
+
+func (d *Daemon) run(ctx context.Context, binary string, args []string) (Result, error) {
 	cmd := d.command(args)
 	cmd.Path = binary
 	var stdout, stderr bytes.Buffer
@@ -260,9 +272,6 @@ func (d *Daemon) Do(ctx context.Context, args ...string) (string, error) {
 // DoWith is Do with another binary.
 func (d *Daemon) DoWith(ctx context.Context, binary string, args ...string) (string, error) {
 	r, err := d.runWith(ctx, binary, args...)
-	for err == nil && args[0] == "unmount" && disktest.Copied(r.Stderr) && ctx.Err() == nil {
-		r, err = d.runWith(ctx, binary, args...)
-	}
 	if err != nil {
 		return "", err
 	}

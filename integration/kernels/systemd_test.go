@@ -2,6 +2,7 @@ package kernels
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -15,6 +16,9 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/testutil/serial"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // unitsDir has the units that users install.
@@ -178,7 +182,7 @@ func bootSystemd(t *testing.T, root, work, units string, timeout time.Duration) 
 	t.Helper()
 	group := makeGroup(t)
 	script := `echo $$ >"$0/cgroup.procs" && exec unshare --mount --pid --cgroup --net --uts --ipc --fork --kill-child bash testdata/boot.sh "$@"`
-	cmd := exec.Command("bash", "-c", script, group, root, work, units, binary)
+	cmd := serial.Unshare(t.Context(), "", "bash", "-c", script, group, root, work, units, binary)
 	cmd.SysProcAttr = &unix.SysProcAttr{Pdeathsig: unix.SIGKILL}
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
@@ -212,16 +216,19 @@ func makeGroup(t *testing.T) string {
 }
 
 // removeGroup removes a control group and those in it, when their last processes have ended.
-func removeGroup(group string) (err error) {
-	for range 100 {
-		below, _ := filepath.Glob(group + "/*/cgroup.procs")
-		for _, procs := range below {
-			err = errors.Join(err, removeGroup(filepath.Dir(procs)))
+func removeGroup(group string) error {
+	below, _ := filepath.Glob(group + "/*/cgroup.procs")
+	for _, procs := range below {
+		if err := removeGroup(filepath.Dir(procs)); err != nil {
+			return err
 		}
-		if err = unix.Rmdir(group); err == nil || errors.Is(err, unix.ENOENT) {
-			return nil
-		}
-		time.Sleep(50 * time.Millisecond)
 	}
-	return fmt.Errorf("remove %s: %w", group, err)
+	var err error
+	if wait.Until(context.Background(), func() (bool, error) {
+		err = unix.Rmdir(group)
+		return err == nil || errors.Is(err, unix.ENOENT), nil
+	}) != nil {
+		return fmt.Errorf("remove %s: %w", group, err)
+	}
+	return nil
 }

@@ -14,10 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/child"
+	"github.com/tierfs/tierfs/internal/testutil/serial"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
-
-// patience bounds every wait for what has to come.
-const patience = 60 * time.Second
 
 // Disk is a disk and the process that serves its image. Its methods must not be called in parallel.
 type Disk struct {
@@ -81,7 +80,7 @@ func (d *Disk) Order(format string, args ...any) error {
 
 // Expect reads a line of the process into what follows the words of the format.
 func (d *Disk) Expect(ctx context.Context, format string, into ...any) error {
-	if err := d.says.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := d.says.SetReadDeadline(time.Now().Add(wait.Timeout())); err != nil {
 		return err
 	}
 	defer context.AfterFunc(ctx, func() { _ = d.says.SetReadDeadline(time.Now()) })()
@@ -106,7 +105,7 @@ func (d *Disk) Close() error {
 			if err := d.server.Err(); err != nil {
 				errs = append(errs, fmt.Errorf("the disk's process: %w", err))
 			}
-		case <-time.After(patience):
+		case <-time.After(wait.Timeout()):
 			errs = append(errs, errors.New("the disk's process did not end"), d.server.Kill())
 		}
 	}
@@ -138,35 +137,44 @@ func Mount(path, point, options string, direct bool) error {
 	return nil
 }
 
-func attach(image *os.File, direct bool) (*os.File, error) {
-	control, err := os.OpenFile("/dev/loop-control", os.O_RDWR, 0)
-	if err != nil {
-		return nil, err
-	}
-	defer control.Close()
+// attach returns a loop device for image. Programs other than tests can take a free device first.
+func attach(image *os.File, direct bool) (device *os.File, err error) {
 	config := unix.LoopConfig{Fd: uint32(image.Fd())}
 	config.Info.Flags = unix.LO_FLAGS_AUTOCLEAR
 	if direct {
 		config.Info.Flags |= unix.LO_FLAGS_DIRECT_IO
 	}
-	for deadline := time.Now().Add(patience); ; {
-		n, err := unix.IoctlRetInt(int(control.Fd()), unix.LOOP_CTL_GET_FREE)
-		if err != nil {
-			return nil, err
+	err = wait.Until(context.Background(), func() (bool, error) {
+		err := serial.Do(serial.AttachLoop, func() (err error) {
+			device, err = configureFree(&config)
+			return err
+		})
+		if errors.Is(err, unix.EBUSY) {
+			return false, nil
 		}
-		device, err := os.OpenFile(fmt.Sprintf("/dev/loop%d", n), os.O_RDWR, 0)
-		if err != nil {
-			return nil, err
-		}
-		err = unix.IoctlLoopConfigure(int(device.Fd()), &config)
-		if err == nil {
-			return device, passes(n, direct, device)
-		}
-		device.Close()
-		if !errors.Is(err, unix.EBUSY) || time.Now().After(deadline) { // another process may have been faster
-			return nil, err
-		}
+		return true, err
+	})
+	return device, err
+}
+
+func configureFree(config *unix.LoopConfig) (*os.File, error) {
+	control, err := os.OpenFile("/dev/loop-control", os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
 	}
+	defer control.Close()
+	n, err := unix.IoctlRetInt(int(control.Fd()), unix.LOOP_CTL_GET_FREE)
+	if err != nil {
+		return nil, err
+	}
+	device, err := os.OpenFile(fmt.Sprintf("/dev/loop%d", n), os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
+	}
+	if err := unix.IoctlLoopConfigure(int(device.Fd()), config); err != nil {
+		return nil, errors.Join(err, device.Close())
+	}
+	return device, passes(n, config.Info.Flags&unix.LO_FLAGS_DIRECT_IO != 0, device)
 }
 
 // passes fails unless the device does direct I/O where that was wanted, which the kernel may refuse without a word.
@@ -183,13 +191,13 @@ func passes(n int, direct bool, device *os.File) error {
 
 // Unmount takes down what is mounted at a point, if anything is. The kernel may hold it a moment longer than what used it lived.
 func Unmount(point string) error {
-	for deadline := time.Now().Add(patience / 4); ; time.Sleep(5 * time.Millisecond) {
-		err := unix.Unmount(point, unix.UMOUNT_NOFOLLOW)
-		switch {
-		case err == nil, errors.Is(err, unix.EINVAL), errors.Is(err, unix.ENOENT):
-			return nil
-		case !errors.Is(err, unix.EBUSY) || time.Now().After(deadline):
-			return errors.Join(fmt.Errorf("unmount %s: %w", point, err), unix.Unmount(point, unix.MNT_DETACH))
-		}
+	var err error
+	timeout := wait.Until(context.Background(), func() (bool, error) {
+		err = serial.Do(serial.Unmount, func() error { return unix.Unmount(point, unix.UMOUNT_NOFOLLOW) })
+		return !errors.Is(err, unix.EBUSY), nil
+	})
+	if err == nil || errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOENT) {
+		return nil
 	}
+	return errors.Join(fmt.Errorf("unmount %s: %w", point, err), timeout, unix.Unmount(point, unix.MNT_DETACH))
 }

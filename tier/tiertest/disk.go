@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -27,14 +26,8 @@ func Disk(t testing.TB, size int64, percentRoot int) string {
 	if err := errors.Join(os.WriteFile(image, nil, 0o600), os.Truncate(image, size), os.Mkdir(path, 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	for _, args := range [][]string{
-		{"mkfs.ext4", "-q", "-F", "-b", "4096", "-m", fmt.Sprint(percentRoot), "-N", "4096", image},
-		{"mount", "-o", "loop", image, path},
-	} {
-		if out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput(); err != nil {
-			t.Fatalf("%q: %v: %s", args, err, out)
-		}
-	}
+	disktest.Run(t, "mkfs.ext4", "-q", "-F", "-b", "4096", "-m", fmt.Sprint(percentRoot), "-N", "4096", image)
+	disktest.Attach(t, "mount", "-o", "loop", image, path)
 	t.Cleanup(func() { disktest.Unmount(t, path) })
 	return path
 }

@@ -5,8 +5,6 @@ set -euo pipefail
 root=$1 work=$2 units=$3 tierfs=$4
 
 mount --make-rprivate /
-# Others could not unmount what has a copy here.
-awk '/ - fuse\.tierfs /{ print $5 }' /proc/self/mountinfo | sort -r | while read -r copy; do umount -l "$copy" || true; done
 mount -t tmpfs tmpfs "$work/top"
 mkdir "$work/top/upper" "$work/top/work" "$work/top/root"
 new=$work/top/root

@@ -2,15 +2,17 @@
 package disktest
 
 import (
+	"context"
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/testutil/serial"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // Kind is a file system, by its name in mount(8).
@@ -54,7 +56,7 @@ func Mount(t testing.TB, kind Kind, size int64, options string) string {
 	if options != "" {
 		mount = append(mount, "-o", options)
 	}
-	Run(t, append(mount, image, point)...)
+	Attach(t, append(mount, image, point)...)
 	t.Cleanup(func() { Unmount(t, point) })
 	return point
 }
@@ -63,16 +65,28 @@ func Mount(t testing.TB, kind Kind, size int64, options string) string {
 // test starts also holds the disk for a moment: until it runs, it has copies of this process's descriptors. A disk that stays in use fails the test.
 func Unmount(t testing.TB, point string) {
 	t.Helper()
-	for begin := time.Now(); ; time.Sleep(20 * time.Millisecond) {
-		err := unix.Unmount(point, 0)
-		if err == nil {
-			return
-		}
-		if !errors.Is(err, unix.EBUSY) || time.Since(begin) > 30*time.Second {
-			t.Error(fmt.Errorf("unmount %s: %w", point, err), unix.Unmount(point, unix.MNT_DETACH))
-			return
-		}
+	var err error
+	timeout := wait.Until(context.Background(), func() (bool, error) {
+		err = serial.Do(serial.Unmount, func() error { return unix.Unmount(point, 0) })
+		return !errors.Is(err, unix.EBUSY), nil
+	})
+	if err != nil {
+		t.Errorf("unmount %s: %v", point, errors.Join(err, timeout, unix.Unmount(point, unix.MNT_DETACH)))
 	}
+}
+
+// Attach runs a command that takes a free loop device and has to succeed. It returns the output.
+func Attach(t testing.TB, args ...string) string {
+	t.Helper()
+	var out []byte
+	err := serial.Do(serial.AttachLoop, func() (err error) {
+		out, err = exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput()
+		return err
+	})
+	if err != nil {
+		t.Fatalf("%q: %v: %s", args, err, out)
+	}
+	return string(out)
 }
 
 // Each runs a test on a disk of each kind, of size bytes.

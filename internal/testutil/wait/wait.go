@@ -19,7 +19,7 @@ import (
 // emulated machine, or 0.1 to see a failure sooner.
 const ScaleVariable = "TIERFS_TEST_TIMEOUT_SCALE"
 
-// ErrTimeout reports that a condition did not become true within Timeout.
+// ErrTimeout reports that a condition did not become true in time.
 var ErrTimeout = errors.New("timed out")
 
 const (
@@ -54,22 +54,36 @@ func Eventually(t testing.TB, what string, done func() bool) {
 }
 
 // Until is Eventually for callers that need an error. It polls done until done returns true or an
-// error, ctx ends, or Timeout passes. The interval is a tenth of the time waited so far, between 1
-// and 100 ms.
+// error, ctx ends, or Timeout passes.
 func Until(ctx context.Context, done func() (bool, error)) error {
-	timeout, start := Timeout(), time.Now()
+	err := Within(ctx, Timeout(), done)
+	if errors.Is(err, ErrTimeout) {
+		return fmt.Errorf("%w (%s scales the timeout)", err, ScaleVariable)
+	}
+	return err
+}
+
+// Within is Until with another limit. Use it only where the limit is the promise under test, or
+// where the product waits on purpose and the limit is that delay plus Timeout.
+//
+// The pause between two checks is a tenth of the time waited so far, between 1 and 100 ms. Within
+// that range it is at least as long as the last check, so expensive checks leave CPU time for the
+// work that they wait for.
+func Within(ctx context.Context, limit time.Duration, done func() (bool, error)) error {
+	start := time.Now()
 	for {
 		waited := time.Since(start) // before the check, so that a slow check gets another try
 		if ok, err := done(); ok || err != nil {
 			return err
 		}
-		if waited >= timeout {
-			return fmt.Errorf("%w after %v (%s scales the timeout)", ErrTimeout, timeout, ScaleVariable)
+		if waited >= limit {
+			return fmt.Errorf("%w after %v", ErrTimeout, limit)
 		}
+		check := time.Since(start) - waited
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-time.After(min(max(waited/10, minInterval), maxInterval)):
+		case <-time.After(min(max(waited/10, check, minInterval), maxInterval)):
 		}
 	}
 }

@@ -41,6 +41,20 @@ func TestUntil(t *testing.T) {
 	}
 }
 
+func TestExpensiveCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		checks := 0
+		err := Within(t.Context(), 400*time.Millisecond, func() (bool, error) {
+			checks++
+			time.Sleep(50 * time.Millisecond)
+			return false, nil
+		})
+		if !errors.Is(err, ErrTimeout) || checks != 5 {
+			t.Errorf("got %v after %d checks, want a timeout after 5", err, checks)
+		}
+	})
+}
+
 func TestInvalidScale(t *testing.T) {
 	for _, scale := range []string{"0", "-1", "NaN", "Inf", "twice"} {
 		t.Run(scale, func(t *testing.T) {

@@ -9,6 +9,7 @@ package imports
 // the test until it has been given its place.
 var floors = [][]string{
 	{"internal/testutil/wait"},
+	{"internal/testutil/serial"},
 	{"internal/testutil/rapidtest", "internal/testutil/disktest", "internal/testutil/kafkacalls", "internal/tools/lint", "internal/tools/manual", "internal/tools/released", "internal/suggest", "internal/sys"},
 	{"internal/barchart", "internal/kafkabatch"},
 	{"metrics", "durable", "handle", "mountinfo", "integration/child"},
