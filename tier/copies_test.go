@@ -361,7 +361,7 @@ func TestSumsAreRebuilt(t *testing.T) {
 func tracedSwitches() []tracedOperation {
 	prepare := func(w *world) {
 		sharing(w)
-		remote(w)
+		remoteOnly(w)
 		w.store.Archive(w.stem().Log(), true)
 		uploadedElsewhere(w)
 	}

@@ -35,9 +35,9 @@ func second(w *world) string  { return name(w.starts[1]) }
 func deleted(w *world) string { return first(w) + ".deleted" }
 
 // What stood below before an operation.
-func local(*world)      {}
-func uploaded(w *world) { w.do(w.upload("t-0", w.starts[0])) }
-func remote(w *world)   { w.remote(w.starts[0]) }
+func local(*world)        {}
+func uploaded(w *world)   { w.do(w.upload("t-0", w.starts[0])) }
+func remoteOnly(w *world) { w.remote(w.starts[0]) }
 
 func both(one, other func(*world)) func(*world) {
 	return func(w *world) { one(w); other(w) }
@@ -101,28 +101,28 @@ func operations() []operation {
 		{"evict", uploaded, func(w *world) error { return w.evict("t-0", w.starts[0]) }, whole},
 		{"evict open", uploadedAndOpen, func(w *world) error { return w.evict("t-0", w.starts[0]) }, whole},
 		{"write uploaded", uploaded, write, changed},
-		{"write remote", remote, write, changed},
-		{"rehydrate", remote, rehydrate, whole},
+		{"write remote", remoteOnly, write, changed},
+		{"rehydrate", remoteOnly, rehydrate, whole},
 		{"end tiering", uploaded, endTiering, whole},
-		{"leave", remote, leaveTiering, whole},
+		{"leave", remoteOnly, leaveTiering, whole},
 		{"withdraw", left, withdraw, whole},
 		{"truncate uploaded", uploaded, empty(first), emptied},
-		{"truncate remote", remote, empty(first), emptied},
-		{"truncate filling", remote, whileFilling(empty(first)), emptied},
-		{"truncate deleted", both(remote, moved), empty(deleted), func(w *world) []outcome {
+		{"truncate remote", remoteOnly, empty(first), emptied},
+		{"truncate filling", remoteOnly, whileFilling(empty(first)), emptied},
+		{"truncate deleted", both(remoteOnly, moved), empty(deleted), func(w *world) []outcome {
 			return []outcome{{deleted(w): firstLog(w)}, {deleted(w): {}}}
 		}},
 		{"unlink uploaded", uploaded, unlink, gone},
-		{"unlink remote", remote, unlink, gone},
-		{"unlink filling", remote, whileFilling(unlink), gone},
+		{"unlink remote", remoteOnly, unlink, gone},
+		{"unlink filling", remoteOnly, whileFilling(unlink), gone},
 		{"rename uploaded", uploaded, rename(first, deleted), renamed},
-		{"rename remote", remote, rename(first, deleted), renamed},
-		{"rename filling", remote, whileFilling(rename(first, deleted)), renamed},
+		{"rename remote", remoteOnly, rename(first, deleted), renamed},
+		{"rename filling", remoteOnly, whileFilling(rename(first, deleted)), renamed},
 		{"rename over uploaded", withSwap(uploaded), replace, replaced},
-		{"rename over remote", withSwap(remote), replace, replaced},
-		{"rename over filling", withSwap(remote), whileFilling(replace), replaced},
-		{"rename remote over local", remote, rename(first, second), over},
-		{"rename remote over uploaded", both(remote, func(w *world) { w.do(w.upload("t-0", w.starts[1])) }), rename(first, second), over},
+		{"rename over remote", withSwap(remoteOnly), replace, replaced},
+		{"rename over filling", withSwap(remoteOnly), whileFilling(replace), replaced},
+		{"rename remote over local", remoteOnly, rename(first, second), over},
+		{"rename remote over uploaded", both(remoteOnly, func(w *world) { w.do(w.upload("t-0", w.starts[1])) }), rename(first, second), over},
 		{"sweep", both(both(uploaded, claimed), withOrphan), sweepAll, sweptAgain},
 		{"sweep a lost partition", both(both(uploaded, claimed), withLostOrphan), sweepAll, sweptAgain},
 		{"sign", claimed, lastSign, whole},
@@ -153,7 +153,7 @@ func mutations() []operation {
 	for _, at := range []struct {
 		name    string
 		prepare func(*world)
-	}{{"uploaded", uploaded}, {"leaving", leaving}, {"remote", remote}} {
+	}{{"uploaded", uploaded}, {"leaving", leaving}, {"remote", remoteOnly}} {
 		marked := both(func(w *world) {
 			setEpochs(firstLog(w), 7)
 			w.write("t-0/"+first(w), firstLog(w))

@@ -85,7 +85,7 @@ func TestBringBackLeaving(t *testing.T) {
 // Whoever wants a topic tiered again removes the hidden files of its partitions while nothing is mounted.
 func TestTieringAgain(t *testing.T) {
 	w := newWorld(t, 3)
-	remote(w)
+	remoteOnly(w)
 	w.do(leaveTiering(w))
 	w.close()
 	w.do(os.Remove(filepath.Join(w.path, "t-0", source.PartitionFile)))

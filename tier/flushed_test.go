@@ -276,7 +276,7 @@ func TestLateTimes(t *testing.T) {
 	for _, at := range []struct {
 		name    string
 		prepare func(*world)
-	}{{"local", local}, {"uploaded", uploaded}, {"leaving", leaving}, {"remote", remote}, {"filling", func(w *world) {
+	}{{"local", local}, {"uploaded", uploaded}, {"leaving", leaving}, {"remote", remoteOnly}, {"filling", func(w *world) {
 		w.remote(w.starts[0])
 		w.crashIn("rehydrate:fsync", func() { w.do(w.v.Rehydrate(w.t.Context(), w.segment("t-0", w.starts[0]).File)) })
 	}}} {

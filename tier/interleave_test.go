@@ -73,7 +73,7 @@ func reborn(w *world) {
 // a third of the ways in which all that can be.
 func TestInterleavings(t *testing.T) {
 	random := rand.New(rand.NewPCG(seed(t), 0))
-	for _, a := range []actor{uploader(local), evictor(uploaded), rehydrator(remote), retirer(outlived)} {
+	for _, a := range []actor{uploader(local), evictor(uploaded), rehydrator(remoteOnly), retirer(outlived)} {
 		a.points = []string{""} // nobody else is there
 		for i, p := range pointsOf(t, a) {
 			for _, in := range cutIns() {
@@ -97,10 +97,10 @@ func TestInterleavings(t *testing.T) {
 func TestInterleavingsOfTwo(t *testing.T) {
 	random := rand.New(rand.NewPCG(seed(t), 0))
 	for _, pair := range [][2]actor{
-		{uploader(local), evictor(uploaded)}, {evictor(uploaded), rehydrator(remote)}, {rehydrator(remote), evictor(uploaded)},
+		{uploader(local), evictor(uploaded)}, {evictor(uploaded), rehydrator(remoteOnly)}, {rehydrator(remoteOnly), evictor(uploaded)},
 		{evictor(uploaded), evictor(uploaded)}, {uploader(local), uploader(local)},
 		{retirer(reborn), uploader(reborn)}, {uploader(reborn), retirer(reborn)},
-		{retirer(outlived), rehydrator(remote)}, {rehydrator(outlived), retirer(outlived)},
+		{retirer(outlived), rehydrator(remoteOnly)}, {rehydrator(outlived), retirer(outlived)},
 	} {
 		var all []func()
 		second := len(pointsOf(t, pair[1]))

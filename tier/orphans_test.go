@@ -181,7 +181,7 @@ func TestSweepAfterCrashedTakeover(t *testing.T) {
 		for _, at := range []string{step, step + ":done"} {
 			t.Run(at, func(t *testing.T) {
 				w := newWorld(t, 3)
-				remote(w)
+				remoteOnly(w)
 				claimed(w)
 				unknown := w.ownOrphan(".log")
 				w.editOwner(func(rec *source.Owner) { rec.Nonce = "another" })

@@ -17,8 +17,8 @@ func TestCrashShared(t *testing.T) {
 	gone := or(func(w *world) outcome { return outcome{first(w): nil} })
 	for _, op := range []operation{
 		{"upload", local, uploadFirst, whole},
-		{"unlink remote", remote, unlink, gone},
-		{"renew", remote, renew, whole},
+		{"unlink remote", remoteOnly, unlink, gone},
+		{"renew", remoteOnly, renew, whole},
 		{"withdraw", left, withdraw, whole},
 		{"retire", func(w *world) { uploaded(w); w.do(write(w)) }, (*world).retireDue, changed},
 	} {

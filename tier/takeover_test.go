@@ -134,7 +134,7 @@ func resents() []resent {
 		prepare func(*world)
 		around  func(func(*world) error) func(*world) error
 	}{
-		{"local", local, nil}, {"uploaded", uploaded, nil}, {"leaving", leaving, nil}, {"remote", remote, nil}, {"filling", remote, whileFilling},
+		{"local", local, nil}, {"uploaded", uploaded, nil}, {"leaving", leaving, nil}, {"remote", remoteOnly, nil}, {"filling", remoteOnly, whileFilling},
 	} {
 		add := func(name string, prepare func(*world), run func(*world) error, want func(*world) outcome, held func(*world) []byte) {
 			op := resent{operation{name: name + " " + at.name, prepare: prepare, run: run}, nil, want, held}
@@ -157,9 +157,9 @@ func resents() []resent {
 			func(*world) error { return nil }, func(w *world) outcome { return outcome{first(w): firstLog(w)} }, nil},
 		resent{operation{name: "upload", prepare: local, run: func(w *world) error { return w.upload("t-0", w.starts[0]) }},
 			func(*world) error { return nil }, func(w *world) outcome { return outcome{first(w): firstLog(w)} }, nil},
-		resent{operation{name: "rename remote over local", prepare: remote, run: rename(first, second)}, nil,
+		resent{operation{name: "rename remote over local", prepare: remoteOnly, run: rename(first, second)}, nil,
 			func(w *world) outcome { return outcome{first(w): nil, second(w): firstLog(w)} }, nil},
-		resent{operation{name: "empty deleted", prepare: both(remote, moved), run: empty(deleted)}, nil,
+		resent{operation{name: "empty deleted", prepare: both(remoteOnly, moved), run: empty(deleted)}, nil,
 			func(w *world) outcome { return outcome{first(w): nil, deleted(w): {}} }, nothing},
 	)
 }

@@ -54,10 +54,10 @@ func tracedUploads() []tracedOperation {
 		}, run: (*world).retireDue},
 		{name: "upload shared", prepare: sharing, run: proveUpload(0)},
 		{name: "adopt", prepare: both(sharing, uploadedElsewhere), run: uploadFirst},
-		{name: "renew a hold", prepare: both(sharing, remote), run: renew},
+		{name: "renew a hold", prepare: both(sharing, remoteOnly), run: renew},
 		{name: "renew a hold of a lost object", prepare: func(w *world) {
 			sharing(w)
-			remote(w)
+			remoteOnly(w)
 			w.do(w.store.Delete(w.t.Context(), w.logObjects()[0]))
 		}, run: func(w *world) error {
 			if err := renew(w); !errors.Is(err, objstore.ErrNotFound) {
@@ -94,29 +94,29 @@ func tracedMutations() []tracedOperation {
 		{name: "empty uploaded", prepare: uploaded, run: empty(first)},
 		{name: "punch uploaded", prepare: uploaded, run: mutation(Allocate, 0, punch(0, 100))},
 		{name: "write leaving", prepare: leaving, run: write},
-		{name: "write remote", prepare: remote, run: write},
-		{name: "truncate remote", prepare: remote, run: mutation(Truncate, 100, truncate(100))},
-		{name: "empty remote", prepare: remote, run: empty(first)},
-		{name: "empty filling", prepare: remote, run: filling(empty(first))},
-		{name: "punch remote", prepare: remote, run: mutation(Allocate, 0, punch(0, 100))},
+		{name: "write remote", prepare: remoteOnly, run: write},
+		{name: "truncate remote", prepare: remoteOnly, run: mutation(Truncate, 100, truncate(100))},
+		{name: "empty remote", prepare: remoteOnly, run: empty(first)},
+		{name: "empty filling", prepare: remoteOnly, run: filling(empty(first))},
+		{name: "punch remote", prepare: remoteOnly, run: mutation(Allocate, 0, punch(0, 100))},
 	}
 }
 
 func tracedMoves() []tracedOperation {
-	overUploaded := both(remote, func(w *world) { w.do(w.upload("t-0", w.starts[1])) })
+	overUploaded := both(remoteOnly, func(w *world) { w.do(w.upload("t-0", w.starts[1])) })
 	return []tracedOperation{
 		{name: "unlink uploaded", prepare: uploaded, run: unlink},
 		{name: "unlink leaving", prepare: leaving, run: unlink},
-		{name: "unlink remote", prepare: remote, run: unlink},
-		{name: "unlink filling", prepare: remote, run: filling(unlink)},
+		{name: "unlink remote", prepare: remoteOnly, run: unlink},
+		{name: "unlink filling", prepare: remoteOnly, run: filling(unlink)},
 		{name: "rename uploaded", prepare: uploaded, run: rename(first, deleted)},
 		{name: "rename leaving", prepare: leaving, run: rename(first, deleted)},
-		{name: "rename remote", prepare: remote, run: rename(first, deleted)},
-		{name: "rename filling", prepare: remote, run: filling(rename(first, deleted))},
+		{name: "rename remote", prepare: remoteOnly, run: rename(first, deleted)},
+		{name: "rename filling", prepare: remoteOnly, run: filling(rename(first, deleted))},
 		{name: "rename over uploaded", prepare: withSwap(uploaded), run: replace},
-		{name: "rename over remote", prepare: withSwap(remote), run: replace},
-		{name: "rename over filling", prepare: withSwap(remote), run: filling(replace)},
-		{name: "rename remote over local", prepare: remote, run: rename(first, second)},
+		{name: "rename over remote", prepare: withSwap(remoteOnly), run: replace},
+		{name: "rename over filling", prepare: withSwap(remoteOnly), run: filling(replace)},
+		{name: "rename remote over local", prepare: remoteOnly, run: rename(first, second)},
 		{name: "rename remote over uploaded", prepare: overUploaded, run: rename(first, second)},
 		{name: "rename uploaded over remote", prepare: overUploaded, run: rename(second, first)},
 		{name: "rmdir", prepare: func(w *world) { // a record beside nothing, as a crash leaves it
@@ -131,13 +131,13 @@ func tracedMoves() []tracedOperation {
 
 func tracedReturns() []tracedOperation {
 	return []tracedOperation{
-		{name: "rehydrate", prepare: remote, run: rehydrate},
+		{name: "rehydrate", prepare: remoteOnly, run: rehydrate},
 		{name: "end tiering", prepare: uploaded, run: endTiering},
 		{name: "give up object", prepare: uploaded, run: giveUp},
 		{name: "withdraw", prepare: left, run: withdraw},
 		{name: "withdraw as the last member", prepare: both(sharing, left), run: withdraw},
 		{name: "rehydrate from a bad object", prepare: func(w *world) {
-			remote(w)
+			remoteOnly(w)
 			w.store.Corrupt(w.logObjects()[0], func(b []byte) []byte { b[0]++; return b })
 		}, run: func(w *world) error {
 			if rehydrate(w) == nil {
@@ -151,7 +151,7 @@ func tracedReturns() []tracedOperation {
 func tracedForks() []tracedOperation {
 	elsewhere := func(w *world) {
 		sharing(w)
-		remote(w)
+		remoteOnly(w)
 		claimed(w)
 		w.mountAt("", "q")
 		_, err := w.v.storeTime(w.t.Context()) // its probe has a random key
@@ -174,12 +174,12 @@ func tracedBoots() []tracedOperation {
 		{name: "boot of an eviction", prepare: crashed(uploaded, "evict:empty", evictFirst)},
 		{name: "boot of an emptied eviction", prepare: both(crashed(uploaded, "evict:empty", evictFirst), cut)},
 		{name: "boot of an eviction that ended", prepare: crashed(uploaded, "evict:record", evictFirst)},
-		{name: "boot of a fill", prepare: both(crashed(remote, "rehydrate:fill:done", rehydrate), cut)},
-		{name: "boot of a whole fill", prepare: crashed(remote, "rehydrate:fsync", rehydrate)},
-		{name: "boot of a truncation", prepare: crashed(remote, "truncate:empty", empty(first))},
-		{name: "boot of an unlink", prepare: crashed(both(remote, indexGone), "unlink:tombstone", whileFilling(unlink))},
-		{name: "boot of a replacement", prepare: crashed(withSwap(remote), "rename:discard", replace)},
-		{name: "boot of a replacement to come", prepare: crashed(withSwap(remote), "rename:name", replace)},
+		{name: "boot of a fill", prepare: both(crashed(remoteOnly, "rehydrate:fill:done", rehydrate), cut)},
+		{name: "boot of a whole fill", prepare: crashed(remoteOnly, "rehydrate:fsync", rehydrate)},
+		{name: "boot of a truncation", prepare: crashed(remoteOnly, "truncate:empty", empty(first))},
+		{name: "boot of an unlink", prepare: crashed(both(remoteOnly, indexGone), "unlink:tombstone", whileFilling(unlink))},
+		{name: "boot of a replacement", prepare: crashed(withSwap(remoteOnly), "rename:discard", replace)},
+		{name: "boot of a replacement to come", prepare: crashed(withSwap(remoteOnly), "rename:name", replace)},
 	}
 	for i := range all {
 		all[i].run, all[i].found = (*world).tryOpen, true

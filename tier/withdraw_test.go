@@ -24,7 +24,7 @@ func withdraw(w *world) error {
 }
 
 func left(w *world) {
-	remote(w)
+	remoteOnly(w)
 	claimed(w)
 	w.do(leaveTiering(w))
 }
@@ -61,7 +61,7 @@ func TestWithdraw(t *testing.T) {
 // Who has not left everything keeps everything, and so does who meets a store that deletes nothing.
 func TestWithdrawNot(t *testing.T) {
 	w := newWorld(t, 3)
-	remote(w)
+	remoteOnly(w)
 	claimed(w)
 	n := len(w.store.Keys())
 	if done, err := w.v.Withdraw(t.Context()); done || err != nil || len(w.store.Keys()) != n {
@@ -153,7 +153,7 @@ func TestGroupWithdraws(t *testing.T) {
 	for _, count := range []int{1, 3} {
 		all := members(t, count)
 		for _, w := range all {
-			remote(w)
+			remoteOnly(w)
 		}
 		for _, w := range all {
 			w.do(leaveTiering(w))
@@ -182,7 +182,7 @@ func TestLastMemberNamesOrphans(t *testing.T) {
 func TestLastMemberSparesHeld(t *testing.T) {
 	all := replicas(t, 2, 3)
 	last, silent := all[0], all[1]
-	remote(silent)
+	remoteOnly(silent)
 	left(last)
 	if done, err := last.v.Withdraw(t.Context()); !done || err == nil {
 		t.Errorf("%v, %v", done, err)
