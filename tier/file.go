@@ -73,11 +73,6 @@ type File struct {
 	// dirty: written through the mount since the last fsync, close or last release for
 	// writing.
 	dirty atomic.Bool
-	// reopened: dirty may be what nobody knows better, and the broker syncs no more.
-	reopened atomic.Bool
-	// aside: it has names that are no segment's, and each is that of a marker below; see
-	// Volume.hasMarker.
-	aside atomic.Bool
 
 	catalogued bool // the catalog needs the file: a segment, or a name of it has a marker. Guarded by v.mu
 
@@ -96,6 +91,12 @@ func newFile(v *Volume, h handle.Handle) *File { return &File{v: v, handle: h} }
 type fileUse struct {
 	synced atomic.Int64 // the tick of the last fsync that succeeded
 	flush  flushPause
+
+	// reopened: dirty may be what nobody knows better, and the broker syncs no more.
+	reopened atomic.Bool
+	// aside: it has names that are no segment's, and each is that of a marker below; see
+	// Volume.hasMarker.
+	aside atomic.Bool
 
 	// retained is the file's name below .tierfs/unlinked: see retain.
 	retained atomic.Pointer[string]
@@ -263,7 +264,7 @@ func (f *File) Reopened(write bool) {
 	f.Opened(write)
 	if write {
 		f.dirty.Store(true)
-		f.reopened.Store(true)
+		f.used().reopened.Store(true)
 	}
 }
 

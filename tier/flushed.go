@@ -143,7 +143,7 @@ func (v *Volume) flushBeside(ctx context.Context, p *Partition, s Segment, dir i
 		return refuse(reason)
 	}
 	return v.flush(ctx, f, fd, join(p.Path(), name), func() bool {
-		return f.unsent(sealed) || f.dirty.Load() && f.reopened.Load()
+		return f.unsent(sealed) || f.dirty.Load() && f.used().reopened.Load()
 	})
 }
 

@@ -217,7 +217,7 @@ func (v *Volume) named(f *File, d Dir, name string) {
 	l := link{d.Handle, name}
 	start, suffix, ok := segment.ParseStem(name)
 	if !ok && f.state.remoteNamed() {
-		f.aside.Store(true)
+		f.used().aside.Store(true)
 	}
 	if !ok && f.state == Local {
 		f.removeLink(l)

@@ -32,7 +32,11 @@ func (v *Volume) hasMarker(dir int, name string) bool {
 		return false
 	}
 	f := v.known(h)
-	return f != nil && f.aside.Load()
+	if f == nil {
+		return false
+	}
+	use := f.use.Load()
+	return use != nil && use.aside.Load()
 }
 
 // visible returns the name under which an entry below is seen in a directory of the volume;

@@ -224,7 +224,9 @@ func (v *Volume) localName(step string, f *File, state State) error {
 	}
 	// Whatever becomes of the fsyncs: the names are these now.
 	f.state = state
-	f.aside.Store(false)
+	if use := f.use.Load(); use != nil {
+		use.aside.Store(false)
+	}
 	v.touchedLocked(f)
 	for _, l := range f.links {
 		if err := v.syncDir(l.dir); err != nil {
