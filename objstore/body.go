@@ -9,27 +9,25 @@ import (
 	"github.com/minio/crc64nvme"
 )
 
-// Body is what a Put stores: Size bytes of R from offset 0, and their checksum.
-// The checksum was taken before the first try, so a source that changes meanwhile
-// is refused by a store that enforces checksums. R is read by several goroutines
-// one after the other, from the start again for each try, and must stay open
-// until Put returns; Put never reads it afterwards.
+// Body is the content of a Put: Size bytes of R from offset 0, and their checksum. The checksum is
+// computed before the first attempt, so a store that enforces checksums rejects a source that has
+// changed since. Each attempt reads R from the start, possibly from a different goroutine but never
+// concurrently. R must stay open until Put returns, and is never read afterwards.
 type Body struct {
 	R    io.ReaderAt
 	Size int64
-	// Unlimited, if not nil, has the bytes of R without the limit on how fast they are
-	// sent, for a Put that must look at them before.
+	// Unlimited, if not nil, provides the same bytes as R without the upload rate limit, for a Put
+	// that must read the body before sending it.
 	Unlimited io.ReaderAt
 	// CRC64NVME is the CRC-64/NVME of the Size bytes, as in the header
 	// x-amz-checksum-crc64nvme.
 	CRC64NVME uint64
-	// CRC32C, if not nil, is the CRC-32C (Castagnoli) of the same bytes, taken in the same pass: a Put to
-	// a store that compares this one need not read them once more before.
+	// CRC32C, if not nil, is the CRC-32C (Castagnoli) of the same bytes, computed in the same pass.
+	// It saves a pass over the body for stores that verify this checksum.
 	CRC32C *uint32
 }
 
-// NewBody reads size bytes of r once to compute the checksum. ErrInvalid when
-// there are fewer.
+// NewBody reads size bytes of r to compute the checksum. It returns ErrInvalid if r is shorter.
 func NewBody(r io.ReaderAt, size int64) (Body, error) {
 	sum, err := Checksum(io.NewSectionReader(r, 0, size), size)
 	if err != nil {
@@ -38,14 +36,13 @@ func NewBody(r io.ReaderAt, size int64) (Body, error) {
 	return Body{R: r, Size: size, CRC64NVME: sum}, nil
 }
 
-// BytesBody is a Body of bytes in memory, which must not change until Put returns.
+// BytesBody returns a Body for b, which must not change until Put returns.
 func BytesBody(b []byte) Body {
 	return Body{R: bytes.NewReader(b), Size: int64(len(b)), CRC64NVME: crc64nvme.Checksum(b)}
 }
 
-// Checksum reads exactly size bytes of r and returns their CRC-64/NVME. An end
-// before that is ErrInvalid around io.ErrUnexpectedEOF; other errors of r are
-// returned wrapped.
+// Checksum reads exactly size bytes of r and returns their CRC-64/NVME. If r ends early, the error
+// wraps ErrInvalid and io.ErrUnexpectedEOF. Other errors of r are wrapped and returned.
 func Checksum(r io.Reader, size int64) (uint64, error) {
 	h := crc64nvme.New()
 	n, err := io.CopyBuffer(h, io.LimitReader(r, size), make([]byte, min(max(size, 1), 128<<10)))
@@ -62,13 +59,13 @@ func shortBody(n, size int64) error {
 	return fmt.Errorf("%w: body ended at %d of %d: %w", ErrInvalid, n, size, io.ErrUnexpectedEOF)
 }
 
-// Reader returns a new reader of the whole body for one try. It remembers what
-// went wrong with the source, which a transport tends to hide.
+// Reader returns a new reader of the whole body for one attempt. The reader records errors of the
+// source, which HTTP transports tend to hide.
 func (b Body) Reader() *BodyReader {
 	return &BodyReader{s: io.NewSectionReader(b.R, 0, b.Size), size: b.Size}
 }
 
-// Ahead is Reader for a pass over the body that sends nothing.
+// Ahead is like Reader, but bypasses the upload rate limit. It is for a pass that sends nothing.
 func (b Body) Ahead() *BodyReader {
 	if b.Unlimited != nil {
 		b.R = b.Unlimited
@@ -76,19 +73,19 @@ func (b Body) Ahead() *BodyReader {
 	return b.Reader()
 }
 
-// BodyReader reads a Body once, for a transport that may still be reading when
-// its caller has given up. Safe for use by several goroutines.
+// BodyReader reads a Body on behalf of a transport, which may still be reading after its caller has
+// given up. It is safe for concurrent use.
 type BodyReader struct {
 	size int64
 
-	mu     sync.Mutex // held while the source is read, so that Close waits for it
+	mu     sync.Mutex // held while the source is read, so that Close waits
 	s      *io.SectionReader
 	pos    int64
 	err    error
 	closed bool
 }
 
-// Read reads on; an end before the body's size is an error, never io.EOF.
+// Read implements io.Reader. If the source ends before the body's size, the error is not io.EOF.
 func (r *BodyReader) Read(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -110,7 +107,7 @@ func (r *BodyReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Seek is io.Seeker's: a request signer and a transport may start over.
+// Seek implements io.Seeker, because a request signer or a transport may rewind the body.
 func (r *BodyReader) Seek(offset int64, whence int) (int64, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -121,14 +118,14 @@ func (r *BodyReader) Seek(offset int64, whence int) (int64, error) {
 	return pos, err
 }
 
-// Err is the first failure of the source, nil while there is none.
+// Err returns the first error of the source, or nil.
 func (r *BodyReader) Err() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.err
 }
 
-// Close returns when nobody reads the source any more; later reads fail.
+// Close waits for any read of the source to finish. Later reads fail.
 func (r *BodyReader) Close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -10,39 +10,41 @@ import (
 	"time"
 )
 
-// ErrOpen: the breaker is open, the store was not asked. It comes with [ErrTransient].
+// ErrOpen reports that the circuit breaker is open and no request was sent. Such an error also
+// wraps [ErrTransient].
 var ErrOpen = errors.New("circuit breaker open after repeated store failures")
 
 const (
-	// A breaker opens after breakerTries tries that failed one after the other, over breakerSpan or longer.
+	// The breaker opens after breakerFailures consecutive failures that span at least breakerSpan.
 	breakerTries = 8
 	breakerSpan  = 5 * time.Second
-	// breakerPause is the time between two probes. It adds to each outage, so it is short.
+	// probeInterval is the time between two probes. It is short because it extends every outage.
 	breakerPause = 2 * time.Second
-	// breakerLead is how much earlier a call for an object that has not failed yet may be the probe. Perhaps only the
-	// objects that failed are unreadable.
+	// breakerLead is how much earlier a call may become the probe if its object has not failed yet.
+	// The failures may be limited to a few unreadable objects.
 	breakerLead = 250 * time.Millisecond
 )
 
-// A Breaker is a circuit breaker. While the store does not answer, calls fail at once, and every two seconds one of them, the
-// probe, goes through.
+// A Breaker is a circuit breaker. While the store is unreachable, calls fail immediately, except
+// for one probe every two seconds.
 //
-// Any answer closes the breaker: "no such object", "access denied" and "slow down" are answers, too. A call for an object that has not
-// failed is preferred as the probe, so that a few unreadable objects do not keep the breaker open.
+// Any response closes the breaker, including "no such object", "access denied" and "slow down". A
+// call for an object that has not failed is preferred as the probe, so that a few unreadable
+// objects do not keep the breaker open.
 //
-// One Breaker belongs to one store, however many decorators that has. All methods may be called in
-// parallel, and on nil, which never opens.
+// A store has a single Breaker, which all its decorators share. All methods are safe for concurrent
+// use. A nil Breaker never opens.
 type Breaker struct {
 	mu     sync.Mutex
-	failed int       // tries in a row
-	since  time.Time // when the first of them failed
+	failed int       // consecutive failures
+	since  time.Time // time of the first of these failures
 	open   bool
 	until  time.Time // no probe before this time
-	keys   []string  // of the last tries that failed
-	last   error     // of the last of them
+	keys   []string  // keys of the most recent failures
+	last   error     // error of the most recent failure
 }
 
-// Open reports whether the store counts as away, and since when.
+// Open reports whether the store counts as unreachable, and since when.
 func (b *Breaker) Open() (since time.Time, open bool) {
 	if b == nil {
 		return time.Time{}, false
@@ -52,7 +54,7 @@ func (b *Breaker) Open() (since time.Time, open bool) {
 	return b.since, b.open
 }
 
-// enter asks whether a try for key may go through.
+// enter decides whether an attempt for key may proceed.
 func (b *Breaker) enter(key string) (probe bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -64,14 +66,15 @@ func (b *Breaker) enter(key string) (probe bool, err error) {
 		wait -= breakerLead
 	}
 	if wait <= 0 {
-		b.until = time.Now().Add(breakerPause) // one that hangs does not keep others from asking
+		b.until = time.Now().Add(breakerPause) // a hanging probe must not block later probes
 		return true, nil
 	}
 	err = fmt.Errorf("%w: %w (since %s): %v", ErrTransient, ErrOpen, b.since.UTC().Format(time.RFC3339), b.last)
 	return false, WithRetryAfter(err, wait)
 }
 
-// leave records how a try for key ended. A try whose caller gave up does not count as a failure.
+// leave records the result of an attempt for key. An attempt that its caller canceled does not
+// count as a failure.
 func (b *Breaker) leave(ctx context.Context, key string, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -95,7 +98,7 @@ func (b *Breaker) leave(ctx context.Context, key string, err error) {
 	}
 }
 
-// answered reports whether a try had an answer, whatever it was.
+// responded reports whether the store sent any response to an attempt.
 func answered(err error) bool {
 	for _, e := range []error{ErrTransient, context.DeadlineExceeded, context.Canceled} {
 		if errors.Is(err, e) {
@@ -105,8 +108,8 @@ func answered(err error) bool {
 	return true
 }
 
-// WithBreaker sends calls to s through b; see [Breaker]. s must bound its calls, see [WithDeadline]: who
-// hangs has not failed yet.
+// WithBreaker passes calls to s through b; see [Breaker]. s must bound its calls (see
+// [WithDeadline]), because a hanging call does not count as a failure.
 func WithBreaker(s Store, b *Breaker) Store {
 	if b == nil {
 		return s
@@ -121,7 +124,7 @@ type broken struct {
 	b *Breaker
 }
 
-// pass makes a call for key, "" for several or none.
+// pass runs a call for key, which is "" if the call has several keys or no key.
 func (c *broken) pass(ctx context.Context, key string, f func() error) error {
 	if _, err := c.b.enter(key); err != nil {
 		return err
@@ -139,7 +142,8 @@ func (c *broken) Head(ctx context.Context, key string) (info Info, err error) {
 	return info, err
 }
 
-// Put sends a Head first if it is the probe: an upload takes long, and other calls wait for the result.
+// Put sends a Head first if the Put is the probe, because an upload is slow and other calls wait
+// for the probe's result.
 func (c *broken) Put(ctx context.Context, key string, body Body, opts PutOptions) error {
 	probe, err := c.b.enter(key)
 	if err != nil {
@@ -156,7 +160,7 @@ func (c *broken) Put(ctx context.Context, key string, body Body, opts PutOptions
 	return err
 }
 
-// GetRange counts as answered when the answer begins. A body that breaks off is no outage.
+// GetRange counts as successful once the response begins. A truncated body is not an outage.
 func (c *broken) GetRange(ctx context.Context, key string, off, n int64) (r io.ReadCloser, err error) {
 	err = c.pass(ctx, key, func() error {
 		r, err = c.s.GetRange(ctx, key, off, n)

@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// Clock returns the time by the store's clock. It puts, looks at and deletes a small object, which is called like those of a
-// probe: a later probe removes what a crash leaves.
+// Clock returns the current time on the store's clock. It uploads a small object, reads its
+// modification time and deletes it. The object is named like a probe's scratch object, so a later
+// probe removes it after a crash.
 func Clock(ctx context.Context, s Store, prefix string) (time.Time, error) {
 	key := "probe-" + strings.ToLower(rand.Text())
 	if prefix != "" {

@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// DeadlineOptions bound one try. A zero field means its default.
+// DeadlineOptions sets the time limits of one attempt. A zero field selects the default.
 type DeadlineOptions struct {
-	Put     time.Duration // 30 s, and the time that the body needs at MinRate
-	Get     time.Duration // 5 s, and likewise
-	Request time.Duration // 10 s: Head, List, and Delete, which gets 20 ms more for each key
-	MinRate int64         // 1 MiB/s: below that a connection counts as hanging
+	Put     time.Duration // 30 s, plus the body's transfer time at MinRate
+	Get     time.Duration // 5 s, plus the range's transfer time at MinRate
+	Request time.Duration // 10 s for Head, List and Delete; Delete gets 20 ms more per key
+	MinRate int64         // 1 MiB/s; a slower connection counts as hung
 }
 
 func (o DeadlineOptions) withDefaults() DeadlineOptions {
@@ -35,9 +35,8 @@ func (o DeadlineOptions) transfer(base time.Duration, bytes int64) time.Duration
 	return base + time.Duration(float64(bytes)/float64(o.MinRate)*float64(time.Second))
 }
 
-// WithDeadline ends every call to s, and the reading of its body, after a time
-// that suits the call. When that time runs out, and not the caller's, the error
-// is ErrTransient.
+// WithDeadline limits the duration of every call to s, including the reading of its body. If this
+// limit expires before the caller's context does, the error is ErrTransient.
 func WithDeadline(s Store, o DeadlineOptions) Store { return &bounded{s, o.withDefaults()} }
 
 type bounded struct {
@@ -45,7 +44,7 @@ type bounded struct {
 	o DeadlineOptions
 }
 
-// outcome says whose deadline it was that made err.
+// outcome converts err to ErrTransient if the attempt's own deadline caused it.
 func outcome(parent, try context.Context, limit time.Duration, op string, err error) error {
 	if err == nil || err == io.EOF || parent.Err() != nil || try.Err() == nil {
 		return err

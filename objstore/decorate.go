@@ -6,24 +6,26 @@ import (
 	"github.com/tierfs/tierfs/metrics"
 )
 
-// Options are those of all decorators.
+// Options combines the options of all decorators.
 type Options struct {
 	Metrics  *metrics.Store // may be nil
 	Deadline DeadlineOptions
-	Breaker  *Breaker     // the store's; nil: none
-	Gate     *Gate        // the store's; nil: none
-	Priority Priority     // of a call whose context says none
-	Retry    RetryOptions // its Metrics is that above
+	Breaker  *Breaker     // shared by the store's decorators; may be nil
+	Gate     *Gate        // shared by the store's decorators; may be nil
+	Priority Priority     // for calls whose context sets no priority
+	Retry    RetryOptions // Decorate sets Retry.Metrics to Metrics
 }
 
-// Decorate puts metrics, deadlines, a breaker, a gate and retries around a bare store.
+// Decorate wraps a bare store with metrics, deadlines, a circuit breaker, a concurrency limiter and
+// retries.
 func Decorate(s Store, o Options) Store {
 	o.Retry.Metrics = o.Metrics
 	s = WithBreaker(WithDeadline(WithMetrics(s, o.Metrics), o.Deadline), o.Breaker)
 	return WithRetry(WithGate(s, o.Gate, o.Priority), o.Retry)
 }
 
-// around has each call to a store pass through do; GetRange, which is not over when it returns, is up to whoever embeds it.
+// around passes each call to a store through do. The embedding type must implement GetRange,
+// because that call continues after it returns.
 type around struct {
 	s  Store
 	do func(ctx context.Context, f func() error) error

@@ -6,43 +6,43 @@ import (
 	"time"
 )
 
-// What can go wrong. Errors of a Store wrap at most one of these, beside the key
-// and the cause.
+// The errors of a Store. A returned error wraps at most one of them, and adds the key and the
+// cause.
 var (
-	// ErrNotFound: the store confirmed that there is no object under the key.
+	// ErrNotFound means that the store confirmed that the key has no object.
 	ErrNotFound = errors.New("no such object")
-	// ErrExists: an object with other bytes is there, and IfAbsent was set.
+	// ErrExists means that IfAbsent was set and the key has an object with different bytes.
 	ErrExists = errors.New("object exists")
-	// ErrAuth: the store does not accept the credentials, or they may not do this.
+	// ErrAuth means that the store rejected the credentials, or that they lack a permission.
 	ErrAuth = errors.New("access denied")
-	// ErrConfig: the store is not what the settings say: no such bucket, another
-	// region, an endpoint that is no object store.
+	// ErrConfig means that the settings do not match the store: the bucket is missing, the region
+	// is wrong, or the endpoint is not an object store.
 	ErrConfig = errors.New("wrong store settings")
-	// ErrThrottled: the store asks for fewer requests.
+	// ErrThrottled means that the store wants a lower request rate.
 	ErrThrottled = errors.New("store is throttling requests")
-	// ErrTransient: a failure that may pass: network, timeout, 5xx.
+	// ErrTransient means that a retry may succeed, as after a network error, a timeout or a 5xx
+	// status.
 	ErrTransient = errors.New("store unavailable")
-	// ErrArchived: the object is there, in a class from which it must be restored
-	// before it can be read. That takes hours, and somebody who asks for it.
+	// ErrArchived means that the object is in a storage class from which it must be restored before
+	// it can be read. An operator must request the restore, which takes hours.
 	ErrArchived = errors.New("object is in an archive storage class")
-	// ErrUnsupported: the store cannot do this.
+	// ErrUnsupported means that the store does not support the operation.
 	ErrUnsupported = errors.New("not supported by the store")
-	// ErrShort: a body from the store ended early.
+	// ErrShort means that a response body ended early.
 	ErrShort = errors.New("short read from the store")
-	// ErrRange: a range that is not wholly inside the object.
+	// ErrRange means that a range is not entirely inside the object.
 	ErrRange = errors.New("range outside the object")
-	// ErrInvalid: a key, metadata or a body that must not be sent.
+	// ErrInvalid means that a key, metadata or a body is invalid and must not be sent.
 	ErrInvalid = errors.New("invalid request")
-	// ErrTooLarge: the store takes no object of this size in one request.
+	// ErrTooLarge means that the store does not accept an object of this size in one request.
 	ErrTooLarge = errors.New("object too large for the store")
-	// ErrChecksum: bytes do not match their checksum.
+	// ErrChecksum means that bytes do not match their checksum.
 	ErrChecksum = errors.New("checksum mismatch")
 )
 
-// Class maps err to one of a few words, for metrics: ok, retry, fail, not_found,
-// auth, unsupported, canceled. A deadline that ran out counts as retry: to whoever
-// set it the store was too slow. An archived object counts as unsupported: its class
-// cannot be read, and fail has what happens every day.
+// Class maps err to a metric label: ok, retry, fail, not_found, auth, unsupported or canceled. An
+// expired deadline counts as retry, because the store was too slow for the caller. An archived
+// object counts as unsupported, so that it stands out from the routine errors under fail.
 func Class(err error) string {
 	switch {
 	case err == nil:
@@ -61,8 +61,7 @@ func Class(err error) string {
 	return "fail"
 }
 
-// Retryable says whether the same call may succeed later without anybody changing
-// anything.
+// Retryable reports whether the same call may succeed later without intervention.
 func Retryable(err error) bool {
 	for _, e := range []error{ErrTransient, ErrThrottled, ErrShort, context.DeadlineExceeded} {
 		if errors.Is(err, e) {
@@ -72,7 +71,7 @@ func Retryable(err error) bool {
 	return false
 }
 
-// retryAfter is what the store said about when to come back, attached to an error.
+// retryAfter is an error with the delay that the store requested.
 type retryAfter struct {
 	error
 	after time.Duration
@@ -80,8 +79,8 @@ type retryAfter struct {
 
 func (e retryAfter) Unwrap() error { return e.error }
 
-// WithRetryAfter attaches to err that the store asked not to be called again
-// within d. WithRetry honours it.
+// WithRetryAfter records in err that the store asked not to be called again within d. WithRetry
+// honors the delay.
 func WithRetryAfter(err error, d time.Duration) error {
 	if err == nil || d <= 0 {
 		return err
@@ -89,7 +88,7 @@ func WithRetryAfter(err error, d time.Duration) error {
 	return retryAfter{err, d}
 }
 
-// RetryAfter returns what WithRetryAfter attached to err, or 0.
+// RetryAfter returns the delay that WithRetryAfter recorded in err, or 0.
 func RetryAfter(err error) time.Duration {
 	if e, ok := errors.AsType[retryAfter](err); ok {
 		return e.after
@@ -97,7 +96,7 @@ func RetryAfter(err error) time.Duration {
 	return 0
 }
 
-// left is what a Delete that failed has not deleted, attached to its error.
+// partialDelete is the error of a Delete, with the keys that were not deleted.
 type left struct {
 	error
 	keys []string
@@ -105,8 +104,8 @@ type left struct {
 
 func (e left) Unwrap() error { return e.error }
 
-// WithLeft attaches to err, with which a Delete failed, the keys that are not deleted
-// yet. WithRetry repeats the call for those alone.
+// WithLeft records in err, the error of a Delete, the keys that are not deleted yet. WithRetry
+// retries only those keys.
 func WithLeft(err error, keys []string) error {
 	if err == nil {
 		return nil
@@ -114,7 +113,8 @@ func WithLeft(err error, keys []string) error {
 	return left{err, keys}
 }
 
-// Left returns what WithLeft attached to err, or keys, which are those of the call.
+// Left returns the keys that WithLeft recorded in err, or else keys, which are all keys of the
+// call.
 func Left(err error, keys []string) []string {
 	if e, ok := errors.AsType[left](err); ok {
 		return e.keys

@@ -11,73 +11,76 @@ import (
 )
 
 const (
-	// lowerPace is the least time between two reductions of the limit: calls that are under way together are refused together.
-	// For as long after a refusal the limit does not rise.
+	// reduceInterval is the minimum time between two reductions of the limit, because concurrent
+	// calls tend to be throttled together. The limit also does not rise for this long after a
+	// throttled call.
 	lowerPace = time.Second
-	// calmTime is how long the store must not have refused anything before the gate stops limiting. Calls that it refused
-	// have come back by then.
+	// recoveryTime is how long the store must not have throttled before the gate stops limiting.
+	// Throttled calls have been retried by then.
 	calmTime = 10 * time.Second
-	// readerPatience is how long a call of class Waiting stays in the queue before it may exceed the limit.
+	// readerQueueTimeout is how long a call of class Waiting queues before it may exceed the limit.
 	readerPatience = time.Second
-	// longestQueue is how long a call stays in the queue before its age counts more than its class.
+	// starvationAge is how long a call queues before its age takes precedence over its class.
 	longestQueue = 5 * time.Second
-	// longestHold is the most that a Retry-After of the store is obeyed.
+	// maxRetryAfter is the longest Retry-After that the gate honors.
 	longestHold = time.Minute
 )
 
-// A Gate orders calls by urgency while a store throttles.
+// A Gate is a concurrency limiter that orders calls by priority while a store throttles.
 //
-// Until the store answers [ErrThrottled], every call passes at once. Then the gate allows half as many calls at once as there were, and
-// one more after each round of answers, until there is room for all. Other calls queue. The most urgent goes first (see [Priority],
-// which may rise meanwhile), and among equals the oldest. A call leaves the queue when its context ends. After a Retry-After the
-// gate lets nobody in before that time, but waits a minute at most.
+// Every call passes immediately until the store returns [ErrThrottled]. The gate then halves the
+// number of concurrent calls, and raises the limit by one after each round of responses until all
+// calls fit. Calls beyond the limit queue by [Priority], which can rise while a call waits, and
+// then by age. A call leaves the queue when its context ends. After a Retry-After the gate admits
+// no call until that time, or for one minute at most.
 //
-// Two rules keep calls from waiting for ever. Every other place goes to the oldest call, if it has waited for five seconds.
-// And one call of class Waiting that has waited for a second may exceed the limit, so that large uploads do not block a reader.
+// Two rules prevent starvation. Every second slot goes to the oldest call, if that call has waited
+// for five seconds. And one call of class Waiting that has waited for a second may exceed the
+// limit, so that large uploads do not block a reader.
 //
-// One Gate belongs to one store, however many decorators that has. All methods may be called
-// in parallel, and it has no goroutine.
+// A store has a single Gate, which all its decorators share. All methods are safe for concurrent
+// use. A Gate runs no goroutine.
 type Gate struct {
-	mu       sync.Mutex  // guards what follows
-	active   int         // calls under way
-	readers  int         // of these, calls of class Waiting
-	byAge    bool        // the last place within the limit went to the oldest call
-	limit    int         // of active; 0: no limit
-	answers  int         // since the limit changed
-	peak     int         // the most calls that were active or queued at once since the limit changed
+	mu       sync.Mutex  // guards the fields below
+	active   int         // calls in flight
+	readers  int         // calls of class Waiting in flight
+	byAge    bool        // the last slot within the limit went to the oldest call
+	limit    int         // maximum for active; 0 means no limit
+	answers  int         // responses since the limit changed
+	peak     int         // maximum of active plus queued calls since the limit changed
 	lowered  time.Time   // when the limit was last reduced
 	refused  time.Time   // when the store last throttled
-	notUntil time.Time   // nobody is let in before this time
-	timer    *time.Timer // calls dispatch when the next call may enter; nil: not needed
-	queue    list.List   // of *caller, the oldest first
+	notUntil time.Time   // no call is admitted before this time
+	timer    *time.Timer // calls dispatch when the next call may enter; nil if not needed
+	queue    list.List   // of *caller, oldest first
 }
 
-// caller is a call at the gate.
+// caller is a queued or admitted call.
 type caller struct {
 	u     *Urgency
 	since time.Time
-	p     Priority      // when it was let in
-	in    chan struct{} // closed when it is let in
+	p     Priority      // the priority at admission
+	in    chan struct{} // closed at admission
 }
 
-// Limit returns how many calls may be under way, 0 for any number, and how many wait for that.
+// Limit returns how many calls may be in flight (0 for no limit) and how many calls are queued.
 func (g *Gate) Limit() (limit, queued int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.limit, g.queue.Len()
 }
 
-// enter waits until a call may begin. Pass its result to leave when the call is over.
+// enter waits until a call may begin. The caller must pass the result to leave when the call ends.
 func (g *Gate) enter(ctx context.Context, u *Urgency) (*caller, error) {
 	c := &caller{u: u, since: time.Now(), in: make(chan struct{})}
-	u.gate.Store(g) // before its priority is looked at, which may change now
+	u.gate.Store(g) // before dispatch reads the priority, so that no Raise is missed
 	g.mu.Lock()
 	e := g.queue.PushBack(c)
 	g.peak = max(g.peak, g.active+g.queue.Len())
 	g.dispatch()
 	g.mu.Unlock()
 	select {
-	case <-c.in: // whatever has become of ctx
+	case <-c.in: // an admitted call proceeds even if ctx has ended
 		return c, nil
 	default:
 	}
@@ -97,7 +100,7 @@ func (g *Gate) enter(ctx context.Context, u *Urgency) (*caller, error) {
 	return nil, fmt.Errorf("while the store is throttling requests: %w", context.Cause(ctx))
 }
 
-// dispatch lets in all calls that may go. g.mu is held.
+// dispatch admits all calls that may proceed. g.mu must be held.
 func (g *Gate) dispatch() {
 	if g.queue.Len() == 0 {
 		return
@@ -107,7 +110,7 @@ func (g *Gate) dispatch() {
 		e, p, byAge := g.next()
 		c := e.Value.(*caller)
 		if wait = g.wait(c, p); wait != 0 {
-			break // nor may anybody behind it
+			break // the calls behind c must wait too
 		}
 		g.queue.Remove(e)
 		c.p = p
@@ -125,11 +128,11 @@ func (g *Gate) dispatch() {
 	}
 }
 
-// hasRoom reports whether one more call stays within the limit.
+// hasSlot reports whether one more call fits within the limit.
 func (g *Gate) hasRoom() bool { return g.limit == 0 || g.active < g.limit }
 
-// next returns the call that goes first, and its class. byAge: it goes first because it has waited so long, which counts only while there
-// is room within the limit.
+// next returns the call to admit next, and its class. byAge is set if the call was chosen for its
+// age, which happens only while a slot is free.
 func (g *Gate) next() (next *list.Element, class Priority, byAge bool) {
 	if first := g.queue.Front(); g.hasRoom() && !g.byAge {
 		if c := first.Value.(*caller); time.Since(c.since) >= longestQueue {
@@ -151,14 +154,15 @@ func (g *Gate) timerFired() {
 	g.dispatch()
 }
 
-// recheck lets in calls that have become urgent enough.
+// recheck admits calls whose priority has risen.
 func (g *Gate) recheck() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.dispatch()
 }
 
-// wait returns how long c, of class p, still has to wait. Negative: until another call ends.
+// wait returns how long c, of class p, must still wait. A negative result means until another call
+// ends.
 func (g *Gate) wait(c *caller, p Priority) time.Duration {
 	switch {
 	case g.hasRoom() || p == Resumed:
@@ -176,7 +180,7 @@ func (g *Gate) leave(c *caller) {
 	g.release(c)
 }
 
-// release gives back the place of c. g.mu is held.
+// release frees the slot of c. g.mu must be held.
 func (g *Gate) release(c *caller) {
 	g.active--
 	if c.p == Waiting {
@@ -185,7 +189,7 @@ func (g *Gate) release(c *caller) {
 	g.dispatch()
 }
 
-// record adjusts the limit to what the store answered.
+// record adjusts the limit according to the result of a call.
 func (g *Gate) record(err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -197,7 +201,8 @@ func (g *Gate) record(err error) {
 	}
 }
 
-// lower halves the limit, and keeps the gate closed for as long as the store asks. g.mu is held.
+// lower halves the limit, and closes the gate for the delay that the store requested. g.mu must be
+// held.
 func (g *Gate) lower(after time.Duration) {
 	now := time.Now()
 	if until := now.Add(min(after, longestHold)); until.After(g.notUntil) {
@@ -215,7 +220,7 @@ func (g *Gate) lower(after time.Duration) {
 	g.peak = g.active + g.queue.Len()
 }
 
-// raise counts an answer, and raises the limit after a round of them. g.mu is held.
+// raise counts a response, and raises the limit after a round of responses. g.mu must be held.
 func (g *Gate) raise() {
 	calm := time.Since(g.refused)
 	if calm < lowerPace {
@@ -233,8 +238,8 @@ func (g *Gate) raise() {
 	g.dispatch()
 }
 
-// WithGate sends calls to s through g, with class p where their context does not say another; see [Gate]. A
-// GetRange is under way until its reader is closed.
+// WithGate passes calls to s through g; see [Gate]. Calls have class p unless their context sets a
+// priority. A GetRange is in flight until its reader is closed.
 func WithGate(s Store, g *Gate, p Priority) Store {
 	if g == nil {
 		return s
@@ -277,7 +282,7 @@ func (c *gated) GetRange(ctx context.Context, key string, off, n int64) (io.Read
 
 type gatedReader struct {
 	io.ReadCloser
-	leave func() // may be called again
+	leave func() // idempotent
 }
 
 func (r *gatedReader) Close() error {

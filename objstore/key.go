@@ -12,9 +12,9 @@ const (
 	maxMetadata  = 2048
 )
 
-// CheckKey returns ErrInvalid for a key that not every store can hold: empty or
-// longer than 1,024 bytes, not UTF-8, with control characters, or with a
-// component between slashes that is empty, ".", ".." or longer than 255 bytes.
+// CheckKey returns ErrInvalid for a key that some store cannot represent: a key that is empty,
+// longer than 1,024 bytes, not UTF-8 or contains control characters, or that has a slash-separated
+// component which is empty, ".", ".." or longer than 255 bytes.
 func CheckKey(key string) error {
 	if key == "" || len(key) > maxKey {
 		return fmt.Errorf("%w: key of %d bytes", ErrInvalid, len(key))
@@ -35,8 +35,8 @@ func CheckKey(key string) error {
 	return nil
 }
 
-// CheckPut returns ErrInvalid for what no Put may send: a bad key, a body without
-// a reader or of negative size, metadata that some store would change.
+// CheckPut returns ErrInvalid for arguments that no Put may send: an invalid key, a body without a
+// reader or with a negative size, or metadata that some store would change.
 func CheckPut(key string, body Body, opts PutOptions) error {
 	if err := CheckKey(key); err != nil {
 		return err

@@ -6,11 +6,12 @@ import (
 	"sync/atomic"
 )
 
-// LastError has the last failure of calls that are still being tried. Whoever does not wait until they give up can say why they take so
-// long. Its methods may be called in parallel.
+// LastError records the latest failure of calls that are still being retried, so that a caller that
+// does not wait for the final result can report why the calls are slow. Its methods are safe for
+// concurrent use.
 type LastError struct{ err atomic.Pointer[error] }
 
-// Get returns the failure, nil if there was none.
+// Get returns the latest failure, or nil.
 func (l *LastError) Get() error {
 	if err := l.err.Load(); err != nil {
 		return *err
@@ -20,12 +21,13 @@ func (l *LastError) Get() error {
 
 type lastErrorKey struct{}
 
-// WithLastError has [WithRetry] note in l why each try of the calls with this context fails.
+// WithLastError returns a context for which [WithRetry] records each failed attempt in l.
 func WithLastError(ctx context.Context, l *LastError) context.Context {
 	return context.WithValue(ctx, lastErrorKey{}, l)
 }
 
-// noteError keeps err for whoever wants to know it. That the store was not asked does not replace what it said before.
+// noteError records err in the context's LastError, if there is one. ErrOpen does not replace an
+// earlier error, which has the actual cause.
 func noteError(ctx context.Context, err error) {
 	l, _ := ctx.Value(lastErrorKey{}).(*LastError)
 	if l != nil && (!errors.Is(err, ErrOpen) || l.err.Load() == nil) {

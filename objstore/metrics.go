@@ -8,8 +8,8 @@ import (
 	"github.com/tierfs/tierfs/metrics"
 )
 
-// WithMetrics counts and times every call to s; m may be nil. A GetRange lasts
-// until its reader is closed, and its result is that of the reading.
+// WithMetrics counts and times every call to s; m may be nil. A GetRange lasts until its reader is
+// closed, and its result includes errors from reading.
 func WithMetrics(s Store, m *metrics.Store) Store { return &measured{s, m} }
 
 type measured struct {

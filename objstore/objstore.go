@@ -1,31 +1,29 @@
-// Package objstore is what the rest of tierfs knows of an object store: five
-// methods, typed errors, and the small decorators that every store is wrapped in.
+// Package objstore defines tierfs's interface to an object store: five methods, typed errors, and
+// the small decorators that wrap every store.
 //
-// The promises that hold for every implementation, and that package storetest
-// proves for each:
+// Every implementation guarantees the following, and package storetest verifies it:
 //
-//   - An object appears whole under its key or not at all, and a Put that
-//     returned nil is durable.
-//   - A ranged read gives exactly the bytes that were asked for, or an error.
-//   - Only what the store itself confirmed as missing is [ErrNotFound].
-//   - Nothing is buffered: the memory of a Put or a GetRange does not depend on
-//     the size of the object.
-//   - Every call ends soon after its context does, and leaves no goroutine.
+//   - An object appears under its key completely or not at all, and a Put that returned nil is
+//     durable.
+//   - A ranged read returns exactly the requested bytes, or an error.
+//   - [ErrNotFound] is returned only if the store confirmed that the object is missing.
+//   - Nothing is buffered: the memory that a Put or a GetRange uses does not depend on the size of
+//     the object.
+//   - Every call returns soon after its context ends, and leaves no goroutine behind.
 //
-// A store from package backend is bare: one try per call, no time limit but the
-// context's. The decorators are put around it in this order, the store first:
+// A store from package backend is bare: it makes one attempt per call, limited only by the context.
+// The decorators wrap it in this order, innermost first:
 //
-//	WithMetrics   counts and times every try
-//	WithDeadline  bounds every try
-//	WithBreaker   fails every try at once while the store is away
-//	WithGate      lets the urgent tries go first while the store throttles
-//	WithRetry     tries again while the job's deadline allows it
+//	WithMetrics   counts and times every attempt
+//	WithDeadline  limits the duration of every attempt
+//	WithBreaker   fails attempts immediately while the store is unreachable
+//	WithGate      admits urgent attempts first while the store throttles
+//	WithRetry     retries until the call's deadline
 //
-// [Decorate] puts all five. How many calls are under way is up to the callers, and to the
-// gate when the store asks for fewer: a try waits there before its own deadline begins, and
-// whoever pauses before the next one holds no place. How urgent a call is travels with its
-// context, see [WithPriority].
-// Secrets never appear in an error of this package or of those below it.
+// [Decorate] applies all five. Callers decide how many calls are in flight, and the gate limits
+// that number while the store throttles. An attempt queues at the gate before its own deadline
+// starts, and a call occupies no slot during its backoff. A call's priority is carried by its
+// context; see [WithPriority]. Errors of this package and its subpackages never contain secrets.
 package objstore
 
 import (
@@ -34,45 +32,42 @@ import (
 	"time"
 )
 
-// PageSize is how many objects one List returns at most, and how many keys one
-// request of Delete names at most.
+// PageSize is the maximum number of objects that a List returns, and of keys in one delete request.
 const PageSize = 1000
 
-// Store is a flat map from keys to immutable byte strings. All methods may be
-// called in parallel, also for the same key. Keys are as [CheckKey] has them.
+// Store is a flat map from keys to immutable byte strings. All methods are safe for concurrent use,
+// even for the same key. Keys must pass [CheckKey].
 //
-// Every method returns soon after ctx ends, with an error that wraps the cause.
-// Errors are tested with errors.Is against the sentinels of this package.
+// Every method returns soon after ctx ends, with an error that wraps the context's cause. Test
+// errors with errors.Is against the sentinels of this package.
 type Store interface {
-	// Put stores body under key. When it returns nil the whole body is durable
-	// and every later call sees it. When it fails, what was there before is
-	// there still, or the whole new object is: after an error that is not
-	// definite (ErrTransient, a canceled context) the caller cannot know which.
+	// Put stores body under key. If it returns nil, the whole body is durable and visible to every
+	// later call. If it fails, the key has either its previous content or the whole new object;
+	// after an indefinite error (ErrTransient or a canceled context) the caller cannot know which.
 	//
-	// Without IfAbsent an existing object is replaced in one step. With it an
-	// existing object stays as it is: the result is nil when it holds the same
-	// bytes as body (so a repeated Put, whose first answer was lost, succeeds),
-	// else ErrExists. Of several such Puts at once, one wins.
+	// Without IfAbsent, an existing object is replaced atomically. With IfAbsent, an existing
+	// object is kept, and the result is nil if that object has the same bytes as body (so a retry
+	// after a lost response succeeds), and ErrExists otherwise. Exactly one of several concurrent
+	// conditional Puts wins.
 	//
-	// A body that ends early is ErrInvalid, an error of body.R is returned
-	// wrapped, and bytes that do not match body.CRC64NVME are ErrChecksum where
-	// the store enforces it (see Features).
+	// A body that ends early results in ErrInvalid, and an error of body.R is wrapped and returned.
+	// Bytes that do not match body.CRC64NVME result in ErrChecksum if the store enforces checksums
+	// (see Features).
 	Put(ctx context.Context, key string, body Body, opts PutOptions) error
 
-	// GetRange reads n bytes from offset off. The reader gives exactly n bytes
-	// and then io.EOF, or an error: a connection that ends before is
-	// io.ErrUnexpectedEOF wrapped in ErrShort, never a clean end. ctx bounds the
-	// reading too. The reader must be closed, and may be closed early.
+	// GetRange reads n bytes from offset off. The reader returns exactly n bytes and then io.EOF,
+	// or an error. If the connection ends early, the error wraps ErrShort and io.ErrUnexpectedEOF.
+	// ctx also bounds the reading. The caller must close the reader, and may close it early.
 	//
-	// n <= 0, off < 0 or a range that is not wholly inside the object: ErrRange.
+	// The error is ErrRange if n <= 0, off < 0 or the range is not entirely inside the object.
 	GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error)
 
-	// Head returns what the store knows of an object. ErrNotFound only when the
-	// store confirmed that there is no such key.
+	// Head returns the attributes of an object. It returns ErrNotFound only if the store confirmed
+	// that the key does not exist.
 	Head(ctx context.Context, key string) (Info, error)
 
-	// Delete removes objects, any number of them. A key that is not there counts
-	// as deleted. When it fails, some may be gone and some not.
+	// Delete removes any number of objects. A missing key counts as deleted. After an error, any
+	// subset of the objects may have been deleted.
 	Delete(ctx context.Context, keys ...string) error
 
 	// List returns up to PageSize objects whose key starts with prefix and is
@@ -80,16 +75,16 @@ type Store interface {
 	List(ctx context.Context, prefix, after string) (Page, error)
 }
 
-// PutOptions say how an object is stored.
+// PutOptions controls how an object is stored.
 type PutOptions struct {
-	// IfAbsent leaves an existing object alone; see Store.Put.
+	// IfAbsent keeps an existing object; see Store.Put.
 	IfAbsent bool
-	// Metadata is kept beside the object and given back by Head. Keys are made
-	// of [a-z0-9] only, values of printable ASCII without leading or trailing
-	// spaces; together at most 2 KiB. Others are refused with ErrInvalid.
+	// Metadata is stored with the object and returned by Head. Keys consist of [a-z0-9], and values
+	// of printable ASCII without leading or trailing spaces. The total size is at most 2 KiB. Other
+	// metadata is rejected with ErrInvalid.
 	Metadata map[string]string
-	// StorageClass is the provider's name of a storage class, or "" for the
-	// bucket's default. Stores that have none ignore it.
+	// StorageClass is the provider's name for a storage class, or "" for the bucket's default.
+	// Stores without storage classes ignore it.
 	StorageClass string
 }
 
@@ -98,19 +93,19 @@ type Info struct {
 	Key      string
 	Size     int64
 	Modified time.Time
-	// Metadata has lower-case keys. Not filled by List.
+	// Metadata has lowercase keys. List does not set it.
 	Metadata map[string]string
-	// CRC64NVME is the checksum that the store keeps for the object, if HasCRC.
-	// Whether the store ever compared it with the bytes: Features.
+	// CRC64NVME is the checksum that the store keeps for the object; it is valid if HasCRC is set.
+	// Features tells whether the store verified it against the bytes.
 	CRC64NVME uint64
 	HasCRC    bool
-	// Archived: the object is in a class from which nothing can be read before it is restored, or
-	// only while a restored copy lasts: see [ErrArchived]. Not filled by List.
+	// Archived is set if the object is in a storage class from which it must be restored, even
+	// while a temporary restored copy exists; see [ErrArchived]. List does not set it.
 	Archived bool
 }
 
-// Page is one page of a listing. To read on, call List again with the key of the
-// last object as after while More is set; a page with More is never empty.
+// Page is one page of a listing. While More is set, call List again with the key of the last object
+// as after. A page with More is never empty.
 type Page struct {
 	Objects []Info // Key, Size and Modified only
 	More    bool

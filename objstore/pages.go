@@ -7,11 +7,12 @@ import (
 	"strings"
 )
 
-// ErrListing means that a listing cannot be right, or does not show what is there.
+// ErrListing means that a listing is inconsistent, or omits existing objects.
 var ErrListing = errors.New("the store's listing is inconsistent or stale")
 
-// NextPage is [Store.List] for what is concluded from keys that a listing lacks. It fails with [ErrListing] if the page does not have the keys that were asked
-// for, in their order: a listing that begins anew, or is of something else, would show a store as it is not.
+// NextPage is [Store.List] for callers that draw conclusions from missing keys. It fails with
+// [ErrListing] unless the page has the requested keys in ascending order, because a listing that
+// restarts or covers another prefix would misrepresent the store.
 func NextPage(ctx context.Context, s Store, prefix, after string) (Page, error) {
 	page, err := s.List(ctx, prefix, after)
 	if err != nil {
@@ -30,7 +31,8 @@ func NextPage(ctx context.Context, s Store, prefix, after string) (Page, error) 
 	return page, nil
 }
 
-// EachPage calls each for every page of the listing of a prefix that has objects. Errors are those of [NextPage] and of each, which ends the listing.
+// EachPage calls each for every non-empty page of the listing of prefix. It stops at the first
+// error from [NextPage] or each, and returns that error.
 func EachPage(ctx context.Context, s Store, prefix string, each func([]Info) error) error {
 	for after := ""; ; {
 		page, err := NextPage(ctx, s, prefix, after)

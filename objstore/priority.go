@@ -5,38 +5,41 @@ import (
 	"sync/atomic"
 )
 
-// Priority is how urgent a call is to whoever makes it; see [Gate]. The zero value is Ordinary.
+// Priority is the urgency class of a call; see [Gate]. The zero value is Ordinary.
 type Priority int8
 
-// The classes, the most urgent first.
+// The priority classes, most urgent first.
 const (
-	// Resumed: a call that continues an interrupted one and still holds something that others may need, such as memory. It never queues.
+	// Resumed is for a call that continues an interrupted call and still occupies a shared
+	// resource, such as memory. Such a call never queues.
 	Resumed Priority = 3 - iota
-	// Waiting: a reader or a writer waits for the answer.
+	// Waiting is for a call that a reader or a writer waits for.
 	Waiting
-	// Pressed: an upload that makes room on a disk that is too full, or a call that all uploads wait for.
+	// Pressed is for an upload that relieves disk pressure, and for a call that all uploads wait
+	// for.
 	Pressed
-	// Ordinary: other uploads, and read-ahead.
+	// Ordinary is for other uploads and for read-ahead.
 	Ordinary
-	// Housekeeping: deletions and checks.
+	// Housekeeping is for deletions and checks.
 	Housekeeping
 )
 
-// Urgency is the priority of calls that may become more urgent while they wait. All
-// methods may be called in parallel, Raise also on nil.
+// Urgency is a priority that can rise while its calls wait. All methods are safe for concurrent
+// use, and Raise may be called on nil.
 type Urgency struct {
 	p    atomic.Int32
-	gate atomic.Pointer[Gate] // the gate that such a call entered last
+	gate atomic.Pointer[Gate] // the gate that one of the calls entered last
 }
 
-// NewUrgency returns an urgency of p.
+// NewUrgency returns an Urgency with the initial priority p.
 func NewUrgency(p Priority) *Urgency {
 	u := &Urgency{}
 	u.p.Store(int32(p))
 	return u
 }
 
-// Raise makes the calls at least as urgent as p, also those that are queued. It does not block.
+// Raise raises the priority to at least p, including for calls that are already queued. It does not
+// block.
 func (u *Urgency) Raise(p Priority) {
 	for u != nil {
 		was := u.p.Load()
@@ -56,24 +59,24 @@ func (u *Urgency) priority() Priority { return Priority(u.p.Load()) }
 
 type urgencyKey struct{}
 
-// WithUrgency says how urgent the calls are that are made with the context.
+// WithUrgency returns a context whose calls have the priority u.
 func WithUrgency(ctx context.Context, u *Urgency) context.Context {
 	return context.WithValue(ctx, urgencyKey{}, u)
 }
 
-// WithPriority is WithUrgency for calls that stay as urgent as they are.
+// WithPriority is like WithUrgency, for a priority that does not change.
 func WithPriority(ctx context.Context, p Priority) context.Context {
 	return WithUrgency(ctx, NewUrgency(p))
 }
 
-// PriorityOf returns how urgent calls with the context are now.
+// PriorityOf returns the current priority of calls that use ctx.
 //
-// Deprecated: tierfs uses it only in a test.
+// Deprecated: tierfs uses this function only in a test.
 func PriorityOf(ctx context.Context) Priority {
 	return urgencyOf(ctx, NewUrgency(Ordinary)).priority()
 }
 
-// urgencyOf returns what WithUrgency said last, or u.
+// urgencyOf returns the Urgency that ctx carries, or else u.
 func urgencyOf(ctx context.Context, u *Urgency) *Urgency {
 	if said, ok := ctx.Value(urgencyKey{}).(*Urgency); ok && said != nil {
 		return said

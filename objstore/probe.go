@@ -16,23 +16,23 @@ const (
 	inspectTimeout = 30 * time.Second // for all requests of an Inspector
 )
 
-// Features are what Probe learned about a store.
+// Features describes the capabilities that Probe found in a store.
 type Features struct {
-	// EnforcesChecksum: a Put whose bytes do not match Body.CRC64NVME is refused.
+	// EnforcesChecksum is set if the store rejects a Put whose bytes do not match Body.CRC64NVME.
 	EnforcesChecksum bool
-	// ReturnsChecksum: Head gives the checksum back.
+	// ReturnsChecksum is set if Head returns the checksum.
 	ReturnsChecksum bool
-	// ConditionalPut: IfAbsent keeps an existing object.
+	// ConditionalPut is set if IfAbsent keeps an existing object.
 	ConditionalPut bool
-	// Metadata comes back as it was put.
+	// Metadata is set if Head returns metadata unchanged.
 	Metadata bool
 }
 
 // Report is the result of a probe.
 type Report struct {
 	Features Features
-	Steps    []Step   // in the order in which they were tried
-	Warnings []string // settings of the store that undo what tierfs does; one line each
+	Steps    []Step   // in the order in which they ran
+	Warnings []string // store settings that conflict with tierfs; one line each
 }
 
 // Step is one operation of a probe and how long it took.
@@ -41,9 +41,8 @@ type Step struct {
 	Took time.Duration
 }
 
-// Inspector is implemented by stores that can tell of settings which would undo
-// what tierfs does, such as a lifecycle rule that expires objects. What cannot be
-// read is left out.
+// Inspector is implemented by stores that can report settings which conflict with tierfs, such as a
+// lifecycle rule that expires objects. Inspect skips settings that it cannot read.
 type Inspector interface {
 	Inspect(ctx context.Context, prefix string) (warnings []string)
 }
@@ -55,18 +54,18 @@ type probe struct {
 	body   []byte
 	report Report
 	gone   bool      // the scratch keys are deleted
-	made   time.Time // when the store says that the scratch object was put
+	made   time.Time // the scratch object's upload time on the store's clock
 
 	denied      denials
-	undeletable error // why nothing can be deleted
+	undeletable error // set if the credentials may not delete
 }
 
-// Probe tries every operation on scratch keys below prefix ("" for the top), and
-// learns what the store enforces. s must be bare: Probe retries only throttled requests and lost
-// connections, so that a wrong setting is reported at once. It leaves nothing behind if the store
-// lets it; a later probe removes what a killed one left, after an hour. The error is one line that says
-// which setting is wrong, as far as the store tells, or names every right that the
-// credentials lack.
+// Probe runs every operation on scratch keys below prefix ("" for the root of the bucket), and
+// determines the store's features. s must be bare: Probe retries only throttled requests and lost
+// connections, so that a wrong setting is reported immediately. Probe deletes its scratch objects
+// if the store allows it, and also those that a killed probe left more than an hour ago. The error
+// is one line that names the wrong setting, as far as the store reveals it, or every missing
+// permission.
 func Probe(ctx context.Context, s Store, prefix string) (Report, error) {
 	p := &probe{s: probeClient{s}, prefix: strings.TrimSuffix(prefix, "/"), body: make([]byte, 4096)}
 	rand.Read(p.body) // never fails
@@ -75,7 +74,7 @@ func Probe(ctx context.Context, s Store, prefix string) (Report, error) {
 	steps := []struct {
 		name  string
 		run   func(context.Context) error
-		right Right // that it proves; "" for none: it is left out when something is denied
+		right Right // the permission tested; a step without one is skipped after a denial
 	}{
 		{"put", p.put, RightPut}, {"head", p.head, RightGet}, {"get", p.get, RightGet}, {"list", p.list, RightList},
 		{"conditional put", p.conditional, ""}, {"wrong checksum", p.wrongChecksum, ""}, {"delete", p.delete, RightDelete},
@@ -108,10 +107,10 @@ func Probe(ctx context.Context, s Store, prefix string) (Report, error) {
 	return p.report, nil
 }
 
-// clean removes what a failed probe left, also when ctx is over.
+// clean removes the scratch objects of a failed probe, even if ctx has ended.
 func (p *probe) clean(ctx context.Context) {
 	if p.gone || len(p.report.Steps) < 2 {
-		return // all done, or the first put failed: there is nothing that a delete could reach
+		return // already deleted, or the first Put failed
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanTimeout)
 	defer cancel()
@@ -187,14 +186,14 @@ func (p *probe) wrongChecksum(ctx context.Context) error {
 	return serious(err)
 }
 
-// Lacking reports whether err, with which a Put ended that asks more of the store than
-// every store can, says that it lacks the feature. Stores refuse that in many words.
+// Lacking reports whether err, the result of a Put that used an optional feature, means that the
+// store lacks the feature. Stores report this with many different errors.
 func Lacking(err error) bool {
 	return err != nil && !errors.Is(err, ErrExists) && !errors.Is(err, ErrChecksum) && serious(err) == nil
 }
 
-// serious returns the failure of a Put that asks more of the store than every store
-// can: a refusal in whatever words is none, the store then just lacks the feature.
+// serious filters the error of a Put that used an optional feature. It returns nil for any
+// rejection that may only mean that the store lacks the feature.
 func serious(err error) error {
 	if Retryable(err) || errors.Is(err, ErrAuth) || errors.Is(err, ErrConfig) || errors.Is(err, context.Canceled) {
 		return err
@@ -219,14 +218,14 @@ func (p *probe) delete(ctx context.Context) error {
 	return nil
 }
 
-// scratchAge is after how long a scratch object is nobody's: by far longer than a
-// probe can take. The store's own clock counts.
+// scratchAge is the age, on the store's clock, after which a scratch object counts as abandoned. It
+// is far longer than a probe can take.
 const scratchAge = time.Hour
 
 // scratchKey matches the last part of a scratch object's key.
 var scratchKey = regexp.MustCompile(`^probe-[a-z2-7]{26}(-bad)?$`)
 
-// sweep deletes the scratch objects that killed probes left.
+// deleteAbandoned deletes the scratch objects that killed probes left.
 func (p *probe) sweep(ctx context.Context) error {
 	dir := strings.TrimPrefix(p.prefix+"/", "/")
 	page, err := p.s.List(ctx, dir+"probe-", "")

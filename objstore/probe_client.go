@@ -17,8 +17,8 @@ var errProbeTimeout = fmt.Errorf("%w: request timed out after %v", ErrTransient,
 // several requests might never get past a rate limit as a whole.
 type probeClient struct{ s Store }
 
-// send retries a throttled request with backoff. It retries once, immediately, after another
-// transient error but a timeout: servers and proxies close connections at any time.
+// send retries a throttled request with backoff. After any other transient error except a timeout
+// it retries once, immediately, because servers and proxies close connections at any time.
 func (probeClient) send(ctx context.Context, request func(context.Context) error) error {
 	attempt := func() error {
 		try, cancel := context.WithTimeout(ctx, probeTimeout)

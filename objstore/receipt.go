@@ -7,16 +7,18 @@ import (
 
 type confirmedKey struct{}
 
-// Confirm is called by a store during a Put, when its service has answered that it holds an object with the checksum of the body, or has
-// compared one with the bytes that it got. The context is that of the Put.
+// Confirm is called by a backend during a Put, with the Put's context, when the response shows that
+// the stored object has the body's checksum, or that the service verified a checksum against the
+// received bytes.
 func Confirm(ctx context.Context) {
 	if confirmed, ok := ctx.Value(confirmedKey{}).(*atomic.Bool); ok {
 		confirmed.Store(true)
 	}
 }
 
-// PutVerified is a Put and then [Verify], with the same meaning of f and always. No further request is made where the answer to the Put
-// is the proof: the store compares checksums with the bytes, and has named or compared that of the body.
+// PutVerified runs a Put and then [Verify], to which it passes f and always. It skips Verify if the
+// Put's response is sufficient: the store enforces checksums, and has returned or verified the
+// body's checksum.
 func PutVerified(ctx context.Context, s Store, key string, body Body, opts PutOptions, f Features, always bool) error {
 	var confirmed atomic.Bool
 	if err := s.Put(context.WithValue(ctx, confirmedKey{}, &confirmed), key, body, opts); err != nil {

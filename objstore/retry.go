@@ -11,18 +11,18 @@ import (
 	"github.com/tierfs/tierfs/metrics"
 )
 
-// RetryOptions say how long a job is tried. A zero field means its default.
+// RetryOptions controls how long a call is retried. A zero field selects the default.
 type RetryOptions struct {
-	// Total bounds a job, with all its tries, whose context has no deadline: 90 s.
-	// A context's deadline counts instead where there is one.
+	// Total limits a call, including all its attempts, if its context has no deadline. The default
+	// is 90 s.
 	Total time.Duration
-	// Patience is how long a job may fail without any progress. 0: until its deadline. A wait that
-	// a throttling store asks for with Retry-After does not count.
+	// Patience is how long a call may fail without making progress; 0 means until its deadline.
+	// Delays that a throttling store requests with Retry-After do not count.
 	Patience time.Duration
-	// The pause before try n+1 is random between 0 and Base × 2^(n-1), at most
-	// Max; Throttle takes the place of Base after ErrThrottled. 100 ms, 1 s, 10 s.
+	// The backoff before attempt n+1 is random between 0 and Base × 2^(n-1), and at most Max.
+	// Throttle replaces Base after ErrThrottled. The defaults are 100 ms, 1 s and 10 s.
 	Base, Throttle, Max time.Duration
-	// Metrics counts the tries beyond the first; may be nil.
+	// Metrics counts the retries. It may be nil.
 	Metrics *metrics.Store
 }
 
@@ -42,13 +42,13 @@ func (o RetryOptions) withDefaults() RetryOptions {
 	return o
 }
 
-// WithRetry repeats calls to s that failed for a Retryable reason, after a random
-// pause that grows. A pause that would not end before the job's deadline, or within
-// its patience, is not begun: the last error is returned at once. The reader of a GetRange goes on
-// after a broken connection with a new range from where it was.
+// WithRetry retries calls to s that failed with a Retryable error, using exponential backoff with
+// jitter. If a backoff would not end before the call's deadline, or within Patience, the last error
+// is returned immediately. After a broken connection, the reader of a GetRange resumes with a new
+// range request.
 func WithRetry(s Store, o RetryOptions) Store { return &retrying{s, o.withDefaults()} }
 
-// throttledPatience is how long RetryThrottled continues if the store sends no Retry-After.
+// throttledTimeout is how long RetryThrottled continues if the store sends no Retry-After.
 const throttledPatience = 15 * time.Second
 
 // RetryThrottled calls request, and calls it again with the backoff of [WithRetry] for as long as it
@@ -72,13 +72,13 @@ type retrying struct {
 	o RetryOptions
 }
 
-// job is one call with all its tries.
+// job is the state of one call across its attempts.
 type job struct {
 	o        RetryOptions
 	op       string
 	deadline time.Time
-	tries    int       // since the last progress
-	failing  time.Time // the first failure since the last progress; zero: none
+	tries    int       // retries since the last progress
+	failing  time.Time // the first failure since the last progress, or zero
 }
 
 func (r *retrying) job(ctx context.Context, op string) *job {
@@ -89,7 +89,7 @@ func (r *retrying) job(ctx context.Context, op string) *job {
 	return &job{o: r.o, op: op, deadline: deadline}
 }
 
-// pause waits before the next try. It returns an error if the job has to give up.
+// sleep waits before the next attempt. It returns an error if the job has to give up.
 func (j *job) pause(ctx context.Context, err error) error {
 	noteError(ctx, err)
 	if ctx.Err() != nil || !Retryable(err) || errors.Is(err, ErrInvalid) {
@@ -97,7 +97,7 @@ func (j *job) pause(ctx context.Context, err error) error {
 	}
 	wait := max(j.backoff(errors.Is(err, ErrThrottled)), RetryAfter(err))
 	if errors.Is(err, ErrOpen) {
-		wait = RetryAfter(err) // until the next probe: the store was not asked, so no longer pause is needed
+		wait = RetryAfter(err) // no request was sent, so wait only until the next probe
 	}
 	var asked time.Duration
 	if errors.Is(err, ErrThrottled) {
@@ -121,8 +121,8 @@ func (j *job) pause(ctx context.Context, err error) error {
 	}
 }
 
-// end returns when the job, which has just failed, has to give up. asked is the wait that the store
-// has requested, which extends the job's patience.
+// end returns the time at which the job, which has just failed, has to give up. requested is the
+// store's Retry-After, which extends Patience.
 func (j *job) end(asked time.Duration) time.Time {
 	if j.failing.IsZero() {
 		j.failing = time.Now()
@@ -134,7 +134,7 @@ func (j *job) end(asked time.Duration) time.Time {
 	return j.deadline
 }
 
-// progress resets the counters of failures: the job has received bytes.
+// progress resets the failure counters after the job has received bytes.
 func (j *job) progress() { j.tries, j.failing = 0, time.Time{} }
 
 func (j *job) backoff(throttled bool) time.Duration {
@@ -194,8 +194,7 @@ func (r *retrying) GetRange(ctx context.Context, key string, off, n int64) (io.R
 	return rr, nil
 }
 
-// resumingReader is the rest bytes of an object from off, over as many
-// connections as it takes.
+// resumingReader reads rest bytes of an object from off, over as many connections as necessary.
 type resumingReader struct {
 	ctx  context.Context
 	s    Store
@@ -204,7 +203,7 @@ type resumingReader struct {
 	off  int64
 	rest int64
 	body io.ReadCloser // nil after a failure
-	err  error         // final
+	err  error         // the final error, returned by all later reads
 }
 
 func (r *resumingReader) open(ctx context.Context) error {
@@ -240,9 +239,9 @@ func (r *resumingReader) Read(p []byte) (int, error) {
 	return 0, r.err
 }
 
-// again replaces a broken body by a new one.
+// reopen replaces a broken body with a new request.
 func (r *resumingReader) again(err error) error {
-	r.body.Close() // its failure is the one in err
+	r.body.Close() // err already describes the failure
 	r.body = nil
 	if err = r.job.pause(r.ctx, err); err != nil {
 		return err

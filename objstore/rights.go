@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// A Right is what credentials must be allowed to do with objects below a volume's prefix.
+// A Right is a permission that the credentials need for the objects below a volume's prefix.
 type Right string
 
-// All that tierfs needs.
+// The permissions that tierfs needs.
 const (
 	RightPut    Right = "put"
 	RightGet    Right = "get"
@@ -19,14 +19,15 @@ const (
 	RightDelete Right = "delete"
 )
 
-// RightNamer is implemented by stores that have names of their own for rights, such as s3:PutObject.
+// RightNamer is implemented by stores that have their own names for permissions, such as
+// s3:PutObject.
 type RightNamer interface {
 	RightName(r Right) string
 }
 
-// denials collects the rights that a probe has found missing.
+// denials collects the permissions that a probe found to be missing.
 type denials struct {
-	first  error // of the first one
+	first  error // the error of the first denial
 	rights []Right
 }
 
@@ -41,8 +42,9 @@ func (d *denials) add(r Right, err error) {
 
 func (d *denials) has(r Right) bool { return slices.Contains(d.rights, r) }
 
-// err returns the first denial with the names of all missing rights; nil if there is none. Credentials that may do nothing are
-// wrong themselves, which the first denial says.
+// err returns the first denial with the names of all missing permissions, or nil. If every
+// operation was denied, the credentials themselves are wrong, and the first denial is returned
+// alone.
 func (d *denials) err(s Store) error {
 	if d.first == nil || d.has(RightPut) && d.has(RightList) && d.has(RightDelete) {
 		return d.first
@@ -62,14 +64,15 @@ func (d *denials) err(s Store) error {
 	return fmt.Errorf("%w (%s)", d.first, what)
 }
 
-// fixedScratch is the last part of the scratch object's key for credentials that may not delete: each probe uses the same one, so that only one
-// stays behind. Its bytes are always the same, too, because Google lets nobody replace what he may not delete. A later probe that may delete
-// removes it.
+// fixedScratch is the last component of the scratch key for credentials that may not delete. Every
+// probe uses the same key, so only one object is left behind. The content is constant too, because
+// Google Cloud Storage requires the delete permission to replace an object. A later probe that may
+// delete removes the object.
 var fixedScratch = "probe-" + strings.Repeat("a", 26)
 
-// tryDelete finds out whether the credentials may delete, before there is anything to delete: with
-// a key that never has an object. It returns an error only if the request got no verdict in time.
-// The requests that follow will meet any other error, too.
+// tryDelete tests the delete permission before any object is created, using a key that never
+// exists. It returns an error only if the request got no verdict in time. The following requests
+// will report any other error.
 func (p *probe) tryDelete(ctx context.Context) error {
 	err := p.s.Delete(ctx, p.key+"-none")
 	if ctx.Err() != nil || errors.Is(err, errProbeTimeout) || errors.Is(err, ErrThrottled) {
@@ -83,7 +86,8 @@ func (p *probe) tryDelete(ctx context.Context) error {
 	return nil
 }
 
-// isThere reports whether an earlier probe has left the object that this one cannot replace.
+// scratchExists reports whether an earlier probe left the scratch object, which this probe cannot
+// replace.
 func (p *probe) isThere(ctx context.Context) bool {
 	if p.undeletable == nil {
 		return false
@@ -92,7 +96,8 @@ func (p *probe) isThere(ctx context.Context) bool {
 	return err == nil && len(page.Objects) > 0 && page.Objects[0].Key == p.key
 }
 
-// readAny tries to read an object that a listing shows, where the probe could not put its own.
+// readAny tests the read permission on a listed object, for a probe that could not upload its own
+// object.
 func (p *probe) readAny(ctx context.Context, page Page) {
 	for _, o := range page.Objects {
 		if o.Size == 0 {

@@ -6,13 +6,12 @@ import (
 	"fmt"
 )
 
-// Verify proves that what s holds under key is body. Where the store enforces
-// checksums (f.EnforcesChecksum, see Probe) it compared them with the bytes when
-// it took them: then size and checksum of a Head are the proof. Elsewhere, when the
-// store keeps no checksum for this object, or when always is set, the whole object is
-// read back, in constant memory.
+// Verify checks that the object under key equals body. If the store enforces checksums
+// (f.EnforcesChecksum, see Probe), it has verified the bytes on upload, and the size and checksum
+// from a Head are sufficient. Otherwise, or if the store has no checksum for this object, or if
+// always is set, Verify reads the whole object back in constant memory.
 //
-// Another object is ErrChecksum; a missing one ErrNotFound.
+// The error is ErrChecksum if the object differs, and ErrNotFound if it is missing.
 func Verify(ctx context.Context, s Store, key string, body Body, f Features, always bool) error {
 	info, err := s.Head(ctx, key)
 	if err != nil {
@@ -30,9 +29,9 @@ func Verify(ctx context.Context, s Store, key string, body Body, f Features, alw
 	return readBack(ctx, s, key, body)
 }
 
-// Same says whether the object under key has body's bytes, by size and the
-// checksum that the store keeps, or by reading it where it keeps none. It is what
-// settles a Put with IfAbsent whose answer was lost, or was that the key is taken.
+// Same reports whether the object under key has body's bytes. It compares the size and the stored
+// checksum, or reads the object if the store has no checksum. Same resolves a conditional Put whose
+// response was lost or said that the key exists.
 func Same(ctx context.Context, s Store, key string, body Body) (bool, error) {
 	info, err := s.Head(ctx, key)
 	if err != nil {
@@ -48,9 +47,9 @@ func Same(ctx context.Context, s Store, key string, body Body) (bool, error) {
 	return sum == body.CRC64NVME, err
 }
 
-// PutResult returns the result of a Put that ended with putErr. A Put with IfAbsent may have stored body
-// although its answer was lost, or may have met the object that an earlier try stored. PutResult then asks the store. It returns every other
-// putErr as it is.
+// PutResult returns the final result of a Put that ended with putErr. A Put with IfAbsent may have
+// stored body although its response was lost, or may have found the object that an earlier attempt
+// stored. In these cases PutResult checks the store. It returns any other putErr unchanged.
 func PutResult(ctx context.Context, s Store, key string, body Body, opts PutOptions, putErr error) error {
 	unclear := errors.Is(putErr, ErrExists) || Retryable(putErr)
 	if !unclear || !opts.IfAbsent || ctx.Err() != nil {
@@ -97,6 +96,6 @@ func storedChecksum(ctx context.Context, s Store, key string, size int64) (uint6
 		return 0, err
 	}
 	sum, err := Checksum(r, size)
-	r.Close() // everything that was asked for has been read, or err says why not
+	r.Close() // all bytes were read, or err has the reason
 	return sum, err
 }

@@ -12,15 +12,15 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// apiVersion is the oldest version with all that tierfs uses, of which startFrom in a listing is
-// the newest. A server rejects every request with a version that it does not know yet.
+// apiVersion is the oldest API version with every feature that tierfs uses; the newest of these is
+// startFrom in listings. A server rejects all requests with a version that it does not know.
 const apiVersion = "2023-11-03"
 
 func (s *Store) containerURL() string { return s.where + "/" + s.cfg.Container }
 
 func (s *Store) objectURL(key string) string { return s.containerURL() + "/" + url.PathEscape(key) }
 
-// request is one without an authorization, which send adds. body may be nil.
+// request builds an unauthorized request; the sender calls authorize. body may be nil.
 func request(ctx context.Context, method, url string, body io.Reader) (*http.Request, error) {
 	req, err := http.NewRequestWithContext(ctx, method, url, body)
 	if err != nil {
@@ -31,7 +31,8 @@ func request(ctx context.Context, method, url string, body io.Reader) (*http.Req
 	return req, nil
 }
 
-// authorize dates a request, and adds a token, or a signature of all that it has.
+// authorize sets the request's date, and adds either a bearer token or a signature over the
+// request.
 func (s *Store) authorize(req *http.Request) error {
 	req.Header.Set("x-ms-date", s.clock.now().UTC().Format(http.TimeFormat))
 	if s.tokens == nil {
@@ -46,8 +47,8 @@ func (s *Store) authorize(req *http.Request) error {
 	return nil
 }
 
-// said sends a request and returns its answer, which is no object. Any other status of success than this one is not
-// Azure's.
+// roundTrip sends a request and returns the response with its whole body, which is never object
+// data. A success status other than status means that the server is not Azure.
 func (s *Store) said(c *http.Client, req *http.Request, status int) (*http.Response, []byte, error) {
 	if err := s.authorize(req); err != nil {
 		return nil, nil, err
@@ -59,7 +60,7 @@ func (s *Store) said(c *http.Client, req *http.Request, status int) (*http.Respo
 	return resp, body, err
 }
 
-// ask is said for a GET or a HEAD.
+// query is roundTrip for a GET or a HEAD.
 func (s *Store) ask(ctx context.Context, c *http.Client, method, url string) (*http.Response, []byte, error) {
 	req, err := request(ctx, method, url, nil)
 	if err != nil {
@@ -68,12 +69,12 @@ func (s *Store) ask(ctx context.Context, c *http.Client, method, url string) (*h
 	return s.said(c, req, http.StatusOK)
 }
 
-// clock has the store's time, as far as it is known.
-type clock struct{ ahead atomic.Int64 } // of ours, in ns
+// clock estimates the store's time.
+type clock struct{ ahead atomic.Int64 } // offset from the local clock, in ns
 
 func (c *clock) now() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) }
 
-// learn takes the time from an answer.
+// learn sets the clock from a response's Date header.
 func (c *clock) learn(h http.Header) {
 	if t, err := http.ParseTime(h.Get("Date")); err == nil {
 		c.ahead.Store(int64(time.Until(t)))

@@ -1,36 +1,34 @@
 // Package azure is the backend for Azure Blob Storage.
 //
-// It speaks the service's REST API itself: the few requests that tierfs needs. Only
-// finding an identity is left to the official SDK. Every call is one try (apart from
-// one immediate repetition when the store says that the clock is off, or when
-// credentials had to be renewed), times out only where a connection hangs, and
-// streams.
+// The package implements the few REST requests that tierfs needs, and uses the official SDK only to
+// find an identity. Every call makes a single attempt, except for one immediate retry after a clock
+// skew error or a renewal of credentials. Calls stream their data, and time out only when a
+// connection hangs.
 //
 // # Objects
 //
-// An object is one block blob, put by one Put Blob with an exact Content-Length,
-// straight from the segment's file: no block lists, so nothing is left uncommitted,
-// and If-None-Match: * guards the whole. The service takes 5,000 MiB that way; what
-// is larger is ErrTooLarge.
+// An object is a block blob that a single Put Blob with an exact Content-Length uploads directly
+// from the segment's file. There are no block lists, so no uncommitted blocks are left behind, and
+// If-None-Match: * guards the whole upload. Put Blob accepts 5,000 MiB; a larger object results in
+// ErrTooLarge.
 //
-// The header x-ms-content-crc64 has the checksum of all of the body, and the service
-// refuses bytes that do not match it. Its CRC-64 is CRC-64/NVME (polynomial
-// 0xad93d23594c93659, reflected 0x9a6c9329ac4bc9b5), the same as in objstore.Body;
-// only the order of the bytes in the header is the opposite of S3's: little-endian.
-// The service does not keep it, so it also goes into the blob's metadata, which are
-// stored in the same step (see package form).
+// The header x-ms-content-crc64 carries the checksum of the whole body, and the service rejects a
+// body that does not match. The algorithm is CRC-64/NVME (polynomial 0xad93d23594c93659, reflected
+// 0x9a6c9329ac4bc9b5), as in objstore.Body, but the header is little-endian, unlike S3's. The
+// service does not store the checksum, so the same request also writes it to the blob's metadata
+// (see package form).
 //
-// The service keeps no key with a backslash and none with a component that ends in a
-// dot: it stores them under another. Such keys are refused with ErrInvalid.
+// The service silently changes a key that contains a backslash or has a component that ends in a
+// dot. Such keys are rejected with ErrInvalid.
 //
 // # Listings
 //
-// The marker of a page is opaque, so objstore.Store.List asks with startFrom, which
-// names the first key to list. What it repeats is left out; an older service that
-// does not know startFrom is read from the beginning, which is right and slow.
+// The service's continuation marker is opaque, so List uses startFrom, which names the first key to
+// list, and drops the keys that the caller has already seen. An older service that ignores
+// startFrom is listed from the beginning, which is correct but slow.
 //
-// An account with a hierarchical namespace lists directory by directory, so "/" sorts
-// lowest. List restores the byte order with a few more requests per page.
+// An account with a hierarchical namespace lists directory by directory, so "/" sorts lowest. List
+// restores the byte order with a few more requests per page.
 package azure
 
 import (
@@ -49,33 +47,33 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// Config says which container and how to reach it.
+// Config identifies the container and says how to reach it.
 type Config = location.Azure
 
-// Store is an objstore.Store in a container. All methods may be called in parallel.
+// Store is an objstore.Store backed by a container. All methods are safe for concurrent use.
 type Store struct {
 	cfg    Config
 	where  string       // URL of the account
-	put    *http.Client // Put, Delete, List: the answer may take 30 s
-	get    *http.Client // GetRange, Head: the answer must begin within 5 s
+	put    *http.Client // Put, Delete, List: the response may take 30 s
+	get    *http.Client // GetRange, Head: the response must begin within 5 s
 	pools  []*http.Transport
-	key    []byte  // of the account
+	key    []byte  // the account key
 	tokens *tokens // nil with an account key
 	creds  *wire.Renewable
 	clock  clock
-	stall  time.Duration // no byte of a body for so long ends it
+	stall  time.Duration // a body fails after this long without a byte
 
-	versioned atomic.Bool // a Put made a version
-	// What listings have shown about the account's namespace. hierarchical takes precedence,
-	// because an account can be upgraded.
+	versioned atomic.Bool // set once a Put has created a version
+	// flat and hierarchical record what listings have shown about the account's namespace.
+	// hierarchical takes precedence, because an account can be upgraded.
 	flat, hierarchical atomic.Bool
 }
 
 var _ objstore.Store = (*Store)(nil)
 var _ objstore.Inspector = (*Store)(nil)
 
-// New returns the store for cfg. It checks the settings and contacts nobody. Close
-// releases what it holds.
+// New returns the store for cfg. It validates the settings and sends no request. Close releases the
+// store's resources.
 func New(cfg Config) (*Store, error) {
 	if err := check(&cfg); err != nil {
 		return nil, err
@@ -121,7 +119,7 @@ var (
 	containers = regexp.MustCompile(`^[a-z0-9](-?[a-z0-9]){2,62}$`)
 )
 
-// check refuses settings that cannot work.
+// check rejects settings that cannot work.
 func check(c *Config) error {
 	switch {
 	case c.Account == "":
@@ -142,13 +140,13 @@ func check(c *Config) error {
 	return nil
 }
 
-// String says which store it is, for people; without secrets.
+// String describes the store for users, without secrets.
 func (s *Store) String() string {
 	return fmt.Sprintf("azure: container %s of account %s at %s", s.cfg.Container, s.cfg.Account, s.where)
 }
 
-// Close closes idle connections, and ends and awaits a renewal of credentials. Calls
-// under way go on.
+// Close closes idle connections, cancels any renewal of credentials and waits for it to end. Calls
+// in flight continue.
 func (s *Store) Close() error {
 	if s.tokens != nil {
 		s.tokens.close()

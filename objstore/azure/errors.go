@@ -19,7 +19,7 @@ import (
 
 const setting = "store.azure.endpoint"
 
-// codes maps what the service says to what tierfs says. A hint names the setting.
+// codes maps the service's error codes to objstore's errors. A hint names the setting to fix.
 var codes = map[string]struct {
 	kind error
 	hint string
@@ -59,7 +59,8 @@ var codes = map[string]struct {
 	"ImmutabilityPolicyDeleteOnLockedPolicy": {wire.ErrRefused, "an immutability policy protects the object"},
 }
 
-// failure gives the error of a call one of objstore's kinds, in one line that has no secrets.
+// failure converts the error of a call to one of objstore's errors, with a one-line message that
+// contains no secrets.
 func (s *Store) failure(ctx context.Context, op, key string, err error) error {
 	return s.endpoint().Failed(ctx, op, key, err, func(err error) error {
 		if said, ok := errors.AsType[*wire.Refusal](err); ok {
@@ -72,10 +73,10 @@ func (s *Store) failure(ctx context.Context, op, key string, err error) error {
 
 func (s *Store) endpoint() wire.Endpoint { return wire.Endpoint{Setting: setting, Where: s.where} }
 
-// errForeign is an answer that Azure does not give.
+// errForeign reports a response that cannot have come from Azure.
 var errForeign = wire.WrongAnswer{Err: fmt.Errorf("%w: %s: the response is not from Azure Blob Storage", objstore.ErrConfig, setting)}
 
-// answer classifies what the service said: by its code, then by the status.
+// classify classifies an error response by its error code, or else by its status.
 func (s *Store) answer(r *wire.Refusal) (text string, kind error) {
 	said := form.ParseRefusal(r.Body)
 	code := wire.OneLine(cmp.Or(r.Header.Get("x-ms-error-code"), said.Code))
@@ -109,7 +110,7 @@ func (s *Store) answer(r *wire.Refusal) (text string, kind error) {
 	return text, c.kind
 }
 
-// byStatus classifies an answer whose code is not known, or that has none.
+// byStatus classifies a response whose error code is unknown or missing.
 func byStatus(status int, bare bool, text string) (string, error) {
 	switch {
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
@@ -146,8 +147,8 @@ func identity() string {
 	return "the identity from " + strings.Join(set, ", ")
 }
 
-// noToken classifies the failure to get a token: what may pass is not for ever. The
-// answer of a token service is not shown.
+// noToken classifies a failure to get a token as transient or permanent. The message omits the
+// token service's response.
 func noToken(err error) error {
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) || errors.Is(err, errClosed) {
 		return fmt.Errorf("%w: no token: %w", objstore.ErrTransient, err)

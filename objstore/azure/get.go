@@ -12,8 +12,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// GetRange implements objstore.Store with one ranged Get Blob. The answer must be
-// 206 with exactly the range that was asked for.
+// GetRange implements objstore.Store with one ranged Get Blob. The response must be 206 with
+// exactly the requested range.
 func (s *Store) GetRange(parent context.Context, key string, off, n int64) (io.ReadCloser, error) {
 	if err := checkKey(key); err != nil {
 		return nil, err
@@ -43,8 +43,8 @@ func (s *Store) open(ctx context.Context, key string, off, n int64) (*http.Respo
 	return wire.Send(s.get, req)
 }
 
-// Head implements objstore.Store with Get Blob Properties. The service says in a
-// header what is missing: a 404 that does not is no proof.
+// Head implements objstore.Store with Get Blob Properties. A 404 counts as ErrNotFound only if its
+// error code header says that the blob is missing.
 func (s *Store) Head(ctx context.Context, key string) (objstore.Info, error) {
 	if err := checkKey(key); err != nil {
 		return objstore.Info{}, err
@@ -61,7 +61,7 @@ func (s *Store) headOnce(ctx context.Context, key string) (objstore.Info, error)
 		return objstore.Info{}, s.failure(ctx, "head", key, err)
 	}
 	info := objstore.Info{Key: key, Size: resp.ContentLength, Archived: resp.Header.Get("x-ms-access-tier") == "Archive"}
-	info.Modified, _ = http.ParseTime(resp.Header.Get("Last-Modified")) // zero when it is not said
+	info.Modified, _ = http.ParseTime(resp.Header.Get("Last-Modified")) // zero if the header is missing
 	metadata := map[string]*string{}
 	for name, values := range resp.Header {
 		if name, ok := strings.CutPrefix(strings.ToLower(name), metaPrefix); ok {

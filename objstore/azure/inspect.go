@@ -10,10 +10,9 @@ import (
 	"github.com/tierfs/tierfs/objstore/azure/form"
 )
 
-// Inspect implements objstore.Inspector: it warns of a hierarchical namespace,
-// immutability, soft delete and versioning. A setting that the credentials may not
-// read is left out. Lifecycle rules cannot be read here: they belong to another
-// service of Azure's, with other permissions.
+// Inspect implements objstore.Inspector. It warns about a hierarchical namespace, immutability,
+// soft delete and versioning, and skips settings that the credentials may not read. Lifecycle rules
+// are not checked, because they belong to another Azure service with separate permissions.
 func (s *Store) Inspect(ctx context.Context, _ string) []string {
 	var warnings []string
 	says := func(h http.Header, name string) bool { return h.Get(name) == "true" }

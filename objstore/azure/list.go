@@ -16,7 +16,7 @@ import (
 
 // List implements objstore.Store with List Blobs. It drops directories, keys up to after and keys
 // outside prefix from the response. It fails with ErrUnsupported if the keys ascend neither in byte
-// order nor in that of a hierarchical namespace, because such a listing may be incomplete.
+// order nor in the order of a hierarchical namespace, because such a listing may be incomplete.
 func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
 	var page objstore.Page
 	err := s.creds.Try(func() (err error) {
@@ -84,8 +84,8 @@ func (s *Store) scan(ctx context.Context, prefix, after string) (objstore.Page, 
 	}
 }
 
-// segment gets a part of a listing. An answer that is no listing is an error: it
-// would be taken for one that is empty.
+// listPage requests one page of a listing. A response that is not a listing is an error, so that it
+// is not mistaken for an empty listing.
 func (s *Store) segment(ctx context.Context, q url.Values) (form.Listing, error) {
 	_, body, err := s.ask(ctx, s.put, http.MethodGet, s.containerURL()+"?"+strings.ReplaceAll(q.Encode(), "+", "%20"))
 	if err != nil {
@@ -98,8 +98,8 @@ func (s *Store) segment(ctx context.Context, q url.Values) (form.Listing, error)
 	return l, nil
 }
 
-// Delete implements objstore.Store with one Delete Blob for each key, several at
-// once. (A batch of the service's would save round trips, and no more.)
+// Delete implements objstore.Store with concurrent Delete Blob requests, one per key. The service's
+// batch API would only save round trips.
 func (s *Store) Delete(ctx context.Context, keys ...string) error {
 	for _, key := range keys {
 		if err := checkKey(key); err != nil {

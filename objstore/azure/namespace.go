@@ -77,7 +77,7 @@ func behindSiblings(blobs []form.Blob, after string) string {
 // inByteOrder completes the result of a scan with the keys that a hierarchical namespace lists
 // elsewhere. The result is also correct for a flat namespace.
 func (s *Store) inByteOrder(ctx context.Context, prefix, after string, scanned objstore.Page) (objstore.Page, error) {
-	// The scan started behind every directory of which after is in a low sibling.
+	// If after is in a low sibling of a directory, the scan started past that directory.
 	var missed []string
 	for i := len(prefix); i < len(after); i++ {
 		if after[i] < '/' && i > 0 && after[i-1] != '/' {
@@ -99,7 +99,7 @@ func (s *Store) inByteOrder(ctx context.Context, prefix, after string, scanned o
 		}
 	}
 	pages := []objstore.Page{scanned}
-	for _, longer := range missed { // the recursion ends because each is longer than prefix
+	for _, longer := range missed { // the recursion ends because each prefix is longer
 		page, err := s.list(ctx, longer, after)
 		if err != nil {
 			return objstore.Page{}, err
@@ -131,8 +131,8 @@ func (s *Store) lowSiblings(ctx context.Context, dir string) (prefixes []string,
 	}
 }
 
-// merge sorts the keys of several pages into one. The result ends no later than any page with More,
-// because the keys behind that page are unknown.
+// merge sorts the keys of several pages into one page. The result ends no later than any page with
+// More, because the keys after that page are unknown.
 func merge(pages []objstore.Page) (all objstore.Page) {
 	var limit string
 	for _, page := range pages {

@@ -13,19 +13,19 @@ import (
 	"github.com/tierfs/tierfs/objstore/azure/form"
 )
 
-// maxBlob is what one Put Blob takes.
+// maxBlob is the size limit of a Put Blob.
 const maxBlob = 5000 << 20
 
-// expectContinue is from which size a body waits for the service's word that it
-// will be taken: a refusal is then an answer, and no broken connection.
+// expectContinue is the body size from which a request waits for 100 Continue, so that a rejection
+// arrives as a response and not as a broken connection.
 const expectContinue = 1 << 20
 
-// metaPrefix begins the names of headers with metadata.
+// metaPrefix is the prefix of metadata headers.
 const metaPrefix = "x-ms-meta-"
 
-// Put implements objstore.Store with one Put Blob. A conditional Put that ends
-// without a clear answer is settled by a Head: a refusal may come as a broken
-// connection, and a lost answer makes a repetition fail on our own object.
+// Put implements objstore.Store with one Put Blob. If a conditional Put has no clear result, a Head
+// decides: a rejection can appear as a broken connection, and after a lost response the retry fails
+// on the object that the first attempt stored.
 func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
 	if err := objstore.CheckPut(key, body, opts); err != nil {
 		return err
@@ -60,7 +60,7 @@ func (s *Store) putOnce(ctx context.Context, key string, body objstore.Body, opt
 	return s.failure(ctx, "put", key, err)
 }
 
-// upload is the request of a Put Blob.
+// upload builds a Put Blob request.
 func (s *Store) upload(ctx context.Context, key string, body objstore.Body, r io.Reader, opts objstore.PutOptions) (*http.Request, error) {
 	if body.Size == 0 {
 		r = http.NoBody
@@ -89,8 +89,8 @@ func (s *Store) upload(ctx context.Context, key string, body objstore.Body, r io
 	return req, nil
 }
 
-// checkKey refuses, beside what no store takes, keys that the service changes in
-// silence: it makes a slash of a backslash, and drops dots at the end of a name.
+// checkKey extends objstore.CheckKey to reject keys that the service silently changes: it turns a
+// backslash into a slash, and drops dots at the end of a component.
 func checkKey(key string) error {
 	if err := objstore.CheckKey(key); err != nil {
 		return err

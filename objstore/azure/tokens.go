@@ -16,47 +16,47 @@ import (
 )
 
 const (
-	tokenTimeout = 10 * time.Second // for one token, with all tries of the SDK's chain
-	renewAhead   = 5 * time.Minute  // of a token's end, where the chain does not say when
-	renewPause   = 30 * time.Second // between two renewals ahead of time
+	tokenTimeout = 10 * time.Second // for one token, including all attempts of the SDK's chain
+	renewAhead   = 5 * time.Minute  // before a token expires, unless the chain sets a time
+	renewPause   = 30 * time.Second // between two early renewals
 	tokenScope   = "https://storage.azure.com/.default"
 
-	// freshClaims has the SDK pass by its caches, of which one is the process's. They
-	// claim nothing.
+	// freshClaims is an empty set of claims. It makes the SDK bypass its token caches, one of which
+	// is process-wide.
 	freshClaims = `{"access_token":{}}`
 )
 
 var errClosed = errors.New("the store is closed")
 
-// tokens has a bearer token for every request, and gets the next token before the
-// last has ended. A request waits only when there is none that is valid, and never
-// longer than its context lets it; whoever waits, waits for the same token.
+// tokens supplies a bearer token for every request, and renews the token before it expires. A
+// request waits only if there is no valid token, and never beyond its context. All waiting requests
+// share one fetch.
 //
-// (The SDK's policy for this has its waiters wait beyond their contexts, repeats
-// requests by itself, and panics at some challenges of a 401.)
+// The SDK's own token policy is not used, because it makes requests wait beyond their contexts,
+// retries requests on its own, and panics on some 401 challenges.
 type tokens struct {
-	chain func() (azcore.TokenCredential, error) // made anew, it reads its settings again
+	chain func() (azcore.TokenCredential, error) // a new chain reads its settings again
 	log   *slog.Logger
-	ctx   context.Context // ends with the store
+	ctx   context.Context // canceled when the store is closed
 	end   context.CancelFunc
 	work  sync.WaitGroup
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	source azcore.TokenCredential
 	token  azcore.AccessToken
-	fresh  bool      // the next token must be another than the last
-	began  time.Time // when the last flight began
-	flight *flight   // nil while no token is on its way
+	fresh  bool      // the next fetch must bypass the SDK's caches
+	began  time.Time // when the last fetch began
+	flight *flight   // nil unless a fetch is in flight
 }
 
-// flight is a token on its way. Its fields are set before done is closed.
+// flight is a token fetch in progress. Its fields are set before done is closed.
 type flight struct {
 	done  chan struct{}
 	token azcore.AccessToken
 	err   error
 }
 
-// newTokens makes the first chain, so that wrong settings of it are known at once.
+// newTokens creates the credential chain immediately, so that wrong settings are reported early.
 func newTokens(chain func() (azcore.TokenCredential, error), log *slog.Logger) (*tokens, error) {
 	source, err := chain()
 	if err != nil {
@@ -67,7 +67,7 @@ func newTokens(chain func() (azcore.TokenCredential, error), log *slog.Logger) (
 	return t, nil
 }
 
-// tokenError is the failure to get a token.
+// tokenError reports a failure to get a token.
 type tokenError struct{ error }
 
 func (e tokenError) Unwrap() error { return e.error }
@@ -91,8 +91,8 @@ func (t *tokens) get(ctx context.Context) (string, error) {
 	}
 }
 
-// current returns the token to use now, or the flight to wait for, and has a token
-// renewed that is soon to end.
+// current returns a valid token, or the fetch to wait for. It starts a renewal if the token expires
+// soon.
 func (t *tokens) current(now time.Time) (azcore.AccessToken, *flight, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -118,7 +118,7 @@ func renewal(token azcore.AccessToken) time.Time {
 	return token.ExpiresOn.Add(-renewAhead)
 }
 
-// depart begins to get a token. mu is held.
+// startFetch starts to fetch a token. t.mu must be held.
 func (t *tokens) depart(now time.Time) {
 	f, source, fresh := &flight{done: make(chan struct{})}, t.source, t.fresh
 	t.flight, t.began = f, now
@@ -131,7 +131,7 @@ func (t *tokens) depart(now time.Time) {
 	})
 }
 
-// arrive keeps what a flight brought, unless it was forgotten meanwhile. mu is held.
+// finishFetch stores the result of f, unless forget was called since f started. t.mu must be held.
 func (t *tokens) arrive(f *flight) {
 	if t.flight != f {
 		return
@@ -153,7 +153,7 @@ func (t *tokens) fetch(source azcore.TokenCredential, fresh bool) (token azcore.
 		token, err = source.GetToken(ctx, o)
 		o.Claims = ""
 	}
-	if !fresh || err != nil { // those that ask a tool of the SDK's take no claims
+	if !fresh || err != nil { // credentials that run a CLI tool reject claims
 		token, err = source.GetToken(ctx, o)
 	}
 	if err != nil && ctx.Err() != nil {
@@ -162,18 +162,18 @@ func (t *tokens) fetch(source azcore.TokenCredential, fresh bool) (token azcore.
 	return token, err
 }
 
-// forget throws the token away, with all that the chain remembers.
+// forget discards the token and all state that the credential chain has cached.
 func (t *tokens) forget() {
 	source, err := t.chain()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.token, t.flight, t.fresh = azcore.AccessToken{}, nil, true
-	if err == nil { // the environment cannot have changed: it was good at the start
+	if err == nil { // an error is unlikely: the same environment worked at startup
 		t.source = source
 	}
 }
 
-// close ends a flight and waits for its end.
+// close cancels any fetch and waits for it to end.
 func (t *tokens) close() {
 	t.mu.Lock()
 	t.end()
@@ -181,8 +181,8 @@ func (t *tokens) close() {
 	t.work.Wait()
 }
 
-// defaultChain makes the SDK's chain of credentials, which reach their services by
-// way of pool.
+// defaultChain returns a constructor for the SDK's default credential chain, which sends its
+// requests through pool.
 func defaultChain(pool *http.Transport) func() (azcore.TokenCredential, error) {
 	pool.Proxy = wire.NotForNeighbours(pool.Proxy)
 	return func() (azcore.TokenCredential, error) {

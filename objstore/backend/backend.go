@@ -29,7 +29,8 @@ var kinds = map[string]open{
 	"s3":    openS3,
 	"gcs":   openGCS,
 	"azure": openAzure,
-	"sim": func(context.Context, location.Config, *slog.Logger) (objstore.Store, string, error) { // for tests: the settings refuse it
+	// for tests: the settings refuse it
+	"sim": func(context.Context, location.Config, *slog.Logger) (objstore.Store, string, error) {
 		return sim.New(sim.Options{}), "sim: in memory, lost when tierfs exits", nil
 	},
 }

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Delete implements objstore.Store. Keys of one directory are deleted together,
-// with one sync.
+// Delete implements objstore.Store. Keys in the same directory are deleted together, with one
+// fsync.
 func (s *Store) Delete(ctx context.Context, keys ...string) error {
 	byDir := map[string][]string{}
 	for _, key := range keys {
@@ -56,7 +56,8 @@ func (s *Store) deleteGroup(ctx context.Context, keys []string) error {
 	return s.rootThere(keys[0])
 }
 
-// rootThere tells a missing key from a store whose directory was removed.
+// checkRoot fails if the store's directory was removed, to distinguish that case from a missing
+// key.
 func (s *Store) rootThere(key string) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(s.root, &st); err != nil {

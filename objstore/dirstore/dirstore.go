@@ -1,34 +1,33 @@
-// Package dirstore is the backend fs: an object store in a directory of a local
-// or network file system.
+// Package dirstore is the backend "fs": an object store in a directory of a local or network file
+// system.
 //
-// On disk, below the store's directory:
+// The store's directory contains:
 //
-//	KEY            one regular file for each object, at its key: a slash in the
-//	               key is a directory. The file holds exactly the object's bytes.
-//	               Its extended attribute user.tierfs holds, as JSON, the object's
-//	               checksum and metadata:
+//	KEY            A regular file for each object; a slash in the key is a
+//	               directory separator. The file contains exactly the object's
+//	               bytes. The extended attribute user.tierfs contains the
+//	               object's checksum and metadata as JSON:
 //	               {"crc64nvme":"0011223344556677","metadata":{"endoffset":"41"}}
-//	.tierfs-tmp/   objects that are being written, under random names, each with
-//	               an flock of its writer. What nobody locks is a leftover of a
-//	               crash, and removed when a store is opened.
-//	.tierfs-store  the sign: a small file by which tierfs tells the store from the
-//	               empty directory below its mount point. That it is there counts,
-//	               not what is in it. Stores of the first version have none until
-//	               something is put into them.
+//	.tierfs-tmp/   Objects that are being written, under random names. Each
+//	               writer holds an flock on its file. An unlocked file was left
+//	               by a crash, and is removed when the store is opened.
+//	.tierfs-store  The sentinel file, which distinguishes the store from the
+//	               empty directory under its mount point. Only its existence
+//	               matters. An older store gets the file with its next Put.
 //
-// A copy that is made for a restore must keep extended attributes (cp -a,
-// rsync -X, tar --xattrs); a file without the attribute is an object without
-// checksum and metadata.
+// A copy of the store must preserve extended attributes (cp -a, rsync -X, tar --xattrs). A file
+// without the attribute is an object without a checksum or metadata.
 //
-// A Put writes and syncs the file in .tierfs-tmp, links it to its name (link(2)
-// is the exclusive step of IfAbsent; an overwrite renames) and syncs the
-// directories up to the top, so an object is never half there. A Delete removes
-// directories that became empty. Several processes may use one directory.
+// Put writes and syncs the file in .tierfs-tmp, gives the file its final name, and syncs the
+// directories up to the root, so a partial object is never visible. With IfAbsent the name is
+// created by link(2), which fails if the name exists; otherwise by rename(2). Delete removes
+// directories that became empty. Several processes may use the same directory.
 //
-// A [Store] is one directory, reached from its file descriptor: a mount that covers
-// its path changes nothing. A [Place] is a path: the store is in whatever is mounted
-// there when a call comes, if that has the sign. Symbolic links below the store's directory are not followed. One key
-// cannot be the directory of another ("a" and "a/b"): the later Put is ErrInvalid.
+// A [Store] accesses its directory through a file descriptor, so a later mount over the path has no
+// effect. A [Place] resolves a path for each call, and uses the file system that is mounted there
+// at the time, provided that it has the sentinel file. Symlinks below the store's directory are not
+// followed. A key cannot be the directory of another key ("a" and "a/b"): the later Put fails with
+// ErrInvalid.
 package dirstore
 
 import (
@@ -65,9 +64,9 @@ func Open(path string) (*Store, error) {
 	return s, nil
 }
 
-// New returns the store in the directory dir, a file descriptor that stays the
-// caller's. It fails when the file system cannot hold the store (read only, no
-// extended attributes, no hard links), and removes what a crash left.
+// New returns the store in the directory dir. The caller keeps ownership of the descriptor. New
+// fails if the file system cannot support a store (read-only, no extended attributes or no hard
+// links), and removes temporary files that a crash left.
 func New(dir int) (*Store, error) {
 	root, err := unix.Openat(dir, ".", unix.O_DIRECTORY|unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -81,7 +80,7 @@ func New(dir int) (*Store, error) {
 	return s, nil
 }
 
-// Close lets go of the directory. No call may be under way.
+// Close closes the directory. No call may be in flight.
 func (s *Store) Close() error {
 	s.closeTmp()
 	return unix.Close(s.root)

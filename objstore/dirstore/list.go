@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// List implements objstore.Store. It reads only directories that can hold keys of
-// the page, each of them whole: a page costs in time and memory what the largest
-// of them holds in names.
+// List implements objstore.Store. It reads only the directories that can contain keys of the page,
+// but reads each of them completely, so the time and memory for a page depend on the largest of
+// these directories.
 func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
 	l := &lister{ctx: ctx, prefix: prefix, after: after}
 	root, err := unix.Openat(s.root, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -40,9 +40,9 @@ type lister struct {
 	page          objstore.Page
 }
 
-// dir lists what is below the directory fd, whose path is path (with a slash at
-// its end, or ""), and closes fd. A directory sorts by its name and a slash: so
-// the walk meets the keys in byte order.
+// dir lists the objects below the directory fd, and closes fd. path is the directory's path with a
+// trailing slash, or "" for the root. Directories sort by their name plus a slash, so the walk
+// visits the keys in byte order.
 func (l *lister) dir(fd int, path string) error {
 	defer unix.Close(fd)
 	entries, err := readDir(fd)
@@ -95,8 +95,8 @@ func (l *lister) file(dir int, name, key string) error {
 	return nil
 }
 
-// subdir goes into a directory if keys below it can be in the page. All of them
-// start with path, so they are all on the same side of after unless that does too.
+// subdir descends into a directory if it can contain keys of the page. All its keys start with
+// path, so they are all on the same side of l.after, unless l.after starts with path too.
 func (l *lister) subdir(dir int, name, path string) error {
 	if !strings.HasPrefix(path, l.prefix) && !strings.HasPrefix(l.prefix, path) {
 		return nil
@@ -114,13 +114,14 @@ func (l *lister) subdir(dir int, name, path string) error {
 	return l.dir(fd, path)
 }
 
-// entry is a name in a directory and its type, DT_….
+// entry is a directory entry with its DT_* type.
 type entry struct {
-	name string // a directory's has a slash at its end once resolved
+	name string // for a directory, resolve appends a slash
 	kind uint8
 }
 
-// resolve finds out the type where readdir did not tell, and marks directories.
+// resolve determines the type if readdir did not report it, and appends a slash to the name of a
+// directory.
 func (e *entry) resolve(dir int) error {
 	if e.kind == unix.DT_UNKNOWN {
 		var st unix.Stat_t
@@ -136,8 +137,8 @@ func (e *entry) resolve(dir int) error {
 	return nil
 }
 
-// readDir reads a whole directory from its start. (os.File.ReadDir goes by the
-// directory's path where the file system does not tell types.)
+// readDir reads a whole directory from its start. os.File.ReadDir is not used, because it falls
+// back to the directory's path if the file system does not report types.
 func readDir(fd int) ([]entry, error) {
 	if _, err := unix.Seek(fd, 0, 0); err != nil {
 		return nil, err

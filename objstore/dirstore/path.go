@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// checkKey refuses what is no key, and the store's own directory and file.
+// checkKey rejects invalid keys, and the names that the store reserves for itself.
 func checkKey(key string) error {
 	if err := objstore.CheckKey(key); err != nil {
 		return err
@@ -20,8 +20,8 @@ func checkKey(key string) error {
 	return nil
 }
 
-// chain is the open directories from the store's top down to where a key's file
-// is: fds[0] is the top, fds[i] is names[i-1] in fds[i-1]. The top stays open.
+// chain lists the open directories from the store's root down to the parent of a key's file: fds[0]
+// is the root, and fds[i] is names[i-1] in fds[i-1]. close leaves the root open.
 type chain struct {
 	fds   []int
 	names []string
@@ -41,8 +41,8 @@ func split(key string) (dirs []string, name string) {
 	return parts[:len(parts)-1], parts[len(parts)-1]
 }
 
-// descend opens the directories dirs below the top, and makes those that are
-// missing if it may. No symbolic link is followed.
+// descend opens the directories dirs below the root and, if create is set, creates any that are
+// missing. It does not follow symlinks.
 func (s *Store) descend(dirs []string, create bool) (*chain, error) {
 	c := &chain{fds: []int{s.root}}
 	for _, name := range dirs {
@@ -62,8 +62,8 @@ func (s *Store) descend(dirs []string, create bool) (*chain, error) {
 	return c, nil
 }
 
-// sync makes the whole chain durable, from the leaf up: each directory may have
-// been made just now, by us or by another writer that has not synced it yet.
+// sync makes the whole chain durable, from the leaf up. Each directory may have just been created,
+// by this writer or by another writer that has not synced it yet.
 func (c *chain) sync() error {
 	for i := len(c.fds) - 1; i >= 0; i-- {
 		if err := unix.Fsync(c.fds[i]); err != nil {
@@ -73,8 +73,8 @@ func (c *chain) sync() error {
 	return nil
 }
 
-// prune removes directories that became empty, from the leaf up. A writer that
-// is about to use one finds it gone and makes it again.
+// prune removes directories that became empty, from the leaf up. A concurrent writer that finds a
+// directory missing creates it again.
 func (c *chain) prune() {
 	for i := len(c.names) - 1; i >= 0; i-- {
 		err := unix.Unlinkat(c.fds[i], c.names[i], unix.AT_REMOVEDIR)
@@ -84,7 +84,7 @@ func (c *chain) prune() {
 	}
 }
 
-// openFile opens an object's file for reading; ENOENT when there is none.
+// openFile opens an object's file for reading. It returns ENOENT if the object does not exist.
 func (s *Store) openFile(key string) (int, unix.Stat_t, error) {
 	var st unix.Stat_t
 	dirs, name := split(key)
@@ -108,7 +108,7 @@ func (s *Store) openFile(key string) (int, unix.Stat_t, error) {
 	return fd, st, nil
 }
 
-// missing turns the ways in which a path cannot lead to a file into ENOENT.
+// missing converts the errors that mean that a path leads to no regular file to ENOENT.
 func missing(err error) error {
 	if err == unix.ENOTDIR || err == unix.ELOOP || err == unix.ENXIO {
 		return unix.ENOENT
@@ -116,7 +116,7 @@ func missing(err error) error {
 	return err
 }
 
-// failure wraps an error of a system call on the store's files.
+// failure converts a system call's error to one of objstore's errors.
 func (s *Store) failure(op, key string, err error) error {
 	if err == nil {
 		return nil

@@ -12,51 +12,57 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrNotMounted: the path leads to a directory that is not the store, or to none: the store's file system is not mounted. It comes
-// with objstore.ErrTransient.
+// ErrNotMounted reports that the path is missing or leads to a directory that is not the store,
+// which means that the store's file system is not mounted. Such an error also wraps
+// objstore.ErrTransient.
 var ErrNotMounted = errors.New("not mounted yet")
 
-// Place is the store at a path, wherever the path leads when a call comes. So its file system may be mounted later than the Place
-// was made, may be unmounted, and another one may be mounted instead. Each call looks for the directory anew and asks whether it is
-// the store; what is not is neither read nor written, and the call fails with [ErrNotMounted]. Between calls nothing is open, so that the file
-// system can be unmounted.
+// Place is a store that is addressed by path. Its file system may be mounted after the Place is
+// created, unmounted, or replaced. Each call looks up the directory again and checks that it is the
+// store. If it is not, the call fails with [ErrNotMounted] without reading or writing the
+// directory. Nothing stays open between calls, so the file system can be unmounted.
 //
-// The first Put into a directory looks whether its file system can hold a store, see New, and gives it its sign. Reading needs neither: it works on a disk that
-// is full or read-only.
+// The first Put into a directory checks that the file system can support a store (see New) and
+// creates the sentinel file. Reads need neither step, so they work on a full or read-only disk.
 //
-// A look that hangs in the kernel, as with a network file system that is away, is waited for only as long as the call's context
-// lives. Calls share a look, until it has hung for so long that the file system may have been taken away lazily and mounted anew.
+// A lookup can hang in the kernel, for example on an unreachable network file system. A call waits
+// for the lookup only until its context ends. Concurrent calls share a lookup, until that lookup
+// has hung for so long that the file system may have been lazily unmounted and mounted again.
 type Place struct {
 	path string
 	is   func(Found) error
 
-	preparing sync.Mutex // held while a directory is made ready for Puts
-	prepared  directory  // guarded by preparing: the last one that was
+	preparing sync.Mutex // held while a directory is prepared for Puts
+	prepared  directory  // the most recently prepared directory; guarded by preparing
 
-	mu     sync.Mutex // guards what follows
-	next   *visit     // the last look, while it is under way; else nil
-	hung   int        // looks before that one that are still under way
+	mu     sync.Mutex // guards the fields below
+	next   *visit     // the latest lookup while it is in flight, otherwise nil
+	hung   int        // number of earlier lookups that are still in flight
 	closed bool
 }
 
-// directory names a directory for as long as its file system is mounted.
+// directory identifies a directory while its file system stays mounted.
 type directory struct{ dev, ino uint64 }
 
-// visit is a directory that was found to be the store, for all who came while it was looked for.
+// lookup is one resolution of the store's path. All calls that arrive while it is in flight share
+// its result.
 type visit struct {
 	began time.Time
 	done  chan struct{}
-	store *Store // set, as err, before done is closed
+	store *Store // store and err are set before done is closed
 	err   error
-	users int // guarded by Place.mu: who uses the store or waits for it, the look itself included
+	// users counts the calls that use or wait for the store, plus the lookup's own goroutine. It is
+	// guarded by Place.mu.
+	users int
 }
 
 var _ objstore.Store = (*Place)(nil)
 
-// At returns the store at path. is says what keeps a directory from being the store, nil if it is the one that is meant.
+// At returns the store at path. is returns nil for the intended directory, and otherwise the reason
+// why the directory is not the store.
 func At(path string, is func(Found) error) *Place { return &Place{path: path, is: is} }
 
-// Look reports whether the store is there: nil, or an error as a call would have it.
+// Look checks that the store is present. It returns the error that any other call would return.
 func (p *Place) Look(ctx context.Context) error {
 	v, err := p.enter(ctx)
 	if err != nil {
@@ -67,13 +73,14 @@ func (p *Place) Look(ctx context.Context) error {
 }
 
 const (
-	// lookPatience is how long a look may hang before the next call begins another. Each one that hangs keeps a thread, so it
-	// doubles with each, lookDoublings times at most.
+	// lookupTimeout is how long a lookup may hang before the next call starts a new lookup. Each
+	// hung lookup occupies a thread, so the timeout doubles with each, at most maxTimeoutDoublings
+	// times.
 	lookPatience  = 15 * time.Second
 	lookDoublings = 5
 )
 
-// enter opens the store. Who gets a visit has to leave it.
+// enter opens the store. The caller must pass the result to leave.
 func (p *Place) enter(ctx context.Context) (*visit, error) {
 	p.mu.Lock()
 	if p.closed {
@@ -111,11 +118,11 @@ func (p *Place) leave(v *visit) {
 	last := v.users == 0
 	p.mu.Unlock()
 	if last && v.store != nil {
-		_ = v.store.Close() // directories only: nothing can be lost
+		_ = v.store.Close() // only directories are open, so no data can be lost
 	}
 }
 
-// look finds the store. Close waits for it.
+// resolve runs a lookup. Close waits for it.
 func (p *Place) look(v *visit) {
 	v.store, v.err = p.find()
 	p.mu.Lock()
@@ -148,7 +155,7 @@ func (p *Place) notMounted(why error) error {
 	return fmt.Errorf("%w: %s is %w: %w; mount the store's file system there", objstore.ErrTransient, p.path, ErrNotMounted, why)
 }
 
-// ready makes the store of a visit ready for Puts.
+// ready prepares the store that a lookup found for Puts.
 func (p *Place) ready(v *visit) error {
 	p.preparing.Lock()
 	defer p.preparing.Unlock()
@@ -175,10 +182,11 @@ func (p *Place) ready(v *visit) error {
 	return nil
 }
 
-// closePatience is how long Close waits for a look.
+// closeTimeout is how long Close waits for a lookup.
 const closePatience = 2 * time.Second
 
-// Close implements io.Closer. A look that hangs is left alone after closePatience: nothing can end it but the kernel.
+// Close implements io.Closer. It abandons a hung lookup after closeTimeout, because only the kernel
+// can end that lookup.
 func (p *Place) Close() error {
 	p.mu.Lock()
 	p.closed = true
@@ -222,7 +230,7 @@ func (p *Place) GetRange(ctx context.Context, key string, off, n int64) (io.Read
 	return &visitor{ReadCloser: r, leave: sync.OnceFunc(func() { p.leave(v) })}, nil
 }
 
-// visitor is the body of an object, with the store that it comes from.
+// placeReader is the body of an object. Closing it releases the store that it came from.
 type visitor struct {
 	io.ReadCloser
 	leave func()

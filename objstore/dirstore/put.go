@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxRaces bounds how often a Put starts over because its directory was removed
-// by a Delete, or its key came and went, under its hands.
+// maxRaces limits how often a Put starts over because a concurrent call removed its directory, or
+// created and deleted its key.
 const maxRaces = 1000
 
 // attribute is the value of the extended attribute.
@@ -50,7 +50,7 @@ func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts ob
 	return s.publish(ctx, tmp, key, body, opts.IfAbsent)
 }
 
-// publish gives the finished temporary file its name.
+// publish gives the finished temporary file its final name.
 func (s *Store) publish(ctx context.Context, tmp *temp, key string, body objstore.Body, ifAbsent bool) error {
 	dirs, name := split(key)
 	for range maxRaces {
@@ -87,7 +87,8 @@ func (s *Store) publish(ctx context.Context, tmp *temp, key string, body objstor
 	return fmt.Errorf("put %s: %w: its directory keeps being removed", key, objstore.ErrTransient)
 }
 
-// place does one try: the directories, the link or the rename, and their sync.
+// install makes one attempt to create the directories, link or rename the file, and sync the
+// directories.
 func (s *Store) place(tmp *temp, dirs []string, name string, ifAbsent bool) error {
 	c, err := s.descend(dirs, true)
 	if err != nil {
@@ -97,7 +98,7 @@ func (s *Store) place(tmp *temp, dirs []string, name string, ifAbsent bool) erro
 	if ifAbsent {
 		err = unix.Linkat(s.tmp, tmp.name, c.leaf(), name, 0)
 	} else if err = unix.Renameat(s.tmp, tmp.name, c.leaf(), name); err == nil {
-		tmp.name = "" // it is the object now
+		tmp.name = "" // the file is now the object
 	}
 	if err != nil {
 		return err
@@ -105,8 +106,8 @@ func (s *Store) place(tmp *temp, dirs []string, name string, ifAbsent bool) erro
 	return c.sync()
 }
 
-// syncExisting makes an object durable that another writer has linked but perhaps
-// not synced yet: its bytes were synced before the link.
+// syncExisting makes an object durable that another writer has linked but may not have synced yet.
+// The object's bytes were synced before the link.
 func (s *Store) syncExisting(key string, dirs []string) error {
 	c, err := s.descend(dirs, false)
 	if err != nil {
@@ -130,7 +131,7 @@ func (s *Store) isDir(dirs []string, name string) bool {
 // writeError is a failure of the store's file system, not of the body.
 type writeError struct{ error }
 
-// copyBody writes the body to fd and compares its checksum.
+// copyBody writes the body to fd and verifies its checksum.
 func copyBody(ctx context.Context, fd int, body objstore.Body) error {
 	r, sum, buf := body.Reader(), crc64nvme.New(), make([]byte, min(body.Size+1, 1<<20))
 	for off := int64(0); ; {
@@ -172,11 +173,11 @@ func pwriteAll(fd int, p []byte, off int64) error {
 	return nil
 }
 
-// temp is a file in .tierfs-tmp, locked while its writer lives.
+// temp is a file in .tierfs-tmp. Its writer holds an flock on it.
 type temp struct {
 	s    *Store
 	fd   int
-	name string // "" when it has been renamed away
+	name string // "" after the file was renamed
 }
 
 func (s *Store) createTemp() (*temp, error) {
@@ -196,7 +197,7 @@ func (s *Store) createTemp() (*temp, error) {
 			t.remove()
 			return nil, err
 		}
-		t.remove() // a sweep took it for a leftover before it was locked
+		t.remove() // a cleanup removed the file before it was locked
 	}
 	return nil, unix.EAGAIN
 }
@@ -215,12 +216,13 @@ func (t *temp) finish(body objstore.Body, opts objstore.PutOptions) error {
 
 func (t *temp) remove() {
 	if t.name != "" {
-		unix.Unlinkat(t.s.tmp, t.name, 0) // what fails here is swept at the next start
+		unix.Unlinkat(t.s.tmp, t.name, 0) // after a failure, the next startup removes the file
 	}
 	unix.Close(t.fd)
 }
 
-// readAttribute fills in what Put wrote; a file without it has neither.
+// readAttribute sets the checksum and metadata of info from the extended attribute, if the file has
+// it.
 func readAttribute(fd int, info *objstore.Info) error {
 	buf := make([]byte, 8<<10)
 	n, err := unix.Fgetxattr(fd, xattr, buf)
@@ -233,7 +235,7 @@ func readAttribute(fd int, info *objstore.Info) error {
 	return parseAttribute(buf[:n], info)
 }
 
-// parseAttribute fills in what the value of the attribute says.
+// parseAttribute decodes the value of the extended attribute into info.
 func parseAttribute(value []byte, info *objstore.Info) error {
 	var a attribute
 	if err := json.Unmarshal(value, &a); err != nil {
@@ -247,7 +249,8 @@ func parseAttribute(value []byte, info *objstore.Info) error {
 	return nil
 }
 
-// encode returns the value of the attribute. It is no longer than it must be: the file system bounds it.
+// encode returns the value of the attribute in its shortest form, because the file system limits
+// its size.
 func (a attribute) encode() ([]byte, error) {
 	var value bytes.Buffer
 	enc := json.NewEncoder(&value)

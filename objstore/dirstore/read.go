@@ -33,8 +33,8 @@ func (s *Store) Head(ctx context.Context, key string) (objstore.Info, error) {
 
 func modified(st *unix.Stat_t) time.Time { return time.Unix(st.Mtim.Unix()) }
 
-// GetRange implements objstore.Store. A reader goes on reading the object that it
-// was opened on, also when that is replaced or deleted.
+// GetRange implements objstore.Store. A reader continues to read the object that it opened, even if
+// that object is replaced or deleted.
 func (s *Store) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
 	if err := checkKey(key); err != nil {
 		return nil, err
@@ -100,8 +100,8 @@ func (r *reader) Close() error {
 	return unix.Close(fd)
 }
 
-// prepare makes .tierfs-tmp, tries what a Put needs of the file system, and
-// removes leftovers.
+// prepare creates .tierfs-tmp, checks that the file system supports Puts, and removes stale
+// temporary files.
 func (s *Store) prepare() error {
 	if err := unix.Mkdirat(s.root, tmpDir, 0o700); err != nil && err != unix.EEXIST {
 		return fmt.Errorf("create %s: %w", tmpDir, err)
@@ -139,7 +139,7 @@ func (s *Store) tryOut() error {
 	return unix.Unlinkat(s.tmp, link, 0)
 }
 
-// sweep removes temporary files that no living writer has locked.
+// removeStaleTemp removes temporary files that no running writer has locked.
 func (s *Store) sweep() error {
 	entries, err := readDir(s.tmp)
 	if err != nil {
@@ -148,10 +148,10 @@ func (s *Store) sweep() error {
 	for _, e := range entries {
 		fd, err := unix.Openat(s.tmp, e.name, unix.O_RDWR|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 		if err != nil {
-			continue // gone, or none of ours
+			continue // already removed, or not a file of this store
 		}
 		if unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB) == nil {
-			unix.Unlinkat(s.tmp, e.name, 0) // what fails here is tried at the next start
+			unix.Unlinkat(s.tmp, e.name, 0) // after a failure, the next startup retries
 		}
 		unix.Close(fd)
 	}

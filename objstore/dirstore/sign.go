@@ -8,13 +8,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// signName is the file that tells a store from the empty directory below a mount point.
+// sentinelName is the name of the file that distinguishes a store from the empty directory under
+// its mount point.
 const signName = ".tierfs-store"
 
 const signText = "This directory is an object store of tierfs. By this file tierfs knows that the store's file system is mounted: leave it here.\n"
 
-// Initialise makes the directory at path, which must exist, a store: it gets its sign. It fails as New does. A directory that has
-// the sign stays as it is.
+// Initialise turns the existing directory at path into a store by creating the sentinel file, if
+// that is missing. It fails in the same cases as New.
 func Initialise(path string) error {
 	s, err := Open(path)
 	if err != nil {
@@ -26,7 +27,7 @@ func Initialise(path string) error {
 	return nil
 }
 
-// Initialised reports whether the directory at path has a store's sign.
+// Initialised reports whether the directory at path has the sentinel file.
 func Initialised(path string) bool {
 	fd, err := unix.Open(path, unix.O_DIRECTORY|unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -36,7 +37,8 @@ func Initialised(path string) bool {
 	return Found{fd}.Signed()
 }
 
-// sign writes the sign if it is not there, durably. What counts is that the file is there, not what is in it.
+// writeSentinel durably creates the sentinel file if it is missing. Only the file's existence
+// matters, not its content.
 func (s *Store) sign() error {
 	if (Found{s.root}).Signed() {
 		return nil
@@ -52,13 +54,14 @@ func (s *Store) sign() error {
 	return nil
 }
 
-// Found is a directory in which a store is looked for.
+// Found is a candidate directory for a store.
 type Found struct{ root int }
 
-// Signed reports whether the directory has a store's sign.
+// Signed reports whether the directory has the sentinel file.
 func (f Found) Signed() bool { return f.there(signName) }
 
-// Tried reports whether a store was opened here, if only to see whether it works. Versions of tierfs that wrote no sign left this.
+// Tried reports whether a store was ever opened in the directory, even if only for a probe. This is
+// the only evidence in older stores that have no sentinel file.
 func (f Found) Tried() bool { return f.there(tmpDir) }
 
 // Has reports whether there are objects whose keys begin with dir and a slash.

@@ -11,15 +11,15 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// escape makes a part of a URL's path of a name, slashes included.
+// escape encodes a name, including its slashes, as one segment of a URL path.
 func escape(name string) string { return strings.ReplaceAll(url.QueryEscape(name), "+", "%20") }
 
-// bucketURL is the bucket in the JSON API.
+// bucketURL returns the bucket's URL in the JSON API.
 func (s *Store) bucketURL() string { return s.cfg.Endpoint + "/storage/v1/b/" + escape(s.cfg.Bucket) }
 
 func (s *Store) objectURL(key string) string { return s.bucketURL() + "/o/" + escape(key) }
 
-// request is one with an authorization. body may be nil.
+// request builds an authorized request. body may be nil.
 func (s *Store) request(ctx context.Context, method, url string, body io.Reader) (*http.Request, error) {
 	req, err := http.NewRequestWithContext(ctx, method, url, body)
 	if err != nil {
@@ -29,7 +29,7 @@ func (s *Store) request(ctx context.Context, method, url string, body io.Reader)
 	return req, s.creds.authorize(req)
 }
 
-// ask gets what the API says of something, and parses it into v, a pointer to one of form's types.
+// getResource fetches a JSON resource and decodes it into v, a pointer to a type of package form.
 func (s *Store) ask(ctx context.Context, c *http.Client, url string, v any) error {
 	req, err := s.request(ctx, http.MethodGet, url, nil)
 	if err != nil {
@@ -38,7 +38,7 @@ func (s *Store) ask(ctx context.Context, c *http.Client, url string, v any) erro
 	return said(c, req, func(b []byte) error { return form.Parse(b, v) })
 }
 
-// said sends a request and has its answer, which is no object, parsed.
+// roundTrip sends a request and passes the response body, which is never object data, to parse.
 func said(c *http.Client, req *http.Request, parse func([]byte) error) error {
 	_, b, err := wire.Document(c, req)
 	if err != nil {

@@ -22,29 +22,29 @@ import (
 	"golang.org/x/sync/singleflight"
 )
 
-// searching is the source of credentials that are not found yet.
+// searching describes the source of credentials that have not been found yet.
 const searching = "credential discovery"
 
 // tokenTimeout bounds the search for credentials and the fetch of a token.
 const tokenTimeout = 10 * time.Second
 
-// credentials authorize requests. Tokens are kept by the SDK, which fetches the next
-// one in the background some minutes before the old one ends. Safe for use by
-// several goroutines.
+// credentials authorizes requests. The SDK caches the token, and fetches a new token in the
+// background a few minutes before the old token expires. All methods are safe for concurrent use.
 type credentials struct {
-	find      func() (*auth.Credentials, error) // nil: anonymous
-	origin    string                            // see originOf
-	renewable wire.Renewable                    // forgotten, they are found anew, in a file that has changed for one
+	find   func() (*auth.Credentials, error) // nil for anonymous access
+	origin string                            // see originOf
+	// invalidation repeats the search, which rereads a changed file
+	renewable wire.Renewable
 
-	flight singleflight.Group // of fetch, by generation
+	flight singleflight.Group // deduplicates fetch calls, by generation
 
-	mu    sync.Mutex        // guards what follows
-	found *auth.Credentials // nil: to be found
+	mu    sync.Mutex        // guards the fields below
+	found *auth.Credentials // nil until the credentials are found
 }
 
-// findCredentials says how they are found, by way of pool. A file that is named must be
-// there and make sense now; everything else waits for the first request, since the search
-// may ask the network.
+// findCredentials sets up the search for credentials, which sends its requests through pool. A
+// configured credentials file must exist and be valid now. Any other search is deferred to the
+// first request, because it may use the network.
 func findCredentials(cfg Config, pool *http.Transport) (*credentials, error) {
 	if anonymous(&cfg) {
 		return &credentials{origin: originOf(cfg)}, nil
@@ -55,7 +55,7 @@ func findCredentials(cfg Config, pool *http.Transport) (*credentials, error) {
 		//lint:ignore SA1019 it warns of files from strangers; this one is the operator's
 		CredentialsFile: cfg.CredentialsFile,
 		Client:          &http.Client{Transport: pool, Timeout: tokenTimeout},
-		Logger:          slog.New(slog.DiscardHandler), // the SDK's own would write tokens
+		Logger:          slog.New(slog.DiscardHandler), // the SDK's default logger would log tokens
 	}
 	c := &credentials{origin: originOf(cfg), find: func() (*auth.Credentials, error) { return sdk.DetectDefault(opts) }}
 	c.renewable.Invalidate = c.forget
@@ -87,17 +87,17 @@ func originOf(cfg Config) string {
 	return "Application Default Credentials, because neither " + fileSetting + " nor " + fileVariable + " is set"
 }
 
-// lined is an error in one line.
+// oneLineError formats an error on a single line.
 type lined struct{ error }
 
 func (e lined) Error() string { return wire.OneLine(e.error.Error()) }
 func (e lined) Unwrap() error { return e.error }
 
-// grant is what goes into the header of a request.
+// grant contains the header values that authorize a request.
 type grant struct{ authorization, quotaProject string }
 
-// authorize adds the header, or fails with a credentialsError. It ends with the
-// request's context; a search or fetch under way goes on for the others.
+// authorize adds the authorization headers, or fails with a credentialsError. It returns when the
+// request's context ends; a search or fetch in flight continues for other requests.
 func (c *credentials) authorize(r *http.Request) error {
 	if c.find == nil {
 		return nil
@@ -118,7 +118,7 @@ func (c *credentials) authorize(r *http.Request) error {
 	}
 }
 
-// source says what gives the credentials.
+// source describes the source of the credentials.
 func (c *credentials) source() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -158,7 +158,7 @@ func (c *credentials) fetch() (any, error) {
 	return grant{kind + " " + token.Value, project}, nil
 }
 
-// typeOf says what kind of credentials they are, in the word of their file.
+// typeOf returns the type of the credentials, as their file names it.
 func typeOf(found *auth.Credentials) string {
 	var file struct {
 		Type string `json:"type"`
@@ -169,14 +169,14 @@ func typeOf(found *auth.Credentials) string {
 	return wire.OneLine(file.Type)
 }
 
-// forget throws the credentials away, with their token.
+// forget discards the credentials and their token.
 func (c *credentials) forget() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.found = nil
 }
 
-// credentialsError: no token for the request.
+// credentialsError reports that no token is available for a request.
 type credentialsError struct {
 	error
 	from   string // the kind of credentials
@@ -188,10 +188,10 @@ func (e credentialsError) Unwrap() error { return e.error }
 // Source implements wire.NoCredentials.
 func (e credentialsError) Source() string { return e.from }
 
-// Classify implements wire.NoCredentials. It tells credentials that are missing or refused from a server of tokens
-// that cannot be reached. What such a server says besides code and description is
-// not shown: it may be what it was sent. Nor is the SDK's own text: it repeats what a
-// program that gives tokens printed.
+// Classify implements wire.NoCredentials. It distinguishes missing or rejected credentials from an
+// unreachable token server. The message includes only the error code and description from the
+// server's response, because the rest may echo the request. The SDK's own message is omitted too,
+// because it repeats the output of an external token program.
 func (e credentialsError) Classify() error {
 	hint := "credentials (" + e.origin + ")"
 	if status, said := e.answer(); status != 0 {
@@ -215,8 +215,8 @@ func (e credentialsError) Classify() error {
 // inWords is how the SDK gives the status of most servers: before the whole answer.
 var inWords = regexp.MustCompile(`status code (\d{3}): `)
 
-// answer is the status of a server that refused, 0 for none, and what may be shown of
-// its answer.
+// response returns the status of a token server's error response (0 if there was no response) and
+// the part of the response that is safe to show.
 func (e credentialsError) answer() (status int, said string) {
 	refused, ok := errors.AsType[*auth.Error](e.error)
 	if !ok || refused.Response == nil {
@@ -229,6 +229,6 @@ func (e credentialsError) answer() (status int, said string) {
 		Code        string `json:"error"`
 		Description string `json:"error_description"`
 	}
-	_ = json.Unmarshal(refused.Body, &body) // else there is nothing to show
+	_ = json.Unmarshal(refused.Body, &body) // on failure there is nothing to show
 	return refused.Response.StatusCode, wire.OneLine(body.Code + " " + body.Description)
 }

@@ -16,7 +16,8 @@ func (s *Store) endpoint() wire.Endpoint {
 	return wire.Endpoint{Setting: "store.gcs.endpoint", Where: s.where}
 }
 
-// failure gives the error of a call one of objstore's kinds, in one line that has no secrets.
+// failure converts the error of a call to one of objstore's errors, with a one-line message that
+// contains no secrets.
 func (s *Store) failure(ctx context.Context, op, key string, err error) error {
 	return s.endpoint().Failed(ctx, op, key, err, func(err error) error {
 		if said, ok := errors.AsType[*wire.Refusal](err); ok {
@@ -26,7 +27,7 @@ func (s *Store) failure(ctx context.Context, op, key string, err error) error {
 	})
 }
 
-// answer classifies what the store said: by its reason, then by the status.
+// classify classifies an error response by its reason, or else by its status.
 func (s *Store) answer(ctx context.Context, op, key string, r *wire.Refusal) error {
 	reason, message := form.Words(string(r.Body))
 	text := strings.TrimSpace(fmt.Sprintf("%s returned %d %s", s.where, r.Status, reason))
@@ -43,8 +44,8 @@ func (s *Store) answer(ctx context.Context, op, key string, r *wire.Refusal) err
 	return fmt.Errorf("%w: %s", kind, text)
 }
 
-// notFound finds out what it is that the store did not find. It says so of an object
-// by name; of anything else that looks like it, a listing has the last word.
+// notFound determines whether a 404 refers to the object or the bucket. The object is missing if
+// the message names it; in ambiguous cases a listing decides.
 func (s *Store) notFound(ctx context.Context, op, key, reason, message, text string) error {
 	if op == "put" || op == "list" || op == "inspect" {
 		if reason == "" {

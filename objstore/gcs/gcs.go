@@ -1,21 +1,20 @@
 // Package gcs is the backend for Google Cloud Storage.
 //
-// It speaks the service's JSON API itself: the six requests that tierfs needs. Only
-// credentials are left to Google's own library, cloud.google.com/go/auth. Every call
-// is one try (apart from one immediate repetition when credentials had to be
-// renewed), times out only where a connection hangs, and streams.
+// The package implements the six JSON API requests that tierfs needs, and uses Google's library
+// cloud.google.com/go/auth only for credentials. Every call makes a single attempt, except for one
+// immediate retry after a renewal of credentials. Calls stream their data, and time out only when a
+// connection hangs.
 //
-// An object is one upload request of an exact length with the CRC-32C of its bytes
-// in front, so the store refuses what was damaged or cut off on the way. As the
-// store knows no CRC-64/NVME, a Put reads its body once before it is sent: the one
-// checksum is proved and the other computed. Both are kept beside the object, in
-// its metadata under "tierfs-crc", as 16 and 8 hexadecimal digits; Head believes
-// them only while the store's own CRC-32C is the same.
+// An object is uploaded in a single request with an exact length and the CRC-32C of its bytes, so
+// the store rejects a corrupted or truncated upload. The store does not support CRC-64/NVME. Unless
+// the Body has a CRC-32C, Put therefore reads the body once before sending it, to verify the CRC-64
+// and compute the CRC-32C. Both checksums are stored in the object's metadata under "tierfs-crc",
+// as 16 and 8 hexadecimal digits. Head trusts them only if the store's own CRC-32C matches.
 //
-// The store says "not found" of buckets and of objects alike. A key is missing when
-// the answer names it, or when a listing (which is always up to date) lacks it.
+// The store returns "not found" for both buckets and objects. A key counts as missing only if the
+// response names it, or if a listing (which is strongly consistent) lacks it.
 //
-// Nothing is kept on local disk.
+// The package stores nothing on the local disk.
 package gcs
 
 import (
@@ -32,27 +31,27 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// Config says which bucket and how to reach it.
+// Config identifies the bucket and says how to reach it.
 type Config = location.GCS
 
 const defaultEndpoint = "https://storage.googleapis.com"
 
-// Store is an objstore.Store in a bucket. All methods may be called in parallel.
+// Store is an objstore.Store backed by a bucket. All methods are safe for concurrent use.
 type Store struct {
 	cfg   Config
 	where string       // endpoint for messages
-	put   *http.Client // Put, Delete, List: the answer may take 30 s
-	get   *http.Client // GetRange, Head: the answer must begin within 5 s
+	put   *http.Client // Put, Delete, List: the response may take 30 s
+	get   *http.Client // GetRange, Head: the response must begin within 5 s
 	pools []*http.Transport
 	creds *credentials
-	stall time.Duration // no byte of a body for so long ends it
+	stall time.Duration // a body fails after this long without a byte
 }
 
 var _ objstore.Store = (*Store)(nil)
 var _ objstore.Inspector = (*Store)(nil)
 
-// New returns the store for cfg. It checks the settings, reads the credentials'
-// file if there is one, and contacts nobody. Close releases idle connections.
+// New returns the store for cfg. It validates the settings, reads the credentials file if one is
+// configured, and sends no request. Close releases idle connections.
 func New(_ context.Context, cfg Config) (*Store, error) {
 	if cfg.Endpoint == "" {
 		cfg.Endpoint = defaultEndpoint
@@ -83,7 +82,7 @@ func New(_ context.Context, cfg Config) (*Store, error) {
 	}, nil
 }
 
-// check refuses settings that cannot work.
+// check rejects settings that cannot work.
 func check(c *Config) error {
 	if c.Bucket == "" {
 		return errors.New("store.gcs.bucket is not set")
@@ -102,10 +101,10 @@ func check(c *Config) error {
 // anonymous reports whether no credentials are sent.
 func anonymous(c *Config) bool { return strings.HasPrefix(c.Endpoint, "http://") }
 
-// String says which store it is, for people; without secrets.
+// String describes the store for users, without secrets.
 func (s *Store) String() string { return fmt.Sprintf("gcs: bucket %s at %s", s.cfg.Bucket, s.where) }
 
-// Close closes idle connections. Calls under way go on.
+// Close closes idle connections. Calls in flight continue.
 func (s *Store) Close() error {
 	for _, p := range s.pools {
 		p.CloseIdleConnections()

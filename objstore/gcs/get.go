@@ -12,8 +12,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// GetRange implements objstore.Store with one ranged GET of the object's media. The
-// answer must be 206 with exactly the range that was asked for.
+// GetRange implements objstore.Store with one ranged GET of the object's media. The response must
+// be 206 with exactly the requested range.
 func (s *Store) GetRange(parent context.Context, key string, off, n int64) (io.ReadCloser, error) {
 	r := wire.Range{Key: key, Off: off, Len: n, Stall: s.stall, Failure: s.endpoint().Failure}
 	return r.Get(parent, &s.creds.renewable, func(ctx context.Context) (io.ReadCloser, error) {
@@ -24,7 +24,7 @@ func (s *Store) GetRange(parent context.Context, key string, off, n int64) (io.R
 		if resp.StatusCode == http.StatusPartialContent {
 			return resp.Body, r.CheckAnswer(resp.Header.Get("Content-Range"), resp.ContentLength)
 		}
-		// Without a byte there is no range: of an empty object all of it comes.
+		// The service ignores the range for an empty object, and returns 200.
 		if resp.ContentLength == 0 && resp.Header.Get("X-Goog-Stored-Content-Length") == "0" {
 			return resp.Body, fmt.Errorf("get %s: %w: the object is empty", key, objstore.ErrRange)
 		}
@@ -41,7 +41,7 @@ func (s *Store) media(ctx context.Context, key string, off, n int64) (*http.Resp
 	return wire.Send(s.get, req)
 }
 
-// Head implements objstore.Store. Modified is when the object's bytes were put.
+// Head implements objstore.Store. Modified is the time of the upload.
 func (s *Store) Head(ctx context.Context, key string) (objstore.Info, error) {
 	if err := objstore.CheckKey(key); err != nil {
 		return objstore.Info{}, err
@@ -68,7 +68,7 @@ func (s *Store) headOnce(ctx context.Context, key string) (objstore.Info, error)
 		info.Metadata[strings.ToLower(k)] = v
 	}
 	put, ok := form.ParseSums(o.Metadata)
-	if !ok || o.CRC32C == "" { // not ours, or the store keeps none
+	if !ok || o.CRC32C == "" { // not uploaded by tierfs, or the store keeps no CRC
 		return info, nil
 	}
 	if want := form.EncodeCRC32C(put.CRC32C); o.CRC32C != want {

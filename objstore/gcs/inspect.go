@@ -11,9 +11,9 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// Inspect implements objstore.Inspector: it warns of versioning, retention, soft
-// delete, a hierarchical namespace and lifecycle rules. Without the permission to
-// read the bucket's settings (storage.buckets.get) there is nothing to say.
+// Inspect implements objstore.Inspector. It warns about versioning, retention, soft delete, a
+// hierarchical namespace and lifecycle rules. It returns no warnings without the permission to read
+// the bucket's settings (storage.buckets.get).
 func (s *Store) Inspect(ctx context.Context, prefix string) []string {
 	var b form.Bucket
 	err := objstore.RetryThrottled(ctx, func() error {
@@ -46,13 +46,13 @@ func (s *Store) Inspect(ctx context.Context, prefix string) []string {
 	return warnings
 }
 
-// harm says what a lifecycle rule does to objects below prefix, "" for nothing. (Another storage class does no harm:
-// objects can be read at once from each of them.)
+// harm describes the damage that a lifecycle rule does to objects below prefix, or returns "". A
+// change of storage class is harmless, because all classes can be read immediately.
 func harm(rule form.Rule, prefix string) string {
 	c := rule.Condition
 	if c.IsLive != nil && !*c.IsLive || c.NumNewerVersions > 0 || c.DaysSinceNoncurrentTime > 0 || c.NoncurrentTimeBefore != "" ||
 		c.DaysSinceCustomTime > 0 || c.CustomTimeBefore != "" {
-		return "" // noncurrent versions, or objects with a custom time: none of ours
+		return "" // tierfs uses neither noncurrent versions nor custom times
 	}
 	touches := func(below string) bool { return wire.Touches(below, prefix) }
 	if len(c.MatchesPrefix) > 0 && !slices.ContainsFunc(c.MatchesPrefix, touches) {

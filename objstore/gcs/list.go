@@ -14,9 +14,9 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// List implements objstore.Store. The store begins with after itself, which is left
-// out, as is what it says besides; keys that do not ascend are ErrUnsupported, for
-// then no listing is ever complete.
+// List implements objstore.Store. It drops after itself, which the service includes, and any other
+// keys that were not requested. It fails with ErrUnsupported if the keys do not ascend, because
+// such a listing may be incomplete.
 func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
 	var page objstore.Page
 	err := s.creds.renewable.Try(func() (err error) {
@@ -26,7 +26,7 @@ func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, 
 	return page, err
 }
 
-// listOnce makes one request, and more only while pages are empty.
+// listOnce makes one request, and further requests only while the pages are empty.
 func (s *Store) listOnce(ctx context.Context, prefix, after string, size int) (objstore.Page, error) {
 	q := url.Values{
 		"prefix": {prefix}, "startOffset": {after}, "maxResults": {strconv.Itoa(size)}, "prettyPrint": {"false"},
@@ -56,8 +56,8 @@ func (s *Store) listOnce(ctx context.Context, prefix, after string, size int) (o
 	}
 }
 
-// Delete implements objstore.Store with one request for each key, several at once:
-// the store has none for many.
+// Delete implements objstore.Store with concurrent requests, one per key, because the service has
+// no bulk delete.
 func (s *Store) Delete(ctx context.Context, keys ...string) error {
 	for _, key := range keys {
 		if err := objstore.CheckKey(key); err != nil {

@@ -16,9 +16,9 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// Put implements objstore.Store with one upload request. A conditional Put that ends
-// without a clear answer is settled by a Head: a lost answer makes a repetition fail
-// on our own object.
+// Put implements objstore.Store with one upload request. If a conditional Put has no clear result,
+// a Head decides, because after a lost response the retry fails on the object that the first
+// attempt stored.
 func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
 	if err := objstore.CheckPut(key, body, opts); err != nil {
 		return err
@@ -31,7 +31,7 @@ func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts ob
 	return objstore.PutResult(ctx, s, key, body, opts, err)
 }
 
-// upload is one Put with all its tries.
+// upload is the state of a Put across its attempts.
 type upload struct {
 	key  string
 	body objstore.Body
@@ -39,8 +39,8 @@ type upload struct {
 	sums form.Sums
 }
 
-// prove learns the body's CRC-32C, which the store compares with what arrives. If nobody has computed it, that takes
-// a pass over the body.
+// computeChecksums determines the body's CRC-32C, which the store compares with the received bytes.
+// This takes a pass over the body unless the Body already has that checksum.
 func (p *upload) prove(ctx context.Context) error {
 	if sum := p.body.CRC32C; sum != nil {
 		p.sums = form.Sums{CRC64NVME: p.body.CRC64NVME, CRC32C: *sum}
@@ -50,8 +50,9 @@ func (p *upload) prove(ctx context.Context) error {
 	same, err := wire.SumAhead(ctx, p.body, crc32c)
 	p.sums = form.Sums{CRC64NVME: p.body.CRC64NVME, CRC32C: crc32c.Sum32()}
 	if !same {
-		// The CRC-32C of the body as it was is not known, only that this is not it.
-		// The store is to refuse, as any other is: a probe learns in this way whether it does.
+		// The body does not match its CRC-64, so send a wrong CRC-32C. The store then rejects the
+		// upload as other stores would, which lets a probe test whether the store enforces
+		// checksums.
 		p.sums.CRC32C = ^p.sums.CRC32C
 	}
 	return err
@@ -79,7 +80,8 @@ func (s *Store) putOnce(ctx context.Context, p *upload) error {
 	return nil
 }
 
-// insert is the request of an upload: two parts, of which the first describes the object and the second has its bytes.
+// insert builds an upload request. Its first part describes the object, and its second part
+// contains the bytes.
 func (s *Store) insert(ctx context.Context, p *upload, r io.Reader) (*http.Request, error) {
 	o := form.Object{
 		Name: p.key, ContentType: "application/octet-stream", StorageClass: p.opts.StorageClass,
@@ -89,7 +91,7 @@ func (s *Store) insert(ctx context.Context, p *upload, r io.Reader) (*http.Reque
 	if err != nil {
 		return nil, err
 	}
-	boundary := rand.Text() // stands in no object but by a chance of 1 in 2^128
+	boundary := rand.Text() // occurs in an object with a probability of about 2^-128
 	head := fmt.Sprintf("--%s\r\nContent-Type: application/json\r\n\r\n%s\r\n--%[1]s\r\nContent-Type: %s\r\n\r\n", boundary, description, o.ContentType)
 	tail := "\r\n--" + boundary + "--\r\n"
 	q := url.Values{"uploadType": {"multipart"}, "name": {p.key}, "prettyPrint": {"false"}}

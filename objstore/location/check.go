@@ -8,16 +8,16 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// Wrong is a setting that cannot work, alone or beside the others of its store.
+// Wrong describes a store setting that cannot work, alone or in combination with other settings.
 type Wrong struct {
 	Key     string // such as store.s3.endpoint
-	Problem string // what is wrong with its value, which is not repeated: it may be a secret
-	Remedy  string // what to do
+	Problem string // the fault; never quotes the value, which may be a secret
+	Remedy  string // how to fix the setting
 }
 
 func (w *Wrong) Error() string { return fmt.Sprintf("%s %s: %s", w.Key, w.Problem, w.Remedy) }
 
-// checks collects the first wrong setting.
+// checks records the first wrong setting.
 type checks struct{ first *Wrong }
 
 func (c *checks) must(ok bool, key, problem, remedy string) {
@@ -26,21 +26,23 @@ func (c *checks) must(ok bool, key, problem, remedy string) {
 	}
 }
 
-// words has the values of settings that take nothing else. "" is allowed besides, and is the default.
+// words lists the allowed values of enumerated settings. "" is always allowed too, and selects the
+// default.
 var words = map[string][]string{
 	"store.s3.url_style":          {"auto", "path", "virtual"},
 	"store.s3.credentials_source": {"auto", "static"},
 	"store.s3.sse":                {"", "AES256", "aws:kms"},
 }
 
-// Words returns the values of a setting that takes nothing else, such as store.s3.url_style; nil for the others.
+// Words returns the allowed values of an enumerated setting, such as store.s3.url_style, or nil for
+// any other setting.
 func Words(key string) []string { return slices.Clone(words[key]) }
 
 func (c *checks) word(key, value string) {
 	c.must(value == "" || slices.Contains(words[key], value), key, "is not a valid value", fmt.Sprintf("use one of %q", words[key]))
 }
 
-// name refuses a URL where only the name in it belongs.
+// name rejects a URL where only a bucket or container name is expected.
 func (c *checks) name(key, value string) {
 	_, name, isURL := strings.Cut(value, "://")
 	name, prefix, _ := strings.Cut(name[strings.LastIndexByte(name, '@')+1:], "/")
@@ -55,7 +57,8 @@ func (c *checks) url(key, value, remedy string) {
 	c.must(wire.CheckURL(key, value) == nil, key, "is not a URL", remedy)
 }
 
-// Check returns the first setting that cannot work, nil if there is none. Whether those are there that a store needs is not looked at.
+// Check returns the first setting that cannot work, or nil. It does not check that required
+// settings are present.
 func (s *S3) Check() *Wrong {
 	var c checks
 	c.name("store.s3.bucket", s.Bucket)
@@ -75,7 +78,7 @@ func (s *S3) Check() *Wrong {
 	return c.first
 }
 
-// Check is that of S3.
+// Check is like [S3.Check].
 func (g *GCS) Check() *Wrong {
 	var c checks
 	c.name("store.gcs.bucket", g.Bucket)
@@ -85,7 +88,7 @@ func (g *GCS) Check() *Wrong {
 	return c.first
 }
 
-// Check is that of S3.
+// Check is like [S3.Check].
 func (a *Azure) Check() *Wrong {
 	var c checks
 	c.name("store.azure.container", a.Container)

@@ -1,6 +1,6 @@
-// Package location says which object store is meant and how it is reached: the
-// settings of each kind of store, and their short form, a URL. It knows no store:
-// package objstore/backend opens one. It keeps nothing on disk.
+// Package location describes which object store to use and how to reach it: the settings of each
+// backend, and their short form as a URL. The package does no I/O; package objstore/backend opens a
+// store.
 package location
 
 import (
@@ -13,10 +13,10 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// ParseURL reads what `--store` takes: fs:/dir, s3://bucket/prefix,
-// gs://bucket/prefix, az://account/container/prefix. Only the fields that
-// the URL speaks of are set in the result; Prefix is "" when it names none. sim: is
-// the store in memory that tests use; users are not offered it.
+// ParseURL parses the argument of `--store`: fs:/dir, s3://bucket/prefix, gs://bucket/prefix or
+// az://account/container/prefix. The result has only the fields that the URL specifies; Prefix is
+// "" if the URL has no prefix. The scheme sim: selects the in-memory store for tests, which the
+// settings reject.
 func ParseURL(raw string) (Config, error) {
 	scheme, rest, ok := strings.Cut(raw, ":")
 	if !ok {
@@ -72,8 +72,8 @@ func parseBucket(raw, scheme, rest string) (Config, error) {
 	return c, nil
 }
 
-// redact hides what stands before an @ and behind a ?: somebody may have put
-// credentials or a signature there.
+// redact hides the text before an @ and after a ?, where a user may have put credentials or a
+// signature.
 func redact(raw string) string {
 	if before, _, ok := strings.Cut(raw, "?"); ok {
 		raw = before + "?***"
@@ -88,14 +88,15 @@ func redact(raw string) string {
 	return "***" + raw[i:]
 }
 
-// credentials matches the part of a URL in a text that may hold a name and a password: a password may have any character but those that end the URL.
+// credentials matches the part of a URL that may contain a user name and a password. A password may
+// contain any character except those that end a URL in a text.
 var credentials = regexp.MustCompile(`([A-Za-z][A-Za-z0-9+.-]*:/{1,3})[^\s"'<>]*@`)
 
-// signature matches what signs a request in a URL's query, by the names that stores give it.
+// signature matches the query parameters with which stores sign a request.
 var signature = regexp.MustCompile(`(?i)([?&](?:sig|signature|x-amz-signature|x-amz-credential|x-amz-security-token|x-goog-signature|x-goog-credential|googleaccessid|awsaccesskeyid)=)[^&\s"'<>]+`)
 
-// Redact hides the credentials and signatures of all URLs in a text for people. Whatever repeats what somebody typed or set
-// goes through it.
+// Redact hides the credentials and signatures of all URLs in text. Every message that repeats user
+// input must pass through Redact.
 func Redact(text string) string {
 	if !strings.Contains(text, ":/") {
 		return text

@@ -13,8 +13,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// strangeAnswer is a status of success with a document that is no answer to what was
-// asked, by the name of its first element.
+// unexpectedDocument reports a successful response whose XML root element does not match the
+// request.
 type strangeAnswer struct{ root string }
 
 func (e strangeAnswer) Error() string {
@@ -24,8 +24,8 @@ func (e strangeAnswer) Error() string {
 	return fmt.Sprintf("it begins with <%s>", e.root)
 }
 
-// strange classifies e: an error document may be the store's own, which comes too late
-// for its status.
+// classifyUnexpected classifies e. An error document may come from the store itself, if the failure
+// happened after the status was sent.
 func (s *Store) strange(e strangeAnswer) error {
 	if e.root == "Error" {
 		return fmt.Errorf("%w: %s returned 200 with an error document", objstore.ErrTransient, s.where)
@@ -33,13 +33,13 @@ func (s *Store) strange(e strangeAnswer) error {
 	return fmt.Errorf("%w: %s: the response of %s is not an S3 response: %w", objstore.ErrConfig, s.endpoint().Setting, s.where, e)
 }
 
-// saying has a call fail whose answer is another document than root, and without one.
-// (To the SDK it would be a listing, or a deletion, of nothing.)
+// expectRoot makes a call fail unless its response is an XML document with the given root element.
+// The SDK would otherwise treat another document as an empty listing or an empty deletion result.
 func saying(root string) func(*s3.Options) {
 	return s3.WithAPIOptions(checkRoot(func(r string) bool { return r == root }))
 }
 
-// sayingNothing is saying for a call whose answer has no document, as a rule.
+// expectNoDocument is like expectRoot, for a call whose response normally has no body.
 func sayingNothing() func(*s3.Options) {
 	return s3.WithAPIOptions(checkRoot(func(r string) bool { return r != "Error" && r != "html" }))
 }
@@ -62,11 +62,11 @@ func checkRoot(good func(root string) bool) func(*middleware.Stack) error {
 	}
 }
 
-// maxProlog bounds what stands before the first element of an answer.
+// maxProlog limits the bytes before the first element of a response.
 const maxProlog = 64 << 10
 
-// rootOf reads an answer as far as its first element, "" for none, and puts back what it
-// has read. An error is the connection's.
+// rootOf returns the name of a response's root element, or "" if there is none, and restores the
+// bytes that it has read. An error comes from the connection.
 func rootOf(resp *smithyhttp.Response) (string, error) {
 	var seen bytes.Buffer
 	body := resp.Body

@@ -20,18 +20,19 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// credentialsTimeout bounds a request for credentials. All who need them wait for the same one.
+// credentialsTimeout limits a request for credentials. Concurrent callers share one request.
 const credentialsTimeout = 10 * time.Second
 
-// defaultRegion is that of stores other than AWS, which mostly have none.
+// defaultRegion is the region for stores other than AWS, most of which have no regions.
 const defaultRegion = "us-east-1"
 
-// regionOfEndpoint returns the region for an endpoint where the settings name none: that of the SDK's environment, or the default.
+// regionOfEndpoint returns the region for a custom endpoint if the settings name no region: the
+// region from the AWS environment variables, or the default.
 func regionOfEndpoint() string {
 	return cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), defaultRegion)
 }
 
-// awsConfig finds region and credentials.
+// awsConfig resolves the region and the credentials.
 func awsConfig(ctx context.Context, cfg Config, pool *http.Transport) (aws.Config, *wire.Renewable, error) {
 	if cfg.AccessKey != "" && cfg.Region != "" {
 		keys := credentials.NewStaticCredentialsProvider(cfg.AccessKey, cfg.SecretKey, "")
@@ -66,22 +67,22 @@ func awsConfig(ctx context.Context, cfg Config, pool *http.Transport) (aws.Confi
 	return base, &c.renewable, nil
 }
 
-// chain is the SDK's credentials, found anew when a store refused them: the SDK
-// remembers for ever what it read in a file.
+// chain wraps the SDK's credential chain, and recreates it when the store rejects the credentials,
+// because the SDK caches credentials from a file forever.
 type chain struct {
 	opts      []func(*config.LoadOptions) error
 	renewable wire.Renewable
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	provider aws.CredentialsProvider
-	key      string // that was used last
+	key      string // the most recently used access key id
 }
 
-// credentialsError is the failure to find credentials.
+// credentialsError reports a failure to find credentials.
 type credentialsError struct {
 	error
-	from string // where the SDK looked for them
-	had  bool   // there were some before
+	from string // where the SDK searched
+	had  bool   // set if credentials were found before
 }
 
 func (e credentialsError) Unwrap() error { return e.error }
@@ -89,9 +90,10 @@ func (e credentialsError) Unwrap() error { return e.error }
 // Source implements wire.NoCredentials.
 func (e credentialsError) Source() string { return e.from }
 
-// Classify implements wire.NoCredentials. It tells credentials that are missing or refused from a service of credentials
-// that is away. One that never answered may not be there at all. The SDK's own text is
-// not kept: it repeats what a credential_process printed, keys included.
+// Classify implements wire.NoCredentials. It distinguishes missing or rejected credentials from an
+// unreachable credentials provider. A provider that has never responded may not exist at all, and
+// counts as missing credentials. The SDK's message is dropped, because it repeats the output of a
+// credential_process, including keys.
 func (e credentialsError) Classify() error {
 	status, _ := response(e.error)
 	code := ""
@@ -114,7 +116,7 @@ func (e credentialsError) Classify() error {
 		objstore.ErrAuth, text)
 }
 
-// sources are the ways to credentials, as their users know them.
+// sources maps credential sources to the names that users know.
 var sources = map[aws.CredentialSource]string{
 	aws.CredentialSourceEnvVars:              "environment",
 	aws.CredentialSourceEnvVarsSTSWebIDToken: "web identity",
@@ -131,7 +133,7 @@ var sources = map[aws.CredentialSource]string{
 	aws.CredentialSourceIMDS:                 "instance metadata service",
 }
 
-// sourceOf names the way by which a provider gets credentials.
+// sourceOf describes how a provider obtains credentials.
 func sourceOf(p aws.CredentialsProvider) string {
 	var way []string
 	if p, ok := p.(aws.CredentialProviderSource); ok {
@@ -166,8 +168,9 @@ func (c *chain) Retrieve(ctx context.Context) (aws.Credentials, error) {
 	return found, nil
 }
 
-// forget throws the credentials away, with all that the SDK remembers of where they
-// come from. A file that makes no sense now, being written perhaps, may do so later.
+// forget discards the credentials and everything that the SDK has cached about their source. If the
+// configuration cannot be loaded now, for example because a file is being written, the old provider
+// stays and only its cache is cleared.
 func (c *chain) forget() {
 	base, err := config.LoadDefaultConfig(context.Background(), c.opts...)
 	c.mu.Lock()

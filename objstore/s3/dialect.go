@@ -17,38 +17,42 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// dialect is what a store takes of S3's protocol, as far as it is known. It is never changed, only replaced.
+// dialect records which variant of the S3 protocol a store is known to accept. A dialect is
+// immutable; the store replaces it as a whole.
 //
-// Stores differ most in checksums. Tierfs sends a body's CRC-64/NVME. Some stores refuse every header x-amz-checksum-*
-// (Backblaze B2), others ignore them (older Ceph). Most of those compare Content-MD5, which takes one more pass over the
-// body. The first Put that succeeds decides what all later ones send, so that what a probe finds out afterwards stays true.
+// Stores differ most in checksums. tierfs sends a body's CRC-64/NVME. Some stores reject every
+// x-amz-checksum-* header (Backblaze B2), and others ignore these headers (older Ceph). Most of
+// those stores verify Content-MD5, which costs another pass over the body. The first successful Put
+// decides the headers of all later Puts, so that the results of a later probe stay valid.
 type dialect struct {
-	// region is that for which requests are signed. "" is the client's.
+	// region is the signing region, or "" for the client's region.
 	region string
-	// virtual: the bucket's name is a part of the host's, whatever the endpoint.
+	// virtual forces virtual-hosted-style URLs, regardless of the endpoint.
 	virtual bool
 
-	// plain: no header x-amz-checksum-* is sent.
+	// plain suppresses all x-amz-checksum-* headers.
 	plain bool
-	// guess: plain has followed from a refusal that did not name these headers, and no request has proved it yet.
+	// guess is set if plain was inferred from a rejection that did not mention these headers, and
+	// no request has confirmed it yet.
 	guess bool
-	// certain: a Put has succeeded.
+	// certain is set once a Put has succeeded.
 	certain bool
 	md5     md5Use
-	// keepsNone: the store keeps no CRC-64/NVME for an object, so that tierfs puts it into the metadata.
+	// crcInMetadata is set if the store keeps no CRC-64/NVME, so that tierfs stores it in the
+	// metadata.
 	keepsNone bool
 }
 
-// md5Use says what is known of Content-MD5.
+// md5Use describes how the store treats Content-MD5.
 type md5Use int
 
 const (
-	md5Off     md5Use = iota // it is not needed, or the store ignores it
-	md5Sent                  // it is sent
-	md5Checked               // it is sent, and the store has refused a wrong one
+	md5Off     md5Use = iota // the header is not needed, or the store ignores it
+	md5Sent                  // the header is sent
+	md5Checked               // the header is sent, and the store has rejected a wrong value
 )
 
-// refusal is an answer that refuses a request.
+// refusal is an error response.
 type refusal struct {
 	error
 	op            string
@@ -58,7 +62,7 @@ type refusal struct {
 
 func (r refusal) Unwrap() error { return r.error }
 
-// options adapts the SDK's for one request.
+// options applies the dialect to the SDK's options for one request.
 func (d *dialect) options(o *s3.Options) {
 	if d.region != "" {
 		o.Region = d.region
@@ -68,8 +72,8 @@ func (d *dialect) options(o *s3.Options) {
 	}
 }
 
-// speak makes a call in the dialect that is known. When a refusal shows that the store takes another one, it makes the call
-// again at once.
+// withDialect makes a call in the current dialect. If a rejection shows that the store needs
+// another dialect, withDialect immediately repeats the call.
 func speak[T any](s *Store, call func(d *dialect) (T, error)) (T, error) {
 	for {
 		d := s.dialect.Load()
@@ -80,7 +84,8 @@ func speak[T any](s *Store, call func(d *dialect) (T, error)) (T, error) {
 	}
 }
 
-// adapt learns from the failure of a call that was made in dialect d. It reports whether another one is worth a try.
+// adapt updates the dialect after a call in dialect d failed. It reports whether the call should be
+// retried.
 func (s *Store) adapt(d *dialect, err error) bool {
 	r, ok := errors.AsType[refusal](err)
 	if !ok {
@@ -96,12 +101,13 @@ func (s *Store) adapt(d *dialect, err error) bool {
 	return why != ""
 }
 
-// expecting matches the region in what stores say to a signature for another one: "expecting 'REGION'", and Garage
-// "expected: 'DATE/REGION/s3/aws4_request'".
+// expecting matches the region in a store's response to a signature for the wrong region:
+// "expecting 'REGION'" or, from Garage, "expected: 'DATE/REGION/s3/aws4_request'".
 var expecting = regexp.MustCompile(`expect(?:ing|ed:) '(?:[0-9]{8}/)?([a-z0-9-]+)['/]`)
 
-// after returns the dialect that follows from a refusal of a request in dialect d, nil for the same, and what is different. "" is for one
-// that is not worth another try. What the settings say is never changed.
+// nextDialect returns the dialect to use after a request in dialect d was rejected, or nil for no
+// change. why describes the change, and is "" if the request should not be retried. Explicit
+// settings are never overridden.
 func (s *Store) after(d *dialect, r refusal) (next *dialect, why string) {
 	n := *d
 	switch auto := s.cfg.URLStyle == "" || s.cfg.URLStyle == "auto"; {
@@ -122,7 +128,7 @@ func (s *Store) after(d *dialect, r refusal) (next *dialect, why string) {
 	case !d.plain && unclear(r):
 		n.plain, n.keepsNone, n.md5, n.guess = true, true, md5Sent, true
 		return &n, "it may not support x-amz-checksum headers"
-	case d.guess && unclear(r): // that was not it
+	case d.guess && unclear(r): // the guess was wrong
 		return &dialect{region: d.region, virtual: d.virtual}, ""
 	}
 	return nil, ""
@@ -132,15 +138,18 @@ func namesChecksum(r refusal) bool {
 	return unclear(r) && strings.Contains(strings.ToLower(r.message), "checksum")
 }
 
-// unclear reports whether a store may have refused a request for a header that it does not know.
+// maybeUnknownHeader reports whether a store may have rejected a request because of an unknown
+// header.
 func unclear(r refusal) bool {
 	return errors.Is(r, wire.ErrRefused) && r.status == http.StatusBadRequest || r.status == http.StatusNotImplemented
 }
 
-// crcKey is the metadata key of a checksum that the store itself does not keep: 16 hexadecimal digits.
+// crcKey is the metadata key of the checksum, for stores that do not keep it. The value has 16
+// hexadecimal digits.
 const crcKey = "crc64nvme"
 
-// metadata returns the caller's metadata, and the body's checksum if the store does not keep it and there is room for it.
+// metadata returns the caller's metadata, plus the body's checksum if the store does not keep it
+// and it fits.
 func (d *dialect) metadata(caller map[string]string, crc uint64) map[string]string {
 	size := len(crcKey) + 16
 	for k, v := range caller {
@@ -157,7 +166,7 @@ func (d *dialect) metadata(caller map[string]string, crc uint64) map[string]stri
 // maxMetadata is S3's limit in bytes for the metadata of an object.
 const maxMetadata = 2 << 10
 
-// takeCRC moves the checksum that metadata has put there from an object's metadata to its place.
+// takeCRC moves a checksum that dialect.metadata stored from info.Metadata to info.CRC64NVME.
 func takeCRC(info *objstore.Info) {
 	text, ok := info.Metadata[crcKey]
 	if !ok {
@@ -169,8 +178,8 @@ func takeCRC(info *objstore.Info) {
 	}
 }
 
-// LearnFrom has s speak to its service as another store does that has found out what the same service takes. An upload is then
-// checked from the first one on, also where the service ignores the checksum that s would try first.
+// LearnFrom copies the dialect that other has learned about the same service. Uploads are then
+// verified from the start, even if the service ignores the checksum that s would try first.
 func (s *Store) LearnFrom(other objstore.Store) {
 	if o, ok := other.(*Store); ok {
 		s.dialect.Store(o.dialect.Load())
@@ -178,7 +187,7 @@ func (s *Store) LearnFrom(other objstore.Store) {
 	}
 }
 
-// learn replaces the dialect by what change makes of it.
+// learn atomically replaces the dialect with a copy that change has modified.
 func (s *Store) learn(change func(*dialect)) {
 	for {
 		d := s.dialect.Load()
@@ -190,8 +199,10 @@ func (s *Store) learn(change func(*dialect)) {
 	}
 }
 
-// contentMD5 returns the header Content-MD5 for a body, "" for none. For a body that has changed since its CRC-64 was computed
-// it is a wrong one, so that the store refuses it. ErrChecksum: the store would refuse it for certain, or wrong is true.
+// contentMD5 returns the Content-MD5 header for a body, or "" if the dialect sends none. If the
+// body has changed since its CRC-64 was computed, wrong is set and the header is deliberately
+// incorrect, so that the store rejects the upload. If the store is known to do that, contentMD5
+// returns ErrChecksum instead.
 func (d *dialect) contentMD5(ctx context.Context, body objstore.Body) (sum string, wrong bool, err error) {
 	if d.md5 == md5Off {
 		return "", false, nil

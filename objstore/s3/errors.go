@@ -16,13 +16,14 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// What a store may refuse because it wants the request in another form; see dialect. They come with objstore.ErrConfig.
+// These errors wrap objstore.ErrConfig, and mean that the store may accept the request in another
+// dialect.
 var (
 	errRegion    = fmt.Errorf("%w", objstore.ErrConfig)
 	errPathStyle = fmt.Errorf("%w", objstore.ErrConfig)
 )
 
-// codes maps what a store says to what tierfs says. A hint names the setting.
+// codes maps S3 error codes to objstore's errors. A hint names the setting to fix.
 var codes = map[string]struct {
 	kind error
 	hint string
@@ -34,56 +35,60 @@ var codes = map[string]struct {
 	"TemporaryRedirect":                  {objstore.ErrConfig, "store.s3.region or store.s3.endpoint: the bucket is in a different region or at a different endpoint"},
 	"AuthorizationHeaderMalformed":       {errRegion, "store.s3.region: not the bucket's region"},
 	"IllegalLocationConstraintException": {objstore.ErrConfig, "store.s3.region: not the bucket's region"},
-	"SecondLevelDomainForbidden":         {errPathStyle, `store.s3.url_style: the store accepts only "virtual"`}, // Alibaba OSS
-	"PathStyleDomainForbidden":           {errPathStyle, `store.s3.url_style: the store accepts only "virtual"`}, // Tencent COS
-	"VirtualHostDomainRequired":          {errPathStyle, `store.s3.url_style: the store accepts only "virtual"`}, // Huawei OBS
-	"IncorrectEndpoint":                  {objstore.ErrConfig, "store.s3.endpoint: the bucket is at a different endpoint"},
-	"PreconditionFailed":                 {objstore.ErrExists, ""},
-	"ConditionalRequestConflict":         {objstore.ErrExists, ""},
-	"InvalidAccessKeyId":                 {objstore.ErrAuth, "store.s3.access_key: the store does not know this key"},
-	"InvalidAccessKey":                   {objstore.ErrAuth, "store.s3.access_key: the store does not know this key"},
-	"XAdminUserNotFound":                 {objstore.ErrAuth, "store.s3.access_key: the store does not know this key"}, // versitygw
-	"SignatureDoesNotMatch":              {objstore.ErrAuth, "store.s3.secret_key: does not belong to this access key"},
-	"AccessDenied":                       {objstore.ErrAuth, "the credentials lack permission for this operation on this bucket"},
-	"AllAccessDisabled":                  {objstore.ErrAuth, "the bucket is disabled"},
-	"AccountProblem":                     {objstore.ErrAuth, "the account is disabled"},
-	"ExpiredToken":                       {objstore.ErrAuth, "the session token has expired"},
-	"ExpiredTokenException":              {objstore.ErrAuth, "the session token has expired"},
-	"TokenRefreshRequired":               {objstore.ErrAuth, "the session token has expired"},
-	"InvalidToken":                       {objstore.ErrAuth, "the session token is not valid"},
-	"RequestTimeTooSkewed":               {wire.ErrSkew, ""},
-	"SlowDown":                           {objstore.ErrThrottled, ""},
-	"SlowDownRead":                       {objstore.ErrThrottled, ""},
-	"SlowDownWrite":                      {objstore.ErrThrottled, ""},
-	"Throttling":                         {objstore.ErrThrottled, ""},
-	"ThrottlingException":                {objstore.ErrThrottled, ""},
-	"RequestLimitExceeded":               {objstore.ErrThrottled, ""},
-	"RequestThrottled":                   {objstore.ErrThrottled, ""},
-	"TooManyRequests":                    {objstore.ErrThrottled, ""},
-	"BadDigest":                          {objstore.ErrChecksum, ""},
-	"InvalidDigest":                      {objstore.ErrChecksum, ""}, // Garage
-	"XAmzContentChecksumMismatch":        {objstore.ErrChecksum, ""},
-	"InvalidRange":                       {objstore.ErrRange, ""},
-	"NotImplemented":                     {objstore.ErrUnsupported, ""},
-	"MethodNotAllowed":                   {objstore.ErrUnsupported, ""},
-	"InvalidObjectState":                 {objstore.ErrArchived, "restore the object, and change the lifecycle rule or the store.s3.storage_class that archives it"},
-	"InvalidStorageClass":                {objstore.ErrConfig, "store.s3.storage_class: the store does not support this storage class"},
-	"KeyTooLongError":                    {objstore.ErrInvalid, ""},
-	"EntityTooLarge":                     {objstore.ErrTooLarge, ""},
-	"InternalError":                      {objstore.ErrTransient, ""},
-	"RequestTimeout":                     {objstore.ErrTransient, ""},
-	"IncompleteBody":                     {objstore.ErrTransient, ""},
-	"ExistingObjectIsDirectory":          {objstore.ErrTransient, "the store maps keys to directories, and this key is or was a directory"}, // versitygw, also beside a delete
-	"OperationAborted":                   {objstore.ErrTransient, ""},
-	"ServiceUnavailable":                 {objstore.ErrTransient, ""},
+	// Alibaba OSS, Tencent COS and Huawei OBS, in this order, return the next three codes.
+	"SecondLevelDomainForbidden": {errPathStyle, `store.s3.url_style: the store accepts only "virtual"`},
+	"PathStyleDomainForbidden":   {errPathStyle, `store.s3.url_style: the store accepts only "virtual"`},
+	"VirtualHostDomainRequired":  {errPathStyle, `store.s3.url_style: the store accepts only "virtual"`},
+	"IncorrectEndpoint":          {objstore.ErrConfig, "store.s3.endpoint: the bucket is at a different endpoint"},
+	"PreconditionFailed":         {objstore.ErrExists, ""},
+	"ConditionalRequestConflict": {objstore.ErrExists, ""},
+	"InvalidAccessKeyId":         {objstore.ErrAuth, "store.s3.access_key: the store does not know this key"},
+	"InvalidAccessKey":           {objstore.ErrAuth, "store.s3.access_key: the store does not know this key"},
+	// versitygw returns this code.
+	"XAdminUserNotFound":          {objstore.ErrAuth, "store.s3.access_key: the store does not know this key"},
+	"SignatureDoesNotMatch":       {objstore.ErrAuth, "store.s3.secret_key: does not belong to this access key"},
+	"AccessDenied":                {objstore.ErrAuth, "the credentials lack permission for this operation on this bucket"},
+	"AllAccessDisabled":           {objstore.ErrAuth, "the bucket is disabled"},
+	"AccountProblem":              {objstore.ErrAuth, "the account is disabled"},
+	"ExpiredToken":                {objstore.ErrAuth, "the session token has expired"},
+	"ExpiredTokenException":       {objstore.ErrAuth, "the session token has expired"},
+	"TokenRefreshRequired":        {objstore.ErrAuth, "the session token has expired"},
+	"InvalidToken":                {objstore.ErrAuth, "the session token is not valid"},
+	"RequestTimeTooSkewed":        {wire.ErrSkew, ""},
+	"SlowDown":                    {objstore.ErrThrottled, ""},
+	"SlowDownRead":                {objstore.ErrThrottled, ""},
+	"SlowDownWrite":               {objstore.ErrThrottled, ""},
+	"Throttling":                  {objstore.ErrThrottled, ""},
+	"ThrottlingException":         {objstore.ErrThrottled, ""},
+	"RequestLimitExceeded":        {objstore.ErrThrottled, ""},
+	"RequestThrottled":            {objstore.ErrThrottled, ""},
+	"TooManyRequests":             {objstore.ErrThrottled, ""},
+	"BadDigest":                   {objstore.ErrChecksum, ""},
+	"InvalidDigest":               {objstore.ErrChecksum, ""}, // Garage
+	"XAmzContentChecksumMismatch": {objstore.ErrChecksum, ""},
+	"InvalidRange":                {objstore.ErrRange, ""},
+	"NotImplemented":              {objstore.ErrUnsupported, ""},
+	"MethodNotAllowed":            {objstore.ErrUnsupported, ""},
+	"InvalidObjectState":          {objstore.ErrArchived, "restore the object, and change the lifecycle rule or the store.s3.storage_class that archives it"},
+	"InvalidStorageClass":         {objstore.ErrConfig, "store.s3.storage_class: the store does not support this storage class"},
+	"KeyTooLongError":             {objstore.ErrInvalid, ""},
+	"EntityTooLarge":              {objstore.ErrTooLarge, ""},
+	"InternalError":               {objstore.ErrTransient, ""},
+	"RequestTimeout":              {objstore.ErrTransient, ""},
+	"IncompleteBody":              {objstore.ErrTransient, ""},
+	// versitygw also returns this code during a concurrent delete.
+	"ExistingObjectIsDirectory": {objstore.ErrTransient, "the store maps keys to directories, and this key is or was a directory"},
+	"OperationAborted":          {objstore.ErrTransient, ""},
+	"ServiceUnavailable":        {objstore.ErrTransient, ""},
 }
 
-// failure gives the error of a call one of objstore's kinds, in one line that has no secrets.
+// failure converts the error of a call to one of objstore's errors, with a one-line message that
+// contains no secrets.
 func (s *Store) failure(ctx context.Context, op, key string, err error) error {
 	return s.endpoint().Failed(ctx, op, key, err, func(err error) error { return s.said(op, err) })
 }
 
-// said classifies an answer, or that there was none.
+// classify classifies an error response, or the lack of a response.
 func (s *Store) said(op string, err error) error {
 	if e, ok := errors.AsType[strangeAnswer](err); ok {
 		return s.strange(e)
@@ -101,8 +106,8 @@ func (s *Store) said(op string, err error) error {
 	return objstore.WithRetryAfter(r, wire.RetryAfter(header))
 }
 
-// response returns status and header of the answer that err is about; 0 when
-// there was no answer.
+// response returns the status and header of the response that caused err, or 0 if there was no
+// response.
 func response(err error) (int, http.Header) {
 	r, ok := errors.AsType[*smithyhttp.ResponseError](err)
 	if !ok || r.Response == nil || r.Response.Response == nil {
@@ -111,10 +116,12 @@ func response(err error) (int, http.Header) {
 	return r.Response.StatusCode, r.Response.Header
 }
 
-// slower matches what stores say under codes that mean an outage elsewhere, such as ServiceUnavailable.
+// throttleMessage matches throttling messages that stores send with codes which otherwise mean an
+// outage, such as ServiceUnavailable.
 var slower = regexp.MustCompile(`(?i)slow ?down|reduce your|request rate|rate limit|too many requests`)
 
-// answer classifies what the store said: by its code, then by the status. Whoever asks for fewer requests is heard first.
+// classifyRefusal classifies an error response by its code, or else by its status. Signs of
+// throttling take precedence.
 func (s *Store) answer(r refusal) (text string, kind error) {
 	status, code, message := r.status, r.code, r.message
 	text = fmt.Sprintf("%s returned %d %s", s.where, status, code)
@@ -137,7 +144,8 @@ func (s *Store) answer(r refusal) (text string, kind error) {
 		return text, c.kind
 	}
 	switch {
-	case status == http.StatusBadRequest && strings.Contains(message, "Unable to validate content-md5"): // Garage before it had a code for this
+	case status == http.StatusBadRequest && strings.Contains(message, "Unable to validate content-md5"):
+		// Older versions of Garage have no error code for a wrong Content-MD5.
 		return text, objstore.ErrChecksum
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
 		return text, objstore.ErrAuth
@@ -161,13 +169,13 @@ func (s *Store) answer(r refusal) (text string, kind error) {
 	return text, wire.ErrRefused
 }
 
-// broken says whether a connection ended before its answer did.
+// broken reports whether a connection ended before its response was complete.
 func broken(err error) bool {
 	_, ok := errors.AsType[net.Error](err)
 	return ok || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
-// network classifies failures without an answer.
+// network classifies a failure that has no usable response.
 func (s *Store) network(err error) error {
 	if bad, ok := errors.AsType[*smithy.DeserializationError](err); ok && !broken(err) {
 		return fmt.Errorf("%w: %s: the response of %s is not an S3 response: %s", objstore.ErrConfig, s.endpoint().Setting, s.where, wire.OneLine(bad.Err.Error()))

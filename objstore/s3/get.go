@@ -18,8 +18,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// GetRange implements objstore.Store with one ranged GetObject. The answer must be
-// 206 with exactly the range that was asked for.
+// GetRange implements objstore.Store with one ranged GetObject. The response must be 206 with
+// exactly the requested range.
 func (s *Store) GetRange(parent context.Context, key string, off, n int64) (io.ReadCloser, error) {
 	r := wire.Range{Key: key, Off: off, Len: n, Stall: s.stall, Failure: s.network}
 	return speak(s, func(d *dialect) (io.ReadCloser, error) {
@@ -44,8 +44,9 @@ func (s *Store) GetRange(parent context.Context, key string, off, n int64) (io.R
 	})
 }
 
-// unlessMissing returns the failure of a GET, or ErrNotFound when the store has denied access to a key that is not there. Stores do
-// that to whoever may not list the bucket, and some to everybody, such as older Ceph. A listing has the last word.
+// unlessMissing returns err, the error of a GET, or ErrNotFound if the store denied access to a key
+// that does not exist. Stores respond that way to clients that may not list the bucket, and some,
+// such as older Ceph, to all clients. A listing decides.
 func (s *Store) unlessMissing(ctx context.Context, d *dialect, key string, err error) error {
 	if r, ok := errors.AsType[refusal](err); !ok || r.status != http.StatusForbidden || r.code != "AccessDenied" {
 		return err
@@ -64,9 +65,9 @@ func statusOf(m middleware.Metadata) int {
 	return 0
 }
 
-// Head implements objstore.Store. The answer to a failed HEAD has no body, and so
-// no code that tells a missing key from a missing bucket or bad credentials: a GET
-// finds out.
+// Head implements objstore.Store. The response to a failed HEAD has no body, and therefore no error
+// code that distinguishes a missing key from a missing bucket or bad credentials. Head then sends a
+// GET to obtain the code.
 func (s *Store) Head(ctx context.Context, key string) (objstore.Info, error) {
 	if err := objstore.CheckKey(key); err != nil {
 		return objstore.Info{}, err
@@ -104,14 +105,13 @@ func (s *Store) headOnce(ctx context.Context, d *dialect, key string) (objstore.
 	return info, nil
 }
 
-// archived is objstore.Info.Archived. What the answer says of a restored copy does not count:
-// that copy goes after some days. Only INTELLIGENT_TIERING has an archive status, which ends
-// with a restore.
+// archived computes objstore.Info.Archived. It ignores a restored copy, which expires after a few
+// days. Only INTELLIGENT_TIERING has an archive status, and a restore clears that status.
 func archived(out *s3.HeadObjectOutput) bool {
 	return isArchive(out.StorageClass) || out.ArchiveStatus != ""
 }
 
-// explain asks again with a GET why a HEAD failed.
+// explain sends a GET to find out why a HEAD failed.
 func (s *Store) explain(ctx context.Context, d *dialect, key string, headErr error) error {
 	status, _ := response(headErr)
 	if status == 0 || status >= 500 && status != http.StatusServiceUnavailable && status != http.StatusNotImplemented || ctx.Err() != nil {
@@ -123,7 +123,7 @@ func (s *Store) explain(ctx context.Context, d *dialect, key string, headErr err
 	}
 	if err != nil {
 		if err := s.unlessMissing(ctx, d, key, s.failure(ctx, "head", key, err)); !errors.Is(err, objstore.ErrRange) {
-			return err // ErrRange: an empty object is there
+			return err // ErrRange means that an empty object exists
 		}
 	}
 	switch status {

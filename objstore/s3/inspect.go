@@ -12,9 +12,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// Inspect implements objstore.Inspector: it warns of versioning, object lock and
-// lifecycle rules. A setting that cannot be read, by lack of permission or
-// because the store has no such thing, is left out.
+// Inspect implements objstore.Inspector. It warns about versioning, object lock and lifecycle
+// rules, and skips settings that the credentials may not read or that the store does not support.
 func (s *Store) Inspect(ctx context.Context, prefix string) []string {
 	var warnings []string
 	if v, err := bucketSetting(ctx, s, s.get.GetBucketVersioning, &s3.GetBucketVersioningInput{Bucket: &s.cfg.Bucket}); err == nil &&
@@ -46,7 +45,7 @@ func bucketSetting[In, Out any](ctx context.Context, s *Store, get func(context.
 	return out, err
 }
 
-// harm says what a lifecycle rule does to objects below prefix, "" for nothing.
+// harm describes the damage that a lifecycle rule does to objects below prefix, or returns "".
 func harm(rule types.LifecycleRule, prefix string) string {
 	if rule.Status != types.ExpirationStatusEnabled {
 		return ""

@@ -17,16 +17,17 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// List implements objstore.Store with ListObjectsV2. What a store says besides
-// (keys up to after, keys outside prefix) is left out; keys that do not ascend are
-// ErrUnsupported, for then no listing is ever complete.
+// List implements objstore.Store with ListObjectsV2. It drops keys up to after and keys outside
+// prefix from the response. It fails with ErrUnsupported if the keys do not ascend, because such a
+// listing may be incomplete.
 func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
 	return speak(s, func(d *dialect) (objstore.Page, error) {
 		return wire.Try(s.creds, func() (objstore.Page, error) { return s.listOnce(ctx, d, prefix, after, objstore.PageSize) })
 	})
 }
 
-// listOnce makes one request for up to size keys, and more only while pages are empty.
+// listOnce makes one request for up to size keys, and further requests only while the pages are
+// empty.
 func (s *Store) listOnce(ctx context.Context, d *dialect, prefix, after string, size int32) (objstore.Page, error) {
 	in := &s3.ListObjectsV2Input{Bucket: &s.cfg.Bucket, MaxKeys: &size}
 	if prefix != "" {
@@ -63,9 +64,8 @@ func (s *Store) listOnce(ctx context.Context, d *dialect, prefix, after string, 
 	}
 }
 
-// Delete implements objstore.Store with DeleteObjects, 1,000 keys a request. A
-// store that does not know that request gets one DeleteObject for each key, several at
-// once.
+// Delete implements objstore.Store with DeleteObjects, 1,000 keys per request. If the store does
+// not support that request, Delete sends concurrent DeleteObject requests, one per key.
 func (s *Store) Delete(ctx context.Context, keys ...string) error {
 	for _, key := range keys {
 		if err := objstore.CheckKey(key); err != nil {
@@ -109,7 +109,8 @@ func (s *Store) deleteOne(ctx context.Context, key string) error {
 	return err
 }
 
-// deleteMany deletes up to 1,000 objects. Content-MD5 is the one checksum that every store takes for this.
+// deleteMany deletes up to 1,000 objects. Content-MD5 is the only checksum that every store accepts
+// for this request.
 func (s *Store) deleteMany(ctx context.Context, d *dialect, keys []string) error {
 	ids := make([]types.ObjectIdentifier, len(keys))
 	for i := range keys {
@@ -128,7 +129,7 @@ func (s *Store) deleteMany(ctx context.Context, d *dialect, keys []string) error
 			continue
 		}
 		message := wire.OneLine(aws.ToString(e.Message))
-		kind := wire.ErrRefused // for its own reason, as for an unknown code of any call
+		kind := wire.ErrRefused // the default for an unknown code, as in other calls
 		if slower.MatchString(message) {
 			kind = objstore.ErrThrottled
 		} else if c, ok := codes[code]; ok {

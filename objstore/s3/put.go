@@ -13,9 +13,9 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// Put implements objstore.Store with one PutObject. A conditional Put that ends
-// without a clear answer is settled by a Head: stores often reset the connection
-// where they mean 412, and a lost answer makes a repetition fail on our own object.
+// Put implements objstore.Store with one PutObject. If a conditional Put has no clear result, a
+// Head decides: stores often reset the connection instead of returning 412, and after a lost
+// response the retry fails on the object that the first attempt stored.
 func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
 	if err := objstore.CheckPut(key, body, opts); err != nil {
 		return err
@@ -35,20 +35,22 @@ func (s *Store) putOnce(ctx context.Context, d *dialect, key string, body objsto
 	s.learnPut(out, wrong, err)
 	if err == nil {
 		named, ok := wire.ParseCRC64(aws.ToString(out.ChecksumCRC64NVME))
-		if ok && named == body.CRC64NVME || !ok && d.md5 == md5Checked { // then md5 was that of the body, or nothing would have been sent
+		// With md5Checked, the Content-MD5 matched the body, or no request would have been sent.
+		if ok && named == body.CRC64NVME || !ok && d.md5 == md5Checked {
 			objstore.Confirm(ctx)
 		}
 	}
 	return err
 }
 
-// learnPut notes what the end of a Put says of the store. wrong: its Content-MD5 was.
+// learnPut updates the dialect from the result of a Put. wrong tells whether the Put's Content-MD5
+// was deliberately incorrect.
 func (s *Store) learnPut(out *s3.PutObjectOutput, wrong bool, err error) {
 	switch {
 	case err == nil:
 		s.learn(func(d *dialect) {
 			if !d.certain && !d.plain && out.ChecksumCRC64NVME == nil {
-				d.md5, d.keepsNone = md5Sent, true // it seems to ignore the other checksum
+				d.md5, d.keepsNone = md5Sent, true // the store seems to ignore the CRC-64
 			}
 			d.certain, d.guess = true, false
 			if wrong {
@@ -60,7 +62,7 @@ func (s *Store) learnPut(out *s3.PutObjectOutput, wrong bool, err error) {
 	}
 }
 
-// send makes the request. md5 is its Content-MD5, "" for none.
+// send sends the PutObject request. md5 is its Content-MD5, or "".
 func (s *Store) send(ctx context.Context, d *dialect, key string, body objstore.Body, opts objstore.PutOptions, md5 string) (*s3.PutObjectOutput, error) {
 	r := body.Reader()
 	defer r.Close() // the transport may still be reading

@@ -1,21 +1,18 @@
-// Package s3 is the backend for Amazon S3 and the stores that speak its protocol.
+// Package s3 is the backend for Amazon S3 and S3-compatible stores.
 //
-// It uses aws-sdk-go-v2 for the protocol and for credentials, and for nothing
-// else: every call is one try (apart from one immediate repetition when the store
-// says that the clock is off, or when credentials had to be renewed), times out
-// only where a connection hangs, and streams. The SDK's own retries, checksums,
-// transfer manager and connection pool are not used.
+// The package uses aws-sdk-go-v2 only for the protocol and for credentials, not for retries,
+// checksums, transfers or connection pooling. Every call makes a single attempt, except for one
+// immediate retry after a clock skew error or a renewal of credentials. Calls stream their data,
+// and time out only when a connection hangs.
 //
-// An object is one PUT with an exact Content-Length, an unsigned payload and the
-// header x-amz-checksum-crc64nvme, so the store can refuse what was damaged on the
-// way. (The length alone does not protect: versitygw takes a request whose
-// connection ended early for whole, and only the checksum stops it.) Stores that
-// refuse or ignore that header get Content-MD5, and the CRC as metadata. Metadata are
-// x-amz-meta-* headers. Nothing is kept on local disk.
+// An object is uploaded in a single PUT with an exact Content-Length, an unsigned payload and the
+// header x-amz-checksum-crc64nvme, so the store can reject a corrupted upload. The length alone is
+// not enough: versitygw accepts a request whose connection ended early, and only the checksum stops
+// it. Stores that reject or ignore the header receive Content-MD5 instead, and the CRC as metadata.
+// Metadata is sent in x-amz-meta-* headers. The package stores nothing on the local disk.
 //
-// Keys that no store could tell apart are refused by objstore.CheckKey. Stores
-// that keep objects in a file system (versitygw, for one) cannot hold a key that
-// is the directory of another.
+// objstore.CheckKey rejects keys that stores could confuse. Stores that keep objects in a file
+// system, such as versitygw, cannot store a key that is the directory of another key.
 package s3
 
 import (
@@ -40,31 +37,31 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// Config says which bucket and how to reach it.
+// Config identifies the bucket and says how to reach it.
 type Config = location.S3
 
-// Store is an objstore.Store in a bucket. All methods may be called in parallel.
+// Store is an objstore.Store backed by a bucket. All methods are safe for concurrent use.
 type Store struct {
 	cfg   Config
 	where string     // endpoint for messages
-	put   *s3.Client // Put, Delete, List: the answer may take 30 s
-	get   *s3.Client // GetRange, Head: the answer must begin within 5 s
+	put   *s3.Client // Put, Delete, List: the response may take 30 s
+	get   *s3.Client // GetRange, Head: the response must begin within 5 s
 	pools []*http.Transport
 	creds *wire.Renewable
-	stall time.Duration // no byte of a body for so long ends it
+	stall time.Duration // a body fails after this long without a byte
 
 	origins       *strings.Replacer       // corrects the settings that a hint names
-	regionGuessed bool                    // the settings do not name it
-	dialect       atomic.Pointer[dialect] // what the store takes
-	singleDeletes atomic.Bool             // the store refused DeleteObjects
+	regionGuessed bool                    // the settings name no region
+	dialect       atomic.Pointer[dialect] // the protocol variant that the store accepts
+	singleDeletes atomic.Bool             // the store rejected DeleteObjects
 }
 
 var _ objstore.Store = (*Store)(nil)
 var _ objstore.Inspector = (*Store)(nil)
 
-// New returns the store for cfg. It checks the settings and contacts nobody but,
-// for credentials_source auto, the SDK's files and environment. Close releases
-// idle connections.
+// New returns the store for cfg. It validates the settings and sends no request; with
+// credentials_source auto it reads the SDK's files and environment. Close releases idle
+// connections.
 func New(ctx context.Context, cfg Config) (*Store, error) {
 	if err := check(&cfg); err != nil {
 		return nil, err
@@ -97,13 +94,13 @@ func New(ctx context.Context, cfg Config) (*Store, error) {
 	s.dialect.Store(&dialect{})
 	s.put = s3.NewFromConfig(base, func(o *s3.Options) { s.options(o, putPool) })
 	s.get = s3.NewFromConfig(base, func(o *s3.Options) { s.options(o, getPool) })
-	endpoint := aws.ToString(s.get.Options().BaseEndpoint) // it may come from the SDK's environment
+	endpoint := aws.ToString(s.get.Options().BaseEndpoint) // may come from the environment
 	s.where = cmp.Or(cfg.Endpoint, location.Redact(endpoint), "AWS region "+base.Region)
 	s.origins = origins(given, base, endpoint)
 	return s, nil
 }
 
-// check refuses settings that cannot work.
+// check rejects settings that cannot work.
 func check(c *Config) error {
 	if c.Bucket == "" {
 		return errors.New("store.s3.bucket is not set")
@@ -114,8 +111,7 @@ func check(c *Config) error {
 	return nil
 }
 
-// connections is how they are made. The SDK's own variable names certificates where
-// no setting does.
+// connections returns the connection options. AWS_CA_BUNDLE applies if no setting names a CA file.
 func connections(c *Config) wire.Options {
 	o := wire.Options{IdleTimeout: c.IdleTimeout, CAFile: c.CAFile, Proxy: c.Proxy}
 	if o.CAFile == "" {
@@ -124,7 +120,7 @@ func connections(c *Config) wire.Options {
 	return o
 }
 
-// options is how the SDK is to be set up: one try, no checksums of its own.
+// options configures the SDK: a single attempt, and no checksums of its own.
 func (s *Store) options(o *s3.Options, pool *http.Transport) {
 	if s.cfg.Endpoint != "" {
 		o.BaseEndpoint = aws.String(s.cfg.Endpoint)
@@ -147,14 +143,13 @@ func (s *Store) options(o *s3.Options, pool *http.Transport) {
 	o.APIOptions = append(o.APIOptions, leaveEncodingUnsigned)
 }
 
-// leaveEncodingUnsigned removes accept-encoding before the request is signed:
-// Google's front end changes it on the way. The transport never asks for
-// compression.
+// leaveEncodingUnsigned removes Accept-Encoding before the request is signed, because Google's
+// front end changes that header. The transport never requests compression.
 func leaveEncodingUnsigned(stack *middleware.Stack) error {
 	return beforeSigning(stack, "tierfsEncoding", func(h http.Header) { h.Del("Accept-Encoding") })
 }
 
-// onlyMD5 removes the checksum that the SDK adds beside Content-MD5: several stores refuse it.
+// onlyMD5 removes the checksum that the SDK adds to Content-MD5, because several stores reject it.
 func onlyMD5(stack *middleware.Stack) error {
 	return beforeSigning(stack, "tierfsOnlyMD5", func(h http.Header) {
 		for name := range h {
@@ -175,10 +170,10 @@ func beforeSigning(stack *middleware.Stack, name string, change func(http.Header
 		}), "Signing", middleware.Before)
 }
 
-// String says which store it is, for people; without secrets.
+// String describes the store for users, without secrets.
 func (s *Store) String() string { return fmt.Sprintf("s3: bucket %s at %s", s.cfg.Bucket, s.where) }
 
-// Close closes idle connections. Calls under way go on.
+// Close closes idle connections. Calls in flight continue.
 func (s *Store) Close() error {
 	for _, p := range s.pools {
 		p.CloseIdleConnections()

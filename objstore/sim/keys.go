@@ -5,11 +5,11 @@ import (
 	"slices"
 )
 
-// maxAdded is how many new keys are kept apart. Without that, a caller that alternates between PUT
-// and LIST would have all keys sorted each time.
+// maxAdded is the number of new keys that are buffered before they are merged into the sorted keys.
+// Without the buffer, alternating between Put and List would sort all keys each time.
 const maxAdded = 4096
 
-// addKey enters a new key into the order of listings. The caller holds s.mu.
+// addKey adds a new key to the listing order. s.mu must be held.
 func (s *Store) addKey(key string) {
 	if s.sorted == nil {
 		return
@@ -23,7 +23,8 @@ func (s *Store) addKey(key string) {
 	}
 }
 
-// keysFrom yields the keys from one on, ascending, including deleted ones. The caller holds s.mu.
+// keysFrom yields the keys that are at least from, in ascending order, including deleted keys. s.mu
+// must be held.
 func (s *Store) keysFrom(from string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		i, _ := slices.BinarySearch(s.sorted, from)

@@ -1,9 +1,8 @@
-// Package sim is an object store in memory, for tests and for trying tierfs out.
+// Package sim is an in-memory object store for tests.
 //
-// It keeps the promises of objstore.Store except durability: its objects live as
-// long as the Store. It counts calls, and a test can fail, delay or hang any of
-// them, change stored bytes, and take away features that real stores lack.
-// Nothing is kept on disk.
+// It provides all guarantees of objstore.Store except durability. It counts calls, and a test can
+// fail, delay or hang any call, change stored bytes, and disable features that some real stores
+// lack.
 package sim
 
 import (
@@ -20,27 +19,26 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Options take features away. The zero value is a store that has all of them.
+// Options disables features. The zero value enables all features.
 type Options struct {
-	IgnoreChecksum bool // take bodies whose checksum is wrong
+	IgnoreChecksum bool // accept bodies with a wrong checksum
 	HideChecksum   bool // Head returns no checksum
-	NoConditional  bool // Put with IfAbsent is ErrUnsupported
+	NoConditional  bool // Put with IfAbsent fails with ErrUnsupported
 }
 
-// Hook is called with the operation (put, get, read, head, delete, list) and its
-// key (for list the prefix, for delete each key). It may block until ctx ends. An
-// error that it returns is the operation's result. read is one Read of the reader
-// that get returned.
+// Hook is called with the operation (put, get, read, head, delete or list) and its key: the prefix
+// for list, and each key in turn for delete. The operation read is one Read on the reader that get
+// returned. A hook may block until ctx ends. An error from the hook becomes the operation's result.
 type Hook func(ctx context.Context, op, key string) error
 
-// Store is an objstore.Store in memory. All methods may be called in parallel.
+// Store is an in-memory objstore.Store. All methods are safe for concurrent use.
 type Store struct {
 	opts Options
 
-	mu      sync.Mutex // guards what follows; never held in a hook
+	mu      sync.Mutex // guards the fields below; never held during a hook
 	objects map[string]object
-	sorted  []string // the keys of all objects and of some that were deleted; nil: not known
-	added   []string // the keys that sorted lacks, ascending; a listing merges the two
+	sorted  []string // the keys of all objects and some deleted objects; nil if unknown
+	added   []string // the keys that sorted lacks, ascending; List merges both
 	counts  map[string]int
 	before  Hook
 	after   Hook
@@ -61,29 +59,29 @@ func New(opts Options) *Store {
 	return &Store{opts: opts, objects: map[string]object{}, counts: map[string]int{}}
 }
 
-// Clone returns a store that has the same objects now, and neither the hooks nor the counts.
+// Clone returns a store with a copy of the current objects, without the hooks and counts.
 func (s *Store) Clone() *Store {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return &Store{opts: s.opts, objects: maps.Clone(s.objects), counts: map[string]int{}}
 }
 
-// SetHook sets what is called before each operation takes effect; nil for none.
+// SetHook sets the hook that runs before each operation takes effect. nil removes the hook.
 func (s *Store) SetHook(h Hook) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.before = h
 }
 
-// SetAfter sets what is called after a put or delete took effect, so that a test
-// can lose the answer; nil for none.
+// SetAfter sets the hook that runs after a put or delete took effect, so that a test can simulate a
+// lost response. nil removes the hook.
 func (s *Store) SetAfter(h Hook) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.after = h
 }
 
-// Count returns how many calls of op there were: put, get, head, delete, list.
+// Count returns the number of calls of op: put, get, head, delete or list.
 func (s *Store) Count(op string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -105,8 +103,8 @@ func (s *Store) Bytes(key string) ([]byte, bool) {
 	return bytes.Clone(o.data), ok
 }
 
-// Corrupt replaces an object's bytes behind everybody's back: its checksum and
-// metadata stay. It does nothing when there is no such object.
+// Corrupt replaces an object's bytes, but keeps its checksum and metadata. It does nothing if the
+// object does not exist.
 func (s *Store) Corrupt(key string, change func(data []byte) []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -116,8 +114,7 @@ func (s *Store) Corrupt(key string, change func(data []byte) []byte) {
 	}
 }
 
-// Touch sets when an object was written, by the store's clock. It does nothing when there
-// is no such object.
+// Touch sets an object's modification time. It does nothing if the object does not exist.
 func (s *Store) Touch(key string, modified time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -127,8 +124,8 @@ func (s *Store) Touch(key string, modified time.Time) {
 	}
 }
 
-// Archive moves an object to an archive class, as a lifecycle rule does, or back. It does
-// nothing when there is no such object.
+// Archive moves an object to an archive class, as a lifecycle rule does, or back. It does nothing
+// if the object does not exist.
 func (s *Store) Archive(key string, archived bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -138,7 +135,7 @@ func (s *Store) Archive(key string, archived bool) {
 	}
 }
 
-// enter counts a call and runs the hook before it.
+// enter counts a call and runs the hook that precedes it.
 func (s *Store) enter(ctx context.Context, op, key string) error {
 	s.mu.Lock()
 	hook := s.before
@@ -188,7 +185,7 @@ func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts ob
 	return s.leave(ctx, "put", key)
 }
 
-// receive reads the body, a piece at a time so that ctx can end it.
+// receive reads the body in pieces, so that ctx can interrupt it.
 func (s *Store) receive(ctx context.Context, key string, body objstore.Body) (object, error) {
 	var buf bytes.Buffer
 	buf.Grow(int(body.Size))

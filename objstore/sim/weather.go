@@ -13,26 +13,27 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Weather is what goes wrong between a client and a store: at set times, or by chance, but the same for the same
-// seed and order of calls. The zero value is fine weather. Chances are from 0 to 1.
+// Weather describes the faults to inject between a client and a store. Faults occur at fixed times
+// or at random, and are reproducible for the same seed and order of calls. The zero value injects
+// no faults. Probabilities range from 0 to 1.
 type Weather struct {
 	Seed           uint64
-	Latency        time.Duration // of each call: from half of it to one and a half
-	BytesPerSecond int64         // of each body, in either direction; 0: any number
-	Throttled      float64       // the chance that a call is ErrThrottled, and has no effect
-	Lost           float64       // the chance that a Put or Delete is ErrTransient although it was carried out
-	Cut            float64       // the chance that the body of a GetRange breaks off, with ErrTransient
-	Flipped        float64       // the chance that it has one wrong bit
-	Stale          time.Duration // listings are as old as this
-	Skew           time.Duration // of the store's clock, ahead of ours
-	Outages        []Outage      // every call is ErrTransient
+	Latency        time.Duration // each call takes 0.5 to 1.5 times this long
+	BytesPerSecond int64         // per body, in either direction; 0 means unlimited
+	Throttled      float64       // probability that a call fails with ErrThrottled and has no effect
+	Lost           float64       // probability that a Put or Delete takes effect but returns ErrTransient
+	Cut            float64       // probability that the body of a GetRange ends early with ErrTransient
+	Flipped        float64       // probability that the body of a GetRange has a flipped bit
+	Stale          time.Duration // listings lag behind by this long
+	Skew           time.Duration // the store's clock is ahead by this long
+	Outages        []Outage      // periods in which every call fails with ErrTransient
 }
 
-// Outage is a time without a store, counted from when the weather began.
+// Outage is a period in which the store is unreachable, measured from the call of Behind.
 type Outage struct{ From, Until time.Duration }
 
-// Behind returns s as it is seen through the weather, which begins now. Listings know only what was stored and
-// deleted through the result.
+// Behind wraps s and injects the faults of w, starting now. Stale listings include only the changes
+// that were made through the wrapper.
 func Behind(s objstore.Store, w Weather) objstore.Store {
 	return &exposed{
 		s: s, w: w, began: time.Now(), chances: rand.New(rand.NewPCG(w.Seed, 0)), changes: map[string][]change{},
@@ -44,18 +45,18 @@ type exposed struct {
 	w     Weather
 	began time.Time
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	chances *rand.Rand
-	changes map[string][]change // by key, the oldest first
+	changes map[string][]change // by key, oldest first
 }
 
-// change is what became of a key.
+// change records a Put or a Delete of a key.
 type change struct {
 	at   time.Time
-	info *objstore.Info // nil: deleted
+	info *objstore.Info // nil for a Delete
 }
 
-// pause waits, or fails when ctx ends.
+// sleep waits for d, or fails when ctx ends.
 func pause(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -67,14 +68,14 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// drawn reports whether what has a chance of p happens.
+// chance returns true with probability p.
 func (e *exposed) drawn(p float64) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return p > 0 && e.chances.Float64() < p
 }
 
-// below is a number from 0 to n-1.
+// randomBelow returns a random number from 0 to n-1.
 func (e *exposed) below(n int64) int64 {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -97,7 +98,7 @@ func (e *exposed) enter(ctx context.Context, call string) error {
 	return nil
 }
 
-// transfer takes as long as n bytes take.
+// transfer waits for the transfer time of n bytes.
 func (e *exposed) transfer(ctx context.Context, n int64) error {
 	if e.w.BytesPerSecond == 0 {
 		return nil
@@ -172,7 +173,7 @@ func (e *exposed) List(ctx context.Context, prefix, after string) (objstore.Page
 	return page, err
 }
 
-// asItWas is a listing of what there was at a time.
+// listAt returns a listing of the objects that existed at the time then.
 func (e *exposed) asItWas(prefix, after string, then time.Time) (page objstore.Page) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -215,14 +216,14 @@ func (e *exposed) GetRange(ctx context.Context, key string, off, n int64) (io.Re
 	return b, nil
 }
 
-// exposedBody is the body of a GetRange.
+// faultyBody is the body of a GetRange.
 type exposedBody struct {
 	io.ReadCloser
 	e         *exposed
 	ctx       context.Context
 	key       string
 	at        int64
-	cut, flip int64 // positions; -1: none
+	cut, flip int64 // positions of the faults, or -1
 }
 
 // Read implements io.Reader.

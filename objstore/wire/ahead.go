@@ -9,11 +9,11 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// aheadBuffer is the memory that SumAhead needs.
+// aheadBuffer is the size of SumAhead's buffer.
 const aheadBuffer = 256 << 10
 
-// SumAhead reads a body before it is sent, and writes it to h: for stores that compare another checksum than CRC-64/NVME. same reports
-// whether the bytes still have the body's own checksum.
+// SumAhead writes a body to h before the body is sent, for stores that verify a checksum other than
+// CRC-64/NVME. same reports whether the bytes still match the body's own checksum.
 func SumAhead(ctx context.Context, body objstore.Body, h hash.Hash) (same bool, err error) {
 	r, crc, buf := body.Ahead(), crc64nvme.New(), make([]byte, min(body.Size+1, aheadBuffer))
 	for {
@@ -21,7 +21,7 @@ func SumAhead(ctx context.Context, body objstore.Body, h hash.Hash) (same bool, 
 			return false, context.Cause(ctx)
 		}
 		n, err := io.ReadFull(r, buf)
-		_, _ = crc.Write(buf[:n]) // hashes do not fail
+		_, _ = crc.Write(buf[:n]) // writing to a hash cannot fail
 		_, _ = h.Write(buf[:n])
 		if err == io.EOF || err == io.ErrUnexpectedEOF {
 			return crc.Sum64() == body.CRC64NVME, nil

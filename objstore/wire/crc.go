@@ -5,13 +5,13 @@ import (
 	"encoding/binary"
 )
 
-// EncodeCRC64 gives the form of S3's header x-amz-checksum-crc64nvme: base64 of
-// eight big-endian bytes.
+// EncodeCRC64 encodes a checksum for S3's header x-amz-checksum-crc64nvme: base64 of eight
+// big-endian bytes.
 func EncodeCRC64(sum uint64) string {
 	return base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint64(nil, sum))
 }
 
-// ParseCRC64 reads what EncodeCRC64 writes.
+// ParseCRC64 reverses EncodeCRC64.
 func ParseCRC64(v string) (sum uint64, ok bool) {
 	b, err := base64.StdEncoding.DecodeString(v)
 	if err != nil || len(b) != 8 {

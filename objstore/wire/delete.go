@@ -7,13 +7,14 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// deletesAtOnce is how many requests of one DeleteEach are under way at once.
+// deleteWorkers is the maximum number of concurrent requests in a DeleteEach.
 const deletesAtOnce = 16
 
-// DeleteEach deletes objects with one request for each key, for stores that cannot delete several with one. It makes up to 16 requests at
-// once. Each failure ends one of these 16 workers, so a store that refuses everything is asked 16 times, not once for each key.
-// After ErrThrottled no further request begins. The error is the first one, or ErrThrottled, with the keys that are not
-// deleted yet; see objstore.WithLeft.
+// DeleteEach deletes objects with one request per key, for stores without a bulk delete. It runs up
+// to 16 workers. Each failure stops one worker, so a store that rejects everything receives 16
+// requests rather than one per key. After ErrThrottled no further request starts. The returned
+// error is ErrThrottled or else the first error, and carries the keys that are not deleted yet; see
+// objstore.WithLeft.
 func DeleteEach(keys []string, one func(key string) error) error {
 	d := deletion{rest: keys}
 	var all sync.WaitGroup
@@ -33,7 +34,7 @@ func DeleteEach(keys []string, one func(key string) error) error {
 
 // deletion is the state of one DeleteEach.
 type deletion struct {
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	rest   []string   // keys that were not requested yet
 	failed []string   // keys whose request failed
 	err    error      // the first failure, or ErrThrottled

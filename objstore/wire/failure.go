@@ -19,16 +19,17 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// ErrRefused: the store refused a request in words that are none of objstore's errors.
+// ErrRefused means that the store rejected a request for a reason that matches none of objstore's
+// errors.
 var ErrRefused = errors.New("the store refused the request")
 
-// Endpoint is where requests go.
+// Endpoint describes the destination of requests, for use in errors.
 type Endpoint struct {
-	Setting string // that names it, such as store.s3.endpoint
-	Where   string // for people, without secrets
+	Setting string // the name of the setting, such as store.s3.endpoint
+	Where   string // a description for users, without secrets
 }
 
-// CheckURL says what is wrong with the endpoint's URL; nil for "".
+// CheckURL validates an endpoint's URL. It accepts "".
 func CheckURL(setting, raw string) error {
 	if raw == "" {
 		return nil
@@ -43,7 +44,7 @@ func CheckURL(setting, raw string) error {
 	return nil
 }
 
-// Call names a call in an error: what it does, and the key if it has one.
+// Call names a call in an error: the operation, and the key if there is one.
 func Call(op, key string) string {
 	if key == "" {
 		return op
@@ -51,20 +52,21 @@ func Call(op, key string) string {
 	return op + " " + key
 }
 
-// Ended is the error of a call whose context ended before an answer came.
+// Ended returns the error for a call whose context ended before a response arrived.
 func (e Endpoint) Ended(ctx context.Context) error {
 	return fmt.Errorf("no response from %s, %s: %w", e.Setting, e.Where, context.Cause(ctx))
 }
 
-// NoCredentials is the error of a request that was not made, because there were no credentials for it.
+// NoCredentials is the error of a request that was not sent because no credentials were available.
 type NoCredentials interface {
 	error
-	Source() string  // what was to give them, for people
-	Classify() error // with one of objstore's kinds, in one line without secrets
+	Source() string  // describes the credentials provider for users
+	Classify() error // returns one of objstore's errors, in one line without secrets
 }
 
-// Failed gives the error of a call one of objstore's kinds, in one line without secrets: the text of an SDK, or of a
-// client, is not kept. said classifies what the provider said; it returns nil when err is no answer.
+// Failed converts the error of a call to one of objstore's errors, with a one-line message that
+// contains no secrets; the message of an SDK or HTTP client is dropped. classify classifies the
+// provider's error response, and returns nil if err is not a response.
 func (e Endpoint) Failed(ctx context.Context, op, key string, err error, said func(error) error) error {
 	if err == nil {
 		return nil
@@ -90,7 +92,7 @@ func (e Endpoint) Failed(ctx context.Context, op, key string, err error, said fu
 	return fmt.Errorf("%s: %w", Call(op, key), err)
 }
 
-// Failure classifies a request that got no answer, in one line without the URLs
+// Failure classifies a request that received no response. The message is one line, without the URLs
 // that HTTP clients put into their errors.
 func (e Endpoint) Failure(err error) error {
 	if cert, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
@@ -112,7 +114,7 @@ func (e Endpoint) Failure(err error) error {
 	return fmt.Errorf("%w: %s: %w", objstore.ErrTransient, e.Where, cause)
 }
 
-// innermost leaves out the wrappers of HTTP clients and SDKs, with their URLs.
+// innermost strips the wrappers that HTTP clients and SDKs add, which contain URLs.
 func innermost(err error) error {
 	for {
 		if _, ok := err.(*net.OpError); ok {
@@ -126,8 +128,8 @@ func innermost(err error) error {
 	}
 }
 
-// Cause is what the system says in err about a file, a program or a connection, in one line;
-// "" when it says nothing. It is for errors whose other words may repeat a secret.
+// Cause returns the file, process or network error inside err as one line, or "" if there is no
+// such error. It is for errors whose remaining text may contain a secret.
 func Cause(err error) string {
 	if e, ok := errors.AsType[*fs.PathError](err); ok {
 		return OneLine(e.Error())
@@ -141,11 +143,10 @@ func Cause(err error) string {
 	return ""
 }
 
-// credentials matches those of a header Authorization that are good for more than one request.
+// credentials matches the reusable credentials in an Authorization header.
 var credentials = regexp.MustCompile(`(?i)\b(bearer|basic) [a-z0-9._~+/=-]{8,}`)
 
-// OneLine makes a short line of what a store said, or who answered in its place, without a token
-// that it repeats.
+// OneLine shortens a response from a store or a proxy to one line, and hides any token in it.
 func OneLine(s string) string {
 	s = credentials.ReplaceAllString(strings.Join(strings.Fields(s), " "), "$1 ***")
 	if len(s) > 300 {
@@ -154,8 +155,8 @@ func OneLine(s string) string {
 	return s
 }
 
-// RetryAfter reads the two forms of the header Retry-After, seconds and a date; 0
-// when it has neither, or a time that is over.
+// RetryAfter parses the Retry-After header, which is a number of seconds or a date. It returns 0 if
+// the header is missing, invalid or in the past.
 func RetryAfter(h http.Header) time.Duration {
 	v := h.Get("Retry-After")
 	if n, err := strconv.ParseInt(v, 10, 32); err == nil && n > 0 {

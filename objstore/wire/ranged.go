@@ -10,19 +10,19 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// errStalled ends a body of which nothing came for Range.Stall.
+// errStalled ends a body that delivered no byte for Range.Stall.
 var errStalled = errors.New("the body stalled")
 
 // Range is a ranged GET.
 type Range struct {
 	Key      string
 	Off, Len int64
-	Stall    time.Duration     // a body that brings no byte for so long is ErrTransient
-	Failure  func(error) error // classifies an error of the connection
+	Stall    time.Duration     // a body fails with ErrTransient after this long without a byte
+	Failure  func(error) error // classifies a connection error
 }
 
-// CheckAnswer compares the answer's head with what was asked for. length is its
-// Content-Length, negative when it has none.
+// CheckAnswer compares the response headers with the requested range. length is the Content-Length,
+// or negative if that header is missing.
 func (r Range) CheckAnswer(contentRange string, length int64) error {
 	var first, last, total int64
 	if _, err := fmt.Sscanf(contentRange, "bytes %d-%d/%d", &first, &last, &total); err != nil {
@@ -37,7 +37,8 @@ func (r Range) CheckAnswer(contentRange string, length int64) error {
 	return nil
 }
 
-// Get checks what is asked for and makes the request, as Open does, and once more if it was refused and other credentials can be had.
+// Get validates the key and the range, and makes the request as Open does. It retries once if the
+// store rejected the credentials and they can be renewed.
 func (r Range) Get(ctx context.Context, creds *Renewable, request func(context.Context) (io.ReadCloser, error)) (io.ReadCloser, error) {
 	if err := objstore.CheckKey(r.Key); err != nil {
 		return nil, err
@@ -48,14 +49,14 @@ func (r Range) Get(ctx context.Context, creds *Renewable, request func(context.C
 	return Try(creds, func() (io.ReadCloser, error) { return r.Open(ctx, request) })
 }
 
-// Open makes the request, which is to end with its context, and returns a reader
-// of exactly Len bytes of its body, as objstore.Store.GetRange promises it. A body
-// that comes with an error is closed unread.
+// Open makes the request, which must end when its context does, and returns a reader of exactly Len
+// bytes of the body, as objstore.Store.GetRange guarantees. If request returns both a body and an
+// error, the body is closed unread.
 func (r Range) Open(parent context.Context, request func(context.Context) (io.ReadCloser, error)) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancelCause(parent)
 	body, err := request(ctx)
 	if err != nil {
-		cancel(nil) // first, so that Close does not drain the rest
+		cancel(nil) // cancel first, so that Close does not drain the body
 		if body != nil {
 			body.Close()
 		}
@@ -67,7 +68,7 @@ func (r Range) Open(parent context.Context, request func(context.Context) (io.Re
 	return b, nil
 }
 
-// ranged is a body that is exactly rest bytes or an error.
+// ranged is a body that returns exactly rest bytes or an error.
 type ranged struct {
 	r        Range
 	parent   context.Context
@@ -75,7 +76,7 @@ type ranged struct {
 	cancel   context.CancelCauseFunc
 	body     io.ReadCloser
 	rest     int64
-	watchdog *time.Timer // runs while a Read does
+	watchdog *time.Timer // runs only during a Read
 	err      error
 }
 
@@ -87,7 +88,7 @@ func (b *ranged) Read(p []byte) (int, error) {
 		b.err = io.EOF
 		return 0, io.EOF
 	}
-	if b.parent.Err() != nil { // what lies in buffers already would come all the same
+	if b.parent.Err() != nil { // the body would still return buffered bytes
 		b.err = fmt.Errorf("get %s: %w", b.r.Key, context.Cause(b.parent))
 		return 0, b.err
 	}
@@ -110,7 +111,7 @@ func (b *ranged) Read(p []byte) (int, error) {
 	return n, b.err
 }
 
-// Close ends the request; a connection whose body was read to its end is kept.
+// Close ends the request. The connection is reused if the body was read to its end.
 func (b *ranged) Close() error {
 	if b.rest > 0 {
 		b.cancel(nil)
@@ -121,7 +122,7 @@ func (b *ranged) Close() error {
 		b.err = fmt.Errorf("get %s: %w: read of a closed body", b.r.Key, objstore.ErrInvalid)
 	}
 	if b.rest > 0 {
-		return nil // ended early, by the caller's wish or with an error that was returned
+		return nil // the caller closed early, or has already received the error
 	}
 	return err
 }

@@ -8,37 +8,36 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Renewable counts the generations of credentials, so that a request that a store
-// refused is tried once more when others can be had, or have come since it began. They
-// are thrown away at most once a minute: what is refused again then is refused for
-// another reason. All methods may be called in parallel.
+// Renewable tracks generations of credentials, so that a rejected request is retried once if the
+// credentials can be renewed or have changed since the request began. Credentials are invalidated
+// at most once a minute, because a repeated rejection has another cause. All methods are safe for
+// concurrent use.
 type Renewable struct {
-	Invalidate func()        // has later requests get credentials anew; nil: they cannot be had anew
-	Pause      time.Duration // between two of those; 0: a minute
+	Invalidate func()        // makes later requests fetch new credentials; nil if not renewable
+	Pause      time.Duration // minimum time between invalidations; 0 means a minute
 
-	mu         sync.Mutex // guards what follows; held while credentials are invalidated
+	mu         sync.Mutex // guards the fields below; held during Invalidate
 	generation int
-	last       time.Time // when they were invalidated
+	last       time.Time // time of the last invalidation
 }
 
-// Generation is that of the credentials that a request gets that begins now.
+// Generation returns the generation of the credentials that a new request would use.
 func (r *Renewable) Generation() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.generation
 }
 
-// Changed notes that requests get other credentials than before, without anybody's
-// having been refused.
+// Changed records that the credentials have changed without a rejection.
 func (r *Renewable) Changed() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.generation++
 }
 
-// Renew says whether a request that was refused, and began in generation, is worth one
-// more try: with credentials that came since, or with those that can be had now. Of
-// several that are refused at once one invalidates, and all are told so.
+// Renew reports whether a rejected request that began in generation should be retried, either with
+// credentials that have changed since or with credentials that are renewed now. Of several
+// concurrent callers, one invalidates the credentials and all receive true.
 func (r *Renewable) Renew(generation int) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -58,7 +57,8 @@ func (r *Renewable) Renew(generation int) bool {
 	return true
 }
 
-// ErrSkew: the store refused the request's time; the next request has the store's.
+// ErrSkew means that the store rejected the request's timestamp. The next request uses the store's
+// time.
 var ErrSkew = errors.New("this machine's clock and the store's differ too much")
 
 // Try is [Renewable.Try] for a call with a result.
@@ -70,8 +70,8 @@ func Try[T any](r *Renewable, call func() (T, error)) (result T, err error) {
 	return result, err
 }
 
-// Try makes one call, and a second one at once when the first taught us the store's
-// clock, or was objstore.ErrAuth and other credentials can be had.
+// Try runs call, and immediately runs it once more if it failed with ErrSkew, or with
+// objstore.ErrAuth and the credentials can be renewed.
 func (r *Renewable) Try(call func() error) error {
 	generation := r.Generation()
 	err := call()

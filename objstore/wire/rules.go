@@ -2,8 +2,8 @@ package wire
 
 import "strings"
 
-// Touches says whether a bucket's rule for keys that begin with below is about any
-// key in the directory prefix, "" for all of the bucket.
+// Touches reports whether a bucket rule for keys that begin with below matches any key in the
+// directory prefix. An empty prefix is the whole bucket.
 func Touches(below, prefix string) bool {
 	dir := strings.TrimPrefix(prefix+"/", "/")
 	return strings.HasPrefix(below, dir) || strings.HasPrefix(dir, below)

@@ -12,14 +12,15 @@ import (
 )
 
 const (
-	maxDocument = 32 << 20 // of an answer that is no object: a page of a listing has about 1 MiB
-	maxRefusal  = 64 << 10 // how much of a refusal's document is read
+	maxDocument = 32 << 20 // limits a response other than object data; a listing page is about 1 MiB
+	maxRefusal  = 64 << 10 // limits how much of an error response is read
 
-	// lastBytes is how long the end of a request's body may take when its answer is there already.
+	// bodyGrace is how long the rest of a request's body may take after the response has arrived.
 	lastBytes = time.Second
 )
 
-// Refusal is an answer whose status is no success. Its text says nothing of the answer, which may repeat a secret.
+// Refusal is a response with an error status. Its Error method omits the body, which may contain a
+// secret.
 type Refusal struct {
 	Status int
 	Header http.Header
@@ -28,14 +29,16 @@ type Refusal struct {
 
 func (r *Refusal) Error() string { return fmt.Sprintf("HTTP status %d", r.Status) }
 
-// WrongAnswer is an answer with a status of success that is not what was asked for. Err has one of objstore's kinds.
+// WrongAnswer is a successful response that does not match the request. Err wraps one of objstore's
+// errors.
 type WrongAnswer struct{ Err error }
 
 func (e WrongAnswer) Error() string { return e.Err.Error() }
 func (e WrongAnswer) Unwrap() error { return e.Err }
 
-// Send makes a request, once. The answer has a status of success: any other is a *Refusal. Whoever says that all is
-// well before he has the whole body is not believed: that is a WrongAnswer.
+// Send makes a single request and returns a successful response. Any other status results in a
+// *Refusal. A server that reports success before it has received the whole body is not trusted, and
+// the error is a WrongAnswer.
 func Send(c *http.Client, req *http.Request) (*http.Response, error) {
 	sent := watchBody(req)
 	resp, err := c.Do(req)
@@ -44,7 +47,7 @@ func Send(c *http.Client, req *http.Request) (*http.Response, error) {
 	}
 	if resp.StatusCode < 200 || resp.StatusCode > 299 {
 		defer resp.Body.Close()
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, maxRefusal)) // a part of it says something too
+		text, _ := io.ReadAll(io.LimitReader(resp.Body, maxRefusal)) // a partial body is still useful
 		return nil, &Refusal{resp.StatusCode, resp.Header, text}
 	}
 	if err := sent.wait(req.Context()); err != nil {
@@ -54,7 +57,7 @@ func Send(c *http.Client, req *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// Document makes a request, once, and reads its whole answer, which is no object.
+// Document makes a single request and reads the whole response body, which must not be object data.
 func Document(c *http.Client, req *http.Request) (*http.Response, []byte, error) {
 	resp, err := Send(c, req)
 	if err != nil {
@@ -65,15 +68,15 @@ func Document(c *http.Client, req *http.Request) (*http.Response, []byte, error)
 	return resp, b, err
 }
 
-// sentBody is the body of a request, which knows when all of it was taken.
+// sentBody is a request body that records whether the transport read all of it.
 type sentBody struct {
 	io.ReadCloser
 	once  sync.Once
-	ended chan struct{} // closed at its end
-	whole bool          // guarded by ended
+	ended chan struct{} // closed when the body ends
+	whole bool          // valid once ended is closed
 }
 
-// watchBody wraps the request's body; nil when there is none.
+// watchBody wraps the request's body. It returns nil if the request has no body.
 func watchBody(req *http.Request) *sentBody {
 	if req.Body == nil || req.Body == http.NoBody {
 		return nil
@@ -103,7 +106,7 @@ func (b *sentBody) end(whole bool) {
 	})
 }
 
-// wait waits for the end of the body, and fails if it was not taken whole.
+// wait waits for the end of the body, and fails unless the transport read all of it.
 func (b *sentBody) wait(ctx context.Context) error {
 	if b == nil {
 		return nil

@@ -1,8 +1,8 @@
-// Package wire is what the backends that speak HTTP have in common: pools of
-// connections that notice a dead peer, bodies that are exactly as long as was
-// asked for, and plain words for what went wrong without an answer.
+// Package wire contains the code that the HTTP backends share: connection pools that detect a dead
+// peer, response bodies of exactly the requested length, and readable messages for network
+// failures.
 //
-// It knows no store's protocol and no SDK, and keeps nothing on disk.
+// The package depends on no store's protocol and no SDK, and stores nothing on disk.
 package wire
 
 import (
@@ -21,29 +21,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Limits of a connection; those of whole calls are objstore.WithDeadline's.
+// The time limits of a connection. objstore.WithDeadline limits whole calls.
 const (
 	dialTimeout    = 3 * time.Second
 	tlsTimeout     = 5 * time.Second
 	continueWait   = time.Second      // for "100 Continue" before a large body
-	unackedTimeout = 10 * time.Second // TCP_USER_TIMEOUT: bytes sent and not acknowledged
-	idleTimeout    = 5 * time.Second  // many servers close at 10 to 15 s without a word
+	unackedTimeout = 10 * time.Second // TCP_USER_TIMEOUT, for sent but unacknowledged bytes
+	idleTimeout    = 5 * time.Second  // many servers silently close after 10 to 15 s
 )
 
-// StallTimeout is after how long a body that brings no byte is given up.
+// StallTimeout is how long a body may deliver no byte before the read fails.
 const StallTimeout = 10 * time.Second
 
-// Options say how connections are made. The zero value is all defaults.
+// Options controls how connections are made. The zero value selects all defaults.
 type Options struct {
-	IdleTimeout time.Duration // a connection idle for longer is not used again; 0 = 5 s
-	CAFile      string        // PEM certificates to trust beside the system's
-	CASetting   string        // what named CAFile, for errors; "" = store.ca_file
+	IdleTimeout time.Duration // a connection that is idle for longer is not reused; 0 = 5 s
+	CAFile      string        // PEM certificates to trust in addition to the system's
+	CASetting   string        // the setting that named CAFile, for errors; "" = store.ca_file
 	Proxy       string        // URL; "" = from the environment
 }
 
-// Transport returns a pool of HTTP/1.1 connections whose answers must begin within
-// answer, counted from the end of the request. The error names the setting that is
-// wrong, and has no secrets.
+// Transport returns a pool of HTTP/1.1 connections. A response must begin within responseTimeout of
+// the end of its request. An error names the wrong setting, and contains no secrets.
 func Transport(o Options, answer time.Duration) (*http.Transport, error) {
 	roots, err := o.certificates()
 	if err != nil {
@@ -79,8 +78,8 @@ func Transport(o Options, answer time.Duration) (*http.Transport, error) {
 	}, nil
 }
 
-// Client returns a client that uses pool and follows no redirection: a store that
-// is elsewhere is an error.
+// Client returns a client that uses pool and does not follow redirects, so a store at a different
+// endpoint is an error.
 func Client(pool *http.Transport) *http.Client {
 	return &http.Client{
 		Transport:     pool,
@@ -88,10 +87,12 @@ func Client(pool *http.Transport) *http.Client {
 	}
 }
 
-// awsLocal has the addresses of Amazon's services within a machine or a pod that are not link-local: IPv6 has them here.
+// awsLocal is the IPv6 range of Amazon's instance and pod metadata services, which is not
+// link-local.
 var awsLocal = netip.MustParsePrefix("fd00:ec2::/32")
 
-// isNeighbour reports whether a host is this machine, or answers only to it.
+// isLocalService reports whether host is this machine, or an address that only this machine can
+// reach.
 func isNeighbour(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	if err != nil {
@@ -101,8 +102,8 @@ func isNeighbour(host string) bool {
 	return ip.IsLoopback() || ip.IsLinkLocalUnicast() || awsLocal.Contains(ip)
 }
 
-// NotForNeighbours keeps the services that give a machine its own identity, on
-// this machine or near it, off the proxy: it would ask for its own.
+// NotForNeighbours makes requests to local identity services, such as a metadata server, bypass the
+// proxy, which would otherwise obtain its own identity.
 func NotForNeighbours(proxy func(*http.Request) (*url.URL, error)) func(*http.Request) (*url.URL, error) {
 	return func(r *http.Request) (*url.URL, error) {
 		if isNeighbour(r.URL.Hostname()) {
@@ -123,8 +124,8 @@ func userTimeout(_, _ string, c syscall.RawConn) error {
 	return err
 }
 
-// certificates returns the system's certificates and those of CAFile; nil for the
-// system's alone.
+// certificates returns the system's certificates plus those in CAFile, or nil to use only the
+// system's.
 func (o Options) certificates() (*x509.CertPool, error) {
 	if o.CAFile == "" {
 		return nil, nil

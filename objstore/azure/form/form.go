@@ -1,5 +1,5 @@
-// Package form is how tierfs' own things look in Azure Blob Storage, and what the
-// service's refusals look like: bytes in, values out. It knows no SDK.
+// Package form encodes and decodes the wire formats of Azure Blob Storage: tierfs's blob metadata,
+// listings, error responses and request signatures. It does no I/O and uses no SDK.
 package form
 
 import (
@@ -9,12 +9,12 @@ import (
 	"strings"
 )
 
-// metadataCRC is the name under which a blob's checksum is kept.
+// metadataCRC is the metadata name of a blob's checksum.
 const metadataCRC = "tierfs_crc64nvme"
 
-// Metadata returns what is kept with a blob: m, and the CRC-64/NVME of its bytes.
-// Names of metadata must be identifiers in C#: a key that begins with a digit gets an
-// underscore before it, which no key of objstore's can have.
+// Metadata returns the metadata to store with a blob: m, and the CRC-64/NVME of the blob's bytes.
+// Metadata names must be C# identifiers, so a key that begins with a digit gets a leading
+// underscore, which objstore's keys never contain.
 func Metadata(m map[string]string, crc uint64) map[string]*string {
 	sum := fmt.Sprintf("%016x", crc)
 	out := map[string]*string{metadataCRC: &sum}
@@ -27,8 +27,7 @@ func Metadata(m map[string]string, crc uint64) map[string]*string {
 	return out
 }
 
-// ParseMetadata takes back what Metadata gave, whatever case its names have
-// by now.
+// ParseMetadata reverses Metadata. It ignores the case of names.
 func ParseMetadata(in map[string]*string) (m map[string]string, crc uint64, hasCRC bool) {
 	for k, v := range in {
 		k = strings.ToLower(k)
@@ -49,15 +48,16 @@ func ParseMetadata(in map[string]*string) (m map[string]string, crc uint64, hasC
 	return m, crc, hasCRC
 }
 
-// Refusal is what the document of a refusal says. The zero value is that of a document that is none.
+// Refusal is the content of an error response. The zero value stands for a body that is not an
+// error document.
 type Refusal struct {
 	Code    string // as in the header x-ms-error-code
-	Message string // its first line; the others repeat the request's id and time
-	Late    bool   // it was the request's time that was refused
-	Header  string // the name of the request header that was refused or is missing
+	Message string // the first line; the other lines repeat the request's id and time
+	Late    bool   // set if the request was rejected for its date
+	Header  string // the request header that was rejected or is missing
 }
 
-// ParseRefusal reads the document of a refusal.
+// ParseRefusal decodes the body of an error response.
 func ParseRefusal(body []byte) Refusal {
 	var doc struct {
 		XMLName xml.Name `xml:"Error"`
@@ -73,7 +73,7 @@ func ParseRefusal(body []byte) Refusal {
 	return Refusal{doc.Code, message, strings.Contains(doc.Detail, "Request date header"), doc.Header}
 }
 
-// ParseError is ParseRefusal without the code.
+// ParseError is like ParseRefusal, but returns only the message and Late.
 func ParseError(body []byte) (message string, late bool) {
 	r := ParseRefusal(body)
 	return r.Message, r.Late

@@ -11,7 +11,7 @@ import (
 // Listing is a page of a listing.
 type Listing struct {
 	Blobs []Blob
-	Next  string // marker of the next page; "": it is the last
+	Next  string // continuation marker; "" on the last page
 	// Hierarchical is set if an entry has a resource type, which only accounts with a hierarchical
 	// namespace report.
 	Hierarchical bool
@@ -21,13 +21,13 @@ type Listing struct {
 type Blob struct {
 	Name      string
 	Size      int64
-	Modified  time.Time // zero when the service does not say it
+	Modified  time.Time // zero if the service omits the time
 	Directory bool      // a directory of a hierarchical namespace, or a prefix up to the delimiter
 }
 
 var errNoListing = errors.New("the response is not a listing")
 
-// ParseListing reads a page of a listing, and takes no other document for an empty one.
+// ParseListing decodes a page of a listing. Any other document is an error, never an empty listing.
 func ParseListing(body []byte) (Listing, error) {
 	var doc struct {
 		XMLName xml.Name `xml:"EnumerationResults"`
@@ -36,7 +36,7 @@ func ParseListing(body []byte) (Listing, error) {
 				XMLName xml.Name // Blob or BlobPrefix
 				Name    struct {
 					Text    string `xml:",chardata"`
-					Encoded bool   `xml:",attr"` // it has characters that XML cannot have
+					Encoded bool   `xml:",attr"` // set if the name has characters that XML forbids
 				}
 				Properties struct {
 					Size     int64  `xml:"Content-Length"`
@@ -73,7 +73,8 @@ func ParseListing(body []byte) (Listing, error) {
 	return l, nil
 }
 
-// ParseRetention reads the settings of an account: for how many days it keeps deleted objects, 0 for none.
+// ParseRetention decodes an account's service properties and returns the number of days for which
+// the account keeps deleted objects, or 0 if soft delete is off.
 func ParseRetention(body []byte) int {
 	var doc struct {
 		XMLName               xml.Name `xml:"StorageServiceProperties"`

@@ -12,14 +12,15 @@ import (
 	"strings"
 )
 
-// signedHeaders are those whose values stand in a signature without their names, in this order. Content-Length comes
-// third, and where Date would be, nothing: x-ms-date takes its place.
+// signedHeaders lists the headers whose values appear in a signature without their names, in order.
+// The empty entry stands for Date, which stays blank because x-ms-date replaces it.
 var signedHeaders = []string{
 	"Content-Encoding", "Content-Language", "Content-Length", "Content-MD5", "Content-Type", "",
 	"If-Modified-Since", "If-Match", "If-None-Match", "If-Unmodified-Since", "Range",
 }
 
-// Sign signs a request with an account's key, after all its other headers are set. One of them must be x-ms-date.
+// Sign signs a request with an account key. All other headers, including x-ms-date, must already be
+// set.
 func Sign(req *http.Request, account string, key []byte) {
 	lines := []string{req.Method}
 	for _, name := range signedHeaders {
@@ -45,10 +46,10 @@ func Sign(req *http.Request, account string, key []byte) {
 		lines = append(lines, strings.ToLower(name)+":"+strings.Join(query[name], ","))
 	}
 	h := hmac.New(sha256.New, key)
-	_, _ = h.Write([]byte(strings.Join(lines, "\n"))) // a hash does not fail
+	_, _ = h.Write([]byte(strings.Join(lines, "\n"))) // writing to a hash cannot fail
 	req.Header.Set("Authorization", "SharedKey "+account+":"+base64.StdEncoding.EncodeToString(h.Sum(nil)))
 }
 
-// sortKey is by what the service sorts headers: as words of a language, where a dash counts for nothing and an
-// underscore comes before digits.
+// sortKey returns the key by which the service sorts header names. The order is linguistic: dashes
+// are ignored, and an underscore sorts before digits.
 func sortKey(header string) string { return strings.NewReplacer("-", "", "_", "!").Replace(header) }

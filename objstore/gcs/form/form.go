@@ -1,5 +1,5 @@
-// Package form is how tierfs' own things look in Google Cloud Storage, and what the
-// service's answers look like: bytes in, values out. It knows no SDK.
+// Package form encodes and decodes the wire formats of Google Cloud Storage: tierfs's object
+// metadata, resources and error responses. It does no I/O and uses no SDK.
 package form
 
 import (
@@ -14,8 +14,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// reasons maps the store's word for a refusal to tierfs's, where the status alone
-// says too little. A hint says what to look at.
+// reasons maps the service's error reasons to objstore's errors, where the status alone is
+// ambiguous. A hint tells the user what to check.
 var reasons = map[string]struct {
 	kind error
 	hint string
@@ -35,7 +35,7 @@ var reasons = map[string]struct {
 	"operationAborted":          {objstore.ErrTransient, ""},
 }
 
-// statuses is what a status means when the reason is none of those.
+// statuses classifies an error response whose reason is not in reasons.
 var statuses = map[int]struct {
 	kind error
 	hint string
@@ -56,8 +56,8 @@ var statuses = map[int]struct {
 	http.StatusNotImplemented:               {objstore.ErrUnsupported, "store.gcs.endpoint: is this Cloud Storage?"},
 }
 
-// Words returns the reason of a refusal, "" for none, and the message, each in one
-// line. The answer to a download may be plain text.
+// Words returns the reason ("" if absent) and the message of an error response, each as a single
+// line. The error response to a download may be plain text.
 func Words(body string) (reason, message string) {
 	var doc struct {
 		Error *struct {
@@ -72,13 +72,13 @@ func Words(body string) (reason, message string) {
 		}
 		return reason, wire.OneLine(doc.Error.Message)
 	case strings.HasPrefix(strings.TrimSpace(body), "<"):
-		return "", "" // a page of some server in between
+		return "", "" // an HTML page from a proxy
 	}
 	return "", wire.OneLine(body)
 }
 
-// Classify gives a refusal one of objstore's kinds, and for some a hint at what to
-// look at.
+// Classify maps an error response to one of objstore's errors, and sometimes to a hint for the
+// user.
 func Classify(status int, reason, message string) (hint string, kind error) {
 	if r, ok := reasons[reason]; ok {
 		return r.hint, r.kind
@@ -95,8 +95,8 @@ func Classify(status int, reason, message string) (hint string, kind error) {
 	return "", wire.ErrRefused
 }
 
-// CheckKind looks whether an answer in JSON is about something of the store's. An
-// error document with status 200 would be an empty listing, else.
+// CheckKind verifies that a JSON response describes a Cloud Storage resource. Without this check,
+// an error document with status 200 would decode as an empty listing.
 func CheckKind(b []byte) error {
 	var answer struct{ Kind string }
 	var syntax *json.SyntaxError
@@ -111,8 +111,8 @@ func CheckKind(b []byte) error {
 	return nil
 }
 
-// CheckNothing looks whether an answer that should have no document has one that says
-// that it failed, or that is not the store's.
+// CheckNothing verifies a response that should have no body. It fails if the body is an error
+// document or does not come from Cloud Storage.
 func CheckNothing(b []byte) error {
 	var answer struct{ Error json.RawMessage }
 	switch {

@@ -11,24 +11,24 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// Object is what the service says of an object, and what it is told in front of its bytes.
+// Object is the service's object resource. An upload sends it before the object's bytes.
 type Object struct {
 	Name         string            `json:"name"`
 	ContentType  string            `json:"contentType,omitempty"`
-	StorageClass string            `json:"storageClass,omitempty"` // "": the bucket's
-	CRC32C       string            `json:"crc32c,omitempty"`       // as EncodeCRC32C has it
+	StorageClass string            `json:"storageClass,omitempty"` // "" for the bucket's default
+	CRC32C       string            `json:"crc32c,omitempty"`       // see EncodeCRC32C
 	Metadata     map[string]string `json:"metadata,omitempty"`
 	Size         int64             `json:"size,string,omitempty"`
-	Created      time.Time         `json:"timeCreated,omitzero"` // when its bytes were put
+	Created      time.Time         `json:"timeCreated,omitzero"` // when the object was uploaded
 }
 
 // Listing is a page of a listing.
 type Listing struct {
 	Items []Object `json:"items"`
-	Next  string   `json:"nextPageToken"` // "": it is the last
+	Next  string   `json:"nextPageToken"` // "" on the last page
 }
 
-// Bucket is what the service says of a bucket: the settings that matter to tierfs.
+// Bucket contains the fields of the service's bucket resource that matter to tierfs.
 type Bucket struct {
 	Versioning struct {
 		Enabled bool `json:"enabled"`
@@ -48,23 +48,23 @@ type Bucket struct {
 	} `json:"lifecycle"`
 }
 
-// Rule is one of a bucket's lifecycle.
+// Rule is a lifecycle rule of a bucket.
 type Rule struct {
 	Action struct {
 		Type string `json:"type"`
 	} `json:"action"`
 	Condition struct {
-		IsLive                  *bool    `json:"isLive"` // nil: of live objects and of noncurrent versions
+		IsLive                  *bool    `json:"isLive"` // nil matches both live and noncurrent versions
 		NumNewerVersions        int64    `json:"numNewerVersions"`
 		DaysSinceNoncurrentTime int64    `json:"daysSinceNoncurrentTime"`
 		NoncurrentTimeBefore    string   `json:"noncurrentTimeBefore"`
 		DaysSinceCustomTime     int64    `json:"daysSinceCustomTime"`
 		CustomTimeBefore        string   `json:"customTimeBefore"`
-		MatchesPrefix           []string `json:"matchesPrefix"` // of keys; none: all
+		MatchesPrefix           []string `json:"matchesPrefix"` // key prefixes; empty matches all keys
 	} `json:"condition"`
 }
 
-// Parse reads an answer of the service's about something, and takes no other; see CheckKind.
+// Parse decodes a Cloud Storage resource, and rejects any other document; see CheckKind.
 func Parse(b []byte, v any) error {
 	if err := CheckKind(b); err != nil {
 		return err
@@ -75,7 +75,7 @@ func Parse(b []byte, v any) error {
 	return nil
 }
 
-// EncodeCRC32C gives a checksum the service's form: base64 of four big-endian bytes.
+// EncodeCRC32C encodes a checksum as the service expects it: base64 of four big-endian bytes.
 func EncodeCRC32C(sum uint32) string {
 	return base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, sum))
 }

@@ -6,10 +6,11 @@ import (
 	"strconv"
 )
 
-// SumsKey is the metadata key of the checksums. The caller's own keys have no dash.
+// SumsKey is the metadata key of the checksums. It cannot collide with a caller's key, which never
+// contains a dash.
 const SumsKey = "tierfs-crc"
 
-// Sums are the checksums of an object's bytes.
+// Sums contains the checksums of an object's bytes.
 type Sums struct {
 	CRC64NVME uint64
 	CRC32C    uint32
@@ -23,7 +24,8 @@ func (s Sums) Metadata(caller map[string]string) map[string]string {
 	return m
 }
 
-// ParseSums reads what Metadata wrote; false when it is not there.
+// ParseSums decodes the checksums that Metadata wrote. The boolean is false if they are missing or
+// malformed.
 func ParseSums(metadata map[string]string) (Sums, bool) {
 	v := metadata[SumsKey]
 	if len(v) != 24 {
