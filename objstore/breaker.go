@@ -16,10 +16,10 @@ var ErrOpen = errors.New("circuit breaker open after repeated store failures")
 
 const (
 	// The breaker opens after breakerFailures consecutive failures that span at least breakerSpan.
-	breakerTries = 8
-	breakerSpan  = 5 * time.Second
+	breakerFailures = 8
+	breakerSpan     = 5 * time.Second
 	// probeInterval is the time between two probes. It is short because it extends every outage.
-	breakerPause = 2 * time.Second
+	probeInterval = 2 * time.Second
 	// breakerLead is how much earlier a call may become the probe if its object has not failed yet.
 	// The failures may be limited to a few unreadable objects.
 	breakerLead = 250 * time.Millisecond
@@ -66,7 +66,7 @@ func (b *Breaker) enter(key string) (probe bool, err error) {
 		wait -= breakerLead
 	}
 	if wait <= 0 {
-		b.until = time.Now().Add(breakerPause) // a hanging probe must not block later probes
+		b.until = time.Now().Add(probeInterval) // a hanging probe must not block later probes
 		return true, nil
 	}
 	err = fmt.Errorf("%w: %w (since %s): %v", ErrTransient, ErrOpen, b.since.UTC().Format(time.RFC3339), b.last)
@@ -78,7 +78,7 @@ func (b *Breaker) enter(key string) (probe bool, err error) {
 func (b *Breaker) leave(ctx context.Context, key string, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if answered(err) {
+	if responded(err) {
 		b.failed, b.open, b.keys, b.last = 0, false, nil, nil
 		return
 	}
@@ -86,20 +86,20 @@ func (b *Breaker) leave(ctx context.Context, key string, err error) {
 		b.last = err
 	}
 	if !slices.Contains(b.keys, key) {
-		b.keys = append(b.keys[max(len(b.keys)+1-breakerTries, 0):], key)
+		b.keys = append(b.keys[max(len(b.keys)+1-breakerFailures, 0):], key)
 	}
 	if ctx.Err() == nil && !b.open {
 		if b.failed++; b.failed == 1 {
 			b.since = time.Now()
 		}
-		if b.failed >= breakerTries && time.Since(b.since) >= breakerSpan {
-			b.open, b.until = true, time.Now().Add(breakerPause)
+		if b.failed >= breakerFailures && time.Since(b.since) >= breakerSpan {
+			b.open, b.until = true, time.Now().Add(probeInterval)
 		}
 	}
 }
 
 // responded reports whether the store sent any response to an attempt.
-func answered(err error) bool {
+func responded(err error) bool {
 	for _, e := range []error{ErrTransient, context.DeadlineExceeded, context.Canceled} {
 		if errors.Is(err, e) {
 			return false
@@ -114,18 +114,18 @@ func WithBreaker(s Store, b *Breaker) Store {
 	if b == nil {
 		return s
 	}
-	c := &broken{b: b}
+	c := &breakerStore{b: b}
 	c.around = around{s, func(ctx context.Context, f func() error) error { return c.pass(ctx, "", f) }}
 	return c
 }
 
-type broken struct {
+type breakerStore struct {
 	around
 	b *Breaker
 }
 
 // pass runs a call for key, which is "" if the call has several keys or no key.
-func (c *broken) pass(ctx context.Context, key string, f func() error) error {
+func (c *breakerStore) pass(ctx context.Context, key string, f func() error) error {
 	if _, err := c.b.enter(key); err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ func (c *broken) pass(ctx context.Context, key string, f func() error) error {
 	return err
 }
 
-func (c *broken) Head(ctx context.Context, key string) (info Info, err error) {
+func (c *breakerStore) Head(ctx context.Context, key string) (info Info, err error) {
 	err = c.pass(ctx, key, func() error {
 		info, err = c.s.Head(ctx, key)
 		return err
@@ -144,14 +144,14 @@ func (c *broken) Head(ctx context.Context, key string) (info Info, err error) {
 
 // Put sends a Head first if the Put is the probe, because an upload is slow and other calls wait
 // for the probe's result.
-func (c *broken) Put(ctx context.Context, key string, body Body, opts PutOptions) error {
+func (c *breakerStore) Put(ctx context.Context, key string, body Body, opts PutOptions) error {
 	probe, err := c.b.enter(key)
 	if err != nil {
 		return err
 	}
 	if probe {
 		_, err := c.s.Head(ctx, key)
-		if c.b.leave(ctx, key, err); !answered(err) {
+		if c.b.leave(ctx, key, err); !responded(err) {
 			return err
 		}
 	}
@@ -161,7 +161,7 @@ func (c *broken) Put(ctx context.Context, key string, body Body, opts PutOptions
 }
 
 // GetRange counts as successful once the response begins. A truncated body is not an outage.
-func (c *broken) GetRange(ctx context.Context, key string, off, n int64) (r io.ReadCloser, err error) {
+func (c *breakerStore) GetRange(ctx context.Context, key string, off, n int64) (r io.ReadCloser, err error) {
 	err = c.pass(ctx, key, func() error {
 		r, err = c.s.GetRange(ctx, key, off, n)
 		return err

@@ -45,17 +45,17 @@ type bounded struct {
 }
 
 // outcome converts err to ErrTransient if the attempt's own deadline caused it.
-func outcome(parent, try context.Context, limit time.Duration, op string, err error) error {
-	if err == nil || err == io.EOF || parent.Err() != nil || try.Err() == nil {
+func outcome(parent, attemptCtx context.Context, limit time.Duration, op string, err error) error {
+	if err == nil || err == io.EOF || parent.Err() != nil || attemptCtx.Err() == nil {
 		return err
 	}
 	return fmt.Errorf("%w: %s timed out after %v: %v", ErrTransient, op, limit, err)
 }
 
 func (b *bounded) do(ctx context.Context, op string, limit time.Duration, f func(context.Context) error) error {
-	try, cancel := context.WithTimeout(ctx, limit)
+	attemptCtx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	return outcome(ctx, try, limit, op, f(try))
+	return outcome(ctx, attemptCtx, limit, op, f(attemptCtx))
 }
 
 func (b *bounded) Put(ctx context.Context, key string, body Body, opts PutOptions) error {
@@ -93,26 +93,26 @@ func (b *bounded) List(ctx context.Context, prefix, after string) (page Page, er
 
 func (b *bounded) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
 	limit := b.o.transfer(b.o.Get, n)
-	try, cancel := context.WithTimeout(ctx, limit)
-	r, err := b.s.GetRange(try, key, off, n)
+	attemptCtx, cancel := context.WithTimeout(ctx, limit)
+	r, err := b.s.GetRange(attemptCtx, key, off, n)
 	if err != nil {
-		err = outcome(ctx, try, limit, "get", err)
+		err = outcome(ctx, attemptCtx, limit, "get", err)
 		cancel()
 		return nil, err
 	}
-	return &boundedReader{r: r, parent: ctx, try: try, cancel: cancel, limit: limit}, nil
+	return &boundedReader{r: r, parent: ctx, attemptCtx: attemptCtx, cancel: cancel, limit: limit}, nil
 }
 
 type boundedReader struct {
-	r           io.ReadCloser
-	parent, try context.Context
-	cancel      context.CancelFunc
-	limit       time.Duration
+	r                  io.ReadCloser
+	parent, attemptCtx context.Context
+	cancel             context.CancelFunc
+	limit              time.Duration
 }
 
 func (r *boundedReader) Read(p []byte) (int, error) {
 	n, err := r.r.Read(p)
-	return n, outcome(r.parent, r.try, r.limit, "get", err)
+	return n, outcome(r.parent, r.attemptCtx, r.limit, "get", err)
 }
 
 func (r *boundedReader) Close() error {

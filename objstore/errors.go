@@ -97,12 +97,12 @@ func RetryAfter(err error) time.Duration {
 }
 
 // partialDelete is the error of a Delete, with the keys that were not deleted.
-type left struct {
+type partialDelete struct {
 	error
 	keys []string
 }
 
-func (e left) Unwrap() error { return e.error }
+func (e partialDelete) Unwrap() error { return e.error }
 
 // WithLeft records in err, the error of a Delete, the keys that are not deleted yet. WithRetry
 // retries only those keys.
@@ -110,13 +110,13 @@ func WithLeft(err error, keys []string) error {
 	if err == nil {
 		return nil
 	}
-	return left{err, keys}
+	return partialDelete{err, keys}
 }
 
 // Left returns the keys that WithLeft recorded in err, or else keys, which are all keys of the
 // call.
 func Left(err error, keys []string) []string {
-	if e, ok := errors.AsType[left](err); ok {
+	if e, ok := errors.AsType[partialDelete](err); ok {
 		return e.keys
 	}
 	return keys

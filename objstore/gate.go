@@ -14,16 +14,16 @@ const (
 	// reduceInterval is the minimum time between two reductions of the limit, because concurrent
 	// calls tend to be throttled together. The limit also does not rise for this long after a
 	// throttled call.
-	lowerPace = time.Second
+	reduceInterval = time.Second
 	// recoveryTime is how long the store must not have throttled before the gate stops limiting.
 	// Throttled calls have been retried by then.
-	calmTime = 10 * time.Second
+	recoveryTime = 10 * time.Second
 	// readerQueueTimeout is how long a call of class Waiting queues before it may exceed the limit.
-	readerPatience = time.Second
+	readerQueueTimeout = time.Second
 	// starvationAge is how long a call queues before its age takes precedence over its class.
-	longestQueue = 5 * time.Second
+	starvationAge = 5 * time.Second
 	// maxRetryAfter is the longest Retry-After that the gate honors.
-	longestHold = time.Minute
+	maxRetryAfter = time.Minute
 )
 
 // A Gate is a concurrency limiter that orders calls by priority while a store throttles.
@@ -41,26 +41,26 @@ const (
 // A store has a single Gate, which all its decorators share. All methods are safe for concurrent
 // use. A Gate runs no goroutine.
 type Gate struct {
-	mu       sync.Mutex  // guards the fields below
-	active   int         // calls in flight
-	readers  int         // calls of class Waiting in flight
-	byAge    bool        // the last slot within the limit went to the oldest call
-	limit    int         // maximum for active; 0 means no limit
-	answers  int         // responses since the limit changed
-	peak     int         // maximum of active plus queued calls since the limit changed
-	lowered  time.Time   // when the limit was last reduced
-	refused  time.Time   // when the store last throttled
-	notUntil time.Time   // no call is admitted before this time
-	timer    *time.Timer // calls dispatch when the next call may enter; nil if not needed
-	queue    list.List   // of *caller, oldest first
+	mu          sync.Mutex  // guards the fields below
+	active      int         // calls in flight
+	readers     int         // calls of class Waiting in flight
+	byAge       bool        // the last slot within the limit went to the oldest call
+	limit       int         // maximum for active; 0 means no limit
+	responses   int         // responses since the limit changed
+	peak        int         // maximum of active plus queued calls since the limit changed
+	lowered     time.Time   // when the limit was last reduced
+	throttled   time.Time   // when the store last throttled
+	closedUntil time.Time   // no call is admitted before this time
+	timer       *time.Timer // calls dispatch when the next call may enter; nil if not needed
+	queue       list.List   // of *caller, oldest first
 }
 
 // caller is a queued or admitted call.
 type caller struct {
-	u     *Urgency
-	since time.Time
-	p     Priority      // the priority at admission
-	in    chan struct{} // closed at admission
+	u        *Urgency
+	since    time.Time
+	p        Priority      // the priority at admission
+	admitted chan struct{} // closed at admission
 }
 
 // Limit returns how many calls may be in flight (0 for no limit) and how many calls are queued.
@@ -72,7 +72,7 @@ func (g *Gate) Limit() (limit, queued int) {
 
 // enter waits until a call may begin. The caller must pass the result to leave when the call ends.
 func (g *Gate) enter(ctx context.Context, u *Urgency) (*caller, error) {
-	c := &caller{u: u, since: time.Now(), in: make(chan struct{})}
+	c := &caller{u: u, since: time.Now(), admitted: make(chan struct{})}
 	u.gate.Store(g) // before dispatch reads the priority, so that no Raise is missed
 	g.mu.Lock()
 	e := g.queue.PushBack(c)
@@ -80,19 +80,19 @@ func (g *Gate) enter(ctx context.Context, u *Urgency) (*caller, error) {
 	g.dispatch()
 	g.mu.Unlock()
 	select {
-	case <-c.in: // an admitted call proceeds even if ctx has ended
+	case <-c.admitted: // an admitted call proceeds even if ctx has ended
 		return c, nil
 	default:
 	}
 	select {
-	case <-c.in:
+	case <-c.admitted:
 		return c, nil
 	case <-ctx.Done():
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	select {
-	case <-c.in:
+	case <-c.admitted:
 		g.release(c)
 	default:
 		g.queue.Remove(e)
@@ -105,7 +105,7 @@ func (g *Gate) dispatch() {
 	if g.queue.Len() == 0 {
 		return
 	}
-	wait := time.Until(g.notUntil)
+	wait := time.Until(g.closedUntil)
 	for g.queue.Len() > 0 && wait <= 0 {
 		e, p, byAge := g.next()
 		c := e.Value.(*caller)
@@ -114,14 +114,14 @@ func (g *Gate) dispatch() {
 		}
 		g.queue.Remove(e)
 		c.p = p
-		if g.hasRoom() {
+		if g.hasSlot() {
 			g.byAge = byAge
 		}
 		g.active++
 		if p == Waiting {
 			g.readers++
 		}
-		close(c.in)
+		close(c.admitted)
 	}
 	if wait > 0 && g.timer == nil {
 		g.timer = time.AfterFunc(wait, g.timerFired)
@@ -129,13 +129,13 @@ func (g *Gate) dispatch() {
 }
 
 // hasSlot reports whether one more call fits within the limit.
-func (g *Gate) hasRoom() bool { return g.limit == 0 || g.active < g.limit }
+func (g *Gate) hasSlot() bool { return g.limit == 0 || g.active < g.limit }
 
 // next returns the call to admit next, and its class. byAge is set if the call was chosen for its
 // age, which happens only while a slot is free.
 func (g *Gate) next() (next *list.Element, class Priority, byAge bool) {
-	if first := g.queue.Front(); g.hasRoom() && !g.byAge {
-		if c := first.Value.(*caller); time.Since(c.since) >= longestQueue {
+	if first := g.queue.Front(); g.hasSlot() && !g.byAge {
+		if c := first.Value.(*caller); time.Since(c.since) >= starvationAge {
 			return first, c.u.priority(), true
 		}
 	}
@@ -165,10 +165,10 @@ func (g *Gate) recheck() {
 // ends.
 func (g *Gate) wait(c *caller, p Priority) time.Duration {
 	switch {
-	case g.hasRoom() || p == Resumed:
+	case g.hasSlot() || p == Resumed:
 		return 0
 	case p == Waiting && g.readers == 0:
-		return max(time.Until(c.since.Add(readerPatience)), 0)
+		return max(time.Until(c.since.Add(readerQueueTimeout)), 0)
 	}
 	return -1
 }
@@ -196,7 +196,7 @@ func (g *Gate) record(err error) {
 	switch {
 	case errors.Is(err, ErrThrottled):
 		g.lower(RetryAfter(err))
-	case g.limit > 0 && answered(err):
+	case g.limit > 0 && responded(err):
 		g.raise()
 	}
 }
@@ -205,11 +205,11 @@ func (g *Gate) record(err error) {
 // held.
 func (g *Gate) lower(after time.Duration) {
 	now := time.Now()
-	if until := now.Add(min(after, longestHold)); until.After(g.notUntil) {
-		g.notUntil = until
+	if until := now.Add(min(after, maxRetryAfter)); until.After(g.closedUntil) {
+		g.closedUntil = until
 	}
-	g.answers, g.refused = 0, now
-	if now.Sub(g.lowered) < lowerPace {
+	g.responses, g.throttled = 0, now
+	if now.Sub(g.lowered) < reduceInterval {
 		return
 	}
 	was := g.active
@@ -222,16 +222,16 @@ func (g *Gate) lower(after time.Duration) {
 
 // raise counts a response, and raises the limit after a round of responses. g.mu must be held.
 func (g *Gate) raise() {
-	calm := time.Since(g.refused)
-	if calm < lowerPace {
+	quiet := time.Since(g.throttled)
+	if quiet < reduceInterval {
 		return
 	}
-	if g.answers++; g.answers < g.limit {
+	if g.responses++; g.responses < g.limit {
 		return
 	}
-	g.answers = 0
+	g.responses = 0
 	g.limit++
-	if g.peak < g.limit && calm >= calmTime {
+	if g.peak < g.limit && quiet >= recoveryTime {
 		g.limit = 0
 	}
 	g.peak = g.active + g.queue.Len()

@@ -78,8 +78,8 @@ func PriorityOf(ctx context.Context) Priority {
 
 // urgencyOf returns the Urgency that ctx carries, or else u.
 func urgencyOf(ctx context.Context, u *Urgency) *Urgency {
-	if said, ok := ctx.Value(urgencyKey{}).(*Urgency); ok && said != nil {
-		return said
+	if carried, ok := ctx.Value(urgencyKey{}).(*Urgency); ok && carried != nil {
+		return carried
 	}
 	return u
 }

@@ -48,13 +48,13 @@ type Inspector interface {
 }
 
 type probe struct {
-	s      probeClient
-	prefix string
-	key    string
-	body   []byte
-	report Report
-	gone   bool      // the scratch keys are deleted
-	made   time.Time // the scratch object's upload time on the store's clock
+	s        probeClient
+	prefix   string
+	key      string
+	body     []byte
+	report   Report
+	deleted  bool      // the scratch keys are deleted
+	uploaded time.Time // the scratch object's upload time on the store's clock
 
 	denied      denials
 	undeletable error // set if the credentials may not delete
@@ -98,7 +98,7 @@ func Probe(ctx context.Context, s Store, prefix string) (Report, error) {
 	if err := p.denied.err(s); err != nil {
 		return p.report, err
 	}
-	_ = p.sweep(ctx) // best effort: scratch keys
+	_ = p.deleteAbandoned(ctx) // best effort: scratch keys
 	if i, ok := s.(Inspector); ok {
 		ictx, cancel := context.WithTimeout(ctx, inspectTimeout)
 		defer cancel()
@@ -109,7 +109,7 @@ func Probe(ctx context.Context, s Store, prefix string) (Report, error) {
 
 // clean removes the scratch objects of a failed probe, even if ctx has ended.
 func (p *probe) clean(ctx context.Context) {
-	if p.gone || len(p.report.Steps) < 2 {
+	if p.deleted || len(p.report.Steps) < 2 {
 		return // already deleted, or the first Put failed
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanTimeout)
@@ -122,7 +122,7 @@ func (p *probe) put(ctx context.Context) error {
 		return err
 	}
 	err := p.s.Put(ctx, p.key, BytesBody(p.body), PutOptions{Metadata: map[string]string{"probe": "1"}})
-	if errors.Is(err, ErrAuth) && p.isThere(ctx) {
+	if errors.Is(err, ErrAuth) && p.scratchExists(ctx) {
 		return nil
 	}
 	return err
@@ -168,7 +168,7 @@ func (p *probe) list(ctx context.Context) error {
 	if len(page.Objects) != 1 || page.Objects[0].Key != p.key || page.Objects[0].Size != int64(len(p.body)) {
 		return notAStore("a listing omits an existing object")
 	}
-	p.made = page.Objects[0].Modified
+	p.uploaded = page.Objects[0].Modified
 	return nil
 }
 
@@ -214,7 +214,7 @@ func (p *probe) delete(ctx context.Context) error {
 		}
 		return err
 	}
-	p.gone = true
+	p.deleted = true
 	return nil
 }
 
@@ -226,7 +226,7 @@ const scratchAge = time.Hour
 var scratchKey = regexp.MustCompile(`^probe-[a-z2-7]{26}(-bad)?$`)
 
 // deleteAbandoned deletes the scratch objects that killed probes left.
-func (p *probe) sweep(ctx context.Context) error {
+func (p *probe) deleteAbandoned(ctx context.Context) error {
 	dir := strings.TrimPrefix(p.prefix+"/", "/")
 	page, err := p.s.List(ctx, dir+"probe-", "")
 	if err != nil {
@@ -234,7 +234,7 @@ func (p *probe) sweep(ctx context.Context) error {
 	}
 	var old []string
 	for _, o := range page.Objects {
-		if scratchKey.MatchString(strings.TrimPrefix(o.Key, dir)) && p.made.Sub(o.Modified) > scratchAge {
+		if scratchKey.MatchString(strings.TrimPrefix(o.Key, dir)) && p.uploaded.Sub(o.Modified) > scratchAge {
 			old = append(old, o.Key)
 		}
 	}

@@ -21,10 +21,10 @@ type probeClient struct{ s Store }
 // it retries once, immediately, because servers and proxies close connections at any time.
 func (probeClient) send(ctx context.Context, request func(context.Context) error) error {
 	attempt := func() error {
-		try, cancel := context.WithTimeout(ctx, probeTimeout)
+		attemptCtx, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
-		err := request(try)
-		if err != nil && try.Err() != nil && ctx.Err() == nil {
+		err := request(attemptCtx)
+		if err != nil && attemptCtx.Err() != nil && ctx.Err() == nil {
 			return fmt.Errorf("%w: %v", errProbeTimeout, err)
 		}
 		return err

@@ -49,19 +49,19 @@ func (o RetryOptions) withDefaults() RetryOptions {
 func WithRetry(s Store, o RetryOptions) Store { return &retrying{s, o.withDefaults()} }
 
 // throttledTimeout is how long RetryThrottled continues if the store sends no Retry-After.
-const throttledPatience = 15 * time.Second
+const throttledTimeout = 15 * time.Second
 
 // RetryThrottled calls request, and calls it again with the backoff of [WithRetry] for as long as it
 // fails with [ErrThrottled]. It is for the requests that do not pass through the decorators: those
 // of a probe and of an [Inspector].
 func RetryThrottled(ctx context.Context, request func() error) error {
-	r := retrying{o: RetryOptions{Patience: throttledPatience}.withDefaults()}
+	r := retrying{o: RetryOptions{Patience: throttledTimeout}.withDefaults()}
 	for j := r.job(ctx, ""); ; {
 		err := request()
 		if !errors.Is(err, ErrThrottled) {
 			return err
 		}
-		if err = j.pause(ctx, err); err != nil {
+		if err = j.sleep(ctx, err); err != nil {
 			return err
 		}
 	}
@@ -77,7 +77,7 @@ type job struct {
 	o        RetryOptions
 	op       string
 	deadline time.Time
-	tries    int       // retries since the last progress
+	retries  int       // retries since the last progress
 	failing  time.Time // the first failure since the last progress, or zero
 }
 
@@ -90,7 +90,7 @@ func (r *retrying) job(ctx context.Context, op string) *job {
 }
 
 // sleep waits before the next attempt. It returns an error if the job has to give up.
-func (j *job) pause(ctx context.Context, err error) error {
+func (j *job) sleep(ctx context.Context, err error) error {
 	noteError(ctx, err)
 	if ctx.Err() != nil || !Retryable(err) || errors.Is(err, ErrInvalid) {
 		return err
@@ -99,17 +99,17 @@ func (j *job) pause(ctx context.Context, err error) error {
 	if errors.Is(err, ErrOpen) {
 		wait = RetryAfter(err) // no request was sent, so wait only until the next probe
 	}
-	var asked time.Duration
+	var requested time.Duration
 	if errors.Is(err, ErrThrottled) {
-		asked = RetryAfter(err)
+		requested = RetryAfter(err)
 	}
-	if !time.Now().Add(wait).Before(j.end(asked)) {
-		if asked > 0 {
-			return fmt.Errorf("%w (Retry-After is %v, which exceeds the timeout)", err, asked.Round(time.Second))
+	if !time.Now().Add(wait).Before(j.end(requested)) {
+		if requested > 0 {
+			return fmt.Errorf("%w (Retry-After is %v, which exceeds the timeout)", err, requested.Round(time.Second))
 		}
 		return err
 	}
-	j.tries++
+	j.retries++
 	t := time.NewTimer(wait)
 	defer t.Stop()
 	select {
@@ -123,11 +123,11 @@ func (j *job) pause(ctx context.Context, err error) error {
 
 // end returns the time at which the job, which has just failed, has to give up. requested is the
 // store's Retry-After, which extends Patience.
-func (j *job) end(asked time.Duration) time.Time {
+func (j *job) end(requested time.Duration) time.Time {
 	if j.failing.IsZero() {
 		j.failing = time.Now()
 	}
-	j.failing = j.failing.Add(asked)
+	j.failing = j.failing.Add(requested)
 	if end := j.failing.Add(j.o.Patience); j.o.Patience > 0 && end.Before(j.deadline) {
 		return end
 	}
@@ -135,14 +135,14 @@ func (j *job) end(asked time.Duration) time.Time {
 }
 
 // progress resets the failure counters after the job has received bytes.
-func (j *job) progress() { j.tries, j.failing = 0, time.Time{} }
+func (j *job) progress() { j.retries, j.failing = 0, time.Time{} }
 
 func (j *job) backoff(throttled bool) time.Duration {
 	base := j.o.Base
 	if throttled {
 		base = j.o.Throttle
 	}
-	limit := min(base<<min(j.tries, 16), j.o.Max)
+	limit := min(base<<min(j.retries, 16), j.o.Max)
 	return rand.N(limit + 1)
 }
 
@@ -152,7 +152,7 @@ func (j *job) do(ctx context.Context, f func() error) error {
 		if err == nil {
 			return nil
 		}
-		if err = j.pause(ctx, err); err != nil {
+		if err = j.sleep(ctx, err); err != nil {
 			return err
 		}
 	}
@@ -230,7 +230,7 @@ func (r *resumingReader) Read(p []byte) (int, error) {
 		case err == io.EOF || r.rest == 0:
 			r.err = io.EOF
 		default:
-			r.err = r.again(err)
+			r.err = r.reopen(err)
 		}
 		if n > 0 || r.err != nil {
 			return n, r.err
@@ -240,10 +240,10 @@ func (r *resumingReader) Read(p []byte) (int, error) {
 }
 
 // reopen replaces a broken body with a new request.
-func (r *resumingReader) again(err error) error {
+func (r *resumingReader) reopen(err error) error {
 	r.body.Close() // err already describes the failure
 	r.body = nil
-	if err = r.job.pause(r.ctx, err); err != nil {
+	if err = r.job.sleep(r.ctx, err); err != nil {
 		return err
 	}
 	return r.open(WithPriority(r.ctx, Resumed))

@@ -106,7 +106,7 @@ func TestRetryDeadline(t *testing.T) {
 	cases := []struct {
 		name  string
 		cause error
-		bound func(try int) time.Duration
+		bound func(attemptCtx int) time.Duration
 	}{
 		{"transient", objstore.ErrTransient, func(n int) time.Duration { return min(100*time.Millisecond<<n, 10*time.Second) }},
 		{"throttled", objstore.ErrThrottled, func(n int) time.Duration { return min(time.Second<<n, 10*time.Second) }},

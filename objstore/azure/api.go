@@ -16,7 +16,7 @@ import (
 // startFrom in listings. A server rejects all requests with a version that it does not know.
 const apiVersion = "2023-11-03"
 
-func (s *Store) containerURL() string { return s.where + "/" + s.cfg.Container }
+func (s *Store) containerURL() string { return s.endpointURL + "/" + s.cfg.Container }
 
 func (s *Store) objectURL(key string) string { return s.containerURL() + "/" + url.PathEscape(key) }
 
@@ -49,7 +49,7 @@ func (s *Store) authorize(req *http.Request) error {
 
 // roundTrip sends a request and returns the response with its whole body, which is never object
 // data. A success status other than status means that the server is not Azure.
-func (s *Store) said(c *http.Client, req *http.Request, status int) (*http.Response, []byte, error) {
+func (s *Store) roundTrip(c *http.Client, req *http.Request, status int) (*http.Response, []byte, error) {
 	if err := s.authorize(req); err != nil {
 		return nil, nil, err
 	}
@@ -61,12 +61,12 @@ func (s *Store) said(c *http.Client, req *http.Request, status int) (*http.Respo
 }
 
 // query is roundTrip for a GET or a HEAD.
-func (s *Store) ask(ctx context.Context, c *http.Client, method, url string) (*http.Response, []byte, error) {
+func (s *Store) query(ctx context.Context, c *http.Client, method, url string) (*http.Response, []byte, error) {
 	req, err := request(ctx, method, url, nil)
 	if err != nil {
 		return nil, nil, err
 	}
-	return s.said(c, req, http.StatusOK)
+	return s.roundTrip(c, req, http.StatusOK)
 }
 
 // clock estimates the store's time.

@@ -52,16 +52,16 @@ type Config = location.Azure
 
 // Store is an objstore.Store backed by a container. All methods are safe for concurrent use.
 type Store struct {
-	cfg    Config
-	where  string       // URL of the account
-	put    *http.Client // Put, Delete, List: the response may take 30 s
-	get    *http.Client // GetRange, Head: the response must begin within 5 s
-	pools  []*http.Transport
-	key    []byte  // the account key
-	tokens *tokens // nil with an account key
-	creds  *wire.Renewable
-	clock  clock
-	stall  time.Duration // a body fails after this long without a byte
+	cfg         Config
+	endpointURL string       // URL of the account
+	put         *http.Client // Put, Delete, List: the response may take 30 s
+	get         *http.Client // GetRange, Head: the response must begin within 5 s
+	pools       []*http.Transport
+	key         []byte  // the account key
+	tokens      *tokens // nil with an account key
+	creds       *wire.Renewable
+	clock       clock
+	stall       time.Duration // a body fails after this long without a byte
 
 	versioned atomic.Bool // set once a Put has created a version
 	// flat and hierarchical record what listings have shown about the account's namespace.
@@ -91,11 +91,11 @@ func New(cfg Config) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{
-		cfg: cfg, where: strings.TrimSuffix(cfg.Endpoint, "/"), pools: []*http.Transport{putPool, getPool},
+		cfg: cfg, endpointURL: strings.TrimSuffix(cfg.Endpoint, "/"), pools: []*http.Transport{putPool, getPool},
 		put: wire.Client(putPool), get: wire.Client(getPool), creds: &wire.Renewable{}, stall: wire.StallTimeout,
 	}
-	if s.where == "" {
-		s.where = fmt.Sprintf("https://%s.blob.core.windows.net", cfg.Account)
+	if s.endpointURL == "" {
+		s.endpointURL = fmt.Sprintf("https://%s.blob.core.windows.net", cfg.Account)
 	}
 	if s.key, err = base64.StdEncoding.DecodeString(cfg.AccountKey); err != nil {
 		return nil, errors.New("store.azure.account_key is not valid base64")
@@ -142,7 +142,7 @@ func check(c *Config) error {
 
 // String describes the store for users, without secrets.
 func (s *Store) String() string {
-	return fmt.Sprintf("azure: container %s of account %s at %s", s.cfg.Container, s.cfg.Account, s.where)
+	return fmt.Sprintf("azure: container %s of account %s at %s", s.cfg.Container, s.cfg.Account, s.endpointURL)
 }
 
 // Close closes idle connections, cancels any renewal of credentials and waits for it to end. Calls

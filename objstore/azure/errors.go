@@ -63,34 +63,36 @@ var codes = map[string]struct {
 // contains no secrets.
 func (s *Store) failure(ctx context.Context, op, key string, err error) error {
 	return s.endpoint().Failed(ctx, op, key, err, func(err error) error {
-		if said, ok := errors.AsType[*wire.Refusal](err); ok {
-			text, kind := s.answer(said)
-			return objstore.WithRetryAfter(fmt.Errorf("%w: %s", kind, text), wire.RetryAfter(said.Header))
+		if refusal, ok := errors.AsType[*wire.Refusal](err); ok {
+			text, kind := s.classify(refusal)
+			return objstore.WithRetryAfter(fmt.Errorf("%w: %s", kind, text), wire.RetryAfter(refusal.Header))
 		}
 		return nil
 	})
 }
 
-func (s *Store) endpoint() wire.Endpoint { return wire.Endpoint{Setting: setting, Where: s.where} }
+func (s *Store) endpoint() wire.Endpoint {
+	return wire.Endpoint{Setting: setting, Where: s.endpointURL}
+}
 
 // errForeign reports a response that cannot have come from Azure.
 var errForeign = wire.WrongAnswer{Err: fmt.Errorf("%w: %s: the response is not from Azure Blob Storage", objstore.ErrConfig, setting)}
 
 // classify classifies an error response by its error code, or else by its status.
-func (s *Store) answer(r *wire.Refusal) (text string, kind error) {
-	said := form.ParseRefusal(r.Body)
-	code := wire.OneLine(cmp.Or(r.Header.Get("x-ms-error-code"), said.Code))
-	text = strings.TrimSpace(fmt.Sprintf("%s returned %d %s", s.where, r.Status, code))
-	if said.Message != "" {
-		text += ": " + wire.OneLine(said.Message)
+func (s *Store) classify(r *wire.Refusal) (text string, kind error) {
+	doc := form.ParseRefusal(r.Body)
+	code := wire.OneLine(cmp.Or(r.Header.Get("x-ms-error-code"), doc.Code))
+	text = strings.TrimSpace(fmt.Sprintf("%s returned %d %s", s.endpointURL, r.Status, code))
+	if doc.Message != "" {
+		text += ": " + wire.OneLine(doc.Message)
 	}
-	if said.Header != "" { // HeaderValue is not shown: it may be a secret
-		text += " (header " + wire.OneLine(said.Header) + ")"
+	if doc.Header != "" { // HeaderValue is not shown: it may be a secret
+		text += " (header " + wire.OneLine(doc.Header) + ")"
 	}
 	if id := r.Header.Get("x-ms-request-id"); id != "" {
 		text += " (request " + wire.OneLine(id) + ")"
 	}
-	if code == "AuthenticationFailed" && said.Late {
+	if code == "AuthenticationFailed" && doc.Late {
 		s.clock.learn(r.Header)
 		return text, wire.ErrSkew
 	}

@@ -53,7 +53,7 @@ func (s *Store) Head(ctx context.Context, key string) (objstore.Info, error) {
 }
 
 func (s *Store) headOnce(ctx context.Context, key string) (objstore.Info, error) {
-	resp, _, err := s.ask(ctx, s.get, http.MethodHead, s.objectURL(key))
+	resp, _, err := s.query(ctx, s.get, http.MethodHead, s.objectURL(key))
 	if err == nil && (resp.Header.Get("x-ms-blob-type") == "" || resp.ContentLength < 0) {
 		err = errForeign
 	}

@@ -15,19 +15,19 @@ import (
 // are not checked, because they belong to another Azure service with separate permissions.
 func (s *Store) Inspect(ctx context.Context, _ string) []string {
 	var warnings []string
-	says := func(h http.Header, name string) bool { return h.Get(name) == "true" }
-	if a, _, err := s.properties(ctx, s.containerURL()+"?restype=account&comp=properties"); err == nil && says(a.Header, "x-ms-is-hns-enabled") {
+	isTrue := func(h http.Header, name string) bool { return h.Get(name) == "true" }
+	if a, _, err := s.properties(ctx, s.containerURL()+"?restype=account&comp=properties"); err == nil && isTrue(a.Header, "x-ms-is-hns-enabled") {
 		warnings = append(warnings, "the account has a hierarchical namespace: listings take more requests, and empty directories are left behind")
 	}
 	if c, _, err := s.properties(ctx, s.containerURL()+"?restype=container"); err == nil {
-		if says(c.Header, "x-ms-has-immutability-policy") || says(c.Header, "x-ms-has-legal-hold") {
+		if isTrue(c.Header, "x-ms-has-immutability-policy") || isTrue(c.Header, "x-ms-has-legal-hold") {
 			warnings = append(warnings, "the container has an immutability policy or a legal hold: objects cannot be deleted until it ends")
 		}
-		if says(c.Header, "x-ms-immutable-storage-with-versioning-enabled") {
+		if isTrue(c.Header, "x-ms-immutable-storage-with-versioning-enabled") {
 			warnings = append(warnings, "the container has version-level immutability: it may be impossible to delete objects permanently")
 		}
 	}
-	if _, body, err := s.properties(ctx, s.where+"/?restype=service&comp=properties"); err == nil {
+	if _, body, err := s.properties(ctx, s.endpointURL+"/?restype=service&comp=properties"); err == nil {
 		if days := form.ParseRetention(body); days > 0 {
 			warnings = append(warnings, "soft delete is on: deleted objects are billed for "+english.Plural(days, "day", ""))
 		}
@@ -41,7 +41,7 @@ func (s *Store) Inspect(ctx context.Context, _ string) []string {
 // properties reads the properties of the account, the container or the service.
 func (s *Store) properties(ctx context.Context, url string) (resp *http.Response, body []byte, err error) {
 	err = objstore.RetryThrottled(ctx, func() error {
-		resp, body, err = s.ask(ctx, s.get, http.MethodGet, url)
+		resp, body, err = s.query(ctx, s.get, http.MethodGet, url)
 		return s.failure(ctx, "inspect", "", err)
 	})
 	return resp, body, err

@@ -60,7 +60,7 @@ func (s *Store) scan(ctx context.Context, prefix, after string) (objstore.Page, 
 		q.Set("startFrom", after)
 	}
 	for {
-		in, err := s.segment(ctx, q)
+		in, err := s.listPage(ctx, q)
 		if err != nil {
 			return objstore.Page{}, s.failure(ctx, "list", prefix, err)
 		}
@@ -77,7 +77,7 @@ func (s *Store) scan(ctx context.Context, prefix, after string) (objstore.Page, 
 			return page, nil
 		}
 		q.Set("marker", in.Next)
-		if from := behindSiblings(in.Blobs, after); from > q.Get("startFrom") {
+		if from := afterSiblings(in.Blobs, after); from > q.Get("startFrom") {
 			q.Set("startFrom", from)
 			q.Del("marker")
 		}
@@ -86,8 +86,8 @@ func (s *Store) scan(ctx context.Context, prefix, after string) (objstore.Page, 
 
 // listPage requests one page of a listing. A response that is not a listing is an error, so that it
 // is not mistaken for an empty listing.
-func (s *Store) segment(ctx context.Context, q url.Values) (form.Listing, error) {
-	_, body, err := s.ask(ctx, s.put, http.MethodGet, s.containerURL()+"?"+strings.ReplaceAll(q.Encode(), "+", "%20"))
+func (s *Store) listPage(ctx context.Context, q url.Values) (form.Listing, error) {
+	_, body, err := s.query(ctx, s.put, http.MethodGet, s.containerURL()+"?"+strings.ReplaceAll(q.Encode(), "+", "%20"))
 	if err != nil {
 		return form.Listing{}, err
 	}
@@ -113,7 +113,7 @@ func (s *Store) deleteOne(ctx context.Context, key string) error {
 	err := s.creds.Try(func() error {
 		req, err := request(ctx, http.MethodDelete, s.objectURL(key), nil)
 		if err == nil {
-			_, _, err = s.said(s.put, req, http.StatusAccepted)
+			_, _, err = s.roundTrip(s.put, req, http.StatusAccepted)
 		}
 		return s.failure(ctx, "delete", key, err)
 	})

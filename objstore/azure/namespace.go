@@ -61,9 +61,9 @@ func (s *Store) checkOrder(in form.Listing) error {
 	return nil
 }
 
-// behindSiblings returns where a scan continues if its response ends among the low siblings of a
-// directory that contains after, or "". All of those siblings sort before after.
-func behindSiblings(blobs []form.Blob, after string) string {
+// afterSiblings returns the key at which a scan continues if its response ends among the low
+// siblings of a directory that contains after, or "". All of those siblings sort before after.
+func afterSiblings(blobs []form.Blob, after string) string {
 	if len(blobs) == 0 {
 		return ""
 	}
@@ -114,7 +114,7 @@ func (s *Store) lowSiblings(ctx context.Context, dir string) (prefixes []string,
 	q := listQuery(dir)
 	q.Set("delimiter", "/")
 	for {
-		in, err := s.segment(ctx, q)
+		in, err := s.listPage(ctx, q)
 		if err != nil {
 			return nil, s.failure(ctx, "list", dir, err)
 		}

@@ -46,7 +46,7 @@ func (s *Store) putOnce(ctx context.Context, key string, body objstore.Body, opt
 	req, err := s.upload(ctx, key, body, r, opts)
 	var resp *http.Response
 	if err == nil {
-		resp, _, err = s.said(s.put, req, http.StatusCreated)
+		resp, _, err = s.roundTrip(s.put, req, http.StatusCreated)
 	}
 	if err != nil && r.Err() != nil && ctx.Err() == nil {
 		return fmt.Errorf("put %s: %w", key, r.Err())

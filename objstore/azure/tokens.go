@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	tokenTimeout = 10 * time.Second // for one token, including all attempts of the SDK's chain
-	renewAhead   = 5 * time.Minute  // before a token expires, unless the chain sets a time
-	renewPause   = 30 * time.Second // between two early renewals
-	tokenScope   = "https://storage.azure.com/.default"
+	tokenTimeout  = 10 * time.Second // for one token, including all attempts of the SDK's chain
+	renewAhead    = 5 * time.Minute  // before a token expires, unless the chain sets a time
+	renewInterval = 30 * time.Second // between two early renewals
+	tokenScope    = "https://storage.azure.com/.default"
 
 	// freshClaims is an empty set of claims. It makes the SDK bypass its token caches, one of which
 	// is process-wide.
@@ -35,11 +35,11 @@ var errClosed = errors.New("the store is closed")
 // The SDK's own token policy is not used, because it makes requests wait beyond their contexts,
 // retries requests on its own, and panics on some 401 challenges.
 type tokens struct {
-	chain func() (azcore.TokenCredential, error) // a new chain reads its settings again
-	log   *slog.Logger
-	ctx   context.Context // canceled when the store is closed
-	end   context.CancelFunc
-	work  sync.WaitGroup
+	chain  func() (azcore.TokenCredential, error) // a new chain reads its settings again
+	log    *slog.Logger
+	ctx    context.Context // canceled when the store is closed
+	cancel context.CancelFunc
+	work   sync.WaitGroup
 
 	mu     sync.Mutex // guards the fields below
 	source azcore.TokenCredential
@@ -63,7 +63,7 @@ func newTokens(chain func() (azcore.TokenCredential, error), log *slog.Logger) (
 		return nil, fmt.Errorf("credentials of the Azure SDK: %s", wire.OneLine(err.Error()))
 	}
 	t := &tokens{chain: chain, source: source, log: log}
-	t.ctx, t.end = context.WithCancel(context.Background())
+	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t, nil
 }
 
@@ -100,13 +100,13 @@ func (t *tokens) current(now time.Time) (azcore.AccessToken, *flight, error) {
 		return azcore.AccessToken{}, nil, errClosed
 	}
 	if now.Before(t.token.ExpiresOn) {
-		if renewal(t.token).Before(now) && t.flight == nil && now.Sub(t.began) >= renewPause {
-			t.depart(now)
+		if renewal(t.token).Before(now) && t.flight == nil && now.Sub(t.began) >= renewInterval {
+			t.startFetch(now)
 		}
 		return t.token, nil, nil
 	}
 	if t.flight == nil {
-		t.depart(now)
+		t.startFetch(now)
 	}
 	return azcore.AccessToken{}, t.flight, nil
 }
@@ -119,20 +119,20 @@ func renewal(token azcore.AccessToken) time.Time {
 }
 
 // startFetch starts to fetch a token. t.mu must be held.
-func (t *tokens) depart(now time.Time) {
+func (t *tokens) startFetch(now time.Time) {
 	f, source, fresh := &flight{done: make(chan struct{})}, t.source, t.fresh
 	t.flight, t.began = f, now
 	t.work.Go(func() {
 		f.token, f.err = t.fetch(source, fresh)
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.arrive(f)
+		t.finishFetch(f)
 		close(f.done)
 	})
 }
 
 // finishFetch stores the result of f, unless forget was called since f started. t.mu must be held.
-func (t *tokens) arrive(f *flight) {
+func (t *tokens) finishFetch(f *flight) {
 	if t.flight != f {
 		return
 	}
@@ -176,7 +176,7 @@ func (t *tokens) forget() {
 // close cancels any fetch and waits for it to end.
 func (t *tokens) close() {
 	t.mu.Lock()
-	t.end()
+	t.cancel()
 	t.mu.Unlock()
 	t.work.Wait()
 }

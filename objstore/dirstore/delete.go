@@ -33,7 +33,7 @@ func (s *Store) deleteGroup(ctx context.Context, keys []string) error {
 	dirs, _ := split(keys[0])
 	c, err := s.descend(dirs, false)
 	if missing(err) == unix.ENOENT {
-		return s.rootThere(keys[0])
+		return s.checkRoot(keys[0])
 	}
 	if err != nil {
 		return s.failure("delete", keys[0], err)
@@ -53,12 +53,12 @@ func (s *Store) deleteGroup(ctx context.Context, keys []string) error {
 		return s.failure("delete", keys[0], err)
 	}
 	c.prune()
-	return s.rootThere(keys[0])
+	return s.checkRoot(keys[0])
 }
 
 // checkRoot fails if the store's directory was removed, to distinguish that case from a missing
 // key.
-func (s *Store) rootThere(key string) error {
+func (s *Store) checkRoot(key string) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(s.root, &st); err != nil {
 		return s.failure("delete", key, err)

@@ -27,7 +27,7 @@ func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, 
 		return objstore.Page{}, s.failure("list", prefix, err)
 	}
 	if len(l.page.Objects) == 0 {
-		if err := s.rootThere(prefix); err != nil {
+		if err := s.checkRoot(prefix); err != nil {
 			return objstore.Page{}, err
 		}
 	}

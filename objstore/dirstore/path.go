@@ -14,7 +14,7 @@ func checkKey(key string) error {
 	if err := objstore.CheckKey(key); err != nil {
 		return err
 	}
-	if first, _, _ := strings.Cut(key, "/"); first == tmpDir || first == signName {
+	if first, _, _ := strings.Cut(key, "/"); first == tmpDir || first == sentinelName {
 		return fmt.Errorf("%w: key %q is reserved", objstore.ErrInvalid, key)
 	}
 	return nil

@@ -36,7 +36,7 @@ type Place struct {
 	prepared  directory  // the most recently prepared directory; guarded by preparing
 
 	mu     sync.Mutex // guards the fields below
-	next   *visit     // the latest lookup while it is in flight, otherwise nil
+	next   *lookup    // the latest lookup while it is in flight, otherwise nil
 	hung   int        // number of earlier lookups that are still in flight
 	closed bool
 }
@@ -46,7 +46,7 @@ type directory struct{ dev, ino uint64 }
 
 // lookup is one resolution of the store's path. All calls that arrive while it is in flight share
 // its result.
-type visit struct {
+type lookup struct {
 	began time.Time
 	done  chan struct{}
 	store *Store // store and err are set before done is closed
@@ -76,26 +76,26 @@ const (
 	// lookupTimeout is how long a lookup may hang before the next call starts a new lookup. Each
 	// hung lookup occupies a thread, so the timeout doubles with each, at most maxTimeoutDoublings
 	// times.
-	lookPatience  = 15 * time.Second
-	lookDoublings = 5
+	lookupTimeout       = 15 * time.Second
+	maxTimeoutDoublings = 5
 )
 
 // enter opens the store. The caller must pass the result to leave.
-func (p *Place) enter(ctx context.Context) (*visit, error) {
+func (p *Place) enter(ctx context.Context) (*lookup, error) {
 	p.mu.Lock()
 	if p.closed {
 		p.mu.Unlock()
 		return nil, fmt.Errorf("%w: the store is closed", objstore.ErrTransient)
 	}
 	v := p.next
-	if v != nil && time.Since(v.began) > lookPatience<<min(p.hung, lookDoublings) {
+	if v != nil && time.Since(v.began) > lookupTimeout<<min(p.hung, maxTimeoutDoublings) {
 		v = nil
 		p.hung++
 	}
 	if v == nil {
-		v = &visit{began: time.Now(), done: make(chan struct{}), users: 1}
+		v = &lookup{began: time.Now(), done: make(chan struct{}), users: 1}
 		p.next = v
-		go p.look(v)
+		go p.resolve(v)
 	}
 	v.users++
 	p.mu.Unlock()
@@ -112,7 +112,7 @@ func (p *Place) enter(ctx context.Context) (*visit, error) {
 	return v, nil
 }
 
-func (p *Place) leave(v *visit) {
+func (p *Place) leave(v *lookup) {
 	p.mu.Lock()
 	v.users--
 	last := v.users == 0
@@ -123,7 +123,7 @@ func (p *Place) leave(v *visit) {
 }
 
 // resolve runs a lookup. Close waits for it.
-func (p *Place) look(v *visit) {
+func (p *Place) resolve(v *lookup) {
 	v.store, v.err = p.find()
 	p.mu.Lock()
 	if p.next == v {
@@ -156,7 +156,7 @@ func (p *Place) notMounted(why error) error {
 }
 
 // ready prepares the store that a lookup found for Puts.
-func (p *Place) ready(v *visit) error {
+func (p *Place) ready(v *lookup) error {
 	p.preparing.Lock()
 	defer p.preparing.Unlock()
 	if v.store.tmp >= 0 {
@@ -174,7 +174,7 @@ func (p *Place) ready(v *visit) error {
 			return nil
 		}
 	}
-	if err := errors.Join(v.store.prepare(), v.store.sign()); err != nil {
+	if err := errors.Join(v.store.prepare(), v.store.writeSentinel()); err != nil {
 		v.store.closeTmp()
 		return err
 	}
@@ -183,7 +183,7 @@ func (p *Place) ready(v *visit) error {
 }
 
 // closeTimeout is how long Close waits for a lookup.
-const closePatience = 2 * time.Second
+const closeTimeout = 2 * time.Second
 
 // Close implements io.Closer. It abandons a hung lookup after closeTimeout, because only the kernel
 // can end that lookup.
@@ -193,7 +193,7 @@ func (p *Place) Close() error {
 	v := p.next
 	p.mu.Unlock()
 	if v != nil {
-		wait := time.NewTimer(closePatience)
+		wait := time.NewTimer(closeTimeout)
 		defer wait.Stop()
 		select {
 		case <-v.done:
@@ -227,16 +227,16 @@ func (p *Place) GetRange(ctx context.Context, key string, off, n int64) (io.Read
 		p.leave(v)
 		return nil, err
 	}
-	return &visitor{ReadCloser: r, leave: sync.OnceFunc(func() { p.leave(v) })}, nil
+	return &placeReader{ReadCloser: r, leave: sync.OnceFunc(func() { p.leave(v) })}, nil
 }
 
 // placeReader is the body of an object. Closing it releases the store that it came from.
-type visitor struct {
+type placeReader struct {
 	io.ReadCloser
 	leave func()
 }
 
-func (v *visitor) Close() error {
+func (v *placeReader) Close() error {
 	defer v.leave()
 	return v.ReadCloser.Close()
 }

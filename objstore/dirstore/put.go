@@ -57,7 +57,7 @@ func (s *Store) publish(ctx context.Context, tmp *temp, key string, body objstor
 		if ctx.Err() != nil {
 			return fmt.Errorf("put %s: %w", key, context.Cause(ctx))
 		}
-		err := s.place(tmp, dirs, name, ifAbsent)
+		err := s.install(tmp, dirs, name, ifAbsent)
 		switch err {
 		case nil:
 			return nil
@@ -89,7 +89,7 @@ func (s *Store) publish(ctx context.Context, tmp *temp, key string, body objstor
 
 // install makes one attempt to create the directories, link or rename the file, and sync the
 // directories.
-func (s *Store) place(tmp *temp, dirs []string, name string, ifAbsent bool) error {
+func (s *Store) install(tmp *temp, dirs []string, name string, ifAbsent bool) error {
 	c, err := s.descend(dirs, true)
 	if err != nil {
 		return err

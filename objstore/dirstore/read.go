@@ -114,13 +114,13 @@ func (s *Store) prepare() error {
 	if err := unix.Fsync(s.root); err != nil {
 		return fmt.Errorf("sync: %w", err)
 	}
-	if err := s.tryOut(); err != nil {
+	if err := s.checkFileSystem(); err != nil {
 		return err
 	}
-	return s.sweep()
+	return s.removeStaleTemp()
 }
 
-func (s *Store) tryOut() error {
+func (s *Store) checkFileSystem() error {
 	t, err := s.createTemp()
 	if err != nil {
 		return fmt.Errorf("write: %w", err)
@@ -140,7 +140,7 @@ func (s *Store) tryOut() error {
 }
 
 // removeStaleTemp removes temporary files that no running writer has locked.
-func (s *Store) sweep() error {
+func (s *Store) removeStaleTemp() error {
 	entries, err := readDir(s.tmp)
 	if err != nil {
 		return fmt.Errorf("read %s: %w", tmpDir, err)

@@ -30,16 +30,16 @@ func (s *Store) request(ctx context.Context, method, url string, body io.Reader)
 }
 
 // getResource fetches a JSON resource and decodes it into v, a pointer to a type of package form.
-func (s *Store) ask(ctx context.Context, c *http.Client, url string, v any) error {
+func (s *Store) getResource(ctx context.Context, c *http.Client, url string, v any) error {
 	req, err := s.request(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err
 	}
-	return said(c, req, func(b []byte) error { return form.Parse(b, v) })
+	return roundTrip(c, req, func(b []byte) error { return form.Parse(b, v) })
 }
 
 // roundTrip sends a request and passes the response body, which is never object data, to parse.
-func said(c *http.Client, req *http.Request, parse func([]byte) error) error {
+func roundTrip(c *http.Client, req *http.Request, parse func([]byte) error) error {
 	_, b, err := wire.Document(c, req)
 	if err != nil {
 		return err

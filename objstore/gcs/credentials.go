@@ -62,7 +62,7 @@ func findCredentials(cfg Config, pool *http.Transport) (*credentials, error) {
 	if cfg.CredentialsFile != "" {
 		found, err := c.find()
 		if err != nil {
-			return nil, fmt.Errorf("store.gcs.credentials_file: %w", lined{err})
+			return nil, fmt.Errorf("store.gcs.credentials_file: %w", oneLineError{err})
 		}
 		c.found = found
 	}
@@ -88,10 +88,10 @@ func originOf(cfg Config) string {
 }
 
 // oneLineError formats an error on a single line.
-type lined struct{ error }
+type oneLineError struct{ error }
 
-func (e lined) Error() string { return wire.OneLine(e.error.Error()) }
-func (e lined) Unwrap() error { return e.error }
+func (e oneLineError) Error() string { return wire.OneLine(e.error.Error()) }
+func (e oneLineError) Unwrap() error { return e.error }
 
 // grant contains the header values that authorize a request.
 type grant struct{ authorization, quotaProject string }
@@ -194,12 +194,12 @@ func (e credentialsError) Source() string { return e.from }
 // because it repeats the output of an external token program.
 func (e credentialsError) Classify() error {
 	hint := "credentials (" + e.origin + ")"
-	if status, said := e.answer(); status != 0 {
+	if status, detail := e.response(); status != 0 {
 		kind := objstore.ErrAuth
 		if status >= 500 || status == http.StatusTooManyRequests || status == http.StatusRequestTimeout {
 			kind = objstore.ErrTransient
 		}
-		return fmt.Errorf("%w: %s, %s: the token server returned %s", kind, hint, e.from, strings.TrimSpace(fmt.Sprint(status, " ", said)))
+		return fmt.Errorf("%w: %s, %s: the token server returned %s", kind, hint, e.from, strings.TrimSpace(fmt.Sprint(status, " ", detail)))
 	}
 	if _, ok := errors.AsType[*url.Error](e.error); ok || errors.Is(e.error, context.DeadlineExceeded) {
 		return wire.Endpoint{Setting: hint, Where: "the token server"}.Failure(e.error)
@@ -212,15 +212,16 @@ func (e credentialsError) Classify() error {
 		objstore.ErrAuth, hint, text)
 }
 
-// inWords is how the SDK gives the status of most servers: before the whole answer.
-var inWords = regexp.MustCompile(`status code (\d{3}): `)
+// statusInText matches the HTTP status in the SDK's error message, which for most token servers is
+// the only place that has the status.
+var statusInText = regexp.MustCompile(`status code (\d{3}): `)
 
 // response returns the status of a token server's error response (0 if there was no response) and
 // the part of the response that is safe to show.
-func (e credentialsError) answer() (status int, said string) {
+func (e credentialsError) response() (status int, detail string) {
 	refused, ok := errors.AsType[*auth.Error](e.error)
 	if !ok || refused.Response == nil {
-		if found := inWords.FindStringSubmatch(e.Error()); found != nil {
+		if found := statusInText.FindStringSubmatch(e.Error()); found != nil {
 			status, _ = strconv.Atoi(found[1]) // three digits
 		}
 		return status, ""

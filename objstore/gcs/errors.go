@@ -20,15 +20,15 @@ func (s *Store) endpoint() wire.Endpoint {
 // contains no secrets.
 func (s *Store) failure(ctx context.Context, op, key string, err error) error {
 	return s.endpoint().Failed(ctx, op, key, err, func(err error) error {
-		if said, ok := errors.AsType[*wire.Refusal](err); ok {
-			return objstore.WithRetryAfter(s.answer(ctx, op, key, said), wire.RetryAfter(said.Header))
+		if refusal, ok := errors.AsType[*wire.Refusal](err); ok {
+			return objstore.WithRetryAfter(s.classify(ctx, op, key, refusal), wire.RetryAfter(refusal.Header))
 		}
 		return nil
 	})
 }
 
 // classify classifies an error response by its reason, or else by its status.
-func (s *Store) answer(ctx context.Context, op, key string, r *wire.Refusal) error {
+func (s *Store) classify(ctx context.Context, op, key string, r *wire.Refusal) error {
 	reason, message := form.Words(string(r.Body))
 	text := strings.TrimSpace(fmt.Sprintf("%s returned %d %s", s.where, r.Status, reason))
 	if message != "" {

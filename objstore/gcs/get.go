@@ -51,7 +51,7 @@ func (s *Store) Head(ctx context.Context, key string) (objstore.Info, error) {
 
 func (s *Store) headOnce(ctx context.Context, key string) (objstore.Info, error) {
 	var o form.Object
-	if err := s.ask(ctx, s.get, s.objectURL(key)+"?prettyPrint=false", &o); err != nil {
+	if err := s.getResource(ctx, s.get, s.objectURL(key)+"?prettyPrint=false", &o); err != nil {
 		return objstore.Info{}, s.failure(ctx, "head", key, err)
 	}
 	if o.Name != key {

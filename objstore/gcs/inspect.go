@@ -17,7 +17,7 @@ import (
 func (s *Store) Inspect(ctx context.Context, prefix string) []string {
 	var b form.Bucket
 	err := objstore.RetryThrottled(ctx, func() error {
-		return s.failure(ctx, "inspect", "", s.ask(ctx, s.get, s.bucketURL()+"?prettyPrint=false", &b))
+		return s.failure(ctx, "inspect", "", s.getResource(ctx, s.get, s.bucketURL()+"?prettyPrint=false", &b))
 	})
 	if err != nil {
 		return nil

@@ -34,7 +34,7 @@ func (s *Store) listOnce(ctx context.Context, prefix, after string, size int) (o
 	}
 	for {
 		var in form.Listing
-		if err := s.ask(ctx, s.put, s.bucketURL()+"/o?"+q.Encode(), &in); err != nil {
+		if err := s.getResource(ctx, s.put, s.bucketURL()+"/o?"+q.Encode(), &in); err != nil {
 			return objstore.Page{}, s.failure(ctx, "list", prefix, err)
 		}
 		page := objstore.Page{More: in.Next != ""}
@@ -71,7 +71,7 @@ func (s *Store) deleteOne(ctx context.Context, key string) error {
 	err := s.creds.renewable.Try(func() error {
 		req, err := s.request(ctx, http.MethodDelete, s.objectURL(key), nil)
 		if err == nil {
-			err = said(s.put, req, form.CheckNothing)
+			err = roundTrip(s.put, req, form.CheckNothing)
 		}
 		return s.failure(ctx, "delete", key, err)
 	})

@@ -24,7 +24,7 @@ func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts ob
 		return err
 	}
 	p := &upload{key: key, body: body, opts: opts}
-	if err := p.prove(ctx); err != nil {
+	if err := p.computeChecksums(ctx); err != nil {
 		return fmt.Errorf("put %s: %w", key, err)
 	}
 	err := s.creds.renewable.Try(func() error { return s.putOnce(ctx, p) })
@@ -41,7 +41,7 @@ type upload struct {
 
 // computeChecksums determines the body's CRC-32C, which the store compares with the received bytes.
 // This takes a pass over the body unless the Body already has that checksum.
-func (p *upload) prove(ctx context.Context) error {
+func (p *upload) computeChecksums(ctx context.Context) error {
 	if sum := p.body.CRC32C; sum != nil {
 		p.sums = form.Sums{CRC64NVME: p.body.CRC64NVME, CRC32C: *sum}
 		return nil
@@ -64,7 +64,7 @@ func (s *Store) putOnce(ctx context.Context, p *upload) error {
 	req, err := s.insert(ctx, p, r)
 	var o form.Object
 	if err == nil {
-		err = said(s.put, req, func(b []byte) error { return form.Parse(b, &o) })
+		err = roundTrip(s.put, req, func(b []byte) error { return form.Parse(b, &o) })
 	}
 	switch {
 	case err != nil && r.Err() != nil && ctx.Err() == nil:

@@ -97,9 +97,9 @@ func (e credentialsError) Source() string { return e.from }
 func (e credentialsError) Classify() error {
 	status, _ := response(e.error)
 	code := ""
-	if said, ok := errors.AsType[smithy.APIError](e.error); ok {
-		code = wire.OneLine(said.ErrorCode())
-		if container, ok := said.(interface{ HTTPStatusCode() int }); ok && status == 0 {
+	if apiErr, ok := errors.AsType[smithy.APIError](e.error); ok {
+		code = wire.OneLine(apiErr.ErrorCode())
+		if container, ok := apiErr.(interface{ HTTPStatusCode() int }); ok && status == 0 {
 			status = container.HTTPStatusCode()
 		}
 	}
@@ -135,18 +135,18 @@ var sources = map[aws.CredentialSource]string{
 
 // sourceOf describes how a provider obtains credentials.
 func sourceOf(p aws.CredentialsProvider) string {
-	var way []string
+	var names []string
 	if p, ok := p.(aws.CredentialProviderSource); ok {
 		for _, source := range p.ProviderSources() {
 			if name := sources[source]; name != "" {
-				way = append(way, name)
+				names = append(names, name)
 			}
 		}
 	}
-	if way == nil {
+	if names == nil {
 		return "the AWS SDK"
 	}
-	return strings.Join(way, ", ")
+	return strings.Join(names, ", ")
 }
 
 // Retrieve implements aws.CredentialsProvider.

@@ -40,7 +40,7 @@ type dialect struct {
 	md5     md5Use
 	// crcInMetadata is set if the store keeps no CRC-64/NVME, so that tierfs stores it in the
 	// metadata.
-	keepsNone bool
+	crcInMetadata bool
 }
 
 // md5Use describes how the store treats Content-MD5.
@@ -74,7 +74,7 @@ func (d *dialect) options(o *s3.Options) {
 
 // withDialect makes a call in the current dialect. If a rejection shows that the store needs
 // another dialect, withDialect immediately repeats the call.
-func speak[T any](s *Store, call func(d *dialect) (T, error)) (T, error) {
+func withDialect[T any](s *Store, call func(d *dialect) (T, error)) (T, error) {
 	for {
 		d := s.dialect.Load()
 		result, err := call(d)
@@ -91,7 +91,7 @@ func (s *Store) adapt(d *dialect, err error) bool {
 	if !ok {
 		return false
 	}
-	next, why := s.after(d, r)
+	next, why := s.nextDialect(d, r)
 	if next == nil {
 		return false
 	}
@@ -108,7 +108,7 @@ var expecting = regexp.MustCompile(`expect(?:ing|ed:) '(?:[0-9]{8}/)?([a-z0-9-]+
 // nextDialect returns the dialect to use after a request in dialect d was rejected, or nil for no
 // change. why describes the change, and is "" if the request should not be retried. Explicit
 // settings are never overridden.
-func (s *Store) after(d *dialect, r refusal) (next *dialect, why string) {
+func (s *Store) nextDialect(d *dialect, r refusal) (next *dialect, why string) {
 	n := *d
 	switch auto := s.cfg.URLStyle == "" || s.cfg.URLStyle == "auto"; {
 	case s.regionGuessed && d.region == "" && errors.Is(r, errRegion):
@@ -123,24 +123,24 @@ func (s *Store) after(d *dialect, r refusal) (next *dialect, why string) {
 	case d.certain, r.op != "put" && r.op != "head":
 		return nil, ""
 	case !d.plain && namesChecksum(r):
-		n.plain, n.keepsNone, n.md5 = true, true, md5Sent
+		n.plain, n.crcInMetadata, n.md5 = true, true, md5Sent
 		return &n, "it does not support x-amz-checksum headers"
-	case !d.plain && unclear(r):
-		n.plain, n.keepsNone, n.md5, n.guess = true, true, md5Sent, true
+	case !d.plain && maybeUnknownHeader(r):
+		n.plain, n.crcInMetadata, n.md5, n.guess = true, true, md5Sent, true
 		return &n, "it may not support x-amz-checksum headers"
-	case d.guess && unclear(r): // the guess was wrong
+	case d.guess && maybeUnknownHeader(r): // the guess was wrong
 		return &dialect{region: d.region, virtual: d.virtual}, ""
 	}
 	return nil, ""
 }
 
 func namesChecksum(r refusal) bool {
-	return unclear(r) && strings.Contains(strings.ToLower(r.message), "checksum")
+	return maybeUnknownHeader(r) && strings.Contains(strings.ToLower(r.message), "checksum")
 }
 
 // maybeUnknownHeader reports whether a store may have rejected a request because of an unknown
 // header.
-func unclear(r refusal) bool {
+func maybeUnknownHeader(r refusal) bool {
 	return errors.Is(r, wire.ErrRefused) && r.status == http.StatusBadRequest || r.status == http.StatusNotImplemented
 }
 
@@ -155,7 +155,7 @@ func (d *dialect) metadata(caller map[string]string, crc uint64) map[string]stri
 	for k, v := range caller {
 		size += len(k) + len(v)
 	}
-	if !d.keepsNone || size > maxMetadata {
+	if !d.crcInMetadata || size > maxMetadata {
 		return caller
 	}
 	all := map[string]string{crcKey: fmt.Sprintf("%016x", crc)}

@@ -85,23 +85,23 @@ var codes = map[string]struct {
 // failure converts the error of a call to one of objstore's errors, with a one-line message that
 // contains no secrets.
 func (s *Store) failure(ctx context.Context, op, key string, err error) error {
-	return s.endpoint().Failed(ctx, op, key, err, func(err error) error { return s.said(op, err) })
+	return s.endpoint().Failed(ctx, op, key, err, func(err error) error { return s.classify(op, err) })
 }
 
 // classify classifies an error response, or the lack of a response.
-func (s *Store) said(op string, err error) error {
-	if e, ok := errors.AsType[strangeAnswer](err); ok {
-		return s.strange(e)
+func (s *Store) classify(op string, err error) error {
+	if e, ok := errors.AsType[unexpectedDocument](err); ok {
+		return s.classifyUnexpected(e)
 	}
 	status, header := response(err)
 	if status == 0 || status < 300 && broken(err) {
 		return s.network(err)
 	}
 	r := refusal{op: op, status: status}
-	if said, ok := errors.AsType[smithy.APIError](err); ok {
-		r.code, r.message = said.ErrorCode(), wire.OneLine(said.ErrorMessage())
+	if apiErr, ok := errors.AsType[smithy.APIError](err); ok {
+		r.code, r.message = apiErr.ErrorCode(), wire.OneLine(apiErr.ErrorMessage())
 	}
-	text, kind := s.answer(r)
+	text, kind := s.classifyRefusal(r)
 	r.error = fmt.Errorf("%w: %s", kind, s.origins.Replace(text))
 	return objstore.WithRetryAfter(r, wire.RetryAfter(header))
 }
@@ -118,17 +118,17 @@ func response(err error) (int, http.Header) {
 
 // throttleMessage matches throttling messages that stores send with codes which otherwise mean an
 // outage, such as ServiceUnavailable.
-var slower = regexp.MustCompile(`(?i)slow ?down|reduce your|request rate|rate limit|too many requests`)
+var throttleMessage = regexp.MustCompile(`(?i)slow ?down|reduce your|request rate|rate limit|too many requests`)
 
 // classifyRefusal classifies an error response by its code, or else by its status. Signs of
 // throttling take precedence.
-func (s *Store) answer(r refusal) (text string, kind error) {
+func (s *Store) classifyRefusal(r refusal) (text string, kind error) {
 	status, code, message := r.status, r.code, r.message
 	text = fmt.Sprintf("%s returned %d %s", s.where, status, code)
 	if message != "" {
 		text += ": " + message
 	}
-	if status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable && slower.MatchString(message) {
+	if status == http.StatusTooManyRequests || status == http.StatusServiceUnavailable && throttleMessage.MatchString(message) {
 		return text, objstore.ErrThrottled
 	}
 	if c, ok := codes[code]; ok {

@@ -21,7 +21,7 @@ import (
 // prefix from the response. It fails with ErrUnsupported if the keys do not ascend, because such a
 // listing may be incomplete.
 func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
-	return speak(s, func(d *dialect) (objstore.Page, error) {
+	return withDialect(s, func(d *dialect) (objstore.Page, error) {
 		return wire.Try(s.creds, func() (objstore.Page, error) { return s.listOnce(ctx, d, prefix, after, objstore.PageSize) })
 	})
 }
@@ -37,7 +37,7 @@ func (s *Store) listOnce(ctx context.Context, d *dialect, prefix, after string, 
 		in.StartAfter = &after
 	}
 	for {
-		out, err := s.put.ListObjectsV2(ctx, in, d.options, saying("ListBucketResult"))
+		out, err := s.put.ListObjectsV2(ctx, in, d.options, expectRoot("ListBucketResult"))
 		if err != nil {
 			return objstore.Page{}, s.failure(ctx, "list", prefix, err)
 		}
@@ -84,10 +84,10 @@ func (s *Store) Delete(ctx context.Context, keys ...string) error {
 
 func (s *Store) deleteBatch(ctx context.Context, keys []string) error {
 	if len(keys) > 1 && !s.singleDeletes.Load() {
-		_, err := speak(s, func(d *dialect) (struct{}, error) {
+		_, err := withDialect(s, func(d *dialect) (struct{}, error) {
 			return struct{}{}, s.creds.Try(func() error { return s.deleteMany(ctx, d, keys) })
 		})
-		if r, ok := errors.AsType[refusal](err); !ok || !unclear(r) && r.status != http.StatusMethodNotAllowed {
+		if r, ok := errors.AsType[refusal](err); !ok || !maybeUnknownHeader(r) && r.status != http.StatusMethodNotAllowed {
 			return err
 		}
 		s.cfg.Log.Info("the store does not support DeleteObjects; deleting objects one by one", "err", err)
@@ -97,9 +97,9 @@ func (s *Store) deleteBatch(ctx context.Context, keys []string) error {
 }
 
 func (s *Store) deleteOne(ctx context.Context, key string) error {
-	_, err := speak(s, func(d *dialect) (struct{}, error) {
+	_, err := withDialect(s, func(d *dialect) (struct{}, error) {
 		return struct{}{}, s.creds.Try(func() error {
-			_, err := s.put.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &s.cfg.Bucket, Key: &key}, d.options, sayingNothing())
+			_, err := s.put.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &s.cfg.Bucket, Key: &key}, d.options, expectNoDocument())
 			return s.failure(ctx, "delete", key, err)
 		})
 	})
@@ -119,7 +119,7 @@ func (s *Store) deleteMany(ctx context.Context, d *dialect, keys []string) error
 	out, err := s.put.DeleteObjects(ctx, &s3.DeleteObjectsInput{
 		Bucket: &s.cfg.Bucket,
 		Delete: &types.Delete{Objects: ids, Quiet: aws.Bool(true)},
-	}, d.options, saying("DeleteResult"), s3.WithAPIOptions(smithyhttp.AddContentChecksumMiddleware, onlyMD5))
+	}, d.options, expectRoot("DeleteResult"), s3.WithAPIOptions(smithyhttp.AddContentChecksumMiddleware, onlyMD5))
 	if err != nil {
 		return s.failure(ctx, "delete", fmt.Sprintf("%s from %s", english.Plural(len(keys), "key", ""), keys[0]), err)
 	}
@@ -130,7 +130,7 @@ func (s *Store) deleteMany(ctx context.Context, d *dialect, keys []string) error
 		}
 		message := wire.OneLine(aws.ToString(e.Message))
 		kind := wire.ErrRefused // the default for an unknown code, as in other calls
-		if slower.MatchString(message) {
+		if throttleMessage.MatchString(message) {
 			kind = objstore.ErrThrottled
 		} else if c, ok := codes[code]; ok {
 			kind = c.kind

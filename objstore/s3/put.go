@@ -20,7 +20,7 @@ func (s *Store) Put(ctx context.Context, key string, body objstore.Body, opts ob
 	if err := objstore.CheckPut(key, body, opts); err != nil {
 		return err
 	}
-	_, err := speak(s, func(d *dialect) (struct{}, error) {
+	_, err := withDialect(s, func(d *dialect) (struct{}, error) {
 		return struct{}{}, s.creds.Try(func() error { return s.putOnce(ctx, d, key, body, opts) })
 	})
 	return objstore.PutResult(ctx, s, key, body, opts, err)
@@ -50,7 +50,7 @@ func (s *Store) learnPut(out *s3.PutObjectOutput, wrong bool, err error) {
 	case err == nil:
 		s.learn(func(d *dialect) {
 			if !d.certain && !d.plain && out.ChecksumCRC64NVME == nil {
-				d.md5, d.keepsNone = md5Sent, true // the store seems to ignore the CRC-64
+				d.md5, d.crcInMetadata = md5Sent, true // the store seems to ignore the CRC-64
 			}
 			d.certain, d.guess = true, false
 			if wrong {
@@ -91,7 +91,7 @@ func (s *Store) send(ctx context.Context, d *dialect, key string, body objstore.
 	if s.cfg.SSEKMSKey != "" {
 		in.SSEKMSKeyId = &s.cfg.SSEKMSKey
 	}
-	out, err := s.put.PutObject(ctx, in, d.options, sayingNothing(), s3.WithAPIOptions(v4.SwapComputePayloadSHA256ForUnsignedPayloadMiddleware))
+	out, err := s.put.PutObject(ctx, in, d.options, expectNoDocument(), s3.WithAPIOptions(v4.SwapComputePayloadSHA256ForUnsignedPayloadMiddleware))
 	if err == nil && out.ETag == nil {
 		return nil, fmt.Errorf("put %s: %w: the response of %s does not confirm what was stored", key, objstore.ErrTransient, s.where)
 	}

@@ -8,20 +8,20 @@ import (
 )
 
 // deleteWorkers is the maximum number of concurrent requests in a DeleteEach.
-const deletesAtOnce = 16
+const deleteWorkers = 16
 
 // DeleteEach deletes objects with one request per key, for stores without a bulk delete. It runs up
 // to 16 workers. Each failure stops one worker, so a store that rejects everything receives 16
 // requests rather than one per key. After ErrThrottled no further request starts. The returned
 // error is ErrThrottled or else the first error, and carries the keys that are not deleted yet; see
 // objstore.WithLeft.
-func DeleteEach(keys []string, one func(key string) error) error {
+func DeleteEach(keys []string, deleteKey func(key string) error) error {
 	d := deletion{rest: keys}
 	var all sync.WaitGroup
-	for range min(len(keys), deletesAtOnce) {
+	for range min(len(keys), deleteWorkers) {
 		all.Go(func() {
 			for key, ok := d.next(); ok; key, ok = d.next() {
-				if err := one(key); err != nil {
+				if err := deleteKey(key); err != nil {
 					d.fail(key, err)
 					return
 				}

@@ -23,8 +23,8 @@ func TestDeleteEach(t *testing.T) {
 	}{
 		"none":  {func(string) bool { return false }, 0},
 		"some":  {func(key string) bool { return key == "000" || key == "050" }, 2},
-		"all":   {func(string) bool { return true }, deletesAtOnce},
-		"later": {func(key string) bool { return key >= "030" }, deletesAtOnce},
+		"all":   {func(string) bool { return true }, deleteWorkers},
+		"later": {func(key string) bool { return key >= "030" }, deleteWorkers},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var mu sync.Mutex
@@ -57,10 +57,10 @@ func TestDeleteEach(t *testing.T) {
 func TestDeleteEachThrottled(t *testing.T) {
 	keys := make([]string, 100)
 	var asked atomic.Int64
-	under := make(chan struct{}, deletesAtOnce)
+	under := make(chan struct{}, deleteWorkers)
 	err := DeleteEach(keys, func(string) error {
 		if asked.Add(1) == 1 {
-			for range deletesAtOnce - 1 { // the others are under way
+			for range deleteWorkers - 1 { // the others are under way
 				under <- struct{}{}
 			}
 			return objstore.ErrThrottled
@@ -68,7 +68,7 @@ func TestDeleteEachThrottled(t *testing.T) {
 		<-under
 		return objstore.ErrTransient
 	})
-	if n := asked.Load(); n > deletesAtOnce || !errors.Is(err, objstore.ErrThrottled) || len(objstore.Left(err, nil)) != len(keys) {
+	if n := asked.Load(); n > deleteWorkers || !errors.Is(err, objstore.ErrThrottled) || len(objstore.Left(err, nil)) != len(keys) {
 		t.Errorf("%d requests, %d keys left, %v", n, len(objstore.Left(err, nil)), err)
 	}
 }

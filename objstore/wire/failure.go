@@ -67,7 +67,7 @@ type NoCredentials interface {
 // Failed converts the error of a call to one of objstore's errors, with a one-line message that
 // contains no secrets; the message of an SDK or HTTP client is dropped. classify classifies the
 // provider's error response, and returns nil if err is not a response.
-func (e Endpoint) Failed(ctx context.Context, op, key string, err error, said func(error) error) error {
+func (e Endpoint) Failed(ctx context.Context, op, key string, err error, classify func(error) error) error {
 	if err == nil {
 		return nil
 	}
@@ -83,7 +83,7 @@ func (e Endpoint) Failed(ctx context.Context, op, key string, err error, said fu
 	case wrongAnswer:
 		err = fmt.Errorf("%s: %w", e.Where, wrong.Err)
 	default:
-		if kind := said(err); kind != nil {
+		if kind := classify(err); kind != nil {
 			err = kind
 		} else {
 			err = e.Failure(err)

@@ -44,11 +44,11 @@ func (r *Renewable) Renew(generation int) bool {
 	if r.generation != generation {
 		return true
 	}
-	pause := r.Pause
-	if pause == 0 {
-		pause = time.Minute
+	interval := r.Pause
+	if interval == 0 {
+		interval = time.Minute
 	}
-	if r.Invalidate == nil || time.Since(r.last) < pause {
+	if r.Invalidate == nil || time.Since(r.last) < interval {
 		return false
 	}
 	r.last = time.Now()

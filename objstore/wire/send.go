@@ -16,7 +16,7 @@ const (
 	maxRefusal  = 64 << 10 // limits how much of an error response is read
 
 	// bodyGrace is how long the rest of a request's body may take after the response has arrived.
-	lastBytes = time.Second
+	bodyGrace = time.Second
 )
 
 // Refusal is a response with an error status. Its Error method omits the body, which may contain a
@@ -111,7 +111,7 @@ func (b *sentBody) wait(ctx context.Context) error {
 	if b == nil {
 		return nil
 	}
-	limit := time.NewTimer(lastBytes)
+	limit := time.NewTimer(bodyGrace)
 	defer limit.Stop()
 	select {
 	case <-b.ended:

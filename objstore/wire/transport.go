@@ -43,7 +43,7 @@ type Options struct {
 
 // Transport returns a pool of HTTP/1.1 connections. A response must begin within responseTimeout of
 // the end of its request. An error names the wrong setting, and contains no secrets.
-func Transport(o Options, answer time.Duration) (*http.Transport, error) {
+func Transport(o Options, responseTimeout time.Duration) (*http.Transport, error) {
 	roots, err := o.certificates()
 	if err != nil {
 		return nil, err
@@ -67,7 +67,7 @@ func Transport(o Options, answer time.Duration) (*http.Transport, error) {
 		DialContext:           dialer.DialContext,
 		TLSClientConfig:       &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
 		TLSHandshakeTimeout:   tlsTimeout,
-		ResponseHeaderTimeout: answer,
+		ResponseHeaderTimeout: responseTimeout,
 		ExpectContinueTimeout: continueWait,
 		IdleConnTimeout:       o.IdleTimeout,
 		MaxIdleConnsPerHost:   64,
@@ -93,7 +93,7 @@ var awsLocal = netip.MustParsePrefix("fd00:ec2::/32")
 
 // isLocalService reports whether host is this machine, or an address that only this machine can
 // reach.
-func isNeighbour(host string) bool {
+func isLocalService(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	if err != nil {
 		return host == "localhost" || strings.HasSuffix(host, ".localhost")
@@ -106,7 +106,7 @@ func isNeighbour(host string) bool {
 // proxy, which would otherwise obtain its own identity.
 func NotForNeighbours(proxy func(*http.Request) (*url.URL, error)) func(*http.Request) (*url.URL, error) {
 	return func(r *http.Request) (*url.URL, error) {
-		if isNeighbour(r.URL.Hostname()) {
+		if isLocalService(r.URL.Hostname()) {
 			return nil, nil
 		}
 		return proxy(r)

@@ -15,9 +15,9 @@ import (
 
 // unexpectedDocument reports a successful response whose XML root element does not match the
 // request.
-type strangeAnswer struct{ root string }
+type unexpectedDocument struct{ root string }
 
-func (e strangeAnswer) Error() string {
+func (e unexpectedDocument) Error() string {
 	if e.root == "" {
 		return "the body has no XML document"
 	}
@@ -26,7 +26,7 @@ func (e strangeAnswer) Error() string {
 
 // classifyUnexpected classifies e. An error document may come from the store itself, if the failure
 // happened after the status was sent.
-func (s *Store) strange(e strangeAnswer) error {
+func (s *Store) classifyUnexpected(e unexpectedDocument) error {
 	if e.root == "Error" {
 		return fmt.Errorf("%w: %s returned 200 with an error document", objstore.ErrTransient, s.where)
 	}
@@ -35,12 +35,12 @@ func (s *Store) strange(e strangeAnswer) error {
 
 // expectRoot makes a call fail unless its response is an XML document with the given root element.
 // The SDK would otherwise treat another document as an empty listing or an empty deletion result.
-func saying(root string) func(*s3.Options) {
+func expectRoot(root string) func(*s3.Options) {
 	return s3.WithAPIOptions(checkRoot(func(r string) bool { return r == root }))
 }
 
 // expectNoDocument is like expectRoot, for a call whose response normally has no body.
-func sayingNothing() func(*s3.Options) {
+func expectNoDocument() func(*s3.Options) {
 	return s3.WithAPIOptions(checkRoot(func(r string) bool { return r != "Error" && r != "html" }))
 }
 
@@ -55,7 +55,7 @@ func checkRoot(good func(root string) bool) func(*middleware.Stack) error {
 				}
 				root, err := rootOf(resp)
 				if err == nil && !good(root) {
-					err = strangeAnswer{root}
+					err = unexpectedDocument{root}
 				}
 				return out, metadata, err
 			}), middleware.After)

@@ -10,9 +10,9 @@ import (
 
 // sentinelName is the name of the file that distinguishes a store from the empty directory under
 // its mount point.
-const signName = ".tierfs-store"
+const sentinelName = ".tierfs-store"
 
-const signText = "This directory is an object store of tierfs. By this file tierfs knows that the store's file system is mounted: leave it here.\n"
+const sentinelText = "This directory is an object store of tierfs. By this file tierfs knows that the store's file system is mounted: leave it here.\n"
 
 // Initialise turns the existing directory at path into a store by creating the sentinel file, if
 // that is missing. It fails in the same cases as New.
@@ -21,7 +21,7 @@ func Initialise(path string) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(s.sign(), s.Close()); err != nil {
+	if err := errors.Join(s.writeSentinel(), s.Close()); err != nil {
 		return fmt.Errorf("directory %s: %w", path, err)
 	}
 	return nil
@@ -39,17 +39,17 @@ func Initialised(path string) bool {
 
 // writeSentinel durably creates the sentinel file if it is missing. Only the file's existence
 // matters, not its content.
-func (s *Store) sign() error {
+func (s *Store) writeSentinel() error {
 	if (Found{s.root}).Signed() {
 		return nil
 	}
-	fd, err := unix.Openat(s.root, signName, unix.O_WRONLY|unix.O_CREAT|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o644)
+	fd, err := unix.Openat(s.root, sentinelName, unix.O_WRONLY|unix.O_CREAT|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o644)
 	if err != nil {
-		return fmt.Errorf("create %s: %w", signName, err)
+		return fmt.Errorf("create %s: %w", sentinelName, err)
 	}
-	err = errors.Join(pwriteAll(fd, []byte(signText), 0), unix.Fsync(fd), unix.Close(fd), unix.Fsync(s.root))
+	err = errors.Join(pwriteAll(fd, []byte(sentinelText), 0), unix.Fsync(fd), unix.Close(fd), unix.Fsync(s.root))
 	if err != nil {
-		return fmt.Errorf("create %s: %w", signName, err)
+		return fmt.Errorf("create %s: %w", sentinelName, err)
 	}
 	return nil
 }
@@ -58,11 +58,11 @@ func (s *Store) sign() error {
 type Found struct{ root int }
 
 // Signed reports whether the directory has the sentinel file.
-func (f Found) Signed() bool { return f.there(signName) }
+func (f Found) Signed() bool { return f.exists(sentinelName) }
 
 // Tried reports whether a store was ever opened in the directory, even if only for a probe. This is
 // the only evidence in older stores that have no sentinel file.
-func (f Found) Tried() bool { return f.there(tmpDir) }
+func (f Found) Tried() bool { return f.exists(tmpDir) }
 
 // Has reports whether there are objects whose keys begin with dir and a slash.
 func (f Found) Has(dir string) bool {
@@ -75,7 +75,7 @@ func (f Found) Has(dir string) bool {
 	return true
 }
 
-func (f Found) there(name string) bool {
+func (f Found) exists(name string) bool {
 	var st unix.Stat_t
 	return unix.Fstatat(f.root, name, &st, unix.AT_SYMLINK_NOFOLLOW) == nil
 }

@@ -27,20 +27,20 @@ type RightNamer interface {
 
 // denials collects the permissions that a probe found to be missing.
 type denials struct {
-	first  error // the error of the first denial
-	rights []Right
+	first       error // the error of the first denial
+	permissions []Right
 }
 
 func (d *denials) add(r Right, err error) {
 	if d.first == nil {
 		d.first = err
 	}
-	if !slices.Contains(d.rights, r) {
-		d.rights = append(d.rights, r)
+	if !slices.Contains(d.permissions, r) {
+		d.permissions = append(d.permissions, r)
 	}
 }
 
-func (d *denials) has(r Right) bool { return slices.Contains(d.rights, r) }
+func (d *denials) has(r Right) bool { return slices.Contains(d.permissions, r) }
 
 // err returns the first denial with the names of all missing permissions, or nil. If every
 // operation was denied, the credentials themselves are wrong, and the first denial is returned
@@ -50,7 +50,7 @@ func (d *denials) err(s Store) error {
 		return d.first
 	}
 	var names []string
-	for _, r := range d.rights {
+	for _, r := range d.permissions {
 		name := string(r)
 		if n, ok := s.(RightNamer); ok {
 			name = n.RightName(r)
@@ -88,7 +88,7 @@ func (p *probe) tryDelete(ctx context.Context) error {
 
 // scratchExists reports whether an earlier probe left the scratch object, which this probe cannot
 // replace.
-func (p *probe) isThere(ctx context.Context) bool {
+func (p *probe) scratchExists(ctx context.Context) bool {
 	if p.undeletable == nil {
 		return false
 	}

@@ -35,18 +35,18 @@ type Outage struct{ From, Until time.Duration }
 // Behind wraps s and injects the faults of w, starting now. Stale listings include only the changes
 // that were made through the wrapper.
 func Behind(s objstore.Store, w Weather) objstore.Store {
-	return &exposed{
-		s: s, w: w, began: time.Now(), chances: rand.New(rand.NewPCG(w.Seed, 0)), changes: map[string][]change{},
+	return &faulty{
+		s: s, w: w, began: time.Now(), random: rand.New(rand.NewPCG(w.Seed, 0)), changes: map[string][]change{},
 	}
 }
 
-type exposed struct {
+type faulty struct {
 	s     objstore.Store
 	w     Weather
 	began time.Time
 
 	mu      sync.Mutex // guards the fields below
-	chances *rand.Rand
+	random  *rand.Rand
 	changes map[string][]change // by key, oldest first
 }
 
@@ -57,7 +57,7 @@ type change struct {
 }
 
 // sleep waits for d, or fails when ctx ends.
-func pause(ctx context.Context, d time.Duration) error {
+func sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -69,22 +69,22 @@ func pause(ctx context.Context, d time.Duration) error {
 }
 
 // chance returns true with probability p.
-func (e *exposed) drawn(p float64) bool {
+func (e *faulty) chance(p float64) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return p > 0 && e.chances.Float64() < p
+	return p > 0 && e.random.Float64() < p
 }
 
 // randomBelow returns a random number from 0 to n-1.
-func (e *exposed) below(n int64) int64 {
+func (e *faulty) randomBelow(n int64) int64 {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.chances.Int64N(n)
+	return e.random.Int64N(n)
 }
 
-func (e *exposed) enter(ctx context.Context, call string) error {
+func (e *faulty) enter(ctx context.Context, call string) error {
 	if e.w.Latency > 0 {
-		if err := pause(ctx, e.w.Latency/2+time.Duration(e.below(int64(e.w.Latency)+1))); err != nil {
+		if err := sleep(ctx, e.w.Latency/2+time.Duration(e.randomBelow(int64(e.w.Latency)+1))); err != nil {
 			return fmt.Errorf("%s: %w", call, err)
 		}
 	}
@@ -92,35 +92,35 @@ func (e *exposed) enter(ctx context.Context, call string) error {
 	if slices.ContainsFunc(e.w.Outages, func(o Outage) bool { return o.From <= since && since < o.Until }) {
 		return fmt.Errorf("%s: %w: outage", call, objstore.ErrTransient)
 	}
-	if e.drawn(e.w.Throttled) {
+	if e.chance(e.w.Throttled) {
 		return fmt.Errorf("%s: %w", call, objstore.ErrThrottled)
 	}
 	return nil
 }
 
 // transfer waits for the transfer time of n bytes.
-func (e *exposed) transfer(ctx context.Context, n int64) error {
+func (e *faulty) transfer(ctx context.Context, n int64) error {
 	if e.w.BytesPerSecond == 0 {
 		return nil
 	}
-	return pause(ctx, time.Duration(float64(n)/float64(e.w.BytesPerSecond)*float64(time.Second)))
+	return sleep(ctx, time.Duration(float64(n)/float64(e.w.BytesPerSecond)*float64(time.Second)))
 }
 
-func (e *exposed) answer(call string) error {
-	if e.drawn(e.w.Lost) {
+func (e *faulty) respond(call string) error {
+	if e.chance(e.w.Lost) {
 		return fmt.Errorf("%s: %w: the answer was lost", call, objstore.ErrTransient)
 	}
 	return nil
 }
 
-func (e *exposed) changed(key string, info *objstore.Info) {
+func (e *faulty) changed(key string, info *objstore.Info) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.changes[key] = append(e.changes[key], change{time.Now(), info})
 }
 
 // Put implements objstore.Store.
-func (e *exposed) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+func (e *faulty) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
 	if err := e.enter(ctx, "put "+key); err != nil {
 		return err
 	}
@@ -131,11 +131,11 @@ func (e *exposed) Put(ctx context.Context, key string, body objstore.Body, opts 
 		return err
 	}
 	e.changed(key, &objstore.Info{Key: key, Size: body.Size, Modified: time.Now()})
-	return e.answer("put " + key)
+	return e.respond("put " + key)
 }
 
 // Head implements objstore.Store.
-func (e *exposed) Head(ctx context.Context, key string) (objstore.Info, error) {
+func (e *faulty) Head(ctx context.Context, key string) (objstore.Info, error) {
 	if err := e.enter(ctx, "head "+key); err != nil {
 		return objstore.Info{}, err
 	}
@@ -145,7 +145,7 @@ func (e *exposed) Head(ctx context.Context, key string) (objstore.Info, error) {
 }
 
 // Delete implements objstore.Store.
-func (e *exposed) Delete(ctx context.Context, keys ...string) error {
+func (e *faulty) Delete(ctx context.Context, keys ...string) error {
 	if err := e.enter(ctx, "delete"); err != nil {
 		return err
 	}
@@ -155,16 +155,16 @@ func (e *exposed) Delete(ctx context.Context, keys ...string) error {
 	for _, key := range keys {
 		e.changed(key, nil)
 	}
-	return e.answer("delete")
+	return e.respond("delete")
 }
 
 // List implements objstore.Store.
-func (e *exposed) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+func (e *faulty) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
 	if err := e.enter(ctx, "list "+prefix); err != nil {
 		return objstore.Page{}, err
 	}
 	if e.w.Stale > 0 {
-		return e.asItWas(prefix, after, time.Now().Add(-e.w.Stale)), nil
+		return e.listAt(prefix, after, time.Now().Add(-e.w.Stale)), nil
 	}
 	page, err := e.s.List(ctx, prefix, after)
 	for i := range page.Objects {
@@ -174,10 +174,10 @@ func (e *exposed) List(ctx context.Context, prefix, after string) (objstore.Page
 }
 
 // listAt returns a listing of the objects that existed at the time then.
-func (e *exposed) asItWas(prefix, after string, then time.Time) (page objstore.Page) {
+func (e *faulty) listAt(prefix, after string, then time.Time) (page objstore.Page) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	var there []objstore.Info
+	var listed []objstore.Info
 	for key, changes := range e.changes {
 		var info *objstore.Info
 		for _, c := range changes {
@@ -188,17 +188,17 @@ func (e *exposed) asItWas(prefix, after string, then time.Time) (page objstore.P
 		if info != nil && key > after && strings.HasPrefix(key, prefix) {
 			o := *info
 			o.Modified = o.Modified.Add(e.w.Skew)
-			there = append(there, o)
+			listed = append(listed, o)
 		}
 	}
-	slices.SortFunc(there, func(a, b objstore.Info) int { return strings.Compare(a.Key, b.Key) })
-	page.More = len(there) > objstore.PageSize
-	page.Objects = there[:min(len(there), objstore.PageSize)]
+	slices.SortFunc(listed, func(a, b objstore.Info) int { return strings.Compare(a.Key, b.Key) })
+	page.More = len(listed) > objstore.PageSize
+	page.Objects = listed[:min(len(listed), objstore.PageSize)]
 	return page
 }
 
 // GetRange implements objstore.Store.
-func (e *exposed) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
+func (e *faulty) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
 	if err := e.enter(ctx, "get "+key); err != nil {
 		return nil, err
 	}
@@ -206,20 +206,20 @@ func (e *exposed) GetRange(ctx context.Context, key string, off, n int64) (io.Re
 	if err != nil {
 		return nil, err
 	}
-	b := &exposedBody{ReadCloser: r, e: e, ctx: ctx, key: key, cut: -1, flip: -1}
-	if e.drawn(e.w.Cut) {
-		b.cut = e.below(n)
+	b := &faultyBody{ReadCloser: r, e: e, ctx: ctx, key: key, cut: -1, flip: -1}
+	if e.chance(e.w.Cut) {
+		b.cut = e.randomBelow(n)
 	}
-	if e.drawn(e.w.Flipped) {
-		b.flip = e.below(n)
+	if e.chance(e.w.Flipped) {
+		b.flip = e.randomBelow(n)
 	}
 	return b, nil
 }
 
 // faultyBody is the body of a GetRange.
-type exposedBody struct {
+type faultyBody struct {
 	io.ReadCloser
-	e         *exposed
+	e         *faulty
 	ctx       context.Context
 	key       string
 	at        int64
@@ -227,7 +227,7 @@ type exposedBody struct {
 }
 
 // Read implements io.Reader.
-func (b *exposedBody) Read(p []byte) (int, error) {
+func (b *faultyBody) Read(p []byte) (int, error) {
 	if b.cut >= 0 {
 		if b.at == b.cut {
 			return 0, fmt.Errorf("get %s: %w: the connection broke", b.key, objstore.ErrTransient)
