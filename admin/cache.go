@@ -21,7 +21,7 @@ type CacheRequest struct {
 	Since time.Time `json:"since,omitzero"`
 }
 
-// DropResult says what the daemon has removed from its chunk cache.
+// DropResult describes the data that the daemon has removed from its chunk cache.
 type DropResult struct {
 	Bytes int64 `json:"bytes"`
 	// Remote and Uploaded are the paths of the selected segments in these states, below the mount
@@ -32,11 +32,11 @@ type DropResult struct {
 	NotUploaded int64 `json:"not_uploaded"`
 }
 
-// WarmResult is what `tierfs cache warm --json` prints.
+// WarmResult is the output of `tierfs cache warm --json`.
 type WarmResult struct {
 	Segments      int64 `json:"segments"`       // evicted segments that were selected
 	Bytes         int64 `json:"bytes"`          // selected bytes of these segments
-	CachedBytes   int64 `json:"cached_bytes"`   // those of Bytes that are in the chunk cache now
+	CachedBytes   int64 `json:"cached_bytes"`   // the part of Bytes that is now in the chunk cache
 	FetchedBytes  int64 `json:"fetched_bytes"`  // from the store
 	LocalSegments int64 `json:"local_segments"` // selected, but not evicted
 }

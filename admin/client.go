@@ -17,11 +17,11 @@ import (
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
-// Client talks to the daemon of one mount. Methods may be called in parallel.
+// Client sends requests to the daemon of one mount. Its methods are safe for concurrent use.
 type Client struct {
 	socket  string
 	http    *http.Client
-	timeout time.Duration // of each wait for the daemon that reports no progress
+	timeout time.Duration // limits each request that reports no progress
 }
 
 var (
@@ -33,7 +33,8 @@ var (
 // responseTimeout is longer than a daemon may take to start: connections wait during a takeover.
 const responseTimeout = 10 * time.Minute
 
-// bounded returns a context that ends after the client's timeout. what says what did not happen.
+// bounded returns a context that ends after the client's timeout. what describes the failure in the
+// context's cause.
 func (c *Client) bounded(ctx context.Context, what string) (context.Context, context.CancelFunc) {
 	return context.WithTimeoutCause(ctx, c.timeout, fmt.Errorf("%s: %s within %v; see the daemon's log", c.socket, what, c.timeout))
 }
@@ -87,14 +88,14 @@ func (c *Client) Status(ctx context.Context, topics bool) (Status, error) {
 	return s, err
 }
 
-// Segments lists a partition by its path below the mount point.
+// Segments lists the segments of a partition, given its path below the mount point.
 func (c *Client) Segments(ctx context.Context, partition string) ([]Segment, error) {
 	var list []Segment
 	err := c.do(ctx, http.MethodGet, "/segments?partition="+url.QueryEscape(partition), nil, &list)
 	return list, err
 }
 
-// Pause stops uploads, evictions and deletions, or lets them go on.
+// Pause pauses or resumes uploads, evictions and deletions.
 func (c *Client) Pause(ctx context.Context, paused bool) error {
 	if paused {
 		return c.do(ctx, http.MethodPost, "/pause", nil, nil)
@@ -102,8 +103,8 @@ func (c *Client) Pause(ctx context.Context, paused bool) error {
 	return c.do(ctx, http.MethodPost, "/resume", nil, nil)
 }
 
-// Unmount unmounts and returns when the daemon has ended, and its holder, if that is
-// a process of tierfs.
+// Unmount unmounts the file system, and waits until the daemon and any tierfs supervisor process
+// have exited.
 func (c *Client) Unmount(ctx context.Context) error {
 	s, err := c.Status(ctx, false)
 	if err != nil {
@@ -135,8 +136,8 @@ func (c *Client) Unmount(ctx context.Context) error {
 	return nil
 }
 
-// Upgrade asks the daemon to hand the mount over to another binary, and returns just before
-// it does. The status shows when the new binary serves.
+// Upgrade asks the daemon to hand over the mount to another binary, and returns just before the
+// handover. The status shows when the new binary is serving.
 func (c *Client) Upgrade(ctx context.Context, what UpgradeRequest) error {
 	resp, err := c.post(ctx, "/upgrade", what)
 	if err != nil {
@@ -147,7 +148,7 @@ func (c *Client) Upgrade(ctx context.Context, what UpgradeRequest) error {
 	for {
 		var l Line
 		switch err := lines.Decode(&l); {
-		case err != nil: // the new binary runs already
+		case err != nil: // the new binary is already running
 			return nil
 		case l.Error != "":
 			return errors.New(l.Error)
@@ -155,7 +156,7 @@ func (c *Client) Upgrade(ctx context.Context, what UpgradeRequest) error {
 	}
 }
 
-// waitExit returns when the process of a pidfd has ended.
+// waitExit waits until the process of a pidfd has exited.
 func waitExit(ctx context.Context, pidfd int) error {
 	wake, err := unix.Eventfd(0, unix.EFD_CLOEXEC)
 	if err != nil {
@@ -187,8 +188,8 @@ func waitExit(ctx context.Context, pidfd int) error {
 	}
 }
 
-// Evict asks for an eviction and calls progress for each of its steps. With an error, the result
-// says what was done until then, if the daemon has reported that.
+// Evict requests an eviction and calls progress for each step. After an error, the result describes
+// the completed work, if the daemon has reported it.
 func (c *Client) Evict(ctx context.Context, what EvictRequest, progress func(EvictStep)) (EvictResult, error) {
 	last, err := c.stream(ctx, "/evict", what, func(l Line) {
 		if l.Step != nil {
@@ -201,7 +202,7 @@ func (c *Client) Evict(ctx context.Context, what EvictRequest, progress func(Evi
 	return *last.Evicted, err
 }
 
-// Check asks for a check of records and objects.
+// Check requests a check of markers and objects.
 func (c *Client) Check(ctx context.Context, what CheckRequest, report func(Finding), progress func(Progress)) (CheckResult, error) {
 	last, err := c.stream(ctx, "/check", what, func(l Line) {
 		if l.Finding != nil {
@@ -217,7 +218,7 @@ func (c *Client) Check(ctx context.Context, what CheckRequest, report func(Findi
 	return *last.Checked, nil
 }
 
-// onProgress returns what calls progress for each line that has some.
+// onProgress returns a line handler that calls progress for each progress report.
 func onProgress(progress func(Progress)) func(Line) {
 	return func(l Line) {
 		if l.Progress != nil {
@@ -226,8 +227,8 @@ func onProgress(progress func(Progress)) func(Line) {
 	}
 }
 
-// stream sends a request and returns the last line of the answer. It calls each for every
-// other line.
+// stream sends a request and returns the last line of the response. It calls each for every other
+// line.
 func (c *Client) stream(ctx context.Context, path string, what any, each func(Line)) (Line, error) {
 	resp, err := c.post(ctx, path, what)
 	if err != nil {
@@ -251,7 +252,7 @@ func (c *Client) stream(ctx context.Context, path string, what any, each func(Li
 	}
 }
 
-// do sends a request and decodes the answer into result, unless that is nil.
+// do sends a request and decodes the response into result, unless result is nil.
 func (c *Client) do(ctx context.Context, method, path string, body io.Reader, result any) error {
 	ctx, cancel := c.bounded(ctx, "the daemon has not responded")
 	defer cancel()
@@ -287,7 +288,7 @@ func call[Result any](ctx context.Context, c *Client, path string, what any) (re
 	return result, err
 }
 
-// send sends a request and returns the answer, or the daemon's error.
+// send sends a request and returns the response, or the daemon's error.
 func (c *Client) send(ctx context.Context, method, path string, body io.Reader) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, method, "http://tierfs"+path, body)
 	if err != nil {
@@ -308,8 +309,8 @@ func (c *Client) send(ctx context.Context, method, path string, body io.Reader) 
 	}
 	defer resp.Body.Close()
 	var e errorBody
-	if resp.StatusCode == http.StatusBadRequest { // its reason is plain text
-		reason, _ := io.ReadAll(resp.Body) // without it, the status remains
+	if resp.StatusCode == http.StatusBadRequest { // the reason is plain text
+		reason, _ := io.ReadAll(resp.Body) // on failure, report only the status
 		return nil, fmt.Errorf("%s: the daemon responded with %s: %s", c.socket, resp.Status, bytes.TrimSpace(reason))
 	}
 	switch err := json.NewDecoder(resp.Body).Decode(&e); {
@@ -321,7 +322,7 @@ func (c *Client) send(ctx context.Context, method, path string, body io.Reader) 
 	return nil, fmt.Errorf("%s: the daemon responded with %s", c.socket, resp.Status)
 }
 
-// RemoteError is an error that the daemon has answered.
+// RemoteError is an error that the daemon returned.
 type RemoteError struct {
 	Message string
 	kind    error
@@ -329,7 +330,7 @@ type RemoteError struct {
 
 func (e *RemoteError) Error() string { return e.Message }
 
-// Unwrap returns ErrNotFound or ErrBusy if the error is one of them, else nil.
+// Unwrap returns ErrNotFound or ErrBusy if the error is of that kind, and nil otherwise.
 func (e *RemoteError) Unwrap() error { return e.kind }
 
 func statusError(status int, message string) error {

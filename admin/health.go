@@ -2,41 +2,43 @@ package admin
 
 import "time"
 
-// Problem is something that is wrong with a mount, and what to do about it.
+// Problem describes a problem of a mount and its fix.
 type Problem struct {
-	// Code names the kind of problem. Codes never change: docs/trouble.md has a section for each, and tierfs_problem has it as a label.
+	// Code names the kind of problem. Codes are stable: docs/trouble.md has a section for each
+	// code, and the metric tierfs_problem uses it as a label.
 	Code     string    `json:"code"`
 	Severity Severity  `json:"severity"`
-	Problem  string    `json:"problem"`          // what is wrong, in one line
-	Cure     string    `json:"cure"`             // what to do, in one line
-	Detail   string    `json:"detail,omitempty"` // the error behind it
+	Problem  string    `json:"problem"`          // a one-line description
+	Cure     string    `json:"cure"`             // a one-line fix
+	Detail   string    `json:"detail,omitempty"` // the underlying error
 	Since    time.Time `json:"since,omitzero"`
 }
 
-// Severity says how bad a problem is.
+// Severity is the severity of a problem.
 type Severity string
 
 const (
-	// SeverityError: something fails now, or is lost.
+	// SeverityError means that operations are failing now, or that data is lost.
 	SeverityError Severity = "error"
-	// SeverityWarning: nothing fails yet, but will if nobody does anything.
+	// SeverityWarning means that nothing fails yet, but will without intervention.
 	SeverityWarning Severity = "warning"
 )
 
-// Disk is the disk of the source.
+// Disk describes the backing file system.
 type Disk struct {
-	Size      int64 `json:"size_bytes"` // without what is kept for root
+	Size      int64 `json:"size_bytes"` // excluding blocks reserved for root
 	Used      int64 `json:"used_bytes"`
 	Available int64 `json:"available_bytes"`
-	// Above HighPercent the oldest segments are evicted, until no more than LowPercent are used. HighPercent 0: never.
+	// When usage exceeds HighPercent, the oldest segments are evicted until usage is at most
+	// LowPercent. A HighPercent of 0 disables this eviction.
 	HighPercent int `json:"high_percent"`
 	LowPercent  int `json:"low_percent"`
-	// Full: the broker's writes fail, and FullWhy is the error that they get.
+	// Full is set while the broker's writes fail, and FullWhy is their error.
 	Full    bool   `json:"full"`
 	FullWhy string `json:"full_why,omitempty"`
 }
 
-// UsedPercent is how much of the disk is used, as df(1) shows it.
+// UsedPercent returns the disk usage as df(1) computes it.
 func (d Disk) UsedPercent() float64 {
 	if d.Size <= 0 {
 		return 0
@@ -44,22 +46,23 @@ func (d Disk) UsedPercent() float64 {
 	return 100 * float64(d.Used) / float64(d.Size)
 }
 
-// FailedReads counts reads that failed since the daemon began.
+// FailedReads counts the reads that failed since the daemon started.
 type FailedReads struct {
 	Reads int64 `json:"reads"`
-	// Since is the first failure after ten minutes or more without one, Last the last one, of which File and Error tell.
+	// Since is the time of the first failure after at least ten minutes without failures. Last,
+	// File and Error describe the latest failure.
 	Since time.Time `json:"since,omitzero"`
 	Last  time.Time `json:"last,omitzero"`
 	File  string    `json:"file,omitempty"`
 	Error string    `json:"error,omitempty"`
-	// Unavailable has only the reads for which the store did not deliver in time. Its Since restarts
-	// after 30 seconds without one. Unreadable has only those that a retry will not fix, such as of
-	// a damaged or missing object. Reads is 0 until there is such a read.
+	// Unavailable covers only the reads that timed out waiting for the store; its Since restarts
+	// after 30 seconds without such a read. Unreadable covers only the reads that a retry will not
+	// fix, such as reads of a corrupt or missing object. Reads is 0 until there is such a read.
 	Unavailable ReadSeries `json:"unavailable,omitzero"`
 	Unreadable  ReadSeries `json:"unreadable,omitzero"`
 }
 
-// ReadSeries describes the failed reads of one cause. Its fields are those of [FailedReads].
+// ReadSeries describes the failed reads of one cause. Its fields are as in [FailedReads].
 type ReadSeries struct {
 	Reads int64     `json:"reads"`
 	Since time.Time `json:"since"`
@@ -79,8 +82,8 @@ type Stray struct {
 type Diverged struct {
 	Partition string  `json:"partition"`
 	Ratio     float64 `json:"ratio"` // bytes stored per byte of its recent segments
-	// Cause is "jitter" if every replica differs, "replica" if one differs from a majority, and
-	// "unknown" otherwise.
+	// Cause is "jitter" if every replica differs, "replica" if one replica differs from a majority,
+	// and "unknown" otherwise.
 	Cause string `json:"cause"`
 	// Volume is the name of the volume whose replica differs from the majority, if it is known.
 	Volume string `json:"volume,omitempty"`

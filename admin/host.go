@@ -1,6 +1,6 @@
 package admin
 
-// Host describes what the machine or the container allows the daemon.
+// Host describes the limits that the machine or the container imposes on the daemon.
 type Host struct {
 	// SysReadOnly is set if the daemon cannot write to /sys, or could not when it started.
 	SysReadOnly bool `json:"sys_read_only,omitempty"`

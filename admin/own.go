@@ -8,15 +8,14 @@ import (
 
 // Claimer is a [Daemon] that can make its mount the owner of its volume.
 type Claimer interface {
-	// TakeOwnership makes the mount the volume's owner, whoever was it until now, or says
-	// why not.
+	// TakeOwnership makes the mount the volume's owner, regardless of the previous owner.
 	TakeOwnership(ctx context.Context, what OwnRequest) error
 }
 
-// OwnRequest says which volume is to be taken over.
+// OwnRequest names the volume to take ownership of.
 type OwnRequest struct {
-	Volume string `json:"volume"` // its name, as the status has it: whoever asks must know it
-	// Lost: also when the store has none of the segments that only a store has.
+	Volume string `json:"volume"` // the volume's name as in the status, as a confirmation
+	// Lost allows the change even if the store has none of the evicted segments.
 	Lost bool `json:"lost,omitempty"`
 }
 
@@ -37,7 +36,7 @@ func (s *Server) own(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, struct{}{})
 }
 
-// TakeOwnership asks the daemon to take its volume over; see [Claimer].
+// TakeOwnership asks the daemon to take ownership of its volume; see [Claimer].
 func (c *Client) TakeOwnership(ctx context.Context, what OwnRequest) error {
 	resp, err := c.post(ctx, "/own", what)
 	if err != nil {

@@ -8,13 +8,14 @@ import (
 	"strings"
 )
 
-// page is all of what a browser needs: it loads nothing from elsewhere.
+// page is the complete web page. It loads no external resources.
 //
 //go:embed page/page.html
 var page string
 
-// pagePolicy lets a browser run and apply only what is in the page itself, and ask only the server that it came from: a topic whose name is markup
-// would do nothing even if the page took it for markup.
+// pagePolicy returns a Content-Security-Policy that allows only the page's own script and style,
+// and requests only to its own server. Markup in a topic name would thus be harmless even if the
+// page failed to escape it.
 func pagePolicy() string {
 	return strings.Join([]string{
 		"default-src 'none'", "img-src data:", "connect-src 'self'", "base-uri 'none'", "form-action 'none'",
@@ -22,7 +23,7 @@ func pagePolicy() string {
 	}, "; ")
 }
 
-// digestOf returns the digest of the page's one element of that name, as a policy has it.
+// digestOf returns the policy digest of the page's only element with that name.
 func digestOf(element string) string {
 	_, text, _ := strings.Cut(page, "<"+element+">")
 	text, _, _ = strings.Cut(text, "</"+element+">")
@@ -30,7 +31,7 @@ func digestOf(element string) string {
 	return "'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'"
 }
 
-// servePage answers at / and nowhere else.
+// servePage serves the page at exactly /.
 func servePage(mux *http.ServeMux) {
 	policy := pagePolicy()
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {

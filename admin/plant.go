@@ -6,45 +6,48 @@ import (
 	"net/http"
 )
 
-// Planter is a [Daemon] that can make partitions of other brokers replicas of its own.
+// Planter is a [Daemon] that can seed replicas from the partitions of other brokers.
 type Planter interface {
-	// Plant returns when that is done or ctx ends. progress counts segments, and is called by one goroutine at a time.
+	// Plant returns when it has finished or ctx ends. It calls progress with segment counts, from
+	// one goroutine at a time.
 	Plant(ctx context.Context, what PlantRequest, progress func(Progress)) (PlantResult, error)
 }
 
-// PlantRequest says which partitions a broker is about to get.
+// PlantRequest selects the partitions that a broker is about to receive.
 type PlantRequest struct {
-	Partitions []string `json:"partitions"` // names of their directories
-	// Topic stands in place of Partitions: a pattern for the topics of the partitions that are shared in the store.
+	Partitions []string `json:"partitions"` // directory names
+	// Topic is an alternative to Partitions: a pattern for the topics of the shared partitions in
+	// the store.
 	Topic string `json:"topic,omitempty"`
-	// Number narrows Topic to one partition of each topic; nil: all.
+	// Number restricts Topic to one partition of each topic; nil selects all partitions.
 	Number *uint32 `json:"number,omitempty"`
-	// Limit is how many partitions Topic may match that the broker does not have; 0: the default.
+	// Limit is the maximum number of partitions that Topic may match and the broker does not have
+	// yet; 0 selects the default.
 	Limit uint32 `json:"limit,omitempty"`
-	// TopicIDs are Kafka's ids of topics, by their names, where the store has several.
+	// TopicIDs maps topic names to Kafka topic ids, for names that have several ids in the store.
 	TopicIDs map[string]string `json:"topic_ids,omitempty"`
-	DryRun   bool              `json:"dry_run,omitempty"` // only say what would be done
+	DryRun   bool              `json:"dry_run,omitempty"` // only report the plan
 }
 
-// PlantResult says what became of each partition.
+// PlantResult reports the outcome for each partition.
 type PlantResult struct {
 	Partitions []Planted `json:"partitions"`
 	// Present are the partitions that match the request's Topic and that the broker has already.
 	Present []string `json:"present,omitempty"`
 }
 
-// Planted is one partition that was asked for.
+// Planted is the outcome for one requested partition.
 type Planted struct {
 	Partition string `json:"partition"`
-	Volume    string `json:"volume,omitempty"` // the names of those that it was taken from, with commas between them
+	Volume    string `json:"volume,omitempty"` // the source volumes, comma-separated
 	Segments  int64  `json:"segments"`
 	Bytes     int64  `json:"bytes"`
 	Next      uint64 `json:"next"`              // the offset from which the broker copies the rest
-	Refused   string `json:"refused,omitempty"` // why it was not planted
-	Notes     string `json:"notes,omitempty"`   // what the store lacks of it or had to be repaired, a line each
+	Refused   string `json:"refused,omitempty"` // why the partition was not seeded
+	Notes     string `json:"notes,omitempty"`   // missing or repaired data, one line each
 }
 
-// plant answers with lines for the progress, and one for the result.
+// plant responds with lines for the progress, and a line for the result.
 func (s *Server) plant(w http.ResponseWriter, r *http.Request) {
 	var what PlantRequest
 	if !decode(w, r, &what) {
@@ -60,7 +63,7 @@ func (s *Server) plant(w http.ResponseWriter, r *http.Request) {
 	end(line, Line{Planted: &result}, err)
 }
 
-// Plant asks for partitions of other brokers, and calls progress with the segments that are there.
+// Plant asks the daemon to seed replicas, and calls progress with the number of seeded segments.
 func (c *Client) Plant(ctx context.Context, what PlantRequest, progress func(Progress)) (PlantResult, error) {
 	last, err := c.stream(ctx, "/plant", what, onProgress(progress))
 	if err != nil {

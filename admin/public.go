@@ -6,8 +6,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// public answers monitoring: /metrics, /healthz (the daemon lives), /readyz
-// (the mount serves reads and owns its volume), /api/status, and a page for people.
+// public returns the handler for monitoring: /metrics, /healthz (the daemon is running), /readyz
+// (the mount serves reads and owns its volume), /api/status, and the web page.
 func public(o Options) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(o.Metrics, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))

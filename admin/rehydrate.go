@@ -8,31 +8,32 @@ import (
 
 // Rehydrater is a [Daemon] that can make remote segments local files again.
 type Rehydrater interface {
-	// Rehydrate returns when that is done or ctx ends; the result then says how far it came. progress is called by one
-	// goroutine at a time.
+	// Rehydrate returns when it has finished or ctx ends, with a result that describes the
+	// completed work. It calls progress from one goroutine at a time.
 	Rehydrate(ctx context.Context, what RehydrateRequest, progress func(Progress)) (RehydrateResult, error)
 }
 
-// RehydrateRequest says what is to come back.
+// RehydrateRequest selects the segments to rehydrate.
 type RehydrateRequest struct {
 	Topic     string `json:"topic"`     // pattern; "" = every topic
-	Off       bool   `json:"off"`       // end tiering for these topics, and delete their objects
+	Off       bool   `json:"off"`       // turn off tiering for these topics, and delete their objects
 	Bandwidth int64  `json:"bandwidth"` // bytes per second; 0 = no limit
 }
 
-// RehydrateResult is what came back.
+// RehydrateResult counts the rehydrated segments.
 type RehydrateResult struct {
 	Segments int64 `json:"segments"`
 	Bytes    int64 `json:"bytes"`
-	// With Off: partitions that are not tiered any more, and segments whose objects are deleted after the grace.
+	// With Off, Partitions counts the partitions that are no longer tiered, and Deleted the
+	// segments whose objects will be deleted after the grace period.
 	Partitions int64    `json:"partitions"`
 	Deleted    int64    `json:"deleted"`
-	Stayed     []Stayed `json:"stayed"` // still in the store only
-	// AllTopics: tiering has ended for the whole volume, future topics included.
+	Stayed     []Stayed `json:"stayed"` // segments that are still remote
+	// AllTopics is set if tiering is now off for the whole volume, including future topics.
 	AllTopics bool `json:"all_topics,omitempty"`
 }
 
-// rehydrate answers with lines for the progress, and one for the result.
+// rehydrate responds with lines for the progress, and a line for the result.
 func (s *Server) rehydrate(w http.ResponseWriter, r *http.Request) {
 	var what RehydrateRequest
 	if !decode(w, r, &what) {
@@ -48,7 +49,8 @@ func (s *Server) rehydrate(w http.ResponseWriter, r *http.Request) {
 	end(line, Line{Rehydrated: &result}, err)
 }
 
-// Rehydrate asks for remote segments to be made local files, and calls progress with the bytes that have come.
+// Rehydrate asks the daemon to turn remote segments into local files, and calls progress with the
+// number of downloaded bytes.
 func (c *Client) Rehydrate(ctx context.Context, what RehydrateRequest, progress func(Progress)) (RehydrateResult, error) {
 	last, err := c.stream(ctx, "/rehydrate", what, onProgress(progress))
 	if err != nil {

@@ -7,12 +7,14 @@ import (
 	"time"
 )
 
-// freePatience is how long an address may stay in use after its listener was closed: the holder closes its descriptor a moment later.
+// addressReleaseTimeout is how long an address may stay in use after its listener was closed,
+// because the supervisor closes its own descriptor slightly later.
 const freePatience = 2 * time.Second
 
-// Relisten moves the HTTP listener to another address; "" is none. If that fails, there is one at the old address. A successor needs the listener's
-// descriptor: put replaces what is kept for it, drop forgets that. An error of these is only logged, because the address is the new one all the same.
-// Call it after Serve.
+// Relisten moves the HTTP listener to another address, or stops it if address is "". After a
+// failure the listener is at the old address. A successor needs the listener's descriptor: put
+// replaces the descriptor that the supervisor keeps, and drop removes it. Their errors are only
+// logged, because the address has changed regardless. Relisten must be called after Serve.
 func (s *Server) Relisten(address string, put func(fd int) error, drop func() error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -24,7 +26,8 @@ func (s *Server) Relisten(address string, put func(fd int) error, drop func() er
 		return nil
 	}
 	next, err := net.Listen("tcp", address)
-	if errors.Is(err, syscall.EADDRINUSE) && s.monitoring != nil && portOf(address) == portOf(s.monitoring.Addr().String()) { // by the old listener
+	// The old listener may be the user of the port.
+	if errors.Is(err, syscall.EADDRINUSE) && s.monitoring != nil && portOf(address) == portOf(s.monitoring.Addr().String()) {
 		before := s.o.Listen
 		s.warn(errors.Join(s.stopPage(), drop()))
 		if next, err = listenFreed(address); err != nil {
@@ -43,7 +46,7 @@ func (s *Server) Relisten(address string, put func(fd int) error, drop func() er
 	return nil
 }
 
-// warn logs an error that leaves an old listener open, or a new one unknown to the holder.
+// warn logs an error that leaves an old listener open, or a new listener unknown to the supervisor.
 func (s *Server) warn(err error) {
 	if err != nil {
 		s.o.Log.Warn("cannot replace the HTTP listener cleanly; after a takeover it may be missing or use the old address", "err", err)
@@ -55,7 +58,7 @@ func portOf(address string) string {
 	return port
 }
 
-// listenFreed listens at an address that is about to be free.
+// listenFreed listens at an address that is about to be released.
 func listenFreed(address string) (net.Listener, error) {
 	for deadline := time.Now().Add(freePatience); ; time.Sleep(freePatience / 100) {
 		l, err := net.Listen("tcp", address)
@@ -65,14 +68,14 @@ func listenFreed(address string) (net.Listener, error) {
 	}
 }
 
-// startPage serves the page and the metrics. The caller holds mu.
+// startPage serves the page and the metrics. s.mu must be held.
 func (s *Server) startPage(address string, l net.Listener, put func(fd int) error) {
 	s.o.Listen, s.monitoring = address, l
 	s.page = s.serve(l, public(s.o))
 	s.warn(lend(l.(*net.TCPListener), put))
 }
 
-// stopPage ends what startPage began, if there is anything. The caller holds mu.
+// stopPage stops the server that startPage started, if any. s.mu must be held.
 func (s *Server) stopPage() error {
 	err := shutdown(s.page)
 	s.o.Listen, s.monitoring, s.page = "", nil, nil

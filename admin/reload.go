@@ -9,20 +9,21 @@ import (
 
 // Reloader is a [Daemon] that can read its settings again.
 type Reloader interface {
-	// Reload reads the settings again and applies those that can change while mounted. With an error nothing was changed.
+	// Reload reads the settings again and applies those that can change while mounted. After an
+	// error no setting has changed.
 	Reload(ctx context.Context) (Reloaded, error)
 }
 
-// Reloaded says what has changed since the settings were read last.
+// Reloaded lists the settings that have changed since the previous load.
 type Reloaded struct {
 	Applied   []ChangedSetting `json:"applied"`
-	AtUpgrade []ChangedSetting `json:"at_upgrade"`         // have an effect when another daemon takes the mount over
-	AtMount   []ChangedSetting `json:"at_mount"`           // have an effect with the next mount
-	Failed    string           `json:"failed,omitempty"`   // why a setting could not be changed, and what to do; the others were
-	Warnings  []string         `json:"warnings,omitempty"` // about settings that are valid but look like mistakes
+	AtUpgrade []ChangedSetting `json:"at_upgrade"`         // take effect at the next takeover
+	AtMount   []ChangedSetting `json:"at_mount"`           // take effect at the next mount
+	Failed    string           `json:"failed,omitempty"`   // why a setting was not applied; the others were
+	Warnings  []string         `json:"warnings,omitempty"` // valid settings that look like mistakes
 }
 
-// ChangedSetting is a setting with its new value, and the one of before. Secrets are "***".
+// ChangedSetting is a setting with its new and previous values. Secrets are "***".
 type ChangedSetting struct {
 	Key    string `json:"key"`
 	Value  string `json:"value"`

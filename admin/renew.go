@@ -10,12 +10,13 @@ import (
 )
 
 const (
-	renewPause = time.Second    // between two looks at the control socket
-	renewGrace = 3 * renewPause // how long a client waits for a socket that is missing
+	renewPause = time.Second    // between two checks of the control socket
+	renewGrace = 3 * renewPause // how long a client waits for a missing socket
 )
 
-// KeepSocket makes the control socket again when somebody has removed it, as programs do that clean up /run. keep gets the descriptor of the new one, as
-// from Lend. It returns when ctx ends. Call it after Serve. Whoever is connected to the old one stays so.
+// KeepSocket recreates the control socket if it is removed, for example by a program that cleans up
+// /run. keep receives the new socket's descriptor, as with Lend. Existing connections stay open.
+// KeepSocket must be called after Serve, and returns when ctx ends.
 func (s *Server) KeepSocket(ctx context.Context, keep func(fd int) error) {
 	path := s.control.Addr().String()
 	for tick := time.Tick(renewPause); ; {

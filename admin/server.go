@@ -17,13 +17,13 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Options of a Server.
+// Options configures a Server.
 type Options struct {
 	Daemon Daemon
 	RunDir string // directory of the control socket: [RunDir], except in tests
 	Volume string // the volume's id, for the name of the socket
-	// Control and Monitoring are the listening sockets of a previous daemon. They stay in
-	// use; Listen closes these files. nil: new sockets are made.
+	// Control and Monitoring are the listening sockets of a previous daemon, or nil to create new
+	// sockets. Listen continues to use the sockets and closes these files.
 	Control, Monitoring *os.File
 	Listen              string // address of the HTTP listener; "" = none
 	Metrics             prometheus.Gatherer
@@ -32,19 +32,19 @@ type Options struct {
 	Log   *slog.Logger
 }
 
-// Server answers on the control socket and the HTTP listener.
+// Server serves the control socket and the HTTP listener.
 type Server struct {
 	o        Options
 	control  *net.UnixListener
-	commands *http.Server // answers on the control socket; nil before Serve
+	commands *http.Server // serves the control socket; nil before Serve
 	group    errgroup.Group
-	base     context.Context    // of all requests; nil before Serve
-	cancel   context.CancelFunc // ends base
+	base     context.Context    // the parent of all request contexts; nil before Serve
+	cancel   context.CancelFunc // cancels base
 
-	mu         sync.Mutex   // guards what follows, and o.Listen
+	mu         sync.Mutex   // guards the fields below, and o.Listen
 	monitoring net.Listener // nil without an HTTP listener
-	page       *http.Server // answers on it
-	status     *http.Server // serves the status socket; nil without one
+	page       *http.Server // serves the HTTP listener
+	status     *http.Server // serves the status socket; nil if there is no such socket
 	closed     bool
 }
 
@@ -72,7 +72,7 @@ func listenMonitoring(o Options) (net.Listener, error) {
 	return l, errors.Join(err, o.Monitoring.Close())
 }
 
-// listenError says what to do if nothing can listen at the address of the settings.
+// listenError adds a fix to the error of listening at the configured address.
 func listenError(address string, err error) error {
 	remedy := "choose another address"
 	if errors.Is(err, syscall.EADDRINUSE) {
@@ -88,9 +88,9 @@ func listenControl(o Options) (*net.UnixListener, error) {
 	return listenSocket(o.RunDir, o.Volume)
 }
 
-// Lend calls the functions with the descriptors of the listening sockets. They may keep
-// duplicates for a successor. monitoring is called only if there is an HTTP listener.
-// (os.File.Fd cannot be used for this: it would make the socket blocking.)
+// Lend calls the functions with the descriptors of the listening sockets, which they may duplicate
+// for a successor. It calls monitoring only if there is an HTTP listener. os.File.Fd cannot be used
+// for this purpose, because it would make the socket blocking.
 func (s *Server) Lend(control, monitoring func(fd int) error) error {
 	err := lend(s.control, control)
 	if tcp, ok := s.monitoring.(syscall.Conn); ok {
@@ -110,8 +110,8 @@ func lend(c syscall.Conn, use func(fd int) error) error {
 	return err
 }
 
-// Serve answers requests in the background until Close. It may be called once, when every
-// method of the Daemon works.
+// Serve handles requests in the background until Close. It may be called once, after every method
+// of the Daemon is usable.
 func (s *Server) Serve() {
 	s.base, s.cancel = context.WithCancel(context.Background())
 	s.commands = s.serve(s.control, s.routes())
@@ -123,7 +123,7 @@ func (s *Server) Serve() {
 	}
 }
 
-// Address returns the address of the HTTP listener, "" without one.
+// Address returns the address of the HTTP listener, or "" if there is no listener.
 func (s *Server) Address() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -149,7 +149,7 @@ func (s *Server) newHTTPServer(h http.Handler) *http.Server {
 	}
 }
 
-// answer answers the connections of one listener.
+// accept serves the connections of a listener in the background.
 func (s *Server) answer(server *http.Server, l net.Listener) {
 	s.group.Go(func() error {
 		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
@@ -176,7 +176,8 @@ func (s *Server) Close() error {
 	return errors.Join(shutdown(s.commands), shutdown(page), shutdown(status), s.group.Wait())
 }
 
-// shutdown closes a server's listeners, and its connections when they are idle, or after closeGrace.
+// shutdown closes a server's listeners, and closes its connections once they are idle or closeGrace
+// has passed.
 func shutdown(server *http.Server) error {
 	if server == nil {
 		return nil
@@ -237,7 +238,7 @@ func (s *Server) routes() http.Handler {
 	return mux
 }
 
-// upgrade answers before the new binary starts, because the connection ends then.
+// upgrade responds before the new binary starts, because the exec closes the connection.
 func (s *Server) upgrade(w http.ResponseWriter, r *http.Request) {
 	var what UpgradeRequest
 	if !decode(w, r, &what) {
@@ -255,7 +256,7 @@ func (s *Server) upgrade(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// evict answers with a line for each step, and one for the result.
+// evict responds with a line for each step, and a line for the result.
 func (s *Server) evict(w http.ResponseWriter, r *http.Request) {
 	var what EvictRequest
 	if !decode(w, r, &what) {
@@ -266,7 +267,7 @@ func (s *Server) evict(w http.ResponseWriter, r *http.Request) {
 	endPartial(line, Line{Evicted: &result}, err)
 }
 
-// check answers with a line for each finding, and one for the result.
+// check responds with a line for each finding, and a line for the result.
 func (s *Server) check(w http.ResponseWriter, r *http.Request) {
 	var what CheckRequest
 	if !decode(w, r, &what) {
@@ -278,11 +279,11 @@ func (s *Server) check(w http.ResponseWriter, r *http.Request) {
 	end(line, Line{Checked: &result}, err)
 }
 
-// maxRequestBytes limits the body of a request. The largest is a plan: this holds 100,000
-// partitions and their topics' ids, with names of Kafka's maximum length.
+// maxRequestBytes limits the body of a request. The largest request is a PlantRequest, and the
+// limit fits 100,000 partitions and their topic ids with names of Kafka's maximum length.
 const maxRequestBytes = 64 << 20
 
-// decode decodes the body of a request. If that fails, it answers with the error and returns false.
+// decode decodes the body of a request. On failure it sends an error response and returns false.
 func decode(w http.ResponseWriter, r *http.Request, what any) bool {
 	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequestBytes)).Decode(what)
 	if err != nil {
@@ -291,8 +292,8 @@ func decode(w http.ResponseWriter, r *http.Request, what any) bool {
 	return err == nil
 }
 
-// stream returns a function that sends one line at once. It ignores errors: if the client is
-// gone, the request's context ends.
+// stream returns a function that sends and flushes one line. The function ignores errors, because
+// the request's context ends if the client is gone.
 func stream(w http.ResponseWriter) func(Line) {
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	out := json.NewEncoder(w)
@@ -311,7 +312,7 @@ func end(line func(Line), result Line, err error) {
 	line(result)
 }
 
-// endPartial sends the last line: the result, which says what was done, and the error if any.
+// endPartial sends the last line with the partial result and any error.
 func endPartial(line func(Line), result Line, err error) {
 	if err != nil {
 		result.Error = err.Error()
@@ -338,7 +339,7 @@ func writeJSON(w http.ResponseWriter, v any) {
 	_, _ = w.Write(append(body, '\n')) // an error means that the client is gone
 }
 
-// errorBody is the body of an answer that is an error.
+// errorBody is the body of an error response.
 type errorBody struct {
 	Error string `json:"error"`
 }

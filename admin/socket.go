@@ -26,13 +26,14 @@ func SocketPath(runDir, name string) string {
 	return filepath.Join(runDir, name+socketSuffix)
 }
 
-// maxCopies is how many copies of one source can be mounted on one machine at once.
+// maxCopies is how many copies of a backing directory can be mounted on one machine at the same
+// time.
 const maxCopies = 16
 
-// listenSocket opens the control socket of a volume. A socket on which nobody answers is
-// replaced. If another tierfs daemon is listening on the socket, or a dead mount has the name, that is another
-// copy of the source, because a source is served by one process only. This socket's name
-// then gets a number.
+// listenSocket opens the control socket of a volume, and replaces a stale socket. If another daemon
+// is listening on the socket, or a dead mount has its name, that mount is a copy of the backing
+// directory, because only one process can serve a directory. The new socket's name then gets a
+// number.
 func listenSocket(runDir, volume string) (*net.UnixListener, error) {
 	if err := privateDir(runDir); err != nil {
 		return nil, err
@@ -92,18 +93,18 @@ func inheritSocket(f *os.File) (*net.UnixListener, error) {
 	if !ok {
 		return nil, errors.Join(errors.New("the inherited control socket is not a Unix socket"), l.Close())
 	}
-	control.SetUnlinkOnClose(true) // a listener made from a file does not do so by default
+	control.SetUnlinkOnClose(true) // off by default for a listener made from a file
 	return control, nil
 }
 
-// Name returns the name of the control socket, which must be the mount's source: the
-// volume's id, with a number if another copy of the source is mounted on this machine.
+// Name returns the name of the control socket, which must be used as the mount's source: the volume
+// id, plus a number if another copy of the backing directory is mounted on this machine.
 func (s *Server) Name() string {
 	return strings.TrimSuffix(filepath.Base(s.control.Addr().String()), socketSuffix)
 }
 
-// privateDir creates the directory if it is missing, and makes sure that this user owns it and
-// nobody else can enter it.
+// privateDir creates the directory if it is missing, and ensures that this user owns it and no
+// other user can enter it.
 func privateDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("directory of control sockets: %w", err)

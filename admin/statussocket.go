@@ -16,9 +16,9 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// The status socket serves GET /status, and nothing else, to users other than root. It is in a
-// directory of its own, because every released daemon resets the run directory to mode 0700. It is
-// not handed over at a takeover: an older successor would keep it open and never respond.
+// The status socket serves only GET /status, to users other than root. It has its own directory,
+// because every released daemon resets the run directory to mode 0700. It is not handed over at a
+// takeover, because an older successor would keep it open and never respond.
 
 // Limits of the status socket, which keep a local user from overloading the daemon.
 const (
@@ -33,10 +33,10 @@ const (
 // statusDir returns the directory of the status sockets.
 func statusDir(runDir string) string { return filepath.Clean(runDir) + "-status" }
 
-// serveStatus creates the status socket, or creates it again. The mount works without the socket,
-// so a failure is only logged. The caller holds mu.
+// serveStatus creates or recreates the status socket. The mount works without the socket, so a
+// failure is only logged. s.mu must be held.
 func (s *Server) serveStatus() {
-	_ = shutdown(s.status) // of a socket that was removed
+	_ = shutdown(s.status) // the server of a removed socket
 	s.status = nil
 	l, err := listenStatus(s.statusPath())
 	if err != nil {

@@ -6,26 +6,26 @@ import (
 	"time"
 )
 
-// Viewer is a [Daemon] that shows more than its status to the page of the HTTP listener. Its methods may be called in parallel and never wait
-// for the store.
+// Viewer is a [Daemon] that provides the web page with data beyond its status. Its methods must be
+// safe for concurrent use, and never wait for the store.
 type Viewer interface {
-	// Partitions lists those of a topic.
+	// Partitions lists the partitions of a topic.
 	Partitions(topic string) []Partition
-	// History returns what the mount did within the last hour.
+	// History returns the mount's activity during the last hour.
 	History() History
 }
 
-// Partition is what of a partition is where.
+// Partition describes where a partition's data is stored.
 type Partition struct {
-	Path          string `json:"path"` // its directory, below the mount point
+	Path          string `json:"path"` // the directory, below the mount point
 	Segments      int64  `json:"segments"`
 	LocalBytes    int64  `json:"local_bytes"`
-	UploadedBytes int64  `json:"uploaded_bytes"` // those of LocalBytes that the store has, too
+	UploadedBytes int64  `json:"uploaded_bytes"` // the part of LocalBytes that is also in the store
 	RemoteBytes   int64  `json:"remote_bytes"`   // only in the store
 	LagBytes      int64  `json:"upload_lag_bytes"`
 }
 
-// Requests counts requests to the store, and bytes of bodies.
+// Requests counts the requests to the store and their body bytes.
 type Requests struct {
 	Since    time.Time `json:"since,omitzero"`
 	Put      int64     `json:"put"`
@@ -37,18 +37,18 @@ type Requests struct {
 	Received int64     `json:"received_bytes"`
 }
 
-// Sample has running totals since the daemon began, at one time.
+// Sample is a snapshot of the totals since the daemon started.
 type Sample struct {
 	At          time.Time `json:"at"`
 	Sent        int64     `json:"sent_bytes"`
 	Received    int64     `json:"received_bytes"`
-	Hits        int64     `json:"cache_hits"`   // reads of evicted data that the cache answered
-	Misses      int64     `json:"cache_misses"` // those that waited for the store
+	Hits        int64     `json:"cache_hits"`   // reads of evicted data served from the cache
+	Misses      int64     `json:"cache_misses"` // reads that waited for the store
 	FailedReads int64     `json:"failed_reads"`
-	DiskUsed    int64     `json:"disk_used_bytes"` // not a total: what is used at that time
+	DiskUsed    int64     `json:"disk_used_bytes"` // the current usage, not a total
 }
 
-// History is a list of samples, the oldest first.
+// History is a list of samples, oldest first.
 type History struct {
 	Every   float64  `json:"every_seconds"`
 	Samples []Sample `json:"samples"`
@@ -56,7 +56,7 @@ type History struct {
 
 var errNoView = errors.New("this daemon provides only its status")
 
-// serveView adds what the page asks for.
+// serveView adds the routes that the web page uses.
 func serveView(mux *http.ServeMux, d Daemon) {
 	viewer, _ := d.(Viewer)
 	mux.HandleFunc("GET /api/partitions", func(w http.ResponseWriter, r *http.Request) {

@@ -8,17 +8,17 @@ import (
 	"strings"
 )
 
-// Effect says from when on a mount heeds a setting that was changed.
+// Effect tells when a changed setting takes effect.
 type Effect int
 
-// Effects.
+// The times at which a setting can take effect.
 const (
-	AtOnce    Effect = iota // with a reload
-	AtUpgrade               // after a reload, when another daemon takes the mount over, as with `tierfs upgrade`
-	AtMount                 // with the next mount
+	AtOnce    Effect = iota // at a reload
+	AtUpgrade               // at the first takeover after a reload, such as `tierfs upgrade`
+	AtMount                 // at the next mount
 )
 
-// atOnce are the settings that a daemon applies while it serves.
+// atOnce lists the settings that a daemon applies while it is running.
 var atOnce = []string{
 	"retention.tiered_storage", "retention.default_local_retention_age", "retention.default_local_retention_size", topicPath,
 	"retention.disk_high_percent", "retention.disk_low_percent",
@@ -43,14 +43,15 @@ func EffectOf(path string) Effect {
 	return AtUpgrade
 }
 
-// Change is a setting that has another value than before.
+// Change describes a setting whose value has changed.
 type Change struct {
 	Path     string
-	From, To string // as the file would have them; "***" for a secret
+	From, To string // in the file's syntax; "***" for a secret
 	Effect   Effect
 }
 
-// Fixed returns the settings with the effect AtMount, secrets too. What Resolve fills in later is not there.
+// Fixed returns the settings with the effect AtMount, including secrets. It omits the values that
+// Resolve fills in later.
 func (c *Config) Fixed() map[string]string {
 	fixed := make(map[string]string)
 	for _, k := range c.keys() {
@@ -61,8 +62,8 @@ func (c *Config) Fixed() map[string]string {
 	return fixed
 }
 
-// Changes lists what is different in another Config. fixed is the result of Fixed when the mount was made; with nil, settings
-// that only a mount heeds are not compared.
+// Changes lists the settings that differ in to. fixed is the result of Fixed at the time of the
+// mount; if it is nil, settings with the effect AtMount are not compared.
 func (c *Config) Changes(to *Config, fixed map[string]string) []Change {
 	var list []Change
 	now := c.keys()
@@ -102,7 +103,8 @@ func (c *Config) inLine(k key) string {
 	return "[" + strings.Join(entries, "; ") + "]"
 }
 
-// With returns a copy that has the changed values of another Config, as far as they take effect at most as late as said.
+// With returns a copy of c with the values of to, for those changes that take effect no later than
+// latest.
 func (c *Config) With(to *Config, changes []Change, latest Effect) *Config {
 	next := *c
 	next.origins = make(map[string]Origin)
@@ -119,7 +121,7 @@ func (c *Config) With(to *Config, changes []Change, latest Effect) *Config {
 	return &next
 }
 
-// takeOrigins replaces the origins of a key, and of the keys in its entries, with those of from.
+// takeOrigins copies the origins of a key, and of the keys in its entries, from another Config.
 func (c *Config) takeOrigins(from *Config, key string) {
 	within := func(path string, _ Origin) bool { return path == key || strings.HasPrefix(path, key+".") }
 	maps.DeleteFunc(c.origins, within)

@@ -1,20 +1,17 @@
-// Package config is the settings of tierfs: what each is called, its default,
-// where its value came from, and whether it makes sense.
+// Package config defines the settings of tierfs: their names, defaults, origins and validation.
 //
-// It promises:
-//   - Flags beat environment variables, those beat the file, the file beats the
-//     defaults. Default has every key; a key that is not there is an error.
-//   - An error is an *Error: one line with the place (file and line, variable
-//     or flag), the key, the value and what to do. Secrets never appear in it.
-//   - Nothing is touched on disk or in a store. Load reads the file and
-//     Resolve looks at paths, no more.
+// The package guarantees:
+//   - Flags override environment variables, which override the file, which overrides the defaults.
+//     Default has every key, and an unknown key is an error.
+//   - An error is an *Error: one line with the origin (file and line, variable or flag), the key,
+//     the value and the fix. Errors never contain secrets.
+//   - Nothing is changed on disk or in a store. Load reads the file, and Resolve inspects paths.
 //
-// The file is TOML, see Default for its keys. A variable is TIERFS_ and the
-// key's path in upper case, joined by "_"; a flag is the path in lower case,
-// joined by "-". Durations are written "300 ms" or "1 d" (see Duration), sizes
-// "4 GiB" (see Bytes).
+// The file is TOML; see Default for its keys. An environment variable is TIERFS_ followed by the
+// key's path in upper case, joined by "_". A flag is the path in lower case, joined by "-".
+// Durations are written as "300 ms" or "1 d" (see Duration), and sizes as "4 GiB" (see Bytes).
 //
-// A Config is read by many goroutines at once and changed by nobody after Load.
+// A loaded Config is read concurrently, and must not be modified once it is shared.
 package config
 
 import (
@@ -23,7 +20,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/location"
 )
 
-// Config is all settings. Field names are the keys of the file.
+// Config contains all settings. The toml tags are the keys of the file.
 type Config struct {
 	Mount        Mount        `toml:"mount"`
 	Store        Store        `toml:"store"`
@@ -36,16 +33,16 @@ type Config struct {
 	Log          Log          `toml:"log"`
 	Prices       Prices       `toml:"prices"`
 
-	// By path. What is missing is a default.
+	// The maps are keyed by path. A setting without an entry has its default value.
 	origins map[string]Origin
-	written map[string]string // the values as somebody wrote them
+	written map[string]string // the values as the user wrote them
 	doubts  map[string]*Error // see Doubts
 }
 
-// Mount is what is mounted where, and how.
+// Mount contains the settings of the mount itself.
 type Mount struct {
 	Source           string   `toml:"source"`
-	Mountpoint       string   `toml:"mountpoint"` // "" = over the source
+	Mountpoint       string   `toml:"mountpoint"` // "" = over the backing directory
 	Layout           string   `toml:"layout"`     // auto, kafka, iggy, generic
 	Writes           string   `toml:"writes"`     // auto, through, writeback
 	ReadAhead        Bytes    `toml:"read_ahead"`
@@ -53,10 +50,10 @@ type Mount struct {
 	GenericQuietTime Duration `toml:"generic_quiet_time"`
 }
 
-// Store is the object store.
+// Store contains the settings of the object store.
 type Store struct {
 	Backend               string   `toml:"backend"` // fs, s3, gcs, azure
-	Volume                string   `toml:"volume"`  // "" = minted once
+	Volume                string   `toml:"volume"`  // "" = generated once
 	TakeOwnership         bool     `toml:"take_ownership"`
 	Share                 string   `toml:"share"`        // auto, off, or a name
 	SharePrefix           string   `toml:"share_prefix"` // "" = prefix
@@ -73,7 +70,7 @@ type Store struct {
 	Azure                 Azure    `toml:"azure"`
 }
 
-// The settings of each kind of store, [store.NAME], are declared in package location.
+// Package location declares the settings of each backend, [store.NAME].
 type (
 	StoreFS = location.FS
 	S3      = location.S3
@@ -81,7 +78,7 @@ type (
 	Azure   = location.Azure
 )
 
-// Upload is the way to the store.
+// Upload contains the settings for uploads.
 type Upload struct {
 	Concurrency    int      `toml:"concurrency"`
 	LoopBackoffMax Duration `toml:"loop_backoff_max"`
@@ -89,17 +86,17 @@ type Upload struct {
 	Bandwidth      Rate     `toml:"bandwidth"`
 }
 
-// Fetch is the way back.
+// Fetch contains the settings for reads from the store.
 type Fetch struct {
 	Concurrency int      `toml:"concurrency"`
-	Timeout     Duration `toml:"timeout"`     // Auto or Block, too
-	MaxBlocked  Count    `toml:"max_blocked"` // CountAuto, too
+	Timeout     Duration `toml:"timeout"`     // may be Auto or Block
+	MaxBlocked  Count    `toml:"max_blocked"` // may be CountAuto
 	BusyTimeout Duration `toml:"busy_timeout"`
 	Bandwidth   Rate     `toml:"bandwidth"`
 	Deny        []string `toml:"deny"`
 }
 
-// Cache is the chunk cache.
+// Cache contains the settings of the chunk cache.
 type Cache struct {
 	Path                string   `toml:"path"` // "" = state_dir/cache
 	Size                Bytes    `toml:"size"`
@@ -112,11 +109,11 @@ type Cache struct {
 	Memory              Bytes    `toml:"memory"`
 }
 
-// Retention is what stays local, and how objects are deleted.
+// Retention controls which segments stay local, and how objects are deleted.
 type Retention struct {
 	TieredStorage             bool     `toml:"tiered_storage"`
-	DefaultLocalRetentionAge  Duration `toml:"default_local_retention_age"`  // Unlimited, too
-	DefaultLocalRetentionSize Bytes    `toml:"default_local_retention_size"` // UnlimitedBytes, too
+	DefaultLocalRetentionAge  Duration `toml:"default_local_retention_age"`  // may be Unlimited
+	DefaultLocalRetentionSize Bytes    `toml:"default_local_retention_size"` // may be UnlimitedBytes
 	DiskHighPercent           int      `toml:"disk_high_percent"`
 	DiskLowPercent            int      `toml:"disk_low_percent"`
 	DeleteGrace               Duration `toml:"delete_grace"`
@@ -125,8 +122,8 @@ type Retention struct {
 	Topic                     []Topic  `toml:"topic"`
 }
 
-// Topic is the retention of the topics that its name matches. Load fills what
-// it leaves out from the defaults.
+// Topic is the retention rule for the topics that match Name. Load fills omitted fields from the
+// defaults.
 type Topic struct {
 	Name               string   `toml:"name"`
 	TieredStorage      bool     `toml:"tiered_storage"`
@@ -134,7 +131,7 @@ type Topic struct {
 	LocalRetentionSize Bytes    `toml:"local_retention_size"` // per topic
 }
 
-// Housekeeping is what can wait.
+// Housekeeping contains the settings of low-priority background work.
 type Housekeeping struct {
 	Interval               Duration `toml:"interval"`
 	IdleTimeout            Duration `toml:"idle_timeout"`
@@ -146,18 +143,19 @@ type Housekeeping struct {
 	VerifyInterval         Duration `toml:"verify_interval"`
 }
 
-// Admin is the HTTP listener.
+// Admin contains the settings of the HTTP listener.
 type Admin struct {
 	Listen string `toml:"listen"` // "" = off
 }
 
-// Log is the log, on stderr unless the mount is in the background.
+// Log contains the logging settings. The log goes to stderr unless the mount runs in the
+// background.
 type Log struct {
 	Level string `toml:"level"` // debug, info, warn, error
-	File  string `toml:"file"`  // of a mount in the background; "" = the journal
+	File  string `toml:"file"`  // for a background mount; "" = the journal
 }
 
-// Default returns the settings before file, environment and flags.
+// Default returns the settings before the file, the environment and flags are applied.
 func Default() *Config {
 	return &Config{
 		Mount: Mount{

@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// smallestSegment is less than any broker's segments have.
+// smallestSegment is a size below that of any realistic segment.
 const smallestSegment = MiB
 
-// thousands matches a number that is a thousand times as much where a point stands between thousands.
+// thousands matches a number whose decimal point may have been meant as a thousands separator.
 var thousands = regexp.MustCompile(`^\s*[1-9]\d{0,2}\.\d{3}(\D*)$`)
 
-// doubt returns what is probably meant otherwise, though it has a meaning; nil if nothing is.
+// warning returns a warning if the value is valid but looks like a mistake, and nil otherwise.
 func (k key) doubt(written string) *Error {
 	value := k.field.Interface()
 	size, isSize := value.(Bytes)
@@ -38,7 +38,8 @@ func (k key) doubt(written string) *Error {
 	return nil
 }
 
-// Doubts lists settings that are valid, but probably do not do what somebody meant. Each is one line, as an [Error] is.
+// Doubts returns warnings about settings that are valid but look like mistakes. Each warning is one
+// line, like any [Error].
 func (c *Config) Doubts() []*Error {
 	var list []*Error
 	for _, path := range slices.Sorted(maps.Keys(c.doubts)) {
@@ -63,7 +64,7 @@ func (c *Config) Doubts() []*Error {
 	return list
 }
 
-// covers reports whether one pattern matches all that another one does.
+// covers reports whether the pattern general matches every name that special matches.
 func covers(general, special string) bool {
 	return match(general, special, func(g, s byte) bool { return g == s || g == '?' && s != '*' })
 }

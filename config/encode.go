@@ -9,10 +9,11 @@ import (
 	"unicode/utf8"
 )
 
-// bytesMark begins an encoded string that is not UTF-8, such as a path. Its bytes follow in hexadecimal.
+// bytesMark is the prefix of an encoded string that is not valid UTF-8, such as a path. The
+// string's bytes follow in hexadecimal.
 const bytesMark = "\x00bytes:"
 
-// decoded returns the string that Encode wrote.
+// decoded reverses the encoding of a string by Encode.
 func decoded(s string) string {
 	if digits, ok := strings.CutPrefix(s, bytesMark); ok {
 		if b, err := hex.DecodeString(digits); err == nil {
@@ -22,16 +23,16 @@ func decoded(s string) string {
 	return s
 }
 
-// Encode writes every setting that is not as by default, secrets too, in the form that Load reads
-// from a file. An older version, which does not know all settings, can read it where the new ones are
-// not used. It is for a process' own memory: never put it where others can read.
+// Encode returns every setting that differs from its default, including secrets, in the file format
+// that Load reads. An older version can read the result if no newer setting is in use. The result
+// is meant for a process's private memory, and must never be stored where other users can read it.
 func (c *Config) Encode() []byte {
 	var out strings.Builder
 	defaults := Default().keys()
 	for i, k := range c.keys() {
 		if k.path != topicPath && !reflect.DeepEqual(k.field.Interface(), defaults[i].field.Interface()) {
 			value := k.quoted()
-			if s, ok := k.field.Interface().(string); ok && !utf8.ValidString(s) { // TOML has no such strings
+			if s, ok := k.field.Interface().(string); ok && !utf8.ValidString(s) { // TOML requires UTF-8
 				value = strconv.Quote(bytesMark + hex.EncodeToString([]byte(s)))
 			}
 			fmt.Fprintf(&out, "%s = %s\n", k.path, value)

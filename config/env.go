@@ -12,22 +12,22 @@ import (
 	"github.com/tierfs/tierfs/internal/suggest"
 )
 
-// FileVariable names the file of settings, as --config does.
+// FileVariable is the environment variable that names the settings file, as --config does.
 const FileVariable = "TIERFS_CONFIG"
 
-// storeVariables are what --store is on the command line.
+// storeVariables are the environment equivalents of --store.
 var storeVariables = []string{"TIERFS_STORE", "TIERFS_STORE_URL"}
 
 // shortVariables are the variables that do not name a single setting.
 var shortVariables = append([]string{FileVariable}, storeVariables...)
 
-// serviceVariable matches what Kubernetes and Docker put into the environment
-// for a service that is called tierfs: nobody's settings.
+// serviceVariable matches the variables that Kubernetes and Docker set for a service named tierfs.
+// They are not settings.
 var serviceVariable = regexp.MustCompile(`^TIERFS_(.*_)?(SERVICE_(HOST|PORT)|PORT)(_[0-9A-Z_]+)?$`)
 
-// environment applies variables that start with TIERFS_. One that is nearly a
-// setting, or starts like one, is an error, so that a slip of the pen is not a
-// silent default; what else starts with TIERFS_ is somebody else's.
+// environment applies the variables that start with TIERFS_. A variable that resembles a setting,
+// or starts like one, is an error, so that a typo does not silently select the default. Other
+// TIERFS_ variables are ignored.
 func (l *loader) environment(environ []string) error {
 	byEnv := make(map[string]string)
 	for path, k := range l.keys {
@@ -35,7 +35,7 @@ func (l *loader) environment(environ []string) error {
 	}
 	for _, entry := range environ {
 		name, value, _ := strings.Cut(entry, "=")
-		if slices.Contains(storeVariables, name) { // before the others: they say more of the store
+		if slices.Contains(storeVariables, name) { // first, so that more specific variables override the URL
 			if err := l.storeURL(value, Origin{FromEnv, name}); err != nil {
 				return err
 			}
@@ -62,7 +62,8 @@ func (l *loader) environment(environ []string) error {
 			if e := unknownVariable(name, slices.Sorted(maps.Keys(byEnv))); e != nil {
 				return e
 			}
-			if near := suggest.Nearest(name, shortVariables, 3); near != "" { // only a warning: releases accept it
+			// only a warning, because released versions accept the name
+			if near := suggest.Nearest(name, shortVariables, 3); near != "" {
 				l.cfg.doubts[name] = &Error{Where: name, Problem: "is not a setting", Remedy: "did you mean " + near + "?"}
 			}
 		}
@@ -84,8 +85,8 @@ func unknownVariable(name string, known []string) error {
 	return &Error{Where: name, Problem: "is not a setting", Remedy: remedy}
 }
 
-// topicVariable reads TIERFS_RETENTION_TOPIC: the list as TOML writes it in
-// one line, [{name = "a", local_retention_age = "6 h"}].
+// topicVariable reads TIERFS_RETENTION_TOPIC, a list of inline TOML tables: [{name = "a",
+// local_retention_age = "6 h"}].
 func (l *loader) topicVariable(value string, origin Origin) error {
 	var v map[string]any
 	if _, err := toml.Decode("v = "+value, &v); err != nil {
@@ -97,7 +98,7 @@ func (l *loader) topicVariable(value string, origin Origin) error {
 	return l.setTopics(v["v"], func(string) Origin { return origin })
 }
 
-// suggestion is the remedy for a name that is not there.
+// suggestion returns the fix for an unknown name.
 func suggestion(name string, names []string) string {
 	if n := suggest.Nearest(name, names, 2+len(strings.TrimPrefix(name, parent(name)))/3); n != "" {
 		return fmt.Sprintf("did you mean %s?", n)

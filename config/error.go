@@ -2,16 +2,16 @@ package config
 
 import "strings"
 
-// Error is one setting that is wrong.
+// Error describes an invalid setting.
 type Error struct {
-	Where   string // file and line, variable or flag; "" when nobody set it
+	Where   string // file and line, variable or flag; "" for a default
 	Key     string // "cache.chunk_size"; "" when the file is not TOML
-	Value   string // as it was written, "***" for a secret
+	Value   string // as written; "***" for a secret
 	Problem string // "is not a multiple of 4096"
-	Remedy  string // what to do
+	Remedy  string // how to fix the setting
 }
 
-// Error is one line: where, key and value, problem, remedy.
+// Error returns one line with the origin, key, value, problem and fix.
 func (e *Error) Error() string {
 	var b strings.Builder
 	if e.Where != "" {

@@ -13,25 +13,25 @@ import (
 	"github.com/tierfs/tierfs/objstore/location"
 )
 
-// key is one setting of a Config: its path, and the field that holds it.
+// key is one setting of a Config: its path and its field.
 type key struct {
 	path   string // "store.s3.bucket"
-	secret string // "whole", "user" (of a URL, or its query), or ""
-	help   string // what it is for
+	secret string // "whole", "user" (a URL's credentials or query), or ""
+	help   string // the description
 	field  reflect.Value
 }
 
 func (k key) env() string  { return "TIERFS_" + strings.ToUpper(strings.ReplaceAll(k.path, ".", "_")) }
 func (k key) flag() string { return strings.NewReplacer(".", "-", "_", "-").Replace(k.path) }
 
-// shown is value as an error or a listing may show it.
+// shown returns value with any secret redacted, for an error or a listing.
 func (k key) shown(value string) string {
 	switch {
 	case value == "" || value == `""`:
 	case k.secret == "whole", k.secret == "user" && strings.ContainsAny(value, "@?"):
 		return "***"
 	}
-	return location.Redact(value) // a URL may stand where none belongs
+	return location.Redact(value) // any value may contain a misplaced URL
 }
 
 // keys lists the settings of c in the order of its fields.
@@ -39,7 +39,7 @@ func (c *Config) keys() []key {
 	return fields("", reflect.ValueOf(c).Elem())
 }
 
-// fields lists the settings of one struct, tables inside it included.
+// fields lists the settings of a struct, including those of nested tables.
 func fields(prefix string, table reflect.Value) []key {
 	var list []key
 	for i := range table.NumField() {
@@ -57,7 +57,7 @@ func fields(prefix string, table reflect.Value) []key {
 	return list
 }
 
-// setText sets the field from what an environment variable or a flag says.
+// setText sets the field from the text of an environment variable or a flag.
 func (k key) setText(s string) error {
 	switch p := k.field.Addr().Interface().(type) {
 	case *string:
@@ -92,7 +92,7 @@ func (k key) setText(s string) error {
 	return fmt.Errorf("can only be set in the file")
 }
 
-// setValue sets the field from what the file says. Numbers and truth values may be in quotes.
+// setValue sets the field from a TOML value. Numbers and booleans may be quoted.
 func (k key) setValue(v any) error {
 	field := k.field.Addr().Interface()
 	switch v := v.(type) {
@@ -120,7 +120,7 @@ func (k key) setValue(v any) error {
 	return k.wrongType()
 }
 
-// wrongType is the error about a value in the file that is of a type that the field cannot take.
+// wrongType returns the error for a TOML value whose type does not fit the field.
 func (k key) wrongType() error {
 	switch k.field.Interface().(type) {
 	case bool:
@@ -149,7 +149,7 @@ func setStrings(p *[]string, items []any) error {
 	return nil
 }
 
-// words lists the values of a field that takes nothing else, nil for others.
+// words lists the allowed values of an enumerated setting, or nil for other settings.
 func (k key) words() []string {
 	switch k.path {
 	case "mount.layout":
@@ -170,7 +170,7 @@ func (k key) words() []string {
 	return location.Words(k.path)
 }
 
-// word is s as words has it, if it differs only in the case of letters.
+// word returns the allowed value that equals s except for case, or else s.
 func (k key) word(s string) string {
 	for _, w := range k.words() {
 		if strings.EqualFold(w, strings.TrimSpace(s)) {
@@ -207,7 +207,7 @@ func parseInt(s string) (int, error) {
 	return int(n), nil
 }
 
-// text writes the field's value as the file would have it, without quotes.
+// text formats the field's value in the file's syntax, without quotes.
 func (k key) text() string {
 	if items, ok := k.field.Interface().([]string); ok {
 		return strings.Join(items, ",")
@@ -215,7 +215,7 @@ func (k key) text() string {
 	return fmt.Sprint(k.field.Interface())
 }
 
-// example is how a value of the field's type is written, for remedies.
+// example shows how to write a value of the field's type, for use in errors.
 func (k key) example() string {
 	if k.path == "store.share" {
 		return `write "auto" to share within a Kafka cluster, "off" not to share, or a group's name in quotes`

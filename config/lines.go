@@ -5,13 +5,12 @@ import (
 	"strings"
 )
 
-// lines says on which line of a file each key stands. It looks at headers and
-// at what is left of an equals sign, which is enough for a file that has
-// parsed: a key that it misses has the line of the table around it.
+// lines maps each key of a file to its line number. It considers only table headers and the text
+// before an equals sign, which is sufficient for a file that has parsed. A key that it misses gets
+// the line of the enclosing table.
 type lines map[string]int
 
-// scanLines reads a file. Tables of an array are numbered from 0:
-// "retention.topic.0.name".
+// scanLines indexes a file. The tables of an array are numbered from 0: "retention.topic.0.name".
 func scanLines(data string) lines {
 	found := make(lines)
 	count := make(map[string]int)
@@ -48,7 +47,7 @@ func (l lines) add(path string, number int) {
 	}
 }
 
-// plainKey takes quotes, blanks and a closing bracket off a key.
+// plainKey strips quotes, spaces and a closing bracket from a key.
 func plainKey(s string) string {
 	s, _, _ = strings.Cut(s, "]")
 	parts := strings.Split(s, ".")
@@ -58,8 +57,8 @@ func plainKey(s string) string {
 	return strings.Join(parts, ".")
 }
 
-// of returns the line of path, or the first one of what is in it, or that of the nearest table around it; 0 when
-// there is none.
+// of returns the line of path, or else the first line of a key inside path, or else the line of the
+// nearest enclosing table, or else 0.
 func (l lines) of(path string) int {
 	if l[path] == 0 {
 		first := 0

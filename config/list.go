@@ -10,16 +10,16 @@ import (
 // Line is one setting as `tierfs config` shows it.
 type Line struct {
 	Path   string
-	Value  string // as the file would have it; "***" for a secret that is set
+	Value  string // in the file's syntax; "***" for a secret that is set
 	Origin Origin
 
 	// Idle is always false.
 	//
-	// Deprecated: every setting that the documents name has an effect.
+	// Deprecated: every documented setting has an effect.
 	Idle bool
 }
 
-// Lines lists all settings, entries of retention.topic one by one.
+// Lines lists all settings, with each entry of retention.topic expanded.
 func (c *Config) Lines() []Line {
 	var lines []Line
 	keys := c.keys()
@@ -38,15 +38,16 @@ func (c *Config) Lines() []Line {
 	return lines
 }
 
-// unused are settings of the first release that never had an effect. They are accepted in silence, and no document names them.
+// unused lists released settings that never had an effect. They are silently accepted, and are not
+// documented.
 var unused = []string{"store.part_size"}
 
-// Idle returns nothing.
+// Idle returns nil.
 //
-// Deprecated: every setting that the documents name has an effect.
+// Deprecated: every documented setting has an effect.
 func (c *Config) Idle() []Line { return nil }
 
-// Origin says where the value of a key came from.
+// Origin returns the origin of a key's value.
 func (c *Config) Origin(path string) Origin {
 	if o, ok := c.origins[path]; ok {
 		return o
@@ -54,7 +55,7 @@ func (c *Config) Origin(path string) Origin {
 	return Origin{Source: FromDefault}
 }
 
-// quoted writes the field's value as the file would have it.
+// quoted formats the field's value in the file's syntax.
 func (k key) quoted() string {
 	switch v := k.field.Interface().(type) {
 	case bool, int, Price:
@@ -83,12 +84,12 @@ type Key struct {
 	Env     string // "TIERFS_CACHE_CHUNK_SIZE"
 	Default string
 	Bool    bool // a flag without a value means true
-	Secret  bool // does not belong on a command line, where others see it
+	Secret  bool // must not be passed on a command line, which other users can see
 	Help    string
-	Unused  bool // accepted in silence, without an effect
+	Unused  bool // silently accepted, without an effect
 }
 
-// Keys lists all settings that one value can set.
+// Keys lists all settings that take a single value.
 func Keys() []Key {
 	var list []Key
 	for _, k := range Default().keys() {

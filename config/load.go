@@ -14,10 +14,10 @@ import (
 	"github.com/tierfs/tierfs/objstore/location"
 )
 
-// DefaultFile is read when no other file is named, if it is there.
+// DefaultFile is read, if it exists, when no other file is named.
 const DefaultFile = "/etc/tierfs/tierfs.toml"
 
-// Kinds of sources, from the weakest to the strongest.
+// The sources of a value, from lowest to highest precedence.
 const (
 	FromDefault = "default"
 	FromFile    = "file"
@@ -27,11 +27,11 @@ const (
 
 // Origin is where a value came from.
 type Origin struct {
-	Source string // one of the kinds of sources
+	Source string // one of the From constants
 	Where  string // "/etc/tierfs/tierfs.toml:12", "TIERFS_CACHE_SIZE", "--cache-size"; "" for a default
 }
 
-// String is one word or two, for people.
+// String returns a short description for display.
 func (o Origin) String() string {
 	if o.Source == FromDefault {
 		return FromDefault
@@ -46,15 +46,15 @@ type Setting struct {
 	Where string // "--cache-size", or the argument's name
 }
 
-// Input is what Load puts together.
+// Input contains the sources that Load merges.
 type Input struct {
-	File  string    // must be there; "" = DefaultFile if it is there
-	Env   []string  // as os.Environ has it
-	Flags []Setting // a later one beats an earlier one
+	File  string    // must exist; "" = DefaultFile if that exists
+	Env   []string  // in the format of os.Environ
+	Flags []Setting // later flags override earlier flags
 }
 
-// Load returns the effective settings, not yet validated. Errors are *Error,
-// or what the system says of a file that cannot be read.
+// Load returns the effective settings, without validating them. An error is an *Error, or the
+// system's error for a file that cannot be read.
 func Load(in Input) (*Config, error) {
 	c := Default()
 	c.origins, c.written, c.doubts = make(map[string]Origin), make(map[string]string), make(map[string]*Error)
@@ -83,7 +83,7 @@ func Load(in Input) (*Config, error) {
 type loader struct {
 	cfg         *Config
 	keys        map[string]key
-	topicTables []map[string]any // of the strongest source that has them
+	topicTables []map[string]any // from the highest-precedence source that has them
 	topicOrigin func(path string) Origin
 }
 
@@ -114,7 +114,8 @@ func (l *loader) file(path string) error {
 // table applies a table of the file, in the order of its lines.
 func (l *loader) table(prefix string, table map[string]any, origin func(string) Origin) error {
 	if url, ok := table["url"].(string); ok && prefix == "store." {
-		if err := l.storeURL(url, origin(storeURLPath)); err != nil { // before the others: they say more of the store
+		// first, so that more specific keys override the URL
+		if err := l.storeURL(url, origin(storeURLPath)); err != nil {
 			return err
 		}
 		delete(table, "url")
@@ -169,7 +170,7 @@ func (l *loader) value(path string, v any, origin Origin) error {
 			Where: origin.Where, Key: path, Problem: "is a table, not a value",
 			Remedy: fmt.Sprintf("start a line with [%s]", path),
 		}
-		if s, ok := v.(string); ok { // a list may hold a secret
+		if s, ok := v.(string); ok { // a list may contain a secret
 			e.Value = location.Redact(s)
 		}
 		return e
@@ -190,12 +191,12 @@ func (l *loader) value(path string, v any, origin Origin) error {
 	return nil
 }
 
-// knownTable reports whether settings begin with a word and a dot.
+// knownTable reports whether word is the name of a top-level table.
 func knownTable(word string) bool {
 	return slices.ContainsFunc(Default().keys(), func(k key) bool { return strings.HasPrefix(k.path, word+".") })
 }
 
-// text applies one value of the environment or the command line.
+// text applies one value from the environment or the command line.
 func (l *loader) text(path, s string, origin Origin) error {
 	k, ok := l.keys[path]
 	if !ok {
@@ -208,7 +209,7 @@ func (l *loader) text(path, s string, origin Origin) error {
 	return nil
 }
 
-// set notes where the value of a key came from, and how it was written.
+// set records the origin of a key's value, and how the value was written.
 func (l *loader) set(k key, written string, origin Origin) {
 	l.cfg.origins[k.path] = origin
 	l.cfg.written[k.path] = written
@@ -219,7 +220,7 @@ func (l *loader) set(k key, written string, origin Origin) {
 	}
 }
 
-// storeURL applies a short form of the store, as in --store.
+// storeURL applies a store URL, as in --store.
 func (l *loader) storeURL(url string, origin Origin) error {
 	list, err := StoreURL(url, origin.Where)
 	if err != nil {
@@ -244,7 +245,7 @@ func wrong(k key, value string, err error, origin Origin) *Error {
 	return e
 }
 
-// unknown is the error for a key that is not there.
+// unknown returns the error for an unknown key.
 func (l *loader) unknown(path string, origin Origin) *Error {
 	names := map[string]bool{storeURLPath: true}
 	for name := range l.keys {
@@ -258,5 +259,5 @@ func (l *loader) unknown(path string, origin Origin) *Error {
 	}
 }
 
-// parent is the path of the table around a key, "" at the top.
+// parent returns the path of the table that contains a key, or "" at the top level.
 func parent(path string) string { return path[:max(0, strings.LastIndexByte(path, '.'))] }

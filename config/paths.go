@@ -24,7 +24,7 @@ func (v *validator) topics() {
 	}
 }
 
-// CheckStore says what is missing to open the store.
+// CheckStore returns an error if a setting that is required to open the store is missing.
 func (c *Config) CheckStore() error {
 	missing := func(path, remedy string) error {
 		return &Error{Where: c.Origin("store.backend").Where, Key: path, Problem: "is missing", Remedy: remedy}
@@ -51,10 +51,9 @@ func (c *Config) CheckStore() error {
 	return nil
 }
 
-// Resolve makes the paths of a mount absolute, the source and the mount point free
-// of symbolic links, fills in those that follow from others, and checks that none
-// lies where the mount would cover it or show it. It looks at the file system and
-// changes nothing there.
+// Resolve makes the paths of a mount absolute, resolves symlinks in the backing directory and the
+// mount point, fills in derived paths, and checks that the mount would neither cover nor expose any
+// of the paths. It reads the file system but does not change it.
 func (c *Config) Resolve() error {
 	m := &c.Mount
 	if m.Source == "" {
@@ -96,8 +95,8 @@ func (c *Config) Resolve() error {
 	return nil
 }
 
-// outside checks that a path lies neither in the source nor in the mount
-// point, but for tierfs' own directory.
+// outside checks that a path is inside neither the backing directory nor the mount point, except
+// for tierfs's own directory.
 func (c *Config) outside(path, value, own string) error {
 	wrong := func(problem, remedy string) error {
 		return &Error{Where: c.Origin(path).Where, Key: path, Value: value, Problem: problem, Remedy: remedy}
@@ -116,13 +115,13 @@ func (c *Config) outside(path, value, own string) error {
 	return nil
 }
 
-// within says whether path is dir or lies below it, by the names alone.
+// within reports whether path is dir or lexically below dir.
 func within(path, dir string) bool {
 	rel, err := filepath.Rel(dir, path)
 	return err == nil && rel != ".." && !strings.HasPrefix(rel, "../")
 }
 
-// real resolves symbolic links in as much of path as there is.
+// realPath resolves symlinks in the part of path that exists.
 func real(path string) string {
 	rest := ""
 	for at := filepath.Clean(path); ; at = filepath.Dir(at) {

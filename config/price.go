@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Prices are what the store and the disks cost, for `tierfs status`.
+// Prices contains the prices of the store and the disks, for `tierfs status`.
 type Prices struct {
 	Currency        string `toml:"currency"`
 	StorageGiBMonth Price  `toml:"storage_gib_month"`
@@ -22,7 +22,7 @@ type Price float64
 
 var errNoPrice = errors.New("is not a price")
 
-// ParsePrice reads a Price.
+// ParsePrice parses a Price.
 func ParsePrice(s string) (Price, error) {
 	text, err := plainNumbers(strings.TrimSpace(s))
 	if err != nil {
@@ -35,5 +35,5 @@ func ParsePrice(s string) (Price, error) {
 	return Price(n), nil
 }
 
-// String writes p so that ParsePrice reads the same again.
+// String formats p so that ParsePrice returns the same value.
 func (p Price) String() string { return strconv.FormatFloat(float64(p), 'f', -1, 64) }

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// sampleWidth is where the comments of a sample file wrap, in columns.
+// sampleWidth is the column at which the comments of a sample file wrap.
 const sampleWidth = 100
 
 const sampleHead = `# Settings of tierfs. Each setting is shown with its default. To change one, remove the leading #.
@@ -29,8 +29,9 @@ const sampleTopic = `
 #local_retention_size = "50 GiB"   # for the topic, divided among its partitions
 `
 
-// Sample returns a settings file that explains every setting and sets none: each stands there with its default, commented out, but for the store's URL.
-// Every line has the whole name of its setting, so that it can be taken alone.
+// Sample returns a settings file that explains every setting. All settings are commented out, and
+// show their defaults except for the store URL. Every line has the full name of its setting, so it
+// can be copied on its own.
 func Sample() []byte {
 	var b strings.Builder
 	b.WriteString(sampleHead)
@@ -49,7 +50,7 @@ func Sample() []byte {
 	return []byte(b.String())
 }
 
-// comment writes a text as lines that begin with "# ".
+// comment wraps text into lines that begin with "# ".
 func comment(text string) string {
 	var b strings.Builder
 	column := 0

@@ -6,19 +6,20 @@ import (
 	"github.com/tierfs/tierfs/objstore/location"
 )
 
-// storeURLPath is a line of the file that says what --store says. It stands for several settings, and is none itself.
+// storeURLPath is the file's equivalent of --store. It expands to several settings, and is not a
+// setting itself.
 const storeURLPath = "store.url"
 
-// inMemory is a store for tests. It is refused here, where a user would choose it.
+// inMemory is the backend for tests. The settings reject it.
 const (
 	inMemory      = "sim"
 	memoryProblem = "keeps everything in memory: all data would be lost when tierfs exits, crashes or is upgraded"
 	memoryRemedy  = "name a directory, such as fs:/dir, or a bucket"
 )
 
-// StoreURL turns the value of --store into settings; see location.ParseURL for
-// its forms. A directory takes its prefix as fs:/dir?prefix=name. Without a prefix
-// in the URL store.prefix stays what it is. where is the flag's name.
+// StoreURL converts the value of --store into settings; see location.ParseURL for the syntax. A
+// directory takes its prefix as fs:/dir?prefix=name. If the URL has no prefix, store.prefix is
+// unchanged. where is the flag's name.
 func StoreURL(raw, where string) ([]Setting, error) {
 	b, err := location.ParseURL(raw)
 	if err != nil {
@@ -65,7 +66,7 @@ func (s *Store) Location() location.Config {
 	}
 }
 
-// StorageClass is that of the segments' own objects; "" is the bucket's.
+// StorageClass returns the storage class of segment objects, or "" for the bucket's default.
 func (s *Store) StorageClass() string {
 	if s.Backend == "s3" {
 		return s.S3.StorageClass

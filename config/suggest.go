@@ -8,12 +8,12 @@ import (
 	"github.com/tierfs/tierfs/internal/suggest"
 )
 
-// SuggestPattern returns advice about a topic pattern that matches none of the topics: what was
-// probably meant by a regular expression, a list or a misspelled name. It returns "" if it has none.
+// SuggestPattern returns advice about a topic pattern that matches no topic, such as the probable
+// meaning of a regular expression, a list or a misspelled name. It returns "" if it has no advice.
 func SuggestPattern(pattern string, topics []string) string {
 	globs := fromRegexp(pattern)
 	matches := func(name string) bool { return Match(globs[0], name) }
-	// A dot before * is valid in a pattern, so alone it is no proof of a regular expression.
+	// A dot before * is valid in a pattern, so it does not by itself indicate a regular expression.
 	if strings.ContainsAny(pattern, `^$|,()[]+\`) || slices.ContainsFunc(topics, matches) {
 		const rule = "a pattern is not a regular expression or a list, and only * and ? are wildcards"
 		switch {
@@ -44,7 +44,7 @@ func fromRegexp(expr string) (globs []string) {
 	return globs
 }
 
-// nearestPattern returns a pattern that matches a topic and differs from the given one only by
+// nearestPattern returns a pattern that matches a topic and differs from the given pattern only by
 // case or a few characters, or "". It keeps a trailing *.
 func nearestPattern(pattern string, topics []string) string {
 	stem, open := strings.CutSuffix(pattern, "*")

@@ -2,5 +2,5 @@ package config
 
 import "strings"
 
-// Text returns the text of a file that people have saved: a byte-order mark may say that it is UTF-16.
+// Text decodes a file that a user has saved, as UTF-16 if it has that byte-order mark.
 func Text(file []byte) string { return strings.TrimPrefix(utf8Of(file), "\ufeff") }

@@ -14,7 +14,8 @@ import (
 	"github.com/BurntSushi/toml"
 )
 
-// tomlError turns an error of the TOML parser into one that names the file, the line and the setting.
+// tomlError converts an error of the TOML parser into an error that names the file, the line and
+// the setting.
 func (l *loader) tomlError(file, data string, err error) error {
 	var p toml.ParseError
 	if !errors.As(err, &p) {
@@ -22,7 +23,7 @@ func (l *loader) tomlError(file, data string, err error) error {
 	}
 	where := fmt.Sprintf("%s:%d", file, p.Position.Line)
 	message := strings.TrimSuffix(p.Message, ".")
-	if strings.HasPrefix(message, "Key '") { // it names a key, and no value
+	if strings.HasPrefix(message, "Key '") { // the message names a key, but no value
 		return &Error{Where: where, Problem: "not TOML: " + message, Remedy: "correct this line"}
 	}
 	a, known := l.assignmentOn(data, p.Position.Line)
@@ -42,7 +43,7 @@ func (l *loader) tomlError(file, data string, err error) error {
 	return &Error{Where: where, Key: a.key.path, Problem: problem + message, Remedy: remedyOfText(message)}
 }
 
-// remedyOfText says what to do about characters that no editor shows.
+// remedyOfText returns the fix for a syntax error, including errors caused by invisible characters.
 func remedyOfText(message string) string {
 	switch {
 	case strings.Contains(message, "UTF-8"):
@@ -55,7 +56,7 @@ func remedyOfText(message string) string {
 	return "correct this line"
 }
 
-// utf8Of returns a file's text, which a byte-order mark may say to be UTF-16.
+// utf8Of returns a file's text, converted from UTF-16 if it has that byte-order mark.
 func utf8Of(data []byte) string {
 	var order binary.ByteOrder
 	switch {
@@ -75,7 +76,7 @@ func utf8Of(data []byte) string {
 
 var (
 	// quoted matches every quoted part of a message of the TOML parser. It has to match the short
-	// ones too: the closing quote of one would otherwise open the next match.
+	// parts too, because their closing quote would otherwise open the next match.
 	quoted = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'\\''|'[^']*'`)
 	// harmless matches a quoted part that is one character, or a delimiter of strings.
 	harmless = regexp.MustCompile(`^.(\\?.?|\\u[0-9a-f]{4}|0x[0-9a-f]{2}|["']+).$`)
@@ -94,13 +95,13 @@ func redactQuoted(message string) string {
 // assignment is a line of a file that sets a known key.
 type assignment struct {
 	key   key
-	name  string // as the line has it
-	value string // what follows, as it was written
-	colon bool   // a colon stands between them, as in YAML
+	name  string // as written
+	value string // the rest of the line, as written
+	colon bool   // the separator is a colon, as in YAML
 }
 
-// assignmentOn reads a line of a file that is not TOML. It knows no key in a file with strings of
-// several lines: the line may be in one, which may be a secret.
+// assignmentOn parses one line of a file that is not valid TOML. It finds no key in a file with
+// multi-line strings, because the line may be inside such a string, which may be a secret.
 func (l *loader) assignmentOn(data string, number int) (a assignment, ok bool) {
 	all := strings.SplitN(data, "\n", number+1)
 	if number < 1 || number > len(all) || strings.Contains(data, `"""`) || strings.Contains(data, "'''") {
@@ -122,7 +123,7 @@ func (l *loader) assignmentOn(data string, number int) (a assignment, ok bool) {
 	return a, false
 }
 
-// find returns a key by its path, also one of an entry of retention.topic.
+// find returns a key by its path, including the keys in entries of retention.topic.
 func (l *loader) find(path string) (key, bool) {
 	if k, ok := l.keys[path]; ok {
 		return k, true
@@ -140,7 +141,8 @@ func (l *loader) find(path string) (key, bool) {
 	return key{}, false
 }
 
-// misspelt says how the line must be written; nil if nothing is wrong with how the value is written.
+// misspelled returns an error that shows the correct syntax for the line, or nil if the value's
+// syntax is not the problem.
 func (a assignment) misspelt() *Error {
 	value := a.value
 	var v map[string]any

@@ -10,8 +10,8 @@ import (
 // topicPath is the key of the list of topics.
 const topicPath = "retention.topic"
 
-// For returns the retention of a topic: the first entry whose name matches, or
-// the defaults. An Iggy topic is "stream/topic".
+// For returns the retention rule of a topic: the first entry whose name matches, or the defaults.
+// An Iggy topic is named "stream/topic".
 func (r *Retention) For(topic string) Topic {
 	if i := r.entryOf(topic); i >= 0 {
 		return r.Topic[i]
@@ -51,13 +51,14 @@ func (r *Retention) defaultTopic() Topic {
 	}
 }
 
-// Match says whether the whole of name matches pattern, in which * stands for
-// any characters, "/" and none included, and ? for one.
+// Match reports whether all of name matches pattern. In the pattern, * matches any sequence of
+// characters, including "/" and the empty sequence, and ? matches a single character.
 func Match(pattern, name string) bool {
 	return match(pattern, name, func(p, n byte) bool { return p == '?' || p == n })
 }
 
-// match is Match with a function that says whether a character of the pattern, other than *, stands for one of the name.
+// match is like Match, but calls matchChar to compare a pattern character other than * with a
+// character of the name.
 func match(pattern, name string, one func(p, n byte) bool) bool {
 	star, mark := -1, 0
 	p, n := 0, 0
@@ -69,7 +70,7 @@ func match(pattern, name string, one func(p, n byte) bool) bool {
 		case p < len(pattern) && one(pattern[p], name[n]):
 			p++
 			n++
-		case star >= 0: // let the last * take one more
+		case star >= 0: // let the last * match one more character
 			mark++
 			p, n = star+1, mark
 		default:
@@ -79,8 +80,8 @@ func match(pattern, name string, one func(p, n byte) bool) bool {
 	return strings.Trim(pattern[p:], "*") == ""
 }
 
-// setTopics keeps a source's list until all sources are read: a stronger
-// source replaces the list, and an entry inherits the defaults as they are then.
+// setTopics saves a source's list until all sources are read. A source with higher precedence
+// replaces the list, and entries inherit the final defaults.
 func (l *loader) setTopics(v any, origin func(path string) Origin) error {
 	tables, ok := topicList(v)
 	if !ok {
@@ -112,7 +113,7 @@ func topicList(v any) ([]map[string]any, bool) {
 	return nil, false
 }
 
-// topics makes the entries.
+// topics builds the entries of retention.topic.
 func (l *loader) topics() error {
 	for i, table := range l.topicTables {
 		topic := l.cfg.Retention.defaultTopic()

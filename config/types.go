@@ -11,21 +11,21 @@ import (
 	"github.com/dustin/go-humanize"
 )
 
-// Duration is a length of time, written as a number and a unit, or several from the
-// largest to the smallest: "300 ms", "1 d", "1 h 30 min", "6 hours". ISO 8601 is read,
-// too: "PT6H". Where a setting allows it, it is a word: "unlimited", "auto", "block".
+// Duration is a length of time, written as one or more numbers with units, from the largest unit to
+// the smallest: "300 ms", "1 d", "1 h 30 min", "6 hours". ISO 8601 is accepted too: "PT6H". Some
+// settings allow the keywords "unlimited", "auto" and "block".
 type Duration time.Duration
 
-// The words. All but Unlimited are negative, which no number can be.
+// The keywords. All except Unlimited are negative, which no parsed number can be.
 const (
 	Unlimited Duration = math.MaxInt64 // "unlimited", or -1: never
-	Auto      Duration = -1            // "auto": the layout's own
-	Block     Duration = -2            // "block": for ever
+	Auto      Duration = -1            // "auto": the layout's default
+	Block     Duration = -2            // "block": wait forever
 )
 
 var durationWords = map[string]Duration{"unlimited": Unlimited, "auto": Auto, "block": Block}
 
-// durationUnits are those that String writes, largest first.
+// durationUnits lists the units that String writes, largest first.
 var durationUnits = []struct {
 	name string
 	unit time.Duration
@@ -34,7 +34,7 @@ var durationUnits = []struct {
 	{"ms", time.Millisecond}, {"µs", time.Microsecond}, {"ns", time.Nanosecond},
 }
 
-// ParseDuration reads a Duration. "0" needs no unit.
+// ParseDuration parses a Duration. "0" needs no unit.
 func ParseDuration(s string) (Duration, error) {
 	text := strings.TrimSpace(s)
 	if d, ok := durationWords[strings.ToLower(text)]; ok {
@@ -91,7 +91,8 @@ func sumOfParts(rest string) (Duration, error) {
 	return Duration(sum), nil
 }
 
-// multiply is number × unit: exact for a whole number, to the nanosecond for one with a fraction.
+// multiply returns number × unit, exactly for a whole number and rounded to nanoseconds for a
+// fraction.
 func multiply(number string, unit time.Duration) (time.Duration, error) {
 	if n, err := strconv.ParseInt(number, 10, 64); err == nil {
 		if n >= math.MaxInt64/int64(unit) {
@@ -109,7 +110,7 @@ func multiply(number string, unit time.Duration) (time.Duration, error) {
 	return time.Duration(math.Round(f)), nil
 }
 
-// String writes d so that ParseDuration reads the same again.
+// String formats d so that ParseDuration returns the same value.
 func (d Duration) String() string {
 	for word, v := range durationWords {
 		if d == v {
@@ -129,16 +130,15 @@ func (d Duration) String() string {
 	return strings.Join(parts, " ")
 }
 
-// Std returns d as the standard library has it; the words are what their
-// constants are.
+// Std converts d to a time.Duration. Keywords keep the values of their constants.
 func (d Duration) Std() time.Duration { return time.Duration(d) }
 
-// Bytes is a size, written as a number and a unit: B, kB, MB, GB, TB, PB or k, M, G, T, P
-// for powers of 1000, KiB, MiB, GiB, TiB, PiB or Ki, Mi, Gi, Ti, Pi for powers of 1024. Where
-// a setting allows it, it is "unlimited", or -1.
+// Bytes is a size, written as a number and a unit: B, kB, MB, GB, TB, PB or k, M, G, T, P for
+// powers of 1000, and KiB, MiB, GiB, TiB, PiB or Ki, Mi, Gi, Ti, Pi for powers of 1024. Some
+// settings allow "unlimited" or -1.
 type Bytes int64
 
-// Sizes.
+// Common sizes.
 const (
 	KiB            Bytes = 1 << 10
 	MiB            Bytes = 1 << 20
@@ -146,7 +146,7 @@ const (
 	UnlimitedBytes Bytes = math.MaxInt64 // "unlimited"
 )
 
-// ParseBytes reads Bytes. A number without a unit is bytes.
+// ParseBytes parses a size. A number without a unit means bytes.
 func ParseBytes(s string) (Bytes, error) {
 	text := strings.TrimSpace(s)
 	if strings.EqualFold(text, "unlimited") || text == unlimitedNumber {
@@ -174,7 +174,7 @@ func ParseBytes(s string) (Bytes, error) {
 	return Bytes(n), nil
 }
 
-// byteUnits are those that String writes, largest first.
+// byteUnits lists the units that String writes, largest first.
 var byteUnits = []struct {
 	name string
 	unit Bytes
@@ -183,7 +183,7 @@ var byteUnits = []struct {
 	{"MiB", MiB}, {"MB", 1e6}, {"KiB", KiB}, {"kB", 1e3},
 }
 
-// String writes b exactly, in the largest unit that divides it.
+// String formats b exactly, in the largest unit that divides it.
 func (b Bytes) String() string {
 	if b == UnlimitedBytes {
 		return "unlimited"
@@ -196,13 +196,13 @@ func (b Bytes) String() string {
 	return fmt.Sprintf("%d B", int64(b))
 }
 
-// Rate is bytes a second, written as Bytes with or without "/s", or "unlimited".
+// Rate is a number of bytes per second, written as Bytes with an optional "/s", or as "unlimited".
 type Rate int64
 
-// UnlimitedRate is no limit.
+// UnlimitedRate means no limit.
 const UnlimitedRate Rate = math.MaxInt64
 
-// ParseRate reads a Rate.
+// ParseRate parses a Rate.
 func ParseRate(s string) (Rate, error) {
 	s = strings.TrimSpace(s)
 	if n := len(s) - len("/s"); n > 0 && strings.EqualFold(s[n:], "/s") {
@@ -212,7 +212,7 @@ func ParseRate(s string) (Rate, error) {
 	return Rate(b), err
 }
 
-// String writes r so that ParseRate reads the same again.
+// String formats r so that ParseRate returns the same value.
 func (r Rate) String() string {
 	if r == UnlimitedRate {
 		return "unlimited"
@@ -223,10 +223,10 @@ func (r Rate) String() string {
 // Count is a whole number or "auto".
 type Count int
 
-// CountAuto is "auto": the layout's own.
+// CountAuto is "auto", which selects the layout's default.
 const CountAuto Count = -1
 
-// ParseCount reads a Count.
+// ParseCount parses a Count.
 func ParseCount(s string) (Count, error) {
 	s = strings.TrimSpace(s)
 	if strings.EqualFold(s, "auto") {
@@ -239,7 +239,7 @@ func ParseCount(s string) (Count, error) {
 	return Count(n), nil
 }
 
-// String writes c so that ParseCount reads the same again.
+// String formats c so that ParseCount returns the same value.
 func (c Count) String() string {
 	if c == CountAuto {
 		return "auto"

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// unlimitedNumber is what Kafka's settings have for "unlimited".
+// unlimitedNumber is the value that Kafka's settings use for "unlimited".
 const unlimitedNumber = "-1"
 
-// misspelt is an error about a value of which it is known how it must be written.
+// syntaxError is an error about a value whose correct spelling is known.
 type misspelt struct{ problem, remedy string }
 
 func (e *misspelt) Error() string { return e.problem + ": " + e.remedy }
@@ -22,7 +22,7 @@ var (
 	errNoBool        = errors.New("is neither true nor false")
 )
 
-// timeUnits has the names of units of time, in lower case.
+// timeUnits maps the lowercase names of time units to their lengths.
 var timeUnits = func() map[string]time.Duration {
 	names := make(map[string]time.Duration)
 	for length, of := range map[time.Duration]string{
@@ -42,7 +42,8 @@ var timeUnits = func() map[string]time.Duration {
 	return names
 }()
 
-// unitLength returns the length of a unit of time. A capital M is refused: it is a month elsewhere.
+// unitLength returns the length of a time unit. A capital M is rejected, because it means a month
+// in other programs.
 func unitLength(name string) (time.Duration, error) {
 	if name == "" {
 		return 0, errors.New("has no unit")
@@ -50,7 +51,8 @@ func unitLength(name string) (time.Duration, error) {
 	if name == "M" {
 		return 0, &misspelt{`has the unit "M", which may be minutes or months`, `write "min" or days`}
 	}
-	length, ok := timeUnits[strings.ToLower(strings.ReplaceAll(name, "μ", "µ"))] // there are two such letters
+	// Greek mu and the micro sign look alike
+	length, ok := timeUnits[strings.ToLower(strings.ReplaceAll(name, "μ", "µ"))]
 	if !ok {
 		return 0, fmt.Errorf("has the unknown unit %q", name)
 	}
@@ -61,14 +63,14 @@ func isLetter(r rune) bool {
 	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r == 'µ' || r == 'μ'
 }
 
-// sizeUnits has the units of sizes in lower case, and how package humanize writes them.
+// sizeUnits maps lowercase size units to their spelling in package humanize.
 var sizeUnits = map[string]string{
 	"": "", "b": "B", "byte": "B", "bytes": "B",
 	"k": "kB", "m": "MB", "g": "GB", "t": "TB", "p": "PB", "kb": "kB", "mb": "MB", "gb": "GB", "tb": "TB", "pb": "PB",
 	"ki": "KiB", "mi": "MiB", "gi": "GiB", "ti": "TiB", "pi": "PiB", "kib": "KiB", "mib": "MiB", "gib": "GiB", "tib": "TiB", "pib": "PiB",
 }
 
-// bits matches units that are bits as often as bytes.
+// bits matches units that may mean either bits or bytes.
 var bits = regexp.MustCompile(`^[KMGTP]b$`)
 
 func sizeUnit(name string) (string, error) {
@@ -82,10 +84,10 @@ func sizeUnit(name string) (string, error) {
 	return unit, nil
 }
 
-// isoDuration matches a duration of ISO 8601 without years and months, whose lengths differ.
+// isoDuration matches an ISO 8601 duration without years and months, whose lengths vary.
 var isoDuration = regexp.MustCompile(`^(?i:P(?:([\d.]+)W)?(?:([\d.]+)D)?(?:T(?:([\d.]+)H)?(?:([\d.]+)M)?(?:([\d.]+)S)?)?)$`)
 
-// fromISO writes a duration of ISO 8601 with the units of timeUnits.
+// fromISO rewrites an ISO 8601 duration with the units of timeUnits.
 func fromISO(s string) (string, error) {
 	found := isoDuration.FindStringSubmatch(s)
 	text := ""
@@ -108,11 +110,12 @@ var (
 )
 
 func withoutUnderscores(s string) string {
-	return underscore.ReplaceAllString(underscore.ReplaceAllString(s, "$1$2"), "$1$2") // twice, for single digits between
+	// Replace twice, because matches overlap at a single digit between two underscores.
+	return underscore.ReplaceAllString(underscore.ReplaceAllString(s, "$1$2"), "$1$2")
 }
 
-// plainNumbers takes the underscores out of a text's numbers, and no-break spaces. A comma is an error: it is a
-// point in some languages, and nothing in others.
+// plainNumbers removes underscores from the numbers in s, and replaces no-break spaces. A comma is
+// an error, because it is a decimal point in some locales and a thousands separator in others.
 func plainNumbers(s string) (string, error) {
 	s = withoutUnderscores(strings.ReplaceAll(s, "\u00a0", " "))
 	found := comma.FindStringSubmatch(s)

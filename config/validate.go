@@ -15,9 +15,9 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Validate checks every value on its own and against the others, without
-// looking at any file. The error is an *Error about the first that is wrong.
-// What only a mount needs, CheckStore and Resolve check.
+// Validate checks every value on its own and against the other values, without accessing any file.
+// It returns an *Error for the first invalid setting. CheckStore and Resolve check the settings
+// that only a mount needs.
 func (c *Config) Validate() error {
 	v := &validator{cfg: c, keys: make(map[string]key)}
 	for _, k := range c.keys() {
@@ -41,14 +41,14 @@ func (c *Config) Validate() error {
 	return v.err
 }
 
-// validator keeps the first error.
+// validator records the first error.
 type validator struct {
 	cfg  *Config
 	keys map[string]key
 	err  *Error
 }
 
-// must notes an error about a key unless ok.
+// must records an error about a key unless ok is true.
 func (v *validator) must(ok bool, path, problem, remedy string) {
 	if ok || v.err != nil {
 		return
@@ -61,7 +61,7 @@ func (v *validator) must(ok bool, path, problem, remedy string) {
 	v.err = &Error{Where: v.cfg.Origin(path).Where, Key: path, Value: k.shown(value), Problem: problem, Remedy: remedy}
 }
 
-// word allows what words has for the key.
+// word requires one of the key's allowed values.
 func (v *validator) word(path, value string) {
 	allowed := v.keys[path].words()
 	v.must(slices.Contains(allowed, value), path, "is not known", fmt.Sprintf("use one of %q", allowed))
@@ -75,7 +75,7 @@ func (v *validator) size(path string, n, low, high Bytes) {
 	v.must(n >= low && n <= high, path, "is out of range", fmt.Sprintf("use %s to %s", low, high))
 }
 
-// duration allows low to high, and the words.
+// duration requires a value from low to high, or one of the keywords.
 func (v *validator) duration(path string, d, low, high Duration, words ...Duration) {
 	allowed := fmt.Sprintf("use %s to %s", low, high)
 	for _, w := range words {
@@ -87,7 +87,7 @@ func (v *validator) duration(path string, d, low, high Duration, words ...Durati
 	v.must(d >= low && d <= high, path, "is out of range", allowed)
 }
 
-// rate allows no limit, or one that lets a chunk through in reasonable time.
+// rate requires no limit, or a limit that transfers a chunk in reasonable time.
 func (v *validator) rate(path string, r Rate) {
 	low := Rate(64 * KiB)
 	v.must(r >= low, path, "is too low", fmt.Sprintf("use %s or more, or %q", low, UnlimitedRate))

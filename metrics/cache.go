@@ -2,7 +2,7 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// Cache counts what the chunk cache does and how long cold reads wait.
+// Cache contains the metrics of the chunk cache and of cold reads.
 type Cache struct {
 	hits, misses            prometheus.Counter
 	trimmed, bad, bypassed  prometheus.Counter
@@ -32,7 +32,7 @@ func newCache(r registry) *Cache {
 	}
 }
 
-// Hit counts a chunk read that the cache answered.
+// Hit counts a chunk read that the cache served.
 func (c *Cache) Hit() {
 	if c != nil {
 		c.hits.Inc()
@@ -53,21 +53,21 @@ func (c *Cache) Trimmed(n int) {
 	}
 }
 
-// Foreseen counts a fetch for a read that is only expected.
+// Foreseen counts a prefetch.
 func (c *Cache) Foreseen() {
 	if c != nil {
 		c.foreseen.Inc()
 	}
 }
 
-// ForeseenRight counts such a fetch when the first reader comes to it.
+// ForeseenRight counts a prefetch whose data is read for the first time.
 func (c *Cache) ForeseenRight() {
 	if c != nil {
 		c.foreseenRight.Inc()
 	}
 }
 
-// BadChunk counts a chunk whose bytes on the cache's disk were wrong.
+// BadChunk counts a chunk that was corrupt on the cache's disk.
 func (c *Cache) BadChunk() {
 	if c != nil {
 		c.bad.Inc()
@@ -81,7 +81,8 @@ func (c *Cache) Bypass() {
 	}
 }
 
-// Refetched counts bytes that were fetched again within an hour after they had been dropped because the cache was full.
+// Refetched counts bytes that were fetched again within an hour after they had been dropped because
+// the cache was full.
 func (c *Cache) Refetched(bytes int64) {
 	if c != nil {
 		add(c.refetched, bytes)

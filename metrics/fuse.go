@@ -7,8 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// FuseOp is an operation of the kernel. It is a number so that counting a
-// request is an index into an array.
+// FuseOp is a FUSE operation. It is a number so that counting a request only indexes an array.
 type FuseOp uint8
 
 // The operations, in the order of their names below.
@@ -67,7 +66,7 @@ func (op FuseOp) String() string {
 	return fuseOpNames[op]
 }
 
-// Fuse counts the requests of the kernel.
+// Fuse contains the metrics of FUSE requests.
 type Fuse struct {
 	requests  [numFuseOps]prometheus.Counter
 	seconds   [numFuseOps]prometheus.Observer
@@ -86,8 +85,7 @@ func newFuse(r registry) *Fuse {
 	return f
 }
 
-// Request counts one answered request and how long its handler took. It
-// allocates nothing.
+// Request counts one completed request and the duration of its handler. It allocates nothing.
 func (f *Fuse) Request(op FuseOp, took time.Duration) {
 	if f == nil {
 		return
@@ -100,7 +98,7 @@ func (f *Fuse) Request(op FuseOp, took time.Duration) {
 	f.seconds[op].Observe(took.Seconds())
 }
 
-// Answered returns how many requests were answered.
+// Answered returns the number of completed requests.
 func (f *Fuse) Answered() int64 {
 	if f == nil {
 		return 0
@@ -108,11 +106,11 @@ func (f *Fuse) Answered() int64 {
 	return f.answered.Load()
 }
 
-// Takeover counts that this daemon took the mount over from another one.
+// Takeover counts one takeover of the mount.
 func (f *Fuse) Takeover() { f.Takeovers(1) }
 
-// Takeovers counts how often daemons have taken the mount over so far. Each daemon calls it once, after its own takeover, so that the count does not
-// begin again with it.
+// Takeovers adds the number of takeovers of the mount so far. Each daemon calls it once after its
+// own takeover, so that the counter does not restart at 0.
 func (f *Fuse) Takeovers(times uint64) {
 	if f != nil {
 		f.takeovers.Add(float64(times))

@@ -2,7 +2,7 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// Housekeeping counts what comparisons of the store with the volume's records find.
+// Housekeeping contains the metrics of the comparison between the store and the volume's markers.
 type Housekeeping struct {
 	passes  prometheus.Counter
 	orphans prometheus.Counter
@@ -16,7 +16,8 @@ func newHousekeeping(r registry) *Housekeeping {
 	}
 }
 
-// Passed counts a pass, the uploads that nothing named, and the segments that are uploaded again because their object was lost.
+// Passed counts a pass, the orphaned uploads that it found, and the segments that are uploaded
+// again because their object was lost.
 func (h *Housekeeping) Passed(orphans, again int) {
 	if h == nil {
 		return

@@ -1,16 +1,15 @@
-// Package metrics has all metrics of tierfs, each with a typed method that counts it.
+// Package metrics defines all metrics of tierfs, each with a typed method that updates it.
 //
-// It promises:
-//   - Every name is in names.go and starts with "tierfs_". Times are in
-//     seconds and sizes in bytes.
-//   - Every method may be called on a nil receiver and then counts nothing: a test
-//     or a command line tool passes nil where a daemon passes metrics.
-//   - Every method may be called from many goroutines at once, and none blocks.
-//     Only a scrape calls other code: see Tier.Collect.
-//   - The number of time series is bounded: label values are constants of the
-//     code, and topics are labels only up to MaxTopics (see Topics).
+// The package guarantees:
+//   - Every name is in names.go and starts with "tierfs_". Times are in seconds and sizes in bytes.
+//   - Every method does nothing on a nil receiver, so tests and commands can pass nil.
+//   - Every method is safe for concurrent use and does not block. Only a scrape calls other code;
+//     see Tier.Collect.
+//   - The number of time series is bounded: label values are constants, except for at most
+//     MaxTopics topics (see Topics).
 //
-// Nothing is kept on disk: counters start at 0 with each daemon, except the one of takeovers.
+// Nothing is stored on disk. Counters start at 0 with each daemon, except for the number of
+// takeovers.
 package metrics
 
 import (
@@ -20,19 +19,19 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Metrics is one daemon's set of metrics, grouped by the component that counts.
+// Metrics is one daemon's set of metrics, grouped by component.
 type Metrics struct {
 	Store  *Store  // requests to the object store
 	Cache  *Cache  // the chunk cache and cold reads
 	Upload *Upload // uploads, evictions, deletions
-	Tier   *Tier   // where the bytes are
-	Fuse   *Fuse   // requests of the kernel
+	Tier   *Tier   // segment states and locations
+	Fuse   *Fuse   // FUSE requests
 
-	Housekeeping *Housekeeping // comparisons of the store with the volume's records
+	Housekeeping *Housekeeping // comparison of the store with the markers
 }
 
-// New creates all metrics and registers them with reg, unless that is nil. It panics
-// if reg has one of the names already: each daemon needs a Registerer of its own.
+// New creates all metrics and registers them with reg, unless reg is nil. It panics if a name is
+// already registered, so each daemon needs its own Registerer.
 func New(reg prometheus.Registerer) *Metrics {
 	r := registry{reg}
 	return &Metrics{
@@ -46,7 +45,7 @@ func New(reg prometheus.Registerer) *Metrics {
 	}
 }
 
-// MaxTopics is how many topics appear as label values of their own.
+// MaxTopics is the number of topics that get their own label value.
 const MaxTopics = 200
 
 // OtherTopics stands for all topics beyond the first MaxTopics, and for names that are not UTF-8.
@@ -76,7 +75,7 @@ func (t *Topics) Label(topic string) string {
 	return topic
 }
 
-// registry makes metrics from the descriptions in names.go.
+// registry creates metrics from the descriptions in names.go.
 type registry struct{ reg prometheus.Registerer }
 
 func (r registry) register(c prometheus.Collector) {
@@ -115,7 +114,7 @@ func (r registry) histograms(d desc, buckets []float64) *prometheus.HistogramVec
 	return h
 }
 
-// add counts n when it is positive; a counter panics on a negative one.
+// add adds n to c if n is positive, because a counter panics on a negative value.
 func add(c prometheus.Counter, n int64) {
 	if n > 0 {
 		c.Add(float64(n))

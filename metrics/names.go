@@ -46,7 +46,7 @@ var (
 	descRetired        = desc{"tierfs_retired_total", "Segments garbage-collected from the store.", nil}
 )
 
-// Comparisons of the store with the volume's records.
+// Comparison of the store with the volume's markers.
 var (
 	descPasses        = desc{"tierfs_housekeeping_passes_total", "Housekeeping passes, including failed passes.", nil}
 	descOrphans       = desc{"tierfs_orphans_total", "Orphaned uploads (in the store, but referenced by no segment) found and scheduled for deletion.", nil}
@@ -54,7 +54,7 @@ var (
 	descMissing       = desc{"tierfs_missing_segments", "Uploaded segments whose object was missing or had the wrong size in the last complete verification of the store.", nil}
 )
 
-// Where the bytes are. These are read at each scrape.
+// Segment states and locations. Each scrape reads these values.
 var (
 	descSegments      = desc{"tierfs_segments", "Segments by state.", []string{"state"}}
 	descBytes         = desc{"tierfs_bytes", "Bytes by location: allocated bytes of local segments, bytes of remote segments, and bytes in the chunk cache.", []string{"where"}}
@@ -72,7 +72,7 @@ var (
 	descQuarantined   = desc{"tierfs_quarantined_segments", "Quarantined segments: the segment file is missing, or its marker is invalid.", nil}
 )
 
-// How the mount is. These are read at each scrape.
+// The health of the mount. Each scrape reads these values.
 var (
 	descBuild         = desc{"tierfs_build_info", "Always 1. The label has the version of the daemon.", []string{"version"}}
 	descProblem       = desc{"tierfs_problem", "1 while the mount has this problem, as listed by `tierfs status`. docs/trouble.md has a section for each code.", []string{"code", "severity"}}
@@ -86,7 +86,7 @@ var (
 	descTopicLagBytes = desc{"tierfs_topic_upload_lag_bytes", "Bytes of a topic's sealed segments that are not uploaded yet.", []string{"topic"}}
 )
 
-// Requests of the kernel.
+// FUSE requests.
 var (
 	descFuseRequests = desc{"tierfs_fuse_requests_total", "FUSE requests from the kernel, by operation.", []string{"op"}}
 	descFuseSeconds  = desc{"tierfs_fuse_request_seconds", "Latency of FUSE requests, by operation.", []string{"op"}}

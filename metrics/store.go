@@ -19,19 +19,20 @@ type Store struct {
 	totals   storeTotals
 }
 
-// storeTotals counts what a status tells.
+// storeTotals contains the counters that the status reports.
 type storeTotals struct {
 	requests       [5]atomic.Int64 // in the order of storeOps
 	sent, received atomic.Int64
 }
 
-// StoreTotals are the requests to the store, those that failed included, and the bytes of bodies since the daemon began.
+// StoreTotals counts the requests to the store, including failed requests, and their body bytes
+// since the daemon started.
 type StoreTotals struct {
 	Put, Get, Head, Delete, List int64
 	Sent, Received               int64
 }
 
-// Totals returns the totals until now.
+// Totals returns the current totals.
 func (s *Store) Totals() StoreTotals {
 	if s == nil {
 		return StoreTotals{}
@@ -50,7 +51,7 @@ func newStore(r registry) *Store {
 		bytes:    r.counters(descStoreBytes),
 		retries:  r.counters(descStoreRetries),
 	}
-	for _, op := range storeOps { // so that each exists, with the value 0, before its first request
+	for _, op := range storeOps { // export each series as 0 before its first request
 		s.requests.WithLabelValues(op, "ok")
 		s.seconds.WithLabelValues(op)
 		s.retries.WithLabelValues(op)
@@ -60,8 +61,8 @@ func newStore(r registry) *Store {
 	return s
 }
 
-// Request counts one request: op is put, get, head, delete or list, result is
-// "ok" or the error's class, bytes the length of the body that was sent or read.
+// Request counts one request. op is put, get, head, delete or list, result is "ok" or the error's
+// class, and bytes is the length of the body that was sent or read.
 func (s *Store) Request(op, result string, seconds float64, bytes int64) {
 	if s == nil {
 		return
@@ -82,7 +83,7 @@ func (s *Store) Request(op, result string, seconds float64, bytes int64) {
 	}
 }
 
-// Retry counts one try beyond the first of a request.
+// Retry counts one retry of a request.
 func (s *Store) Retry(op string) {
 	if s == nil {
 		return

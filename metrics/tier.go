@@ -7,33 +7,33 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// States are the values of the label state of tierfs_segments.
+// States returns the values of the label "state" of tierfs_segments.
 func States() []string { return []string{"active", "sealed", "uploaded", "remote"} }
 
-// Places are the values of the label where of tierfs_bytes.
+// Places returns the values of the label "where" of tierfs_bytes.
 func Places() []string { return []string{"local", "remote", "cache"} }
 
-// Snapshot has the values that a scrape reads from the catalog. A state or place that
-// is missing in a map counts as 0.
+// Snapshot contains the values that a scrape reads from the catalog. A state or location that is
+// missing from a map counts as 0.
 type Snapshot struct {
 	Segments     map[string]int64 // number by state
-	Bytes        map[string]int64 // bytes by place
+	Bytes        map[string]int64 // bytes by location
 	NotEvictable map[string]int64 // local bytes by reason
 	LagBytes     int64            // of sealed segments that are not uploaded
-	Oldest       time.Duration    // age of the oldest of these; 0 if there is none
-	Unstored     time.Duration    // age of the oldest segment that no store has, active ones included; 0 if there is none
+	Oldest       time.Duration    // age of the oldest such segment, or 0
+	Unstored     time.Duration    // age of the oldest segment not in the store, even if active, or 0
 	Stalled      bool             // uploads fail
-	Tombstones   int64            // uploads whose objects are still to be deleted
+	Tombstones   int64            // uploads pending deletion
 	Quarantined  int64            // segments whose bytes cannot be found
 	Owner        bool             // the mount is known to own its volume
 	SharingRatio float64          // bytes stored per byte of recent shared segments; 0 if unknown
 
 	Version      string
-	Problems     []Problem // all that there can be
+	Problems     []Problem // every possible problem
 	Paused       bool
-	Reachable    bool // the store has answered the last request
+	Reachable    bool // the store responded to the last request
 	Disk         Disk
-	ReadFailures int64 // since the daemon began
+	ReadFailures int64 // since the daemon started
 	Topics       []TopicBytes
 }
 
@@ -43,26 +43,25 @@ type Problem struct {
 	Found          bool
 }
 
-// Disk is the disk of the source.
+// Disk describes the backing file system.
 type Disk struct {
 	Size, Used int64 // in bytes
 	Full       bool  // the broker's writes fail
 }
 
-// TopicBytes is where the bytes of a topic are.
+// TopicBytes counts a topic's bytes by location.
 type TopicBytes struct {
 	Topic              string
 	Local, Remote, Lag int64
 }
 
-// Tier has the metrics of where the bytes are, which each scrape asks for, and counters of
-// package tier.
+// Tier contains the segment gauges, which each scrape reads, and the counters of package tier.
 type Tier struct {
 	source       atomic.Pointer[func() Snapshot]
 	rehydrations prometheus.Counter
 	refused      prometheus.Counter
 	deletions    prometheus.Counter
-	deleted      atomic.Int64 // what deletions has
+	deleted      atomic.Int64 // the value of deletions
 	topics       *Topics
 }
 
@@ -74,8 +73,8 @@ func newTier(r registry) *Tier {
 	return t
 }
 
-// Collect sets the function that each scrape calls for its values. Several goroutines may
-// call it at once. All values are 0 before the first call of Collect and after one with nil.
+// Collect sets the function from which each scrape gets its values. That function may be called
+// concurrently. All values are 0 while no function is set.
 func (t *Tier) Collect(source func() Snapshot) {
 	if t == nil {
 		return
@@ -87,7 +86,7 @@ func (t *Tier) Collect(source func() Snapshot) {
 	t.source.Store(&source)
 }
 
-// Rehydrated counts one remote segment that was brought back as a local file.
+// Rehydrated counts one rehydrated segment.
 func (t *Tier) Rehydrated() {
 	if t != nil {
 		t.rehydrations.Inc()
@@ -110,7 +109,7 @@ func (t *Tier) BrokerDeleted() {
 	}
 }
 
-// Moved is [Upload.Moved] with what the broker has deleted.
+// Moved is like [Upload.Moved], but includes the segments that the broker has deleted.
 func (m *Metrics) Moved() Moved {
 	moved := m.Upload.Moved()
 	moved.BrokerDeleted = m.Tier.deleted.Load()
@@ -124,8 +123,8 @@ func (t *Tier) snapshot() Snapshot {
 	return Snapshot{}
 }
 
-// tierCollector is the prometheus.Collector of a Tier. It is a type of its own because
-// Tier has another method Collect.
+// tierCollector is the prometheus.Collector of a Tier. It is a separate type because Tier already
+// has a different method named Collect.
 type tierCollector struct{ tier *Tier }
 
 func promDesc(d desc) *prometheus.Desc {
@@ -171,7 +170,7 @@ func (c *tierCollector) Collect(ch chan<- prometheus.Metric) {
 	ch <- prometheus.MustNewConstMetric(promDesc(descReadFailures), prometheus.CounterValue, float64(s.ReadFailures))
 }
 
-// condition collects how the mount is.
+// condition collects the metrics about the health of the mount.
 func (c *tierCollector) condition(s *Snapshot, gauge func(d desc, v float64, labels ...string)) {
 	gauge(descBuild, 1, s.Version)
 	for _, p := range s.Problems {
@@ -189,7 +188,7 @@ func (c *tierCollector) condition(s *Snapshot, gauge func(d desc, v float64, lab
 	}
 }
 
-// bounded adds up the topics that have no label of their own.
+// bounded sums the topics that have no label value of their own.
 func (t *Tier) bounded(all []TopicBytes) []TopicBytes {
 	var out []TopicBytes
 	others := TopicBytes{Topic: OtherTopics}

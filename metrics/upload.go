@@ -21,7 +21,7 @@ type Upload struct {
 	moved          struct{ uploads, uploaded, adopted, evictions, evicted, retired atomic.Int64 }
 }
 
-// Moved counts segments since the daemon began, and their bytes.
+// Moved counts the segments and bytes that were transferred or deleted since the daemon started.
 type Moved struct {
 	Uploads, UploadedBytes  int64
 	AdoptedBytes            int64 // of segments that another volume had uploaded
@@ -30,7 +30,7 @@ type Moved struct {
 	BrokerDeleted           int64 // deleted by the broker; set by [Metrics.Moved] only
 }
 
-// Moved returns the totals until now.
+// Moved returns the current totals.
 func (u *Upload) Moved() Moved {
 	if u == nil {
 		return Moved{}
@@ -69,7 +69,7 @@ func (u *Upload) Uploaded(seconds float64, bytes int64) {
 	u.moved.uploaded.Add(bytes)
 }
 
-// Adopted counts a segment of so many bytes that another volume had uploaded.
+// Adopted counts a segment of the given size that another volume had already uploaded.
 func (u *Upload) Adopted(bytes int64) {
 	if u != nil {
 		u.adopted.Inc()
@@ -78,8 +78,8 @@ func (u *Upload) Adopted(bytes int64) {
 	}
 }
 
-// Failed counts one upload that did not succeed. result is the class of its error, or the
-// reason why it was given up.
+// Failed counts one failed upload. result is the class of its error, or the reason why the upload
+// was abandoned.
 func (u *Upload) Failed(result string) {
 	if u != nil {
 		u.uploads.WithLabelValues(result).Inc()
@@ -100,15 +100,15 @@ func (u *Upload) Queue(n int) {
 	}
 }
 
-// Rejected counts a sealed segment that did not verify and was uploaded as it is, or that
-// is not uploaded because it is too large. reason is one of a few short phrases.
+// Rejected counts a sealed segment that failed verification and was uploaded unchanged, or that is
+// too large to upload. reason is one of a few short phrases.
 func (u *Upload) Rejected(reason string) {
 	if u != nil {
 		u.rejected.WithLabelValues(reason).Inc()
 	}
 }
 
-// Evicted counts one eviction, and the bytes of the local copy that was dropped.
+// Evicted counts one eviction, and the local bytes that it freed.
 func (u *Upload) Evicted(bytes int64) {
 	if u == nil {
 		return

@@ -1,7 +1,8 @@
-// Package cgroup tracks the memory limit under which this process runs: that of its control group, or of a group above it.
+// Package cgroup tracks the memory limit of this process, which its cgroup or an ancestor sets.
 //
-// It reads both versions of control groups, also side by side, and works in a container, which may see only a part of the groups: a directory that is not
-// there is left out. Version 1 tells also of the limits of groups that the container does not see, version 2 does not.
+// The package supports cgroup v1 and v2, also in combination. It works in a container that sees
+// only part of the hierarchy, by skipping missing directories. cgroup v1 also reports the limits of
+// ancestors that the container cannot see; v2 does not.
 package cgroup
 
 import (
@@ -17,13 +18,15 @@ import (
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
-// A MemoryLimit is how much memory the processes of a control group may use together, page cache included.
+// A MemoryLimit is the total memory that the processes of a cgroup may use, including the page
+// cache.
 type MemoryLimit struct {
-	Bytes int64  // 0: there is no limit
-	File  string // where the limit was found
+	Bytes int64  // 0 means no limit
+	File  string // the file that sets the limit
 }
 
-// ForCache returns how much of the limit the page cache may use: what no process, no locked memory and no structure of the kernel has.
+// ForCache returns how much of the limit is available to the page cache: the part that processes,
+// locked memory and kernel structures do not use.
 func (l MemoryLimit) ForCache() (int64, error) {
 	dir := filepath.Dir(l.File)
 	used, err := os.ReadFile(filepath.Join(dir, "memory.current"))
@@ -42,7 +45,7 @@ func (l MemoryLimit) ForCache() (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	prefix := "" // of the lines that include the groups below
+	prefix := "" // of the lines that include descendant cgroups
 	if strings.Contains(string(stat), "\ntotal_active_file ") {
 		prefix = "total_"
 	}
@@ -59,7 +62,8 @@ func (l MemoryLimit) ForCache() (int64, error) {
 	return left, nil
 }
 
-// lowest returns the lowest limit of groups, which is a text as in /proc/self/cgroup.
+// lowest returns the lowest limit of the cgroups in groups, which has the format of
+// /proc/self/cgroup.
 func lowest(groups string, mounts []mountinfo.Mount) MemoryLimit {
 	var found MemoryLimit
 	for _, dir := range directories(groups, mounts) {
@@ -67,7 +71,8 @@ func lowest(groups string, mounts []mountinfo.Mount) MemoryLimit {
 			found.lower(filepath.Join(dir, name), "")
 		}
 	}
-	for _, dir := range directories(groups, mounts) { // afterwards, because the file of the limit itself says more to a reader
+	// Check memory.stat last, so that on a tie the file that sets the limit is reported.
+	for _, dir := range directories(groups, mounts) {
 		// Only version 1 has this line, and reading memory.stat is expensive.
 		if _, err := os.Stat(filepath.Join(dir, "memory.limit_in_bytes")); err == nil {
 			found.lower(filepath.Join(dir, "memory.stat"), "hierarchical_memory_limit ")
@@ -76,11 +81,11 @@ func lowest(groups string, mounts []mountinfo.Mount) MemoryLimit {
 	return found
 }
 
-// directories returns the directories of the groups that may limit memory, and of all groups above them.
+// directories returns the directories of the cgroups that can limit memory, and of their ancestors.
 func directories(groups string, mounts []mountinfo.Mount) []string {
 	var dirs []string
 	for line := range strings.Lines(groups) {
-		fields := strings.SplitN(strings.TrimSpace(line), ":", 3) // number of the hierarchy, controllers, path
+		fields := strings.SplitN(strings.TrimSpace(line), ":", 3) // hierarchy id, controllers, path
 		if len(fields) < 3 {
 			continue
 		}
@@ -94,7 +99,7 @@ func directories(groups string, mounts []mountinfo.Mount) []string {
 			if m.Type != kind {
 				continue
 			}
-			below := filepath.Clean("/" + fields[2]) // a group that is not below the container's begins with "/.."
+			below := filepath.Clean("/" + fields[2]) // a cgroup outside the container's begins with "/.."
 			for ; below != "/"; below = filepath.Dir(below) {
 				dirs = append(dirs, filepath.Join(m.Point, below))
 			}
@@ -104,10 +109,12 @@ func directories(groups string, mounts []mountinfo.Mount) []string {
 	return dirs
 }
 
-// unlimited is a limit from which on there is none: version 1 writes the largest number of pages.
+// unlimited is the threshold above which a value means no limit; cgroup v1 reports the maximum
+// number of pages.
 const unlimited = 1 << 60
 
-// lower takes the limit in a file if it is lower. It is the line that begins with prefix, or all of the file. A file without one is left out.
+// lower replaces l with the limit in file, if that limit is lower. The limit is on the line that
+// begins with prefix. A file without a limit is ignored.
 func (l *MemoryLimit) lower(file, prefix string) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -118,7 +125,8 @@ func (l *MemoryLimit) lower(file, prefix string) {
 		if !ok {
 			continue
 		}
-		if n, err := strconv.ParseInt(value, 10, 64); err == nil && n < unlimited && (l.Bytes == 0 || n < l.Bytes) { // "max" is no number
+		// The value "max" fails to parse, and is ignored.
+		if n, err := strconv.ParseInt(value, 10, 64); err == nil && n < unlimited && (l.Bytes == 0 || n < l.Bytes) {
 			*l = MemoryLimit{n, file}
 		}
 	}

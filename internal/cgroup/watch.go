@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// pollInterval is the longest time between two checks. It is how late a change is noticed if the
-	// kernel does not report it.
+	// pollInterval is the longest time between two checks, and so the delay until a change that the
+	// kernel does not report is noticed.
 	pollInterval = time.Second
 	// minInterval is the shortest time between two checks, however often other cgroups change.
 	minInterval = 10 * time.Millisecond

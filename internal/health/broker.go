@@ -10,7 +10,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// checkpointAfter is how long a sealed segment may wait for the broker's checkpoints, which it writes at least once a minute.
+// checkpointAfter is how long a sealed segment may wait for the broker's checkpoints before that is
+// a problem. The broker writes them at least once a minute.
 const checkpointAfter = 15 * time.Minute
 
 func segmentsLost(m mount) finding {
@@ -23,7 +24,8 @@ func segmentsLost(m mount) finding {
 	}
 }
 
-// failedRead says what a failed read means for the broker's consumers, and what they do next.
+// failedRead describes the effect of a failed read on the broker's consumers, and their next
+// action.
 func (m mount) failedRead() (result, retry string) {
 	if b, err := layout.Find(layout.Kind(m.Layout), 0); err == nil && b.EmptyAfterError() {
 		return "empty polls", "must keep polling: an empty poll is not the end of the log"
@@ -34,7 +36,8 @@ func (m mount) failedRead() (result, retry string) {
 // namedFenced is how many directories partitionFenced names.
 const namedFenced = 3
 
-// partitionFenced finds what Iggy leaves of a partition that it could not read whole.
+// partitionFenced finds the partitions that Iggy has fenced because it could not read them
+// completely.
 func partitionFenced(m mount) finding {
 	var dirs []string
 	for _, dir := range m.Fenced[:min(len(m.Fenced), namedFenced)] {
@@ -44,7 +47,7 @@ func partitionFenced(m mount) finding {
 	switch _, kept := m.NotEvictableBytes[string(layout.Fenced)]; {
 	case len(m.Fenced) > namedFenced:
 		where += fmt.Sprintf(" and %d more", len(m.Fenced)-namedFenced)
-	case where == "" && kept: // an older daemon names none
+	case where == "" && kept: // an older daemon names no directories
 		where = "a directory that ends in .fenced.N"
 	case where == "":
 		return finding{}
@@ -65,7 +68,8 @@ func paused(m mount) finding {
 	}
 }
 
-// recoveryPoint finds what a crash of Kafka leaves behind: the recovery point of a partition stays where it was until the next segment is begun.
+// recoveryPoint finds the effect of a Kafka crash: a partition's recovery point does not advance
+// until the next segment is rolled.
 func recoveryPoint(m mount) finding {
 	since := m.WaitingSince[string(layout.RecoveryPoint)]
 	if !m.lasts(since, checkpointAfter) {

@@ -78,7 +78,7 @@ func replicasDiverged(m mount) finding {
 	return f
 }
 
-// divergenceCause describes which replica differs, and what makes Kafka roll at other offsets.
+// divergenceCause describes which replica differs, and why Kafka rolls it at other offsets.
 func (m mount) divergenceCause(d admin.Diverged) string {
 	const copied = "segment.bytes differs between brokers or changed while one was down, " +
 		"or Kafka copied a replica after DeleteRecords or a change of segment.bytes"

@@ -8,7 +8,7 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// freeable is how many bytes `tierfs evict --all` can free now.
+// freeable returns the number of bytes that `tierfs evict --all` can free now.
 func (m mount) freeable() int64 {
 	free := m.Bytes["local"]
 	for _, kept := range m.NotEvictableBytes {
@@ -17,7 +17,7 @@ func (m mount) freeable() int64 {
 	return max(free, 0)
 }
 
-// littleFreeable is too little to name the command that frees it.
+// littleFreeable is the amount up to which the fix does not suggest an eviction.
 const littleFreeable = 64 << 20
 
 func diskFull(m mount) finding {
@@ -59,7 +59,7 @@ func diskHigh(m mount) finding {
 	return f
 }
 
-// whyKept says for reasons that somebody can do something about what that is.
+// whyKept explains the reasons for which segments stay local.
 var whyKept = map[string]string{
 	string(tier.ReasonActive):     "are being written",
 	string(tier.ReasonNotYet):     "are not uploaded yet",
@@ -95,7 +95,8 @@ var whyKept = map[string]string{
 	string(layout.Overlap):        "overlap with the next segment",
 }
 
-// alsoBecause says which segments take most of the disk and cannot go; "" if they are few.
+// alsoBecause describes the largest group of segments that cannot be evicted, or returns "" if no
+// group is large.
 func (m mount) alsoBecause() string {
 	type kept struct {
 		why   string
@@ -121,7 +122,8 @@ func (m mount) alsoBecause() string {
 	return fmt.Sprintf(" (%s of segments %s)", size(most.bytes), text)
 }
 
-// LastSegments says why active segments stay local, and which setting of a layout's broker makes them smaller.
+// LastSegments explains why active segments stay local, and names the broker setting that makes
+// them smaller.
 func LastSegments(kind string) string {
 	text := "the active segment of a partition is never evicted"
 	if b, err := layout.Find(layout.Kind(kind), 0); err == nil && b.SizeSetting() != "" {

@@ -1,9 +1,11 @@
-// Package health says what is wrong with a mount, and what to do about it, from nothing but its status.
+// Package health derives a mount's problems and their fixes from its status alone.
 //
-// It promises:
-//   - Each problem is one line for people who do not know tierfs, and its cure one more, with commands that can be copied.
-//   - A problem is there for as long as its cause, and no longer. What passes by itself within seconds is none.
-//   - Its code never changes. docs/trouble.md has a section of that name.
+// The package guarantees:
+//   - Each problem is one line that needs no knowledge of tierfs, and its fix is another line with
+//     commands that can be copied.
+//   - A problem is reported exactly as long as its cause exists. A condition that clears by itself
+//     within seconds is not a problem.
+//   - A problem's code never changes, and docs/trouble.md has a section with that name.
 package health
 
 import (
@@ -23,20 +25,20 @@ type rule struct {
 	find     func(m mount) finding
 }
 
-// finding is what a rule has found. Without a problem it has found nothing.
+// finding is the result of a rule. An empty problem means that the rule found nothing.
 type finding struct {
 	problem, cure string
-	detail        string    // the error behind it; may be empty
-	since         time.Time // zero: not known
+	detail        string    // the underlying error, if any
+	since         time.Time // zero if unknown
 }
 
-// mount is what the rules look at.
+// mount is the input of the rules.
 type mount struct {
 	*admin.Status
 	now time.Time
 }
 
-// rules are in the order in which problems are told: the errors first, and what causes others before these.
+// rules is in reporting order: errors come first, and causes precede their effects.
 var rules = []rule{
 	{"disk-full", admin.SeverityError, diskFull},
 	{"store-away", admin.SeverityError, storeAway},
@@ -67,7 +69,7 @@ var rules = []rule{
 	{"no-holder", admin.SeverityWarning, noHolder},
 }
 
-// Kinds lists all problems that there can be: their codes and severities.
+// Kinds lists the codes and severities of all possible problems.
 func Kinds() []admin.Problem {
 	kinds := make([]admin.Problem, 0, len(rules))
 	for _, r := range rules {
@@ -76,7 +78,7 @@ func Kinds() []admin.Problem {
 	return kinds
 }
 
-// Problems returns what is wrong by a status, the worst first. It is not nil.
+// Problems returns the problems that a status shows, most severe first. The result is never nil.
 func Problems(s *admin.Status, now time.Time) []admin.Problem {
 	found := []admin.Problem{}
 	for _, r := range rules {
@@ -87,12 +89,12 @@ func Problems(s *admin.Status, now time.Time) []admin.Problem {
 	return found
 }
 
-// command is a command of tierfs for this mount.
+// command formats a tierfs command line for this mount.
 func (m mount) command(words string) string {
 	return "`tierfs " + words + " " + Quoted(m.Mountpoint) + "`"
 }
 
-// Quoted writes a path so that a shell reads it as one word.
+// Quoted quotes a path so that a shell reads it as one word.
 func Quoted(path string) string {
 	plain := func(r rune) bool {
 		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("/._-+,:@%", r)
@@ -103,7 +105,8 @@ func Quoted(path string) string {
 	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
 }
 
-// lasts reports whether something has been so for long enough. Before the daemon began nobody looked.
+// lasts reports whether a condition has existed for at least long. Time before the daemon started
+// does not count, because the condition was not observed then.
 func (m mount) lasts(since time.Time, long time.Duration) bool {
 	if since.IsZero() {
 		return false
@@ -116,7 +119,7 @@ func (m mount) lasts(since time.Time, long time.Duration) bool {
 
 func size(n int64) string { return humanize.IBytes(uint64(max(n, 0))) }
 
-// count writes a number with its noun.
+// count formats a number with its noun.
 func count(n int64, one, more string) string {
 	if n == 1 {
 		return "1 " + one

@@ -11,17 +11,17 @@ import (
 )
 
 const (
-	// awayAfter is how long all requests must have failed.
+	// unreachableAfter is how long all requests must have failed before that is a problem.
 	awayAfter = 20 * time.Second
 	// unreadableOver is how long a read of a damaged or missing object stays a problem.
 	unreadableOver = 5 * time.Minute
 	// unavailableOver is how long after the last read that timed out the store counts as recovered.
 	unavailableOver = 30 * time.Second
-	// behindAfter is how long a sealed segment may wait for its upload.
+	// behindAfter is how long a sealed segment may wait for its upload before that is a problem.
 	behindAfter = time.Hour
 )
 
-// storeTrouble has for each cause of admin.Store what the store does, and what to do.
+// storeTrouble maps each admin.Store cause to a description and a fix.
 var storeTrouble = map[string]struct{ does, cure string }{
 	"auth": {"rejects the credentials", "check the credentials, their expiry and their permissions (see docs/stores.md); " +
 		"`tierfs probe` with the settings of this mount tests each operation"},
@@ -98,8 +98,9 @@ func uploadsBehind(m mount) finding {
 	}
 }
 
-// unavailableReads returns the reads that the store does not serve, if they have been failing for
-// awayAfter and still do, and storeAway does not explain them. Otherwise it returns nil.
+// unavailableReads returns the reads that the store fails to serve, if they have been failing for
+// unreachableAfter, still fail, and are not explained by storeUnreachable. Otherwise it returns
+// nil.
 func (m mount) unavailableReads() *admin.ReadSeries {
 	r := &m.FailedReads.Unavailable
 	if r.Last.Sub(r.Since) < awayAfter || m.now.Sub(r.Last) >= unavailableOver || m.away() {
@@ -108,7 +109,7 @@ func (m mount) unavailableReads() *admin.ReadSeries {
 	return r
 }
 
-// denied reports whether the store refuses the reads. It may accept other requests.
+// denied reports whether the store denies the reads. The store may still accept other requests.
 func denied(r *admin.ReadSeries) bool { return strings.Contains(r.Error, objstore.ErrAuth.Error()) }
 
 func readsFail(m mount) finding {

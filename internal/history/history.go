@@ -1,5 +1,5 @@
-// Package history remembers what a mount did in the last hour, and its requests to the store since midnight. It is in memory only, and begins
-// anew with each daemon.
+// Package history records a mount's activity during the last hour, and its requests to the store
+// since midnight. The history is only in memory, and restarts with each daemon.
 package history
 
 import (
@@ -12,19 +12,22 @@ import (
 const (
 	// Every is the time between two samples.
 	Every = 10 * time.Second
-	// kept is how many samples are kept: those of an hour.
+	// maxSamples is the number of samples in an hour.
 	kept = int(time.Hour/Every) + 1
 )
 
-// History holds samples and running totals. Its methods may be called in parallel. The zero value is ready for use.
+// History contains samples and running totals. Its methods are safe for concurrent use. The zero
+// value is ready to use.
 type History struct {
-	mu       sync.Mutex // guards the fields below
-	samples  []admin.Sample
-	last     admin.Requests // running totals since the daemon began
-	midnight admin.Requests // the totals at the last midnight, or zero; Since is when that day, or the daemon, began
+	mu      sync.Mutex // guards the fields below
+	samples []admin.Sample
+	last    admin.Requests // running totals since the daemon started
+	// midnight has the totals at the last midnight, or zero. Its Since is the start of that day or
+	// of the daemon.
+	midnight admin.Requests
 }
 
-// Add takes the running totals of a moment. Since of the requests is when the daemon began.
+// Add records a sample and the current totals. totals.Since is when the daemon started.
 func (h *History) Add(s admin.Sample, totals admin.Requests) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -41,20 +44,20 @@ func (h *History) Add(s admin.Sample, totals admin.Requests) {
 	}
 }
 
-// dayOf returns the midnight before a time, where this machine is.
+// dayOf returns the midnight before t, in the local time zone.
 func dayOf(t time.Time) time.Time {
 	year, month, day := t.Local().Date()
 	return time.Date(year, month, day, 0, 0, 0, 0, time.Local)
 }
 
-// Samples returns those of the last hour.
+// Samples returns the samples of the last hour.
 func (h *History) Samples() admin.History {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return admin.History{Every: Every.Seconds(), Samples: append([]admin.Sample{}, h.samples...)}
 }
 
-// Today returns the requests since midnight, or since the daemon began, by the running totals of now.
+// Today returns the requests since midnight, or since the daemon started, given the current totals.
 func (h *History) Today(totals admin.Requests) admin.Requests {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -10,11 +10,11 @@ import (
 
 const largeName = "late"
 
-// ballast is the large file. Its methods are not safe for parallel use.
+// ballast is the large reserve file. Its methods are not safe for concurrent use.
 type ballast struct {
-	dir  int   // -1: there is none
-	fd   int   // -1: there is no file
-	size int64 // bytes, all with their blocks
+	dir  int   // -1 if there is no reserve directory
+	fd   int   // -1 if there is no file
+	size int64 // in bytes, all of them allocated
 }
 
 func (b *ballast) exists() bool {
@@ -22,14 +22,14 @@ func (b *ballast) exists() bool {
 	return b.dir >= 0 && sys.Stat(b.dir, largeName, &st) == nil
 }
 
-// open opens the file, or makes an empty one.
+// open opens the file, or creates an empty file.
 func (b *ballast) open() error {
 	fd, err := sys.Open(b.dir, largeName, unix.O_RDWR|unix.O_CREAT|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
 	if err != nil {
 		return err
 	}
 	var st unix.Stat_t
-	if err = unix.Fstat(fd, &st); err == nil && st.Blocks*512 < st.Size { // sparse: tierfs did not make it
+	if err = unix.Fstat(fd, &st); err == nil && st.Blocks*512 < st.Size { // sparse, so not created by tierfs
 		st.Size = 0
 		err = sys.Retry(func() error { return unix.Ftruncate(fd, 0) })
 	}
@@ -53,8 +53,9 @@ func (b *ballast) remove() error {
 	return sys.Unlink(b.dir, largeName, 0)
 }
 
-// grow gives the file all its blocks up to size. It fails unless the disk has so many bytes beside that, which stay free. It is not
-// synced: nothing is lost if a crash takes the blocks back.
+// grow allocates the file's blocks up to size. It fails unless extra more bytes are available,
+// which it leaves free. The file is not synced, because a crash that undoes the allocation loses no
+// data.
 func (b *ballast) grow(size, beside int64) error {
 	err := sys.Retry(func() error { return unix.Fallocate(b.fd, 0, 0, size+beside) })
 	if err != nil {
@@ -68,8 +69,9 @@ func (b *ballast) grow(size, beside int64) error {
 	return sys.PathError("truncate", largeName, sys.Retry(func() error { return unix.Ftruncate(b.fd, size) }))
 }
 
-// shrink gives the blocks behind size back, durably, because a file system may not use them again before. On btrfs a quota that is
-// used up refuses that, but never an unlink: then the whole file goes. gave is also true where only the fsync failed.
+// shrink releases the blocks beyond size, and syncs the file because a file system may not reuse
+// the blocks earlier. btrfs rejects a truncation when a quota is exhausted, but never an unlink, so
+// shrink then removes the whole file. released is true even if only the fsync failed.
 func (b *ballast) shrink(size int64) (gave bool, err error) {
 	err = sys.Retry(func() error { return unix.Ftruncate(b.fd, size) })
 	if errors.Is(err, unix.EDQUOT) {
@@ -82,7 +84,7 @@ func (b *ballast) shrink(size int64) (gave bool, err error) {
 	return true, unix.Fsync(b.fd)
 }
 
-// probe writes a byte that has its block already. It fails if the disk takes no writes at all.
+// probe overwrites an allocated byte. It fails if the disk accepts no writes at all.
 func (b *ballast) probe() error {
 	if b.size == 0 {
 		return nil

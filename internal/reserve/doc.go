@@ -1,32 +1,35 @@
-// Package reserve answers whether a volume's disk has room, and keeps some for the time when it has none. It does so by ballast:
-// files without content that have their blocks, and give them back when something else needs them.
+// Package reserve tracks whether a volume's disk has free space, and reserves some space for when
+// it has none. The reserve consists of ballast files, which have allocated blocks but no content,
+// and release the blocks on demand.
 //
-// # Who gets room from it
+// # Users of the reserve
 //
-//   - tierfs' own steps. Uploads and evictions free a full disk, and need a little themselves: [Reserve.Step].
-//   - Writeback: what the kernel has accepted from the broker, and sends when nobody is there any more whom an error would
-//     stop: [Reserve.Writeback].
-//   - A broker that starts. Kafka takes an error for corruption then, and cuts its log: [Reserve.WithRoom].
+//   - tierfs's own durable steps. Uploads and evictions free a full disk, but need a little space
+//     themselves: [Reserve.Step].
+//   - Write-back. The kernel has already accepted the data from the broker, so an error would no
+//     longer reach the writer: [Reserve.Writeback].
+//   - A broker during startup. Kafka treats a write error at that time as corruption, and truncates
+//     its log: [Reserve.WithRoom].
 //
-// # Is there room?
+// # Checking for free space
 //
 //	for the broker's next write           [Reserve.Full], [Reserve.WhyFull]
-//	for a small file of tierfs' own       [Reserve.RoomForStep]
+//	for a small file of tierfs            [Reserve.RoomForStep]
 //	for a small file of the broker        [Reserve.RoomForSmall]
-//	for a start of the broker             [Reserve.RoomForStart]
+//	for a broker startup                  [Reserve.RoomForStart]
 //	for a copy that the broker makes      [Reserve.UntilFull]
-//	for a whole segment that comes back   [RoomFor]
-//	what does the disk itself say         [SpaceOf]
-//	does an error say that there is none  [NoSpace]
+//	for a rehydrated segment              [RoomFor]
+//	as the file system reports it         [SpaceOf]
+//	whether an error means lack of space  [NoSpace]
 //
 // # On disk
 //
-//	.tierfs/reserve/{00 to 07}  for tierfs' own steps; one is removed for each that finds no room
-//	.tierfs/reserve/late        for writeback, and behind that for starts; made shorter for each write that finds no room
+//	.tierfs/reserve/{00 to 07}  for tierfs's own steps; each step that lacks space removes a file
+//	.tierfs/reserve/late        for write-back and startups; each write that lacks space shrinks it
 //
-// Nothing is lost if somebody removes them, or if a crash cuts them short: they are made anew when there is room. They count to
-// the quota of their directory.
+// No data is lost if these files are removed, or truncated by a crash: they are recreated when
+// there is free space. They count toward the quota of their directory.
 package reserve
 
-// Dir is the name of the directory of the reserve, below .tierfs.
+// Dir is the name of the reserve's directory, below .tierfs.
 const Dir = "reserve"

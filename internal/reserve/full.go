@@ -7,17 +7,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fullness says whether the broker's writes are to fail, and tells somebody when that changes.
+// fullness records whether the broker's writes must fail, and reports changes to a callback.
 type fullness struct {
 	full atomic.Bool
-	why  atomic.Uint32 // errno; 0: never full yet
+	why  atomic.Uint32 // an errno; 0 if the volume was never full
 
-	telling sync.Mutex // held while told is brought up to full
+	telling sync.Mutex // held while notified catches up with full
 	told    atomic.Bool
 	onFull  atomic.Pointer[func(bool)]
 }
 
-// begin makes the volume full as it is opened: nobody is told, because whoever comes asks first.
+// begin marks the volume as full while it is being opened. The callback is not called, because its
+// owner queries the initial state.
 func (s *fullness) begin(why unix.Errno) {
 	s.set(why)
 	s.told.Store(true)
@@ -30,24 +31,25 @@ func (s *fullness) set(why unix.Errno) {
 
 func (s *fullness) end() { s.full.Store(false) }
 
-// Full reports whether the broker's writes have to fail, because writeback lives on the reserve or finds no room at all. It is one
-// atomic load.
+// Full reports whether the broker's writes must fail, because write-back is using the reserve or
+// has no space at all. It costs one atomic load.
 func (r *Reserve) Full() bool { return r.state.full.Load() }
 
-// WhyFull is the error for the broker's writes while the volume is full: ENOSPC, EDQUOT, or what the disk answers to every write,
-// such as EROFS.
+// WhyFull returns the error for the broker's writes while the volume is full: ENOSPC, EDQUOT, or
+// the error that the disk returns for every write, such as EROFS.
 func (r *Reserve) WhyFull() unix.Errno {
 	if why := unix.Errno(r.state.why.Load()); why != 0 {
 		return why
 	}
-	return unix.ENOSPC // it is full no more since the caller asked
+	return unix.ENOSPC // the volume is no longer full
 }
 
-// OnFull names the function that is told when the answer of [Reserve.Full] has changed. It is called with no lock held, also from
-// within [Reserve.Writeback]: it must not wait for the kernel or for writeback.
+// OnFull sets the callback for changes of [Reserve.Full]. The callback runs with no lock held,
+// possibly from within [Reserve.Writeback], so it must not wait for the kernel or for write-back.
 func (r *Reserve) OnFull(f func(full bool)) { r.state.onFull.Store(&f) }
 
-// UntilFull is how many bytes can be written until the volume becomes full, with a margin for other writers. It may be negative.
+// UntilFull returns how many bytes can be written before the volume becomes full, less a margin for
+// other writers. The result may be negative.
 func (r *Reserve) UntilFull() int64 {
 	disk := r.space()
 	r.mu.Lock()
@@ -55,7 +57,8 @@ func (r *Reserve) UntilFull() int64 {
 	return disk.Available - r.lowest() - disk.margin()
 }
 
-// tell tells the function of OnFull what it does not know yet, and logs it. It does not wait for another caller who does so already.
+// notify logs any unreported change of the state, and passes it to the OnFull callback. It does not
+// wait for a concurrent caller that is already doing so.
 func (r *Reserve) tell() {
 	s := &r.state
 	for s.told.Load() != s.full.Load() && s.telling.TryLock() {

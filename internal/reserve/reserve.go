@@ -8,52 +8,58 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The large file is made when there is four times as much room. One that was used up in part is completed when there is room; until
-// then the volume is full. Its first part is for writeback, the rest for starts: writeback may take all of it, a start never what
-// writeback may need.
+// The large file is created when four times its size is free. If it was partly used, it is refilled
+// when there is space, and the volume is full until then. Its first part is for write-back and the
+// rest for broker startups. Write-back may use the whole file, but a startup never uses the part
+// for write-back.
 const (
-	// largeTimes: the large file is made when so many times its size is free.
+	// The large file is created when largeFactor times its size is free.
 	largeTimes = 4
-	// largestWrite is what one write gets of the large file, in bytes: the largest WRITE of the kernel, and what a file system needs to
-	// keep track of it.
+	// largestWrite is the number of bytes that one write receives from the large file: the kernel's
+	// largest WRITE, plus the file system's metadata for it.
 	largestWrite = 5 << 18
-	// The volume becomes full when less than 1/fullShare of the part for writeback is free on the disk, beside the reserve.
+	// The volume becomes full when the disk's free space, excluding the reserve, falls below
+	// 1/fullShare of the part for write-back.
 	fullShare = 3
-	// It is so until the reserve is whole and margin more than that is free: so many bytes, or 1/marginShare of a small disk.
+	// The volume stays full until the reserve is complete and a margin is free beyond that
+	// threshold: margin bytes, or 1/marginShare of a small disk.
 	margin      = 64 << 20
 	marginShare = 32
 )
 
-// Options configure a reserve.
+// Options configures a reserve.
 type Options struct {
-	// StateDir is a descriptor of .tierfs. It stays the caller's and must outlive the reserve.
+	// StateDir is a descriptor of .tierfs. The caller owns it, and must keep it open while the
+	// reserve is in use.
 	StateDir int
-	// Partitions counts those of the volume: a broker that starts writes a little for each. It is called with no lock held.
+	// Partitions returns the number of partitions in the volume, because a starting broker writes a
+	// little for each. It is called with no lock held.
 	Partitions func() int
 	Log        *slog.Logger
-	// Point runs a step between two points with names, at which tests stop it.
+	// Point runs a step between two named crash points, at which tests can stop it.
 	Point func(name string, do func() error) error
 }
 
-// Reserve is that of one volume. All methods may be called in parallel, and its locks are leaves.
+// Reserve is the space reserve of one volume. All methods are safe for concurrent use, and its
+// locks are leaves in the lock order.
 type Reserve struct {
 	log        *slog.Logger
-	disk       int // a descriptor of the disk, the caller's
+	disk       int // a descriptor on the disk, owned by the caller
 	partitions func() int
 	steps      steps
 
 	state fullness
-	given atomic.Int64  // how many writes have got a part of the large file
-	freed chan struct{} // cap 1: there may be room for a write that waits
+	given atomic.Int64  // number of releases from the large file
+	freed chan struct{} // capacity 1; signals that a waiting write may find space
 
-	mu        sync.Mutex // guards what follows; fullness changes with it held
+	mu        sync.Mutex // guards the fields below; held when state changes
 	large     ballast
-	writeback int64 // bytes of the part for writeback; 0: the kernel gathers no writes
-	size      int64 // bytes that the large file should have
+	writeback int64 // size of the part for write-back; 0 without a write-back cache
+	size      int64 // target size of the large file
 }
 
-// Open finds what there is of the reserve; nothing is made before [Reserve.Begin]. A volume without a reserve works for as long as
-// its disk has room, so no failure is more than a warning.
+// Open opens the existing reserve files; no file is created before [Reserve.Begin]. A volume
+// without a reserve works while its disk has free space, so failures are only logged as warnings.
 func Open(opt Options) *Reserve {
 	r := &Reserve{log: opt.Log, disk: opt.StateDir, partitions: opt.Partitions, freed: make(chan struct{}, 1)}
 	r.steps = steps{log: opt.Log, point: opt.Point}
@@ -62,14 +68,14 @@ func Open(opt Options) *Reserve {
 	return r
 }
 
-// Close closes the files, which stay.
+// Close closes the reserve's files without removing them.
 func (r *Reserve) Close() {
 	r.large.close()
 	r.steps.close()
 }
 
-// Begin completes the reserve, with a part for writeback by a kernel that may hold so many dirty bytes; 0: it gathers no writes. The
-// part for starts comes with [Reserve.Resize].
+// Begin allocates the reserve, including a part for the write-back of up to dirty bytes (0 without
+// a write-back cache). [Reserve.Resize] adds the part for startups.
 func (r *Reserve) Begin(dirty int64) {
 	r.steps.fill()
 	r.mu.Lock()
@@ -95,19 +101,22 @@ func (r *Reserve) Begin(dirty int64) {
 	}
 }
 
-// Refill completes the reserve, and ends that the volume is full, if there is room. It costs nothing while the reserve is whole.
+// Refill refills the reserve and clears the full state, if there is space. It costs nothing while
+// the reserve is complete.
 func (r *Reserve) Refill() {
 	r.steps.fill()
 	r.refillLarge()
 }
 
-// Resize does the same for the large file, after it has brought the part for starts to what the volume's partitions ask for now.
+// Resize adjusts the part for startups to the current number of partitions, and then refills the
+// large file as Refill does.
 func (r *Reserve) Resize() {
 	r.resize(r.partForStarts())
 	r.refillLarge()
 }
 
-// NoWriteback tells that the kernel gathers no writes although [Reserve.Begin] was told that it may: nothing is kept for them.
+// NoWriteback records that the mount does not use the write-back cache after all, although
+// [Reserve.Begin] was told that it might. No space is reserved for write-back from then on.
 func (r *Reserve) NoWriteback() {
 	defer r.tell()
 	r.mu.Lock()
@@ -116,14 +125,14 @@ func (r *Reserve) NoWriteback() {
 	r.state.end()
 }
 
-// ForWriteback is how many bytes of the part for writeback are there now.
+// ForWriteback returns the currently allocated size of the part for write-back.
 func (r *Reserve) ForWriteback() int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return min(r.large.size, r.writeback)
 }
 
-// space asks for the room of the disk. One that does not say counts as full.
+// space returns the disk's free space. A disk whose statfs fails counts as full.
 func (r *Reserve) space() Space {
 	disk, err := SpaceOf(r.disk)
 	if err != nil {
@@ -158,7 +167,7 @@ func (r *Reserve) resize(starts int64) {
 	}
 }
 
-// The caller of what follows holds r.mu.
+// The functions below require r.mu to be held.
 
 func (r *Reserve) openLarge() bool {
 	err := r.large.open()
@@ -168,7 +177,7 @@ func (r *Reserve) openLarge() bool {
 	return err == nil
 }
 
-// makeLarge makes the large file where there is none.
+// makeLarge creates the large file, which must not exist yet.
 func (r *Reserve) makeLarge(size int64) {
 	if !r.openLarge() {
 		return
@@ -179,7 +188,7 @@ func (r *Reserve) makeLarge(size int64) {
 	if err == nil {
 		return
 	}
-	if beside == 0 { // under a quota each try fails until there is room
+	if beside == 0 { // under a quota, every attempt fails until space is freed
 		r.log.Warn("cannot allocate the write-back reserve", "err", err)
 	}
 	if err := r.large.remove(); err != nil {
@@ -187,7 +196,7 @@ func (r *Reserve) makeLarge(size int64) {
 	}
 }
 
-// shrink reports whether the large file gave back what it has beyond size.
+// shrink reports whether the large file released its blocks beyond size.
 func (r *Reserve) shrink(size int64) bool {
 	gave, err := r.large.shrink(size)
 	if err != nil {
@@ -196,10 +205,10 @@ func (r *Reserve) shrink(size int64) bool {
 	return gave
 }
 
-// lowest is how many bytes have to be free on the disk so that the volume does not become full.
+// fullThreshold returns the free space below which the volume becomes full.
 func (r *Reserve) lowest() int64 { return r.writeback / fullShare }
 
-// lacks reports whether the disk has no room for so many bytes and what has to stay free beside them.
+// lacks reports whether the disk has less free space than bytes plus the required headroom.
 func (r *Reserve) lacks(bytes int64) bool {
 	disk := r.space()
 	return disk.Available < bytes+r.lowest()+disk.margin()
@@ -207,8 +216,9 @@ func (r *Reserve) lacks(bytes int64) bool {
 
 func (s Space) margin() int64 { return min(margin, s.Size/marginShare) }
 
-// quotaProbe is how many bytes must be had beside the reserve to prove that a quota has room again, of which statfs(2) says nothing.
-// 0: no quota is used up.
+// quotaProbe returns how many bytes must be allocated in addition to the reserve to verify that an
+// exhausted quota has space again, which statfs(2) does not show. It returns 0 if no quota is
+// exhausted.
 func (r *Reserve) quotaProbe() int64 {
 	if r.Full() && r.WhyFull() == unix.EDQUOT {
 		return r.lowest() + largestWrite
@@ -216,13 +226,13 @@ func (r *Reserve) quotaProbe() int64 {
 	return 0
 }
 
-// complete takes what the large file lacks, and ends that the volume is full, if there is room.
+// complete refills the large file and clears the full state, if there is space.
 func (r *Reserve) complete() {
 	full := r.Full()
 	if r.large.size == r.size && !full {
 		return
 	}
-	select { // a write that waits needs less than the reserve
+	select { // a waiting write needs less space than the reserve
 	case r.freed <- struct{}{}:
 	default:
 	}
@@ -231,7 +241,7 @@ func (r *Reserve) complete() {
 	}
 	if beside := r.quotaProbe(); r.large.size < r.size || beside > 0 {
 		if err := r.large.grow(r.size, beside); err != nil {
-			if beside == 0 { // under a quota each try fails until there is room
+			if beside == 0 { // under a quota, every attempt fails until space is freed
 				r.log.Warn("cannot refill the write-back reserve", "err", err)
 			}
 			return

@@ -9,16 +9,17 @@ import (
 	"github.com/tierfs/tierfs/internal/sys"
 )
 
-// Space is how much room a disk has, in bytes. Quotas are not in it: that one is used up shows only when a write fails.
+// Space describes a disk's capacity in bytes. It ignores quotas, whose exhaustion shows only when a
+// write fails.
 type Space struct {
 	Size      int64
-	Free      int64 // for root, and so for tierfs
-	Available int64 // for everybody
-	// Full: not a single block is free, or not a single inode.
+	Free      int64 // available to root, and so to tierfs
+	Available int64 // available to all users
+	// Full is set if there is no free block or no free inode.
 	Full bool
 }
 
-// SpaceOf asks for the room of the disk that an open file or directory is on.
+// SpaceOf returns the space of the file system that contains an open file or directory.
 func SpaceOf(fd int) (Space, error) {
 	var st unix.Statfs_t
 	if err := sys.Retry(func() error { return unix.Fstatfs(fd, &st) }); err != nil {
@@ -28,14 +29,16 @@ func SpaceOf(fd int) (Space, error) {
 		Size:      int64(st.Blocks) * st.Bsize,
 		Free:      int64(st.Bfree) * st.Bsize,
 		Available: int64(st.Bavail) * st.Bsize,
-		Full:      st.Blocks > 0 && st.Bfree == 0 || st.Files > 0 && st.Ffree == 0, // btrfs counts no inodes
+		// btrfs reports no inode counts
+		Full: st.Blocks > 0 && st.Bfree == 0 || st.Files > 0 && st.Ffree == 0,
 	}, nil
 }
 
-// NoSpace reports whether an error says that a disk, or a quota of it, is used up.
+// NoSpace reports whether err means that a disk or a quota is exhausted.
 func NoSpace(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
-// Large is a lack of room for a whole segment. The reserve does not help there: it would be used up by tries that fail.
+// Large reports a lack of space for a whole segment. The reserve is not used in this case, because
+// the failing attempts would only exhaust it.
 type Large struct{ Err error }
 
 func (e *Large) Error() string { return e.Err.Error() }
@@ -46,7 +49,8 @@ func isLarge(err error) bool {
 	return large
 }
 
-// RoomFor fails with a [*Large] if the disk has no room for the blocks that an open file needs to have size bytes.
+// RoomFor fails with a [*Large] if the disk lacks the blocks that an open file needs to reach size
+// bytes.
 func RoomFor(fd int, size int64) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {

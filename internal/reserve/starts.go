@@ -6,23 +6,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A broker that starts makes files and writes a little before it believes in its log: snapshots, indexes, epochs. Kafka 4 takes any
-// error there for corruption, and cuts the log at the segment that it looks at. So what a starting broker makes never fails for room.
-// And a start for which there is too little from the beginning is told so when it opens its first segment, where an error stops a
-// broker before it has changed anything.
+// During startup a broker creates files and writes a little before it trusts its log: snapshots,
+// indexes and epoch checkpoints. Kafka 4 treats any error at that point as corruption, and
+// truncates the log at the segment that it is recovering. A starting broker's writes therefore
+// never fail for lack of space. If the space is insufficient from the beginning, the broker gets an
+// error when it opens its first segment, which stops it before it has changed anything.
 const (
-	// startPerPartition is how many bytes a start may need for each partition: a snapshot, an epoch checkpoint and its successor, and the
-	// pages of two indexes, on a file system that writes no block in place.
+	// startPerPartition is the number of bytes that a startup may need per partition on a
+	// copy-on-write file system: a snapshot, an epoch checkpoint and its replacement, and the pages
+	// of two indexes.
 	startPerPartition = 48 << 10
-	// startShare: the part of the large file for starts is no larger than this share of the disk.
+	// The part of the large file for startups is at most 1/startShare of the disk.
 	startShare = 64
-	// startGrowth is by how many bytes that part grows, when partitions are added.
+	// startGrowth is the increment in which that part grows as partitions are added.
 	startGrowth = 4 << 20
 )
 
-// WithRoom runs what takes a little room of the disk: a new file, a few bytes. If the caller is a broker that starts, do is run again
-// with room from the reserve, and then until there is room or ctx ends; do holds no lock in between. For everybody else it runs once.
-// starting is asked only after do has found no room.
+// WithRoom runs an operation that needs a little space, such as creating a file or writing a few
+// bytes. For a starting broker, do is retried with space from the reserve, and then until space is
+// freed or ctx ends; do must hold no lock between attempts. For any other caller, do runs once.
+// starting is called only after do has failed for lack of space.
 func (r *Reserve) WithRoom(ctx context.Context, starting func() bool, do func() error) error {
 	w := waiter{r: r, what: "the disk is full; broker startup is waiting for free space, because the broker would treat a write error as log corruption"}
 	for starts := false; ; {
@@ -40,20 +43,22 @@ func (r *Reserve) WithRoom(ctx context.Context, starting func() bool, do func() 
 	}
 }
 
-// RoomForStart returns how many bytes a start of the broker may need, and how many it can have.
+// RoomForStart returns how many bytes a broker startup may need, and how many are available to it.
 func (r *Reserve) RoomForStart() (need, has int64) {
 	need, has = r.startNeeds(), r.beside(true)
-	if has < need { // btrfs tells of room that was made when it has written that down
+	if has < need { // btrfs reports freed space only after a commit
 		_ = unix.Syncfs(r.disk)
 		has = r.beside(true)
 	}
 	return need, has
 }
 
-// RoomForSmall reports whether a broker that runs may make a file, or write into one that takes no records, although the volume is
-// full: it ends when it cannot write its cluster's metadata, of which a little comes all the time. It may as long as there is some
-// room beside what writeback needs, so that whatever the kernel accepts has its place, and then until the reserve has only what a start
-// needs. Where a quota is used up it may not: btrfs would give all of the reserve back at once.
+// RoomForSmall reports whether a running broker may create a file, or write to a file without
+// records, although the volume is full. A broker exits if it cannot write its cluster's metadata,
+// which arrives continuously in small amounts. Such writes are allowed while there is space beyond
+// the needs of write-back, so that all data that the kernel accepts can be stored, and then until
+// the reserve has only enough for a startup. The reserve is not used if a quota is exhausted,
+// because btrfs would release all of it at once.
 func (r *Reserve) RoomForSmall() bool {
 	return r.beside(false) >= largestWrite ||
 		r.WhyFull() != unix.EDQUOT && r.beside(true) >= r.startNeeds()+largestWrite
@@ -63,8 +68,8 @@ func (r *Reserve) startNeeds() int64 {
 	return 2*r.steps.each.bytes + int64(r.partitions())*startPerPartition
 }
 
-// partForStarts is how many bytes of the large file are for starts: enough for more partitions, and for the small files of a broker
-// that runs.
+// partForStarts returns the size of the large file's part for startups, with headroom for more
+// partitions and for the small files of a running broker.
 func (r *Reserve) partForStarts() int64 {
 	growths := 2*r.startNeeds()/startGrowth + 1
 	return min(growths*startGrowth, r.space().Size/startShare)
@@ -76,12 +81,13 @@ func (r *Reserve) partForWriteback() int64 {
 	return r.writeback
 }
 
-// beside is how many bytes can be had without what writeback may need, with the part of the reserve for starts or without it.
+// spare returns the number of bytes available beyond the needs of write-back, with or without the
+// reserve's part for startups.
 func (r *Reserve) beside(starts bool) int64 {
 	free := r.space().Available
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.quotaProbe() > 0 { // a quota is used up
+	if r.quotaProbe() > 0 { // a quota is exhausted
 		free = 0
 	}
 	has := r.large.size

@@ -14,51 +14,54 @@ import (
 
 const (
 	smallFiles = 8
-	// smallLeast is how many bytes each small file has at least, on any file system and from any version.
+	// smallMinSize is the minimum size of a small file, on any file system and from any version.
 	smallLeast = 32 << 10
-	// stepTries is how many small files one step may use up. More would not help: another process takes the room first.
+	// maxStepRetries is how many small files one step may consume. More would not help, because it
+	// means that another process takes the space first.
 	stepTries = 3
-	// smallTimes: small files are made when so many times the size of all is free.
+	// The small files are created when smallFactor times their total size is free.
 	smallTimes = 4
 
 	attrName  = "trusted.tierfs.%d"
-	attrBytes = 15 << 10 // of one attribute: nearly a node of btrfs
+	attrBytes = 15 << 10 // size of one attribute: almost a btrfs node
 )
 
-// smallFile says what each small file holds: as much as the file system wants to see free before it begins the smallest change,
-// which may be far more than the change takes.
+// smallFile describes the size of each small file: the free space that the file system requires
+// before it starts even the smallest change, which can be far more than the change uses.
 type smallFile struct {
 	bytes int64
-	// attrs is the number of extended attributes of attrBytes. btrfs keeps them where it keeps names and inodes, for which it has
-	// other room than for data.
+	// attrs is the number of extended attributes of attrBytes each. btrfs stores them with names
+	// and inodes in its metadata space, which is separate from its data space.
 	attrs int
 }
 
-// smallFileOn returns that for a file system by its magic number.
+// smallFileOn returns the smallFile for a file system, given its magic number.
 func smallFileOn(filesystem int64) smallFile {
 	switch filesystem {
 	case unix.XFS_SUPER_MAGIC:
-		return smallFile{bytes: 512 << 10} // a create wants about 200 KiB
+		return smallFile{bytes: 512 << 10} // a create needs about 200 KiB
 	case unix.BTRFS_SUPER_MAGIC:
-		return smallFile{bytes: 256 << 10, attrs: 128} // a rename wants some 3 MiB of metadata, which two files have
+		// A rename needs about 3 MiB of metadata space, which two files provide.
+		return smallFile{bytes: 256 << 10, attrs: 128}
 	}
 	return smallFile{bytes: smallLeast}
 }
 
-// needs is how many bytes of the disk must be free before small files are made.
+// needs returns the free space that is required before the small files are created.
 func (s smallFile) needs() int64 {
 	return smallTimes * smallFiles * (s.bytes + 2*int64(s.attrs)*attrBytes) // btrfs keeps metadata twice
 }
 
-// steps are the small files, for tierfs' own steps. Its lock is a leaf.
+// steps manages the small files, which provide space for tierfs's own steps. Its lock is a leaf in
+// the lock order.
 type steps struct {
 	log   *slog.Logger
 	point func(name string, do func() error) error
 
 	mu    sync.Mutex
-	dir   int          // -1: there is none
+	dir   int          // -1 if there is no reserve directory
 	each  smallFile    // on this file system
-	files map[int]bool // the files that are there, by number; false: with less than each should have
+	files map[int]bool // the existing files by number; false if undersized
 }
 
 func (s *steps) open(stateDir int) {
@@ -78,8 +81,8 @@ func (s *steps) open(stateDir int) {
 		if err := sys.Stat(dir, smallName(i), &st); err != nil {
 			continue
 		}
-		if st.Blocks*512 < smallLeast { // a crash cut it short
-			_ = sys.Unlink(dir, smallName(i), 0) // if that fails, fill completes it
+		if st.Blocks*512 < smallLeast { // truncated by a crash
+			_ = sys.Unlink(dir, smallName(i), 0) // on failure, fill completes the file
 			continue
 		}
 		s.files[i] = st.Blocks*512 >= s.each.bytes
@@ -94,8 +97,8 @@ func (s *steps) close() {
 
 func smallName(i int) string { return fmt.Sprintf("%02d", i) }
 
-// Step runs one of tierfs' own durable steps. Where the disk has no room for it, it runs again with what a small file gives back,
-// at most three times.
+// Step runs one of tierfs's own durable steps. If the step fails for lack of space, Step releases a
+// small file and retries, at most three times.
 func (r *Reserve) Step(do func() error) error {
 	for tries := 0; ; tries++ {
 		err := do()
@@ -105,7 +108,7 @@ func (r *Reserve) Step(do func() error) error {
 	}
 }
 
-// RoomForStep fails with ENOSPC if there is room for a small file neither on the disk nor in the reserve.
+// RoomForStep fails with ENOSPC if neither the disk nor the reserve has space for a small file.
 func (r *Reserve) RoomForStep() error {
 	disk, err := SpaceOf(r.disk)
 	if err != nil {
@@ -118,21 +121,21 @@ func (r *Reserve) RoomForStep() error {
 	return nil
 }
 
-// any reports whether there is a file to give back.
+// any reports whether a file is left to release.
 func (s *steps) any() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.files) > 0
 }
 
-// give removes one file, and reports whether there was one. The removal is durable, because a file system may not use the blocks
-// again before.
+// release removes one file, and reports whether it did. The removal is durable, because a file
+// system may not reuse the blocks earlier.
 func (s *steps) give() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range s.files {
 		err := s.point("reserve:give", func() error { return durable.Unlink(s.dir, smallName(i)) })
-		if errors.Is(err, unix.ENOENT) { // somebody else removed it
+		if errors.Is(err, unix.ENOENT) { // removed externally
 			delete(s.files, i)
 			continue
 		}
@@ -147,7 +150,7 @@ func (s *steps) give() bool {
 	return false
 }
 
-// whole reports whether all files are there with all that they should have. The caller holds the lock.
+// isComplete reports whether all files exist with their full size. s.mu must be held.
 func (s *steps) whole() bool {
 	for i := range smallFiles {
 		if !s.files[i] {
@@ -157,7 +160,8 @@ func (s *steps) whole() bool {
 	return true
 }
 
-// fill makes the files that are missing, and completes those that an older version made smaller, if the disk has room.
+// fill creates missing files, and extends files that an older version created smaller, if the disk
+// has space.
 func (s *steps) fill() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -179,8 +183,9 @@ func (s *steps) fill() {
 	}
 }
 
-// create makes a small file, or completes it. It is not synced: nothing is lost if a crash takes it back. The blocks come last, because
-// open knows by them whether a file is whole.
+// create creates or extends a small file. The file is not synced, because a crash that undoes it
+// loses no data. The blocks are allocated last, because open uses them to tell whether a file is
+// complete.
 func (s smallFile) create(dir int, name string) error {
 	var st unix.Stat_t
 	existed := sys.Stat(dir, name, &st) == nil

@@ -10,18 +10,21 @@ import (
 )
 
 const (
-	// retryEvery is how often a write that waits for room is tried again, sayEvery how often the log is told.
+	// retryEvery is how often a write that waits for space is retried, and logEvery how often it is
+	// logged.
 	retryEvery = time.Second
 	sayEvery   = time.Minute
 )
 
-// Writeback runs a write of bytes that the kernel has accepted. do writes all of them each time it is called, and holds no lock in
-// between. Where the disk or a quota has no room, do is run again with a part of the reserve; when that is used up, Writeback waits
-// for room until ctx ends, which is the mount's and not the request's. The bytes are lost only then, or if do fails for another
-// reason: the log says so, and if the disk takes no other write either, the volume is full.
+// Writeback runs a write of bytes that the kernel has already accepted. do must write all the bytes
+// on each call, and hold no lock between calls. If the disk or a quota has no space, do is retried
+// with a part of the reserve. Once the reserve is exhausted, Writeback waits for space until ctx
+// ends; ctx must be the mount's context, not the request's. The bytes are lost only in that case,
+// or if do fails for another reason. Such a failure is logged, and marks the volume as full if the
+// disk accepts no other write either.
 //
-// It also makes the volume full when a write leaves little room: the broker goes on writing until it learns of that. That costs a
-// statfs(2).
+// Writeback also marks the volume as full when a write leaves little free space, because the broker
+// keeps writing until it sees an error. This check costs a statfs(2).
 func (r *Reserve) Writeback(ctx context.Context, do func() error) error {
 	w := waiter{r: r, what: "the disk is full and the reserve cannot help; write-back of dirty pages is waiting for free space"}
 	for {
@@ -49,8 +52,9 @@ func (r *Reserve) Writeback(ctx context.Context, do func() error) error {
 	}
 }
 
-// Mapped runs a write of pages that somebody has changed in memory, where the kernel gathers no other writes. do gets room from the
-// reserve as in [Reserve.Writeback], but waits for none.
+// Mapped runs a write of pages that a process has modified through a memory mapping, on a mount
+// without a write-back cache. do gets space from the reserve as in [Reserve.Writeback], but never
+// waits.
 func (r *Reserve) Mapped(do func() error) error {
 	for {
 		seen := r.given.Load()
@@ -61,7 +65,8 @@ func (r *Reserve) Mapped(do func() error) error {
 	}
 }
 
-// Wrote makes the volume full when a write of what the kernel has accepted has left little room. [Reserve.Writeback] calls it.
+// Wrote marks the volume as full if a write-back has left little free space. [Reserve.Writeback]
+// calls it.
 func (r *Reserve) Wrote() {
 	if r.Full() {
 		return
@@ -74,8 +79,9 @@ func (r *Reserve) Wrote() {
 	}
 }
 
-// give frees up to 1.25 MiB of the large file for a write that found no room, unless another write has just got some: given was seen
-// before the write. It leaves least bytes, and returns false if there are no more.
+// release frees up to 1.25 MiB of the large file for a write that lacked space, unless space was
+// released for another write in the meantime: seen is the value of r.releases before the write.
+// release leaves at least keep bytes, and returns false if nothing more can be freed.
 func (r *Reserve) give(seen, least int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -90,7 +96,7 @@ func (r *Reserve) give(seen, least int64) bool {
 	return true
 }
 
-// refuse makes the volume full for the reason that a write failed with.
+// markFull marks the volume as full, with the error of a failed write as the reason.
 func (r *Reserve) refuse(err error) {
 	errno, ok := errors.AsType[unix.Errno](err)
 	if !ok {
@@ -102,13 +108,14 @@ func (r *Reserve) refuse(err error) {
 	r.state.set(errno)
 }
 
-// isPassing reports whether an error says only that the system is short of something for now.
+// isTransient reports whether err only means a temporary shortage of a system resource.
 func isPassing(err error) bool {
 	return errors.Is(err, unix.ENOMEM) || errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR)
 }
 
-// lost tells of bytes that the kernel has accepted and the disk has not. If the disk takes no others, the broker has to learn that
-// from its next write: the kernel would accept it.
+// reportLost logs bytes that the kernel accepted but the disk did not. If the disk accepts no other
+// writes either, reportLost marks the volume as full, because the kernel would otherwise accept the
+// broker's next write.
 func (r *Reserve) lost(err error) {
 	r.log.Error("write-back failed and data that the kernel had accepted is lost; the next fsync of the file fails", "err", err)
 	r.mu.Lock()
@@ -119,14 +126,15 @@ func (r *Reserve) lost(err error) {
 	}
 }
 
-// waiter is a write that waits for room, and says so once a minute.
+// waiter is a write that waits for space, and logs that once a minute.
 type waiter struct {
 	r    *Reserve
-	what string // for the log
+	what string // the log message
 	said time.Time
 }
 
-// wait returns nil when the write that failed with err is to be tried again, and an error when ctx ends.
+// wait returns nil when the write that failed with err should be retried, or an error when ctx
+// ends.
 func (w *waiter) wait(ctx context.Context, err error) error {
 	if now := time.Now(); now.Sub(w.said) >= sayEvery {
 		w.said = now

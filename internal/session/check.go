@@ -9,7 +9,7 @@ import (
 	"github.com/tierfs/tierfs/handle"
 )
 
-// parseTable checks everything in a table that has a meaning. mem may hold any bytes.
+// parseTable validates every meaningful field of a table. mem may contain arbitrary bytes.
 func parseTable(mem []byte) (*Table, error) {
 	t, err := parseHeader(mem)
 	if err != nil {
@@ -30,7 +30,8 @@ func parseTable(mem []byte) (*Table, error) {
 	return t, nil
 }
 
-// parseHeader checks only the header, which is whole at any time while a daemon runs.
+// parseHeader validates only the header, which is consistent at all times, even while a daemon is
+// running.
 func parseHeader(mem []byte) (*Table, error) {
 	if len(mem) < slotsAt || string(mem[:8]) != tableMagic {
 		return nil, damaged("wrong magic number")
@@ -69,7 +70,8 @@ func (t *Table) checkHeader() error {
 	return t.checkStarts()
 }
 
-// checkInodes checks the inode slots and collects the free ones. It returns the numbers of all inodes.
+// checkInodes validates the inode slots and collects the free slots. It returns the numbers of all
+// inodes.
 func (t *Table) checkInodes() (map[uint64]bool, error) {
 	used, last := t.get64(usedInodesAt), t.get64(lastNodeAt)
 	numbers := map[uint64]bool{rootNumber: true}
@@ -98,7 +100,7 @@ func (t *Table) checkInodes() (map[uint64]bool, error) {
 			return nil, damaged("inode slot %d: flags %#x", s, t.get32(at+16))
 		}
 		numbers[in.Number] = true
-		if in.Lookups > 0 { // an inode that is being dropped may already have a new slot beside it
+		if in.Lookups > 0 { // an inode that is being dropped may already have a second, new slot
 			files[in.Handle] = true
 		}
 	}
@@ -110,7 +112,7 @@ var formats = map[uint32]bool{
 	unix.S_IFSOCK: true, unix.S_IFCHR: true, unix.S_IFBLK: true,
 }
 
-// checkHandles checks the slots of open files and collects the free ones.
+// checkHandles validates the slots of open files and collects the free slots.
 func (t *Table) checkHandles(nodes map[uint64]bool) error {
 	used, last := t.get64(usedHandlesAt), t.get64(lastHandleAt)
 	numbers := map[uint64]bool{}

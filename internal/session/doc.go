@@ -1,7 +1,9 @@
-// Package session keeps what a daemon knows of its FUSE session with the kernel in memory that outlives the daemon: inodes with their lookup
-// counts, open files, the kernel's INIT and the reply to it.
+// Package session keeps the state of a FUSE session in memory that outlives the daemon: inodes with
+// their lookup counts, open files, the kernel's INIT request and its reply, and requests in flight.
 //
-// The memory is a memfd. The daemon maps it and gives the descriptor to its holder; the next daemon gets it back and goes on with the same
-// mount. [Table] and [Requests] say what holds when a daemon is killed. The layout of the table does not change, so that one released version can
-// take over the mount of another. [Table.RefuseOlder] and [Table.KeepRequests] exclude the first one.
+// The memory is a memfd. The daemon maps it and passes the descriptor to its supervisor; the next
+// daemon receives it and continues to serve the same mount. [Table] and [Requests] describe the
+// guarantees when a daemon is killed. The layout of the table is fixed, so that one released
+// version can take over the mount of another. [Table.RefuseOlder] and [Table.KeepRequests] exclude
+// binaries that know only table version 1.
 package session

@@ -9,13 +9,14 @@ import (
 	"github.com/tierfs/tierfs/handle"
 )
 
-// An Exchange is what two names led to before a RENAME exchanged them.
+// An Exchange records the inodes that two names referred to before a RENAME exchanged them.
 type Exchange struct {
-	Unique uint64 // number of that request
+	Unique uint64 // the id of the RENAME request
 	Before [2]handle.Handle
 }
 
-// NoteExchange keeps what two names lead to, before they are exchanged. The table keeps the last 64 of these.
+// NoteExchange records the inodes of two names before they are exchanged. The table keeps the last
+// 64 exchanges.
 func (t *Table) NoteExchange(e Exchange) error {
 	var b [exchangeSize]byte
 	for i, h := range e.Before {
@@ -39,7 +40,7 @@ func (t *Table) NoteExchange(e Exchange) error {
 	return nil
 }
 
-// ExchangeOf returns the exchange that was noted for a request.
+// ExchangeOf returns the exchange that was recorded for a request.
 func (t *Table) ExchangeOf(unique uint64) (Exchange, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

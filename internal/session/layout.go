@@ -1,36 +1,37 @@
 package session
 
-// The table, version 1 to 4, is a memfd that the daemon maps shared. Numbers are in the machine's own byte order. A checksum of 4 bytes
-// is the low half of XXH3-64. Each mutable field is one aligned word, which no checksum covers.
+// The table, version 1 to 4, is a memfd that the daemon maps shared. Numbers are in native byte
+// order. A 4-byte checksum is the low half of XXH3-64. Each mutable field is one aligned word,
+// which no checksum covers.
 //
 //	offset  size  field
 //	0       8     magic "tierfsHT"
 //	8       4     version, u32; see Table.RefuseOlder
 //	12      4     checksum, u32, of bytes 0 to 11 and 16 to 31
-//	16      8     room for inodes, u64, a multiple of 32
-//	24      8     room for handles, u64, a multiple of 64
+//	16      8     inode capacity, u64, a multiple of 32
+//	24      8     handle capacity, u64, a multiple of 64
 //	64      8     highest number given to an inode, u64; at least 1, the root's
 //	72      8     highest number given to an open file, u64
 //	80      8     takeovers so far, u64
-//	88      8     1 while the background is paused, else 0
+//	88      8     1 while background work is paused, else 0
 //	96      8     inode slots that were ever in use, u64
 //	104     8     handle slots that were ever in use, u64
 //	512     272   text: the kernel's INIT request
 //	784     272   text: the reply to it
 //	1056    272   text: the mount's device, as in mountinfo
 //	1328    272   text: the mount's name (its source in mountinfo)
-//	1600    256   8 starts of 32 bytes
+//	1600    256   8 startups of 32 bytes
 //	4096    16384 64 exchanges of 256 bytes
-//	20480   …     the inode slots, of 128 bytes; behind them the handle slots, of 64 bytes
+//	20480   …     the inode slots, of 128 bytes; then the handle slots, of 64 bytes
 //
-// A text has its length (u64; 0: not set), its checksum (u64) and room for 256 bytes.
+// A text has its length (u64; 0: not set), its checksum (u64) and a buffer of 256 bytes.
 // A slot is free when its first word is 0.
 //
 //	inode slot                                        handle slot
 //	0   8   number, u64                               0   8   number, u64
 //	8   8   lookups, u64, mutable                     8   8   number of the inode, u64
-//	16  4   mutable: bit 31: the holder may have a    16  8   unique of the request that opened it, u64
-//	        descriptor; bits 0 to 15: see SyncError   24  4   flags of open(2), u32
+//	16  4   mutable: bit 31: Inode.Kept;              16  8   unique of the request that opened it, u64
+//	        bits 0 to 15: Inode.SyncError             24  4   flags of open(2), u32
 //	20  4   type of the file handle, i32              28  4   checksum, u32, of bytes 0 to 27
 //	24  2   format (S_IFMT), u16                      32  32  zeros
 //	26  1   bytes of the file handle
@@ -41,18 +42,19 @@ package session
 //	                                                  24  8   zeros
 //	                                                  32  112 file handle of the first name: type, i32;
 //	                                                          bytes, u32; 96 bytes; 8 zeros
-//	start                                             144 112 the same of the second name
+//	startup                                           144 112 the same of the second name
 //	0   8   process id, u64; 0: free
-//	8   8   start of the process, u64, in clock ticks since boot
+//	8   8   process start time, u64, in clock ticks since boot
 //	16  8   until when its reads must not fail, mutable: u64,
-//	        nanoseconds since 1970; 0: the broker has started
-//	24  8   when the broker's start began, mutable: u64,
+//	        nanoseconds since 1970; 0: the startup has finished
+//	24  8   when the startup began, mutable: u64,
 //	        nanoseconds since 1970; 0: not known
 const (
 	tableMagic = "tierfsHT"
-	// firstVersion is a table that every binary can take over. laterVersion has the same layout, and marks a volume that the first
-	// released version of tierfs cannot serve. requestsVersion has it too, and marks a mount with Requests. sharedVersion is that of
-	// such a mount whose volume shares objects with others.
+	// firstVersion marks a table that every binary can take over. The other versions have the same
+	// layout. laterVersion marks a volume that binaries with only firstVersion cannot serve,
+	// requestsVersion a mount with Requests, and sharedVersion such a mount whose volume shares
+	// objects with other volumes.
 	firstVersion    = 1
 	laterVersion    = 2
 	requestsVersion = 3
@@ -84,6 +86,6 @@ const (
 	maxInodes  = 16 << 20
 	maxHandles = 4 << 20
 
-	// growth is how much memory is allocated at once for slots, in bytes.
+	// growth is the number of bytes that are allocated at a time for slots.
 	growth = 64 << 10
 )

@@ -11,20 +11,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The memory for requests is a memfd that the daemon maps shared: one page with the two numbers of slots that were ever in use, then the small
-// slots, then the large ones.
+// The request buffers are a memfd that the daemon maps shared. It has one page with the numbers of
+// small and large slots that were ever in use, then the small slots, and then the large slots.
 //
-// The first word of a request is its length, so a slot holds a request if that word is not 0.
+// The first word of a request is its length, so a slot contains a request if that word is not 0.
 const (
 	usedSmallAt = 0 // u64
 	usedLargeAt = 8 // u64
 
-	// SmallRequest is the size in bytes up to which a request moves out of the large slot into which it was read.
+	// SmallRequest is the size in bytes up to which a request is moved out of the large slot into
+	// which it was read.
 	SmallRequest = 1024
 	smallSlots   = 32 << 10
 
-	// A request begins so far into a large slot that the data of a WRITE, behind headers of 80 bytes, begins on a page. Behind 1 MiB of data a
-	// page is free.
+	// A request begins at largeStart in a large slot, so that the data of a WRITE, which follows 80
+	// bytes of headers, is page-aligned. One spare page follows the 1 MiB of data.
 	largeStart = pageSize - 80
 	largeSize  = 1<<20 + 2*pageSize
 	largeSlots = 2048
@@ -35,44 +36,49 @@ const (
 
 	pageSize = 4096
 
-	// keptLarge is how many free large slots keep their memory for good. The others lose it when they were not needed for trimAfter: see trim.go.
+	// keptLarge is the number of free large slots that keep their memory permanently. Other free
+	// slots lose it after trimAfter without use; see trim.go.
 	keptLarge = 6
 )
 
-// Requests is memory for the requests that a daemon has read from the kernel and not answered. It outlives the daemon, as [Table] does. The next
-// daemon finds these requests there, and asks the kernel for which of them it still waits.
+// Requests contains the requests that a daemon has read from the kernel and not yet replied to.
+// Like [Table], it outlives the daemon. The next daemon finds these requests, and asks the kernel
+// which of them are still pending.
 //
 // A daemon may be killed at any moment:
 //
-//   - While the kernel writes a request into a slot, it does not stop for a signal, because the slot is locked in memory. Each daemon locks its own
-//     mapping. Memory compaction can undo that for a moment: see packaging/sysctl.
-//   - A small request is copied before its large slot is freed. [Requests.Left] returns it once.
-//   - A slot is freed after the answer. So what was answered may still be there, and must not be carried out again.
+//   - A signal cannot interrupt the kernel while it writes a request into a slot, because the slot
+//     is locked in memory. Each daemon locks its own mapping. Memory compaction can briefly undo
+//     the lock; see packaging/sysctl.
+//   - A small request is copied before its large slot is freed. [Requests.Left] returns it only
+//     once.
+//   - A slot is freed after the reply. A completed request may therefore still be present, and must
+//     not be executed again.
 //
-// All methods may be called in parallel. Nothing is allocated for a slot that was never used.
+// All methods are safe for concurrent use. No memory is allocated for a slot that was never used.
 type Requests struct {
 	mem  []byte
 	fd   int
-	lock func(mem []byte) // locks memory, as far as that is allowed
+	lock func(mem []byte) // locks memory, as far as the limits allow
 
 	mu        sync.Mutex
-	someFree  sync.Cond     // signalled when a large slot becomes free, for those that wait in Take
+	someFree  sync.Cond     // signaled for Take when a large slot becomes free
 	small     []uint32      // guarded by mu: free small slots that were in use
 	large     []uint32      // guarded by mu: free large slots that were in use and are not locked
 	ready     []uint32      // guarded by mu: free large slots that are locked
 	trimming  trimming      // guarded by mu
-	remaining []RequestSlot // what Left returns
+	remaining []RequestSlot // the result of Left
 }
 
-// A RequestSlot is room for one request.
+// A RequestSlot is the buffer for one request.
 type RequestSlot struct {
 	room      []byte
 	index     uint32
 	small     bool
-	inherited bool // the last daemon has filled it, so this one has not locked it
+	inherited bool // filled by the previous daemon, so not locked by this daemon
 }
 
-// Room returns where the request is to be, or is.
+// Room returns the slot's whole buffer.
 func (s RequestSlot) Room() []byte { return s.room }
 
 // Request returns the request. It is empty if the slot is free.
@@ -82,7 +88,7 @@ func (s RequestSlot) Request() []byte {
 
 func (s RequestSlot) length() *uint32 { return (*uint32)(unsafe.Pointer(&s.room[0])) }
 
-// NewRequests makes memory for requests. lock locks memory; it is called for each large slot.
+// NewRequests creates empty request buffers. It calls lock to lock the memory of each large slot.
 func NewRequests(lock func(mem []byte)) (*Requests, error) {
 	fd, err := unix.MemfdCreate("tierfs-requests", unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
 	if err == nil {
@@ -97,7 +103,8 @@ func NewRequests(lock func(mem []byte)) (*Requests, error) {
 	return mapRequests(fd, lock)
 }
 
-// OpenRequests maps the memory of the last daemon, no thread of which may run any more. The descriptor stays the caller's.
+// OpenRequests maps the request buffers of the previous daemon, all of whose threads must have
+// exited. The caller keeps ownership of the descriptor.
 func OpenRequests(fd int, lock func(mem []byte)) (*Requests, error) {
 	own, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 3)
 	if err != nil {
@@ -131,7 +138,7 @@ func mapRequests(fd int, lock func(mem []byte)) (*Requests, error) {
 	return r, nil
 }
 
-// findLeft sorts the slots that were in use into those with a request and free ones.
+// findLeft separates the previously used slots into slots with a request and free slots.
 func (r *Requests) findLeft() error {
 	small, large := *r.used(usedSmallAt), *r.used(usedLargeAt)
 	if small > smallSlots || large > largeSlots {
@@ -162,22 +169,24 @@ func (r *Requests) findLeft() error {
 			r.freeMemory(i)
 		}
 	}
-	slices.Reverse(r.large) // the first ones are used first
+	slices.Reverse(r.large) // use the lowest slots first
 	return nil
 }
 
-// freeMemory makes a large slot that is not locked a free one without memory. It gets new memory when it is locked. A slot of the last daemon needs that:
-// a page that the last daemon had locked, and unlocks while it ends, may count as unlocked for a while, whoever else has locked it. The caller holds mu, or
-// is the only one.
+// freeMemory frees an unlocked large slot and releases its memory. The slot gets new memory when it
+// is next locked. This is necessary for a slot of the previous daemon: a page that an exiting
+// process unlocks can count as unlocked for a while, even if another process has locked it. The
+// caller must hold r.mu or have exclusive access.
 func (r *Requests) freeMemory(i uint32) {
-	_ = unix.Madvise(r.largeMemory(i), unix.MADV_REMOVE) // an error means that the memory stays in use
+	_ = unix.Madvise(r.largeMemory(i), unix.MADV_REMOVE) // after an error the memory only stays in use
 	r.large = append(r.large, i)
 }
 
-// Left returns the requests that the last daemon had read, and perhaps not answered. The caller frees their slots.
+// Left returns the requests that the previous daemon had read and may not have replied to. The
+// caller must free their slots.
 func (r *Requests) Left() []RequestSlot { return r.remaining }
 
-// Take returns a free slot for a request of any size. It waits if there is none.
+// Take returns a free slot for a request of any size. It blocks until a slot is free.
 func (r *Requests) Take() RequestSlot {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -194,7 +203,7 @@ func (r *Requests) Take() RequestSlot {
 	}
 }
 
-// Shrink moves a request into a small slot, if it fits one and there is one.
+// Shrink moves a request into a small slot, if the request fits and a small slot is free.
 func (r *Requests) Shrink(s RequestSlot) RequestSlot {
 	request := s.Request()
 	if s.small || len(request) > SmallRequest {
@@ -213,7 +222,7 @@ func (r *Requests) Shrink(s RequestSlot) RequestSlot {
 	return to
 }
 
-// Free removes the request from a slot, which was answered or is not to be.
+// Free empties a slot whose request has been replied to or needs no reply.
 func (r *Requests) Free(s RequestSlot) {
 	atomic.StoreUint32(s.length(), 0)
 	r.mu.Lock()
@@ -231,7 +240,8 @@ func (r *Requests) Free(s RequestSlot) {
 	r.someFree.Signal()
 }
 
-// free returns a free slot: one of list, or the first that was never used, if there is one. The caller holds mu.
+// free returns a free slot from list, or else the first slot that was never used, if there is one.
+// r.mu must be held.
 func (r *Requests) free(list *[]uint32, usedAt int, room uint64) (uint32, bool) {
 	if i, ok := pop(list); ok {
 		return i, true
@@ -269,10 +279,10 @@ func (r *Requests) largeMemory(i uint32) []byte {
 	return r.mem[at : at+largeSize : at+largeSize]
 }
 
-// FD returns the descriptor, for a holder. Close closes it.
+// FD returns the descriptor for the supervisor. Close closes it.
 func (r *Requests) FD() int { return r.fd }
 
-// Close unmaps the memory in this process. No other method may run then, or be called afterwards.
+// Close unmaps the memory in this process. No other method may be called during or after Close.
 func (r *Requests) Close() error {
 	r.endTrimming()
 	return errors.Join(unix.Munmap(r.mem), unix.Close(r.fd))

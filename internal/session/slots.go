@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// handleRoom is the size of the longest file handle that the table keeps, in bytes. The kernel allows 128, but no file system that can
-	// be a source uses more than 40.
+	// maxHandleBytes is the size of the longest file handle that the table can store. The kernel
+	// allows 128 bytes, but no supported backing file system uses more than 40.
 	handleRoom = 96
 
 	keptBit   = 1 << 31
 	errnoMask = 1<<16 - 1
 )
 
-// An InodeSlot is the place of an inode in the table.
+// An InodeSlot is the index of an inode in the table.
 type InodeSlot uint32
 
 // An Inode is one inode that the kernel knows.
@@ -28,15 +28,17 @@ type Inode struct {
 	Number uint64
 	Handle handle.Handle
 	Format uint32 // S_IFMT bits
-	// Lookups is the kernel's lookup count of the inode, or more. 0 means that at most open files need the inode.
+	// Lookups is at least the kernel's lookup count of the inode. 0 means that only open files can
+	// still need the inode.
 	Lookups uint64
-	// Kept says that the holder may have a descriptor of the file, because it lost its last name while it was open.
+	// Kept is set if the supervisor may have a descriptor of the file, because the file was
+	// unlinked while it was open.
 	Kept bool
-	// SyncError is the error of an fsync whose caller may not have got the answer. 0 means that there is none.
+	// SyncError is the error of an fsync whose caller may not have received the reply, or 0.
 	SyncError unix.Errno
 }
 
-// A HandleSlot is the place of an open file in the table.
+// A HandleSlot is the index of an open file in the table.
 type HandleSlot uint32
 
 // An Open is an open file or directory.
@@ -44,11 +46,11 @@ type Open struct {
 	Number uint64
 	Node   uint64 // number of the inode
 	Flags  uint32 // of open(2), as the kernel sent them
-	Unique uint64 // number of the request that opened it
+	Unique uint64 // id of the request that opened the file
 }
 
-// AddInode adds an inode, whose number comes from [Table.NextNode]. It fails with [ErrFull], or with another error if the file handle is too
-// long.
+// AddInode adds an inode, whose number must come from [Table.NextNode]. It fails with [ErrFull], or
+// with another error if the file handle is too long.
 func (t *Table) AddInode(in Inode) (InodeSlot, error) {
 	if n := len(in.Handle.Bytes); n == 0 || n > handleRoom {
 		return 0, fmt.Errorf("a file handle of %d bytes does not fit the table", n)
@@ -74,7 +76,7 @@ func (t *Table) AddInode(in Inode) (InodeSlot, error) {
 	return InodeSlot(slot), nil
 }
 
-// mutableOf is the word of Kept and SyncError.
+// mutableOf returns the word that encodes Kept and SyncError.
 func mutableOf(in Inode) uint32 {
 	v := uint32(in.SyncError) & errnoMask
 	if in.Kept {
@@ -83,7 +85,7 @@ func mutableOf(in Inode) uint32 {
 	return v
 }
 
-// inodeSum is the checksum of what never changes in an inode's slot.
+// inodeSum returns the checksum of the immutable fields of an inode slot.
 func inodeSum(slot []byte) uint32 {
 	var b [8 + 8 + handleRoom]byte
 	copy(b[:], slot[:8])
@@ -95,7 +97,7 @@ func inodeSum(slot []byte) uint32 {
 // SetLookups sets the lookup count of an inode.
 func (t *Table) SetLookups(s InodeSlot, n uint64) { t.set64(t.inodeAt(s)+8, n) }
 
-// SetKept sets Kept of an inode.
+// SetKept sets an inode's Kept field.
 func (t *Table) SetKept(s InodeSlot, kept bool) {
 	at := t.inodeAt(s) + 16
 	v := t.get32(at) &^ keptBit
@@ -105,13 +107,13 @@ func (t *Table) SetKept(s InodeSlot, kept bool) {
 	t.set32(at, v)
 }
 
-// SetSyncError sets SyncError of an inode.
+// SetSyncError sets an inode's SyncError field.
 func (t *Table) SetSyncError(s InodeSlot, e unix.Errno) {
 	at := t.inodeAt(s) + 16
 	t.set32(at, t.get32(at)&^errnoMask|uint32(e)&errnoMask)
 }
 
-// DropInode removes an inode, to which no open file may refer any more.
+// DropInode removes an inode. No open file may still refer to it.
 func (t *Table) DropInode(s InodeSlot) {
 	t.set64(t.inodeAt(s), 0)
 	t.mu.Lock()
@@ -119,7 +121,8 @@ func (t *Table) DropInode(s InodeSlot) {
 	t.mu.Unlock()
 }
 
-// AddHandle adds an open file, whose number comes from [Table.NextHandle] and whose inode is in the table. It fails with [ErrFull].
+// AddHandle adds an open file, whose number must come from [Table.NextHandle] and whose inode must
+// be in the table. It can fail with [ErrFull].
 func (t *Table) AddHandle(o Open) (HandleSlot, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -151,8 +154,10 @@ func (t *Table) inodeAt(s InodeSlot) int   { return slotsAt + int(s)*inodeSize }
 func (t *Table) handleSlotsAt() int        { return slotsAt + int(t.inodes)*inodeSize }
 func (t *Table) handleAt(s HandleSlot) int { return t.handleSlotsAt() + int(s)*handleSize }
 
-// freeSlot takes a free slot, or the first one that was never in use. It allocates that one's memory first: without memory a store would end
-// the process. The slots of this kind begin at from; usedAt is where the header counts those that were ever in use.
+// freeSlot returns a free slot, or else the first slot that was never used. It allocates the memory
+// of a new slot first, because a store to memory that cannot be allocated would kill the process.
+// The slots of this kind begin at from, and usedAt is the header's counter of the slots that were
+// ever in use.
 func (t *Table) freeSlot(free *[]uint32, usedAt int, room uint64, from, size int, memory *int) (uint32, error) {
 	if n := len(*free); n > 0 {
 		slot := (*free)[n-1]
@@ -174,7 +179,8 @@ func (t *Table) freeSlot(free *[]uint32, usedAt int, room uint64, from, size int
 	return uint32(used), nil
 }
 
-// Inodes iterates over all inodes. Meanwhile none may be added, and only the current one may be dropped.
+// Inodes iterates over all inodes. During the iteration no inode may be added, and only the current
+// inode may be dropped.
 func (t *Table) Inodes() iter.Seq2[InodeSlot, Inode] {
 	return func(yield func(InodeSlot, Inode) bool) {
 		for s := range InodeSlot(t.get64(usedInodesAt)) {

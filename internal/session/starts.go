@@ -8,19 +8,21 @@ import (
 const (
 	startsAt  = 1600
 	startSize = 32
-	// maxStarts is how many starts the table has room for. A mount usually has one broker.
+	// maxStarts is the number of broker startups that the table can store. A mount usually has one
+	// broker.
 	maxStarts = 8
 )
 
-// A Start is the start of a broker: one of its processes, and until when its reads must not fail.
+// A Start describes a broker startup: one of the broker's processes, and the time until which its
+// reads must not fail.
 type Start struct {
 	PID   uint32
-	Born  uint64    // when the process began, in clock ticks since boot: field 22 of /proc/PID/stat
-	Until time.Time // zero: the broker has started
-	Since time.Time // when the start began; zero: not known, or the broker has started
+	Born  uint64    // the process's start time in clock ticks: field 22 of /proc/PID/stat
+	Until time.Time // zero once the startup has finished
+	Since time.Time // when the startup began; zero if unknown or finished
 }
 
-// Starts returns all starts in the table.
+// Starts returns all startups in the table.
 func (t *Table) Starts() []Start {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -36,7 +38,8 @@ func (t *Table) Starts() []Start {
 	return all
 }
 
-// SetStart adds a start, or replaces that of the same process. It reports false if the table has no room for it.
+// SetStart adds a startup, or replaces the startup of the same process. It returns false if the
+// table is full.
 func (t *Table) SetStart(s Start) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -49,11 +52,12 @@ func (t *Table) SetStart(s Start) bool {
 	}
 	t.setTime(at+24, s.Since)
 	t.setTime(at+16, s.Until)
-	t.set64(at, uint64(s.PID)) // publishes a new start
+	t.set64(at, uint64(s.PID)) // publishes a new entry
 	return true
 }
 
-// time returns the time at an offset, which is in nanoseconds since 1970. 0 is the zero Time.
+// time returns the time at an offset, which is stored in nanoseconds since 1970. 0 is the zero
+// Time.
 func (t *Table) time(at int) time.Time {
 	if ns := t.get64(at); ns != 0 {
 		return time.Unix(0, int64(ns))
@@ -69,17 +73,18 @@ func (t *Table) setTime(at int, when time.Time) {
 	t.set64(at, uint64(when.UnixNano()))
 }
 
-// DropStart removes the start of a process.
+// DropStart removes the startup of a process.
 func (t *Table) DropStart(s Start) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if at, ok := t.findStart(s); ok {
-		t.set64(at+24, 0) // the first released version does not set it when it uses the place again
+		t.set64(at+24, 0) // older binaries do not set this field when they reuse the slot
 		t.set64(at, 0)
 	}
 }
 
-// findStart returns the offset of the start of the same process. For the zero Start it returns that of a free place.
+// findStart returns the offset of the entry for the same process as s. For the zero Start it
+// returns the offset of a free slot.
 func (t *Table) findStart(s Start) (at int, ok bool) {
 	for i := range maxStarts {
 		at := startsAt + i*startSize

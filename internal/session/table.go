@@ -15,35 +15,38 @@ import (
 var (
 	// ErrVersion means that the table has a version that this binary does not know.
 	ErrVersion = errors.New("the table of inodes and handles has an unknown version")
-	// ErrDamaged means that the table holds what no daemon writes, wherever it was killed.
+	// ErrDamaged means that the table has content that no daemon leaves behind, even if it is
+	// killed.
 	ErrDamaged = errors.New("the table of inodes and handles is damaged")
-	// ErrFull means that the table has no free slot, or that there is no memory for one.
+	// ErrFull means that the table has no free slot, or that there is no memory for a new slot.
 	ErrFull = errors.New("the table of inodes and handles is full")
 )
 
-// A Table is what the next daemon must know of inodes and open files, in memory that outlives a daemon. One daemon writes it at a time.
+// A Table contains the inodes and open files that the next daemon needs to know, in memory that
+// outlives a daemon. Only one daemon writes to it at a time.
 //
-// The daemon may be killed between any two stores: a slot is filled before one store of its number publishes it, one store frees it, and a
-// counter is raised before its value is used. So the next daemon finds each change made or not made. Nothing is durable: a table ends with
-// the machine, as the mount does.
+// The daemon may be killed between any two stores. A slot is filled before a single store of its
+// number publishes it, a single store frees it, and a counter is incremented before its value is
+// used. The next daemon therefore sees each change either completely or not at all. Nothing is
+// durable: like the mount, a table does not survive a reboot.
 //
-// Methods may be called in parallel, as long as no two change the same slot.
+// Methods are safe for concurrent use, provided that no two calls change the same slot.
 type Table struct {
 	mem []byte
-	fd  int // -1 for a table that is only read
+	fd  int // -1 for a read-only table
 
-	inodes, handles uint64 // how many slots there is room for
-	stored          func() // set by tests: called after each store
+	inodes, handles uint64 // the capacities, in slots
+	stored          func() // set by tests; called after each store
 
-	mu             sync.Mutex // guards the fields below, the header's texts, the exchanges and the starts
-	freeInodes     []uint32   // slots that were in use
+	mu             sync.Mutex // guards the fields below, and the texts, exchanges and startups
+	freeInodes     []uint32   // free slots that were in use
 	freeHandles    []uint32   // the same for open files
-	inodeMemory    int        // bytes of the inode slots, from the first, that have memory
+	inodeMemory    int        // allocated bytes at the start of the inode slots
 	handleMemory   int        // the same for the handle slots
-	exchangesNoted uint64     // how many exchanges were noted so far: the next one replaces the oldest
+	exchangesNoted uint64     // total number of exchanges; the next replaces the oldest
 }
 
-// NewTable makes an empty table.
+// NewTable creates an empty table.
 func NewTable() (*Table, error) { return newTable(maxInodes, maxHandles) }
 
 func newTable(inodes, handles uint64) (*Table, error) {
@@ -72,13 +75,13 @@ func newTable(inodes, handles uint64) (*Table, error) {
 	return t, nil
 }
 
-// seal makes the size of a memfd final.
+// seal prevents any change to the size of a memfd.
 func seal(fd int) error {
 	_, err := unix.FcntlInt(uintptr(fd), unix.F_ADD_SEALS, unix.F_SEAL_SHRINK|unix.F_SEAL_GROW|unix.F_SEAL_SEAL)
 	return err
 }
 
-// format writes the header of an empty table, which nobody else has yet.
+// format writes the header of an empty table that is not shared yet.
 func (t *Table) format() {
 	copy(t.mem, tableMagic)
 	binary.NativeEndian.PutUint64(t.mem[inodesAt:], t.inodes)
@@ -87,7 +90,7 @@ func (t *Table) format() {
 	t.set64(lastNodeAt, rootNumber)
 }
 
-// setVersion stores the version and the header's checksum at once.
+// setVersion stores the version and the header's checksum atomically.
 func (t *Table) setVersion(v uint32) {
 	var word [8]byte
 	binary.NativeEndian.PutUint32(word[:], v)
@@ -97,26 +100,29 @@ func (t *Table) setVersion(v uint32) {
 
 func (t *Table) version() uint32 { return t.get32(versionAt) }
 
-// RefuseOlder makes the first released version of tierfs refuse the table, so that it does not take the mount over.
+// RefuseOlder makes binaries that know only table version 1 refuse to take over the mount.
 func (t *Table) RefuseOlder() { t.setVersion(max(t.version(), laterVersion)) }
 
-// RefuseUnshared makes all versions refuse the table that know no objects of several volumes. The mount has its [Requests].
+// RefuseUnshared makes binaries without support for shared objects refuse the table. It has an
+// effect only if the mount has [Requests].
 func (t *Table) RefuseUnshared() {
 	if t.KeepsRequests() {
 		t.setVersion(sharedVersion)
 	}
 }
 
-// KeepRequests notes that the holder has the [Requests] of this mount from now on. Versions of tierfs that do not know them refuse the table.
+// KeepRequests records that the supervisor keeps this mount's [Requests] from now on. Binaries
+// without support for them refuse the table.
 func (t *Table) KeepRequests() { t.setVersion(max(t.version(), requestsVersion)) }
 
-// KeepsRequests reports whether the holder has the [Requests] of this mount. If not, a version without them has made the mount.
+// KeepsRequests reports whether the supervisor keeps this mount's [Requests]. If not, a binary
+// without support for them created the mount.
 func (t *Table) KeepsRequests() bool { return t.version() >= requestsVersion }
 
 // rootNumber is the inode number of the root, which has no slot.
 const rootNumber = 1
 
-// headerSum is the checksum of a header with the version v.
+// headerSum returns the checksum of a header with the version v.
 func headerSum(mem []byte, v uint32) uint32 {
 	var b [28]byte
 	copy(b[:8], mem[:8])
@@ -125,13 +131,14 @@ func headerSum(mem []byte, v uint32) uint32 {
 	return uint32(xxh3.Hash(b[:]))
 }
 
-// sizeOf is the size of a table in bytes.
+// sizeOf returns the size of a table in bytes.
 func sizeOf(inodes, handles uint64) int64 {
 	return slotsAt + int64(inodes)*inodeSize + int64(handles)*handleSize
 }
 
-// OpenTable maps the table of the last daemon, no thread of which may run any more, and checks all of it. The descriptor stays the caller's.
-// Errors include [ErrVersion] and [ErrDamaged].
+// OpenTable maps and validates the table of the previous daemon, all of whose threads must have
+// exited. The caller keeps ownership of the descriptor. Errors include [ErrVersion] and
+// [ErrDamaged].
 func OpenTable(fd int) (*Table, error) {
 	own, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 3)
 	if err != nil {
@@ -144,8 +151,8 @@ func OpenTable(fd int) (*Table, error) {
 	return t, err
 }
 
-// InitOf reads the kernel's INIT request and the reply to it from the table of a daemon that may still run. It checks only the header.
-// Errors are those of [OpenTable].
+// InitOf reads the kernel's INIT request and its reply from the table of a daemon that may still be
+// running. It validates only the header, and returns the same errors as [OpenTable].
 func InitOf(fd int) (request, reply []byte, err error) {
 	t, err := mapTable(fd, unix.PROT_READ, parseHeader)
 	if err != nil {
@@ -165,7 +172,8 @@ func openTable(fd int) (*Table, error) {
 }
 
 func mapTable(fd, access int, parse func(mem []byte) (*Table, error)) (*Table, error) {
-	// Without the seal somebody could shorten the table, and the next access would end this process.
+	// Without the seal another process could shrink the table, and the next access would kill this
+	// process.
 	seals, err := unix.FcntlInt(uintptr(fd), unix.F_GET_SEALS, 0)
 	if err != nil || seals&unix.F_SEAL_SHRINK == 0 {
 		return nil, damaged("it is not sealed (%v)", err)
@@ -193,15 +201,16 @@ func damaged(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrDamaged, fmt.Sprintf(format, args...))
 }
 
-// FD returns the table's descriptor, for a holder. The table closes it.
+// FD returns the table's descriptor for the supervisor. Close closes it.
 func (t *Table) FD() int { return t.fd }
 
-// Close unmaps the table in this process and closes its descriptor. No other method may run then, or be called afterwards.
+// Close unmaps the table in this process and closes its descriptor. No other method may be called
+// during or after Close.
 func (t *Table) Close() error {
 	return errors.Join(unix.Munmap(t.mem), unix.Close(t.fd))
 }
 
-// Takeovers returns how often a daemon has taken the mount over.
+// Takeovers returns the number of takeovers of the mount.
 func (t *Table) Takeovers() uint64 { return t.get64(takeoversAt) }
 
 // CountTakeover counts one more takeover and returns the new count.
@@ -210,7 +219,7 @@ func (t *Table) CountTakeover() uint64 { return t.increment(takeoversAt) }
 // Paused reports whether an operator has paused uploads and evictions.
 func (t *Table) Paused() bool { return t.get64(pausedAt) != 0 }
 
-// SetPaused keeps for the next daemon whether uploads and evictions are paused.
+// SetPaused records for the next daemon whether uploads and evictions are paused.
 func (t *Table) SetPaused(paused bool) {
 	v := uint64(0)
 	if paused {
@@ -232,22 +241,23 @@ func (t *Table) increment(at int) uint64 {
 	return v
 }
 
-// SetInit keeps the kernel's INIT request and the reply to it, of at most 256 bytes each. A daemon that dies meanwhile leaves a table
-// without them, unless they are the same as before.
+// SetInit stores the kernel's INIT request and its reply, of at most 256 bytes each. If the daemon
+// dies during the call, the table lacks them, unless they were unchanged.
 func (t *Table) SetInit(request, reply []byte) error {
 	return errors.Join(t.setText(requestAt, request), t.setText(replyAt, reply))
 }
 
-// Init returns copies of the kernel's INIT request and of the reply to it. They are empty if they were not kept.
+// Init returns copies of the kernel's INIT request and its reply. They are empty if they were not
+// stored.
 func (t *Table) Init() (request, reply []byte) { return t.text(requestAt), t.text(replyAt) }
 
-// SetMount keeps the device of the mount and its name, of at most 256 bytes each. A text that is the same as before is never missing
-// meanwhile.
+// SetMount stores the mount's device and name, of at most 256 bytes each. An unchanged value is
+// never missing during the call.
 func (t *Table) SetMount(device, name string) error {
 	return errors.Join(t.setText(deviceAt, []byte(device)), t.setText(nameAt, []byte(name)))
 }
 
-// Mount returns the device of the mount and its name. They are empty if they were not kept.
+// Mount returns the mount's device and name. They are empty if they were not stored.
 func (t *Table) Mount() (device, name string) {
 	return string(t.text(deviceAt)), string(t.text(nameAt))
 }
@@ -259,7 +269,7 @@ func (t *Table) setText(at int, text []byte) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if string(t.mem[at+16:at+16+int(t.get64(at))]) == string(text) {
-		return nil // a daemon that dies while it writes the same text again must not lose it
+		return nil // a daemon that dies while rewriting the same text must not lose it
 	}
 	t.set64(at, 0)
 	t.write(at+16, text)
@@ -284,8 +294,8 @@ func (t *Table) get32(at int) uint32 {
 	return atomic.LoadUint32((*uint32)(unsafe.Pointer(&t.mem[at])))
 }
 
-// set64 stores a word that no other store overtakes. The compiler keeps the order, and that is enough: a thread is killed between two
-// instructions.
+// set64 stores a word after all preceding stores. It is enough that the compiler keeps the order,
+// because a thread is killed between two instructions.
 func (t *Table) set64(at int, v uint64) {
 	atomic.StoreUint64((*uint64)(unsafe.Pointer(&t.mem[at])), v)
 	t.afterStore()

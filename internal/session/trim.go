@@ -7,20 +7,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// trimAfter is how long a free large slot keeps its memory although nothing needs it. While the kernel sends much that it has gathered, dozens of
-// slots are in use at once. Giving the memory of each back, and taking and locking it anew, took a fifth of the daemon's processor time then.
+// trimAfter is how long an unused large slot keeps its memory. During a burst of write-back, dozens
+// of slots are in use at once. Releasing, allocating and locking the memory for each request would
+// cost a fifth of the daemon's CPU time.
 const trimAfter = time.Second
 
-// trimming is what [Requests] knows of the memory of free large slots.
+// trimming is the state for releasing the memory of free large slots.
 type trimming struct {
-	after    time.Duration // trimAfter, but for tests
-	timer    *time.Timer   // nil: never started
+	after    time.Duration // trimAfter, except in tests
+	timer    *time.Timer   // nil until it is first started
 	started  bool          // the timer will call trim
 	ended    bool          // the memory is unmapped, or about to be
 	unneeded int           // the smallest number of ready slots since the timer was started
 }
 
-// trimLater starts the timer if more slots are ready than keep their memory for good. The caller holds mu.
+// trimLater starts the timer if more than keptLarge slots are ready. r.mu must be held.
 func (r *Requests) trimLater() {
 	t := &r.trimming
 	if t.started || t.ended || len(r.ready) <= keptLarge {
@@ -34,7 +35,7 @@ func (r *Requests) trimLater() {
 	}
 }
 
-// trim gives the memory of those slots back that were ready all the time since trimLater.
+// trim releases the memory of the slots that have stayed unused since trimLater.
 func (r *Requests) trim() {
 	r.mu.Lock()
 	surplus := min(r.trimming.unneeded, len(r.ready)-keptLarge)
@@ -48,20 +49,21 @@ func (r *Requests) trim() {
 	r.trimLater()
 }
 
-// giveBack unlocks one ready slot and frees its memory. It keeps mu only for that one, because the next request needs it.
+// releaseSlot unlocks one ready slot and frees its memory. It holds r.mu for only one slot, because
+// the next request needs the lock.
 func (r *Requests) giveBack() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.trimming.ended || len(r.ready) <= keptLarge {
 		return
 	}
-	i := r.ready[0] // the one that was not used for longest
+	i := r.ready[0] // the least recently used slot
 	r.ready = slices.Delete(r.ready, 0, 1)
 	_ = unix.Munlock(r.largeMemory(i))
 	r.freeMemory(i)
 }
 
-// endTrimming returns when no memory is touched any more.
+// endTrimming stops trimming. After it returns, trim no longer accesses the mapping.
 func (r *Requests) endTrimming() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

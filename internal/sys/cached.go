@@ -22,14 +22,14 @@ func CachedBytes(fd int) (int64, error) {
 	return pages * int64(os.Getpagesize()), err
 }
 
-// mappedPages counts the pages of a range that are in the page cache. It maps the range and touches
-// none of it.
+// mappedPages counts the pages of a range that are in the page cache. It maps the range without
+// accessing it.
 func mappedPages(fd int, off int64, length int) (n int64, err error) {
 	mapped, err := unix.Mmap(fd, off, length, unix.PROT_NONE, unix.MAP_SHARED)
 	if err != nil {
 		return 0, os.NewSyscallError("mmap", err)
 	}
-	pages := make([]byte, (length-1)/os.Getpagesize()+1) // bit 0 of each: the page is in memory
+	pages := make([]byte, (length-1)/os.Getpagesize()+1) // bit 0 is set if the page is resident
 	_, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&mapped[0])), uintptr(length), uintptr(unsafe.Pointer(&pages[0])))
 	if errno != 0 {
 		err = os.NewSyscallError("mincore", errno)

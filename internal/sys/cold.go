@@ -6,21 +6,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Reading a backlog of segments for their uploads, or all of them for a check, would
-// push out of the page cache what consumers read. So what such a reading brings in
-// goes again when it is over, and only that: a stretch of which anything was in memory
-// before stays as it is.
+// Reading a backlog of segments for upload, or all segments for a check, would push the data that
+// consumers read out of the page cache. The pages that such a read loads are therefore dropped
+// afterwards. A range that was already partly cached is left alone.
 
-// ColdStretch is the length of one, in bytes.
+// ColdStretch is the granularity, in bytes, at which cached ranges are tracked.
 const ColdStretch = 1 << 20
 
-// ColdPages are the stretches of an open file that were not in the page cache.
+// ColdPages records the ranges of an open file that were not in the page cache.
 type ColdPages struct {
 	fd   int
 	cold []bool
 }
 
-// FindCold looks at a file of size bytes before it is read. After an error nothing counts as cold.
+// FindCold inspects a file of size bytes before it is read. After an error no range counts as cold.
 func FindCold(fd int, size int64) ColdPages {
 	c, cached := ColdPages{fd: fd}, cachedByStat
 	for off := int64(0); off < size; off += ColdStretch {
@@ -37,7 +36,8 @@ func FindCold(fd int, size int64) ColdPages {
 	return c
 }
 
-// cachedByStat reports whether any page of a stretch is in the page cache. Linux before 6.5 returns ENOSYS.
+// cachedByStat reports whether any page of a range is in the page cache. Linux before 6.5 returns
+// ENOSYS.
 func cachedByStat(fd int, off int64) (bool, error) {
 	var st unix.Cachestat_t
 	stretch := unix.CachestatRange{Off: uint64(off), Len: ColdStretch}
@@ -45,18 +45,18 @@ func cachedByStat(fd int, off int64) (bool, error) {
 	return st.Cache > 0, err
 }
 
-// cachedByMap is cachedByStat for older kernels. It maps the stretch and touches none of it.
+// cachedByMap is cachedByStat for older kernels. It maps the range without accessing it.
 func cachedByMap(fd int, off int64) (bool, error) {
 	pages, err := mappedPages(fd, off, ColdStretch)
 	return pages > 0, err
 }
 
-// Drop lets the cold stretches go from memory. The file has been read; it is open
-// still. What somebody else read there meanwhile goes too: it costs them a read.
+// Drop removes the cold ranges from the page cache. The file must still be open. Pages that another
+// reader has loaded there in the meantime are dropped too, which costs that reader a disk read.
 func (c ColdPages) Drop() {
 	for i, cold := range c.cold {
 		if cold {
-			_ = unix.Fadvise(c.fd, int64(i)*ColdStretch, ColdStretch, unix.FADV_DONTNEED) // advice
+			_ = unix.Fadvise(c.fd, int64(i)*ColdStretch, ColdStretch, unix.FADV_DONTNEED) // only a hint
 		}
 	}
 }

@@ -1,6 +1,6 @@
-// Package sys has the system calls by which files are reached from an open directory, and open files at offsets. It adds
-// two things to them: a call that a signal interrupts is repeated, and an error is a *fs.PathError that names the file.
-// Nothing of it is durable by itself: see package durable.
+// Package sys wraps the system calls that access files relative to an open directory, and open
+// files at offsets. The wrappers retry on EINTR, and return a *fs.PathError that names the file.
+// They do not make changes durable; see package durable for that.
 package sys
 
 import (
@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Retry repeats a system call for as long as signals interrupt it.
+// Retry repeats a system call while it fails with EINTR.
 func Retry(call func() error) error {
 	for {
 		if err := call(); err != unix.EINTR {
@@ -22,7 +22,7 @@ func Retry(call func() error) error {
 	}
 }
 
-// PathError names what was done to which file; nil stays nil.
+// PathError wraps err with the operation and the file name. It returns nil if err is nil.
 func PathError(op, name string, err error) error {
 	if err == nil {
 		return nil
@@ -30,12 +30,12 @@ func PathError(op, name string, err error) error {
 	return &fs.PathError{Op: op, Path: name, Err: err}
 }
 
-// Stat reads the attributes of a name. A symbolic link is not followed.
+// Stat reads the attributes of name, without following a symlink.
 func Stat(dir int, name string, st *unix.Stat_t) error {
 	return PathError("stat", name, Retry(func() error { return unix.Fstatat(dir, name, st, unix.AT_SYMLINK_NOFOLLOW) }))
 }
 
-// Open opens a name; flags and mode are those of openat(2).
+// Open opens name; flags and mode are as for openat(2).
 func Open(dir int, name string, flags int, mode uint32) (fd int, err error) {
 	err = Retry(func() error {
 		fd, err = unix.Openat(dir, name, flags, mode)
@@ -44,22 +44,22 @@ func Open(dir int, name string, flags int, mode uint32) (fd int, err error) {
 	return fd, PathError("open", name, err)
 }
 
-// Unlink removes a name; flags are those of unlinkat(2).
+// Unlink removes name; flags are as for unlinkat(2).
 func Unlink(dir int, name string, flags int) error {
 	return PathError("unlink", name, Retry(func() error { return unix.Unlinkat(dir, name, flags) }))
 }
 
-// Rename gives a file another name; flags are those of renameat2(2).
+// Rename renames a file; flags are as for renameat2(2).
 func Rename(oldDir int, oldName string, newDir int, newName string, flags uint) error {
 	return PathError("rename", oldName, Retry(func() error { return unix.Renameat2(oldDir, oldName, newDir, newName, flags) }))
 }
 
-// Link gives an open inode another name.
+// Link creates a hard link to an open inode.
 func Link(fd, dir int, name string) error {
 	return PathError("link", name, Retry(func() error { return unix.Linkat(fd, "", dir, name, unix.AT_EMPTY_PATH) }))
 }
 
-// Names lists a directory without "." and "..", in no order.
+// Names lists a directory without "." and "..", in no particular order.
 func Names(dir int) ([]string, error) {
 	f, err := reopen(dir)
 	if err != nil {
@@ -69,7 +69,7 @@ func Names(dir int) ([]string, error) {
 	return f.Readdirnames(-1)
 }
 
-// Entries is Names with types.
+// Entries is like Names, but includes the file types.
 func Entries(dir int) ([]os.DirEntry, error) {
 	f, err := reopen(dir)
 	if err != nil {
@@ -79,7 +79,7 @@ func Entries(dir int) ([]os.DirEntry, error) {
 	return f.ReadDir(-1)
 }
 
-// reopen opens a directory anew, so that its position is nobody else's.
+// reopen opens a directory again, to obtain a private read position.
 func reopen(dir int) (*os.File, error) {
 	fd, err := Open(dir, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -88,7 +88,7 @@ func reopen(dir int) (*os.File, error) {
 	return os.NewFile(uintptr(fd), fmt.Sprintf("/proc/self/fd/%d", fd)), nil
 }
 
-// Reader reads an open file at offsets, by its descriptor; it may be used in parallel.
+// Reader reads a file descriptor at offsets. It is safe for concurrent use.
 type Reader int
 
 // ReadAt implements io.ReaderAt.
@@ -109,7 +109,7 @@ func (r Reader) ReadAt(p []byte, off int64) (int, error) {
 	return done, nil
 }
 
-// Writer writes an open file at offsets, by its descriptor; it may be used in parallel.
+// Writer writes a file descriptor at offsets. It is safe for concurrent use.
 type Writer int
 
 // WriteAt implements io.WriterAt.
@@ -130,7 +130,7 @@ func (w Writer) WriteAt(p []byte, off int64) (int, error) {
 	return done, nil
 }
 
-// WithContext returns a reader that ends with the context's error.
+// WithContext returns a reader that fails with the context's error once ctx ends.
 func WithContext(ctx context.Context, r io.Reader) io.Reader { return &contextReader{ctx, r} }
 
 type contextReader struct {
