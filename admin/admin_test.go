@@ -52,13 +52,13 @@ func (f *fake) Segments(partition string) ([]Segment, error) {
 	return []Segment{{Stem: "00000000000000000000", End: &end, Size: 1 << 20, State: "remote"}}, nil
 }
 
-func (f *fake) Evict(ctx context.Context, what EvictRequest, progress func(EvictStep)) (EvictResult, error) {
-	f.note("evict %s %v", what.Topic, what.All)
+func (f *fake) Evict(ctx context.Context, request EvictRequest, progress func(EvictStep)) (EvictResult, error) {
+	f.note("evict %s %v", request.Topic, request.All)
 	return f.evict(ctx, progress)
 }
 
-func (f *fake) Check(_ context.Context, what CheckRequest, report func(Finding), progress func(Progress)) (CheckResult, error) {
-	f.note("check %v", what.Deep)
+func (f *fake) Check(_ context.Context, request CheckRequest, report func(Finding), progress func(Progress)) (CheckResult, error) {
+	f.note("check %v", request.Deep)
 	report(Finding{Path: "orders-0/x.remote", Problem: "wrong magic"})
 	progress(Progress{1, 2})
 	return CheckResult{Records: 2, Findings: 1}, nil
@@ -71,9 +71,9 @@ func (f *fake) Unmount() error {
 	return f.unmount
 }
 
-func (f *fake) Upgrade(_ context.Context, what UpgradeRequest) (func() error, error) {
-	f.note("upgrade %s", what.Binary)
-	if what.Binary == "" {
+func (f *fake) Upgrade(_ context.Context, request UpgradeRequest) (func() error, error) {
+	f.note("upgrade %s", request.Binary)
+	if request.Binary == "" {
 		return nil, errors.New("no binary")
 	}
 	return func() error { f.note("commit"); return f.upgrade }, nil

@@ -72,14 +72,14 @@ func (s *Server) warmCache(w http.ResponseWriter, r *http.Request) {
 }
 
 // DropCache removes segments from the daemon's chunk cache. It leaves the mount's page cache alone.
-func (c *Client) DropCache(ctx context.Context, what CacheRequest) (DropResult, error) {
-	return call[DropResult](ctx, c, "/cache/drop", what)
+func (c *Client) DropCache(ctx context.Context, request CacheRequest) (DropResult, error) {
+	return call[DropResult](ctx, c, "/cache/drop", request)
 }
 
 // WarmCache loads evicted segments into the daemon's chunk cache. It fails if less than was
 // selected is cached at the end; the result then says how much is.
-func (c *Client) WarmCache(ctx context.Context, what CacheRequest, progress func(Progress)) (WarmResult, error) {
-	last, err := c.stream(ctx, "/cache/warm", what, onProgress(progress))
+func (c *Client) WarmCache(ctx context.Context, request CacheRequest, progress func(Progress)) (WarmResult, error) {
+	last, err := c.stream(ctx, "/cache/warm", request, onProgress(progress))
 	if last.Warmed == nil {
 		return WarmResult{}, err
 	}

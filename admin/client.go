@@ -54,7 +54,7 @@ func newClient(socket string, timeout time.Duration, transient func(error) bool)
 			if !transient(err) || time.Now().After(deadline) || ctx.Err() != nil {
 				return conn, err
 			}
-			time.Sleep(renewPause / 10)
+			time.Sleep(renewInterval / 10)
 		}
 	}
 	return &Client{socket: socket, timeout: timeout, http: &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}
@@ -138,8 +138,8 @@ func (c *Client) Unmount(ctx context.Context) error {
 
 // Upgrade asks the daemon to hand over the mount to another binary, and returns just before the
 // handover. The status shows when the new binary is serving.
-func (c *Client) Upgrade(ctx context.Context, what UpgradeRequest) error {
-	resp, err := c.post(ctx, "/upgrade", what)
+func (c *Client) Upgrade(ctx context.Context, request UpgradeRequest) error {
+	resp, err := c.post(ctx, "/upgrade", request)
 	if err != nil {
 		return err
 	}
@@ -190,8 +190,8 @@ func waitExit(ctx context.Context, pidfd int) error {
 
 // Evict requests an eviction and calls progress for each step. After an error, the result describes
 // the completed work, if the daemon has reported it.
-func (c *Client) Evict(ctx context.Context, what EvictRequest, progress func(EvictStep)) (EvictResult, error) {
-	last, err := c.stream(ctx, "/evict", what, func(l Line) {
+func (c *Client) Evict(ctx context.Context, request EvictRequest, progress func(EvictStep)) (EvictResult, error) {
+	last, err := c.stream(ctx, "/evict", request, func(l Line) {
 		if l.Step != nil {
 			progress(*l.Step)
 		}
@@ -203,8 +203,8 @@ func (c *Client) Evict(ctx context.Context, what EvictRequest, progress func(Evi
 }
 
 // Check requests a check of markers and objects.
-func (c *Client) Check(ctx context.Context, what CheckRequest, report func(Finding), progress func(Progress)) (CheckResult, error) {
-	last, err := c.stream(ctx, "/check", what, func(l Line) {
+func (c *Client) Check(ctx context.Context, request CheckRequest, report func(Finding), progress func(Progress)) (CheckResult, error) {
+	last, err := c.stream(ctx, "/check", request, func(l Line) {
 		if l.Finding != nil {
 			report(*l.Finding)
 		}

@@ -22,6 +22,6 @@ func (s *Server) planEviction(w http.ResponseWriter, r *http.Request) {
 
 // PlanEviction returns the expected result of Evict, and changes nothing. It has its own route
 // because an older daemon would ignore a new field of the request, and evict.
-func (c *Client) PlanEviction(ctx context.Context, what EvictRequest) (EvictResult, error) {
-	return call[EvictResult](ctx, c, "/evict/dry-run", what)
+func (c *Client) PlanEviction(ctx context.Context, request EvictRequest) (EvictResult, error) {
+	return call[EvictResult](ctx, c, "/evict/dry-run", request)
 }

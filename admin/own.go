@@ -37,8 +37,8 @@ func (s *Server) own(w http.ResponseWriter, r *http.Request) {
 }
 
 // TakeOwnership asks the daemon to take ownership of its volume; see [Claimer].
-func (c *Client) TakeOwnership(ctx context.Context, what OwnRequest) error {
-	resp, err := c.post(ctx, "/own", what)
+func (c *Client) TakeOwnership(ctx context.Context, request OwnRequest) error {
+	resp, err := c.post(ctx, "/own", request)
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 
 // addressReleaseTimeout is how long an address may stay in use after its listener was closed,
 // because the supervisor closes its own descriptor slightly later.
-const freePatience = 2 * time.Second
+const addressReleaseTimeout = 2 * time.Second
 
 // Relisten moves the HTTP listener to another address, or stops it if address is "". After a
 // failure the listener is at the old address. A successor needs the listener's descriptor: put
@@ -31,11 +31,11 @@ func (s *Server) Relisten(address string, put func(fd int) error, drop func() er
 		before := s.o.Listen
 		s.warn(errors.Join(s.stopPage(), drop()))
 		if next, err = listenFreed(address); err != nil {
-			again, errAgain := listenFreed(before)
-			if errAgain == nil {
-				s.startPage(before, again, put)
+			restored, errRestore := listenFreed(before)
+			if errRestore == nil {
+				s.startPage(before, restored, put)
 			}
-			return errors.Join(listenError(address, err), errAgain)
+			return errors.Join(listenError(address, err), errRestore)
 		}
 	}
 	if err != nil {
@@ -60,7 +60,7 @@ func portOf(address string) string {
 
 // listenFreed listens at an address that is about to be released.
 func listenFreed(address string) (net.Listener, error) {
-	for deadline := time.Now().Add(freePatience); ; time.Sleep(freePatience / 100) {
+	for deadline := time.Now().Add(addressReleaseTimeout); ; time.Sleep(addressReleaseTimeout / 100) {
 		l, err := net.Listen("tcp", address)
 		if !errors.Is(err, syscall.EADDRINUSE) || time.Now().After(deadline) {
 			return l, err

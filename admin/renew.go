@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	renewPause = time.Second    // between two checks of the control socket
-	renewGrace = 3 * renewPause // how long a client waits for a missing socket
+	renewInterval = time.Second       // between two checks of the control socket
+	renewGrace    = 3 * renewInterval // how long a client waits for a missing socket
 )
 
 // KeepSocket recreates the control socket if it is removed, for example by a program that cleans up
@@ -19,7 +19,7 @@ const (
 // KeepSocket must be called after Serve, and returns when ctx ends.
 func (s *Server) KeepSocket(ctx context.Context, keep func(fd int) error) {
 	path := s.control.Addr().String()
-	for tick := time.Tick(renewPause); ; {
+	for tick := time.Tick(renewInterval); ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -48,6 +48,6 @@ func (s *Server) renewSocket(path string, keep func(fd int) error) error {
 	if err := lend(next, keep); err != nil {
 		return errors.Join(err, next.Close())
 	}
-	s.answer(s.commands, next)
+	s.accept(s.commands, next)
 	return nil
 }

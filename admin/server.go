@@ -135,7 +135,7 @@ func (s *Server) Address() string {
 
 func (s *Server) serve(l net.Listener, h http.Handler) *http.Server {
 	server := s.newHTTPServer(h)
-	s.answer(server, l)
+	s.accept(server, l)
 	return server
 }
 
@@ -150,7 +150,7 @@ func (s *Server) newHTTPServer(h http.Handler) *http.Server {
 }
 
 // accept serves the connections of a listener in the background.
-func (s *Server) answer(server *http.Server, l net.Listener) {
+func (s *Server) accept(server *http.Server, l net.Listener) {
 	s.group.Go(func() error {
 		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 			return fmt.Errorf("admin: %w", err)
@@ -284,8 +284,8 @@ func (s *Server) check(w http.ResponseWriter, r *http.Request) {
 const maxRequestBytes = 64 << 20
 
 // decode decodes the body of a request. On failure it sends an error response and returns false.
-func decode(w http.ResponseWriter, r *http.Request, what any) bool {
-	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequestBytes)).Decode(what)
+func decode(w http.ResponseWriter, r *http.Request, request any) bool {
+	err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxRequestBytes)).Decode(request)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 	}

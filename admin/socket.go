@@ -46,23 +46,23 @@ func listenSocket(runDir, volume string) (*net.UnixListener, error) {
 	for n := range maxCopies {
 		if !slices.ContainsFunc(mounts, func(m mountinfo.Mount) bool { return m.Type == mountinfo.FSType && m.Source == name }) {
 			l, err := listenAt(SocketPath(runDir, name))
-			if !errors.Is(err, errAnswers) {
+			if !errors.Is(err, errSocketInUse) {
 				return l, err
 			}
 		}
 		name = fmt.Sprintf("%s-%d", volume, n+2)
 	}
-	return nil, fmt.Errorf("%s: %w, and %d copies of the volume are already mounted; unmount one first", SocketPath(runDir, volume), errAnswers, maxCopies)
+	return nil, fmt.Errorf("%s: %w, and %d copies of the volume are already mounted; unmount one first", SocketPath(runDir, volume), errSocketInUse, maxCopies)
 }
 
-var errAnswers = errors.New("another tierfs daemon is listening on the socket")
+var errSocketInUse = errors.New("another tierfs daemon is listening on the socket")
 
 func listenAt(path string) (*net.UnixListener, error) {
 	probe, err := net.DialTimeout("unix", path, 5*time.Second)
 	switch {
 	case err == nil:
 		_ = probe.Close()
-		return nil, errAnswers
+		return nil, errSocketInUse
 	case errors.Is(err, unix.ECONNREFUSED):
 		if err := os.Remove(path); err != nil {
 			return nil, fmt.Errorf("remove a stale control socket: %w", err)
@@ -72,7 +72,7 @@ func listenAt(path string) (*net.UnixListener, error) {
 	}
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	if errors.Is(err, unix.EADDRINUSE) { // created since the check above
-		return nil, errAnswers
+		return nil, errSocketInUse
 	}
 	if err != nil {
 		return nil, fmt.Errorf("control socket: %w", err)

@@ -48,7 +48,7 @@ func TestSocket(t *testing.T) {
 		for range maxCopies - 1 {
 			start(t, &fake{}, func(o *Options) { o.RunDir = dir })
 		}
-		if _, err := listenSocket(dir, volume); !errors.Is(err, errAnswers) {
+		if _, err := listenSocket(dir, volume); !errors.Is(err, errSocketInUse) {
 			t.Errorf("got %v", err)
 		}
 	})

@@ -47,7 +47,7 @@ func (s *Server) serveStatus() {
 	s.status.ReadHeaderTimeout, s.status.ReadTimeout, s.status.WriteTimeout = statusReadTimeout, statusReadTimeout, statusWriteTimeout
 	s.status.MaxHeaderBytes = statusHeaderBytes
 	s.status.SetKeepAlivesEnabled(false)
-	s.answer(s.status, netutil.LimitListener(l, statusConnections))
+	s.accept(s.status, netutil.LimitListener(l, statusConnections))
 }
 
 func (s *Server) statusPath() string { return SocketPath(statusDir(s.o.RunDir), s.Name()) }

@@ -34,9 +34,9 @@ type Config struct {
 	Prices       Prices       `toml:"prices"`
 
 	// The maps are keyed by path. A setting without an entry has its default value.
-	origins map[string]Origin
-	written map[string]string // the values as the user wrote them
-	doubts  map[string]*Error // see Doubts
+	origins  map[string]Origin
+	written  map[string]string // the values as the user wrote them
+	warnings map[string]*Error // see Doubts
 }
 
 // Mount contains the settings of the mount itself.

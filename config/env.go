@@ -64,7 +64,7 @@ func (l *loader) environment(environ []string) error {
 			}
 			// only a warning, because released versions accept the name
 			if near := suggest.Nearest(name, shortVariables, 3); near != "" {
-				l.cfg.doubts[name] = &Error{Where: name, Problem: "is not a setting", Remedy: "did you mean " + near + "?"}
+				l.cfg.warnings[name] = &Error{Where: name, Problem: "is not a setting", Remedy: "did you mean " + near + "?"}
 			}
 		}
 	}

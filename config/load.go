@@ -57,7 +57,7 @@ type Input struct {
 // system's error for a file that cannot be read.
 func Load(in Input) (*Config, error) {
 	c := Default()
-	c.origins, c.written, c.doubts = make(map[string]Origin), make(map[string]string), make(map[string]*Error)
+	c.origins, c.written, c.warnings = make(map[string]Origin), make(map[string]string), make(map[string]*Error)
 	l := loader{cfg: c, keys: make(map[string]key)}
 	for _, k := range c.keys() {
 		l.keys[k.path] = k
@@ -213,10 +213,10 @@ func (l *loader) text(path, s string, origin Origin) error {
 func (l *loader) set(k key, written string, origin Origin) {
 	l.cfg.origins[k.path] = origin
 	l.cfg.written[k.path] = written
-	delete(l.cfg.doubts, k.path)
-	if doubt := k.doubt(written); doubt != nil {
-		doubt.Where = origin.Where
-		l.cfg.doubts[k.path] = doubt
+	delete(l.cfg.warnings, k.path)
+	if warning := k.warning(written); warning != nil {
+		warning.Where = origin.Where
+		l.cfg.warnings[k.path] = warning
 	}
 }
 
@@ -239,7 +239,7 @@ func wrong(k key, value string, err error, origin Origin) *Error {
 		value = `""`
 	}
 	e := &Error{Where: origin.Where, Key: k.path, Value: k.shown(value), Problem: err.Error(), Remedy: k.example()}
-	if m, ok := errors.AsType[*misspelt](err); ok {
+	if m, ok := errors.AsType[*syntaxError](err); ok {
 		e.Problem, e.Remedy = m.problem, m.remedy
 	}
 	return e

@@ -104,11 +104,11 @@ func (c *Config) outside(path, value, own string) error {
 	if !filepath.IsAbs(value) {
 		return wrong("is not an absolute path", "use a path that starts with /")
 	}
-	if path != "store.fs.path" && (within(value, own) || within(real(value), own)) {
+	if path != "store.fs.path" && (within(value, own) || within(realPath(value), own)) {
 		return nil
 	}
 	for _, dir := range []string{c.Mount.Source, c.Mount.Mountpoint} {
-		if within(value, dir) || within(real(value), real(dir)) {
+		if within(value, dir) || within(realPath(value), realPath(dir)) {
 			return wrong("is inside "+dir, "choose a directory outside of the mount")
 		}
 	}
@@ -122,7 +122,7 @@ func within(path, dir string) bool {
 }
 
 // realPath resolves symlinks in the part of path that exists.
-func real(path string) string {
+func realPath(path string) string {
 	rest := ""
 	for at := filepath.Clean(path); ; at = filepath.Dir(at) {
 		if _, err := os.Lstat(at); err == nil || at == "/" {

@@ -28,7 +28,7 @@ func (l *loader) tomlError(file, data string, err error) error {
 	}
 	a, known := l.assignmentOn(data, p.Position.Line)
 	if known {
-		if e := a.misspelt(); e != nil {
+		if e := a.misspelled(); e != nil {
 			e.Where = where
 			return e
 		}
@@ -143,7 +143,7 @@ func (l *loader) find(path string) (key, bool) {
 
 // misspelled returns an error that shows the correct syntax for the line, or nil if the value's
 // syntax is not the problem.
-func (a assignment) misspelt() *Error {
+func (a assignment) misspelled() *Error {
 	value := a.value
 	var v map[string]any
 	_, err := toml.Decode("v = "+value, &v)

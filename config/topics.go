@@ -59,7 +59,7 @@ func Match(pattern, name string) bool {
 
 // match is like Match, but calls matchChar to compare a pattern character other than * with a
 // character of the name.
-func match(pattern, name string, one func(p, n byte) bool) bool {
+func match(pattern, name string, matchChar func(p, n byte) bool) bool {
 	star, mark := -1, 0
 	p, n := 0, 0
 	for n < len(name) {
@@ -67,7 +67,7 @@ func match(pattern, name string, one func(p, n byte) bool) bool {
 		case p < len(pattern) && pattern[p] == '*':
 			star, mark = p, n
 			p++
-		case p < len(pattern) && one(pattern[p], name[n]):
+		case p < len(pattern) && matchChar(pattern[p], name[n]):
 			p++
 			n++
 		case star >= 0: // let the last * match one more character

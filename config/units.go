@@ -12,9 +12,9 @@ import (
 const unlimitedNumber = "-1"
 
 // syntaxError is an error about a value whose correct spelling is known.
-type misspelt struct{ problem, remedy string }
+type syntaxError struct{ problem, remedy string }
 
-func (e *misspelt) Error() string { return e.problem + ": " + e.remedy }
+func (e *syntaxError) Error() string { return e.problem + ": " + e.remedy }
 
 var (
 	errNoNumber      = errors.New("is not a number and a unit")
@@ -49,7 +49,7 @@ func unitLength(name string) (time.Duration, error) {
 		return 0, errors.New("has no unit")
 	}
 	if name == "M" {
-		return 0, &misspelt{`has the unit "M", which may be minutes or months`, `write "min" or days`}
+		return 0, &syntaxError{`has the unit "M", which may be minutes or months`, `write "min" or days`}
 	}
 	// Greek mu and the micro sign look alike
 	length, ok := timeUnits[strings.ToLower(strings.ReplaceAll(name, "μ", "µ"))]
@@ -75,7 +75,7 @@ var bits = regexp.MustCompile(`^[KMGTP]b$`)
 
 func sizeUnit(name string) (string, error) {
 	if bits.MatchString(name) {
-		return "", &misspelt{fmt.Sprintf("has the unit %q, which may be bits", name), fmt.Sprintf("write %q for bytes", name[:1]+"B")}
+		return "", &syntaxError{fmt.Sprintf("has the unit %q, which may be bits", name), fmt.Sprintf("write %q for bytes", name[:1]+"B")}
 	}
 	unit, ok := sizeUnits[strings.ToLower(name)]
 	if !ok {
@@ -124,10 +124,10 @@ func plainNumbers(s string) (string, error) {
 		return s, nil
 	case len(found[2]) == 3:
 		whole := strings.NewReplacer(",", "", ".", "").Replace(found[1])
-		return "", &misspelt{
+		return "", &syntaxError{
 			"has a comma, which could be a thousands separator or a decimal point",
 			fmt.Sprintf("write %q or %q", whole+found[2]+found[3], found[1]+"."+strings.TrimRight(found[2], "0")+found[3]),
 		}
 	}
-	return "", &misspelt{"has a comma", fmt.Sprintf("write %q", found[1]+"."+found[2]+found[3])}
+	return "", &syntaxError{"has a comma", fmt.Sprintf("write %q", found[1]+"."+found[2]+found[3])}
 }

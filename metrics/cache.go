@@ -4,15 +4,15 @@ import "github.com/prometheus/client_golang/prometheus"
 
 // Cache contains the metrics of the chunk cache and of cold reads.
 type Cache struct {
-	hits, misses            prometheus.Counter
-	trimmed, bad, bypassed  prometheus.Counter
-	refetched               prometheus.Counter
-	foreseen, foreseenRight prometheus.Counter
-	waiting                 prometheus.Gauge
-	coldSeconds             prometheus.Histogram
-	fetched                 *prometheus.CounterVec
-	batchFailures           prometheus.Counter
-	topics                  Topics
+	hits, misses             prometheus.Counter
+	trimmed, bad, bypassed   prometheus.Counter
+	refetched                prometheus.Counter
+	prefetches, prefetchHits prometheus.Counter
+	waiting                  prometheus.Gauge
+	coldSeconds              prometheus.Histogram
+	fetched                  *prometheus.CounterVec
+	batchFailures            prometheus.Counter
+	topics                   Topics
 }
 
 func newCache(r registry) *Cache {
@@ -23,8 +23,8 @@ func newCache(r registry) *Cache {
 		bad:           r.counter(descCacheBad),
 		bypassed:      r.counter(descCacheBypassed),
 		refetched:     r.counter(descCacheRefetched),
-		foreseen:      r.counter(descCacheForeseen),
-		foreseenRight: r.counter(descCacheForeseenRight),
+		prefetches:    r.counter(descCachePrefetches),
+		prefetchHits:  r.counter(descCachePrefetchHits),
 		waiting:       r.gauge(descColdWaiting),
 		coldSeconds:   r.histogram(descColdSeconds, prometheus.ExponentialBuckets(0.001, 2, 17)),
 		fetched:       r.counters(descFetchedBytes),
@@ -56,14 +56,14 @@ func (c *Cache) Trimmed(n int) {
 // Foreseen counts a prefetch.
 func (c *Cache) Foreseen() {
 	if c != nil {
-		c.foreseen.Inc()
+		c.prefetches.Inc()
 	}
 }
 
 // ForeseenRight counts a prefetch whose data is read for the first time.
 func (c *Cache) ForeseenRight() {
 	if c != nil {
-		c.foreseenRight.Inc()
+		c.prefetchHits.Inc()
 	}
 }
 

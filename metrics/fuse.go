@@ -71,7 +71,7 @@ type Fuse struct {
 	requests  [numFuseOps]prometheus.Counter
 	seconds   [numFuseOps]prometheus.Observer
 	takeovers prometheus.Counter
-	answered  atomic.Int64
+	completed atomic.Int64
 }
 
 func newFuse(r registry) *Fuse {
@@ -93,7 +93,7 @@ func (f *Fuse) Request(op FuseOp, took time.Duration) {
 	if op >= numFuseOps {
 		op = OpOther
 	}
-	f.answered.Add(1)
+	f.completed.Add(1)
 	f.requests[op].Inc()
 	f.seconds[op].Observe(took.Seconds())
 }
@@ -103,7 +103,7 @@ func (f *Fuse) Answered() int64 {
 	if f == nil {
 		return 0
 	}
-	return f.answered.Load()
+	return f.completed.Load()
 }
 
 // Takeover counts one takeover of the mount.

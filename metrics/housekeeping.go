@@ -4,15 +4,15 @@ import "github.com/prometheus/client_golang/prometheus"
 
 // Housekeeping contains the metrics of the comparison between the store and the volume's markers.
 type Housekeeping struct {
-	passes  prometheus.Counter
-	orphans prometheus.Counter
-	again   prometheus.Counter
-	missing prometheus.Gauge
+	passes     prometheus.Counter
+	orphans    prometheus.Counter
+	reuploaded prometheus.Counter
+	missing    prometheus.Gauge
 }
 
 func newHousekeeping(r registry) *Housekeeping {
 	return &Housekeeping{
-		passes: r.counter(descPasses), orphans: r.counter(descOrphans), again: r.counter(descUploadedAgain), missing: r.gauge(descMissing),
+		passes: r.counter(descPasses), orphans: r.counter(descOrphans), reuploaded: r.counter(descUploadedAgain), missing: r.gauge(descMissing),
 	}
 }
 
@@ -24,7 +24,7 @@ func (h *Housekeeping) Passed(orphans, again int) {
 	}
 	h.passes.Inc()
 	add(h.orphans, int64(orphans))
-	add(h.again, int64(again))
+	add(h.reuploaded, int64(again))
 }
 
 // Missing sets how many segments are missing in the store.

@@ -17,18 +17,18 @@ var (
 
 // The chunk cache and cold reads.
 var (
-	descCacheHits          = desc{"tierfs_cache_hits_total", "Chunk reads served from the chunk cache.", nil}
-	descCacheMisses        = desc{"tierfs_cache_misses_total", "Chunk reads that missed the chunk cache and went to the store.", nil}
-	descCacheTrimmed       = desc{"tierfs_cache_trimmed_chunks_total", "Chunks dropped to keep the chunk cache within its size limit.", nil}
-	descCacheBad           = desc{"tierfs_cache_bad_chunks_total", "Cached chunks that failed their checksum and were fetched again.", nil}
-	descCacheBypassed      = desc{"tierfs_cache_bypassed_reads_total", "Reads that bypassed the chunk cache because its disk failed or was full.", nil}
-	descCacheRefetched     = desc{"tierfs_cache_refetched_bytes_total", "Bytes fetched again within an hour of being dropped from the full chunk cache.", nil}
-	descCacheForeseen      = desc{"tierfs_cache_foreseen_total", "Prefetches of data that a consumer is expected to read.", nil}
-	descCacheForeseenRight = desc{"tierfs_cache_foreseen_read_total", "Prefetches whose data was later read.", nil}
-	descColdWaiting        = desc{"tierfs_cold_reads_waiting", "Reads currently waiting for the store.", nil}
-	descColdSeconds        = desc{"tierfs_cold_read_seconds", "Time that reads of evicted data waited for the store.", nil}
-	descFetchedBytes       = desc{"tierfs_fetched_bytes_total", "Bytes fetched from the store for reads.", []string{"topic"}}
-	descChecksumFailures   = desc{"tierfs_batch_checksum_failures_total", "Record batches fetched from the store that failed their checksum.", nil}
+	descCacheHits         = desc{"tierfs_cache_hits_total", "Chunk reads served from the chunk cache.", nil}
+	descCacheMisses       = desc{"tierfs_cache_misses_total", "Chunk reads that missed the chunk cache and went to the store.", nil}
+	descCacheTrimmed      = desc{"tierfs_cache_trimmed_chunks_total", "Chunks dropped to keep the chunk cache within its size limit.", nil}
+	descCacheBad          = desc{"tierfs_cache_bad_chunks_total", "Cached chunks that failed their checksum and were fetched again.", nil}
+	descCacheBypassed     = desc{"tierfs_cache_bypassed_reads_total", "Reads that bypassed the chunk cache because its disk failed or was full.", nil}
+	descCacheRefetched    = desc{"tierfs_cache_refetched_bytes_total", "Bytes fetched again within an hour of being dropped from the full chunk cache.", nil}
+	descCachePrefetches   = desc{"tierfs_cache_foreseen_total", "Prefetches of data that a consumer is expected to read.", nil}
+	descCachePrefetchHits = desc{"tierfs_cache_foreseen_read_total", "Prefetches whose data was later read.", nil}
+	descColdWaiting       = desc{"tierfs_cold_reads_waiting", "Reads currently waiting for the store.", nil}
+	descColdSeconds       = desc{"tierfs_cold_read_seconds", "Time that reads of evicted data waited for the store.", nil}
+	descFetchedBytes      = desc{"tierfs_fetched_bytes_total", "Bytes fetched from the store for reads.", []string{"topic"}}
+	descChecksumFailures  = desc{"tierfs_batch_checksum_failures_total", "Record batches fetched from the store that failed their checksum.", nil}
 )
 
 // Uploads, evictions, deletions.
@@ -43,7 +43,7 @@ var (
 	descUploadRejected = desc{"tierfs_upload_rejected_segments_total", "Sealed segments that failed verification and were uploaded unverified, or that are too large for the store, by reason.", []string{"reason"}}
 	descEvictions      = desc{"tierfs_evictions_total", "Segments evicted from the local disk.", nil}
 	descEvictedBytes   = desc{"tierfs_evicted_bytes_total", "Bytes of segments evicted from the local disk.", nil}
-	descRetired        = desc{"tierfs_retired_total", "Segments garbage-collected from the store.", nil}
+	descCollected      = desc{"tierfs_retired_total", "Segments garbage-collected from the store.", nil}
 )
 
 // Comparison of the store with the volume's markers.
@@ -56,20 +56,20 @@ var (
 
 // Segment states and locations. Each scrape reads these values.
 var (
-	descSegments      = desc{"tierfs_segments", "Segments by state.", []string{"state"}}
-	descBytes         = desc{"tierfs_bytes", "Bytes by location: allocated bytes of local segments, bytes of remote segments, and bytes in the chunk cache.", []string{"where"}}
-	descNotEvictable  = desc{"tierfs_not_evictable_bytes", "Local bytes that cannot be evicted, by reason.", []string{"reason"}}
-	descStalled       = desc{"tierfs_upload_stalled", "1 if pending uploads have been failing for at least 60 seconds, or the store's circuit breaker is open.", nil}
-	descLag           = desc{"tierfs_upload_lag_bytes", "Bytes of sealed segments that are not uploaded yet.", nil}
-	descOldest        = desc{"tierfs_upload_oldest_seconds", "Age of the oldest sealed segment that is not uploaded yet.", nil}
-	descUnstored      = desc{"tierfs_unstored_oldest_seconds", "Time since the creation of the oldest segment that is not in the store, including active segments. 0 if there is none.", nil}
-	descTombstones    = desc{"tierfs_tombstones", "Uploads pending deletion from the store.", nil}
-	descRetireRefused = desc{"tierfs_retire_refused_total", "Deletions of uploads that the store refused.", nil}
-	descDeletions     = desc{"tierfs_broker_deletions_total", "Segments that the broker deleted.", nil}
-	descRehydrations  = desc{"tierfs_rehydrations_total", "Remote segments rehydrated to the local disk.", nil}
-	descOwner         = desc{"tierfs_owner", "1 if the mount has confirmed that it owns its volume. Otherwise the mount does not upload, evict or delete.", nil}
-	descSharingRatio  = desc{"tierfs_sharing_ratio", "Bytes stored per byte of log, for recent shared segments. 1 if all replicas use the same objects, 0 if nothing was measured.", nil}
-	descQuarantined   = desc{"tierfs_quarantined_segments", "Quarantined segments: the segment file is missing, or its marker is invalid.", nil}
+	descSegments        = desc{"tierfs_segments", "Segments by state.", []string{"state"}}
+	descBytes           = desc{"tierfs_bytes", "Bytes by location: allocated bytes of local segments, bytes of remote segments, and bytes in the chunk cache.", []string{"where"}}
+	descNotEvictable    = desc{"tierfs_not_evictable_bytes", "Local bytes that cannot be evicted, by reason.", []string{"reason"}}
+	descStalled         = desc{"tierfs_upload_stalled", "1 if pending uploads have been failing for at least 60 seconds, or the store's circuit breaker is open.", nil}
+	descLag             = desc{"tierfs_upload_lag_bytes", "Bytes of sealed segments that are not uploaded yet.", nil}
+	descOldest          = desc{"tierfs_upload_oldest_seconds", "Age of the oldest sealed segment that is not uploaded yet.", nil}
+	descUnstored        = desc{"tierfs_unstored_oldest_seconds", "Time since the creation of the oldest segment that is not in the store, including active segments. 0 if there is none.", nil}
+	descTombstones      = desc{"tierfs_tombstones", "Uploads pending deletion from the store.", nil}
+	descDeletionRefused = desc{"tierfs_retire_refused_total", "Deletions of uploads that the store refused.", nil}
+	descDeletions       = desc{"tierfs_broker_deletions_total", "Segments that the broker deleted.", nil}
+	descRehydrations    = desc{"tierfs_rehydrations_total", "Remote segments rehydrated to the local disk.", nil}
+	descOwner           = desc{"tierfs_owner", "1 if the mount has confirmed that it owns its volume. Otherwise the mount does not upload, evict or delete.", nil}
+	descSharingRatio    = desc{"tierfs_sharing_ratio", "Bytes stored per byte of log, for recent shared segments. 1 if all replicas use the same objects, 0 if nothing was measured.", nil}
+	descQuarantined     = desc{"tierfs_quarantined_segments", "Quarantined segments: the segment file is missing, or its marker is invalid.", nil}
 )
 
 // The health of the mount. Each scrape reads these values.

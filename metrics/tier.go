@@ -67,7 +67,7 @@ type Tier struct {
 
 func newTier(r registry) *Tier {
 	t := &Tier{
-		rehydrations: r.counter(descRehydrations), refused: r.counter(descRetireRefused), deletions: r.counter(descDeletions), topics: new(Topics),
+		rehydrations: r.counter(descRehydrations), refused: r.counter(descDeletionRefused), deletions: r.counter(descDeletions), topics: new(Topics),
 	}
 	r.register(&tierCollector{t})
 	return t
@@ -208,8 +208,8 @@ func (t *Tier) bounded(all []TopicBytes) []TopicBytes {
 }
 
 // zeroOrOne returns 1 for true and 0 for false.
-func zeroOrOne(holds bool) float64 {
-	if holds {
+func zeroOrOne(b bool) float64 {
+	if b {
 		return 1
 	}
 	return 0

@@ -51,7 +51,7 @@ func newUpload(r registry) *Upload {
 		rejected:     r.counters(descUploadRejected),
 		evictions:    r.counter(descEvictions),
 		evictedBytes: r.counter(descEvictedBytes),
-		retired:      r.counter(descRetired),
+		retired:      r.counter(descCollected),
 	}
 	u.uploads.WithLabelValues("ok")
 	return u

@@ -20,7 +20,7 @@ func segmentsLost(m mount) finding {
 	}
 	return finding{
 		problem: fmt.Sprintf("tierfs cannot find the data of %s: reads of that data fail, and no object of an affected partition is deleted from the store", count(m.Quarantined, "segment", "segments")),
-		cure:    m.command("check") + " lists the segments and the fix for each",
+		fix:     m.command("check") + " lists the segments and the fix for each",
 	}
 }
 
@@ -54,7 +54,7 @@ func partitionFenced(m mount) finding {
 	}
 	return finding{
 		problem: fmt.Sprintf("the broker has fenced %s (%s) and started an empty log in place of each: the old messages are not served", count(int64(max(len(m.Fenced), 1)), "partition", "partitions"), where),
-		cure:    m.command("check") + " prints the commands that move the segments back",
+		fix:     m.command("check") + " prints the commands that move the segments back",
 	}
 }
 
@@ -64,7 +64,7 @@ func paused(m mount) finding {
 	}
 	return finding{
 		problem: "uploads, evictions and deletions are paused by `tierfs pause`, so the disk fills up", since: m.PausedSince,
-		cure: m.command("resume"),
+		fix: m.command("resume"),
 	}
 }
 
@@ -77,7 +77,7 @@ func recoveryPoint(m mount) finding {
 	}
 	return finding{
 		problem: fmt.Sprintf("%s cannot be evicted: the broker's recovery point has not advanced, which usually follows a broker crash", size(m.NotEvictableBytes[string(layout.RecoveryPoint)])), since: since,
-		cure: "wait until the partition rolls its next segment (segment.ms), or stop the broker cleanly and start it again",
+		fix: "wait until the partition rolls its next segment (segment.ms), or stop the broker cleanly and start it again",
 	}
 }
 
@@ -88,7 +88,7 @@ func highWatermark(m mount) finding {
 	}
 	return finding{
 		problem: fmt.Sprintf("%s cannot be evicted: the segments are above the high watermark, so not all replicas have them yet", size(m.NotEvictableBytes[string(layout.HighWatermark)])), since: since,
-		cure: "find the partitions with `kafka-topics.sh --describe --under-replicated-partitions`, " +
+		fix: "find the partitions with `kafka-topics.sh --describe --under-replicated-partitions`, " +
 			"and restart or repair the lagging replica",
 	}
 }
@@ -100,7 +100,7 @@ func checkpointsUnreadable(m mount) finding {
 	}
 	return finding{
 		problem: "nothing can be evicted: the broker's checkpoint files in " + m.Mountpoint + " cannot be read", since: since,
-		cure: "find the file's name in the tierfs log; a running broker rewrites the file within a minute",
+		fix: "find the file's name in the tierfs log; a running broker rewrites the file within a minute",
 	}
 }
 
@@ -111,7 +111,7 @@ func partitionFile(m mount) finding {
 	}
 	return finding{
 		problem: fmt.Sprintf("%s of segments cannot be tiered: the hidden file .tierfs-partition in their partition directory cannot be read", size(bytes)),
-		cure:    m.command("check") + " lists the affected partitions; restore the file from a backup",
+		fix:     m.command("check") + " lists the affected partitions; restore the file from a backup",
 	}
 }
 
@@ -121,7 +121,7 @@ func cacheDisk(m mount) finding {
 	}
 	return finding{
 		problem: "the cache disk fails: every read of evicted data goes to the store, which is slower and may cost money",
-		cure: "find the error in the tierfs log, then free space on the disk " +
+		fix: "find the error in the tierfs log, then free space on the disk " +
 			"of cache.path or repair it; tierfs resumes caching automatically",
 	}
 }
@@ -132,17 +132,17 @@ func cacheSmall(m mount) finding {
 	}
 	return finding{
 		problem: fmt.Sprintf("the cache is too small: %s were fetched twice within an hour", size(m.Cache.RefetchedBytes)),
-		cure:    fmt.Sprintf("set cache.size to %s or more, if the disk has enough free space", size(m.Cache.WantedBytes)),
+		fix:     fmt.Sprintf("set cache.size to %s or more, if the disk has enough free space", size(m.Cache.WantedBytes)),
 	}
 }
 
-func noHolder(m mount) finding {
+func noSupervisor(m mount) finding {
 	if m.Holder.Kind != "none" {
 		return finding{}
 	}
 	return finding{
 		problem: "this mount has no supervisor process: if the daemon dies, the broker " +
 			"loses access to its files until tierfs and the broker are restarted",
-		cure: "find out from the tierfs log why the supervisor could not be started; tierfs retries every 5 seconds",
+		fix: "find out from the tierfs log why the supervisor could not be started; tierfs retries every 5 seconds",
 	}
 }

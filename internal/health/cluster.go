@@ -40,7 +40,7 @@ func strayPartitions(m mount) finding {
 	return finding{
 		problem: fmt.Sprintf("Kafka does not serve %s in %s (%s); %s of that data are only in the store",
 			count(int64(len(dirs)), "stray partition directory", "stray partition directories"), m.Mountpoint, some(dirs), size(remote)),
-		cure: "keep a directory if its records may be needed, for example after the cluster's metadata was lost; " +
+		fix: "keep a directory if its records may be needed, for example after the cluster's metadata was lost; " +
 			"removing it deletes its objects from the store, except those that another volume references",
 	}
 }
@@ -69,11 +69,11 @@ func replicasDiverged(m mount) finding {
 		problem: fmt.Sprintf("the replicas of %s (%s) have different segment boundaries, so the store keeps up to %.1f copies of their new segments",
 			count(int64(len(names)), "partition", "partitions"), some(names), worst),
 		detail: strings.Join(causes, "; "),
-		cure: "set segment.jitter.ms (log.roll.jitter.ms) to 0, then realign each replica that differs: reassign the partition away from its broker, " +
+		fix: "set segment.jitter.ms (log.roll.jitter.ms) to 0, then realign each replica that differs: reassign the partition away from its broker, " +
 			"run `tierfs plant` there, and assign it back (docs/sharing.md)",
 	}
 	if m.Layout != string(layout.Kafka) {
-		f.cure = "give all replicas the same segment size; docs/sharing.md explains how replicas share objects"
+		f.fix = "give all replicas the same segment size; docs/sharing.md explains how replicas share objects"
 	}
 	return f
 }
@@ -125,6 +125,6 @@ func silentVolumes(m mount) finding {
 		return finding{}
 	}
 	f.problem = fmt.Sprintf("the store has %s without a heartbeat for more than a day: %s", count(int64(len(names)), "volume", "volumes"), some(names))
-	f.cure = "if the broker or restore drill is permanently gone, `tierfs gc --from " + Quoted(m.Store.Location) + " VOLUME` shows what can be deleted; otherwise mount or restore the volume"
+	f.fix = "if the broker or restore drill is permanently gone, `tierfs gc --from " + Quoted(m.Store.Location) + " VOLUME` shows what can be deleted; otherwise mount or restore the volume"
 	return f
 }

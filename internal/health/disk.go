@@ -27,17 +27,17 @@ func diskFull(m mount) finding {
 	if m.Disk.FullWhy == "read-only file system" {
 		return finding{
 			problem: "the broker's writes fail: the disk of " + m.Source + " has become read-only",
-			cure:    "find the cause with `dmesg` (usually a disk failure), repair and remount the file system, then restart tierfs and the broker",
+			fix:     "find the cause with `dmesg` (usually a disk failure), repair and remount the file system, then restart tierfs and the broker",
 		}
 	}
 	f := finding{problem: fmt.Sprintf("the broker's writes fail: %s on the disk of %s (%s free)", m.Disk.FullWhy, m.Source, size(m.Disk.Available))}
 	switch free := m.freeable(); {
 	case m.Paused:
-		f.cure = m.command("resume") + " lets tierfs evict segments again; then restart the broker if it has stopped"
+		f.fix = m.command("resume") + " lets tierfs evict segments again; then restart the broker if it has stopped"
 	case free > littleFreeable && m.Store.Reachable && m.Owner:
-		f.cure = fmt.Sprintf("%s frees up to %s; then restart the broker if it has stopped", m.command("evict --all"), size(free))
+		f.fix = fmt.Sprintf("%s frees up to %s; then restart the broker if it has stopped", m.command("evict --all"), size(free))
 	default:
-		f.cure = "delete files that do not belong to the broker from this disk, or enlarge the disk" + m.alsoBecause() + "; then restart the broker if it has stopped"
+		f.fix = "delete files that do not belong to the broker from this disk, or enlarge the disk" + m.alsoBecause() + "; then restart the broker if it has stopped"
 	}
 	return f
 }
@@ -50,11 +50,11 @@ func diskHigh(m mount) finding {
 	f := finding{problem: fmt.Sprintf("the disk of %s is %.0f %% full, above disk_high_percent = %d; %s are free", m.Source, d.UsedPercent(), d.HighPercent, size(d.Available))}
 	switch {
 	case m.Paused:
-		f.cure = m.command("resume") + " lets tierfs evict segments again"
+		f.fix = m.command("resume") + " lets tierfs evict segments again"
 	case m.freeable() > littleFreeable && m.Store.Reachable && m.Owner:
-		f.cure = "tierfs is evicting the oldest segments; no action is needed if disk usage falls"
+		f.fix = "tierfs is evicting the oldest segments; no action is needed if disk usage falls"
 	default:
-		f.cure = "enlarge the disk, or delete files that do not belong to the broker from it" + m.alsoBecause()
+		f.fix = "enlarge the disk, or delete files that do not belong to the broker from it" + m.alsoBecause()
 	}
 	return f
 }

@@ -27,9 +27,9 @@ type rule struct {
 
 // finding is the result of a rule. An empty problem means that the rule found nothing.
 type finding struct {
-	problem, cure string
-	detail        string    // the underlying error, if any
-	since         time.Time // zero if unknown
+	problem, fix string
+	detail       string    // the underlying error, if any
+	since        time.Time // zero if unknown
 }
 
 // mount is the input of the rules.
@@ -41,7 +41,7 @@ type mount struct {
 // rules is in reporting order: errors come first, and causes precede their effects.
 var rules = []rule{
 	{"disk-full", admin.SeverityError, diskFull},
-	{"store-away", admin.SeverityError, storeAway},
+	{"store-away", admin.SeverityError, storeUnreachable},
 	{"not-owner", admin.SeverityError, notOwner},
 	{"uploads-fail", admin.SeverityError, uploadsFail},
 	{"reads-fail", admin.SeverityError, readsFail},
@@ -66,7 +66,7 @@ var rules = []rule{
 	{"cache-small", admin.SeverityWarning, cacheSmall},
 	{"memory-limit", admin.SeverityWarning, memoryLimit},
 	{"sys-read-only", admin.SeverityWarning, sysReadOnly},
-	{"no-holder", admin.SeverityWarning, noHolder},
+	{"no-holder", admin.SeverityWarning, noSupervisor},
 }
 
 // Kinds lists the codes and severities of all possible problems.
@@ -83,7 +83,7 @@ func Problems(s *admin.Status, now time.Time) []admin.Problem {
 	found := []admin.Problem{}
 	for _, r := range rules {
 		if f := r.find(mount{s, now}); f.problem != "" {
-			found = append(found, admin.Problem{Code: r.code, Severity: r.severity, Problem: f.problem, Cure: f.cure, Detail: f.detail, Since: f.since})
+			found = append(found, admin.Problem{Code: r.code, Severity: r.severity, Problem: f.problem, Cure: f.fix, Detail: f.detail, Since: f.since})
 		}
 	}
 	return found

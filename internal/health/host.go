@@ -21,7 +21,7 @@ func sysReadOnly(m mount) finding {
 		return finding{}
 	}
 	p := ReadOnlySys()
-	return finding{problem: p.Problem, cure: p.Cure}
+	return finding{problem: p.Problem, fix: p.Cure}
 }
 
 func memoryLimit(m mount) finding {
@@ -29,16 +29,16 @@ func memoryLimit(m mount) finding {
 	limit := fmt.Sprintf("the memory limit is now %s (%s)", size(h.MemoryLimit), h.MemoryLimitFile)
 	switch h.MemoryNeeds {
 	case admin.NeedsMemory:
-		return finding{problem: limit + ", which is below the minimum for a mount: writes may hang", cure: "raise the limit; docs/guarantees.md says how much is needed"}
+		return finding{problem: limit + ", which is below the minimum for a mount: writes may hang", fix: "raise the limit; docs/guarantees.md says how much is needed"}
 	case admin.NeedsRemount:
 		return finding{
 			problem: limit + ", and this kernel cannot shrink the write-back cache to fit: writes may hang",
-			cure:    "raise the limit, or stop the broker, unmount, and mount again under this limit",
+			fix:     "raise the limit, or stop the broker, unmount, and mount again under this limit",
 		}
 	case admin.NeedsTakeover:
 		return finding{
 			problem: limit + ", but the buffers for reads of evicted data were sized for a higher limit: many concurrent reads can exhaust the memory",
-			cure:    m.command("upgrade") + " restarts the daemon with smaller buffers while the broker keeps running; or raise the limit",
+			fix:     m.command("upgrade") + " restarts the daemon with smaller buffers while the broker keeps running; or raise the limit",
 		}
 	}
 	return finding{}

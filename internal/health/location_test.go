@@ -14,7 +14,7 @@ func TestWrongLocation(t *testing.T) {
 	m := mount{Status: &admin.Status{}}
 	m.Owner, m.Disowned, m.OwnerWhy = false, true, fmt.Sprint("not the owner: ", source.ErrLocation, ": it is at s3://logs/kafka")
 	f := notOwner(m)
-	said := f.problem + f.detail + f.cure
+	said := f.problem + f.detail + f.fix
 	if !strings.Contains(said, "s3://logs/kafka") || strings.Contains(said, "restore") || strings.Contains(said, "another mount") {
 		t.Errorf("%+v", f)
 	}

@@ -12,7 +12,7 @@ import (
 
 const (
 	// unreachableAfter is how long all requests must have failed before that is a problem.
-	awayAfter = 20 * time.Second
+	unreachableAfter = 20 * time.Second
 	// unreadableOver is how long a read of a damaged or missing object stays a problem.
 	unreadableOver = 5 * time.Minute
 	// unavailableOver is how long after the last read that timed out the store counts as recovered.
@@ -22,7 +22,7 @@ const (
 )
 
 // storeTrouble maps each admin.Store cause to a description and a fix.
-var storeTrouble = map[string]struct{ does, cure string }{
+var storeTrouble = map[string]struct{ does, fix string }{
 	"auth": {"rejects the credentials", "check the credentials, their expiry and their permissions (see docs/stores.md); " +
 		"`tierfs probe` with the settings of this mount tests each operation"},
 	"settings":  {"does not match the settings", "correct the bucket, region or endpoint in the settings; `tierfs probe` with those settings tests each operation"},
@@ -31,17 +31,19 @@ var storeTrouble = map[string]struct{ does, cure string }{
 	"away":      {"is unreachable", "check the network and the store; tierfs resumes automatically when the store responds"},
 }
 
-func (m mount) away() bool { return !m.Store.Reachable && m.lasts(m.Store.Since, awayAfter) }
+func (m mount) unreachable() bool {
+	return !m.Store.Reachable && m.lasts(m.Store.Since, unreachableAfter)
+}
 
-func storeAway(m mount) finding {
-	if !m.away() {
+func storeUnreachable(m mount) finding {
+	if !m.unreachable() {
 		return finding{}
 	}
 	is, ok := storeTrouble[m.Store.Cause]
 	if !ok {
 		is = storeTrouble["away"]
 	}
-	f := finding{since: m.Store.Since, cure: is.cure, detail: m.Store.Error}
+	f := finding{since: m.Store.Since, fix: is.fix, detail: m.Store.Error}
 	f.problem = fmt.Sprintf("the store %s %s: local data is still served, evicted data is served only from the cache, and the disk fills up", m.Store.Location, is.does)
 	if m.FailedReads.Reads > 0 && !m.FailedReads.Last.Before(m.Store.Since) {
 		result, retry := m.failedRead()
@@ -62,7 +64,7 @@ func notOwner(m mount) finding {
 			problem: "the settings name a different bucket or prefix than this volume has " +
 				"recorded: this mount uploads and evicts nothing, and the disk fills up",
 			detail: m.OwnerWhy,
-			cure: "correct the settings, unmount, and mount again; if the change is intended, " + m.command("take-ownership") +
+			fix: "correct the settings, unmount, and mount again; if the change is intended, " + m.command("take-ownership") +
 				" shows what would change and asks for confirmation",
 		}
 	}
@@ -70,30 +72,30 @@ func notOwner(m mount) finding {
 		problem: "another mount owns this volume, or the store has a newer state of " +
 			"the volume: this mount uploads and evicts nothing, and the disk fills up",
 		detail: m.OwnerWhy,
-		cure: "if the disk was rolled back to a snapshot or a backup, stop the broker, unmount, and " +
+		fix: "if the disk was rolled back to a snapshot or a backup, stop the broker, unmount, and " +
 			"run `tierfs restore --older --from STORE DIR`; if no other machine uses this volume, " + m.command("take-ownership") + " explains the conflict and takes ownership; otherwise stop one of the two mounts",
 	}
 }
 
 func uploadsFail(m mount) finding {
-	if !m.UploadStalled || m.away() || m.Disowned || m.Paused {
+	if !m.UploadStalled || m.unreachable() || m.Disowned || m.Paused {
 		return finding{}
 	}
 	return finding{
 		problem: fmt.Sprintf("uploads fail, and %s are waiting to be uploaded", size(m.UploadLagBytes)), detail: m.UploadStalledWhy,
-		cure: "`tierfs probe` with the settings of this mount shows which operation " +
+		fix: "`tierfs probe` with the settings of this mount shows which operation " +
 			"the store rejects; tierfs retries the uploads automatically",
 	}
 }
 
 func uploadsBehind(m mount) finding {
 	since := m.WaitingSince["not uploaded yet"]
-	if m.UploadStalled || m.Paused || m.Disowned || m.away() || !m.lasts(since, behindAfter) {
+	if m.UploadStalled || m.Paused || m.Disowned || m.unreachable() || !m.lasts(since, behindAfter) {
 		return finding{}
 	}
 	return finding{
 		problem: fmt.Sprintf("uploads are behind: %s are still only on this disk", size(m.UploadLagBytes)), since: since,
-		cure: "if the backlog does not shrink, the broker writes faster than tierfs uploads: " +
+		fix: "if the backlog does not shrink, the broker writes faster than tierfs uploads: " +
 			"raise upload.bandwidth and upload.concurrency, or use a faster network",
 	}
 }
@@ -103,7 +105,7 @@ func uploadsBehind(m mount) finding {
 // nil.
 func (m mount) unavailableReads() *admin.ReadSeries {
 	r := &m.FailedReads.Unavailable
-	if r.Last.Sub(r.Since) < awayAfter || m.now.Sub(r.Last) >= unavailableOver || m.away() {
+	if r.Last.Sub(r.Since) < unreachableAfter || m.now.Sub(r.Last) >= unavailableOver || m.unreachable() {
 		return nil
 	}
 	return r
@@ -117,11 +119,11 @@ func readsFail(m mount) finding {
 		result, retry := m.failedRead()
 		return finding{
 			problem: "consumers get " + result + " for evicted data, most recently for " + r.File, detail: r.Error, since: r.Since,
-			cure: m.command("check") + " finds damaged or missing objects; consumers " + retry,
+			fix: m.command("check") + " finds damaged or missing objects; consumers " + retry,
 		}
 	}
 	if r := m.unavailableReads(); r != nil && denied(r) {
-		return finding{problem: "the store denies reads of evicted data, most recently for " + r.File, detail: r.Error, since: r.Since, cure: storeTrouble["auth"].cure}
+		return finding{problem: "the store denies reads of evicted data, most recently for " + r.File, detail: r.Error, since: r.Since, fix: storeTrouble["auth"].fix}
 	}
 	return finding{}
 }
@@ -134,7 +136,7 @@ func readsSlow(m mount) finding {
 	result, retry := m.failedRead()
 	return finding{
 		problem: "reads of evicted data time out because the store is slow or failing, most recently for " + r.File, detail: r.Error, since: r.Since,
-		cure: "check the latency and the bandwidth of the store and the network; this warning ends when the store keeps up, and until then consumers get " + result + ", and " + retry,
+		fix: "check the latency and the bandwidth of the store and the network; this warning ends when the store keeps up, and until then consumers get " + result + ", and " + retry,
 	}
 }
 
@@ -144,7 +146,7 @@ func objectsMissing(m mount) finding {
 	}
 	return finding{
 		problem: fmt.Sprintf("the store has lost %s, such as %s: reads of the affected segments fail", count(m.Missing, "object", "objects"), m.MissingFirst),
-		cure: "restore the objects from the bucket's older versions or from a copy, or let the broker " +
+		fix: "restore the objects from the bucket's older versions or from a copy, or let the broker " +
 			"fetch the partition from another replica; check whether a lifecycle rule deletes objects. " +
 			m.command("check") + " lists all missing objects",
 	}
@@ -157,6 +159,6 @@ func objectsArchived(m mount) finding {
 	}
 	return finding{
 		problem: fmt.Sprintf("a lifecycle rule has moved objects to an archive storage class, from which tierfs cannot read them: %s stay local", size(bytes)),
-		cure:    "remove the lifecycle rule for this prefix, and restore the objects to a storage class with immediate access",
+		fix:     "remove the lifecycle rule for this prefix, and restore the objects to a storage class with immediate access",
 	}
 }

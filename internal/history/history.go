@@ -13,7 +13,7 @@ const (
 	// Every is the time between two samples.
 	Every = 10 * time.Second
 	// maxSamples is the number of samples in an hour.
-	kept = int(time.Hour/Every) + 1
+	maxSamples = int(time.Hour/Every) + 1
 )
 
 // History contains samples and running totals. Its methods are safe for concurrent use. The zero
@@ -39,7 +39,7 @@ func (h *History) Add(s admin.Sample, totals admin.Requests) {
 	}
 	h.last = totals
 	h.samples = append(h.samples, s)
-	if len(h.samples) > kept {
+	if len(h.samples) > maxSamples {
 		h.samples = append(h.samples[:0], h.samples[1:]...)
 	}
 }

@@ -56,14 +56,14 @@ func (b *ballast) remove() error {
 // grow allocates the file's blocks up to size. It fails unless extra more bytes are available,
 // which it leaves free. The file is not synced, because a crash that undoes the allocation loses no
 // data.
-func (b *ballast) grow(size, beside int64) error {
-	err := sys.Retry(func() error { return unix.Fallocate(b.fd, 0, 0, size+beside) })
+func (b *ballast) grow(size, extra int64) error {
+	err := sys.Retry(func() error { return unix.Fallocate(b.fd, 0, 0, size+extra) })
 	if err != nil {
 		_ = unix.Ftruncate(b.fd, b.size)
 		return sys.PathError("fallocate", largeName, err)
 	}
 	b.size = size
-	if beside == 0 {
+	if extra == 0 {
 		return nil
 	}
 	return sys.PathError("truncate", largeName, sys.Retry(func() error { return unix.Ftruncate(b.fd, size) }))
@@ -72,7 +72,7 @@ func (b *ballast) grow(size, beside int64) error {
 // shrink releases the blocks beyond size, and syncs the file because a file system may not reuse
 // the blocks earlier. btrfs rejects a truncation when a quota is exhausted, but never an unlink, so
 // shrink then removes the whole file. released is true even if only the fsync failed.
-func (b *ballast) shrink(size int64) (gave bool, err error) {
+func (b *ballast) shrink(size int64) (released bool, err error) {
 	err = sys.Retry(func() error { return unix.Ftruncate(b.fd, size) })
 	if errors.Is(err, unix.EDQUOT) {
 		return true, b.remove()

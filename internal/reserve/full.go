@@ -12,16 +12,16 @@ type fullness struct {
 	full atomic.Bool
 	why  atomic.Uint32 // an errno; 0 if the volume was never full
 
-	telling sync.Mutex // held while notified catches up with full
-	told    atomic.Bool
-	onFull  atomic.Pointer[func(bool)]
+	notifying sync.Mutex // held while notified catches up with full
+	notified  atomic.Bool
+	onFull    atomic.Pointer[func(bool)]
 }
 
 // begin marks the volume as full while it is being opened. The callback is not called, because its
 // owner queries the initial state.
 func (s *fullness) begin(why unix.Errno) {
 	s.set(why)
-	s.told.Store(true)
+	s.notified.Store(true)
 }
 
 func (s *fullness) set(why unix.Errno) {
@@ -54,16 +54,16 @@ func (r *Reserve) UntilFull() int64 {
 	disk := r.space()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return disk.Available - r.lowest() - disk.margin()
+	return disk.Available - r.fullThreshold() - disk.margin()
 }
 
 // notify logs any unreported change of the state, and passes it to the OnFull callback. It does not
 // wait for a concurrent caller that is already doing so.
-func (r *Reserve) tell() {
+func (r *Reserve) notify() {
 	s := &r.state
-	for s.told.Load() != s.full.Load() && s.telling.TryLock() {
+	for s.notified.Load() != s.full.Load() && s.notifying.TryLock() {
 		now := s.full.Load()
-		if s.told.Swap(now) != now {
+		if s.notified.Swap(now) != now {
 			if now {
 				r.log.Warn("the disk is full or a quota is exceeded; the broker's writes fail until space is freed", "err", r.WhyFull())
 			} else {
@@ -73,6 +73,6 @@ func (r *Reserve) tell() {
 				(*f)(now)
 			}
 		}
-		s.telling.Unlock()
+		s.notifying.Unlock()
 	}
 }

@@ -14,7 +14,7 @@ import (
 // for write-back.
 const (
 	// The large file is created when largeFactor times its size is free.
-	largeTimes = 4
+	largeFactor = 4
 	// largestWrite is the number of bytes that one write receives from the large file: the kernel's
 	// largest WRITE, plus the file system's metadata for it.
 	largestWrite = 5 << 18
@@ -48,9 +48,9 @@ type Reserve struct {
 	partitions func() int
 	steps      steps
 
-	state fullness
-	given atomic.Int64  // number of releases from the large file
-	freed chan struct{} // capacity 1; signals that a waiting write may find space
+	state    fullness
+	releases atomic.Int64  // number of releases from the large file
+	freed    chan struct{} // capacity 1; signals that a waiting write may find space
 
 	mu        sync.Mutex // guards the fields below; held when state changes
 	large     ballast
@@ -93,8 +93,8 @@ func (r *Reserve) Begin(dirty int64) {
 		}
 	case need > 0:
 		r.writeback = need
-		if free := r.space().Available; free < largeTimes*need {
-			r.log.Warn("not enough free space for the write-back reserve", "need", largeTimes*need, "free", free)
+		if free := r.space().Available; free < largeFactor*need {
+			r.log.Warn("not enough free space for the write-back reserve", "need", largeFactor*need, "free", free)
 			return
 		}
 		r.makeLarge(need)
@@ -118,7 +118,7 @@ func (r *Reserve) Resize() {
 // NoWriteback records that the mount does not use the write-back cache after all, although
 // [Reserve.Begin] was told that it might. No space is reserved for write-back from then on.
 func (r *Reserve) NoWriteback() {
-	defer r.tell()
+	defer r.notify()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.writeback = 0
@@ -142,7 +142,7 @@ func (r *Reserve) space() Space {
 }
 
 func (r *Reserve) refillLarge() {
-	defer r.tell()
+	defer r.notify()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.large.fd >= 0 {
@@ -158,7 +158,7 @@ func (r *Reserve) resize(starts int64) {
 	size := r.writeback + starts
 	switch {
 	case r.large.dir < 0:
-	case r.large.fd < 0 && (r.space().Available >= largeTimes*size || r.Full() && !r.lacks(size)):
+	case r.large.fd < 0 && (r.space().Available >= largeFactor*size || r.Full() && !r.lacks(size)):
 		r.makeLarge(size)
 	case r.large.fd >= 0:
 		if r.size = size; r.large.size > size {
@@ -183,12 +183,12 @@ func (r *Reserve) makeLarge(size int64) {
 		return
 	}
 	r.size = size
-	beside := r.quotaProbe()
-	err := r.large.grow(size, beside)
+	extra := r.quotaProbe()
+	err := r.large.grow(size, extra)
 	if err == nil {
 		return
 	}
-	if beside == 0 { // under a quota, every attempt fails until space is freed
+	if extra == 0 { // under a quota, every attempt fails until space is freed
 		r.log.Warn("cannot allocate the write-back reserve", "err", err)
 	}
 	if err := r.large.remove(); err != nil {
@@ -198,20 +198,20 @@ func (r *Reserve) makeLarge(size int64) {
 
 // shrink reports whether the large file released its blocks beyond size.
 func (r *Reserve) shrink(size int64) bool {
-	gave, err := r.large.shrink(size)
+	released, err := r.large.shrink(size)
 	if err != nil {
 		r.log.Warn("cannot release part of the write-back reserve", "err", err)
 	}
-	return gave
+	return released
 }
 
 // fullThreshold returns the free space below which the volume becomes full.
-func (r *Reserve) lowest() int64 { return r.writeback / fullShare }
+func (r *Reserve) fullThreshold() int64 { return r.writeback / fullShare }
 
 // lacks reports whether the disk has less free space than bytes plus the required headroom.
 func (r *Reserve) lacks(bytes int64) bool {
 	disk := r.space()
-	return disk.Available < bytes+r.lowest()+disk.margin()
+	return disk.Available < bytes+r.fullThreshold()+disk.margin()
 }
 
 func (s Space) margin() int64 { return min(margin, s.Size/marginShare) }
@@ -221,7 +221,7 @@ func (s Space) margin() int64 { return min(margin, s.Size/marginShare) }
 // exhausted.
 func (r *Reserve) quotaProbe() int64 {
 	if r.Full() && r.WhyFull() == unix.EDQUOT {
-		return r.lowest() + largestWrite
+		return r.fullThreshold() + largestWrite
 	}
 	return 0
 }
@@ -239,9 +239,9 @@ func (r *Reserve) complete() {
 	if r.lacks(r.size - r.large.size) {
 		return
 	}
-	if beside := r.quotaProbe(); r.large.size < r.size || beside > 0 {
-		if err := r.large.grow(r.size, beside); err != nil {
-			if beside == 0 { // under a quota, every attempt fails until space is freed
+	if extra := r.quotaProbe(); r.large.size < r.size || extra > 0 {
+		if err := r.large.grow(r.size, extra); err != nil {
+			if extra == 0 { // under a quota, every attempt fails until space is freed
 				r.log.Warn("cannot refill the write-back reserve", "err", err)
 			}
 			return

@@ -140,7 +140,7 @@ func TestSmallFilesGrow(t *testing.T) {
 		w := &world{t: t, path: path}
 		w.do(os.Mkdir(filepath.Join(path, Dir), 0o700))
 		for i := range smallFiles {
-			w.do(os.WriteFile(w.file(smallName(i)), make([]byte, smallLeast), 0o600))
+			w.do(os.WriteFile(w.file(smallName(i)), make([]byte, smallMinSize), 0o600))
 		}
 		w.sync()
 		w.eat()

@@ -15,12 +15,12 @@ import (
 const (
 	smallFiles = 8
 	// smallMinSize is the minimum size of a small file, on any file system and from any version.
-	smallLeast = 32 << 10
+	smallMinSize = 32 << 10
 	// maxStepRetries is how many small files one step may consume. More would not help, because it
 	// means that another process takes the space first.
-	stepTries = 3
+	maxStepRetries = 3
 	// The small files are created when smallFactor times their total size is free.
-	smallTimes = 4
+	smallFactor = 4
 
 	attrName  = "trusted.tierfs.%d"
 	attrBytes = 15 << 10 // size of one attribute: almost a btrfs node
@@ -44,12 +44,12 @@ func smallFileOn(filesystem int64) smallFile {
 		// A rename needs about 3 MiB of metadata space, which two files provide.
 		return smallFile{bytes: 256 << 10, attrs: 128}
 	}
-	return smallFile{bytes: smallLeast}
+	return smallFile{bytes: smallMinSize}
 }
 
 // needs returns the free space that is required before the small files are created.
 func (s smallFile) needs() int64 {
-	return smallTimes * smallFiles * (s.bytes + 2*int64(s.attrs)*attrBytes) // btrfs keeps metadata twice
+	return smallFactor * smallFiles * (s.bytes + 2*int64(s.attrs)*attrBytes) // btrfs keeps metadata twice
 }
 
 // steps manages the small files, which provide space for tierfs's own steps. Its lock is a leaf in
@@ -71,7 +71,7 @@ func (s *steps) open(stateDir int) {
 		s.log.Warn("cannot allocate the disk reserve; uploads and evictions stop if the disk fills up completely", "err", err)
 		return
 	}
-	s.dir, s.each = dir, smallFile{bytes: smallLeast}
+	s.dir, s.each = dir, smallFile{bytes: smallMinSize}
 	var disk unix.Statfs_t
 	if unix.Fstatfs(dir, &disk) == nil {
 		s.each = smallFileOn(disk.Type)
@@ -81,7 +81,7 @@ func (s *steps) open(stateDir int) {
 		if err := sys.Stat(dir, smallName(i), &st); err != nil {
 			continue
 		}
-		if st.Blocks*512 < smallLeast { // truncated by a crash
+		if st.Blocks*512 < smallMinSize { // truncated by a crash
 			_ = sys.Unlink(dir, smallName(i), 0) // on failure, fill completes the file
 			continue
 		}
@@ -102,7 +102,7 @@ func smallName(i int) string { return fmt.Sprintf("%02d", i) }
 func (r *Reserve) Step(do func() error) error {
 	for tries := 0; ; tries++ {
 		err := do()
-		if !NoSpace(err) || tries == stepTries || !r.steps.give() {
+		if !NoSpace(err) || tries == maxStepRetries || !r.steps.release() {
 			return err
 		}
 	}
@@ -130,7 +130,7 @@ func (s *steps) any() bool {
 
 // release removes one file, and reports whether it did. The removal is durable, because a file
 // system may not reuse the blocks earlier.
-func (s *steps) give() bool {
+func (s *steps) release() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range s.files {
@@ -151,7 +151,7 @@ func (s *steps) give() bool {
 }
 
 // isComplete reports whether all files exist with their full size. s.mu must be held.
-func (s *steps) whole() bool {
+func (s *steps) isComplete() bool {
 	for i := range smallFiles {
 		if !s.files[i] {
 			return false
@@ -165,7 +165,7 @@ func (s *steps) whole() bool {
 func (s *steps) fill() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.dir < 0 || s.whole() {
+	if s.dir < 0 || s.isComplete() {
 		return
 	}
 	if disk, err := SpaceOf(s.dir); err != nil || disk.Available < s.each.needs() {

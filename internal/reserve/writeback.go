@@ -13,7 +13,7 @@ const (
 	// retryEvery is how often a write that waits for space is retried, and logEvery how often it is
 	// logged.
 	retryEvery = time.Second
-	sayEvery   = time.Minute
+	logEvery   = time.Minute
 )
 
 // Writeback runs a write of bytes that the kernel has already accepted. do must write all the bytes
@@ -26,23 +26,23 @@ const (
 // Writeback also marks the volume as full when a write leaves little free space, because the broker
 // keeps writing until it sees an error. This check costs a statfs(2).
 func (r *Reserve) Writeback(ctx context.Context, do func() error) error {
-	w := waiter{r: r, what: "the disk is full and the reserve cannot help; write-back of dirty pages is waiting for free space"}
+	w := waiter{r: r, message: "the disk is full and the reserve cannot help; write-back of dirty pages is waiting for free space"}
 	for {
-		seen := r.given.Load()
+		seen := r.releases.Load()
 		err := do()
 		switch {
 		case err == nil:
 			r.Wrote()
 			return nil
-		case isPassing(err):
+		case isTransient(err):
 		case !NoSpace(err):
-			r.lost(err)
+			r.reportLost(err)
 			return err
 		case isLarge(err):
 			r.Wrote()
 		default:
-			r.refuse(err)
-			if r.give(seen, 0) {
+			r.markFull(err)
+			if r.release(seen, 0) {
 				continue
 			}
 		}
@@ -57,9 +57,9 @@ func (r *Reserve) Writeback(ctx context.Context, do func() error) error {
 // waits.
 func (r *Reserve) Mapped(do func() error) error {
 	for {
-		seen := r.given.Load()
+		seen := r.releases.Load()
 		err := do()
-		if !NoSpace(err) || isLarge(err) || !r.give(seen, 0) {
+		if !NoSpace(err) || isLarge(err) || !r.release(seen, 0) {
 			return err
 		}
 	}
@@ -72,73 +72,73 @@ func (r *Reserve) Wrote() {
 		return
 	}
 	r.mu.Lock()
-	lowest := r.lowest()
+	threshold := r.fullThreshold()
 	r.mu.Unlock()
-	if lowest > 0 && r.space().Available < lowest {
-		r.refuse(unix.ENOSPC)
+	if threshold > 0 && r.space().Available < threshold {
+		r.markFull(unix.ENOSPC)
 	}
 }
 
 // release frees up to 1.25 MiB of the large file for a write that lacked space, unless space was
 // released for another write in the meantime: seen is the value of r.releases before the write.
 // release leaves at least keep bytes, and returns false if nothing more can be freed.
-func (r *Reserve) give(seen, least int64) bool {
+func (r *Reserve) release(seen, keep int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.given.Load() != seen {
+	if r.releases.Load() != seen {
 		return true
 	}
-	if r.large.size <= least || !r.shrink(max(r.large.size-largestWrite, least)) {
+	if r.large.size <= keep || !r.shrink(max(r.large.size-largestWrite, keep)) {
 		return false
 	}
-	r.given.Add(1)
+	r.releases.Add(1)
 	r.log.Info("the disk is full; released part of the write-back reserve for a write", "left", r.large.size)
 	return true
 }
 
 // markFull marks the volume as full, with the error of a failed write as the reason.
-func (r *Reserve) refuse(err error) {
+func (r *Reserve) markFull(err error) {
 	errno, ok := errors.AsType[unix.Errno](err)
 	if !ok {
 		errno = unix.EIO
 	}
-	defer r.tell()
+	defer r.notify()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.state.set(errno)
 }
 
 // isTransient reports whether err only means a temporary shortage of a system resource.
-func isPassing(err error) bool {
+func isTransient(err error) bool {
 	return errors.Is(err, unix.ENOMEM) || errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR)
 }
 
 // reportLost logs bytes that the kernel accepted but the disk did not. If the disk accepts no other
 // writes either, reportLost marks the volume as full, because the kernel would otherwise accept the
 // broker's next write.
-func (r *Reserve) lost(err error) {
+func (r *Reserve) reportLost(err error) {
 	r.log.Error("write-back failed and data that the kernel had accepted is lost; the next fsync of the file fails", "err", err)
 	r.mu.Lock()
 	broken := r.large.probe()
 	r.mu.Unlock()
 	if broken != nil {
-		r.refuse(broken)
+		r.markFull(broken)
 	}
 }
 
 // waiter is a write that waits for space, and logs that once a minute.
 type waiter struct {
-	r    *Reserve
-	what string // the log message
-	said time.Time
+	r       *Reserve
+	message string // the log message
+	logged  time.Time
 }
 
 // wait returns nil when the write that failed with err should be retried, or an error when ctx
 // ends.
 func (w *waiter) wait(ctx context.Context, err error) error {
-	if now := time.Now(); now.Sub(w.said) >= sayEvery {
-		w.said = now
-		w.r.log.Log(ctx, slog.LevelError, w.what, "err", err)
+	if now := time.Now(); now.Sub(w.logged) >= logEvery {
+		w.logged = now
+		w.r.log.Log(ctx, slog.LevelError, w.message, "err", err)
 	}
 	again := time.NewTimer(retryEvery)
 	defer again.Stop()

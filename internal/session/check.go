@@ -57,7 +57,7 @@ func (t *Table) checkHeader() error {
 		if n == 0 {
 			continue
 		}
-		if n > textRoom || t.get64(at+8) != xxh3.Hash(t.mem[at+16:at+16+int(n)]) {
+		if n > maxTextBytes || t.get64(at+8) != xxh3.Hash(t.mem[at+16:at+16+int(n)]) {
 			return damaged("the string at %d is corrupt", at)
 		}
 	}
@@ -83,7 +83,7 @@ func (t *Table) checkInodes() (map[uint64]bool, error) {
 			continue
 		}
 		b := t.mem[at : at+inodeSize]
-		if n := b[26]; n == 0 || n > handleRoom || b[27] != 0 || binary.NativeEndian.Uint32(b[28:]) != inodeSum(b) {
+		if n := b[26]; n == 0 || n > maxHandleBytes || b[27] != 0 || binary.NativeEndian.Uint32(b[28:]) != inodeSum(b) {
 			return nil, damaged("inode slot %d: wrong checksum", s)
 		}
 		in, _ := t.inode(s)
@@ -150,7 +150,7 @@ func (t *Table) checkExchanges() error {
 			return damaged("exchange %d: wrong checksum", i)
 		}
 		for k := range 2 {
-			if n := binary.NativeEndian.Uint32(b[32+k*112+4:]); n == 0 || n > handleRoom {
+			if n := binary.NativeEndian.Uint32(b[32+k*112+4:]); n == 0 || n > maxHandleBytes {
 				return damaged("exchange %d: a file handle of %d bytes", i, n)
 			}
 		}
@@ -158,7 +158,7 @@ func (t *Table) checkExchanges() error {
 		if before%exchanges != uint64(i) {
 			return damaged("exchange %d: unexpected sequence number %d", i, before)
 		}
-		t.exchangesNoted = max(t.exchangesNoted, before+1)
+		t.exchangeCount = max(t.exchangeCount, before+1)
 	}
 	return nil
 }

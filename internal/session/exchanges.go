@@ -20,7 +20,7 @@ type Exchange struct {
 func (t *Table) NoteExchange(e Exchange) error {
 	var b [exchangeSize]byte
 	for i, h := range e.Before {
-		if n := len(h.Bytes); n == 0 || n > handleRoom {
+		if n := len(h.Bytes); n == 0 || n > maxHandleBytes {
 			return fmt.Errorf("a file handle of %d bytes does not fit the table", n)
 		}
 		p := b[32+i*112:]
@@ -30,9 +30,9 @@ func (t *Table) NoteExchange(e Exchange) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	at := headerSize + int(t.exchangesNoted%exchanges)*exchangeSize
-	binary.NativeEndian.PutUint64(b[16:], t.exchangesNoted)
-	t.exchangesNoted++
+	at := headerSize + int(t.exchangeCount%exchanges)*exchangeSize
+	binary.NativeEndian.PutUint64(b[16:], t.exchangeCount)
+	t.exchangeCount++
 	t.set64(at, 0)
 	t.write(at+16, b[16:])
 	t.set64(at+8, xxh3.Hash(b[16:]))

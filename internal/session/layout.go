@@ -69,12 +69,12 @@ const (
 	takeoversAt, pausedAt,
 	usedInodesAt, usedHandlesAt = 64, 72, 80, 88, 96, 104
 
-	textRoom  = 256 // the longest text, in bytes
-	textSize  = 16 + textRoom
-	requestAt = 512
-	replyAt   = requestAt + textSize
-	deviceAt  = replyAt + textSize
-	nameAt    = deviceAt + textSize
+	maxTextBytes = 256 // the longest text, in bytes
+	textSize     = 16 + maxTextBytes
+	requestAt    = 512
+	replyAt      = requestAt + textSize
+	deviceAt     = replyAt + textSize
+	nameAt       = deviceAt + textSize
 
 	exchangeSize = 256
 	exchanges    = 64

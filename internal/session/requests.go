@@ -72,21 +72,21 @@ type Requests struct {
 
 // A RequestSlot is the buffer for one request.
 type RequestSlot struct {
-	room      []byte
+	buf       []byte
 	index     uint32
 	small     bool
 	inherited bool // filled by the previous daemon, so not locked by this daemon
 }
 
 // Room returns the slot's whole buffer.
-func (s RequestSlot) Room() []byte { return s.room }
+func (s RequestSlot) Room() []byte { return s.buf }
 
 // Request returns the request. It is empty if the slot is free.
 func (s RequestSlot) Request() []byte {
-	return s.room[:min(int(atomic.LoadUint32(s.length())), len(s.room))]
+	return s.buf[:min(int(atomic.LoadUint32(s.length())), len(s.buf))]
 }
 
-func (s RequestSlot) length() *uint32 { return (*uint32)(unsafe.Pointer(&s.room[0])) }
+func (s RequestSlot) length() *uint32 { return (*uint32)(unsafe.Pointer(&s.buf[0])) }
 
 // NewRequests creates empty request buffers. It calls lock to lock the memory of each large slot.
 func NewRequests(lock func(mem []byte)) (*Requests, error) {
@@ -149,7 +149,7 @@ func (r *Requests) findLeft() error {
 		if len(s.Request()) == 0 {
 			return false
 		}
-		unique := *(*uint64)(unsafe.Pointer(&s.room[8]))
+		unique := *(*uint64)(unsafe.Pointer(&s.buf[8]))
 		if known[unique] { // the daemon died before it freed the large slot
 			atomic.StoreUint32(s.length(), 0)
 			return false
@@ -216,7 +216,7 @@ func (r *Requests) Shrink(s RequestSlot) RequestSlot {
 		return s
 	}
 	to := r.smallSlot(i)
-	copy(to.room[4:], request[4:])
+	copy(to.buf[4:], request[4:])
 	atomic.StoreUint32(to.length(), uint32(len(request)))
 	r.Free(s)
 	return to
@@ -242,12 +242,12 @@ func (r *Requests) Free(s RequestSlot) {
 
 // free returns a free slot from list, or else the first slot that was never used, if there is one.
 // r.mu must be held.
-func (r *Requests) free(list *[]uint32, usedAt int, room uint64) (uint32, bool) {
+func (r *Requests) free(list *[]uint32, usedAt int, capacity uint64) (uint32, bool) {
 	if i, ok := pop(list); ok {
 		return i, true
 	}
 	used := r.used(usedAt)
-	if *used == room {
+	if *used == capacity {
 		return 0, false
 	}
 	return uint32(atomic.AddUint64(used, 1) - 1), true
@@ -267,11 +267,11 @@ func (r *Requests) used(at int) *uint64 { return (*uint64)(unsafe.Pointer(&r.mem
 
 func (r *Requests) smallSlot(i uint32) RequestSlot {
 	at := smallAt + int(i)*SmallRequest
-	return RequestSlot{room: r.mem[at : at+SmallRequest : at+SmallRequest], index: i, small: true}
+	return RequestSlot{buf: r.mem[at : at+SmallRequest : at+SmallRequest], index: i, small: true}
 }
 
 func (r *Requests) largeSlot(i uint32) RequestSlot {
-	return RequestSlot{room: r.largeMemory(i)[largeStart:], index: i}
+	return RequestSlot{buf: r.largeMemory(i)[largeStart:], index: i}
 }
 
 func (r *Requests) largeMemory(i uint32) []byte {

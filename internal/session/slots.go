@@ -14,7 +14,7 @@ import (
 const (
 	// maxHandleBytes is the size of the longest file handle that the table can store. The kernel
 	// allows 128 bytes, but no supported backing file system uses more than 40.
-	handleRoom = 96
+	maxHandleBytes = 96
 
 	keptBit   = 1 << 31
 	errnoMask = 1<<16 - 1
@@ -52,7 +52,7 @@ type Open struct {
 // AddInode adds an inode, whose number must come from [Table.NextNode]. It fails with [ErrFull], or
 // with another error if the file handle is too long.
 func (t *Table) AddInode(in Inode) (InodeSlot, error) {
-	if n := len(in.Handle.Bytes); n == 0 || n > handleRoom {
+	if n := len(in.Handle.Bytes); n == 0 || n > maxHandleBytes {
 		return 0, fmt.Errorf("a file handle of %d bytes does not fit the table", n)
 	}
 	t.mu.Lock()
@@ -87,7 +87,7 @@ func mutableOf(in Inode) uint32 {
 
 // inodeSum returns the checksum of the immutable fields of an inode slot.
 func inodeSum(slot []byte) uint32 {
-	var b [8 + 8 + handleRoom]byte
+	var b [8 + 8 + maxHandleBytes]byte
 	copy(b[:], slot[:8])
 	copy(b[8:], slot[20:28])
 	copy(b[16:], slot[32:inodeSize])
@@ -158,14 +158,14 @@ func (t *Table) handleAt(s HandleSlot) int { return t.handleSlotsAt() + int(s)*h
 // of a new slot first, because a store to memory that cannot be allocated would kill the process.
 // The slots of this kind begin at from, and usedAt is the header's counter of the slots that were
 // ever in use.
-func (t *Table) freeSlot(free *[]uint32, usedAt int, room uint64, from, size int, memory *int) (uint32, error) {
+func (t *Table) freeSlot(free *[]uint32, usedAt int, capacity uint64, from, size int, memory *int) (uint32, error) {
 	if n := len(*free); n > 0 {
 		slot := (*free)[n-1]
 		*free = (*free)[:n-1]
 		return slot, nil
 	}
 	used := t.get64(usedAt)
-	if used == room {
+	if used == capacity {
 		return 0, fmt.Errorf("%w: %w", ErrFull, unix.ENOMEM)
 	}
 	if end := int(used+1) * size; end > *memory {
@@ -210,7 +210,7 @@ func (t *Table) inode(s InodeSlot) (Inode, bool) {
 }
 
 func fileHandle(kind []byte, n int, b []byte) handle.Handle {
-	return handle.Handle{Type: int32(binary.NativeEndian.Uint32(kind)), Bytes: string(b[:min(n, handleRoom)])}
+	return handle.Handle{Type: int32(binary.NativeEndian.Uint32(kind)), Bytes: string(b[:min(n, maxHandleBytes)])}
 }
 
 // Handles iterates over all open files, under the same rule as [Table.Inodes].

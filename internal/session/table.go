@@ -38,12 +38,12 @@ type Table struct {
 	inodes, handles uint64 // the capacities, in slots
 	stored          func() // set by tests; called after each store
 
-	mu             sync.Mutex // guards the fields below, and the texts, exchanges and startups
-	freeInodes     []uint32   // free slots that were in use
-	freeHandles    []uint32   // the same for open files
-	inodeMemory    int        // allocated bytes at the start of the inode slots
-	handleMemory   int        // the same for the handle slots
-	exchangesNoted uint64     // total number of exchanges; the next replaces the oldest
+	mu            sync.Mutex // guards the fields below, and the texts, exchanges and startups
+	freeInodes    []uint32   // free slots that were in use
+	freeHandles   []uint32   // the same for open files
+	inodeMemory   int        // allocated bytes at the start of the inode slots
+	handleMemory  int        // the same for the handle slots
+	exchangeCount uint64     // total number of exchanges; the next replaces the oldest
 }
 
 // NewTable creates an empty table.
@@ -263,8 +263,8 @@ func (t *Table) Mount() (device, name string) {
 }
 
 func (t *Table) setText(at int, text []byte) error {
-	if len(text) > textRoom {
-		return fmt.Errorf("a string of %d bytes does not fit the table: the limit is %d", len(text), textRoom)
+	if len(text) > maxTextBytes {
+		return fmt.Errorf("a string of %d bytes does not fit the table: the limit is %d", len(text), maxTextBytes)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

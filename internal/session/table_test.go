@@ -63,7 +63,7 @@ func contentOf(t *Table) content {
 func TestTableOutlivesItsWriter(t *testing.T) {
 	first, err := NewTable()
 	must(t, err)
-	must(t, first.SetInit([]byte("hello"), []byte(strings.Repeat("r", textRoom))))
+	must(t, first.SetInit([]byte("hello"), []byte(strings.Repeat("r", maxTextBytes))))
 	must(t, first.SetMount("0:42", "tierfs"))
 	first.SetPaused(true)
 	first.CountTakeover()
@@ -74,7 +74,7 @@ func TestTableOutlivesItsWriter(t *testing.T) {
 	first.DropStart(Start{PID: 9, Born: 91})
 	first.DropStart(Start{PID: 9, Born: 90})
 	a := Inode{Number: first.NextNode(), Handle: fileOf("a"), Format: unix.S_IFREG, Lookups: 1}
-	b := Inode{Number: first.NextNode(), Handle: fileOf(strings.Repeat("b", handleRoom)), Format: unix.S_IFDIR, Lookups: 7}
+	b := Inode{Number: first.NextNode(), Handle: fileOf(strings.Repeat("b", maxHandleBytes)), Format: unix.S_IFDIR, Lookups: 7}
 	slotA, err := first.AddInode(a)
 	must(t, err)
 	slotB, err := first.AddInode(b)
@@ -100,7 +100,7 @@ func TestTableOutlivesItsWriter(t *testing.T) {
 	if !slices.Equal(got.nodes, []Inode{a, b}) || !slices.Equal(got.opens, []Open{o}) {
 		t.Errorf("got %+v", got)
 	}
-	if got.device != "0:42" || got.name != "tierfs" || got.init[0] != "hello" || len(got.init[1]) != textRoom {
+	if got.device != "0:42" || got.name != "tierfs" || got.init[0] != "hello" || len(got.init[1]) != maxTextBytes {
 		t.Errorf("got %+v", got)
 	}
 	if got.taken != 1 || !got.paused || !slices.Equal(got.starts, starts) {
@@ -137,13 +137,13 @@ func TestTableTakesNoMore(t *testing.T) {
 	if table.SetStart(Start{PID: 100}) || !table.SetStart(Start{PID: 1, Until: time.Unix(5, 0)}) {
 		t.Error("a start too many, or none that is there can be changed")
 	}
-	if _, err := table.AddInode(Inode{Number: 2, Handle: fileOf(strings.Repeat("x", handleRoom+1)), Format: unix.S_IFREG}); err == nil {
+	if _, err := table.AddInode(Inode{Number: 2, Handle: fileOf(strings.Repeat("x", maxHandleBytes+1)), Format: unix.S_IFREG}); err == nil {
 		t.Error("a handle that is too long")
 	}
 	if err := table.NoteExchange(Exchange{Unique: 1, Before: [2]handle.Handle{fileOf("a"), {}}}); err == nil {
 		t.Error("an exchange with nothing")
 	}
-	if err := table.SetMount(strings.Repeat("x", textRoom+1), ""); err == nil {
+	if err := table.SetMount(strings.Repeat("x", maxTextBytes+1), ""); err == nil {
 		t.Error("a text that is too long")
 	}
 	for i := range 64 {

@@ -41,7 +41,7 @@ func (r *Requests) trim() {
 	surplus := min(r.trimming.unneeded, len(r.ready)-keptLarge)
 	r.mu.Unlock()
 	for range surplus {
-		r.giveBack()
+		r.releaseSlot()
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -51,7 +51,7 @@ func (r *Requests) trim() {
 
 // releaseSlot unlocks one ready slot and frees its memory. It holds r.mu for only one slot, because
 // the next request needs the lock.
-func (r *Requests) giveBack() {
+func (r *Requests) releaseSlot() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.trimming.ended || len(r.ready) <= keptLarge {

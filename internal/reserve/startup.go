@@ -27,14 +27,14 @@ const (
 // freed or ctx ends; do must hold no lock between attempts. For any other caller, do runs once.
 // starting is called only after do has failed for lack of space.
 func (r *Reserve) WithRoom(ctx context.Context, starting func() bool, do func() error) error {
-	w := waiter{r: r, what: "the disk is full; broker startup is waiting for free space, because the broker would treat a write error as log corruption"}
+	w := waiter{r: r, message: "the disk is full; broker startup is waiting for free space, because the broker would treat a write error as log corruption"}
 	for starts := false; ; {
-		seen := r.given.Load()
+		seen := r.releases.Load()
 		err := do()
 		if starts = starts || NoSpace(err) && starting(); !starts || !NoSpace(err) {
 			return err
 		}
-		if !isLarge(err) && r.give(seen, r.partForWriteback()) {
+		if !isLarge(err) && r.release(seen, r.partForWriteback()) {
 			continue
 		}
 		if err := w.wait(ctx, err); err != nil {
@@ -45,10 +45,10 @@ func (r *Reserve) WithRoom(ctx context.Context, starting func() bool, do func() 
 
 // RoomForStart returns how many bytes a broker startup may need, and how many are available to it.
 func (r *Reserve) RoomForStart() (need, has int64) {
-	need, has = r.startNeeds(), r.beside(true)
+	need, has = r.startNeeds(), r.spare(true)
 	if has < need { // btrfs reports freed space only after a commit
 		_ = unix.Syncfs(r.disk)
-		has = r.beside(true)
+		has = r.spare(true)
 	}
 	return need, has
 }
@@ -60,8 +60,8 @@ func (r *Reserve) RoomForStart() (need, has int64) {
 // the reserve has only enough for a startup. The reserve is not used if a quota is exhausted,
 // because btrfs would release all of it at once.
 func (r *Reserve) RoomForSmall() bool {
-	return r.beside(false) >= largestWrite ||
-		r.WhyFull() != unix.EDQUOT && r.beside(true) >= r.startNeeds()+largestWrite
+	return r.spare(false) >= largestWrite ||
+		r.WhyFull() != unix.EDQUOT && r.spare(true) >= r.startNeeds()+largestWrite
 }
 
 func (r *Reserve) startNeeds() int64 {
@@ -83,7 +83,7 @@ func (r *Reserve) partForWriteback() int64 {
 
 // spare returns the number of bytes available beyond the needs of write-back, with or without the
 // reserve's part for startups.
-func (r *Reserve) beside(starts bool) int64 {
+func (r *Reserve) spare(starts bool) int64 {
 	free := r.space().Available
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -64,8 +64,8 @@ func (s *Server) plant(w http.ResponseWriter, r *http.Request) {
 }
 
 // Plant asks the daemon to seed replicas, and calls progress with the number of seeded segments.
-func (c *Client) Plant(ctx context.Context, what PlantRequest, progress func(Progress)) (PlantResult, error) {
-	last, err := c.stream(ctx, "/plant", what, onProgress(progress))
+func (c *Client) Plant(ctx context.Context, request PlantRequest, progress func(Progress)) (PlantResult, error) {
+	last, err := c.stream(ctx, "/plant", request, onProgress(progress))
 	if err != nil {
 		return PlantResult{}, err
 	}

@@ -15,7 +15,7 @@ const smallestSegment = MiB
 var thousands = regexp.MustCompile(`^\s*[1-9]\d{0,2}\.\d{3}(\D*)$`)
 
 // warning returns a warning if the value is valid but looks like a mistake, and nil otherwise.
-func (k key) doubt(written string) *Error {
+func (k key) warning(written string) *Error {
 	value := k.field.Interface()
 	size, isSize := value.(Bytes)
 	switch value.(type) {
@@ -42,8 +42,8 @@ func (k key) doubt(written string) *Error {
 // line, like any [Error].
 func (c *Config) Doubts() []*Error {
 	var list []*Error
-	for _, path := range slices.Sorted(maps.Keys(c.doubts)) {
-		list = append(list, c.doubts[path])
+	for _, path := range slices.Sorted(maps.Keys(c.warnings)) {
+		list = append(list, c.warnings[path])
 	}
 	for i, t := range c.Retention.Topic {
 		path := fmt.Sprintf("%s.%d.name", topicPath, i)

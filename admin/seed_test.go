@@ -10,8 +10,8 @@ import (
 // planter accepts every partition.
 type planter struct{ fake }
 
-func (*planter) Plant(_ context.Context, what PlantRequest, _ func(Progress)) (PlantResult, error) {
-	return PlantResult{Present: what.Partitions}, nil
+func (*planter) Plant(_ context.Context, request PlantRequest, _ func(Progress)) (PlantResult, error) {
+	return PlantResult{Present: request.Partitions}, nil
 }
 
 func TestLargePlan(t *testing.T) {
