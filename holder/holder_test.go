@@ -273,17 +273,9 @@ func (r *rig) hangUp(d *tester) {
 func (r *rig) descriptors(d *tester) int {
 	r.t.Helper()
 	r.hangUp(d) // after that it has closed what it needed to start d
-	dir := filepath.Join("/proc", strconv.Itoa(r.cmd.Process.Pid), "fd")
-	entries, err := os.ReadDir(dir)
+	entries, err := os.ReadDir(filepath.Join("/proc", strconv.Itoa(r.cmd.Process.Pid), "fd"))
 	check(r.t, err)
-	n := 0
-	for _, e := range entries {
-		// dropStartPages has smaps open for a moment, which may end between the listing and this look.
-		if to, err := os.Readlink(filepath.Join(dir, e.Name())); err == nil && !strings.HasSuffix(to, "/smaps") {
-			n++
-		}
-	}
-	return n
+	return len(entries)
 }
 
 // holdExit keeps a killed process from ending, as one that waits in the kernel, until the returned function is called.

@@ -100,8 +100,7 @@ func (s *supervisor) keep(name string, fd int) {
 
 // isReady handles READY=1 of the daemon.
 func (s *supervisor) isReady() {
-	first := !s.everReady
-	if first {
+	if !s.everReady {
 		s.notifyOuter("READY=1")
 	}
 	s.everReady, s.ready, s.failures = true, true, 0
@@ -115,9 +114,6 @@ func (s *supervisor) isReady() {
 		s.signal(sig)
 	}
 	s.keptSignals = nil
-	if first {
-		dropStartPages()
-	}
 }
 
 // notifyOuter forwards a message to the service manager that started this process. It does not wait if that does not read.

@@ -197,7 +197,6 @@ func (s *supervisor) close() {
 // adopt takes over a living daemon, which is ready, and tells it after how much silence it is killed.
 func (s *supervisor) adopt() {
 	s.everReady, s.ready, s.lastBeat = true, true, time.Now()
-	dropStartPages()
 	if err := unix.Send(s.sock, []byte(watchdogVar(s.opt.Hang)), unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL); err != nil {
 		s.log.Warn("cannot send a message to the adopted daemon", "err", err)
 	}
