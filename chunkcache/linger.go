@@ -15,6 +15,9 @@ const (
 
 // keepAfterReader is keep, but an extent that was fetched ahead of a reader first waits until that has come to its end. The reader then gets it from
 // memory, and the file need not be in the page cache: the kernel has the bytes already, as those of the reader's own file.
+//
+// Lingering cuts the daemon's CPU time for a cold sequential scan from 3.3 to 2.2 s per GiB, at
+// 30 ms of store latency. See docs/benchmarks.md.
 func (c *Cache) keepAfterReader(e *extent, l *load) {
 	if !c.beginLinger(e, l) {
 		c.keep(e, l)

@@ -8,6 +8,9 @@ import (
 
 // preloadAfter brings the file of the extent that follows the one at off into the page cache, in the background. The kernel reads ahead only within
 // a file, so a reader that goes forward would wait for the disk at the beginning of each. c.mu is held.
+//
+// Preloading raises the throughput of a sequential scan of chunks that are on disk, but not in the
+// page cache, from 637 to 712 MiB/s. See docs/benchmarks.md.
 func (c *Cache) preloadAfter(obj *object, s *stream, off int64) {
 	i := obj.at(off) + 1
 	if i >= len(obj.extents) {
