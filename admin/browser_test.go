@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // browser is a headless Chromium with one page, as wide as a phone. It is told what to do through two pipes: JSON, with a NUL behind each message.
@@ -59,7 +61,7 @@ func startBrowser(t *testing.T, url string) *browser {
 	}
 	toBrowser.Close()
 	fromBrowser.Close()
-	if err := out.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
+	if err := out.SetReadDeadline(time.Now().Add(2 * wait.Timeout())); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
@@ -142,10 +144,9 @@ func (b *browser) eval(expression string) string {
 // await evaluates an expression until it is true.
 func (b *browser) await(expression string) {
 	b.t.Helper()
-	for began := time.Now(); b.eval(expression) != "true"; time.Sleep(50 * time.Millisecond) {
-		if time.Since(began) > 30*time.Second {
-			b.t.Fatalf("never true: %s\n%q", expression, b.said)
-		}
+	err := wait.Until(b.t.Context(), func() (bool, error) { return b.eval(expression) == "true", nil })
+	if err != nil {
+		b.t.Fatalf("never true: %s: %v\n%q", expression, err, b.said)
 	}
 }
 

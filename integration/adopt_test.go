@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tierfs/tierfs/integration/rig"
 )
@@ -50,7 +49,7 @@ func adoption(f *fixture) {
 	f.up()
 	unchanged(f.t, logs, f.segments())
 	f.must(f.Checkpointed(f.ctx))
-	f.eventually("all sealed segments are uploaded", time.Minute, func() (bool, error) {
+	f.eventually("all sealed segments are uploaded", func() (bool, error) {
 		s := f.status()
 		return s.Segments["uploaded"] > 3 && s.UploadLag == 0, nil
 	})

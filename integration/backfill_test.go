@@ -73,7 +73,7 @@ func (b *backfills) in(t *testing.T) *backfills {
 func (b *backfills) hangs() {
 	load := b.begin(proxy.Hang)
 	consumers := b.consume()
-	b.leader.eventually("reads wait", time.Minute, func() (bool, error) { return b.leader.metric("tierfs_cold_reads_waiting") > 2, nil })
+	b.leader.eventually("reads wait", func() (bool, error) { return b.leader.metric("tierfs_cold_reads_waiting") > 2, nil })
 	b.leader.must(load.More(b.ctx, 15*calmRate))
 	for i, c := range consumers {
 		if c.Ended() {

@@ -12,9 +12,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/tierfs/tierfs/integration/proxy"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // chunkDamages are what can happen to a chunk file.
@@ -153,7 +153,7 @@ func TestStrangeAnswers(t *testing.T) {
 				t.Errorf("the reader has ended with %d: %s", r.ExitCode(), r.said.String())
 			}
 			p.must(faults.Set(p.ctx, proxy.Pass))
-			p.must(r.ends(time.Minute))
+			p.must(r.ends(wait.Timeout()))
 			if r.ExitCode() != 0 || r.got.String() != string(p.logs[r.name]) {
 				t.Errorf("%d bytes of %d, status %d, %s", r.got.Len(), len(p.logs[r.name]), r.ExitCode(), r.said.String())
 			}

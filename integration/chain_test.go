@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tierfs/tierfs/integration/proxy"
 	"github.com/tierfs/tierfs/integration/rig"
@@ -104,7 +103,7 @@ var uploadKey = regexp.MustCompile(`^(.*/([^/]+)/[0-9a-f]+/(\d{20})-[0-9a-f]+)(\
 // missing for `tierfs check` either.
 func (f *fixture) exact() {
 	f.t.Helper()
-	f.eventually("the store holds exactly what is live", time.Minute, func() (bool, error) { return exactly(f.store, f.Below()) })
+	f.eventually("the store holds exactly what is live", func() (bool, error) { return exactly(f.store, f.Below()) })
 	f.t.Logf("check: %s", strings.TrimSpace(f.tierfs("check", f.Source)))
 }
 

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"testing"
-	"time"
 
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
@@ -93,14 +92,11 @@ func TestChangedWhileEvicted(t *testing.T) {
 		p.whole(name)
 	}
 	p.evict()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		if ok, err := exactly(p.store, p.path("")+"/."); err != nil || ok {
-			p.must(err)
-			break
-		} else if time.Now().After(deadline) {
-			t.Fatal("the store does not hold exactly what is live")
-		}
-	}
+	p.eventually("the store has exactly the live objects", func() bool {
+		ok, err := exactly(p.store, p.path("")+"/.")
+		p.must(err)
+		return ok
+	})
 	now, err := p.store.Objects("/", ".log")
 	p.must(err)
 	for key := range old {

@@ -68,7 +68,7 @@ func TestPlantedReplicas(t *testing.T) {
 		c.verify(c.nodes[2:], "main")
 		if round == 0 {
 			c.do("reassign", "topic=main", "brokers=1,2")
-			target.eventually("the directories are gone", 30*time.Second, func() (bool, error) { return len(target.directories("main-", "")) == 0, nil })
+			target.eventually("the directories are gone", func() (bool, error) { return len(target.directories("main-", "")) == 0, nil })
 		}
 	}
 	c.verify(c.nodes[:1], "main")
@@ -83,7 +83,7 @@ func (c *cluster) plantInVain(f *fixture, topic string, partitions int) {
 	if left := f.directories(topic+"-", ""); len(left) > 0 {
 		c.t.Fatalf("a start after a clean stop has found %v", left)
 	}
-	f.eventually("what was taken back is removed", 30*time.Second, func() (bool, error) {
+	f.eventually("what was taken back is removed", func() (bool, error) {
 		left, err := os.ReadDir(filepath.Join(f.Below(), ".tierfs", "planting"))
 		return len(left) == 0, err
 	})
@@ -101,7 +101,7 @@ func (c *cluster) plant(f *fixture, topic string, partitions int) map[string]int
 	}
 	plan := filepath.Join(c.t.TempDir(), "plan.json")
 	f.must(os.WriteFile(plan, []byte(`{"version":1,"partitions":[`+strings.Join(moves, ",")+`]}`), 0o600))
-	f.eventually("the other brokers have described the partitions", 30*time.Second, func() (bool, error) {
+	f.eventually("the other brokers have described the partitions", func() (bool, error) {
 		r, err := f.Daemon.Run(c.ctx, "plant", "--dry-run", "--reassignment", plan, f.View())
 		c.t.Logf("%s%s", r.Stdout, r.Stderr)
 		segments := 0 // a manifest may be from the time of the first uploads
@@ -137,7 +137,7 @@ func TestPlantedReplicaTruncates(t *testing.T) {
 	behind.must(behind.Broker.Stop())
 	c.do("served", "topic=main")
 	c.do("produce", "topic=main", "records=2000", "batch=65536")
-	first.eventually("the leader has described records that the other broker lacks", 2*time.Minute, func() (bool, error) {
+	first.eventually("the leader has described records that the other broker lacks", func() (bool, error) {
 		r, err := target.Daemon.Run(c.ctx, "plant", "--dry-run", "--topic", "ma*", target.View())
 		return regexp.MustCompile(`main-0 +[4-9] `).MatchString(r.Stdout), err
 	})

@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -110,7 +109,7 @@ func manifests[M source.Manifest | source.VolumeManifest](f *fixture, volume, na
 // awaitManifest waits until a volume's manifests describe a topic's segments between these bases.
 func (f *fixture) awaitManifest(volume, topic string, bases []int64) {
 	f.t.Helper()
-	f.eventually("volume "+volume+" has described "+topic, 2*time.Minute, func() (bool, error) {
+	f.eventually("volume "+volume+" has described "+topic, func() (bool, error) {
 		listed := slices.ContainsFunc(manifests[source.VolumeManifest](f, volume, "", "manifest"), func(m source.VolumeManifest) bool {
 			return slices.Contains(slices.Collect(maps.Values(m.Partitions)), topic+"-0")
 		})
@@ -124,7 +123,7 @@ func (f *fixture) awaitManifest(volume, topic string, bases []int64) {
 func (f *fixture) archive(topics ...string) {
 	f.t.Helper()
 	for _, topic := range topics {
-		f.eventually("the sealed segments of "+topic+" are evicted", 2*time.Minute, func() (bool, error) {
+		f.eventually("the sealed segments of "+topic+" are evicted", func() (bool, error) {
 			if len(keep(f.remote(), topic+"-0/")) != len(f.bases(topic))-1 {
 				f.evict()
 			}
@@ -138,7 +137,7 @@ func (f *fixture) archive(topics ...string) {
 func (f *fixture) deleteRecords(topic string, offset int64) {
 	f.t.Helper()
 	f.do("trim", "topic="+topic, fmt.Sprint("offset=", offset))
-	f.eventually("the broker has deleted the segments below the log start", 2*time.Minute, func() (bool, error) {
+	f.eventually("the broker has deleted the segments below the log start", func() (bool, error) {
 		bases := f.bases(topic)
 		return len(bases) == 1 || bases[1] > offset, nil
 	})
@@ -147,7 +146,7 @@ func (f *fixture) deleteRecords(topic string, offset int64) {
 		f.awaitManifest(volume, topic, bases)
 		return
 	}
-	f.eventually("the manifest has the log start of "+topic, 2*time.Minute, func() (bool, error) {
+	f.eventually("the manifest has the log start of "+topic, func() (bool, error) {
 		return slices.ContainsFunc(manifests[source.VolumeManifest](f, volume, "", "manifest"), func(m source.VolumeManifest) bool {
 			return bytes.Contains(m.Files["log-start-offset-checkpoint"], line)
 		}), nil

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/kafka"
 	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // cluster is a rig.Cluster whose errors fail the test and which is gone when the test ends.
@@ -45,7 +46,7 @@ var clusterBroker = map[string]string{
 // newCluster sets up so many brokers. Of the options only the store, the settings and the server properties are looked at.
 func newCluster(t *testing.T, brokers int, o rig.Options) *cluster {
 	t.Helper()
-	limit := 12 * time.Minute // what a busy machine may take; alone it is a minute and a half
+	limit := 4 * wait.Timeout() // what a busy machine may take; alone it is a minute and a half
 	if soak() {
 		limit = 40 * time.Minute
 	}
@@ -106,7 +107,7 @@ func (c *cluster) brokers(without *fixture) string {
 // inSync waits until no partition has a replica that lags or is on its way.
 func (c *cluster) inSync() {
 	c.t.Helper()
-	c.nodes[0].eventually("all replicas are in sync", 90*time.Second, func() (bool, error) {
+	c.nodes[0].eventually("all replicas are in sync", func() (bool, error) {
 		r := c.do("replicas")
 		return r.Int("partitions") > 0 && r.Int("under") == 0 && r.Int("moving") == 0, nil
 	})
@@ -199,7 +200,7 @@ func (c *cluster) exact() {
 	c.t.Helper()
 	owned := map[string]bool{}
 	for _, f := range c.nodes {
-		f.eventually("the deletions of a volume are over", 30*time.Second, func() (bool, error) { return len(f.named().Dead) == 0, nil })
+		f.eventually("the deletions of a volume are over", func() (bool, error) { return len(f.named().Dead) == 0, nil })
 		live, prefix := f.named().Live, "tierfs"+f.volume()
 		for key := range live {
 			if owned[key] || !strings.HasPrefix(key, prefix) {

@@ -1,7 +1,6 @@
 package integration
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"os"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
@@ -201,24 +201,18 @@ func (p *plain) status() daemon.Status {
 	return s
 }
 
-// eventually looks again until the condition holds.
-func (p *plain) eventually(what string, holds func() bool) {
+// eventually polls until done returns true.
+func (p *plain) eventually(what string, done func() bool) {
 	p.t.Helper()
-	p.sometime(30*time.Second, what, holds)
+	p.eventuallyAfter(0, what, done)
 }
 
-// sometime is eventually with a limit of its own.
-func (p *plain) sometime(limit time.Duration, what string, holds func() bool) {
+// eventuallyAfter is eventually for a change that tierfs delays on purpose, by up to delay.
+func (p *plain) eventuallyAfter(delay time.Duration, what string, done func() bool) {
 	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.ctx, limit)
-	defer cancel()
-	for tick := time.Tick(50 * time.Millisecond); !holds(); {
-		select {
-		case <-tick:
-		case <-ctx.Done():
-			ls, err := p.daemon.Do(p.ctx, "ls", p.view("a-0"))
-			p.t.Fatalf("%s: %v\n%s%v", what, context.Cause(ctx), ls, err)
-		}
+	if err := wait.Within(p.ctx, delay+wait.Timeout(), func() (bool, error) { return done(), nil }); err != nil {
+		ls, lsErr := p.daemon.Do(p.ctx, "ls", p.view("a-0"))
+		p.t.Fatalf("%s: %v\n%s%v", what, err, ls, lsErr)
 	}
 }
 

@@ -3,7 +3,6 @@ package integration
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tierfs/tierfs/integration/kafka"
 	"github.com/tierfs/tierfs/integration/rig"
@@ -115,11 +114,11 @@ func TestDeletedTopic(t *testing.T) {
 				f.t.Fatalf("objects: %v, %v", kept, gone)
 			}
 			f.do("delete", "topic=gone")
-			f.eventually("objects of the deleted topic go", 40*time.Second, func() (bool, error) {
+			f.eventually("objects of the deleted topic go", func() (bool, error) {
 				left, err := f.store.Objects("gone-", "")
 				return len(left) == 0, err
 			})
-			f.eventually("directories of the deleted topic go", 20*time.Second, func() (bool, error) {
+			f.eventually("directories of the deleted topic go", func() (bool, error) {
 				found := false
 				for path := range f.segments() {
 					found = found || strings.HasPrefix(path, "gone-")

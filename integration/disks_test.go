@@ -6,12 +6,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/kafka"
 	"github.com/tierfs/tierfs/integration/rig"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // How much room a broker's disk has while something ends.
@@ -180,7 +180,7 @@ func (l *life) end() {
 // serves reports whether the broker runs and writes its checkpoints: it gives a log directory up over the first that fails.
 func (l *life) serves() bool {
 	l.t.Helper()
-	ctx, cancel := context.WithTimeout(l.ctx, 2*time.Minute)
+	ctx, cancel := context.WithTimeout(l.ctx, wait.Timeout())
 	defer cancel()
 	go func() {
 		select {
@@ -238,7 +238,7 @@ func (n *natives) keeps(t *testing.T, c combination) bool {
 
 func keptNatively(t *testing.T, c combination) bool {
 	p := newPlace(t, c)
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*wait.Timeout())
 	defer cancel()
 	r, err := rig.New(rig.Options{Install: install, Root: p.root})
 	if err != nil {

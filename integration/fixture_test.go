@@ -19,6 +19,7 @@ import (
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/kafka"
 	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // Set once by TestMain: Kafka's jars, clients for all tests, and the tierfs under test. checked has the race detector in it if TIERFS_RACE is set.
@@ -121,7 +122,7 @@ type fixture struct {
 // newFixture sets a rig up with a time limit for all of the test. Nothing is mounted and no broker runs yet.
 func newFixture(t *testing.T, store rig.Store, o rig.Options) *fixture {
 	t.Helper()
-	limit := 8 * time.Minute // far more than any needs on a machine that has nothing else to do
+	limit := 3 * wait.Timeout() // far more than any needs on a machine that has nothing else to do
 	if soak() {
 		limit = 2 * time.Hour
 	}
@@ -273,23 +274,16 @@ func (f *fixture) openLogs() []string {
 // segment matches the log of a segment, as the broker sees it.
 var segment = regexp.MustCompile(`^\d{20}\.log$`)
 
-// eventually looks again until the condition holds: for what shows only in a directory or a bucket, which nobody announces.
-func (f *fixture) eventually(what string, limit time.Duration, holds func() (bool, error)) {
+// eventually polls for a change that shows only in a directory or a bucket.
+func (f *fixture) eventually(what string, done func() (bool, error)) {
 	f.t.Helper()
-	deadline := time.NewTimer(limit)
-	defer deadline.Stop()
-	for tick := time.Tick(100 * time.Millisecond); ; {
-		ok, err := holds()
-		f.must(err)
-		if ok {
-			return
-		}
-		select {
-		case <-tick:
-		case <-deadline.C:
-			f.t.Fatalf("%s: not within %v", what, limit)
-		case <-f.ctx.Done():
-			f.t.Fatalf("%s: %v", what, context.Cause(f.ctx))
-		}
+	f.eventuallyAfter(0, what, done)
+}
+
+// eventuallyAfter is eventually for a change that tierfs delays on purpose, by up to delay.
+func (f *fixture) eventuallyAfter(delay time.Duration, what string, done func() (bool, error)) {
+	f.t.Helper()
+	if err := wait.Within(f.ctx, delay+wait.Timeout(), done); err != nil {
+		f.t.Fatalf("%s: %v", what, err)
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tierfs/tierfs/integration/rig"
 )
@@ -105,7 +104,7 @@ func (f *fixture) internalTopics() {
 		f.do("alter", "topic="+topic, "config.segment.ms=50")
 	}
 	for _, dir := range []string{"__consumer_offsets-0", "__transaction_state-0", "__cluster_metadata-0"} {
-		f.eventually(dir+" has sealed segments", 40*time.Second, func() (bool, error) {
+		f.eventually(dir+" has sealed segments", func() (bool, error) {
 			logs, err := filepath.Glob(filepath.Join(f.View(), dir, "*.log"))
 			if len(logs) < 3 && err == nil {
 				work()
@@ -125,8 +124,8 @@ func (f *fixture) compactedTopic() {
 		}
 		return strings.Contains(string(text), "kv 0 "), err
 	}
-	f.eventually("the topic is compacted", time.Minute, cleaned)
-	f.eventually("its objects go", 30*time.Second, func() (bool, error) {
+	f.eventually("the topic is compacted", cleaned)
+	f.eventually("its objects go", func() (bool, error) {
 		objects, err := f.store.Objects("/kv-0/", "")
 		return len(objects) == 0, err
 	})
@@ -139,7 +138,7 @@ func (f *fixture) deletedDirectory() {
 	f.tierfs("pause", f.View())
 	f.do("produce", "topic=doomed", "records=1200")
 	f.do("delete", "topic=doomed")
-	f.eventually("its directory is renamed", 20*time.Second, func() (bool, error) {
+	f.eventually("its directory is renamed", func() (bool, error) {
 		dirs, err := filepath.Glob(filepath.Join(f.View(), "doomed-0.*-delete"))
 		return len(dirs) == 1, err
 	})
@@ -153,7 +152,7 @@ func (f *fixture) strayDirectory() {
 	f.tierfs("pause", f.View())
 	f.copyReplica("ghost-0")
 	f.must(f.Broker.Start(f.ctx))
-	f.eventually("its directory is renamed", 20*time.Second, func() (bool, error) {
+	f.eventually("its directory is renamed", func() (bool, error) {
 		dirs, err := filepath.Glob(filepath.Join(f.View(), "ghost-0.*-stray"))
 		return len(dirs) == 1, err
 	})

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tierfs/tierfs/integration/rig"
 )
@@ -60,8 +59,8 @@ func (f *fixture) evicted(topic string) []string {
 func (f *fixture) retention() {
 	before := f.evicted("shortened")
 	f.do("alter", "topic=shortened", "config.retention.bytes=3145728")
-	f.eventually("the oldest segments go", 30*time.Second, func() (bool, error) { return len(f.evicted("shortened")) <= 6, nil })
-	f.eventually("their objects go", 30*time.Second, func() (bool, error) {
+	f.eventually("the oldest segments go", func() (bool, error) { return len(f.evicted("shortened")) <= 6, nil })
+	f.eventually("their objects go", func() (bool, error) {
 		objects, err := f.store.Objects("shortened-", ".log")
 		return len(objects) == len(f.evicted("shortened")), err
 	})
@@ -77,8 +76,8 @@ func (f *fixture) retention() {
 func (f *fixture) compaction() {
 	before := f.evicted("compacted")
 	f.do("alter", "topic=compacted", "config.cleanup.policy=compact", "config.min.cleanable.dirty.ratio=0.001")
-	f.eventually("the evicted segments are rewritten", time.Minute, func() (bool, error) { return len(f.evicted("compacted")) == 0, nil })
-	f.eventually("their objects go", 30*time.Second, func() (bool, error) {
+	f.eventually("the evicted segments are rewritten", func() (bool, error) { return len(f.evicted("compacted")) == 0, nil })
+	f.eventually("their objects go", func() (bool, error) {
 		objects, err := f.store.Objects("compacted-", ".log")
 		return len(objects) == 0, err
 	})

@@ -103,7 +103,7 @@ func (p *plain) deletesTopic(topic string) {
 	p.t.Helper()
 	p.must(os.RemoveAll(p.view(topic + "-0")))
 	maps.DeleteFunc(p.logs, func(name string, _ []byte) bool { return strings.HasPrefix(name, topic+"-0/") })
-	p.sometime(8*time.Minute, "the tombstones are gone", func() bool { return p.metric("tierfs_tombstones") == 0 })
+	p.eventuallyAfter(5*time.Minute, "the tombstones are gone", func() bool { return p.metric("tierfs_tombstones") == 0 })
 }
 
 // refusedBy checks that a release neither takes over the running mount nor mounts the disk.

@@ -49,7 +49,7 @@ func TestNoReadFails(t *testing.T) {
 func (f *fixture) moves(store *proxy.Proxy, to string) {
 	f.must(store.Set(f.ctx, proxy.Refuse))
 	move := f.Go("move", "topic=moved", "dir="+to)
-	f.eventually("the move waits for the store", time.Minute, func() (bool, error) { return f.metric("tierfs_cold_reads_waiting") > 0, nil })
+	f.eventually("the move waits for the store", func() (bool, error) { return f.metric("tierfs_cold_reads_waiting") > 0, nil })
 	time.Sleep(3 * patience) // that is what this is about
 	f.do("create", "topic=fresh")
 	if r := f.do("produce", "topic=fresh", "records=100"); r.Int("acked") != 100 || move.Ended() {

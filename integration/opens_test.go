@@ -9,11 +9,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/daemon"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
@@ -51,10 +51,12 @@ func TestOpens(t *testing.T) {
 		})
 	}
 	all.Wait()
-	after, open := p.openBelow(cache)
-	for end := time.Now().Add(10 * time.Second); after > before && time.Now().Before(end); after, open = p.openBelow(cache) {
-		time.Sleep(50 * time.Millisecond) // requests to the store that are under way have some open
-	}
+	var after, open int
+	// Requests in flight have descriptors open. The check below reports a timeout.
+	_ = wait.Until(p.ctx, func() (bool, error) {
+		after, open = p.openBelow(cache)
+		return after <= before, nil
+	})
 	t.Logf("%d descriptors before, %d after, %d of chunk files", before, after, open)
 	if after > before || open > openChunks || open < openChunks/2 {
 		t.Errorf("%d descriptors before, %d after, %d of chunk files", before, after, open)

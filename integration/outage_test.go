@@ -148,7 +148,7 @@ func (o *outage) away(prefix string, faults ...fault) {
 // waits until the log, behind a position, tells of an upload that has failed, which takes many seconds.
 func (o *outage) recorded(from int) {
 	o.t.Helper()
-	o.eventually("what was put is on record", time.Minute, func() (bool, error) {
+	o.eventually("what was put is on record", func() (bool, error) {
 		stored := map[string]int{}
 		objects, err := o.store.Objects("/hot-", ".log")
 		for key := range objects {
@@ -200,7 +200,7 @@ func (o *outage) stalled(base map[string]int, last fault) {
 		o.t.Errorf("uploads are not stalled: %+v", s)
 	}
 	// Reachable tells of the last request only, and a short one gets through where bodies are cut.
-	o.eventually("the store is said to be unreachable", time.Minute, func() (bool, error) { return !o.status().Store.Reachable, nil })
+	o.eventually("the store is said to be unreachable", func() (bool, error) { return !o.status().Store.Reachable, nil })
 	for dir, n := range o.sealedOf("hot") {
 		if n < base[dir]+8 {
 			o.t.Errorf("%s has %d sealed segments after the outage, %d before it", dir, n, base[dir])
@@ -216,9 +216,9 @@ func (o *outage) back(sealed map[string]int, waiting map[string]*kafka.Call, com
 			o.t.Errorf("%s: %v, %v", topic, r, err)
 		}
 	}
-	o.eventually("uploads catch up", 90*time.Second, func() (bool, error) { return reaches(o.held("hot"), sealed), nil })
+	o.eventually("uploads catch up", func() (bool, error) { return reaches(o.held("hot"), sealed), nil })
 	if compacted != "" {
-		o.eventually("the evicted segments are compacted", time.Minute, func() (bool, error) { return len(o.evicted(compacted)) == 0, nil })
+		o.eventually("the evicted segments are compacted", func() (bool, error) { return len(o.evicted(compacted)) == 0, nil })
 		o.do("consume", "topic="+compacted)
 	}
 	if s := o.status(); s.UploadStalled || !s.Store.Reachable || o.metric("tierfs_upload_stalled") != 0 {
@@ -254,7 +254,7 @@ func (o *outage) slow() {
 	consumer := o.Go("consume", "topic=slow", "stall=300000")
 	o.more(10)
 	o.do("consume", "topic=hot")
-	o.eventually("uploads get on", time.Minute, func() (bool, error) {
+	o.eventually("uploads get on", func() (bool, error) {
 		now := o.held("hot")
 		for dir, n := range now {
 			if n > base[dir] {
@@ -288,5 +288,5 @@ func (o *outage) start() {
 	}
 	o.online()
 	o.set(proxy.Pass)
-	o.eventually("the volume is claimed", time.Minute, func() (bool, error) { return o.status().Owner, nil })
+	o.eventually("the volume is claimed", func() (bool, error) { return o.status().Owner, nil })
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // topic is something to produce.
@@ -175,7 +176,8 @@ func restartDaemon(f *fixture) {
 	if now.Volume != status.Volume || !maps.Equal(now.Segments, status.Segments) {
 		f.t.Errorf("the status changed from %+v to %+v", status, now)
 	}
-	f.eventually("the volume is claimed again", 10*time.Second, func() (bool, error) { return f.status().Owner, nil }) // no mount waits for that
+	// The promise: the first claim succeeds. A mount that waits for an old heartbeat takes minutes.
+	f.must(wait.Within(f.ctx, 30*time.Second, func() (bool, error) { return f.status().Owner, nil }))
 	f.must(f.Broker.Start(f.ctx))
 	f.consume(wide(), 10)
 	misses, fetched := f.metric("tierfs_cache_misses_total"), f.metric("tierfs_store_bytes_total", "op", "get")

@@ -18,6 +18,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
@@ -48,7 +49,7 @@ func newPlain(t *testing.T, store rig.Store, settings string, topics ...string) 
 // newPlainIn is newPlain with the source in a directory.
 func newPlainIn(t *testing.T, root string, store rig.Store, settings string, topics ...string) *plain {
 	t.Helper()
-	limit := 8 * time.Minute // far more than any needs on a machine that has nothing else to do
+	limit := 3 * wait.Timeout() // far more than any needs on a machine that has nothing else to do
 	if soak() {
 		limit = 30 * time.Minute
 	}

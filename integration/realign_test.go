@@ -38,7 +38,7 @@ func TestRealignReplica(t *testing.T) {
 	produce(5000)
 	name := outlier.status().Volume
 	for _, f := range c.nodes {
-		f.eventually("the status names the replica that differs", 4*time.Minute, func() (bool, error) {
+		f.eventuallyAfter(time.Minute, "the status names the replica that differs", func() (bool, error) {
 			s, err := f.sharing()
 			return s.warns() && s.Shared.Diverged[0].Volume == name && f.metric("tierfs_sharing_ratio") > 1.5, err
 		})
@@ -47,7 +47,7 @@ func TestRealignReplica(t *testing.T) {
 
 	c.do("alter", "topic=main", "config.segment.bytes=2097152")
 	c.do("reassign", "topic=main", "brokers=1,2")
-	outlier.eventually("the directory is gone", time.Minute, func() (bool, error) { return len(outlier.directories("main-", "")) == 0, nil })
+	outlier.eventually("the directory is gone", func() (bool, error) { return len(outlier.directories("main-", "")) == 0, nil })
 	plan := filepath.Join(t.TempDir(), "back.json")
 	first.must(os.WriteFile(plan, []byte(`{"version":1,"partitions":[{"topic":"main","partition":0,"replicas":[1,2,3]}]}`), 0o600))
 	t.Log(outlier.tierfs("plant", "--reassignment", plan, outlier.View()))
@@ -59,7 +59,7 @@ func TestRealignReplica(t *testing.T) {
 		t.Fatalf("the realigned replica has the segments %q, the first %q", got, want)
 	}
 	for _, f := range c.nodes {
-		f.eventually("the store keeps one copy", 4*time.Minute, func() (bool, error) {
+		f.eventuallyAfter(time.Minute, "the store keeps one copy", func() (bool, error) {
 			s, err := f.sharing()
 			return !s.warns() && f.metric("tierfs_sharing_ratio") == 1, err
 		})

@@ -20,7 +20,7 @@ func (f *fixture) recovers(store *proxy.Proxy) {
 	f.must(store.Set(f.ctx, proxy.Refuse))
 	started := make(chan error, 1)
 	go func() { started <- f.Broker.Start(f.ctx) }()
-	f.eventually("the start waits for the store", time.Minute, func() (bool, error) {
+	f.eventually("the start waits for the store", func() (bool, error) {
 		starts := f.status().BrokerStarts
 		return len(starts) == 1 && starts[0].PID == f.Broker.PID() && starts[0].SegmentsOpened > int64(len(evicted)) &&
 			f.metric("tierfs_cold_reads_waiting") > 0, nil
@@ -32,7 +32,7 @@ func (f *fixture) recovers(store *proxy.Proxy) {
 	}
 	f.must(store.Set(f.ctx, proxy.Pass))
 	f.must(<-started)
-	f.eventually("the start is over", time.Minute, func() (bool, error) { return len(f.status().BrokerStarts) == 0, nil })
+	f.eventually("the start is over", func() (bool, error) { return len(f.status().BrokerStarts) == 0, nil })
 	unchanged(f.t, evicted, restrict(f.remote(), evicted))
 	unchanged(f.t, restrict(logs, evicted), restrict(f.segments(), evicted))
 	f.t.Logf("consumed %v", f.do("consume", "topic=recovered"))

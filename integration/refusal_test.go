@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
@@ -75,7 +75,7 @@ func TestRefusedSource(t *testing.T) {
 		unchanged(t, before, everything(t, root))
 	})
 	t.Run("it is mounted", func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout())
 		defer cancel()
 		if err := d.Start(ctx); err != nil {
 			t.Fatal(err)
@@ -102,7 +102,7 @@ func TestRefusedSource(t *testing.T) {
 
 func busyUnmount(t *testing.T, d *daemon.Daemon, source string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout())
 	defer cancel()
 	file, err := os.Open(filepath.Join(source, "meta.properties"))
 	if err != nil {
@@ -157,7 +157,7 @@ func bareDaemon(t *testing.T, store rig.Store) (*daemon.Daemon, string) {
 // refuses runs a command that must fail with one line on stderr that says all of these words.
 func refuses(t *testing.T, d *daemon.Daemon, args []string, says ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout())
 	defer cancel()
 	r, err := d.Run(ctx, args...)
 	if err != nil {

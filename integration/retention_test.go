@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tierfs/tierfs/integration/child"
 	"github.com/tierfs/tierfs/integration/daemon"
@@ -22,7 +21,7 @@ func (f *fixture) trimmed() {
 	const offset = 1500 // of 2500 in each partition
 	before := len(f.evicted("trimmed"))
 	f.do("trim", "topic=trimmed", "offset=1500")
-	f.eventually("the oldest segments go", 30*time.Second, func() (bool, error) {
+	f.eventually("the oldest segments go", func() (bool, error) {
 		return !slices.ContainsFunc(f.evicted("trimmed"), func(path string) bool {
 			return strings.Contains(path, "/00000000000000000000.") || strings.Contains(path, ".deleted")
 		}), nil
@@ -40,7 +39,7 @@ func (f *fixture) trimmed() {
 // aged lets all records of a topic be older than they may be, the active segment's too.
 func (f *fixture) aged() {
 	f.do("alter", "topic=aged", "config.retention.ms=60000")
-	f.eventually("all evicted segments go", 30*time.Second, func() (bool, error) { return len(f.evicted("aged")) == 0, nil })
+	f.eventually("all evicted segments go", func() (bool, error) { return len(f.evicted("aged")) == 0, nil })
 	f.objectsFollow("aged")
 	f.do("alter", "topic=aged", "config.retention.ms=-1")
 	f.do("produce", "topic=aged", "records=400")
@@ -52,7 +51,7 @@ func (f *fixture) aged() {
 // objectsFollow waits until the store has as many segments of a topic as are evicted.
 func (f *fixture) objectsFollow(topic string) {
 	f.t.Helper()
-	f.eventually("the objects of "+topic+" go", 30*time.Second, func() (bool, error) {
+	f.eventually("the objects of "+topic+" go", func() (bool, error) {
 		objects, err := f.store.Objects(topic+"-", ".log")
 		return len(objects) == len(f.evicted(topic)), err
 	})
@@ -69,9 +68,9 @@ func TestIngestBeatsUpload(t *testing.T) {
 	f.must(p.Set(f.ctx, proxy.Slow))
 	f.do("create", "topic=burst", "config.segment.bytes=1048576", "config.retention.bytes=2097152")
 	r := f.do("produce", "topic=burst", "records=16000")
-	f.eventually("the broker deletes the oldest", time.Minute, func() (bool, error) { return f.sealedOf("burst")["burst-0/"] <= 3, nil })
+	f.eventually("the broker deletes the oldest", func() (bool, error) { return f.sealedOf("burst")["burst-0/"] <= 3, nil })
 	f.must(p.Set(f.ctx, proxy.Pass))
-	f.eventually("the newest are in the store", time.Minute, func() (bool, error) {
+	f.eventually("the newest are in the store", func() (bool, error) {
 		return reaches(f.held("burst"), f.sealedOf("burst")), nil
 	})
 	f.exact()
@@ -127,12 +126,12 @@ func (f *fixture) heldOpen() {
 		open[topic] = file
 		f.do("delete", "topic="+topic)
 	}
-	f.eventually("the topics are deleted", 40*time.Second, func() (bool, error) { return len(f.segmentsLike("open")) == 0, nil })
-	f.eventually("the other objects go", 40*time.Second, func() (bool, error) {
+	f.eventually("the topics are deleted", func() (bool, error) { return len(f.segmentsLike("open")) == 0, nil })
+	f.eventually("the other objects go", func() (bool, error) {
 		objects, err := f.store.Objects("/open-", ".log")
 		return len(objects) == 1, err
 	})
-	f.eventually("tierfs holds none of the deleted segments but the one that is open", 20*time.Second, func() (bool, error) {
+	f.eventually("tierfs holds none of the deleted segments but the one that is open", func() (bool, error) {
 		return len(f.unlinked()) == 1, nil
 	})
 	for topic, file := range open {
@@ -142,11 +141,11 @@ func (f *fixture) heldOpen() {
 		}
 		f.must(file.Close())
 	}
-	f.eventually("the last object goes", 40*time.Second, func() (bool, error) {
+	f.eventually("the last object goes", func() (bool, error) {
 		objects, err := f.store.Objects("/open-", "")
 		return len(objects) == 0, err
 	})
-	f.eventually("the blocks are free", 40*time.Second, func() (bool, error) { return len(f.unlinked()) == 0, nil })
+	f.eventually("the blocks are free", func() (bool, error) { return len(f.unlinked()) == 0, nil })
 }
 
 // segmentsLike are the segments of a topic, by whatever name their directory has by now.

@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/kafka"
 	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // TestSharingBrokers runs a cluster whose volumes share, as new ones do. The bucket has each segment once. One broker loses its disk and is restored, one dies while it uploads
@@ -45,7 +46,7 @@ func TestSharingBrokers(t *testing.T) {
 	}
 	c.deletedWithout(away, dying, orders)
 	c.readAll("main")
-	first.eventually("the volumes know each other", 2*time.Minute, func() (bool, error) {
+	first.eventually("the volumes know each other", func() (bool, error) {
 		said := first.tierfs("status", first.View())
 		return strings.Contains(said, "which saves about") && strings.Contains(said, dying.status().Volume), nil
 	})
@@ -114,7 +115,7 @@ func (f *fixture) awaitCrash(orders, point string) {
 	f.t.Helper()
 	select {
 	case <-f.Daemon.Process().Done():
-	case <-time.After(3 * time.Minute):
+	case <-time.After(wait.Timeout()):
 		f.t.Fatalf("tierfs has not come to %s", point)
 	}
 	f.must(f.Daemon.Kill())
@@ -138,16 +139,16 @@ func (c *cluster) deletedWithout(away, dying *fixture, orders string) {
 	f.must(away.Daemon.Kill())
 	f.must(os.WriteFile(orders, []byte("hold retire:release\n"), 0o600))
 	c.do("delete", "topic=gone")
-	dying.eventually("the broker has deleted the topic", time.Minute, func() (bool, error) { return len(dying.directories("gone-", "")) == 0, nil })
+	dying.eventually("the broker has deleted the topic", func() (bool, error) { return len(dying.directories("gone-", "")) == 0, nil })
 	f.must(os.WriteFile(orders, []byte("crash retire:release:done@1\n"), 0o600))
 	dying.awaitCrash(orders, "a deletion")
 	dying.must(dying.Daemon.Start(c.ctx))
 	dying.must(dying.Broker.Start(c.ctx))
-	f.eventually("the beginning of the topic is deleted", 2*time.Minute, func() (bool, error) { // Kafka gives up if a broker that has just started is late
+	f.eventually("the beginning of the topic is deleted", func() (bool, error) { // Kafka gives up if a broker that has just started is late
 		_, err := f.Do(c.ctx, "trim", "topic=main", "offset=1500")
 		return err == nil, nil
 	})
-	f.eventually("the others give back what they had", 2*time.Minute, func() (bool, error) {
+	f.eventually("the others give back what they had", func() (bool, error) {
 		return count(gone, ".ref") == had && count(first, ".ref") == 1, nil
 	})
 	if n := count(gone, ".log"); n != had || had < 2 || count(first, ".log") != 1 {
@@ -156,5 +157,5 @@ func (c *cluster) deletedWithout(away, dying *fixture, orders string) {
 	away.must(away.Daemon.Start(c.ctx))
 	away.must(away.Broker.Start(c.ctx))
 	c.inSync()
-	f.eventually("the last one deletes the segment", 2*time.Minute, func() (bool, error) { return count(first, ".doomed") == 1, nil })
+	f.eventually("the last one deletes the segment", func() (bool, error) { return count(first, ".doomed") == 1, nil })
 }

@@ -65,7 +65,7 @@ func (f *fixture) stall(p *proxy.Proxy, name string, listener []string) {
 		words := []string{"topic=" + topic, fmt.Sprint("client.max.partition.fetch.bytes=", fetch), "stall=300000"}
 		cold = append(cold, f.Go("consume", append(words, listener...)...))
 	}
-	f.eventually("reads wait", 2*time.Minute, func() (bool, error) { return f.metric("tierfs_cold_reads_waiting") > 0, nil })
+	f.eventually("reads wait", func() (bool, error) { return f.metric("tierfs_cold_reads_waiting") > 0, nil })
 	var hot []*kafka.Call
 	for i := range 6 {
 		words := []string{fmt.Sprint("topic=hot-", i), "records=40", fmt.Sprint("rate=", calmRate)}
@@ -120,10 +120,10 @@ func TestShareGroupInAnOutage(t *testing.T) {
 	p.Pace(slowPace / 4)
 	f.must(p.Set(f.ctx, proxy.Slow))
 	member := f.Go("share", "topic=jobs", "group=workers", "stall=170000")
-	f.eventually("the group reads", 3*time.Minute, func() (bool, error) { return f.fetched() > 9<<20, nil })
+	f.eventually("the group reads", func() (bool, error) { return f.fetched() > 9<<20, nil })
 	from := f.Daemon.Log().Len()
 	p.Pace(time.Hour)
-	f.eventually("a read fails", 3*time.Minute, func() (bool, error) {
+	f.eventually("a read fails", func() (bool, error) {
 		return strings.Contains(f.Daemon.Log().Text()[from:], "remote data is unavailable"), nil
 	})
 	p.Pace(0)

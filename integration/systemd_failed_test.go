@@ -43,7 +43,7 @@ func TestSystemdGivesUp(t *testing.T) {
 		waiting <- unix.Statfs(p.source, &st)
 	}()
 	start(2)
-	p.within(10*time.Second, "who waited", func() error {
+	p.within("who waited", func() error {
 		if err := <-waiting; !dead(err) {
 			t.Errorf("who waited for the mount got %v", err)
 		}

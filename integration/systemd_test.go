@@ -18,6 +18,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/child"
 	"github.com/tierfs/tierfs/integration/daemon"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // manager does for one service what systemd does for one with FileDescriptorStoreMax: it keeps the descriptors that the main process
@@ -109,7 +110,7 @@ func (m *manager) message(text string, files []*os.File) {
 // await waits until a line was heard so many times.
 func (m *manager) await(line string, times int, p *child.Process) {
 	m.t.Helper()
-	limit := time.After(60 * time.Second)
+	limit := time.After(wait.Timeout())
 	for {
 		m.mu.Lock()
 		n, more := m.heard[line], m.more

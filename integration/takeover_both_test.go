@@ -42,7 +42,7 @@ func TestKilledBoth(t *testing.T) {
 			for _, w := range writers {
 				w.over.Store(true)
 			}
-			p.within(time.Minute, "the writers", func() error { running.Wait(); return nil })
+			p.within("the writers", func() error { running.Wait(); return nil })
 			for _, w := range writers {
 				if !dead(w.ended) && !errors.Is(w.ended, unix.EIO) {
 					t.Errorf("%s ended with %v", w.name, w.ended)

@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/rig"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
@@ -114,7 +115,7 @@ func TestHungDisk(t *testing.T) {
 		select {
 		case <-written.Done():
 			p.must(written.Err())
-		case <-time.After(time.Minute):
+		case <-time.After(wait.Timeout()):
 			t.Fatal("what was under way does not end")
 		}
 		p.allWhole()

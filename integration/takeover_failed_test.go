@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/daemon"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // TestTakeoverThatFails has no successor be able to serve: the holder gives up and says why, whoever waits for the mount gets an error,
@@ -64,7 +65,7 @@ func (p *plain) failsForGood(says string, damage func(holder int)) {
 	p.must(unix.Kill(holder, unix.SIGCONT))
 	select {
 	case <-p.daemon.Process().Done():
-	case <-time.After(time.Minute):
+	case <-time.After(wait.Timeout()):
 		p.t.Fatal("the holder does not give up")
 	}
 	if p.daemon.Process().ExitCode() == 0 {
@@ -76,7 +77,7 @@ func (p *plain) failsForGood(says string, damage func(holder int)) {
 			p.t.Errorf("nobody said %q", want)
 		}
 	}
-	p.within(10*time.Second, "who waited", func() error {
+	p.within("who waited", func() error {
 		if err := <-waiting; !dead(err) {
 			p.t.Errorf("who waited for the mount got %v", err)
 		}

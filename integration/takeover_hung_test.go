@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/integration/child"
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/proxy"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // hungLimit is how long a daemon may give no sign of life before it is replaced.
@@ -37,7 +38,7 @@ func TestHungDaemon(t *testing.T) {
 		p.must(err)
 		select {
 		case <-waits.Done():
-		case <-time.After(5 * time.Minute): // more than the limit only on a machine that is too busy
+		case <-time.After(4*hungLimit + wait.Timeout()): // a busy machine extends the limit
 			t.Error("a daemon that is stopped is not replaced")
 			p.must(unix.Kill(pid, unix.SIGCONT))
 			p.must(waits.Kill())
@@ -88,7 +89,7 @@ func TestHungStore(t *testing.T) {
 		}
 		p.must(faults.Set(p.ctx, proxy.Pass))
 		for _, r := range readers {
-			p.must(r.ends(2 * time.Minute))
+			p.must(r.ends(wait.Timeout()))
 			if r.ExitCode() != 0 || r.got.String() != string(p.logs[r.name]) {
 				t.Errorf("%s: %d bytes of %d, status %d, %s", r.name, r.got.Len(), len(p.logs[r.name]), r.ExitCode(), r.said.String())
 			}

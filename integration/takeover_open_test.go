@@ -150,7 +150,7 @@ func (m *manyOpen) use(round int) {
 	m.t.Helper()
 	m.rounds = round + 1
 	began := time.Now()
-	m.within(2*time.Minute, "the use of all that is open", func() error {
+	m.within("the use of all that is open", func() error {
 		for i, f := range m.files {
 			if err := m.useFile(i, f, round); err != nil {
 				return fmt.Errorf("%s: %w", f.Name(), err)
@@ -164,7 +164,7 @@ func (m *manyOpen) use(round int) {
 		return nil
 	})
 	m.stillLocked()
-	m.within(time.Minute, "lookups", func() error {
+	m.within("lookups", func() error {
 		for i := round; i < knownFiles; i += 100 {
 			if _, err := os.Lstat(m.view(fileOf(i))); err != nil {
 				return err

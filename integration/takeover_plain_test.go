@@ -15,6 +15,7 @@ import (
 	"github.com/tierfs/tierfs/integration/child"
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // writesModes are the ways to treat what is written, under each of which a mount is taken over.
@@ -58,14 +59,14 @@ func (p *plain) die() time.Duration {
 }
 
 // within fails the test if a call that waits for the mount does not return in time. The call then ends when the mount is taken down.
-func (p *plain) within(limit time.Duration, what string, call func() error) {
+func (p *plain) within(what string, call func() error) {
 	p.t.Helper()
-	if err := p.returns(limit, what, call); err != nil {
+	if err := p.returns(wait.Timeout(), what, call); err != nil {
 		p.t.Fatalf("%s: %v", what, err)
 	}
 }
 
-// returns is within, for a call that may return an error.
+// returns is within with a limit of its own, for a call that may return an error.
 func (p *plain) returns(limit time.Duration, what string, call func() error) error {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(p.ctx, limit)

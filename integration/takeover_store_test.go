@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/proxy"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // TestTakeoverWithoutStore takes a mount over while the store is away, and while reads wait for it: what is local goes on, and each
@@ -40,12 +41,13 @@ func (p *plain) withoutStore(store *proxy.Proxy) {
 	p.must(store.Set(p.ctx, proxy.Refuse))
 	for range 3 {
 		p.t.Logf("taken over after %v", p.die())
-		p.within(20*time.Second, "local data", func() error {
+		p.within("local data", func() error {
 			for _, name := range p.segmentsIn("held") {
 				p.whole(name)
 			}
 			return errors.Join(os.WriteFile(p.view("new"), []byte("new"), 0o600), os.Rename(p.view("new"), p.view("newer")))
 		})
+		// The promise: the read fails at fetch.timeout, which is 5 s.
 		err := p.returns(30*time.Second, "a read of evicted data", func() error {
 			_, err := p.cold(p.segmentsIn("away")[0])
 			return err
@@ -67,8 +69,9 @@ func (p *plain) blockedReads(store *proxy.Proxy) {
 	expires, killed := p.reads(names[0]), p.reads(names[1])
 	p.die()
 	p.must(killed.Signal(unix.SIGKILL))
+	// The promise: fetch.timeout, which is 5 s, still applies. The kernel repeats a failed read once.
 	p.must(killed.ends(10 * time.Second))
-	p.must(expires.ends(30 * time.Second)) // twice the deadline: the kernel repeats what failed
+	p.must(expires.ends(30 * time.Second))
 	if expires.ExitCode() != 1 || !strings.Contains(expires.said.String(), "Input/output error") {
 		p.t.Errorf("who waits for a store that hangs reads %d bytes and says %q (status %d)", expires.got.Len(), expires.said.String(), expires.ExitCode())
 	}
@@ -79,7 +82,7 @@ func (p *plain) blockedReads(store *proxy.Proxy) {
 	p.must(store.Set(p.ctx, proxy.Pass))
 	p.die()
 	for _, r := range completes {
-		p.must(r.ends(30 * time.Second))
+		p.must(r.ends(wait.Timeout()))
 		if r.ExitCode() != 0 || r.got.String() != string(p.logs[r.name]) {
 			p.t.Errorf("%s: %d bytes of %d, status %d, %s", r.name, r.got.Len(), len(p.logs[r.name]), r.ExitCode(), r.said.String())
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/kafka"
 	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // TestThreeBrokers runs a cluster, each broker on its own mount and volume, all in one bucket. Brokers, disks and daemons go and come
@@ -85,7 +86,7 @@ func (c *cluster) killed(f *fixture, load *kafka.Call) {
 	f.must(load.More(c.ctx, 600))
 	f.must(f.Broker.Start(c.ctx))
 	c.inSync()
-	f.eventually("segments go again", 30*time.Second, func() (bool, error) { return f.metric("tierfs_evictions_total") > evictions, nil })
+	f.eventually("segments go again", func() (bool, error) { return f.metric("tierfs_evictions_total") > evictions, nil })
 	unchanged(c.t, evicted, restrict(f.remote(), evicted))
 	unchanged(c.t, restrict(sizes, evicted), restrict(f.segments(), evicted))
 }
@@ -134,18 +135,18 @@ func (c *cluster) away(f *fixture) map[string]bool {
 	topic := f.volume() + "main-"
 	old := f.uploads(topic)
 	c.do("reassign", "topic=main", c.brokers(f))
-	f.eventually("the directories are renamed", 20*time.Second, func() (bool, error) { // the broker removes each a second later
+	f.eventually("the directories are renamed", func() (bool, error) { // the broker removes each a second later
 		return len(f.directories("main-", "0"))+len(f.directories("main-", "1")) == 0, nil
 	})
 	back := f.Go("reassign", "topic=main", c.brokers(nil))
-	f.eventually("the directories are there again", 20*time.Second, func() (bool, error) {
+	f.eventually("the directories are there again", func() (bool, error) {
 		return len(f.directories("main-", "0")) == 1 && len(f.directories("main-", "1")) == 1, nil
 	})
 	c.t.Logf("back, and there are %v", f.directories("main-", ""))
 	_, err := back.Wait(c.ctx)
 	f.must(err)
 	c.inSync()
-	f.eventually("the old directories go", 30*time.Second, func() (bool, error) { return len(f.directories("main-", "-delete")) == 0, nil })
+	f.eventually("the old directories go", func() (bool, error) { return len(f.directories("main-", "-delete")) == 0, nil })
 	c.evict()
 	now := f.uploads(topic)
 	if len(old) < 4 || len(now) < len(old)+4 {
@@ -202,7 +203,7 @@ func (c *cluster) diskGone(f *fixture, load *kafka.Call, old map[string]bool) st
 	}
 	main := keep(evicted, "main-")
 	unchanged(c.t, main, restrict(f.remote(), main))
-	f.eventually("the objects go whose grace is over", 30*time.Second, func() (bool, error) {
+	f.eventually("the objects go whose grace is over", func() (bool, error) {
 		now := f.uploads(f.volume())
 		for key := range old {
 			if now[key] {
@@ -218,7 +219,7 @@ func (c *cluster) diskGone(f *fixture, load *kafka.Call, old map[string]bool) st
 // had gathered is lost, as in a power cut. If that is the end of a segment behind which the next one has begun, Kafka does not notice that it is missing.
 func (f *fixture) betweenRolls(topic string) {
 	f.t.Helper()
-	f.eventually("no segment is new or nearly full", time.Minute, func() (bool, error) {
+	f.eventually("no segment is new or nearly full", func() (bool, error) {
 		active := map[string]string{} // by directory
 		sizes := f.segments()
 		for path := range keep(sizes, topic) {
@@ -250,7 +251,7 @@ func (f *fixture) awaitHalt() {
 	f.t.Helper()
 	select {
 	case <-f.Broker.Process().Done():
-	case <-time.After(30 * time.Second):
+	case <-time.After(wait.Timeout()):
 		f.t.Error("the broker did not halt when its disk was gone")
 		f.must(f.Broker.Kill())
 	}
@@ -268,7 +269,7 @@ func (c *cluster) deleted(strays []stray) {
 			kept[key] = true
 		}
 	}
-	f.eventually("the topic's objects go", 60*time.Second, func() (bool, error) {
+	f.eventually("the topic's objects go", func() (bool, error) {
 		left := 0
 		for key := range f.uploads("/small-") {
 			if !kept[key] && !c.isLost(key) {

@@ -10,12 +10,12 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/child"
 	"github.com/tierfs/tierfs/integration/proxy"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // sh runs a shell command over the mount, with $0 as its directory.
@@ -90,16 +90,14 @@ func (p *plain) truth(t *testing.T) {
 // that agree do not show that: a file may have come and gone between them.
 func (p *plain) free(t *testing.T) {
 	var before, seen, after unix.Statfs_t
-	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); {
-		p.must(unix.Statfs(p.path("."), &before))
-		p.must(unix.Statfs(p.view("."), &seen))
-		p.must(unix.Statfs(p.path("."), &after))
+	err := wait.Until(p.ctx, func() (bool, error) {
+		err := errors.Join(unix.Statfs(p.path("."), &before), unix.Statfs(p.view("."), &seen), unix.Statfs(p.path("."), &after))
 		seen.Type, seen.Fsid, seen.Flags = before.Type, before.Fsid, before.Flags
-		if seen == before && seen == after {
-			return
-		}
+		return seen == before && seen == after, err
+	})
+	if err != nil {
+		t.Errorf("through the mount %+v, below %+v and then %+v: %v", seen, before, after, err)
 	}
-	t.Errorf("through the mount %+v, below %+v and then %+v", seen, before, after)
 }
 
 // How a reader reads: ahead of what it asks for, past the page cache, and within it.
@@ -154,15 +152,13 @@ func TestKilledReaders(t *testing.T) {
 // comesBack reads a segment until it is there: a fetch that hangs goes on hanging, and whoever reads the same meets his deadline.
 func (p *plain) comesBack(name string) {
 	p.t.Helper()
-	for {
+	p.eventually(name+" is readable again", func() bool {
 		got, err := p.cold(name)
-		if err == nil && bytes.Equal(got, p.logs[name]) {
-			return
-		}
-		if !errors.Is(err, unix.EIO) || p.ctx.Err() != nil {
+		if !errors.Is(err, unix.EIO) && (err != nil || !bytes.Equal(got, p.logs[name])) {
 			p.t.Fatalf("%s: %d bytes of %d, %v", name, len(got), len(p.logs[name]), err)
 		}
-	}
+		return err == nil
+	})
 }
 
 // killed starts a reader, waits until it hangs, ends it by a signal, and waits until it is gone.
@@ -186,15 +182,8 @@ func (p *plain) killed(script, name string, by syscall.Signal) {
 // hangs waits until a process sleeps in a read of the mount.
 func (p *plain) hangs(reader *child.Process) {
 	p.t.Helper()
-	for tick := time.Tick(5 * time.Millisecond); ; {
+	p.eventually("the reader hangs", func() bool {
 		call, err := os.ReadFile(filepath.Join("/proc", fmt.Sprint(reader.PID()), "syscall"))
-		if err == nil && strings.HasPrefix(string(call), fmt.Sprint(syscall.SYS_READ, " ")) && p.metric("tierfs_cold_reads_waiting") > 0 {
-			return
-		}
-		select {
-		case <-tick:
-		case <-p.ctx.Done():
-			p.t.Fatalf("the reader does not hang: %q, %v", call, err)
-		}
-	}
+		return err == nil && strings.HasPrefix(string(call), fmt.Sprint(syscall.SYS_READ, " ")) && p.metric("tierfs_cold_reads_waiting") > 0
+	})
 }

@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/tierfs/tierfs/integration/rig"
 )
@@ -83,7 +82,7 @@ func TestTopicMadeAnew(t *testing.T) {
 	if r := f.do("consume", "topic=anew"); r.Int("records") != 2300 {
 		t.Errorf("consumed %v", r)
 	}
-	f.eventually("the objects of what was before go", time.Minute, func() (bool, error) {
+	f.eventually("the objects of what was before go", func() (bool, error) {
 		objects, err := f.store.Objects("anew-", ".log")
 		return len(objects) == len(f.evicted("anew")), err
 	})

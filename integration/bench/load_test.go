@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 func TestMain(m *testing.M) {
@@ -88,7 +90,7 @@ func TestLoadThatFails(t *testing.T) {
 		}
 		select {
 		case <-l.process.Done():
-		case <-time.After(10 * time.Second):
+		case <-time.After(wait.Timeout()):
 			t.Error("the load goes on")
 		}
 		if err := l.end(); err == nil {

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 func TestMain(m *testing.M) {
@@ -95,11 +97,7 @@ func TestProcess(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for deadline := time.Now().Add(10 * time.Second); running(pid); {
-			if time.Now().After(deadline) {
-				t.Fatalf("process %d is still there", pid)
-			}
-		}
+		wait.Eventually(t, "the child to exit", func() bool { return !running(pid) })
 	})
 }
 

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // tally counts the kills of each point.
@@ -144,7 +146,7 @@ func (v *volume) killStart(p point) error {
 // restart mounts with nothing armed, over a dead mount if there is one.
 func (v *volume) restart() error {
 	v.order()
-	ctx, cancel := context.WithTimeout(v.ctx, patience)
+	ctx, cancel := context.WithTimeout(v.ctx, wait.Timeout())
 	defer cancel()
 	return v.daemon.Start(ctx)
 }

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/tierfs/tierfs/integration/child"
 	"github.com/tierfs/tierfs/integration/daemon"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // What an order ends, as its verb.
@@ -65,7 +65,7 @@ func (v *volume) dying(points ...point) *death {
 }
 
 func (v *volume) watch(process *child.Process, from int, points []point) error {
-	ctx, cancel := context.WithTimeout(v.ctx, patience)
+	ctx, cancel := context.WithTimeout(v.ctx, wait.Timeout())
 	defer cancel()
 	for i, p := range points {
 		if i == 0 && p == "" { // killed from without
@@ -111,7 +111,7 @@ func (v *volume) takeover(k kill, p *partition, round int) {
 	}
 	<-v.death.came
 	fail(v.death.err)
-	ctx, cancel := context.WithTimeout(v.ctx, patience)
+	ctx, cancel := context.WithTimeout(v.ctx, wait.Timeout())
 	defer cancel()
 	fail(v.daemon.Log().Await(ctx, v.daemon.Process(), v.death.end, "took the mount over"))
 	select {
@@ -147,19 +147,17 @@ func (l *load) continues() error {
 	for i := range from {
 		from[i] = l.done[i].Load()
 	}
-	for deadline := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
-		waits := false
+	err := wait.Until(l.v.ctx, func() (bool, error) {
+		advanced := true
 		for i := range from {
-			waits = waits || l.done[i].Load() < from[i]+2
+			advanced = advanced && l.done[i].Load() >= from[i]+2
 		}
 		l.mu.Lock()
-		err := errors.Join(l.failed...)
-		l.mu.Unlock()
-		switch {
-		case err != nil || !waits:
-			return err
-		case time.Now().After(deadline):
-			return fmt.Errorf("the load does not go on within %v", patience)
-		}
+		defer l.mu.Unlock()
+		return advanced, errors.Join(l.failed...)
+	})
+	if errors.Is(err, wait.ErrTimeout) {
+		return fmt.Errorf("the load does not continue: %w", err)
 	}
+	return err
 }

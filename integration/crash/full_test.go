@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
@@ -18,7 +19,7 @@ func withoutRoom(t *testing.T, at point) {
 	process, from := v.daemon.Process(), v.daemon.Log().Len()
 	v.order("hold upload:intent")
 	v.must(v.newPartition(uploaded.prefix()).fill())
-	ctx, cancel := context.WithTimeout(v.ctx, patience)
+	ctx, cancel := context.WithTimeout(v.ctx, wait.Timeout())
 	defer cancel()
 	v.must(v.daemon.Log().Await(ctx, process, from, "holding at upload:intent\n"))
 	eaten := filepath.Join(disk, "eaten")

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -246,9 +247,10 @@ func (l *load) rest(ctx context.Context, p *partition, done *atomic.Int64) error
 // behind waits until all but the last two segments have been uploaded: a broker that outruns its uploads would only fill the disk.
 func (l *load) behind(ctx context.Context, p *partition) {
 	for i := range max(len(p.starts)-2, 0) {
-		for ctx.Err() == nil && exists(l.v.at(p.log(i))) && !l.v.isUploaded(p.log(i)) && !l.v.isRemote(p.log(i)) {
-			time.Sleep(2 * time.Millisecond)
-		}
+		// This only slows the load down, so a timeout is no failure.
+		_ = wait.Until(ctx, func() (bool, error) {
+			return !exists(l.v.at(p.log(i))) || l.v.isUploaded(p.log(i)) || l.v.isRemote(p.log(i)), nil
+		})
 	}
 }
 
@@ -279,7 +281,7 @@ func (l *load) evictor(ctx context.Context, rolled <-chan struct{}) error {
 			if l.v.verb == crash {
 				return nil
 			}
-		case <-time.After(patience):
+		case <-time.After(wait.Timeout()):
 			return failed
 		}
 	}

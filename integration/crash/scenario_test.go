@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // state is what a scenario finds its partition in.
@@ -153,7 +155,7 @@ func held(at string, begin func(v *volume, p *partition) (done func(), err error
 
 // holding waits until the daemon stands at a point, in vain if it dies.
 func (v *volume) holding(at string, from int) error {
-	ctx, cancel := context.WithTimeout(v.ctx, patience)
+	ctx, cancel := context.WithTimeout(v.ctx, wait.Timeout())
 	defer cancel()
 	death := v.death
 	go func() {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
@@ -71,7 +72,7 @@ func takenOver(t *testing.T, g group, writes string, count *tally) {
 // counted holds what status says of takeovers against what was logged since the last mount.
 func (v *volume) counted() {
 	v.t.Helper()
-	ctx, cancel := context.WithTimeout(v.ctx, patience)
+	ctx, cancel := context.WithTimeout(v.ctx, wait.Timeout())
 	defer cancel()
 	s, err := v.daemon.Status(ctx)
 	v.must(err)
@@ -105,7 +106,7 @@ func takenOverWithoutRoom(t *testing.T, at point, writes string) {
 	v.order(at.order(die))
 	<-v.death.came
 	v.must(v.death.err)
-	ctx, cancel := context.WithTimeout(v.ctx, patience)
+	ctx, cancel := context.WithTimeout(v.ctx, wait.Timeout())
 	defer cancel()
 	v.must(v.daemon.Log().Await(ctx, v.daemon.Process(), v.death.end, "took the mount over"))
 	v.look("with a full disk")

@@ -21,10 +21,8 @@ import (
 	"github.com/tierfs/tierfs/integration/child"
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
-
-// patience bounds every wait for what has to come.
-const patience = 30 * time.Second
 
 // grace is how long an object outlives its segment.
 const grace = "100 ms"
@@ -121,7 +119,7 @@ func (v *volume) writeOrders(lines []string) error {
 func (v *volume) died(p *child.Process, from int, point string) error {
 	select {
 	case <-p.Done():
-	case <-time.After(patience):
+	case <-time.After(wait.Timeout()):
 		return errors.Join(fmt.Errorf("%s was not reached; the daemon's last lines:\n%s", point, v.daemon.Log().Tail(20)), v.daemon.Kill())
 	}
 	if said := v.daemon.Log().Text()[from:]; !strings.Contains(said, "crashing at "+point+"\n") {
@@ -130,23 +128,19 @@ func (v *volume) died(p *child.Process, from int, point string) error {
 	return nil
 }
 
-// eventually looks until something is so, less and less often: each look may read the whole volume.
-func (v *volume) eventually(what string, holds func() (bool, error)) error {
-	wait := time.Millisecond
-	for deadline := time.Now().Add(patience); ; time.Sleep(wait) {
-		wait = min(2*wait, 50*time.Millisecond)
-		ok, err := holds()
-		switch {
-		case ok && err == nil:
-			return nil
-		case err != nil && !errors.Is(err, fs.ErrNotExist):
-			return fmt.Errorf("%s: %w", what, err)
-		case time.Now().After(deadline):
-			return fmt.Errorf("%s: not within %v", what, patience)
-		case v.ctx.Err() != nil:
-			return v.ctx.Err()
+// eventually polls until done returns true. A file that does not exist yet is no error.
+func (v *volume) eventually(what string, done func() (bool, error)) error {
+	err := wait.Until(v.ctx, func() (bool, error) {
+		ok, err := done()
+		if errors.Is(err, fs.ErrNotExist) {
+			return false, nil
 		}
+		return ok, err
+	})
+	if err != nil {
+		return fmt.Errorf("%s: %w", what, err)
 	}
+	return nil
 }
 
 func exists(path string) bool {
@@ -240,7 +234,7 @@ func (v *volume) byDeath(err error) bool {
 	select {
 	case <-v.daemon.Process().Done():
 		return true
-	case <-time.After(patience):
+	case <-time.After(wait.Timeout()):
 		return false
 	}
 }

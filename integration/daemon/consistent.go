@@ -8,11 +8,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
-)
 
-// checkTime is how long Consistent may take. It has a limit of its own, because the context of a test is over when the test is cleaned up.
-const checkTime = 2 * time.Minute
+	"github.com/tierfs/tierfs/internal/testutil/wait"
+)
 
 // Consistent runs `tierfs check` on what is left in a source and its store when the daemon has ended. The error has each finding that contains none of
 // the announced texts. A source that tierfs has never served has nothing to be checked.
@@ -20,7 +18,8 @@ func (d *Daemon) Consistent(source string, announced ...string) error {
 	if _, err := os.Lstat(filepath.Join(source, ".tierfs")); err != nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), checkTime)
+	// The context of a test is already canceled when its cleanup functions run.
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout())
 	defer cancel()
 	r, err := d.Run(ctx, "check", "--all", "--config", d.Config(), source)
 	if err != nil {

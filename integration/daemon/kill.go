@@ -9,9 +9,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // markVariable tells the processes of one Daemon from all others: children inherit it.
@@ -72,13 +73,12 @@ func mayBeOurs(dir string) bool {
 
 // Kill ends every process of the mount by SIGKILL, the holder first, and waits for their end. The dead mount stays.
 func (d *Daemon) Kill() error {
-	for wait := time.Millisecond; ; wait = min(2*wait, 20*time.Millisecond) {
+	err := wait.Until(context.Background(), func() (bool, error) {
 		all := d.Processes()
 		if len(all) == 0 {
 			// A process is not found while it executes its program, but it keeps the output open.
-			if err := d.process.Signal(unix.SIGKILL); err != nil || !d.process.Running() {
-				return err
-			}
+			err := d.process.Signal(unix.SIGKILL)
+			return !d.process.Running(), err
 		}
 		for pid := range all { // none may start another one while it lasts
 			_ = unix.Kill(pid, unix.SIGSTOP)
@@ -86,8 +86,12 @@ func (d *Daemon) Kill() error {
 		for pid := range all {
 			_ = unix.Kill(pid, unix.SIGKILL)
 		}
-		time.Sleep(wait)
+		return false, nil
+	})
+	if err != nil {
+		return fmt.Errorf("kill the processes of the mount on %s: %w", d.Mountpoint(), err)
 	}
+	return nil
 }
 
 // KillRole ends the process of one role by SIGKILL and does not wait.
@@ -100,17 +104,20 @@ func (d *Daemon) KillRole(role string) (pid int, err error) {
 
 // TakenOver waits until the mount has been taken over so many times.
 func (d *Daemon) TakenOver(ctx context.Context, times uint64) error {
-	for {
+	var seen uint64
+	var statusErr error // expected while no daemon runs
+	err := wait.Until(ctx, func() (bool, error) {
 		s, err := d.Status(ctx)
-		if err == nil && s.Takeovers >= times {
-			return nil
+		if seen, statusErr = s.Takeovers, err; err == nil && seen >= times {
+			return true, nil
 		}
-		select {
-		case <-ctx.Done():
-			return errors.Join(fmt.Errorf("%d takeovers instead of %d: %w; tierfs' last lines:\n%s", s.Takeovers, times, context.Cause(ctx), d.output.Tail(20)), err)
-		case <-d.process.Done():
-			return fmt.Errorf("the mount ended; tierfs' last lines:\n%s", d.output.Tail(20))
-		case <-time.After(50 * time.Millisecond): // each look is a process
+		if !d.process.Running() {
+			return false, errors.New("the mount ended")
 		}
+		return false, nil
+	})
+	if err != nil {
+		return errors.Join(fmt.Errorf("%d takeovers instead of %d: %w; tierfs' last lines:\n%s", seen, times, err, d.output.Tail(20)), statusErr)
 	}
+	return nil
 }

@@ -17,10 +17,8 @@ import (
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/kafka"
 	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
-
-// limit is what the story may take. It needs about a third of it.
-const limit = 3 * time.Minute
 
 func main() {
 	ctx, cancel := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -46,6 +44,7 @@ func run(ctx context.Context) (err error) {
 	if err := errors.Join(os.Mkdir(bucket, 0o755), os.Mkdir(home, 0o755), daemon.Build(ctx, binary, false)); err != nil {
 		return err
 	}
+	limit := 2 * wait.Timeout()
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("not done within %v", limit)) // without the time to compile, which is minutes the first time
 	defer cancel()
 	r, err := rig.New(rig.Options{

@@ -13,17 +13,14 @@ import (
 	"github.com/tierfs/tierfs/integration/child"
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // records is how many the demo produces to each topic, of about 4 KiB each.
 const records = 24000
 
-const (
-	// deleteGrace is the demo's retention.delete_grace: nobody wants to watch the default.
-	deleteGrace = "2 s"
-	// goneWithin is how long a deleted topic's objects may stay in the store: the broker's own delay, the grace, and the next look.
-	goneWithin = 40 * time.Second
-)
+// deleteGrace is the demo's retention.delete_grace: nobody wants to watch the default.
+const deleteGrace = "2 s"
 
 // topics are what the demo produces: plain, compressed, and transactional with aborts.
 var topics = []struct{ name, create, produce string }{
@@ -274,19 +271,14 @@ func (s *story) deleteTopic(ctx context.Context) error {
 
 // gone waits until no object's key contains part. Only the store's own files tell, which announce nothing.
 func (s *story) gone(ctx context.Context, part string) error {
-	ctx, cancel := context.WithTimeout(ctx, goneWithin)
-	defer cancel()
-	for tick := time.Tick(100 * time.Millisecond); ; {
+	err := wait.Until(ctx, func() (bool, error) {
 		left, err := s.store.Objects(part, "")
-		if err != nil || len(left) == 0 {
-			return err
-		}
-		select {
-		case <-tick:
-		case <-ctx.Done():
-			return fmt.Errorf("%d of its objects are still in the store after %v: %w", len(left), goneWithin, ctx.Err())
-		}
+		return len(left) == 0, err
+	})
+	if err != nil {
+		return fmt.Errorf("waiting for the deletion of its objects: %w", err)
 	}
+	return nil
 }
 
 func (s *story) openLogs() ([]string, error) {

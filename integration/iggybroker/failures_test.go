@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
@@ -67,7 +68,7 @@ func TestFailures(t *testing.T) {
 func (f *failures) noUpload() {
 	f.store.refuses.Store(true)
 	f.send(f.topic, 4000)
-	f.eventually("uploads are stalled", func() bool {
+	wait.Eventually(f.t, "uploads are stalled", func() bool {
 		s, err := f.daemon.Status(f.ctx)
 		f.must(err)
 		return s.UploadStalled
@@ -127,7 +128,7 @@ func (f *failures) purged() {
 	f.send(f.topic, 2000)
 	back()
 	f.allEvicted(2000)
-	f.eventually("the store has only what is needed", func() bool {
+	wait.Eventually(f.t, "the store has only what is needed", func() bool {
 		s, err := f.daemon.Status(f.ctx)
 		f.must(err)
 		return len(f.store.logs()) == int(s.Segments["remote"])
@@ -147,7 +148,7 @@ func (f *failures) fullCache() {
 func (f *failures) restarted() {
 	f.send(f.topic, 3500)
 	f.allEvicted(3500)
-	f.eventually("all is in the cache", func() bool {
+	wait.Eventually(f.t, "all is in the cache", func() bool {
 		before := f.store.reads.Load()
 		f.forget()
 		f.wantAll(f.topic, 0, 3500)
@@ -178,7 +179,7 @@ func (f *failures) allEvicted(next uint64) {
 // complete waits until all messages of the topic can be read again.
 func (f *failures) complete(next uint64) {
 	f.t.Helper()
-	f.eventually("all messages are back", func() bool {
+	wait.Eventually(f.t, "all messages are back", func() bool {
 		return f.do(Request{Do: "poll", Topic: f.topic, Count: 1 << 30}).Next == next
 	})
 }

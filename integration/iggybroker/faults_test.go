@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -51,9 +52,7 @@ func testStartWaitsForTheStore(t *testing.T, persisted bool) {
 			m.store.reads.Store(0)
 			m.server, err = Launch(m.root, m.config)
 			m.must(err)
-			for m.store.reads.Load() == 0 {
-				time.Sleep(time.Millisecond)
-			}
+			wait.Eventually(t, "a read of the store", func() bool { return m.store.reads.Load() > 0 })
 			select {
 			case <-m.server.Process.Done():
 				t.Fatalf("the server has ended: %s", m.server.Log.Tail(5))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
@@ -203,9 +204,8 @@ func testSendsWhileTheStoreIsAway(t *testing.T, persisted bool) {
 			}
 		})
 	}
-	for m.store.reads.Load() < 7 {
-		time.Sleep(time.Millisecond)
-	}
+	wait.Eventually(t, "the reads of the store", func() bool { return m.store.reads.Load() >= 7 })
+	// The promise: a send does not wait for the store. A cold read gives up after 9 s.
 	if got := m.do(Request{Do: "send", Topic: 1, Count: 100, Batch: 100}); got.Took > 5*time.Second {
 		t.Errorf("a send takes %v", got.Took)
 	}
@@ -255,8 +255,8 @@ func testSlowStore(t *testing.T, persisted bool) {
 	m.store.delay.Store(int64(slow))
 	for i := range 20 {
 		readers.Go(func() {
-			for m.ctx.Err() == nil && poll(i) == 0 {
-				time.Sleep(50 * time.Millisecond) // as a client does
+			for m.ctx.Err() == nil && poll(i) == 0 { // not polling: the load of a consumer
+				time.Sleep(50 * time.Millisecond)
 			}
 		})
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // nodes are servers with the same topic 1, each on a volume of its own, all in one bucket.
@@ -95,7 +97,7 @@ func TestThreeNodes(t *testing.T) {
 		m.wantAll(1, 0, nodeMessages)
 	}
 	all[0].do(Request{Do: "retain", Topic: 1, Count: 2})
-	all[0].eventually("its objects go, and no others", func() bool { return len(store.logs()) == 2*nodeSealed+1 })
+	wait.Eventually(all[0].t, "its objects go, and no others", func() bool { return len(store.logs()) == 2*nodeSealed+1 })
 	for _, m := range all[1:] {
 		m.wantAll(1, 0, nodeMessages)
 	}

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -41,7 +41,7 @@ type world struct {
 
 func newWorld(t *testing.T, config Config) *world {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*wait.Timeout())
 	t.Cleanup(cancel)
 	w := &world{t: t, ctx: ctx, config: config, root: t.TempDir()}
 	w.config.Dir = filepath.Join(w.root, "data")
@@ -125,15 +125,4 @@ func (w *world) starts(topic int) (starts []uint64) {
 
 func (w *world) partition(topic int) string {
 	return filepath.Join(w.config.Dir, "streams/0/topics", string(rune('0'+topic)), "partitions/0")
-}
-
-func (w *world) eventually(what string, done func() bool) {
-	w.t.Helper()
-	for !done() {
-		select {
-		case <-w.ctx.Done():
-			w.t.Fatalf("in vain: %s", what)
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
 }

@@ -9,13 +9,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/tierfs/tierfs/integration/child"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
-
-// stopGrace is how long a clean shutdown of a broker may take.
-const stopGrace = 60 * time.Second
 
 // Config describes a broker.
 type Config struct {
@@ -223,7 +220,7 @@ func (b *Broker) Stop() error {
 	case process == nil || !process.Running():
 		return nil
 	case host == nil:
-		return process.Stop(stopGrace)
+		return process.Stop(wait.Timeout())
 	}
 	free, err := host.stop(b)
 	if free {

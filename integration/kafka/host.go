@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/tierfs/tierfs/integration/child"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // host is a JVM that runs brokers one after the other, each by Kafka's own main: driver/Host.java. All but the first start with a seventh of the work.
@@ -65,7 +66,7 @@ func (h *host) run(b *Broker) error {
 
 // stop shuts the broker down, and reports whether another one can have the host: not if the process has ended, or still has a file of this one open.
 func (h *host) stop(b *Broker) (free bool, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), stopGrace)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout())
 	defer cancel()
 	from := b.output.Len()
 	_, err = fmt.Fprintln(h.in)
@@ -96,4 +97,4 @@ func (h *host) holdsNothing(dirs []string) bool {
 }
 
 // end ends the process.
-func (h *host) end() error { return h.process.Stop(stopGrace) }
+func (h *host) end() error { return h.process.Stop(wait.Timeout()) }

@@ -8,18 +8,18 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/tierfs/tierfs/integration/child"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // TestNativeDirectory holds the harness itself to account, on a plain directory: the broker's life and the client's comparison.
 func TestNativeDirectory(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute) // alone it takes half a minute
+	ctx, cancel := context.WithTimeout(t.Context(), 4*wait.Timeout()) // alone it takes half a minute
 	defer cancel()
 	p := newPair(t, ctx)
 	t.Run("every kind of producer is read back", func(t *testing.T) { p.on(t).kinds() })

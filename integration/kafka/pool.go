@@ -8,7 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"time"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // Pool lends clients to tests, and JVMs to their brokers, one to one at a time. What comes back idle is lent again: it has started already, and its code is compiled.
@@ -93,7 +94,7 @@ func (p *Pool) Put(d *Driver) error {
 	if !d.idle() {
 		return d.Close()
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout())
 	defer cancel()
 	if _, err := d.Do(ctx, "forget"); err != nil {
 		return errors.Join(err, d.Close())

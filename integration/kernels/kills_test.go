@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/daemon"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // TestWriterUnderKills kills the daemon again and again while somebody writes and reads, in both modes of writing: no call fails, and no byte is wrong.
@@ -39,7 +40,7 @@ func TestWriterUnderKills(t *testing.T) {
 				if err != nil {
 					t.Errorf("the writer, after %d rounds: %v", w.rounds, err)
 				}
-			case <-time.After(time.Minute):
+			case <-time.After(wait.Timeout()):
 				t.Fatal("the writer hangs")
 			}
 			t.Logf("%d rounds of the writer, longest takeover %v, longest call %v", w.rounds, longest, w.longest)

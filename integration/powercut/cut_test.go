@@ -17,6 +17,7 @@ import (
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/loopdisk"
 	"github.com/tierfs/tierfs/integration/rig"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // cut is a moment: how far the disk's log was, what had been promised, and what the store had.
@@ -72,7 +73,7 @@ func newDaemon(binary, dir, point, store, writes string) (*daemon.Daemon, error)
 
 // after mounts what a cut has left, starts tierfs on it, and says all that is wrong. An error is what is no tierfs' fault.
 func (w *world) after(ctx context.Context, image string, c cut) (wrong []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, wait.Timeout())
 	defer cancel()
 	dir := filepath.Dir(image)
 	point, store := filepath.Join(dir, "disk"), filepath.Join(dir, "store")
@@ -179,17 +180,15 @@ func look(ctx context.Context, d *daemon.Daemon, l *ledger) ([]string, error) {
 
 // owns waits until the mount owns its volume: it asks the store for that, which a mount does not wait for.
 func owns(ctx context.Context, d *daemon.Daemon) error {
-	for deadline := time.Now().Add(patience / 4); ; time.Sleep(5 * time.Millisecond) {
+	// The promise: the first claim succeeds. A mount that waits for an old heartbeat takes minutes.
+	err := wait.Within(ctx, 30*time.Second, func() (bool, error) {
 		status, err := d.Status(ctx)
-		switch {
-		case err != nil:
-			return err
-		case status.Owner:
-			return nil
-		case time.Now().After(deadline):
-			return errors.New("the mount does not become the volume's owner")
-		}
+		return status.Owner, err
+	})
+	if err != nil {
+		return fmt.Errorf("the mount does not become the volume's owner: %w", err)
 	}
+	return nil
 }
 
 // read reads all that a broker sees. What cannot be read is an error for all.

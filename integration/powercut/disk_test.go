@@ -6,15 +6,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/loopdisk"
 )
-
-// patience bounds every wait for what has to come.
-const patience = 60 * time.Second
 
 const diskSize = 96 << 20
 

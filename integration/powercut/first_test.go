@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/daemon"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // TestFirstMount cuts before the flushes of a volume's first mount, until the mount owns the volume: whatever is there of it, the next
@@ -30,7 +31,7 @@ func (w *world) first(ctx context.Context, disk *disk, store string) (err error)
 		return err
 	}
 	defer func() { err = errors.Join(err, d.Close()) }()
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, wait.Timeout())
 	defer cancel()
 	return w.cutAtFlushes(ctx, disk, store, func() error {
 		if err := d.Start(ctx); err != nil {

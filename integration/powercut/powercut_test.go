@@ -257,8 +257,9 @@ func TestSeesLies(t *testing.T) {
 
 // lying is a tierfs whose calls of fsync and fdatasync do nothing, and succeed.
 //
-// Only its mount runs under strace. Other commands are killed when the load ends, and a `strace -D` that is killed before it has attached
-// leaves a process that keeps the command's output open for ever.
+// Only the mount runs under strace, because other commands are killed when the load ends. If the
+// process of `strace -D` is killed before the tracer has attached, a helper process of strace can
+// stay in pause(2) with the command's output open, and the test would wait for that output forever.
 func lying(t *testing.T) string {
 	path := filepath.Join(t.TempDir(), "lying")
 	script := fmt.Sprintf(`#!/bin/sh

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/integration/daemon"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -19,7 +20,7 @@ import (
 func TestRestore(t *testing.T) {
 	w := newWorld(t, "through")
 	err := w.onDisk(t.Context(), func(disk *disk, store string) error {
-		ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*wait.Timeout())
 		defer cancel()
 		logs, err := w.lostVolume(ctx, store)
 		if err != nil {

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -223,12 +225,7 @@ func TestHang(t *testing.T) {
 // hangs waits until n requests hang.
 func (w *world) hangs(n int64) {
 	w.t.Helper()
-	for w.p.hanging.Load() != n {
-		if w.t.Context().Err() != nil {
-			w.t.Fatal("the test has ended")
-		}
-		time.Sleep(time.Millisecond)
-	}
+	wait.Eventually(w.t, "the hanging requests", func() bool { return w.p.hanging.Load() == n })
 }
 
 // TestSetWaits shows that nothing of the old mode reaches the server after Set.
@@ -240,9 +237,7 @@ func TestSetWaits(t *testing.T) {
 		status, _, _ := w.send(context.Background(), "PUT", "/a")
 		answered <- status
 	}()
-	for !w.has("/a") {
-		time.Sleep(time.Millisecond)
-	}
+	wait.Eventually(t, "the request", func() bool { return w.has("/a") })
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if err := w.p.Set(ctx, SlowDown); !errors.Is(err, context.DeadlineExceeded) {

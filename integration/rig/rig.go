@@ -12,12 +12,12 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/kafka"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // Options describe a rig.
@@ -219,18 +219,13 @@ func replaced(ctx context.Context, path string) error {
 	if err := unix.Stat(path, &before); err != nil {
 		return err
 	}
-	for tick := time.Tick(20 * time.Millisecond); ; {
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-tick:
+	return wait.Until(ctx, func() (bool, error) {
+		err := unix.Stat(path, &now)
+		if errors.Is(err, unix.ENOENT) {
+			return false, nil
 		}
-		if err := unix.Stat(path, &now); err != nil && !errors.Is(err, unix.ENOENT) {
-			return err
-		} else if err == nil && (now.Ino != before.Ino || now.Mtim != before.Mtim) {
-			return nil
-		}
-	}
+		return now.Ino != before.Ino || now.Mtim != before.Mtim, err
+	})
 }
 
 // Forget drops what the kernel keeps of the files of the view, so that the next read has to ask tierfs.

@@ -7,9 +7,10 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 func TestParseWriters(t *testing.T) {
@@ -60,9 +61,7 @@ func TestAbortLastsUntilTheConnectionIsGone(t *testing.T) {
 	defer network.Wait()
 	defer unix.Write(quit, []byte{1, 0, 0, 0, 0, 0, 0, 1})
 	tid := uint32(<-tids)
-	for callOf(tid).fd != int64(epoll) {
-		time.Sleep(time.Millisecond)
-	}
+	wait.Eventually(t, "the thread to enter epoll_wait", func() bool { return callOf(tid).fd == int64(epoll) })
 
 	limited, cancel := context.WithTimeout(t.Context(), 20*abortPoll)
 	defer cancel()

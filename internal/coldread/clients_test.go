@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -305,10 +306,10 @@ func TestCallOfARealThread(t *testing.T) {
 		}
 	})
 	tid, c := uint32(<-tids), call{}
-	for c.kind != sendCall {
-		time.Sleep(time.Millisecond)
+	wait.Eventually(t, "the thread to enter sendfile", func() bool {
 		c = callOf(tid)
-	}
+		return c.kind == sendCall
+	})
 	if want := (call{kind: sendCall, fd: int64(fd), off: -1, size: size}); c != want {
 		t.Errorf("got %+v, want %+v", c, want)
 	}

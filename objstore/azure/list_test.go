@@ -8,8 +8,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/azure/azuretest"
 	"github.com/tierfs/tierfs/objstore/proxytest"
@@ -131,7 +131,7 @@ func deleteTogether(t *testing.T, srv *azuretest.Server) {
 		}
 		return true
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout())
 	defer cancel()
 	if err := s.Delete(ctx, "a", "b", "c", "d", "e"); err != nil {
 		t.Fatal(err)

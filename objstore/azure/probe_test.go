@@ -47,6 +47,7 @@ func probe(t *testing.T, srv *azuretest.Server) {
 			c.change(&cfg)
 			start := time.Now()
 			_, err := objstore.Probe(t.Context(), open(t, cfg), "tierfs")
+			// The promise: a probe gives up on a request after 5 s.
 			if d := time.Since(start); d > 20*time.Second {
 				t.Errorf("took %v", d)
 			}

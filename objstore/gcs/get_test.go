@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/gcs"
 	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
@@ -150,7 +151,7 @@ func TestDeleteTogether(t *testing.T) {
 	for range 4 {
 		select {
 		case <-inside:
-		case <-time.After(10 * time.Second):
+		case <-time.After(wait.Timeout()):
 			t.Error("not all are under way")
 		}
 	}

@@ -62,6 +62,7 @@ func TestProbe(t *testing.T) {
 			tc.change(&cfg)
 			start := time.Now()
 			_, err := objstore.Probe(t.Context(), open(t, cfg), "tierfs")
+			// The promise: a probe gives up on a request after 5 s.
 			if d := time.Since(start); d > 20*time.Second {
 				t.Errorf("took %v", d)
 			}

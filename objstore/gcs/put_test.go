@@ -215,7 +215,7 @@ func TestPutCanceledWhileBlocked(t *testing.T) {
 	select {
 	case err := <-done:
 		wantErr(t, err, context.Canceled)
-	case <-time.After(10 * time.Second):
+	case <-time.After(20 * time.Second): // the promise: cancellation ends the upload, and no timeout does
 		t.Fatal("it goes on")
 	}
 }

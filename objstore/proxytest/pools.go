@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -49,7 +50,7 @@ func (p *Proxy) checkPools(t *testing.T, s objstore.Store, idle time.Duration) b
 	for range 2 {
 		select {
 		case <-p.Closed:
-		case <-time.After(time.Minute):
+		case <-time.After(wait.Timeout()):
 			t.Fatal("an idle connection stays open")
 		}
 	}

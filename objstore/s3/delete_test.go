@@ -7,8 +7,8 @@ import (
 	"net/http"
 	"sync/atomic"
 	"testing"
-	"time"
 
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/proxytest"
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
@@ -64,7 +64,7 @@ func TestDeleteOneByOneTogether(t *testing.T) {
 		}
 		return true
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout())
 	defer cancel()
 	if err := s.Delete(ctx, "a", "b", "c", "d", "e"); err != nil {
 		t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/proxytest"
 	"github.com/tierfs/tierfs/objstore/s3"
@@ -272,6 +273,7 @@ func TestKeysHang(t *testing.T) {
 	defer srv.Close()
 	cfg := s3.Config{Bucket: "b", Endpoint: srv.URL, CredentialsTimeout: time.Second}
 	s := open(t, cfg)
+	// The promise: CredentialsTimeout ends the hanging request.
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	err := s.Put(ctx, "k", body(1, 10), objstore.PutOptions{})
@@ -335,7 +337,7 @@ func (l *load) repeat(t *testing.T, w int, call func() error) {
 func (l *load) await(t *testing.T, n int) {
 	t.Helper()
 	var made [workers]int
-	late := time.After(30 * time.Second)
+	late := time.After(wait.Timeout())
 	for missing := workers; missing > 0; {
 		select {
 		case w := <-l.done:

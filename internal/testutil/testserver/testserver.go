@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/integration/child"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 const (
-	startTime = 3 * time.Minute // on a machine that does much else
-	stopTime  = 10 * time.Second
+	stopTime = 10 * time.Second
 )
 
 // Program is the path of a file below build/ of this module. The error says how to get it.
@@ -75,7 +75,7 @@ func Start(cmd *exec.Cmd, word string) (p *Process, address string, err error) {
 
 // await returns the rest of the line that has the word.
 func (p *Process) await(word string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), startTime)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout())
 	defer cancel()
 	if err := p.output.Await(ctx, p.process, 0, word); err != nil {
 		return "", err
