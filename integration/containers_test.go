@@ -2,6 +2,7 @@ package integration
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -18,7 +19,7 @@ func TestContainers(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*wait.Timeout())
 	defer cancel()
-	cmd := serial.Unshare(ctx, "", "bash", "testdata/containers.sh", t.TempDir(), binary)
+	cmd := serial.Unshare(ctx, "", "bash", "testdata/containers.sh", t.TempDir(), binary, fmt.Sprintf("%.0f", wait.Timeout().Seconds()))
 	cmd.Cancel = func() error { return cmd.Process.Signal(unix.SIGTERM) } // it ends what it has started
 	cmd.WaitDelay = 10 * time.Second
 	out, err := cmd.CombinedOutput()

@@ -1,7 +1,7 @@
-# containers.sh DIR TIERFS: plays a host with a container for tierfs and one for a broker, which appends to a file that it keeps open. DIR is on a real disk.
+# containers.sh DIR TIERFS TIMEOUT_SECONDS: plays a host with a container for tierfs and one for a broker, which appends to a file that it keeps open. DIR is on a real disk.
 # It is the first process of a mount namespace of its own. The last line says "passed".
 set -eu
-dir=$1 tierfs=$2
+dir=$1 tierfs=$2 timeout=$3
 here=$(dirname "$0")
 export STORE=$dir/store
 mkdir -p "$dir"/host/{pv/data,srv/data} "$STORE"
@@ -21,11 +21,10 @@ fail() {
   exit 1
 }
 until_true() { # until_true WHAT COMMAND...
-  local what=$1 i=0
+  local what=$1 end=$((SECONDS + timeout))
   shift
   until "$@" 2>/dev/null; do
-    i=$((i + 1))
-    [ $i -lt 600 ] || fail "not within 30 s: $what"
+    [ $SECONDS -lt $end ] || fail "not within $timeout s: $what"
     sleep 0.05
   done
 }

@@ -9,45 +9,34 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// CheckPools is [Proxy.CheckPools] for stores before the server at a URL. open returns a store behind p whose connections may idle
-// for so long: on a busy machine they are given more time.
+// CheckPools checks the connection pools of the stores that open returns for the server at
+// upstream: uploads and reads have a pool each, an idle connection is reused, and it is closed after
+// the idle timeout. Reuse is checked with a timeout that cannot expire, so the speed of the machine
+// does not matter.
 func CheckPools(t *testing.T, upstream string, open func(p *Proxy, idle time.Duration) objstore.Store) {
 	t.Helper()
-	for idle := 200 * time.Millisecond; ; idle *= 4 {
-		if p := Start(t, upstream); p.checkPools(t, open(p, idle), idle) {
-			return
-		}
-	}
+	p := Start(t, upstream)
+	p.checkReuse(t, open(p, time.Hour))
+	p = Start(t, upstream)
+	s := open(p, 200*time.Millisecond)
+	useBothPools(t, s)
+	p.checkExpiry(t, s)
 }
 
-// CheckPools checks of a store behind the proxy that uploads and reads have pools of
-// their own, that an idle connection is used again while it is young, and not later. The
-// store's connections may idle for a part of a second.
-func (p *Proxy) CheckPools(t *testing.T, s objstore.Store) {
+func (p *Proxy) checkReuse(t *testing.T, s objstore.Store) {
 	t.Helper()
-	p.checkPools(t, s, time.Hour)
-}
-
-// checkPools returns false if the machine was too slow to keep a connection in use.
-func (p *Proxy) checkPools(t *testing.T, s objstore.Store, idle time.Duration) bool {
-	t.Helper()
-	start := time.Now()
 	for range 3 {
-		if err := s.Put(t.Context(), "k", objstore.BytesBody([]byte("0123456789")), objstore.PutOptions{}); err != nil {
-			t.Fatal(err)
-		}
-		getOnce(t, s)
-		if _, err := s.List(t.Context(), "", ""); err != nil {
-			t.Fatal(err)
-		}
+		useBothPools(t, s)
 	}
 	if n := p.Connections(); n != 2 {
-		if time.Since(start) >= idle {
-			return false
-		}
 		t.Fatalf("%d connections for two pools", n)
 	}
-	for range 2 {
+}
+
+func (p *Proxy) checkExpiry(t *testing.T, s objstore.Store) {
+	t.Helper()
+	before := p.Connections()
+	for range before {
 		select {
 		case <-p.Closed:
 		case <-time.After(wait.Timeout()):
@@ -55,10 +44,20 @@ func (p *Proxy) checkPools(t *testing.T, s objstore.Store, idle time.Duration) b
 		}
 	}
 	getOnce(t, s)
-	if n := p.Connections(); n != 3 {
-		t.Fatalf("%d connections", n)
+	if n := p.Connections(); n != before+1 {
+		t.Fatalf("%d connections, want %d", n, before+1)
 	}
-	return true
+}
+
+func useBothPools(t *testing.T, s objstore.Store) {
+	t.Helper()
+	if err := s.Put(t.Context(), "k", objstore.BytesBody([]byte("0123456789")), objstore.PutOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	getOnce(t, s)
+	if _, err := s.List(t.Context(), "", ""); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func getOnce(t *testing.T, s objstore.Store) {
