@@ -9,8 +9,10 @@ import (
 )
 
 const (
-	// leastGarbage is how many bytes of garbage may gather in any case before Go's collector runs. With gcPercent alone it runs after each MiB or two of a
-	// small heap: that took half of the processor time of a daemon whose broker started with many partitions.
+	// leastGarbage is how many bytes of garbage may always accumulate before Go's collector runs.
+	// With gcPercent alone, a small heap is collected after every few MiB. The minimum cuts the
+	// daemon's CPU time for the file system calls of a Kafka startup with 500 partitions from 1.87
+	// to 1.45 s, and costs 14 MiB of RSS. See docs/benchmarks.md.
 	leastGarbage = 16 << 20
 
 	// garbagePause is how often the heap's size is looked at.
