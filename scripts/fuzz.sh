@@ -1,20 +1,18 @@
 #!/usr/bin/env bash
-# fuzz.sh DURATION: runs every native fuzz target of the module for DURATION each. The targets are found, not listed: a new one runs by itself.
+# fuzz.sh DURATION: finds every native fuzz target of the module, and runs each for DURATION.
 set -euo pipefail
 duration=$1
 cd "$(dirname "$0")/.."
 
-# run TARGET PACKAGE. Before Go 1.27 the fuzzer now and then calls it a failure that the time is over, without an input that fails
-# (golang/go#75804): then once more.
+# run TARGET PACKAGE. Before Go 1.27 the fuzzer sometimes reports the end of its time as a failure,
+# although no input has failed (golang/go#75804). Such a run counts as passed.
 run() {
   local out status=0
-  for _ in 1 2; do
-    out=$(go test -run '^$' -fuzz "^$1\$" -fuzztime "$duration" -parallel 2 "$2" 2>&1) && status=0 || status=$?
-    echo "$out"
-    if [ "$status" = 0 ] || [[ $out != *"context deadline exceeded"* || $out == *"Failing input"* ]]; then
-      break
-    fi
-  done
+  out=$(go test -run '^$' -fuzz "^$1\$" -fuzztime "$duration" -parallel 2 "$2" 2>&1) || status=$?
+  echo "$out"
+  if [[ $out != *"Failing input"* && $out != *"seed corpus entry"* ]] && grep -qxE ' +context deadline exceeded' <<<"$out"; then
+    return 0
+  fi
   return "$status"
 }
 
