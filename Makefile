@@ -1,11 +1,11 @@
-# Everything a developer or a CI machine needs. Set-up steps are done once; their stamps lie under build/.
+# Targets for developers and CI. Set-up steps run once; their stamp files are in build/.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DELETE_ON_ERROR:
 
 VERSION ?= $(file <cmd/tierfs/VERSION)
-# Without the path of this directory, so that another clone need not compile everything again.
+# -trimpath lets clones in different directories share the build cache.
 export GOFLAGS := $(GOFLAGS) -trimpath
 GOFLAGS_BUILD := -ldflags "-s -w -X main.version=$(VERSION)"
 
@@ -15,14 +15,15 @@ VERSITYGW := objstore/s3/s3test/versitygw
 
 .PHONY: build compiled setup lint test faults race ci test-kernels test-systemd demo bench bench-cold soak fuzz clean packages test-packages
 
-# Without C, so that it runs with every libc, or none.
+# The binary is built without cgo, so it needs no libc.
 build:
 	CGO_ENABLED=0 go build $(GOFLAGS_BUILD) -o bin/tierfs ./cmd/tierfs
 
 compiled:
 	go build ./...
 
-# Packages, Kafka's jars, the compiled client driver and an archive of their loaded classes, an S3 server, an emulator of Azure Blob Storage, and a tool that checks alert rules.
+# Installs Debian packages, Kafka's jars, the client driver with a class archive, an S3 server, an
+# Azure Blob Storage emulator, and promtool.
 setup: build/packages.stamp build/kafka/libs.stamp build/kafka/archive.stamp build/versitygw build/azurite.stamp build/promtool
 
 build/packages.stamp: scripts/packages.sh | build/java.stamp
@@ -30,13 +31,13 @@ build/packages.stamp: scripts/packages.sh | build/java.stamp
 	scripts/packages.sh
 	@touch $@
 
-# What is enough to run a Kafka.
+# The minimum for running Kafka.
 build/java.stamp: scripts/packages.sh
 	@mkdir -p $(@D)
 	scripts/packages.sh java
 	@touch $@
 
-# Programs that tierfs is only compared with.
+# Programs that only the benchmarks use, for comparison.
 build/bench-packages.stamp: scripts/packages.sh
 	@mkdir -p $(@D)
 	scripts/packages.sh bench
@@ -54,7 +55,7 @@ build/kafka/classes.stamp: $(DRIVER_SRC) build/kafka/libs.stamp
 	mv build/kafka/driver.new build/kafka/driver.jar
 	@touch $@
 
-# With it a JVM starts in about two thirds of the time.
+# With the class archive, a JVM starts in about two thirds of the time.
 build/kafka/archive.stamp: build/kafka/classes.stamp scripts/kafka-archive.sh
 	scripts/kafka-archive.sh build/kafka
 	@touch $@
@@ -72,29 +73,31 @@ build/promtool: scripts/promtool.sh
 lint: build/packages.stamp
 	@unformatted=$$(find . -path ./build -prune -o -name '*.go' -print0 | xargs -0 gofmt -l); \
 	if [ -n "$$unformatted" ]; then echo "not formatted by gofmt:"; echo "$$unformatted"; exit 1; fi
+	find .ci integration packaging scripts -type f \( -name '*.sh' -o -path .ci/run \) -print0 | xargs -0 shellcheck -x
 	go build -o build/lint ./internal/tools/lint
 	go vet -vettool=$(CURDIR)/build/lint ./... # all checks of vet and staticcheck
-	go test -count=1 ./internal/tools/imports ./internal/tools/lint ./internal/tools/released # -count=1: the cache of results does not know what `go list` reads
+	go test -count=1 ./internal/tools/imports ./internal/tools/lint ./internal/tools/released # the test cache does not track what `go list` reads
 	go test -run TestReleased ./cmd/tierfs
 
-# All tests but the next ones, up to a real mount under a real Kafka. On a new machine much of the set-up waits for registries: compile meanwhile.
+# All tests except those of `faults`, including a real mount under a real Kafka. On a new machine the
+# set-up mostly waits for downloads, so the code is compiled at the same time.
 test:
 	@$(MAKE) --no-print-directory -j3 setup compiled
 	scripts/sandbox.sh --no-flush scripts/test.sh
 
-# What happens when disks, stores, processes and machines fail.
+# Tests in which disks, stores, processes and machines fail.
 faults: setup
 	scripts/sandbox.sh --no-flush scripts/faults.sh
 
-# The same code under the race detector, which makes it several times as slow.
+# Tests under the race detector, which makes them several times slower.
 race: setup
 	scripts/sandbox.sh --no-flush scripts/race.sh
 
-# What has to be green before a change is on main.
+# The checks that must pass before a change is merged.
 ci:
 	.ci/run
 
-# What must hold on every kernel and under every systemd, on Debian's kernels in virtual machines and with three versions of systemd. Where KVM does not work the
+# Tests on Debian's kernels in virtual machines, and under three versions of systemd. Without KVM the
 # machines are emulated, which takes hours on two busy cores.
 test-kernels: build/kernels.stamp build/systemd.stamp
 	TIERFS_KERNELS=$(CURDIR)/build/kernels TIERFS_SYSTEMD_ROOT=$(CURDIR)/build/systemd \
@@ -114,7 +117,8 @@ build/kernels.stamp: scripts/kernels.sh scripts/packages.sh
 	scripts/kernels.sh build/kernels
 	@touch $@
 
-# The story in words: a broker's directory adopted in place, tiered, evicted, read back. Leaves nothing behind, but needs Java and Kafka's jars.
+# Adopts a broker's directory in place, tiers and evicts its segments, and reads them back. The demo
+# needs Java and Kafka's jars, and leaves nothing else behind.
 demo: build/kafka/classes.stamp
 	@scripts/sandbox.sh go run ./integration/demo
 
@@ -122,13 +126,13 @@ demo: build/kafka/classes.stamp
 bench: setup build/bench-packages.stamp
 	@scripts/sandbox.sh go run ./integration/bench
 
-# Only cold reads: against GETs of the same store by hand, other programs that mount it, and local data.
+# Only cold reads, compared with raw GETs, other programs that mount the store, and local data.
 bench-cold: setup build/bench-packages.stamp
 	@scripts/sandbox.sh go run ./integration/bench -only cold,cold-fio,cold-cost,cold-seek,cold-cached,cold-mounts,cold-consumer,cold-backfill -chart
 
-# Every fuzz target for a minute, the races with all of their interleavings, the integration tests with longer outages, more rounds
-# and every kind of disk, the contract of the stores with the race detector and against one more emulator, a sweep over a million objects,
-# and 20,000 seeds of the model test of disasters.
+# Every fuzz target for a minute; all interleavings of the race tests; the integration tests with
+# longer outages, more rounds and every kind of disk; the store contract under the race detector and
+# against one more emulator; a sweep over a million objects; and 20,000 seeds of the disaster model.
 soak: setup fuzz
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -race -count=1 -timeout 60m ./tier ./upload ./fs ./holder ./internal/session
 	scripts/sandbox.sh go test -race -count=1 -timeout 60m ./chunkcache -run TestModel -rapid.checks=1000
@@ -146,7 +150,8 @@ packages:
 	rm -rf build/dist
 	VERSION=$(VERSION) packaging/build.sh build/dist $(or $(ARCHS),amd64 arm64)
 
-# Installs, upgrades and removes them on copies of this machine, runs those for arm64, and installs by `go install`.
+# Installs, upgrades and removes the packages on copies of this machine, runs the arm64 binaries, and
+# tests `go install`.
 test-packages: packages build/packaging.stamp
 	cd packaging/packager && go vet . && go test .
 	rm -rf build/dist-old

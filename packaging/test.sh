@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# test.sh OLD NEW: installs the deb and the rpm of directory OLD, upgrades them to those of NEW under a living mount with a writer, and removes
+# test.sh OLD NEW: installs the deb and the rpm of directory OLD, upgrades them to those of NEW under a running mount with a writer, and removes
 # them; then runs what NEW has for arm64, and the container image. All of it happens in namespaces and on copies of this machine's root
 # directory, which vanish at the end. Run it in scripts/sandbox.sh, as root.
 set -euo pipefail
@@ -40,6 +40,7 @@ wait_for() {
 }
 
 # life ROOT INSTALL REMOVE OLD NEW: the commands take a package, or its name, as their last argument.
+# shellcheck disable=SC2086,SC2015 # the commands have several words; fail must run if either test fails
 life() {
   local root=$1 install=$2 remove=$3 was=$4 now=$5 log=$1.log segment=srv/broker/kafka/orders-0/00000000000000000000.log
   cp "$was" "$root/packages/old" && cp "$now" "$root/packages/new"

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# kafka-archive.sh DIR: stores the classes of Kafka and of the client driver as the JVM needs them in memory, in DIR/classes.jsa. DIR has the jars in libs and driver.jar.
-# A JVM uses the archive only with the same class path, so the order here is that of integration/kafka/install.go: the driver, then the jars by name.
+# kafka-archive.sh DIR: creates DIR/classes.jsa, a class data sharing archive of the Kafka jars in
+# DIR/libs and of DIR/driver.jar. A JVM uses the archive only with the same class path, so the order
+# must match integration/kafka/install.go: the driver, then the jars sorted by name.
 set -euo pipefail
 dir=$(cd "$1" && pwd -P)
 work=$(mktemp -d)
@@ -12,4 +13,4 @@ timeout -k 5 300 java -Xms64m -Xmx1g -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -X
   tierfs.driver.Rehearsal "$work" >"$work/log" 2>&1 || { cat "$work/log" >&2; exit 1; }
 [ -s "$work/classes.jsa" ] || { cat "$work/log" >&2; echo "the JVM has made no archive" >&2; exit 1; }
 mv -f "$work/classes.jsa" "$dir/classes.jsa.new"
-mv -f "$dir/classes.jsa.new" "$dir/classes.jsa" # at once: a test may start a JVM now
+mv -f "$dir/classes.jsa.new" "$dir/classes.jsa" # atomically, because a test may be starting a JVM

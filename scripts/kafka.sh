@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# kafka.sh LIBS: puts the jars of an unmodified Kafka, as integration/kafka/pom.xml names them, into the directory LIBS.
+# kafka.sh LIBS: downloads the unmodified Kafka jars that integration/kafka/pom.xml names into LIBS.
 set -euo pipefail
 libs=$1
 pom=$(dirname "$0")/../integration/kafka/pom.xml
@@ -7,7 +7,7 @@ pom=$(dirname "$0")/../integration/kafka/pom.xml
 rm -rf "$libs"
 mkdir -p "$libs"
 libs=$(cd "$libs" && pwd)
-for try in 1 2 3; do # a registry that is slow for a moment is no reason to fail
+for try in 1 2 3; do # retry the download if the registry is briefly slow
   mvn -q -B -Dstyle.color=never -f "$pom" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$libs" && break
   [ "$try" -lt 3 ] || { echo "maven could not fetch Kafka's jars" >&2; exit 1; }
 done

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# kernels.sh DIR: fetches Debian's kernel packages for `make test-kernels`, and unpacks from each what a virtual machine needs: DIR/VERSION/vmlinuz and DIR/VERSION/*.ko.
-# Nothing is installed.
+# kernels.sh DIR: downloads Debian's kernel packages for `make test-kernels` without installing them,
+# and extracts DIR/VERSION/vmlinuz and DIR/VERSION/*.ko for a virtual machine.
 set -euo pipefail
 
-packages=(linux-image-cloud-amd64 linux-image-6.12-cloud-amd64) # the names that always depend on the newest one: of Debian 12 these are 6.1 and 6.12
+packages=(linux-image-cloud-amd64 linux-image-6.12-cloud-amd64) # metapackages; in Debian 12 they select 6.1 and 6.12
 modules=(virtio virtio_ring virtio_pci_modern_dev virtio_pci_legacy_dev virtio_pci virtio_blk fuse loop) # some are part of newer kernels
 
 dir=$(realpath -m "$1")

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# packages.sh [java|bench|kernels|packaging]: installs the Debian packages that the build, the tests and the benchmarks run, but only those that are
-# missing; with java only what runs Kafka, with bench also the programs that only benchmarks run, with kernels or packaging those that only
-# `make test-kernels` or `make test-packages` runs.
+# packages.sh [java|bench|kernels|packaging]: installs the missing Debian packages that the build and
+# the tests need. With java it installs only enough to run Kafka. The other groups add the packages
+# for `make bench`, `make test-kernels` and `make test-packages`.
 set -euo pipefail
 group=${1:-tests}
 
 commands=() missing=()
-need() { # need COMMAND PACKAGE...: the packages, if the command is not there
+need() { # need COMMAND PACKAGE...: installs the packages if the command is missing
   local command=$1
   shift
   commands+=("$command")
@@ -19,6 +19,7 @@ if [ "$group" != java ]; then
   need gcc gcc libc6-dev # the race detector links with cgo
   need fio fio
   need strace strace
+  need shellcheck shellcheck
   need mkfs.ext4 e2fsprogs
   need mkfs.xfs xfsprogs
   need mkfs.btrfs btrfs-progs
@@ -26,7 +27,7 @@ if [ "$group" != java ]; then
   need systemd-analyze systemd
   need node nodejs
   need npm npm
-  need chromium-headless-shell chromium-headless-shell # shows the page of the HTTP listener
+  need chromium-headless-shell chromium-headless-shell # for the tests of the web page
   [ -e /usr/include/stdlib.h ] || missing+=(libc6-dev)
 fi
 if [ "$group" = bench ]; then

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# promtool.sh FILE: puts promtool, which checks alert rules and metrics, into FILE. It is taken out of Debian's package of Prometheus; nothing is installed.
+# promtool.sh FILE: extracts promtool, which checks alert rules and metrics, from Debian's Prometheus
+# package into FILE, without installing the package.
 set -euo pipefail
 file=$(realpath -m "$1")
 work=$(mktemp -d)
@@ -7,6 +8,6 @@ trap 'rm -rf "$work"' EXIT
 cd "$work"
 apt-get -q -o DPkg::Lock::Timeout=300 update
 apt-get -q -o APT::Sandbox::User=root download prometheus
-dpkg-deb --fsys-tarfile prometheus_*.deb | tar -x --touch ./usr/bin/promtool # with the time of the package, make would fetch it again and again
+dpkg-deb --fsys-tarfile prometheus_*.deb | tar -x --touch ./usr/bin/promtool # with the package's mtime, make would always rebuild the target
 mkdir -p "$(dirname "$file")"
 mv usr/bin/promtool "$file"

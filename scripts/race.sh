@@ -1,14 +1,16 @@
 #!/usr/bin/env bash
-# race.sh: the race detector, on the packages in which goroutines meet, and on a tierfs under a real Kafka; run by `make race` inside scripts/sandbox.sh.
+# race.sh: runs the race detector on the packages with concurrency, and on tierfs under a real Kafka.
+# `make race` runs it inside scripts/sandbox.sh.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/logs.sh
 
-# The rest starts real programs, or links the providers' SDKs, whose code takes minutes to compile once more: `make soak` does that.
-packages=$(go list ./... | grep -vE '/(cmd/tierfs|integration|internal/(imports|lint|released)|objstore/(azure|backend|gcs|s3))(/|$)')
-export GOFLAGS="${GOFLAGS-} -vet=off" # `make lint` has looked
+# The excluded packages start real programs, or link the providers' SDKs, which take minutes to
+# compile with the race detector. `make soak` covers them.
+packages=$(go list ./... | grep -vE '/(cmd/tierfs|integration|internal/tools|objstore/(azure|backend|gcs|s3))(/|$)')
+export GOFLAGS="${GOFLAGS-} -vet=off" # `make lint` runs vet
 
-# Two tests of fs do one thing after the other, with thousands of files.
+# The two skipped tests of fs are sequential, and use thousands of files.
 # shellcheck disable=SC2086
 go test -race -p 4 -timeout 20m -skip '^(TestLargeDirectory|TestPosixOneProc)$' $packages | tee "$logs/units"
 TIERFS_RACE=1 go test -count=1 -timeout 20m -parallel 4 \

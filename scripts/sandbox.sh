@@ -1,9 +1,13 @@
 #!/usr/bin/env bash
-# sandbox.sh [--no-flush|--memory] COMMAND...: runs a command with a temporary directory of its own as TMPDIR and leaves nothing of it behind:
-# a tierfs mount below it that a killed test could not take down is detached, then the directory is removed.
-# Tests flush all the time. --no-flush: the directory is a disk in a file, for which an fsync does not wait for the disk below.
-# --memory: it is a tmpfs, where that takes half of the processor time.
-# It makes the setting of packaging/sysctl, because tests kill daemons all the time, and leaves it: others may run at the same time.
+# sandbox.sh [--no-flush|--memory] COMMAND...: runs a command with a private TMPDIR. Afterwards it
+# detaches any mount that a killed test left there, and removes the directory.
+#
+# The tests call fsync constantly, so two options make it cheap:
+#   --no-flush  TMPDIR is a loop device whose fsync does not wait for the underlying disk.
+#   --memory    TMPDIR is a tmpfs, which needs half the CPU time.
+#
+# The script applies the setting of packaging/sysctl, because the tests kill daemons. It does not
+# restore the old value, because other sandboxes may be running.
 set -uo pipefail
 
 flush=yes memory=no
@@ -15,7 +19,7 @@ esac
 root=$(mktemp -d "${TMPDIR:-/tmp}/tierfs-run-XXXXXXXX") || exit 1
 root=$(cd "$root" && pwd -P)
 
-no_flush() { # the file has no name from here on: it is gone with the mount
+no_flush() { # the image is unlinked, so it disappears with the mount
   local disk=$root.disk
   truncate -s "$(df --output=avail -B1 "$root" | tail -n 1)" "$disk" &&
     mkfs.ext4 -q -F -m 0 -O ^has_journal -E nodiscard,lazy_itable_init=1 "$disk" &&
@@ -24,7 +28,8 @@ no_flush() { # the file has no name from here on: it is gone with the mount
   rm -f -- "$disk"
   return "$status"
 }
-# trim gives back the room of deleted files now and then. The option "discard" would make each unlink wait for the disk below.
+# trim periodically frees the space of deleted files. The mount option "discard" would make each
+# unlink wait for the underlying disk.
 trim() {
   local pause
   trap 'kill "$pause"; exit' TERM
@@ -53,11 +58,12 @@ chmod 755 "$root" # tests act as other users, too
 
 echo 0 2>/dev/null >/proc/sys/vm/compact_unevictable_allowed || true
 
-mounts() { # the mount points below our own root, the deepest first
+mounts() { # the mount points below $root, deepest first
   awk -v root="$root/" 'index($5, root) == 1 { print $5 }' /proc/self/mountinfo | sort -r
 }
+# shellcheck disable=SC2317 # called by the EXIT trap
 clean_up() {
-  trap '' PIPE # nobody may be left to read what it says
+  trap '' PIPE # the reader of the output may have exited
   if [ "$flush" = no ]; then
     kill "$trimmer"
     wait "$trimmer"
@@ -67,7 +73,7 @@ clean_up() {
   if [ -n "$left" ]; then
     while read -r point; do
       echo "left mounted, detached now: $point" >&2
-      umount -f -- "$point" 2>/dev/null || umount -l -- "$point" || true # by force: who waits for a dead daemon can go
+      umount -f -- "$point" 2>/dev/null || umount -l -- "$point" || true # -f releases processes that wait for a dead daemon
     done <<<"$left"
   fi
   [ -z "$(mounts)" ] || return

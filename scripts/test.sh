@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# test.sh: every test but those of faults.sh, once, cheapest first; run by `make test` inside scripts/sandbox.sh. Stops at the first failure.
+# test.sh: runs every test except those of faults.sh once, cheapest first, and stops at the first
+# failure. `make test` runs it inside scripts/sandbox.sh.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/faults.sh
@@ -7,15 +8,15 @@ cd "$(dirname "$0")/.."
 
 brokers=github.com/tierfs/tierfs/integration
 packages=$(go list ./... | grep -vE "/internal/tools/(imports|lint|released)$|^$brokers(/crash|/powercut)?$") # `make lint` runs the first three
-# These need a real disk, and wait most of the time: for it, for real programs and for limits of time.
+# These packages need a real disk, and mostly wait for the disk, for other programs and for timeouts.
 slow=$(grep -E '/(cmd/tierfs|integration|internal/sys|objstore/(azure|gcs|s3))(/|$)' <<<"$packages")
 units=$(grep -vxF "$slow" <<<"$packages" | grep -v '/fs$')
 
-export GOFLAGS="${GOFLAGS-} -vet=off" # `make lint` has looked
+export GOFLAGS="${GOFLAGS-} -vet=off" # `make lint` runs vet
 
 beside() {
-  # The file system in both modes of writing. What the second run leaves out has both by itself; what the last one runs needs more of fallocate(2)
-  # than a tmpfs can.
+  # The file system is tested in both write modes. The tests that the second run skips cover both
+  # modes themselves. The tests of the third run need fallocate(2) modes that tmpfs lacks.
   local disk='^(TestFallocateModes|TestModel.*|TestRaces)$'
   scripts/sandbox.sh --memory go test -timeout 20m -skip "$disk" ./fs
   TIERFS_FS_TEST_WRITES=writeback go test -timeout 20m -skip '^(TestKilledServers|Test(Mapped)?WriteWhileStoreHangs)$' ./fs
@@ -26,7 +27,7 @@ beside() {
 beside >"$logs/beside" 2>&1 &
 beside=$!
 
-echo "== unit tests" # on a real file system "make race" runs them
+echo "== unit tests" # "make race" runs them on a real file system
 # shellcheck disable=SC2086
 scripts/sandbox.sh --memory go test -p 4 -timeout 20m $units | tee "$logs/units"
 
