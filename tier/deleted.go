@@ -27,15 +27,3 @@ func (v *Volume) brokerDeleted(d Dir, name string, bytes int64, was State) {
 	}
 	v.log.Debug("deleted by the broker", "partition", path, "segment", name, "bytes", bytes, "was", was.String())
 }
-
-// storeDeleted logs that the store has no object of an upload any more, or that this volume does not need the shared one any more.
-func (v *Volume) storeDeleted(d doomed) {
-	if len(d.keys) == 0 || !v.log.Enabled(context.Background(), slog.LevelDebug) {
-		return
-	}
-	what := "deleted from the store"
-	if d.Record.Shared() {
-		what = "released the reference to a shared object; the object is deleted when no volume references it"
-	}
-	v.log.Debug(what, "object", d.keys[len(d.keys)-1], "bytes", d.Record.Size)
-}

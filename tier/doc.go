@@ -28,4 +28,7 @@
 // a directory's listings; then the volume's catalog lock; then the lock of the
 // registry's entries, which is a leaf. [source.Registry.Lock] comes before the catalog
 // lock. Lookups take no lock.
+//
+// The locks of the deletion queue and of unlinkedFiles are leaves, and may be taken under any of
+// these. Package internal/deletion explains why no lock covers both the queue and the catalog.
 package tier

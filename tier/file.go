@@ -275,8 +275,8 @@ func (f *File) Closed(write bool) {
 		f.cleaned()
 	}
 	if f.opens.Add(-1) == 0 {
-		f.v.unretain(f)
-		f.v.wakeRetirer()
+		f.v.unlinked.unretain(f)
+		f.v.deletions.Wake()
 	}
 }
 

@@ -112,7 +112,7 @@ func (h *Held) Named() error {
 func (h *Held) Abort() error {
 	var errs []error
 	for _, rec := range h.shared() {
-		if err := h.v.buryMarker("hold:abort", h.v.dirs.intents, source.UploadFile(rec), rec); err != nil && !errors.Is(err, unix.ENOENT) {
+		if err := h.v.deletions.MoveMarker("hold:abort", h.v.dirs.intents, source.UploadFile(rec), rec); err != nil && !errors.Is(err, unix.ENOENT) {
 			errs = append(errs, err)
 		}
 	}
@@ -126,7 +126,7 @@ func (v *Volume) GiveBack(records []marker.Record) error {
 		return err
 	}
 	for _, rec := range shared {
-		v.buried(rec)
+		v.deletions.Add(rec)
 	}
 	return nil
 }

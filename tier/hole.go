@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/deletion"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/marker"
@@ -110,7 +111,7 @@ func (p *Partition) noteHoles(alone []uint64, since time.Time, version int) bool
 		p.holes[start] = h
 	}
 	if len(before) > 0 && len(found) == 0 {
-		v.resumeTombstones()
+		v.deletions.Unblock()
 	}
 	path := p.path
 	v.mu.Unlock()
@@ -154,7 +155,7 @@ func (p *Partition) forgetHole(start uint64) {
 	}
 	delete(p.holes, start)
 	if len(p.holes) == 0 {
-		p.v.resumeTombstones()
+		p.v.deletions.Unblock()
 	}
 }
 
@@ -167,26 +168,17 @@ func (v *Volume) recheckHole(l link) {
 	}
 }
 
-// resumeTombstones makes the tombstones due again that waited for a hole or a quarantine to
-// go. The caller holds v.mu.
-func (v *Volume) resumeTombstones() {
-	for _, t := range v.tombstones {
-		if t.waits {
-			t.waits, t.Due = false, time.Now()
-		}
-	}
-	v.wakeRetirer()
-}
-
 // waitForHoles notes the partitions that have holes, of those in which some are
 // known or that tombstones name, or may name.
-func (v *Volume) waitForHoles(u *use, due []Tombstone) {
+func (v *Volume) waitForHoles(u *deletion.Usage, candidates []marker.Record) {
 	asked := map[marker.Incarnation]bool{}
-	for _, t := range due {
-		asked[t.Record.Incarnation] = true
+	for _, rec := range candidates {
+		asked[rec.Incarnation] = true
 	}
 	look := map[*Partition]marker.Incarnation{}
-	u.all = u.all || v.Unread() > 0 // any of the tombstones may name what is still to be read
+	if v.Unread() > 0 { // any of the tombstones may name what is still to be read
+		u.BlockAll()
+	}
 	v.mu.RLock()
 	for _, p := range v.partitions {
 		inc := p.state.ID()
@@ -196,12 +188,8 @@ func (v *Volume) waitForHoles(u *use, due []Tombstone) {
 	}
 	v.mu.RUnlock()
 	for p, inc := range look {
-		switch {
-		case !p.holed():
-		case inc.IsZero():
-			u.all = true
-		default:
-			u.waits[inc] = true
+		if p.holed() {
+			u.Block(inc)
 		}
 	}
 }

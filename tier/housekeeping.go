@@ -5,35 +5,47 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-// Housekeeping returns what the source remembers of its comparisons with the store. A file that cannot be read counts as none: they
-// begin anew, but nothing is swept that was there before.
-func (v *Volume) Housekeeping() source.Housekeeping {
-	v.owner.keeping.Lock()
-	defer v.owner.keeping.Unlock()
-	return v.loadHousekeeping()
+// housekeepingFile serializes access to the file with the state of the volume's comparisons with
+// the store.
+type housekeepingFile struct {
+	stateDir int // a descriptor that belongs to the volume
+	step     source.StepFunc
+	log      *slog.Logger
+
+	mu sync.Mutex // held while the file is read or written; taken before Volume.mu
 }
 
-func (v *Volume) loadHousekeeping() (h source.Housekeeping) {
-	err := source.ReadJSON(v.dirs.base, source.HousekeepingFile, &h)
+// read returns the state. If the file is unreadable, the comparisons start over as after a
+// takeover, so that no object that exists now is ever collected as an orphan.
+func (k *housekeepingFile) read() source.Housekeeping {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.readLocked()
+}
+
+func (k *housekeepingFile) readLocked() (h source.Housekeeping) {
+	err := source.ReadJSON(k.stateDir, source.HousekeepingFile, &h)
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
 		return h
 	}
-	v.log.Warn("cannot read the housekeeping state; housekeeping starts over", "err", err)
+	k.log.Warn("cannot read the housekeeping state; housekeeping starts over", "err", err)
 	return source.Housekeeping{Taken: time.Now(), Renew: true}
 }
 
-// NoteHousekeeping changes what the source remembers, durably.
-func (v *Volume) NoteHousekeeping(change func(*source.Housekeeping)) error {
-	v.owner.keeping.Lock()
-	defer v.owner.keeping.Unlock()
-	h := v.loadHousekeeping()
+// update changes the state durably.
+func (k *housekeepingFile) update(change func(*source.Housekeeping)) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	h := k.readLocked()
 	change(&h)
-	return v.step("housekeeping:note", func() error { return source.WriteJSON(v.dirs.base, source.HousekeepingFile, h) })
+	return k.step("housekeeping:note", func() error { return source.WriteJSON(k.stateDir, source.HousekeepingFile, h) })
 }
 
 // noteTaken keeps, before a claim that only an operator can justify, that the store may have objects which this source does not

@@ -281,7 +281,7 @@ func (v *Volume) unnamed(f *File, l link) {
 	}
 	v.recheckHole(l)
 	if f.state == Quarantined {
-		v.resumeTombstones()
+		v.deletions.Unblock()
 	}
 	v.recountLocked(f)
 }

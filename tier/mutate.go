@@ -181,7 +181,7 @@ func (v *Volume) emptyRemote(f *File) error {
 		return err
 	}
 	if len(f.links) == 0 { // its tombstone is there
-		v.rewritten(f)
+		v.unlinked.makeLocal(f)
 		return nil
 	}
 	if err := v.localName("truncate:name", f, Uploaded); err != nil {

@@ -33,11 +33,9 @@ func (w *world) wantNoTombstone() {
 func TestGraceOfReadsUnderWay(t *testing.T) {
 	w := newWorld(t, 3)
 	f, fd := w.unlinkRemote()
-	w.v.mu.Lock()
-	for _, stone := range w.v.tombstones { // it was unlinked long ago
-		stone.Due = time.Now().Add(-time.Hour)
+	for _, stone := range w.v.Tombstones() { // it was unlinked long ago
+		w.v.deletions.RestartGrace(stone.Record, time.Now().Add(-w.grace-time.Hour))
 	}
-	w.v.mu.Unlock()
 	before := time.Now().Add(-time.Minute)
 	if due, _ := w.v.Due(before, 10); len(due) != 1 {
 		t.Fatalf("due: %v", due)
@@ -69,7 +67,7 @@ func TestTombstoneWrittenWhileItGoes(t *testing.T) {
 			w.step = func(s string) {
 				if s == at {
 					w.step = nil
-					w.do(w.v.removeTombstone(due[0]))
+					w.do(w.v.deletions.Remove(due[0]))
 				}
 			}
 			w.do(w.v.Rehydrate(t.Context(), f))

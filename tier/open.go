@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/coldread"
+	"github.com/tierfs/tierfs/internal/deletion"
 	"github.com/tierfs/tierfs/internal/reserve"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
@@ -45,11 +46,7 @@ func Open(ctx context.Context, opt Options) (*Volume, error) {
 		opt: opt, root: opt.Root, log: opt.Log,
 		files:      map[handle.Handle]*File{},
 		partitions: map[handle.Handle]*Partition{},
-		tombstones: map[string]*Tombstone{},
-		releases:   map[string]*releasing{},
 		renewed:    map[marker.HoldID]bool{},
-		unlinked:   map[handle.Handle]nameless{},
-		retire:     make(chan struct{}, 1),
 		asking:     make(chan struct{}, 1),
 	}
 	cold := coldread.Options{
@@ -61,7 +58,7 @@ func Open(ctx context.Context, opt Options) (*Volume, error) {
 	}
 	v.cold = coldread.New(cold)
 	v.swaps.init()
-	v.retained.dir, v.planted.notes = -1, -1
+	v.planted.notes = -1
 	if v.log == nil {
 		v.log = slog.New(slog.DiscardHandler)
 	}
@@ -69,6 +66,9 @@ func Open(ctx context.Context, opt Options) (*Volume, error) {
 		return nil, err
 	}
 	v.reserve = reserve.Open(reserve.Options{StateDir: v.dirs.base, Partitions: v.countPartitions, Log: v.log, Point: v.point})
+	v.deletions = deletion.NewQueue(deletion.QueueOptions{Dir: v.dirs.tombstones, Grace: opt.DeleteGrace, Step: v.step, Log: v.log})
+	v.unlinked = newUnlinkedFiles(v.dirs, v.deletions, v.reserve, v.log)
+	v.housekeeping = &housekeepingFile{stateDir: v.dirs.base, step: v.step, log: v.log}
 	v.ticks.begin(opt.Takeover)
 	if err := v.boot(ctx); err != nil {
 		_ = v.Close()
@@ -87,7 +87,8 @@ func (v *Volume) boot(ctx context.Context) (err error) {
 	if err := v.loadIdentity(); err != nil {
 		return err
 	}
-	v.group = v.newGroup()
+	v.group = newGroup(v.opt, v.Identity())
+	v.membership = &membership{group: v.group, prefix: v.opt.Share.Prefix, groupName: v.ShareGroup, partitions: v.replicaPaths}
 	v.renew.Store(v.Housekeeping().Renew)
 	if err := v.loadForm(); err != nil {
 		return err
@@ -95,6 +96,7 @@ func (v *Volume) boot(ctx context.Context) (err error) {
 	if v.registry, err = source.LoadRegistry(v.dirs.partitions, v.step, v.log); err != nil {
 		return err
 	}
+	v.collector = newCollector(v)
 	if err := v.decideLayout(); err != nil {
 		return err
 	}
@@ -184,7 +186,7 @@ func (v *Volume) LockFD() int { return v.dirs.lock }
 func (v *Volume) Close() error {
 	v.scanner.close()
 	v.planted.close()
-	v.retained.close()
+	v.unlinked.close()
 	v.reserve.Close()
 	v.dirs.close()
 	return nil

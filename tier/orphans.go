@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/deletion"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/layout"
@@ -17,93 +17,61 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// An orphan is an upload that the store has and nothing names, such as one whose PUT took effect long after it was given up. It gets
-// a tombstone, and goes as every object goes.
+// An orphan is an upload that is in the store although no intent, marker or tombstone references
+// it, for example because its PUT took effect long after the attempt was abandoned. An orphan gets
+// a tombstone, and is then garbage-collected like any other upload.
 
-// maxPending is Options.DeletePending where that is 0.
+// maxPending is the default of Options.DeletePending.
 const maxPending = 5000
 
-// BuryOrphans makes tombstones of those uploads that nothing names and whose objects are all older than before, by the store's
-// clock. It fails if the store does not say that this mount owns the volume, and if a partition cannot be read. It takes two requests.
+// BuryOrphans writes tombstones for the given uploads that are orphans and whose objects are all
+// older than before, by the store's clock. It fails unless the store confirms that this mount owns
+// the volume, which takes two requests.
 func (v *Volume) BuryOrphans(ctx context.Context, all []source.Upload, before time.Time) (source.Buried, error) {
-	var done source.Buried
 	if err := v.CheckOwner(objstore.WithPriority(ctx, objstore.Housekeeping)); err != nil {
-		return done, err
+		return source.Buried{}, err
 	}
-	b, err := v.beginBurial(all)
+	pass, err := newOrphanPass(v, all)
 	if err != nil {
-		return done, err
+		return source.Buried{}, err
 	}
 	for _, u := range all {
 		if err := ctx.Err(); err != nil {
-			return done, err
+			return pass.result, err
 		}
-		if !u.Newest.Before(before) || b.named(u.Record) {
+		if !u.Newest.Before(before) || pass.referenced(u.Record) {
 			continue
 		}
-		if err := b.bury(u, &done); err != nil {
-			return done, err
+		if err := pass.collect(u); err != nil {
+			return pass.result, err
 		}
 	}
-	return done, nil
+	return pass.result, nil
 }
 
-// bury makes a tombstone of an upload that nothing names, if it may, and counts it.
-func (b *burial) bury(u source.Upload, done *source.Buried) error {
-	b.v.registry.Lock() // the tombstone needs the registry's entry of its incarnation, which nothing else may need
-	defer b.v.registry.Unlock()
-	switch may, err := b.mayBury(u); {
-	case err != nil:
-		return err
-	case may == isForeign:
-		done.Foreign++
-		return nil
-	case may == mustWait:
-		done.Held++
-		return nil
-	}
-	if err := b.v.buryOrphan(u.Record); err != nil {
-		return err
-	}
-	b.pending[u.Record.Incarnation]++
-	done.Uploads++
-	done.Bytes += u.Bytes()
-	return nil
+// orphanPass is the state of one call of [Volume.BuryOrphans]. It is not safe for concurrent use.
+type orphanPass struct {
+	v         *Volume
+	takenOver time.Time // older objects may belong to the disk that owned the volume until then
+	usage     *deletion.Usage
+	tracked   map[uploadKey]bool         // has an intent or a tombstone
+	pending   map[marker.Incarnation]int // the number of tombstones
+	markers   map[marker.Incarnation]dirMarkers
+	result    source.Buried
 }
 
-// buryOrphan writes a tombstone of which only the name counts: nobody knows more of the upload.
-func (v *Volume) buryOrphan(rec marker.Record) error {
-	err := v.step("sweep:tombstone", func() error {
-		return durable.WriteFile(v.dirs.tombstones, source.UploadFile(rec), nil, 0o600)
-	})
-	if err == nil {
-		v.buried(rec)
-	}
-	return err
+// dirMarkers describes the marker files in a partition's directory.
+type dirMarkers struct {
+	uploads    map[uploadKey]bool
+	unreadable bool // at least one marker file cannot be read
 }
 
-// burial is what is known of a volume while its orphans are looked at.
-type burial struct {
-	v       *Volume
-	taken   time.Time
-	use     use
-	known   map[uploadKey]bool         // by an intent or a tombstone
-	pending map[marker.Incarnation]int // tombstones
-	markers map[marker.Incarnation]found
-}
-
-// found is what the markers in a partition's directory name.
-type found struct {
-	uploads map[uploadKey]bool
-	unread  bool // one of them cannot be read
-}
-
-// beginBurial looks at all that may name an upload. In this order nothing is missed on its way: an intent becomes a record or a
-// tombstone, a record a tombstone.
-func (v *Volume) beginBurial(all []source.Upload) (*burial, error) {
-	b := &burial{
-		v: v, taken: v.Housekeeping().Taken,
-		known: map[uploadKey]bool{}, pending: map[marker.Incarnation]int{}, markers: map[marker.Incarnation]found{},
+// newOrphanPass reads the intents, the catalog and the tombstones. This order misses no upload that
+// changes state meanwhile: an intent becomes a marker or a tombstone, and a marker a tombstone.
+func newOrphanPass(v *Volume, all []source.Upload) (*orphanPass, error) {
+	p := &orphanPass{
+		v: v, takenOver: v.housekeeping.read().Taken,
+		tracked: map[uploadKey]bool{}, pending: map[marker.Incarnation]int{}, markers: map[marker.Incarnation]dirMarkers{},
 	}
 	names, err := sys.Names(v.dirs.intents)
 	if err != nil {
@@ -111,68 +79,96 @@ func (v *Volume) beginBurial(all []source.Upload) (*burial, error) {
 	}
 	for _, name := range names {
 		if rec, err := source.ParseUpload(name); err == nil {
-			b.known[keyOf(rec)] = true
+			p.tracked[keyOf(rec)] = true
 		}
 	}
-	asked := make([]Tombstone, len(all))
+	candidates := make([]marker.Record, len(all))
 	for i, u := range all {
-		asked[i].Record = u.Record
+		candidates[i] = u.Record
 	}
-	b.use = v.inUse(asked)
-	for _, t := range v.Tombstones() {
-		b.known[keyOf(t.Record)] = true
-		b.pending[t.Record.Incarnation]++
+	p.usage = v.inUse(candidates)
+	for _, t := range v.deletions.List() {
+		p.tracked[keyOf(t.Record)] = true
+		p.pending[t.Record.Incarnation]++
 	}
 	v.mu.RLock()
 	defer v.mu.RUnlock()
-	for _, p := range v.partitions {
-		b.use.all = b.use.all || p.unread
+	for _, partition := range v.partitions {
+		if partition.unread {
+			p.usage.BlockAll()
+		}
 	}
-	return b, nil
+	return p, nil
 }
 
-func (b *burial) named(rec marker.Record) bool { return b.known[keyOf(rec)] || b.use.live[keyOf(rec)] }
+func (p *orphanPass) referenced(rec marker.Record) bool {
+	return p.tracked[keyOf(rec)] || p.usage.Referenced(rec)
+}
 
-// verdict says whether an orphan gets a tombstone.
+// collect writes a tombstone for an unreferenced upload if that is safe, and counts the outcome.
+func (p *orphanPass) collect(u source.Upload) error {
+	// The tombstone needs its incarnation's registry entry, which may have no other user yet.
+	p.v.registry.Lock()
+	defer p.v.registry.Unlock()
+	switch verdict, err := p.classify(u); {
+	case err != nil:
+		return err
+	case verdict == isForeign:
+		p.result.Foreign++
+		return nil
+	case verdict == mustWait:
+		p.result.Held++
+		return nil
+	}
+	if err := p.v.deletions.AddOrphan(u.Record); err != nil {
+		return err
+	}
+	p.pending[u.Record.Incarnation]++
+	p.result.Uploads++
+	p.result.Bytes += u.Bytes()
+	return nil
+}
+
+// verdict says whether an unreferenced upload gets a tombstone.
 type verdict int
 
 const (
 	isOrphan  verdict = iota
-	mustWait          // something of its partition cannot be found or read, or too many wait already
-	isForeign         // it may be of another life of the volume, or of a later version
+	mustWait          // its partition has a missing or unreadable file, or too many tombstones
+	isForeign         // it may belong to an earlier disk of the volume, or to a later version
 )
 
-// mayBury decides about an upload that neither the catalog nor .tierfs names.
-func (b *burial) mayBury(u source.Upload) (verdict, error) {
-	v, inc := b.v, u.Record.Incarnation
+// classify decides about an upload that neither the catalog nor .tierfs references.
+func (p *orphanPass) classify(u source.Upload) (verdict, error) {
+	v, inc := p.v, u.Record.Incarnation
 	reg, registered := v.registry.Get(inc)
-	most := v.opt.DeletePending
-	if most <= 0 {
-		most = maxPending
+	limit := v.opt.DeletePending
+	if limit <= 0 {
+		limit = maxPending
 	}
 	switch {
-	case !u.Newest.After(b.taken), registered && (reg.Prefix != u.Prefix || v.inherited(reg)):
+	case !u.Newest.After(p.takenOver), registered && (reg.Prefix != u.Prefix || v.inherited(reg)):
 		return isForeign, nil
-	case b.use.holdsBack(u.Record), b.pending[inc] >= most:
+	case p.usage.Blocked(u.Record), p.pending[inc] >= limit:
 		return mustWait, nil
 	case !registered:
-		return b.adopt(u)
-	case !known(reg.Layout, u.Suffixes):
+		return p.register(u)
+	case !knownSuffixes(reg.Layout, u.Suffixes):
 		return isForeign, nil
 	}
-	at, ok := b.markers[inc]
+	markers, ok := p.markers[inc]
 	if !ok {
-		at = v.markersOf(inc)
-		b.markers[inc] = at
+		markers = p.readMarkers(inc)
+		p.markers[inc] = markers
 	}
-	if at.unread || at.uploads[keyOf(u.Record)] {
+	if markers.unreadable || markers.uploads[keyOf(u.Record)] {
 		return mustWait, nil
 	}
 	return isOrphan, nil
 }
 
-// known reports whether this version knows the form of each object.
-func known(kind layout.Kind, suffixes []string) bool {
+// knownSuffixes reports whether this version writes objects with all of the given suffixes.
+func knownSuffixes(kind layout.Kind, suffixes []string) bool {
 	ours := []string{source.LogSuffix, source.SideSuffix, source.SumsSuffix}
 	if rules, err := layout.New(kind, 0); err == nil {
 		ours = append(ours, rules.SideSuffixes()...)
@@ -180,23 +176,24 @@ func known(kind layout.Kind, suffixes []string) bool {
 	return !slices.ContainsFunc(suffixes, func(s string) bool { return !slices.Contains(ours, s) })
 }
 
-// adopt enters an incarnation that the registry does not have, so that a tombstone can name its objects. It is an earlier one of this
-// volume only if no other can have had the volume's name.
-func (b *burial) adopt(u source.Upload) (verdict, error) {
-	v, inc := b.v, u.Record.Incarnation
+// register adds an upload's unknown incarnation to the registry, so that a tombstone can locate the
+// objects. The incarnation is certain to be this volume's only if the volume's name is its random
+// id, which no other volume can have used.
+func (p *orphanPass) register(u source.Upload) (verdict, error) {
+	v, inc := p.v, u.Record.Incarnation
 	id := v.Identity()
 	root := source.JoinKey(v.opt.Prefix, id.Name) + "/"
 	rules := v.Broker()
-	if id.Name != id.ID || rules == nil || !strings.HasPrefix(u.Prefix, root) || !known(rules.Kind(), u.Suffixes) {
+	if id.Name != id.ID || rules == nil || !strings.HasPrefix(u.Prefix, root) || !knownSuffixes(rules.Kind(), u.Suffixes) {
 		return isForeign, nil
 	}
-	if len(b.use.waits) > 0 { // what is missing there may be of any incarnation
+	if p.usage.AnyBlocked() { // a missing segment may belong to any incarnation
 		return mustWait, nil
 	}
 	path := strings.TrimSuffix(strings.TrimPrefix(u.Prefix, root), "/"+inc.String())
 	reg := source.Registration{Prefix: u.Prefix, Path: path, Layout: rules.Kind()}
 	err := v.registry.Create("sweep:registry", inc, reg)
-	if errors.Is(err, unix.EEXIST) { // it is there and cannot be read
+	if errors.Is(err, unix.EEXIST) { // the entry exists but is unreadable
 		return mustWait, nil
 	}
 	if err != nil {
@@ -205,42 +202,42 @@ func (b *burial) adopt(u source.Upload) (verdict, error) {
 	return isOrphan, nil
 }
 
-// markersOf reads every marker in the directory of an incarnation's partition: also those that were set aside, which the catalog does
-// not know.
-func (v *Volume) markersOf(inc marker.Incarnation) (at found) {
-	at.uploads = map[uploadKey]bool{}
-	p := v.partitionOf(inc)
-	if p == nil {
-		return at
+// readMarkers reads every marker file in the directory of an incarnation's partition. That includes
+// markers that were set aside, which the catalog does not know.
+func (p *orphanPass) readMarkers(inc marker.Incarnation) dirMarkers {
+	partition := p.v.partitionOf(inc)
+	if partition == nil {
+		return dirMarkers{}
 	}
-	dir, err := v.openDir(p.dir)
+	dir, err := p.v.openDir(partition.dir)
 	if errors.Is(err, unix.ESTALE) {
-		return at // the directory is gone
+		return dirMarkers{} // the directory was removed
 	}
 	if err != nil {
-		return found{unread: true}
+		return dirMarkers{unreadable: true}
 	}
 	defer unix.Close(dir)
 	names, err := sys.Names(dir)
 	if err != nil {
-		return found{unread: true}
+		return dirMarkers{unreadable: true}
 	}
+	found := dirMarkers{uploads: map[uploadKey]bool{}}
 	for _, name := range names {
-		beside, uploaded := source.VisibleOfUploaded(name)
+		segment, uploaded := source.VisibleOfUploaded(name)
 		if !source.Reserved(dir, false, name) || !uploaded && !strings.HasSuffix(name, source.RemoteSuffix) {
 			continue
 		}
 		rec, err := marker.Read(dir, name)
 		switch {
 		case err == nil:
-			at.uploads[keyOf(rec)] = true
-		case errors.Is(err, unix.ENOENT): // on its way: the catalog knows it
-		case uploaded && slices.Contains(names, beside): // the segment is whole, whatever the record said
+			found.uploads[keyOf(rec)] = true
+		case errors.Is(err, unix.ENOENT): // the marker is being renamed, so the catalog knows it
+		case uploaded && slices.Contains(names, segment): // the segment is local and needs no object
 		default:
-			at.unread = true
+			found.unreadable = true
 		}
 	}
-	return at
+	return found
 }
 
 // partitionOf returns the partition that an incarnation is of now; nil if there is none.

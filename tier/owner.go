@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,8 +32,6 @@ type ownerState struct {
 	signed atomic.Pointer[time.Time] // when this mount gave its last sign of life; nil: never
 
 	clone atomic.Bool // the identity has a CloneOf
-
-	keeping sync.Mutex // held while the file that Housekeeping returns is read or written
 
 	// What follows is for whoever holds Volume.asking.
 	claimed bool      // this mount has owned the volume

@@ -85,7 +85,7 @@ func (v *Volume) partition(d Dir, path string) *Partition {
 		never = p.state.Never
 		p.state, p.unread = state, false
 		p.classify()
-		v.resumeTombstones()
+		v.deletions.Unblock()
 		v.markDirty(p)
 	}
 	v.mu.Unlock()
@@ -166,7 +166,7 @@ func (v *Volume) moved(oldPath, newPath string) {
 		p.classify()
 		v.markDirty(p)
 		if len(p.holes) > 0 {
-			v.resumeTombstones() // in a directory on its way out there is none
+			v.deletions.Unblock() // in a directory on its way out there is none
 		}
 	}
 }

@@ -23,11 +23,11 @@ var notPinged = map[string]string{
 	"tier.Partition.saving":     "writes the partition's state file",
 	"tier.copyPace.mu":          "calls statfs, and stat on segments",
 	"tier.form.mu":              "writes the format version",
-	"tier.ownerState.keeping":   "reads and writes the housekeeping file",
+	"tier.housekeepingFile.mu":  "reads and writes the housekeeping file",
 	"tier.plantings.mu":         "writes notes and renames seeded partitions",
-	"tier.retained.mu":          "creates and opens .tierfs/unlinked",
 	"tier.sizeMemo.mu":          "calls stat on the backing file",
 	"tier.swaps.listed":         "lists a directory or renames a segment",
+	"tier.unlinkedFiles.dirMu":  "creates and opens .tierfs/unlinked",
 }
 
 // Every mutex that is reachable from a Volume either blocks Ping or is listed in notPinged.

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/deletion"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -46,7 +47,7 @@ func TestRefusedDeletion(t *testing.T) {
 	if key, err := w.v.key(left[0].Record, source.LogSuffix); err != nil || key != locked {
 		t.Errorf("the tombstone of %s is left, %v", key, err)
 	}
-	if in := time.Until(left[0].Due); in < refusedPause-time.Minute || in > refusedPause {
+	if in := time.Until(left[0].Due); in < deletion.RefusedBackoff-time.Minute || in > deletion.RefusedBackoff {
 		t.Errorf("it is tried again in %v", in)
 	}
 	w.store.SetHook(nil)
@@ -59,9 +60,9 @@ func TestRefusedDeletion(t *testing.T) {
 // A store that refuses everything is not asked for each upload, and one that is
 // away for none.
 func TestRefusingStore(t *testing.T) {
-	const uploads = maxRefused + 4
+	const uploads = deletion.MaxRefused + 4
 	for failure, requests := range map[error]int{
-		objstore.ErrAuth: 1 + maxRefused, objstore.ErrConfig: 1, objstore.ErrTransient: 1,
+		objstore.ErrAuth: 1 + deletion.MaxRefused, objstore.ErrConfig: 1, objstore.ErrTransient: 1,
 	} {
 		t.Run(strings.ReplaceAll(failure.Error(), " ", "_"), func(t *testing.T) {
 			w := unlinkedUploads(t, uploads)

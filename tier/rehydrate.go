@@ -164,7 +164,7 @@ func (v *Volume) unmark(step string, f *File, fd int) error {
 			return err
 		}
 		f.transfer().home = l
-	} else if err := v.unmarkNameless(step, f); err != nil {
+	} else if err := v.unlinked.detachTombstone(step, f); err != nil {
 		return err
 	}
 	f.state, f.transfer().times = Filling, timesOf(&st)
@@ -285,7 +285,7 @@ func (v *Volume) endFilling(w *fill, failed error) error {
 	}
 	err := v.localName("rehydrate:name", f, Uploaded)
 	if err == nil && len(f.links) == 0 { // its tombstone is there
-		v.rewritten(f)
+		v.unlinked.makeLocal(f)
 	}
 	return err
 }

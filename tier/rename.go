@@ -264,7 +264,7 @@ func (v *Volume) moveRecord(src *locked, to nameIn) {
 		return
 	}
 	v.log.Warn("cannot rename the marker of a renamed segment; the segment will be uploaded again", "segment", to.name, "err", err)
-	if err := v.buryCopy("rename:tombstone", f.rec); err != nil {
+	if err := v.deletions.CopyMarker("rename:tombstone", f.rec); err != nil {
 		v.log.Error("cannot write a tombstone for the old object of a renamed segment; the orphan sweep will delete it", "segment", to.name, "err", err)
 	}
 	f.state, f.rec = Local, marker.Record{}

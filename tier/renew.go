@@ -24,6 +24,9 @@ import (
 // ReasonRenewing: see above.
 const ReasonRenewing layout.Reason = "the volume was taken over, and does not hold its object yet"
 
+// parallelRenewals is how many renewals use the store at the same time.
+const parallelRenewals = 8
+
 // RenewHolds gives every shared object of the volume a new hold, if the volume was taken over. A segment that is local as well is uploaded again, which
 // finds its object. It can be called again after an error, and goes on where it was as far as the new holds are in the records.
 func (v *Volume) RenewHolds(ctx context.Context) error {
@@ -36,7 +39,7 @@ func (v *Volume) RenewHolds(ctx context.Context) error {
 	began := v.Housekeeping().Taken
 	var kept, lost atomic.Int64
 	g, renewing := errgroup.WithContext(objstore.WithPriority(ctx, objstore.Pressed))
-	g.SetLimit(releasers)
+	g.SetLimit(parallelRenewals)
 	for _, f := range v.allFiles() {
 		if rec, ok := f.Record(); !ok || !rec.Shared() || v.isRenewed(rec) {
 			continue
@@ -106,7 +109,7 @@ func (v *Volume) renewHold(ctx context.Context, f *File) error {
 		err = v.replaceHold(f, rec, next)
 	}
 	if err != nil {
-		return errors.Join(err, v.buryMarker("renew:abort", v.dirs.intents, intent, next))
+		return errors.Join(err, v.deletions.MoveMarker("renew:abort", v.dirs.intents, intent, next))
 	}
 	v.mu.Lock()
 	v.renewed[next.Hold] = true
@@ -137,7 +140,7 @@ func (v *Volume) replaceHold(f *File, rec, next marker.Record) error {
 	if err := unix.Fstat(fd, &st); err != nil {
 		return sys.PathError("stat", at.name, err)
 	}
-	if err := v.buryCopy("renew:tombstone", rec); err != nil {
+	if err := v.deletions.CopyMarker("renew:tombstone", rec); err != nil {
 		return err
 	}
 	dir, err := v.openDir(at.dir)

@@ -40,10 +40,10 @@ func (v *Volume) beginReplace(dst *locked, newBelow string) error {
 			return err
 		}
 	case (f.state == Remote || f.state == Filling) && dst.stat.Nlink == 1:
-		if err := v.buryCopy("rename:tombstone", f.rec); err != nil {
+		if err := v.deletions.CopyMarker("rename:tombstone", f.rec); err != nil {
 			return err
 		}
-		v.retain(f)
+		v.unlinked.retain(f)
 	}
 	if dst.below != newBelow && !f.state.remoteNamed() {
 		// The old file is N.log and the new one will be N.remote. Both at once would
@@ -60,7 +60,7 @@ func (v *Volume) beginReplace(dst *locked, newBelow string) error {
 // cancelReplace ends what beginReplace prepared for a file that keeps its name after all.
 func (v *Volume) cancelReplace(dst *locked) {
 	if dst != nil && dst.file != nil && len(dst.file.links) > 0 {
-		v.unretain(dst.file)
+		v.unlinked.unretain(dst.file)
 	}
 }
 

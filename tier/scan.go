@@ -95,7 +95,7 @@ func (v *Volume) scan(ctx context.Context) error {
 		}
 		return s.finish()
 	}
-	if err := v.loadRetained(nil); err != nil { // before this life has any
+	if err := v.unlinked.load(s.mayBeOpenUnlinked, nil); err != nil { // before this life has any
 		return err
 	}
 	return s.readRoot()

@@ -32,11 +32,11 @@ func (s *scanner) finish() error {
 	if err := s.endIntents(); err != nil {
 		return err
 	}
-	if err := v.loadTombstones(); err != nil {
+	if err := v.deletions.Load(v.unlinked.addTombstone); err != nil {
 		return err
 	}
 	if !v.opt.Behind || v.opt.Takeover {
-		if err := v.loadRetained(s.alone); err != nil {
+		if err := v.unlinked.load(s.mayBeOpenUnlinked, s.alone); err != nil {
 			return err
 		}
 	}
@@ -48,7 +48,7 @@ func (s *scanner) finish() error {
 	s.mu.Unlock()
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.resumeTombstones()
+	v.deletions.Unblock()
 	return nil
 }
 
@@ -80,7 +80,7 @@ func (s *scanner) endIntents() error {
 		if named[keyOf(rec)] || s.kept[keyOf(rec)] {
 			err = v.step("boot:intent", func() error { return unlinked(durable.Unlink(v.dirs.intents, name)) })
 		} else {
-			err = v.buryMarker("boot:tombstone", v.dirs.intents, name, rec)
+			err = v.deletions.MoveMarker("boot:tombstone", v.dirs.intents, name, rec)
 		}
 		if err != nil {
 			return fmt.Errorf("clean up the upload %s: %w", name, err)

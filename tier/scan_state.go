@@ -68,7 +68,7 @@ func (s *dirScan) pair(d Dir, name string, f *File) error {
 		return err
 	}
 	if st.Size != rec.Size || s.buried[keyOf(rec)] || s.live[keyOf(rec)] || !s.explained(rec) {
-		return v.buryMarker("boot:tombstone", d.FD, source.UploadedName(name), rec)
+		return v.deletions.MoveMarker("boot:tombstone", d.FD, source.UploadedName(name), rec)
 	}
 	f.state, f.rec = Uploaded, rec
 	*f.transfer() = fileTransfer{home: link{d.Handle, name}, found: true}
@@ -156,7 +156,7 @@ func (s *dirScan) unbury(rec marker.Record) error {
 func (s *dirScan) dropRecordBeside(d Dir, name string, rec marker.Record) error {
 	beside, err := marker.Read(d.FD, source.UploadedName(name))
 	if err == nil && keyOf(beside) != keyOf(rec) {
-		return s.v.buryMarker("boot:tombstone", d.FD, source.UploadedName(name), beside)
+		return s.v.deletions.MoveMarker("boot:tombstone", d.FD, source.UploadedName(name), beside)
 	}
 	if err := finishMarker(d, name); err != nil {
 		return err

@@ -23,11 +23,11 @@ type Sharing struct {
 	Wait, ClaimFor time.Duration
 }
 
-// newGroup returns what the volume needs to share objects.
-func (v *Volume) newGroup() *share.Group {
+// newGroup returns the volume's handle for the sharing protocol.
+func newGroup(opt Options, id Identity) *share.Group {
 	return &share.Group{
-		Store: v.opt.Store, Volume: source.JoinKey(v.opt.Prefix, v.id.Name), ID: v.id.ID, NoClaims: v.opt.Unconditional,
-		Wait: v.opt.Share.Wait, ClaimFor: v.opt.Share.ClaimFor,
+		Store: opt.Store, Volume: source.JoinKey(opt.Prefix, id.Name), ID: id.ID, NoClaims: opt.Unconditional,
+		Wait: opt.Share.Wait, ClaimFor: opt.Share.ClaimFor,
 	}
 }
 

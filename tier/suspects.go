@@ -56,7 +56,7 @@ func (v *Volume) suspect(f *File, rec, from marker.Record, badBytes bool) {
 		s.corrupt = append(s.corrupt, from)
 	}
 	s.pending = true
-	v.wakeRetirer()
+	v.deletions.Wake()
 }
 
 // take returns a suspicion that is due, or a nil file and when the next one is due.

@@ -60,7 +60,7 @@ func (v *Volume) switchCopy(ctx context.Context, copies source.Copies, f *File, 
 		err = v.replaceHold(f, rec, next)
 	}
 	if now, _ := f.Record(); now != next {
-		return errors.Join(err, v.buryMarker("switch:abort", v.dirs.intents, intent, next))
+		return errors.Join(err, v.deletions.MoveMarker("switch:abort", v.dirs.intents, intent, next))
 	}
 	v.touched(f) // the manifest names the upload
 	return errors.Join(err, v.rebindStart(f, rec, next),

@@ -122,7 +122,7 @@ func (v *Volume) drop(l *locked) error {
 			return err
 		}
 	case f.state == Remote && l.stat.Nlink == 1:
-		if err := v.buryMarker("unlink:remote", l.dir.FD, l.below, f.rec); err != nil {
+		if err := v.deletions.MoveMarker("unlink:remote", l.dir.FD, l.below, f.rec); err != nil {
 			return err
 		}
 		gone = true
@@ -148,10 +148,10 @@ func (v *Volume) dropFilling(l *locked) error {
 			return err
 		}
 	} else {
-		v.retain(f)
+		v.unlinked.retain(f)
 	}
 	if err := v.step("unlink:name", func() error { return sys.Unlink(l.dir.FD, l.below, 0) }); err != nil {
-		v.unretain(f)
+		v.unlinked.unretain(f)
 		return err
 	}
 	v.unnamed(f, l.link())
@@ -160,7 +160,7 @@ func (v *Volume) dropFilling(l *locked) error {
 	}
 	err := durable.SyncDir(l.dir.FD)
 	if err == nil {
-		err = v.buryMarker("unlink:tombstone", l.dir.FD, source.UploadedName(l.name), f.rec)
+		err = v.deletions.MoveMarker("unlink:tombstone", l.dir.FD, source.UploadedName(l.name), f.rec)
 	}
 	if err != nil {
 		v.log.Error("cannot remove the marker of a deleted segment; it remains until the next mount", "segment", l.name, "err", err)
@@ -197,7 +197,7 @@ func (v *Volume) forgetObject(step string, f *File) error {
 		return err
 	}
 	defer unix.Close(dir)
-	if err := v.buryMarker(step, dir, source.UploadedName(f.moving().home.name), f.rec); err != nil {
+	if err := v.deletions.MoveMarker(step, dir, source.UploadedName(f.moving().home.name), f.rec); err != nil {
 		return err
 	}
 	f.state, f.rec = Local, marker.Record{}
@@ -345,7 +345,7 @@ func (v *Volume) buryLeftover(dir int, name string) error {
 		v.log.Warn("removing an unreadable marker that has no segment file", "record", name, "err", err)
 		return sys.Unlink(dir, name, 0)
 	}
-	return v.buryMarker("leftover:tombstone", dir, name, rec)
+	return v.deletions.MoveMarker("leftover:tombstone", dir, name, rec)
 }
 
 // forgetPartition takes the partition of a removed directory out of the catalog.
@@ -357,10 +357,10 @@ func (v *Volume) forgetPartition(h handle.Handle) {
 		return
 	}
 	if len(p.holes) > 0 {
-		v.resumeTombstones()
+		v.deletions.Unblock()
 	}
 	if inc := p.state.ID(); !inc.IsZero() {
-		v.vacant = append(v.vacant, inc)
+		v.deletions.AddVacant(inc)
 	}
 	delete(v.partitions, h)
 }

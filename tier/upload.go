@@ -234,7 +234,7 @@ func (u *Upload) commit() error {
 	}
 	name := source.UploadedName(u.home.name)
 	if old, err := marker.Read(dir, name); err == nil { // of a segment that was there before: see holesOf
-		if err := u.v.buryMarker("upload:tombstone", dir, name, old); err != nil {
+		if err := u.v.deletions.MoveMarker("upload:tombstone", dir, name, old); err != nil {
 			return err
 		}
 	}
@@ -256,7 +256,7 @@ func (u *Upload) Abort() error {
 	if u.share.ended {
 		return nil
 	}
-	err := u.v.buryMarker("upload:abort", u.v.dirs.intents, source.UploadFile(u.Record), u.Record)
+	err := u.v.deletions.MoveMarker("upload:abort", u.v.dirs.intents, source.UploadFile(u.Record), u.Record)
 	u.share.ended = err == nil
 	return err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/coldread"
+	"github.com/tierfs/tierfs/internal/deletion"
 	"github.com/tierfs/tierfs/internal/reserve"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
@@ -31,40 +32,36 @@ type Volume struct {
 	asking chan struct{} // cap 1: held while the store is asked who owns the volume
 	asked  asked
 
-	swaps      swaps
-	reserve    *reserve.Reserve
-	retained   retained
-	ticks      ticks
-	copies     copyPace
-	form       form
-	group      *share.Group
-	roster     share.Roster
-	leaving    atomic.Bool // see release
-	lastMember atomic.Bool // it is leaving, and no other volume is in its groups
-	renew      atomic.Bool // the holds in the records are in doubt: see RenewHolds
-	block      int64       // bytes of the disk that a small file takes
-	scanner    *scanner
-	planted    plantings
-	suspects   suspects
+	deletions    *deletion.Queue
+	collector    *deletion.Collector
+	unlinked     *unlinkedFiles
+	housekeeping *housekeepingFile
+	membership   *membership
+
+	swaps    swaps
+	reserve  *reserve.Reserve
+	ticks    ticks
+	copies   copyPace
+	form     form
+	group    *share.Group
+	renew    atomic.Bool // the holds in the records are in doubt: see RenewHolds
+	block    int64       // bytes of the disk that a small file takes
+	scanner  *scanner
+	planted  plantings
+	suspects suspects
 
 	mu         sync.RWMutex   // guards what follows
 	id         Identity       // its name never changes after Open
 	broker     *layout.Broker // nil while the layout is undecided
 	files      map[handle.Handle]*File
 	partitions map[handle.Handle]*Partition
-	tombstones map[string]*Tombstone         // by name
 	renewed    map[marker.HoldID]bool        // holds that RenewHolds has made
-	releases   map[string]*releasing         // deletions of shared objects that have begun, by the names of their tombstones
-	unlinked   map[handle.Handle]nameless    // inodes without a name that a predecessor may have left open
-	vacant     []marker.Incarnation          // of directories that were removed, until the next retirement
 	compacted  map[layout.Partition]struct{} // that the broker says it compacts
 	watches    []*Watch
 	onChange   func(handle.Handle)
 	onLeave    func(handle.Handle) bool
 	onNames    func()
 	owner      ownerState
-
-	retire chan struct{} // cap 1: something may be due for retirement
 }
 
 // StateDir is a descriptor of .tierfs, for the cache's default place. It stays
@@ -143,9 +140,7 @@ func (v *Volume) fileLocked(h handle.Handle) *File {
 	f := v.files[h]
 	if f == nil {
 		f = newFile(v, h)
-		if n, ok := v.unlinked[h]; ok {
-			n.enter(f)
-		}
+		v.unlinked.restore(f)
 		v.files[h] = f
 	}
 	return f

@@ -70,13 +70,3 @@ func (v *Volume) markDirty(p *Partition) {
 		w.wake()
 	}
 }
-
-func (v *Volume) wakeRetirer() {
-	select {
-	case v.retire <- struct{}{}:
-	default:
-	}
-}
-
-// RetireC receives when a tombstone may have become due.
-func (v *Volume) RetireC() <-chan struct{} { return v.retire }

@@ -4,20 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
 
-	"github.com/dustin/go-humanize/english"
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/deletion"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/objstore"
 )
-
-// withdrawBatch is how many uploads Withdraw deletes at once.
-const withdrawBatch = 300
 
 // Withdraw removes what the store has of the volume, and what .tierfs has of that, if tiering was ended for all topics and
 // every segment is local: without waiting for the grace. Otherwise it changes nothing and returns false. Nobody serves the
@@ -26,21 +23,28 @@ const withdrawBatch = 300
 // True and an error mean that the source has withdrawn, but the store has objects under the volume's name that the source does not know. They stay
 // for `tierfs gc`.
 func (v *Volume) Withdraw(ctx context.Context) (bool, error) {
-	if v.opt.Store == nil || v.anyTiered() || v.Complete(ctx) != nil || !v.allLeft() {
+	tiered := func(p *Partition) bool { return p.Reason() == "" }
+	if v.opt.Store == nil || slices.ContainsFunc(v.Partitions(), tiered) || v.Complete(ctx) != nil || !v.allLeft() {
 		return false, nil
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
 	if err := v.CheckOwner(ctx); err != nil {
 		return false, err
 	}
-	groups, err := v.leaveGroups(ctx)
+	var groups []string
+	if shared := v.Stored().Shared(); shared != nil {
+		groups = shared.Dirs
+	}
+	left, err := v.collector.Drain(ctx, groups)
 	if err != nil {
 		return false, err
 	}
-	if err := v.retireAll(ctx); err != nil {
-		return false, err
-	}
-	keys, unknown, err := v.lastKeys(ctx, groups)
+	id := v.Identity()
+	keys, unknown, err := v.collector.FinalKeys(ctx, deletion.Drained{
+		Prefix: v.opt.Prefix, Name: id.Name, Epoch: id.Epoch, Groups: left,
+		Incarnations: slices.Collect(maps.Keys(v.registry.All())),
+		TakenOver:    !v.housekeeping.read().Taken.IsZero(),
+	})
 	if err != nil {
 		return false, fmt.Errorf("list the volume's remaining objects: %w", err)
 	}
@@ -56,32 +60,12 @@ func (v *Volume) Withdraw(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-// retireAll deletes the objects of all tombstones, without their grace.
-func (v *Volume) retireAll(ctx context.Context) error {
-	v.leaving.Store(true)
-	for rest := v.Tombstones(); len(rest) > 0; rest = v.Tombstones() {
-		gone, err := v.Retire(ctx, rest[:min(len(rest), withdrawBatch)])
-		if err == nil && gone == 0 {
-			err = errors.New("the store refuses to delete them")
-		}
-		if err != nil {
-			return fmt.Errorf("the objects of %s stay in the store: %w", english.Plural(len(v.Tombstones()), "segment", ""), err)
-		}
-	}
-	return nil
-}
-
-// anyTiered reports whether a partition that is known already is tiered.
-func (v *Volume) anyTiered() bool {
-	return slices.ContainsFunc(v.Partitions(), func(p *Partition) bool { return p.Reason() == "" })
-}
-
 // allLeft reports whether nothing of the volume is tiered any more, and something was.
 func (v *Volume) allLeft() bool {
 	if intents, err := sys.Names(v.dirs.intents); err != nil || len(intents) > 0 {
 		return false
 	}
-	if u := v.inUse(v.Tombstones()); u.all || len(u.named)+len(u.waits) > 0 {
+	if !v.inUse(deletion.Records(v.deletions.List())).Empty() {
 		return false
 	}
 	ended := source.TieringOff(v.dirs.base)
@@ -96,45 +80,7 @@ func (v *Volume) allLeft() bool {
 	return ended
 }
 
-// lastKeys returns what is to be deleted when the uploads are gone: the manifests, the signs of life, and last the owner object.
-//
-// unknown names what else the store has of the volume, or is "": an orphan, or something of an earlier life of the volume or of its groups. Then this mount's sign
-// of life stays, because `tierfs gc` and `tierfs restore` list a volume by it.
-func (v *Volume) lastKeys(ctx context.Context, groups leftGroups) (keys []string, unknown string, err error) {
-	id := v.Identity()
-	manifests := []string{source.VolumeManifestKey(v.opt.Prefix, id.Name)}
-	for inc := range v.registry.All() {
-		manifests = append(manifests, source.ManifestKey(v.opt.Prefix, id.Name, inc))
-	}
-	slices.Sort(manifests)
-	keys = slices.Clone(manifests)
-	errEnough := errors.New("enough is listed")
-	err = objstore.EachPage(ctx, v.opt.Store, source.JoinKey(v.opt.Prefix, id.Name)+"/", func(page []objstore.Info) error {
-		for _, o := range page {
-			switch _, isManifest := slices.BinarySearch(manifests, o.Key); {
-			case isManifest, o.Key == v.ownerKey(), o.Key == v.signKey(id.Epoch):
-			case strings.HasPrefix(o.Key, source.SignPrefix(v.opt.Prefix, id.Name)): // of an earlier mount, or of a lost disk
-				keys = append(keys, o.Key)
-			default:
-				unknown = o.Key
-				return errEnough
-			}
-		}
-		return nil
-	})
-	if err == nil {
-		unknown, err = v.leftInGroups(ctx, groups)
-	}
-	if err != nil && !errors.Is(err, errEnough) {
-		return nil, "", err
-	}
-	if unknown == "" {
-		keys = append(keys, v.signKey(id.Epoch))
-	}
-	return append(keys, v.ownerKey()), unknown, nil
-}
-
-// disclaim deletes the keys of lastKeys. The source forgets first that they were there: it would take the store for a wrong one.
+// disclaim deletes the volume's final keys. The source forgets first that they were there: it would take the store for a wrong one.
 func (v *Volume) disclaim(ctx context.Context, keys []string) error {
 	state := v.Identity().previous
 	state.Claimed = false

@@ -29,7 +29,7 @@ var floors = [][]string{
 	{"internal/catalog/catalogtest"},
 	{"chunkcache", "tier/tiertest", "internal/catalog"},
 	{"internal/loggap", "internal/plant"},
-	{"internal/coldread", "internal/sweep"},
+	{"internal/coldread", "internal/deletion", "internal/sweep"},
 	{"tier", "internal/check"},
 	{"internal/testutil/replicatest", "internal/redundancy", "internal/silent"},
 	{"internal/restore", "internal/replica"},

@@ -1,0 +1,144 @@
+package tier
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/deletion"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/sys"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// This file is the catalog's side of garbage collection: it finds the uploads and incarnations that
+// the volume still references. Package internal/deletion has the other side.
+
+// newCollector connects a garbage collector to the volume's catalog and ownership.
+func newCollector(v *Volume) *deletion.Collector {
+	return deletion.NewCollector(deletion.Options{
+		Queue: v.deletions, Store: v.opt.Store, Group: v.group, Point: v.point, Log: v.log, Metrics: v.opt.Metrics,
+		Catalog: deletion.Catalog{
+			Usage: v.inUse, Registration: v.registry.Lookup, Uncache: v.uncache, ForgetInode: v.unlinked.forget,
+			ForgetIncarnations: func(ctx context.Context, of []marker.Incarnation) {
+				v.dropManifests(ctx, v.forgetIncarnations(of))
+			},
+		},
+		Ownership: deletion.Ownership{
+			Check: v.CheckOwner, Inherited: v.inherited, IsClone: v.isClone,
+			Sharing: func() bool { return v.ShareGroup() != "" },
+		},
+	})
+}
+
+type uploadKey = deletion.UploadKey
+
+func keyOf(rec marker.Record) uploadKey { return deletion.KeyOf(rec) }
+
+// inUse scans the whole catalog for references to the candidates, and the directories of the
+// candidates' partitions for missing segments.
+func (v *Volume) inUse(candidates []marker.Record) *deletion.Usage {
+	u := deletion.NewUsage(candidates)
+	for _, f := range v.allFiles() {
+		f.mu.RLock()
+		switch {
+		case f.hasRecord() && (len(f.links) > 0 || f.opens.Load() > 0):
+			u.Reference(f.rec)
+		case f.state == Quarantined:
+			f.blockPartitions(u)
+		}
+		f.mu.RUnlock()
+	}
+	v.waitForHoles(u, candidates)
+	return u
+}
+
+// blockPartitions blocks the deletions of every partition in which the quarantined file has a name.
+// The caller holds the file's lock.
+func (f *File) blockPartitions(u *deletion.Usage) {
+	f.v.mu.RLock()
+	defer f.v.mu.RUnlock()
+	for _, l := range f.links {
+		if p := f.v.partitions[l.dir]; p != nil {
+			u.Block(p.state.ID())
+		} else {
+			u.BlockAll()
+		}
+	}
+}
+
+// uncache forgets what the cache has of an upload.
+func (v *Volume) uncache(rec marker.Record) {
+	if v.opt.Cache == nil {
+		return
+	}
+	partition, err := v.registration(rec)
+	if err != nil {
+		return
+	}
+	for _, suffix := range []string{source.LogSuffix, source.SideSuffix, source.IndexSuffix, source.SumsSuffix} {
+		v.opt.Cache.Drop(partition.Key(rec, suffix))
+	}
+}
+
+// forgetIncarnations removes those of the registry's entries whose partitions are
+// gone and of which no record is left, and returns these.
+func (v *Volume) forgetIncarnations(of []marker.Incarnation) (gone []marker.Incarnation) {
+	v.registry.Lock()
+	defer v.registry.Unlock()
+	if of = v.placeless(of); len(of) == 0 {
+		return nil
+	}
+	// In this order no record is missed on its way: an intent becomes a record or a
+	// tombstone, a record a tombstone.
+	used := map[marker.Incarnation]bool{}
+	if err := addUploads(used, v.dirs.intents); err != nil {
+		return nil
+	}
+	u := v.inUse(nil)
+	if u.AnyBlocked() {
+		return nil
+	}
+	if err := addUploads(used, v.dirs.tombstones); err != nil {
+		return nil
+	}
+	for _, inc := range of {
+		if used[inc] || u.IncarnationReferenced(inc) {
+			continue
+		}
+		used[inc] = true
+		if err := v.registry.Remove("retire:registry", inc); err != nil {
+			v.log.Warn("cannot remove a registry entry", "incarnation", inc, "err", err)
+			continue
+		}
+		gone = append(gone, inc)
+	}
+	return gone
+}
+
+// addUploads adds the incarnations of the intents or tombstones of a directory.
+func addUploads(to map[marker.Incarnation]bool, dir int) error {
+	names, err := sys.Names(dir)
+	for _, name := range names {
+		if rec, err := source.ParseUpload(name); err == nil {
+			to[rec.Incarnation] = true
+		}
+	}
+	return err
+}
+
+// placeless leaves out the incarnations that a partition or a tombstone has, or may
+// have.
+func (v *Volume) placeless(of []marker.Incarnation) []marker.Incarnation {
+	// The queue is read under v.mu. Otherwise a partition could turn its last marker into a
+	// tombstone and be removed between the two reads.
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	used := v.deletions.Incarnations()
+	for _, p := range v.partitions {
+		if p.unread {
+			return nil
+		}
+		used[p.state.ID()] = true
+	}
+	return slices.DeleteFunc(of, func(inc marker.Incarnation) bool { return used[inc] })
+}
