@@ -15,8 +15,13 @@ const (
 // atRest is what holder and daemon have in memory a while after some load: what is their own (anonymous and shared memory) and with the
 // pages of files that they map, which is their own binary for the most part.
 func (t *takeoverRun) atRest(ctx context.Context) ([]row, error) {
-	roles := []struct{ role, name, goal string }{
-		{daemon.Holder, "holder", "at most 20 MiB (aim 10)"}, {daemon.Serves, "daemon", "at most 150 MiB (aim 80)"},
+	// Both processes map the same pages of the executable, so only the daemon's goal includes them.
+	roles := []struct {
+		role, name, goal string
+		goalRow          int // index into sizes
+	}{
+		{daemon.Holder, "supervisor", "at most 20 MiB (aim 10)", 1},
+		{daemon.Serves, "daemon", "at most 150 MiB (aim 80)", 0},
 	}
 	sizes := []struct {
 		name  string
@@ -31,7 +36,7 @@ func (t *takeoverRun) atRest(ctx context.Context) ([]row, error) {
 		for _, size := range sizes {
 			rows = append(rows, row{what: r.name + " at rest, writeback, after takeovers: " + size.name, unit: "MiB"})
 		}
-		rows[len(rows)-len(sizes)].goal = r.goal
+		rows[len(rows)-len(sizes)+r.goalRow].goal = r.goal
 	}
 	for range t.b.rounds {
 		if err := t.workAndRest(ctx); err != nil {
