@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # container.sh ROOT PROPAGATION VOLUME TIERFS COMMAND...: the first process of new namespaces for mounts and processes. It does with mounts what runc does for Docker,
 # containerd and CRI-O, and then runs a command that sees the host's directory VOLUME at /volume, $STORE at /store, and nothing else of the host but its programs.
 # PROPAGATION is that of the volume: rprivate ("None" in Kubernetes), rslave ("HostToContainer") or rshared ("Bidirectional").

@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # containers.sh DIR TIERFS TIMEOUT_SECONDS: plays a host with a container for tierfs and one for a broker, which appends to a file that it keeps open. DIR is on a real disk.
 # It is the first process of a mount namespace of its own. The last line says "passed".
 set -eu
@@ -52,7 +53,7 @@ is_dead() { ! stat -f "$1"; }
 more_than() { [ "$(wc -l <"$2/written")" -gt "$1" ]; }
 grows() {
   local before
-  before=$(cat "$1/written" 2>/dev/null | wc -l)
+  before=$(wc -l 2>/dev/null <"$1/written" || echo 0)
   until_true "the broker writes to $1" more_than "$before" "$1"
 }
 daemon_in() { # the process that serves the mount of a container whose first process keeps it

@@ -1,5 +1,7 @@
+# shellcheck shell=bash
 # common.sh: what the scripts of a trial share. $1 is the number of the boot, $2 the version of systemd.
 set -eu
+# shellcheck disable=SC2034 # used by the scripts that source this file
 boot=$1 version=$2
 tierfs=tierfs@var-lib-kafka.service broker=kafka.service
 
@@ -22,7 +24,7 @@ until_true() { # until_true WHAT COMMAND...
     sleep 0.1
   done
 }
-lines() { cat "${1:-/var/lib/kafka}/written" 2>/dev/null | wc -l; } # 0 until the broker has made the file
+lines() { wc -l 2>/dev/null <"${1:-/var/lib/kafka}/written" || echo 0; } # 0 until the broker has made the file
 grows() { # grows [DIRECTORY]: the broker writes through the mount
   local before dir=${1:-/var/lib/kafka}
   before=$(lines "$dir")
@@ -47,7 +49,7 @@ survives_kills() { # survives_kills COUNT: the broker keeps writing while the da
     old=$(daemon)
     kill -9 "$old"
     until_true "another daemon serves" other_daemon "$old"
-    grows
+    grows /var/lib/kafka
   done
   echo "killed the daemon $1 times"
   [ "$(pid $broker)" = "$before" ] || fail "the broker was stopped"

@@ -1,4 +1,6 @@
+# shellcheck shell=bash
 # fstab.sh: a broker whose disk comes late, and another one whose tierfs stands in /etc/fstab. The last line says "passed".
+# shellcheck source=integration/kernels/testdata/common.sh
 . /trial/common.sh
 
 second=/trial/second

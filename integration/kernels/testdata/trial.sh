@@ -1,5 +1,7 @@
+# shellcheck shell=bash
 # trial.sh: runs under a systemd with the units for tierfs and a broker. It ends tierfs in several ways, and then reboots; $1 is the number of the boot.
 # The last line says "passed".
+# shellcheck source=integration/kernels/testdata/common.sh
 . /trial/common.sh
 
 if [ "$boot" = 2 ]; then

@@ -1,5 +1,7 @@
+# shellcheck shell=bash
 # upgrade.sh: upgrades a machine that a released package has set up, while the broker runs. The last
 # line says "passed".
+# shellcheck source=integration/kernels/testdata/common.sh
 . /trial/common.sh
 
 if [ "$boot" = 2 ]; then # trial.sh covers the boot
