@@ -16,7 +16,7 @@ func TestHeartbeatAfterUnmount(t *testing.T) {
 		t.Helper()
 		w.do(err)
 		var heartbeat source.Sign
-		b, _ := w.store.Bytes(w.v.signKey(w.v.Identity().Epoch))
+		b, _ := w.store.Bytes(w.v.owner.HeartbeatKey(w.v.Identity().Epoch))
 		w.do(json.Unmarshal(b, &heartbeat))
 		if heartbeat.Unmounted != want {
 			t.Errorf("after %s: unmounted is %v", after, heartbeat.Unmounted)

@@ -24,10 +24,16 @@
 //
 // # Locks
 //
-// In this order: two files' locks in the order of their handles; then the lock of
-// a directory's listings; then the volume's catalog lock; then the lock of the
-// registry's entries, which is a leaf. [source.Registry.Lock] comes before the catalog
-// lock. Lookups take no lock.
+// Locks are taken in this order:
+//
+//  1. the semaphore that serializes the checks of [ownership.Manager], held across store requests
+//  2. [source.Registry.Lock]
+//  3. the locks of two files, in the order of their handles
+//  4. the lock of a directory's listings
+//  5. the catalog lock, Volume.mu
+//  6. the leaves that guard the registry's entries and the ownership state
+//
+// Lookups take no lock. [Volume.Ping] takes every lock that is not held across I/O.
 //
 // The locks of the deletion queue and of unlinkedFiles are leaves, and may be taken under any of
 // these. Package internal/deletion explains why no lock covers both the queue and the catalog.

@@ -45,7 +45,7 @@ func checkFork(original, fork *world, before []string) {
 	t, id := fork.t, fork.v.Identity()
 	t.Helper()
 	var owner source.Owner
-	b, _ := fork.store.Bytes(fork.v.ownerKey())
+	b, _ := fork.store.Bytes(fork.v.owner.OwnerKey())
 	fork.do(json.Unmarshal(b, &owner))
 	if was := original.v.Identity().ID; id.ID == was || owner.Volume != id.ID || owner.CloneOf != was || fork.v.ShareGroup() != "" {
 		t.Errorf("the fork is %+v, its owner object %+v", id, owner)
@@ -189,7 +189,7 @@ func TestSettingDoesNotForkInAnotherBucket(t *testing.T) {
 	w.mountAt("s3://mistyped", "p")
 	w.wantElsewhere("s3://b/p", "store.take_ownership")
 	w.do(w.v.TakeOwnership(t.Context(), false))
-	if !w.v.isClone() {
+	if !w.v.owner.IsClone() {
 		t.Error("the command has not forked the volume")
 	}
 }

@@ -40,7 +40,7 @@ func (v *Volume) Hold(ctx context.Context, records []marker.Record) (*Held, erro
 	if len(h.shared()) == 0 {
 		return h, nil
 	}
-	if err := v.refuseBefore(source.SharedForm); err != nil {
+	if err := v.format.require(source.SharedForm); err != nil {
 		return nil, err
 	}
 	if err := v.writeRecords("hold:intents", v.dirs.intents, h.shared()); err != nil {

@@ -1,9 +1,7 @@
 package tier
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"log/slog"
 	"sync"
@@ -46,18 +44,4 @@ func (k *housekeepingFile) update(change func(*source.Housekeeping)) error {
 	h := k.readLocked()
 	change(&h)
 	return k.step("housekeeping:note", func() error { return source.WriteJSON(k.stateDir, source.HousekeepingFile, h) })
-}
-
-// noteTaken keeps, before a claim that only an operator can justify, that the store may have objects which this source does not
-// know. The caller holds asking.
-func (v *Volume) noteTaken(ctx context.Context) error {
-	now, err := v.storeTime(ctx)
-	if err == nil {
-		err = v.NoteHousekeeping(func(h *source.Housekeeping) { h.Taken, h.Renew = now, true })
-	}
-	if err != nil {
-		return fmt.Errorf("record the takeover of the volume: %w", err)
-	}
-	v.renew.Store(true)
-	return nil
 }

@@ -129,7 +129,7 @@ func (v *Volume) askStore(ctx context.Context, rec marker.Record) (bool, error) 
 func (v *Volume) answersElse(ctx context.Context) bool {
 	wait, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Waiting), askTimeout)
 	defer cancel()
-	_, err := v.opt.Store.Head(wait, v.ownerKey())
+	_, err := v.opt.Store.Head(wait, v.owner.OwnerKey())
 	return err == nil
 }
 

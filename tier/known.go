@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/dustin/go-humanize/english"
-
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -64,7 +62,10 @@ func (v *Volume) firstMissing(ctx context.Context) (string, error) {
 			continue // its incarnation is unknown: it is quarantined
 		}
 		if info, err := v.opt.Store.Head(ctx, key); err != nil || info.Size != rec.Size {
-			return key, unlessMissing(err)
+			if errors.Is(err, objstore.ErrNotFound) {
+				err = nil
+			}
+			return key, err
 		}
 	}
 	return "", nil
@@ -95,16 +96,4 @@ func spread(all []marker.Record, most int) []marker.Record {
 		out[i] = all[len(all)-1-i*len(all)/n]
 	}
 	return out
-}
-
-// rightStore fails with [ErrNotOwner] if this source has segments that are only in a
-// store, and this one has none of them: whoever takes the volume over there would split it.
-func (v *Volume) rightStore(ctx context.Context) error {
-	found, all, asked, err := v.findKnown(ctx, true)
-	if err != nil || found || asked == 0 {
-		return err
-	}
-	return fmt.Errorf("%w, and did not take ownership: tierfs checked %d of %s and found none in this store; "+
-		"is it the right store, and is it mounted? if the segments are permanently lost, run `tierfs take-ownership --lost`",
-		ErrNotOwner, asked, english.Plural(all, "evicted segment", ""))
 }

@@ -207,7 +207,7 @@ func TestSavedStateOfEarlierForm(t *testing.T) {
 	w.closed()
 	w.do(source.SaveState(w.root))
 	w.open()
-	w.do(w.v.refuseBefore(source.FlagsForm))
+	w.do(w.v.format.require(source.FlagsForm))
 	w.closed()
 	w.do(os.RemoveAll(filepath.Join(w.path, ".tierfs")))
 	w.shell("mv *RUN-tierfs*/state/.tierfs* .")

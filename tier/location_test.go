@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/tierfs/tierfs/internal/ownership"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -65,9 +65,30 @@ func (w *world) forgetLocation() {
 func (w *world) claimAsReleased(prefix string) {
 	w.t.Helper()
 	w.mountAt("s3://b", prefix)
-	w.do(w.v.claim(w.t.Context(), true))
-	w.forgetLocation()
-	w.open()
+	id := w.v.Identity()
+	b, _ := w.store.Bytes(source.OwnerKey("p", id.Name))
+	owner, err := source.ParseOwner(b)
+	w.do(err)
+	owner.Instance, owner.Epoch, owner.Nonce = id.Instance, id.Epoch, id.Nonce
+	for key, content := range map[string]any{
+		w.v.owner.OwnerKey():             owner,
+		w.v.owner.HeartbeatKey(id.Epoch): source.Sign{Volume: id.ID, Instance: id.Instance, Epoch: id.Epoch, Nonce: id.Nonce},
+	} {
+		b, err := json.Marshal(content)
+		w.do(err)
+		w.do(w.store.Put(w.t.Context(), key, objstore.BytesBody(b), objstore.PutOptions{}))
+	}
+	epoch := source.Epoch{Epoch: id.Epoch, Nonce: id.Nonce, Claimed: true, Ours: []string{id.Nonce}, Signs: []uint64{id.Epoch}}
+	w.do(source.WriteJSON(w.v.StateDir(), source.EpochFile, epoch))
+	w.reopen()
+}
+
+// cloneOf returns the id of the volume's original, as recorded on the disk.
+func (w *world) cloneOf() string {
+	w.t.Helper()
+	var id source.Identity
+	w.do(source.ReadJSON(w.v.StateDir(), source.VolumeFile, &id))
+	return id.CloneOf
 }
 
 // wantElsewhere checks that the mount is refused for its location, now and later, and writes nothing.
@@ -84,7 +105,7 @@ func (w *world) wantElsewhere(words ...string) {
 				w.t.Errorf("%q is not in: %v", word, err)
 			}
 		}
-		w.v.owner.missed = time.Now().Add(-missedLong)
+		w.v.owner.Backdate(ownership.MissingGrace)
 	}
 	if w.store.Count("put")+w.store.Count("delete") != writes {
 		w.t.Errorf("the mount has written to the store: %v", w.store.Keys())
@@ -92,7 +113,10 @@ func (w *world) wantElsewhere(words ...string) {
 }
 
 func (w *world) recorded() source.Location {
-	if l := w.v.Identity().previous.Location; l != nil {
+	w.t.Helper()
+	var epoch source.Epoch
+	w.do(source.ReadJSON(w.v.StateDir(), source.EpochFile, &epoch))
+	if l := epoch.Location; l != nil {
 		return *l
 	}
 	return source.Location{}
@@ -162,7 +186,7 @@ func TestChangedSharePrefix(t *testing.T) {
 	w.do(w.v.TakeOwnership(t.Context(), false))
 	w.reopen()
 	claimed(w)
-	if w.v.isClone() || w.recorded().Shared != "other/_shared" {
+	if w.v.owner.IsClone() || w.recorded().Shared != "other/_shared" {
 		t.Errorf("the original: %+v", w.v.Identity())
 	}
 }
@@ -192,7 +216,7 @@ func TestMovedStore(t *testing.T) {
 			w.reopen()
 		}
 		claimed(w)
-		if w.v.Identity().ID != id || w.v.isClone() || w.recorded().URL != to+"/p" {
+		if w.v.Identity().ID != id || w.v.owner.IsClone() || w.recorded().URL != to+"/p" {
 			t.Errorf("after the move to %s: %+v", to, w.v.Identity())
 		}
 	}
@@ -230,13 +254,13 @@ func TestObjectsCopiedToAnotherPrefix(t *testing.T) {
 // A volume whose prefix a released version let change continues, and stays in use under both.
 func TestSplitByReleasedVersion(t *testing.T) {
 	w := production(t, "")
-	old := w.v.signKey(w.v.Identity().Epoch)
+	old := w.v.owner.HeartbeatKey(w.v.Identity().Epoch)
 	w.claimAsReleased("q")
 	claimed(w)
 	w.reopen()
 	w.do(w.store.Delete(t.Context(), old))
 	claimed(w)
-	if _, ok := w.store.Bytes(old); !ok || w.v.isClone() || w.recorded().URL != "s3://b/q" {
+	if _, ok := w.store.Bytes(old); !ok || w.v.owner.IsClone() || w.recorded().URL != "s3://b/q" {
 		t.Errorf("recorded %+v, the store has %v", w.recorded(), w.store.Keys())
 	}
 	w.do(unlink(w))
@@ -255,7 +279,7 @@ func TestCopyClaimedByReleasedVersion(t *testing.T) {
 	copied.take = true
 	copied.reopen()
 	claimed(copied)
-	if copied.v.Identity().cloneOf != w.v.Identity().ID {
+	if copied.cloneOf() != w.v.Identity().ID {
 		t.Errorf("it is no fork: %+v", copied.v.Identity())
 	}
 }
@@ -281,7 +305,7 @@ func TestForkIsRefused(t *testing.T) {
 		t.Errorf("a fork in an empty bucket: %v", err)
 	}
 	other.do(other.v.TakeOwnership(t.Context(), true))
-	if other.v.Identity().cloneOf != id {
+	if other.cloneOf() != id {
 		t.Errorf("with lost segments: %+v", other.v.Identity())
 	}
 

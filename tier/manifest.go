@@ -82,7 +82,7 @@ func (p *Partition) ManifestKey() (string, bool) {
 	p.v.mu.RLock()
 	defer p.v.mu.RUnlock()
 	inc := p.state.ID()
-	return source.ManifestKey(p.v.opt.Prefix, p.v.id.Name, inc), !inc.IsZero()
+	return source.ManifestKey(p.v.opt.Prefix, p.v.owner.Name(), inc), !inc.IsZero()
 }
 
 // VolumeManifest returns what the store has of the volume beside its partitions, without a time, and the key for it.
@@ -184,7 +184,7 @@ func (v *Volume) replacedSmallFile(d Dir, name string, broker *layout.Broker) {
 func (v *Volume) dropManifests(ctx context.Context, of []marker.Incarnation) {
 	keys := make([]string, len(of))
 	for i, inc := range of {
-		keys[i] = source.ManifestKey(v.opt.Prefix, v.id.Name, inc)
+		keys[i] = source.ManifestKey(v.opt.Prefix, v.owner.Name(), inc)
 	}
 	if len(keys) == 0 {
 		return

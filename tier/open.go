@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/coldread"
 	"github.com/tierfs/tierfs/internal/deletion"
+	"github.com/tierfs/tierfs/internal/ownership"
 	"github.com/tierfs/tierfs/internal/reserve"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
@@ -47,7 +48,6 @@ func Open(ctx context.Context, opt Options) (*Volume, error) {
 		files:      map[handle.Handle]*File{},
 		partitions: map[handle.Handle]*Partition{},
 		renewed:    map[marker.HoldID]bool{},
-		asking:     make(chan struct{}, 1),
 	}
 	cold := coldread.Options{
 		Cache: opt.Cache, Rules: v.Broker, Root: opt.Root, Starts: opt.Starts, Log: opt.Log,
@@ -84,16 +84,19 @@ func (v *Volume) boot(ctx context.Context) (err error) {
 	if err := v.findBlock(); err != nil {
 		return err
 	}
-	if err := v.loadIdentity(); err != nil {
+	if v.registry, err = source.LoadRegistry(v.dirs.partitions, v.step, v.log); err != nil {
+		return err
+	}
+	if v.owner, err = ownership.Open(ownershipOptions(v)); err != nil {
 		return err
 	}
 	v.group = newGroup(v.opt, v.Identity())
 	v.membership = &membership{group: v.group, prefix: v.opt.Share.Prefix, groupName: v.ShareGroup, partitions: v.replicaPaths}
 	v.renew.Store(v.Housekeeping().Renew)
-	if err := v.loadForm(); err != nil {
-		return err
+	v.format = &formatVersion{
+		stateDir: v.dirs.base, step: v.step, log: v.log, refuseOlder: v.opt.RefuseOlder, refuseUnshared: v.opt.RefuseUnshared,
 	}
-	if v.registry, err = source.LoadRegistry(v.dirs.partitions, v.step, v.log); err != nil {
+	if err := v.format.read(v.owner.IsClone()); err != nil {
 		return err
 	}
 	v.collector = newCollector(v)

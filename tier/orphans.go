@@ -147,7 +147,7 @@ func (p *orphanPass) classify(u source.Upload) (verdict, error) {
 		limit = maxPending
 	}
 	switch {
-	case !u.Newest.After(p.takenOver), registered && (reg.Prefix != u.Prefix || v.inherited(reg)):
+	case !u.Newest.After(p.takenOver), registered && (reg.Prefix != u.Prefix || v.owner.Inherited(reg)):
 		return isForeign, nil
 	case p.usage.Blocked(u.Record), p.pending[inc] >= limit:
 		return mustWait, nil

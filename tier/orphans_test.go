@@ -65,7 +65,7 @@ func sweptAgain(w *world) []outcome {
 
 func (w *world) lostOrphan() source.Upload {
 	inc := marker.NewIncarnation()
-	return w.orphan(source.PartitionKey("p", w.v.id.Name, "gone-0", inc), inc, ".log")
+	return w.orphan(source.PartitionKey("p", w.v.owner.Name(), "gone-0", inc), inc, ".log")
 }
 
 // An orphan gets a tombstone and goes with all of its objects; of a forgotten partition nothing is left in the registry.
@@ -155,7 +155,7 @@ func TestSweepNotOwner(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(w.starts[0])
 	w.do(w.v.CheckOwner(t.Context()))
-	w.store.Corrupt(w.v.ownerKey(), func(b []byte) []byte { return []byte(strings.Replace(string(b), w.v.id.Nonce, "another", 1)) })
+	w.store.Corrupt(w.v.owner.OwnerKey(), func(b []byte) []byte { return []byte(strings.Replace(string(b), w.v.Identity().Nonce, "another", 1)) })
 	if _, err := w.v.BuryOrphans(t.Context(), []source.Upload{w.ownOrphan(".log")}, later()); !errors.Is(err, ErrNotOwner) || len(w.v.Tombstones()) > 0 {
 		t.Errorf("%v, tombstones %v", err, w.v.Tombstones())
 	}
@@ -167,7 +167,7 @@ func TestSweepAfterTakeover(t *testing.T) {
 	w.remote(w.starts[0])
 	w.do(w.v.CheckOwner(t.Context()))
 	unknown := w.ownOrphan(".log")
-	w.store.Corrupt(w.v.ownerKey(), func(b []byte) []byte { return []byte(strings.Replace(string(b), w.v.id.Nonce, "another", 1)) })
+	w.store.Corrupt(w.v.owner.OwnerKey(), func(b []byte) []byte { return []byte(strings.Replace(string(b), w.v.Identity().Nonce, "another", 1)) })
 	w.do(w.v.TakeOwnership(t.Context(), false))
 	w.reopen()
 	if b := w.sweep(unknown, w.ownOrphan(".log")); b != (source.Buried{Foreign: 1, Uploads: 1, Bytes: b.Bytes}) {
@@ -248,7 +248,7 @@ func TestStored(t *testing.T) {
 	if got := s.Named(inc); len(got) != 1 || got[0].Start != w.starts[0] {
 		t.Errorf("after a new incarnation: %+v", got)
 	}
-	if dirs := s.Dirs(); len(dirs) != 1 || dirs[0] != "p/"+w.v.id.Name {
+	if dirs := s.Dirs(); len(dirs) != 1 || dirs[0] != "p/"+w.v.owner.Name() {
 		t.Errorf("%v", dirs)
 	}
 }

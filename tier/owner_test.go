@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/ownership"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -106,7 +107,7 @@ func TestRolledBackSourceStaysRefused(t *testing.T) {
 // A snapshot from the time of the last mount knows that mount's claim. It is an older state all the same once the mount has given another sign of life.
 func TestSnapshotOfLivingMount(t *testing.T) {
 	for name, goOn := range map[string]func(*world) error{
-		"the next sign": func(w *world) error { w.v.owner.signed.Store(nil); return w.v.GiveSign(w.t.Context()) },
+		"the next sign": func(w *world) error { w.v.owner.Backdate(SignInterval); return w.v.GiveSign(w.t.Context()) },
 		"an unmount":    lastSign,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -151,14 +152,13 @@ func TestSerialDroppedByEarlierVersion(t *testing.T) {
 
 func lastSign(w *world) error { return w.v.GiveLastSign(w.t.Context()) }
 
-// movedWorld is a claimed volume at its next start, on another machine.
+// movedWorld is a volume at its next start, whose last claim was made on another machine.
 func movedWorld(t *testing.T) *world {
 	w := newWorld(t, 3)
 	claimed(w)
 	w.remote(0)
 	w.reopen()
-	w.v.id.here.machine, w.v.id.here.Boot = "another", "another"
-	w.v.id.Instance = w.v.id.here.String()
+	w.editOwner(func(rec *source.Owner) { rec.Instance, rec.Boot = "another"+rec.Instance, "another" })
 	return w
 }
 
@@ -171,7 +171,7 @@ func TestAnotherMachine(t *testing.T) {
 	}{
 		{"a fresh sign", func(*world) {}, ErrNotOwner},
 		{"an old sign", func(w *world) { w.ageSign(1, source.LivesFor+time.Minute) }, nil},
-		{"no sign", func(w *world) { w.do(w.store.Delete(t.Context(), w.v.signKey(1))) }, nil},
+		{"no sign", func(w *world) { w.do(w.store.Delete(t.Context(), w.v.owner.HeartbeatKey(1))) }, nil},
 		{"a version without signs", func(w *world) {
 			w.editOwner(func(rec *source.Owner) { rec.Signs, rec.Place = false, source.Place{} })
 			w.ageSign(1, source.LivesFor+time.Minute)
@@ -201,18 +201,18 @@ func TestAnotherMachine(t *testing.T) {
 // ageSign makes a sign of life older, by the store's clock.
 func (w *world) ageSign(epoch uint64, age time.Duration) {
 	w.t.Helper()
-	w.store.Touch(w.v.signKey(epoch), time.Now().Add(-age))
+	w.store.Touch(w.v.owner.HeartbeatKey(epoch), time.Now().Add(-age))
 }
 
 func (w *world) editOwner(edit func(*source.Owner)) {
 	w.t.Helper()
-	b, _ := w.store.Bytes(w.v.ownerKey())
+	b, _ := w.store.Bytes(w.v.owner.OwnerKey())
 	rec, err := source.ParseOwner(b)
 	w.do(err)
 	edit(&rec)
 	b, err = json.Marshal(rec)
 	w.do(err)
-	w.do(w.store.Put(w.t.Context(), w.v.ownerKey(), objstore.BytesBody(b), objstore.PutOptions{}))
+	w.do(w.store.Put(w.t.Context(), w.v.owner.OwnerKey(), objstore.BytesBody(b), objstore.PutOptions{}))
 }
 
 // Each mount leaves one sign of life, and removes that of the one before.
@@ -227,7 +227,7 @@ func TestOneSignOfLife(t *testing.T) {
 				signs = append(signs, key)
 			}
 		}
-		if !slices.Equal(signs, []string{w.v.signKey(w.v.Identity().Epoch)}) {
+		if !slices.Equal(signs, []string{w.v.owner.HeartbeatKey(w.v.Identity().Epoch)}) {
 			t.Errorf("signs of life: %v", signs)
 		}
 		w.reopen()
@@ -242,7 +242,7 @@ func TestMissingOwnerComesBack(t *testing.T) {
 	w.do(w.upload("t-0", 0))
 	w.reopen()
 	w.store.SetHook(func(_ context.Context, op, key string) error {
-		if key == w.v.ownerKey() && op == "head" {
+		if key == w.v.owner.OwnerKey() && op == "head" {
 			return objstore.ErrNotFound
 		}
 		return nil
@@ -254,11 +254,11 @@ func TestMissingOwnerComesBack(t *testing.T) {
 	w.do(w.v.CheckOwner(t.Context()))
 	w.do(w.v.Owner())
 
-	w.do(w.store.Delete(t.Context(), w.v.ownerKey()))
+	w.do(w.store.Delete(t.Context(), w.v.owner.OwnerKey()))
 	if err := w.v.CheckOwner(t.Context()); !errors.Is(err, ErrNotOwner) {
 		t.Fatalf("got %v, want ErrNotOwner", err)
 	}
-	w.v.owner.missed = time.Now().Add(-missedLong)
+	w.v.owner.Backdate(ownership.MissingGrace)
 	w.do(w.v.CheckOwner(t.Context()))
 	w.do(w.v.Owner())
 }
@@ -306,7 +306,7 @@ func TestNameOfAnotherVolume(t *testing.T) {
 	w.tune, w.store = named, old.store
 	w.open()
 	for _, err := range []error{w.v.CheckOwner(t.Context()), w.v.TakeOwnership(t.Context(), false)} {
-		if !errors.Is(err, ErrNotOwner) || !strings.Contains(err.Error(), old.v.id.ID) || strings.Contains(err.Error(), "take-ownership") {
+		if !errors.Is(err, ErrNotOwner) || !strings.Contains(err.Error(), old.v.Identity().ID) || strings.Contains(err.Error(), "take-ownership") {
 			t.Errorf("the other one lives, but: %v", err)
 		}
 	}

@@ -12,6 +12,7 @@ import "github.com/tierfs/tierfs/internal/sys"
 func (v *Volume) Ping() {
 	sys.PingLocks(v.mu.RLocker(), &v.asked.mu, &v.suspects.mu, &v.scanner.mu, &v.unlinked.mu)
 	v.registry.Ping()
+	v.owner.Ping()
 	v.cold.Ping()
 	v.group.Ping()
 	v.membership.roster.Ping()

@@ -22,7 +22,7 @@ var notPinged = map[string]string{
 	"tier.File.mu":              "reads, writes and renames the backing file",
 	"tier.Partition.saving":     "writes the partition's state file",
 	"tier.copyPace.mu":          "calls statfs, and stat on segments",
-	"tier.form.mu":              "writes the format version",
+	"tier.formatVersion.mu":     "writes the format version",
 	"tier.housekeepingFile.mu":  "reads and writes the housekeeping file",
 	"tier.plantings.mu":         "writes notes and renames seeded partitions",
 	"tier.sizeMemo.mu":          "calls stat on the backing file",

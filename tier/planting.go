@@ -96,7 +96,7 @@ func (v *Volume) Plant(ctx context.Context, p Planting) error {
 	}
 	inc := marker.NewIncarnation()
 	err := v.Register(inc, source.Registration{
-		Prefix: source.PartitionKey(v.opt.Prefix, v.id.Name, p.Name, inc), Path: p.Name, Layout: layout.Kafka, Shared: p.Shared,
+		Prefix: source.PartitionKey(v.opt.Prefix, v.owner.Name(), p.Name, inc), Path: p.Name, Layout: layout.Kafka, Shared: p.Shared,
 	})
 	if err != nil {
 		return err

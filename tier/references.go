@@ -24,7 +24,7 @@ func newCollector(v *Volume) *deletion.Collector {
 			},
 		},
 		Ownership: deletion.Ownership{
-			Check: v.CheckOwner, Inherited: v.inherited, IsClone: v.isClone,
+			Check: v.owner.Check, Inherited: v.owner.Inherited, IsClone: v.owner.IsClone,
 			Sharing: func() bool { return v.ShareGroup() != "" },
 		},
 	})

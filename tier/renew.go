@@ -89,7 +89,7 @@ func (v *Volume) renewHold(ctx context.Context, f *File) error {
 	}
 	next := rec
 	next.Hold = marker.NewHoldID()
-	if next.Incarnation, err = v.ownIncarnation(rec); err != nil {
+	if next.Incarnation, err = v.owner.OwnIncarnation(rec); err != nil {
 		return err
 	}
 	intent := source.UploadFile(next)

@@ -179,7 +179,7 @@ func (r *dirScan) publish() {
 			v.log.Error("cannot persist that a partition is excluded from tiering", "partition", p.Path(), "reason", layout.Compaction, "err", err)
 		}
 	}
-	v.restoreForm(r.form)
+	v.format.restore(r.form)
 	v.mu.Lock()
 	r.mu.Lock()
 	r.known = true

@@ -33,7 +33,7 @@ func newGroup(opt Options, id Identity) *share.Group {
 
 // ShareGroup returns the name of the group with which the volume shares what it uploads from now on. "": it shares nothing.
 func (v *Volume) ShareGroup() string {
-	if v.isClone() { // a clone's uploads must not be taken for the original's
+	if v.owner.IsClone() { // a clone's uploads must not be taken for the original's
 		return ""
 	}
 	s := v.opt.Share
@@ -41,7 +41,7 @@ func (v *Volume) ShareGroup() string {
 		return s.Group
 	}
 	broker := v.Broker()
-	if broker == nil || !s.Asked && !v.id.shares {
+	if broker == nil || !s.Asked && !v.owner.SharesByDefault() {
 		return ""
 	}
 	cluster := broker.Cluster(func(name string) ([]byte, error) { return readBelow(v.root, name) })

@@ -2,6 +2,8 @@ package tier
 
 import (
 	"testing"
+
+	"github.com/tierfs/tierfs/internal/source"
 )
 
 // By itself only a volume of one cluster shares that was made by a version which does so. What somebody has set counts for all.
@@ -22,7 +24,10 @@ func TestShareGroup(t *testing.T) {
 		{"cluster.id=abc\n", true, Sharing{}, ""},
 	} {
 		w.write("meta.properties", []byte(tc.about))
-		w.v.id.shares, w.v.opt.Share = tc.minted, tc.share
+		id := w.v.Identity()
+		w.do(source.WriteJSON(w.v.StateDir(), source.VolumeFile, source.Identity{ID: id.ID, Name: id.Name, Shares: tc.minted}))
+		w.tune = func(o *Options) { o.Share = tc.share }
+		w.reopen()
 		if got := w.v.ShareGroup(); got != tc.want {
 			t.Errorf("%+v: %q", tc, got)
 		}

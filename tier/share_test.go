@@ -291,7 +291,7 @@ func TestHoldsAreRenewed(t *testing.T) {
 	all[1].remote(0)
 	w.do(w.v.CheckOwner(t.Context()))
 	old, _ := w.segment("t-0", 0).File.Record()
-	w.do(w.v.noteTaken(t.Context()))
+	w.do(ownedVolume{w.v}.NoteTakeover(time.Now()))
 	w.reopen()
 	w.wantRefused(w.evict("t-0", w.starts[1]), ReasonRenewing)
 	w.do(w.v.RenewHolds(t.Context()))
@@ -328,7 +328,7 @@ func TestMarkedObjectIsHeldAgain(t *testing.T) {
 	last := share.Group{Store: w.store, Volume: w.v.group.Volume}
 	_, err = last.Release(t.Context(), &share.Release{Upload: share.Stem(reg.Stem(old)), Hold: old.Hold})
 	w.do(err)
-	w.do(w.v.noteTaken(t.Context()))
+	w.do(ownedVolume{w.v}.NoteTakeover(time.Now()))
 	w.reopen()
 	w.do(w.v.RenewHolds(t.Context()))
 	w.retireAll()

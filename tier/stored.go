@@ -43,7 +43,7 @@ func (s *Stored) Dirs() []string {
 	name := s.v.Identity().Name
 	dirs := []string{source.JoinKey(s.v.opt.Prefix, name)}
 	for _, r := range s.registry {
-		if prefix, ok := r.PrefixOf(name); ok && !s.v.inherited(r) && !s.v.ownsKeys(r) {
+		if prefix, ok := r.PrefixOf(name); ok && !s.v.owner.Inherited(r) && !s.v.owner.OwnsKeys(r) {
 			dirs = append(dirs, source.JoinKey(prefix, name))
 		}
 	}

@@ -22,5 +22,5 @@ func (s *Stored) Shared() *sweep.Shared {
 		return nil
 	}
 	slices.Sort(dirs)
-	return &sweep.Shared{Group: s.v.group, Dirs: slices.Compact(dirs), Clone: s.v.isClone()}
+	return &sweep.Shared{Group: s.v.group, Dirs: slices.Compact(dirs), Clone: s.v.owner.IsClone()}
 }

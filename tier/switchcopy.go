@@ -37,7 +37,7 @@ func (v *Volume) replaceUpload(ctx context.Context, f *File, rec marker.Record, 
 	if !ok || err != nil {
 		return false, err
 	}
-	if next.Incarnation, err = v.ownIncarnation(rec); err != nil {
+	if next.Incarnation, err = v.owner.OwnIncarnation(rec); err != nil {
 		return false, err
 	}
 	if err := v.switchCopy(ctx, copies, f, rec, next); err != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"os"
 	"strings"
 
@@ -83,7 +84,7 @@ func (v *Volume) uproot(name string) (hidden string, err error) {
 		return "", err
 	}
 	defer unix.Close(parent)
-	hidden = name + "." + randomHex(4)
+	hidden = fmt.Sprintf("%s.%08x", name, rand.Uint32())
 	err = v.step("plant:uproot", func() error { return sys.Rename(v.root, name, parent, hidden, unix.RENAME_NOREPLACE) })
 	if err != nil {
 		return "", err

@@ -154,7 +154,7 @@ func tracedForks() []tracedOperation {
 		remoteOnly(w)
 		claimed(w)
 		w.mountAt("", "q")
-		_, err := w.v.storeTime(w.t.Context()) // its probe has a random key
+		_, err := w.v.owner.StoreTime(w.t.Context()) // its probe has a random key
 		w.do(err)
 	}
 	fork := func(w *world) error { return w.v.TakeOwnership(w.t.Context(), false) }

@@ -125,12 +125,12 @@ func (p *Partition) ensureIncarnation() (marker.Incarnation, error) {
 			return inc, err
 		}
 		reg, ok := v.registry.Get(inc)
-		if ok && !v.inherited(reg) {
+		if ok && !v.owner.Inherited(reg) {
 			return inc, nil
 		}
 	}
 	inc := marker.NewIncarnation()
-	reg := source.Registration{Prefix: source.PartitionKey(v.opt.Prefix, v.id.Name, path, inc), Path: path, Layout: rules.Kind()}
+	reg := source.Registration{Prefix: source.PartitionKey(v.opt.Prefix, v.owner.Name(), path, inc), Path: path, Layout: rules.Kind()}
 	if err := v.registry.Create("mint:registry", inc, reg); err != nil {
 		return inc, err
 	}
@@ -144,7 +144,7 @@ func (u *Upload) intend() error {
 	} else if err := u.mintShared(); err != nil {
 		return err
 	}
-	if err := u.v.refuseBefore(formOfUpload(u.Record, u.old)); err != nil {
+	if err := u.v.format.require(formOfUpload(u.Record, u.old)); err != nil {
 		return err
 	}
 	if err := u.name(); err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/coldread"
 	"github.com/tierfs/tierfs/internal/deletion"
+	"github.com/tierfs/tierfs/internal/ownership"
 	"github.com/tierfs/tierfs/internal/reserve"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
@@ -27,10 +28,11 @@ type Volume struct {
 	dirs stateDirs
 
 	registry *source.Registry
+	owner    *ownership.Manager
+	format   *formatVersion
 
-	cold   *coldread.Policy
-	asking chan struct{} // cap 1: held while the store is asked who owns the volume
-	asked  asked
+	cold  *coldread.Policy
+	asked asked
 
 	deletions    *deletion.Queue
 	collector    *deletion.Collector
@@ -42,7 +44,6 @@ type Volume struct {
 	reserve  *reserve.Reserve
 	ticks    ticks
 	copies   copyPace
-	form     form
 	group    *share.Group
 	renew    atomic.Bool // the holds in the records are in doubt: see RenewHolds
 	block    int64       // bytes of the disk that a small file takes
@@ -51,7 +52,6 @@ type Volume struct {
 	suspects suspects
 
 	mu         sync.RWMutex   // guards what follows
-	id         Identity       // its name never changes after Open
 	broker     *layout.Broker // nil while the layout is undecided
 	files      map[handle.Handle]*File
 	partitions map[handle.Handle]*Partition
@@ -61,7 +61,6 @@ type Volume struct {
 	onChange   func(handle.Handle)
 	onLeave    func(handle.Handle) bool
 	onNames    func()
-	owner      ownerState
 }
 
 // StateDir is a descriptor of .tierfs, for the cache's default place. It stays

@@ -11,7 +11,7 @@ import (
 // the directory for the broker.
 func (v *Volume) guardWiped(d Dir, name string) {
 	broker := v.Broker()
-	if broker == nil || broker.WipedDir() == "" || name != path.Base(broker.ServingFile()) || v.form.load() == source.FirstForm {
+	if broker == nil || broker.WipedDir() == "" || name != path.Base(broker.ServingFile()) || v.format.load() == source.FirstForm {
 		return
 	}
 	if at, err := v.pathOf(d.FD); err != nil || at != broker.WipedDir() {

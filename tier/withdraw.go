@@ -9,7 +9,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/deletion"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
@@ -48,7 +47,7 @@ func (v *Volume) Withdraw(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("list the volume's remaining objects: %w", err)
 	}
-	if err := v.disclaim(ctx, keys); err != nil {
+	if err := v.owner.Disclaim(ctx, keys); err != nil {
 		return false, err
 	}
 	if err := v.registry.Clear("withdraw:registry"); err != nil {
@@ -78,19 +77,6 @@ func (v *Volume) allLeft() bool {
 		ended = ended || p.reason == ReasonLeft
 	}
 	return ended
-}
-
-// disclaim deletes the volume's final keys. The source forgets first that they were there: it would take the store for a wrong one.
-func (v *Volume) disclaim(ctx context.Context, keys []string) error {
-	state := v.Identity().previous
-	state.Claimed = false
-	if err := v.saveEpoch("withdraw:epoch", state); err != nil {
-		return err
-	}
-	if err := v.point("withdraw:owner", func() error { return v.opt.Store.Delete(ctx, keys...) }); err != nil {
-		return fmt.Errorf("the object %s stays in the store: %w", v.ownerKey(), err)
-	}
-	return v.step("withdraw:forget", func() error { return unlinked(durable.Unlink(v.dirs.base, source.EpochFile)) })
 }
 
 // unlinked takes a name that is gone already for removed: a step may run twice.

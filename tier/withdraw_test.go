@@ -87,7 +87,7 @@ func TestWithdrawNot(t *testing.T) {
 func TestWithdrawTakesAllSigns(t *testing.T) {
 	w := newWorld(t, 3)
 	left(w)
-	w.do(w.store.Put(t.Context(), w.v.signKey(77), objstore.BytesBody([]byte("{}")), objstore.PutOptions{}))
+	w.do(w.store.Put(t.Context(), w.v.owner.HeartbeatKey(77), objstore.BytesBody([]byte("{}")), objstore.PutOptions{}))
 	w.do(withdraw(w))
 	if keys := w.store.Keys(); len(keys) != 0 {
 		t.Errorf("objects stay: %v", keys)
@@ -114,7 +114,7 @@ func TestWithdrawLeavesUnknown(t *testing.T) {
 	if done, err := w.v.Withdraw(t.Context()); !done || err == nil || !strings.Contains(err.Error(), key) {
 		t.Errorf("%v, %v", done, err)
 	}
-	if got, want := w.store.Keys(), []string{w.v.signKey(w.v.Identity().Epoch), key}; !slices.Equal(got, want) {
+	if got, want := w.store.Keys(), []string{w.v.owner.HeartbeatKey(w.v.Identity().Epoch), key}; !slices.Equal(got, want) {
 		t.Errorf("the store has %v, want %v", got, want)
 	}
 }
@@ -130,7 +130,7 @@ func TestWithdrawAfterTakeover(t *testing.T) {
 	w.do(w.v.TakeOwnership(t.Context(), false))
 	w.do(endTiering(w))
 	done, err := w.v.Withdraw(t.Context())
-	if keys := w.store.Keys(); !done || err == nil || len(keys) != 2 || !slices.Contains(keys, w.v.signKey(w.v.Identity().Epoch)) {
+	if keys := w.store.Keys(); !done || err == nil || len(keys) != 2 || !slices.Contains(keys, w.v.owner.HeartbeatKey(w.v.Identity().Epoch)) {
 		t.Errorf("%v, %v, and the store has %v", done, err, keys)
 	}
 }
@@ -173,7 +173,7 @@ func TestLastMemberNamesOrphans(t *testing.T) {
 	first.do(withdraw(first))
 	last.do(endTiering(last))
 	done, err := last.v.Withdraw(t.Context())
-	if !done || err == nil || !strings.Contains(err.Error(), share.Dir) || !slices.Contains(last.store.Keys(), last.v.signKey(last.v.Identity().Epoch)) {
+	if !done || err == nil || !strings.Contains(err.Error(), share.Dir) || !slices.Contains(last.store.Keys(), last.v.owner.HeartbeatKey(last.v.Identity().Epoch)) {
 		t.Errorf("%v, %v, and the store has %v", done, err, last.store.Keys())
 	}
 }

@@ -118,6 +118,12 @@ func (r *Registry) Len() int {
 	return len(r.entries)
 }
 
+// HasFiles reports whether the directory has any file, including unreadable entries.
+func (r *Registry) HasFiles() (bool, error) {
+	names, err := sys.Names(r.dir)
+	return len(names) > 0, err
+}
+
 // Create adds an entry as the named step. It fails with EEXIST if the entry's file exists, even if
 // the file is unreadable.
 func (r *Registry) Create(step string, inc marker.Incarnation, reg Registration) error {

@@ -136,3 +136,13 @@ func putJSON(put func(dir int, name string, data []byte, perm uint32) error, dir
 	}
 	return put(dir, name, append(b, '\n'), 0o600)
 }
+
+// ReadState is [ReadJSON] for a file of .tierfs, which is open as dir. If the file exists but is
+// unreadable, the error includes the remedy for the operator.
+func ReadState(dir int, name string, into any, remedy string) error {
+	err := ReadJSON(dir, name, into)
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return fmt.Errorf("%s/%s cannot be read: %w; %s", StateDir, name, err, remedy)
+}

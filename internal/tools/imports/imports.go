@@ -30,6 +30,7 @@ var floors = [][]string{
 	{"chunkcache", "tier/tiertest", "internal/catalog"},
 	{"internal/loggap", "internal/plant"},
 	{"internal/coldread", "internal/deletion", "internal/sweep"},
+	{"internal/ownership"},
 	{"tier", "internal/check"},
 	{"internal/testutil/replicatest", "internal/redundancy", "internal/silent"},
 	{"internal/restore", "internal/replica"},

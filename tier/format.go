@@ -1,0 +1,92 @@
+package tier
+
+import (
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// formatVersion is the volume's format version, which makes earlier versions of tierfs refuse a
+// volume that has segments they cannot read. It only rises. See [source.Form].
+type formatVersion struct {
+	stateDir int
+	step     source.StepFunc
+	log      *slog.Logger
+	// refuseOlder and refuseUnshared are the callbacks of [Options], and may be nil.
+	refuseOlder, refuseUnshared func()
+
+	mu      sync.Mutex   // held while the file is changed
+	current atomic.Int32 // a source.Form
+}
+
+func (f *formatVersion) load() source.Form { return source.Form(f.current.Load()) }
+
+// read loads the version from .tierfs/volume, and raises it if the volume is a clone.
+func (f *formatVersion) read(clone bool) error {
+	version, err := source.ReadForm(f.stateDir)
+	if err != nil {
+		return err
+	}
+	f.current.Store(int32(version))
+	f.announce(version)
+	if clone {
+		return f.require(source.CloneForm)
+	}
+	return nil
+}
+
+// require durably raises the version to at least need. Versions of tierfs that do not know need
+// then refuse to mount the volume or to take its mount over.
+func (f *formatVersion) require(need source.Form) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.load() >= need {
+		return nil
+	}
+	f.announce(need)
+	if err := f.step("volume:form", func() error { return source.RaiseForm(f.stateDir, need) }); err != nil {
+		return fmt.Errorf("raise the volume's format version: %w", err)
+	}
+	f.current.Store(int32(need))
+	switch need {
+	case source.CloneForm:
+		f.log.Info("the volume is a clone, which earlier versions of tierfs do not support; they refuse to mount the volume from now on")
+	case source.SharedForm:
+		f.log.Info("the volume now shares objects with other volumes, which earlier versions of tierfs do not support; " +
+			"they refuse to mount the volume from now on")
+	default:
+		f.log.Info("the volume now has segments that tierfs 0.1.0 cannot read; that version refuses to mount the volume from now on")
+	}
+	return nil
+}
+
+// restore is require for a marker that the scan has found, and only logs a failure. The version can
+// be too low if the identity was restored from a backup or recreated from the store.
+func (f *formatVersion) restore(need source.Form) {
+	if err := f.require(need); err != nil {
+		f.log.Warn("cannot raise the volume's format version; an earlier version of tierfs would mount this volume and quarantine segments", "err", err)
+	}
+}
+
+// announce tells the supervisor which versions of tierfs must not take the mount over.
+func (f *formatVersion) announce(version source.Form) {
+	if version > source.FirstForm && f.refuseOlder != nil {
+		f.refuseOlder()
+	}
+	if version >= source.SharedForm && f.refuseUnshared != nil {
+		f.refuseUnshared()
+	}
+}
+
+// formOfUpload returns the format version that a volume needs before it has the marker. old is set
+// if tierfs 0.1.0 cannot read the segment's message format.
+func formOfUpload(rec marker.Record, old bool) source.Form {
+	if old {
+		return max(source.FormOf(rec), source.FlagsForm)
+	}
+	return source.FormOf(rec)
+}
