@@ -18,8 +18,8 @@ until_true "the other broker runs" active second.service
 [ -e /trial/disk-was-late ] || fail "the disk was not waited for"
 rm /trial/disk-was-late
 for dir in /var/lib/kafka $second; do
-  mounted $dir || fail "nothing is mounted on $dir"
-  [ -s $dir/meta.properties ] || fail "$dir is not what is on the disk"
+  mounted "$dir" || fail "nothing is mounted on $dir"
+  [ -s "$dir"/meta.properties ] || fail "$dir is not what is on the disk"
 done
 both_grow
 if [ "$boot" = 2 ]; then
