@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/backend"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/objstore"
-	"github.com/tierfs/tierfs/objstore/backend"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
 

@@ -1,5 +1,5 @@
 // Package location describes which object store to use and how to reach it: the settings of each
-// backend, and their short form as a URL. The package does no I/O; package objstore/backend opens a
+// backend, and their short form as a URL. The package does no I/O; package backend opens a
 // store.
 package location
 

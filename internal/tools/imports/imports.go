@@ -1,13 +1,13 @@
-// Package imports holds the order in which the packages of this module may import each other. It has no other content: its
-// test reads the imports of every Go file of the module and compares them with the order below.
+// Package imports defines the layers of this module. Its test compares the imports of every Go file
+// with them.
 //
-// The rule: a package imports only packages that stand on a lower floor. Two packages on one floor never see each other, so
-// a floor can be read, tested and replaced without its neighbours.
+// A package may import only packages of lower layers. Packages in the same layer are independent of
+// each other, so each can be read, tested and replaced on its own.
 package imports
 
-// floors lists the packages by their path within the module, ground floor first. A package that is missing here fails
-// the test until it has been given its place.
-var floors = [][]string{
+// layers lists the packages by their path within the module, lowest layer first. A package that is
+// missing here fails the test.
+var layers = [][]string{
 	{"internal/testutil/wait"},
 	{"internal/testutil/serial"},
 	{"internal/testutil/rapidtest", "internal/testutil/disktest", "internal/testutil/kafkacalls", "internal/tools/lint", "internal/tools/manual", "internal/tools/released", "internal/suggest", "internal/sys"},
@@ -21,6 +21,7 @@ var floors = [][]string{
 	{"objstore/wire", "objstore/storetest", "objstore/proxytest", "objstore/s3/s3test", "objstore/gcs/gcstest", "objstore/azure/form"},
 	{"objstore/azure/azuretest", "objstore/gcs/form", "objstore/location"},
 	{"objstore/azure", "objstore/dirstore", "objstore/gcs", "objstore/s3", "objstore/sim"},
+	{"internal/backend"},
 	{"objstore/backend"},
 	{"marker", "internal/objread", "internal/rotation"},
 	{"internal/share"},
@@ -49,7 +50,7 @@ var floors = [][]string{
 	{"internal/tools/imports"},
 }
 
-// onlyFor names, for a module from outside, the packages that may know it. Everything else reaches it through them.
+// onlyFor maps a third-party module to the only packages that may import it.
 var onlyFor = map[string][]string{
 	"github.com/hanwen/go-fuse/":          {"fs", "integration/loopdisk"},
 	"github.com/aws/":                     {"objstore/s3", "objstore/s3/s3test"},
@@ -60,15 +61,16 @@ var onlyFor = map[string][]string{
 	"github.com/spf13/cobra":              {"cmd/tierfs"},
 }
 
-// testOnly lists the packages that exist for tests and live beside the package that they serve.
-// Everything below internal/testutil and internal/tools is test-only too. No product package may
-// import a test-only package.
+// testOnly lists the packages that must not be linked into the program, in addition to everything
+// below integration, internal/testutil and internal/tools.
 var testOnly = []string{
 	"internal/catalog/catalogtest",
 	"objstore/azure/azuretest",
+	"objstore/backend", // released, and links objstore/sim
 	"objstore/gcs/gcstest",
 	"objstore/proxytest",
 	"objstore/s3/s3test",
+	"objstore/sim",
 	"objstore/storetest",
 	"segment/segmenttest",
 	"tier/tiertest",

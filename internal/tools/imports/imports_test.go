@@ -13,7 +13,7 @@ import (
 
 const module = "github.com/tierfs/tierfs/"
 
-// listed is what `go list` says of one package. XTestImports belong to package foo_test.
+// listed is the output of `go list` for one package. XTestImports belong to package foo_test.
 type listed struct {
 	ImportPath                         string
 	Imports, TestImports, XTestImports []string
@@ -21,18 +21,18 @@ type listed struct {
 
 func (l listed) name() string { return strings.TrimPrefix(l.ImportPath, module) }
 
-// Every package has a floor and imports only from lower floors.
+// Every package has a layer and imports only from lower layers.
 func TestOrder(t *testing.T) {
-	floor := map[string]int{}
-	for i, names := range floors {
+	layer := map[string]int{}
+	for i, names := range layers {
 		for _, name := range names {
-			floor[name] = i
+			layer[name] = i
 		}
 	}
 	for _, p := range packages(t) {
-		own, ok := floor[p.name()]
+		own, ok := layer[p.name()]
 		if !ok {
-			t.Errorf("%s has no place in the order of packages", p.name())
+			t.Errorf("%s is not in the list of layers", p.name())
 			continue
 		}
 		for _, path := range slices.Concat(p.Imports, p.TestImports, p.XTestImports) {
@@ -44,14 +44,14 @@ func TestOrder(t *testing.T) {
 			if strings.HasPrefix(name, p.name()+"/") && !slices.Contains(p.Imports, path) && !slices.Contains(p.TestImports, path) {
 				continue
 			}
-			other, ok := floor[name]
+			other, ok := layer[name]
 			switch {
 			case !ok:
-				t.Errorf("%s imports %s, which has no place in the order of packages", p.name(), name)
+				t.Errorf("%s imports %s, which is not in the list of layers", p.name(), name)
 			case other > own:
-				t.Errorf("%s imports %s, which stands above it", p.name(), name)
+				t.Errorf("%s imports %s, which is in a higher layer", p.name(), name)
 			case other == own:
-				t.Errorf("%s imports %s, which stands beside it", p.name(), name)
+				t.Errorf("%s imports %s, which is in the same layer", p.name(), name)
 			}
 		}
 	}
