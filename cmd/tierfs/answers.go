@@ -49,7 +49,7 @@ func (d *daemon) statusOf(b *upload.Status, topics bool) admin.Status {
 		VolumeName:          id.Name,
 		Owner:               b.Owner == nil,
 		OwnerWhy:            message(b.Owner),
-		Store:               admin.Store{Backend: d.cfg.Store.Backend, Location: d.access.location},
+		Store:               admin.Store{Backend: d.cfg.Store.Backend, Location: d.access.Location},
 		Paused:              b.Paused,
 		Unread:              int64(b.Unread),
 		Segments:            b.Segments,
@@ -75,7 +75,7 @@ func (d *daemon) statusOf(b *upload.Status, topics bool) admin.Status {
 	s.Bytes["cache"] = c.Bytes
 	tellAmounts(&s, b)
 	d.tellUnsafe(&s, b.Unstored)
-	if err := d.access.reachable(); err != nil {
+	if err := d.access.Reachable(); err != nil {
 		s.Store.Error = err.Error()
 	} else {
 		s.Store.Reachable = true
@@ -240,7 +240,7 @@ func (d *daemon) WarmCache(ctx context.Context, what admin.CacheRequest, progres
 // Check implements admin.Daemon.
 func (d *daemon) Check(ctx context.Context, what admin.CheckRequest, report func(admin.Finding), progress func(admin.Progress)) (admin.CheckResult, error) {
 	return runCheck(ctx, check.Options{
-		Root: d.source.fd, Store: d.access.checks, Rules: d.volume.Layout(), Deep: what.Deep, Each: what.Each, Steady: d.volume.Unswapped,
+		Root: d.source.FD, Store: d.access.Checks, Rules: d.volume.Layout(), Deep: what.Deep, Each: what.Each, Steady: d.volume.Unswapped,
 	}, report, progress)
 }
 

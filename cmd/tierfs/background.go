@@ -18,6 +18,9 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/exitcode"
+	"github.com/tierfs/tierfs/internal/settings"
+	"github.com/tierfs/tierfs/internal/storeconn"
 )
 
 // `tierfs mount --background` starts `tierfs mount` in a session of its own and waits at a pipe, the starter's, until that says that reads work, or why
@@ -35,12 +38,12 @@ const (
 // mountInBackground runs `tierfs mount` with args, which must not have --background, and returns when reads work, or with the reason and the exit status
 // of the failure. SIGTERM and Ctrl-C end the start.
 func (p *program) mountInBackground(ctx context.Context, in config.Input, args []string) error {
-	c, err := loadValid(in)
+	c, err := settings.Load(in)
 	if err != nil {
 		return err
 	}
 	if err := absoluteFiles(c); err != nil {
-		return usage(err)
+		return exitcode.Usage(err)
 	}
 	log, err := p.openBackgroundLog(c.Log.File)
 	if err != nil {
@@ -51,7 +54,7 @@ func (p *program) mountInBackground(ctx context.Context, in config.Input, args [
 		if err := p.startMount(ctx, args, log); err != nil {
 			return err
 		}
-		fmt.Fprintf(p.stdout, "mounted %s with the store %s\n", orElse(c.Mount.Mountpoint, c.Mount.Source), storeURL(c))
+		fmt.Fprintf(p.stdout, "mounted %s with the store %s\n", orElse(c.Mount.Mountpoint, c.Mount.Source), storeconn.URL(c))
 		p.warnIfUnreachable(ctx, orElse(c.Mount.Mountpoint, c.Mount.Source))
 		return p.confirmOwnership(ctx, c)
 	})
@@ -129,10 +132,10 @@ func (p *program) awaitMount(ctx context.Context, cmd *exec.Cmd, from io.Reader,
 			said = "stopped while starting"
 		}
 	case log.shared: // the reason stands there already
-		return &exitError{status}
+		return &exitcode.ChildError{Status: status}
 	}
 	fmt.Fprintln(p.stderr, "tierfs: "+said)
-	return &exitError{status}
+	return &exitcode.ChildError{Status: status}
 }
 
 // readStarter returns what was said until the mount serves, or until its last process has ended.

@@ -13,6 +13,9 @@ import (
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/bench"
+	"github.com/tierfs/tierfs/internal/exitcode"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/storeconn"
 )
 
 const benchLong = `Bench measures how fast tierfs reads evicted data from a store. It uploads Kafka segments of a
@@ -45,29 +48,29 @@ func (p *program) benchCommand() *cobra.Command {
 	flags := addSettingFlags(cmd)
 	hideUnusedFlags(cmd, "store", "layout", "take-ownership")
 	o := bench.Options{Binary: "/proc/self/exe", Environ: p.environ}
-	amount := cmd.Flags().String("size", size(bench.DefaultSize), "`SIZE` of the data to upload")
+	amount := cmd.Flags().String("size", human.Size(bench.DefaultSize), "`SIZE` of the data to upload")
 	cmd.Flags().StringVar(&o.Dir, "dir", "", "`DIR` for the scratch directory; its disk decides the cached and local figures (default $TMPDIR or /var/tmp)")
 	cmd.Flags().IntSliceVar(&o.Depths, "iodepth", bench.DefaultDepths(), "queue `DEPTHS` of the random jobs")
 	cmd.Flags().DurationVar(&o.Runtime, "runtime", bench.DefaultRuntime, "time limit of each cold random job")
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if len(args) > 0 && cmd.Flags().Changed("store") {
-			return usage(errors.New("both STORE and --store name a store; remove one of them"))
+			return exitcode.Usage(errors.New("both STORE and --store name a store; remove one of them"))
 		}
 		bytes, err := config.ParseBytes(*amount)
 		if err == nil && lacksUnit(*amount) {
 			err = errors.New("has no unit")
 		}
 		if err != nil {
-			return usage(fmt.Errorf("--size %q %w; write it like 512MiB", *amount, err))
+			return exitcode.Usage(fmt.Errorf("--size %q %w; write it like 512MiB", *amount, err))
 		}
 		o.Size, o.Dir = int64(bytes), cmp.Or(o.Dir, os.Getenv("TMPDIR"), "/var/tmp")
 		if o.Settings, err = p.storeSettings(flags, args); err != nil {
 			return err
 		}
-		plan, err := bench.NewPlan(o, storeURL)
+		plan, err := bench.NewPlan(o, storeconn.URL)
 		if errors.Is(err, bench.ErrOptions) {
-			return usage(err)
+			return exitcode.Usage(err)
 		} else if err != nil {
 			return err
 		}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/objstore/location"
 )
 
@@ -47,7 +48,7 @@ func (p *program) pack(ctx context.Context, path string, c *config.Config, repor
 		text, err := part.read(limited)
 		cancel()
 		if err != nil {
-			text = append(text, "\nunavailable: "+oneLine(err)+"\n"...)
+			text = append(text, "\nunavailable: "+human.OneLine(err)+"\n"...)
 		}
 		text = []byte(location.Redact(string(text)))
 		header := &tar.Header{Name: "tierfs/" + part.name, Mode: 0o600, Size: int64(len(text)), ModTime: now}

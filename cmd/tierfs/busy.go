@@ -6,11 +6,12 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/fs"
+	"github.com/tierfs/tierfs/internal/openfiles"
 )
 
 // busy returns an error that names who uses a mount. device is that of the mount, err the error of the attempt to unmount.
 func busy(point, device string, err error) error {
-	if u, found, lookErr := whoIsIn(device); lookErr == nil && found {
+	if u, found, lookErr := openfiles.OnDevice(device); lookErr == nil && found {
 		return fmt.Errorf("%s: %w: %s open; stop that process first", point, admin.ErrBusy, u)
 	}
 	copied, ok := errors.AsType[*fs.CopyError](err)
@@ -21,5 +22,5 @@ func busy(point, device string, err error) error {
 		return fmt.Errorf("%s: %w: it is also mounted at %s; unmount that first", point, admin.ErrBusy, copied.Point)
 	}
 	return fmt.Errorf("%s: %w: process %d (%s) has a copy of the mount at %s, in a mount namespace of its own; stop that process first",
-		point, admin.ErrBusy, copied.PID, commandOf(copied.PID), copied.Point)
+		point, admin.ErrBusy, copied.PID, openfiles.Command(copied.PID), copied.Point)
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/cachectl"
+	"github.com/tierfs/tierfs/internal/exitcode"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 func (p *program) cacheCommand() *cobra.Command {
@@ -27,7 +29,7 @@ func (p *program) cacheCommand() *cobra.Command {
   tierfs cache warm --since 6h /var/lib/kafka/orders-[0-9]*`,
 		Args: rejectUnknownCommand,
 		RunE: func(*cobra.Command, []string) error {
-			return usage(errors.New("no command given; use `tierfs cache drop` or `tierfs cache warm`"))
+			return exitcode.Usage(errors.New("no command given; use `tierfs cache drop` or `tierfs cache warm`"))
 		},
 	}
 	cmd.AddCommand(p.cacheDropCommand(), p.cacheWarmCommand())
@@ -81,7 +83,7 @@ func (p *program) dropCache(ctx context.Context, paths []string, asJSON bool) er
 	if asJSON {
 		return errors.Join(err, printJSON(p.stdout, d))
 	}
-	fmt.Fprintf(p.stdout, "dropped %s from the chunk cache and %s from the page cache\n", size(d.ChunkCacheBytes), size(d.PageCacheBytes))
+	fmt.Fprintf(p.stdout, "dropped %s from the chunk cache and %s from the page cache\n", human.Size(d.ChunkCacheBytes), human.Size(d.PageCacheBytes))
 	if err != nil {
 		return err
 	}
@@ -115,12 +117,12 @@ command again to continue.`,
   tierfs cache warm --since 2026-03-01 /var/lib/kafka/orders-0`,
 		RunE: func(cmd *cobra.Command, paths []string) (err error) {
 			if len(paths) == 0 {
-				return usage(errors.New("no path given; name a mount point, a partition directory or a segment"))
+				return exitcode.Usage(errors.New("no path given; name a mount point, a partition directory or a segment"))
 			}
 			var from time.Time
 			if cmd.Flags().Changed("since") {
 				if from, err = cachectl.ParseTime(since, time.Now()); err != nil {
-					return usage(fmt.Errorf("--since: %w", err))
+					return exitcode.Usage(fmt.Errorf("--since: %w", err))
 				}
 			}
 			return interruptible(cmd.Context(), func(ctx context.Context) error { return p.warmCache(ctx, paths, from, asJSON) })
@@ -148,7 +150,7 @@ func (p *program) warmCache(ctx context.Context, paths []string, since time.Time
 		fmt.Fprintf(p.stdout, "nothing to load: there are no evicted segments%s\n", when(!since.IsZero(), " with records since "+since.Format(time.RFC3339)))
 	} else {
 		fmt.Fprintf(p.stdout, "cached %s of %s in %s; fetched %s from the store\n",
-			size(r.CachedBytes), size(r.Bytes), english.Plural(int(r.Segments), "evicted segment", ""), size(r.FetchedBytes))
+			human.Size(r.CachedBytes), human.Size(r.Bytes), english.Plural(int(r.Segments), "evicted segment", ""), human.Size(r.FetchedBytes))
 	}
 	if r.LocalSegments > 0 {
 		fmt.Fprintf(p.stdout, "skipped %s\n", english.Plural(int(r.LocalSegments), "local segment", ""))

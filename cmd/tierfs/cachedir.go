@@ -108,7 +108,7 @@ func (d *daemon) renewCacheDir() (moved bool, err error) {
 	}
 	at, path := unix.AT_FDCWD, d.cfg.Cache.Path
 	if below := ownCachePath(d.cfg); below != "" { // the path leads into the mount
-		at, path = d.source.fd, filepath.Join(".tierfs", below)
+		at, path = d.source.FD, filepath.Join(".tierfs", below)
 	}
 	err = unix.Fstatat(at, path, &named, 0)
 	switch {

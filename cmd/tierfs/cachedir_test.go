@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -49,36 +48,6 @@ func TestRemovedCache(t *testing.T) {
 		t.Error(err)
 	}
 	w.stop()
-}
-
-// TestOverlay guards that whoever mounts a directory of a container's own file system learns what to use instead.
-func TestOverlay(t *testing.T) {
-	dir := t.TempDir()
-	if err := unix.Mount("tierfs-test", dir, "tmpfs", 0, ""); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
-	for _, name := range []string{"lower", "upper", "work", "merged"} {
-		if err := os.Mkdir(filepath.Join(dir, name), 0o755); err != nil {
-			t.Fatal(err)
-		}
-	}
-	merged := filepath.Join(dir, "merged")
-	options := "lowerdir=" + dir + "/lower,upperdir=" + dir + "/upper,workdir=" + dir + "/work"
-	if err := unix.Mount("overlay", merged, "overlay", 0, options); errors.Is(err, unix.ENODEV) {
-		t.Skip("this kernel has no overlayfs")
-	} else if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = unix.Unmount(merged, unix.MNT_DETACH) }()
-	fd, err := unix.Open(merged, unix.O_RDONLY|unix.O_DIRECTORY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer unix.Close(fd)
-	if err := (&sourceDir{fd: fd}).checkHandles(merged); err == nil || !strings.Contains(err.Error(), "in a container, a volume") {
-		t.Errorf("got %v", err)
-	}
 }
 
 // TestStopWaits guards that a stop that comes while somebody is in the mount is done as soon as he has left.

@@ -107,28 +107,6 @@ func TestOthersInSource(t *testing.T) {
 	w.asIs()
 }
 
-// TestSystemDirectory: no setting makes tierfs close a directory that the machine needs. Only the names are those of such directories.
-func TestSystemDirectory(t *testing.T) {
-	w := emptyWorld(t)
-	w.make("kafka/meta.properties", "kafka/t-0/partition.metadata")
-	fd, err := unix.Open(w.source, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer unix.Close(fd)
-	for _, path := range []string{"/", "/var", "/var/lib", "/etc", "/tmp"} {
-		err := candidate{path: path, fd: fd, fixed: "generic"}.refuseSystemDir()
-		if err == nil || !strings.Contains(err.Error(), "all users but root") || !strings.Contains(err.Error(), "`tierfs mount "+filepath.Join(path, "kafka")+"`") {
-			t.Errorf("%s: %v", path, err)
-		}
-	}
-	for _, path := range []string{"/var/lib/kafka", "/srv", "/mnt", "/data", "/home/kafka", "/variable"} {
-		if err := (candidate{path: path, fd: fd}).refuseSystemDir(); err != nil {
-			t.Errorf("%s: %v", path, err)
-		}
-	}
-}
-
 // TestRightDirectory: what may become a log directory, or is meant, is mounted, and given back when nothing was uploaded.
 func TestRightDirectory(t *testing.T) {
 	for _, c := range []struct {

@@ -15,8 +15,12 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/check"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/preflight"
+	"github.com/tierfs/tierfs/internal/settings"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/storeconn"
 	"github.com/tierfs/tierfs/mountinfo"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -164,7 +168,7 @@ func groupSummary(g admin.FindingGroup) string {
 	if g.Files == 1 {
 		return fmt.Sprintf("1 file has %d findings of the kind %q: %s", g.Findings, g.Kind, g.Cause)
 	}
-	return fmt.Sprintf("%s in %s %s: %s", quantity(g.Files, "file"), english.Plural(int(g.Partitions), "directory", ""), g.Problem, g.Cause)
+	return fmt.Sprintf("%s in %s %s: %s", human.Quantity(g.Files, "file"), english.Plural(int(g.Partitions), "directory", ""), g.Problem, g.Cause)
 }
 
 // checkOffline looks itself, and repairs what it can if repaired is not nil.
@@ -176,7 +180,7 @@ func (p *program) checkOffline(
 	if err != nil {
 		return result, err
 	}
-	if err := mustBeDirectory(source); err != nil {
+	if err := preflight.CheckDirectory(source); err != nil {
 		return result, err
 	}
 	root, err := unix.Open(source, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -184,15 +188,15 @@ func (p *program) checkOffline(
 		return result, fmt.Errorf("%s: %w", source, err)
 	}
 	defer unix.Close(root)
-	store, _, err := openStore(ctx, c, root, slog.New(slog.DiscardHandler))
+	store, _, err := storeconn.Open(ctx, c, root, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return result, err
 	}
-	defer func() { err = errors.Join(err, closeStore(store)) }()
-	if err := storeThere(ctx, store); err != nil {
+	defer func() { err = errors.Join(err, storeconn.Close(store)) }()
+	if err := storeconn.CheckMounted(ctx, store); err != nil {
 		return result, err
 	}
-	rules, err := tier.LayoutOf(root, layoutOf(c), c.Mount.GenericQuietTime.Std())
+	rules, err := tier.LayoutOf(root, settings.Layout(c), c.Mount.GenericQuietTime.Std())
 	if err != nil {
 		return result, fmt.Errorf("%s: %w", source, err)
 	}
@@ -200,7 +204,7 @@ func (p *program) checkOffline(
 	if repaired != nil {
 		run = repairer(c, repaired)
 	}
-	o := check.Options{Root: root, Store: brief(store, nil, nil), Location: locationOf(c), Rules: rules, Deep: what.Deep, Each: what.Each}
+	o := check.Options{Root: root, Store: storeconn.FailFast(store, nil, nil), Location: locationOf(c), Rules: rules, Deep: what.Deep, Each: what.Each}
 	result, err = run(ctx, o, report, progress)
 	if err != nil {
 		return result, fmt.Errorf("%s: %w", source, err)
@@ -210,8 +214,8 @@ func (p *program) checkOffline(
 
 // locationOf returns the location that a mount with these settings would record.
 func locationOf(c *config.Config) *source.Location {
-	l := &source.Location{URL: storeURL(c), Prefix: c.Store.Prefix}
-	if s := sharing(c); s.Group != "" {
+	l := &source.Location{URL: storeconn.URL(c), Prefix: c.Store.Prefix}
+	if s := settings.Sharing(c); s.Group != "" {
 		l.Shared = source.JoinKey(s.Prefix, share.Dir)
 	}
 	return l
@@ -226,7 +230,7 @@ func runCheck(ctx context.Context, o check.Options, report func(admin.Finding), 
 
 // checkCalls sets what is common to checks and repairs.
 func checkCalls(o check.Options, report func(admin.Finding), progress func(admin.Progress)) check.Options {
-	o.Misplaced = candidate{fd: o.Root}.elsewhere()
+	o.Misplaced = preflight.NestedLogs(o.Root)
 	o.Report = func(f check.Finding) {
 		report(admin.Finding{Path: f.Path, Problem: f.Problem, Remedy: f.Remedy, Kind: string(f.Kind)})
 	}

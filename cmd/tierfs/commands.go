@@ -9,6 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/exitcode"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 const about = `tierfs adds tiered storage to an unmodified Kafka or Iggy broker. It is a file system that is
@@ -61,7 +64,7 @@ func (p *program) commands() (root *cobra.Command, started *bool) {
 				return p.printVersion()
 			}
 			_ = cmd.Help() // an error means that stdout is closed
-			return usage(fmt.Errorf("no command given"))
+			return exitcode.Usage(fmt.Errorf("no command given"))
 		},
 	}
 	root.Flags().BoolVar(&showVersion, "version", false, `print the same as "tierfs version"`)
@@ -98,7 +101,7 @@ func interruptible(ctx context.Context, f func(ctx context.Context) error) error
 func between(least, most int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) < least || len(args) > most {
-			return fmt.Errorf("got %s; usage: %s", quantity(int64(len(args)), "argument"), cmd.UseLine())
+			return fmt.Errorf("got %s; usage: %s", human.Quantity(int64(len(args)), "argument"), cmd.UseLine())
 		}
 		return nil
 	}

@@ -42,7 +42,7 @@ func (d *daemon) tellCondition(s *admin.Status, b *upload.Status) {
 		s.FailedReads = admin.FailedReads{Reads: r.Reads, Since: r.Since, Last: r.Last, File: r.File, Error: message(r.Err)}
 		s.FailedReads.Unavailable, s.FailedReads.Unreadable = readSeries(r.Unavailable), readSeries(r.Unreadable)
 	}
-	if since, err := d.access.failing(); err != nil {
+	if since, err := d.access.Failing(); err != nil {
 		s.Store.Cause, s.Store.Since = causeOf(err), since
 	}
 	s.Problems = health.Problems(s, now)

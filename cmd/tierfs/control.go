@@ -8,11 +8,11 @@ import (
 	"io"
 	"strings"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/settings"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -43,7 +43,7 @@ func (p *program) unmount(ctx context.Context, c *admin.Client) error {
 	fmt.Fprintf(p.stdout, "unmounted %s\n", s.Mountpoint)
 	if n := s.Segments["remote"]; n > 0 {
 		p.warn(fmt.Sprintf("%s stays locked until the next mount, because it has %s; "+
-			"to run without tierfs, mount it and run `tierfs rehydrate --off`", s.Source, quantity(n, "evicted segment")))
+			"to run without tierfs, mount it and run `tierfs rehydrate --off`", s.Source, human.Quantity(n, "evicted segment")))
 	}
 	return nil
 }
@@ -102,8 +102,6 @@ func lacksUnit(value string) bool {
 	return strings.Trim(strings.TrimSuffix(value, "/s"), "0123456789._, ") == ""
 }
 
-func size(n int64) string { return humanize.IBytes(uint64(max(n, 0))) }
-
 // checkTopic fails if the mount has no topic of that name. It only warns if a pattern with wildcards
 // matches nothing, because a script can run before its topics are created.
 func (p *program) checkTopic(ctx context.Context, c *admin.Client, pattern string) error {
@@ -118,20 +116,15 @@ func (p *program) checkTopic(ctx context.Context, c *admin.Client, pattern strin
 	for _, t := range s.Topics {
 		topics = append(topics, t.Name)
 	}
-	if anyMatches(pattern, topics) {
+	if settings.AnyMatches(pattern, topics) {
 		return nil
 	}
-	err = noTopic(s.Mountpoint, pattern, topics)
+	err = settings.NoTopicError(s.Mountpoint, pattern, topics)
 	if !strings.ContainsAny(pattern, "*?") {
 		return err
 	}
 	p.warn(err.Error())
 	return nil
-}
-
-func noTopic(mountpoint, pattern string, topics []string) error {
-	problem := withAdvice(fmt.Sprintf("no topic matches %q", pattern), config.SuggestPattern(pattern, topics))
-	return fmt.Errorf("%s: %s; `tierfs status --topics` lists them", mountpoint, problem)
 }
 
 // warn prints a warning that does not change the exit status.

@@ -22,7 +22,10 @@ import (
 	"github.com/tierfs/tierfs/internal/cgroup"
 	"github.com/tierfs/tierfs/internal/flusher"
 	"github.com/tierfs/tierfs/internal/history"
+	"github.com/tierfs/tierfs/internal/preflight"
 	"github.com/tierfs/tierfs/internal/session"
+	"github.com/tierfs/tierfs/internal/settings"
+	"github.com/tierfs/tierfs/internal/storeconn"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
@@ -36,8 +39,8 @@ type daemon struct {
 	step       func(string) // of tier.Options
 	registry   *prometheus.Registry
 	metrics    *metrics.Metrics
-	source     *sourceDir
-	access     *access
+	source     *preflight.Source
+	access     *storeconn.Conn
 	cache      *chunkcache.Cache
 	volume     *tier.Volume
 	background *upload.Background
@@ -45,16 +48,17 @@ type daemon struct {
 	server     *fs.Server
 	admin      *admin.Server
 
-	keep     *holder.Keeper
-	table    *session.Table
-	takeover bool     // this process has taken the mount over from another one
-	ended    bool     // the mount is gone
-	drained  bool     // at the takeover no request was left unanswered
-	environ  []string // of processes that this one starts
-	upgrades chan upgrade
-	writes   writes
-	dirty    int64 // bytes that the kernel may gather; 0: it gathers none
-	flusher  *flusher.Flusher
+	keep      *holder.Keeper
+	table     *session.Table
+	takeover  bool     // this process has taken the mount over from another one
+	ended     bool     // the mount is gone
+	withdrawn bool     // the store has nothing left of the volume
+	drained   bool     // at the takeover no request was left unanswered
+	environ   []string // of processes that this one starts
+	upgrades  chan upgrade
+	writes    writes
+	dirty     int64 // bytes that the kernel may gather; 0: it gathers none
+	flusher   *flusher.Flusher
 	reloads
 
 	memory         cgroup.MemoryLimit // at startup; the cache's buffers are sized by it
@@ -94,7 +98,7 @@ func (p *program) startDaemon(ctx context.Context, keep *holder.Keeper, c *confi
 		cfg: c, log: log, keep: keep, takeover: keep.Has(keptFuse), drained: p.handedOver, environ: p.environ, upgrades: make(chan upgrade),
 		step: p.crashpoints(keep.PID()), registry: prometheus.NewRegistry(), reloads: reloads{level: &p.level},
 	}
-	d.sysWasReadOnly = sysReadOnly()
+	d.sysWasReadOnly = preflight.SysReadOnly()
 	d.flusher = flusher.New(c.Mount.Mountpoint, p.environ, d.log)
 	d.opened(d.flusher.Close)
 	d.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -113,10 +117,11 @@ func (p *program) startDaemon(ctx context.Context, keep *holder.Keeper, c *confi
 	if err := d.openSource(); err != nil {
 		return nil, err
 	}
-	if d.access, err = openAccess(ctx, c, d.source, d.takeover, d.metrics, log); err != nil {
+	volume := storeconn.Volume{Root: d.source.FD, Known: d.source.Known, Takeover: d.takeover}
+	if d.access, err = storeconn.Connect(ctx, c, volume, d.metrics, log); err != nil {
 		return nil, err
 	}
-	d.opened(d.access.close)
+	d.opened(d.access.Close)
 	raiseFileLimit(log)
 	if err := d.openVolume(ctx); err != nil {
 		return nil, err
@@ -139,7 +144,7 @@ func (d *daemon) openSource() (err error) {
 	if d.takeover {
 		d.source, err = inheritSource(d.keep)
 	} else {
-		d.source, err = openSource(d.cfg, d.log)
+		d.source, err = preflight.Open(d.cfg, d.log)
 	}
 	if err != nil {
 		return err
@@ -153,7 +158,7 @@ func (d *daemon) openSource() (err error) {
 	if d.takeover {
 		return nil
 	}
-	return errors.Join(d.keep.Put(keptSource, d.source.fd), d.keep.Put(keptTable, d.table.FD()))
+	return errors.Join(d.keep.Put(keptSource, d.source.FD), d.keep.Put(keptTable, d.table.FD()))
 }
 
 func (d *daemon) openTable() (*session.Table, error) {
@@ -183,7 +188,7 @@ func (d *daemon) openVolume(ctx context.Context) error {
 		return err
 	}
 	d.opened(func() error { return unix.Close(dir) })
-	if d.cache, err = openCache(d.cfg, d.memory.Bytes, dir, d.access.store, d.metrics, d.log); err != nil {
+	if d.cache, err = openCache(d.cfg, d.memory.Bytes, dir, d.access.Store, d.metrics, d.log); err != nil {
 		return err
 	}
 	d.opened(d.closeCache)
@@ -210,7 +215,7 @@ func (d *daemon) openCacheDir() (int, error) {
 	if d.takeover {
 		return inherit(d.keep, keptCache)
 	}
-	dir, err := openCacheDir(d.cfg, d.source.fd)
+	dir, err := openCacheDir(d.cfg, d.source.FD)
 	if err == nil {
 		err = d.keep.Put(keptCache, dir)
 	}
@@ -254,7 +259,7 @@ func (d *daemon) mount(ctx context.Context) error {
 		return err
 	}
 	o := fs.Options{
-		Root:        d.source.fd,
+		Root:        d.source.FD,
 		Volume:      d.volume,
 		Mountpoint:  d.cfg.Mount.Mountpoint,
 		FsName:      d.admin.Name(),
@@ -318,15 +323,15 @@ func (d *daemon) runBackground() (stop func() error) {
 	var result error
 	running.Go(func() { result = d.background.Run(ctx) })
 	running.Go(func() { d.manifests.Run(ctx) })
-	running.Go(func() { d.watchElsewhere(ctx) })
+	running.Go(func() { d.source.WatchNestedLogs(ctx, d.cfg, d.log) })
 	running.Go(func() { d.remember(ctx) })
-	running.Go(func() { d.access.recheck(ctx) })
+	running.Go(func() { d.access.Recheck(ctx) })
 	running.Go(func() { d.followMemoryLimit(ctx) })
 	running.Go(func() {
 		tuneCollector(ctx, time.Tick(garbagePause), func() bool { return isLowMemory(d.limits.Limit().Bytes) })
 	})
-	if d.source.known {
-		running.Go(func() { d.access.probeUntil(ctx) })
+	if d.source.Known {
+		running.Go(func() { d.access.ProbeUntilReachable(ctx) })
 	}
 	return func() error {
 		cancel()
@@ -340,9 +345,9 @@ func newBackground(d *daemon) *upload.Background {
 	c := d.cfg
 	return upload.New(upload.Options{
 		Volume:            d.volume,
-		Store:             d.access.uploads,
-		Features:          d.access.known,
-		Away:              d.access.breaker.Open,
+		Store:             d.access.Uploads,
+		Features:          d.access.Features,
+		Away:              d.access.BreakerOpen,
 		VerifyAlways:      c.Store.VerifyUploads == "always",
 		ConditionalWrites: c.Store.ConditionalWrites,
 		StorageClass:      c.Store.StorageClass(),
@@ -363,12 +368,25 @@ func newBackground(d *daemon) *upload.Background {
 }
 
 // rule returns the retention of a topic from the settings.
-func (d *daemon) rule(topic string) upload.Rule { return ruleOf(d.settings(), topic) }
+func (d *daemon) rule(topic string) upload.Rule { return settings.Retention(d.settings(), topic) }
 
-func ruleOf(c *config.Config, topic string) upload.Rule {
-	t := c.Retention.For(topic)
-	return upload.Rule{
-		Tiered: t.TieredStorage, Age: t.LocalRetentionAge.Std(),
-		Size: int64(t.LocalRetentionSize), PerPartition: c.SizeIsPerPartition(topic),
+// raiseFileLimit raises the limit of open files to the maximum, and warns if that is low.
+func raiseFileLimit(log *slog.Logger) {
+	limit, err := holder.RaiseFileLimit()
+	switch {
+	case err != nil:
+		log.Warn("cannot raise the open file limit", "err", err)
+	case limit < 65536:
+		log.Warn("the open file limit is too low for a broker; raise LimitNOFILE", "limit", limit)
 	}
+}
+
+// inheritSource returns the backing directory of a mount that is taken over. It uses the previous
+// daemon's descriptor, because the path leads into the mount.
+func inheritSource(keep *holder.Keeper) (*preflight.Source, error) {
+	fd, err := inherit(keep, keptSource)
+	if err != nil {
+		return nil, err
+	}
+	return &preflight.Source{FD: fd, Known: true}, nil
 }

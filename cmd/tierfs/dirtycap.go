@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/tierfs/tierfs/fs"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/reserve"
 )
 
@@ -42,11 +43,11 @@ func capWithoutMaxBytes(own int64, err error, share, memory int64, takeover bool
 	}
 	if own > share {
 		return 0, fmt.Sprintf("this kernel may keep %s of dirty pages, which is too much to reserve "+
-			"on this disk; lower vm.dirty_bytes, or use Linux 6.8 or later", size(own))
+			"on this disk; lower vm.dirty_bytes, or use Linux 6.8 or later", human.Size(own))
 	}
 	if tooMuchDirty(own, memory) {
 		return 0, fmt.Sprintf("this kernel may keep %s of dirty pages, which is too much for "+
-			"a memory limit of %s; lower vm.dirty_bytes, or use Linux 6.8 or later", size(own), size(memory))
+			"a memory limit of %s; lower vm.dirty_bytes, or use Linux 6.8 or later", human.Size(own), human.Size(memory))
 	}
 	return own, ""
 }

@@ -19,6 +19,9 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/health"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/preflight"
+	"github.com/tierfs/tierfs/internal/storeconn"
 	"github.com/tierfs/tierfs/mountinfo"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -69,13 +72,13 @@ deletes again. The exit status is 1 if there is an ERROR.`,
 func (p *program) doctor(ctx context.Context, c *config.Config, wrong error, bundle string) error {
 	found := machine()
 	if wrong != nil {
-		found = append(found, diagnosis{what: "the settings are invalid: " + oneLine(wrong), cure: "correct the settings; `tierfs config` shows where each value comes from"})
+		found = append(found, diagnosis{what: "the settings are invalid: " + human.OneLine(wrong), cure: "correct the settings; `tierfs config` shows where each value comes from"})
 	} else {
 		found = append(found, p.place(ctx, c)...)
 		found = append(found, storeOf(ctx, c)...)
 	}
 	sys := health.ReadOnlySys()
-	if d := (diagnosis{sys.Problem, sys.Cure, true}); sysReadOnly() && !slices.Contains(found, d) { // a mount may have reported it
+	if d := (diagnosis{sys.Problem, sys.Cure, true}); preflight.SysReadOnly() && !slices.Contains(found, d) { // a mount may have reported it
 		found = append(found, d)
 	}
 	var report bytes.Buffer
@@ -112,7 +115,7 @@ func printDiagnoses(w io.Writer, found []diagnosis) {
 		}
 		out.line("", "what to do", d.cure)
 	}
-	fmt.Fprintf(w, "\nfound %s and %s\n", quantity(errs, "error"), quantity(warnings, "warning"))
+	fmt.Fprintf(w, "\nfound %s and %s\n", human.Quantity(errs, "error"), human.Quantity(warnings, "warning"))
 }
 
 // leastKernel is the oldest Linux on which tierfs works.
@@ -128,13 +131,13 @@ func machine() (found []diagnosis) {
 		add("tierfs is not running as root", "run the command as root: only root can mount", false)
 	}
 	var major, minor int
-	release := kernelRelease()
+	release := preflight.KernelRelease()
 	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err == nil && (major < leastKernel[0] || major == leastKernel[0] && minor < leastKernel[1]) {
 		add("Linux "+release, fmt.Sprintf("upgrade the kernel: tierfs needs Linux %d.%d or later", leastKernel[0], leastKernel[1]), false)
 	} else {
 		add("Linux "+release, "", false)
 	}
-	switch _, minor, err := askFuse(); {
+	switch _, minor, err := preflight.FUSEVersion(); {
 	case errors.Is(err, unix.ENOENT), errors.Is(err, unix.ENODEV), errors.Is(err, unix.ENXIO):
 		add("FUSE is not available: "+err.Error(), "run `modprobe fuse`; a container also needs the device /dev/fuse (`--device /dev/fuse`)", false)
 	case err != nil:
@@ -166,25 +169,25 @@ func (p *program) place(ctx context.Context, c *config.Config) []diagnosis {
 	if source == "" {
 		return []diagnosis{{what: "no directory was given, so none was checked", cure: "name the broker's data directory: `tierfs doctor /var/lib/kafka`", hint: true}}
 	}
-	for _, point := range []string{source, c.Mount.Mountpoint} { // also a dead one, which openSource would replace
+	for _, point := range []string{source, c.Mount.Mountpoint} { // also a dead one, which preflight.Open would replace
 		if m, ok, err := mountinfo.At(point); point != "" && err == nil && ok && m.Type == mountinfo.FSType {
 			return p.mounted(ctx, point)
 		}
 	}
 	if err := c.Resolve(); err != nil {
-		return []diagnosis{{what: oneLine(err), cure: "name the broker's data directory"}}
+		return []diagnosis{{what: human.OneLine(err), cure: "name the broker's data directory"}}
 	}
 	source = c.Mount.Source
-	dir, err := openSource(c, slog.New(slog.DiscardHandler))
-	if used, ok := errors.AsType[*usedError](err); ok {
-		what := fmt.Sprintf("%s can be mounted when process %d (%s) has been stopped", source, used.by.pid, used.by.command)
+	dir, err := preflight.Open(c, slog.New(slog.DiscardHandler))
+	if used, ok := errors.AsType[*preflight.OpenFilesError](err); ok {
+		what := fmt.Sprintf("%s can be mounted when process %d (%s) has been stopped", source, used.By.PID, used.By.Command)
 		return []diagnosis{{what: what, cure: "stop the process just before you mount, and start it again afterwards", hint: true}}
 	}
 	if err != nil {
-		return []diagnosis{{what: source + " cannot be mounted now", cure: oneLine(err)}}
+		return []diagnosis{{what: source + " cannot be mounted now", cure: human.OneLine(err)}}
 	}
-	defer unix.Close(dir.fd)
-	return []diagnosis{{what: source + " can be mounted"}, fileSystemOf(dir.fd, source)}
+	defer unix.Close(dir.FD)
+	return []diagnosis{{what: source + " can be mounted"}, fileSystemOf(dir.FD, source)}
 }
 
 // mounted says what is wrong with a living mount.
@@ -195,7 +198,7 @@ func (p *program) mounted(ctx context.Context, source string) (found []diagnosis
 		s, err = client.Status(ctx, false)
 	}
 	if err != nil {
-		return []diagnosis{{what: source + " is a dead mount: its daemon does not respond", cure: oneLine(err)}}
+		return []diagnosis{{what: source + " is a dead mount: its daemon does not respond", cure: human.OneLine(err)}}
 	}
 	for _, problem := range s.Problems {
 		found = append(found, diagnosis{problem.Problem, problem.Cure, problem.Severity == admin.SeverityWarning})
@@ -232,7 +235,7 @@ func fileSystemOf(fd int, path string) diagnosis {
 		return diagnosis{what: path + ": " + err.Error(), cure: "check the disk for errors"}
 	}
 	name, known := fileSystems[int64(st.Type)]
-	free := size(int64(st.Bavail) * st.Bsize)
+	free := human.Size(int64(st.Bavail) * st.Bsize)
 	if known {
 		return diagnosis{what: fmt.Sprintf("the file system is %s, with %s free", name, free)}
 	}
@@ -248,20 +251,20 @@ func storeOf(ctx context.Context, c *config.Config) []diagnosis {
 		return []diagnosis{{what: "no store was given, so none was checked", cure: "add --store s3://bucket/prefix, or [store] to the settings", hint: true}}
 	}
 	if c.Store.Backend == "fs" {
-		if err := unmountedStore(c); err != nil {
-			return []diagnosis{{what: "the store cannot be used", cure: oneLine(err)}}
+		if err := storeconn.CheckFstab(c); err != nil {
+			return []diagnosis{{what: "the store cannot be used", cure: human.OneLine(err)}}
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, probePatience)
 	defer cancel()
-	store, location, err := openStore(ctx, c, noVolume, slog.New(slog.DiscardHandler))
+	store, location, err := storeconn.Open(ctx, c, storeconn.NoVolume, slog.New(slog.DiscardHandler))
 	if err != nil {
-		return []diagnosis{{what: "the store cannot be used: " + oneLine(err), cure: "correct the store settings"}}
+		return []diagnosis{{what: "the store cannot be used: " + human.OneLine(err), cure: "correct the store settings"}}
 	}
-	defer closeStore(store)
+	defer storeconn.Close(store)
 	report, err := objstore.Probe(ctx, store, c.Store.Prefix)
 	if err != nil {
-		return []diagnosis{{what: fmt.Sprintf("the store %s cannot be used: %s", location, oneLine(err)), cure: "docs/stores.md lists the permissions and features that the store needs; `tierfs probe` repeats the test"}}
+		return []diagnosis{{what: fmt.Sprintf("the store %s cannot be used: %s", location, human.OneLine(err)), cure: "docs/stores.md lists the permissions and features that the store needs; `tierfs probe` repeats the test"}}
 	}
 	found := []diagnosis{{what: "the store " + location + " works"}}
 	for _, w := range report.Warnings {

@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/estimate"
 	"github.com/tierfs/tierfs/internal/retention"
+	"github.com/tierfs/tierfs/internal/settings"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -108,12 +109,12 @@ func (p *program) estimate(ctx context.Context, flags *settingFlags, dirs []stri
 // estimateSettings loads the settings. The packages make the default file readable by root only,
 // which must not keep other users from running an estimate.
 func estimateSettings(in config.Input) (c *config.Config, warnings []string, err error) {
-	c, err = loadValid(in)
+	c, err = settings.Load(in)
 	if in.File == "" && errors.Is(err, fs.ErrPermission) {
 		warnings = append(warnings, config.DefaultFile+" is not readable by this user, so its topic rules and prices "+
 			"are not applied; pass a readable copy with --config")
 		in.File = os.DevNull
-		c, err = loadValid(in)
+		c, err = settings.Load(in)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -126,10 +127,10 @@ func estimateSettings(in config.Input) (c *config.Config, warnings []string, err
 
 func estimateOptions(c *config.Config) estimate.Options {
 	return estimate.Options{
-		Layout: layoutOf(c), QuietTime: c.Mount.GenericQuietTime.Std(),
-		Rule: func(topic string) retention.Rule { return retention.Rule(ruleOf(c, topic)) },
+		Layout: settings.Layout(c), QuietTime: c.Mount.GenericQuietTime.Std(),
+		Rule: func(topic string) retention.Rule { return retention.Rule(settings.Retention(c, topic)) },
 		ShareGroup: func(cluster string) string {
-			if group := sharing(c).Group; group != tier.ShareByCluster {
+			if group := settings.Sharing(c).Group; group != tier.ShareByCluster {
 				return group
 			}
 			return cluster
@@ -148,7 +149,7 @@ func unmatchedRules(c *config.Config, r *estimate.Report) (warnings []string) {
 		topics = append(topics, t.Name)
 	}
 	if broker, err := layout.Find(r.Directories[0].Layout, 0); err == nil {
-		_, warnings = idleRules(broker, c.Retention.Topic, topics)
+		_, warnings = settings.IdleRules(broker, c.Retention.Topic, topics)
 	}
 	return warnings
 }

@@ -16,6 +16,8 @@ import (
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/estimate"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/settings"
 )
 
 func printEstimate(out io.Writer, r estimateResult, c *config.Config) error {
@@ -49,9 +51,9 @@ func printEstimatedTopics(w io.Writer, topics []estimate.Topic, c *config.Config
 		})
 		var why []string
 		for _, reason := range reasons {
-			why = append(why, reason.Label()+" "+size(t.StayBytes[reason]))
+			why = append(why, reason.Label()+" "+human.Size(t.StayBytes[reason]))
 		}
-		name, rule := t.Name, ruleText(c.Retention.For(t.Name))
+		name, rule := t.Name, settings.RetentionText(c.Retention.For(t.Name))
 		if strings.ContainsFunc(name, unicode.IsControl) { // a generic topic is any directory
 			name = strconv.Quote(name)
 		}
@@ -59,7 +61,7 @@ func printEstimatedTopics(w io.Writer, topics []estimate.Topic, c *config.Config
 			rule = "-"
 		}
 		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\t%s\t%s\n",
-			name, t.Replicas, rule, size(t.Bytes), size(t.MoveBytes), size(t.Bytes-t.MoveBytes), strings.Join(why, ", "))
+			name, t.Replicas, rule, human.Size(t.Bytes), human.Size(t.MoveBytes), human.Size(t.Bytes-t.MoveBytes), strings.Join(why, ", "))
 	}
 	fmt.Fprintln(table)
 	_ = table.Flush() // the caller's Flush reports the error
@@ -70,22 +72,22 @@ func printEstimatedTopics(w io.Writer, topics []estimate.Topic, c *config.Config
 
 func printEstimatedTotals(w io.Writer, r estimateResult) {
 	d := r.Disk
-	fmt.Fprintf(w, "Disk:   %s now, %s with tierfs: %s\n", size(d.Before), size(d.After), change(float64(d.Before), float64(d.After), size(max(d.Saved, -d.Saved))))
-	added := size(d.Overhead) + " for markers and the reserve"
+	fmt.Fprintf(w, "Disk:   %s now, %s with tierfs: %s\n", human.Size(d.Before), human.Size(d.After), change(float64(d.Before), float64(d.After), human.Size(max(d.Saved, -d.Saved))))
+	added := human.Size(d.Overhead) + " for markers and the reserve"
 	if d.Cache > 0 {
-		added = "up to " + size(d.Cache) + " of chunk cache and " + added
+		added = "up to " + human.Size(d.Cache) + " of chunk cache and " + added
 	}
-	fmt.Fprintf(w, "        %s stays, plus %s\n", size(d.Before-d.Moved), added)
+	fmt.Fprintf(w, "        %s stays, plus %s\n", human.Size(d.Before-d.Moved), added)
 	if d.Saved < 0 {
 		fmt.Fprintln(w, "        the reserve is a fixed cost for each log directory: it does not grow with the data")
 	}
 	if r.Store.Bytes > 0 {
-		fmt.Fprintf(w, "Store:  %s, including the sealed segments that also stay local\n", size(r.Store.Bytes))
+		fmt.Fprintf(w, "Store:  %s, including the sealed segments that also stay local\n", human.Size(r.Store.Bytes))
 	} else {
 		fmt.Fprintln(w, "Store:  nothing to upload yet")
 	}
 	if r.Store.SharedBytes > 0 {
-		fmt.Fprintf(w, "        not counted again: %s of identical segments in other replicas\n", size(r.Store.SharedBytes))
+		fmt.Fprintf(w, "        not counted again: %s of identical segments in other replicas\n", human.Size(r.Store.SharedBytes))
 	}
 	if c := r.Cost; c != nil {
 		money := func(amount float64) string {

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
@@ -115,15 +115,11 @@ func (p *program) printEvicted(r evictReport) {
 		uploaded, evicted, stayed = "would upload", "would evict", "would stay"
 	}
 	fmt.Fprintf(p.stdout, "%s %s%s\n%s %s%s\n",
-		uploaded, segments(r.Uploaded, r.UploadedBytes), already("uploaded", r.UploadedBefore, r.UploadedBeforeBytes),
-		evicted, segments(r.Evicted, r.EvictedBytes), already("evicted", r.EvictedBefore, r.EvictedBeforeBytes))
+		uploaded, human.Segments(r.Uploaded, r.UploadedBytes), already("uploaded", r.UploadedBefore, r.UploadedBeforeBytes),
+		evicted, human.Segments(r.Evicted, r.EvictedBytes), already("evicted", r.EvictedBefore, r.EvictedBeforeBytes))
 	for _, s := range r.Stayed {
-		fmt.Fprintf(p.stdout, "\n%s local: %s (%s)\n  %s\n", stayed, segments(s.Segments, s.Bytes), reasonLabel(s.Reason), s.Explanation)
+		fmt.Fprintf(p.stdout, "\n%s local: %s (%s)\n  %s\n", stayed, human.Segments(s.Segments, s.Bytes), reasonLabel(s.Reason), s.Explanation)
 	}
-}
-
-func segments(n, bytes int64) string {
-	return english.Plural(int(n), "segment", "") + ", " + size(bytes)
 }
 
 // already describes what had been done when the command began; "" if nothing.
@@ -131,5 +127,5 @@ func already(done string, n, bytes int64) string {
 	if n == 0 {
 		return ""
 	}
-	return fmt.Sprintf(" (%s already %s)", segments(n, bytes), done)
+	return fmt.Sprintf(" (%s already %s)", human.Segments(n, bytes), done)
 }

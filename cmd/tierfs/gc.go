@@ -18,7 +18,10 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
+	"github.com/tierfs/tierfs/internal/exitcode"
 	"github.com/tierfs/tierfs/internal/gc"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/settings"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
@@ -64,7 +67,7 @@ old, you must confirm its name at the prompt or with --volume-is-gone. See docs/
 	cmd.Flags().BoolVar(&what.Earlier, "earlier", false, "delete only the objects of an earlier disk with the same volume name; the current volume may be in use")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := what.setVolume(args); err != nil {
-			return usage(err)
+			return exitcode.Usage(err)
 		}
 		c, err := flags.load(p)
 		if err != nil {
@@ -72,7 +75,7 @@ old, you must confirm its name at the prompt or with --volume-is-gone. See docs/
 		}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
 			return p.fromStore(ctx, c, func(s objstore.Store, location string) error {
-				o := gc.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: sharePrefix(c)}
+				o := gc.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}
 				if what.Volume == "" {
 					return p.gcList(ctx, o, location)
 				}
@@ -123,19 +126,19 @@ func (p *program) gcList(ctx context.Context, o gc.Options, location string) err
 	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "VOLUME\tNODE\tLAST SEEN\tSEGMENTS\tSIZE\tSTATE\tPINS\tCLONE")
 	for _, v := range volumes {
-		pins, clone := size(v.Pinned), "no"
+		pins, clone := human.Size(v.Pinned), "no"
 		if v.State == gc.InUse {
 			pins = "-"
 		}
 		if v.Clone {
 			clone = "yes"
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\n", v.Name, cmp.Or(v.Node, "-"), ago(v.Seen), v.Segments, size(v.Bytes), v.State, pins, clone)
+		fmt.Fprintf(table, "%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\n", v.Name, cmp.Or(v.Node, "-"), ago(v.Seen), v.Segments, human.Size(v.Bytes), v.State, pins, clone)
 	}
 	err = table.Flush()
 	for _, v := range volumes {
 		if v.Earlier {
-			fmt.Fprintf(p.stdout, "An earlier disk has left objects under the name %s, and pins %s: `tierfs gc --from STORE --earlier %[1]s` shows them.\n", v.Name, size(v.PinnedEarlier))
+			fmt.Fprintf(p.stdout, "An earlier disk has left objects under the name %s, and pins %s: `tierfs gc --from STORE --earlier %[1]s` shows them.\n", v.Name, human.Size(v.PinnedEarlier))
 		}
 	}
 	return err
@@ -170,7 +173,7 @@ func (p *program) gc(ctx context.Context, o gc.Options, location string, what gc
 		return fmt.Errorf("%s is not completely deleted: %w", gcSubject(plan), err)
 	}
 	fmt.Fprintf(p.stdout, "%s is deleted: %s, %s, and %s\n",
-		gcSubject(plan), quantity(plan.Objects, "object"), size(plan.Bytes), quantity(int64(shared), "shared segment"))
+		gcSubject(plan), human.Quantity(plan.Objects, "object"), human.Size(plan.Bytes), human.Quantity(int64(shared), "shared segment"))
 	return nil
 }
 
@@ -179,7 +182,7 @@ func (p *program) gcWaiting(uploads int, until time.Time) {
 	fmt.Fprintf(p.stderr, "No other volume references %s. Another volume may be about to add a reference, so "+
 		"gc waits twice for %.0f minutes; this wait ends at %s.\nInterrupting gc does not "+
 		"undo the deletion: the segments stay pending deletion, and the same command finishes it.\n",
-		quantity(int64(uploads), "shared segment"), share.DefaultWait.Minutes(), until.Format(time.TimeOnly))
+		human.Quantity(int64(uploads), "shared segment"), share.DefaultWait.Minutes(), until.Format(time.TimeOnly))
 }
 
 func gcSubject(plan *gc.Plan) string {
@@ -194,9 +197,9 @@ func gcSubject(plan *gc.Plan) string {
 
 func gcSummary(plan *gc.Plan) string {
 	text := fmt.Sprintf("%s (%s): %s, %s, last written %s", gcSubject(plan), cmp.Or(plan.Broker, "unknown broker"),
-		quantity(plan.Objects, "object"), size(plan.Bytes), ago(plan.Seen))
+		human.Quantity(plan.Objects, "object"), human.Size(plan.Bytes), ago(plan.Seen))
 	if plan.References > 0 {
-		text += fmt.Sprintf(", and references to %s", quantity(plan.References, "shared object"))
+		text += fmt.Sprintf(", and references to %s", human.Quantity(plan.References, "shared object"))
 	}
 	return text
 }
@@ -207,7 +210,7 @@ const maxForeignKeys = 5
 func printGCPlan(w io.Writer, plan *gc.Plan) {
 	fmt.Fprintf(w, "%s; %s\n", gcSummary(plan), plan.State)
 	if plan.SharedSegments > 0 {
-		fmt.Fprintf(w, "no other volume references %s of the shared segments, %s\n", humanize.Comma(plan.SharedSegments), size(plan.SharedBytes))
+		fmt.Fprintf(w, "no other volume references %s of the shared segments, %s\n", humanize.Comma(plan.SharedSegments), human.Size(plan.SharedBytes))
 	}
 	if len(plan.Lost) == 0 {
 		fmt.Fprintln(w, "deleting these objects removes no record from any partition's log in the store")
@@ -218,10 +221,10 @@ func printGCPlan(w io.Writer, plan *gc.Plan) {
 		fmt.Fprintf(w, "  %s\n", r)
 	}
 	for _, name := range slices.Sorted(maps.Keys(plan.Kept)) {
-		fmt.Fprintf(w, "kept: %s that volume %s needs\n", quantity(int64(plan.Kept[name]), "segment"), name)
+		fmt.Fprintf(w, "kept: %s that volume %s needs\n", human.Quantity(int64(plan.Kept[name]), "segment"), name)
 	}
 	if n := len(plan.Foreign); n > 0 {
-		fmt.Fprintf(w, "ignored: %s that tierfs did not write for this installation, such as:\n", quantity(int64(n), "object"))
+		fmt.Fprintf(w, "ignored: %s that tierfs did not write for this installation, such as:\n", human.Quantity(int64(n), "object"))
 		for _, key := range plan.Foreign[:min(n, maxForeignKeys)] {
 			fmt.Fprintf(w, "  %q\n", key)
 		}
@@ -236,7 +239,7 @@ func (p *program) confirmGone(what gcRequest) error {
 		return err
 	}
 	if strings.TrimSpace(line) != what.Volume {
-		return usage(fmt.Errorf("the volume's name was not typed, so nothing was deleted; if "+
+		return exitcode.Usage(fmt.Errorf("the volume's name was not typed, so nothing was deleted; if "+
 			"its disk and machine are permanently gone, add --volume-is-gone %s", what.Volume))
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/tierfs/tierfs/internal/exitcode"
 	"github.com/tierfs/tierfs/internal/suggest"
 )
 
@@ -116,7 +117,7 @@ func helpCommand() *cobra.Command {
 				err = rejectUnknownCommand(found, rest)
 			}
 			if err != nil {
-				return usage(err)
+				return exitcode.Usage(err)
 			}
 			return found.Help()
 		},

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/exitcode"
 )
 
 // Names of the descriptors that outlive a daemon. Package fs has more, for unlinked files.
@@ -74,15 +75,10 @@ func (p *program) supervise(ctx context.Context, o holder.Options) error {
 		return err
 	}
 	if status != 0 {
-		return &exitError{status}
+		return &exitcode.ChildError{Status: status}
 	}
 	return nil
 }
-
-// exitError is the exit status of a daemon. The daemon has printed the reason.
-type exitError struct{ status int }
-
-func (e *exitError) Error() string { return fmt.Sprintf("the daemon exited with status %d", e.status) }
 
 // holderCommand is the process that a daemon starts when its holder has died.
 func (p *program) holderCommand() *cobra.Command {

@@ -1,20 +1,10 @@
 package main
 
 import (
-	"errors"
-
-	"golang.org/x/sys/unix"
-
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/fs"
+	"github.com/tierfs/tierfs/internal/preflight"
 )
-
-// sysReadOnly reports whether /sys is read-only or missing. The kernel takes a mount's read-ahead
-// and its limit on dirty pages only there.
-func sysReadOnly() bool {
-	err := unix.Access("/sys/class/bdi", unix.W_OK)
-	return errors.Is(err, unix.EROFS) || errors.Is(err, unix.ENOENT)
-}
 
 // hostStatus returns what the machine allows this daemon.
 func (d *daemon) hostStatus() admin.Host {
@@ -24,7 +14,7 @@ func (d *daemon) hostStatus() admin.Host {
 		fixedDirty = d.dirty
 	}
 	return admin.Host{
-		SysReadOnly: d.sysWasReadOnly || sysReadOnly(),
+		SysReadOnly: d.sysWasReadOnly || preflight.SysReadOnly(),
 		MemoryLimit: limit.Bytes, MemoryLimitFile: limit.File,
 		MemoryNeeds: memoryNeeds(d.memory.Bytes, limit.Bytes, fixedDirty),
 	}

@@ -2,47 +2,14 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/settings"
 )
 
 // idleRulesInterval is the time between two checks for rules that have stopped matching.
 const idleRulesInterval = time.Minute
-
-// idleRules returns the names of the rules that match none of the topics, and a warning for each.
-// Without topics it returns only the rules that cannot match any.
-func idleRules(broker *layout.Broker, rules []config.Topic, topics []string) (names, warnings []string) {
-	for _, rule := range rules {
-		if anyMatches(rule.Name, topics) {
-			continue
-		}
-		advice := config.SuggestPattern(rule.Name, topics)
-		if broker.TopicNumbers() && (strings.Trim(rule.Name, "0123456789/*?") != "" || !strings.ContainsAny(rule.Name, "/*?")) {
-			advice = `this broker's topics are numbered on disk: write STREAM/TOPIC, such as "0/3" or "0/*"`
-		}
-		if len(topics) > 0 || advice != "" {
-			names = append(names, rule.Name)
-			warnings = append(warnings, withAdvice(fmt.Sprintf("the rule %q in [[retention.topic]] matches no topic", rule.Name), advice))
-		}
-	}
-	return names, warnings
-}
-
-func anyMatches(pattern string, topics []string) bool {
-	return slices.ContainsFunc(topics, func(topic string) bool { return config.Match(pattern, topic) })
-}
-
-func withAdvice(problem, advice string) string {
-	if advice == "" {
-		return problem
-	}
-	return problem + " (" + advice + ")"
-}
 
 // idleRules checks the current rules. It finds nothing until all directories have been read.
 func (d *daemon) idleRules() (names, warnings []string) {
@@ -50,7 +17,7 @@ func (d *daemon) idleRules() (names, warnings []string) {
 	if broker == nil || len(rules) == 0 || d.volume.Unread() > 0 {
 		return nil, nil
 	}
-	return idleRules(broker, rules, d.topicNames())
+	return settings.IdleRules(broker, rules, d.topicNames())
 }
 
 // topicNames returns the sorted names of the volume's topics.

@@ -5,6 +5,8 @@ import (
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
+
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // configCommand shows the effective settings.
@@ -30,7 +32,7 @@ The output shows the settings that a new mount would use. The command does not q
 			return err
 		}
 		for _, doubt := range c.Doubts() {
-			p.warn(oneLine(doubt))
+			p.warn(human.OneLine(doubt))
 		}
 		table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
 		for _, l := range c.Lines() {

@@ -20,13 +20,13 @@ import (
 // what an earlier mount has left for this one.
 func (d *daemon) takeUp() error {
 	// The guard comes first: on some file systems the older of two names is read first.
-	if err := source.Guard(d.source.fd, d.readme()); err != nil {
-		if !reserve.NoSpace(err) || !d.source.known {
+	if err := source.Guard(d.source.FD, d.readme()); err != nil {
+		if !reserve.NoSpace(err) || !d.source.Known {
 			return fmt.Errorf("%s: %w", d.cfg.Mount.Source, err)
 		}
 		d.log.Warn("the disk or a quota has no space for the guard directory that stops a broker from starting without tierfs", "source", d.cfg.Mount.Source, "err", err)
 	}
-	if err := source.Return(d.source.fd); err != nil {
+	if err := source.Return(d.source.FD); err != nil {
 		return fmt.Errorf("%s: %w", d.cfg.Mount.Source, err)
 	}
 	return nil
@@ -37,7 +37,7 @@ func (d *daemon) closeSource() error {
 	if err := d.volume.CloseSource(); err != nil {
 		return err
 	}
-	returned, err := source.ReturnRecoveryPoints(d.source.fd)
+	returned, err := source.ReturnRecoveryPoints(d.source.FD)
 	if err != nil {
 		d.log.Warn("Kafka's recovery points could not be restored; Kafka may read every segment at startup", "source", d.cfg.Mount.Source, "err", err)
 	}
@@ -81,7 +81,7 @@ to the broker automatically, and removes this guard directory.
 			lines = append(lines, b.UnmountedErrors(d.cfg.Mount.Source)...)
 		}
 	}
-	return fmt.Sprintf(text, d.cfg.Mount.Source, point, d.access.location, strings.Join(brokers, " and "), strings.Join(lines, "\n    "))
+	return fmt.Sprintf(text, d.cfg.Mount.Source, point, d.access.Location, strings.Join(brokers, " and "), strings.Join(lines, "\n    "))
 }
 
 // A machine that shuts down waits for what an unmount still does in the store.
@@ -109,20 +109,20 @@ func (d *daemon) withdraw() {
 	ctx, cancel := context.WithTimeout(context.Background(), withdrawTime)
 	defer cancel()
 	var err error
-	d.source.plain, err = d.volume.Withdraw(ctx)
+	d.withdrawn, err = d.volume.Withdraw(ctx)
 	const (
 		left = "tiering is off for all topics, but the store still has objects of the volume"
 		byGC = "if no other copy of this directory needs them, run this command after 15 minutes, with the mount's store settings and credentials that allow deletion"
 	)
-	log := d.log.With("store", d.access.location)
+	log := d.log.With("store", d.access.Location)
 	gc := "tierfs gc --from STORE --yes " + d.volume.Identity().Name
 	switch {
-	case err == nil && d.source.plain:
+	case err == nil && d.withdrawn:
 		log.Info("the volume was removed from the store; objects that it shared now belong to the remaining volumes")
 	case err == nil: // some topic is still tiered
 	case errors.Is(err, tier.ErrNotOwner): // another mount may need them
 		log.Warn(left+"; only its owner deletes them", "err", err)
-	case d.source.plain:
+	case d.withdrawn:
 		log.Warn(left+"; "+byGC, "command", gc, "err", err)
 	default: // .tierfs keeps what is left to do
 		log.Warn(left+"; to delete them, mount and unmount again, or, "+byGC, "command", gc, "err", err)
@@ -136,12 +136,12 @@ func (d *daemon) releaseSource() error {
 	var err error
 	switch {
 	case !d.unmounted():
-	case d.source.older && !d.ended:
-		err = source.Unguard(d.source.fd)
+	case d.source.Older && !d.ended:
+		err = source.Unguard(d.source.FD)
 	default:
 		d.leave()
 	}
-	return errors.Join(err, unix.Close(d.source.fd))
+	return errors.Join(err, unix.Close(d.source.FD))
 }
 
 // unmounted says whether nothing of the mount is left. A takeover that fails leaves it to the next daemon.
@@ -159,7 +159,7 @@ func (d *daemon) unmounted() bool {
 // leave says what the broker may do now.
 func (d *daemon) leave() {
 	path := d.cfg.Mount.Source
-	left, err := source.Leave(context.Background(), d.source.fd)
+	left, err := source.Leave(context.Background(), d.source.FD)
 	switch {
 	case err != nil:
 		d.log.Warn("the backing directory may remain inaccessible to the broker; to fix that, mount and unmount again", "source", path, "err", err)
@@ -176,7 +176,7 @@ func (d *daemon) leave() {
 			"source", path, "segments", segments, "first", left.First)
 	case left.Uploads:
 		d.log.Info("no segment is evicted: the broker may also run without tierfs; .tierfs records the uploads for the next mount", "source", path)
-	case d.source.plain:
+	case d.withdrawn:
 		d.log.Info("tiering is off for all topics: the backing directory is a plain directory again", "source", path)
 	default:
 		d.log.Info("nothing was uploaded: the backing directory is as it was before the mount", "source", path)
@@ -186,8 +186,8 @@ func (d *daemon) leave() {
 // keepCopy renews what the guard keeps, after a mount that served: state over which a start fails must not replace a good copy.
 func (d *daemon) keepCopy() error {
 	// The guard may be missing: the mount was begun by an older version, or on a full disk.
-	if err := source.Guard(d.source.fd, d.readme()); err != nil {
+	if err := source.Guard(d.source.FD, d.readme()); err != nil {
 		return err
 	}
-	return errors.Join(source.SaveState(d.source.fd), source.SaveRecoveryPoints(d.source.fd))
+	return errors.Join(source.SaveState(d.source.FD), source.SaveRecoveryPoints(d.source.FD))
 }

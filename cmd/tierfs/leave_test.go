@@ -10,6 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/preflight"
+	"github.com/tierfs/tierfs/internal/storeconn"
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
@@ -37,11 +39,11 @@ func TestTakeUpUnderQuota(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unix.Close(fd)
-	d := &daemon{cfg: &config.Config{}, log: slog.New(slog.DiscardHandler), source: &sourceDir{fd: fd, known: true}, access: &access{}}
+	d := &daemon{cfg: &config.Config{}, log: slog.New(slog.DiscardHandler), source: &preflight.Source{FD: fd, Known: true}, access: &storeconn.Conn{}}
 	if err := d.takeUp(); err != nil {
 		t.Error(err)
 	}
-	d.source.known = false
+	d.source.Known = false
 	if err := d.takeUp(); !errors.Is(err, unix.EDQUOT) {
 		t.Errorf("a new volume: %v", err)
 	}

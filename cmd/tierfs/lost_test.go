@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"golang.org/x/sys/unix"
 )
 
 // pictured is what lies in a source that is not mounted: modes, owners, sizes and inodes.
@@ -16,13 +18,13 @@ func (w *world) pictured() map[string]string {
 		if err != nil {
 			return err
 		}
-		id, _, err := statx(path, 0)
-		if err != nil {
+		var st unix.Stat_t
+		if err := unix.Stat(path, &st); err != nil {
 			return err
 		}
 		info, err := os.Lstat(path)
 		if err == nil {
-			all[path] = fmt.Sprint(id, info.Mode(), info.ModTime())
+			all[path] = fmt.Sprint(st.Dev, st.Ino, info.Mode(), info.ModTime())
 			if !info.IsDir() {
 				all[path] += fmt.Sprint(info.Size())
 			}

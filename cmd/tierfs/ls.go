@@ -17,6 +17,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/mountinfo"
 )
@@ -83,7 +84,7 @@ func (p *program) ls(ctx context.Context, c *admin.Client, path, below string, a
 		return fmt.Errorf("%s: list the partitions: %w", path, err)
 	}
 	if all.Unread > 0 {
-		p.warn(fmt.Sprintf("the list is incomplete: the mount has %s still to be read", quantity(all.Unread, "directory")))
+		p.warn(fmt.Sprintf("the list is incomplete: the mount has %s still to be read", human.Quantity(all.Unread, "directory")))
 	}
 	list, err := selectPartitions(all.Partitions, below)
 	switch {
@@ -110,7 +111,7 @@ func selectPartitions(all []admin.TopicPartition, name string) ([]admin.TopicPar
 		if !strings.ContainsAny(name, `*?^$|,()[]+\`) {
 			advice = config.SuggestPattern(name, topics)
 		}
-		problem := withAdvice("there is no partition or topic with this name", advice)
+		problem := human.WithAdvice("there is no partition or topic with this name", advice)
 		return nil, errors.New(problem + "; `tierfs ls` on the mount point lists them")
 	}
 	slices.SortFunc(list, func(a, b admin.TopicPartition) int {
@@ -124,10 +125,10 @@ func printPartitions(w io.Writer, list []admin.TopicPartition) error {
 	fmt.Fprintln(table, "PARTITION\tTOPIC\tSEGMENTS\tLOCAL\tREMOTE\tUPLOAD LAG")
 	var segments, local, remote int64
 	for _, t := range list {
-		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\n", printable(t.Path), printable(t.Topic), t.Segments, size(t.LocalBytes), size(t.RemoteBytes), size(t.LagBytes))
+		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\n", printable(t.Path), printable(t.Topic), t.Segments, human.Size(t.LocalBytes), human.Size(t.RemoteBytes), human.Size(t.LagBytes))
 		segments, local, remote = segments+t.Segments, local+t.LocalBytes, remote+t.RemoteBytes
 	}
-	fmt.Fprintf(table, "\n%s, %s, %s\n%s", quantity(int64(len(list)), "partition"), quantity(segments, "segment"), logSize(local, remote), sizeLegend)
+	fmt.Fprintf(table, "\n%s, %s, %s\n%s", human.Quantity(int64(len(list)), "partition"), human.Quantity(segments, "segment"), logSize(local, remote), sizeLegend)
 	return table.Flush()
 }
 
@@ -155,7 +156,7 @@ func printSegments(w io.Writer, list []admin.Segment) error {
 		if s.End != nil {
 			end = strconv.FormatUint(*s.End, 10)
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s%s\n", s.Stem, end, size(s.Size), size(s.Allocated), s.State,
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s%s\n", s.Stem, end, human.Size(s.Size), human.Size(s.Allocated), s.State,
 			moment(s.First), moment(s.Last), moment(s.Until), reasonLabel(orElse(s.Why, s.Kept)), when(odd, "\t"+s.Odd))
 	}
 	return table.Flush()

@@ -18,12 +18,12 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"strings"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/exitcode"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/mountinfo"
-	"github.com/tierfs/tierfs/objstore/location"
 )
 
 // version is set by the linker; see the Makefile.
@@ -42,12 +42,12 @@ func main() {
 
 // report says why a command failed, if it has not said so itself.
 func (p *program) report(err error) {
-	var said *exitError
+	var said *exitcode.ChildError
 	if err == nil || errors.Is(err, errFound) || errors.As(err, &said) {
 		return
 	}
-	fmt.Fprintln(newLossy(os.Stderr), "tierfs: "+oneLine(err)) // the end of the process must not wait for a reader of stderr
-	p.tellStarter(oneLine(err))
+	fmt.Fprintln(newLossy(os.Stderr), "tierfs: "+human.OneLine(err)) // the end of the process must not wait for a reader of stderr
+	p.tellStarter(human.OneLine(err))
 }
 
 // program has the environment of a command. Tests replace it.
@@ -76,7 +76,7 @@ func (p *program) run(ctx context.Context, args []string) error {
 	root.SetErr(p.stderr)
 	err := root.ExecuteContext(ctx)
 	if err != nil && !*started { // the command line is wrong
-		return usage(err)
+		return exitcode.Usage(err)
 	}
 	return err
 }
@@ -84,30 +84,17 @@ func (p *program) run(ctx context.Context, args []string) error {
 // errFound is the result of a check that has found and printed something.
 var errFound = errors.New("found a problem")
 
-// usageError is an error in the command line or the settings.
-type usageError struct{ err error }
-
-func (e *usageError) Error() string { return e.err.Error() }
-func (e *usageError) Unwrap() error { return e.err }
-
-func usage(err error) error { return &usageError{err} }
-
 func exitStatus(err error) int {
-	var u *usageError
+	var u *exitcode.UsageError
 	var c *config.Error
-	var d *exitError
+	var d *exitcode.ChildError
 	switch {
 	case err == nil:
 		return 0
 	case errors.As(err, &d):
-		return d.status
+		return d.Status
 	case errors.As(err, &u), errors.As(err, &c):
 		return 2
 	}
 	return 1
-}
-
-// oneLine writes an error in one line, without the credentials of a URL that somebody typed or set.
-func oneLine(err error) string {
-	return location.Redact(strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' }), "; "))
 }

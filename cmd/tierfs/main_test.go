@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // runHere runs a command in this process.
@@ -67,7 +68,7 @@ func TestExitStatus(t *testing.T) {
 			if code := exitStatus(err); code != tc.code {
 				t.Errorf("exit status %d, want %d: %v", code, tc.code, err)
 			}
-			if err != nil && (!strings.Contains(err.Error(), tc.word) || strings.Contains(oneLine(err), "\n")) {
+			if err != nil && (!strings.Contains(err.Error(), tc.word) || strings.Contains(human.OneLine(err), "\n")) {
 				t.Errorf("%q is not in %q, or that is not one line", tc.word, err)
 			}
 		})
@@ -75,7 +76,7 @@ func TestExitStatus(t *testing.T) {
 	if exitStatus(errFound) != 1 || exitStatus(fmt.Errorf("x: %w", &config.Error{})) != 2 {
 		t.Error("wrong exit status")
 	}
-	if s := oneLine(errors.Join(errors.New("a"), errors.New("b"))); s != "a; b" {
+	if s := human.OneLine(errors.Join(errors.New("a"), errors.New("b"))); s != "a; b" {
 		t.Errorf("got %q", s)
 	}
 }
@@ -185,7 +186,7 @@ func TestTypedSecrets(t *testing.T) {
 	} {
 		out, err := runHere(t, []string{"TIERFS_STORE=s3://me:hush@bucket/x"}[:len(args)%2], strings.Fields(args)...)
 		if err != nil {
-			out += oneLine(err)
+			out += human.OneLine(err)
 		}
 		if strings.Contains(out, "hush") || out == "" {
 			t.Errorf("tierfs %s: %s", args, out)

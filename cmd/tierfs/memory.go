@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/cgroup"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // A control group may limit the memory of the broker and of tierfs together. What the kernel has gathered for the mount takes up a part of it until this
@@ -62,7 +63,7 @@ func (d *daemon) findMemoryLimit() (err error) {
 	if limit := d.memory.Bytes; limit > 0 && limit < leastMemory && !d.takeover {
 		return fmt.Errorf("the memory limit of %s in %s is too low: tierfs needs %s, plus "+
 			"the broker's memory if the broker shares the limit; raise the limit",
-			size(limit), d.memory.File, size(leastMemory))
+			human.Size(limit), d.memory.File, human.Size(leastMemory))
 	}
 	limitHeap(d.memory.Bytes)
 	return nil

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
@@ -160,7 +161,7 @@ func TestLowMemoryLimit(t *testing.T) {
 	group.launch(w)
 	w.ended(1)
 	text, _ := w.daemon.log()
-	for _, word := range []string{size(leastMemory - 1<<20), group.limit, size(leastMemory)} {
+	for _, word := range []string{human.Size(leastMemory - 1<<20), group.limit, human.Size(leastMemory)} {
 		if !strings.Contains(text, word) {
 			t.Errorf("%q is not in the error: %s", word, text)
 		}

@@ -13,6 +13,8 @@ import (
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/exitcode"
+	"github.com/tierfs/tierfs/internal/settings"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -45,7 +47,7 @@ rebuild a directory from a store, use "tierfs restore".`,
 	cmd.Flags().BoolVar(&background, backgroundFlag, false, "return when the mount is ready, and keep it running; it logs to the journal or to log.file")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := flags.addMountArguments(args); err != nil {
-			return usage(err)
+			return exitcode.Usage(err)
 		}
 		if background {
 			return p.mountInBackground(cmd.Context(), flags.input(p), withoutFlag(p.args, backgroundFlag))
@@ -123,7 +125,7 @@ func (p *program) mount(ctx context.Context, in config.Input) (err error) {
 // mountSettings returns the settings of a new mount and where they come from, or why nothing can be mounted with them.
 func (p *program) mountSettings(in config.Input, log *slog.Logger) (*config.Config, settingsOrigin, error) {
 	var from settingsOrigin
-	c, err := loadValid(in)
+	c, err := settings.Load(in)
 	if err != nil {
 		return nil, from, err
 	}
@@ -133,10 +135,10 @@ func (p *program) mountSettings(in config.Input, log *slog.Logger) (*config.Conf
 		return nil, from, err
 	}
 	if err := c.Resolve(); err != nil {
-		return nil, from, usage(err)
+		return nil, from, exitcode.Usage(err)
 	}
 	if err := c.CheckStore(); err != nil {
-		return nil, from, usage(fmt.Errorf("%w%s", err, missingStoreHint(c)))
+		return nil, from, exitcode.Usage(fmt.Errorf("%w%s", err, missingStoreHint(c)))
 	}
 	if os.Geteuid() != 0 {
 		return nil, from, fmt.Errorf("%s: only root can mount; run this command as root", c.Mount.Source)

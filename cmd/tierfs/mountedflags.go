@@ -10,6 +10,8 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/exitcode"
+	"github.com/tierfs/tierfs/internal/storeconn"
 )
 
 // checkMountedFlags handles the setting flags of a command that the daemon carries out with the
@@ -28,8 +30,8 @@ func (p *program) checkMountedFlags(ctx context.Context, flags *settingFlags, cl
 		if err != nil {
 			return err
 		}
-		if named := storeURL(c); named != s.Store.Location {
-			return usage(fmt.Errorf("%s is mounted with the store %s, but the flags name %s: leave them out, or unmount first", s.Mountpoint, s.Store.Location, named))
+		if named := storeconn.URL(c); named != s.Store.Location {
+			return exitcode.Usage(fmt.Errorf("%s is mounted with the store %s, but the flags name %s: leave them out, or unmount first", s.Mountpoint, s.Store.Location, named))
 		}
 	}
 	fmt.Fprintf(p.stderr, "note: %s is mounted, so the mount's own settings apply (store %s), not those of the command line\n", s.Mountpoint, s.Store.Location)

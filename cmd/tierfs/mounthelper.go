@@ -13,6 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/exitcode"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -80,10 +82,10 @@ func parseMountArgs(args []string) (*mountCall, error) {
 	flags := helperFlags("mount.tierfs", "fnsvrw")
 	options := flags.StringArrayP("options", "o", nil, "")
 	if err := flags.Parse(args); err != nil {
-		return nil, usage(fmt.Errorf("mount.tierfs: %w", err))
+		return nil, exitcode.Usage(fmt.Errorf("mount.tierfs: %w", err))
 	}
 	if flags.NArg() != 2 {
-		return nil, usage(errors.New("usage: mount.tierfs SOURCE MOUNTPOINT [-fnsv] [-o OPTIONS]"))
+		return nil, exitcode.Usage(errors.New("usage: mount.tierfs SOURCE MOUNTPOINT [-fnsv] [-o OPTIONS]"))
 	}
 	h := &mountCall{fake: flags.Changed("flag-f")}
 	if flags.Changed("flag-r") {
@@ -138,7 +140,7 @@ func (h *mountCall) apply(options []string, sloppy bool) error {
 		case name == "noexec":
 			h.flags |= unix.MS_NOEXEC
 		case name == "remount":
-			return usage(errors.New("remount is not supported; change the settings and run `tierfs reload MOUNTPOINT`"))
+			return exitcode.Usage(errors.New("remount is not supported; change the settings and run `tierfs reload MOUNTPOINT`"))
 		case slices.Contains(accepted, name), strings.HasPrefix(name, "x-"), strings.HasPrefix(name, "X-"):
 		case known.Lookup(flag) != nil && flag != backgroundFlag && flag != "help":
 			if valued {
@@ -146,11 +148,11 @@ func (h *mountCall) apply(options []string, sloppy bool) error {
 			}
 			h.settings = append(h.settings, "--"+flag)
 		case secret:
-			return usage(fmt.Errorf("the option %s would show a secret to every user; put it in a settings file, and name that file with config=FILE", name))
+			return exitcode.Usage(fmt.Errorf("the option %s would show a secret to every user; put it in a settings file, and name that file with config=FILE", name))
 		case !sloppy:
 			near := nearestFlag(known, flag)
-			problem := withAdvice("the option "+name+" is not known", when(near != "", "did you mean "+near+"?"))
-			return usage(errors.New(problem + "; options are settings, such as store=s3://bucket/prefix or cache.size=10GiB, and `tierfs config` lists them"))
+			problem := human.WithAdvice("the option "+name+" is not known", when(near != "", "did you mean "+near+"?"))
+			return exitcode.Usage(errors.New(problem + "; options are settings, such as store=s3://bucket/prefix or cache.size=10GiB, and `tierfs config` lists them"))
 		}
 	}
 	return nil
@@ -202,9 +204,9 @@ func (p *program) unmountHelper(args []string) (status int) {
 	err := flags.Parse(args)
 	switch {
 	case err != nil:
-		err = usage(fmt.Errorf("umount.tierfs: %w", err))
+		err = exitcode.Usage(fmt.Errorf("umount.tierfs: %w", err))
 	case flags.NArg() != 1:
-		err = usage(errors.New("usage: umount.tierfs MOUNTPOINT [-flnrv]"))
+		err = exitcode.Usage(errors.New("usage: umount.tierfs MOUNTPOINT [-flnrv]"))
 	default:
 		err = p.unmountAt(flags.Arg(0), flags.Changed("flag-l"), flags.Changed("flag-f"))
 	}

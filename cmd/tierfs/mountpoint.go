@@ -11,6 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/bench"
+	"github.com/tierfs/tierfs/internal/exitcode"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -25,7 +26,7 @@ func (p *program) mountArgument(args []string) (string, error) {
 	}
 	point, err := p.onlyMount()
 	if err != nil {
-		return "", usage(err)
+		return "", exitcode.Usage(err)
 	}
 	fmt.Fprintf(p.stderr, "using the mount %s\n", point)
 	return point, nil
@@ -102,7 +103,7 @@ func (p *program) onWhole(use, short string, f func(ctx context.Context, c *admi
 	var cmd *cobra.Command
 	cmd = p.onMount(use, short, func(ctx context.Context, c *admin.Client, path, below string) error {
 		if below != "" {
-			return usage(fmt.Errorf("%s is inside a mount; name the mount point itself%s", path,
+			return exitcode.Usage(fmt.Errorf("%s is inside a mount; name the mount point itself%s", path,
 				when(cmd.Flags().Lookup("topic") != nil, ", and select a topic with --topic")))
 		}
 		return f(ctx, c)

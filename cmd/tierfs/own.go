@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/exitcode"
 	"github.com/tierfs/tierfs/internal/source"
 )
 
@@ -58,7 +59,7 @@ func (p *program) own(ctx context.Context, c *admin.Client, in io.Reader, what a
 			if err != nil && err != io.EOF {
 				return err
 			}
-			return usage(fmt.Errorf("%s: no name was typed; give it with --volume %s", before.Mountpoint, before.VolumeName))
+			return exitcode.Usage(fmt.Errorf("%s: no name was typed; give it with --volume %s", before.Mountpoint, before.VolumeName))
 		}
 	}
 	if err := c.TakeOwnership(ctx, what); err != nil {

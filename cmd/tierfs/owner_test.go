@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/storeconn"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/azure/azuretest"
 	"github.com/tierfs/tierfs/objstore/backend"
@@ -46,7 +47,7 @@ func TestOwnerOnEveryStore(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			t.Cleanup(func() { _ = closeStore(s) })
+			t.Cleanup(func() { _ = storeconn.Close(s) })
 			return s
 		}
 	}

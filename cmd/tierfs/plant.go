@@ -17,9 +17,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/exitcode"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/kafkainfo"
 	"github.com/tierfs/tierfs/internal/plant"
 	"github.com/tierfs/tierfs/internal/replica"
+	"github.com/tierfs/tierfs/internal/settings"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -74,10 +77,10 @@ seeded partition, tierfs removes that partition again. See docs/replicas.md.`,
 				what.number = &number
 			}
 			if cmd.Flags().Changed("limit") && (what.limit == 0 || what.topic == "" || what.plan != "") {
-				return usage(errors.New("--limit must be above 0, and applies only to --topic without --reassignment"))
+				return exitcode.Usage(errors.New("--limit must be above 0, and applies only to --topic without --reassignment"))
 			}
 			if err := what.validate(); err != nil {
-				return usage(err)
+				return exitcode.Usage(err)
 			}
 			point, err := p.mountArgument(args)
 			if err != nil {
@@ -120,26 +123,21 @@ func (what plantRequest) filter() string {
 	return strings.Join(flags, " ")
 }
 
-// partitionMatches reports whether a partition is chosen by --topic and --partition. Each of them may be missing.
-func partitionMatches(p layout.Partition, topic string, number *uint32) bool {
-	return (topic == "" || config.Match(topic, p.Topic)) && (number == nil || p.Number == fmt.Sprint(*number))
-}
-
 func (p *program) plant(ctx context.Context, point string, what plantRequest) error {
 	client, below, err := admin.Connect(p.runDir, point)
 	if err != nil {
 		return err
 	}
 	if below != "" {
-		return usage(fmt.Errorf("%s is inside a mount; name the mount point itself", point))
+		return exitcode.Usage(fmt.Errorf("%s is inside a mount; name the mount point itself", point))
 	}
 	request := admin.PlantRequest{DryRun: what.dryRun}
-	if request.TopicIDs, _, err = readTopics(what.topicIDs); err != nil {
-		return usage(err)
+	if request.TopicIDs, _, err = kafkainfo.ReadTopics(what.topicIDs); err != nil {
+		return exitcode.Usage(err)
 	}
 	if what.topic != "" && what.plan == "" { // only the daemon can ask the store
 		request.Topic, request.Number, request.Limit = what.topic, what.number, what.limit
-		err = oneLogDir(point, map[string]string{what.topic: ""})
+		err = kafkainfo.CheckLogDir(point, map[string]string{what.topic: ""})
 	} else {
 		request.Partitions, err = what.partitions(point)
 	}
@@ -169,11 +167,11 @@ func (what plantRequest) partitions(point string) ([]string, error) {
 		wanted[filepath.Base(name)] = ""
 	}
 	if what.plan != "" {
-		plan, err := readReassignment(what.plan)
+		plan, err := kafkainfo.ReadReassignment(what.plan)
 		if err != nil {
 			return nil, err
 		}
-		node, err := nodeOf(point)
+		node, err := kafkainfo.NodeID(point)
 		if err != nil {
 			return nil, err
 		}
@@ -182,7 +180,7 @@ func (what plantRequest) partitions(point string) ([]string, error) {
 		}
 		maps.DeleteFunc(wanted, func(name, _ string) bool {
 			dash := strings.LastIndexByte(name, '-')
-			return !partitionMatches(layout.Partition{Topic: name[:dash], Number: name[dash+1:]}, what.topic, what.number)
+			return !settings.PartitionMatches(layout.Partition{Topic: name[:dash], Number: name[dash+1:]}, what.topic, what.number)
 		})
 		if len(wanted) == 0 {
 			return nil, fmt.Errorf("%s: no partition that the plan assigns to broker %s matches %s", what.plan, node, what.filter())
@@ -193,32 +191,10 @@ func (what plantRequest) partitions(point string) ([]string, error) {
 			}
 		}
 	}
-	if err := oneLogDir(point, wanted); err != nil {
+	if err := kafkainfo.CheckLogDir(point, wanted); err != nil {
 		return nil, err
 	}
 	return slices.Sorted(maps.Keys(wanted)), nil
-}
-
-// oneLogDir returns an error if the broker may make one of the partitions in another log directory: it does not start again over two directories of one partition.
-func oneLogDir(point string, wanted map[string]string) error {
-	dirs, err := logDirs(point)
-	if err != nil || len(dirs) < 2 {
-		return err
-	}
-	for _, name := range slices.Sorted(maps.Keys(wanted)) {
-		if at := wanted[name]; at == "" || !slices.Contains(dirs, at) || !sameFile(at, point) {
-			return fmt.Errorf("the broker has %d log directories (%s), and may choose a different one than %s for %s; name "+
-				"this directory in the plan: \"log_dirs\" has a path, or \"any\", for each entry of \"replicas\"",
-				len(dirs), strings.Join(dirs, ", "), point, name)
-		}
-	}
-	return nil
-}
-
-func sameFile(a, b string) bool {
-	x, _, errX := statx(a, 0)
-	y, _, errY := statx(b, 0)
-	return errX == nil && errY == nil && x == y
 }
 
 // tellPlanted prints what became of each partition. It returns an error if one was refused.
@@ -231,7 +207,7 @@ func (p *program) tellPlanted(result admin.PlantResult, what plantRequest) error
 			refused++
 			continue
 		}
-		fmt.Fprintf(table, "%s\t%d\t%s\t%d\t%s\n", one.Partition, one.Segments, size(one.Bytes), one.Next, one.Volume)
+		fmt.Fprintf(table, "%s\t%d\t%s\t%d\t%s\n", one.Partition, one.Segments, human.Size(one.Bytes), one.Next, one.Volume)
 	}
 	if refused < len(result.Partitions) {
 		if err := table.Flush(); err != nil {
@@ -252,14 +228,14 @@ func (p *program) tellPlanted(result admin.PlantResult, what plantRequest) error
 	switch seeded := int64(len(result.Partitions) - refused); {
 	case seeded == 0:
 	case what.dryRun:
-		fmt.Fprintf(p.stdout, "dry run: would seed %s\n", quantity(seeded, "partition"))
+		fmt.Fprintf(p.stdout, "dry run: would seed %s\n", human.Quantity(seeded, "partition"))
 	default:
-		fmt.Fprintf(p.stdout, "seeded %s\n", quantity(seeded, "partition"))
+		fmt.Fprintf(p.stdout, "seeded %s\n", human.Quantity(seeded, "partition"))
 		fmt.Fprintln(p.stdout, "next: run `kafka-reassign-partitions.sh --execute` with the plan; "+
 			"if the broker restarts before that, the seeded partitions are removed")
 	}
 	if refused > 0 {
-		return fmt.Errorf("%d of %s cannot be seeded", refused, quantity(int64(len(result.Partitions)), "partition"))
+		return fmt.Errorf("%d of %s cannot be seeded", refused, human.Quantity(int64(len(result.Partitions)), "partition"))
 	}
 	return nil
 }
@@ -304,12 +280,12 @@ func (d *daemon) Plant(ctx context.Context, what admin.PlantRequest, progress fu
 
 // findReplicas looks in the store for the partitions of a request. present are those that match its pattern and that the broker has.
 func (d *daemon) findReplicas(ctx context.Context, what admin.PlantRequest) (found []replica.Found, present []string, err error) {
-	o := replica.Options{Volume: d.volume, Store: d.access.checks, Prefix: d.cfg.Store.Prefix, SharePrefix: sharing(d.cfg).Prefix, TopicIDs: what.TopicIDs}
+	o := replica.Options{Volume: d.volume, Store: d.access.Checks, Prefix: d.cfg.Store.Prefix, SharePrefix: settings.Sharing(d.cfg).Prefix, TopicIDs: what.TopicIDs}
 	if what.Topic == "" {
 		found, err = replica.Find(ctx, o, what.Partitions)
 		return found, nil, err
 	}
-	found, present, err = replica.FindMatching(ctx, o, func(p layout.Partition) bool { return partitionMatches(p, what.Topic, what.Number) })
+	found, present, err = replica.FindMatching(ctx, o, func(p layout.Partition) bool { return settings.PartitionMatches(p, what.Topic, what.Number) })
 	if limit := int(cmp.Or(what.Limit, maxPlanted)); err == nil && len(found) > limit {
 		err = fmt.Errorf("--topic %q matches %d partitions that the broker does not have, and the limit is %d; "+
 			"nothing was seeded. Narrow the pattern, give the plan with --reassignment, or raise --limit", what.Topic, len(found), limit)

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/human"
 )
 
 // failing reports whether there is more than warnings.
@@ -135,7 +136,7 @@ func diskUse(d admin.Disk) string {
 	if d.Size == 0 {
 		return "unknown"
 	}
-	text := fmt.Sprintf("%.0f %% of %s used, %s free", d.UsedPercent(), size(d.Size), size(d.Available))
+	text := fmt.Sprintf("%.0f %% of %s used, %s free", d.UsedPercent(), human.Size(d.Size), human.Size(d.Available))
 	if d.HighPercent > 0 && d.HighPercent < 100 {
 		text += fmt.Sprintf("; above %d %% the oldest segments are evicted, down to %d %%", d.HighPercent, d.LowPercent)
 	}
@@ -148,7 +149,7 @@ func requestsToday(r admin.Requests) string {
 		return "unknown"
 	}
 	return fmt.Sprintf("since %s: %s PUT, %s GET, %s others; %s sent, %s received", r.Since.Local().Format(time.TimeOnly), humanize.Comma(r.Put), humanize.Comma(r.Get),
-		humanize.Comma(r.Head+r.Delete+r.List), size(r.Sent), size(r.Received))
+		humanize.Comma(r.Head+r.Delete+r.List), human.Size(r.Sent), human.Size(r.Received))
 }
 
 // moment writes a time to the minute; "-" for one that is not known.

@@ -13,6 +13,9 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/exitcode"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/settings"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -24,17 +27,17 @@ func (p *program) rehydrateCommand() *cobra.Command {
 		func(ctx context.Context, c *admin.Client) error {
 			rate, err := config.ParseRate(bandwidth)
 			if err != nil {
-				return usage(fmt.Errorf("--bandwidth %q %w", bandwidth, err))
+				return exitcode.Usage(fmt.Errorf("--bandwidth %q %w", bandwidth, err))
 			}
 			if rate > 0 && lacksUnit(bandwidth) {
-				p.warn(fmt.Sprintf("--bandwidth %q has no unit, so the limit is %s/s; write it like 100MiB/s", bandwidth, size(int64(rate))))
+				p.warn(fmt.Sprintf("--bandwidth %q has no unit, so the limit is %s/s; write it like 100MiB/s", bandwidth, human.Size(int64(rate))))
 			}
 			what.Bandwidth = int64(rate)
 			return p.rehydrate(ctx, c, what, asJSON)
 		})
 	cmd.PreRunE = func(_ *cobra.Command, args []string) error {
 		if what.Off && len(args) == 0 { // such as an empty variable in a script
-			return usage(errors.New("--off turns tiering off permanently and deletes objects, so it requires MOUNTPOINT"))
+			return exitcode.Usage(errors.New("--off turns tiering off permanently and deletes objects, so it requires MOUNTPOINT"))
 		}
 		return nil
 	}
@@ -84,14 +87,14 @@ func (p *program) rehydrate(ctx context.Context, c *admin.Client, what admin.Reh
 	for _, s := range result.Stayed {
 		failed += s.Segments
 	}
-	return errors.Join(err, fmt.Errorf("%s could not be rehydrated; `tierfs check` has the details", quantity(failed, "segment")))
+	return errors.Join(err, fmt.Errorf("%s could not be rehydrated; `tierfs check` has the details", human.Quantity(failed, "segment")))
 }
 
 func (p *program) printRehydrated(result admin.RehydrateResult, off bool) error {
-	fmt.Fprintf(p.stdout, "rehydrated %s\n", segments(result.Segments, result.Bytes))
+	fmt.Fprintf(p.stdout, "rehydrated %s\n", human.Segments(result.Segments, result.Bytes))
 	if off {
 		fmt.Fprintf(p.stdout, "tiering is off for %s; the objects of %s will be deleted after retention.delete_grace\n",
-			quantity(result.Partitions, "partition"), quantity(result.Deleted, "segment"))
+			human.Quantity(result.Partitions, "partition"), human.Quantity(result.Deleted, "segment"))
 	}
 	if result.AllTopics {
 		fmt.Fprintln(p.stdout, "topics that are created later are not tiered either")
@@ -102,7 +105,7 @@ func (p *program) printRehydrated(result admin.RehydrateResult, off bool) error 
 	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "STILL REMOTE BECAUSE\tSEGMENTS\tSIZE")
 	for _, s := range result.Stayed {
-		fmt.Fprintf(table, "%s\t%d\t%s\n", reasonLabel(s.Reason), s.Segments, size(s.Bytes))
+		fmt.Fprintf(table, "%s\t%d\t%s\n", reasonLabel(s.Reason), s.Segments, human.Size(s.Bytes))
 	}
 	return table.Flush()
 }
@@ -127,12 +130,12 @@ func (d *daemon) Rehydrate(ctx context.Context, what admin.RehydrateRequest, pro
 	var room *upload.NoRoomError
 	switch {
 	case errors.Is(err, upload.ErrNoTopic):
-		err = noTopic(d.cfg.Mount.Mountpoint, what.Topic, d.topicNames())
+		err = settings.NoTopicError(d.cfg.Mount.Mountpoint, what.Topic, d.topicNames())
 	case errors.As(err, &room) && r.Back.Segments == 0:
 		err = fmt.Errorf("%s: not enough free space: rehydrating %s needs %s, but only %s is free until the disk is %d %% full; nothing was changed. Free some space, or choose fewer topics with --topic",
-			d.cfg.Mount.Source, quantity(int64(room.Segments), "segment"), size(room.Need), size(room.Room), room.Percent)
+			d.cfg.Mount.Source, human.Quantity(int64(room.Segments), "segment"), human.Size(room.Need), human.Size(room.Room), room.Percent)
 	case err != nil:
-		err = fmt.Errorf("%w; rehydrated %s so far; run the command again to continue", err, segments(r.Back.Segments, r.Back.Bytes))
+		err = fmt.Errorf("%w; rehydrated %s so far; run the command again to continue", err, human.Segments(r.Back.Segments, r.Back.Bytes))
 	}
 	return result, err
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/settings"
 	"github.com/tierfs/tierfs/upload"
 )
 
@@ -129,7 +130,7 @@ func (d *daemon) Reload(ctx context.Context) (admin.Reloaded, error) {
 	if err != nil {
 		return admin.Reloaded{}, err
 	}
-	read, err := loadValid(config.Input{File: from.File, Env: d.environ, Flags: from.Flags})
+	read, err := settings.Load(config.Input{File: from.File, Env: d.environ, Flags: from.Flags})
 	if err != nil {
 		return admin.Reloaded{}, fmt.Errorf("nothing was changed: %w", err)
 	}
@@ -175,7 +176,7 @@ func reloaded(changes []config.Change) (r admin.Reloaded) {
 func (d *daemon) apply(ctx context.Context, c *config.Config, changes []config.Change) error {
 	for _, change := range changes {
 		if change.Effect == config.AtOnce && strings.HasPrefix(change.Path, "store.") {
-			if err := d.access.renew(ctx, c); err != nil {
+			if err := d.access.Renew(ctx, c); err != nil {
 				return fmt.Errorf("%s: %w; the old settings stay in use until a reload succeeds", change.Path, err)
 			}
 			break
@@ -183,7 +184,7 @@ func (d *daemon) apply(ctx context.Context, c *config.Config, changes []config.C
 	}
 	d.changed.Store(c)
 	setLevel(d.level, c)
-	d.access.pace(c)
+	d.access.SetUploadDeadline(c)
 	d.cache.SetLimits(chunkcache.Limits{
 		Size: int64(c.Cache.Size), SizePercent: c.Cache.SizePercent, MaxObjects: c.Cache.MaxObjects,
 		Concurrency: c.Fetch.Concurrency, Bandwidth: int64(c.Fetch.Bandwidth),

@@ -1,14 +1,12 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -20,10 +18,14 @@ import (
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/exitcode"
 	"github.com/tierfs/tierfs/internal/health"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/kafkainfo"
+	"github.com/tierfs/tierfs/internal/preflight"
 	"github.com/tierfs/tierfs/internal/restore"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/mountinfo"
+	"github.com/tierfs/tierfs/internal/settings"
+	"github.com/tierfs/tierfs/internal/storeconn"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -82,7 +84,7 @@ func (p *program) restoreCommand() *cobra.Command {
 		if err := parseRestoreFlags(cmd, len(args) > 0, &o, topicIDs, gaps); err != nil {
 			return err
 		}
-		o.Typed, o.TakeOver, o.Prefix, o.SharePrefix = o.Volume != "", c.Store.TakeOwnership, c.Store.Prefix, sharePrefix(c)
+		o.Typed, o.TakeOver, o.Prefix, o.SharePrefix = o.Volume != "", c.Store.TakeOwnership, c.Store.Prefix, settings.SharePrefix(c)
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
 			return p.fromStore(ctx, c, func(s objstore.Store, location string) error {
 				if o.Store, o.Location = s, location; len(args) == 0 {
@@ -97,8 +99,8 @@ func (p *program) restoreCommand() *cobra.Command {
 
 // parseRestoreFlags completes the options from the flags that need parsing or checking.
 func parseRestoreFlags(cmd *cobra.Command, hasDir bool, o *restore.Options, topicIDs []string, gaps string) (err error) {
-	if o.TopicIDs, o.OnlyInSync, err = readTopics(topicIDs); err != nil {
-		return usage(err)
+	if o.TopicIDs, o.OnlyInSync, err = kafkainfo.ReadTopics(topicIDs); err != nil {
+		return exitcode.Usage(err)
 	}
 	for _, value := range topicIDs {
 		if topic, _, _ := strings.Cut(value, "="); !strings.HasPrefix(value, "@") {
@@ -107,22 +109,22 @@ func parseRestoreFlags(cmd *cobra.Command, hasDir bool, o *restore.Options, topi
 	}
 	var ok bool
 	if o.Gaps, ok = map[string]restore.Gaps{"": restore.RefuseGaps, "cut": restore.CutAtGaps, "keep": restore.KeepGaps}[gaps]; !ok {
-		return usage(fmt.Errorf("--gaps %q: use cut or keep", gaps))
+		return exitcode.Usage(fmt.Errorf("--gaps %q: use cut or keep", gaps))
 	}
 	for _, name := range []string{"as", "topic-id", "gaps", "older", "broker-only", "alone"} {
 		if !hasDir && cmd.Flags().Changed(name) {
-			return usage(fmt.Errorf("--%s needs the directory to restore into", name))
+			return exitcode.Usage(fmt.Errorf("--%s needs the directory to restore into", name))
 		}
 	}
 	if o.As != "" && !tier.ValidName(o.As) {
-		return usage(fmt.Errorf("--as %q: use up to 63 letters, digits, '.', '_' and '-', starting with a letter or digit", o.As))
+		return exitcode.Usage(fmt.Errorf("--as %q: use up to 63 letters, digits, '.', '_' and '-', starting with a letter or digit", o.As))
 	}
 	return nil
 }
 
 // restore restores a volume into a directory.
 func (p *program) restore(ctx context.Context, dir string, o restore.Options, asJSON bool) error {
-	root, err := openTarget(ctx, dir, &o)
+	root, err := preflight.OpenRestoreTarget(ctx, dir, &o)
 	if err != nil {
 		return err
 	}
@@ -182,7 +184,7 @@ func (p *program) restore(ctx context.Context, dir string, o restore.Options, as
 // printRestored prints the summary of a restore, and the next steps if it is complete.
 func printRestored(out io.Writer, dir string, o restore.Options, result restore.Result, complete bool) {
 	fmt.Fprintf(out, "restored volume %s into %s; this run restored %s, %s\n", result.Volume, dir,
-		quantity(int64(result.Partitions), "partition"), segments(result.Segments, result.Bytes))
+		human.Quantity(int64(result.Partitions), "partition"), human.Segments(result.Segments, result.Bytes))
 	if result.Partitions == 0 {
 		fmt.Fprintln(out, ".tierfs was recreated; the partitions in the directory and their evicted segments are unchanged")
 	}
@@ -194,56 +196,6 @@ func printRestored(out io.Writer, dir string, o restore.Options, result restore.
 	default:
 		fmt.Fprintf(out, "next: %s, follow the notes above, and then start the broker\n", mount)
 	}
-}
-
-// openTarget opens a directory into which a volume can be restored, and locks it against mounts and other restores.
-func openTarget(ctx context.Context, dir string, o *restore.Options) (int, error) {
-	if err := mustBeDirectory(dir); err != nil {
-		return -1, err
-	}
-	if m, ok, err := mountinfo.At(dir); err != nil || ok && m.Type == mountinfo.FSType {
-		return -1, cmp.Or(err, fmt.Errorf("%s is mounted by tierfs; unmount it, or name another directory", dir))
-	}
-	root, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return -1, &os.PathError{Op: "open", Path: dir, Err: err}
-	}
-	if unix.Flock(root, unix.LOCK_EX|unix.LOCK_NB) != nil {
-		return -1, errors.Join(inUse(dir), unix.Close(root))
-	}
-	if err := mayRestoreInto(ctx, root, dir, o); err != nil {
-		return -1, errors.Join(err, unix.Close(root))
-	}
-	return root, nil
-}
-
-// mayRestoreInto returns an error if a directory has something that a restore would not go on from.
-func mayRestoreInto(ctx context.Context, root int, dir string, o *restore.Options) error {
-	state := source.CheckState(ctx, root)
-	if errors.Is(state, source.ErrUnfinished) || errors.Is(state, source.ErrLostState) {
-		return nil
-	}
-	id, whole, err := source.IdentityOf(root)
-	if err != nil || state != nil {
-		return cmp.Or(err, state)
-	}
-	names := slices.DeleteFunc(candidate{fd: root}.names("."), func(name string) bool { return name == "lost+found" })
-	known, err := tier.Known(root)
-	earlier, errStopped := restore.ReadIncomplete(root)
-	switch {
-	case err != nil || errStopped != nil:
-		return cmp.Or(err, errStopped)
-	case len(earlier.Partitions) > 0 && whole:
-		o.Volume, o.As = cmp.Or(o.Volume, earlier.Volume), cmp.Or(o.As, earlier.As)
-	case o.Older && whole:
-		o.Volume = cmp.Or(o.Volume, id.Name)
-	case known && !whole: // .tierfs/volume is damaged
-	case len(names) > 0 || known:
-		return fmt.Errorf("%s is not empty: it contains %s; restore into an empty directory, or add "+
-			"--older if this one is an older state of the volume, from a snapshot or a backup",
-			dir, some(append(names, source.StateDir)))
-	}
-	return nil
 }
 
 // volumesIn opens the catalog of a store that must have a volume.
@@ -266,7 +218,7 @@ func onlyVolume(ctx context.Context, o restore.Options) (string, error) {
 		volumes = slices.DeleteFunc(volumes, func(v *catalog.Volume) bool { return v.Name == o.As })
 	}
 	if len(volumes) > 1 {
-		return "", usage(fmt.Errorf("%s has %d volumes; choose one with --volume; `tierfs restore` without a directory lists them", o.Location, len(volumes)))
+		return "", exitcode.Usage(fmt.Errorf("%s has %d volumes; choose one with --volume; `tierfs restore` without a directory lists them", o.Location, len(volumes)))
 	}
 	return volumes[0].Name, nil
 }
@@ -278,29 +230,18 @@ func noVolumes(location, prefix string) error {
 // fromStore calls f with the store of the settings, which must be there.
 func (p *program) fromStore(ctx context.Context, c *config.Config, f func(s objstore.Store, location string) error) error {
 	if c.Store.Backend == "fs" {
-		if err := unmountedStore(c); err != nil {
+		if err := storeconn.CheckFstab(c); err != nil {
 			return err
 		}
 	}
-	bare, location, err := openStore(ctx, c, noVolume, slog.New(slog.DiscardHandler))
+	bare, location, err := storeconn.Open(ctx, c, storeconn.NoVolume, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
-	if err = storeThere(ctx, bare); err == nil {
-		err = f(brief(bare, nil, nil), location)
+	if err = storeconn.CheckMounted(ctx, bare); err == nil {
+		err = f(storeconn.FailFast(bare, nil, nil), location)
 	}
-	return errors.Join(err, closeStore(bare))
+	return errors.Join(err, storeconn.Close(bare))
 }
 
 func ago(t time.Time) string { return humanize.Time(t) }
-
-// properties reads what a broker says of itself in its owner object: words of the form key=value.
-func properties(about string) map[string]string {
-	out := map[string]string{}
-	for _, word := range strings.Fields(about) {
-		if key, value, ok := strings.Cut(word, "="); ok {
-			out[key] = value
-		}
-	}
-	return out
-}

@@ -8,6 +8,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/restore"
 )
 
@@ -52,7 +53,7 @@ func (p *program) listVolumes(ctx context.Context, o restore.Options, asJSON boo
 		if v.Clone {
 			clone = "\t(a clone)"
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%d\t%s%s\n", v.Volume, cmp.Or(v.Node, "-"), cmp.Or(v.Cluster, "-"), ago(v.LastSeen), v.Partitions, v.Segments, size(v.Bytes), clone)
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%d\t%s%s\n", v.Volume, cmp.Or(v.Node, "-"), cmp.Or(v.Cluster, "-"), ago(v.LastSeen), v.Partitions, v.Segments, human.Size(v.Bytes), clone)
 	}
 	return table.Flush()
 }

@@ -158,7 +158,7 @@ func (d *daemon) wait(ctx context.Context, signals, hangups <-chan os.Signal) er
 // started tells the holder, the service manager and the log that reads work.
 func (d *daemon) started() {
 	word, args := "mounted", []any{"mountpoint", d.cfg.Mount.Mountpoint, "source", d.cfg.Mount.Source,
-		"volume", d.volume.Identity().ID, "store", d.access.location, "monitoring", d.admin.Address(), "writes", d.writes.mode}
+		"volume", d.volume.Identity().ID, "store", d.access.Location, "monitoring", d.admin.Address(), "writes", d.writes.mode}
 	if d.takeover {
 		word = "took the mount over"
 		args = append(args, "takeovers", d.table.Takeovers())

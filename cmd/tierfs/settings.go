@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/exitcode"
+	"github.com/tierfs/tierfs/internal/settings"
 )
 
 // settingFlags are the flags of a command that reads settings.
@@ -116,9 +118,9 @@ func addSettingFlags(cmd *cobra.Command) *settingFlags {
 func (f *settingFlags) load(p *program, extra ...config.Setting) (*config.Config, error) {
 	in := f.input(p, extra...)
 	if err := checkOneStore(in.Flags); err != nil {
-		return nil, usage(err)
+		return nil, exitcode.Usage(err)
 	}
-	return loadValid(in)
+	return settings.Load(in)
 }
 
 // input says where the settings come from.
@@ -130,16 +132,4 @@ func (f *settingFlags) input(p *program, extra ...config.Setting) config.Input {
 		}
 	}
 	return config.Input{File: file, Env: p.environ, Flags: append(f.settings, extra...)}
-}
-
-// loadValid loads and validates settings. An error is one of usage.
-func loadValid(in config.Input) (*config.Config, error) {
-	c, err := config.Load(in)
-	if err != nil {
-		return nil, usage(err)
-	}
-	if err := c.Validate(); err != nil {
-		return nil, usage(err)
-	}
-	return c, nil
 }

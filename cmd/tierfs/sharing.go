@@ -1,13 +1,14 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"strings"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/settings"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/metrics"
@@ -15,22 +16,9 @@ import (
 	"github.com/tierfs/tierfs/upload"
 )
 
-// sharing returns with whom the settings let the volume share its objects.
-func sharing(c *config.Config) tier.Sharing {
-	if c.Store.Share == "off" {
-		return tier.Sharing{}
-	}
-	return tier.Sharing{
-		Group: c.Store.Share, Prefix: sharePrefix(c), Asked: c.Origin("store.share").Source != config.FromDefault,
-	}
-}
-
-// sharePrefix begins the keys of shared objects.
-func sharePrefix(c *config.Config) string { return cmp.Or(c.Store.SharePrefix, c.Store.Prefix) }
-
 // sharedDir returns the directory of keys of the group with which the source shares by the settings; "": it shares nothing.
 func sharedDir(c *config.Config, rules layout.Rules, root int) string {
-	group := sharing(c).Group
+	group := settings.Sharing(c).Group
 	if group == tier.ShareByCluster {
 		broker, ok := rules.(*layout.Broker)
 		if !ok {
@@ -41,7 +29,7 @@ func sharedDir(c *config.Config, rules layout.Rules, root int) string {
 	if group == "" {
 		return ""
 	}
-	return share.GroupDir(sharePrefix(c), group)
+	return share.GroupDir(settings.SharePrefix(c), group)
 }
 
 // savedBytes is about how many of the volume's shared bytes the store would have once more if it shared nothing. What the last comparison has found counts, unless the daemon has
@@ -71,9 +59,9 @@ const namedOthers = 8
 
 // sharedWith describes what a volume shares.
 func sharedWith(s *admin.Shared) string {
-	text := fmt.Sprintf("%s, %s", quantity(s.Segments, "segment"), size(s.Bytes))
+	text := fmt.Sprintf("%s, %s", human.Quantity(s.Segments, "segment"), human.Size(s.Bytes))
 	if s.SavedBytes > 0 {
-		text += fmt.Sprintf(", which saves about %s in the store", size(s.SavedBytes))
+		text += fmt.Sprintf(", which saves about %s in the store", human.Size(s.SavedBytes))
 	}
 	if s.Group == "" {
 		return text + "; the settings no longer name a group"
@@ -83,7 +71,7 @@ func sharedWith(s *admin.Shared) string {
 	case n == 0:
 		return text + ", with no other volume yet"
 	case n > namedOthers:
-		return text + fmt.Sprintf(", with %s and %s", strings.Join(s.Others[:namedOthers], ", "), quantity(int64(n-namedOthers), "other volume"))
+		return text + fmt.Sprintf(", with %s and %s", strings.Join(s.Others[:namedOthers], ", "), human.Quantity(int64(n-namedOthers), "other volume"))
 	}
 	return text + ", with " + strings.Join(s.Others, ", ")
 }

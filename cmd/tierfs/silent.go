@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/silent"
 )
 
@@ -26,7 +27,7 @@ func silentText(v admin.SilentVolume, now time.Time) string {
 		state = "unmounted"
 	}
 	if !v.Counted.IsZero() {
-		pins = "pins " + size(v.PinnedBytes)
+		pins = "pins " + human.Size(v.PinnedBytes)
 	}
 	if v.Earlier {
 		return fmt.Sprintf("an earlier disk of %s: replaced, no heartbeat for %s, %s; see `tierfs gc --earlier`", v.Name, duration(now.Sub(v.Since)), pins)

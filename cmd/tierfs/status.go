@@ -8,8 +8,6 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/dustin/go-humanize"
-	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
@@ -111,11 +109,6 @@ func printable(text string) string {
 		return text
 	}
 	return strconv.Quote(text)
-}
-
-// quantity writes a count with thousands separators, and the noun in the matching number.
-func quantity(n int64, noun string) string {
-	return humanize.Comma(n) + " " + english.PluralWord(int(n), noun, "")
 }
 
 func because(what, why string) string {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/health"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -45,29 +46,29 @@ func (t statusTable) data(s *admin.Status) {
 	t.row("mount", "%s%s, layout %s", s.Mountpoint, when(s.Source != s.Mountpoint, ", backing directory "+s.Source), orElse(s.Layout, "not detected yet"))
 	t.row("store", "%s, %s", s.Store.Location, because(reachable(s.Store.Reachable), s.Store.Error))
 	if s.Unread > 0 {
-		t.row("startup", "%s still to be read, and not included below", quantity(s.Unread, "directory"))
+		t.row("startup", "%s still to be read, and not included below", human.Quantity(s.Unread, "directory"))
 	}
 	t.row("log size", "%s", logSize(s.Bytes["local"], s.Bytes["remote"]))
 	t.row("segments", "%s", counts(s.Segments, metrics.States()))
 	t.row("disk", "%s", diskUse(s.Disk))
 	for _, reason := range slices.Sorted(maps.Keys(s.NotEvictableBytes)) {
-		t.row("stays local", "%s: %s%s", size(s.NotEvictableBytes[reason]), reasonLabel(reason),
+		t.row("stays local", "%s: %s%s", human.Size(s.NotEvictableBytes[reason]), reasonLabel(reason),
 			when(reason == string(tier.ReasonActive), " ("+health.LastSegments(s.Layout)+")"))
 	}
 	if s.Odd > 0 {
-		t.row("unverified", "%s that failed verification, kept unchanged; see `tierfs ls`", quantity(s.Odd, "segment"))
+		t.row("unverified", "%s that failed verification, kept unchanged; see `tierfs ls`", human.Quantity(s.Odd, "segment"))
 	}
 	if s.Missing > 0 {
-		t.row("missing", "%s with no object in the store, such as %s; see `tierfs check`", quantity(s.Missing, "segment"), s.MissingFirst)
+		t.row("missing", "%s with no object in the store, such as %s; see `tierfs check`", human.Quantity(s.Missing, "segment"), s.MissingFirst)
 	}
 	if s.Quarantined > 0 {
-		t.row("quarantined", "%s whose data cannot be located; see `tierfs check`", quantity(s.Quarantined, "segment"))
+		t.row("quarantined", "%s whose data cannot be located; see `tierfs check`", human.Quantity(s.Quarantined, "segment"))
 	}
 }
 
 // traffic says what is sent to the store and read from it.
 func (t statusTable) traffic(s *admin.Status) {
-	t.row("uploads", "%s%d running, %d queued, lag %s%s", uploadState(s), s.UploadsRunning, s.UploadsQueued, size(s.UploadLagBytes),
+	t.row("uploads", "%s%d running, %d queued, lag %s%s", uploadState(s), s.UploadsRunning, s.UploadsQueued, human.Size(s.UploadLagBytes),
 		when(s.UploadOldestSeconds > 0, ", oldest "+secondsAsDuration(s.UploadOldestSeconds).String()))
 	if s.UnstoredOldestSeconds > 0 {
 		t.row("not uploaded", "%s", unstored(s))
@@ -76,11 +77,11 @@ func (t statusTable) traffic(s *admin.Status) {
 	t.row("chunk cache", "%s", cacheUse(s.Cache))
 	if s.Cache.RefetchedBytes > 0 {
 		t.row("cache too small", "%s downloaded again in the last hour; a cache of %s would have avoided that",
-			size(s.Cache.RefetchedBytes), size(s.Cache.WantedBytes))
+			human.Size(s.Cache.RefetchedBytes), human.Size(s.Cache.WantedBytes))
 	}
 	for _, b := range s.BrokerStarts {
 		t.row("broker startup", "process %d, since %s: %s opened, %s of evicted data read", b.PID,
-			b.Since.Local().Format(time.DateTime), quantity(b.SegmentsOpened, "segment"), size(b.EvictedBytesRead))
+			b.Since.Local().Format(time.DateTime), human.Quantity(b.SegmentsOpened, "segment"), human.Size(b.EvictedBytesRead))
 	}
 	t.row("deletions", "%d pending", s.Tombstones)
 	t.row("requests", "%s", requestsToday(s.Today))
@@ -109,23 +110,23 @@ func (t statusTable) daemon(s *admin.Status) {
 	if s.Holder.PID > 0 {
 		supervisor += fmt.Sprintf(" %d", s.Holder.PID)
 	}
-	t.row("daemon", "version %s, process %d, supervisor: %s, %s", s.Version, s.PID, supervisor, quantity(int64(s.Takeovers), "takeover"))
+	t.row("daemon", "version %s, process %d, supervisor: %s, %s", s.Version, s.PID, supervisor, human.Quantity(int64(s.Takeovers), "takeover"))
 	t.row("write mode", "%s", because(s.Writes, s.WritesWhy))
 }
 
 // logSize splits the size of the log between the local disk and the store.
 func logSize(local, remote int64) string {
 	if local+remote == 0 {
-		return size(0)
+		return human.Size(0)
 	}
 	return fmt.Sprintf("%s: %s local, %s remote (%.0f %% saved)",
-		size(local+remote), size(local), size(remote), 100*float64(remote)/float64(local+remote))
+		human.Size(local+remote), human.Size(local), human.Size(remote), 100*float64(remote)/float64(local+remote))
 }
 
 func cacheUse(c admin.Cache) string {
-	text := fmt.Sprintf("%s of %s used", size(c.Bytes), size(c.Budget))
+	text := fmt.Sprintf("%s of %s used", human.Size(c.Bytes), human.Size(c.Budget))
 	if reads := c.Hits + c.Misses; reads > 0 {
-		text += fmt.Sprintf(", hit rate %.0f %% of %s", 100*float64(c.Hits)/float64(reads), quantity(int64(reads), "read"))
+		text += fmt.Sprintf(", hit rate %.0f %% of %s", 100*float64(c.Hits)/float64(reads), human.Quantity(int64(reads), "read"))
 	}
 	return text + when(c.Degraded, ", its disk is failing")
 }
@@ -192,7 +193,7 @@ func printTopics(w io.Writer, topics []admin.Topic) error {
 			segments += n
 		}
 		fmt.Fprintf(table, "%s\t%d\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", printable(t.Name), t.Partitions, segments,
-			size(t.LocalBytes), size(t.RemoteBytes), size(t.LagBytes), size(t.CachedBytes), moment(t.OldestLocal), orElse(t.Rule, "-"), reasonLabel(t.Why))
+			human.Size(t.LocalBytes), human.Size(t.RemoteBytes), human.Size(t.LagBytes), human.Size(t.CachedBytes), moment(t.OldestLocal), orElse(t.Rule, "-"), reasonLabel(t.Why))
 	}
 	fmt.Fprintln(table, sizeLegend+"CACHED: the part of REMOTE that is in the chunk cache.")
 	return table.Flush()

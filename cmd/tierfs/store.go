@@ -4,71 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"log/slog"
-	"path"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/internal/backend"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/exitcode"
+	"github.com/tierfs/tierfs/internal/storeconn"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
-
-// noVolume stands for the descriptor of the source if there is no volume.
-const noVolume = -1
-
-// openStore opens the store of the settings. source is the descriptor of the volume's source, or noVolume. location is the store's
-// [storeURL]. No request is sent to the store, and a directory need not exist yet.
-func openStore(ctx context.Context, c *config.Config, source int, log *slog.Logger) (store objstore.Store, location string, err error) {
-	if err := c.CheckStore(); err != nil {
-		return nil, "", usage(err)
-	}
-	if c.Store.Backend == "fs" && source != noVolume {
-		return directoryStore(c, source), storeURL(c), nil
-	}
-	store, _, err = backend.Open(ctx, c.Store.Location(), log)
-	return store, storeURL(c), withRemedy(err)
-}
-
-// storeURL returns the canonical URL of the store in the settings, with the prefix, in the form
-// that --store and --from accept. It names the store in messages and is tier.Options.Location. The
-// endpoint is not part of it, because one bucket can be reached under several host names.
-func storeURL(c *config.Config) string {
-	switch s := c.Store; s.Backend {
-	case "fs":
-		return "fs:" + path.Clean(s.FS.Path) + "?prefix=" + s.Prefix
-	case "s3":
-		return "s3://" + source.JoinKey(s.S3.Bucket, s.Prefix)
-	case "gcs":
-		return "gs://" + source.JoinKey(s.GCS.Bucket, s.Prefix)
-	case "azure":
-		return "az://" + source.JoinKey(s.Azure.Account, s.Azure.Container, s.Prefix)
-	default:
-		return s.Backend + ":" + s.Prefix
-	}
-}
-
-// withRemedy adds what to do to an error about a missing directory.
-func withRemedy(err error) error {
-	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w; create the directory, or correct the path", err)
-	}
-	return err
-}
-
-// closeStore closes a store if it has a method Close.
-func closeStore(s objstore.Store) error {
-	if c, ok := s.(io.Closer); ok {
-		return c.Close()
-	}
-	return nil
-}
 
 // probeCommand tries each operation of a store.
 func (p *program) probeCommand() *cobra.Command {
@@ -104,27 +51,27 @@ func (p *program) storeSettings(flags *settingFlags, args []string) (c *config.C
 	var extra []config.Setting
 	if len(args) == 1 {
 		if extra, err = config.StoreURL(args[0], storeArgument); err != nil {
-			return nil, usage(err)
+			return nil, exitcode.Usage(err)
 		}
 	}
 	if c, err = flags.load(p, extra...); err != nil {
 		return nil, err
 	}
 	if err := c.CheckStore(); err != nil {
-		return nil, usage(err)
+		return nil, exitcode.Usage(err)
 	}
 	if c.Store.Backend == "fs" {
-		err = unmountedStore(c)
+		err = storeconn.CheckFstab(c)
 	}
 	return c, err
 }
 
 func (p *program) probe(ctx context.Context, c *config.Config) (err error) {
-	store, location, err := openStore(ctx, c, noVolume, slog.New(slog.DiscardHandler))
+	store, location, err := storeconn.Open(ctx, c, storeconn.NoVolume, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, closeStore(store)) }()
+	defer func() { err = errors.Join(err, storeconn.Close(store)) }()
 	report, err := objstore.Probe(ctx, store, c.Store.Prefix)
 	if c.Store.Backend == "fs" && !dirstore.Initialised(c.Store.FS.Path) {
 		report.Warnings = append(report.Warnings, "no volume has used this directory yet; if you expect one, the store's file system is not mounted yet")

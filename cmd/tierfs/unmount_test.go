@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/openfiles"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -53,7 +54,7 @@ func TestWhoIsInTouchesNothing(t *testing.T) {
 	pid := hold(t, `cd "$1"; echo ready; read x; :`, filepath.Join(w.source, "orders-0"))
 	before := requests(t, address)
 	w.fails(1, []string{"in use"}, "unmount", w.source)
-	if u, ok, err := whoIsIn(m.Device); !ok || err != nil || u.pid != pid {
+	if u, ok, err := openfiles.OnDevice(m.Device); !ok || err != nil || u.PID != pid {
 		t.Errorf("got %v, %v, %v", u, ok, err)
 	}
 	if after := requests(t, address); after != before {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -32,7 +33,7 @@ func (p *program) upgradeAll(ctx context.Context) error {
 		}
 		asked[m.Source] = true
 		if err := p.upgradeOwn(ctx, admin.NewClient(p.runDir, m.Source), binary); err != nil {
-			fmt.Fprintf(p.stderr, "tierfs: %s: %s\n", m.Point, oneLine(err))
+			fmt.Fprintf(p.stderr, "tierfs: %s: %s\n", m.Point, human.OneLine(err))
 			failed = errFound
 		}
 	}

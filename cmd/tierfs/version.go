@@ -3,16 +3,15 @@ package main
 import (
 	"cmp"
 	_ "embed"
-	"encoding/binary"
 	"fmt"
 	"runtime"
 	"runtime/debug"
-	"strconv"
 	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/preflight"
 )
 
 // sourceVersion is the version of this source tree. It is a file, so that a build needs no git
@@ -39,7 +38,7 @@ func (p *program) printVersion() error {
 	name, commit := buildVersion()
 	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintf(table, "tierfs\t%s\ncommit\t%s\ngo\t%s %s/%s\n", name, commit, runtime.Version(), runtime.GOOS, runtime.GOARCH)
-	fmt.Fprintf(table, "kernel\t%s\nfuse\t%s\n", kernelRelease(), fuseVersion())
+	fmt.Fprintf(table, "kernel\t%s\nfuse\t%s\n", preflight.KernelRelease(), fuseVersion())
 	return table.Flush()
 }
 
@@ -66,56 +65,11 @@ func buildVersion() (name, commit string) {
 	return name, commit + dirty
 }
 
-func kernelRelease() string {
-	var u unix.Utsname
-	if err := unix.Uname(&u); err != nil {
-		return "unknown"
-	}
-	return unix.ByteSliceToString(u.Release[:])
-}
-
-// The first request that the kernel sends to a new session (linux/fuse.h):
-// a header of 40 bytes, then the protocol's major u32@40 and minor u32@44.
-const (
-	fuseMajor = 40
-	fuseMinor = 44
-)
-
-// fuseVersion returns the version of the kernel's FUSE protocol. It opens a session for that
-// and mounts it nowhere.
+// fuseVersion returns the version of the kernel's FUSE protocol, or the reason why it is unknown.
 func fuseVersion() string {
-	major, minor, err := askFuse()
+	major, minor, err := preflight.FUSEVersion()
 	if err != nil {
 		return fmt.Sprintf("unknown (%v)", err)
 	}
 	return fmt.Sprintf("%d.%d", major, minor)
-}
-
-func askFuse() (major, minor uint32, err error) {
-	fuse, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
-	if err != nil {
-		return 0, 0, fmt.Errorf("open /dev/fuse: %w", err)
-	}
-	defer unix.Close(fuse)
-	session, err := unix.Fsopen("fuse", unix.FSOPEN_CLOEXEC)
-	if err != nil {
-		return 0, 0, fmt.Errorf("fsopen: %w", err)
-	}
-	defer unix.Close(session)
-	for _, option := range [][2]string{
-		{"source", "tierfs-version"}, {"fd", strconv.Itoa(fuse)}, {"rootmode", "40000"}, {"user_id", "0"}, {"group_id", "0"},
-	} {
-		if err := unix.FsconfigSetString(session, option[0], option[1]); err != nil {
-			return 0, 0, fmt.Errorf("fsconfig %s: %w", option[0], err)
-		}
-	}
-	if err := unix.FsconfigCreate(session); err != nil {
-		return 0, 0, fmt.Errorf("fsconfig: %w", err)
-	}
-	request := make([]byte, 64<<10)
-	n, err := unix.Read(fuse, request)
-	if err != nil || n < fuseMinor+4 {
-		return 0, 0, fmt.Errorf("read of %d bytes: %w", n, err)
-	}
-	return binary.NativeEndian.Uint32(request[fuseMajor:]), binary.NativeEndian.Uint32(request[fuseMinor:]), nil
 }

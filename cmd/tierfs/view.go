@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/history"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/kafkainfo"
+	"github.com/tierfs/tierfs/internal/settings"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/upload"
 )
@@ -50,7 +52,7 @@ func (d *daemon) remember(ctx context.Context) {
 // hostAndBroker returns the host name and the broker's ID. Either is empty if it is unknown.
 func (d *daemon) hostAndBroker() (host, broker string) {
 	host, _ = os.Hostname() // empty after an error
-	about := properties(layout.About(func(name string) ([]byte, error) { return durable.ReadFile(d.source.fd, name, 4<<10) }))
+	about := kafkainfo.Properties(layout.About(func(name string) ([]byte, error) { return durable.ReadFile(d.source.FD, name, 4<<10) }))
 	return host, cmp.Or(about["node.id"], about["broker.id"])
 }
 
@@ -90,7 +92,7 @@ func (d *daemon) topicList(topics []upload.Topic) []admin.Topic {
 	for _, t := range topics {
 		list = append(list, admin.Topic{
 			Name: t.Name, Partitions: t.Partitions, Segments: t.Segments, LocalBytes: t.Local, RemoteBytes: t.Remote, LagBytes: t.LagBytes, Why: string(t.Why),
-			UploadedBytes: t.Uploaded, CachedBytes: cached[t.Name], OldestLocal: encodable(t.Oldest), Rule: ruleText(d.settings().Retention.For(t.Name)),
+			UploadedBytes: t.Uploaded, CachedBytes: cached[t.Name], OldestLocal: encodable(t.Oldest), Rule: settings.RetentionText(d.settings().Retention.For(t.Name)),
 		})
 	}
 	return list
@@ -136,22 +138,6 @@ func (d *daemon) cachedBytes() map[string]int64 {
 	return cached
 }
 
-// ruleText is the local retention of a topic in a few words.
-func ruleText(t config.Topic) string {
-	switch age, size := t.LocalRetentionAge, t.LocalRetentionSize; {
-	case !t.TieredStorage:
-		return "all stays local"
-	case age == config.Unlimited && size == config.UnlimitedBytes:
-		return "until the disk is full"
-	case size == config.UnlimitedBytes:
-		return age.String()
-	case age == config.Unlimited:
-		return size.String()
-	default:
-		return age.String() + " or " + size.String()
-	}
-}
-
 const keptRehydrated = "brought back by tierfs rehydrate"
 
 // keptBy says which rule keeps a segment local. The values are released; people see reasonLabel's.
@@ -164,8 +150,8 @@ func keptBy(s *upload.Stay) string {
 	case s.Size == upload.Unlimited:
 		return "retention: age"
 	case s.Until.IsZero():
-		return fmt.Sprintf("retention: until its partition has %s", size(s.Size))
+		return fmt.Sprintf("retention: until its partition has %s", human.Size(s.Size))
 	default:
-		return fmt.Sprintf("retention: age, or until its partition has %s", size(s.Size))
+		return fmt.Sprintf("retention: age, or until its partition has %s", human.Size(s.Size))
 	}
 }

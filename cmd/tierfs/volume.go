@@ -10,19 +10,13 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/internal/preflight"
+	"github.com/tierfs/tierfs/internal/settings"
+	"github.com/tierfs/tierfs/internal/storeconn"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
 )
-
-// layoutOf returns the layout of the settings, "" for auto.
-func layoutOf(c *config.Config) layout.Kind {
-	if c.Mount.Layout == "auto" {
-		return ""
-	}
-	return layout.Kind(c.Mount.Layout)
-}
 
 func openCache(c *config.Config, memory int64, dir int, store objstore.Store, m *metrics.Metrics, log *slog.Logger) (*chunkcache.Cache, error) {
 	chunkSize, buffers := fetchSizes(int64(c.Cache.ChunkSize), memory)
@@ -49,7 +43,7 @@ func openCache(c *config.Config, memory int64, dir int, store objstore.Store, m 
 func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 	c := d.cfg
 	o := tier.Options{
-		Root:           d.source.fd,
+		Root:           d.source.FD,
 		Takeover:       d.takeover,
 		Behind:         true,
 		Starts:         d.table,
@@ -57,15 +51,15 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 		RefuseUnshared: d.table.RefuseUnshared,
 		Flush:          d.flusher.Flush,
 		RecoverReads:   d.flusher.Recover,
-		Layout:         layoutOf(c),
+		Layout:         settings.Layout(c),
 		QuietTime:      c.Mount.GenericQuietTime.Std(),
-		Store:          d.access.store,
+		Store:          d.access.Store,
 		Cache:          d.cache,
 		Prefix:         c.Store.Prefix,
-		Location:       storeURL(c),
+		Location:       storeconn.URL(c),
 		Name:           c.Store.Volume,
 		TakeOwnership:  c.Store.TakeOwnership,
-		Share:          sharing(c),
+		Share:          settings.Sharing(c),
 		Unconditional:  !c.Store.ConditionalWrites,
 		BusyTimeout:    c.Fetch.BusyTimeout.Std(),
 		Deny:           c.Fetch.Deny,
@@ -78,7 +72,7 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 	var may bool
 	if may, d.writes.why = d.mayGather(); may {
 		var err error
-		if d.dirty, d.writes.why, err = dirtyCap(d.source.fd, d.takeover, d.memory.Bytes); err != nil {
+		if d.dirty, d.writes.why, err = dirtyCap(d.source.FD, d.takeover, d.memory.Bytes); err != nil {
 			return nil, err
 		}
 		o.Writeback, o.DirtyCap = d.dirty > 0, d.dirty
@@ -94,7 +88,7 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 	setColdWaits(&o, c)
 	v, err := tier.Open(ctx, o)
 	if errors.Is(err, tier.ErrLocked) {
-		return nil, inUse(c.Mount.Source)
+		return nil, preflight.LockedError(c.Mount.Source)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.Mount.Source, err)

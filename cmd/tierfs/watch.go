@@ -10,7 +10,7 @@ import (
 func (d *daemon) watch() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	running.Go(func() { d.access.watchFiles(ctx, d.settings, &d.reloading, filePace) })
+	running.Go(func() { d.access.WatchFiles(ctx, d.settings, &d.reloading) })
 	running.Go(func() { d.watchIdleRules(ctx) })
 	running.Go(func() { d.keepCacheDir(ctx, cachePace) })
 	running.Go(func() { d.admin.KeepSocket(ctx, func(fd int) error { return d.keep.Put(keptControl, fd) }) })

@@ -5,6 +5,8 @@ import (
 
 	"github.com/tierfs/tierfs/fs"
 	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/preflight"
 )
 
 // Modes of writing.
@@ -34,9 +36,9 @@ func (d *daemon) mayGather() (may bool, why string) {
 		return false, "/sys is read-only, so tierfs cannot limit the kernel's dirty pages"
 	case !fs.Lockable():
 		return false, "memory cannot be locked; raise LimitMEMLOCK"
-	case quotaRefuses(d.source.fd):
+	case preflight.QuotaRefuses(d.source.FD):
 		return false, "the backing disk enforces quotas, and a quota error during write-back could not be reported to the broker"
-	case fileSizeLimited():
+	case preflight.FileSizeLimited():
 		return false, "this process has a file size limit; set LimitFSIZE=infinity"
 	}
 	return true, ""
@@ -49,7 +51,7 @@ func (d *daemon) gathers() (bool, string) {
 	case d.dirty == 0:
 		return false, d.writes.why
 	case !d.takeover && d.volume.LateReserve() < d.dirty:
-		return false, fmt.Sprintf("the disk has too little free space to reserve %s for the kernel's dirty pages", size(d.dirty))
+		return false, fmt.Sprintf("the disk has too little free space to reserve %s for the kernel's dirty pages", human.Size(d.dirty))
 	}
 	return true, ""
 }

@@ -1,4 +1,4 @@
-package main
+package preflight
 
 import (
 	"encoding/binary"
@@ -17,10 +17,10 @@ const (
 	quotaEnforced = 1<<1 | 1<<3 | 1<<5
 )
 
-// quotaRefuses reports whether quotas of a file system may refuse writes of this process. They
+// QuotaRefuses reports whether quotas of a file system may refuse writes of this process. They
 // do not apply to root on ext4, but they do on XFS. It returns false on btrfs, whose quotas
 // are of another kind: there the reserve for late writes counts against the same quota.
-func quotaRefuses(fd int) bool {
+func QuotaRefuses(fd int) bool {
 	var state [quotaStateBytes]byte
 	_, _, errno := unix.Syscall6(unix.SYS_QUOTACTL_FD, uintptr(fd), quotaState, 0, uintptr(unsafe.Pointer(&state[0])), 0, 0)
 	var disk unix.Statfs_t
@@ -41,9 +41,9 @@ func mayPassQuotas() bool {
 	return unix.Capget(&header, &data[0]) == nil && data[0].Effective&(1<<unix.CAP_SYS_RESOURCE) != 0
 }
 
-// fileSizeLimited reports whether the size of files is limited for this process. It tries to remove
+// FileSizeLimited reports whether the size of files is limited for this process. It tries to remove
 // the limit first. A gathered write beyond it would fail after the broker was told that it succeeded.
-func fileSizeLimited() bool {
+func FileSizeLimited() bool {
 	infinite := unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}
 	var now unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_FSIZE, &now) != nil || now.Cur == unix.RLIM_INFINITY {

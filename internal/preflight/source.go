@@ -1,4 +1,4 @@
-package main
+package preflight
 
 import (
 	"context"
@@ -13,29 +13,29 @@ import (
 
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/openfiles"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/mountinfo"
 	"github.com/tierfs/tierfs/tier"
 )
 
-// sourceDir is the source directory. It is opened before the mount covers it, and locked
-// against another `tierfs mount` that starts at the same time.
-type sourceDir struct {
-	fd    int
-	known bool // tierfs has mounted it before
-	older bool // the last mount was by a version that does not return a source to its broker at the unmount
-	plain bool // nothing is left of its volume in the store
+// Source is an open backing directory. It is opened before the mount covers its path, and is locked
+// against a concurrent `tierfs mount`.
+type Source struct {
+	FD    int  // the caller closes it, which releases the lock
+	Known bool // tierfs has mounted the directory before
+	Older bool // the last mount was by a version that does not hand the directory back at the unmount
 }
 
-// openSource opens the source and checks that it can be mounted now: that no other tierfs and no
-// other process uses it. It changes nothing on disk.
-func openSource(c *config.Config, log *slog.Logger) (*sourceDir, error) {
+// Open opens the backing directory and checks that it can be mounted now: it is the right
+// directory, and neither tierfs nor another process uses it. Open detaches a dead tierfs mount from
+// the path, and changes nothing on disk.
+func Open(c *config.Config, log *slog.Logger) (*Source, error) {
 	for _, point := range []string{c.Mount.Mountpoint, c.Mount.Source} {
 		if err := clearMount(point, log); err != nil {
 			return nil, err
 		}
-		if err := mustBeDirectory(point); err != nil {
+		if err := CheckDirectory(point); err != nil {
 			return nil, err
 		}
 	}
@@ -43,7 +43,7 @@ func openSource(c *config.Config, log *slog.Logger) (*sourceDir, error) {
 	if err != nil {
 		return nil, &os.PathError{Op: "open", Path: c.Mount.Source, Err: err}
 	}
-	s := &sourceDir{fd: fd}
+	s := &Source{FD: fd}
 	for _, look := range []func() error{
 		func() error { return s.checkHandles(c.Mount.Source) },
 		func() error { return s.lock(c.Mount.Source) },
@@ -58,19 +58,9 @@ func openSource(c *config.Config, log *slog.Logger) (*sourceDir, error) {
 	return s, nil
 }
 
-// inheritSource returns the source of a mount that is taken over. It uses the previous daemon's
-// descriptor, because the path leads into the mount.
-func inheritSource(keep *holder.Keeper) (*sourceDir, error) {
-	fd, err := inherit(keep, keptSource)
-	if err != nil {
-		return nil, err
-	}
-	return &sourceDir{fd: fd, known: true}, nil
-}
-
 // checkHandles returns an error if the source's file system cannot name files by handles.
-func (s *sourceDir) checkHandles(path string) error {
-	if _, err := handle.At(s.fd, ""); !errors.Is(err, unix.EOPNOTSUPP) {
+func (s *Source) checkHandles(path string) error {
+	if _, err := handle.At(s.FD, ""); !errors.Is(err, unix.EOPNOTSUPP) {
 		return err
 	}
 	return fmt.Errorf("%s is on a file system without file handles, such as the overlayfs of "+
@@ -78,55 +68,55 @@ func (s *sourceDir) checkHandles(path string) error {
 }
 
 // checkState returns an error if something is missing in .tierfs that evicted segments need.
-func (s *sourceDir) checkState(path string) error {
-	if err := source.CheckState(context.Background(), s.fd); err != nil {
+func (s *Source) checkState(path string) error {
+	if err := source.CheckState(context.Background(), s.FD); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	return nil
 }
 
 // checkUnused returns an error that names a process with open files in the source, if there is one.
-func (s *sourceDir) checkUnused(path string) error {
-	u, used, err := whoUsesSource(path)
+func (s *Source) checkUnused(path string) error {
+	u, used, err := openfiles.InDirectory(path)
 	if used {
-		return &usedError{path, u}
+		return &OpenFilesError{path, u}
 	}
 	return err
 }
 
-// usedError: nothing but a process with open files keeps a source from being mounted.
-type usedError struct {
-	path string
-	by   user
+// OpenFilesError means that only a process with open files keeps a directory from being mounted.
+type OpenFilesError struct {
+	Path string
+	By   openfiles.Process
 }
 
-func (e *usedError) Error() string {
-	return fmt.Sprintf("%s is in use: %s open; stop that process, mount, and start it again", e.path, e.by)
+func (e *OpenFilesError) Error() string {
+	return fmt.Sprintf("%s is in use: %s open; stop that process, mount, and start it again", e.Path, e.By)
 }
 
 // lock locks the source against other starts, and checks that no other tierfs serves it. It also sets
-// known and older.
-func (s *sourceDir) lock(path string) (err error) {
-	if err := unix.Flock(s.fd, unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		return inUse(path)
+// Known and Older.
+func (s *Source) lock(path string) (err error) {
+	if err := unix.Flock(s.FD, unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		return LockedError(path)
 	}
-	parked, err := source.Parked(s.fd)
+	parked, err := source.Parked(s.FD)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	if parked { // nobody serves it
-		s.known = true
+		s.Known = true
 		return nil
 	}
-	if s.known, err = tier.Known(s.fd); err != nil {
+	if s.Known, err = tier.Known(s.FD); err != nil {
 		return fmt.Errorf("%s/.tierfs: %w", path, err)
 	}
-	guarded, err := source.Guarded(s.fd)
+	guarded, err := source.Guarded(s.FD)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	s.older = s.known && !guarded
-	lock, err := unix.Openat(s.fd, ".tierfs/lock", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NOFOLLOW, 0)
+	s.Older = s.Known && !guarded
+	lock, err := unix.Openat(s.FD, ".tierfs/lock", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NOFOLLOW, 0)
 	if errors.Is(err, unix.ENOENT) {
 		return nil
 	}
@@ -135,17 +125,18 @@ func (s *sourceDir) lock(path string) (err error) {
 	}
 	defer unix.Close(lock)
 	if err := unix.Flock(lock, unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		return inUse(path)
+		return LockedError(path)
 	}
 	return nil
 }
 
-func inUse(path string) error {
+// LockedError returns the error for a directory that another tierfs process has locked.
+func LockedError(path string) error {
 	return fmt.Errorf("%s: another tierfs process is using this directory; `findmnt -t %s` shows its mount point, and `tierfs unmount` stops it", path, mountinfo.FSType)
 }
 
-// mustBeDirectory returns an error if a path is no directory.
-func mustBeDirectory(path string) error {
+// CheckDirectory returns an error if path is not a directory.
+func CheckDirectory(path string) error {
 	info, err := os.Stat(path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
@@ -203,16 +194,5 @@ func answers(point string) (bool, error) {
 		return true, nil // another error comes from a living daemon
 	case <-timer.C: // the goroutine ends with this process, which ends now
 		return false, fmt.Errorf("the tierfs mount on %s does not respond; kill its process, then mount again", filepath.Clean(point))
-	}
-}
-
-// raiseFileLimit raises the limit of open files to the maximum, and warns if that is low.
-func raiseFileLimit(log *slog.Logger) {
-	limit, err := holder.RaiseFileLimit()
-	switch {
-	case err != nil:
-		log.Warn("cannot raise the open file limit", "err", err)
-	case limit < 65536:
-		log.Warn("the open file limit is too low for a broker; raise LimitNOFILE", "limit", limit)
 	}
 }

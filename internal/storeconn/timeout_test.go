@@ -1,4 +1,4 @@
-package main
+package storeconn
 
 import (
 	"context"
@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/check"
 	"github.com/tierfs/tierfs/marker"
@@ -42,12 +41,12 @@ func awayFor(outage time.Duration, asked func()) *sim.Store {
 func TestReadsAreTriedOften(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		last := time.Now()
-		s := newAccess(awayFor(time.Minute, func() {
+		s := newConn(awayFor(time.Minute, func() {
 			if pause := time.Since(last); pause > readPause {
 				t.Errorf("a pause of %v", pause)
 			}
 			last = time.Now()
-		}), config.Default(), metrics.New(nil), slog.New(slog.DiscardHandler)).store
+		}), config.Default(), metrics.New(nil), slog.New(slog.DiscardHandler)).Store
 		if _, err := s.List(t.Context(), "", ""); err != nil {
 			t.Error(err)
 		}
@@ -84,10 +83,10 @@ func TestCheckIsToldSoon(t *testing.T) {
 	defer unix.Close(root)
 	synctest.Test(t, func(t *testing.T) {
 		away := awayFor(time.Hour, func() {})
-		a := newAccess(away, config.Default(), metrics.New(nil), slog.New(slog.DiscardHandler))
-		for what, store := range map[string]objstore.Store{"mounted": a.checks, "unmounted": brief(away, nil, nil)} {
+		a := newConn(away, config.Default(), metrics.New(nil), slog.New(slog.DiscardHandler))
+		for what, store := range map[string]objstore.Store{"mounted": a.Checks, "unmounted": FailFast(away, nil, nil)} {
 			began := time.Now()
-			_, err := runCheck(t.Context(), check.Options{Root: root, Store: store}, func(admin.Finding) {}, func(admin.Progress) {})
+			_, err := check.Run(t.Context(), check.Options{Root: root, Store: store, Report: func(check.Finding) {}, Progress: func(check.Progress) {}})
 			if took := time.Since(began); !errors.Is(err, objstore.ErrTransient) || took > upload.Patience {
 				t.Errorf("%s: %v after %v", what, err, took)
 			}

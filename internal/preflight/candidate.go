@@ -1,4 +1,4 @@
-package main
+package preflight
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/settings"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/mountinfo"
@@ -31,15 +32,15 @@ type candidate struct {
 
 // checkPlace returns an error if the source is the wrong directory, with the right command. For a source that tierfs
 // has mounted before it only logs that.
-func (s *sourceDir) checkPlace(c *config.Config, log *slog.Logger) error {
-	d := candidate{path: c.Mount.Source, fd: s.fd, fixed: layoutOf(c)}
+func (s *Source) checkPlace(c *config.Config, log *slog.Logger) error {
+	d := candidate{path: c.Mount.Source, fd: s.FD, fixed: settings.Layout(c)}
 	var err error
 	for _, look := range []func() error{d.refuseSystemDir, func() error { return refuseMountsBelow(c) }, d.refusePart, d.refuseWithoutLog} {
 		if err = look(); err != nil {
 			break
 		}
 	}
-	if err != nil && s.known {
+	if err != nil && s.Known {
 		log.Warn("this directory is probably the wrong one to mount; serving it because it was mounted before", "err", err)
 		return nil
 	}
@@ -150,7 +151,11 @@ func whatBrokersHave() (contents, settings string) {
 	return strings.Join(known, ", nor "), strings.Join(named, ", ")
 }
 
-// elsewhere returns the brokers' directories below a candidate that has no partitions itself.
+// NestedLogs returns the relative paths of the brokers' directories below a directory that has no
+// partitions itself.
+func NestedLogs(root int) []string { return candidate{fd: root}.elsewhere() }
+
+// elsewhere is [NestedLogs], with paths that begin with the path of the candidate.
 func (d candidate) elsewhere() []string {
 	if d.hasPartitions(d.names(".")) {
 		return nil
@@ -161,15 +166,16 @@ func (d candidate) elsewhere() []string {
 // elsewherePause is the time between two looks at a source without partitions.
 const elsewherePause = 10 * time.Second
 
-// watchElsewhere logs an error if the source was mounted while it was empty, and a broker then creates its log in a directory below it.
-func (d *daemon) watchElsewhere(ctx context.Context) {
-	if layoutOf(d.cfg) == layout.Generic {
+// WatchNestedLogs logs an error if the directory was mounted while empty, and a broker then creates
+// its log in a subdirectory. It returns when the directory has partitions, or when ctx ends.
+func (s *Source) WatchNestedLogs(ctx context.Context, c *config.Config, log *slog.Logger) {
+	if settings.Layout(c) == layout.Generic {
 		return
 	}
-	source := candidate{path: d.cfg.Mount.Source, fd: d.source.fd}
+	source := candidate{path: c.Mount.Source, fd: s.FD}
 	for tick := time.Tick(elsewherePause); !source.hasPartitions(source.names(".")); {
 		if logs := source.logsBelow(); len(logs) > 0 {
-			d.log.Error("nothing is tiered, because the broker's log directory is a subdirectory "+
+			log.Error("nothing is tiered, because the broker's log directory is a subdirectory "+
 				"of the mount; stop the broker, unmount, and mount that subdirectory",
 				"source", source.path, "instead", commands(logs))
 			return

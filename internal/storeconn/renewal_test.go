@@ -1,4 +1,4 @@
-package main
+package storeconn
 
 import (
 	"context"
@@ -35,14 +35,14 @@ func TestRenewedCertificate(t *testing.T) {
 	c := config.Default()
 	c.Store.Backend, c.Store.CAFile = "s3", file
 	c.Store.S3.Bucket, c.Store.S3.Endpoint, c.Store.S3.Region, c.Store.S3.AccessKey, c.Store.S3.SecretKey = s3test.Bucket, server.URL, "r", "key", "secret"
-	bare, _, err := openStore(t.Context(), c, noVolume, slog.New(slog.DiscardHandler))
+	bare, _, err := Open(t.Context(), c, NoVolume, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
 	said := make(logLines, 1)
-	a := newAccess(bare, c, metrics.New(nil), slog.New(slog.NewTextHandler(said, nil)))
+	a := newConn(bare, c, metrics.New(nil), slog.New(slog.NewTextHandler(said, nil)))
 	a.files = stampsOf(c)
-	t.Cleanup(func() { must(t, a.close()) })
+	t.Cleanup(func() { must(t, a.Close()) })
 	reached := func(want bool) {
 		t.Helper()
 		if _, err := a.bare.Head(t.Context(), "k"); errors.Is(err, objstore.ErrNotFound) != want {
@@ -83,7 +83,7 @@ func TestRenewedUploads(t *testing.T) {
 			c.Store.S3.Bucket, c.Store.S3.Endpoint, c.Store.S3.AccessKey, c.Store.S3.SecretKey = s3test.Bucket, service.URL, "key", "secret"
 			log := slog.New(slog.DiscardHandler)
 			open := func(ctx context.Context) (objstore.Store, error) {
-				s, _, err := openStore(ctx, c, noVolume, log)
+				s, _, err := Open(ctx, c, NoVolume, log)
 				return s, err
 			}
 			var bare objstore.Store = newLazyStore(open)
@@ -92,16 +92,16 @@ func TestRenewedUploads(t *testing.T) {
 				bare, err = open(t.Context())
 				must(t, err)
 			}
-			a := newAccess(bare, c, metrics.New(nil), log)
-			t.Cleanup(func() { must(t, a.close()) })
+			a := newConn(bare, c, metrics.New(nil), log)
+			t.Cleanup(func() { must(t, a.Close()) })
 			must(t, a.probe(t.Context()))
-			must(t, a.renew(t.Context(), c))
+			must(t, a.Renew(t.Context(), c))
 			service.Requests()
 			body := objstore.BytesBody([]byte("a segment"))
 			damaged := body
 			damaged.CRC64NVME ^= 1
 			put := func(body objstore.Body) error {
-				return objstore.PutVerified(t.Context(), a.bare, "k", body, objstore.PutOptions{}, a.known(), false)
+				return objstore.PutVerified(t.Context(), a.bare, "k", body, objstore.PutOptions{}, a.Features(), false)
 			}
 			if err := put(damaged); !errors.Is(err, objstore.ErrChecksum) {
 				t.Errorf("a damaged body: %v", err)

@@ -1,4 +1,4 @@
-package main
+package storeconn
 
 import (
 	"context"
@@ -21,8 +21,8 @@ import (
 // The last answer decides whether the store counts as reachable; a cancelled call changes
 // nothing.
 func TestObserve(t *testing.T) {
-	a := &access{}
-	if a.reachable() == nil {
+	a := &Conn{}
+	if a.Reachable() == nil {
 		t.Error("reachable before it was asked")
 	}
 	for _, step := range []struct {
@@ -41,7 +41,7 @@ func TestObserve(t *testing.T) {
 		{nil, true},
 	} {
 		a.observe(step.err)
-		if got := a.reachable() == nil; got != step.want {
+		if got := a.Reachable() == nil; got != step.want {
 			t.Errorf("after %v: reachable is %v", step.err, got)
 		}
 	}
@@ -53,53 +53,53 @@ func fsStore(path string) *config.Config {
 	return c
 }
 
-// sourceOf is the source of a volume that has put nothing into its store yet.
-func sourceOf(t *testing.T, known bool) *sourceDir {
+// volumeOf returns a volume that has put nothing into its store yet.
+func volumeOf(t *testing.T, known, takeover bool) Volume {
 	t.Helper()
 	fd, err := unix.Open(t.TempDir(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = unix.Close(fd) })
-	return &sourceDir{fd: fd, known: known}
+	return Volume{Root: fd, Known: known, Takeover: takeover}
 }
 
 // A first mount needs its store; a later mount or a takeover starts without it and probes
 // it afterwards.
-func TestOpenAccess(t *testing.T) {
+func TestConnect(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	dir := t.TempDir()
 	t.Run("first mount", func(t *testing.T) {
-		a, err := openAccess(t.Context(), fsStore(dir), sourceOf(t, false), false, metrics.New(nil), log)
+		a, err := Connect(t.Context(), fsStore(dir), volumeOf(t, false, false), metrics.New(nil), log)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer a.close()
-		if !a.known().EnforcesChecksum || a.reachable() != nil || a.location != "fs:"+dir+"?prefix=tierfs" {
-			t.Errorf("got %+v", a.known())
+		defer a.Close()
+		if !a.Features().EnforcesChecksum || a.Reachable() != nil || a.Location != "fs:"+dir+"?prefix=tierfs" {
+			t.Errorf("got %+v", a.Features())
 		}
 	})
 	t.Run("first mount, no store", func(t *testing.T) {
-		if _, err := openAccess(t.Context(), fsStore(dir+"/none"), sourceOf(t, false), false, metrics.New(nil), log); err == nil {
+		if _, err := Connect(t.Context(), fsStore(dir+"/none"), volumeOf(t, false, false), metrics.New(nil), log); err == nil {
 			t.Error("opened")
 		}
 	})
 	t.Run("later mount, the store comes later", func(t *testing.T) {
 		path := filepath.Join(dir, "late")
-		a, err := openAccess(t.Context(), fsStore(path), sourceOf(t, true), false, metrics.New(nil), log)
+		a, err := Connect(t.Context(), fsStore(path), volumeOf(t, true, false), metrics.New(nil), log)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer a.close()
-		if err := a.probe(t.Context()); !errors.Is(err, objstore.ErrTransient) || a.reachable() == nil {
+		defer a.Close()
+		if err := a.probe(t.Context()); !errors.Is(err, objstore.ErrTransient) || a.Reachable() == nil {
 			t.Errorf("got %v", err)
 		}
 		if err := errors.Join(os.Mkdir(path, 0o700), dirstore.Initialise(path)); err != nil {
 			t.Fatal(err)
 		}
-		a.probeUntil(t.Context())
-		if a.reachable() != nil || !a.known().EnforcesChecksum {
-			t.Errorf("got %v, %+v", a.reachable(), a.known())
+		a.ProbeUntilReachable(t.Context())
+		if a.Reachable() != nil || !a.Features().EnforcesChecksum {
+			t.Errorf("got %v, %+v", a.Reachable(), a.Features())
 		}
 	})
 	t.Run("takeover, a directory that may hang", func(t *testing.T) {
@@ -108,17 +108,17 @@ func TestOpenAccess(t *testing.T) {
 		if err := os.WriteFile(sign, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		a, err := openAccess(t.Context(), fsStore(path), sourceOf(t, true), true, metrics.New(nil), log)
+		a, err := Connect(t.Context(), fsStore(path), volumeOf(t, true, true), metrics.New(nil), log)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer a.close()
+		defer a.Close()
 		for _, opened := range []bool{false, true} {
 			if entries, err := os.ReadDir(path); err != nil || len(entries) > 1 != opened {
 				t.Errorf("%v, %v; opened: want %v", entries, err, opened)
 			}
-			if err := a.probe(t.Context()); err != nil || a.location != "fs:"+path+"?prefix=tierfs" {
-				t.Errorf("%s: %v", a.location, err)
+			if err := a.probe(t.Context()); err != nil || a.Location != "fs:"+path+"?prefix=tierfs" {
+				t.Errorf("%s: %v", a.Location, err)
 			}
 		}
 	})
@@ -126,26 +126,26 @@ func TestOpenAccess(t *testing.T) {
 		c := fsStore(dir)
 		c.Store.Backend, c.Store.S3.Bucket, c.Store.S3.Region = "s3", "bucket", "us-east-1"
 		c.Store.CAFile = dir + "/gone.pem"
-		if _, err := openAccess(t.Context(), c, sourceOf(t, true), false, metrics.New(nil), log); err == nil || !strings.Contains(err.Error(), "gone.pem") {
+		if _, err := Connect(t.Context(), c, volumeOf(t, true, false), metrics.New(nil), log); err == nil || !strings.Contains(err.Error(), "gone.pem") {
 			t.Errorf("a mount: %v", err)
 		}
-		a, err := openAccess(t.Context(), c, sourceOf(t, true), true, metrics.New(nil), log)
+		a, err := Connect(t.Context(), c, volumeOf(t, true, true), metrics.New(nil), log)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer a.close()
-		if err := a.probe(t.Context()); err == nil || !strings.Contains(a.reachable().Error(), "gone.pem") {
-			t.Errorf("got %v, %v", err, a.reachable())
+		defer a.Close()
+		if err := a.probe(t.Context()); err == nil || !strings.Contains(a.Reachable().Error(), "gone.pem") {
+			t.Errorf("got %v, %v", err, a.Reachable())
 		}
 	})
 	t.Run("probing ends with its context", func(t *testing.T) {
-		a, err := openAccess(t.Context(), fsStore(dir+"/none"), sourceOf(t, true), false, metrics.New(nil), log)
+		a, err := Connect(t.Context(), fsStore(dir+"/none"), volumeOf(t, true, false), metrics.New(nil), log)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer a.close()
+		defer a.Close()
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		a.probeUntil(ctx)
+		a.ProbeUntilReachable(ctx)
 	})
 }

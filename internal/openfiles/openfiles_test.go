@@ -1,4 +1,4 @@
-package main
+package openfiles
 
 import (
 	"bufio"
@@ -12,38 +12,6 @@ import (
 
 	"golang.org/x/sys/unix"
 )
-
-// hold runs a process that does something to a file and keeps it.
-func hold(t *testing.T, script, file string) int {
-	t.Helper()
-	return holdWith(t, exec.Command("/bin/sh", "-c", script, "sh", file))
-}
-
-// holdWith is hold for any command that prints "ready" and exits at the end of its input.
-func holdWith(t *testing.T, cmd *exec.Cmd) int {
-	t.Helper()
-	in, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		in.Close()
-		if err := cmd.Wait(); err != nil {
-			t.Error(err)
-		}
-	})
-	if line, err := bufio.NewReader(out).ReadString('\n'); err != nil || line != "ready\n" {
-		t.Fatalf("got %q, %v", line, err)
-	}
-	return cmd.Process.Pid
-}
 
 // usedSource is a source with one segment.
 func usedSource(t *testing.T) (source, file string) {
@@ -69,7 +37,7 @@ func TestNobodyUsesSource(t *testing.T) {
 	}
 	t.Run("nobody", func(t *testing.T) {
 		hold(t, `exec 3<"$1"; echo ready; read x; :`, other)
-		if u, ok, err := whoUsesSource(source); ok || err != nil {
+		if u, ok, err := InDirectory(source); ok || err != nil {
 			t.Errorf("got %v, %v", u, err)
 		}
 	})
@@ -79,13 +47,13 @@ func TestNobodyUsesSource(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer f.Close()
-		if u, ok, err := whoUsesSource(source); ok || err != nil {
+		if u, ok, err := InDirectory(source); ok || err != nil {
 			t.Errorf("got %v, %v", u, err)
 		}
 	})
 	t.Run("a directory does not count", func(t *testing.T) {
 		hold(t, `cd "$1"; echo ready; read x; :`, source)
-		if u, ok, err := whoUsesSource(source); ok || err != nil {
+		if u, ok, err := InDirectory(source); ok || err != nil {
 			t.Errorf("got %v, %v", u, err)
 		}
 	})
@@ -97,8 +65,8 @@ func TestWhoUsesSource(t *testing.T) {
 	source, file := usedSource(t)
 	t.Run("open", func(t *testing.T) {
 		pid := hold(t, `exec 3<"$1"; echo ready; read x; :`, file)
-		u, ok, err := whoUsesSource(source)
-		if !ok || err != nil || u.pid != pid || u.command != "sh" || u.path != file {
+		u, ok, err := InDirectory(source)
+		if !ok || err != nil || u.PID != pid || u.Command != "sh" || u.Path != file {
 			t.Errorf("got %v, %v, %v", u, ok, err)
 		}
 		if s := u.String(); !strings.HasSuffix(s, "(sh) has "+file) {
@@ -112,7 +80,7 @@ func TestWhoUsesSource(t *testing.T) {
 		}
 		defer os.Remove(link)
 		pid := hold(t, `exec 3<"$1"; echo ready; read x; :`, link)
-		if u, ok, err := whoUsesSource(source); !ok || err != nil || u.pid != pid {
+		if u, ok, err := InDirectory(source); !ok || err != nil || u.PID != pid {
 			t.Errorf("got %v, %v, %v", u, ok, err)
 		}
 	})
@@ -120,8 +88,8 @@ func TestWhoUsesSource(t *testing.T) {
 		program := filepath.Join(source, "orders-0", "program")
 		copyFile(t, "/bin/sh", program)
 		pid := hold(t, `exec "$1" -c 'echo ready; read x; :'`, program) // its text is mapped, no descriptor is left
-		u, ok, err := whoUsesSource(source)
-		if !ok || err != nil || u.pid != pid {
+		u, ok, err := InDirectory(source)
+		if !ok || err != nil || u.PID != pid {
 			t.Errorf("got %v, %v, %v", u, ok, err)
 		}
 	})
@@ -154,12 +122,12 @@ func TestWhoIsIn(t *testing.T) {
 		t.Fatal(err)
 	}
 	device := deviceName(id)
-	if u, ok, err := whoIsIn(device); ok || err != nil {
+	if u, ok, err := OnDevice(device); ok || err != nil {
 		t.Errorf("got %v, %v", u, err)
 	}
 	t.Run("working directory", func(t *testing.T) {
 		pid := hold(t, `cd "$1"; echo ready; read x; :`, dir)
-		if u, ok, err := whoIsIn(device); !ok || err != nil || u.pid != pid || u.path != dir {
+		if u, ok, err := OnDevice(device); !ok || err != nil || u.PID != pid || u.Path != dir {
 			t.Errorf("got %v, %v, %v", u, ok, err)
 		}
 	})
@@ -176,7 +144,34 @@ func TestScanSkipsKernelThreads(t *testing.T) {
 		t.Fatal(err)
 	}
 	u, ok, err := whoHas(proc, []string{"fd"}, func(inode, uint16) bool { return true })
-	if !ok || err != nil || u.pid != 5000002 {
+	if !ok || err != nil || u.PID != 5000002 {
 		t.Errorf("got %v, %v, %v", u, ok, err)
 	}
+}
+
+// hold runs a process that does something to a file and keeps it.
+func hold(t *testing.T, script, file string) int {
+	t.Helper()
+	cmd := exec.Command("/bin/sh", "-c", script, "sh", file)
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		in.Close()
+		if err := cmd.Wait(); err != nil {
+			t.Error(err)
+		}
+	})
+	if line, err := bufio.NewReader(out).ReadString('\n'); err != nil || line != "ready\n" {
+		t.Fatalf("got %q, %v", line, err)
+	}
+	return cmd.Process.Pid
 }

@@ -1,4 +1,4 @@
-package main
+package kafkainfo
 
 import (
 	"bytes"
@@ -16,9 +16,9 @@ import (
 // series of fields such as "Isr: 1,2", whose values may be empty.
 var describedField = regexp.MustCompile(`\b((?:Adding |Removing )?[A-Z][A-Za-z]*):`)
 
-// readTopics parses the values of --topic-id. It returns the topic ids by topic name and, by
+// ReadTopics parses the values of --topic-id. It returns the topic ids by topic name and, by
 // partition name, the node that is the only in-sync replica of a partition that has other replicas.
-func readTopics(values []string) (ids, onlyInSync map[string]string, err error) {
+func ReadTopics(values []string) (ids, onlyInSync map[string]string, err error) {
 	t := topicList{ids: map[string]string{}, onlyInSync: map[string]string{}}
 	for _, value := range values {
 		if file, ok := strings.CutPrefix(value, "@"); ok {

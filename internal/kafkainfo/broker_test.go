@@ -1,4 +1,4 @@
-package main
+package kafkainfo
 
 import (
 	"maps"
@@ -28,7 +28,7 @@ func TestReadReassignment(t *testing.T) {
 		if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		r, err := readReassignment(file)
+		r, err := ReadReassignment(file)
 		if want := map[string]string{"a.b-c-0": "/data/2", "x-12": ""}; err != nil || !maps.Equal(r.ForNode("2"), want) {
 			t.Errorf("%s: %v, %v", name, r.ForNode("2"), err)
 		}
@@ -38,7 +38,7 @@ func TestReadReassignment(t *testing.T) {
 		if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := readReassignment(file); err == nil || !strings.Contains(err.Error(), file) {
+		if _, err := ReadReassignment(file); err == nil || !strings.Contains(err.Error(), file) {
 			t.Errorf("%q: %v", content, err)
 		}
 	}

@@ -1,4 +1,4 @@
-package main
+package storeconn
 
 import (
 	"context"
@@ -16,20 +16,20 @@ func TestIdleMountNoticesRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const outage = 3 * time.Minute
 		store := awayFor(outage, func() {})
-		a := newAccess(store, config.Default(), metrics.New(nil), slog.New(slog.DiscardHandler))
-		go a.recheck(t.Context())
+		a := newConn(store, config.Default(), metrics.New(nil), slog.New(slog.DiscardHandler))
+		go a.Recheck(t.Context())
 		read, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		if _, err := a.store.GetRange(read, "k", 0, 1); err == nil {
+		if _, err := a.Store.GetRange(read, "k", 0, 1); err == nil {
 			t.Fatal("the read succeeded")
 		}
 		time.Sleep(outage - time.Second)
-		if a.reachable() == nil {
+		if a.Reachable() == nil {
 			t.Error("the store is reachable during the outage")
 		}
 		time.Sleep(2 * recheckAfter)
 		requests := store.Count("head")
-		if err := a.reachable(); err != nil {
+		if err := a.Reachable(); err != nil {
 			t.Errorf("after the outage: %v", err)
 		}
 		time.Sleep(time.Hour)

@@ -1,4 +1,4 @@
-package main
+package storeconn
 
 import (
 	"testing"
@@ -22,7 +22,7 @@ func TestStoreURL(t *testing.T) {
 			must(t, err)
 			c, err := config.Load(config.Input{Flags: settings})
 			must(t, err)
-			if got := storeURL(c); got != want {
+			if got := URL(c); got != want {
 				t.Errorf("%s is shown as %s, want %s", url, got, want)
 			}
 		}

@@ -1,4 +1,4 @@
-package main
+package storeconn
 
 import (
 	"context"
@@ -10,42 +10,6 @@ import (
 
 	"github.com/tierfs/tierfs/objstore"
 )
-
-// observed reports the outcome of each call to a store.
-type observed struct {
-	objstore.Store
-	report func(error)
-}
-
-func (o *observed) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
-	err := o.Store.Put(ctx, key, body, opts)
-	o.report(err)
-	return err
-}
-
-func (o *observed) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
-	r, err := o.Store.GetRange(ctx, key, off, n)
-	o.report(err)
-	return r, err
-}
-
-func (o *observed) Head(ctx context.Context, key string) (objstore.Info, error) {
-	info, err := o.Store.Head(ctx, key)
-	o.report(err)
-	return info, err
-}
-
-func (o *observed) Delete(ctx context.Context, keys ...string) error {
-	err := o.Store.Delete(ctx, keys...)
-	o.report(err)
-	return err
-}
-
-func (o *observed) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
-	page, err := o.Store.List(ctx, prefix, after)
-	o.report(err)
-	return page, err
-}
 
 // lazyStore is a store that could not be opened yet, for example because a file of its settings
 // lies on a network file system that is away. Each call tries to open it until that works.
@@ -124,7 +88,7 @@ func (l *lazyStore) try(o *opening) {
 	l.opening = nil
 	l.mu.Unlock()
 	if late {
-		_ = closeStore(o.store) // nobody has used it
+		_ = Close(o.store) // nobody has used it
 		o.err = errors.New("the store is closed")
 	}
 	close(o.done)
@@ -154,7 +118,7 @@ func (l *lazyStore) Close() error {
 	if l.store == nil {
 		return nil
 	}
-	return closeStore(l.store)
+	return Close(l.store)
 }
 
 func (l *lazyStore) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {

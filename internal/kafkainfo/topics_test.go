@@ -1,4 +1,4 @@
-package main
+package kafkainfo
 
 import (
 	"encoding/binary"
@@ -21,7 +21,7 @@ func TestReadTopics(t *testing.T) {
 	if err := os.WriteFile(file, []byte(described), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	ids, only, err := readTopics([]string{"@" + file, "c=CCCCCCCCCCCCCCCCCCCCCA"})
+	ids, only, err := ReadTopics([]string{"@" + file, "c=CCCCCCCCCCCCCCCCCCCCCA"})
 	if want := map[string]string{"a": "AAAAAAAAAAAAAAAAAAAAAA", "b": "BBBBBBBBBBBBBBBBBBBBBA", "c": "CCCCCCCCCCCCCCCCCCCCCA"}; err != nil || !maps.Equal(ids, want) {
 		t.Errorf("ids: %v, %v", ids, err)
 	}
@@ -29,11 +29,11 @@ func TestReadTopics(t *testing.T) {
 		t.Errorf("only in sync: %v", only)
 	}
 	for _, value := range []string{"c", "c=short", "=CCCCCCCCCCCCCCCCCCCCCA", "@" + file + "x", "@" + os.DevNull} {
-		if _, _, err := readTopics([]string{value}); err == nil {
+		if _, _, err := ReadTopics([]string{value}); err == nil {
 			t.Errorf("%q is accepted", value)
 		}
 	}
-	if _, _, err := readTopics([]string{"@" + file, "a=CCCCCCCCCCCCCCCCCCCCCA"}); err == nil {
+	if _, _, err := ReadTopics([]string{"@" + file, "a=CCCCCCCCCCCCCCCCCCCCCA"}); err == nil {
 		t.Error("two ids for one topic are accepted")
 	}
 }
@@ -68,7 +68,7 @@ func TestReadTopicsAsSaved(t *testing.T) {
 		if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		ids, only, err := readTopics([]string{"@" + file})
+		ids, only, err := ReadTopics([]string{"@" + file})
 		if err != nil || !maps.Equal(ids, map[string]string{"a": "AAAAAAAAAAAAAAAAAAAA-A"}) ||
 			!maps.Equal(only, map[string]string{"a-0": "1", "a-1": "12", "a-4": "3"}) {
 			t.Errorf("%s: ids %v, only in sync %v, %v", name, ids, only, err)

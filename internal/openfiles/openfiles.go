@@ -1,4 +1,4 @@
-package main
+package openfiles
 
 import (
 	"errors"
@@ -19,15 +19,15 @@ type inode struct {
 	number       uint64
 }
 
-// user is a process that has something open.
-type user struct {
-	pid     int
-	command string
-	path    string // what it has open, as the kernel names it for that process
+// Process is a process that has a file open.
+type Process struct {
+	PID     int
+	Command string
+	Path    string // the open file, as the kernel names it for that process
 }
 
-func (u user) String() string {
-	return fmt.Sprintf("process %d (%s) has %s", u.pid, u.command, u.path)
+func (u Process) String() string {
+	return fmt.Sprintf("process %d (%s) has %s", u.PID, u.Command, u.Path)
 }
 
 // regularFiles collects the regular files below a directory, on its own file
@@ -66,10 +66,10 @@ const procDir = "/proc"
 
 // whoHas returns another process that has an inode open or mapped for which wanted returns
 // true. links are the names below proc/PID to look at. It returns false if there is none.
-func whoHas(proc string, links []string, wanted func(id inode, kind uint16) bool) (user, bool, error) {
+func whoHas(proc string, links []string, wanted func(id inode, kind uint16) bool) (Process, bool, error) {
 	processes, err := os.ReadDir(proc)
 	if err != nil {
-		return user{}, false, fmt.Errorf("list processes: %w", err)
+		return Process{}, false, fmt.Errorf("list processes: %w", err)
 	}
 	for _, p := range processes {
 		pid, err := strconv.Atoi(p.Name())
@@ -78,12 +78,12 @@ func whoHas(proc string, links []string, wanted func(id inode, kind uint16) bool
 		}
 		switch path, ok, err := findLinks(proc, pid, links, wanted); {
 		case err != nil:
-			return user{}, false, err
+			return Process{}, false, err
 		case ok:
-			return user{pid, commandOf(pid), path}, true, nil
+			return Process{pid, Command(pid), path}, true, nil
 		}
 	}
-	return user{}, false, nil
+	return Process{}, false, nil
 }
 
 // lacksAddressSpace reports whether the directory /proc/PID is that of a kernel thread or of a
@@ -117,7 +117,7 @@ func findLinks(proc string, pid int, links []string, wanted func(id inode, kind 
 	case path, ok = <-found:
 		return path, ok, nil
 	case <-late.C:
-		return "", false, fmt.Errorf("process %d (%s) is blocked in the kernel, so tierfs cannot list its open files; unblock the process, and try again", pid, commandOf(pid))
+		return "", false, fmt.Errorf("process %d (%s) is blocked in the kernel, so tierfs cannot list its open files; unblock the process, and try again", pid, Command(pid))
 	}
 }
 
@@ -154,8 +154,8 @@ func isProcDir(path string) bool {
 	return base == "fd" || base == "map_files"
 }
 
-// commandOf returns the name of a process, for messages.
-func commandOf(pid int) string {
+// Command returns the name of a process, for messages.
+func Command(pid int) string {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
 	if err != nil {
 		return "unknown"
@@ -163,30 +163,32 @@ func commandOf(pid int) string {
 	return strings.TrimSpace(string(b))
 }
 
-// whoUsesSource returns a process that has a regular file of a source
-// directory open or mapped. If nobody has any file of its disk open, the source's own files are not looked at: there may be millions.
-func whoUsesSource(source string) (user, bool, error) {
+// InDirectory returns a process that has a regular file below a directory open or mapped. The
+// directory may have millions of files, so it is walked only if some process has a file on the same
+// disk open.
+func InDirectory(source string) (Process, bool, error) {
 	root, _, err := statx(source, 0)
 	if err != nil {
-		return user{}, false, err
+		return Process{}, false, err
 	}
 	_, some, err := whoHas(procDir, []string{"fd", "map_files"}, func(id inode, kind uint16) bool {
 		return kind == unix.S_IFREG && id.major == root.major && id.minor == root.minor
 	})
 	if !some || err != nil {
-		return user{}, false, err
+		return Process{}, false, err
 	}
 	files, err := regularFiles(source)
 	if err != nil {
-		return user{}, false, fmt.Errorf("list the files of the backing directory: %w", err)
+		return Process{}, false, fmt.Errorf("list the files of the backing directory: %w", err)
 	}
 	return whoHas(procDir, []string{"fd", "map_files"}, func(id inode, kind uint16) bool {
 		return kind == unix.S_IFREG && files[id]
 	})
 }
 
-// whoIsIn returns a process that keeps a mount busy, by the mount's device.
-func whoIsIn(device string) (user, bool, error) {
+// OnDevice returns a process that keeps a mount busy. The device has the format of
+// /proc/self/mountinfo.
+func OnDevice(device string) (Process, bool, error) {
 	return whoHas(procDir, []string{"cwd", "root", "fd", "map_files", "exe"}, func(id inode, _ uint16) bool {
 		return deviceName(id) == device
 	})
@@ -194,3 +196,19 @@ func whoIsIn(device string) (user, bool, error) {
 
 // deviceName returns a device in the form of /proc/self/mountinfo.
 func deviceName(id inode) string { return fmt.Sprintf("%d:%d", id.major, id.minor) }
+
+// SameFile reports whether two paths exist and name the same inode.
+func SameFile(a, b string) bool {
+	x, _, errX := statx(a, 0)
+	y, _, errY := statx(b, 0)
+	return errX == nil && errY == nil && x == y
+}
+
+// OpenerOf returns a process that has a descriptor of a regular file. A missing file has no opener.
+func OpenerOf(path string) (Process, bool, error) {
+	file, _, err := statx(path, 0)
+	if err != nil {
+		return Process{}, false, nil
+	}
+	return whoHas(procDir, []string{"fd"}, func(id inode, kind uint16) bool { return kind == unix.S_IFREG && id == file })
+}

@@ -1,4 +1,4 @@
-package main
+package storeconn
 
 import (
 	"bytes"
@@ -88,14 +88,14 @@ func TestReadsGoFirst(t *testing.T) {
 			t.Fatal(err)
 		}
 		store.SetHook(store.hook)
-		a := newAccess(store, config.Default(), metrics.New(nil), slog.New(slog.DiscardHandler))
-		cache, err := chunkcache.New(chunkcache.Options{Dir: dir, Store: a.store, ChunkSize: 64 << 10, FirstFetch: 8 << 10, ReadaheadMax: 2})
+		a := newConn(store, config.Default(), metrics.New(nil), slog.New(slog.DiscardHandler))
+		cache, err := chunkcache.New(chunkcache.Options{Dir: dir, Store: a.Store, ChunkSize: 64 << 10, FirstFetch: 8 << 10, ReadaheadMax: 2})
 		if err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		var uploads sync.WaitGroup
-		put := putAlways(ctx, &uploads, a.uploads)
+		put := putAlways(ctx, &uploads, a.Uploads)
 		const reads = 200
 		var longest time.Duration
 		for i := range reads {

@@ -1,4 +1,4 @@
-package main
+package storeconn
 
 import (
 	"context"
@@ -52,7 +52,7 @@ func (r *replaceable) List(ctx context.Context, prefix, after string) (objstore.
 }
 
 // Close implements io.Closer.
-func (r *replaceable) Close() error { return closeStore(r.store()) }
+func (r *replaceable) Close() error { return Close(r.store()) }
 
 // uploadDeadline is how long the requests of uploads may take, by the bandwidth that they share.
 func uploadDeadline(c *config.Config) objstore.DeadlineOptions {
@@ -62,15 +62,15 @@ func uploadDeadline(c *config.Config) objstore.DeadlineOptions {
 // learner is a store that can be told what another one has found out about the service of both.
 type learner interface{ LearnFrom(objstore.Store) }
 
-// renew opens the store anew, with the credentials and certificates of other settings, or with what the files have now that the
+// Renew opens the store anew, with the credentials and certificates of other settings, or with what the files have now that the
 // settings name. If they cannot be verified, the store is used as before. A directory has nothing to renew. The service is the same one, so the new store
 // learns from the old one how to speak to it: a.features, by which uploads are verified, is true only of a store that knows this.
-func (a *access) renew(ctx context.Context, c *config.Config) error {
+func (a *Conn) Renew(ctx context.Context, c *config.Config) error {
 	bare, ok := a.bare.(*replaceable)
 	if c.Store.Backend == "fs" || !ok {
 		return nil
 	}
-	next, _, err := openStore(ctx, c, noVolume, a.log)
+	next, _, err := Open(ctx, c, NoVolume, a.log)
 	if err != nil {
 		return err
 	}
@@ -78,10 +78,10 @@ func (a *access) renew(ctx context.Context, c *config.Config) error {
 		l.LearnFrom(opened(bare.store()))
 	}
 	if err := rotation.Verify(ctx, next, bare.store(), a.prefix); err != nil {
-		return errors.Join(fmt.Errorf("store %s: %w", a.location, err), closeStore(next))
+		return errors.Join(fmt.Errorf("store %s: %w", a.Location, err), Close(next))
 	}
 	old := bare.now.Swap(&next)
-	return closeStore(*old) // that ends no call under way
+	return Close(*old) // that ends no call under way
 }
 
 const (
@@ -92,10 +92,14 @@ const (
 	fileRetryChecks = 12
 )
 
-// watchFiles reopens the store when a file that the settings name has changed. It holds reloading
+// WatchFiles reopens the store when a file that the settings name has changed. It holds reloading
 // meanwhile, so that it never undoes a reload. Credentials that only the environment names are read
 // again when the store refuses the old ones.
-func (a *access) watchFiles(ctx context.Context, settings func() *config.Config, reloading sync.Locker, pace time.Duration) {
+func (a *Conn) WatchFiles(ctx context.Context, settings func() *config.Config, reloading sync.Locker) {
+	a.watchFiles(ctx, settings, reloading, filePace)
+}
+
+func (a *Conn) watchFiles(ctx context.Context, settings func() *config.Config, reloading sync.Locker, pace time.Duration) {
 	seen, failed := a.files, false
 	for n, tick := 1, time.Tick(pace); ; n++ {
 		select {
@@ -109,12 +113,12 @@ func (a *access) watchFiles(ctx context.Context, settings func() *config.Config,
 			continue
 		}
 		reloading.Lock()
-		err := a.renew(ctx, settings())
+		err := a.Renew(ctx, settings())
 		reloading.Unlock()
 		seen, failed = now, err != nil
 		switch {
 		case err == nil:
-			a.log.Info("reloaded a changed file that the store settings refer to", "store", a.location)
+			a.log.Info("reloaded a changed file that the store settings refer to", "store", a.Location)
 		case changed && ctx.Err() == nil:
 			a.log.Warn("a file that the store settings refer to has changed but cannot be used; tierfs keeps the old content and retries", "err", err)
 		}

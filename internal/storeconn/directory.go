@@ -1,4 +1,4 @@
-package main
+package storeconn
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/exitcode"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/mountinfo"
 	"github.com/tierfs/tierfs/objstore"
@@ -16,7 +17,7 @@ import (
 
 // ownStore recognizes the directory that has a volume's objects. The wrong one is mostly the empty directory below a mount point.
 type ownStore struct {
-	source int    // descriptor of the volume's source; noVolume if there is none
+	source int    // descriptor of the volume's source; NoVolume if there is none
 	prefix string // of keys
 	take   bool   // store.take_ownership is set
 
@@ -25,7 +26,7 @@ type ownStore struct {
 	dirs    []string   // directories in the store that have it
 }
 
-// directoryStore returns the store in the directory of the settings. source is the descriptor of the volume's source, or noVolume.
+// directoryStore returns the store in the directory of the settings. source is the descriptor of the volume's source, or NoVolume.
 func directoryStore(c *config.Config, source int) *dirstore.Place {
 	o := &ownStore{source: source, prefix: c.Store.Prefix, take: c.Store.TakeOwnership}
 	return dirstore.At(c.Store.FS.Path, o.check)
@@ -64,9 +65,9 @@ func (o *ownStore) load() (claimed bool, dirs []string, err error) {
 // initialiseStore makes the directory of the settings a store. It is for the first mount of a volume.
 func initialiseStore(c *config.Config) error {
 	if err := c.CheckStore(); err != nil {
-		return usage(err)
+		return exitcode.Usage(err)
 	}
-	if err := unmountedStore(c); err != nil {
+	if err := CheckFstab(c); err != nil {
 		return err
 	}
 	if err := dirstore.Initialise(c.Store.FS.Path); err != nil {
@@ -82,23 +83,24 @@ type mountedStore struct {
 }
 
 func (p *mountedStore) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
-	if err := storeThere(ctx, p.bare); err != nil {
+	if err := CheckMounted(ctx, p.bare); err != nil {
 		return objstore.Page{}, err
 	}
 	return p.Store.List(ctx, prefix, after)
 }
 
-// storeThere returns an error if the store is a directory whose file system is not mounted.
-func storeThere(ctx context.Context, s objstore.Store) error {
+// CheckMounted returns an error if the store is a directory whose file system is not mounted.
+func CheckMounted(ctx context.Context, s objstore.Store) error {
 	if place, ok := s.(*dirstore.Place); ok {
 		return place.Look(ctx)
 	}
 	return nil
 }
 
-// unmountedStore returns an error if /etc/fstab has a file system for the store's directory, or one above it, that is not mounted: the
-// empty directory there would look like a new store. It is for volumes that have not been mounted yet; see ownStore.check for others.
-func unmountedStore(c *config.Config) error {
+// CheckFstab returns an error if /etc/fstab lists an unmounted file system at or above the
+// directory of a directory store. The empty mount point would look like a new store. A volume that
+// has been mounted before needs no such check, because it recognizes its own objects.
+func CheckFstab(c *config.Config) error {
 	path := c.Store.FS.Path
 	point, err := mountinfo.Awaited(mountinfo.Fstab, path)
 	if err != nil || point == "" {

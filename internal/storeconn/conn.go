@@ -1,4 +1,4 @@
-package main
+package storeconn
 
 import (
 	"context"
@@ -16,19 +16,21 @@ import (
 	"github.com/tierfs/tierfs/upload"
 )
 
-// access has the daemon's object store, with the decorators for each use, and what is known about it.
-type access struct {
-	bare     objstore.Store
-	store    objstore.Store         // decorated, for reads and everything else
-	uploads  objstore.Store         // decorated, for uploads
-	pace     func(c *config.Config) // sets the deadlines of uploads by the settings
-	files    []string               // the versions of files that the store was opened with: see stampsOf
-	checks   objstore.Store         // decorated, for commands for which a user waits
-	location string
-	prefix   string
-	log      *slog.Logger
-	breaker  objstore.Breaker
-	gate     objstore.Gate
+// Conn is a mount's connection to its object store. The exported fields never change, and all
+// methods are safe for concurrent use.
+type Conn struct {
+	Store    objstore.Store // for reads, and for every use that has no store of its own
+	Uploads  objstore.Store // for uploads
+	Checks   objstore.Store // for commands that a user waits for; see [FailFast]
+	Location string         // the store's [URL]
+
+	bare    objstore.Store
+	pace    func(c *config.Config) // sets the deadlines of uploads
+	files   []string               // the versions of files that the store was opened with: see stampsOf
+	prefix  string
+	log     *slog.Logger
+	breaker objstore.Breaker
+	gate    objstore.Gate
 
 	mu       sync.Mutex // guards what follows
 	features objstore.Features
@@ -42,49 +44,55 @@ type access struct {
 // fetch that pauses for longer than the read may wait.
 const readPause = 2 * time.Second
 
-// openAccess opens the store. At the first mount of a volume the store must answer; later it
-// may be away. A takeover succeeds even if the store cannot be opened, because a file
-// that the settings name, such as one with certificates, may have been removed since the
-// mount was made.
-func openAccess(ctx context.Context, c *config.Config, src *sourceDir, takeover bool, m *metrics.Metrics, log *slog.Logger) (*access, error) {
-	known := src.known || takeover
+// Volume describes the volume that connects to its store.
+type Volume struct {
+	Root     int  // descriptor of the backing directory
+	Known    bool // tierfs has mounted the directory before
+	Takeover bool // the daemon takes over a running mount
+}
+
+// Connect opens the store of a mount. The store must respond at a volume's first mount, and may be
+// unreachable at later mounts. A takeover succeeds even if the store cannot be opened, because a
+// file that the settings name, such as a certificate, may have been removed since the mount.
+func Connect(ctx context.Context, c *config.Config, v Volume, m *metrics.Metrics, log *slog.Logger) (*Conn, error) {
+	known := v.Known || v.Takeover
 	if c.Store.Backend == "fs" && !known {
 		if err := initialiseStore(c); err != nil {
 			return nil, err
 		}
 	}
 	files := stampsOf(c)
-	bare, location, err := openStore(ctx, c, src.fd, log)
-	if err != nil && takeover {
+	bare, location, err := Open(ctx, c, v.Root, log)
+	if err != nil && v.Takeover {
 		log.Error("cannot open the store; tierfs retries when the store is needed", "err", err)
-		location = storeURL(c)
+		location = URL(c)
 		bare, err = newLazyStore(func(ctx context.Context) (objstore.Store, error) {
-			s, _, err := openStore(ctx, c, src.fd, log)
+			s, _, err := Open(ctx, c, v.Root, log)
 			return s, err
 		}), nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	a := newAccess(bare, c, m, log)
-	a.location, a.files = location, files
-	if src.known {
+	a := newConn(bare, c, m, log)
+	a.Location, a.files = location, files
+	if v.Known {
 		return a, nil
 	}
 	if err := a.probe(ctx); err != nil {
-		return nil, errors.Join(fmt.Errorf("store %s: %w", location, err), a.close())
+		return nil, errors.Join(fmt.Errorf("store %s: %w", location, err), a.Close())
 	}
 	return a, nil
 }
 
-// newAccess adds to a store the decorators that each of its uses needs.
-func newAccess(bare objstore.Store, c *config.Config, m *metrics.Metrics, log *slog.Logger) *access {
+// newConn adds to a store the decorators that each of its uses needs.
+func newConn(bare objstore.Store, c *config.Config, m *metrics.Metrics, log *slog.Logger) *Conn {
 	if _, directory := bare.(*dirstore.Place); !directory {
 		bare = newReplaceable(bare)
 	}
-	a := &access{bare: bare, prefix: c.Store.Prefix, log: log}
+	a := &Conn{bare: bare, prefix: c.Store.Prefix, log: log}
 	seen := &observed{bare, a.observe}
-	a.store = objstore.Decorate(seen, objstore.Options{Metrics: m.Store, Breaker: &a.breaker, Gate: &a.gate, Retry: objstore.RetryOptions{Max: readPause}})
+	a.Store = objstore.Decorate(seen, objstore.Options{Metrics: m.Store, Breaker: &a.breaker, Gate: &a.gate, Retry: objstore.RetryOptions{Max: readPause}})
 	forUploads := func(c *config.Config) objstore.Store {
 		return objstore.Decorate(seen, objstore.Options{
 			Metrics:  m.Store,
@@ -95,33 +103,33 @@ func newAccess(bare objstore.Store, c *config.Config, m *metrics.Metrics, log *s
 		})
 	}
 	uploads := newReplaceable(forUploads(c))
-	a.uploads = uploads
+	a.Uploads = uploads
 	a.pace = func(c *config.Config) {
 		next := forUploads(c)
 		uploads.now.Store(&next)
 	}
-	a.checks = &mountedStore{brief(seen, m.Store, &a.gate), bare}
+	a.Checks = &mountedStore{FailFast(seen, m.Store, &a.gate), bare}
 	return a
 }
 
-// brief decorates a store so that calls fail soon when the store is away. They go last at the gate, which may be nil.
-func brief(s objstore.Store, m *metrics.Store, g *objstore.Gate) objstore.Store {
-	return objstore.Decorate(s, objstore.Options{
-		Metrics: m, Gate: g, Priority: objstore.Housekeeping, Retry: objstore.RetryOptions{Patience: upload.Patience},
-	})
-}
+// SetUploadDeadline adapts the deadlines of uploads to new bandwidth and concurrency settings.
+func (a *Conn) SetUploadDeadline(c *config.Config) { a.pace(c) }
 
-func (a *access) close() error { return closeStore(a.bare) }
+// BreakerOpen reports whether the circuit breaker considers the store unreachable, and since when.
+func (a *Conn) BreakerOpen() (since time.Time, open bool) { return a.breaker.Open() }
+
+// Close closes the store.
+func (a *Conn) Close() error { return Close(a.bare) }
 
 // probe tries the operations of the store once, and records what it supports.
-func (a *access) probe(ctx context.Context) error {
+func (a *Conn) probe(ctx context.Context) error {
 	report, err := objstore.Probe(ctx, a.bare, a.prefix)
 	a.observe(err)
 	if err != nil {
 		return err
 	}
 	for _, w := range report.Warnings {
-		a.log.Warn("the store's configuration can interfere with tierfs", "store", a.location, "warning", w)
+		a.log.Warn("the store's configuration can interfere with tierfs", "store", a.Location, "warning", w)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -135,16 +143,16 @@ const (
 	lastProbePause  = time.Minute
 )
 
-// probeUntil calls probe until the store answers. Until then it is not known what the store
-// supports, and every upload is read back.
-func (a *access) probeUntil(ctx context.Context) {
+// ProbeUntilReachable probes the store until it responds or ctx ends. Until then the store's
+// features are unknown, and every upload is read back.
+func (a *Conn) ProbeUntilReachable(ctx context.Context) {
 	for pause := firstProbePause; ; pause = min(2*pause, lastProbePause) {
 		err := a.probe(ctx)
 		if err == nil || ctx.Err() != nil {
 			return
 		}
 		if pause == firstProbePause {
-			a.log.Error(awayMessage(err), "store", a.location, "err", err)
+			a.log.Error(awayMessage(err), "store", a.Location, "err", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -157,9 +165,9 @@ func (a *access) probeUntil(ctx context.Context) {
 // recheckAfter is how long a failure of the store may be its last known state.
 const recheckAfter = 10 * time.Second
 
-// recheck sends a HEAD whenever the last request has failed for a transient reason and no other has
+// Recheck sends a HEAD whenever the last request has failed for a transient reason and no other has
 // followed it. An idle mount would otherwise report an outage until its next heartbeat.
-func (a *access) recheck(ctx context.Context) {
+func (a *Conn) Recheck(ctx context.Context) {
 	store := objstore.WithDeadline(&observed{a.bare, a.observe}, objstore.DeadlineOptions{})
 	tick := time.NewTicker(recheckAfter / 2)
 	defer tick.Stop()
@@ -185,15 +193,15 @@ func awayMessage(err error) string {
 	return "the store is unavailable; tierfs serves local data and keeps retrying"
 }
 
-// known returns what the store supports.
-func (a *access) known() objstore.Features {
+// Features returns the optional features that a probe has found in the store.
+func (a *Conn) Features() objstore.Features {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.features
 }
 
 // observe records the outcome of one try of a request.
-func (a *access) observe(err error) {
+func (a *Conn) observe(err error) {
 	switch {
 	case errors.Is(err, context.Canceled):
 		return
@@ -210,15 +218,15 @@ func (a *access) observe(err error) {
 	a.err, a.last = err, time.Now()
 }
 
-// failing returns why the last request failed, and since when all have. It returns nil if the store has answered, or was not asked yet.
-func (a *access) failing() (since time.Time, err error) {
+// Failing returns why the last request failed, and since when all have. It returns nil if the store has answered, or was not asked yet.
+func (a *Conn) Failing() (since time.Time, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.since, a.err
 }
 
-// reachable returns nil if the store has answered the last request, else the reason.
-func (a *access) reachable() error {
+// Reachable returns nil if the store has answered the last request, else the reason.
+func (a *Conn) Reachable() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.last.IsZero() {

@@ -1,4 +1,4 @@
-package main
+package preflight
 
 import "testing"
 
@@ -12,7 +12,7 @@ func TestEnforces(t *testing.T) {
 			t.Errorf("flags %#x: %v", flags, got)
 		}
 	}
-	if quotaRefuses(-1) {
+	if QuotaRefuses(-1) {
 		t.Error("no file system has quotas")
 	}
 }

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"bufio"
+	"os"
+	"os/exec"
+	"testing"
+)
+
+func replaceFile(t *testing.T, name string, content []byte) {
+	t.Helper()
+	must(t, os.WriteFile(name+"~", content, 0o600))
+	must(t, os.Rename(name+"~", name))
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// hold runs a process that does something to a file and keeps it.
+func hold(t *testing.T, script, file string) int {
+	t.Helper()
+	return holdWith(t, exec.Command("/bin/sh", "-c", script, "sh", file))
+}
+
+// holdWith is hold for any command that prints "ready" and exits at the end of its input.
+func holdWith(t *testing.T, cmd *exec.Cmd) int {
+	t.Helper()
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		in.Close()
+		if err := cmd.Wait(); err != nil {
+			t.Error(err)
+		}
+	})
+	if line, err := bufio.NewReader(out).ReadString('\n'); err != nil || line != "ready\n" {
+		t.Fatalf("got %q, %v", line, err)
+	}
+	return cmd.Process.Pid
+}

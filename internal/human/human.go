@@ -1,0 +1,36 @@
+package human
+
+import (
+	"strings"
+
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
+
+	"github.com/tierfs/tierfs/objstore/location"
+)
+
+// Size formats a number of bytes with a binary unit. A negative number is shown as zero.
+func Size(n int64) string { return humanize.IBytes(uint64(max(n, 0))) }
+
+// Quantity formats a count with thousands separators, and the noun in the matching number.
+func Quantity(n int64, noun string) string {
+	return humanize.Comma(n) + " " + english.PluralWord(int(n), noun, "")
+}
+
+// Segments formats a number of segments and their total size.
+func Segments(n, bytes int64) string {
+	return english.Plural(int(n), "segment", "") + ", " + Size(bytes)
+}
+
+// WithAdvice appends advice in parentheses to a problem, unless the advice is empty.
+func WithAdvice(problem, advice string) string {
+	if advice == "" {
+		return problem
+	}
+	return problem + " (" + advice + ")"
+}
+
+// OneLine formats an error as a single line, with the credentials of URLs removed.
+func OneLine(err error) string {
+	return location.Redact(strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' }), "; "))
+}

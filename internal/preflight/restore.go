@@ -1,0 +1,69 @@
+package preflight
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/restore"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/mountinfo"
+	"github.com/tierfs/tierfs/tier"
+)
+
+// OpenRestoreTarget opens a directory into which a volume can be restored, and locks it against
+// mounts and other restores. If the directory has an earlier state of a volume, the volume names in
+// o default to that state.
+func OpenRestoreTarget(ctx context.Context, dir string, o *restore.Options) (int, error) {
+	if err := CheckDirectory(dir); err != nil {
+		return -1, err
+	}
+	if m, ok, err := mountinfo.At(dir); err != nil || ok && m.Type == mountinfo.FSType {
+		return -1, cmp.Or(err, fmt.Errorf("%s is mounted by tierfs; unmount it, or name another directory", dir))
+	}
+	root, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return -1, &os.PathError{Op: "open", Path: dir, Err: err}
+	}
+	if unix.Flock(root, unix.LOCK_EX|unix.LOCK_NB) != nil {
+		return -1, errors.Join(LockedError(dir), unix.Close(root))
+	}
+	if err := mayRestoreInto(ctx, root, dir, o); err != nil {
+		return -1, errors.Join(err, unix.Close(root))
+	}
+	return root, nil
+}
+
+// mayRestoreInto returns an error if a directory has something that a restore would not go on from.
+func mayRestoreInto(ctx context.Context, root int, dir string, o *restore.Options) error {
+	state := source.CheckState(ctx, root)
+	if errors.Is(state, source.ErrUnfinished) || errors.Is(state, source.ErrLostState) {
+		return nil
+	}
+	id, whole, err := source.IdentityOf(root)
+	if err != nil || state != nil {
+		return cmp.Or(err, state)
+	}
+	names := slices.DeleteFunc(candidate{fd: root}.names("."), func(name string) bool { return name == "lost+found" })
+	known, err := tier.Known(root)
+	earlier, errStopped := restore.ReadIncomplete(root)
+	switch {
+	case err != nil || errStopped != nil:
+		return cmp.Or(err, errStopped)
+	case len(earlier.Partitions) > 0 && whole:
+		o.Volume, o.As = cmp.Or(o.Volume, earlier.Volume), cmp.Or(o.As, earlier.As)
+	case o.Older && whole:
+		o.Volume = cmp.Or(o.Volume, id.Name)
+	case known && !whole: // .tierfs/volume is damaged
+	case len(names) > 0 || known:
+		return fmt.Errorf("%s is not empty: it contains %s; restore into an empty directory, or add "+
+			"--older if this one is an older state of the volume, from a snapshot or a backup",
+			dir, some(append(names, source.StateDir)))
+	}
+	return nil
+}

@@ -1,0 +1,44 @@
+package storeconn
+
+import (
+	"context"
+	"io"
+
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// observed reports the outcome of each call to a store.
+type observed struct {
+	objstore.Store
+	report func(error)
+}
+
+func (o *observed) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
+	err := o.Store.Put(ctx, key, body, opts)
+	o.report(err)
+	return err
+}
+
+func (o *observed) GetRange(ctx context.Context, key string, off, n int64) (io.ReadCloser, error) {
+	r, err := o.Store.GetRange(ctx, key, off, n)
+	o.report(err)
+	return r, err
+}
+
+func (o *observed) Head(ctx context.Context, key string) (objstore.Info, error) {
+	info, err := o.Store.Head(ctx, key)
+	o.report(err)
+	return info, err
+}
+
+func (o *observed) Delete(ctx context.Context, keys ...string) error {
+	err := o.Store.Delete(ctx, keys...)
+	o.report(err)
+	return err
+}
+
+func (o *observed) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
+	page, err := o.Store.List(ctx, prefix, after)
+	o.report(err)
+	return page, err
+}
