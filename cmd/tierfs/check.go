@@ -5,24 +5,17 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 
 	"github.com/dustin/go-humanize/english"
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/check"
+	"github.com/tierfs/tierfs/internal/checkrun"
 	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/internal/preflight"
-	"github.com/tierfs/tierfs/internal/settings"
-	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/storeconn"
 	"github.com/tierfs/tierfs/mountinfo"
-	"github.com/tierfs/tierfs/tier"
 )
 
 // checkEach is how many findings of one kind are printed, unless all are asked for.
@@ -123,7 +116,10 @@ func (p *program) check(ctx context.Context, flags *settingFlags, source string,
 			result, err = client.Check(ctx, what, report, progress)
 		}
 	} else {
-		result, err = p.checkOffline(ctx, flags, source, what, repaired, report, progress)
+		var c *config.Config
+		if c, err = flags.load(p, config.Setting{Path: "mount.source", Value: source, Where: "DIR"}); err == nil {
+			result, err = checkrun.Offline(ctx, c, source, what, repaired, report, progress)
+		}
 	}
 	if err = errors.Join(err, bar.Exit()); err != nil {
 		return err
@@ -169,83 +165,4 @@ func groupSummary(g admin.FindingGroup) string {
 		return fmt.Sprintf("1 file has %d findings of the kind %q: %s", g.Findings, g.Kind, g.Cause)
 	}
 	return fmt.Sprintf("%s in %s %s: %s", human.Quantity(g.Files, "file"), english.Plural(int(g.Partitions), "directory", ""), g.Problem, g.Cause)
-}
-
-// checkOffline looks itself, and repairs what it can if repaired is not nil.
-func (p *program) checkOffline(
-	ctx context.Context, flags *settingFlags, source string, what admin.CheckRequest, repaired func(admin.Repair), report func(admin.Finding),
-	progress func(admin.Progress),
-) (result admin.CheckResult, err error) {
-	c, err := flags.load(p, config.Setting{Path: "mount.source", Value: source, Where: "DIR"})
-	if err != nil {
-		return result, err
-	}
-	if err := preflight.CheckDirectory(source); err != nil {
-		return result, err
-	}
-	root, err := unix.Open(source, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return result, fmt.Errorf("%s: %w", source, err)
-	}
-	defer unix.Close(root)
-	store, _, err := storeconn.Open(ctx, c, root, slog.New(slog.DiscardHandler))
-	if err != nil {
-		return result, err
-	}
-	defer func() { err = errors.Join(err, storeconn.Close(store)) }()
-	if err := storeconn.CheckMounted(ctx, store); err != nil {
-		return result, err
-	}
-	rules, err := tier.LayoutOf(root, settings.Layout(c), c.Mount.GenericQuietTime.Std())
-	if err != nil {
-		return result, fmt.Errorf("%s: %w", source, err)
-	}
-	run := runCheck
-	if repaired != nil {
-		run = repairer(c, repaired)
-	}
-	o := check.Options{Root: root, Store: storeconn.FailFast(store, nil, nil), Location: locationOf(c), Rules: rules, Deep: what.Deep, Each: what.Each}
-	result, err = run(ctx, o, report, progress)
-	if err != nil {
-		return result, fmt.Errorf("%s: %w", source, err)
-	}
-	return result, nil
-}
-
-// locationOf returns the location that a mount with these settings would record.
-func locationOf(c *config.Config) *source.Location {
-	l := &source.Location{URL: storeconn.URL(c), Prefix: c.Store.Prefix}
-	if s := settings.Sharing(c); s.Group != "" {
-		l.Shared = source.JoinKey(s.Prefix, share.Dir)
-	}
-	return l
-}
-
-// checkRun runs a check and tells of it in the terms of the control socket.
-type checkRun func(ctx context.Context, o check.Options, report func(admin.Finding), progress func(admin.Progress)) (admin.CheckResult, error)
-
-func runCheck(ctx context.Context, o check.Options, report func(admin.Finding), progress func(admin.Progress)) (admin.CheckResult, error) {
-	return checkResult(check.Run(ctx, checkCalls(o, report, progress)))
-}
-
-// checkCalls sets what is common to checks and repairs.
-func checkCalls(o check.Options, report func(admin.Finding), progress func(admin.Progress)) check.Options {
-	o.Misplaced = preflight.NestedLogs(o.Root)
-	o.Report = func(f check.Finding) {
-		report(admin.Finding{Path: f.Path, Problem: f.Problem, Remedy: f.Remedy, Kind: string(f.Kind)})
-	}
-	o.Progress = func(p check.Progress) { progress(admin.Progress(p)) }
-	return o
-}
-
-func checkResult(result check.Result, err error) (admin.CheckResult, error) {
-	out := admin.CheckResult{Partitions: result.Partitions, Records: result.Records, Objects: result.Objects, Findings: result.Findings}
-	groups := []admin.FindingGroup{}
-	for _, g := range result.Groups {
-		groups = append(groups, admin.FindingGroup{
-			Kind: string(g.Kind), Findings: g.Findings, Files: g.Files, Partitions: g.Partitions, Problem: g.Problem, Cause: g.Cause,
-		})
-	}
-	out.Groups = &groups
-	return out, err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/daemon"
 	"github.com/tierfs/tierfs/internal/estimate"
 	"github.com/tierfs/tierfs/internal/retention"
 	"github.com/tierfs/tierfs/internal/settings"
@@ -135,7 +136,7 @@ func estimateOptions(c *config.Config) estimate.Options {
 			}
 			return cluster
 		},
-		Reserve:   func(diskSize int64) int64 { return min(max(diskSize/dirtyShare, leastDirty), mostDirty) * 5 / 4 },
+		Reserve:   daemon.DirtyReserve,
 		CacheSize: int64(c.Cache.Size), CacheSizePercent: c.Cache.SizePercent,
 		DiskHighPercent: c.Retention.DiskHighPercent,
 		Now:             time.Now(),

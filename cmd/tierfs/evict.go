@@ -10,6 +10,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/reasons"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
@@ -61,7 +62,7 @@ func (p *program) evict(ctx context.Context, c *admin.Client, o evictOptions) (e
 	}
 	report := evictReport{DryRun: o.dryRun, EvictResult: result, Stayed: []explained{}}
 	for _, s := range result.Stayed {
-		report.Stayed = append(report.Stayed, explained{s, explainReason(s.Reason)})
+		report.Stayed = append(report.Stayed, explained{s, reasons.Explain(s.Reason)})
 	}
 	if o.json {
 		return errors.Join(err, printJSON(p.stdout, report))
@@ -76,7 +77,7 @@ func (p *program) evictNow(ctx context.Context, c *admin.Client, what admin.Evic
 	result, err := c.Evict(ctx, what, func(s admin.EvictStep) {
 		if s.Why != "" {
 			_ = bar.Clear() // an error means that the terminal is gone
-			fmt.Fprintf(p.stderr, "waiting for %s: %s\n", s.Segment, reasonLabel(s.Why))
+			fmt.Fprintf(p.stderr, "waiting for %s: %s\n", s.Segment, reasons.Label(s.Why))
 		}
 		showProgress(bar, s.Done, s.Total)
 	})
@@ -86,12 +87,12 @@ func (p *program) evictNow(ctx context.Context, c *admin.Client, what admin.Evic
 	failures := []layout.Reason{upload.ReasonFailing, upload.ReasonEvictionFailed, tier.ReasonAway}
 	for _, s := range result.Stayed {
 		if slices.Contains(failures, layout.Reason(s.Reason)) {
-			return result, fmt.Errorf("not all segments were evicted: %s; the daemon keeps retrying, see `tierfs status`", orElse(result.Cause, reasonLabel(s.Reason)))
+			return result, fmt.Errorf("not all segments were evicted: %s; the daemon keeps retrying, see `tierfs status`", orElse(result.Cause, reasons.Label(s.Reason)))
 		}
 	}
 	for _, s := range result.Stayed {
 		if why := layout.Reason(s.Reason); why == tier.ReasonBounds || why == tier.ReasonHiddenFile {
-			return result, fmt.Errorf("not all segments were evicted: %s; `tierfs status` shows the fix", reasonLabel(s.Reason))
+			return result, fmt.Errorf("not all segments were evicted: %s; `tierfs status` shows the fix", reasons.Label(s.Reason))
 		}
 	}
 	return result, nil
@@ -118,7 +119,7 @@ func (p *program) printEvicted(r evictReport) {
 		uploaded, human.Segments(r.Uploaded, r.UploadedBytes), already("uploaded", r.UploadedBefore, r.UploadedBeforeBytes),
 		evicted, human.Segments(r.Evicted, r.EvictedBytes), already("evicted", r.EvictedBefore, r.EvictedBeforeBytes))
 	for _, s := range r.Stayed {
-		fmt.Fprintf(p.stdout, "\n%s local: %s (%s)\n  %s\n", stayed, human.Segments(s.Segments, s.Bytes), reasonLabel(s.Reason), s.Explanation)
+		fmt.Fprintf(p.stdout, "\n%s local: %s (%s)\n  %s\n", stayed, human.Segments(s.Segments, s.Bytes), reasons.Label(s.Reason), s.Explanation)
 	}
 }
 

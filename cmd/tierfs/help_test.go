@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/tierfs/tierfs/internal/manpage"
 )
 
 // visibleCommands returns cmd and all visible commands below it.
@@ -37,7 +39,7 @@ func TestEveryCommandHasHelp(t *testing.T) {
 			t.Errorf("%s: %v; the help lacks the examples, or shows a switch with a value:\n%s", name, err, help)
 		}
 		for example := range strings.SplitSeq(c.Example, "\n\n") {
-			if !strings.Contains(string(files["man/man8/"+pageName(c)+".8"]), escaped(example)) {
+			if !strings.Contains(string(files["man/man8/"+pageName(c)+".8"]), manpage.Escape(example)) {
 				t.Errorf("the man page of %s lacks the example\n%s", name, example)
 			}
 		}

@@ -51,3 +51,9 @@ func holdWith(t *testing.T, cmd *exec.Cmd) int {
 	}
 	return cmd.Process.Pid
 }
+
+// Values of mount.writes, and of the field in the status.
+const (
+	through   = "through"
+	writeback = "writeback"
+)

@@ -18,6 +18,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/reasons"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/mountinfo"
 )
@@ -157,7 +158,7 @@ func printSegments(w io.Writer, list []admin.Segment) error {
 			end = strconv.FormatUint(*s.End, 10)
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s%s\n", s.Stem, end, human.Size(s.Size), human.Size(s.Allocated), s.State,
-			moment(s.First), moment(s.Last), moment(s.Until), reasonLabel(orElse(s.Why, s.Kept)), when(odd, "\t"+s.Odd))
+			moment(s.First), moment(s.Last), moment(s.Until), reasons.Label(orElse(s.Why, s.Kept)), when(odd, "\t"+s.Odd))
 	}
 	return table.Flush()
 }

@@ -1,11 +1,9 @@
-// Command tierfs mounts a log broker's data directory with tiered storage, and
-// asks and tells the mounts of this machine.
+// Command tierfs mounts a log broker's data directory with tiered storage, and inspects and
+// controls the mounts of this machine.
 //
-// This package parses the command line and wires the other packages together;
-// it decides nothing about segments. `tierfs mount` stays in the foreground as the
-// holder of the daemon that serves the mount, its child, or, under systemd with an fd
-// store, as the daemon itself (package holder). The other commands talk to the daemon
-// over its control socket (package admin), or work on a source or a store directly.
+// This package only parses flags and prints results. Each command is in a file cmd_NAME.go. `tierfs
+// mount` runs package daemon. The other commands send requests to a daemon over its control socket
+// (package admin), or work directly on a backing directory or a store.
 //
 // Exit status: 0 done, 1 it failed or found something, 2 usage. An error is one
 // line on stderr.
@@ -16,13 +14,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/background"
 	"github.com/tierfs/tierfs/internal/exitcode"
 	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/logging"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -30,11 +29,11 @@ import (
 var version = ""
 
 func main() {
-	p := program{stdout: os.Stdout, stderr: os.Stderr, environ: os.Environ(), runDir: admin.RunDir, journal: journalSocket, mountTable: mountinfo.Mounts}
+	p := program{stdout: os.Stdout, stderr: os.Stderr, environ: os.Environ(), runDir: admin.RunDir, mountTable: mountinfo.Mounts}
 	if helper := helperOf(os.Args[0]); helper != nil {
 		os.Exit(helper(&p, os.Args[1:]))
 	}
-	p.takeStarter()
+	p.environ = p.starter.TakeFromEnv(p.environ)
 	err := p.run(context.Background(), os.Args[1:])
 	p.report(err)
 	os.Exit(exitStatus(err))
@@ -46,8 +45,8 @@ func (p *program) report(err error) {
 	if err == nil || errors.Is(err, errFound) || errors.As(err, &said) {
 		return
 	}
-	fmt.Fprintln(newLossy(os.Stderr), "tierfs: "+human.OneLine(err)) // the end of the process must not wait for a reader of stderr
-	p.tellStarter(human.OneLine(err))
+	fmt.Fprintln(logging.NonBlocking(os.Stderr), "tierfs: "+human.OneLine(err)) // the end of the process must not wait for a reader of stderr
+	p.starter.Report(human.OneLine(err))
 }
 
 // program has the environment of a command. Tests replace it.
@@ -56,11 +55,8 @@ type program struct {
 	environ        []string
 	args           []string // of the command line, with the command's name
 	runDir         string
-	journal        string   // the journal's socket
-	starter        *os.File // to the command that started this process in the background; nil if there is none
-	handedOver     bool     // set by --handed-over: see daemonCommand
-	forMount8      bool     // mount(8) runs this process, and takes any failure to mean "not mounted"
-	level          slog.LevelVar
+	starter        background.Starter
+	forMount8      bool // mount(8) runs this process, and takes any failure to mean "not mounted"
 
 	// mountTable lists the mounts among which an omitted mount point is chosen. If it is nil there
 	// are none, so that a test never acts on the mount of another test.

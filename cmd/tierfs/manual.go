@@ -1,140 +1,72 @@
 package main
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/manpage"
 )
 
-// A manualPage is a page for man(1), in the format of man(7).
-type manualPage struct {
-	name    string // "tierfs-mount"
-	section int
-	text    strings.Builder
-}
-
-// path returns where the page lies below a directory such as /usr/share.
-func (m *manualPage) path() string {
-	return fmt.Sprintf("man/man%d/%s.%d", m.section, m.name, m.section)
-}
-
-// newPage begins a page with its title and its name.
-func newPage(name string, section int, short string) *manualPage {
-	m := &manualPage{name: name, section: section}
-	release, _ := buildVersion()
-	m.macro("TH", strings.ToUpper(name), fmt.Sprint(section), "", "tierfs "+release, "tierfs")
-	m.macro("SH", "NAME")
-	m.line(escaped(name) + ` \- ` + escaped(short))
-	return m
-}
-
-// macro adds a line that begins with a macro, which has its arguments in quotes.
-func (m *manualPage) macro(name string, args ...string) {
-	m.text.WriteString("." + name)
-	for _, a := range args {
-		m.text.WriteString(` "` + strings.ReplaceAll(escaped(a), `"`, `\(dq`) + `"`)
-	}
-	m.text.WriteByte('\n')
-}
-
-// line adds a line of text that is escaped already.
-func (m *manualPage) line(s string) {
-	if strings.HasPrefix(s, ".") || strings.HasPrefix(s, "'") {
-		s = `\&` + s
-	}
-	m.text.WriteString(s + "\n")
-}
-
-// item adds an entry of a list: a term in bold letters, and what it means.
-func (m *manualPage) item(term, text string) {
-	m.macro("TP")
-	m.line(`\fB` + escaped(term) + `\fR`)
-	m.line(escaped(text))
-}
-
-// prose adds paragraphs. Indented lines are examples and stay as they are.
-func (m *manualPage) prose(text string) {
-	for i, paragraph := range strings.Split(strings.Trim(text, "\n"), "\n\n") {
-		if i > 0 {
-			m.macro("PP")
-		}
-		example := strings.HasPrefix(paragraph, " ")
-		if example {
-			m.macro("EX")
-		}
-		for l := range strings.SplitSeq(paragraph, "\n") {
-			m.line(escaped(l))
-		}
-		if example {
-			m.macro("EE")
-		}
-	}
-}
-
-// escaped writes a text so that man(1) shows it as it is.
-func escaped(s string) string { return strings.NewReplacer(`\`, `\e`, "-", `\-`).Replace(s) }
-
 // manual returns the pages of all commands that people run, and that of the settings file.
-func manual(root *cobra.Command) []*manualPage {
+func manual(root *cobra.Command) []*manpage.Page {
 	top := newPage("tierfs", 8, root.Short)
-	top.macro("SH", "SYNOPSIS")
-	top.line(`\fBtierfs\fR \fICOMMAND\fR [\fIflags\fR] [\fIarguments\fR]`)
-	top.macro("SH", "DESCRIPTION")
-	top.prose(root.Long)
-	top.macro("SH", "COMMANDS")
-	top.line("Each command has its own page, such as " + reference("tierfs-mount", 8) + ".")
+	top.Macro("SH", "SYNOPSIS")
+	top.Line(`\fBtierfs\fR \fICOMMAND\fR [\fIflags\fR] [\fIarguments\fR]`)
+	top.Macro("SH", "DESCRIPTION")
+	top.Prose(root.Long)
+	top.Macro("SH", "COMMANDS")
+	top.Line("Each command has its own page, such as " + manpage.Reference("tierfs-mount", 8) + ".")
 	for _, group := range root.Groups() {
-		top.macro("SS", group.Title)
-		top.commands(root, group.ID)
+		top.Macro("SS", group.Title)
+		listCommands(top, root, group.ID)
 	}
-	top.examples(root)
-	top.macro("SH", "EXIT STATUS")
-	top.line("0: success. 1: the command failed or found a problem. 2: the command line or the settings are invalid.")
-	top.macro("SH", "FILES")
-	top.item(config.DefaultFile, "The settings file.")
-	top.item(admin.RunDir, "Control sockets of the mounts, for root only.")
-	top.item(admin.RunDir+"-status", "Read-only status sockets of the mounts, for other users.")
-	top.item(admin.RunDir+"-status", "Read-only sockets, through which other users get the status.")
-	top.macro("SH", "SEE ALSO")
-	top.line(reference("tierfs.toml", 5))
+	addExamples(top, root)
+	top.Macro("SH", "EXIT STATUS")
+	top.Line("0: success. 1: the command failed or found a problem. 2: the command line or the settings are invalid.")
+	top.Macro("SH", "FILES")
+	top.Item(config.DefaultFile, "The settings file.")
+	top.Item(admin.RunDir, "Control sockets of the mounts, for root only.")
+	top.Item(admin.RunDir+"-status", "Read-only status sockets of the mounts, for other users.")
+	top.Item(admin.RunDir+"-status", "Read-only sockets, through which other users get the status.")
+	top.Macro("SH", "SEE ALSO")
+	top.Line(manpage.Reference("tierfs.toml", 5))
 	return append(commandPages(root), top, helperPage(), settingsPage())
 }
 
 // helperPage is about what mount(8) calls.
-func helperPage() *manualPage {
+func helperPage() *manpage.Page {
 	m := newPage("mount.tierfs", 8, "mounts tierfs for mount(8) and /etc/fstab")
-	m.macro("SH", "DESCRIPTION")
-	m.prose(`mount(8) runs this helper for the file system type tierfs. The first argument is the backing directory or the store, and the second is the mount point:
+	m.Macro("SH", "DESCRIPTION")
+	m.Prose(`mount(8) runs this helper for the file system type tierfs. The first argument is the backing directory or the store, and the second is the mount point:
 
   mount -t tierfs -o store=s3://my-bucket/kafka /var/lib/kafka /var/lib/kafka
   mount -t tierfs s3://my-bucket/kafka /var/lib/kafka
 
 Every setting except a secret is a mount option, such as cache.size=10GiB.`)
-	m.macro("SH", "SEE ALSO")
-	m.line(reference("tierfs-mount", 8) + ", " + reference("tierfs.toml", 5))
+	m.Macro("SH", "SEE ALSO")
+	m.Line(manpage.Reference("tierfs-mount", 8) + ", " + manpage.Reference("tierfs.toml", 5))
 	return m
 }
 
-// commands lists the subcommands in a group.
-func (m *manualPage) commands(parent *cobra.Command, group string) {
+// listCommands lists the subcommands in a group.
+func listCommands(m *manpage.Page, parent *cobra.Command, group string) {
 	for _, c := range subcommands(parent) {
 		if c.GroupID == group {
-			m.item(c.Name(), c.Short+".")
+			m.Item(c.Name(), c.Short+".")
 		}
 	}
 }
 
-func (m *manualPage) examples(c *cobra.Command) {
-	m.macro("SH", "EXAMPLES")
-	m.prose(c.Example)
+func addExamples(m *manpage.Page, c *cobra.Command) {
+	m.Macro("SH", "EXAMPLES")
+	m.Prose(c.Example)
 }
 
 // commandPages returns a page for each visible command below parent, at any depth.
-func commandPages(parent *cobra.Command) (pages []*manualPage) {
+func commandPages(parent *cobra.Command) (pages []*manpage.Page) {
 	for _, c := range subcommands(parent) {
 		pages = append(append(pages, commandPage(c)), commandPages(c)...)
 	}
@@ -143,39 +75,39 @@ func commandPages(parent *cobra.Command) (pages []*manualPage) {
 
 func pageName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(), " ", "-") }
 
-func commandPage(c *cobra.Command) *manualPage {
+func commandPage(c *cobra.Command) *manpage.Page {
 	m := newPage(pageName(c), 8, c.Short)
-	m.macro("SH", "SYNOPSIS")
-	m.line(`\fB` + escaped(c.CommandPath()) + `\fR` + escaped(strings.TrimPrefix(synopsis(c), c.CommandPath())))
-	m.macro("SH", "DESCRIPTION")
-	m.prose(c.Long)
-	related := reference(pageName(c.Parent()), 8)
+	m.Macro("SH", "SYNOPSIS")
+	m.Line(`\fB` + manpage.Escape(c.CommandPath()) + `\fR` + manpage.Escape(strings.TrimPrefix(synopsis(c), c.CommandPath())))
+	m.Macro("SH", "DESCRIPTION")
+	m.Prose(c.Long)
+	related := manpage.Reference(pageName(c.Parent()), 8)
 	if c.HasSubCommands() {
-		m.macro("SH", "COMMANDS")
-		m.commands(c, "")
+		m.Macro("SH", "COMMANDS")
+		listCommands(m, c, "")
 		for _, sub := range subcommands(c) {
-			related += ", " + reference(pageName(sub), 8)
+			related += ", " + manpage.Reference(pageName(sub), 8)
 		}
 	}
-	m.macro("SH", "OPTIONS")
+	m.Macro("SH", "OPTIONS")
 	for _, f := range visibleFlags(c) {
-		m.item(describeFlag(f))
+		m.Item(describeFlag(f))
 	}
 	if c.Flags().Lookup("config") != nil {
-		m.macro("PP")
-		m.prose(settingFlagsNote)
-		related += ", " + reference("tierfs.toml", 5)
+		m.Macro("PP")
+		m.Prose(settingFlagsNote)
+		related += ", " + manpage.Reference("tierfs.toml", 5)
 	}
-	m.examples(c)
-	m.macro("SH", "SEE ALSO")
-	m.line(related)
+	addExamples(m, c)
+	m.Macro("SH", "SEE ALSO")
+	m.Line(related)
 	return m
 }
 
-func settingsPage() *manualPage {
+func settingsPage() *manpage.Page {
 	m := newPage("tierfs.toml", 5, "settings of tierfs")
-	m.macro("SH", "DESCRIPTION")
-	m.prose("The file " + config.DefaultFile + `, or the one that --config names, is written in TOML. Flags override environment variables, which override the file, which overrides the defaults.
+	m.Macro("SH", "DESCRIPTION")
+	m.Prose("The file " + config.DefaultFile + `, or the one that --config names, is written in TOML. Flags override environment variables, which override the file, which overrides the defaults.
 
 A line such as store.url = "s3://my-bucket/kafka" names the store, as --store and TIERFS_STORE do.
 
@@ -190,20 +122,21 @@ Durations are written "300 ms", "6 h" or "1 d", sizes "64 MiB" or "4 GB".`)
 		}
 		if k.Path[:dot] != section {
 			section = k.Path[:dot]
-			m.macro("SH", "["+section+"]")
+			m.Macro("SH", "["+section+"]")
 		}
 		value := k.Default
 		if value != "" {
 			value = " = " + value
 		}
-		m.item(k.Path[dot+1:]+value, k.Help)
+		m.Item(k.Path[dot+1:]+value, k.Help)
 	}
-	m.macro("SH", "SEE ALSO")
-	m.line(reference("tierfs", 8) + ", " + reference("tierfs-config", 8) + ", " + reference("tierfs-reload", 8))
+	m.Macro("SH", "SEE ALSO")
+	m.Line(manpage.Reference("tierfs", 8) + ", " + manpage.Reference("tierfs-config", 8) + ", " + manpage.Reference("tierfs-reload", 8))
 	return m
 }
 
-// reference names another page.
-func reference(name string, section int) string {
-	return fmt.Sprintf(`\fB%s\fR(%d)`, escaped(name), section)
+// newPage begins a page of this version of tierfs.
+func newPage(name string, section int, short string) *manpage.Page {
+	release, _ := buildVersion()
+	return manpage.New(name, section, release, short)
 }

@@ -21,6 +21,9 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
+// leastMemory is the lowest memory limit, in bytes, under which tierfs mounts.
+const leastMemory = 96 << 20
+
 // TestSharedMemoryLimit: writers that are faster than the disk share the lowest limit with tierfs. All of them end, and nobody is killed. tierfs may not set
 // PR_SET_IO_FLUSHER, as in a container.
 func TestSharedMemoryLimit(t *testing.T) {
@@ -86,21 +89,6 @@ func TestMemoryLimitWarningEnds(t *testing.T) {
 	w.stop()
 }
 
-func TestMemoryNeeds(t *testing.T) {
-	for _, c := range []struct {
-		atStart, now, fixedDirty int64 // MiB
-		want                     string
-	}{
-		{0, 0, 128, ""}, {160, 160, 0, ""}, {160, 0, 0, ""}, {0, 512, 0, ""}, {4096, 1024, 128, ""},
-		{0, 500, 0, admin.NeedsTakeover}, {300, 200, 0, admin.NeedsTakeover},
-		{0, 1000, 128, admin.NeedsRemount}, {0, 95, 128, admin.NeedsMemory},
-	} {
-		if got := memoryNeeds(c.atStart<<20, c.now<<20, c.fixedDirty<<20); got != c.want {
-			t.Errorf("%+v: got %q", c, got)
-		}
-	}
-}
-
 // write runs three writers in the group that are faster than the disk, then unmounts and checks
 // their files.
 func (g *memoryGroup) write(w *world) {
@@ -137,15 +125,6 @@ func (g *memoryGroup) set(file string, value int) {
 	g.t.Helper()
 	if err := os.WriteFile(file, []byte(strconv.Itoa(value)), 0); err != nil {
 		g.t.Fatal(err)
-	}
-}
-
-// Memory for reads of the store is a share of the limit, if that is less than without one.
-func TestLimited(t *testing.T) {
-	for share, want := range map[int64]int64{0: mostFetched, 256 << 20 / fetchShare: 16 << 20, 1 << 40: mostFetched} {
-		if got := limited(mostFetched, share); got != want {
-			t.Errorf("a share of %d: %d, want %d", share, got, want)
-		}
 	}
 }
 

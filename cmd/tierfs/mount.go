@@ -2,20 +2,21 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"log/slog"
-	"os"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/background"
+	"github.com/tierfs/tierfs/internal/daemon"
 	"github.com/tierfs/tierfs/internal/exitcode"
+	"github.com/tierfs/tierfs/internal/logging"
 	"github.com/tierfs/tierfs/internal/settings"
-	"github.com/tierfs/tierfs/mountinfo"
+	"github.com/tierfs/tierfs/internal/storeconn"
 )
 
 func (p *program) mountCommand() *cobra.Command {
@@ -43,16 +44,16 @@ rebuild a directory from a store, use "tierfs restore".`,
 		},
 	}
 	flags := addSettingFlags(cmd)
-	var background bool
-	cmd.Flags().BoolVar(&background, backgroundFlag, false, "return when the mount is ready, and keep it running; it logs to the journal or to log.file")
+	var detach bool
+	cmd.Flags().BoolVar(&detach, backgroundFlag, false, "return when the mount is ready, and keep it running; it logs to the journal or to log.file")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := flags.addMountArguments(args); err != nil {
 			return exitcode.Usage(err)
 		}
-		if background {
+		if detach {
 			return p.mountInBackground(cmd.Context(), flags.input(p), withoutFlag(p.args, backgroundFlag))
 		}
-		return p.mount(cmd.Context(), flags.input(p))
+		return daemon.Mount(cmd.Context(), flags.input(p), p.daemonOptions())
 	}
 	return cmd
 }
@@ -74,86 +75,65 @@ func (f *settingFlags) addMountArguments(args []string) error {
 	return checkOneStore(f.settings)
 }
 
-// mount mounts and returns when the mount is gone. This process is the holder of a daemon, or
-// the daemon itself if systemd keeps its descriptors.
-func (p *program) mount(ctx context.Context, in config.Input) (err error) {
-	log := p.newLog()
-	getenv := os.Getenv
-	if p.starter != nil {
-		getenv = func(string) string { return "" } // a service manager waits for the command that started this process, not for this one
+// backgroundFlag is the flag of `tierfs mount` for mountInBackground.
+const backgroundFlag = "background"
+
+// withoutFlag returns a command line without a flag that takes no value.
+func withoutFlag(args []string, name string) []string {
+	end := slices.Index(args, "--") // what follows is no flag
+	if end < 0 {
+		end = len(args)
 	}
-	if getenv("FDSTORE") != "" {
-		if err := holder.FlushIO(); err != nil {
-			return err
-		}
-	}
-	outer := getenv("NOTIFY_SOCKET") // Connect removes the variable
-	keep, err := holder.Connect(getenv)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, keep.Close()) }()
-	if keep.Has(keptFuse) { // the mount exists: paths lead into it, so the settings are not resolved again
-		if givenUp, err := p.resume(ctx, keep, log); !givenUp || err != nil {
-			return err
-		}
-	}
-	c, from, err := p.mountSettings(in, log)
-	if err != nil {
-		return err
-	}
-	if p.starter != nil {
-		if err := os.Chdir("/"); err != nil { // the disk of the directory in which somebody typed the command can be unmounted
-			return err
-		}
-	}
-	warnOfCachePath(c, log)
-	if keep.Kind() != holder.Systemd {
-		return p.hold(ctx, c, from, outer, log)
-	}
-	origin, err := from.memory()
-	if err != nil {
-		return err
-	}
-	defer origin.Close()
-	if err := errors.Join(keepSettings(keep, c), keep.Put(keptOrigin, int(origin.Fd()))); err != nil {
-		return err
-	}
-	return p.serve(ctx, keep, c, log)
+	flags := slices.DeleteFunc(slices.Clone(args[:end]), func(arg string) bool {
+		before, _, _ := strings.Cut(arg, "=")
+		return before == "--"+name
+	})
+	return append(flags, args[end:]...)
 }
 
-// mountSettings returns the settings of a new mount and where they come from, or why nothing can be mounted with them.
-func (p *program) mountSettings(in config.Input, log *slog.Logger) (*config.Config, settingsOrigin, error) {
-	var from settingsOrigin
+// mountInBackground runs `tierfs mount` with args, which must not have --background, and returns when reads work, or with the reason and the exit status
+// of the failure. SIGTERM and Ctrl-C end the start.
+func (p *program) mountInBackground(ctx context.Context, in config.Input, args []string) error {
 	c, err := settings.Load(in)
 	if err != nil {
-		return nil, from, err
+		return err
 	}
-	setLevel(&p.level, c)
-	logDoubts(log, c)
-	if from, err = originOf(in, c); err != nil {
-		return nil, from, err
+	if err := absoluteFiles(c); err != nil {
+		return exitcode.Usage(err)
 	}
-	if err := c.Resolve(); err != nil {
-		return nil, from, exitcode.Usage(err)
+	log, err := logging.Open(c.Log.File, p.environ)
+	if err != nil {
+		return err
 	}
-	if err := c.CheckStore(); err != nil {
-		return nil, from, exitcode.Usage(fmt.Errorf("%w%s", err, missingStoreHint(c)))
-	}
-	if os.Geteuid() != 0 {
-		return nil, from, fmt.Errorf("%s: only root can mount; run this command as root", c.Mount.Source)
-	}
-	return c, from, nil
+	defer log.Close()
+	return interruptible(ctx, func(ctx context.Context) error {
+		if err := background.Start(ctx, args, p.environ, log, p.stderr); err != nil {
+			return err
+		}
+		fmt.Fprintf(p.stdout, "mounted %s with the store %s\n", orElse(c.Mount.Mountpoint, c.Mount.Source), storeconn.URL(c))
+		p.warnIfUnreachable(ctx, orElse(c.Mount.Mountpoint, c.Mount.Source))
+		return p.confirmOwnership(ctx, c)
+	})
 }
 
-// missingStoreHint returns the likely reason why a mount command names no store, or "".
-func missingStoreHint(c *config.Config) string {
-	if c.Store.Backend != "" {
-		return ""
+// warnIfUnreachable warns if a new mount already knows that its store is unreachable. It does not
+// wait for the store, and a failed status request does not fail the mount.
+func (p *program) warnIfUnreachable(ctx context.Context, point string) {
+	client, _, err := admin.Connect(p.runDir, point)
+	if err != nil {
+		return
 	}
-	if _, below, err := mountinfo.Find(c.Mount.Mountpoint); err == nil && below == "" {
-		return "; note that " + c.Mount.Mountpoint + " is already mounted"
+	if s, err := client.Status(ctx, false); err == nil && !s.Store.Reachable && s.Store.Error != "" {
+		p.warn("the store is unreachable: " + s.Store.Error + "; see `tierfs status`")
 	}
-	return when(c.Mount.Source != c.Mount.Mountpoint,
-		fmt.Sprintf("; %s was taken as DIR, so write fs:%[1]s if it is the store", c.Mount.Source))
+}
+
+// absoluteFiles returns an error if a file in the settings has a relative path: a mount in the background does not stay in the directory in which it was started.
+func absoluteFiles(c *config.Config) error {
+	for path, value := range map[string]string{"store.ca_file": c.Store.CAFile, "store.gcs.credentials_file": c.Store.GCS.CredentialsFile} {
+		if value != "" && !strings.HasPrefix(value, "/") {
+			return &config.Error{Where: c.Origin(path).Where, Key: path, Value: value, Problem: "is not an absolute path", Remedy: "use a path that starts with /"}
+		}
+	}
+	return nil
 }

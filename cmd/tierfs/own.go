@@ -3,7 +3,6 @@ package main
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -78,14 +77,3 @@ func (p *program) own(ctx context.Context, c *admin.Client, in io.Reader, what a
 
 const forkWarning = "A fork cannot be undone. Its evicted segments still depend on the objects under the old prefix: " +
 	"keep those until `tierfs rehydrate --off` has finished."
-
-// TakeOwnership implements admin.Claimer.
-func (d *daemon) TakeOwnership(ctx context.Context, what admin.OwnRequest) error {
-	switch name := d.volume.Identity().Name; {
-	case what.Volume == "":
-		return errors.New("the volume's name is missing")
-	case what.Volume != name:
-		return fmt.Errorf("the volume of this mount is %s, not %s; nothing was changed", name, what.Volume)
-	}
-	return d.background.TakeOwnership(ctx, what.Lost)
-}

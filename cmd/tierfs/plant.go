@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,18 +9,16 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"text/tabwriter"
 
 	"github.com/schollz/progressbar/v3"
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/daemon"
 	"github.com/tierfs/tierfs/internal/exitcode"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/kafkainfo"
-	"github.com/tierfs/tierfs/internal/plant"
-	"github.com/tierfs/tierfs/internal/replica"
 	"github.com/tierfs/tierfs/internal/settings"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -36,10 +33,6 @@ type plantRequest struct {
 	dryRun   bool
 	limit    uint32 // of a pattern without a plan; 0: --limit was not given
 }
-
-// maxPlanted is how many partitions one command can name, and the default of --limit. A seeded
-// partition that Kafka never assigns references its objects until the broker restarts.
-const maxPlanted = 1000
 
 func (p *program) plantCommand() *cobra.Command {
 	var what plantRequest
@@ -69,7 +62,7 @@ seeded partition, tierfs removes that partition again. See docs/replicas.md.`,
 
   # Seed two partitions
   tierfs plant /var/lib/kafka orders-0 orders-1`,
-		Args:              between(0, 1+maxPlanted),
+		Args:              between(0, 1+daemon.MaxSeeded),
 		ValidArgsFunction: completeMounts,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			what.names = args[min(len(args), 1):]
@@ -92,7 +85,7 @@ seeded partition, tierfs removes that partition again. See docs/replicas.md.`,
 	cmd.Flags().StringVar(&what.plan, "reassignment", "", "seed all partitions that the kafka-reassign-partitions.sh plan in `FILE` assigns to this broker")
 	cmd.Flags().Var(topicFlag{&what.topic}, "topic", "seed the partitions of the topics that match `GLOB`, such as 'orders-*'")
 	cmd.Flags().Uint32Var(&number, "partition", 0, "with --topic or --reassignment: seed only partition `N` of each topic")
-	cmd.Flags().Uint32Var(&what.limit, "limit", 0, fmt.Sprintf("with --topic and no --reassignment: seed nothing if more than `N` partitions match (default %d)", maxPlanted))
+	cmd.Flags().Uint32Var(&what.limit, "limit", 0, fmt.Sprintf("with --topic and no --reassignment: seed nothing if more than `N` partitions match (default %d)", daemon.MaxSeeded))
 	cmd.Flags().BoolVar(&what.dryRun, "dry-run", false, "show what would be seeded, and change nothing")
 	cmd.Flags().StringArrayVar(&what.topicIDs, "topic-id", nil, "`TOPIC=ID` for a topic that was deleted and recreated; or @FILE with the output of kafka-topics.sh --describe")
 	return cmd
@@ -238,57 +231,4 @@ func (p *program) tellPlanted(result admin.PlantResult, what plantRequest) error
 		return fmt.Errorf("%d of %s cannot be seeded", refused, human.Quantity(int64(len(result.Partitions)), "partition"))
 	}
 	return nil
-}
-
-// Plant implements admin.Planter.
-func (d *daemon) Plant(ctx context.Context, what admin.PlantRequest, progress func(admin.Progress)) (admin.PlantResult, error) {
-	result := admin.PlantResult{Partitions: []admin.Planted{}}
-	if err := d.volume.CanPlant(ctx); err != nil {
-		return result, fmt.Errorf("%s: %w", d.cfg.Mount.Mountpoint, err)
-	}
-	found, present, err := d.findReplicas(ctx, what)
-	if err != nil {
-		return result, err
-	}
-	result.Present = present
-	total, done := int64(0), atomic.Int64{}
-	for _, f := range found {
-		total += int64(f.Segments)
-	}
-	for _, f := range found {
-		if f.Refused == "" && !what.DryRun {
-			if err := f.Plant(ctx, d.volume, func() { done.Add(1) }); ctx.Err() != nil {
-				return result, ctx.Err()
-			} else if what.Topic != "" && errors.Is(err, plant.ErrExists) { // the broker has made it meanwhile
-				result.Present = append(result.Present, f.Name)
-				continue
-			} else if err != nil {
-				f.Refused = err.Error()
-			}
-			progress(admin.Progress{Done: done.Load(), Total: total})
-		}
-		one := admin.Planted{Partition: f.Name, Volume: f.Volume, Segments: int64(f.Segments), Bytes: f.Bytes, Next: f.Next, Refused: f.Refused}
-		for _, finding := range f.Findings {
-			if finding.Text != f.Refused {
-				one.Notes += finding.Text + "\n"
-			}
-		}
-		result.Partitions = append(result.Partitions, one)
-	}
-	return result, nil
-}
-
-// findReplicas looks in the store for the partitions of a request. present are those that match its pattern and that the broker has.
-func (d *daemon) findReplicas(ctx context.Context, what admin.PlantRequest) (found []replica.Found, present []string, err error) {
-	o := replica.Options{Volume: d.volume, Store: d.access.Checks, Prefix: d.cfg.Store.Prefix, SharePrefix: settings.Sharing(d.cfg).Prefix, TopicIDs: what.TopicIDs}
-	if what.Topic == "" {
-		found, err = replica.Find(ctx, o, what.Partitions)
-		return found, nil, err
-	}
-	found, present, err = replica.FindMatching(ctx, o, func(p layout.Partition) bool { return settings.PartitionMatches(p, what.Topic, what.Number) })
-	if limit := int(cmp.Or(what.Limit, maxPlanted)); err == nil && len(found) > limit {
-		err = fmt.Errorf("--topic %q matches %d partitions that the broker does not have, and the limit is %d; "+
-			"nothing was seeded. Narrow the pattern, give the plan with --reassignment, or raise --limit", what.Topic, len(found), limit)
-	}
-	return found, present, err
 }

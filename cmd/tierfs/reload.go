@@ -2,25 +2,12 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"log/slog"
-	"os"
-	"slices"
-	"strings"
-	"sync"
-	"sync/atomic"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/config"
-	"github.com/tierfs/tierfs/holder"
-	"github.com/tierfs/tierfs/internal/settings"
-	"github.com/tierfs/tierfs/upload"
 )
 
 func (p *program) reloadCommand() *cobra.Command {
@@ -76,146 +63,5 @@ func printReloaded(w io.Writer, result admin.Reloaded) error {
 		text = "reloaded the settings; nothing has changed\n"
 	}
 	_, err := io.WriteString(w, text)
-	return err
-}
-
-// origin returns where the settings of this mount come from.
-func (d *daemon) origin() (o settingsOrigin, err error) {
-	fd, ok := d.keep.Take(keptOrigin)
-	if !ok {
-		return originFromHolder(d.keep)
-	}
-	f := os.NewFile(uintptr(fd), keptOrigin)
-	defer f.Close()
-	return o, json.NewDecoder(io.NewSectionReader(f, 0, 1<<20)).Decode(&o)
-}
-
-// originFromHolder finds the origin of the settings of a mount that an earlier version has made, in the command line of its holder.
-func originFromHolder(keep *holder.Keeper) (o settingsOrigin, err error) {
-	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", keep.PID()))
-	args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
-	if err != nil || keep.Kind() != holder.Process || len(args) < 2 || args[1] != "mount" {
-		return o, errors.New("the older version that created this mount did not record where its settings come from; unmount and mount once to enable reloading")
-	}
-	cmd := &cobra.Command{}
-	flags := addSettingFlags(cmd)
-	if err := cmd.ParseFlags(args[2:]); err != nil {
-		return o, err
-	}
-	in := flags.input(&program{environ: os.Environ()})
-	return settingsOrigin{File: in.File, Flags: in.Flags}, nil
-}
-
-// reloads is what a daemon needs to change its settings.
-type reloads struct {
-	changed    atomic.Pointer[config.Config] // nil before the first change
-	reloading  sync.Mutex                    // one reload at a time
-	level      *slog.LevelVar
-	loggedIdle []string // the idle rules that are in the log; guarded by reloading
-}
-
-// settings returns the settings as they are now.
-func (d *daemon) settings() *config.Config {
-	if c := d.changed.Load(); c != nil {
-		return c
-	}
-	return d.cfg
-}
-
-// Reload implements admin.Reloader.
-func (d *daemon) Reload(ctx context.Context) (admin.Reloaded, error) {
-	d.reloading.Lock()
-	defer d.reloading.Unlock()
-	from, err := d.origin()
-	if err != nil {
-		return admin.Reloaded{}, err
-	}
-	read, err := settings.Load(config.Input{File: from.File, Env: d.environ, Flags: from.Flags})
-	if err != nil {
-		return admin.Reloaded{}, fmt.Errorf("nothing was changed: %w", err)
-	}
-	before := d.settings()
-	changes := before.Changes(read, from.Fixed)
-	now, later := before.With(read, changes, config.AtOnce), before.With(read, changes, config.AtUpgrade)
-	if err := errors.Join(now.Validate(), later.Validate()); err != nil {
-		return admin.Reloaded{}, fmt.Errorf("nothing was changed: the new settings conflict with settings that only a new mount can change: %w", err)
-	}
-	listening := d.relisten(now.Admin.Listen)
-	if listening != nil { // mostly because another mount has the same settings: the others change all the same
-		now.Admin.Listen, later.Admin.Listen = before.Admin.Listen, before.Admin.Listen
-		changes = slices.DeleteFunc(changes, func(c config.Change) bool { return c.Path == "admin.listen" })
-	}
-	if err := d.apply(ctx, now, changes); err != nil {
-		return admin.Reloaded{}, fmt.Errorf("nothing was changed: %w", errors.Join(err, d.relisten(before.Admin.Listen)))
-	}
-	result := reloaded(changes)
-	result.Failed = message(listening)
-	result.Warnings = append(logDoubts(d.log, read), d.logIdleRules()...)
-	return result, keepSettings(d.keep, later)
-}
-
-// logDoubts logs the settings that are valid but look like mistakes, and returns a line for each.
-func logDoubts(log *slog.Logger, c *config.Config) (lines []string) {
-	for _, doubt := range c.Doubts() {
-		log.Warn("a setting looks like a mistake", "setting", doubt)
-		lines = append(lines, doubt.Error())
-	}
-	return lines
-}
-
-func reloaded(changes []config.Change) (r admin.Reloaded) {
-	lists := map[config.Effect]*[]admin.ChangedSetting{config.AtOnce: &r.Applied, config.AtUpgrade: &r.AtUpgrade, config.AtMount: &r.AtMount}
-	for _, c := range changes {
-		list := lists[c.Effect]
-		*list = append(*list, admin.ChangedSetting{Key: c.Path, Value: c.To, Before: c.From})
-	}
-	return r
-}
-
-// apply makes the daemon work with other settings. Only the store can fail, and it is the first.
-func (d *daemon) apply(ctx context.Context, c *config.Config, changes []config.Change) error {
-	for _, change := range changes {
-		if change.Effect == config.AtOnce && strings.HasPrefix(change.Path, "store.") {
-			if err := d.access.Renew(ctx, c); err != nil {
-				return fmt.Errorf("%s: %w; the old settings stay in use until a reload succeeds", change.Path, err)
-			}
-			break
-		}
-	}
-	d.changed.Store(c)
-	setLevel(d.level, c)
-	d.access.SetUploadDeadline(c)
-	d.cache.SetLimits(chunkcache.Limits{
-		Size: int64(c.Cache.Size), SizePercent: c.Cache.SizePercent, MaxObjects: c.Cache.MaxObjects,
-		Concurrency: c.Fetch.Concurrency, Bandwidth: int64(c.Fetch.Bandwidth),
-	})
-	d.background.Tune(upload.Tuning{
-		Concurrency: c.Upload.Concurrency, Bandwidth: int64(c.Upload.Bandwidth),
-		DiskHigh: c.Retention.DiskHighPercent, DiskLow: c.Retention.DiskLowPercent,
-	})
-	return nil
-}
-
-// hangup is what SIGHUP does.
-func (d *daemon) hangup() {
-	result, err := d.Reload(context.Background())
-	if err != nil {
-		d.log.Error("reloading the settings failed", "err", err)
-		return
-	}
-	if result.Failed != "" {
-		d.log.Error("a setting was not changed", "err", result.Failed)
-	}
-	d.log.Info("reloaded the settings", "changed", result.Applied, "with_the_next_upgrade", result.AtUpgrade, "with_the_next_mount", result.AtMount)
-}
-
-// relisten moves the page and the metrics to another address.
-func (d *daemon) relisten(address string) error {
-	before := d.admin.Address()
-	err := d.admin.Relisten(address,
-		func(fd int) error { return d.keep.Put(keptMonitoring, fd) }, func() error { return d.keep.Drop(keptMonitoring) })
-	if now := d.admin.Address(); now != before {
-		d.log.Info("the HTTP listener has a new address", "monitoring", now)
-	}
 	return err
 }

@@ -4,29 +4,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/metrics"
-	"github.com/tierfs/tierfs/upload"
 )
-
-// What a volume saves follows from the last comparison with the store, or from what the daemon has stored since if that is more.
-func TestSavedBytes(t *testing.T) {
-	kept := upload.Housekept{SharedBytes: 300, SharedPart: 100}
-	for _, c := range []struct {
-		kept  upload.Housekept
-		moved metrics.Moved
-		want  int64
-	}{
-		{upload.Housekept{}, metrics.Moved{}, 0},
-		{kept, metrics.Moved{}, 600},
-		{kept, metrics.Moved{UploadedBytes: 10}, 600},
-		{kept, metrics.Moved{UploadedBytes: 500, AdoptedBytes: 500}, 450},
-		{upload.Housekept{}, metrics.Moved{AdoptedBytes: 1}, 900},
-	} {
-		if got := savedBytes(900, c.kept, c.moved); got != c.want {
-			t.Errorf("%+v, %+v: %d, want %d", c.kept, c.moved, got, c.want)
-		}
-	}
-}
 
 // The status says with whom a volume shares, however many there are.
 func TestSharedWith(t *testing.T) {

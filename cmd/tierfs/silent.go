@@ -6,19 +6,7 @@ import (
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/human"
-	"github.com/tierfs/tierfs/internal/silent"
 )
-
-// silentList converts the silent volumes for the status.
-func silentList(volumes []silent.Volume) (list []admin.SilentVolume) {
-	for _, v := range volumes {
-		list = append(list, admin.SilentVolume{
-			Name: v.Name, Node: v.Node, Since: v.Since, Unmounted: v.Unmounted, Clone: v.Clone, Earlier: v.Earlier,
-			PinnedBytes: v.Pinned, Counted: v.Counted,
-		})
-	}
-	return list
-}
 
 // silentText describes a silent volume in one line.
 func silentText(v admin.SilentVolume, now time.Time) string {

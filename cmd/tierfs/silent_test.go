@@ -6,16 +6,15 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/silent"
 )
 
 // The status has one line for each silent volume, and does not show an unknown size as 0.
 func TestStatusPrintsSilentVolumes(t *testing.T) {
 	since := time.Now().Add(-75 * time.Hour)
-	s := admin.Status{SilentVolumes: silentList([]silent.Volume{
-		{Name: "kafka-3", Node: "3", Since: since, Pinned: 5 << 30, Counted: since},
+	s := admin.Status{SilentVolumes: []admin.SilentVolume{
+		{Name: "kafka-3", Node: "3", Since: since, PinnedBytes: 5 << 30, Counted: since},
 		{Name: "drill", Since: since, Unmounted: true, Clone: true},
-	})}
+	}}
 	var out strings.Builder
 	if err := printStatus(&out, &s); err != nil {
 		t.Fatal(err)

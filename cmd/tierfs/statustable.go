@@ -13,6 +13,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/internal/health"
 	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/reasons"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/tier"
 )
@@ -52,7 +53,7 @@ func (t statusTable) data(s *admin.Status) {
 	t.row("segments", "%s", counts(s.Segments, metrics.States()))
 	t.row("disk", "%s", diskUse(s.Disk))
 	for _, reason := range slices.Sorted(maps.Keys(s.NotEvictableBytes)) {
-		t.row("stays local", "%s: %s%s", human.Size(s.NotEvictableBytes[reason]), reasonLabel(reason),
+		t.row("stays local", "%s: %s%s", human.Size(s.NotEvictableBytes[reason]), reasons.Label(reason),
 			when(reason == string(tier.ReasonActive), " ("+health.LastSegments(s.Layout)+")"))
 	}
 	if s.Odd > 0 {
@@ -193,7 +194,7 @@ func printTopics(w io.Writer, topics []admin.Topic) error {
 			segments += n
 		}
 		fmt.Fprintf(table, "%s\t%d\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", printable(t.Name), t.Partitions, segments,
-			human.Size(t.LocalBytes), human.Size(t.RemoteBytes), human.Size(t.LagBytes), human.Size(t.CachedBytes), moment(t.OldestLocal), orElse(t.Rule, "-"), reasonLabel(t.Why))
+			human.Size(t.LocalBytes), human.Size(t.RemoteBytes), human.Size(t.LagBytes), human.Size(t.CachedBytes), moment(t.OldestLocal), orElse(t.Rule, "-"), reasons.Label(t.Why))
 	}
 	fmt.Fprintln(table, sizeLegend+"CACHED: the part of REMOTE that is in the chunk cache.")
 	return table.Flush()

@@ -51,7 +51,7 @@ func texts(root *cobra.Command) (map[string][]byte, error) {
 		files[name] = b.Bytes()
 	}
 	for _, page := range manual(root) {
-		files[page.path()] = []byte(page.text.String())
+		files[page.Path()] = []byte(page.String())
 	}
 	return files, nil
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/manpage"
 )
 
 // TestTexts guards that the packages explain every command that help lists, and every setting.
@@ -35,13 +36,13 @@ func TestTexts(t *testing.T) {
 		t.Errorf("the help lists %d commands:\n%s", len(listed), help)
 	}
 	for _, line := range listed {
-		if !strings.Contains(page("man/man8/tierfs-"+line[1]+".8"), escaped(line[2])) {
+		if !strings.Contains(page("man/man8/tierfs-"+line[1]+".8"), manpage.Escape(line[2])) {
 			t.Errorf("the page of %s does not say %q", line[1], line[2])
 		}
 	}
 	settings := page("man/man5/tierfs.toml.5")
 	for _, k := range config.Keys() {
-		if k.Path != "store.part_size" && !strings.Contains(settings, escaped(k.Help)) {
+		if k.Path != "store.part_size" && !strings.Contains(settings, manpage.Escape(k.Help)) {
 			t.Errorf("the page of settings does not say what %s is", k.Path)
 		}
 	}

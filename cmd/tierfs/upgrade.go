@@ -2,19 +2,13 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
-	"os/exec"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/fs"
-	"github.com/tierfs/tierfs/holder"
-	"github.com/tierfs/tierfs/internal/session"
 )
 
 func (p *program) upgradeCommand() *cobra.Command {
@@ -82,92 +76,4 @@ func (p *program) upgrade(ctx context.Context, c *admin.Client, binary string) e
 			before.Binary, before.Version, time.Since(began).Round(time.Millisecond))
 		return nil
 	}
-}
-
-// upgrade is a request to replace the binary of this process.
-type upgrade struct {
-	binary *os.File
-	failed chan error // receives the error if that fails
-}
-
-// checkPatience is how long `daemon --check` of a new binary may take.
-const checkPatience = 20 * time.Second
-
-// Upgrade implements admin.Daemon. It first asks the new binary whether it can read what this daemon
-// would leave to it.
-func (d *daemon) Upgrade(ctx context.Context, what admin.UpgradeRequest) (commit func() error, err error) {
-	if d.keep.Kind() == holder.None {
-		return nil, errors.New("this mount has no supervisor, so it cannot be upgraded in place; unmount, and mount again")
-	}
-	binary, err := os.Open(what.Binary)
-	if err != nil {
-		return nil, err
-	}
-	if err := d.askBinary(ctx, binary); err != nil {
-		return nil, errors.Join(err, binary.Close())
-	}
-	return func() error {
-		u := upgrade{binary, make(chan error, 1)}
-		defer binary.Close()
-		select {
-		case d.upgrades <- u:
-			return <-u.failed
-		case <-d.server.Done():
-			return errors.New("the directory was unmounted during the upgrade")
-		}
-	}, nil
-}
-
-// askBinary runs `daemon --check` of a binary. That reads the table and the settings, and fails if it cannot take the mount over.
-func (d *daemon) askBinary(ctx context.Context, binary *os.File) error {
-	ctx, cancel := context.WithTimeout(ctx, checkPatience)
-	defer cancel()
-	files := []*os.File{binary}
-	for _, name := range []string{keptTable, keptSettings} {
-		fd, err := inherit(d.keep, name)
-		if err != nil {
-			return err
-		}
-		f := os.NewFile(uintptr(fd), name)
-		defer f.Close()
-		files = append(files, f)
-	}
-	cmd := exec.CommandContext(ctx, "/proc/self/fd/3", "daemon", "--check")
-	cmd.Args[0], cmd.Env, cmd.ExtraFiles = binary.Name(), d.environ, files
-	var said strings.Builder
-	cmd.Stderr = &said
-	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("%s cannot take the mount over: %s (%w); the running version continues to serve it", binary.Name(), strings.TrimSpace(said.String()), err)
-	}
-	return nil
-}
-
-// Descriptors that askBinary gives to `tierfs daemon --check`.
-const (
-	checkedTable    = 4
-	checkedSettings = 5
-)
-
-// checkTakeover is `tierfs daemon --check`; see askBinary.
-func checkTakeover() error {
-	c, err := loadSettings(checkedSettings)
-	if err != nil {
-		return err
-	}
-	if c.Store.Backend == "sim" { // earlier versions had it
-		return errors.New("the store is in the running daemon's memory and would be lost; rehydrate everything, unmount, and mount with another store")
-	}
-	request, reply, err := session.InitOf(checkedTable)
-	if err != nil {
-		return err
-	}
-	return fs.CanTakeOver(request, reply)
-}
-
-// execute replaces the binary of this process. It returns only if that fails; then this process goes on serving.
-func (d *daemon) execute(u upgrade) error {
-	d.log.Info("handing the mount over", "binary", u.binary.Name())
-	d.flusher.Pause()
-	defer d.flusher.Resume()
-	return d.keep.Exec(int(u.binary.Fd()), []string{os.Args[0], "daemon", "--handed-over"}, d.environ)
 }

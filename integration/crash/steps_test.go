@@ -92,7 +92,7 @@ func literal(n ast.Node) string {
 // TestReleaseHasNoCrashPoints looks at what a tierfs is built of that somebody runs.
 func TestReleaseHasNoCrashPoints(t *testing.T) {
 	for tags, want := range map[string]bool{"": false, "crashpoints": true} {
-		out, err := exec.CommandContext(t.Context(), "go", "list", "-tags", tags, "-f", "{{.GoFiles}}", "../../cmd/tierfs").Output()
+		out, err := exec.CommandContext(t.Context(), "go", "list", "-tags", tags, "-f", "{{.GoFiles}}", "../../internal/crashpoint").Output()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,0 +1,63 @@
+package main
+
+import (
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/daemon"
+	"github.com/tierfs/tierfs/internal/flusher"
+)
+
+// daemonCommand is the process that a supervisor starts.
+func (p *program) daemonCommand() *cobra.Command {
+	var check, handedOver bool
+	cmd := &cobra.Command{
+		Use: "daemon", Hidden: true, Args: between(0, 0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if check {
+				return daemon.CheckTakeover()
+			}
+			return daemon.Serve(cmd.Context(), handedOver, p.daemonOptions())
+		},
+	}
+	cmd.Flags().BoolVar(&handedOver, "handed-over", false, "the previous daemon has executed this binary in place")
+	cmd.Flags().BoolVar(&check, "check", false, "only check whether this binary can take the mount over")
+	return cmd
+}
+
+// holderCommand is the process that a daemon starts when its supervisor has died.
+func (p *program) holderCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "holder", Hidden: true, Args: between(0, 0),
+		RunE: func(cmd *cobra.Command, _ []string) error { return daemon.Supervise(cmd.Context(), p.daemonOptions()) },
+	}
+}
+
+// flusherCommand is the helper process of package flusher.
+func (p *program) flusherCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: flusher.Command, Hidden: true, Args: between(0, 0),
+		RunE: func(*cobra.Command, []string) error { return flusher.Serve(os.Stdin, p.stdout) },
+	}
+}
+
+// daemonOptions returns the environment of a process that serves or supervises a mount.
+func (p *program) daemonOptions() daemon.Options {
+	name, _ := buildVersion()
+	return daemon.Options{
+		Version: name, RunDir: p.runDir, Environ: p.environ, Stderr: p.stderr, Starter: &p.starter,
+		ParseMountArgs: parseSettingFlags,
+	}
+}
+
+// parseSettingFlags returns the origin of the settings that a command line of `tierfs mount` gives.
+func parseSettingFlags(args []string) (config.Input, error) {
+	cmd := &cobra.Command{}
+	flags := addSettingFlags(cmd)
+	if err := cmd.ParseFlags(args); err != nil {
+		return config.Input{}, err
+	}
+	return flags.input(&program{environ: os.Environ()}), nil
+}

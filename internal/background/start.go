@@ -1,0 +1,87 @@
+package background
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"os/exec"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/exitcode"
+	"github.com/tierfs/tierfs/internal/logging"
+)
+
+// Start runs this binary with args, and returns when the mount serves reads. If the mount fails,
+// Start prints the reason to stderr and returns an [exitcode.ChildError]. Cancelling ctx stops the
+// startup.
+func Start(ctx context.Context, args, environ []string, log logging.Destination, stderr io.Writer) error {
+	ours, theirs, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	defer ours.Close()
+	cmd := exec.Command("/proc/self/exe", args...)
+	cmd.Args[0] = "tierfs"
+	cmd.Env = append(slices.Clone(environ), starterVariable+"=3")
+	cmd.ExtraFiles = []*os.File{theirs}
+	cmd.Stdout, cmd.Stderr = log.File, log.File
+	cmd.SysProcAttr = &unix.SysProcAttr{Setsid: true}
+	// What a shell has left open here, such as a pipe whose reader waits for its end, is not for the mount.
+	if err := unix.CloseRange(3, math.MaxInt32, unix.CLOSE_RANGE_CLOEXEC); err != nil {
+		return fmt.Errorf("close_range: %w", err)
+	}
+	err = cmd.Start()
+	theirs.Close()
+	if err != nil {
+		return fmt.Errorf("start the mount: %w", err)
+	}
+	return awaitMount(ctx, cmd, ours, log, stderr)
+}
+
+// awaitMount reads what a mount in the background says about its start.
+func awaitMount(ctx context.Context, cmd *exec.Cmd, from io.Reader, log logging.Destination, stderr io.Writer) error {
+	stop := context.AfterFunc(ctx, func() { _ = cmd.Process.Signal(unix.SIGTERM) }) // it may have ended
+	said, err := readStarter(from)
+	if err == nil && said == starterReady && stop() {
+		return cmd.Process.Release()
+	}
+	waitErr := cmd.Wait()
+	if exit := (*exec.ExitError)(nil); waitErr != nil && !errors.As(waitErr, &exit) {
+		return errors.Join(err, waitErr)
+	}
+	status := max(cmd.ProcessState.ExitCode(), 1)
+	switch {
+	case said == "" || said == starterReady:
+		said = fmt.Sprintf("the mount process exited with status %d before it was ready; %s", status, log.Hint)
+		if ctx.Err() != nil {
+			said = "stopped while starting"
+		}
+	case log.Shared: // the reason stands there already
+		return &exitcode.ChildError{Status: status}
+	}
+	fmt.Fprintln(stderr, "tierfs: "+said)
+	return &exitcode.ChildError{Status: status}
+}
+
+// readStarter returns what was said until the mount serves, or until its last process has ended.
+func readStarter(from io.Reader) (string, error) {
+	var said bytes.Buffer
+	part := make([]byte, 4096)
+	for said.String() != starterReady {
+		n, err := from.Read(part)
+		said.Write(part[:n])
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return "", err
+		}
+	}
+	return said.String(), nil
+}

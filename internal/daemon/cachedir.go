@@ -1,0 +1,138 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/durable"
+)
+
+// openCacheDir creates, opens and locks the cache's directory, before the mount covers its path.
+func openCacheDir(c *config.Config, root int) (int, error) {
+	fd, err := makeCacheDir(c, root)
+	if err != nil {
+		return -1, err
+	}
+	if err := lockCacheDir(c, fd); err != nil {
+		return -1, errors.Join(err, unix.Close(fd))
+	}
+	return fd, nil
+}
+
+// warnOfCachePath logs a warning if the cache's directory will be made together with the one above it: a disk may be missing there.
+func warnOfCachePath(c *config.Config, log *slog.Logger) {
+	if _, err := os.Stat(filepath.Dir(c.Cache.Path)); errors.Is(err, os.ErrNotExist) && ownCachePath(c) == "" {
+		log.Warn("creating the missing parent directory of the cache; if a disk belongs there, mount it, and the cache moves to that disk", "cache.path", c.Cache.Path)
+	}
+}
+
+// lockCacheDir locks a cache's directory. Two caches in one would delete each other's chunks.
+func lockCacheDir(c *config.Config, fd int) error {
+	if err := unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		return fmt.Errorf("cache.path = %q: another tierfs mount uses this cache directory; give each mount its own directory", c.Cache.Path)
+	}
+	return nil
+}
+
+// ownCachePath returns the cache's path below the source's .tierfs, "" if it is elsewhere.
+func ownCachePath(c *config.Config) string {
+	below, ok := strings.CutPrefix(c.Cache.Path, filepath.Join(c.Mount.Source, ".tierfs")+"/")
+	if !ok {
+		return ""
+	}
+	return below
+}
+
+func makeCacheDir(c *config.Config, root int) (int, error) {
+	state, err := durable.Mkdir(root, ".tierfs", 0o700)
+	if err != nil {
+		return -1, fmt.Errorf("%s/.tierfs: %w", c.Mount.Source, err)
+	}
+	defer unix.Close(state)
+	if ownCachePath(c) == "cache" {
+		fd, err := durable.Mkdir(state, "cache", 0o700)
+		if err != nil {
+			return -1, fmt.Errorf("%s: %w", c.Cache.Path, err)
+		}
+		return fd, nil
+	}
+	if err := os.MkdirAll(c.Cache.Path, 0o700); err != nil {
+		return -1, fmt.Errorf("cache.path: %w", err)
+	}
+	fd, err := unix.Open(c.Cache.Path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return -1, &os.PathError{Op: "open cache.path", Path: c.Cache.Path, Err: err}
+	}
+	return fd, nil
+}
+
+// cachePace is the time between two looks at the cache's directory.
+const cachePace = 5 * time.Second
+
+// keepCacheDir lets the cache go on when its directory was removed, and moves it when another one has taken its place: made anew, or of a disk that was
+// mounted late.
+func (d *daemon) keepCacheDir(ctx context.Context, pace time.Duration) {
+	said := ""
+	for tick := time.Tick(pace); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+		}
+		moved, err := d.renewCacheDir()
+		switch {
+		case err != nil && err.Error() != said:
+			said = err.Error()
+			d.log.Warn("the cache directory is gone and cannot be recreated; reads bypass the cache", "err", err)
+		case moved:
+			said = ""
+			d.log.Info("switched to a new cache directory", "cache.path", d.cfg.Cache.Path)
+		}
+	}
+}
+
+// renewCacheDir replaces the cache's directory if another one, or none, has its path.
+func (d *daemon) renewCacheDir() (moved bool, err error) {
+	var has, named unix.Stat_t
+	if err := unix.Fstat(d.cache.Dir(), &has); err != nil {
+		return false, err
+	}
+	at, path := unix.AT_FDCWD, d.cfg.Cache.Path
+	if below := ownCachePath(d.cfg); below != "" { // the path leads into the mount
+		at, path = d.source.FD, filepath.Join(".tierfs", below)
+	}
+	err = unix.Fstatat(at, path, &named, 0)
+	switch {
+	case err == nil && named.Dev == has.Dev && named.Ino == has.Ino:
+		return false, nil
+	case err == unix.ENOENT && has.Nlink > 0: // it was renamed
+		return false, nil
+	case err == unix.ENOENT:
+		err = unix.Mkdirat(at, path, 0o700) // not its parents: a disk may be missing there
+	}
+	if err != nil {
+		return false, fmt.Errorf("cache.path %s: %w", d.cfg.Cache.Path, err)
+	}
+	next, err := unix.Openat(at, path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return false, fmt.Errorf("cache.path %s: %w", d.cfg.Cache.Path, err)
+	}
+	defer unix.Close(next)
+	if err := lockCacheDir(d.cfg, next); err != nil {
+		return false, err
+	}
+	// The cache goes on with the same descriptor. It fetches again what it does not find.
+	if err := unix.Dup3(next, d.cache.Dir(), unix.O_CLOEXEC); err != nil {
+		return false, fmt.Errorf("replace the cache directory: %w", err)
+	}
+	return true, d.keep.Put(keptCache, d.cache.Dir())
+}

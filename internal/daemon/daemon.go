@@ -1,0 +1,393 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/fs"
+	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/cgroup"
+	"github.com/tierfs/tierfs/internal/crashpoint"
+	"github.com/tierfs/tierfs/internal/flusher"
+	"github.com/tierfs/tierfs/internal/history"
+	"github.com/tierfs/tierfs/internal/preflight"
+	"github.com/tierfs/tierfs/internal/session"
+	"github.com/tierfs/tierfs/internal/settings"
+	"github.com/tierfs/tierfs/internal/storeconn"
+	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/upload"
+)
+
+// daemon is one mount with everything that belongs to it. It implements admin.Daemon for
+// its control socket.
+type daemon struct {
+	options    Options
+	cfg        *config.Config
+	log        *slog.Logger
+	step       func(string) // of tier.Options
+	registry   *prometheus.Registry
+	metrics    *metrics.Metrics
+	source     *preflight.Source
+	access     *storeconn.Conn
+	cache      *chunkcache.Cache
+	volume     *tier.Volume
+	background *upload.Background
+	manifests  *upload.Manifests
+	server     *fs.Server
+	admin      *admin.Server
+
+	keep      *holder.Keeper
+	table     *session.Table
+	takeover  bool // this process has taken the mount over from another one
+	ended     bool // the mount is gone
+	withdrawn bool // the store has nothing left of the volume
+	drained   bool // at the takeover no request was left unanswered
+	upgrades  chan upgrade
+	writes    writes
+	dirty     int64 // bytes that the kernel may gather; 0: it gathers none
+	flusher   *flusher.Flusher
+	reloads
+
+	memory         cgroup.MemoryLimit // at startup; the cache's buffers are sized by it
+	limits         *cgroup.Watcher    // has the current memory limit
+	limitChanged   chan struct{}      // tells the server of a new memory limit
+	sysWasReadOnly bool               // at startup
+
+	began       time.Time                 // when this process began to serve
+	pausedSince atomic.Pointer[time.Time] // when this process was told to pause; nil: it was not
+
+	history history.History
+
+	setAside func() []string // lists the directories of repaired offset gaps
+
+	closers []func() error // in the order in which things were opened
+}
+
+// opened adds a function that close will call.
+func (d *daemon) opened(f func() error) { d.closers = append(d.closers, f) }
+
+// close closes everything, in reverse order. The mount is gone by then.
+func (d *daemon) close() error {
+	var errs []error
+	for i := len(d.closers) - 1; i >= 0; i-- {
+		errs = append(errs, d.closers[i]())
+	}
+	d.closers = nil
+	return errors.Join(errs...)
+}
+
+// startDaemon mounts, or takes a mount over. If mounting fails, the source is as it was:
+// nothing is changed before the settings, the source and (at a volume's first mount) the
+// store have been checked, and later changes are undone. If a takeover fails, the holder
+// keeps everything for the next daemon.
+func (p *process) startDaemon(ctx context.Context, keep *holder.Keeper, c *config.Config, log *slog.Logger) (_ *daemon, err error) {
+	d := &daemon{
+		cfg: c, log: log, keep: keep, takeover: keep.Has(keptFuse), drained: p.handedOver, options: p.Options, upgrades: make(chan upgrade),
+		step: crashpoint.Hook(p.Environ, p.Stderr, keep.PID()), registry: prometheus.NewRegistry(), reloads: reloads{level: &p.level},
+	}
+	d.sysWasReadOnly = preflight.SysReadOnly()
+	d.flusher = flusher.New(c.Mount.Mountpoint, p.Environ, d.log)
+	d.opened(d.flusher.Close)
+	d.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	d.metrics = metrics.New(d.registry)
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, d.close())
+		}
+		if err != nil && !d.takeover {
+			err = errors.Join(err, d.dropKept())
+		}
+	}()
+	if err := d.findMemoryLimit(); err != nil {
+		return nil, err
+	}
+	if err := d.openSource(); err != nil {
+		return nil, err
+	}
+	volume := storeconn.Volume{Root: d.source.FD, Known: d.source.Known, Takeover: d.takeover}
+	if d.access, err = storeconn.Connect(ctx, c, volume, d.metrics, log); err != nil {
+		return nil, err
+	}
+	d.opened(d.access.Close)
+	raiseFileLimit(log)
+	if err := d.openVolume(ctx); err != nil {
+		return nil, err
+	}
+	if err := d.listen(); err != nil {
+		return nil, err
+	}
+	if err := ctx.Err(); err != nil && !d.takeover {
+		return nil, fmt.Errorf("stopped while starting: %w", err)
+	}
+	if err := d.mount(ctx); err != nil {
+		return nil, err
+	}
+	d.serve()
+	return d, nil
+}
+
+// openSource opens the source and the table, or inherits those of the previous daemon.
+func (d *daemon) openSource() (err error) {
+	if d.takeover {
+		d.source, err = inheritSource(d.keep)
+	} else {
+		d.source, err = preflight.Open(d.cfg, d.log)
+	}
+	if err != nil {
+		return err
+	}
+	d.opened(d.releaseSource)
+	d.table, err = d.openTable()
+	if err != nil {
+		return err
+	}
+	d.opened(d.table.Close)
+	if d.takeover {
+		return nil
+	}
+	return errors.Join(d.keep.Put(keptSource, d.source.FD), d.keep.Put(keptTable, d.table.FD()))
+}
+
+func (d *daemon) openTable() (*session.Table, error) {
+	if !d.takeover {
+		return session.NewTable()
+	}
+	fd, err := inherit(d.keep, keptTable)
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(fd) // OpenTable has its own
+	return session.OpenTable(fd)
+}
+
+// openVolume opens the chunk cache and the volume.
+func (d *daemon) openVolume(ctx context.Context) error {
+	if !d.takeover {
+		if err := d.takeUp(); err != nil {
+			return err
+		}
+	}
+	if err := d.repairGaps(ctx); err != nil {
+		return err
+	}
+	dir, err := d.openCacheDir()
+	if err != nil {
+		return err
+	}
+	d.opened(func() error { return unix.Close(dir) })
+	if d.cache, err = openCache(d.cfg, d.memory.Bytes, dir, d.access.Store, d.metrics, d.log); err != nil {
+		return err
+	}
+	d.opened(d.closeCache)
+	d.volume, err = d.openTier(ctx)
+	if err != nil {
+		return err
+	}
+	d.opened(d.volume.Close)
+	if d.takeover {
+		return nil
+	}
+	return d.keep.Put(keptLock, d.volume.LockFD())
+}
+
+// closeCache closes the cache. It only logs an error: the mount ends well without the saved access times.
+func (d *daemon) closeCache() error {
+	if err := d.cache.Close(); err != nil {
+		d.log.Warn("cannot save the access times of cached chunks; after the next startup, the cache orders them by age", "err", err)
+	}
+	return nil
+}
+
+func (d *daemon) openCacheDir() (int, error) {
+	if d.takeover {
+		return inherit(d.keep, keptCache)
+	}
+	dir, err := openCacheDir(d.cfg, d.source.FD)
+	if err == nil {
+		err = d.keep.Put(keptCache, dir)
+	}
+	return dir, err
+}
+
+// listen opens the sockets. It is called before the mount, because that cannot be undone
+// once a process uses it.
+func (d *daemon) listen() (err error) {
+	o := admin.Options{
+		Daemon: d, RunDir: d.options.RunDir, Volume: d.volume.Identity().ID, Listen: d.cfg.Admin.Listen,
+		Metrics: d.registry, Ready: d.ready, Log: d.log,
+	}
+	for name, file := range map[string]**os.File{keptControl: &o.Control, keptMonitoring: &o.Monitoring} {
+		if fd, ok := d.keep.Take(name); ok {
+			*file = os.NewFile(uintptr(fd), name)
+		}
+	}
+	if d.admin, err = admin.Listen(o); err != nil {
+		return err
+	}
+	d.opened(d.admin.Close)
+	if d.takeover {
+		return nil
+	}
+	return d.admin.Lend(
+		func(fd int) error { return d.keep.Put(keptControl, fd) },
+		func(fd int) error { return d.keep.Put(keptMonitoring, fd) },
+	)
+}
+
+// mount closes the source and mounts. It is the last step that can fail.
+func (d *daemon) mount(ctx context.Context) error {
+	if !d.takeover { // a takeover leaves it closed: the disk may be read-only by now
+		if err := d.closeSource(); err != nil {
+			return err
+		}
+	}
+	root, err := d.volume.RootAttr()
+	if err != nil {
+		return err
+	}
+	o := fs.Options{
+		Root:        d.source.FD,
+		Volume:      d.volume,
+		Mountpoint:  d.cfg.Mount.Mountpoint,
+		FsName:      d.admin.Name(),
+		ReadAhead:   int64(d.cfg.Mount.ReadAhead),
+		RootAttr:    fs.RootAttr(root),
+		SetRootAttr: func(a fs.RootAttr) error { return d.volume.SetRootAttr(tier.RootAttr(a)) },
+		Table:       d.table,
+		Keeper:      d.keep,
+		Alive:       d.alive,
+		MaxDirty:    d.dirty, // ignored by a kernel without such a limit
+		Opened:      func(fuse int) error { return d.keep.Put(keptFuse, fuse) },
+		Log:         d.log,
+		Metrics:     d.metrics.Fuse,
+	}
+	o.DirtyRoom, o.DirtyRoomChanged, o.LowMemory = d.dirtyRoom(), d.limitChanged, isLowMemory(d.memory.Bytes)
+	var why string
+	if o.Writeback, why = d.gathers(); !o.Writeback && d.cfg.Mount.Writes == writeback && !d.takeover {
+		return d.recordWriteMode(why)
+	}
+	if o.Crash, err = watchCrashes(d.keep); err != nil {
+		d.log.Warn("cannot track requests across crashes; a poison request that crashes or hangs every daemon will not be detected", "err", err)
+	}
+	if d.takeover {
+		if o.Fuse, err = inherit(d.keep, keptFuse); err != nil {
+			return err
+		}
+		o.Drained = d.drained
+		d.server, err = fs.TakeOver(ctx, o)
+	} else {
+		d.server, err = fs.Mount(ctx, o)
+	}
+	if err != nil {
+		return err
+	}
+	if err := d.recordWriteMode(why); err != nil {
+		return errors.Join(err, d.server.Unmount())
+	}
+	return nil
+}
+
+// serve starts the background and the control socket.
+func (d *daemon) serve() {
+	d.began = time.Now()
+	d.background = newBackground(d)
+	d.manifests = d.background.Manifests(d.cfg.Housekeeping.ManifestUploadInterval.Std())
+	if d.table.Paused() {
+		d.background.Pause()
+	}
+	d.metrics.Tier.Collect(d.snapshot)
+	if d.takeover {
+		d.metrics.Fuse.Takeovers(d.table.Takeovers())
+	}
+	d.admin.Serve()
+	d.opened(d.runBackground())
+}
+
+// runBackground starts the loops that use the store. The returned function ends them and waits.
+func (d *daemon) runBackground() (stop func() error) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	var result error
+	running.Go(func() { result = d.background.Run(ctx) })
+	running.Go(func() { d.manifests.Run(ctx) })
+	running.Go(func() { d.source.WatchNestedLogs(ctx, d.cfg, d.log) })
+	running.Go(func() { d.remember(ctx) })
+	running.Go(func() { d.access.Recheck(ctx) })
+	running.Go(func() { d.followMemoryLimit(ctx) })
+	running.Go(func() {
+		tuneCollector(ctx, time.Tick(garbagePause), func() bool { return isLowMemory(d.limits.Limit().Bytes) })
+	})
+	if d.source.Known {
+		running.Go(func() { d.access.ProbeUntilReachable(ctx) })
+	}
+	return func() error {
+		cancel()
+		running.Wait()
+		return result
+	}
+}
+
+// newBackground returns the background with the options from the settings.
+func newBackground(d *daemon) *upload.Background {
+	c := d.cfg
+	return upload.New(upload.Options{
+		Volume:            d.volume,
+		Store:             d.access.Uploads,
+		Features:          d.access.Features,
+		Away:              d.access.BreakerOpen,
+		VerifyAlways:      c.Store.VerifyUploads == "always",
+		ConditionalWrites: c.Store.ConditionalWrites,
+		StorageClass:      c.Store.StorageClass(),
+		Concurrency:       c.Upload.Concurrency,
+		BackoffMax:        c.Upload.LoopBackoffMax.Std(),
+		SegmentTimeout:    c.Upload.SegmentTimeout.Std(),
+		Bandwidth:         int64(c.Upload.Bandwidth),
+		Retention: upload.Retention{
+			For:      d.rule,
+			DiskHigh: c.Retention.DiskHighPercent,
+			DiskLow:  c.Retention.DiskLowPercent,
+		},
+		DeleteBatch:  c.Retention.DeleteBatchPerPass,
+		Housekeeping: d.housekeeping(),
+		Log:          d.log,
+		Metrics:      d.metrics.Upload,
+	})
+}
+
+// rule returns the retention of a topic from the settings.
+func (d *daemon) rule(topic string) upload.Rule { return settings.Retention(d.settings(), topic) }
+
+// raiseFileLimit raises the limit of open files to the maximum, and warns if that is low.
+func raiseFileLimit(log *slog.Logger) {
+	limit, err := holder.RaiseFileLimit()
+	switch {
+	case err != nil:
+		log.Warn("cannot raise the open file limit", "err", err)
+	case limit < 65536:
+		log.Warn("the open file limit is too low for a broker; raise LimitNOFILE", "limit", limit)
+	}
+}
+
+// inheritSource returns the backing directory of a mount that is taken over. It uses the previous
+// daemon's descriptor, because the path leads into the mount.
+func inheritSource(keep *holder.Keeper) (*preflight.Source, error) {
+	fd, err := inherit(keep, keptSource)
+	if err != nil {
+		return nil, err
+	}
+	return &preflight.Source{FD: fd, Known: true}, nil
+}

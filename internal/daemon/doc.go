@@ -1,0 +1,12 @@
+// Package daemon runs one mount from startup to unmount. It wires the store, the chunk cache, the
+// volume, the background loops, the FUSE server and the control socket together, and decides
+// nothing about segments.
+//
+// [Mount] is the entry point. Unless systemd keeps the mount's descriptors, the calling process
+// becomes the supervisor (package holder) and starts this binary again, which calls [Serve]. A
+// daemon that replaces a crashed or upgraded daemon inherits those descriptors and takes the mount
+// over. A daemon whose supervisor dies starts a new supervisor, which calls [Supervise].
+//
+// A failed first mount leaves the backing directory as it was. A failed takeover leaves every
+// descriptor with the supervisor, for the next daemon.
+package daemon

@@ -1,0 +1,193 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/reserve"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/mountinfo"
+	"github.com/tierfs/tierfs/tier"
+)
+
+// takeUp makes the source one of tierfs': with a guard against brokers that start on it bare, and with
+// what an earlier mount has left for this one.
+func (d *daemon) takeUp() error {
+	// The guard comes first: on some file systems the older of two names is read first.
+	if err := source.Guard(d.source.FD, d.readme()); err != nil {
+		if !reserve.NoSpace(err) || !d.source.Known {
+			return fmt.Errorf("%s: %w", d.cfg.Mount.Source, err)
+		}
+		d.log.Warn("the disk or a quota has no space for the guard directory that stops a broker from starting without tierfs", "source", d.cfg.Mount.Source, "err", err)
+	}
+	if err := source.Return(d.source.FD); err != nil {
+		return fmt.Errorf("%s: %w", d.cfg.Mount.Source, err)
+	}
+	return nil
+}
+
+// closeSource closes the source to all but root, just before the mount covers it.
+func (d *daemon) closeSource() error {
+	if err := d.volume.CloseSource(); err != nil {
+		return err
+	}
+	returned, err := source.ReturnRecoveryPoints(d.source.FD)
+	if err != nil {
+		d.log.Warn("Kafka's recovery points could not be restored; Kafka may read every segment at startup", "source", d.cfg.Mount.Source, "err", err)
+	}
+	if returned {
+		d.log.Info("restored Kafka's recovery points, which a broker startup without the mount had emptied", "source", d.cfg.Mount.Source)
+	}
+	return nil
+}
+
+// readme is what an operator reads who looks at the source while nothing is mounted.
+func (d *daemon) readme() string {
+	const text = `Do not start the broker on this directory, and do not remove anything here.
+
+%[1]s
+belongs to a broker whose old log segments are in an object store:
+%[3]s
+Those segments are not on this disk. tierfs provides the whole log, but it is not mounted now.
+Without the mount, %[4]s treat the old segments as lost and drop them from the log.
+
+What to do:
+
+    tierfs mount %[1]s%[2]s       (with the usual settings; or start its systemd unit)
+
+and then start the broker.
+
+These lines in a broker's log also mean that tierfs is not mounted:
+
+    %[5]s
+
+chown, chmod and rm do not help. If no segment is evicted, an unmount returns the log directory
+to the broker automatically, and removes this guard directory.
+`
+	point := ""
+	if d.cfg.Mount.Mountpoint != d.cfg.Mount.Source {
+		point = " " + d.cfg.Mount.Mountpoint
+	}
+	var brokers, lines []string
+	for _, b := range layout.Brokers() {
+		if b.Kind() != layout.Generic {
+			brokers = append(brokers, b.Name())
+			lines = append(lines, b.UnmountedErrors(d.cfg.Mount.Source)...)
+		}
+	}
+	return fmt.Sprintf(text, d.cfg.Mount.Source, point, d.access.Location, strings.Join(brokers, " and "), strings.Join(lines, "\n    "))
+}
+
+// A machine that shuts down waits for what an unmount still does in the store.
+const (
+	withdrawTime = time.Minute      // at most for deletions
+	manifestTime = 10 * time.Second // at most for the last sign of life and the last manifests
+)
+
+// finishManifests lets the store know what it has of the volume, once the mount is gone.
+func (d *daemon) finishManifests() {
+	ctx, cancel := context.WithTimeout(context.Background(), manifestTime)
+	defer cancel()
+	d.manifests.Finish(ctx)
+}
+
+// withdraw removes what the store has of a volume whose topics have all left tiering, once the mount is gone.
+func (d *daemon) withdraw() {
+	if !d.unmounted() {
+		return
+	}
+	d.finishManifests()
+	if d.table.Paused() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), withdrawTime)
+	defer cancel()
+	var err error
+	d.withdrawn, err = d.volume.Withdraw(ctx)
+	const (
+		left = "tiering is off for all topics, but the store still has objects of the volume"
+		byGC = "if no other copy of this directory needs them, run this command after 15 minutes, with the mount's store settings and credentials that allow deletion"
+	)
+	log := d.log.With("store", d.access.Location)
+	gc := "tierfs gc --from STORE --yes " + d.volume.Identity().Name
+	switch {
+	case err == nil && d.withdrawn:
+		log.Info("the volume was removed from the store; objects that it shared now belong to the remaining volumes")
+	case err == nil: // some topic is still tiered
+	case errors.Is(err, tier.ErrNotOwner): // another mount may need them
+		log.Warn(left+"; only its owner deletes them", "err", err)
+	case d.withdrawn:
+		log.Warn(left+"; "+byGC, "command", gc, "err", err)
+	default: // .tierfs keeps what is left to do
+		log.Warn(left+"; to delete them, mount and unmount again, or, "+byGC, "command", gc, "err", err)
+	}
+}
+
+// releaseSource ends the use of the source. A directory that is not mounted any more, or never was, is given
+// back to its broker, as far as all of its segments are there. But a start that fails on what an older version has left
+// changes nothing: that version must be able to go on with it.
+func (d *daemon) releaseSource() error {
+	var err error
+	switch {
+	case !d.unmounted():
+	case d.source.Older && !d.ended:
+		err = source.Unguard(d.source.FD)
+	default:
+		d.leave()
+	}
+	return errors.Join(err, unix.Close(d.source.FD))
+}
+
+// unmounted says whether nothing of the mount is left. A takeover that fails leaves it to the next daemon.
+func (d *daemon) unmounted() bool {
+	if d.takeover && !d.ended {
+		return false
+	}
+	if d.server == nil {
+		return true
+	}
+	m, mounted, err := mountinfo.At(d.cfg.Mount.Mountpoint)
+	return err == nil && (!mounted || m.Source != d.admin.Name())
+}
+
+// leave says what the broker may do now.
+func (d *daemon) leave() {
+	path := d.cfg.Mount.Source
+	left, err := source.Leave(context.Background(), d.source.FD)
+	switch {
+	case err != nil:
+		d.log.Warn("the backing directory may remain inaccessible to the broker; to fix that, mount and unmount again", "source", path, "err", err)
+	case !d.ended: // the start has failed, and says why
+	case left.Evicted > 0:
+		if err := d.keepCopy(); err != nil {
+			d.log.Warn("the backup copy of .tierfs could not be updated; keep your own backup", "source", path, "err", err)
+		}
+		segments := any(left.Evicted)
+		if left.More {
+			segments = fmt.Sprint(left.Evicted, " or more")
+		}
+		d.log.Warn("do not start the broker on this directory before the next `tierfs mount`: evicted segments are only in the store",
+			"source", path, "segments", segments, "first", left.First)
+	case left.Uploads:
+		d.log.Info("no segment is evicted: the broker may also run without tierfs; .tierfs records the uploads for the next mount", "source", path)
+	case d.withdrawn:
+		d.log.Info("tiering is off for all topics: the backing directory is a plain directory again", "source", path)
+	default:
+		d.log.Info("nothing was uploaded: the backing directory is as it was before the mount", "source", path)
+	}
+}
+
+// keepCopy renews what the guard keeps, after a mount that served: state over which a start fails must not replace a good copy.
+func (d *daemon) keepCopy() error {
+	// The guard may be missing: the mount was begun by an older version, or on a full disk.
+	if err := source.Guard(d.source.FD, d.readme()); err != nil {
+		return err
+	}
+	return errors.Join(source.SaveState(d.source.FD), source.SaveRecoveryPoints(d.source.FD))
+}

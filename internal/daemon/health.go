@@ -1,0 +1,109 @@
+package daemon
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/fs"
+	"github.com/tierfs/tierfs/internal/health"
+	"github.com/tierfs/tierfs/internal/reserve"
+	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/dirstore"
+	"github.com/tierfs/tierfs/tier"
+	"github.com/tierfs/tierfs/upload"
+)
+
+// tellCondition adds to a status how the mount is, and at last what is wrong with it.
+func (d *daemon) tellCondition(s *admin.Status, b *upload.Status) {
+	now := time.Now()
+	s.Started = d.began
+	s.SetAside = d.setAside()
+	s.Fenced, s.SilentVolumes = b.Fenced, silentList(b.Silent)
+	for _, dir := range slices.Sorted(maps.Keys(b.Strays)) {
+		s.Strays = append(s.Strays, admin.Stray{Path: dir, RemoteBytes: b.Strays[dir]})
+	}
+	s.Disowned = errors.Is(b.Owner, tier.ErrNotOwner)
+	if since := d.pausedSince.Load(); b.Paused && since != nil {
+		s.PausedSince = *since
+	}
+	s.WaitingSince = make(map[string]time.Time)
+	for why, since := range b.WaitingSince {
+		s.WaitingSince[string(why)] = since
+	}
+	s.Disk = d.disk()
+	s.Host = d.hostStatus()
+	if r := d.server.ReadFailures(); r.Reads > 0 {
+		s.FailedReads = admin.FailedReads{Reads: r.Reads, Since: r.Since, Last: r.Last, File: r.File, Error: message(r.Err)}
+		s.FailedReads.Unavailable, s.FailedReads.Unreadable = readSeries(r.Unavailable), readSeries(r.Unreadable)
+	}
+	if since, err := d.access.Failing(); err != nil {
+		s.Store.Cause, s.Store.Since = causeOf(err), since
+	}
+	s.Problems = health.Problems(s, now)
+}
+
+// readSeries converts the file system's counts for the status.
+func readSeries(r *fs.ReadFailures) admin.ReadSeries {
+	if r == nil {
+		return admin.ReadSeries{}
+	}
+	return admin.ReadSeries{Reads: r.Reads, Since: r.Since, Last: r.Last, File: r.File, Error: message(r.Err)}
+}
+
+// snapshot is what a scrape reads. It says the same as the status.
+func (d *daemon) snapshot() metrics.Snapshot {
+	b := d.background.Status()
+	out, s := b.Snapshot(), d.statusOf(&b, false)
+	out.Bytes, out.Version = s.Bytes, s.Version
+	out.Reachable, out.ReadFailures = s.Store.Reachable, s.FailedReads.Reads
+	out.Disk = metrics.Disk{Size: s.Disk.Size, Used: s.Disk.Used, Full: s.Disk.Full}
+	for _, kind := range health.Kinds() {
+		found := slices.ContainsFunc(s.Problems, func(p admin.Problem) bool { return p.Code == kind.Code })
+		out.Problems = append(out.Problems, metrics.Problem{Code: kind.Code, Severity: string(kind.Severity), Found: found})
+	}
+	return out
+}
+
+// fullBelow is how many bytes of the disk have to be free for it not to count as full, where no reserve says so.
+const fullBelow = 1 << 20
+
+// disk says how full the disk of the source is.
+func (d *daemon) disk() admin.Disk {
+	space, err := reserve.SpaceOf(d.volume.StateDir())
+	if err != nil {
+		return admin.Disk{Full: true, FullWhy: err.Error()}
+	}
+	used := space.Size - space.Free
+	disk := admin.Disk{
+		Size: used + space.Available, Used: used, Available: space.Available,
+		HighPercent: d.settings().Retention.DiskHighPercent, LowPercent: d.settings().Retention.DiskLowPercent,
+	}
+	switch {
+	case d.volume.Full():
+		disk.Full, disk.FullWhy = true, d.volume.WhyFull().Error()
+	case space.Available < fullBelow:
+		disk.Full, disk.FullWhy = true, unix.ENOSPC.Error()
+	}
+	return disk
+}
+
+// causeOf returns the kind of a store's error, as admin.Store has it.
+func causeOf(err error) string {
+	for _, c := range []struct {
+		err  error
+		name string
+	}{
+		{dirstore.ErrNotMounted, "unmounted"}, {objstore.ErrAuth, "auth"}, {objstore.ErrConfig, "settings"}, {objstore.ErrThrottled, "throttled"},
+	} {
+		if errors.Is(err, c.err) {
+			return c.name
+		}
+	}
+	return "away"
+}

@@ -1,0 +1,21 @@
+package daemon
+
+import "github.com/tierfs/tierfs/upload"
+
+// housekeeping returns what the settings say of comparisons of the store with the volume's records.
+func (d *daemon) housekeeping() upload.Housekeeping {
+	c := &d.cfg.Housekeeping
+	return upload.Housekeeping{
+		Store:          d.access.Checks,
+		Prefix:         d.cfg.Store.Prefix,
+		Interval:       c.Interval.Std(),
+		Requests:       c.RequestQuota,
+		SweepInterval:  c.OrphanSweepInterval.Std(),
+		MinAge:         c.OrphanMinAge.Std(),
+		VerifyInterval: c.VerifyInterval.Std(),
+		IdleTimeout:    c.IdleTimeout.Std(),
+		IdleRate:       c.IdleThresholdRPS,
+		Answered:       d.metrics.Fuse.Answered,
+		Metrics:        d.metrics.Housekeeping,
+	}
+}

@@ -1,0 +1,129 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math"
+	"os"
+	"runtime/debug"
+	"sync"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/cgroup"
+	"github.com/tierfs/tierfs/internal/human"
+)
+
+// A control group may limit the memory of the broker and of tierfs together. What the kernel has gathered for the mount takes up a part of it until this
+// process has written it below, for which it needs memory itself. If there was none, both would wait for each other.
+const (
+	// leastMemory is the lowest limit in bytes with which tierfs mounts. Three writers that were faster than the disk still had their full speed with half of it.
+	leastMemory = 96 << 20
+	// The kernel may gather 1/gatheredShare of the memory that programs leave free. The requests that bring it here need as much again, and the rest is for
+	// the pages of the files below. With a half instead of a quarter, writers were half as fast.
+	gatheredShare = 4
+
+	// What is being fetched from the store may take mostFetched bytes, or 1/fetchShare of the limit if that is less. What is known of the cache's chunks
+	// may take cache.memory, or 1/indexShare of the limit.
+	mostFetched = 32 << 20
+	fetchShare  = 16
+	indexShare  = 8
+
+	// lowMemory is the limit in bytes below which reads of evicted data save memory instead of time. Chunks then have smallChunk bytes: one that is larger
+	// than its share of the memory is still fetched and written whole.
+	lowMemory  = 256 << 20
+	smallChunk = 1 << 20
+)
+
+// limited returns the lower one of most and share. A share of 0 means that there is no limit.
+func limited(most, share int64) int64 {
+	if share == 0 {
+		return most
+	}
+	return min(most, share)
+}
+
+// isLowMemory reports whether a memory limit is below lowMemory. 0 means that there is none.
+func isLowMemory(limit int64) bool { return limit > 0 && limit < lowMemory }
+
+// fetchSizes returns the size of the cache's chunks and the memory for its fetches under a memory limit, in bytes. chunk is the size in the settings.
+func fetchSizes(chunk, limit int64) (chunkSize, buffers int64) {
+	if isLowMemory(limit) {
+		return smallChunk, limit / fetchShare / 2
+	}
+	return chunk, limited(mostFetched, limit/fetchShare)
+}
+
+// findMemoryLimit finds the memory limit of this process, and fails if that is too low for a mount.
+func (d *daemon) findMemoryLimit() (err error) {
+	if d.limits, err = cgroup.NewWatcher(); err != nil {
+		d.log.Warn("cannot read the memory limit of this process; with a low limit, writes may hang", "err", err)
+	}
+	d.memory, d.limitChanged = d.limits.Limit(), make(chan struct{}, 1)
+	if limit := d.memory.Bytes; limit > 0 && limit < leastMemory && !d.takeover {
+		return fmt.Errorf("the memory limit of %s in %s is too low: tierfs needs %s, plus "+
+			"the broker's memory if the broker shares the limit; raise the limit",
+			human.Size(limit), d.memory.File, human.Size(leastMemory))
+	}
+	limitHeap(d.memory.Bytes)
+	return nil
+}
+
+// followMemoryLimit adapts the cap on dirty pages and the heap to each new limit until ctx ends.
+func (d *daemon) followMemoryLimit(ctx context.Context) {
+	d.limits.Run(ctx, func(limit cgroup.MemoryLimit) {
+		select {
+		case d.limitChanged <- struct{}{}:
+		default: // the server has not handled the previous change yet
+		}
+		limitHeap(limit.Bytes)
+		d.log.Info("the memory limit has changed", "bytes", limit.Bytes, "file", limit.File)
+	})
+}
+
+// limitHeap allows Go's heap half of a memory limit, unless GOMEMLIMIT is set. 0 means no limit.
+func limitHeap(limit int64) {
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(limited(math.MaxInt64, limit/2))
+	}
+}
+
+// memoryNeeds returns [admin.Host.MemoryNeeds] for a daemon that started under the limit atStart and
+// runs under the limit now. fixedDirty is the cap on dirty bytes if the kernel cannot lower it.
+func memoryNeeds(atStart, now, fixedDirty int64) string {
+	switch {
+	case now == 0:
+		return ""
+	case now < leastMemory:
+		return admin.NeedsMemory
+	case tooMuchDirty(fixedDirty, now):
+		return admin.NeedsRemount
+	case now/fetchShare < limited(mostFetched, atStart/fetchShare):
+		return admin.NeedsTakeover
+	}
+	return ""
+}
+
+// tooMuchDirty reports whether a fixed cap on dirty bytes is too high for a memory limit, of which
+// programs may take half.
+func tooMuchDirty(dirty, limit int64) bool { return limit > 0 && dirty > limit/gatheredShare/2 }
+
+// memoryForDirty returns a function that tells for how many dirty bytes there is memory now.
+func memoryForDirty(limits *cgroup.Watcher, log *slog.Logger) func() int64 {
+	var warn sync.Once
+	return func() int64 {
+		limit := limits.Limit()
+		if limit.Bytes == 0 {
+			return math.MaxInt64
+		}
+		left, err := limit.ForCache()
+		if err != nil {
+			warn.Do(func() { log.Warn("cannot read how much memory is available; appends are slower", "err", err) })
+			return 0
+		}
+		if isLowMemory(limit.Bytes) {
+			left /= 2 // the pages of reads that wait for the store count as free, and cannot be reclaimed
+		}
+		return left / gatheredShare
+	}
+}

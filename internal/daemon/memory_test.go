@@ -1,0 +1,31 @@
+package daemon
+
+import (
+	"testing"
+
+	"github.com/tierfs/tierfs/admin"
+)
+
+func TestMemoryNeeds(t *testing.T) {
+	for _, c := range []struct {
+		atStart, now, fixedDirty int64 // MiB
+		want                     string
+	}{
+		{0, 0, 128, ""}, {160, 160, 0, ""}, {160, 0, 0, ""}, {0, 512, 0, ""}, {4096, 1024, 128, ""},
+		{0, 500, 0, admin.NeedsTakeover}, {300, 200, 0, admin.NeedsTakeover},
+		{0, 1000, 128, admin.NeedsRemount}, {0, 95, 128, admin.NeedsMemory},
+	} {
+		if got := memoryNeeds(c.atStart<<20, c.now<<20, c.fixedDirty<<20); got != c.want {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
+// Memory for reads of the store is a share of the limit, if that is less than without one.
+func TestLimited(t *testing.T) {
+	for share, want := range map[int64]int64{0: mostFetched, 256 << 20 / fetchShare: 16 << 20, 1 << 40: mostFetched} {
+		if got := limited(mostFetched, share); got != want {
+			t.Errorf("a share of %d: %d, want %d", share, got, want)
+		}
+	}
+}

@@ -1,0 +1,70 @@
+package daemon
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/holder"
+)
+
+// keptOrigin is the name of a descriptor that outlives a daemon: memory with a settingsOrigin.
+const keptOrigin = "origin"
+
+// settingsOrigin says where the settings of a mount come from, so that they can be read again.
+type settingsOrigin struct {
+	File  string           `json:"file"`
+	Flags []config.Setting `json:"flags"`
+	// Fixed are the settings that only a mount heeds; nil if they are not known any more.
+	Fixed map[string]string `json:"fixed"`
+}
+
+// originOf returns the origin of settings that are not resolved yet.
+func originOf(in config.Input, c *config.Config) (settingsOrigin, error) {
+	o := settingsOrigin{File: in.File, Flags: in.Flags, Fixed: c.Fixed()}
+	if o.File == "" {
+		return o, nil
+	}
+	var err error
+	o.File, err = filepath.Abs(o.File)
+	return o, err
+}
+
+// memory returns the origin in a file in memory.
+func (o settingsOrigin) memory() (*os.File, error) {
+	text, err := json.Marshal(o)
+	if err != nil {
+		return nil, err
+	}
+	return memory(keptOrigin, text)
+}
+
+// origin returns where the settings of this mount come from.
+func (d *daemon) origin() (o settingsOrigin, err error) {
+	fd, ok := d.keep.Take(keptOrigin)
+	if !ok {
+		return originFromHolder(d.keep, d.options.ParseMountArgs)
+	}
+	f := os.NewFile(uintptr(fd), keptOrigin)
+	defer f.Close()
+	return o, json.NewDecoder(io.NewSectionReader(f, 0, 1<<20)).Decode(&o)
+}
+
+// originFromHolder finds the origin of the settings of a mount that an earlier version has made, in the command line of its holder.
+func originFromHolder(keep *holder.Keeper, parse func([]string) (config.Input, error)) (o settingsOrigin, err error) {
+	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", keep.PID()))
+	args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
+	if err != nil || keep.Kind() != holder.Process || len(args) < 2 || args[1] != "mount" {
+		return o, errors.New("the older version that created this mount did not record where its settings come from; unmount and mount once to enable reloading")
+	}
+	in, err := parse(args[2:])
+	if err != nil {
+		return o, err
+	}
+	return settingsOrigin{File: in.File, Flags: in.Flags}, nil
+}

@@ -1,0 +1,247 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/signal"
+	"runtime"
+	"runtime/debug"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/background"
+	"github.com/tierfs/tierfs/internal/logging"
+)
+
+// gcPercent is the default of GOGC. It is low because each cold read needs a buffer of up to 1 MiB, and memory that tierfs uses is
+// missing in the broker's page cache.
+const gcPercent = 25
+
+// processors is the smallest default of GOMAXPROCS. Most threads wait in the kernel for the next request. The runtime takes the processor
+// from such a thread, and returns it for each request, unless another one is idle.
+const processors = 8
+
+// serveKept serves with the settings that the holder has kept.
+func (p *process) serveKept(ctx context.Context, keep *holder.Keeper, log *slog.Logger) error {
+	c, err := settingsOf(keep)
+	if err != nil {
+		return err
+	}
+	logging.SetLevel(&p.level, c)
+	return p.serve(ctx, keep, c, log)
+}
+
+// serve mounts, or takes a mount over, and serves it until it is gone. A signal during the start
+// ends the start; a later one unmounts, unless the mount is in use. SIGHUP reads the settings again. SIGPIPE is ignored: a
+// terminal or a reader of the log that goes away must not end the mount.
+func (p *process) serve(ctx context.Context, keep *holder.Keeper, c *config.Config, log *slog.Logger) error {
+	if os.Getenv("GOMAXPROCS") == "" {
+		runtime.GOMAXPROCS(max(processors, runtime.GOMAXPROCS(0)))
+	}
+	signals, hangups := make(chan os.Signal, 1), make(chan os.Signal, 1)
+	signal.Notify(signals, unix.SIGTERM, unix.SIGINT)
+	defer signal.Stop(signals)
+	signal.Notify(hangups, unix.SIGHUP)
+	defer signal.Stop(hangups)
+	signal.Ignore(unix.SIGPIPE)
+	defer signal.Reset(unix.SIGPIPE)
+	starting, stop := context.WithCancel(ctx)
+	defer stop()
+	started, watched := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(watched)
+		select {
+		case <-signals:
+			stop()
+		case <-started:
+		}
+	}()
+	d, err := p.startDaemon(starting, keep, c, log)
+	close(started)
+	<-watched
+	if err != nil {
+		return err
+	}
+	d.started()
+	if err := p.Starter.Ready(keep); err != nil {
+		log.Warn("the supervisor keeps a file descriptor that is no longer needed", "name", background.KeptName, "err", err)
+	}
+	if os.Getenv("GOGC") == "" { // during the start, while the heap grows, a low percentage would mean many collections
+		debug.SetGCPercent(gcPercent)
+	}
+	if starting.Err() != nil { // the signal came too late to end the start
+		select {
+		case signals <- unix.SIGTERM: // wait answers it
+		default: // there is another one
+		}
+	}
+	return d.wait(ctx, signals, hangups)
+}
+
+// wait serves until the mount is gone.
+func (d *daemon) wait(ctx context.Context, signals, hangups <-chan os.Signal) error {
+	beating := make(chan struct{})
+	var beats sync.WaitGroup // and hangups
+	beats.Go(func() { d.beat(beating) })
+	defer beats.Wait()
+	defer close(beating)
+	lost, done := d.keep.Lost(), ctx.Done()
+	if d.keep.Kind() == holder.None { // it was lost before Lost could report it
+		none := make(chan struct{})
+		close(none)
+		lost = none
+	}
+	var again, unmount <-chan time.Time
+	stop := stopRequest{d: d}
+	stopWatching := d.watch()
+	for {
+		select {
+		case <-signals:
+			unmount = stop.try()
+		case <-hangups:
+			beats.Go(d.hangup)
+		case <-unmount:
+			unmount = stop.try()
+		case <-done:
+			unmount = stop.try()
+			done = nil
+		case <-lost:
+			d.log.Warn("the supervisor has died; starting a new one")
+			again = d.replaceHolder()
+			lost = d.keep.Lost()
+		case <-again:
+			again = d.replaceHolder()
+			lost = d.keep.Lost()
+		case u := <-d.upgrades:
+			u.failed <- d.execute(u)
+		case <-d.server.Failed():
+			stopWatching()
+			return d.end()
+		case <-d.server.Done():
+			stopWatching()
+			return d.end()
+		}
+	}
+}
+
+// started tells the holder, the service manager and the log that reads work.
+func (d *daemon) started() {
+	word, args := "mounted", []any{"mountpoint", d.cfg.Mount.Mountpoint, "source", d.cfg.Mount.Source,
+		"volume", d.volume.Identity().ID, "store", d.access.Location, "monitoring", d.admin.Address(), "writes", d.writes.mode}
+	if d.takeover {
+		word = "took the mount over"
+		args = append(args, "takeovers", d.table.Takeovers())
+	}
+	if d.writes.why != "" {
+		args = append(args, "because", d.writes.why)
+	}
+	if err := d.keep.WatchStore(); err != nil {
+		d.log.Warn("tierfs will not notice if systemd closes its file descriptor store", "err", err)
+	}
+	// systemd's watchdog keeps running during an upgrade, and the next heartbeat could be too late.
+	d.tellHolder("a heartbeat", d.keep.Beat)
+	d.tellHolder("ready", d.keep.Ready)
+	if err := forgetStarts(d.keep); err != nil {
+		d.log.Warn("cannot reset the count of failed daemon startups", "err", err)
+	}
+	d.log.Info(word, args...)
+}
+
+// beat sends signs of life until quit is closed. Before each it takes the locks of the tables: a
+// deadlock there stops them, but a store or disk that hangs does not.
+func (d *daemon) beat(quit <-chan struct{}) {
+	for {
+		every := d.keep.BeatEvery() // a new holder may want another interval
+		if every <= 0 {
+			every = holderPause
+		}
+		select {
+		case <-quit:
+			return
+		case <-time.After(every):
+		}
+		d.server.Alive()
+		d.tellHolder("a heartbeat", d.keep.Beat)
+	}
+}
+
+// alive takes the locks of the volume.
+func (d *daemon) alive() {
+	d.volume.Ping()
+	if d.step != nil {
+		d.step("alive")
+	}
+}
+
+func (d *daemon) tellHolder(what string, send func() error) {
+	if err := send(); err != nil {
+		d.log.Warn("cannot notify the supervisor", "what", what, "err", err)
+	}
+}
+
+// holderPause is how long a daemon without a holder waits before it tries again.
+const holderPause = 5 * time.Second
+
+// replaceHolder starts a new holder after the old one has died. If that fails, the mount is served as
+// before but ends with this process, and the returned channel says when to try again.
+func (d *daemon) replaceHolder() (again <-chan time.Time) {
+	err := d.keep.Adopt([]string{os.Args[0], "holder"}, d.options.Environ)
+	switch {
+	case err == nil:
+		d.log.Info("started a new supervisor", "pid", d.keep.PID())
+	case !errors.Is(err, holder.ErrStopping):
+		d.log.Error("there is no supervisor: if this process dies, the mount fails", "err", err)
+		return time.After(holderPause)
+	}
+	return nil
+}
+
+// end closes everything after the mount is gone. If the server has failed and the mount is still there,
+// it returns the error and changes nothing, as in a crash: the holder starts the next daemon.
+func (d *daemon) end() error {
+	if err := d.server.Err(); err != nil {
+		return err
+	}
+	d.tellHolder("stopping", d.keep.Stopping)
+	d.ended = true
+	stopped := d.closeLast() // the background: nothing else may use the volume from here on
+	d.withdraw()
+	if err := errors.Join(stopped, d.close(), d.stillMounted(), d.dropKept()); err != nil {
+		return err
+	}
+	d.log.Info("unmounted", "mountpoint", d.cfg.Mount.Mountpoint)
+	return nil
+}
+
+// closeLast closes what was opened last.
+func (d *daemon) closeLast() error {
+	last := len(d.closers) - 1
+	f := d.closers[last]
+	d.closers = d.closers[:last]
+	return f()
+}
+
+// dropKept removes everything from the holder.
+func (d *daemon) dropKept() error {
+	var errs []error
+	for _, name := range d.keep.Names() {
+		errs = append(errs, d.keep.Drop(name))
+	}
+	return errors.Join(errs...)
+}
+
+// inherit returns a descriptor that the holder has kept. It fails if there is none.
+func inherit(keep *holder.Keeper, name string) (int, error) {
+	fd, ok := keep.Take(name)
+	if !ok {
+		return -1, fmt.Errorf("the previous daemon did not hand over %q; unmount, and mount again", name)
+	}
+	return fd, nil
+}

@@ -1,0 +1,111 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/preflight"
+	"github.com/tierfs/tierfs/internal/settings"
+	"github.com/tierfs/tierfs/internal/storeconn"
+	"github.com/tierfs/tierfs/metrics"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/tier"
+)
+
+func openCache(c *config.Config, memory int64, dir int, store objstore.Store, m *metrics.Metrics, log *slog.Logger) (*chunkcache.Cache, error) {
+	chunkSize, buffers := fetchSizes(int64(c.Cache.ChunkSize), memory)
+	return chunkcache.New(chunkcache.Options{
+		Dir:                 dir,
+		Store:               store,
+		ChunkSize:           chunkSize,
+		Size:                int64(c.Cache.Size),
+		SizePercent:         c.Cache.SizePercent,
+		MaxObjects:          c.Cache.MaxObjects,
+		LowWatermarkPercent: c.Cache.LowWatermarkPercent,
+		TrimMinInterval:     max(c.Cache.TrimMinInterval.Std(), 1), // 0 would be the cache's own default
+		Concurrency:         c.Fetch.Concurrency,
+		Bandwidth:           int64(c.Fetch.Bandwidth),
+		ReadaheadMax:        c.Cache.ReadaheadMax,
+		Memory:              limited(int64(c.Cache.Memory), memory/indexShare),
+		Buffers:             buffers,
+		Log:                 log,
+		Metrics:             m.Cache,
+	})
+}
+
+// openTier opens the volume.
+func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
+	c := d.cfg
+	o := tier.Options{
+		Root:           d.source.FD,
+		Takeover:       d.takeover,
+		Behind:         true,
+		Starts:         d.table,
+		RefuseOlder:    d.table.RefuseOlder,
+		RefuseUnshared: d.table.RefuseUnshared,
+		Flush:          d.flusher.Flush,
+		RecoverReads:   d.flusher.Recover,
+		Layout:         settings.Layout(c),
+		QuietTime:      c.Mount.GenericQuietTime.Std(),
+		Store:          d.access.Store,
+		Cache:          d.cache,
+		Prefix:         c.Store.Prefix,
+		Location:       storeconn.URL(c),
+		Name:           c.Store.Volume,
+		TakeOwnership:  c.Store.TakeOwnership,
+		Share:          settings.Sharing(c),
+		Unconditional:  !c.Store.ConditionalWrites,
+		BusyTimeout:    c.Fetch.BusyTimeout.Std(),
+		Deny:           c.Fetch.Deny,
+		DeleteGrace:    c.Retention.DeleteGrace.Std(),
+		DeletePending:  c.Retention.DeletePendingPerPartition,
+		Log:            d.log,
+		Metrics:        d.metrics.Tier,
+		Step:           d.step,
+	}
+	var may bool
+	if may, d.writes.why = d.mayGather(); may {
+		var err error
+		if d.dirty, d.writes.why, err = dirtyCap(d.source.FD, d.takeover, d.memory.Bytes); err != nil {
+			return nil, err
+		}
+		o.Writeback, o.DirtyCap = d.dirty > 0, d.dirty
+	}
+	if d.takeover {
+		lock, err := inherit(d.keep, keptLock)
+		if err != nil {
+			return nil, err
+		}
+		defer unix.Close(lock) // the volume uses a duplicate
+		o.Lock = lock
+	}
+	setColdWaits(&o, c)
+	v, err := tier.Open(ctx, o)
+	if errors.Is(err, tier.ErrLocked) {
+		return nil, preflight.LockedError(c.Mount.Source)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", c.Mount.Source, err)
+	}
+	return v, nil
+}
+
+// setColdWaits sets how long cold reads may wait, and how many. What is automatic the volume decides by its layout.
+func setColdWaits(o *tier.Options, c *config.Config) {
+	switch c.Fetch.Timeout {
+	case config.Auto:
+	case config.Block:
+		o.FetchTimeout = -1
+	default:
+		o.FetchTimeout = c.Fetch.Timeout.Std()
+	}
+	if c.Fetch.MaxBlocked != config.CountAuto {
+		o.MaxBlocked = int(c.Fetch.MaxBlocked)
+	}
+}

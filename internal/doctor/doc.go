@@ -1,0 +1,3 @@
+// Package doctor diagnoses the host, a directory and a store for `tierfs doctor`. It writes nothing
+// to the directory, and deletes the test object that it puts into the store.
+package doctor
