@@ -94,10 +94,3 @@ func (p *program) probe(ctx context.Context, c *config.Config) (err error) {
 	}
 	return errors.Join(err, table.Flush())
 }
-
-func yes(b bool) string {
-	if b {
-		return "yes"
-	}
-	return "no"
-}

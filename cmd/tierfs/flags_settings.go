@@ -133,3 +133,8 @@ func (f *settingFlags) input(p *program, extra ...config.Setting) config.Input {
 	}
 	return config.Input{File: file, Env: p.environ, Flags: append(f.settings, extra...)}
 }
+
+// lacksUnit reports whether a size or a rate is only a number.
+func lacksUnit(value string) bool {
+	return strings.Trim(strings.TrimSuffix(value, "/s"), "0123456789._, ") == ""
+}

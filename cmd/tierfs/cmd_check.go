@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/dustin/go-humanize/english"
 	"github.com/schollz/progressbar/v3"
@@ -14,7 +15,9 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/check"
 	"github.com/tierfs/tierfs/internal/checkrun"
+	"github.com/tierfs/tierfs/internal/exitcode"
 	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/storeconn"
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
@@ -165,4 +168,28 @@ func groupSummary(g admin.FindingGroup) string {
 		return fmt.Sprintf("1 file has %d findings of the kind %q: %s", g.Findings, g.Kind, g.Cause)
 	}
 	return fmt.Sprintf("%s in %s %s: %s", human.Quantity(g.Files, "file"), english.Plural(int(g.Partitions), "directory", ""), g.Problem, g.Cause)
+}
+
+// checkMountedFlags handles the setting flags of a command that the daemon carries out with the
+// mount's own settings. It rejects flags that name another store, and prints a note for all others.
+func (p *program) checkMountedFlags(ctx context.Context, flags *settingFlags, client *admin.Client) error {
+	if flags.file == "" && len(flags.settings) == 0 {
+		return nil
+	}
+	s, err := client.Status(ctx, false)
+	if err != nil {
+		return err
+	}
+	own, _ := buildVersion() // other versions describe a store in other words
+	if s.Version == own && slices.ContainsFunc(flags.settings, func(f config.Setting) bool { return f.Path == "store.backend" }) {
+		c, err := flags.load(p)
+		if err != nil {
+			return err
+		}
+		if named := storeconn.URL(c); named != s.Store.Location {
+			return exitcode.Usage(fmt.Errorf("%s is mounted with the store %s, but the flags name %s: leave them out, or unmount first", s.Mountpoint, s.Store.Location, named))
+		}
+	}
+	fmt.Fprintf(p.stderr, "note: %s is mounted, so the mount's own settings apply (store %s), not those of the command line\n", s.Mountpoint, s.Store.Location)
+	return nil
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -9,6 +10,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tierfs/tierfs/admin"
 )
 
 // TestRehydrate takes a topic out of tiering on a real mount, over a remount, after which a broker could run on the directory.
@@ -141,4 +146,24 @@ func TestRehydrateOffAndLaterTopics(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRehydrateSaysWhatItWaitsFor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out strings.Builder
+		p := &program{stderr: &out}
+		report, stop := p.showRehydration((&program{stderr: io.Discard}).progress("test"))
+		time.Sleep(16 * time.Second)
+		for _, done := range []int64{0, 1, 2, 3, 0, 3} { // the last two are a retry, which is no progress
+			report(admin.Progress{Done: done, Total: 9})
+			time.Sleep(11 * time.Second)
+		}
+		report(admin.Progress{Done: 9, Total: 9})
+		time.Sleep(time.Minute)
+		stop()
+		const store = "waiting for data from the store; `tierfs status` has the details\n"
+		if want := "waiting for the mount to scan its directories\n" + store + store; out.String() != want {
+			t.Errorf("got %q, want %q", &out, want)
+		}
+	})
 }

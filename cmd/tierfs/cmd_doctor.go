@@ -13,13 +13,89 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"slices"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/tierfs/tierfs/admin"
 	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/doctor"
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/objstore/location"
 )
+
+func (p *program) doctorCommand() *cobra.Command {
+	var bundle string
+	cmd := &cobra.Command{
+		Use:   "doctor [DIR]",
+		Short: "Check that this machine, a directory and a store are ready for a mount",
+		Long: `Doctor checks what a mount needs: root, the kernel, FUSE, the open file limit, the settings, the
+broker's data directory DIR, and the store. It prints OK, WARNING or ERROR for each, with the fix.
+For a mounted DIR it also prints the problems that "tierfs status" reports.
+
+Doctor changes nothing in DIR. It tests the store as "tierfs probe" does, with a test object that it
+deletes again. The exit status is 1 if there is an ERROR.`,
+		Example: `  # Check everything before the first mount
+  tierfs doctor /var/lib/kafka --store s3://my-bucket/kafka
+
+  # Collect status, settings, metrics and logs for a bug report
+  tierfs doctor --bundle help.tar.gz /var/lib/kafka`,
+		Args: between(0, 1),
+	}
+	flags := addSettingFlags(cmd)
+	hideUnusedFlags(cmd, "take-ownership")
+	cmd.Flags().StringVar(&bundle, "bundle", "", "also write a support bundle, without credentials, to `FILE` (.tar.gz)")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		var extra []config.Setting
+		if len(args) == 1 {
+			extra = append(extra, config.Setting{Path: "mount.source", Value: args[0], Where: "DIR"})
+		}
+		c, err := flags.load(p, extra...)
+		return interruptible(cmd.Context(), func(ctx context.Context) error { return p.doctor(ctx, c, err, bundle) })
+	}
+	return cmd
+}
+
+// doctor prints what it finds. wrong is what is wrong with the settings, which are nil then. It returns errFound if a mount would fail.
+func (p *program) doctor(ctx context.Context, c *config.Config, wrong error, bundle string) error {
+	found := doctor.Diagnose(ctx, c, wrong, p.runDir)
+	var report bytes.Buffer
+	printDiagnoses(io.MultiWriter(&report, plainWriter{p.stdout}), found)
+	if bundle != "" {
+		if err := p.pack(ctx, bundle, c, report.Bytes()); err != nil {
+			return err
+		}
+		fmt.Fprintf(p.stdout, "wrote %s: it contains names of topics, hosts and paths, but no credentials; review it before you share it\n", bundle)
+	}
+	if slices.ContainsFunc(found, func(d doctor.Diagnosis) bool { return d.Fix != "" && !d.Warning }) {
+		return errFound
+	}
+	return nil
+}
+
+// plainWriter hides that a writer is a terminal, so that what is printed is also what is packed.
+type plainWriter struct{ io.Writer }
+
+func printDiagnoses(w io.Writer, found []doctor.Diagnosis) {
+	out := textBlock{w: w}
+	var errs, warnings int64
+	for _, d := range found {
+		switch {
+		case d.Fix == "":
+			out.line("", "OK", d.Finding)
+			continue
+		case d.Warning:
+			warnings++
+			out.line("", "WARNING", d.Finding)
+		default:
+			errs++
+			out.line("", "ERROR", d.Finding)
+		}
+		out.line("", "what to do", d.Fix)
+	}
+	fmt.Fprintf(w, "\nfound %s and %s\n", human.Quantity(errs, "error"), human.Quantity(warnings, "warning"))
+}
 
 const (
 	journalLines = "20000" // of tierfs in the journal, at most

@@ -5,6 +5,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -198,4 +199,49 @@ func printTopics(w io.Writer, topics []admin.Topic) error {
 	}
 	fmt.Fprintln(table, sizeLegend+"CACHED: the part of REMOTE that is in the chunk cache.")
 	return table.Flush()
+}
+
+// namedOthers is how many names of other volumes the status shows.
+const namedOthers = 8
+
+// sharedWith describes what a volume shares.
+func sharedWith(s *admin.Shared) string {
+	text := fmt.Sprintf("%s, %s", human.Quantity(s.Segments, "segment"), human.Size(s.Bytes))
+	if s.SavedBytes > 0 {
+		text += fmt.Sprintf(", which saves about %s in the store", human.Size(s.SavedBytes))
+	}
+	if s.Group == "" {
+		return text + "; the settings no longer name a group"
+	}
+	text += "; group " + s.Group
+	switch n := len(s.Others); {
+	case n == 0:
+		return text + ", with no other volume yet"
+	case n > namedOthers:
+		return text + fmt.Sprintf(", with %s and %s", strings.Join(s.Others[:namedOthers], ", "), human.Quantity(int64(n-namedOthers), "other volume"))
+	}
+	return text + ", with " + strings.Join(s.Others, ", ")
+}
+
+// costText describes what the store costs.
+func costText(c *admin.Cost) string {
+	money := func(amount float64) string { return strings.TrimSpace(fmt.Sprintf("%.2f %s", amount, c.Currency)) }
+	return fmt.Sprintf("%s a month for storage, %s for today's requests; evicted data would cost %s a month on disk",
+		money(c.StorageMonth), money(c.RequestsToday), money(c.DiskMonth))
+}
+
+// silentText describes a silent volume in one line.
+func silentText(v admin.SilentVolume, now time.Time) string {
+	state, pins := "no heartbeat", "pinned bytes not counted yet"
+	if v.Unmounted {
+		state = "unmounted"
+	}
+	if !v.Counted.IsZero() {
+		pins = "pins " + human.Size(v.PinnedBytes)
+	}
+	if v.Earlier {
+		return fmt.Sprintf("an earlier disk of %s: replaced, no heartbeat for %s, %s; see `tierfs gc --earlier`", v.Name, duration(now.Sub(v.Since)), pins)
+	}
+	return fmt.Sprintf("%s%s%s: %s for %s, %s; if it is permanently gone, see `tierfs gc`",
+		v.Name, when(v.Node != "", ", node "+v.Node), when(v.Clone, ", a clone"), state, duration(now.Sub(v.Since)), pins)
 }

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -136,4 +139,46 @@ func absoluteFiles(c *config.Config) error {
 		}
 	}
 	return nil
+}
+
+const (
+	// ownershipTimeout is how long a mount in the background waits for the result of taking ownership.
+	ownershipTimeout = 30 * time.Second
+	ownershipPoll    = 50 * time.Millisecond
+)
+
+// confirmOwnership waits until a new mount with store.take_ownership owns its volume. The daemon
+// claims it only after reads work. A failure is an error if a flag asked for ownership. If a file, a
+// variable or fstab did, it is a warning: that setting applies to every later mount too.
+func (p *program) confirmOwnership(ctx context.Context, c *config.Config) error {
+	if !c.Store.TakeOwnership {
+		return nil
+	}
+	point := cmp.Or(c.Mount.Mountpoint, c.Mount.Source)
+	client, _, err := admin.Connect(p.runDir, point)
+	if err == nil {
+		err = awaitOwnership(ctx, client)
+	}
+	if err == nil {
+		return nil
+	}
+	err = fmt.Errorf("%s is mounted and serves reads, but did not take ownership, so nothing is uploaded or evicted: %w", point, err)
+	if c.Origin("store.take_ownership").Source == config.FromFlag && !p.forMount8 {
+		return err
+	}
+	fmt.Fprintf(p.stderr, "warning: %v\n", err)
+	return nil
+}
+
+func awaitOwnership(ctx context.Context, client *admin.Client) error {
+	for deadline := time.Now().Add(ownershipTimeout); ; time.Sleep(ownershipPoll) {
+		switch s, err := client.Status(ctx, false); {
+		case err != nil || s.Owner:
+			return err
+		case s.Disowned:
+			return errors.New(s.OwnerWhy)
+		case time.Now().After(deadline):
+			return fmt.Errorf("%s; the mount keeps trying, and `tierfs status` shows the result", cmp.Or(s.Store.Error, s.OwnerWhy))
+		}
+	}
 }

@@ -1,0 +1,18 @@
+package main
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tierfs/tierfs/admin"
+)
+
+func (p *program) resumeCommand() *cobra.Command {
+	cmd := p.onWhole("resume [MOUNTPOINT]", "Resume uploads, evictions and deletions",
+		func(ctx context.Context, c *admin.Client) error { return p.setPaused(ctx, c, false) })
+	cmd.Long = `Resume the uploads, evictions and deletions that "tierfs pause" has paused.`
+	cmd.Example = `  # Resume after maintenance of the store
+  tierfs resume /var/lib/kafka`
+	return cmd
+}

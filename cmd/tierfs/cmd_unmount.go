@@ -1,0 +1,45 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/mountinfo"
+)
+
+func (p *program) unmountCommand() *cobra.Command {
+	cmd := p.onWhole("unmount [MOUNTPOINT]", "Unmount, and wait for the daemon to exit", p.unmount)
+	cmd.Long = `Unmount, and wait for the daemon to exit. Stop the broker first: if a process uses the mount, the
+command fails and names that process.
+
+If segments are evicted, the broker cannot use the directory until the next mount. To run the
+broker without tierfs, run "tierfs rehydrate --off" before unmounting.`
+	cmd.Example = `  # Unmount after stopping the broker
+  tierfs unmount /var/lib/kafka`
+	return cmd
+}
+
+// unmount unmounts, and warns if evicted segments keep the broker from using the directory.
+func (p *program) unmount(ctx context.Context, c *admin.Client) error {
+	s, err := c.Status(ctx, false)
+	if err != nil {
+		return err
+	}
+	if err := c.Unmount(ctx); err != nil {
+		if m, _, findErr := mountinfo.Find("."); errors.Is(err, admin.ErrBusy) && findErr == nil && m.Point == s.Mountpoint {
+			return fmt.Errorf("%s: %w: your current directory is inside the mount; cd out of it first", s.Mountpoint, admin.ErrBusy)
+		}
+		return err
+	}
+	fmt.Fprintf(p.stdout, "unmounted %s\n", s.Mountpoint)
+	if n := s.Segments["remote"]; n > 0 {
+		p.warn(fmt.Sprintf("%s stays locked until the next mount, because it has %s; "+
+			"to run without tierfs, mount it and run `tierfs rehydrate --off`", s.Source, human.Quantity(n, "evicted segment")))
+	}
+	return nil
+}

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/admin"
+)
+
+// The status says with whom a volume shares, however many there are.
+func TestSharedWith(t *testing.T) {
+	many := []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "j"}
+	for want, s := range map[string]admin.Shared{
+		"0 segments, 0 B; group c, with no other volume yet":                            {Group: "c"},
+		"2 segments, 1.0 KiB, which saves about 512 B in the store; group c, with a, b": {Group: "c", Segments: 2, Bytes: 1024, SavedBytes: 512, Others: many[:2]},
+		"2 segments, 1.0 KiB; group c, with a, b, c, d, e, f, g, h and 2 other volumes": {Group: "c", Segments: 2, Bytes: 1024, Others: many},
+		"1 segment, 5 B; the settings no longer name a group":                           {Segments: 1, Bytes: 5},
+	} {
+		if got := sharedWith(&s); got != want {
+			t.Errorf("got  %s\nwant %s", got, want)
+		}
+	}
+}
+
+func TestCostText(t *testing.T) {
+	const want = "20.00 USD a month for storage, 0.91 USD for today's requests; evicted data would cost 80.00 USD a month on disk"
+	if got := costText(&admin.Cost{Currency: "USD", StorageMonth: 20, RequestsToday: 0.912, DiskMonth: 80}); got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}
+
+// The status has one line for each silent volume, and does not show an unknown size as 0.
+func TestStatusPrintsSilentVolumes(t *testing.T) {
+	since := time.Now().Add(-75 * time.Hour)
+	s := admin.Status{SilentVolumes: []admin.SilentVolume{
+		{Name: "kafka-3", Node: "3", Since: since, PinnedBytes: 5 << 30, Counted: since},
+		{Name: "drill", Since: since, Unmounted: true, Clone: true},
+	}}
+	var out strings.Builder
+	if err := printStatus(&out, &s); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{
+		"kafka-3, node 3: no heartbeat for 3 days, pins 5.0 GiB; if it is permanently gone, see `tierfs gc`",
+		"drill, a clone: unmounted for 3 days, pinned bytes not counted yet",
+	} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("the status lacks %q:\n%s", want, out.String())
+		}
+	}
+}
+
+// TestDescribeUnstored: the broker's cure is named where it would help.
+func TestDescribeUnstored(t *testing.T) {
+	const day = 24 * 60 * 60
+	for want, s := range map[string]admin.Status{
+		"including active segments, the oldest data is 1h0m0s old, in quiet-0":  {UnstoredOldestSeconds: day / 24, UnstoredOldest: "quiet-0", UnstoredOldestActive: true, UnstoredOldestCure: "segment.ms"},
+		"including active segments, the oldest data is 48h0m0s old, in quiet-0": {UnstoredOldestSeconds: 2 * day, UnstoredOldest: "quiet-0"},
+		"including active segments, the oldest data is 72h0m0s old, in quiet-0; lower the topic's segment.ms to roll its active segment sooner": {
+			UnstoredOldestSeconds: 3 * day, UnstoredOldest: "quiet-0", UnstoredOldestActive: true, UnstoredOldestCure: "segment.ms",
+		},
+	} {
+		if got := unstored(&s); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
