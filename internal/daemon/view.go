@@ -139,7 +139,7 @@ func (d *daemon) cachedBytes() map[string]int64 {
 	return cached
 }
 
-// keptBy says which rule keeps a segment local. The values are released; people see reasons.Label's.
+// keptBy says which rule keeps a segment local. The values are released; [reasons.Label] has the text for people.
 func keptBy(s *upload.Stay) string {
 	switch {
 	case s.Recalled:
