@@ -12,22 +12,22 @@ import (
 
 // notPinged lists the locks that Ping must not wait for, each with the I/O that runs under it.
 var notPinged = map[string]string{
-	"coldread.starts.deciding":  "reads /proc of a process that may be blocked on the mount",
-	"coldread.starts.mu":        "reads /proc of a process that may be blocked on the mount",
-	"coldread.threads.sampling": "reads /proc of threads that may be blocked on the mount",
-	"reserve.Reserve.mu":        "allocates and truncates the ballast file",
-	"reserve.fullness.telling":  "runs the OnFull callback, which calls the kernel",
-	"reserve.steps.mu":          "creates and removes ballast files",
-	"source.Registry.changing":  "writes and removes registry entries",
-	"tier.File.mu":              "reads, writes and renames the backing file",
-	"tier.Partition.saving":     "writes the partition's state file",
-	"tier.copyPace.mu":          "calls statfs, and stat on segments",
-	"tier.formatVersion.mu":     "writes the format version",
-	"tier.housekeepingFile.mu":  "reads and writes the housekeeping file",
-	"tier.plantings.mu":         "writes notes and renames seeded partitions",
-	"tier.sizeMemo.mu":          "calls stat on the backing file",
-	"tier.swaps.listed":         "lists a directory or renames a segment",
-	"tier.unlinkedFiles.dirMu":  "creates and opens .tierfs/unlinked",
+	"coldread.starts.deciding":   "reads /proc of a process that may be blocked on the mount",
+	"coldread.starts.mu":         "reads /proc of a process that may be blocked on the mount",
+	"coldread.threads.sampling":  "reads /proc of threads that may be blocked on the mount",
+	"reserve.Reserve.mu":         "allocates and truncates the ballast file",
+	"reserve.fullness.notifying": "runs the OnFull callback, which calls the kernel",
+	"reserve.steps.mu":           "creates and removes ballast files",
+	"source.Registry.changing":   "writes and removes registry entries",
+	"tier.File.mu":               "reads, writes and renames the backing file",
+	"tier.Partition.saving":      "writes the partition's state file",
+	"tier.copyPace.mu":           "calls statfs, and stat on segments",
+	"tier.formatVersion.mu":      "writes the format version",
+	"tier.housekeepingFile.mu":   "reads and writes the housekeeping file",
+	"tier.plantings.mu":          "writes notes and renames seeded partitions",
+	"tier.sizeMemo.mu":           "calls stat on the backing file",
+	"tier.swaps.listed":          "lists a directory or renames a segment",
+	"tier.unlinkedFiles.dirMu":   "creates and opens .tierfs/unlinked",
 }
 
 // Every mutex that is reachable from a Volume either blocks Ping or is listed in notPinged.
