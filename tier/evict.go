@@ -277,7 +277,7 @@ func (e *eviction) leave() error {
 	if err != nil {
 		return err
 	}
-	f.state = Leaving
+	f.setState(Leaving, byOperation)
 	if err := v.step("evict:dirsync", func() error { return durable.SyncDir(dir) }); err != nil {
 		return err
 	}

@@ -14,31 +14,6 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// State says where a file's bytes are.
-type State uint8
-
-// The states of a file. Leaving and Filling are on the way, each the other's
-// mirror: the name below is N.remote already (still), N.uploaded stands beside it,
-// and reads go to the store.
-const (
-	Local       State = iota // in the inode; no object has these bytes
-	Uploaded                 // in the inode, and in an object: N.uploaded
-	Leaving                  // being evicted: N.remote and N.uploaded, the inode not yet emptied
-	Remote                   // in the object only: N.remote
-	Filling                  // being rehydrated: N.remote and N.uploaded, the inode being filled
-	Quarantined              // N.remote without a usable record: reads fail
-)
-
-var stateNames = [...]string{"local", "uploaded", "leaving", "remote", "filling", "quarantined"}
-
-func (s State) String() string { return stateNames[s] }
-
-// remoteNamed reports whether the file's name below is N.remote.
-func (s State) remoteNamed() bool { return s >= Leaving }
-
-// readRemotely reports whether a READ goes to the store.
-func (s State) readRemotely() bool { return s == Leaving || s == Remote || s == Filling }
-
 // Sentinels of reads and mutations.
 var (
 	// ErrQuarantined: the record that says where the bytes are is missing or invalid.
@@ -76,7 +51,7 @@ type File struct {
 
 	catalogued bool // the catalog needs the file: a segment, or a name of it has a marker. Guarded by v.mu
 
-	state State // guarded by mu, and so is what follows
+	state State // changed only by setState; guarded by mu, and so is what follows
 	// mu is held shared by each mutation and each local READ, and exclusively by
 	// the steps that change where the bytes are and by changes of the file's names.
 	mu    sync.RWMutex

@@ -184,7 +184,7 @@ func (v *Volume) emptyRemote(f *File) error {
 		v.unlinked.makeLocal(f)
 		return nil
 	}
-	if err := v.localName("truncate:name", f, Uploaded); err != nil {
+	if err := v.localName("truncate:name", f, Uploaded, byOperation); err != nil {
 		return err
 	}
 	return v.forgetObject("truncate:tombstone", f)

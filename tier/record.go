@@ -94,12 +94,12 @@ func (v *Volume) empty(op string, f *File, fd int) error {
 	emptied, err := v.markRemote(op+":empty", fd, f.rec, f.moving().times)
 	switch {
 	case err == nil:
-		f.state = Remote
+		f.setState(Remote, byOperation)
 		err = v.unlinkRecord(op+":record", f)
 		f.endTransfer()
 		return err
 	case emptied:
-		f.state = Filling // neither bytes nor a record in the inode, the record beside it
+		f.setState(Filling, byOperation) // neither bytes nor a record in the inode, the record beside it
 	}
 	return err
 }

@@ -167,7 +167,8 @@ func (v *Volume) unmark(step string, f *File, fd int) error {
 	} else if err := v.unlinked.detachTombstone(step, f); err != nil {
 		return err
 	}
-	f.state, f.transfer().times = Filling, timesOf(&st)
+	f.setState(Filling, byOperation)
+	f.transfer().times = timesOf(&st)
 	v.touchedLocked(f)
 	return nil
 }
@@ -283,7 +284,7 @@ func (v *Volume) endFilling(w *fill, failed error) error {
 		}
 		return errors.Join(failed, v.empty("rehydrate", f, w.fd))
 	}
-	err := v.localName("rehydrate:name", f, Uploaded)
+	err := v.localName("rehydrate:name", f, Uploaded, byOperation)
 	if err == nil && len(f.links) == 0 { // its tombstone is there
 		v.unlinked.makeLocal(f)
 	}

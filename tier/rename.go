@@ -267,7 +267,8 @@ func (v *Volume) moveRecord(src *locked, to nameIn) {
 	if err := v.deletions.CopyMarker("rename:tombstone", f.rec); err != nil {
 		v.log.Error("cannot write a tombstone for the old object of a renamed segment; the orphan sweep will delete it", "segment", to.name, "err", err)
 	}
-	f.state, f.rec = Local, marker.Record{}
+	f.setState(Local, byOperation)
+	f.rec = marker.Record{}
 	f.endTransfer()
 }
 

@@ -157,7 +157,8 @@ func (v *Volume) replaceHold(f *File, rec, next marker.Record) error {
 	}
 	f.rec, f.transfer().home = next, at
 	if err != nil { // as after an eviction that the disk has failed
-		f.state, f.transfer().times = Filling, timesOf(&st)
+		f.setState(Filling, byOperation)
+		f.transfer().times = timesOf(&st)
 		v.log.Error("cannot write a segment's marker; using the marker in its .uploaded file", "segment", at.name, "err", err)
 		return nil
 	}

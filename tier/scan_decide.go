@@ -50,7 +50,7 @@ func (s *dirScan) decide(d Dir, u unmarked) error {
 	switch {
 	case f.state == Remote, f.state == Filling:
 	case ofSegment && (f.state == Uploaded || f.state == Local && len(f.links) > 1): // the other name is its own already
-		err = v.localName("boot:back", f, f.state)
+		err = v.localName("boot:back", f, f.state, byRecovery)
 	case !ofSegment && !source.HasMarker(d.FD, u.name):
 		f.removeLink(link{d.Handle, u.name}) // somebody else's file
 		return nil

@@ -70,7 +70,8 @@ func (s *dirScan) pair(d Dir, name string, f *File) error {
 	if st.Size != rec.Size || s.buried[keyOf(rec)] || s.live[keyOf(rec)] || !s.explained(rec) {
 		return v.deletions.MoveMarker("boot:tombstone", d.FD, source.UploadedName(name), rec)
 	}
-	f.state, f.rec = Uploaded, rec
+	f.setState(Uploaded, byRecovery)
+	f.rec = rec
 	*f.transfer() = fileTransfer{home: link{d.Handle, name}, found: true}
 	s.name(rec)
 	return nil
@@ -105,7 +106,8 @@ func (s *dirScan) remote(d Dir, path, name string, n names) error {
 	}
 	switch {
 	case err == nil && s.explained(rec):
-		f.state, f.rec = Remote, rec
+		f.setState(Remote, byRecovery)
+		f.rec = rec
 		s.name(rec)
 		if err = s.unbury(rec); err == nil && n.uploaded {
 			err = s.dropRecordBeside(d, name, rec)
@@ -192,7 +194,8 @@ func (s *dirScan) unfinished(d Dir, path, name string, f *File) error {
 	f.addLink(f.moving().home)
 	s.name(rec)
 	if v.opt.Takeover && rec.Size > cmp.Or(v.opt.quick, quickSize) {
-		f.state, f.transfer().times = Filling, kept
+		f.setState(Filling, byRecovery)
+		f.transfer().times = kept
 		return s.unbury(rec)
 	}
 	whole, err := hasBytes(s.ctx, fd, rec)
@@ -207,7 +210,7 @@ func (s *dirScan) unfinished(d Dir, path, name string, f *File) error {
 	}
 	if whole && err == nil {
 		v.log.Info("rolled back an interrupted eviction: the local copy is intact", "segment", join(path, name))
-		if err := v.localName("boot:back", f, Uploaded); err != nil || !s.buried[keyOf(rec)] {
+		if err := v.localName("boot:back", f, Uploaded, byRecovery); err != nil || !s.buried[keyOf(rec)] {
 			return err
 		}
 		return v.forgetObject("boot:tombstone", f)
@@ -216,7 +219,8 @@ func (s *dirScan) unfinished(d Dir, path, name string, f *File) error {
 	if err := s.unbury(rec); err != nil {
 		return err
 	}
-	f.state, f.transfer().times = Filling, kept
+	f.setState(Filling, byRecovery)
+	f.transfer().times = kept
 	err = v.empty("boot", f, fd)
 	if errors.Is(err, unix.ENOSPC) {
 		v.log.Warn("cannot complete an interrupted eviction: the disk is full", "segment", join(path, name), "err", err)
@@ -251,6 +255,7 @@ func (s *dirScan) twins(d Dir, path, name string, n names) error {
 }
 
 func (s *dirScan) quarantine(f *File, path, name, why string) {
-	f.state, f.transfer().why = Quarantined, why
+	f.setState(Quarantined, byRecovery)
+	f.transfer().why = why
 	s.v.log.Error("a segment is quarantined: reads of it fail", "segment", join(path, name), "reason", why)
 }

@@ -67,7 +67,8 @@ func (v *Volume) notLocal(l *locked) {
 	if f.state != Local || l.below == l.name {
 		return
 	}
-	f.state, f.transfer().why = Quarantined, "its .remote file appeared unexpectedly and matches no known segment"
+	f.setState(Quarantined, byRecovery)
+	f.transfer().why = "its .remote file appeared unexpectedly and matches no known segment"
 	v.log.Error("a segment is quarantined: reads of it fail", "segment", l.name, "reason", f.moving().why)
 	v.named(f, l.dir, l.name)
 }
@@ -200,7 +201,8 @@ func (v *Volume) forgetObject(step string, f *File) error {
 	if err := v.deletions.MoveMarker(step, dir, source.UploadedName(f.moving().home.name), f.rec); err != nil {
 		return err
 	}
-	f.state, f.rec = Local, marker.Record{}
+	f.setState(Local, byOperation)
+	f.rec = marker.Record{}
 	f.endTransfer()
 	v.touchedLocked(f)
 	return nil
@@ -208,12 +210,12 @@ func (v *Volume) forgetObject(step string, f *File) error {
 
 // stay takes an eviction back before the inode was emptied: N.remote is N.log
 // again, and uploaded. The caller holds the file's lock exclusively.
-func (v *Volume) stay(f *File) error { return v.localName("evict:back", f, Uploaded) }
+func (v *Volume) stay(f *File) error { return v.localName("evict:back", f, Uploaded, byOperation) }
 
 // localName gives a file whose inode has its bytes its own name back, in every
 // place where it has one. The name that the record stands beside comes first: as
 // long as it is N.remote, a start may make the inode a marker under all names.
-func (v *Volume) localName(step string, f *File, state State) error {
+func (v *Volume) localName(step string, f *File, state State, by stateCause) error {
 	if i := slices.Index(f.links, f.moving().home); i > 0 {
 		f.links[0], f.links[i] = f.links[i], f.links[0]
 	}
@@ -223,7 +225,7 @@ func (v *Volume) localName(step string, f *File, state State) error {
 		}
 	}
 	// Whatever becomes of the fsyncs: the names are these now.
-	f.state = state
+	f.setState(state, by)
 	if use := f.use.Load(); use != nil {
 		use.aside.Store(false)
 	}

@@ -98,7 +98,8 @@ func (u *unlinkedFiles) restore(f *File) {
 	if !ok {
 		return
 	}
-	f.state, f.rec = n.state, n.rec
+	f.setState(n.state, byRecovery)
+	f.rec = n.rec
 	f.transfer().times, f.transfer().why = n.times, n.why
 	if link := n.link; link != "" {
 		f.used().retained.Store(&link)
@@ -110,7 +111,8 @@ func (u *unlinkedFiles) restore(f *File) {
 // keeps the collector from seeing the file without its marker before the due time has moved.
 func (u *unlinkedFiles) makeLocal(f *File) {
 	rec := f.rec
-	f.state, f.rec = Local, marker.Record{}
+	f.setState(Local, byOperation)
+	f.rec = marker.Record{}
 	u.unretain(f)
 	u.take(f.handle)
 	u.deletions.RestartGrace(rec, time.Now())

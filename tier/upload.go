@@ -245,7 +245,8 @@ func (u *Upload) commit() error {
 		_ = durable.Unlink(dir, name)
 		return err
 	}
-	f.state, f.rec = Uploaded, u.Record
+	f.setState(Uploaded, byOperation)
+	f.rec = u.Record
 	*f.transfer() = fileTransfer{home: u.home}
 	u.v.touchedLocked(f)
 	return nil
