@@ -29,7 +29,7 @@
 //  1. the semaphore that serializes the checks of [ownership.Manager], held across store requests
 //  2. [source.Registry.Lock]
 //  3. the locks of two files, in the order of their handles
-//  4. the lock of a directory's listings
+//  4. the lock of a directory's listings, or the seeder's lock
 //  5. the catalog lock, Volume.mu
 //  6. the leaves that guard the registry's entries and the ownership state
 //

@@ -179,7 +179,7 @@ func (v *Volume) Create(d Dir, name string, flags int, mode uint32) (int, Entry,
 	if e, _, err := v.resolve(d, name); err == nil && e.below != name {
 		return -1, Entry{}, unix.EEXIST
 	}
-	v.creating(d, name)
+	v.seeder.beforeCreate(d, name)
 	fd, err := sys.Open(d.FD, name, flags|unix.O_CREAT|unix.O_EXCL|unix.O_NOFOLLOW|unix.O_CLOEXEC, mode)
 	if err != nil {
 		return -1, Entry{}, err

@@ -58,7 +58,6 @@ func Open(ctx context.Context, opt Options) (*Volume, error) {
 	}
 	v.cold = coldread.New(cold)
 	v.swaps.init()
-	v.planted.notes = -1
 	if v.log == nil {
 		v.log = slog.New(slog.DiscardHandler)
 	}
@@ -69,6 +68,7 @@ func Open(ctx context.Context, opt Options) (*Volume, error) {
 	v.deletions = deletion.NewQueue(deletion.QueueOptions{Dir: v.dirs.tombstones, Grace: opt.DeleteGrace, Step: v.step, Log: v.log})
 	v.unlinked = newUnlinkedFiles(v.dirs, v.deletions, v.reserve, v.log)
 	v.housekeeping = &housekeepingFile{stateDir: v.dirs.base, step: v.step, log: v.log}
+	v.seeder = newSeeder(v.root, v.dirs.base, v, v.step, v.log)
 	v.ticks.begin(opt.Takeover)
 	if err := v.boot(ctx); err != nil {
 		_ = v.Close()
@@ -103,7 +103,7 @@ func (v *Volume) boot(ctx context.Context) (err error) {
 	if err := v.decideLayout(); err != nil {
 		return err
 	}
-	if err := v.loadPlanted(); err != nil {
+	if err := v.seeder.load(v.opt.Takeover); err != nil {
 		return fmt.Errorf("seeded partitions: %w", err)
 	}
 	if err := v.scan(ctx); err != nil {
@@ -188,7 +188,7 @@ func (v *Volume) LockFD() int { return v.dirs.lock }
 // caller has stopped everything that uses the volume.
 func (v *Volume) Close() error {
 	v.scanner.close()
-	v.planted.close()
+	v.seeder.close()
 	v.unlinked.close()
 	v.reserve.Close()
 	v.dirs.close()

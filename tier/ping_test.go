@@ -24,7 +24,7 @@ var notPinged = map[string]string{
 	"tier.copyPace.mu":           "calls statfs, and stat on segments",
 	"tier.formatVersion.mu":      "writes the format version",
 	"tier.housekeepingFile.mu":   "reads and writes the housekeeping file",
-	"tier.plantings.mu":          "writes notes and renames seeded partitions",
+	"tier.seeder.mu":             "writes notes and renames seeded partitions",
 	"tier.sizeMemo.mu":           "calls stat on the backing file",
 	"tier.swaps.listed":          "lists a directory or renames a segment",
 	"tier.unlinkedFiles.dirMu":   "creates and opens .tierfs/unlinked",

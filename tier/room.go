@@ -62,7 +62,7 @@ func (f *File) TakesRecords() bool { return f.startFile() == laterSegment }
 // AdmitStart fails if the file is a segment, a thread that is about to open it for writing is of a broker that starts, and there is
 // not the room for a start. It decides once a start. One that goes on since before a takeover is let in: it may have used its room.
 func (f *File) AdmitStart(tid uint32) error {
-	if err := f.opening(); err != nil {
+	if err := f.v.seeder.beforeOpen(f); err != nil {
 		return err
 	}
 	if what := f.startFile(); what != firstSegment && what != laterSegment || !f.v.Starting(tid) || f.v.cold.Admit(tid, f.v.mayStart) {

@@ -26,7 +26,7 @@ func (s *scanner) finish() error {
 	s.mu.Lock()
 	s.tied = nil
 	s.mu.Unlock()
-	if err := v.sweepPlantings(); err != nil {
+	if err := v.seeder.cleanStaging(v.dirs.tombstones); err != nil {
 		return err
 	}
 	if err := s.endIntents(); err != nil {

@@ -40,7 +40,7 @@ func (v *Volume) BrokerStarts() []BrokerStart { return v.cold.Starts() }
 // OpenedBy tells that a thread has opened the file for writing. Its process is a broker if that is a segment; one that starts, unless it
 // has made this file and all before.
 func (f *File) OpenedBy(tid uint32, made bool) {
-	made = made || f.wasPlanted()
+	made = made || f.v.seeder.isFresh(f)
 	switch what := f.startFile(); what {
 	case notOfStart:
 	case besideSegment:

@@ -48,7 +48,7 @@ type Volume struct {
 	renew    atomic.Bool // the holds in the records are in doubt: see RenewHolds
 	block    int64       // bytes of the disk that a small file takes
 	scanner  *scanner
-	planted  plantings
+	seeder   *seeder
 	suspects suspects
 
 	mu         sync.RWMutex   // guards what follows
@@ -60,7 +60,6 @@ type Volume struct {
 	watches    []*Watch
 	onChange   func(handle.Handle)
 	onLeave    func(handle.Handle) bool
-	onNames    func()
 }
 
 // StateDir is a descriptor of .tierfs, for the cache's default place. It stays

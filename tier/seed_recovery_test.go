@@ -30,7 +30,8 @@ func (p *planter) wantRecoveryPoints(want string) {
 	}
 }
 
-// The first start after a planting finds its recovery point, whatever happened in between. What Kafka wrote itself stays, and later starts get nothing.
+// The first start after a planting finds its recovery point, whatever happened in between. What
+// Kafka wrote itself stays, and later starts get nothing.
 func TestPlantedRecoveryPoint(t *testing.T) {
 	const without, with = "0\n1\nt 0 7\n", "0\n2\nt 0 7\nu 1 END\n"
 	crashIn := func(step string) func(*planter) {

@@ -19,16 +19,17 @@ import (
 // keepOpenTransactions writes start files for the segments of a seeded partition in which open
 // transactions begin. Kafka looks up such a transaction's first offset when it opens the log. For a
 // new replica it does so on its only metadata thread, which must not wait for the store.
-func (v *Volume) keepOpenTransactions(ctx context.Context, dir int, m *source.Manifest) error {
-	snapshot, err := durable.ReadFile(dir, segment.Stem(m.Next)+".snapshot", maxIndex)
+func (s *seeding) keepOpenTransactions(ctx context.Context) error {
+	m := &s.manifest
+	snapshot, err := durable.ReadFile(s.dir.FD, segment.Stem(m.Next)+".snapshot", maxIndex)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return err
 	}
 	open, err := kafkalog.OpenTransactions(snapshot)
-	if err != nil { // Kafka discards it, too, and replays the log from an earlier one
-		v.log.Warn("the broker will need the store to open a seeded partition", "partition", m.Path, "err", err)
+	if err != nil { // Kafka discards the snapshot too, and replays the log from an earlier snapshot
+		s.v.log.Warn("the broker will need the store to open a seeded partition", "partition", m.Path, "err", err)
 		return nil
 	}
 	offsets := map[int][]uint64{} // by the index of the segment
@@ -39,15 +40,17 @@ func (v *Volume) keepOpenTransactions(ctx context.Context, dir int, m *source.Ma
 		}
 	}
 	for i, in := range offsets {
-		if err := v.keepLookups(ctx, dir, m.Records[i], in); err != nil {
+		if err := s.keepLookups(ctx, m.Records[i], in); err != nil {
 			return fmt.Errorf("%s: fetch the beginning of the open transaction at offset %d: %w", m.Path, in[0], err)
 		}
 	}
 	return nil
 }
 
-// keepLookups writes a start file with what Kafka reads to find these offsets in a remote segment.
-func (v *Volume) keepLookups(ctx context.Context, dir int, rec marker.Record, offsets []uint64) error {
+// keepLookups writes a start file with the ranges that Kafka reads to find these offsets in a
+// remote segment.
+func (s *seeding) keepLookups(ctx context.Context, rec marker.Record, offsets []uint64) error {
+	v, dir := s.v, s.dir.FD
 	index, err := durable.ReadFile(dir, segment.Stem(rec.Start)+source.IndexSuffix, maxIndex)
 	if err != nil {
 		return err
@@ -63,10 +66,10 @@ func (v *Volume) keepLookups(ctx context.Context, dir int, rec marker.Record, of
 		return err
 	}
 	var ranges []layout.Range
-	room := int64(source.MaxStart) // the earliest transaction comes first, and it is the one that matters
+	budget := int64(source.MaxStart) // the earliest transaction comes first, and matters most
 	for _, r := range found {
-		if r.Length = min(r.Length, room); r.Length > 0 {
-			ranges, room = append(ranges, layout.Range(r)), room-r.Length
+		if r.Length = min(r.Length, budget); r.Length > 0 {
+			ranges, budget = append(ranges, layout.Range(r)), budget-r.Length
 		}
 	}
 	content, err := source.NewStartFile(rec, log, ranges)

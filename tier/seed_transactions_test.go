@@ -85,7 +85,7 @@ func TestPlantFailsWithoutOpenTransaction(t *testing.T) {
 	if err := p.v.Plant(t.Context(), planting); !errors.Is(err, objstore.ErrArchived) {
 		t.Errorf("got %v", err)
 	}
-	if left := p.left(plantingDir, plantedDir); len(left) > 0 || slices.Contains(p.below("."), "u-1") {
+	if left := p.left(stagingDir, unopenedDir); len(left) > 0 || slices.Contains(p.below("."), "u-1") {
 		t.Errorf("the partition is still there: %v", left)
 	}
 }

@@ -72,7 +72,8 @@ func (p *planter) left(dirs ...string) (names []string) {
 	return names
 }
 
-// A planted partition is one that a broker can use at once: all segments are remote, read right, and held. The lookup of it is not to be kept until a broker has opened it.
+// A planted partition is one that a broker can use at once: all segments are remote, read right,
+// and held. The lookup of it is not to be kept until a broker has opened it.
 func TestPlant(t *testing.T) {
 	p := newPlanter(t)
 	p.do(p.v.CanPlant(t.Context()))
@@ -114,7 +115,8 @@ func TestPlant(t *testing.T) {
 	p.wantContent(p.dir("u-1"), name(0), p.from.logs[0])
 }
 
-// What no broker has opened when one starts is gone before it can see it, and its objects are given back. So it is after a new mount.
+// What no broker has opened when one starts is gone before it can see it, and its objects are given
+// back. So it is after a new mount.
 func TestPlantTakenBack(t *testing.T) {
 	for name, start := range map[string]func(*planter){
 		"a start of the broker": func(p *planter) { p.startBroker() },
@@ -137,7 +139,7 @@ func TestPlantTakenBack(t *testing.T) {
 			if _, ok := p.v.PartitionOf("u-1"); ok {
 				t.Error("it is in the catalog")
 			}
-			p.v.planted.work.Wait()
+			p.v.seeder.deleting.Wait()
 			for range 4 {
 				p.retireAll()
 			}
@@ -152,7 +154,8 @@ func TestPlantTakenBack(t *testing.T) {
 	}
 }
 
-// A crash at any step leaves the partition whole, or nothing of it; the next mount takes it back in any case, and gives its objects back.
+// A crash at any step leaves the partition whole, or nothing of it; the next mount takes it back in
+// any case, and gives its objects back.
 func TestPlantCrash(t *testing.T) {
 	p := newPlanter(t)
 	var steps []string
@@ -199,7 +202,8 @@ func TestCanPlant(t *testing.T) {
 	}
 }
 
-// The steps of planting make many files durable by one syncfs, which traces do not show. TestPlantCrash ends them one by one.
+// The steps of planting make many files durable by one syncfs, which traces do not show.
+// TestPlantCrash ends them one by one.
 func init() {
 	notTraced = append(notTraced,
 		"boot:planting", "hold:abort", "hold:adopt", "hold:intents", "hold:intents-gone", "hold:registry", "hold:tombstones",

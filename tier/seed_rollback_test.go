@@ -8,7 +8,8 @@ import (
 	"github.com/tierfs/tierfs/durable"
 )
 
-// Only the very directory that was planted is taken back, never one that the broker has made under its name.
+// Only the very directory that was planted is taken back, never one that the broker has made under
+// its name.
 func TestTakeBackSparesBrokersOwn(t *testing.T) {
 	histories := map[string]func(*planter){
 		"the daemon died before the rename": func(p *planter) {
@@ -22,7 +23,7 @@ func TestTakeBackSparesBrokersOwn(t *testing.T) {
 		},
 		"an operator removed it": func(p *planter) {
 			p.do(p.v.Plant(p.t.Context(), p.planting("u-1")))
-			p.do(p.v.removePlanted(p.root, "u-1"))
+			p.do(p.v.seeder.remove(p.root, "u-1"))
 		},
 	}
 	for history, leaveNote := range histories {
@@ -48,7 +49,7 @@ func TestTakeBackSparesBrokersOwn(t *testing.T) {
 func TestTakeBackFails(t *testing.T) {
 	p := newPlanter(t)
 	p.do(p.v.Plant(t.Context(), p.planting("u-1")))
-	obstacle := filepath.Join(p.path, ".tierfs", plantingDir)
+	obstacle := filepath.Join(p.path, ".tierfs", stagingDir)
 	p.do(os.Remove(obstacle))
 	p.do(os.WriteFile(obstacle, nil, 0o600))
 	p.startBroker()
@@ -73,13 +74,13 @@ func TestTakeBackAfterTakeover(t *testing.T) {
 // Notes that a crash has left half written are in nobody's way.
 func TestHalfWrittenNotes(t *testing.T) {
 	p := newTakenUp(t, "0\n0\n")
-	for _, dir := range []string{plantedDir, freshDir} {
+	for _, dir := range []string{unopenedDir, freshDir} {
 		p.write(filepath.Join(".tierfs", dir, durable.TempPrefix+"0123456789abcdef"), nil)
 	}
 	p.reopen()
 	p.startBroker()
 	p.wantRecoveryPoints("0\n1\nu 1 END\n")
-	if left := p.left(plantedDir, freshDir); len(left) > 0 {
+	if left := p.left(unopenedDir, freshDir); len(left) > 0 {
 		t.Errorf("left: %v", left)
 	}
 }
