@@ -31,7 +31,8 @@
 //  3. the locks of two files, in the order of their handles
 //  4. the lock of a directory's listings, or the seeder's lock
 //  5. the catalog lock, Volume.mu
-//  6. the leaves that guard the registry's entries and the ownership state
+//  6. the leaves that guard the registry's entries, the ownership state, the watches, the start
+//     files and the repair queue
 //
 // Lookups take no lock. [Volume.Ping] takes every lock that is not held across I/O.
 //

@@ -34,7 +34,7 @@ func (p *Partition) EndTiering() error {
 		defer v.mu.Unlock()
 		p.state.Never = before
 		p.classify()
-		v.markDirty(p)
+		p.markDirty()
 	}
 	return err
 }

@@ -181,7 +181,7 @@ func (e *eviction) mayGo() error {
 	if e.s.Record.Shared() && v.renew.Load() {
 		return refuse(ReasonRenewing)
 	}
-	if v.mayHold(f) && !v.canFlush(f) {
+	if v.writeback.mayBeDirty(f) && !v.writeback.canFlush(f) {
 		return refuse(ReasonUnsent)
 	}
 	return nil
@@ -195,7 +195,7 @@ func (e *eviction) mayGo() error {
 func (e *eviction) proveKept(ctx context.Context) error {
 	v, f := e.v, e.s.File
 	if f.isFound() {
-		if err := v.flushSegment(ctx, e.p, e.s, e.fd); err != nil {
+		if err := v.writeback.flushSegment(ctx, e.p, e.s, e.fd); err != nil {
 			return err
 		}
 	}
@@ -343,23 +343,11 @@ func (p *Partition) sealed(start uint64, bounds layout.Bounds) layout.Reason {
 // [*Refused] if it may still hold something. The caller holds no lock: what comes takes the file's.
 func (e *eviction) lastWrites(ctx context.Context) error {
 	v, f := e.v, e.s.File
-	if !v.mayHold(f) {
+	if !v.writeback.mayBeDirty(f) {
 		return nil
 	}
-	return v.point("evict:flush", func() error {
-		v.mu.RLock()
-		forget := v.onLeave
-		v.mu.RUnlock()
-		if forget != nil && !forget(f.handle) {
-			return refuse(ReasonUnsent)
-		}
-		now := v.ticks.next()
-		return v.flush(ctx, f, e.fd, join(e.p.Path(), e.name), func() bool { return f.unsent(now) })
-	})
+	return v.point("evict:flush", func() error { return v.writeback.drain(ctx, f, e.fd, join(e.p.Path(), e.name)) })
 }
-
-// mayHold reports whether the kernel may hold writes into a file that is sealed and synced.
-func (v *Volume) mayHold(f *File) bool { return v.opt.Writeback && f.Writable() }
 
 // emptyLeaving frees the bytes of a file that is leaving. Taking the lock waits
 // for the last local READ. A write in between has renamed the file back: then

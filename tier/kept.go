@@ -35,7 +35,6 @@ type asked struct {
 	until    time.Time
 	failures int
 	archived time.Time // when the log last spoke of objects in an archive class
-	noStart  time.Time // when it last spoke of a segment that staysForStart
 
 	turn atomic.Int64 // counts the calls of AskAgain
 }

@@ -42,7 +42,7 @@ func (v *Volume) Link(f *File, nd Dir, newName string) (Entry, error) {
 		return Entry{}, err
 	}
 	if f.state.remoteNamed() {
-		v.linkStartOf(f, nameIn{nd, newName})
+		v.startFiles.linkOf(f, nameIn{nd, newName})
 	}
 	out := Entry{Handle: f.handle, File: v.FileOf(f.handle)}
 	v.named(f, nd, newName)

@@ -176,7 +176,7 @@ func (v *Volume) replacedSmallFile(d Dir, name string, broker *layout.Broker) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if p := v.partitions[d.Handle]; p != nil {
-		v.markDirty(p)
+		p.markDirty()
 	}
 }
 

@@ -61,6 +61,8 @@ func Open(ctx context.Context, opt Options) (*Volume, error) {
 	if v.log == nil {
 		v.log = slog.New(slog.DiscardHandler)
 	}
+	v.writeback = &writeback{enabled: opt.Writeback, fsync: opt.Flush, log: v.log}
+	v.startFiles = &startFiles{openDir: v.openDir, log: v.log}
 	if err := v.openState(); err != nil {
 		return nil, err
 	}
@@ -69,12 +71,12 @@ func Open(ctx context.Context, opt Options) (*Volume, error) {
 	v.unlinked = newUnlinkedFiles(v.dirs, v.deletions, v.reserve, v.log)
 	v.housekeeping = &housekeepingFile{stateDir: v.dirs.base, step: v.step, log: v.log}
 	v.seeder = newSeeder(v.root, v.dirs.base, v, v.step, v.log)
-	v.ticks.begin(opt.Takeover)
+	v.writeback.ticks.begin(opt.Takeover)
 	if err := v.boot(ctx); err != nil {
 		_ = v.Close()
 		return nil, err
 	}
-	v.ticks.booted()
+	v.writeback.ticks.booted()
 	v.reserve.Begin(opt.DirtyCap)
 	v.scanner.begin()
 	return v, nil
@@ -209,7 +211,7 @@ func (v *Volume) decideLayout() error {
 	v.broker = broker
 	for _, p := range v.partitions {
 		p.classify()
-		v.markDirty(p)
+		p.markDirty()
 	}
 	return nil
 }

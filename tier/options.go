@@ -73,7 +73,7 @@ type Options struct {
 	RefuseUnshared func()
 
 	// Writeback says that the kernel keeps what the broker wrote and sends it later: see
-	// flushed.go for what follows from it.
+	// writeback.go for what follows from it.
 	Writeback bool
 	// Flush makes the kernel send all that it holds of a file, by an fsync through the
 	// mount: the FSYNC then comes in, and [File.Syncing] learns of it. path is the file's

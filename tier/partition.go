@@ -190,15 +190,15 @@ func (p *Partition) set(start uint64, f *File) {
 	delete(p.gone, start)
 	delete(p.kept, start)
 	p.shortenPrefixes(i, Local)
-	p.v.markDirty(p)
+	p.markDirty()
 }
 
 // tick is when a segment becomes known: what is found was there before the start. The caller holds v.mu.
 func (p *Partition) tick() int64 {
 	if p.hidden {
-		return p.v.ticks.first
+		return p.v.writeback.ticks.first
 	}
-	return p.v.ticks.next()
+	return p.v.writeback.ticks.next()
 }
 
 // unset takes a file out of the catalog if the start offset is its own.
@@ -215,7 +215,7 @@ func (p *Partition) unset(start uint64, f *File) {
 				p.prefixes[which]--
 			}
 		}
-		p.v.markDirty(p)
+		p.markDirty()
 	}
 }
 
@@ -243,7 +243,7 @@ func (v *Volume) touchedLocked(f *File) {
 				p.shortenPrefixes(i, f.state)
 			}
 		}
-		v.markDirty(p)
+		p.markDirty()
 	}
 }
 

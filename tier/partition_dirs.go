@@ -80,13 +80,13 @@ func (v *Volume) partition(d Dir, path string) *Partition {
 		p = &Partition{v: v, dir: d.Handle, path: path, state: state, unread: err != nil, hidden: v.scanner.hides(d.Handle)}
 		v.partitions[d.Handle] = p
 		p.classify()
-		created = !v.ticks.starts && !p.hidden
+		created = !v.writeback.ticks.starts && !p.hidden
 	case p.unread && err == nil:
 		never = p.state.Never
 		p.state, p.unread = state, false
 		p.classify()
 		v.deletions.Unblock()
-		v.markDirty(p)
+		p.markDirty()
 	}
 	v.mu.Unlock()
 	if created && p.inheritsLeft() {
@@ -135,7 +135,7 @@ func (p *Partition) saveState(step string, change func(*source.PartitionState)) 
 	change(&p.state) // what is known counts, written or not
 	state, unread := p.state, p.unread
 	p.classify()
-	p.v.markDirty(p)
+	p.markDirty()
 	p.v.mu.Unlock()
 	if state == before || unread { // what is there must not be lost
 		return nil
@@ -164,7 +164,7 @@ func (v *Volume) moved(oldPath, newPath string) {
 		}
 		p.path = newPath + rest
 		p.classify()
-		v.markDirty(p)
+		p.markDirty()
 		if len(p.holes) > 0 {
 			v.deletions.Unblock() // in a directory on its way out there is none
 		}

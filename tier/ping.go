@@ -11,6 +11,7 @@ import "github.com/tierfs/tierfs/internal/sys"
 // mutex that is reachable from a Volume, and lists the skipped locks with their reasons.
 func (v *Volume) Ping() {
 	sys.PingLocks(v.mu.RLocker(), &v.asked.mu, &v.suspects.mu, &v.scanner.mu, &v.unlinked.mu)
+	sys.PingLocks(&v.watches.mu, &v.startFiles.mu)
 	v.registry.Ping()
 	v.owner.Ping()
 	v.cold.Ping()

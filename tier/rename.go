@@ -216,14 +216,14 @@ func (v *Volume) renameFile(src, dst *locked, to nameIn, flags uint32) error {
 			return own(err)
 		}
 	}
-	linked := f.state.remoteNamed() && v.linkStart(src.dir.FD, src.name, to)
+	linked := f.state.remoteNamed() && v.startFiles.link(src.dir.FD, src.name, to)
 	err := v.step("rename:name", func() error { return sys.Rename(src.dir.FD, src.below, to.dir.FD, newBelow, uint(flags)) })
 	if err != nil {
 		v.cancelReplace(dst)
 		return err
 	}
 	if linked {
-		v.dropStart(src.dir.FD, src.name)
+		v.startFiles.remove(src.dir.FD, src.name)
 	}
 	v.endReplace(dst, newBelow, record)
 	if f.moving().home == src.link() && (f.state == Uploaded || f.state == Filling) {

@@ -187,7 +187,7 @@ func (r *dirScan) publish() {
 	if p != nil {
 		p.hidden = false
 		p.segments = slices.Clip(slices.Clone(p.segments)) // most partitions get few more
-		v.markDirty(p)
+		p.markDirty()
 	}
 	v.mu.Unlock()
 	r.unmarked, r.leftovers, r.live = nil, nil, nil

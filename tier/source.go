@@ -153,7 +153,7 @@ func (s *Source) remote() (*remoteObject, error) {
 		r.Index = nil
 	}
 	r.Next, r.backfill, r.inode = r.next, r.isBackfill, s.f.inodeNumber
-	if start := s.f.v.startPagesOf(s.rec, r.beside); start != nil {
+	if start := s.f.v.startFiles.pagesOf(s.rec, r.beside); start != nil {
 		r.kept = start.readAt
 	}
 	if rules := s.f.v.Broker(); rules != nil && rules.ReadsOneByOne() {

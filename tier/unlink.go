@@ -101,7 +101,7 @@ func (v *Volume) Unlink(d Dir, name string) error {
 		v.brokerDeleted(d, name, st.Size, was)
 	}
 	if remote {
-		v.dropStart(d.FD, name)
+		v.startFiles.remove(d.FD, name)
 	}
 	v.buryKept(d, name)
 	return nil
@@ -249,7 +249,7 @@ func (v *Volume) renameBack(f *File, l link) error {
 		return sys.Rename(dir, source.RemoteName(l.name), dir, l.name, unix.RENAME_NOREPLACE)
 	})
 	if err == nil {
-		v.dropStart(dir, l.name)
+		v.startFiles.remove(dir, l.name)
 	}
 	if errors.Is(err, unix.ENOENT) {
 		if h, herr := handle.At(dir, l.name); herr == nil && h == f.handle {

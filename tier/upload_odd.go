@@ -63,7 +63,7 @@ func (u *Upload) noteEmpty(s Segment) error {
 	u.p.withEntry(s, func(e *segmentEntry) {
 		e.empty = u.changes + 1
 		u.p.empties = true
-		u.v.markDirty(u.p)
+		u.p.markDirty()
 	})
 	return refuse(ReasonEmpty)
 }

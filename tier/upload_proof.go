@@ -114,7 +114,7 @@ func (u *Upload) flushed(ctx context.Context, s Segment) error {
 		return err
 	}
 	defer unix.Close(fd)
-	if err := v.flushSegment(ctx, u.p, s, fd); err != nil {
+	if err := v.writeback.flushSegment(ctx, u.p, s, fd); err != nil {
 		return err
 	}
 	dir, err := v.openDir(u.p.dir)
@@ -123,7 +123,7 @@ func (u *Upload) flushed(ctx context.Context, s Segment) error {
 	}
 	defer unix.Close(dir)
 	for _, suffix := range u.broker.SideSuffixes() {
-		if err := v.flushBeside(ctx, u.p, s, dir, segment.Stem(s.Start)+suffix); err != nil {
+		if err := v.writeback.flushSidecar(ctx, u.p, s, dir, segment.Stem(s.Start)+suffix); err != nil {
 			return err
 		}
 	}

@@ -40,16 +40,18 @@ type Volume struct {
 	housekeeping *housekeepingFile
 	membership   *membership
 
-	swaps    swaps
-	reserve  *reserve.Reserve
-	ticks    ticks
-	copies   copyPace
-	group    *share.Group
-	renew    atomic.Bool // the holds in the records are in doubt: see RenewHolds
-	block    int64       // bytes of the disk that a small file takes
-	scanner  *scanner
-	seeder   *seeder
-	suspects suspects
+	swaps      swaps
+	reserve    *reserve.Reserve
+	writeback  *writeback
+	startFiles *startFiles
+	watches    watchSet
+	copies     copyPace
+	group      *share.Group
+	renew      atomic.Bool // the holds in the records are in doubt: see RenewHolds
+	block      int64       // bytes of the disk that a small file takes
+	scanner    *scanner
+	seeder     *seeder
+	suspects   suspects
 
 	mu         sync.RWMutex   // guards what follows
 	broker     *layout.Broker // nil while the layout is undecided
@@ -57,9 +59,7 @@ type Volume struct {
 	partitions map[handle.Handle]*Partition
 	renewed    map[marker.HoldID]bool        // holds that RenewHolds has made
 	compacted  map[layout.Partition]struct{} // that the broker says it compacts
-	watches    []*Watch
 	onChange   func(handle.Handle)
-	onLeave    func(handle.Handle) bool
 }
 
 // StateDir is a descriptor of .tierfs, for the cache's default place. It stays
@@ -86,14 +86,6 @@ func (v *Volume) changed(h handle.Handle) {
 	if f != nil {
 		f(h)
 	}
-}
-
-// OnLeave names the function that makes the kernel forget the attributes of an inode before it
-// returns; false: it cannot be told any more. It is called with no lock held.
-func (v *Volume) OnLeave(f func(handle.Handle) bool) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.onLeave = f
 }
 
 // step runs one durable step on the local disk between its two named points. If the

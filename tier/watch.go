@@ -1,72 +1,92 @@
 package tier
 
-// A Watch collects the partitions in which something changed that uploads or
-// evictions may depend on. Each background loop has its own.
+// Lock order: Volume.mu, then watchSet.mu, which is a leaf.
+
+import (
+	"maps"
+	"slices"
+	"sync"
+)
+
+// A Watch collects the partitions in which something has changed that uploads or evictions may
+// depend on. Each background loop has its own.
 type Watch struct {
-	v     *Volume
+	set   *watchSet
 	c     chan struct{}
-	dirty map[*Partition]struct{} // guarded by v.mu
+	dirty map[*Partition]struct{} // guarded by set.mu
 }
 
-// Watch starts a watch in which every partition counts as changed. Whoever uploads or
-// evicts starts one first.
+// watchSet has the open watches of a volume. The zero value is empty.
+type watchSet struct {
+	mu   sync.Mutex
+	open []*Watch
+}
+
+// Watch starts a watch in which every partition counts as changed. A caller that uploads or evicts
+// starts a watch first.
 func (v *Volume) Watch() *Watch {
 	v.noteCompacted()
 	v.noteLeft()
-	w := &Watch{v: v, c: make(chan struct{}, 1), dirty: map[*Partition]struct{}{}}
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	v.mu.RLock() // until the watch is in the set, so that it misses no new partition
+	defer v.mu.RUnlock()
+	dirty := map[*Partition]struct{}{}
 	for _, p := range v.partitions {
 		if !p.hidden {
-			w.dirty[p] = struct{}{}
+			dirty[p] = struct{}{}
 		}
 	}
-	v.watches = append(v.watches, w)
+	return v.watches.start(dirty)
+}
+
+// markDirty reports the partition to every watch. The caller holds Volume.mu exclusively.
+func (p *Partition) markDirty() {
+	if !p.hidden { // the scan marks a hidden partition when it publishes it
+		p.v.watches.notify(p)
+	}
+}
+
+// start adds a watch that begins with these changed partitions.
+func (s *watchSet) start(dirty map[*Partition]struct{}) *Watch {
+	w := &Watch{set: s, c: make(chan struct{}, 1), dirty: dirty}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.open = append(s.open, w)
 	w.wake()
 	return w
 }
 
-// C receives when Take has something to give.
+// notify adds a changed partition to every watch.
+func (s *watchSet) notify(p *Partition) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, w := range s.open {
+		w.dirty[p] = struct{}{}
+		w.wake()
+	}
+}
+
+// C receives when Take has partitions to return.
 func (w *Watch) C() <-chan struct{} { return w.c }
 
-// Take returns the partitions that changed since the last call, in no order.
+// Take returns the partitions that have changed since the last call, in no order.
 func (w *Watch) Take() []*Partition {
-	w.v.mu.Lock()
-	defer w.v.mu.Unlock()
-	out := make([]*Partition, 0, len(w.dirty))
-	for p := range w.dirty {
-		out = append(out, p)
-	}
+	w.set.mu.Lock()
+	defer w.set.mu.Unlock()
+	changed := slices.AppendSeq(make([]*Partition, 0, len(w.dirty)), maps.Keys(w.dirty))
 	clear(w.dirty)
-	return out
+	return changed
 }
 
 // Close ends the watch.
 func (w *Watch) Close() {
-	w.v.mu.Lock()
-	defer w.v.mu.Unlock()
-	for i, x := range w.v.watches {
-		if x == w {
-			w.v.watches = append(w.v.watches[:i:i], w.v.watches[i+1:]...)
-			return
-		}
-	}
+	w.set.mu.Lock()
+	defer w.set.mu.Unlock()
+	w.set.open = slices.DeleteFunc(w.set.open, func(other *Watch) bool { return other == w })
 }
 
 func (w *Watch) wake() {
 	select {
 	case w.c <- struct{}{}:
 	default:
-	}
-}
-
-// markDirty tells every watch of a partition. The caller holds v.mu.
-func (v *Volume) markDirty(p *Partition) {
-	if p.hidden {
-		return // it is marked when it is read
-	}
-	for _, w := range v.watches {
-		w.dirty[p] = struct{}{}
-		w.wake()
 	}
 }

@@ -3,6 +3,7 @@ package tier
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
@@ -35,6 +36,17 @@ const (
 	flushPauseMin = time.Second
 	flushPauseMax = time.Minute
 )
+
+// writeback makes the kernel write back its dirty pages of a file before tierfs relies on the
+// backing file. It has no lock, and its callers hold none.
+type writeback struct {
+	enabled bool                                                     // Options.Writeback
+	fsync   func(ctx context.Context, path string, ino uint64) error // Options.Flush; may be nil
+	log     *slog.Logger
+
+	ticks   ticks
+	onLeave atomic.Pointer[func(handle.Handle) bool] // see Volume.OnLeave
+}
 
 // ticks number what happens in a volume: fsyncs that come in and segments that become
 // known. What a plain start finds is of tick 0, at which everything had been sent. A
@@ -71,7 +83,7 @@ type Sync struct {
 
 // Syncing tells that an fsync of the file through the mount has come in. Call it before
 // anything is done for it, and Done of what it returns before it is answered.
-func (f *File) Syncing() Sync { return Sync{f, f.v.ticks.next()} }
+func (f *File) Syncing() Sync { return Sync{f, f.v.writeback.ticks.next()} }
 
 // Done tells how the fsync ended; ok: it succeeded.
 func (s Sync) Done(ok bool) {
@@ -81,7 +93,7 @@ func (s Sync) Done(ok bool) {
 	f := s.f
 	for synced, have := &f.used().synced, int64(0); have < s.tick && !synced.CompareAndSwap(have, s.tick); have = synced.Load() {
 	}
-	if f.dirty.Swap(false) || f.v.opt.Writeback { // somebody may wait for it
+	if f.dirty.Swap(false) || f.v.writeback.enabled { // somebody may wait for it
 		f.v.touched(f)
 	}
 }
@@ -89,7 +101,7 @@ func (s Sync) Done(ok bool) {
 // unsent reports whether the kernel may hold something of the file that was written
 // before a tick.
 func (f *File) unsent(before int64) bool {
-	return f.v.opt.Writeback && f.writers.Load() > 0 && f.used().synced.Load() < before
+	return f.v.writeback.enabled && f.writers.Load() > 0 && f.used().synced.Load() < before
 }
 
 // sealedAt is the tick at which the segment was sealed.
@@ -106,22 +118,23 @@ func (p *Partition) sealedAt(start uint64) (int64, layout.Reason) {
 	return p.segments[i+1].known, ""
 }
 
-// flushSegment has the kernel send what it holds of a sealed segment, or fails with a [*Refused]; fd is any descriptor of it.
-func (v *Volume) flushSegment(ctx context.Context, p *Partition, s Segment, fd int) error {
-	if !v.opt.Writeback {
+// flushSegment makes the kernel write back its dirty pages of a sealed segment, or fails with a
+// [*Refused]. fd is any descriptor of the segment.
+func (w *writeback) flushSegment(ctx context.Context, p *Partition, s Segment, fd int) error {
+	if !w.enabled {
 		return nil
 	}
 	sealed, reason := p.sealedAt(s.Start)
 	if reason != "" {
 		return refuse(reason)
 	}
-	return v.flush(ctx, s.File, fd, join(p.Path(), s.Name()), func() bool { return s.File.unsent(sealed) })
+	return w.flush(ctx, s.File, fd, join(p.Path(), s.Name()), func() bool { return s.File.unsent(sealed) })
 }
 
-// flushBeside is flushSegment for a file beside the segment. Such a file may be mapped, so
-// that the kernel holds back what was written in either mode, and is refused while it is
-// dirty. After a takeover that may be for ever: it is flushed then.
-func (v *Volume) flushBeside(ctx context.Context, p *Partition, s Segment, dir int, name string) error {
+// flushSidecar is flushSegment for a sidecar file. The broker may map such a file, so the kernel
+// can have dirty pages even without the write-back cache, and an upload refuses a dirty sidecar.
+// After a takeover the file may count as dirty forever, so it is flushed in that case too.
+func (w *writeback) flushSidecar(ctx context.Context, p *Partition, s Segment, dir int, name string) error {
 	fd, err := sys.Open(dir, name, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if errors.Is(err, unix.ENOENT) {
 		return nil
@@ -134,26 +147,25 @@ func (v *Volume) flushBeside(ctx context.Context, p *Partition, s Segment, dir i
 	if err != nil {
 		return err
 	}
-	f := v.known(h)
-	if f == nil { // nobody has it open
+	f := p.v.known(h)
+	if f == nil { // the file is not open
 		return nil
 	}
 	sealed, reason := p.sealedAt(s.Start)
 	if reason != "" {
 		return refuse(reason)
 	}
-	return v.flush(ctx, f, fd, join(p.Path(), name), func() bool {
+	return w.flush(ctx, f, fd, join(p.Path(), name), func() bool {
 		return f.unsent(sealed) || f.dirty.Load() && f.used().reopened.Load()
 	})
 }
 
-// flush has the kernel send what it holds of a file, if it must. The caller holds no
-// lock.
-func (v *Volume) flush(ctx context.Context, f *File, fd int, path string, must func() bool) error {
+// flush makes the kernel write back its dirty pages of a file, if must reports that there may be any.
+func (w *writeback) flush(ctx context.Context, f *File, fd int, path string, must func() bool) error {
 	if !must() {
 		return nil
 	}
-	if !v.canFlush(f) {
+	if !w.canFlush(f) {
 		return refuse(ReasonUnsent)
 	}
 	var st unix.Stat_t
@@ -161,7 +173,7 @@ func (v *Volume) flush(ctx context.Context, f *File, fd int, path string, must f
 		return sys.PathError("stat", path, err)
 	}
 	limited, cancel := context.WithTimeout(ctx, flushTimeout)
-	err := v.opt.Flush(limited, path, st.Ino)
+	err := w.fsync(limited, path, st.Ino)
 	cancel()
 	switch {
 	case !must():
@@ -171,7 +183,7 @@ func (v *Volume) flush(ctx context.Context, f *File, fd int, path string, must f
 		return ctx.Err()
 	}
 	pause := f.used().flush.failed(time.Now())
-	v.log.Warn("the kernel failed to write back a file's dirty pages; retrying", "file", path, "in", pause, "err", err)
+	w.log.Warn("the kernel failed to write back a file's dirty pages; retrying", "file", path, "in", pause, "err", err)
 	return refuse(ReasonUnsent)
 }
 
@@ -206,7 +218,20 @@ func (p *flushPause) failed(now time.Time) time.Duration {
 
 func (p *flushPause) worked() { p.last.Store(nil) }
 
-// canFlush reports whether the kernel can be asked now for what it holds of a file.
-func (v *Volume) canFlush(f *File) bool {
-	return v.opt.Flush != nil && !f.used().flush.pauses(time.Now())
+// canFlush reports whether the kernel can be asked now to write back a file.
+func (w *writeback) canFlush(f *File) bool {
+	return w.fsync != nil && !f.used().flush.pauses(time.Now())
+}
+
+// mayBeDirty reports whether the kernel may have dirty pages of a file that is sealed and synced.
+func (w *writeback) mayBeDirty(f *File) bool { return w.enabled && f.Writable() }
+
+// drain makes the kernel forget the attributes of a file that is being evicted, and then write back
+// all that was written until now. It fails with a [*Refused] if dirty pages may remain.
+func (w *writeback) drain(ctx context.Context, f *File, fd int, path string) error {
+	if forget := w.onLeave.Load(); forget != nil && *forget != nil && !(*forget)(f.handle) {
+		return refuse(ReasonUnsent)
+	}
+	now := w.ticks.next()
+	return w.flush(ctx, f, fd, path, func() bool { return f.unsent(now) })
 }

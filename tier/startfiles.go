@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
+	"sync"
 	"time"
 	"weak"
 
@@ -26,6 +28,16 @@ import (
 
 // ReasonStart stands while it cannot be told what a start of the broker reads of a segment, or while that is too much to be kept.
 const ReasonStart layout.Reason = "its index does not fit"
+
+// startFiles keeps the start files in step with the names of their segments, and serves reads from
+// them. Without its start file a segment is read from the store, so failures are only logged.
+type startFiles struct {
+	openDir func(handle.Handle) (int, error) // Volume.openDir
+	log     *slog.Logger
+
+	mu     sync.Mutex // a leaf
+	warned time.Time  // when warnNoIndex last logged
+}
 
 // keepStart writes the start file of a segment that is about to be evicted. full: the disk has no room for these bytes
 // before the segment has gone.
@@ -65,24 +77,28 @@ func (e *eviction) keepStart(broker *layout.Broker) (full []byte, err error) {
 	return nil, err
 }
 
-// noStartPause is how long the log says nothing of further segments that staysForStart.
-const noStartPause = time.Hour
-
-// staysForStart refuses the eviction of a segment of which nobody can tell what a start of the broker reads.
+// staysForStart refuses the eviction of a segment whose startup reads cannot be determined.
 func (e *eviction) staysForStart(err error) error {
-	v := e.v
-	now := time.Now()
-	v.asked.mu.Lock()
-	say := now.Sub(v.asked.noStart) >= noStartPause
-	if say {
-		v.asked.noStart = now
-	}
-	v.asked.mu.Unlock()
-	if say {
-		v.log.Warn("segments without a usable index stay local, because the broker's startup would need the store; `tierfs check --deep` says how to repair them",
-			"first", join(e.p.Path(), e.name), "err", err)
-	}
+	e.v.startFiles.warnNoIndex(join(e.p.Path(), e.name), err)
 	return refuse(ReasonStart)
+}
+
+// noIndexInterval is the minimum time between two messages of warnNoIndex.
+const noIndexInterval = time.Hour
+
+// warnNoIndex logs that a segment stays local because its index is unusable.
+func (s *startFiles) warnNoIndex(path string, err error) {
+	now := time.Now()
+	s.mu.Lock()
+	due := now.Sub(s.warned) >= noIndexInterval
+	if due {
+		s.warned = now
+	}
+	s.mu.Unlock()
+	if due {
+		s.log.Warn("segments without a usable index stay local, because the broker's startup would need the store; `tierfs check --deep` says how to repair them",
+			"first", path, "err", err)
+	}
 }
 
 // keepStartLate writes a start file for which there was no room before the segment was emptied. If it fails, a start of the broker gets
@@ -101,22 +117,22 @@ func (e *eviction) keepStartLate(content []byte) {
 	}
 }
 
-// dropStart removes the start file of a segment that is not remote any more. One that stays is removed by the next start, or replaced by
-// the next eviction.
-func (v *Volume) dropStart(dir int, name string) {
+// remove deletes the start file of a segment that is no longer remote. If that fails, the next scan
+// deletes the file, or the next eviction replaces it.
+func (s *startFiles) remove(dir int, name string) {
 	below, ok := source.StartName(name)
 	if !ok {
 		return
 	}
 	if err := sys.Unlink(dir, below, 0); err != nil && !errors.Is(err, unix.ENOENT) {
-		v.log.Warn("cannot remove a segment's unused startup file", "file", below, "err", err)
+		s.log.Warn("cannot remove a segment's unused startup file", "file", below, "err", err)
 	}
 }
 
-// linkStart gives the start file of a remote segment, if it has one, the name that goes with the
-// segment's new name. It reports whether the start file under the old name can go. After a crash,
-// the next scan removes a start file that has no segment.
-func (v *Volume) linkStart(fromDir int, fromName string, to nameIn) bool {
+// link gives the start file of a remote segment, if there is one, the name that matches the
+// segment's new name. It reports whether the old name can be removed. After a crash, the next scan
+// removes a start file that has no segment.
+func (s *startFiles) link(fromDir int, fromName string, to nameIn) bool {
 	target, ok := source.StartName(to.name)
 	origin, has := source.StartName(fromName)
 	if !ok || !has {
@@ -125,24 +141,24 @@ func (v *Volume) linkStart(fromDir int, fromName string, to nameIn) bool {
 	link := func() error { return unix.Linkat(fromDir, origin, to.dir.FD, target, 0) }
 	err := link()
 	if errors.Is(err, unix.EEXIST) { // of the segment that is being replaced
-		v.dropStart(to.dir.FD, to.name)
+		s.remove(to.dir.FD, to.name)
 		err = link()
 	}
 	if err != nil && !errors.Is(err, unix.ENOENT) {
-		v.log.Warn("the next broker startup will need the store for a segment", "segment", to.name, "err", err)
+		s.log.Warn("the next broker startup will need the store for a segment", "segment", to.name, "err", err)
 		return false
 	}
 	return true
 }
 
-// linkStartOf is linkStart for a new hard link to f, whose lock the caller holds.
-func (v *Volume) linkStartOf(f *File, to nameIn) {
+// linkOf is link for a new hard link to f, whose lock the caller holds.
+func (s *startFiles) linkOf(f *File, to nameIn) {
 	from, ok := f.place()
 	if !ok {
 		return
 	}
-	if dir, err := v.openDir(from.dir); err == nil {
-		v.linkStart(dir, from.name, to)
+	if dir, err := s.openDir(from.dir); err == nil {
+		s.link(dir, from.name, to)
 		_ = unix.Close(dir)
 	}
 }
@@ -181,7 +197,7 @@ func openStart(dir int, name string, rec marker.Record) (openedStart, error) {
 
 // startPages are the parts of a remote segment that are still on the disk.
 type startPages struct {
-	v     *Volume
+	files *startFiles
 	table *source.StartFile
 	dir   handle.Handle
 	name  string
@@ -189,13 +205,13 @@ type startPages struct {
 	content weak.Pointer[[]byte]
 }
 
-// startPagesOf returns what is known to be kept of a remote segment; nil: nothing.
-func (v *Volume) startPagesOf(rec marker.Record, b beside) *startPages {
+// pagesOf returns the ranges of a remote segment that its start file has, or nil.
+func (s *startFiles) pagesOf(rec marker.Record, b beside) *startPages {
 	name, ok := source.StartName(b.place.name)
 	if !ok {
 		return nil
 	}
-	dir, err := v.openDir(b.place.dir)
+	dir, err := s.openDir(b.place.dir)
 	if err != nil {
 		return nil
 	}
@@ -203,12 +219,12 @@ func (v *Volume) startPagesOf(rec marker.Record, b beside) *startPages {
 	f, err := openStart(dir, name, rec)
 	if err != nil {
 		if !errors.Is(err, unix.ENOENT) {
-			v.log.Warn("broker startup is reading a segment from the store", "segment", b.place.name, "err", err)
+			s.log.Warn("broker startup is reading a segment from the store", "segment", b.place.name, "err", err)
 		}
 		return nil
 	}
 	defer f.close()
-	return &startPages{v, f.StartFile, b.place.dir, name, weak.Make(f.content)}
+	return &startPages{s, f.StartFile, b.place.dir, name, weak.Make(f.content)}
 }
 
 // readAt fills p if all its bytes are there.
@@ -218,7 +234,7 @@ func (s *startPages) readAt(p []byte, off int64) bool {
 	}
 	err := s.read(p, off)
 	if err != nil {
-		s.v.log.Warn("cannot read a segment's startup file; reading from the store instead", "file", s.name, "err", err)
+		s.files.log.Warn("cannot read a segment's startup file; reading from the store instead", "file", s.name, "err", err)
 	}
 	return err == nil
 }
@@ -227,7 +243,7 @@ func (s *startPages) read(p []byte, off int64) error {
 	if content := s.content.Value(); content != nil {
 		return s.table.ReadAt(bytes.NewReader(*content), p, off)
 	}
-	dir, err := s.v.openDir(s.dir)
+	dir, err := s.files.openDir(s.dir)
 	if err != nil {
 		return err
 	}
@@ -245,7 +261,7 @@ func (s *startPages) read(p []byte, off int64) error {
 func (s *dirScan) dropStarts(d Dir, l classified) {
 	for _, name := range l.starts {
 		if n := l.files[name]; n == nil || !n.remote {
-			s.v.dropStart(d.FD, name)
+			s.v.startFiles.remove(d.FD, name)
 		}
 	}
 }
