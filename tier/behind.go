@@ -9,13 +9,12 @@ import (
 // changes little of what the cache keeps for others ([chunkcache.Object].Cold).
 func (r *remoteObject) isBackfill() bool {
 	v := r.f.v
-	return v.isBehind(r.place.dir, r.rec.Start, v.opt.Cache.Stats().Budget)
+	return v.partitionIn(r.place.dir).hasRemoteAfter(r.rec.Start, v.opt.Cache.Stats().Budget)
 }
 
 // next returns the object of the segment after this one; false: that is not remote, or a step works on it just now.
 func (r *remoteObject) next() (chunkcache.Object, bool) {
-	v := r.f.v
-	files := v.filesAfter(r.place.dir, r.rec.Start, 1)
+	files := r.f.v.partitionIn(r.place.dir).filesAfter(r.rec.Start, 1)
 	if len(files) == 0 {
 		return chunkcache.Object{}, false
 	}
@@ -42,10 +41,10 @@ func (f *File) remote() (remoteObject, bool) {
 	return r, err == nil
 }
 
-// isBehind reports whether the remote segments after a start offset have more than so many bytes. One that a step works on just now
-// counts for nothing.
-func (v *Volume) isBehind(dir handle.Handle, start uint64, bytes int64) bool {
-	for _, f := range v.filesAfter(dir, start, maxAfter) {
+// hasRemoteAfter reports whether the remote segments after a base offset have more than the given
+// number of bytes. It skips segments that are locked by a step. p may be nil.
+func (p *Partition) hasRemoteAfter(start uint64, bytes int64) bool {
+	for _, f := range p.filesAfter(start, maxAfter) {
 		if !f.mu.TryRLock() {
 			continue
 		}
@@ -67,17 +66,16 @@ func (v *Volume) partitionIn(dir handle.Handle) *Partition {
 	return v.partitions[dir]
 }
 
-// maxAfter is how many segments isBehind looks at.
+// maxAfter is how many segments hasRemoteAfter examines.
 const maxAfter = 1000
 
-// filesAfter returns up to most segments after a start offset, the nearest first.
-func (v *Volume) filesAfter(dir handle.Handle, start uint64, most int) []*File {
-	v.mu.RLock()
-	defer v.mu.RUnlock()
-	p := v.partitions[dir]
+// filesAfter returns up to most segments after a base offset, the nearest first. p may be nil.
+func (p *Partition) filesAfter(start uint64, most int) []*File {
 	if p == nil {
 		return nil
 	}
+	p.v.mu.RLock()
+	defer p.v.mu.RUnlock()
 	at, found := p.find(start)
 	if found {
 		at++

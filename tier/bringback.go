@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/sys"
 )
 
@@ -63,7 +64,7 @@ func (w *fill) flushBehind() error {
 // changes go on meanwhile. An eviction under way is taken back. A quarantined segment is refused.
 func (v *Volume) BringBack(ctx context.Context, f *File, pace Pace) error {
 	f.used().recalled.Store(time.Now().UnixNano()) // before it is local: an eviction must not be faster
-	pace = v.behindReaders(pace)
+	pace = behindReaders(v.opt.Cache, pace)
 	for {
 		switch f.State() {
 		case Local, Uploaded:
@@ -82,18 +83,19 @@ func (v *Volume) BringBack(ctx context.Context, f *File, pace Pace) error {
 	}
 }
 
-// behindReaders has a transfer use what readers leave of the limit for all that is fetched.
-func (v *Volume) behindReaders(pace Pace) Pace {
+// behindReaders limits a transfer to the part of the download bandwidth that readers leave unused.
+// cache may be nil.
+func behindReaders(cache *chunkcache.Cache, pace Pace) Pace {
 	return func(ctx context.Context, n int) error {
 		if pace != nil {
 			if err := pace(ctx, n); err != nil {
 				return err
 			}
 		}
-		if v.opt.Cache == nil {
+		if cache == nil {
 			return nil
 		}
-		return v.opt.Cache.Throttle(ctx, int64(n))
+		return cache.Throttle(ctx, int64(n))
 	}
 }
 

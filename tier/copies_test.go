@@ -211,7 +211,7 @@ func TestReplacementIsVerified(t *testing.T) {
 	own := w.stem()
 	uploadFaults["archived"](w)
 	other.store.Corrupt(other.stem().Log(), flipBit)
-	w.v.suspect(w.segment("t-0", 0).File, w.segment("t-0", 0).Record, w.segment("t-0", 0).Record, false)
+	w.v.repairer.suspect(w.segment("t-0", 0).File, w.segment("t-0", 0).Record, w.segment("t-0", 0).Record, false)
 	w.repairCopies(0)
 	if w.stem() != own || !w.hasKey(other.stem().Bad()) {
 		t.Errorf("the marker names %s, and the store has %v", w.stem(), w.store.Keys())

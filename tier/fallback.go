@@ -56,7 +56,7 @@ func (f *File) withAnyCopy(ctx context.Context, rec marker.Record, reader waitin
 		if err == nil || !isUploadFault(err) || now.cause != nil && errors.Is(err, now.cause) {
 			return err
 		}
-		f.v.suspect(f, rec, now.from, hasBadBytes(err))
+		f.v.repairer.suspect(f, rec, now.from, hasBadBytes(err))
 		tried = append(tried, now.from.UploadID)
 		next, ok := f.v.nextCopy(ctx, reader, rec, tried)
 		if !ok {

@@ -111,7 +111,7 @@ func TestLinkedSegmentIsNoHole(t *testing.T) {
 func TestSegmentGoesDuringALook(t *testing.T) {
 	w := newWorld(t, 4)
 	p := w.partition("t-0")
-	before, err := w.v.countingNames(p)
+	before, err := p.countingNames()
 	w.do(err)
 	version := p.version
 	w.do(w.v.Unlink(w.dir("t-0"), name(w.starts[0])))

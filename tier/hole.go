@@ -60,7 +60,7 @@ func (p *Partition) holed() bool {
 	v.mu.RLock()
 	version := p.version
 	v.mu.RUnlock()
-	names, err := v.countingNames(p)
+	names, err := p.countingNames()
 	if errors.Is(err, unix.ESTALE) {
 		return false // the directory is gone
 	}
@@ -74,7 +74,9 @@ func (p *Partition) holed() bool {
 	return p.noteHoles(source.Holes(rules, path, names), time.Now(), version)
 }
 
-func (v *Volume) countingNames(p *Partition) ([]string, error) {
+// countingNames lists the names in the directory that matter for finding holes.
+func (p *Partition) countingNames() ([]string, error) {
+	v := p.v
 	dir, err := v.openDir(p.dir)
 	if err != nil {
 		return nil, err

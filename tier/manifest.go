@@ -29,7 +29,7 @@ func (p *Partition) Manifest() (*source.Manifest, error) {
 		return nil, nil
 	}
 	m.Layout = broker.Kind()
-	if err := v.describe(m, p.Segments()); err != nil || len(m.Records) == 0 {
+	if err := addSegments(m, p.Segments(), v.registry); err != nil || len(m.Records) == 0 {
 		return nil, err
 	}
 	dir, err := v.openDir(p.dir)
@@ -44,8 +44,8 @@ func (p *Partition) Manifest() (*source.Manifest, error) {
 	return m, err
 }
 
-// describe adds a partition's segments.
-func (v *Volume) describe(m *source.Manifest, segments []Segment) error {
+// addSegments adds a partition's segments, and the registry entries of their objects, to a manifest.
+func addSegments(m *source.Manifest, segments []Segment, registry *source.Registry) error {
 	whole := true // up to here all are in the store
 	for i, s := range segments {
 		if i == 0 {
@@ -55,7 +55,7 @@ func (v *Volume) describe(m *source.Manifest, segments []Segment) error {
 		case held(s.State):
 			m.Records = append(m.Records, s.Record)
 			if inc := s.Record.Incarnation.String(); m.Registry[inc].Prefix == "" {
-				r, err := v.registration(s.Record)
+				r, err := registry.Lookup(s.Record)
 				if err != nil {
 					return err
 				}

@@ -2,6 +2,7 @@ package tier
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -97,7 +98,7 @@ func (f *File) Pace(ctx context.Context) {
 	if !f.Moving() {
 		return
 	}
-	delay := f.v.moveDelay()
+	delay := f.v.copies.admit(f.v.reserve.UntilFull(), f.v.MovingBytes, f.v.log)
 	if delay <= 0 {
 		return
 	}
@@ -109,20 +110,20 @@ func (f *File) Pace(ctx context.Context) {
 	}
 }
 
-// moveDelay is how long a write that has come now has to wait.
-func (v *Volume) moveDelay() time.Duration {
-	free, now := v.reserve.UntilFull(), time.Now()
-	m := &v.copies
+// admit returns how long a write that arrives now has to wait. free is the disk's free space, and
+// measure returns the disk usage of all copies, both in bytes.
+func (m *copyPace) admit(free int64, measure func() int64, log *slog.Logger) time.Duration {
+	now := time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if now.Sub(m.looked) >= moveLook {
-		m.looked, m.local, m.free = now, v.MovingBytes(), free
+		m.looked, m.local, m.free = now, measure(), free
 	}
 	local := m.local + max(m.free-free, 0)
 	delay := m.delay(now, local, free)
 	if delay > 0 && now.Sub(m.said) >= moveSay {
 		m.said = now
-		v.log.Info("a partition is moving here faster than it can be uploaded and evicted; throttling the copy", "local", local, "free", free)
+		log.Info("a partition is moving here faster than it can be uploaded and evicted; throttling the copy", "local", local, "free", free)
 	}
 	return delay
 }

@@ -170,3 +170,11 @@ func (v *Volume) moved(oldPath, newPath string) {
 		}
 	}
 }
+
+// countPartitions returns the number of partitions. Each directory that is not scanned yet counts as
+// one.
+func (v *Volume) countPartitions() int {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return len(v.partitions) + v.Unread()
+}

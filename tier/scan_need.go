@@ -86,13 +86,8 @@ func (s *scanner) wait(ctx context.Context) error {
 	}
 }
 
-// Complete waits until the catalog has all partitions. With Options.Behind it lacks some for a while after the start: before it concludes
-// anything from what is not in the catalog, everybody has to wait.
-func (v *Volume) Complete(ctx context.Context) error { return v.scanner.wait(ctx) }
-
-// Unread returns how many directories the catalog still lacks, as far as it is known. 0: it is complete.
-func (v *Volume) Unread() int {
-	s := v.scanner
+// remaining implements [Volume.Unread].
+func (s *scanner) remaining() int {
 	if s == nil || s.over.Load() {
 		return 0
 	}

@@ -10,5 +10,5 @@ func (f *File) OnlySentBy(tid uint32) bool {
 	name, _ := f.place()
 	f.mu.RUnlock()
 	start, isSegment := source.SegmentStart(name.name)
-	return sole && isSegment && len(f.v.filesAfter(name.dir, start, 1)) > 0 && f.v.cold.ServesClients(tid)
+	return sole && isSegment && len(f.v.partitionIn(name.dir).filesAfter(start, 1)) > 0 && f.v.cold.ServesClients(tid)
 }

@@ -153,7 +153,7 @@ func (u *Upload) hold(ctx context.Context, prove func(context.Context, UploadObj
 	}
 	if prove != nil {
 		if err := prove(ctx, log); errors.Is(err, objstore.ErrChecksum) {
-			u.v.suspect(u.file, own, own, true)
+			u.v.repairer.suspect(u.file, own, own, true)
 			return fmt.Errorf("%w: %w", share.ErrUnfit, err)
 		} else if err != nil {
 			return err

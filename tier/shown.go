@@ -23,9 +23,8 @@ func (v *Volume) ObjectKey(s Segment) string {
 	return key
 }
 
-// RecordTimes returns when the first and the last record of a segment were made, as its batches say. Of one without an object, last is
-// the time of the last write. Both are zero while nobody knows.
-func (v *Volume) RecordTimes(s Segment) (first, last time.Time) {
+// recordTimes implements [Volume.RecordTimes].
+func (s Segment) recordTimes() (first, last time.Time) {
 	if held(s.State) {
 		return recordTime(s.Record.FirstTimestamp), recordTime(s.Record.MaxTimestamp)
 	}
@@ -33,7 +32,7 @@ func (v *Volume) RecordTimes(s Segment) (first, last time.Time) {
 	if err != nil || use.Size == 0 {
 		return time.Time{}, time.Time{}
 	}
-	return v.firstRecord(s.File, use.Size), use.Modified
+	return s.File.firstRecordTime(use.Size), use.Modified
 }
 
 // recordTime is the time of a record's timestamp in µs; zero for one that is not set.
@@ -44,9 +43,9 @@ func recordTime(us int64) time.Time {
 	return time.UnixMicro(us)
 }
 
-// firstRecord reads the header of a local segment's first batch.
-func (v *Volume) firstRecord(f *File, size int64) (first time.Time) {
-	rules := v.Broker()
+// firstRecordTime reads the header of a local segment's first batch.
+func (f *File) firstRecordTime(size int64) (first time.Time) {
+	rules := f.v.Broker()
 	if rules == nil || rules.Format() == segment.Generic {
 		return time.Time{}
 	}

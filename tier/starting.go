@@ -2,6 +2,9 @@ package tier
 
 import (
 	"context"
+	"fmt"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/coldread"
@@ -31,12 +34,6 @@ func WithCaller(ctx context.Context, tid uint32) context.Context {
 	return coldread.WithCaller(ctx, tid)
 }
 
-// Starting reports whether a thread's process is a broker whose start is not over: see [coldread.Policy.Starting].
-func (v *Volume) Starting(tid uint32) bool { return v.cold.Starting(tid) }
-
-// BrokerStarts returns the starts that go on, the latest last.
-func (v *Volume) BrokerStarts() []BrokerStart { return v.cold.Starts() }
-
 // OpenedBy tells that a thread has opened the file for writing. Its process is a broker if that is a segment; one that starts, unless it
 // has made this file and all before.
 func (f *File) OpenedBy(tid uint32, made bool) {
@@ -49,6 +46,36 @@ func (f *File) OpenedBy(tid uint32, made bool) {
 		f.v.cold.Opened(tid, coldread.Opening{Segment: &f.used().cold, Made: made, First: what == firstSegment})
 	}
 }
+
+// AdmitStart is called before a thread opens the file for writing. It fails if the file is a
+// segment, the thread belongs to a starting broker, and the disk has too little free space for a
+// startup. The decision is made once per startup. A startup that began before a takeover is
+// admitted, because it may already have used its space.
+func (f *File) AdmitStart(tid uint32) error {
+	v := f.v
+	if err := v.seeder.beforeOpen(f); err != nil {
+		return err
+	}
+	if kind := f.startFile(); kind != firstSegment && kind != laterSegment || !v.cold.Starting(tid) {
+		return nil
+	}
+	admitted := v.cold.Admit(tid, func(pid uint32, inherited bool) bool {
+		need, has := v.reserve.RoomForStart()
+		if has >= need || inherited {
+			return true
+		}
+		v.log.Error("the disk is full; blocking broker startup, because the broker would truncate its log; free some space and start the broker again", "pid", pid, "need", need, "free", has)
+		return false
+	})
+	if !admitted {
+		return fmt.Errorf("not enough free space for broker startup: %w", unix.ENOSPC)
+	}
+	return nil
+}
+
+// TakesRecords reports whether writes to the file are records of a topic: the file is a segment, and
+// not part of the cluster's own metadata.
+func (f *File) TakesRecords() bool { return f.startFile() == laterSegment }
 
 // writtenBy tells that a thread is about to write into the file, whose lock the caller holds shared; 0: it is not known which.
 func (f *File) writtenBy(tid uint32) {

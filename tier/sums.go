@@ -23,7 +23,7 @@ func (v *Volume) sums(ctx context.Context, rec marker.Record, label string) (*se
 		return sums, err
 	}
 	key := partition.Key(rec, source.LogSuffix)
-	if at, failed := v.suspects.noSums.Load(key); failed && time.Since(at.(time.Time)) < verifiedBackoff {
+	if at, failed := v.repairer.noSums.Load(key); failed && time.Since(at.(time.Time)) < verifiedBackoff {
 		return nil, err
 	}
 	v.log.Warn("the block checksums of a segment are missing or damaged; rebuilding them from the whole object", "object", key, "err", err)
@@ -33,7 +33,7 @@ func (v *Volume) sums(ctx context.Context, rec marker.Record, label string) (*se
 		return nil, readErr
 	}
 	if digest != rec.LogHash {
-		v.suspects.noSums.Store(key, time.Now())
+		v.repairer.noSums.Store(key, time.Now())
 		return nil, err
 	}
 	return segment.ParseSums(rebuilt.Marshal(digest), rec.Size, rec.LogHash)

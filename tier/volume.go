@@ -51,7 +51,7 @@ type Volume struct {
 	block      int64       // bytes of the disk that a small file takes
 	scanner    *scanner
 	seeder     *seeder
-	suspects   suspects
+	repairer   *repairer
 
 	mu         sync.RWMutex   // guards what follows
 	broker     *layout.Broker // nil while the layout is undecided

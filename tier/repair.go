@@ -3,6 +3,7 @@ package tier
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -20,9 +21,24 @@ const (
 	verifiedBackoff = time.Hour
 )
 
-// suspects are the segments of which a read failed because of their upload. The zero value is empty.
-type suspects struct {
-	mu    sync.Mutex
+// repairVolume is the part of the volume that the repairer uses.
+type repairVolume interface {
+	CheckOwner(ctx context.Context) error
+	copiesOf(rec marker.Record) (source.Copies, error)
+	replaceUpload(ctx context.Context, f *File, rec marker.Record, own source.Condition) (bool, error)
+	uncache(rec marker.Record)
+}
+
+// A repairer queues the segments of which a read has failed because of their upload, and examines
+// and repairs them in the background.
+type repairer struct {
+	volume   repairVolume
+	registry *source.Registry
+	store    objstore.Store
+	wake     func() // makes the background loop call RepairCopies
+	log      *slog.Logger
+
+	mu    sync.Mutex // guards files; a leaf
 	files map[*File]*suspicion
 
 	// noSums has, by the key of a damaged segment, when its block checksums could not be rebuilt.
@@ -38,33 +54,33 @@ type suspicion struct {
 }
 
 // suspect queues a segment for RepairCopies after a read from the upload from has failed.
-func (v *Volume) suspect(f *File, rec, from marker.Record, badBytes bool) {
+func (r *repairer) suspect(f *File, rec, from marker.Record, badBytes bool) {
 	if !rec.Shared() && !badBytes {
 		return
 	}
-	v.suspects.mu.Lock()
-	defer v.suspects.mu.Unlock()
-	if v.suspects.files == nil {
-		v.suspects.files = map[*File]*suspicion{}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.files == nil {
+		r.files = map[*File]*suspicion{}
 	}
-	s := v.suspects.files[f]
+	s := r.files[f]
 	if s == nil || s.rec != rec {
 		s = &suspicion{rec: rec}
-		v.suspects.files[f] = s
+		r.files[f] = s
 	}
 	if badBytes && !slices.Contains(s.corrupt, from) {
 		s.corrupt = append(s.corrupt, from)
 	}
 	s.pending = true
-	v.deletions.Wake()
+	r.wake()
 }
 
 // take returns a suspicion that is due, or a nil file and when the next one is due.
-func (q *suspects) take(now time.Time) (f *File, taken suspicion, next time.Time) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	maps.DeleteFunc(q.files, func(_ *File, s *suspicion) bool { return !s.pending && !s.due.After(now) })
-	for f, s := range q.files {
+func (r *repairer) take(now time.Time) (f *File, taken suspicion, next time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.files, func(_ *File, s *suspicion) bool { return !s.pending && !s.due.After(now) })
+	for f, s := range r.files {
 		if !s.due.After(now) {
 			taken = *s
 			*s = suspicion{rec: s.rec, due: now.Add(suspectBackoff)}
@@ -78,10 +94,10 @@ func (q *suspects) take(now time.Time) (f *File, taken suspicion, next time.Time
 }
 
 // postpone keeps a segment from being examined before due.
-func (q *suspects) postpone(f *File, due time.Time) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if s := q.files[f]; s != nil {
+func (r *repairer) postpone(f *File, due time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if s := r.files[f]; s != nil {
 		s.due = due
 	}
 }
@@ -90,29 +106,34 @@ func (q *suspects) postpone(f *File, due time.Time) {
 // a shared upload whose stored bytes are damaged, and switches the segment to another copy. It logs
 // what fails, and returns when to call it again; zero: not before [Volume.RetireC] fires.
 func (v *Volume) RepairCopies(ctx context.Context, now time.Time) time.Time {
+	return v.repairer.run(ctx, now)
+}
+
+// run examines every suspicion that is due.
+func (r *repairer) run(ctx context.Context, now time.Time) time.Time {
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
 	for ctx.Err() == nil {
-		f, s, next := v.suspects.take(now)
+		f, s, next := r.take(now)
 		if f == nil {
 			return next
 		}
 		if rec, _ := f.Record(); rec != s.rec && len(s.corrupt) == 0 {
 			continue
 		}
-		intact, err := v.examine(ctx, f, s)
+		intact, err := r.examine(ctx, f, s)
 		if intact {
-			v.suspects.postpone(f, now.Add(verifiedBackoff))
+			r.postpone(f, now.Add(verifiedBackoff))
 		}
 		if err == nil || ctx.Err() != nil {
 			continue
 		}
 		if _, refused := errors.AsType[*Refused](err); !refused {
-			key, _ := v.key(s.rec, source.LogSuffix) // err says so if the record has none
-			v.log.Warn("cannot repair a segment whose object is unreadable; retrying", "object", key, "err", err)
+			key, _ := r.registry.Key(s.rec, source.LogSuffix) // err says so if the record has none
+			r.log.Warn("cannot repair a segment whose object is unreadable; retrying", "object", key, "err", err)
 		}
-		v.suspect(f, s.rec, s.rec, false)
+		r.suspect(f, s.rec, s.rec, false)
 		for _, from := range s.corrupt {
-			v.suspect(f, s.rec, from, true)
+			r.suspect(f, s.rec, from, true)
 		}
 	}
 	return time.Time{}
@@ -120,13 +141,13 @@ func (v *Volume) RepairCopies(ctx context.Context, now time.Time) time.Time {
 
 // examine verifies what readers have reported about a segment, and repairs it if it can. intact
 // reports that an upload was downloaded and that its segment had the right digest.
-func (v *Volume) examine(ctx context.Context, f *File, s suspicion) (intact bool, err error) {
+func (r *repairer) examine(ctx context.Context, f *File, s suspicion) (intact bool, err error) {
 	if !s.rec.Shared() {
-		return v.examinePrivate(ctx, f, s.rec)
+		return r.examinePrivate(ctx, f, s.rec)
 	}
-	copies, err := v.copiesOf(s.rec)
+	copies, err := r.volume.copiesOf(s.rec)
 	if err == nil {
-		err = v.CheckOwner(ctx)
+		err = r.volume.CheckOwner(ctx)
 	}
 	if err != nil {
 		return false, err
@@ -146,40 +167,40 @@ func (v *Volume) examine(ctx context.Context, f *File, s suspicion) (intact bool
 		}
 		switch condition {
 		case source.Damaged:
-			v.log.Error("an object is damaged in the store", "object", copies.Partition.Key(from, source.LogSuffix))
+			r.log.Error("an object is damaged in the store", "object", copies.Partition.Key(from, source.LogSuffix))
 		case source.BadSidecar:
-			v.dropIndexes(f, from)
+			r.dropIndexes(f, from)
 		}
 	}
-	_, err = v.replaceUpload(ctx, f, s.rec, own)
+	_, err = r.volume.replaceUpload(ctx, f, s.rec, own)
 	return intact, err
 }
 
 // examinePrivate handles bad bytes from an upload that has no other copies. Only an index can be
 // replaced then.
-func (v *Volume) examinePrivate(ctx context.Context, f *File, rec marker.Record) (downloaded bool, err error) {
-	partition, err := v.registration(rec)
+func (r *repairer) examinePrivate(ctx context.Context, f *File, rec marker.Record) (downloaded bool, err error) {
+	partition, err := r.registry.Lookup(rec)
 	if err != nil || rec.Flags&marker.FlagSums != 0 {
 		return false, err
 	}
-	if intact, err := partition.VerifyIndex(ctx, v.opt.Store, rec); intact || err != nil {
+	if intact, err := partition.VerifyIndex(ctx, r.store, rec); intact || err != nil {
 		return false, err
 	}
-	intact, err := partition.VerifySegment(ctx, v.opt.Store, rec)
+	intact, err := partition.VerifySegment(ctx, r.store, rec)
 	if isUploadFault(err) {
 		return false, nil
 	}
 	if intact {
-		v.dropIndexes(f, rec)
+		r.dropIndexes(f, rec)
 	}
 	return true, err
 }
 
 // dropIndexes makes reads of an upload use no index. Its segment has the right digest, so the index
 // that the failed read used is wrong, and the uploaded one is not usable either.
-func (v *Volume) dropIndexes(f *File, from marker.Record) {
+func (r *repairer) dropIndexes(f *File, from marker.Record) {
 	f.used().unindexed.Store(uint64(from.UploadID))
 	f.used().object.Store(nil)
-	v.uncache(from)
+	r.volume.uncache(from)
 	f.used().cold.Forget()
 }

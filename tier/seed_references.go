@@ -16,20 +16,21 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// Held has records of which the volume holds the shared objects, while no marker names them yet: those of a partition's directory that is
-// being made. It ends with Named or Abort.
+// Held has markers whose shared objects the volume references while no segment names them yet,
+// because their partition's directory is still being built. The caller ends it with Named or Abort.
 type Held struct {
-	// Records are those that were given, with holds of this volume.
+	// Records are the given markers, with this volume's references.
 	Records []marker.Record
 
 	v *Volume
 }
 
-// holders is how many objects are asked for at once.
-const holders = 32
+// maxAdoptions is the number of objects that are adopted in parallel.
+const maxAdoptions = 32
 
-// Hold makes the shared objects among those of some records this volume's, by a hold of its own for each. The registry must have their incarnations,
-// and say where the shared objects are. Records of objects that are not shared stay as they are. After an error nothing is held.
+// Hold takes a reference on each shared object of the given markers. The registry must have their
+// incarnations, with the location of the shared objects. Markers of private objects stay unchanged.
+// After an error, no reference is kept.
 func (v *Volume) Hold(ctx context.Context, records []marker.Record) (*Held, error) {
 	h := &Held{Records: slices.Clone(records), v: v}
 	for i := range h.Records {
@@ -43,7 +44,7 @@ func (v *Volume) Hold(ctx context.Context, records []marker.Record) (*Held, erro
 	if err := v.format.require(source.SharedForm); err != nil {
 		return nil, err
 	}
-	if err := v.writeRecords("hold:intents", v.dirs.intents, h.shared()); err != nil {
+	if err := v.step("hold:intents", func() error { return writeMarkers(v.dirs.intents, h.shared()) }); err != nil {
 		return nil, errors.Join(err, h.Abort())
 	}
 	if err := h.adopt(ctx); err != nil {
@@ -56,17 +57,17 @@ func (h *Held) shared() []marker.Record {
 	return slices.DeleteFunc(slices.Clone(h.Records), func(rec marker.Record) bool { return !rec.Shared() })
 }
 
-// adopt asks the store for all objects, several at once. If some cannot be adopted, it fails with a
-// [share.Unfit] that names all of them.
+// adopt writes the references to the store, in parallel. If some objects cannot be adopted, it fails
+// with a [share.Unfit] that names all of them.
 func (h *Held) adopt(ctx context.Context) error {
 	var mu sync.Mutex
 	unfit := share.Unfit{}
-	g, asking := errgroup.WithContext(ctx)
-	g.SetLimit(holders)
+	g, groupCtx := errgroup.WithContext(ctx)
+	g.SetLimit(maxAdoptions)
 	return h.v.point("hold:adopt", func() error {
 		for _, rec := range h.shared() {
 			g.Go(func() error {
-				err := h.v.adopt(asking, rec)
+				err := h.adoptOne(groupCtx, rec)
 				if !errors.Is(err, share.ErrUnfit) {
 					return err
 				}
@@ -83,16 +84,16 @@ func (h *Held) adopt(ctx context.Context) error {
 	})
 }
 
-func (v *Volume) adopt(ctx context.Context, rec marker.Record) error {
-	reg, err := v.registration(rec)
+func (h *Held) adoptOne(ctx context.Context, rec marker.Record) error {
+	reg, err := h.v.registry.Lookup(rec)
 	if err != nil {
 		return err
 	}
-	_, err = v.group.Adopt(ctx, share.Stem(reg.Stem(rec)), rec.Hold, share.Object{Size: rec.Size, LogHash: rec.LogHash})
+	_, err = h.v.group.Adopt(ctx, share.Stem(reg.Stem(rec)), rec.Hold, share.Object{Size: rec.Size, LogHash: rec.LogHash})
 	return err
 }
 
-// Named ends the holding: markers name all records, durably.
+// Named removes the intents. The caller has durably written all markers.
 func (h *Held) Named() error {
 	shared := h.shared()
 	if len(shared) == 0 {
@@ -108,7 +109,7 @@ func (h *Held) Named() error {
 	})
 }
 
-// Abort gives all holds back, after the grace.
+// Abort releases all references after the grace period.
 func (h *Held) Abort() error {
 	var errs []error
 	for _, rec := range h.shared() {
@@ -119,10 +120,13 @@ func (h *Held) Abort() error {
 	return errors.Join(errs...)
 }
 
-// GiveBack ends holds that an earlier life of the volume had of shared objects, after the grace.
+// GiveBack releases, after the grace period, references that the volume took before it was restored.
 func (v *Volume) GiveBack(records []marker.Record) error {
 	shared := slices.DeleteFunc(slices.Clone(records), func(rec marker.Record) bool { return !rec.Shared() })
-	if err := v.writeRecords("hold:tombstones", v.dirs.tombstones, shared); err != nil {
+	if len(shared) == 0 {
+		return nil
+	}
+	if err := v.step("hold:tombstones", func() error { return writeMarkers(v.dirs.tombstones, shared) }); err != nil {
 		return err
 	}
 	for _, rec := range shared {
@@ -131,22 +135,17 @@ func (v *Volume) GiveBack(records []marker.Record) error {
 	return nil
 }
 
-// writeRecords writes a file for each record into a directory of .tierfs, with one wait for the disk.
-func (v *Volume) writeRecords(step string, dir int, records []marker.Record) error {
-	if len(records) == 0 {
-		return nil
-	}
-	return v.step(step, func() error {
-		for _, rec := range records {
-			if err := writeRecordFile(dir, source.UploadFile(rec), rec); err != nil {
-				return err
-			}
+// writeMarkers writes a file for each marker into a directory of .tierfs, and syncs only once.
+func writeMarkers(dir int, records []marker.Record) error {
+	for _, rec := range records {
+		if err := writeMarkerUnsynced(dir, source.UploadFile(rec), rec); err != nil {
+			return err
 		}
-		return sys.PathError("syncfs", source.StateDir, unix.Syncfs(dir))
-	})
+	}
+	return sys.PathError("syncfs", source.StateDir, unix.Syncfs(dir))
 }
 
-func writeRecordFile(dir int, name string, rec marker.Record) error {
+func writeMarkerUnsynced(dir int, name string, rec marker.Record) error {
 	fd, err := sys.Open(dir, name, unix.O_WRONLY|unix.O_CREAT|unix.O_TRUNC|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
 	if err != nil {
 		return err
