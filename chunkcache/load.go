@@ -194,9 +194,9 @@ func (l *load) priority() objstore.Priority {
 func (c *Cache) stream(ctx context.Context, l *load) error {
 	from := l.ready // only this goroutine changes it
 	pos := from
-	r, err := c.opts.Store.GetRange(ctx, l.object.Key, from, l.end-from)
+	r, err := l.get(ctx, c.opts.Store, from)
 	if err != nil {
-		return fmt.Errorf("fetch chunk at %d of %s: %w", from, l.object.Key, err)
+		return l.fetchError(from, err)
 	}
 	defer r.Close()
 	if l.buf == nil {
@@ -219,10 +219,27 @@ func (c *Cache) stream(ctx context.Context, l *load) error {
 			err = objstore.ErrShort
 		}
 		if err != nil && pos < l.end {
-			return fmt.Errorf("fetch chunk at %d of %s: %w", pos, l.object.Key, err)
+			return l.fetchError(pos, err)
 		}
 	}
 	return nil
+}
+
+// get requests the extent's bytes from position from to its end.
+func (l *load) get(ctx context.Context, store objstore.Store, from int64) (io.ReadCloser, error) {
+	if l.object.Get != nil {
+		return l.object.Get(ctx, store, from, l.end-from)
+	}
+	return store.GetRange(ctx, l.object.Key, from, l.end-from)
+}
+
+// fetchError describes a GET that failed at pos. Bytes that cannot be decoded fail like bytes that
+// Object.Check refuses.
+func (l *load) fetchError(pos int64, err error) error {
+	if l.object.Get != nil && errors.Is(err, objstore.ErrChecksum) {
+		return fmt.Errorf("%w at %d: %w", errCheck, pos, err)
+	}
+	return fmt.Errorf("fetch chunk at %d of %s: %w", pos, l.object.Key, err)
 }
 
 // verify checks the whole batches that have arrived below pos, and publishes them. If the extent does not start at a known

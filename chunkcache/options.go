@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"time"
 
@@ -27,6 +28,11 @@ type Object struct {
 	Key  string // must never be used again for other bytes
 	Size int64  // bytes
 
+	// Get reads a range of an object whose bytes the store has in an encoded form. It has the
+	// contract of GetRange, and sends its requests to store, which is Options.Store. Size and all
+	// positions then refer to the decoded bytes, and the cache keeps those. An error that matches
+	// objstore.ErrChecksum counts as a failed Check. If Get is nil, the store is read directly.
+	Get func(ctx context.Context, store objstore.Store, off, n int64) (io.ReadCloser, error)
 	// Index returns positions at which batches start, ascending. Batches may be left out. Without positions, because it is
 	// nil, returns none or fails, the object is divided at multiples of 4 KiB. It may take long. Its context ends with the
 	// cache, not with a reader.

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/segment"
@@ -54,7 +55,7 @@ func TestMappedIndex(t *testing.T) {
 		got, err := io.ReadAll(io.NewSectionReader(o.Body.R, 0, o.Body.Size))
 		check(t, err)
 		if !o.Log {
-			files, err := source.ParseSide(got)
+			files, err := remote.ParseSidecar(got)
 			check(t, err)
 			got = files[source.IndexSuffix]
 		}

@@ -45,6 +45,7 @@ func (r Record) Marshal() [Size]byte {
 	}
 	le.PutUint16(b[offVersion:], version)
 	le.PutUint16(b[offFlags:], r.Flags)
+	le.PutUint32(b[offEncoding:], r.Encoding)
 	le.PutUint64(b[offStart:], r.Start)
 	le.PutUint64(b[offEnd:], r.End)
 	le.PutUint64(b[offSize:], uint64(r.Size))
@@ -54,6 +55,7 @@ func (r Record) Marshal() [Size]byte {
 	copy(b[offIncarnation:], r.Incarnation[:])
 	le.PutUint64(b[offUploadID:], uint64(r.UploadID))
 	copy(b[offLogHash:], r.LogHash[:])
+	le.PutUint64(b[offStoredSize:], uint64(r.StoredSize))
 	le.PutUint64(b[offHoldID:], uint64(r.Hold))
 	le.PutUint64(b[offChecksum:], checksum(b[:], version))
 	return b
@@ -91,9 +93,11 @@ func Parse(b []byte) (Record, error) {
 	}
 	r := Record{
 		Flags:          le.Uint16(b[offFlags:]),
+		Encoding:       le.Uint32(b[offEncoding:]),
 		Start:          le.Uint64(b[offStart:]),
 		End:            le.Uint64(b[offEnd:]),
 		Size:           int64(le.Uint64(b[offSize:])),
+		StoredSize:     int64(le.Uint64(b[offStoredSize:])),
 		IndexSize:      int64(le.Uint64(b[offIndexSize:])),
 		FirstTimestamp: int64(le.Uint64(b[offFirstTimestamp:])),
 		MaxTimestamp:   int64(le.Uint64(b[offMaxTimestamp:])),
@@ -120,9 +124,9 @@ func checkUnused(b []byte, version uint16) error {
 	switch {
 	case version == plainVersion && !zero(b[offEncoding:offStart]), version == plainVersion && !zero(b[offStoredSize:]):
 		return ErrReserved
-	case encoding != 0:
+	case !knownEncoding(encoding):
 		return fmt.Errorf("%w: encoding %d", ErrEncoding, encoding)
-	case size != 0:
+	case encoding == 0 && size != 0:
 		return fmt.Errorf("%w: stored size %d", ErrEncoding, size)
 	case version == flagVersion && flags&^knownFlags != 0:
 		return fmt.Errorf("%w: flags %#04x", ErrEncoding, flags)

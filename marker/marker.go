@@ -23,12 +23,13 @@
 //	 80       8   upload id, u64, never zero
 //	 88      16   XXH3-128 of the log's bytes, high half first, big-endian
 //	104       8   XXH3-64, u64, of bytes 0 to 103; in version 2 of 112 to 127, too
-//	112       8   stored size, u64: zero, that of the log
+//	112       8   stored size, u64: of an encoded object, else zero
 //	120       8   hold id, u64: of a shared object, else zero
 //
 // A record is of version 2 only if it has a flag, because every release of tierfs
-// reads version 1. Encoding and stored size are always zero now. A record in which
-// they are not, or that has a flag not listed here, was written by a later release.
+// reads version 1. No release writes an encoding other than zero. Encodings from 2^31
+// on are reserved for tests. A record with any other encoding, or with a flag not
+// listed here, was written by a later release.
 //
 // Nothing else is accepted: the checksum covers each bit, or it must be zero, and a
 // record of another version is refused.
@@ -56,6 +57,12 @@ const FlagShared uint16 = 4
 
 const knownFlags = FlagSums | FlagSide | FlagShared
 
+// firstTestEncoding is the lowest encoding that is reserved for tests.
+const firstTestEncoding = 1 << 31
+
+// knownEncoding reports whether a marker of this version may have an encoding.
+func knownEncoding(encoding uint32) bool { return encoding == 0 || encoding >= firstTestEncoding }
+
 // Sentinels of Parse, Read and Validate, in the order in which Parse looks.
 var (
 	ErrSize     = errors.New("not 128 bytes")
@@ -73,9 +80,11 @@ var (
 // the later one.
 type Record struct {
 	Flags          uint16 // FlagSums, FlagSide and FlagShared
+	Encoding       uint32 // of the upload's objects; 0: they are stored as they are
 	Start          uint64
 	End            uint64 // inclusive
 	Size           int64  // of the log, > 0
+	StoredSize     int64  // of the log's object; 0 if Encoding is 0
 	IndexSize      int64  // 0: no index
 	FirstTimestamp int64
 	MaxTimestamp   int64
@@ -118,6 +127,10 @@ func (r Record) Validate() error {
 	switch {
 	case r.Flags&^knownFlags != 0:
 		return &FieldError{"Flags", fmt.Sprintf("unknown flags %#04x", r.Flags)}
+	case !knownEncoding(r.Encoding), r.Encoding != 0 && r.Flags&FlagSide == 0:
+		return &FieldError{"Encoding", fmt.Sprintf("is %d with flags %#04x", r.Encoding, r.Flags)}
+	case r.StoredSize < 0, (r.StoredSize == 0) != (r.Encoding == 0):
+		return &FieldError{"StoredSize", fmt.Sprintf("is %d with encoding %d", r.StoredSize, r.Encoding)}
 	case r.End < r.Start:
 		return &FieldError{"End", fmt.Sprintf("end offset %d is below start offset %d", r.End, r.Start)}
 	case r.Size <= 0:

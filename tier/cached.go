@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
@@ -25,7 +25,7 @@ func (s Segment) CacheKeys() ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		keys = append(keys, partition.Key(rec, source.LogSuffix), partition.Index(rec).Key, partition.Sums(rec).Key)
+		keys = append(keys, remote.Of(partition, rec).CacheKeys()...)
 	}
 	return keys, nil
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/objstore"
@@ -278,7 +279,7 @@ func TestSwitchKeepsStartFile(t *testing.T) {
 	for _, key := range w.logObjects() {
 		w.store.Archive(key, false)
 	}
-	if done, err := w.v.replaceUpload(t.Context(), s.File, s.Record, source.Missing); !done || err != nil {
+	if done, err := w.v.replaceUpload(t.Context(), s.File, s.Record, remote.Missing); !done || err != nil {
 		t.Fatal(done, err)
 	}
 	cached(w, t.TempDir(), nil)
@@ -370,7 +371,7 @@ func tracedSwitches() []tracedOperation {
 			s := w.segment("t-0", 0)
 			copies, err := w.v.copiesOf(s.Record)
 			w.do(err)
-			next, _, err := copies.Replacement(w.t.Context(), s.Record, source.Archived)
+			next, _, err := copies.Replacement(w.t.Context(), s.Record, remote.Archived)
 			w.do(err)
 			if deleted {
 				next.UploadID++ // no upload has this id

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/internal/coldread"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -71,7 +72,7 @@ func (f *File) withAnyCopy(ctx context.Context, rec marker.Record, reader waitin
 
 // hasBadBytes reports whether a read failed because the bytes from the store failed verification.
 func hasBadBytes(err error) bool {
-	return errors.Is(err, chunkcache.ErrBadObject) || errors.Is(err, errDigest)
+	return errors.Is(err, chunkcache.ErrBadObject) || errors.Is(err, errDigest) || errors.Is(err, remote.ErrCorrupt)
 }
 
 // isUploadFault reports whether a read failed because of its upload, while the store is reachable.
@@ -86,7 +87,7 @@ func (v *Volume) nextCopy(ctx context.Context, reader waitingRead, rec marker.Re
 	if err != nil || !rec.Shared() {
 		return next, false
 	}
-	var others []source.Copy
+	var others []remote.Copy
 	if reader.ask(ctx, func(ctx context.Context) { others, err = copies.Others(ctx, rec, tried...) }) != nil {
 		return next, false // the next read tries again
 	}
@@ -99,7 +100,7 @@ func (v *Volume) nextCopy(ctx context.Context, reader waitingRead, rec marker.Re
 	return others[0].Record, true
 }
 
-func (v *Volume) copiesOf(rec marker.Record) (source.Copies, error) {
+func (v *Volume) copiesOf(rec marker.Record) (remote.Copies, error) {
 	partition, err := v.registration(rec)
-	return source.Copies{Group: v.group, Partition: partition}, err
+	return remote.Copies{Group: v.group, Partition: partition}, err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
@@ -84,12 +85,16 @@ func (v *Volume) AskAgain() {
 // after it failed. A store that does not answer is a [*Refused] with its error; one that
 // answers, but not about this object, is any other error.
 func (v *Volume) askStore(ctx context.Context, rec marker.Record) (bool, error) {
-	key, err := v.key(rec, source.LogSuffix)
+	stored, err := v.uploadOf(rec)
 	if err != nil {
 		return false, err
 	}
 	if v.opt.Store == nil {
 		return false, away(errors.New("no store is configured"))
+	}
+	required, err := stored.Required(v.opt.Store)
+	if err != nil {
+		return false, err
 	}
 	if err := v.asked.recall(); err != nil {
 		return false, away(err)
@@ -97,9 +102,9 @@ func (v *Volume) askStore(ctx context.Context, rec marker.Record) (bool, error) 
 	// As a reader: it is one small request at a time, and may pass uploads that take minutes.
 	wait, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Waiting), askTimeout)
 	defer cancel()
-	kept, err := v.hasObject(wait, source.Object{Key: key, Size: rec.Size})
-	if kept && err == nil && rec.Flags&marker.FlagSums != 0 {
-		kept, err = v.hasSums(wait, rec)
+	kept := true
+	for i := 0; i < len(required) && kept && err == nil; i++ {
+		kept, err = v.hasObject(wait, required[i])
 	}
 	if kept && err == nil && rec.Shared() {
 		kept, err = v.isUnmarked(wait, rec)
@@ -137,7 +142,7 @@ func away(err error) error { return fmt.Errorf("%w: %w", refuse(ReasonAway), err
 // hasObject reports whether the store has an object of a record, of its size. One that
 // is missing is a loss, if the store is the right one. One that cannot be read where it is fails
 // with objstore.ErrArchived.
-func (v *Volume) hasObject(ctx context.Context, o source.Object) (bool, error) {
+func (v *Volume) hasObject(ctx context.Context, o remote.Object) (bool, error) {
 	info, err := v.opt.Store.Head(ctx, o.Key)
 	if err == nil && o.Fits(info.Size) {
 		if info.Archived {
@@ -184,17 +189,6 @@ func (v *Volume) isUnmarked(ctx context.Context, rec marker.Record) (bool, error
 		v.log.Warn("an object is marked as damaged", "object", stem.Log())
 	}
 	return !bad, err
-}
-
-// hasSums reports whether the store has the sums of a record with marker.FlagSums, without
-// which its object cannot be read.
-func (v *Volume) hasSums(ctx context.Context, rec marker.Record) (bool, error) {
-	partition, err := v.registration(rec)
-	if err != nil {
-		return false, err
-	}
-	sums := partition.Sums(rec)
-	return v.hasObject(ctx, source.Object{Key: sums.Key, Size: sums.Offset + sums.Size, Least: rec.Flags&marker.FlagSide != 0})
 }
 
 // A lifecycle rule may move an object to a class from which nothing can be read before somebody

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -16,23 +17,23 @@ import (
 const maxKnown = 5
 
 // findKnown looks for some of the objects that the records name, until one is found.
-// remote: only of segments that are nowhere else. all is how many there are, asked how
+// evicted: only of segments that are nowhere else. all is how many there are, asked how
 // many were looked for.
-func (v *Volume) findKnown(ctx context.Context, remote bool) (found bool, all, asked int, err error) {
+func (v *Volume) findKnown(ctx context.Context, evicted bool) (found bool, all, asked int, err error) {
 	if v.Unread() > 0 { // one that is found says enough, none does not
-		if found, all, asked, err = v.findAmong(ctx, remote); found || err != nil {
+		if found, all, asked, err = v.findAmong(ctx, evicted); found || err != nil {
 			return found, all, asked, err
 		}
 		if err := v.Complete(ctx); err != nil {
 			return false, 0, 0, fmt.Errorf("the scan of the backing directory is not complete yet: %w", err)
 		}
 	}
-	return v.findAmong(ctx, remote)
+	return v.findAmong(ctx, evicted)
 }
 
 // findAmong is findKnown for the segments that are in the catalog now.
-func (v *Volume) findAmong(ctx context.Context, remote bool) (found bool, all, asked int, err error) {
-	records := v.records(remote)
+func (v *Volume) findAmong(ctx context.Context, evicted bool) (found bool, all, asked int, err error) {
+	records := v.records(evicted)
 	for _, rec := range spread(records, maxKnown) {
 		key, err := v.key(rec, source.LogSuffix)
 		if err != nil {
@@ -41,7 +42,7 @@ func (v *Volume) findAmong(ctx context.Context, remote bool) (found bool, all, a
 		asked++
 		info, err := v.opt.Store.Head(ctx, key)
 		switch {
-		case err == nil && info.Size == rec.Size:
+		case err == nil && info.Size == remote.StoredSize(rec):
 			return true, len(records), asked, nil
 		case err != nil && !errors.Is(err, objstore.ErrNotFound):
 			return false, len(records), asked, err
@@ -61,7 +62,7 @@ func (v *Volume) firstMissing(ctx context.Context) (string, error) {
 		if err != nil {
 			continue // its incarnation is unknown: it is quarantined
 		}
-		if info, err := v.opt.Store.Head(ctx, key); err != nil || info.Size != rec.Size {
+		if info, err := v.opt.Store.Head(ctx, key); err != nil || info.Size != remote.StoredSize(rec) {
 			if errors.Is(err, objstore.ErrNotFound) {
 				err = nil
 			}
@@ -72,11 +73,11 @@ func (v *Volume) firstMissing(ctx context.Context) (string, error) {
 }
 
 // records are those of the segments whose objects should be there, in a fixed order.
-func (v *Volume) records(remote bool) []marker.Record {
+func (v *Volume) records(evicted bool) []marker.Record {
 	var all []marker.Record
 	for _, f := range v.allFiles() {
 		f.mu.RLock()
-		if f.hasRecord() && len(f.links) > 0 && (f.state.readRemotely() || !remote) {
+		if f.hasRecord() && len(f.links) > 0 && (f.state.readRemotely() || !evicted) {
 			all = append(all, f.rec)
 		}
 		f.mu.RUnlock()

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/coldread"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/reserve"
-	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -194,28 +194,28 @@ var errDigest = errors.New("does not match the digest in its marker")
 
 // downloadUpload fills the file from one upload of its segment.
 func (v *Volume) downloadUpload(ctx context.Context, w *fill, from marker.Record) error {
-	key, err := v.key(from, source.LogSuffix)
+	stored, err := v.uploadOf(from)
 	if err != nil {
 		return err
 	}
 	w.off, w.flushed = 0, 0
 	hash := xxh3.New()
-	if err := v.transfer(ctx, w, key, io.MultiWriter(w, hash)); err != nil {
+	if err := v.transfer(ctx, w, stored, io.MultiWriter(w, hash)); err != nil {
 		return err
 	}
 	if hash.Sum128().Bytes() != w.rec.LogHash {
-		return fmt.Errorf("object %s %w", key, errDigest)
+		return fmt.Errorf("object %s %w", stored.Key(), errDigest)
 	}
 	return w.cut()
 }
 
 // transfer copies the object. Where it breaks off it goes on from there, as often
 // as it must, unless a try brings nothing at all.
-func (v *Volume) transfer(ctx context.Context, w *fill, key string, to io.Writer) error {
-	buf := make([]byte, 1<<20)
+func (v *Volume) transfer(ctx context.Context, w *fill, stored remote.Segment, to io.Writer) error {
+	key, from, buf := stored.Key(), stored.Reader(v.opt.Store), make([]byte, 1<<20)
 	for {
 		before := w.off
-		err := v.copyRest(ctx, w, key, to, buf)
+		err := w.copyRest(ctx, key, from, to, buf)
 		_, ofStore := errors.AsType[*storeError](err)
 		if !ofStore || coldread.IsFinal(err) || ctx.Err() != nil || w.off == before {
 			return err
@@ -234,14 +234,14 @@ const (
 // copyRest copies what of the object is missing. Its limit is no deadline of the
 // context: a store that does not get on gives up by a limit of its own, which is
 // shorter.
-func (v *Volume) copyRest(ctx context.Context, w *fill, key string, to io.Writer, buf []byte) error {
+func (w *fill) copyRest(ctx context.Context, key string, from *remote.Reader, to io.Writer, buf []byte) error {
 	rest := w.rec.Size - w.off
 	limit := fillTime + time.Duration(float64(rest)/fillRate*float64(time.Second))
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	late := time.AfterFunc(limit, func() { cancel(fmt.Errorf("%w: %d bytes of %s within %v", context.DeadlineExceeded, rest, key, limit)) })
 	defer late.Stop()
-	body, err := v.opt.Store.GetRange(ctx, key, w.off, rest)
+	body, err := from.GetRange(ctx, w.off, rest)
 	if err == nil {
 		defer body.Close()
 		_, err = io.CopyBuffer(to, storeReader{paced(ctx, body, w.pace)}, buf)

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
@@ -97,7 +98,7 @@ func (v *Volume) renewHold(ctx context.Context, f *File) error {
 		return err
 	}
 	err = v.point("renew:hold", func() error {
-		_, err := v.group.Adopt(ctx, share.Stem(reg.Stem(next)), next.Hold, share.Object{Size: next.Size, LogHash: next.LogHash})
+		err := remote.Of(reg, next).Adopt(ctx, v.group)
 		if errors.Is(err, share.ErrUnfit) && !errors.Is(err, objstore.ErrNotFound) {
 			// The segment has no other copy, and the mark of a mount that died stays for good. The new hold ends each deletion that is not decided yet.
 			v.log.Warn("renewed the reference to a shared object, but the object may still be lost; run `tierfs check`", "err", err)

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -24,8 +25,8 @@ const (
 // repairVolume is the part of the volume that the repairer uses.
 type repairVolume interface {
 	CheckOwner(ctx context.Context) error
-	copiesOf(rec marker.Record) (source.Copies, error)
-	replaceUpload(ctx context.Context, f *File, rec marker.Record, own source.Condition) (bool, error)
+	copiesOf(rec marker.Record) (remote.Copies, error)
+	replaceUpload(ctx context.Context, f *File, rec marker.Record, own remote.Condition) (bool, error)
 	uncache(rec marker.Record)
 }
 
@@ -159,16 +160,16 @@ func (r *repairer) examine(ctx context.Context, f *File, s suspicion) (intact bo
 	for _, from := range s.corrupt {
 		condition, err := copies.Verify(ctx, from)
 		if err != nil {
-			return intact || errors.Is(err, source.ErrUnstable), err
+			return intact || errors.Is(err, remote.ErrUnstable), err
 		}
-		intact = intact || condition <= source.BadSidecar
+		intact = intact || condition <= remote.BadSidecar
 		if from.UploadID == s.rec.UploadID {
 			own = condition
 		}
 		switch condition {
-		case source.Damaged:
+		case remote.Damaged:
 			r.log.Error("an object is damaged in the store", "object", copies.Partition.Key(from, source.LogSuffix))
-		case source.BadSidecar:
+		case remote.BadSidecar:
 			r.dropIndexes(f, from)
 		}
 	}
@@ -183,10 +184,10 @@ func (r *repairer) examinePrivate(ctx context.Context, f *File, rec marker.Recor
 	if err != nil || rec.Flags&marker.FlagSums != 0 {
 		return false, err
 	}
-	if intact, err := partition.VerifyIndex(ctx, r.store, rec); intact || err != nil {
+	if intact, err := remote.Of(partition, rec).VerifyIndex(ctx, r.store); intact || err != nil {
 		return false, err
 	}
-	intact, err := partition.VerifySegment(ctx, r.store, rec)
+	intact, err := remote.Of(partition, rec).Verify(ctx, r.store)
 	if isUploadFault(err) {
 		return false, nil
 	}

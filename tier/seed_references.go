@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
@@ -89,8 +90,7 @@ func (h *Held) adoptOne(ctx context.Context, rec marker.Record) error {
 	if err != nil {
 		return err
 	}
-	_, err = h.v.group.Adopt(ctx, share.Stem(reg.Stem(rec)), rec.Hold, share.Object{Size: rec.Size, LogHash: rec.LogHash})
-	return err
+	return remote.Of(reg, rec).Adopt(ctx, h.v.group)
 }
 
 // Named removes the intents. The caller has durably written all markers.

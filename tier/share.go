@@ -8,6 +8,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
@@ -84,7 +85,7 @@ func (p *Proof) Look(ctx context.Context) error {
 func (u *Upload) look(ctx context.Context) (err error) {
 	return u.v.point("share:look", func() error {
 		folder := share.FolderOf(u.share.key, u.Record.Start, u.Record.LogHash)
-		u.share.found, err = u.v.group.Look(ctx, folder, u.Record.Size, u.share.unfit...)
+		u.share.found, err = u.v.group.Look(ctx, folder, remote.MayBeCopy(u.v.opt.Store, u.Record), u.share.unfit...)
 		return err
 	})
 }
@@ -140,27 +141,18 @@ func (u *Upload) hold(ctx context.Context, prove func(context.Context, UploadObj
 	if u.share.found == 0 {
 		return u.v.group.Hold(ctx, stem, u.Record.Hold)
 	}
-	log := u.Objects[len(u.Objects)-1]
-	held, err := u.v.group.Adopt(ctx, stem, u.Record.Hold, share.Object{
-		Size: u.Record.Size, LogHash: u.Record.LogHash, CRC64NVME: &log.Body.CRC64NVME,
-	})
+	var compare func() error
+	if prove != nil {
+		log := u.Objects[len(u.Objects)-1]
+		log.Body = u.content.Log
+		compare = func() error { return prove(ctx, log) }
+	}
+	own, err := remote.Of(reg, u.Record).AdoptFound(ctx, u.v.group, u.content.Log, compare)
+	if errors.Is(err, share.ErrUnfit) && errors.Is(err, objstore.ErrChecksum) {
+		u.v.repairer.suspect(u.file, own, own, true)
+	}
 	if err != nil {
 		return err
-	}
-	own, err := source.WithUpload(u.Record, u.Record.UploadID, held.Log.Metadata)
-	if err != nil {
-		return fmt.Errorf("%w: %s: %w", share.ErrUnfit, stem.Log(), err)
-	}
-	if prove != nil {
-		if err := prove(ctx, log); errors.Is(err, objstore.ErrChecksum) {
-			u.v.repairer.suspect(u.file, own, own, true)
-			return fmt.Errorf("%w: %w", share.ErrUnfit, err)
-		} else if err != nil {
-			return err
-		}
-	}
-	if objects := reg.Objects(own); len(objects) > 1 && !objects[1].Fits(held.Side) {
-		return fmt.Errorf("%w: %s has %d bytes", share.ErrUnfit, objects[1].Key, held.Side)
 	}
 	u.Record, u.Objects = own, nil
 	return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/coldread"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
@@ -188,7 +189,7 @@ func (s *Source) distrust(ctx context.Context, reader waitingRead, why error) bo
 		return false
 	}
 	intact, from := false, s.from // a copy keeps s on the stack of every read
-	_ = reader.ask(ctx, func(ctx context.Context) { intact, _ = partition.VerifyIndex(ctx, v.opt.Store, from) })
+	_ = reader.ask(ctx, func(ctx context.Context) { intact, _ = remote.Of(partition, from).VerifyIndex(ctx, v.opt.Store) })
 	if !intact { // after an error, the next read tries again
 		return false
 	}
@@ -201,13 +202,27 @@ func (s *Source) distrust(ctx context.Context, reader waitingRead, why error) bo
 	return true
 }
 
+// uploadOf returns the upload that a record names.
+func (v *Volume) uploadOf(rec marker.Record) (remote.Segment, error) {
+	partition, err := v.registration(rec)
+	if err != nil {
+		return remote.Segment{}, err
+	}
+	return remote.Of(partition, rec), nil
+}
+
+// remoteCache returns the reader of uploads through the chunk cache. label names the topic.
+func (v *Volume) remoteCache(label string) remote.Cache {
+	return remote.Cache{Chunks: v.opt.Cache, Store: v.opt.Store, Label: label}
+}
+
 // object describes a record's object for the cache.
 func (v *Volume) object(rec marker.Record, b beside) (chunkcache.Object, error) {
-	key, err := v.key(rec, source.LogSuffix)
+	stored, err := v.uploadOf(rec)
 	if err != nil {
 		return chunkcache.Object{}, err
 	}
-	o := chunkcache.Object{Key: key, Size: rec.Size, Label: v.topicOf(b.place.dir)}
+	o := v.remoteCache(v.topicOf(b.place.dir)).Object(stored)
 	if rec.Flags&marker.FlagSums != 0 {
 		return v.provedBySums(o, rec), nil
 	}
@@ -258,31 +273,22 @@ func (v *Volume) boundaries(ctx context.Context, rec marker.Record, b beside, fo
 			}
 		}
 	}
-	partition, err := v.registration(rec)
+	stored, err := v.uploadOf(rec)
 	if err != nil {
 		return nil, err
 	}
-	index := partition.Index(rec)
 	if rec.IndexSize > maxIndex {
-		return nil, fmt.Errorf("object %s: %d bytes is too large for an index", index.Key, rec.IndexSize)
+		return nil, fmt.Errorf("object %s: %d bytes is too large for an index", stored.IndexKey(), rec.IndexSize)
 	}
-	raw, err := v.readPart(ctx, index, v.topicOf(b.place.dir))
+	raw, err := v.remoteCache(v.topicOf(b.place.dir)).Index(ctx, stored)
 	if err != nil {
 		return nil, errors.Join(local, err)
 	}
 	starts, err := segment.Boundaries(raw, rec.Size, format)
 	if err != nil {
-		v.opt.Cache.Drop(index.Key) // nothing else would find out that it is bad
+		v.opt.Cache.Drop(stored.IndexKey()) // nothing else would find out that it is bad
 	}
 	return starts, err
-}
-
-// readPart reads a file beside a segment from the store. The cache keeps it like any other object, and fetches nothing behind it:
-// of a side object only the part in front is ever read here.
-func (v *Volume) readPart(ctx context.Context, p source.Part, label string) ([]byte, error) {
-	raw := make([]byte, p.Size)
-	object := chunkcache.Object{Key: p.Key, Size: p.Offset + p.Size, Label: label}
-	return raw, v.opt.Cache.ReadAt(ctx, object, raw, p.Offset)
 }
 
 const maxIndex = 64 << 20

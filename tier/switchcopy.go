@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -15,14 +16,14 @@ import (
 // replaceUpload makes a segment independent of its shared upload, whose condition is own, and
 // reports whether it did. A local segment is uploaded again, which adopts a good copy if there is
 // one. An evicted segment switches to another copy.
-func (v *Volume) replaceUpload(ctx context.Context, f *File, rec marker.Record, own source.Condition) (bool, error) {
+func (v *Volume) replaceUpload(ctx context.Context, f *File, rec marker.Record, own remote.Condition) (bool, error) {
 	f.mu.RLock()
 	state, same := f.state, f.rec == rec && len(f.links) > 0
 	f.mu.RUnlock()
 	switch {
-	case !same || own == source.Usable:
+	case !same || own == remote.Usable:
 		return false, nil
-	case state == Uploaded && own >= source.Damaged:
+	case state == Uploaded && own >= remote.Damaged:
 		return true, v.GiveUpObject(f)
 	case state == Uploaded:
 		return false, nil
@@ -50,7 +51,7 @@ func (v *Volume) replaceUpload(ctx context.Context, f *File, rec marker.Record, 
 
 // switchCopy takes a reference on the upload that next names, and then makes next the marker of an
 // evicted segment. After a crash, the reference that the marker does not name is released.
-func (v *Volume) switchCopy(ctx context.Context, copies source.Copies, f *File, rec, next marker.Record) error {
+func (v *Volume) switchCopy(ctx context.Context, copies remote.Copies, f *File, rec, next marker.Record) error {
 	intent := source.UploadFile(next)
 	if err := v.step("switch:intent", func() error { return marker.Write(v.dirs.intents, intent, next) }); err != nil {
 		return err
@@ -95,9 +96,9 @@ func (s *Stored) ReplaceUploads(ctx context.Context, key string) (repaired int, 
 	}
 	for _, seg := range s.sharedUnder(key) {
 		rec := seg.Record
-		copies := source.Copies{Group: s.v.group, Partition: s.registry[rec.Incarnation]}
+		copies := remote.Copies{Group: s.v.group, Partition: s.registry[rec.Incarnation]}
 		own, replaceable := copies.Listed(listing, rec)
-		if replaceable || own == source.Damaged && seg.State == Uploaded {
+		if replaceable || own == remote.Damaged && seg.State == Uploaded {
 			if own, err = copies.Condition(ctx, rec); err != nil { // the listing may be stale
 				return repaired, damaged, err
 			}
@@ -110,7 +111,7 @@ func (s *Stored) ReplaceUploads(ctx context.Context, key string) (repaired int, 
 				continue
 			}
 		}
-		if own == source.Damaged && seg.State == Remote {
+		if own == remote.Damaged && seg.State == Remote {
 			damaged = append(damaged, rec)
 		}
 	}

@@ -3,14 +3,13 @@ package tier
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/layout"
@@ -30,11 +29,9 @@ const (
 )
 
 const (
-	maxObject       = 5 << 30 // bytes in one PUT, by S3's limit
-	maxSideFile     = 64 << 20
-	maxSmallFile    = 4 << 20 // bytes of a broker's own files about a partition
-	metadataVersion = "1"     // of a record without flags
-	flagsVersion    = "2"
+	maxObject    = 5 << 30 // bytes in one PUT, by S3's limit
+	maxSideFile  = 64 << 20
+	maxSmallFile = 4 << 20 // bytes of a broker's own files about a partition
 )
 
 // UploadObject is one object of an upload.
@@ -61,9 +58,9 @@ type Upload struct {
 	file     *File
 	home     link
 	changes  int64
-	anchored bool              // the next segment's start has an anchor beside it
-	old      bool              // the first released version cannot read the object
-	beside   []source.SideFile // the index first, if the record counts it
+	anchored bool // the next segment's start has an anchor beside it
+	old      bool // the first released version cannot read the object
+	content  remote.Content
 	share    sharedUpload
 	fds      []int
 	cold     sys.ColdPages // of the segment, before anything read it for this upload
@@ -166,7 +163,7 @@ func (u *Upload) name() (err error) {
 	for i := range u.Objects {
 		o := &u.Objects[i]
 		if o.Log {
-			o.Metadata = metadata(u.Record)
+			o.Metadata = remote.Metadata(u.Record)
 			maps.Copy(o.Metadata, u.broker.AboutSegment(read, u.Record.Start, u.Record.End))
 		}
 		if o.Key, err = u.v.key(u.Record, o.suffix); err != nil {
@@ -174,29 +171,6 @@ func (u *Upload) name() (err error) {
 		}
 	}
 	return nil
-}
-
-// metadata lets a listing plus HEADs rebuild a partition. Keys are plain letters
-// and digits: stores change everything else.
-func metadata(rec marker.Record) map[string]string {
-	m := map[string]string{
-		"formatversion":  metadataVersion,
-		"startoffset":    strconv.FormatUint(rec.Start, 10),
-		"endoffset":      strconv.FormatUint(rec.End, 10),
-		"starttimestamp": strconv.FormatInt(rec.FirstTimestamp, 10),
-		"maxtimestamp":   strconv.FormatInt(rec.MaxTimestamp, 10),
-		"size":           strconv.FormatInt(rec.Size, 10),
-		"indexsize":      strconv.FormatInt(rec.IndexSize, 10),
-		"incarnation":    rec.Incarnation.String(),
-		"uploadid":       rec.UploadID.String(),
-		"loghash":        fmt.Sprintf("%x", rec.LogHash),
-		"encoding":       "0", // the segment's bytes as they are
-		"storedsize":     "0", // so many as the segment has
-	}
-	if flags := rec.Flags &^ marker.FlagShared; flags != 0 { // a shared object is described in the same way, for whoever has it
-		m["formatversion"], m["flags"] = flagsVersion, strconv.Itoa(int(flags))
-	}
-	return m
 }
 
 // Commit makes the record of the upload durable beside the segment, if the segment

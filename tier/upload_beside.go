@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -94,7 +94,7 @@ func (u *Upload) openSideFile(dir int, stem, suffix string) error {
 		return nil
 	}
 	if st.Size <= maxSideFile {
-		u.beside = append(u.beside, source.SideFile{Suffix: suffix, Size: st.Size, R: sys.Reader(fd)})
+		u.content.Others = append(u.content.Others, remote.SidecarFile{Suffix: suffix, Size: st.Size, R: sys.Reader(fd)})
 	}
 	return nil
 }

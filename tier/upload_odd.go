@@ -1,12 +1,10 @@
 package tier
 
 import (
-	"bytes"
 	"context"
 	"io"
-	"slices"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -27,9 +25,9 @@ func (u *Upload) takeAsItIs(ctx context.Context, fd int, size int64, s Segment, 
 	if err := u.doubt(s); err != nil {
 		return err
 	}
-	sums, blocks := newSums(), new(segment.SumsWriter)
+	hasher, blocks := remote.NewHasher(), new(segment.SumsWriter)
 	r := sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, size))
-	n, err := io.CopyBuffer(io.MultiWriter(sums, blocks), r, make([]byte, 1<<20))
+	n, err := io.CopyBuffer(io.MultiWriter(hasher, blocks), r, make([]byte, 1<<20))
 	switch {
 	case err != nil:
 		return err
@@ -37,13 +35,9 @@ func (u *Upload) takeAsItIs(ctx context.Context, fd int, size int64, s Segment, 
 		return refuse(ReasonWriting)
 	}
 	u.Odd = &NotWhole{why}
-	u.Record = marker.Record{
-		Flags: marker.FlagSums, Start: s.Start, End: s.Next - 1, Size: size, LogHash: sums.xx.Sum128().Bytes(),
-	}
-	raw := blocks.Marshal(u.Record.LogHash)
-	// The record counts no index, so the sums are in front.
-	u.beside = slices.Insert(u.beside, 0, source.SideFile{Suffix: source.SumsSuffix, Size: int64(len(raw)), R: bytes.NewReader(raw)})
-	return u.addObjects(fd, sums)
+	u.Record = marker.Record{Start: s.Start, End: s.Next - 1, Size: size, LogHash: hasher.Digest()}
+	u.content.Sums = blocks
+	return u.addObjects(ctx, fd, hasher)
 }
 
 // Odd says in what way a segment is not what its broker writes, though an object has it as it is; empty: in none.

@@ -4,21 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash"
-	"hash/crc32"
 	"io"
 	"slices"
 	"time"
 
-	"github.com/minio/crc64nvme"
-	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -171,9 +167,9 @@ func (u *Upload) prove(ctx context.Context, fd int, s Segment) error {
 		return u.noteEmpty(s)
 	}
 	u.cold = sys.FindCold(fd, st.Size)
-	sums := newSums()
+	hasher := remote.NewHasher()
 	index := u.proveIndex(st.Size)
-	r := io.TeeReader(sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, st.Size)), sums)
+	r := io.TeeReader(sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, st.Size)), hasher)
 	sum, err := segment.Walk(r, st.Size, s.Start, u.broker.Format(), index.See)
 	switch {
 	case ctx.Err() != nil:
@@ -195,29 +191,29 @@ func (u *Upload) prove(ctx context.Context, fd int, s Segment) error {
 	u.Record = marker.Record{
 		Start: s.Start, End: sum.End, Size: st.Size,
 		FirstTimestamp: sum.FirstTimestamp, MaxTimestamp: sum.MaxTimestamp,
-		LogHash: sums.xx.Sum128().Bytes(),
+		LogHash: hasher.Digest(),
 	}
 	u.useIndex(index)
-	return u.addObjects(fd, sums)
+	return u.addObjects(ctx, fd, hasher)
 }
 
 // proveIndex begins the proof of the index that stands beside the segment. One that cannot be read is left out.
 func (u *Upload) proveIndex(size int64) *source.IndexProof {
 	var raw []byte
 	if i := u.besideIndex(); i >= 0 {
-		f := u.beside[i]
+		f := u.content.Others[i]
 		raw = make([]byte, f.Size)
 		if n, _ := f.R.ReadAt(raw, 0); n < len(raw) {
-			raw, u.beside = nil, slices.Delete(u.beside, i, i+1)
+			raw, u.content.Others = nil, slices.Delete(u.content.Others, i, i+1)
 		}
 	}
 	return source.NewIndexProof(raw, size, u.broker.Format())
 }
 
-// besideIndex is the place of the segment's index in u.beside, -1 if there is none.
+// besideIndex is the place of the segment's index in u.content.Others, -1 if there is none.
 func (u *Upload) besideIndex() int {
 	suffix := u.broker.IndexSuffix()
-	return slices.IndexFunc(u.beside, func(f source.SideFile) bool { return f.Suffix == suffix })
+	return slices.IndexFunc(u.content.Others, func(f remote.SidecarFile) bool { return f.Suffix == suffix })
 }
 
 // useIndex notes the index in the record if it fits. One that does not is left
@@ -227,50 +223,25 @@ func (u *Upload) useIndex(p *source.IndexProof) {
 	if i < 0 {
 		return
 	}
-	index := u.beside[i]
-	u.beside = slices.Delete(u.beside, i, i+1)
+	index := u.content.Others[i]
+	u.content.Others = slices.Delete(u.content.Others, i, i+1)
 	if p.Err() != nil {
 		u.v.log.Warn("an index does not match its segment and is not used", "segment", u.home.name)
 		return
 	}
-	u.Record.IndexSize = index.Size
-	u.beside = slices.Insert(u.beside, 0, index)
+	u.content.Index = &index
 }
 
-// addObjects adds the object of the files beside the segment, if there are any, and then the segment itself.
-func (u *Upload) addObjects(fd int, sums *sums) error {
-	if len(u.beside) > 0 {
-		content, size, err := source.NewSide(u.beside)
-		if err != nil {
-			return err
-		}
-		body, err := objstore.NewBody(content, size)
-		if err != nil {
-			return err
-		}
-		u.Record.Flags |= marker.FlagSide
-		u.Objects = append(u.Objects, UploadObject{Body: body, suffix: source.SideSuffix})
+// addObjects adds the objects of the upload, and notes in the record how they are stored.
+func (u *Upload) addObjects(ctx context.Context, fd int, hasher *remote.Hasher) error {
+	u.content.Topic, u.content.Log = u.p.Name().Topic, hasher.Body(sys.Reader(fd), u.Record.Size)
+	rec, bodies, err := remote.Encode(ctx, u.v.opt.Store, u.Record, u.content)
+	if err != nil {
+		return err
 	}
-	crc32c := sums.crc32c.Sum32()
-	u.Objects = append(u.Objects, UploadObject{
-		Log: true, suffix: source.LogSuffix,
-		Body: objstore.Body{R: sys.Reader(fd), Size: u.Record.Size, CRC64NVME: sums.crc.Sum64(), CRC32C: &crc32c},
-	})
+	u.Record = rec
+	for _, b := range bodies {
+		u.Objects = append(u.Objects, UploadObject{Body: b.Body, Log: b.Suffix == source.LogSuffix, suffix: b.Suffix})
+	}
 	return nil
-}
-
-type sums struct {
-	xx     *xxh3.Hasher
-	crc    hash.Hash64
-	crc32c hash.Hash32
-}
-
-func newSums() *sums {
-	return &sums{xx: xxh3.New(), crc: crc64nvme.New(), crc32c: crc32.New(crc32.MakeTable(crc32.Castagnoli))}
-}
-
-func (s *sums) Write(p []byte) (int, error) {
-	_, _ = s.xx.Write(p) // hashes do not fail
-	_, _ = s.crc32c.Write(p)
-	return s.crc.Write(p)
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 )
 
@@ -16,7 +17,7 @@ func (w *world) beside(partition string) map[string][]byte {
 	for _, key := range w.store.Keys() {
 		if strings.Contains(key, "/"+partition+"/") && strings.HasSuffix(key, source.SideSuffix) {
 			b, _ := w.store.Bytes(key)
-			files, err := source.ParseSide(b)
+			files, err := remote.ParseSidecar(b)
 			w.do(err)
 			return files
 		}

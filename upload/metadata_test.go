@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -29,7 +30,7 @@ func TestMetadata(t *testing.T) {
 			if !strings.HasSuffix(key, source.LogSuffix) {
 				continue
 			}
-			if got, err := source.RecordOf(o.Metadata); err != nil || got != rec {
+			if got, err := remote.RecordOf(nil, o.Metadata); err != nil || got != rec {
 				t.Errorf("%+v, %v, want %+v", got, err, rec)
 			}
 			size := len(layout.LeaderEpochKey) + 1000 + len("crc64nvme") + 16

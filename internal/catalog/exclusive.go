@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/remote"
 )
 
 // Range is a range of offsets of one partition.
@@ -33,7 +33,7 @@ type Deletion struct {
 }
 
 // Exclusive returns the offsets that the volume's logs have now, and would lack without some
-// uploads. v may be nil. The error wraps [source.ErrLaterObject] if a later version of tierfs has
+// uploads. v may be nil. The error wraps [remote.ErrLaterObject] if a later version of tierfs has
 // stored a part of these logs. No other method may run meanwhile.
 func (c *Catalog) Exclusive(ctx context.Context, v *Volume, deletions []Deletion) ([]Range, error) {
 	if v != nil && len(deletions) > 0 {
@@ -71,7 +71,7 @@ func (c *Catalog) exclusiveIn(ctx context.Context, q Query, deletions []Deletion
 			return nil, err
 		}
 		if i := slices.IndexFunc(before.findings, func(f Finding) bool { return f.Kind == Unsupported }); i >= 0 {
-			return nil, fmt.Errorf("%w: %s", source.ErrLaterObject, before.findings[i])
+			return nil, fmt.Errorf("%w: %s", remote.ErrLaterObject, before.findings[i])
 		}
 		without := q
 		without.unusable = deleted

@@ -11,7 +11,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/tierfs/tierfs/internal/kafkalog"
-	"github.com/tierfs/tierfs/internal/objread"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -137,14 +137,14 @@ func (l *Log) readSidecars(ctx context.Context, c *Copy) (map[string][]byte, err
 		if (s.suffix == source.SideSuffix) != (needed[0] == source.SideSuffix) || !slices.Contains(sidecarSuffixes(), s.suffix) {
 			continue
 		}
-		if s.size > source.MaxSideSize {
+		if s.size > remote.MaxSidecarSize {
 			return nil, bad(s.suffix, fmt.Sprintf("the object has %d bytes, more than tierfs ever stores", s.size))
 		}
 		if files[s.suffix] = nil; s.size == 0 {
 			continue
 		}
 		var err error
-		if files[s.suffix], err = objread.All(ctx, l.c.opt.Store, c.stem+s.suffix, s.size); unreadable(err) {
+		if files[s.suffix], err = c.segment().ReadSidecar(ctx, l.c.opt.Store, s.suffix, s.size); unreadable(err) {
 			return nil, bad(s.suffix, err)
 		} else if err != nil {
 			return nil, err
@@ -156,13 +156,16 @@ func (l *Log) readSidecars(ctx context.Context, c *Copy) (map[string][]byte, err
 		}
 		return files, nil
 	}
-	files, err := source.ParseSide(files[source.SideSuffix])
+	files, err := remote.ParseSidecar(files[source.SideSuffix])
 	if err != nil {
 		return nil, bad(source.SideSuffix, err)
 	}
 	delete(files, source.SumsSuffix)
 	return files, nil
 }
+
+// segment returns the upload that the copy is.
+func (c *Copy) segment() remote.Segment { return remote.Segment{Stem: c.stem, Record: c.Record} }
 
 func sidecarSuffixes() []string {
 	return []string{source.SideSuffix, source.IndexSuffix, timeIndexSuffix, txnIndexSuffix, snapshotSuffix}
@@ -182,7 +185,7 @@ func (l *Log) Read(ctx context.Context, s *Segment, use func(io.Reader) error) e
 }
 
 func (l *Log) readCopy(ctx context.Context, c *Copy, use func(io.Reader) error) error {
-	body, err := l.c.opt.Store.GetRange(ctx, c.stem+source.LogSuffix, 0, c.Record.Size)
+	body, err := c.segment().Reader(l.c.opt.Store).GetRange(ctx, 0, c.Record.Size)
 	if err != nil {
 		return err
 	}

@@ -53,7 +53,7 @@ func (l *Log) StartFile(ctx context.Context, s *Segment, rec marker.Record, inde
 		return nil, err
 	}
 	c := s.Copies[0]
-	log := &objectReader{ctx: ctx, store: l.c.opt.Store, key: c.stem + source.LogSuffix, size: s.Size}
+	log := &objectReader{ctx: ctx, from: c.segment().Reader(l.c.opt.Store), size: s.Size}
 	var content []byte
 	ranges, err := broker.BootRanges(index, log, s.Size)
 	if err == nil {

@@ -19,7 +19,7 @@ type upload struct {
 	stem     string // its keys without their suffixes
 	start    uint64
 	id       marker.UploadID
-	size     int64     // of the segment in bytes; 0 if that object is missing
+	size     int64     // of the segment's object in bytes; 0 if that object is missing
 	stored   time.Time // of the segment, by the store's clock
 	sidecars []sidecar
 

@@ -9,10 +9,9 @@ import (
 	"io"
 	"slices"
 
-	"github.com/tierfs/tierfs/internal/objread"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
-	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
 
@@ -65,7 +64,7 @@ func (m *merge) scanRun(ctx context.Context, run []*Segment) error {
 		c := s.Copies[0]
 		objects[i] = logObject{
 			size: s.Size,
-			log:  &objectReader{ctx: ctx, store: m.c.opt.Store, key: c.stem + source.LogSuffix, size: s.Size},
+			log:  &objectReader{ctx: ctx, from: c.segment().Reader(m.c.opt.Store), size: s.Size},
 			index: func() ([]byte, error) {
 				files, err := m.readSidecars(ctx, c)
 				if errors.Is(err, errSidecar) { // the scan then begins at the first batch
@@ -250,12 +249,11 @@ func (e *epochScan) walk(s logObject, from, to int64) error {
 // block is how much one GET brings when headers are read, in bytes. Batches of usual sizes have several headers in it.
 const block = 16 << 10
 
-// objectReader reads an object of the store in blocks, of which it keeps the last one.
+// objectReader reads a stored segment in blocks, of which it keeps the last one.
 type objectReader struct {
-	ctx   context.Context
-	store objstore.Store
-	key   string
-	size  int64
+	ctx  context.Context
+	from *remote.Reader
+	size int64
 
 	at     int64
 	kept   []byte
@@ -267,7 +265,7 @@ func (r *objectReader) ReadAt(p []byte, off int64) (int, error) {
 		return 0, io.ErrUnexpectedEOF
 	}
 	if off < r.at || off+int64(len(p)) > r.at+int64(len(r.kept)) {
-		b, err := objread.Range(r.ctx, r.store, r.key, off, min(max(block, int64(len(p))), r.size-off))
+		b, err := r.from.ReadRange(r.ctx, off, min(max(block, int64(len(p))), r.size-off))
 		if err != nil {
 			r.failed = err
 			return 0, err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -67,7 +68,7 @@ func (m *merge) probeUnnamed(ctx context.Context, wanted func(*upload) bool) (us
 	for _, p := range probes {
 		switch {
 		case p.info.Size == 0: // deleted since the listing
-		case errors.Is(p.err, source.ErrLaterObject):
+		case errors.Is(p.err, remote.ErrLaterObject):
 			m.add(Unsupported, p.start, Unbounded, "the segment at offset %d needs a newer tierfs: %s: %v", p.start, p.stem, p.err)
 		case p.err != nil:
 			m.KeepsObjects = true
@@ -139,11 +140,11 @@ func (m *merge) head(ctx context.Context, p *probe) (err error) {
 	} else if err != nil {
 		return err
 	}
-	if p.rec, p.err = source.RecordOf(p.info.Metadata); p.err != nil {
+	if p.rec, p.err = remote.RecordOf(m.c.opt.Store, p.info.Metadata); p.err != nil {
 		return nil
 	}
 	if p.rec.Start != p.start || p.rec.UploadID != p.id || p.life == nil && p.rec.LogHash != p.digest || p.life != nil && p.rec.Incarnation != p.life.inc {
-		p.err = fmt.Errorf("%w: it describes another upload", source.ErrMetadata)
+		p.err = fmt.Errorf("%w: it describes another upload", remote.ErrMetadata)
 	}
 	for i := range p.refs {
 		if err := m.c.identify(ctx, p.upload, &p.refs[i]); err != nil {

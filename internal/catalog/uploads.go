@@ -9,6 +9,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -248,8 +249,8 @@ func (u *upload) defect(rec marker.Record) string {
 	switch {
 	case u.size == 0:
 		return "the object is missing"
-	case u.size != rec.Size:
-		return fmt.Sprintf("the object has %d bytes instead of %d", u.size, rec.Size)
+	case u.size != remote.StoredSize(rec):
+		return fmt.Sprintf("the object has %d bytes instead of %d", u.size, remote.StoredSize(rec))
 	case u.bad:
 		return markedBad
 	case u.released():

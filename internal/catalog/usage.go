@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
@@ -51,7 +52,7 @@ func (c *Catalog) Usage(ctx context.Context) (map[string]Usage, error) {
 		if err == nil && v.Clone() {
 			_, err = c.EachNamed(ctx, v, func(n Named) {
 				if n.Current {
-					t.add(v, path.Base(path.Dir(path.Dir(n.Stem))), n.Record.UploadID, n.Record.Size, false)
+					t.add(v, path.Base(path.Dir(path.Dir(n.Stem))), n.Record.UploadID, remote.StoredSize(n.Record), false)
 				}
 			})
 		}

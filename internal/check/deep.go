@@ -1,7 +1,6 @@
 package check
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -15,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/objread"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/marker"
@@ -147,48 +146,45 @@ func (c *checker) format() segment.Format {
 // remote segment the index beside it is held against them, too.
 func (c *checker) deepObject(ctx context.Context, d *directory, o object) error {
 	switch o.Suffix {
-	case source.SideSuffix:
-		return c.deepSide(ctx, d, o)
+	case source.SideSuffix, source.SumsSuffix:
+		return c.deepSidecar(ctx, d, o)
 	case source.IndexSuffix:
 		return nil // read together with its segment
-	case source.SumsSuffix:
-		return c.deepSums(ctx, d, o)
 	}
-	index := o.record.partition.Index(o.record.Record)
+	stored := o.record.segment()
 	beside, uploaded := c.besideRemote(d, o), []byte(nil) // a broker that made its index anew may have put in other batches
 	if o.record.IndexSize > 0 {
 		var err error
-		uploaded, err = objread.All(ctx, c.Store, index.Key, index.Size)
+		uploaded, err = stored.ReadIndex(ctx, c.Store)
 		if objstore.Retryable(err) || ctx.Err() != nil {
 			return err
 		} // what is wrong with the object itself is found without its content
 	}
 	reading, cancel := context.WithTimeout(ctx, objectTime)
 	defer cancel()
-	body, err := c.Store.GetRange(reading, o.Key, 0, o.Size)
+	body, err := stored.Reader(c.Store).GetRange(reading, 0, o.record.Size)
 	switch {
-	case errors.Is(err, objstore.ErrNotFound): // since it was listed
-		c.gone(d, o)
+	case c.unavailable(d, o, err):
 		return nil
-	case errors.Is(err, objstore.ErrArchived):
-		d.archived(o)
+	case errors.Is(err, remote.ErrCorrupt):
+		d.wrongBytes(o)
 		return nil
 	case err != nil:
 		return fmt.Errorf("read %s: %w", o.Key, err)
 	}
 	defer body.Close()
-	seen := c.walk(ctx, body, o.Size, o.record.Start, uploaded, beside)
+	seen := c.walk(ctx, body, o.record.Size, o.record.Start, uploaded, beside)
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case seen.read != nil: // says nothing of the bytes
 		return fmt.Errorf("read %s: %w", o.Key, seen.read)
 	case seen.hash != o.record.LogHash:
-		d.found(o.record.either(RemoteObjectBytes, LocalObjectBytes), d.at(o), "its object "+o.Key+" does not match the checksum in its marker", o.record.remedy())
+		d.wrongBytes(o)
 	case seen.err != nil:
 		d.foundf(Odd, d.at(o), repairOdd, "fails verification: %v; its object %s is an exact copy of the segment", seen.err, o.Key)
 	case seen.index[0] != nil:
-		d.foundf(BadIndexObject, d.at(o), "restore the object", "its object %s does not match the segment: %v", index.Key, seen.index[0])
+		d.foundf(BadIndexObject, d.at(o), "restore the object", "its object %s does not match the segment: %v", stored.IndexKey(), seen.index[0])
 	case seen.index[1] != nil && c.still(d, o):
 		remedy := "stop the broker, then restore the index from its object or delete the index"
 		if needsIndex(c.Rules) {
@@ -199,24 +195,45 @@ func (c *checker) deepObject(ctx context.Context, d *directory, o object) error 
 	return nil
 }
 
-// deepSide reads all files beside a segment. What its index says is compared with the segment itself.
-func (c *checker) deepSide(ctx context.Context, d *directory, o object) error {
-	raw, err := c.listed(ctx, d, o)
-	if raw == nil || err != nil {
+// deepSidecar reads a sidecar object, or the block checksums that are an object of their own. The
+// index in a sidecar object is compared with the segment when that is read.
+func (c *checker) deepSidecar(ctx context.Context, d *directory, o object) error {
+	stored := o.record.segment()
+	content, err := stored.ReadSidecar(ctx, c.Store, o.Suffix, o.Size)
+	switch {
+	case c.unavailable(d, o, err):
+		return nil
+	case err == nil:
+		err = stored.CheckSidecar(o.Suffix, content)
+	case !errors.Is(err, remote.ErrCorrupt):
 		return err
 	}
-	files, err := source.ParseSide(raw)
-	if sums := o.record.partition.Sums(o.record.Record); err == nil && o.record.Flags&marker.FlagSums != 0 {
-		_, err = segment.ParseSums(files[source.SumsSuffix], o.record.Size, o.record.LogHash)
-		if err == nil && !bytes.HasPrefix(raw[sums.Offset:], files[source.SumsSuffix]) {
-			err = errors.New("the block checksums are not at the offset that the marker records")
-		}
+	kind, remedy := o.record.either(RemoteObjectBytes, LocalObjectBytes), o.record.remedy()
+	if o.Suffix == source.SumsSuffix {
+		kind, remedy = RemoteObjectBytes, "restore the object: without it, a mount downloads the whole segment before the first read"
 	}
 	if err != nil {
-		d.foundf(o.record.either(RemoteObjectBytes, LocalObjectBytes), d.at(o), o.record.remedy(),
-			"its object %s is damaged: %v", o.Key, err)
+		d.foundf(kind, d.at(o), remedy, "its object %s is damaged: %v", o.Key, err)
 	}
 	return nil
+}
+
+// unavailable reports, and notes as a finding, that a read failed because the object is archived or
+// has been deleted since it was listed.
+func (c *checker) unavailable(d *directory, o object, err error) bool {
+	switch {
+	case errors.Is(err, objstore.ErrNotFound):
+		c.gone(d, o)
+	case errors.Is(err, objstore.ErrArchived):
+		d.archived(o)
+	default:
+		return false
+	}
+	return true
+}
+
+func (d *directory) wrongBytes(o object) {
+	d.found(o.record.either(RemoteObjectBytes, LocalObjectBytes), d.at(o), "its object "+o.Key+" does not match the checksum in its marker", o.record.remedy())
 }
 
 func (d *directory) archived(o object) {
@@ -224,37 +241,10 @@ func (d *directory) archived(o object) {
 		"restore the object, and change the lifecycle rule that archives it")
 }
 
-// listed reads a whole object whose size fits its record. It returns nil, and notes a finding, if the
-// object is archived or has been deleted since it was listed.
-func (c *checker) listed(ctx context.Context, d *directory, o object) ([]byte, error) {
-	raw, err := objread.All(ctx, c.Store, o.Key, o.Size)
-	if errors.Is(err, objstore.ErrNotFound) {
-		c.gone(d, o)
-		return nil, nil
-	}
-	if errors.Is(err, objstore.ErrArchived) {
-		d.archived(o)
-		return nil, nil
-	}
-	return raw, err
-}
-
-// deepSums reads the sums of a segment that does not verify by its own.
-func (c *checker) deepSums(ctx context.Context, d *directory, o object) error {
-	raw, err := c.listed(ctx, d, o)
-	if raw == nil || err != nil {
-		return err
-	}
-	if _, err := segment.ParseSums(raw, o.record.Size, o.record.LogHash); err != nil {
-		d.foundf(RemoteObjectBytes, d.at(o), "restore the object: without it, a mount downloads the whole segment before the first read", "its object %s is damaged: %v", o.Key, err)
-	}
-	return nil
-}
-
 // besideRemote is the index beside a remote segment, if there is one.
 func (c *checker) besideRemote(d *directory, o object) (index []byte) {
-	stem, remote := strings.CutSuffix(o.record.name, source.RemoteSuffix)
-	if !remote {
+	stem, evicted := strings.CutSuffix(o.record.name, source.RemoteSuffix)
+	if !evicted {
 		return nil
 	}
 	_ = below(c.Root, path.Join(".", d.path), func(dir int) error {
@@ -264,7 +254,8 @@ func (c *checker) besideRemote(d *directory, o object) (index []byte) {
 	return index
 }
 
-// endingReader ends with the context, and keeps what it failed with.
+// endingReader ends with the context, and keeps what it failed with. Bytes that cannot be decoded
+// are damage, not a failure to read.
 type endingReader struct {
 	ctx    context.Context
 	r      io.Reader
@@ -275,7 +266,7 @@ func (r *endingReader) Read(p []byte) (n int, err error) {
 	if err = r.ctx.Err(); err == nil {
 		n, err = r.r.Read(p)
 	}
-	if err != nil && err != io.EOF {
+	if err != nil && err != io.EOF && !errors.Is(err, remote.ErrCorrupt) {
 		r.failed = err
 	}
 	return n, err

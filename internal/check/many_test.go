@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/layout"
@@ -128,7 +129,7 @@ func objectsOf(state *source.State, path string) (list []objstore.Info, err erro
 		if err != nil {
 			return nil, err
 		}
-		for _, o := range partition.Objects(rec) {
+		for _, o := range remote.Of(partition, rec).Objects() {
 			list = append(list, objstore.Info{Key: o.Key, Size: o.Size})
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/iggylog"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/layout"
@@ -107,13 +108,13 @@ func (r *repairer) openSegment(ctx context.Context, dir int, name string, localS
 	if err != nil || !ok {
 		return nil, 0, nil
 	}
-	key := partition.Key(rec, source.LogSuffix)
-	body, err := r.Store.GetRange(ctx, key, 0, rec.Size)
+	stored := remote.Of(partition, rec)
+	body, err := stored.Reader(r.Store).GetRange(ctx, 0, rec.Size)
 	switch {
-	case errors.Is(err, objstore.ErrNotFound), errors.Is(err, objstore.ErrArchived):
+	case errors.Is(err, objstore.ErrNotFound), errors.Is(err, objstore.ErrArchived), errors.Is(err, remote.ErrCorrupt):
 		return nil, 0, nil
 	case err != nil:
-		return nil, 0, fmt.Errorf("read %s: %w", key, err)
+		return nil, 0, fmt.Errorf("read %s: %w", stored.Key(), err)
 	}
 	return body, rec.Size, nil
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
@@ -21,7 +22,7 @@ const confirmations = 3
 
 // object is one that a record names.
 type object struct {
-	source.Object
+	remote.Object
 	record record
 }
 
@@ -55,15 +56,15 @@ func (c *checker) objects(ctx context.Context, d *directory) error {
 
 // upload checks the objects of one record that the listing has, and returns the others.
 func (c *checker) upload(ctx context.Context, d *directory, in *listing, r record) (missing []object, err error) {
-	objects := r.partition.Objects(r.Record)
+	objects := r.segment().Objects()
 	if r.Shared() {
 		stem := share.Stem(r.partition.Stem(r.Record))
 		objects = append(objects,
-			source.Object{Key: stem.Ref(r.Hold), Suffix: refSuffix, Least: true}, source.Object{Key: stem.Bad(), Suffix: badSuffix})
+			remote.Object{Key: stem.Ref(r.Hold), Suffix: refSuffix, AtLeast: true}, remote.Object{Key: stem.Bad(), Suffix: badSuffix})
 		d.objects-- // no record needs the damage marker
 	}
 	d.objects += int64(len(objects))
-	slices.SortFunc(objects, func(a, b source.Object) int { return strings.Compare(a.Key, b.Key) })
+	slices.SortFunc(objects, func(a, b remote.Object) int { return strings.Compare(a.Key, b.Key) })
 	for _, o := range objects {
 		size, ok, err := in.find(ctx, o.Key)
 		switch {
@@ -116,6 +117,9 @@ const (
 	badSuffix = ".bad" // the damage marker
 )
 
+// segment returns the upload that the record names.
+func (r record) segment() remote.Segment { return remote.Of(r.partition, r.Record) }
+
 // keys begins those of the record's objects, and of others of its partition.
 func (r record) keys() string {
 	if r.Shared() {
@@ -135,13 +139,13 @@ func compareShared(a, b record) int {
 // object checks one that is there against what its record says.
 func (c *checker) object(ctx context.Context, d *directory, o object, size int64) error {
 	least := ""
-	if o.Least {
+	if o.AtLeast {
 		least = "at least "
 	}
 	switch {
-	case o.Least && size > source.MaxSideSize:
+	case o.AtLeast && size > remote.MaxSidecarSize:
 		d.foundf(o.record.either(RemoteObjectSize, LocalObjectSize), d.at(o), o.record.remedy(),
-			"its object %s has %d bytes and was not read; the maximum is %d", o.Key, size, source.MaxSideSize)
+			"its object %s has %d bytes and was not read; the maximum is %d", o.Key, size, remote.MaxSidecarSize)
 	case !o.Fits(size):
 		d.foundf(o.record.either(RemoteObjectSize, LocalObjectSize), d.at(o), "restore the object",
 			"its object %s has %d bytes; it should have %s%d", o.Key, size, least, o.Size)
@@ -210,9 +214,9 @@ func (c *checker) gone(d *directory, o object) {
 func (d *directory) at(o object) string { return path.Join(d.path, o.record.name) }
 
 // either returns the kind for a segment whose bytes are only in the store, or for one that is still local.
-func (r record) either(remote, local Kind) Kind {
+func (r record) either(evicted, local Kind) Kind {
 	if strings.HasSuffix(r.name, source.RemoteSuffix) {
-		return remote
+		return evicted
 	}
 	return local
 }

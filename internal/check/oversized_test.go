@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -18,7 +19,7 @@ func (s inflated) List(ctx context.Context, prefix, after string) (objstore.Page
 	page, err := s.Store.List(ctx, prefix, after)
 	for i, o := range page.Objects {
 		if strings.HasSuffix(o.Key, source.SideSuffix) {
-			page.Objects[i].Size = source.MaxSideSize + 1
+			page.Objects[i].Size = remote.MaxSidecarSize + 1
 		}
 	}
 	return page, err

@@ -12,7 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/iggylog"
-	"github.com/tierfs/tierfs/internal/objread"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
@@ -86,18 +86,18 @@ func (r *repairer) beside(partition source.Registration, rec marker.Record) (map
 		if kind, _, _ := share.ParseSuffix(suffix); kind == share.Ref || kind == share.Doomed || kind == share.Bad {
 			continue
 		}
-		if suffix == source.LogSuffix || o.Size == 0 || o.Size > source.MaxSideSize {
+		if suffix == source.LogSuffix || o.Size == 0 || o.Size > remote.MaxSidecarSize {
 			continue
 		}
-		content, err := objread.All(r.ctx, r.c.Store, o.Key, o.Size)
-		if errors.Is(err, objstore.ErrArchived) {
+		content, err := remote.Of(partition, rec).ReadSidecar(r.ctx, r.c.Store, suffix, o.Size)
+		if errors.Is(err, objstore.ErrArchived) || errors.Is(err, remote.ErrCorrupt) {
 			continue
 		}
 		if err != nil {
 			return nil, err
 		}
 		if suffix == source.SideSuffix {
-			if files, err = source.ParseSide(content); errors.Is(err, source.ErrSide) {
+			if files, err = remote.ParseSidecar(content); errors.Is(err, remote.ErrSidecar) {
 				return nil, nil // the finding stays, and the other repairs continue
 			}
 			return files, err

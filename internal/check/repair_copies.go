@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
@@ -22,8 +23,8 @@ var (
 	uploadKinds  = []Kind{RemoteObjectMissing, LocalObjectMissing, RemoteObjectSize, LocalObjectSize, Archived, HoldMissing}
 )
 
-func (r *repairer) copies(partition source.Registration) source.Copies {
-	return source.Copies{Group: &share.Group{Store: r.Store, Volume: r.volumeKey(), ID: r.id.ID}, Partition: partition}
+func (r *repairer) copies(partition source.Registration) remote.Copies {
+	return remote.Copies{Group: &share.Group{Store: r.Store, Volume: r.volumeKey(), ID: r.id.ID}, Partition: partition}
 }
 
 // sharedUpload repairs a finding about a shared upload, and reports whether it did. It marks the
@@ -49,17 +50,17 @@ func (r *repairer) sharedUpload(dir int, f Finding) (done string, repaired bool,
 	copies := r.copies(partition)
 	inspect := copies.Condition
 	if content {
-		inspect = func(context.Context, marker.Record) (source.Condition, error) { return r.verify(f.Path, copies, rec) }
+		inspect = func(context.Context, marker.Record) (remote.Condition, error) { return r.verify(f.Path, copies, rec) }
 	}
 	condition, err := inspect(r.ctx, rec)
-	switch _, remote := source.VisibleOfRemote(name); {
+	switch _, evicted := source.VisibleOfRemote(name); {
 	case err != nil:
 		return "", false, err
-	case condition == source.Usable && content && f.Kind != BadIndexObject:
+	case condition == remote.Usable && content && f.Kind != BadIndexObject:
 		return "the object is intact: a second read shows that the first read was damaged in transit", true, nil
-	case condition == source.Usable:
+	case condition == remote.Usable:
 		return "", false, nil
-	case remote:
+	case evicted:
 		done, err = r.switchCopy(dir, name, copies, rec, condition)
 	default:
 		done, err = r.giveUpShared(dir, f.Path, copies, rec, condition, content)
@@ -71,20 +72,20 @@ func (r *repairer) sharedUpload(dir int, f Finding) (done string, repaired bool,
 	return done, true, nil
 }
 
-// verify is [source.Copies.Verify] that reports it if it marks the upload. at is the marker's path.
-func (r *repairer) verify(at string, copies source.Copies, rec marker.Record) (source.Condition, error) {
-	if condition, err := copies.Condition(r.ctx, rec); condition > source.BadSidecar || err != nil {
+// verify is [remote.Copies.Verify] that reports it if it marks the upload. at is the marker's path.
+func (r *repairer) verify(at string, copies remote.Copies, rec marker.Record) (remote.Condition, error) {
+	if condition, err := copies.Condition(r.ctx, rec); condition > remote.BadSidecar || err != nil {
 		return condition, err // Verify would not read or mark it
 	}
 	condition, err := copies.Verify(r.ctx, rec)
-	if condition == source.Damaged && err == nil {
+	if condition == remote.Damaged && err == nil {
 		r.marked(at, copies, rec)
 	}
 	return condition, err
 }
 
 // marked reports that the repair has written the .bad object of an upload.
-func (r *repairer) marked(at string, copies source.Copies, rec marker.Record) {
+func (r *repairer) marked(at string, copies remote.Copies, rec marker.Record) {
 	r.remedies[at] = record{Record: rec, name: path.Base(at), partition: copies.Partition}.markedRemedy()
 	r.Repaired(at, "wrote "+share.Stem(copies.Partition.Stem(rec)).Bad()+", which marks its object as damaged for all replicas")
 }
@@ -127,7 +128,7 @@ func (r *repairer) mark(dir int, at string) error {
 	}
 	copies := r.copies(partition)
 	condition, err := r.verify(at, copies, rec)
-	if condition != source.BadSidecar || err != nil {
+	if condition != remote.BadSidecar || err != nil {
 		return err
 	}
 	if whole, err := r.hasBytes(dir, path.Base(at), rec); !whole || err != nil {
@@ -137,7 +138,7 @@ func (r *repairer) mark(dir int, at string) error {
 }
 
 // markBad marks an upload whose sidecar object is damaged.
-func (r *repairer) markBad(at string, copies source.Copies, rec marker.Record) error {
+func (r *repairer) markBad(at string, copies remote.Copies, rec marker.Record) error {
 	err := r.step("mark", func() error { return copies.MarkBad(r.ctx, rec) })
 	if err == nil {
 		r.marked(at, copies, rec)
@@ -147,9 +148,9 @@ func (r *repairer) markBad(at string, copies source.Copies, rec marker.Record) e
 
 // giveUpShared writes the tombstone of a local segment's unusable upload. content: the fault shows
 // only when the upload is read.
-func (r *repairer) giveUpShared(dir int, at string, copies source.Copies, rec marker.Record, condition source.Condition, content bool) (string, error) {
+func (r *repairer) giveUpShared(dir int, at string, copies remote.Copies, rec marker.Record, condition remote.Condition, content bool) (string, error) {
 	name := path.Base(at)
-	if condition == source.Archived { // the lifecycle rule would archive the next upload, too
+	if condition == remote.Archived { // the lifecycle rule would archive the next upload, too
 		return "", nil
 	}
 	if whole, err := r.hasBytes(dir, name, rec); !whole || err != nil {
@@ -157,7 +158,7 @@ func (r *repairer) giveUpShared(dir int, at string, copies source.Copies, rec ma
 	}
 	// Without a marker, the next mount would adopt the damaged sidecar object again. Only a replica
 	// that can upload the segment marks it for that, because the segment itself is intact.
-	if condition == source.BadSidecar && content {
+	if condition == remote.BadSidecar && content {
 		if err := r.markBad(at, copies, rec); err != nil {
 			return "", err
 		}
@@ -167,7 +168,7 @@ func (r *repairer) giveUpShared(dir int, at string, copies source.Copies, rec ma
 
 // switchCopy makes the marker of an evicted segment name another copy, if there is one. The steps
 // are those of a mount, whose next startup releases the reference that the marker does not name.
-func (r *repairer) switchCopy(dir int, name string, copies source.Copies, rec marker.Record, condition source.Condition) (string, error) {
+func (r *repairer) switchCopy(dir int, name string, copies remote.Copies, rec marker.Record, condition remote.Condition) (string, error) {
 	if copies.Partition.Apart { // its tombstones release nothing; a mount switches under an incarnation of its own
 		return "", nil
 	}

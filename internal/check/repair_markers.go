@@ -14,6 +14,7 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/objread"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/marker"
@@ -172,7 +173,7 @@ func (r *repairer) closeHole(dir int, l *look, index string) (string, error) {
 	if !ok || segment.Stem(rec.Start) != stem || l.files[stem+source.RemoteSuffix] || sys.Stat(r.tombstones, source.UploadFile(rec), &st) == nil {
 		return "", nil
 	}
-	if there, err := r.whole(r.ctx, partition.Key(rec, source.LogSuffix), rec.Size); !there || err != nil {
+	if there, err := r.whole(r.ctx, remote.Of(partition, rec).Log()); !there || err != nil {
 		return "", err
 	}
 	if err := sys.Stat(dir, index, &st); err != nil {
@@ -190,16 +191,16 @@ func (r *repairer) closeHole(dir int, l *look, index string) (string, error) {
 	return "recovered the segment from its complete copy in the store", err
 }
 
-// whole reports whether the store has an object of that size.
-func (r *repairer) whole(ctx context.Context, key string, size int64) (bool, error) {
-	info, err := r.Store.Head(ctx, key)
+// whole reports whether the store has an object, with the right size.
+func (r *repairer) whole(ctx context.Context, o remote.Object) (bool, error) {
+	info, err := r.Store.Head(ctx, o.Key)
 	if errors.Is(err, objstore.ErrNotFound) {
 		return false, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("look for %s: %w", key, err)
+		return false, fmt.Errorf("look for %s: %w", o.Key, err)
 	}
-	return info.Size == size, nil
+	return o.Fits(info.Size), nil
 }
 
 // likeFile gives a file the owner and the mode of another one, durably.

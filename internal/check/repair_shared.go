@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/objread"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
@@ -106,13 +107,13 @@ func (r *repairer) heldRecord(partition source.Registration, inc marker.Incarnat
 	if err != nil {
 		return rec, false, fmt.Errorf("look for %s: %w", key, err)
 	}
-	if rec, err = source.RecordOf(info.Metadata); err != nil {
+	if rec, err = remote.RecordOf(r.Store, info.Metadata); err != nil {
 		return rec, false, nil
 	}
 	rec.Flags |= marker.FlagShared
 	rec.Incarnation, rec.Hold = inc, ref.Hold
 	var st unix.Stat_t
-	return rec, partition.Key(rec, source.LogSuffix) == key && rec.Size == info.Size && sys.Stat(r.tombstones, source.UploadFile(rec), &st) != nil, nil
+	return rec, partition.Key(rec, source.LogSuffix) == key && remote.StoredSize(rec) == info.Size && sys.Stat(r.tombstones, source.UploadFile(rec), &st) != nil, nil
 }
 
 // holdAgain says in the store that the volume needs the shared object of a marker.

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/marker"
@@ -167,9 +168,9 @@ func (r *repairer) uploadsOf(inc marker.Incarnation, start uint64) (found []mark
 			if err != nil {
 				return nil, fmt.Errorf("look for %s: %w", o.Key, err)
 			}
-			rec, err := source.RecordOf(info.Metadata)
+			rec, err := remote.RecordOf(r.Store, info.Metadata)
 			var st unix.Stat_t
-			if err == nil && partition.Key(rec, source.LogSuffix) == o.Key && rec.Incarnation == inc && rec.Size == info.Size &&
+			if err == nil && partition.Key(rec, source.LogSuffix) == o.Key && rec.Incarnation == inc && remote.StoredSize(rec) == info.Size &&
 				sys.Stat(r.tombstones, source.UploadFile(rec), &st) != nil {
 				found = append(found, rec)
 			}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
@@ -88,7 +89,7 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 		return p, nil
 	}
 	p.Lost, err = c.Exclusive(ctx, c.Volume(t.Volume), deletions)
-	if errors.Is(err, source.ErrLaterObject) {
+	if errors.Is(err, remote.ErrLaterObject) {
 		p.Refusal, p.Lost, err = fmt.Errorf("%w: %w; use that version", ErrLater, err), nil, nil
 	}
 	return p, err

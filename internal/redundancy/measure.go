@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/internal/objread"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/share"
-	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
@@ -33,9 +33,10 @@ type ownSegment struct {
 // volume still waits for its turn.
 type window []ownSegment
 
+// bytes returns the size of the window's objects, which is comparable with listed sizes.
 func (w window) bytes() (n int64) {
 	for _, s := range w {
-		n += s.Size
+		n += remote.StoredSize(s.Record)
 	}
 	return n
 }
@@ -171,7 +172,7 @@ func sameLog(ctx context.Context, store objstore.Store, other, ours upload) (boo
 	if err != nil {
 		return false, err
 	}
-	rec, err := source.RecordOf(info.Metadata)
+	rec, err := remote.RecordOf(store, info.Metadata)
 	if err != nil { // a later version wrote the object, so its timestamps are unknown
 		return true, nil
 	}

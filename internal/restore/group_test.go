@@ -15,6 +15,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment/segmenttest"
@@ -101,7 +102,7 @@ func (s oversized) List(ctx context.Context, prefix, after string) (objstore.Pag
 	page, err := s.Store.List(ctx, prefix, after)
 	for i, o := range page.Objects {
 		if o.Key == s.key {
-			page.Objects[i].Size = source.MaxSideSize + 1
+			page.Objects[i].Size = remote.MaxSidecarSize + 1
 		}
 	}
 	return page, err

@@ -16,6 +16,7 @@ import (
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/iggylog"
 	"github.com/tierfs/tierfs/internal/plant"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/segment"
@@ -149,7 +150,7 @@ func writeStartFiles(ctx context.Context, dir int, l *catalog.Log, p *partition)
 			continue
 		}
 		g.Go(func() error {
-			index, err := durable.ReadFile(dir, segment.Stem(s.Start)+source.IndexSuffix, source.MaxSideSize)
+			index, err := durable.ReadFile(dir, segment.Stem(s.Start)+source.IndexSuffix, remote.MaxSidecarSize)
 			if err != nil {
 				return err
 			}

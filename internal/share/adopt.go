@@ -15,14 +15,6 @@ import (
 // not what was looked for. The ref has to be released.
 var ErrUnfit = errors.New("the upload in the store cannot be shared")
 
-// Object is what is known of a segment's object before it is looked at.
-type Object struct {
-	Size    int64    // bytes
-	LogHash [16]byte // XXH3-128 of the segment, as in [marker.Record]
-	// CRC64NVME of the same bytes; nil: not known.
-	CRC64NVME *uint64
-}
-
 // Held is an upload on which the volume has a ref.
 type Held struct {
 	Log  objstore.Info // of the segment, with its metadata
@@ -36,7 +28,8 @@ func (g *Group) Hold(ctx context.Context, s Stem, hold marker.HoldID) error {
 
 // Adopt makes an upload that is in the store this volume's, too. The intent that names hold must be durable before: whatever Adopt returns, the ref may be there, and
 // is to be released if no record names it. After an error other than ErrUnfit it can be called again with the same hold.
-func (g *Group) Adopt(ctx context.Context, s Stem, hold marker.HoldID, want Object) (Held, error) {
+// mismatch says why the response to a HEAD of the segment's object is not the wanted one, or returns "".
+func (g *Group) Adopt(ctx context.Context, s Stem, hold marker.HoldID, mismatch func(objstore.Info) string) (Held, error) {
 	if err := g.put(ctx, s.Ref(hold)); err != nil {
 		return Held{}, err
 	}
@@ -57,26 +50,13 @@ func (g *Group) Adopt(ctx context.Context, s Stem, hold marker.HoldID, want Obje
 	if err != nil {
 		return Held{}, err
 	}
-	if wrong := want.differs(info); wrong != "" {
+	if wrong := mismatch(info); wrong != "" {
 		return Held{}, fmt.Errorf("%w: %s %s", ErrUnfit, s.Log(), wrong)
 	}
-	return Held{Log: info, Side: u.side}, nil
-}
-
-// differs says why an object is not what is wanted; "": it is.
-func (o Object) differs(info objstore.Info) string {
-	hash := info.Metadata["loghash"]
-	switch {
-	case info.Size != o.Size:
-		return fmt.Sprintf("has %d bytes, not %d", info.Size, o.Size)
-	case hash != "" && hash != fmt.Sprintf("%x", o.LogHash):
-		return "belongs to another segment, according to its metadata"
-	case info.HasCRC && o.CRC64NVME != nil && info.CRC64NVME != *o.CRC64NVME:
-		return "has a different checksum"
-	case info.Archived:
-		return "is in an archive storage class"
+	if info.Archived {
+		return Held{}, fmt.Errorf("%w: %s is in an archive storage class", ErrUnfit, s.Log())
 	}
-	return ""
+	return Held{Log: info, Side: u.side}, nil
 }
 
 // listWith lists an upload until the listing has the ref that was put before.

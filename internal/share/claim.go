@@ -33,8 +33,8 @@ type ownClaim struct {
 // hold, and call [Group.Adopt]. Zero: nothing is there, and this volume has the claim: write the intent of an upload under a new id, call [Group.Hold], and put the
 // objects. A [*Claimed] says when to look again at the latest; looking earlier costs one request and may find the upload.
 //
-// size is that of the segment in bytes. Uploads in except were tried and could not be adopted. A volume that is alone in its group gets zero without a request.
-func (g *Group) Look(ctx context.Context, f Folder, size int64, except ...marker.UploadID) (marker.UploadID, error) {
+// fits reports whether an object of a listed size may contain the segment. Uploads in except were tried and could not be adopted. A volume that is alone in its group gets zero without a request.
+func (g *Group) Look(ctx context.Context, f Folder, fits func(size int64) bool, except ...marker.UploadID) (marker.UploadID, error) {
 	if g.isAlone() {
 		return 0, nil
 	}
@@ -42,7 +42,7 @@ func (g *Group) Look(ctx context.Context, f Folder, size int64, except ...marker
 	if err != nil {
 		return 0, err
 	}
-	if id := there.best(size, except); id != 0 || g.NoClaims {
+	if id := there.best(fits, except); id != 0 || g.NoClaims {
 		return id, nil
 	}
 	if claimed, err := g.claim(ctx, f, there.lastClaim()); err != nil || !claimed {
@@ -51,7 +51,7 @@ func (g *Group) Look(ctx context.Context, f Folder, size int64, except ...marker
 	if there, err = g.list(ctx, string(f)+"/"); err != nil {
 		return 0, err
 	}
-	return there.best(size, except), nil
+	return there.best(fits, except), nil
 }
 
 // claim takes the upload of a folder for this volume. It returns false where the store has no claims, and fails with a *Claimed if another volume is at it. last is the

@@ -14,16 +14,17 @@ import (
 // Copy is an upload whose segment is in the listing of its folder.
 type Copy struct {
 	ID       marker.UploadID
+	Log      int64 // size of the segment's object in bytes
 	Side     int64 // size of the sidecar object in bytes; -1: there is none
 	Bad      bool  // it is marked as damaged
 	Deleting bool  // a volume is about to delete it
 }
 
-// Copies lists the uploads in a folder whose segment has size bytes, with one request. The upload
-// with the most references comes first, so that replicas converge on one copy.
-func (g *Group) Copies(ctx context.Context, f Folder, size int64) ([]Copy, error) {
+// Copies lists, with one request, the uploads in a folder whose segment's object has a size that
+// fits. The upload with the most references comes first, so that replicas converge on one copy.
+func (g *Group) Copies(ctx context.Context, f Folder, fits func(size int64) bool) ([]Copy, error) {
 	there, err := g.list(ctx, string(f)+"/")
-	return there.copies(size), err
+	return there.copies(fits), err
 }
 
 // Listing is the content of a partition's folders.
@@ -46,19 +47,19 @@ func (g *Group) ListPartition(ctx context.Context, key string) (Listing, error) 
 }
 
 // Copies is [Group.Copies] without a request.
-func (l Listing) Copies(f Folder, size int64) []Copy {
+func (l Listing) Copies(f Folder, fits func(size int64) bool) []Copy {
 	if c := l.folders[f]; c != nil {
-		return c.copies(size)
+		return c.copies(fits)
 	}
 	return nil
 }
 
-func (c contents) copies(size int64) (found []Copy) {
+func (c contents) copies(fits func(size int64) bool) (found []Copy) {
 	uploads := slices.Clone(c.uploads)
 	slices.SortStableFunc(uploads, func(a, b *upload) int { return cmp.Compare(len(b.refs), len(a.refs)) })
 	for _, u := range uploads {
-		if id, err := marker.ParseUploadID(u.stem.name()); err == nil && u.log == size {
-			found = append(found, Copy{ID: id, Side: u.side, Bad: u.bad, Deleting: len(u.doomed) > 0})
+		if id, err := marker.ParseUploadID(u.stem.name()); err == nil && u.log >= 0 && fits(u.log) {
+			found = append(found, Copy{ID: id, Log: u.log, Side: u.side, Bad: u.bad, Deleting: len(u.doomed) > 0})
 		}
 	}
 	return found

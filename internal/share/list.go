@@ -94,8 +94,8 @@ func (c contents) of(stem Stem) *upload {
 }
 
 // best is the upload that is to be adopted: the one that most have. 0: none.
-func (c contents) best(size int64, except []marker.UploadID) marker.UploadID {
-	for _, one := range c.copies(size) {
+func (c contents) best(fits func(size int64) bool, except []marker.UploadID) marker.UploadID {
+	for _, one := range c.copies(fits) {
 		if !one.Bad && !one.Deleting && !slices.Contains(except, one.ID) {
 			return one.ID
 		}

@@ -153,7 +153,7 @@ func (v *volume) storeInTime(ctx context.Context) error {
 func TestDeadClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
-		if _, err := newVolume(s, "dead").Look(t.Context(), folder, object.Size); err != nil {
+		if _, err := newVolume(s, "dead").Look(t.Context(), folder, fits); err != nil {
 			t.Fatal(err)
 		}
 		began := time.Now()

@@ -21,8 +21,16 @@ var (
 	content = []byte("a segment")
 	digest  = xxh3.Hash128(content).Bytes()
 	folder  = FolderOf(GroupDir("p", "cluster")+"/t-0", 42, digest)
-	object  = Object{Size: int64(len(content)), LogHash: digest}
 )
+
+func fits(size int64) bool { return size == int64(len(content)) }
+
+func mismatch(info objstore.Info) string {
+	if !fits(info.Size) {
+		return "has another size"
+	}
+	return ""
+}
 
 // volume is one with a record of at most one upload.
 type volume struct {
@@ -39,13 +47,13 @@ func newVolume(s objstore.Store, name string) *volume {
 
 // store has the volume's segment stored, by whomever.
 func (v *volume) store(ctx context.Context) error {
-	id, err := v.Look(ctx, v.folder, object.Size, v.unfit...)
+	id, err := v.Look(ctx, v.folder, fits, v.unfit...)
 	if err != nil {
 		return err
 	}
 	hold := marker.NewHoldID()
 	if id != 0 {
-		_, err = v.Adopt(ctx, v.folder.Upload(id), hold, object)
+		_, err = v.Adopt(ctx, v.folder.Upload(id), hold, mismatch)
 	} else {
 		id = marker.NewUploadID()
 		err = v.uploadAs(ctx, v.folder.Upload(id), hold, true)
@@ -170,23 +178,23 @@ func TestClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
 		a, b := newVolume(s, "a"), newVolume(s, "b")
-		if id, err := a.Look(t.Context(), folder, object.Size); id != 0 || err != nil {
+		if id, err := a.Look(t.Context(), folder, fits); id != 0 || err != nil {
 			t.Fatal(id, err)
 		}
 		time.Sleep(time.Minute)
-		_, err := b.Look(t.Context(), folder, object.Size)
+		_, err := b.Look(t.Context(), folder, fits)
 		var claimed *Claimed
 		if !errors.As(err, &claimed) || time.Until(claimed.Until) != 4*time.Minute {
 			t.Fatalf("%v", err)
 		}
-		if id, err := a.Look(t.Context(), folder, object.Size); id != 0 || err != nil {
+		if id, err := a.Look(t.Context(), folder, fits); id != 0 || err != nil {
 			t.Errorf("the claim does not count for who has it: %v, %v", id, err)
 		}
 		time.Sleep(4 * time.Minute)
-		if id, err := b.Look(t.Context(), folder, object.Size); id != 0 || err != nil {
+		if id, err := b.Look(t.Context(), folder, fits); id != 0 || err != nil {
 			t.Errorf("a claim that is over counts: %v, %v", id, err)
 		}
-		if !errors.As(func() error { _, err := a.Look(t.Context(), folder, object.Size); return err }(), &claimed) {
+		if !errors.As(func() error { _, err := a.Look(t.Context(), folder, fits); return err }(), &claimed) {
 			t.Error("two have a claim at once")
 		}
 	})
@@ -196,16 +204,16 @@ func TestClaim(t *testing.T) {
 func TestClaimAfterRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
-		if _, err := newVolume(s, "a").Look(t.Context(), folder, object.Size); err != nil {
+		if _, err := newVolume(s, "a").Look(t.Context(), folder, fits); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		if _, err := newVolume(s, "b").Look(t.Context(), folder, object.Size); !errors.Is(err, ErrClaimed) {
+		if _, err := newVolume(s, "b").Look(t.Context(), folder, fits); !errors.Is(err, ErrClaimed) {
 			t.Errorf("another volume has the claim: %v", err)
 		}
 		a := newVolume(s, "a")
 		for range 2 {
-			if id, err := a.Look(t.Context(), folder, object.Size); id != 0 || err != nil {
+			if id, err := a.Look(t.Context(), folder, fits); id != 0 || err != nil {
 				t.Errorf("%v, %v", id, err)
 			}
 		}

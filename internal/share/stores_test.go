@@ -56,11 +56,11 @@ func TestClockOfStore(t *testing.T) {
 	for _, skew := range []time.Duration{-3 * time.Hour, 3 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
 			s := sim.Behind(sim.New(sim.Options{}), sim.Weather{Skew: skew})
-			if _, err := newVolume(s, "a").Look(t.Context(), folder, object.Size); err != nil {
+			if _, err := newVolume(s, "a").Look(t.Context(), folder, fits); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Minute)
-			_, err := newVolume(s, "b").Look(t.Context(), folder, object.Size)
+			_, err := newVolume(s, "b").Look(t.Context(), folder, fits)
 			var claimed *Claimed
 			if !errors.As(err, &claimed) || time.Until(claimed.Until) != DefaultClaimFor-time.Minute {
 				t.Errorf("skew %v: %v", skew, err)
@@ -75,7 +75,7 @@ func TestNoConditionalWrites(t *testing.T) {
 		s := sim.New(sim.Options{NoConditional: true})
 		all := []*volume{newVolume(s, "a"), newVolume(s, "b"), newVolume(s, "c")}
 		for _, v := range all {
-			if id, err := v.Look(t.Context(), folder, object.Size); id != 0 || err != nil {
+			if id, err := v.Look(t.Context(), folder, fits); id != 0 || err != nil {
 				t.Fatal(id, err)
 			}
 		}
@@ -190,15 +190,15 @@ func TestUnfit(t *testing.T) {
 			if err := a.store(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			id, err := b.Look(t.Context(), folder, object.Size)
+			id, err := b.Look(t.Context(), folder, fits)
 			if id != a.upload || err != nil {
 				t.Fatal(id, err)
 			}
 			spoil(s, folder.Upload(id).Log())
-			if _, err := b.Adopt(t.Context(), folder.Upload(id), 1, object); !errors.Is(err, ErrUnfit) {
+			if _, err := b.Adopt(t.Context(), folder.Upload(id), 1, mismatch); !errors.Is(err, ErrUnfit) {
 				t.Errorf("%v", err)
 			}
-			if id, _ := b.Look(t.Context(), folder, object.Size, id); id != 0 {
+			if id, _ := b.Look(t.Context(), folder, fits, id); id != 0 {
 				t.Error("it is found again")
 			}
 		})

@@ -262,12 +262,12 @@ func (w *world) advance(i int) *turn {
 	s := folder.Upload(r.use.upload)
 	switch r.phase {
 	case looks:
-		found, err = g.Look(context.Background(), folder, object.Size, r.except...)
+		found, err = g.Look(context.Background(), folder, fits, r.except...)
 	case adopts:
 		if w.rules.headFirst {
 			err = adoptLookingFirst(g, s, r.use.hold)
 		} else {
-			_, err = g.Adopt(context.Background(), s, r.use.hold, object)
+			_, err = g.Adopt(context.Background(), s, r.use.hold, mismatch)
 		}
 	case uploads:
 		v := volume{Group: g}

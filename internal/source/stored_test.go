@@ -1,8 +1,6 @@
 package source
 
 import (
-	"errors"
-	"maps"
 	"testing"
 
 	"github.com/tierfs/tierfs/marker"
@@ -30,36 +28,6 @@ func TestParseKey(t *testing.T) {
 	} {
 		if got, ok := ParseKey("a/b/vol", key); ok {
 			t.Errorf("ParseKey(%s) = %+v", key, got)
-		}
-	}
-}
-
-// Metadata of a form that is not known is refused by name, and damaged metadata makes no record.
-func TestRecordOf(t *testing.T) {
-	whole := map[string]string{
-		"formatversion": "1", "startoffset": "10", "endoffset": "19", "starttimestamp": "-1", "maxtimestamp": "5", "size": "100", "indexsize": "8",
-		"incarnation": "101112131415161718191a1b1c1d1e1f", "uploadid": "0123456789abcdef", "loghash": "000102030405060708090a0b0c0d0e0f",
-	}
-	rec, err := RecordOf(whole)
-	if err != nil || rec.Start != 10 || rec.End != 19 || rec.FirstTimestamp != -1 || rec.MaxTimestamp != 5 || rec.Size != 100 || rec.IndexSize != 8 || rec.LogHash[15] != 15 {
-		t.Errorf("RecordOf = %+v, %v", rec, err)
-	}
-	for _, tc := range []struct {
-		key, value string
-		want       error
-	}{
-		{"formatversion", "3", ErrLaterObject},
-		{"encoding", "1", ErrLaterObject},
-		{"startoffset", "", ErrMetadata},
-		{"endoffset", "9", ErrMetadata},
-		{"loghash", "00", ErrMetadata},
-		{"uploadid", "0", ErrMetadata},
-		{"flags", "8", ErrMetadata},
-	} {
-		bad := maps.Clone(whole)
-		bad[tc.key] = tc.value
-		if rec, err := RecordOf(bad); !errors.Is(err, tc.want) || rec != (marker.Record{}) {
-			t.Errorf("%s = %q: %+v, %v, want %v", tc.key, tc.value, rec, err, tc.want)
 		}
 	}
 }

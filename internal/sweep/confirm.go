@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -100,7 +101,7 @@ func (p *pass) listedAgain(ctx context.Context, of part, lost []source.Named) ([
 		if !ok || u.Stem() > last {
 			break
 		}
-		if rec, ok := want[u.Record.UploadID]; ok && holds(u, of.reg.Objects(rec)) {
+		if rec, ok := want[u.Record.UploadID]; ok && holds(u, remote.Of(of.reg, rec).Objects()) {
 			delete(want, u.Record.UploadID)
 		}
 	}
@@ -127,7 +128,7 @@ func stillNamed(now, lost []source.Named) []source.Named {
 
 // has asks for each object of a record.
 func (p *pass) has(ctx context.Context, of part, rec marker.Record) (bool, error) {
-	for _, o := range of.reg.Objects(rec) {
+	for _, o := range remote.Of(of.reg, rec).Objects() {
 		info, err := p.Store.Head(ctx, o.Key)
 		if errors.Is(err, objstore.ErrNotFound) {
 			return false, nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
@@ -111,8 +112,8 @@ func (l *listing) fetch(ctx context.Context) error {
 }
 
 // holds reports whether an upload has every object of a record.
-func holds(u source.Upload, objects []source.Object) bool {
-	return !slices.ContainsFunc(objects, func(o source.Object) bool {
+func holds(u source.Upload, objects []remote.Object) bool {
+	return !slices.ContainsFunc(objects, func(o remote.Object) bool {
 		i := slices.Index(u.Suffixes, o.Suffix)
 		return i < 0 || !o.Fits(u.Sizes[i])
 	})

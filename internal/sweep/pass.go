@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -197,7 +198,7 @@ func (p *pass) upload(ctx context.Context, recs *records, u source.Upload, share
 	if shared {
 		p.checkHold(recs, u)
 	}
-	if !holds(u, recs.now.reg.Objects(recs.named[0].Record)) {
+	if !holds(u, remote.Of(recs.now.reg, recs.named[0].Record).Objects()) {
 		if err := p.lacks(ctx, recs); err != nil {
 			return err
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
@@ -59,8 +60,8 @@ func (p *pass) checkHold(recs *records, u source.Upload) {
 			holds++
 		}
 	}
-	p.SharedBytes += rec.Size
-	p.SharedPart += rec.Size / max(holds, 1)
+	p.SharedBytes += remote.StoredSize(rec)
+	p.SharedPart += remote.StoredSize(rec) / max(holds, 1)
 	inherited := p.registry[rec.Incarnation].Apart // the reference is the original's
 	if !own && !inherited && len(p.unheld) < maxOrphans {
 		p.unheld = append(p.unheld, unheld{recs.now, rec})
@@ -89,7 +90,7 @@ func (p *pass) holdAgain(ctx context.Context) error {
 		if !errors.Is(err, objstore.ErrNotFound) {
 			return err
 		}
-		_, err = p.Shared.Group.Adopt(ctx, stem, u.rec.Hold, share.Object{Size: u.rec.Size, LogHash: u.rec.LogHash})
+		err = remote.Of(u.of.reg, u.rec).Adopt(ctx, p.Shared.Group)
 		switch {
 		case errors.Is(err, share.ErrUnfit):
 			p.Log.Error("this volume's reference to a shared object was missing, and the "+

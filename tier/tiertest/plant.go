@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -83,7 +84,7 @@ func (plan Plan) partition(root, name string) error {
 	}
 	defer unix.Close(fd)
 	for i := range plan.Segments {
-		rec, err := remote(fd, inc, uint64(i)*perSegment)
+		rec, err := writeEvicted(fd, inc, uint64(i)*perSegment)
 		if err == nil && plan.Bucket != "" {
 			err = o.add(rec)
 		}
@@ -100,8 +101,8 @@ func (plan Plan) partition(root, name string) error {
 	return nil
 }
 
-// remote writes an evicted segment and what Kafka keeps beside it into an open directory.
-func remote(dir int, inc marker.Incarnation, start uint64) (marker.Record, error) {
+// writeEvicted writes an evicted segment and what Kafka keeps beside it into an open directory.
+func writeEvicted(dir int, inc marker.Incarnation, start uint64) (marker.Record, error) {
 	index := []byte("\x00\x00\x00\x00\x00\x00\x00\x00")
 	rec := marker.Record{
 		Start: start, End: start + perSegment - 1, Size: SegmentSize, IndexSize: int64(len(index)),
@@ -136,7 +137,7 @@ type objects struct {
 }
 
 func (o *objects) add(rec marker.Record) error {
-	for _, object := range o.registration.Objects(rec) {
+	for _, object := range remote.Of(o.registration, rec).Objects() {
 		path := filepath.Join(o.bucket, object.Key)
 		if first := o.first[object.Suffix]; first != "" {
 			if err := os.Link(first, path); err != nil {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
@@ -126,7 +127,7 @@ func MetadataOf(rec marker.Record) map[string]string {
 
 // side returns the object that has both indexes of a segment.
 func (b *Bucket) side(index, times []byte) []byte {
-	r, size, err := source.NewSide([]source.SideFile{
+	r, size, err := remote.NewSidecar([]remote.SidecarFile{
 		{Suffix: ".index", Size: int64(len(index)), R: bytes.NewReader(index)},
 		{Suffix: ".timeindex", Size: int64(len(times)), R: bytes.NewReader(times)},
 	})

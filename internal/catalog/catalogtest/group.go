@@ -13,6 +13,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
@@ -132,11 +133,11 @@ func (l *Log) Store(start, end uint64, content []byte, files map[string][]byte) 
 	if _, there := b.Bytes(l.Key(rec, source.LogSuffix)); there {
 		return rec
 	}
-	side := []source.SideFile{{Suffix: ".index", R: bytes.NewReader(nil)}, {Suffix: ".timeindex", R: bytes.NewReader(nil)}}
+	side := []remote.SidecarFile{{Suffix: ".index", R: bytes.NewReader(nil)}, {Suffix: ".timeindex", R: bytes.NewReader(nil)}}
 	for _, suffix := range slices.Sorted(maps.Keys(files)) {
-		side = append(side, source.SideFile{Suffix: suffix, Size: int64(len(files[suffix])), R: bytes.NewReader(files[suffix])})
+		side = append(side, remote.SidecarFile{Suffix: suffix, Size: int64(len(files[suffix])), R: bytes.NewReader(files[suffix])})
 	}
-	object, size, err := source.NewSide(side)
+	object, size, err := remote.NewSidecar(side)
 	b.Object(l.Key(rec, source.SideSuffix), b.must(io.ReadAll(io.NewSectionReader(object, 0, size))), nil)
 	b.must(nil, err)
 	metadata := MetadataOf(rec)

@@ -1,4 +1,4 @@
-package source
+package remote
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/share"
+	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -16,7 +17,7 @@ import (
 // digest is a copy of that segment, so a volume can replace the one that its marker names.
 type Copies struct {
 	Group     *share.Group
-	Partition Registration
+	Partition source.Registration
 }
 
 // Condition is the state of an upload in the store. A higher value is worse.
@@ -35,25 +36,11 @@ var conditionNames = [...]string{"usable", "without a usable sidecar object", "a
 
 func (c Condition) String() string { return conditionNames[c] }
 
-// WithUpload returns rec for another upload of the same bytes, given the metadata of that upload's
-// segment. The sidecar object, and so the size of the index, is that of the broker that uploaded it.
-func WithUpload(rec marker.Record, id marker.UploadID, metadata map[string]string) (marker.Record, error) {
-	theirs, err := RecordOf(metadata)
-	if err != nil {
-		return rec, err
-	}
-	if theirs.LogHash != rec.LogHash {
-		return rec, fmt.Errorf("%w: it has the digest of another segment", ErrMetadata)
-	}
-	rec.UploadID, rec.Flags, rec.IndexSize = id, theirs.Flags|marker.FlagShared, theirs.IndexSize
-	return rec, nil
-}
-
 func (c Copies) stem(rec marker.Record) share.Stem { return share.Stem(c.Partition.Stem(rec)) }
 
 // Condition inspects the upload of a shared record without reading it, with up to three requests.
 func (c Copies) Condition(ctx context.Context, rec marker.Record) (Condition, error) {
-	objects := c.Partition.Objects(rec)
+	objects := Of(c.Partition, rec).Objects()
 	worst, err := c.objectCondition(ctx, objects[0])
 	if worst >= Damaged || err != nil {
 		return worst, err
@@ -91,11 +78,11 @@ func (c Copies) objectCondition(ctx context.Context, o Object) (Condition, error
 // the listing has a candidate for Replacement.
 func (c Copies) Listed(listing share.Listing, rec marker.Record) (own Condition, replaceable bool) {
 	own = Missing
-	for _, l := range listing.Copies(c.Partition.Folder(rec), rec.Size) {
-		if l.ID == rec.UploadID {
+	for _, l := range listing.Copies(c.Partition.Folder(rec), MayBeCopy(c.Group.Store, rec)) {
+		if l.ID != rec.UploadID {
+			replaceable = replaceable || !l.Bad && !l.Deleting
+		} else if l.Log == StoredSize(rec) {
 			own = c.listedCondition(l, rec)
-		} else if !l.Bad && !l.Deleting {
-			replaceable = true
 		}
 	}
 	return own, replaceable && own != Usable
@@ -105,7 +92,7 @@ func (c Copies) listedCondition(l share.Copy, rec marker.Record) Condition {
 	if l.Bad {
 		return Damaged
 	}
-	if objects := c.Partition.Objects(rec); len(objects) > 1 && objects[1].Suffix == SideSuffix && !objects[1].Fits(l.Side) {
+	if objects := Of(c.Partition, rec).Objects(); len(objects) > 1 && objects[1].Suffix == source.SideSuffix && !objects[1].Fits(l.Side) {
 		return BadSidecar
 	}
 	return Usable
@@ -118,14 +105,14 @@ func (c Copies) Verify(ctx context.Context, rec marker.Record) (Condition, error
 	if condition > BadSidecar || err != nil {
 		return condition, err
 	}
-	intact, err := c.Partition.VerifySegment(ctx, c.Group.Store, rec)
+	intact, err := Of(c.Partition, rec).Verify(ctx, c.Group.Store)
 	if err != nil {
 		return condition, err
 	}
 	if !intact {
 		return Damaged, c.MarkBad(ctx, rec)
 	}
-	if intact, err = c.Partition.VerifyIndex(ctx, c.Group.Store, rec); !intact && err == nil {
+	if intact, err = Of(c.Partition, rec).VerifyIndex(ctx, c.Group.Store); !intact && err == nil {
 		condition = BadSidecar
 	}
 	return condition, err
@@ -150,7 +137,7 @@ type Copy struct {
 // It leaves out those that are archived or that this version cannot read.
 func (c Copies) Others(ctx context.Context, rec marker.Record, except ...marker.UploadID) ([]Copy, error) {
 	folder := c.Partition.Folder(rec)
-	listed, err := c.Group.Copies(ctx, folder, rec.Size)
+	listed, err := c.Group.Copies(ctx, folder, MayBeCopy(c.Group.Store, rec))
 	if err != nil {
 		return nil, fmt.Errorf("list %s: %w", folder, err)
 	}
@@ -164,8 +151,8 @@ func (c Copies) Others(ctx context.Context, rec marker.Record, except ...marker.
 		if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 			return nil, fmt.Errorf("inspect %s: %w", key, err)
 		}
-		other, err := WithUpload(rec, l.ID, info.Metadata)
-		if err != nil || info.Archived {
+		other, err := withUpload(c.Group.Store, rec, l.ID, info.Metadata)
+		if err != nil || info.Archived || l.Log != StoredSize(other) {
 			continue
 		}
 		found = append(found, Copy{other, c.listedCondition(l, other), l.Deleting})
@@ -209,6 +196,5 @@ func (c Copies) Replacement(ctx context.Context, rec marker.Record, own Conditio
 // Adopt takes the reference that a record from Replacement names. The record must be a durable
 // intent first: see [share.Group.Adopt].
 func (c Copies) Adopt(ctx context.Context, rec marker.Record) error {
-	_, err := c.Group.Adopt(ctx, c.stem(rec), rec.Hold, share.Object{Size: rec.Size, LogHash: rec.LogHash})
-	return err
+	return Of(c.Partition, rec).Adopt(ctx, c.Group)
 }

@@ -1,0 +1,67 @@
+package remote
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// Cache reads uploads through a chunk cache. The cache keeps decoded bytes, so a hit costs the same
+// in every encoding.
+type Cache struct {
+	Chunks *chunkcache.Cache
+	Store  objstore.Store // supplies the encodings; the chunk cache sends requests to its own store
+	Label  string         // see chunkcache.Object.Label
+}
+
+// Object describes a segment for the chunk cache. The caller adds how its bytes are verified.
+func (c Cache) Object(s Segment) chunkcache.Object {
+	o := chunkcache.Object{Key: s.Key(), Size: s.Record.Size, Label: c.Label}
+	if s.Record.Encoding != Plain {
+		o.Get = s.Reader(c.Store).getFrom
+	}
+	return o
+}
+
+// CacheKeys returns the keys under which a chunk cache may have the segment, its index and its
+// block checksums.
+func (s Segment) CacheKeys() []string { return []string{s.Key(), s.index().key, s.sums().key} }
+
+// Index returns the uploaded index of a segment whose marker counts an index.
+func (c Cache) Index(ctx context.Context, s Segment) ([]byte, error) {
+	return c.readPart(ctx, s, s.index())
+}
+
+// Sums returns the uploaded block checksums of a segment with marker.FlagSums. It fails with
+// chunkcache.ErrBadObject if they are invalid twice.
+func (c Cache) Sums(ctx context.Context, s Segment) (*segment.Sums, error) {
+	part := s.sums()
+	for try := 0; ; try++ {
+		raw, err := c.readPart(ctx, s, part)
+		if err != nil {
+			return nil, err
+		}
+		sums, err := segment.ParseSums(raw, s.Record.Size, s.Record.LogHash)
+		if err == nil {
+			return sums, nil
+		}
+		c.Chunks.Drop(part.key) // the cache cannot verify these bytes itself
+		if try > 0 {
+			return nil, fmt.Errorf("%w: %s: %w", chunkcache.ErrBadObject, part.key, err)
+		}
+	}
+}
+
+// readPart reads a sidecar file. The cache is told that the object ends with that file, so that it
+// fetches none of the files that follow.
+func (c Cache) readPart(ctx context.Context, s Segment, p part) ([]byte, error) {
+	o := chunkcache.Object{Key: p.key, Size: p.offset + p.size, Label: c.Label}
+	if s.Record.Encoding != Plain {
+		o.Get = s.sidecarReader(c.Store, p.key, 0).getFrom
+	}
+	raw := make([]byte, p.size)
+	return raw, c.Chunks.ReadAt(ctx, o, raw, p.offset)
+}

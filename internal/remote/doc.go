@@ -1,0 +1,17 @@
+// Package remote is the only code that knows how a segment is stored: the bodies and the metadata
+// of its objects, the sizes that a HEAD or a listing must show, and where its index and its block
+// checksums are. Package source names the objects; this package knows their content.
+//
+// An upload consists of the segment's object and, as a rule, one sidecar object with the segment's
+// sidecar files. The upload's marker records the [Encoding] of both. A plain object contains the
+// segment's bytes as they are, and the program writes no other kind. An encoded object has other
+// bytes and another size, so callers never compare an object with a segment themselves:
+//
+//   - [Encode] and [Metadata] produce the content of an upload.
+//   - [Segment.Objects] and [Object.Fits] judge a HEAD or a listing entry, by the marker alone.
+//   - [Segment.Reader] and [Cache] read ranges in the segment's own offsets.
+//   - [RecordOf] rebuilds a marker from an object's metadata.
+//   - [Copies] compares the uploads of a shared segment, whose encodings may differ.
+//
+// The package has no state apart from its readers, and takes no locks.
+package remote

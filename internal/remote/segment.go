@@ -1,0 +1,129 @@
+package remote
+
+import (
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+)
+
+// Segment is one upload of a segment.
+type Segment struct {
+	Stem   string // the keys of the upload's objects without their suffixes
+	Record marker.Record
+}
+
+// Of returns the upload that a marker of a partition names.
+func Of(partition source.Registration, rec marker.Record) Segment {
+	return Segment{partition.Stem(rec), rec}
+}
+
+// StoredSize returns the size in bytes of the object that contains a marker's segment.
+func StoredSize(rec marker.Record) int64 {
+	if rec.Encoding == Plain {
+		return rec.Size
+	}
+	return rec.StoredSize
+}
+
+// Object is an object that a marker names.
+type Object struct {
+	Key     string
+	Suffix  string // of the key
+	Size    int64  // stored bytes
+	AtLeast bool   // Size is only a lower bound, because the marker does not record the size
+}
+
+// Fits reports whether a HEAD or a listing may show size bytes for the object. An object whose size
+// the marker does not record has at most MaxSidecarSize bytes, so that it can be read into memory.
+func (o Object) Fits(size int64) bool {
+	return size == o.Size || o.AtLeast && size > o.Size && size <= MaxSidecarSize
+}
+
+// Key returns the key of the object that contains the segment.
+func (s Segment) Key() string { return s.Stem + source.LogSuffix }
+
+// Log returns the object that contains the segment.
+func (s Segment) Log() Object { return s.object(source.LogSuffix, StoredSize(s.Record)) }
+
+// Objects returns the segment's object, followed by its sidecar object. An upload in the format of
+// version 0.1.0 has one object per sidecar file, and only those that reads use are returned.
+func (s Segment) Objects() []Object {
+	objects := []Object{s.Log()}
+	var sums int64
+	if s.hasSums() {
+		sums = segment.SumsSize(s.Record.Size)
+	}
+	if s.hasSidecar() {
+		return append(objects, s.sidecarObject(s.Record.IndexSize+sums+sidecarTrailer))
+	}
+	if s.Record.IndexSize > 0 {
+		objects = append(objects, s.object(source.IndexSuffix, s.Record.IndexSize))
+	}
+	if sums > 0 {
+		objects = append(objects, s.object(source.SumsSuffix, sums))
+	}
+	return objects
+}
+
+// Required returns the objects that the store must have before the segment is evicted: the
+// segment's object, and the object with the block checksums if reads need those. It fails with
+// ErrLaterObject if the objects could not be decoded.
+func (s Segment) Required(store objstore.Store) ([]Object, error) {
+	if s.Record.Encoding != Plain {
+		if _, err := encodingsOf(store).find(s.Record.Encoding); err != nil {
+			return nil, err
+		}
+	}
+	if !s.hasSums() {
+		return []Object{s.Log()}, nil
+	}
+	sums := s.sums()
+	if s.hasSidecar() {
+		return []Object{s.Log(), s.sidecarObject(sums.offset + sums.size)}, nil
+	}
+	return []Object{s.Log(), s.object(source.SumsSuffix, sums.size)}, nil
+}
+
+// IndexKey returns the key of the object that contains the index.
+func (s Segment) IndexKey() string { return s.index().key }
+
+func (s Segment) hasSums() bool    { return s.Record.Flags&marker.FlagSums != 0 }
+func (s Segment) hasSidecar() bool { return s.Record.Flags&marker.FlagSide != 0 }
+
+func (s Segment) object(suffix string, size int64) Object {
+	return Object{Key: s.Stem + suffix, Suffix: suffix, Size: size}
+}
+
+// sidecarObject returns the sidecar object, whose content has at least minSize bytes.
+func (s Segment) sidecarObject(minSize int64) Object {
+	if s.Record.Encoding != Plain {
+		minSize = 1 // an encoding may shrink the content
+	}
+	o := s.object(source.SideSuffix, minSize)
+	o.AtLeast = true
+	return o
+}
+
+// part is the position of a sidecar file in the content of an object.
+type part struct {
+	key          string
+	offset, size int64
+}
+
+// index locates the index that the marker counts.
+func (s Segment) index() part {
+	if s.hasSidecar() {
+		return part{s.Stem + source.SideSuffix, 0, s.Record.IndexSize}
+	}
+	return part{s.Stem + source.IndexSuffix, 0, s.Record.IndexSize}
+}
+
+// sums locates the block checksums of a marker with marker.FlagSums.
+func (s Segment) sums() part {
+	size := segment.SumsSize(s.Record.Size)
+	if s.hasSidecar() {
+		return part{s.Stem + source.SideSuffix, s.Record.IndexSize, size}
+	}
+	return part{s.Stem + source.SumsSuffix, 0, size}
+}
