@@ -165,9 +165,13 @@ func TestNamesDuringEvictions(t *testing.T) {
 // The model again, while segments are uploaded and evicted all the time: between
 // two operations, and during them; and while the server is another now and then.
 func TestModelWithEvictions(t *testing.T) {
+	modelWithEvictions(t, func(t *testing.T) *tieredMount { return tieredTest(t) })
+}
+
+func modelWithEvictions(t *testing.T, mount func(*testing.T) *tieredMount) {
 	for seed := range modelSeeds() {
 		t.Run(fmt.Sprint("between, seed ", seed), func(t *testing.T) {
-			m := tieredTest(t)
+			m := mount(t)
 			evicted := 0
 			runModel(t, m.in("t-0"), seed, true, map[string]func(){
 				"upset":   func() { evicted += m.tierOut() },
@@ -179,7 +183,7 @@ func TestModelWithEvictions(t *testing.T) {
 			t.Logf("%d evictions, %d GETs", evicted, m.store.Count("get"))
 		})
 		t.Run(fmt.Sprint("during, seed ", seed), func(t *testing.T) {
-			m := tieredTest(t)
+			m := mount(t)
 			ctx, stop := context.WithCancel(t.Context())
 			evicted := 0
 			ended := make(chan error)

@@ -201,6 +201,34 @@ func wantRejected(t *testing.T, b []byte, want error, field string) {
 	}
 }
 
+// A marker with an encoding from the range for tests keeps it and its stored size. No marker has
+// only one of the two, or an encoding without a sidecar object.
+func TestEncoding(t *testing.T) {
+	want, err := Parse(goldenFile(t, "v2-shared.txt"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want.Flags, want.Encoding, want.StoredSize = want.Flags|FlagSide, firstTestEncoding, 1<<33
+	b := want.Marshal()
+	if got, err := Parse(b[:]); got != want || err != nil {
+		t.Errorf("got %+v, %v", got, err)
+	}
+	for name, spoil := range map[string]func(*Record){
+		"no encoding":       func(r *Record) { r.Encoding = 0 },
+		"a later encoding":  func(r *Record) { r.Encoding = firstTestEncoding - 1 },
+		"no stored size":    func(r *Record) { r.StoredSize = 0 },
+		"a negative size":   func(r *Record) { r.StoredSize = -1 },
+		"no sidecar object": func(r *Record) { r.Flags &^= FlagSide },
+	} {
+		r := want
+		spoil(&r)
+		b := r.Marshal()
+		if _, err := Parse(b[:]); err == nil || !errors.Is(r.Validate(), ErrField) {
+			t.Errorf("%s: Parse returned %v, and Validate %v", name, err, r.Validate())
+		}
+	}
+}
+
 // Whatever single bit a disk or a writer gets wrong, the record is refused.
 func TestParseRejectsEveryFlippedBit(t *testing.T) {
 	for _, file := range []string{"v1.txt", "v2.txt", "v2-shared.txt"} {

@@ -236,6 +236,9 @@ func (u *Upload) useIndex(p *source.IndexProof) {
 func (u *Upload) addObjects(ctx context.Context, fd int, hasher *remote.Hasher) error {
 	u.content.Topic, u.content.Log = u.p.Name().Topic, hasher.Body(sys.Reader(fd), u.Record.Size)
 	rec, bodies, err := remote.Encode(ctx, u.v.opt.Store, u.Record, u.content)
+	if errors.Is(err, remote.ErrChanged) {
+		return refuse(ReasonChanged)
+	}
 	if err != nil {
 		return err
 	}

@@ -38,7 +38,7 @@ func (c Condition) String() string { return conditionNames[c] }
 
 func (c Copies) stem(rec marker.Record) share.Stem { return share.Stem(c.Partition.Stem(rec)) }
 
-// Condition inspects the upload of a shared record without reading it, with up to three requests.
+// Condition inspects the upload of a shared marker without reading it, with up to three requests.
 func (c Copies) Condition(ctx context.Context, rec marker.Record) (Condition, error) {
 	objects := Of(c.Partition, rec).Objects()
 	worst, err := c.objectCondition(ctx, objects[0])
@@ -73,7 +73,7 @@ func (c Copies) objectCondition(ctx context.Context, o Object) (Condition, error
 	return Usable, nil
 }
 
-// Listed returns the condition of a shared record's upload according to a listing, which does not
+// Listed returns the condition of a shared marker's upload according to a listing, which does not
 // show whether an object is archived. replaceable reports that the upload is not usable, and that
 // the listing has a candidate for Replacement.
 func (c Copies) Listed(listing share.Listing, rec marker.Record) (own Condition, replaceable bool) {
@@ -118,7 +118,7 @@ func (c Copies) Verify(ctx context.Context, rec marker.Record) (Condition, error
 	return condition, err
 }
 
-// MarkBad marks the upload of a shared record as damaged.
+// MarkBad marks the upload of a shared marker as damaged.
 func (c Copies) MarkBad(ctx context.Context, rec marker.Record) error {
 	if err := c.Group.MarkBad(ctx, c.stem(rec)); err != nil {
 		return fmt.Errorf("write %s: %w", c.stem(rec).Bad(), err)
@@ -133,7 +133,7 @@ type Copy struct {
 	deleting      bool
 }
 
-// Others returns the uploads of a shared record's segment that are not in except, the best first.
+// Others returns the uploads of a shared marker's segment that are not in except, the best first.
 // It leaves out those that are archived or that this version cannot read.
 func (c Copies) Others(ctx context.Context, rec marker.Record, except ...marker.UploadID) ([]Copy, error) {
 	folder := c.Partition.Folder(rec)
@@ -161,8 +161,8 @@ func (c Copies) Others(ctx context.Context, rec marker.Record, except ...marker.
 	return found, nil
 }
 
-// Replacement returns the record of an upload that is better than that of rec, whose condition is
-// own. The record has a new reference id, which the caller has yet to adopt. ok is false if there
+// Replacement returns the marker of an upload that is better than that of rec, whose condition is
+// own. The marker has a new reference id, which the caller has yet to adopt. ok is false if there
 // is no such upload.
 //
 // Releasing an upload may delete it. Unless it is missing already, the replacement is therefore
@@ -193,7 +193,7 @@ func (c Copies) Replacement(ctx context.Context, rec marker.Record, own Conditio
 	return next, false, nil
 }
 
-// Adopt takes the reference that a record from Replacement names. The record must be a durable
+// Adopt takes the reference that a marker from Replacement names. The marker must be a durable
 // intent first: see [share.Group.Adopt].
 func (c Copies) Adopt(ctx context.Context, rec marker.Record) error {
 	return Of(c.Partition, rec).Adopt(ctx, c.Group)

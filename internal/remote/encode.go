@@ -3,6 +3,7 @@ package remote
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"hash"
 	"hash/crc32"
@@ -17,6 +18,10 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
+
+// ErrChanged means that an encoded object does not decode to the content that was verified, as when
+// a file has been written since.
+var ErrChanged = errors.New("the content changed while it was being encoded")
 
 // Hasher computes, in one pass, a segment's digest and the checksums that stores compare. Its Write
 // never fails.
@@ -64,7 +69,8 @@ type Body struct {
 
 // Encode returns the objects of an upload in the order in which they must be put: the segment's
 // object comes last. rec describes the segment. The returned marker also describes how the segment
-// is stored: its flags, index size, encoding and stored size.
+// is stored: its flags, index size, encoding and stored size. Encode may fail with
+// ErrChanged.
 func Encode(ctx context.Context, store objstore.Store, rec marker.Record, c Content) (marker.Record, []Body, error) {
 	encodings := encodingsOf(store)
 	if encodings.Choose != nil {
@@ -99,7 +105,11 @@ func Encode(ctx context.Context, store objstore.Store, rec marker.Record, c Cont
 		return rec, nil, err
 	}
 	for i, b := range bodies {
-		if bodies[i].Body, err = encodeBody(ctx, encoding, b.Body); err != nil {
+		bodies[i].Body, err = encodeBody(ctx, encoding, b.Body)
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) { // a file was truncated
+			err = ErrChanged
+		}
+		if err != nil {
 			return rec, nil, fmt.Errorf("encode the %s object: %w", b.Suffix, err)
 		}
 	}
@@ -115,14 +125,32 @@ func sidecarBody(files []SidecarFile) (objstore.Body, error) {
 	return objstore.NewBody(content, size)
 }
 
+// encodeBody encodes the content of one object. A store can only compare the checksum of the stored
+// bytes, so the same pass that computes that checksum also decodes them and compares the content.
 func encodeBody(ctx context.Context, encoding Encoding, plain objstore.Body) (objstore.Body, error) {
 	stored, size, err := encoding.Encode(ctx, plain.R, plain.Size)
 	if err != nil {
 		return objstore.Body{}, err
 	}
-	hasher := NewHasher()
-	if _, err := io.CopyN(hasher, sys.WithContext(ctx, io.NewSectionReader(stored, 0, size)), size); err != nil {
+	decoder, err := encoding.Open(ctx, func(off, n int64) ([]byte, error) {
+		return io.ReadAll(io.NewSectionReader(stored, off, n))
+	}, size)
+	if err != nil {
 		return objstore.Body{}, err
 	}
-	return hasher.Body(stored, size), nil
+	hasher := NewHasher()
+	r := io.TeeReader(sys.WithContext(ctx, io.NewSectionReader(stored, 0, size)), hasher)
+	off, n := decoder.Locate(0, plain.Size)
+	if _, err := io.CopyN(io.Discard, r, off); err != nil {
+		return objstore.Body{}, err
+	}
+	crc, err := objstore.Checksum(decoder.Decode(io.LimitReader(r, n), 0, plain.Size), plain.Size)
+	if err != nil {
+		return objstore.Body{}, err
+	}
+	if crc != plain.CRC64NVME {
+		return objstore.Body{}, ErrChanged
+	}
+	_, err = io.Copy(io.Discard, r)
+	return hasher.Body(stored, size), err
 }

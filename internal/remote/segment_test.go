@@ -11,7 +11,7 @@ import (
 
 const incarnation = "101112131415161718191a1b1c1d1e1f"
 
-// TestObjects: the keys of a record's objects are those under which every version looks for them.
+// TestObjects: the keys of a marker's objects are those under which every version looks for them.
 func TestObjects(t *testing.T) {
 	inc, err := marker.ParseIncarnation(incarnation)
 	if err != nil {
@@ -46,7 +46,8 @@ func TestObjects(t *testing.T) {
 	}
 }
 
-// TestSharedObjects: a shared record names the upload of its bytes in the group's folder, whichever volume made it.
+// TestSharedObjects: a shared marker names the upload of its bytes in the group's folder, whichever
+// volume made it.
 func TestSharedObjects(t *testing.T) {
 	inc, err := marker.ParseIncarnation(incarnation)
 	if err != nil {

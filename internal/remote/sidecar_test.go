@@ -33,7 +33,8 @@ func sampleSidecar(t testing.TB) []byte {
 	return encodeSidecar(t, sidecarFile(".index", "positions"), sidecarFile(".timeindex", "times"), sidecarFile(".txnindex", ""), sidecarFile(".snapshot", "producers"))
 }
 
-// The files come back by their suffixes, an empty one too, and the first one is a plain range of the object.
+// The files come back by their suffixes, an empty one too, and the first one is a plain range of
+// the object.
 func TestSidecar(t *testing.T) {
 	b := sampleSidecar(t)
 	got, err := ParseSidecar(b)
@@ -105,8 +106,8 @@ func TestNewSidecarRefuses(t *testing.T) {
 	}
 }
 
-// FuzzParseSidecar: what is read as a sidecar object is the one that would be written for its files. Each input is also tried as a
-// directory behind some content, with a right trailer.
+// FuzzParseSidecar: what is read as a sidecar object is the one that would be written for its
+// files. Each input is also tried as a directory behind some content, with a right trailer.
 func FuzzParseSidecar(f *testing.F) {
 	f.Add(sampleSidecar(f), 0)
 	f.Add(encodeSidecar(f), 0)

@@ -49,4 +49,5 @@
 // own suffix.
 //
 // Objects that several volumes share lie elsewhere: see package share.
+// Package remote knows the content of the objects of segments.
 package source

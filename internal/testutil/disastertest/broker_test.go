@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
 	"github.com/tierfs/tierfs/upload"
@@ -70,7 +71,9 @@ type mount struct {
 
 func (b *broker) running() bool { return b.mount != nil }
 
-func (b *broker) store() objstore.Store { return client{b.w.bucket.store, b.w.bucket, b} }
+func (b *broker) store() objstore.Store {
+	return remote.WithEncodings(client{b.w.bucket.store, b.w.bucket, b}, b.w.encodings)
+}
 
 func (b *broker) newDisk() {
 	if b.lastHad == nil {

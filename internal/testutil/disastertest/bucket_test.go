@@ -1,6 +1,7 @@
 package disastertest
 
 import (
+	"bytes"
 	"context"
 	"maps"
 	"path"
@@ -9,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/remote/remotetest"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
@@ -88,7 +90,14 @@ func (c client) Put(ctx context.Context, key string, body objstore.Body, options
 	k.objects[key] = o
 	switch name := path.Base(key); {
 	case path.Ext(name) == ".log":
-		o.batches, _ = k.parseLocked(o.data)
+		content := o.data
+		if options.Metadata["encoding"] != "0" {
+			content, _ = remotetest.Decode(o.data)
+			if len(content) == 0 || len(content) == len(o.data) || bytes.HasPrefix(o.data, content) {
+				c.user.w.t.Errorf("%s is not an encoded segment", key)
+			}
+		}
+		o.batches, _ = k.parseLocked(content)
 	case name == "manifest":
 		m, err := source.DecodeManifest[source.VolumeManifest](o.data)
 		o.volume = &m

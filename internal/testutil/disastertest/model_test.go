@@ -16,6 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/tierfs/tierfs/internal/remote"
+	"github.com/tierfs/tierfs/internal/remote/remotetest"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
@@ -35,16 +37,33 @@ func defaultSeeds() uint64 {
 	return 200
 }
 
-func TestDisasters(t *testing.T) {
+func TestDisasters(t *testing.T) { runSeeds(t, *seedCount, func(*world) {}) }
+
+// TestDisastersWithEncodedObjects runs the first quarter of the seeds again, with two of three
+// uploads in an encoding that changes their length and their bytes.
+func TestDisastersWithEncodedObjects(t *testing.T) {
+	var frames remotetest.Frames
+	t.Cleanup(func() {
+		if *seedCount >= defaultSeeds() && frames.Decoded.Load() == 0 {
+			t.Error("no encoded object was read")
+		}
+	})
+	runSeeds(t, (*seedCount+3)/4, func(w *world) {
+		w.encodings = frames.Encodings(remotetest.Number, remotetest.Number, remote.Plain)
+	})
+}
+
+func runSeeds(t *testing.T, count uint64, configure func(*world)) {
 	before := debug.SetGCPercent(800) // the heap is small, and each manifest allocates a compressor
 	t.Cleanup(func() { debug.SetGCPercent(before) })
-	for i := range *seedCount {
+	for i := range count {
 		seed := *firstSeed + i
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t, seed)
 				defer w.end()
+				configure(w)
 				w.run()
 			})
 		})
@@ -78,6 +97,8 @@ type world struct {
 	dir    string
 	began  time.Time
 	bucket *bucket
+
+	encodings remote.Encodings
 
 	prefix     string
 	rollAfter  int

@@ -28,7 +28,7 @@ var layers = [][]string{
 	{"internal/source"},
 	{"internal/iggylog", "chunkcache"},
 	{"internal/remote"},
-	{"internal/catalog/catalogtest"},
+	{"internal/catalog/catalogtest", "internal/remote/remotetest"},
 	{"tier/tiertest", "internal/catalog"},
 	{"internal/loggap", "internal/plant"},
 	{"internal/coldread", "internal/deletion", "internal/sweep"},
@@ -38,7 +38,7 @@ var layers = [][]string{
 	{"internal/restore", "internal/replica"},
 	{"upload", "fs"},
 	{"internal/gc"},
-	{"internal/testutil/disastertest"},
+	{"internal/testutil/disastertest", "internal/testutil/encodedtest"},
 	{"config"},
 	{"admin", "internal/estimate"},
 	{"internal/cachectl", "internal/health", "internal/history"},
@@ -72,6 +72,7 @@ var onlyFor = map[string][]string{
 // below integration, internal/testutil and internal/tools.
 var testOnly = []string{
 	"internal/catalog/catalogtest",
+	"internal/remote/remotetest",
 	"objstore/azure/azuretest",
 	"objstore/backend", // released, and links objstore/sim
 	"objstore/gcs/gcstest",

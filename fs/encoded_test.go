@@ -1,0 +1,28 @@
+package fs
+
+import (
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/remote"
+	"github.com/tierfs/tierfs/internal/remote/remotetest"
+)
+
+// TestModelWithEvictions again, with two of three uploads in an encoding that changes their length
+// and their bytes.
+func TestModelWithEncodedObjects(t *testing.T) {
+	var frames remotetest.Frames
+	var plain, encoded int
+	modelWithEvictions(t, func(t *testing.T) *tieredMount {
+		m := tieredTest(t, func(c *mountConfig) {
+			c.options.Store = remote.WithEncodings(c.options.Store, frames.Encodings(remotetest.Number, remotetest.Number, remote.Plain))
+		})
+		t.Cleanup(func() {
+			p, e := remotetest.Count(t, m.store)
+			plain, encoded = plain+p, encoded+e
+		})
+		return m
+	})
+	if plain == 0 || encoded == 0 || frames.Decoded.Load() == 0 {
+		t.Errorf("%d plain and %d encoded segments were stored, and %d ranges decoded", plain, encoded, frames.Decoded.Load())
+	}
+}

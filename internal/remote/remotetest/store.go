@@ -1,0 +1,82 @@
+package remotetest
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/tierfs/tierfs/internal/remote"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/objstore/sim"
+)
+
+// Number is the encoding number of Frames, from the range that markers reserve for tests.
+const Number uint32 = 1 << 31
+
+// Encodings returns encodings that can read f. Successive uploads get the encodings of cycle in
+// turn, which are remote.Plain or Number.
+func (f *Frames) Encodings(cycle ...uint32) remote.Encodings {
+	var uploads atomic.Int64
+	return remote.Encodings{
+		Known:  map[uint32]remote.Encoding{Number: f},
+		Choose: func(remote.Content) uint32 { return cycle[int(uploads.Add(1)-1)%len(cycle)] },
+	}
+}
+
+// Decode returns the content of a whole object in the encoding Frames.
+func Decode(object []byte) ([]byte, error) {
+	read := func(off, n int64) ([]byte, error) { return object[off : off+n], nil }
+	d, err := new(Frames).Open(context.Background(), read, int64(len(object)))
+	if err != nil {
+		return nil, err
+	}
+	return io.ReadAll(d.Decode(bytes.NewReader(object), 0, d.Size()))
+}
+
+// Count returns the numbers of plain and of encoded segments in a store. It fails the test unless
+// every encoded segment differs from its object in both length and bytes, and is what that object
+// decodes to.
+func Count(t testing.TB, store *sim.Store) (plain, encoded int) {
+	t.Helper()
+	for _, key := range store.Keys() {
+		if strings.HasSuffix(key, source.LogSuffix) {
+			if IsEncoded(t, store, key) {
+				encoded++
+			} else {
+				plain++
+			}
+		}
+	}
+	return plain, encoded
+}
+
+// IsEncoded is Count for the segment with one key.
+func IsEncoded(t testing.TB, store *sim.Store, key string) bool {
+	t.Helper()
+	info, err := store.Head(context.Background(), key)
+	if err != nil {
+		t.Error(err)
+		return false
+	}
+	rec, err := remote.RecordOf(remote.WithEncodings(store, new(Frames).Encodings()), info.Metadata)
+	if err != nil {
+		t.Errorf("%s: %v", key, err)
+	}
+	if rec.Encoding == remote.Plain {
+		return false
+	}
+	object, _ := store.Bytes(key)
+	content, err := Decode(object)
+	if err != nil || xxh3.Hash128(content).Bytes() != rec.LogHash {
+		t.Errorf("%s does not decode to its segment: %v", key, err)
+	}
+	if n := min(len(object), len(content)); len(object) == len(content) || bytes.Equal(object[:n], content[:n]) {
+		t.Errorf("%s has the length or the bytes of its segment", key)
+	}
+	return true
+}

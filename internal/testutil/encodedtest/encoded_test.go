@@ -1,0 +1,268 @@
+package encodedtest
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/check"
+	"github.com/tierfs/tierfs/internal/remote"
+	"github.com/tierfs/tierfs/internal/remote/remotetest"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/testutil/replicatest"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/tier"
+)
+
+const sealed = 4 // segments of each broker
+
+// broker is a Kafka directory whose volume shares its objects and has a chunk cache.
+type broker struct {
+	*replicatest.Broker
+	t     *testing.T
+	store objstore.Store
+	logs  [][]byte // of the sealed segments
+}
+
+// newBroker returns a broker whose uploads get the encodings of cycle in turn.
+func newBroker(t *testing.T, bucket *sim.Store, name string, cycle ...uint32) *broker {
+	b := &broker{Broker: replicatest.New(t, bucket, name, sealed), t: t}
+	b.Close()
+	b.store = remote.WithEncodings(bucket, new(remotetest.Frames).Encodings(cycle...))
+	b.do(os.WriteFile(filepath.Join(b.Dir, "meta.properties"), []byte("node.id=1\n"), 0o644))
+	for _, name := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
+		b.do(os.WriteFile(filepath.Join(b.Dir, name), []byte("0\n1\nt 0 1000000\n"), 0o644))
+	}
+	for i := range sealed {
+		log, err := os.ReadFile(b.path(i))
+		b.do(err)
+		b.logs = append(b.logs, log)
+	}
+	b.open()
+	return b
+}
+
+// open opens the volume with an empty cache.
+func (b *broker) open() {
+	b.Close()
+	dir, err := os.Open(b.t.TempDir())
+	b.do(err)
+	cache, err := chunkcache.New(chunkcache.Options{Dir: int(dir.Fd()), Store: b.store, ChunkSize: 1 << 20, Memory: 1 << 20})
+	b.do(err)
+	b.t.Cleanup(func() {
+		b.Close()
+		b.do(errors.Join(cache.Close(), dir.Close()))
+	})
+	b.Volume, err = tier.Open(b.t.Context(), tier.Options{
+		Root: b.Root, Layout: layout.Kafka, Store: b.store, Cache: cache, Prefix: replicatest.Prefix, Name: filepath.Base(b.Dir),
+		Share: tier.Sharing{Group: replicatest.Group, Prefix: replicatest.Prefix, Wait: 1}, FetchTimeout: time.Minute,
+	})
+	b.do(err)
+	b.do(b.CheckOwner(b.t.Context()))
+}
+
+func (b *broker) do(err error) {
+	b.t.Helper()
+	if err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+func (b *broker) path(i int) string {
+	return filepath.Join(b.Dir, replicatest.Partition, source.SegmentName(uint64(i*replicatest.PerSegment)))
+}
+
+func (b *broker) segment(i int) (*tier.Partition, tier.Segment) {
+	p, _ := b.PartitionOf(replicatest.Partition)
+	return p, p.Segments()[i]
+}
+
+func (b *broker) record(i int) marker.Record {
+	_, s := b.segment(i)
+	return s.Record
+}
+
+// tierOut uploads and evicts all sealed segments.
+func (b *broker) tierOut() {
+	b.t.Helper()
+	b.Upload()
+	for i := range sealed {
+		p, s := b.segment(i)
+		b.do(b.Evict(b.t.Context(), p, s))
+	}
+}
+
+// read reads an evicted segment through the cache, and compares its bytes.
+func (b *broker) read(i int) error {
+	_, s := b.segment(i)
+	from := s.File.Source()
+	defer from.Release()
+	got := make([]byte, from.Size())
+	_, err := from.ReadAt(b.t.Context(), got, 0)
+	if err == nil && !bytes.Equal(got, b.logs[i]) {
+		b.t.Errorf("a read of segment %d returned wrong bytes", i)
+	}
+	return err
+}
+
+func (b *broker) rehydrate(i int) error {
+	_, s := b.segment(i)
+	if err := b.Rehydrate(b.t.Context(), s.File); err != nil {
+		return err
+	}
+	if got, err := os.ReadFile(b.path(i)); err != nil || !bytes.Equal(got, b.logs[i]) {
+		b.t.Errorf("segment %d was rehydrated with wrong bytes: %v", i, err)
+	}
+	return nil
+}
+
+// deepCheck returns the findings of `check --deep` about single segments.
+func (b *broker) deepCheck() (findings []check.Finding) {
+	b.t.Helper()
+	result, err := check.Run(b.t.Context(), check.Options{
+		Root: b.Root, Store: b.store, Rules: b.Layout(), Deep: true,
+		Report: func(f check.Finding) { findings = append(findings, f) }, Progress: func(check.Progress) {},
+	})
+	b.do(err)
+	if result.Records != sealed {
+		b.t.Errorf("the check saw %d markers", result.Records)
+	}
+	return findings
+}
+
+// key returns the key of an object of a broker's segment.
+func (b *broker) key(bucket *sim.Store, i int, suffix string) string {
+	keys := bucket.Keys()
+	return keys[slices.IndexFunc(keys, func(key string) bool { return strings.HasSuffix(key, b.record(i).UploadID.String()+suffix) })]
+}
+
+// One partition has plain and encoded segments, with and without block checksums. All of them
+// survive a remount, pass a deep check, and are read and rehydrated.
+func TestMixedPartition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		bucket := sim.New(sim.Options{})
+		b := newBroker(t, bucket, "a", remotetest.Number, remote.Plain, remotetest.Number, remotetest.Number)
+		b.logs[2][100] ^= 1 // so the segment is uploaded with block checksums
+		b.do(os.WriteFile(b.path(2), b.logs[2], 0o644))
+		b.tierOut()
+		if plain, encoded := remotetest.Count(t, bucket); plain != 1 || encoded != 3 || b.record(2).Flags&marker.FlagSums == 0 {
+			t.Fatalf("%d plain and %d encoded segments; %+v", plain, encoded, b.record(2))
+		}
+		b.open()
+		if found := b.deepCheck(); len(found) != 1 || found[0].Kind != check.Odd {
+			t.Errorf("findings: %+v", found)
+		}
+		for i := range sealed {
+			b.do(b.read(i))
+			b.do(b.rehydrate(i))
+		}
+	})
+}
+
+// A damaged encoded object is a finding of a deep check, and an error for every reader.
+func TestDamagedObject(t *testing.T) {
+	flip := func(at func(size int) int) func([]byte) []byte {
+		return func(b []byte) []byte { b[at(len(b))] ^= 1; return b }
+	}
+	middle, last := flip(func(n int) int { return n / 2 }), flip(func(n int) int { return n - 1 })
+	for name, tc := range map[string]struct {
+		suffix  string
+		damage  func([]byte) []byte
+		finding check.Kind
+		read    error
+	}{
+		"frame":          {source.LogSuffix, middle, check.RemoteObjectBytes, chunkcache.ErrBadObject},
+		"footer":         {source.LogSuffix, last, check.RemoteObjectBytes, chunkcache.ErrBadObject},
+		"truncated":      {source.LogSuffix, func(b []byte) []byte { return b[:len(b)-1] }, check.RemoteObjectSize, objstore.ErrRange},
+		"sidecar object": {source.SideSuffix, middle, check.RemoteObjectBytes, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				bucket := sim.New(sim.Options{})
+				b := newBroker(t, bucket, "a", remotetest.Number)
+				b.tierOut()
+				if found := b.deepCheck(); len(found) != 0 {
+					t.Fatalf("findings before the damage: %+v", found)
+				}
+				key := b.key(bucket, 1, tc.suffix)
+				bucket.Corrupt(key, tc.damage)
+				found := b.deepCheck()
+				if !slices.ContainsFunc(found, func(f check.Finding) bool { return f.Kind == tc.finding && strings.Contains(f.Problem, key) }) {
+					t.Errorf("findings: %+v", found)
+				}
+				if err := b.read(1); !errors.Is(err, tc.read) {
+					t.Errorf("read: %v, want %v", err, tc.read)
+				}
+				if err := b.rehydrate(1); (err == nil) != (tc.read == nil) {
+					t.Errorf("rehydrate: %v", err)
+				}
+			})
+		})
+	}
+}
+
+// A replica adopts an upload with the uploader's encoding, whichever it would have used itself. It
+// compares stored bytes only with those of a plain object.
+func TestReplicaAdoptsTheUploadersEncoding(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		bucket := sim.New(sim.Options{})
+		a := newBroker(t, bucket, "a", remote.Plain, remotetest.Number)
+		b := newBroker(t, bucket, "b", remote.Plain, remote.Plain, remotetest.Number, remotetest.Number)
+		a.Upload()
+		for i := range sealed {
+			p, s := b.segment(i)
+			proof, err := b.Prove(t.Context(), p, s)
+			b.do(err)
+			b.do(proof.Look(t.Context()))
+			u, err := proof.Begin()
+			b.do(err)
+			b.do(u.Hold(t.Context(), func(ctx context.Context, o tier.UploadObject) error {
+				return objstore.Verify(ctx, bucket, o.Key, o.Body, objstore.Features{}, true)
+			}))
+			b.do(u.Commit())
+			u.Close()
+			if own, theirs := b.record(i), a.record(i); own.UploadID != theirs.UploadID || own.Encoding != theirs.Encoding {
+				t.Errorf("segment %d has the marker %+v; the uploader has %+v", i, own, theirs)
+			}
+		}
+		b.tierOut()
+		for i := range sealed {
+			b.do(b.read(i))
+		}
+		if plain, encoded := remotetest.Count(t, bucket); plain != 2 || encoded != 2 {
+			t.Errorf("%d plain and %d encoded segments", plain, encoded)
+		}
+	})
+}
+
+// A reader of a damaged encoded upload continues with another replica's plain upload.
+func TestFallbackToAnotherEncoding(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		bucket := sim.New(sim.Options{})
+		a, b := newBroker(t, bucket, "a", remotetest.Number), newBroker(t, bucket, "b", remote.Plain)
+		a.tierOut()
+		bucket.Corrupt(a.key(bucket, 0, source.LogSuffix), func(b []byte) []byte { b[0] ^= 1; return b })
+		if err := a.read(0); !errors.Is(err, chunkcache.ErrBadObject) {
+			t.Fatalf("read: %v", err)
+		}
+		a.RepairCopies(t.Context(), time.Now()) // marks the upload as damaged
+		b.Upload()
+		time.Sleep(time.Hour)
+		a.do(a.read(0))
+		a.RepairCopies(t.Context(), time.Now())
+		if rec := a.record(0); rec.UploadID != b.record(0).UploadID || rec.Encoding != remote.Plain {
+			t.Errorf("the marker is %+v", rec)
+		}
+	})
+}
