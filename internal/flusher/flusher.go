@@ -20,11 +20,11 @@ import (
 // Command is the argument with which this program must call [Serve].
 const Command = "flusher"
 
-// pausePoll is how often Pause stops the helper until it has the turn.
+// pausePoll is how often Pause stops the helper until no request is running.
 const pausePoll = 50 * time.Millisecond
 
-// Flusher starts the helper process on demand, and again when it is stuck or dead. Methods may be
-// called in parallel; one request runs at a time.
+// Flusher starts the helper process on demand, and restarts it when it is stuck or dead. Methods
+// are safe for concurrent use; one request runs at a time.
 type Flusher struct {
 	mountpoint string
 	environ    []string
@@ -61,8 +61,8 @@ func (f *Flusher) Close() error {
 	return nil
 }
 
-// Flush returns when all pages of a file that were dirty at the call are in its backing file, and
-// that is synced. path is relative to the mount point.
+// Flush returns when all pages of a file that were dirty at the time of the call are in its backing
+// file, and the backing file is synced. path is relative to the mount point.
 func (f *Flusher) Flush(ctx context.Context, path string, inode uint64) error {
 	if err := f.run(ctx, request{Sync: &syncFile{f.mountpoint, path, inode}}); err != nil {
 		return fmt.Errorf("flush %s: %w", path, err)
@@ -93,8 +93,8 @@ func (f *Flusher) run(ctx context.Context, r request) error {
 	}
 }
 
-// Pause ends the running request and lets none begin until Resume. An open file would make an
-// unmount fail, and after an upgrade the new daemon would not reap the old one's helper.
+// Pause ends the running request and blocks new requests until Resume. An open file would make an
+// unmount fail, and after an upgrade the new daemon would not reap the old daemon's helper.
 func (f *Flusher) Pause() {
 	for {
 		f.stop()

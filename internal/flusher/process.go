@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// request is for one of two things.
+// request asks for either a sync or a recovery.
 type request struct {
 	Sync    *syncFile    `json:"sync,omitempty"`
 	Recover *recoverFile `json:"recover,omitempty"`

@@ -1,4 +1,5 @@
-// Package objread reads objects of a store, or parts of them, into memory. The caller limits their size.
+// Package objread reads objects of a store, or parts of them, into memory. The caller limits their
+// size.
 package objread
 
 import (
@@ -10,7 +11,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Small reads an object whose size is not known, with a HEAD and a GET. It returns what the HEAD said, and no bytes if the object is empty or has more than limit bytes.
+// Small reads an object of unknown size, with a HEAD and a GET. It returns the result of the HEAD,
+// and no bytes if the object is empty or has more than limit bytes.
 func Small(ctx context.Context, s objstore.Store, key string, limit int64) (objstore.Info, []byte, error) {
 	info, err := s.Head(ctx, key)
 	if err != nil || info.Size <= 0 || info.Size > limit {
@@ -25,7 +27,8 @@ func All(ctx context.Context, s objstore.Store, key string, size int64) ([]byte,
 	return Range(ctx, s, key, 0, size)
 }
 
-// Range reads n bytes of an object from offset off, with one request. An error names the key and wraps that of the store.
+// Range reads n bytes of an object from offset off, with one request. An error names the key and
+// wraps the store's error.
 func Range(ctx context.Context, s objstore.Store, key string, off, n int64) ([]byte, error) {
 	r, err := s.GetRange(ctx, key, off, n)
 	if err != nil {

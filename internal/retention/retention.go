@@ -18,7 +18,8 @@ type Rule struct {
 	PerPartition bool
 }
 
-// Limit returns how many bytes each partition may keep local if the topic has so many partitions.
+// Limit returns how many bytes each partition may keep local, given the topic's number of
+// partitions.
 func (r Rule) Limit(partitions int) int64 {
 	if r.PerPartition || r.Size == Unlimited {
 		return r.Size

@@ -44,7 +44,7 @@ type Options struct {
 	// Self is the name of the observing volume, and Epoch that of its ownership.
 	Self  string
 	Epoch uint64
-	// HeartbeatInterval is the time between two of its heartbeats.
+	// HeartbeatInterval is the time between two heartbeats of the observing volume.
 	HeartbeatInterval time.Duration
 	// Restart is how long a cleanly unmounted volume is assumed to be restarting.
 	Restart time.Duration

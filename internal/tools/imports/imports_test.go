@@ -40,7 +40,8 @@ func TestOrder(t *testing.T) {
 			if !inside || name == p.name() {
 				continue
 			}
-			// An external test may use the packages below its own path, such as a fake that implements its interface.
+			// An external test may use the packages below its own path, such as a fake that
+			// implements its interface.
 			if strings.HasPrefix(name, p.name()+"/") && !slices.Contains(p.Imports, path) && !slices.Contains(p.TestImports, path) {
 				continue
 			}

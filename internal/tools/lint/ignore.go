@@ -10,7 +10,7 @@ import (
 	"honnef.co/go/tools/analysis/lint"
 )
 
-// obeyIgnore makes a check silent about a line behind a comment `//lint:ignore CHECK reason`.
+// obeyIgnore makes a check skip the line after a comment `//lint:ignore CHECK reason`.
 func obeyIgnore(a *analysis.Analyzer) {
 	run := a.Run
 	a.Requires = append(slices.Clone(a.Requires), directives.Analyzer)

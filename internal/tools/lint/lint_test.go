@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// TestLint: the program finds faults of go vet, of staticcheck and unused code, and obeys a comment that ignores one.
+// The linter reports the findings of go vet and staticcheck, including unused code, and obeys an
+// ignore directive.
 func TestLint(t *testing.T) {
 	lint := filepath.Join(t.TempDir(), "lint")
 	if out, err := exec.Command("go", "build", "-o", lint, ".").CombinedOutput(); err != nil {
@@ -20,7 +21,8 @@ func TestLint(t *testing.T) {
 	}
 	var lines []string
 	for line := range strings.Lines(string(out)) {
-		// The path may begin with another clone's directory: with -trimpath, clones share the findings that the go command has cached.
+		// The path may begin with another clone's directory: with -trimpath, clones share the
+		// findings that the go command has cached.
 		if _, place, found := strings.Cut(line, "testdata/faulty/faulty.go:"); found {
 			number, _, _ := strings.Cut(place, ":")
 			lines = append(lines, number)

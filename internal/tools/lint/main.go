@@ -1,11 +1,11 @@
-// Command lint finds faults in Go code: it has the checks of `go vet` and those of staticcheck that are on by default.
-// The go command runs it on one package after the other and keeps what it found:
+// Command lint runs the checks of `go vet` and the default checks of staticcheck. The go command
+// runs it for each package and caches the findings:
 //
 //	go vet -vettool=PATH_OF_THIS_PROGRAM ./...
 //
-// Both sets in one program load each package once. Of packages outside the module it only learns what is deprecated, and of the standard
-// library which functions do nothing but return something. staticcheck by itself analyses all of their code, which takes minutes for the SDKs
-// of the stores.
+// A single program for both sets loads each package only once. For packages outside the module it
+// computes only which names are deprecated and, in the standard library, which functions are pure.
+// staticcheck itself analyzes all of their code, which takes minutes for the stores' SDKs.
 package main
 
 import (
@@ -38,8 +38,8 @@ func main() {
 	unitchecker.Main(checks...)
 }
 
-// checksFor returns the checks of a package, which the go command names in a file. Any other argument is one of its questions about
-// this program, which has all checks then.
+// checksFor returns the checks for the package that a .cfg file from the go command describes. For
+// any other argument, with which the go command queries this program, it returns all checks.
 func checksFor(argument string) ([]*analysis.Analyzer, error) {
 	if !strings.HasSuffix(argument, ".cfg") {
 		return all(), nil
@@ -64,7 +64,8 @@ func checksFor(argument string) ([]*analysis.Analyzer, error) {
 	}
 }
 
-// registerFacts makes what a check and those below it have learned of other packages readable. It is not used here, but stands in the same files as what is.
+// registerFacts registers the fact types of a check and its dependencies. The facts are not used,
+// but must be decodable because they share files with facts that are.
 func registerFacts(a *analysis.Analyzer) {
 	for _, fact := range a.FactTypes {
 		gob.Register(fact)

@@ -6,7 +6,8 @@ import (
 	"honnef.co/go/tools/unused"
 )
 
-// unusedCode reports what staticcheck finds unused. Its own analyzer only returns that, for another program to report.
+// unusedCode reports the code that staticcheck finds unused. staticcheck's analyzer only returns
+// that result, and does not report it.
 var unusedCode = &lint.Analyzer{
 	Doc: unused.Analyzer.Doc,
 	Analyzer: &analysis.Analyzer{

@@ -20,20 +20,20 @@ import (
 
 const module = "github.com/tierfs/tierfs/"
 
-// promised reports whether programs outside this module may rely on a package. They may not rely on what exists for
-// tests: the packages below integration, and those whose names end in "test".
+// promised reports whether programs outside this module may rely on a package. Test-only packages
+// are excluded: those below integration, and those whose names end in "test".
 func promised(path, name string) bool {
 	return name != "main" && !strings.HasSuffix(name, "test") &&
 		!strings.Contains(path, "/internal/") && !strings.HasPrefix(path, module+"integration")
 }
 
-// TestGoAPI guards that a program that was written against the release still compiles.
+// TestGoAPI checks that a program that was written against a release still compiles.
 func TestGoAPI(t *testing.T) {
 	packages := load(t)
 	Compare(t, "testdata/api", func(released []string) []string { return declarations(packages, released) })
 }
 
-// load returns the types of the promised packages, from what the compiler exports.
+// load returns the types of the promised packages, from the compiler's export data.
 func load(t *testing.T) []*types.Package {
 	t.Helper()
 	cmd := exec.Command("go", "list", "-export", "-json=ImportPath,Name,Export", module+"...")
@@ -69,7 +69,7 @@ func load(t *testing.T) []*types.Package {
 	return packages
 }
 
-// TestMergedTypes guards the other way out: two released types may become one.
+// TestMergedTypes checks that two released types may be merged into one.
 func TestMergedTypes(t *testing.T) {
 	const uses = "; func Open(S3) {}; func Close(Config) {}"
 	list := declarations(check(t, nil, "config", "type S3 struct{ A int }; type Config struct{ A int }"+uses), nil)
@@ -81,8 +81,8 @@ func TestMergedTypes(t *testing.T) {
 	}
 }
 
-// TestMovedType guards the way out for a type that has to move: an alias in its place changes no line, and a second name
-// beside the released one neither.
+// TestMovedType checks that a type may move: neither an alias in its place nor a second name
+// changes a line of the list.
 func TestMovedType(t *testing.T) {
 	const body = `struct{ Rows int; inner }; type inner struct{ Deep []byte }; func (t *Table) Copy(from *Table) func(n int) Table { return nil }`
 	before := check(t, nil, "holder", "type Table "+body+"; func Open(*Table) {}")
@@ -101,7 +101,7 @@ func TestMovedType(t *testing.T) {
 	}
 }
 
-// check returns the package of that source, which may import one other.
+// check type-checks source as a package, which may import the packages in other.
 func check(t *testing.T, other []*types.Package, path, source string) []*types.Package {
 	t.Helper()
 	fset := token.NewFileSet()

@@ -11,12 +11,13 @@ import (
 // writer writes declarations, each as one line.
 type writer struct {
 	names map[*types.TypeName][]string // the names of each type: several, because of aliases
-	turn  int                          // which of them is written
+	turn  int                          // the index of the name to write
 	lines []string
 }
 
-// declarations lists what the packages export. released are the lines of an earlier list. A type that had another name then is called
-// by that. One that stands for several types of then is called by each of their names: there are lines for all of these.
+// declarations lists the exported declarations of the packages. released contains the lines of an
+// earlier list. A type that has been renamed is listed under its released name, and a type that
+// replaces several released types is listed under each of their names.
 func declarations(packages []*types.Package, released []string) []string {
 	w := &writer{names: make(map[*types.TypeName][]string)}
 	most := 1
@@ -51,7 +52,7 @@ func isReleased(released []string, name string) bool {
 	return slices.ContainsFunc(released, func(line string) bool { return strings.HasPrefix(line, "type "+name+" ") })
 }
 
-// own is an object's name, with the path of its package within the module.
+// own returns an object's name, with the path of its package within the module.
 func own(o types.Object) string {
 	if o.Pkg() == nil {
 		return o.Name()
@@ -104,7 +105,8 @@ func (w *writer) declared(name string, t types.Type) {
 	}
 }
 
-// fields lists exported fields. Those of an embedded struct without an exported name are used as if they were the outer one's.
+// fields lists exported fields. The fields of an unexported embedded struct count as fields of the
+// outer struct.
 func (w *writer) fields(name string, s *types.Struct) {
 	for f := range s.Fields() {
 		if f.Exported() {
@@ -150,7 +152,8 @@ func (w *writer) text(t types.Type) string {
 	}
 }
 
-// methods writes an interface. Who implements it has to have every method, so a new one is a change.
+// methods writes an interface. A new method is an incompatible change, because every implementation
+// must have it.
 func (w *writer) methods(t *types.Interface) string {
 	if !t.IsMethodSet() || t.NumMethods() == 0 {
 		return types.TypeString(t, nil)
