@@ -9,13 +9,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// POSIX ACLs are those of the inodes below. The kernel reads them as extended attributes, caches them as long as the attributes, and obeys
-// them. Two things are left to this package. The umask: a new inode takes the default ACL of its directory from the file system below, and the
-// creator's umask does not count then, so the kernel sends the umask instead of applying it (see umask.go). And the ACL of the root, whose
-// directory below is closed to all but root.
+// POSIX ACLs are stored on the backing inodes. The kernel reads them as extended attributes, caches
+// them for as long as the other attributes, and enforces them. This package handles two remaining
+// cases. The first is the umask: a new inode inherits the default ACL of its backing directory, in
+// which case the creator's umask must be ignored, so the kernel sends the umask instead of applying
+// it (see umask.go). The second is the ACL of the root, whose backing directory is accessible only
+// to the root user.
 //
-// A mount that was made by a version without ACLs shows none until it is mounted anew: the kernel checks only modes there, and users would rely
-// on an ACL that is stored but not obeyed.
+// A mount that did not negotiate ACLs shows none until it is mounted again. The kernel checks only
+// modes on such a mount, and users would otherwise rely on an ACL that is stored but not enforced.
 
 // aclFlags are the FUSE features that a mount with ACLs needs.
 const aclFlags = fuse.CAP_POSIX_ACL | fuse.CAP_DONT_MASK | fuse.CAP_SETXATTR_EXT
@@ -25,12 +27,13 @@ const (
 	aclAccess  = aclPrefix + "access"
 	aclDefault = aclPrefix + "default"
 
-	// xfsACLPrefix begins the names by which XFS shows the same ACLs to root a second time.
+	// xfsACLPrefix is the prefix of the second names under which XFS shows the same ACLs to root.
 	xfsACLPrefix = "trusted.SGI_ACL_"
 )
 
-// An ACL as an extended attribute is a version of 4 bytes, then 8 bytes for each entry: its tag (2), its permission bits (2), and the id of a
-// user or a group (4). All are little-endian.
+// In an extended attribute, an ACL consists of a 4-byte version followed by 8 bytes per entry: the
+// tag (2 bytes), the permission bits (2), and the user or group id (4). All fields are
+// little-endian.
 const (
 	aclHeader  = 4
 	aclEntry   = 8
@@ -44,7 +47,8 @@ const (
 
 var errACL = errors.New("not an access control list")
 
-// aclEntries calls f with the tag and the permission bits of each entry, and replaces the bits by the result.
+// aclEntries calls f with the tag and the permission bits of each entry, and replaces the bits with
+// the result.
 func aclEntries(acl []byte, f func(tag, bits uint16) uint16) error {
 	if len(acl) < aclHeader || (len(acl)-aclHeader)%aclEntry != 0 || binary.LittleEndian.Uint32(acl) != aclVersion {
 		return errors.Join(errACL, unix.EINVAL)
@@ -56,12 +60,12 @@ func aclEntries(acl []byte, f func(tag, bits uint16) uint16) error {
 	return nil
 }
 
-// withMode changes the permission bits of an ACL to those of a mode, as chmod(2) does.
+// applyModeToACL sets the permission bits of an ACL from mode, as chmod(2) does.
 func withMode(acl []byte, mode uint32) error {
 	group := uint16(aclGroupObj)
 	err := aclEntries(acl, func(tag, bits uint16) uint16 {
 		if tag == aclMask {
-			group = aclMask // with a mask, the group bits of the mode are the mask's
+			group = aclMask // if there is a mask, the mode's group bits apply to it
 		}
 		return bits
 	})
@@ -81,7 +85,8 @@ func withMode(acl []byte, mode uint32) error {
 	})
 }
 
-// modeOf returns the permission bits of a file with an ACL. plain means that the ACL has only what these bits say.
+// aclMode returns the permission bits of a file that has the given ACL. plain is set if these bits
+// express the whole ACL.
 func modeOf(acl []byte) (mode uint32, plain bool, err error) {
 	plain = true
 	var group, mask uint32
@@ -111,8 +116,9 @@ func (f *fileSystem) hiddenXAttr(n *node, attr string) bool {
 	return !f.acls && strings.HasPrefix(attr, aclPrefix) || n.isRoot() && strings.HasPrefix(attr, xfsACLPrefix)
 }
 
-// getACL reads an ACL. A file system below without ACLs answers EOPNOTSUPP, on which the kernel would refuse every access. So ENODATA is
-// returned instead, which means that the inode has no ACL.
+// getACL reads an ACL. A backing file system without ACL support returns EOPNOTSUPP, which would
+// make the kernel deny every access. getACL returns ENODATA instead, which means that the inode has
+// no ACL.
 func (f *fileSystem) getACL(n *node, fd int, attr string, dest []byte) (int, error) {
 	var size int
 	var err error
@@ -127,7 +133,8 @@ func (f *fileSystem) getACL(n *node, fd int, attr string, dest []byte) (int, err
 	return size, err
 }
 
-// rootACL reads the ACL of the root: that of the directory below, with the mode that the broker sees.
+// rootACL reads the ACL of the root, which is the backing directory's ACL combined with the mode
+// that the broker sees.
 func (f *fileSystem) rootACL(dest []byte) (int, error) {
 	f.rootMu.Lock()
 	defer f.rootMu.Unlock()
@@ -153,7 +160,9 @@ func (f *fileSystem) setACL(n *node, fd int, attr string, acl []byte, flags int,
 	return chmod(fd, st.Mode&0o7777&^unix.S_ISGID)
 }
 
-// setRootACL keeps the permission bits beside the volume, as changeRoot does, and the other entries at the directory below, which stays closed.
+// setRootACL sets the ACL of the root. Like changeRoot, it saves the permission bits through
+// setRoot. The other entries are stored on the backing directory, which stays accessible only to
+// root.
 func (f *fileSystem) setRootACL(acl []byte, clearSetGID bool) error {
 	mode, plain, err := modeOf(acl)
 	if err != nil {
@@ -184,10 +193,10 @@ func (f *fileSystem) setRootACL(acl []byte, clearSetGID bool) error {
 	return nil
 }
 
-// closedMode is the mode of the root's directory below: open to root only.
+// backingRootMode is the mode of the backing directory, which only root may access.
 const closedMode = 0o700
 
-// removeXAttr removes an extended attribute. A missing one is no error.
+// removeXAttr removes an extended attribute. A missing attribute is not an error.
 func removeXAttr(path, attr string) error {
 	if err := unix.Removexattr(path, attr); err != unix.ENODATA {
 		return err

@@ -7,8 +7,9 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// Alive takes the locks that every request needs, and those of [Options].Alive, and returns. It never waits for the store or the disk: a daemon in which
-// it does not return is stuck.
+// Alive is the liveness check for the watchdog. It acquires and releases the locks that every
+// request needs, and calls [Options].Alive. It never waits for the store or the disk, so a daemon
+// in which it does not return is hung.
 func (s *Server) Alive() {
 	s.fs.inodes.size()
 	s.fs.handles.size()
@@ -17,7 +18,8 @@ func (s *Server) Alive() {
 	}
 }
 
-// GathersWrites reports whether a mount has Writeback. reply is the reply to its INIT.
+// GathersWrites reports whether a mount uses the kernel's write-back cache. reply is the reply to
+// the mount's INIT request.
 func GathersWrites(reply []byte) bool {
 	if len(reply) < outHeaderBytes {
 		return false
@@ -27,8 +29,8 @@ func GathersWrites(reply []byte) bool {
 	return opt.Writeback
 }
 
-// CanTakeOver fails with ErrCannotTakeOver if this version would answer a mount's INIT differently from the version that made the mount. It
-// changes nothing.
+// CanTakeOver returns ErrCannotTakeOver if this binary's reply to a mount's INIT request would
+// differ from the saved reply. It has no side effects.
 func CanTakeOver(request, reply []byte) error {
 	if err := initKept(request, reply); err != nil {
 		return err
@@ -38,7 +40,7 @@ func CanTakeOver(request, reply []byte) error {
 	return newDevice(-1, fuse.NewProtocolServer(&fileSystem{}, mountOptions(opt)), opt.Log, nil).checkInitReply(request, reply)
 }
 
-// initKept fails with ErrCannotTakeOver if the INIT of a mount and its reply were not kept.
+// checkInitSaved returns ErrCannotTakeOver if the mount's INIT request or its reply was not saved.
 func initKept(request, reply []byte) error {
 	if len(request) < inHeaderBytes || len(reply) < outHeaderBytes {
 		return fmt.Errorf("%w: its FUSE session was never initialized", ErrCannotTakeOver)
@@ -46,7 +48,8 @@ func initKept(request, reply []byte) error {
 	return nil
 }
 
-// asNegotiated sets the options that a mount was made with. reply is the reply to its INIT.
+// setNegotiated sets the options to the features that an existing mount negotiated. reply is the
+// reply to the mount's INIT request.
 func (o *Options) asNegotiated(reply []byte) {
 	features := negotiated(reply)
 	o.Writeback = features&fuse.CAP_WRITEBACK_CACHE != 0

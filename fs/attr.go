@@ -9,11 +9,11 @@ import (
 	"github.com/tierfs/tierfs/metrics"
 )
 
-// cacheTime is how long the kernel may cache a name, a missing name or an attribute. Nobody else changes the tree, so this only limits how long
-// a mistake lasts.
+// cacheTimeout is how long the kernel may cache a name, a negative lookup or an attribute. Only
+// tierfs changes the tree, so the timeout merely limits how long the effect of a bug lasts.
 const cacheTime = time.Hour
 
-// generation is the same for every inode number, because numbers are never used twice.
+// generation is the same for every inode number, because numbers are never reused.
 const generation = 1
 
 // attributesOf reads the attributes of n as the broker sees them.
@@ -30,7 +30,8 @@ func (f *fileSystem) attributesOf(n *node, fd int) (unix.Stat_t, error) {
 	return st, err
 }
 
-// showRoot replaces mode and owner by those of the root that the broker sees.
+// applyRootAttr replaces the mode and owner in st with the root's mode and owner as the broker sees
+// them.
 func (f *fileSystem) showRoot(st *unix.Stat_t) {
 	f.rootMu.Lock()
 	defer f.rootMu.Unlock()
@@ -95,7 +96,7 @@ func fillAttr(st *unix.Stat_t, a *fuse.Attr) {
 	}
 }
 
-// Statx answers a statx(2) that asks for the time of birth.
+// Statx handles a statx(2) call that requests the birth time.
 func (f *fileSystem) Statx(_ <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxOut) fuse.Status {
 	defer f.answered(metrics.OpStatx, time.Now())
 	n := f.inodes.get(in.NodeId)

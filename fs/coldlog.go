@@ -11,26 +11,29 @@ import (
 )
 
 const (
-	// coldLogEvery is the time between two log lines while reads go on failing.
+	// coldLogInterval is the time between two log lines while reads keep failing.
 	coldLogEvery = time.Minute
-	// coldLogQuiet is how long after the end of an outage the next one gets no line of its own: a store that comes and goes is summed up, too.
+	// coldLogQuiet is the period after an outage during which a new outage is not logged
+	// separately, so that a flapping store is summarized too.
 	coldLogQuiet = 10 * time.Second
-	// coldLogOver is the longest time between two failures of one outage. Without reads nobody learns that the store is back.
+	// coldLogMaxGap is the longest time between two failures of the same outage. The limit is
+	// needed because tierfs cannot observe the store's recovery while there are no reads.
 	coldLogOver = 10 * time.Minute
 )
 
-// coldLog logs reads that fail because the store is not available, in few lines: one when they begin to fail, with the first error, one with
-// their number every minute, and one when reads work again. Its methods may be called in parallel.
+// coldLog summarizes reads that fail because the store is unavailable. It logs the first error,
+// then the number of failures once a minute, and finally that reads have recovered. It is safe for
+// concurrent use.
 type coldLog struct {
 	log     *slog.Logger
-	nameOf  func(*node) string // for log lines
-	failing atomic.Bool        // false while all reads work, so that they need no lock
+	nameOf  func(*node) string // returns a file's name for log lines
+	failing atomic.Bool        // false while reads succeed, so that they need no lock
 
 	mu       sync.Mutex // guards the fields below
 	since    time.Time  // time of the first failure
 	total    int64      // failures since then
 	unlogged int64      // failures since the last line
-	logged   bool       // at least one line was written about this outage
+	logged   bool       // at least one line was logged for this outage
 	next     time.Time  // when the next line may be written
 	last     coldRead   // the last failure
 	lastAt   time.Time
@@ -47,7 +50,8 @@ func (r coldRead) overlaps(o coldRead) bool {
 	return r.node == o.node && r.off < o.off+int64(o.size) && o.off < r.off+int64(r.size)
 }
 
-// failed notes a read that failed. It reports false if the store was available: then the caller logs the error.
+// failed records a failed read. It returns false if the cause was not an unavailable store, in
+// which case the caller logs the error.
 func (l *coldLog) failed(op string, r coldRead, err error, now time.Time) bool {
 	if !errors.Is(err, tier.ErrUnavailable) {
 		return false
@@ -72,8 +76,9 @@ func (l *coldLog) failed(op string, r coldRead, err error, now time.Time) bool {
 	return true
 }
 
-// worked notes a read that worked. An outage is over when the range that failed last can be read: other ranges may have come from the cache.
-// If nobody has asked for that range again for coldLogEvery, any range counts.
+// succeeded records a successful read. An outage ends when the range that failed last can be read,
+// because other ranges may have come from the cache. If that range has not been requested for
+// coldLogInterval, any range ends the outage.
 func (l *coldLog) worked(r coldRead, now time.Time) {
 	if !l.failing.Load() {
 		return

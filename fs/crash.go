@@ -15,25 +15,30 @@ import (
 	"github.com/tierfs/tierfs/internal/session"
 )
 
-// A request that crashes a daemon is repeated by the next one, and would crash that too. The first crash does not show which request it was: many are
-// under way. So after a crash, each goroutine that repeats a request has a label with its number. If the process crashes again, the Go runtime prints
-// the labels of the goroutine that did it. The daemon after that answers this request with EIO, and repeats the others.
+// This file handles poison requests. A request that crashes a daemon is replayed by the next
+// daemon, and would crash that daemon too. The first crash does not identify the request, because
+// many are in flight. After a crash, each goroutine that replays a request is therefore labeled
+// with the request's id. If the process crashes again, the Go runtime prints the labels of the
+// crashing goroutine. The daemon after that fails this request with EIO, and replays the others.
 //
-// A request may also make each daemon hang: see hang.go.
+// A request can also hang every daemon: see hang.go.
 //
-// A daemon that is killed prints nothing. So no request fails because somebody kills daemons.
+// A daemon that is killed prints nothing, so killing daemons never makes a request fail.
 
-// A crashReport is what the Go runtime printed when the last daemon crashed, or was ended because it hung. It is empty if that daemon was killed, or
-// ended by itself.
+// A crashReport is the Go runtime's output from when the previous daemon crashed, or was aborted
+// because it hung. It is empty if that daemon was killed or exited normally.
 type crashReport string
 
-// crashed reports whether the daemon crashed by itself. After some signals, such as the SIGABRT of a watchdog, the runtime prints the goroutines, too.
+// crashed reports whether the daemon crashed, rather than being ended by a signal. The runtime also
+// prints the goroutines after some signals, such as a watchdog's SIGABRT.
 func (r crashReport) crashed() bool { return r != "" && !strings.HasPrefix(string(r), "SIG") }
 
-// repeatedLabel is the label of goroutines that repeat a request after a crash. Goroutines that they start inherit it.
+// replayLabel is the pprof label of goroutines that replay a request after a crash. Goroutines that
+// they start inherit the label.
 const repeatedLabel = "repeated request"
 
-// culprit returns the number of the repeated request that crashed the daemon. It is 0 if none did.
+// poisonRequest returns the id of the replayed request that crashed the daemon, or 0 if there is
+// none.
 func (r crashReport) culprit() uint64 {
 	if !r.crashed() {
 		return 0
@@ -46,18 +51,20 @@ func (r crashReport) culprit() uint64 {
 	return unique
 }
 
-// labelGoroutine makes a crash of this goroutine name the request.
+// labelGoroutine labels the calling goroutine with a request's id, so that a crash report
+// identifies the request.
 func labelGoroutine(unique uint64) {
 	labels := pprof.Labels(repeatedLabel, strconv.FormatUint(unique, 10))
 	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), labels))
 }
 
-// crashOn ends the process after a panic in a handler. Locks may still be held, and the request may succeed in the next daemon. go-fuse would answer it
-// with EIO and go on.
+// crashOnPanic ends the process after a panic in a handler, because locks may still be held, and
+// because the request may succeed in the next daemon. By default, go-fuse would reply with EIO and
+// continue.
 func crashOn(cause any) fuse.Status { panic(cause) }
 
-// refuseCulprit answers the request that ended the last daemon with EIO, if it is among slots, and returns the others. pathOf returns the path of an
-// inode.
+// refusePoisonRequest replies with EIO to the request that crashed the previous daemon, if that
+// request is in slots. It returns the remaining slots. pathOf returns the path of an inode.
 func (d *device) refuseCulprit(slots []session.RequestSlot, pathOf func(node uint64) string) []session.RequestSlot {
 	culprit := d.last.culprit()
 	i := slices.IndexFunc(slots, func(s session.RequestSlot) bool { return message(s.Request()).unique() == culprit })
@@ -69,18 +76,20 @@ func (d *device) refuseCulprit(slots []session.RequestSlot, pathOf func(node uin
 	d.refuse(request)
 	if request.opcode() != opRead {
 		d.requests.Free(slots[i])
-	} else { // it stays in its slot, for the next daemon
+	} else { // the READ stays in its slot, for the next daemon
 		d.refused[readOf(request)] = true
 		binary.NativeEndian.PutUint64(request[uniqueAt:], request.unique()|refusedBit)
 	}
 	return slices.Delete(slots, i, i+1)
 }
 
-// refuse answers a request with EIO.
+// refuse replies to a request with EIO.
 func (d *device) refuse(request message) { d.reply(request, make([]byte, outHeaderBytes), 0, fuse.EIO) }
 
-// A refusedRead is a range that ended two daemons when it was read. Many readers try again for ever, and each time would cost two daemons. So the same
-// READ is refused at once. That ends when a daemon is killed or upgraded: the next one may have better luck.
+// A refusedRead is a range whose READ has crashed or hung two daemons. Many readers retry forever,
+// and each retry would cost two more daemons, so an identical READ is refused immediately. The
+// refusal ends when a daemon is killed or upgraded, because the next daemon may be able to serve
+// the READ.
 type refusedRead struct {
 	node uint64
 	byteRange
@@ -88,15 +97,16 @@ type refusedRead struct {
 
 func readOf(request message) refusedRead { return refusedRead{request.node(), request.byteRange()} }
 
-// refusedBit is set in the number of a READ that stays in its slot because it was refused.
+// refusedBit is set in the id of a READ that stays in its slot because it was refused.
 const refusedBit = 1 << 62
 
-// refuses reports whether a new request is to be refused. It is called for each request.
+// refuses reports whether a new request must be refused. It is called for every request.
 func (d *device) refuses(request message) bool {
 	return len(d.refused) > 0 && request.opcode() == opRead && d.refused[readOf(request)]
 }
 
-// pathOf returns the path of an inode in the source. It is the inode's number and handle if it has no path.
+// pathOf returns the backing path of an inode. If the inode has no path, it returns the inode's
+// number and file handle.
 func (f *fileSystem) pathOf(id uint64) string {
 	n := f.inodes.get(id)
 	if n == nil {
@@ -108,7 +118,7 @@ func (f *fileSystem) pathOf(id uint64) string {
 	}
 	defer l.release()
 	path, err := os.Readlink("/proc/self/fd/" + strconv.Itoa(l.fd))
-	if err != nil || path == "/" { // the kernel has not looked its name up since it opened the inode
+	if err != nil || path == "/" { // the kernel has not looked up the name since it opened the inode
 		return n.String()
 	}
 	return path

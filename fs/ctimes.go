@@ -10,24 +10,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pendingCtimes holds the threads from which the kernel must still send the new ctime of a file.
+// pendingCtimes tracks the threads from which a file's ctime update is still due.
 //
-// Where the kernel gathers writes, it owns the times of files. After a rename, a link or a change of extended attributes it sends the new ctime at
-// once, in a SETATTR by the same thread. If that thread is being killed, the kernel drops the SETATTR and notes an error at the inode (Linux 6.18,
-// fuse_flush_time_update): the next close or fsync of the file fails with EIO, whoever calls it. A broker that is killed while it replaces a
-// checkpoint file would get that error at its next start, and take its log directory out of service.
+// With the write-back cache, the kernel owns the timestamps of files. After a rename, a link or a
+// change of extended attributes, it immediately sends the new ctime in a SETATTR from the same
+// thread. If that thread is being killed, the kernel drops the SETATTR and records an error on the
+// inode (Linux 6.18, fuse_flush_time_update). The next close or fsync of the file then fails with
+// EIO, in whichever process calls it. A broker that is killed while it replaces a checkpoint file
+// would get that error after its restart, and would take its log directory offline.
 //
-// The error goes when the kernel drops the inode. So if a thread ends without the SETATTR, the kernel is made to look up every name again. It then
-// drops the old inode, unless another process has it open. Linux before 6.16 has no such notification, and keeps the error.
+// The error disappears when the kernel drops the inode. If a thread exits without the SETATTR,
+// tierfs therefore makes the kernel look up every name again. The kernel then drops the old inode,
+// unless another process has it open. Linux before 6.16 lacks the necessary notification, and keeps
+// the error.
 type pendingCtimes struct {
-	wake chan struct{} // cap 1: there is a pending ctime
+	wake chan struct{} // capacity 1; signals a pending ctime
 
 	mu       sync.Mutex
 	byThread map[uint32]pendingCtime // guarded by mu
 }
 
-// pendingCtime is the file whose new ctime the kernel must still send from a thread. (After a rename that replaces a file, it also sends the times of
-// that one. They do not count.)
+// pendingCtime identifies the file whose ctime update is due from a thread. After a rename that
+// replaces a file, the kernel also sends the timestamps of the replaced file, which are not
+// tracked.
 type pendingCtime struct {
 	node  uint64
 	since time.Time
@@ -36,7 +41,8 @@ type pendingCtime struct {
 const (
 	// ctimePoll is how often threads are checked while a ctime is pending.
 	ctimePoll = 20 * time.Millisecond
-	// ctimeLimit is how long the kernel can need to send a ctime. If the thread exists after that, it is another one with the same id.
+	// ctimeLimit is the longest time that the kernel can take to send a ctime. A thread that still
+	// exists after that is a different thread with the same id.
 	ctimeLimit = time.Minute
 )
 
@@ -44,7 +50,8 @@ func newPendingCtimes() *pendingCtimes {
 	return &pendingCtimes{wake: make(chan struct{}, 1), byThread: map[uint32]pendingCtime{}}
 }
 
-// expect notes that the kernel must send the ctime of a file from a thread. Thread 0 means unknown.
+// expect records that a file's ctime update is due from a thread. Thread 0 means that the thread is
+// unknown.
 func (p *pendingCtimes) expect(thread uint32, node uint64) {
 	if thread == 0 {
 		return
@@ -58,7 +65,7 @@ func (p *pendingCtimes) expect(thread uint32, node uint64) {
 	}
 }
 
-// received notes that the kernel has sent the times of a file from a thread.
+// received records that the kernel has sent a file's timestamps from a thread.
 func (p *pendingCtimes) received(thread uint32, node uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -74,7 +81,8 @@ func (p *pendingCtimes) waiting() bool {
 	return len(p.byThread) > 0
 }
 
-// watch calls lost whenever a thread has ended whose ctime is pending. It returns when quit is closed.
+// watch calls lost whenever a thread with a pending ctime has exited. It returns when quit is
+// closed.
 func (p *pendingCtimes) watch(quit <-chan struct{}, lost func()) {
 	poll := time.NewTicker(ctimePoll)
 	defer poll.Stop()
@@ -97,7 +105,8 @@ func (p *pendingCtimes) watch(quit <-chan struct{}, lost func()) {
 	}
 }
 
-// dropLost removes the ctimes that will not come, because their thread has ended, and reports whether there were any.
+// dropLost removes the pending ctimes whose threads have exited, and reports whether there were
+// any.
 func (p *pendingCtimes) dropLost() (some bool) {
 	p.mu.Lock()
 	threads := maps.Clone(p.byThread)
@@ -116,7 +125,7 @@ func (p *pendingCtimes) dropLost() (some bool) {
 	return some
 }
 
-// threadEnded reports whether a thread has ended.
+// threadEnded reports whether a thread has exited.
 func threadEnded(thread uint32) bool {
 	status, err := statusOf(thread)
 	if err != nil {
@@ -126,10 +135,10 @@ func threadEnded(thread uint32) bool {
 	return strings.HasPrefix(state, "Z") || strings.HasPrefix(state, "X")
 }
 
-// expectCtime notes that a thread's request has changed the ctime of an inode.
+// expectCtime records that a thread's request has changed the ctime of an inode.
 func (f *fileSystem) expectCtime(thread uint32, n *node) {
 	if f.writeback && n != nil && n.isRegular() {
-		f.inodes.neverPrune(n) // the kernel would wait for the ctime
+		f.inodes.neverPrune(n) // pruning would wait for the ctime update
 		f.ctimes.expect(thread, n.id)
 	}
 }

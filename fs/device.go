@@ -17,17 +17,19 @@ const (
 	minReaders = 2
 	maxReaders = 16
 
-	// maxForgets is how many FORGETs are carried out at once. The kernel sends any number, and the last one of a removed segment frees its blocks,
-	// which may take a second.
+	// maxForgets is the number of FORGET requests that may run concurrently. The kernel sends any
+	// number of them, and the last FORGET of a removed segment frees the segment's blocks, which
+	// can take a second.
 	maxForgets = 256
 )
 
-// A device reads requests from /dev/fuse, has go-fuse's protocol server answer them, and writes the replies. The goroutine that has read a
-// request also answers it. If no goroutine is left that reads, it starts one first. A broker starts no faster with a single reader,
-// with one that polls instead of sleeping, or with a real-time priority.
+// A device reads requests from /dev/fuse, passes them to go-fuse's protocol server, and writes the
+// replies. The goroutine that reads a request also handles it, after starting another reader if
+// none is left. A single reader, a polling reader and a real-time priority all failed to make a
+// broker's startup faster.
 //
-// The loop is not go-fuse's, because the next daemon needs the bytes of the INIT and of its reply, and the requests that were read and not answered:
-// see unanswered.go.
+// tierfs does not use go-fuse's loop, because the next daemon needs the raw INIT request and its
+// reply, and the requests that were read but not answered: see unanswered.go.
 type device struct {
 	fd       int
 	protocol *fuse.ProtocolServer
@@ -35,31 +37,35 @@ type device struct {
 	requests *session.Requests
 	buffers  *buffers      // for replies
 	work     sync.Pool     // of *exchange
-	readers  int           // how many goroutines may wait for a request, minus 1
-	onEnd    func()        // called once, when no request can come any more
-	broken   chan struct{} // closed when requests can no longer be read although the mount lives
-	// hasSuccessor means that another process takes the mount over if this device breaks.
+	readers  int           // maximum number of idle goroutines, minus 1
+	onEnd    func()        // called once, when no more requests can arrive
+	broken   chan struct{} // closed if reading fails while the mount still exists
+	// hasSuccessor is set if another process takes over the mount when this device fails.
 	hasSuccessor bool
-	// saturated reports whether the next request is to wait for a goroutine that answers one now. It is called with mu held.
+	// saturated reports whether the next request must wait until a busy goroutine has finished its
+	// request. It is called with mu held.
 	saturated func() bool
 
-	silent atomic.Bool // nothing is written to the kernel any more
+	silent atomic.Bool // set once nothing may be written to the kernel
 
-	receive                 func(fd int, p []byte) (int, error) // read(2), but for tests that end a device while the mount lives
-	beforeReply, afterReply func(operation uint32)              // set by tests: called before a reply is written, and before the slot is freed then
+	// receive is read(2), except in tests that stop a device while the mount still exists.
+	receive func(fd int, p []byte) (int, error)
+	// beforeReply and afterReply are test hooks. beforeReply is called before a reply is written,
+	// and afterReply between the reply and the release of its slot.
+	beforeReply, afterReply func(operation uint32)
 
-	repeated sync.Map // numbers of the requests that an earlier daemon had read, while this one answers them
+	repeated sync.Map // ids of the requests that are being replayed
 	last     crashReport
-	refused  map[refusedRead]bool // not changed while requests are read
+	refused  map[refusedRead]bool // read-only while requests are being read
 
 	mu       sync.Mutex
-	hasEnded bool  // guarded by mu: no request is read any more
-	idle     int   // guarded by mu: goroutines that wait for a request
-	forgets  int   // guarded by mu: goroutines that carry out a FORGET
-	running  int   // guarded by mu: all goroutines that read or answer requests
-	err      error // guarded by mu: why it ended; nil if the mount is gone
+	hasEnded bool  // guarded by mu; no more requests are read
+	idle     int   // guarded by mu; goroutines that wait for a request
+	forgets  int   // guarded by mu; goroutines that handle a FORGET
+	running  int   // guarded by mu; all goroutines that read or handle requests
+	err      error // guarded by mu; why the device ended, or nil after an unmount
 
-	ended chan struct{} // closed when no goroutine runs any more, and none will
+	ended chan struct{} // closed when the last goroutine has exited
 }
 
 // exchange holds the arguments of go-fuse's HandleRequest.
@@ -85,7 +91,7 @@ func newDevice(fd int, protocol *fuse.ProtocolServer, log *slog.Logger, gone fun
 	}
 }
 
-// loop answers requests until enough other goroutines wait for one, or the device ends.
+// loop handles requests until enough other goroutines are idle or the device ends.
 func (d *device) loop() {
 	defer d.loopEnded()
 	for forgets := false; d.mayRead(forgets); {
@@ -99,7 +105,7 @@ func (d *device) loop() {
 			d.readFailed(err)
 			return
 		}
-		slot = d.requests.Shrink(slot) // so that a handler that waits does not keep the large slot
+		slot = d.requests.Shrink(slot) // a blocked handler must not occupy a large slot
 		request := message(slot.Request())
 		forgets = request.forgets()
 		d.requestRead(forgets)
@@ -120,13 +126,14 @@ func (d *device) loop() {
 func (d *device) read(p []byte) (int, error) {
 	for {
 		n, err := d.receive(d.fd, p)
-		if err != unix.EINTR && err != unix.ENOENT { // a signal; a request whose caller was killed
+		if err != unix.EINTR && err != unix.ENOENT { // a signal, or the request's caller was killed
 			return n, err
 		}
 	}
 }
 
-// answer answers the request in a slot and frees the slot. request is its bytes, in one piece or with the header apart.
+// handleRequest handles the request in a slot, replies, and frees the slot. request contains the
+// request's bytes, either in one slice or split into header and body.
 func (d *device) answer(slot session.RequestSlot, request ...[]byte) {
 	x := d.work.Get().(*exchange)
 	in := x.in[:copy(x.in[:], request)]
@@ -147,7 +154,7 @@ func (d *device) answer(slot session.RequestSlot, request ...[]byte) {
 	}
 }
 
-// reply writes the reply to a request. n is its size, 0 if there is none.
+// reply writes the reply to a request. n is the reply's size, or 0 if there is no reply.
 func (d *device) reply(request message, reply []byte, n int, status fuse.Status) {
 	if n == 0 && !status.Ok() {
 		n = failure(reply, status)
@@ -158,13 +165,14 @@ func (d *device) reply(request message, reply []byte, n int, status fuse.Status)
 	if n == 0 || d.silent.Load() {
 		return
 	}
-	setUnique(reply, request.unique()) // go-fuse was given another number if the request is repeated
+	setUnique(reply, request.unique()) // go-fuse sees a different id for a replayed request
 	if err := d.write(reply[:n]); err != nil {
 		d.log.Error("the kernel rejected a FUSE reply", "operation", request.opcode(), "unique", request.unique(), "bytes", n, "err", err)
 	}
 }
 
-// write writes a reply. It is no error if nobody waits for it any more: the caller was killed, or the mount is gone.
+// write writes a reply. It is not an error if the kernel no longer waits for the reply, because the
+// caller was killed or the file system was unmounted.
 func (d *device) write(reply []byte) error {
 	err := retry(func() error {
 		_, err := unix.Write(d.fd, reply)

@@ -10,22 +10,25 @@ import (
 )
 
 const (
-	// pageBytes is the space before the payload of a message, so that the payload begins on a page.
+	// pageBytes is the space before the payload of a message, which makes the payload page-aligned.
 	pageBytes = 4096
 
 	smallPayload  = 4 << 10
 	middlePayload = 128 << 10
 	largePayload  = maxRequest
 
-	// fewReplies is how many buffers of one size may be in use before a frugal pool keeps none of them.
+	// fewReplies is the number of buffers of one size that may be in use before a lowMemory pool
+	// stops reusing them.
 	fewReplies = 8
 
-	// probeBytes must be lockable, or memory counts as not lockable. It is more than the usual limit of a process without the privilege.
+	// probeBytes is the amount of memory that must be lockable for locking to count as available.
+	// It exceeds the usual limit of an unprivileged process.
 	probeBytes = 256 << 20
 )
 
-// replyStart returns where a reply begins in a buffer. One that fits into a page is on one: the kernel takes hold of a page before it ends the request,
-// so a death of the daemon cannot come between two halves. The payload of a larger one begins on a page.
+// replyStart returns the offset of a reply in its buffer. A reply that fits into a page is placed
+// within one page. The kernel pins a page before it completes the request, so the daemon cannot die
+// between two halves of such a reply. The payload of a larger reply is page-aligned.
 func replyStart(payload int) int {
 	if outHeaderBytes+payload <= pageBytes {
 		return 0
@@ -33,16 +36,19 @@ func replyStart(payload int) int {
 	return pageBytes - outHeaderBytes
 }
 
-// buffers is a pool of memory for replies, outside of Go's heap and locked. If a daemon is killed while the kernel copies from a page that is not in
-// memory, the request fails with EIO instead of waiting for the next daemon. A page takes memory when something is first written into it, so a READ that
-// waits for the store takes none. All methods may be called in parallel.
+// buffers is a pool of locked memory for replies, outside the Go heap. The memory is locked
+// because, if a daemon is killed while the kernel copies from a page that is not resident, the
+// request fails with EIO instead of waiting for the next daemon. A page is allocated on its first
+// write, so a READ that waits for the store uses no memory. The pool is safe for concurrent use.
 type buffers struct {
 	log      *slog.Logger
 	classes  [3]bufferClass // by size
 	unlocked atomic.Bool
 	warn     sync.Once
-	// frugal means that memory is scarce. While many buffers are in use, their READs probably wait for the store, and each would hold the pages of the
-	// reply before it. A frugal pool gives them new buffers, which costs page faults. Set before the first use.
+	// lowMemory is set if memory is scarce. While many buffers are in use, their READs are probably
+	// waiting for the store, and each reused buffer would keep the pages of its previous reply
+	// resident. A lowMemory pool hands out new buffers instead, at the cost of page faults. The
+	// field must be set before the first use.
 	frugal bool
 }
 
@@ -69,7 +75,8 @@ func newBuffers(log *slog.Logger) *buffers {
 	return b
 }
 
-// probeLock fails if this process may not lock probeBytes of memory. It uses none.
+// probeLock returns an error if this process may not lock probeBytes of memory. The probe does not
+// allocate that memory.
 func probeLock() error {
 	p, err := unix.Mmap(-1, 0, probeBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_NORESERVE)
 	if err != nil {
@@ -82,8 +89,8 @@ func probeLock() error {
 // locked reports whether every buffer could be locked so far.
 func (b *buffers) locked() bool { return !b.unlocked.Load() }
 
-// get returns a buffer for a page and payload bytes behind it. Its content is
-// whatever the last user left.
+// get returns a buffer with space for one page followed by payload bytes. The buffer is not
+// cleared.
 func (b *buffers) get(payload int) []byte {
 	size := pageBytes + payload
 	for i := range b.classes {
@@ -98,7 +105,7 @@ func (b *buffers) get(payload int) []byte {
 			return p
 		}
 	}
-	return make([]byte, size) // more than the kernel may ask for
+	return make([]byte, size) // larger than any valid request of the kernel
 }
 
 func (c *bufferClass) take() []byte {
@@ -117,22 +124,24 @@ func (b *buffers) make(size int) []byte {
 	p, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
 		b.refused(err)
-		return make([]byte, size+1) // has the size of no class, so put leaves it to the garbage collector
+		return make([]byte, size+1) // matches no class, so put leaves it to the garbage collector
 	}
-	// Without a policy, the balancing between NUMA nodes makes locked pages inaccessible for moments. Memory that is shared is left alone. An error
-	// means that there is only one node, or that a container may not set policies.
+	// Without a memory policy, NUMA balancing makes locked pages briefly inaccessible. It does not
+	// touch shared memory. An error means that there is only one node, or that the container may
+	// not set policies.
 	_, _, _ = unix.Syscall6(unix.SYS_MBIND, uintptr(unsafe.Pointer(&p[0])), uintptr(size), mpolLocal, 0, 0, 0)
 	b.lockAs(p, unix.MLOCK_ONFAULT)
 	return p
 }
 
-// mpolLocal is MPOL_LOCAL of mbind(2): memory comes from the node of the processor that uses it first.
+// mpolLocal is MPOL_LOCAL of mbind(2), which allocates memory on the node of the CPU that first
+// touches it.
 const mpolLocal = 4
 
-// lock brings memory in and locks it, unless that has failed before.
+// lock faults in p and locks it, unless locking has failed before.
 func (b *buffers) lock(p []byte) { b.lockAs(p, 0) }
 
-// lockAs is lock with flags of mlock2(2).
+// lockWithFlags is like lock, but passes flags to mlock2(2).
 func (b *buffers) lockAs(p []byte, flags int) {
 	if !b.locked() {
 		return
@@ -157,7 +166,7 @@ func (b *buffers) refused(err error) {
 	})
 }
 
-// put returns a buffer of get, at its full length, to the pool.
+// put returns a buffer from get to the pool. The buffer must have its original length.
 func (b *buffers) put(p []byte) {
 	for i := range b.classes {
 		c := &b.classes[i]

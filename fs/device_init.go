@@ -7,11 +7,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrCannotTakeOver means that this process cannot serve a mount. Nothing was changed: the version that served it before still can.
+// ErrCannotTakeOver means that this process cannot serve a mount. Nothing was changed, so the
+// binary that served the mount before can still serve it.
 var ErrCannotTakeOver = errors.New("the mount cannot be taken over")
 
-// answerInit reads the kernel's INIT and answers it. choose gets the INIT first, and may replace the device's protocol server. keep gets the INIT
-// and the reply before the kernel does: the next daemon needs both.
+// handleInit reads the kernel's INIT request and replies to it. choose is called with the request
+// first, and may replace the device's protocol server. keep is called with the request and the
+// reply before the reply is sent, because the next daemon needs both.
 func (d *device) answerInit(choose func(request []byte), keep func(request, reply []byte) error) error {
 	slot := d.requests.Take()
 	defer d.requests.Free(slot)
@@ -48,7 +50,8 @@ func (d *device) initReply(request []byte) ([]byte, error) {
 	return out[:n], nil
 }
 
-// checkInitReply is initReply for a mount that is taken over. It fails unless the reply is the one that the kernel got.
+// checkInitReply is initReply for a takeover. It fails unless the new reply equals the reply that
+// the kernel received.
 func (d *device) checkInitReply(request, reply []byte) error {
 	now, err := d.initReply(request)
 	if err != nil {

@@ -27,7 +27,8 @@ const (
 	uniqueAt       = int(unsafe.Offsetof(fuse.InHeader{}.Unique))
 )
 
-// message is a request of the kernel: a header and the arguments of its operation, in the machine's byte order.
+// A message is a raw request from the kernel. It consists of a header and the operation's
+// arguments, in native byte order.
 type message []byte
 
 func (m message) opcode() uint32 {
@@ -58,7 +59,7 @@ func (m message) byteRange() byteRange {
 	}
 }
 
-// number returns the 32-bit number at an offset. It is 0 if the message is shorter.
+// uint32At returns the 32-bit integer at an offset, or 0 if the message is too short.
 func (m message) number(at uintptr) int {
 	if len(m) < int(at)+4 {
 		return 0
@@ -66,7 +67,8 @@ func (m message) number(at uintptr) int {
 	return int(binary.NativeEndian.Uint32(m[at:]))
 }
 
-// forgets reports whether the request is a FORGET: the kernel waits for no answer to it.
+// isForget reports whether the request is a FORGET or BATCH_FORGET, to which the kernel expects no
+// reply.
 func (m message) forgets() bool {
 	op := m.opcode()
 	return op == opForget || op == opBatchForget
@@ -85,17 +87,19 @@ func (m message) payload() int {
 	return 0 // a link's target and all fixed parts fit into the smallest buffer
 }
 
-// failure writes an error reply, for a request that go-fuse did not answer. It returns the reply's size.
+// errorReply encodes an error reply for a request that go-fuse did not answer, and returns the
+// reply's size.
 func failure(reply []byte, status fuse.Status) int {
 	binary.NativeEndian.PutUint32(reply[0:], uint32(outHeaderBytes))
 	binary.NativeEndian.PutUint32(reply[4:], uint32(-int32(status)))
 	return outHeaderBytes
 }
 
-// setUnique sets the number of the request to which a reply belongs.
+// setUnique sets the id of the request to which a reply belongs.
 func setUnique(reply []byte, unique uint64) { binary.NativeEndian.PutUint64(reply[8:], unique) }
 
-// Offsets in an INIT and in its reply. An older kernel or library may send less.
+// Offsets in an INIT request and in its reply. An older kernel or library may send a shorter
+// message.
 const (
 	initInFlags  = 52
 	initInFlags2 = 56
@@ -119,7 +123,8 @@ func offered(request []byte) uint64 { return flagsAt(request, initInFlags, initI
 // negotiated returns the features in the reply to an INIT.
 func negotiated(reply []byte) uint64 { return flagsAt(reply, initOutFlags, initOutFlags2) }
 
-// initDifference describes how two replies to the same INIT differ. "" means that they are equal.
+// initDifference describes how two replies to the same INIT request differ. It returns "" if they
+// are equal.
 func initDifference(before, now []byte) string {
 	if bytes.Equal(before, now) {
 		return ""

@@ -7,14 +7,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Codes of notifications. A notification is a message without a request, with its code in the field of the error.
+// Notification codes. A notification is an unsolicited message to the kernel, which carries its
+// code in the header's error field.
 const (
 	notifyInvalInode = 2
 	notifyIncEpoch   = 8
 	notifyPrune      = 9
 )
 
-// notification returns the header of a notification with size bytes behind it.
+// notification returns the header of a notification whose body has size bytes.
 func notification(code uint32, size int) []byte {
 	m := make([]byte, 0, outHeaderBytes+size)
 	m = binary.NativeEndian.AppendUint32(m, uint32(outHeaderBytes+size))
@@ -22,7 +23,8 @@ func notification(code uint32, size int) []byte {
 	return binary.NativeEndian.AppendUint64(m, 0)
 }
 
-// invalInode makes the notification that an inode's cached data is invalid. off < 0 means only the attributes.
+// invalInode encodes a notification that invalidates an inode's cached data. A negative off
+// invalidates only the attributes.
 func invalInode(node uint64, off, length int64) []byte {
 	m := notification(notifyInvalInode, 24)
 	m = binary.NativeEndian.AppendUint64(m, node)
@@ -32,8 +34,8 @@ func invalInode(node uint64, off, length int64) []byte {
 
 func incEpoch() []byte { return notification(notifyIncEpoch, 0) }
 
-// prune makes the notification that inodes are to be dropped if nobody uses them. Behind the header it has their count (u32), 12 bytes of zeros, and their
-// numbers.
+// prune encodes a notification that asks the kernel to drop inodes that are not in use. Its body
+// consists of the number of inodes (u32), 12 zero bytes, and the inode numbers.
 func prune(nodes []uint64) []byte {
 	m := notification(notifyPrune, 16+8*len(nodes))
 	m = binary.NativeEndian.AppendUint32(m, uint32(len(nodes)))
@@ -44,8 +46,10 @@ func prune(nodes []uint64) []byte {
 	return m
 }
 
-// notify writes a notification. Only those are used for which the kernel takes no lock that it holds while somebody waits for an answer. A
-// daemon that was killed in such a wait could not end before the next one answers, which starts only when this one has ended.
+// notify writes a notification. tierfs must never send a notification that needs a lock that the
+// kernel holds while a request waits for its reply. A daemon that was killed while it waited for
+// such a lock could not exit until the next daemon replied, and the next daemon starts only after
+// this one has exited.
 func (d *device) notify(notification []byte) fuse.Status {
 	if d.silent.Load() {
 		return fuse.ENODEV
@@ -57,15 +61,17 @@ func (d *device) notify(notification []byte) fuse.Status {
 	return fuse.Status(errnoOf(err))
 }
 
-// InodeNotify makes the kernel drop the attributes of an inode. With off >= 0 it also drops the pages from there. ENOENT means that the kernel
-// does not know the inode.
+// InodeNotify invalidates the cached attributes of an inode. If off >= 0, it also invalidates the
+// pages from that offset. ENOENT means that the kernel does not know the inode.
 func (d *device) InodeNotify(node uint64, off, length int64) fuse.Status {
 	return d.notify(invalInode(node, off, length))
 }
 
-// EpochNotify makes the kernel look up every name again when it next needs it. There is no notification for a single name that does not wait for
-// the lock of the directory. EINVAL means that the kernel is older than Linux 6.16 and goes on using the names.
+// EpochNotify makes the kernel look up every name again on its next use. The notifications for a
+// single name cannot be used, because they wait for the directory's lock. EINVAL means that the
+// kernel is older than Linux 6.16 and keeps its cached names.
 func (d *device) EpochNotify() fuse.Status { return d.notify(incEpoch()) }
 
-// PruneNotify makes the kernel drop those of the inodes that nobody uses, and forget them. EINVAL means that the kernel is older than Linux 6.18.
+// PruneNotify makes the kernel drop and forget the given inodes, except for inodes that are in use.
+// EINVAL means that the kernel is older than Linux 6.18.
 func (d *device) PruneNotify(nodes []uint64) fuse.Status { return d.notify(prune(nodes)) }

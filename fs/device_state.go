@@ -16,7 +16,8 @@ func (d *device) start() {
 	}
 }
 
-// mayRead reports whether a goroutine shall wait for a request, and counts it as waiting. forgot means that it comes from a FORGET.
+// mayRead reports whether the calling goroutine should wait for another request, and if so counts
+// it as idle. forgot is set if the goroutine has just handled a FORGET.
 func (d *device) mayRead(forgot bool) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -30,11 +31,12 @@ func (d *device) mayRead(forgot bool) bool {
 	return true
 }
 
-// requestRead notes that a goroutine has read a request. If no other one waits for the next request, it starts one, unless that request has to wait:
-// behind maxForgets, or because the device is saturated.
+// requestRead records that a goroutine has read a request. If no other goroutine is idle, it starts
+// a new one, unless maxForgets is reached or the device is saturated.
 //
-// So a burst of gathered WRITEs is read as fast as it comes. Leaving it in the kernel saves a sixth of the processor time for appends, but makes no
-// producer faster, and the requests behind the burst wait twice as long.
+// A burst of write-back WRITEs is therefore read as fast as it arrives. Leaving the burst queued in
+// the kernel saves a sixth of the CPU time for appends, but makes no producer faster, and doubles
+// the latency of the requests behind the burst.
 func (d *device) requestRead(forgets bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -48,7 +50,7 @@ func (d *device) requestRead(forgets bool) {
 	}
 }
 
-// readFailed notes an error that ended the wait for a request.
+// readFailed records an error from reading a request.
 func (d *device) readFailed(err error) {
 	d.mu.Lock()
 	d.idle--
@@ -59,13 +61,13 @@ func (d *device) readFailed(err error) {
 	default:
 		d.log.Error("cannot read FUSE requests any more", "err", err)
 		if d.hasSuccessor {
-			d.silent.Store(true) // the next daemon answers what is unanswered now, and not with an error
+			d.silent.Store(true) // leave pending requests to the next daemon instead of failing them
 		}
 		d.end(fmt.Errorf("read from /dev/fuse: %w", err))
 	}
 }
 
-// end makes every goroutine end after its current request. err is nil if the mount is gone.
+// end makes every goroutine exit after its current request. err is nil after an unmount.
 func (d *device) end(err error) {
 	d.mu.Lock()
 	first := !d.hasEnded
@@ -84,7 +86,7 @@ func (d *device) end(err error) {
 	}
 }
 
-// loopEnded notes that a goroutine has ended.
+// loopEnded records that a goroutine has exited.
 func (d *device) loopEnded() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -94,7 +96,7 @@ func (d *device) loopEnded() {
 	}
 }
 
-// close releases everything but fd. The device has ended.
+// close releases all resources except fd. The device must have ended.
 func (d *device) close() {
 	d.buffers.close()
 	if d.requests != nil {
@@ -102,7 +104,8 @@ func (d *device) close() {
 	}
 }
 
-// cause returns why the device ended. It is nil if the mount is gone, and while the device serves.
+// cause returns the error that ended the device. It returns nil while the device is serving, and
+// after an unmount.
 func (d *device) cause() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

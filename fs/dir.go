@@ -32,7 +32,7 @@ func (f *fileSystem) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenO
 	return fuse.OK
 }
 
-// ReleaseDir closes a handle of OpenDir.
+// ReleaseDir closes a handle that OpenDir returned.
 func (f *fileSystem) ReleaseDir(in *fuse.ReleaseIn) {
 	defer f.answered(metrics.OpReleaseDir, time.Now())
 	f.handles.remove(in.Fh)
@@ -48,7 +48,7 @@ func (f *fileSystem) FsyncDir(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 	return f.status("fsyncdir", o.node, f.sync(o, in))
 }
 
-// ReadDir returns the names behind an offset.
+// ReadDir returns the entries after an offset.
 func (f *fileSystem) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
 	defer f.answered(metrics.OpReadDir, time.Now())
 	o, code := f.handle(in.Fh)
@@ -85,7 +85,7 @@ func (f *fileSystem) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.D
 			break
 		}
 		if isDots(names[i].Name) {
-			continue // the kernel knows both, and counts no lookup for them
+			continue // the kernel knows "." and "..", and counts no lookups for them
 		}
 		if _, err := f.lookup(dir, names[i].Name, slot); err != nil {
 			*slot = fuse.EntryOut{}

@@ -9,41 +9,51 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The kernel sends all reads and writes with O_DIRECT that a program has queued at once (CAP_ASYNC_DIO), and so all pieces of one large call. Each takes
-// up to 1 MiB of memory here, and one of the kernel's maxBackground places, which gathered writes need too. So they have limits.
+// With CAP_ASYNC_DIO, the kernel sends all O_DIRECT reads and writes that a program has queued at
+// once, including all pieces of one large call. Each request takes up to 1 MiB of the daemon's
+// memory, and one of the kernel's maxBackground slots, which write-back needs too. These constants
+// therefore limit direct requests.
 const (
-	// directAtOnce is how many direct READs of one handle are carried out at once, and how many direct WRITEs of the mount may wait for the disk.
+	// maxDirectRequests is the number of direct READs per handle that may run concurrently, and the
+	// number of direct WRITEs per mount that may wait for the disk.
 	directAtOnce = 32
-	// directCold is how many direct READs of the mount wait for the store at once.
+	// maxDirectColdReads is the number of direct READs per mount that may wait for the store
+	// concurrently.
 	directCold = maxBackground / 4
-	// directCrowd is how many direct READs of the mount may go on waiting for their turn while nothing moves.
+	// maxDirectQueued is the number of direct READs per mount that may stay queued while no READ
+	// succeeds.
 	directCrowd = maxBackground / 2
-	// directPatience is how long the others wait then.
+	// directQueueTimeout is how long the READs beyond maxDirectQueued wait without progress before
+	// they fail.
 	directPatience = time.Second
 )
 
-// isDirect reports whether flags of open(2) have O_DIRECT.
+// isDirect reports whether the open(2) flags include O_DIRECT.
 func isDirect(flags uint32) bool { return flags&unix.O_DIRECT != 0 }
 
 // directLoad counts the direct requests of a mount.
 type directLoad struct {
-	cold        directReads  // those of remote files
-	queuedReads atomic.Int32 // wait for their turn
-	writes      atomic.Int32 // write below or wait for that, on a goroutine that reads the next request afterwards
+	cold        directReads  // READs of remote files
+	queuedReads atomic.Int32 // READs that wait for a slot
+	// writes counts the WRITEs that are writing to the backing file or waiting to do so, on a
+	// goroutine that reads the next request afterwards.
+	writes atomic.Int32
 }
 
-// enoughWrites reports whether further requests are to stay in the kernel until a direct WRITE is done.
+// writesSaturated reports whether further requests must stay queued in the kernel until a direct
+// WRITE has finished.
 func (l *directLoad) enoughWrites() bool { return l.writes.Load() >= directAtOnce }
 
-// directReads are direct READs that take turns.
+// directReads limits the concurrency of direct READs.
 type directReads struct {
 	once           sync.Once
-	running        chan struct{} // made by once; has an element for each that is carried out
-	served, failed atomic.Uint32 // count those that have ended
+	running        chan struct{} // semaphore, created by once
+	served, failed atomic.Uint32 // numbers of finished READs
 }
 
-// readDirect is read for a READ with O_DIRECT, when it is its turn. It fails with one that it has waited behind: otherwise a large call would wait
-// many times for a store that is away.
+// readDirect waits for a slot and then executes an O_DIRECT READ. If another READ of the handle
+// fails during the wait, this READ fails too. Otherwise one large call would wait for an
+// unreachable store many times in a row.
 func (f *fileSystem) readDirect(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, buf []byte) (_ fuse.ReadResult, code fuse.Status) {
 	d := &o.direct
 	failed := d.failed.Load()
@@ -64,7 +74,7 @@ func (f *fileSystem) readDirect(cancel <-chan struct{}, in *fuse.ReadIn, o *open
 	return f.read(cancel, in, o, buf)
 }
 
-// leave gives back the place of a READ that is answered with code.
+// release frees the slot of a READ that has finished with the given status.
 func (d *directReads) leave(code fuse.Status) {
 	if code.Ok() {
 		d.served.Add(1)
@@ -74,7 +84,8 @@ func (d *directReads) leave(code fuse.Status) {
 	<-d.running
 }
 
-// enter waits for one of so many places in running. ok is false if the READ has to give its place in the kernel to others instead.
+// acquire waits for a slot. slots is the total number of slots. ok is false if the READ must fail
+// instead, to free its background slot in the kernel for other requests.
 func (d *directReads) enter(mount *directLoad, places int) (waited, ok bool) {
 	d.once.Do(func() { d.running = make(chan struct{}, places) })
 	select {

@@ -1,38 +1,48 @@
-// Package fs is the POSIX view of a volume: a FUSE file system that shows the names and inodes of the source directory below. It is the only
-// package that knows FUSE. Where the bytes of a segment are is the business of package tier; fs asks it for each request and keeps no answer.
+// Package fs provides the POSIX view of a volume. It is a FUSE file system that shows the names and
+// inodes of the backing directory, and is the only package that knows FUSE. Package tier knows
+// where a segment's data is. Package fs asks tier on every request, and never caches the result.
 //
-// # What it promises
+// # Guarantees
 //
-//   - The source is reached by descriptors and file handles only, never by a path, so that the mount may cover the source itself.
-//   - For an inode the daemon holds a number, a file handle, a type and the kernel's lookup count; for an open file it holds a descriptor, the
-//     inode's number and the open flags. The next daemon can rebuild all of it: there is no path, no position and no unwritten byte in this
-//     process. An inode without a name has a descriptor until the kernel forgets it.
-//   - While the mount lives, the number of an inode is never given to another one. Hard links share a number, because inodes are found by
-//     their file handle.
-//   - A READ is answered in full, up to the end of the file, or with an error.
-//   - ENOSYS is never an answer, except to LSEEK: the kernel would stop asking. One table, in errno.go, turns errors into numbers. An error
-//     that it does not know is EIO.
+//   - The backing directory is accessed only through descriptors and file handles, never by path,
+//     so the mount may cover it.
+//   - For an inode, the daemon stores a number, a file handle, a type and the kernel's lookup
+//     count. For an open file, it stores a descriptor, the inode's number and the open flags. The
+//     next daemon can rebuild all of this state, because the process keeps no paths, file positions
+//     or unwritten data. An unlinked inode has a descriptor until the kernel forgets the inode.
+//   - An inode number is never reused during the lifetime of a mount. Hard links share a number,
+//     because inodes are identified by their file handle.
+//   - A READ returns either all requested data up to the end of the file, or an error.
+//   - No request except LSEEK fails with ENOSYS, because the kernel would stop sending that
+//     operation. All errors are mapped to error numbers in errno.go, and unknown errors become EIO.
 //   - No lock of this package is held while a request waits for the store.
-//   - Nothing here uses the mount itself: a daemon that waits for its own answer could not be killed.
+//   - This package never accesses its own mount, because a daemon that waited for its own reply
+//     could not be killed.
 //
-// # The kernel's caches
+// # Kernel caches
 //
-// Only tierfs changes the tree. So names, missing names and attributes are valid for an hour, and pages until memory is short. When the volume
-// changes something that the kernel does not know of, such as the blocks of an evicted segment, a goroutine tells the kernel.
+// Only tierfs changes the tree. Names, negative lookups and attributes are therefore valid for an
+// hour, and pages stay cached until memory is short. When the volume makes a change that the kernel
+// does not know about, such as freeing the blocks of an evicted segment, a goroutine notifies the
+// kernel.
 //
-// # The next daemon
+// # Takeover
 //
-// A daemon may die at any moment, and another process can serve the same mount ([TakeOver]); until then callers wait. The next daemon finds inodes and
-// open files in a [session.Table], which is changed before the kernel learns of a change. A [Keeper] has the requests that were not answered, and the
-// descriptors of inodes without a name. A request that was carried out but not answered gets the answer that it would have had. One
-// that crashes two daemons gets EIO: see [Options].Crash. Requests and replies pass through memory that is locked, if that is allowed: see [Lockable].
+// A daemon may die at any time, and another process can then serve the same mount ([TakeOver]).
+// Callers block in the meantime. The next daemon finds the inodes and open files in a
+// [session.Table], which is always updated before the kernel learns of a change. A [Keeper] stores
+// the unanswered requests and the descriptors of unlinked inodes. A request that was executed but
+// not answered is replayed, and gets the reply that it would have had. A request that crashes two
+// daemons fails with EIO: see [Options].Crash. Requests and replies pass through locked memory if
+// the process may lock memory: see [Lockable].
 //
-// # Limits
+// # Limitations
 //
-//   - POSIX ACLs are obeyed, but not by a mount that a version without them has made.
-//   - Locks are the kernel's.
-//   - File systems that are mounted below the source are not shown: EXDEV.
-//   - An inode that was removed below without the mount answers ESTALE.
+//   - POSIX ACLs are enforced only if the mount negotiated them when it was created.
+//   - File locks are handled by the kernel.
+//   - File systems that are mounted inside the backing directory are not accessible, and return
+//     EXDEV.
+//   - An inode that was removed directly from the backing directory returns ESTALE.
 //
-// Nothing is kept on disk.
+// This package keeps no state of its own on disk.
 package fs

@@ -15,13 +15,13 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// sentinels are checked before error numbers: an error of the store may wrap the number of a socket or of a remote disk, which would mislead a
-// broker.
+// sentinels are checked before error numbers, because a store error may wrap the error number of a
+// socket or a remote disk, which would mislead the broker.
 var sentinels = []struct {
 	err   error
 	errno unix.Errno
 }{
-	{context.Canceled, unix.EINTR}, // a request's context ends only with its caller or with the mount
+	{context.Canceled, unix.EINTR}, // the caller is being killed, or the mount is ending
 	{context.DeadlineExceeded, unix.EIO},
 
 	{tier.ErrUnavailable, unix.EIO},
@@ -45,11 +45,11 @@ var sentinels = []struct {
 	{objstore.ErrRange, unix.EIO},
 	{objstore.ErrInvalid, unix.EIO},
 	{objstore.ErrChecksum, unix.EIO},
-	{objstore.ErrConfig, unix.EIO}, // may wrap an error of the disk of a directory store
+	{objstore.ErrConfig, unix.EIO}, // may wrap a disk error of a directory store
 	{objstore.ErrTooLarge, unix.EIO},
 }
 
-// portable maps errors of the standard library, for error chains without a number.
+// stdlibErrors maps the standard library's errors, for error chains that contain no error number.
 var portable = []struct {
 	err   error
 	errno unix.Errno
@@ -61,8 +61,9 @@ var portable = []struct {
 	{fs.ErrClosed, unix.EBADF},
 }
 
-// passed are the error numbers that a system call on a file may return. Every other one becomes EIO: those of sockets, and the kernel's private
-// ones above 511, with which it would refuse the reply.
+// allowedErrnos are the error numbers that a system call on a file may return. All other numbers
+// become EIO. That includes socket errors, and the kernel's internal numbers above 511, for which
+// the kernel would reject the reply.
 var passed = map[unix.Errno]bool{
 	unix.EPERM: true, unix.ENOENT: true, unix.EINTR: true, unix.EIO: true, unix.ENXIO: true,
 	unix.E2BIG: true, unix.EBADF: true, unix.EAGAIN: true, unix.ENOMEM: true, unix.EACCES: true,
@@ -74,7 +75,8 @@ var passed = map[unix.Errno]bool{
 	unix.EILSEQ: true, unix.EOPNOTSUPP: true, unix.EDQUOT: true, unix.ESTALE: true, unix.EUCLEAN: true,
 }
 
-// errnoOf returns the error number for an error, and 0 for nil. Nothing else in this package does that.
+// errnoOf returns the error number for err, or 0 for nil. It is the only place in this package that
+// maps errors to numbers.
 func errnoOf(err error) unix.Errno {
 	if err == nil {
 		return 0
@@ -87,7 +89,7 @@ func errnoOf(err error) unix.Errno {
 	var errno unix.Errno
 	if errors.As(err, &errno) {
 		switch {
-		case errno == unix.ENOSYS: // from a system call below; passed on, it would make the kernel never send this operation again
+		case errno == unix.ENOSYS: // ENOSYS would make the kernel stop sending this operation
 			return unix.EOPNOTSUPP
 		case passed[errno]:
 			return errno
@@ -102,7 +104,8 @@ func errnoOf(err error) unix.Errno {
 	return unix.EIO
 }
 
-// status returns the answer for err. An EIO is logged, because the caller learns only the number.
+// status returns the FUSE status for err. It logs errors that become EIO, because the caller sees
+// only the number.
 func (f *fileSystem) status(op string, n *node, err error) fuse.Status {
 	errno := errnoOf(err)
 	switch errno {
@@ -122,8 +125,8 @@ func (f *fileSystem) status(op string, n *node, err error) fuse.Status {
 	return fuse.Status(errno)
 }
 
-// changeStatus is status for a change of a file that the caller has open. That file exists, so ENOENT can only be about a file of tierfs' own, and
-// the answer is EIO.
+// changeStatus is like status, for a change to a file that the caller has open. That file exists,
+// so ENOENT can only refer to one of tierfs's own files, and becomes EIO.
 func (f *fileSystem) changeStatus(op string, n *node, err error) fuse.Status {
 	if errnoOf(err) == unix.ENOENT {
 		f.logFailure(op, n, err)
@@ -132,13 +135,14 @@ func (f *fileSystem) changeStatus(op string, n *node, err error) fuse.Status {
 	return f.status(op, n, err)
 }
 
-// coldStatus is status for a read from the store. The answer is EINTR if the caller is being killed, else EIO.
+// coldStatus is like status, for a read from the store. It returns EINTR if the caller is being
+// killed, and EIO otherwise.
 func (f *fileSystem) coldStatus(op string, r coldRead, err error) fuse.Status {
 	if errnoOf(err) == unix.EINTR {
 		return fuse.EINTR
 	}
 	if errors.Is(err, coldread.ErrReadAhead) {
-		return fuse.EIO // no failure: the broker does not see it
+		return fuse.EIO // not counted as a failure, because the broker does not see it
 	}
 	now := time.Now()
 	f.unread.note(r.node, err, now)

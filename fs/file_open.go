@@ -9,9 +9,11 @@ import (
 	"github.com/tierfs/tierfs/metrics"
 )
 
-// flagsBelow returns the flags with which the file below is opened for a broker's flags. A file for writing is opened for reading too: the kernel
-// may have to read what surrounds the written bytes. There is no O_APPEND, because each request has an offset; no O_TRUNC and O_CREAT, because
-// package tier truncates and creates; and no O_DIRECT, so that the page cache below is always used.
+// backingFlags translates the broker's open flags into the flags for the backing file. A file that
+// is opened for writing is also opened for reading, because the kernel may need to read the rest of
+// a partially written page. O_APPEND is dropped because each request has an offset, O_TRUNC and
+// O_CREAT because package tier truncates and creates files, and O_DIRECT so that the backing file's
+// page cache is always used.
 func flagsBelow(flags uint32) int {
 	below := unix.O_RDONLY
 	if flags&unix.O_ACCMODE != unix.O_RDONLY {
@@ -20,7 +22,8 @@ func flagsBelow(flags uint32) int {
 	return below | int(flags)&unix.O_SYNC | unix.O_NOFOLLOW | unix.O_CLOEXEC
 }
 
-// Open opens a regular file. The kernel has checked the permissions, and sends a SETATTR to truncate. Its cached pages stay valid.
+// Open opens a regular file. The kernel has already checked the permissions, and sends a separate
+// SETATTR for O_TRUNC. The file's cached pages stay valid.
 func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	defer f.answered(metrics.OpOpen, time.Now())
 	n := f.inodes.get(in.NodeId)
@@ -36,13 +39,13 @@ func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut)
 	return f.open(n, &in.InHeader, in.Flags, out)
 }
 
-// open opens a regular file for the request in, whether it is an OPEN or a CREATE.
+// open opens a regular file for an OPEN or CREATE request.
 func (f *fileSystem) open(n *node, in *fuse.InHeader, flags uint32, out *fuse.OpenOut) fuse.Status {
 	if !n.isRegular() { // the kernel opens devices, pipes and sockets itself
 		return fuse.Status(unix.ENXIO)
 	}
 	if flags&unix.O_ACCMODE != unix.O_RDONLY {
-		defer f.askBeforeWrite(n) // the kernel may have cached its attributes before this open
+		defer f.askBeforeWrite(n) // the kernel may have cached the attributes before this open
 	}
 	if f.openedBefore(in, out) != nil {
 		return fuse.OK
@@ -73,8 +76,10 @@ func (f *fileSystem) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
 	f.handles.remove(in.Fh)
 }
 
-// Flush is sent at each close(2), after the kernel has sent the dirty pages of mappings. With ENOSYS as the answer it would send them only after
-// the close. The handle may live longer: a mapping holds it, and Java keeps the mappings of an index until they are garbage collected.
+// Flush is sent on every close(2), after the kernel has written back the dirty pages of mappings.
+// If Flush returned ENOSYS, the kernel would write them back only after the close. The handle can
+// outlive the close, because a mapping references it, and Java keeps the mappings of an index until
+// they are garbage-collected.
 func (f *fileSystem) Flush(_ <-chan struct{}, in *fuse.FlushIn) fuse.Status {
 	defer f.answered(metrics.OpFlush, time.Now())
 	o, code := f.handle(in.Fh)
@@ -87,10 +92,10 @@ func (f *fileSystem) Flush(_ <-chan struct{}, in *fuse.FlushIn) fuse.Status {
 	return f.status("flush", o.node, f.reserveError(o))
 }
 
-// fsyncData is the flag in a FSYNC that means fdatasync(2).
+// fsyncData is the FSYNC flag that requests fdatasync(2).
 const fsyncData = 1
 
-// Fsync makes the written bytes durable below. The kernel has sent them all before.
+// Fsync makes the backing file durable. The kernel has already sent all dirty pages.
 func (f *fileSystem) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 	defer f.answered(metrics.OpFsync, time.Now())
 	o, code := f.handle(in.Fh)
@@ -116,9 +121,13 @@ func syncFD(fd int, flags uint32) error {
 	return unix.Fsync(fd)
 }
 
-// Lseek answers SEEK_DATA and SEEK_HOLE. A remote segment is all data. So is a file that is open for writing: the kernel may have dirty pages of a
-// mapping where the file below has a hole. Where the kernel gathers writes, only the kernel knows the size of a file. This is the one request
-// that gets ENOSYS: from then on the kernel answers by itself that everything is data.
+// Lseek handles SEEK_DATA and SEEK_HOLE. A remote segment is reported as all data. So is a file
+// that is open for writing, because the kernel may have dirty mapped pages where the backing file
+// has a hole.
+//
+// With the write-back cache, only the kernel knows the size of a file. Lseek then returns ENOSYS,
+// which no other request does, and from then on the kernel itself reports all files as having no
+// holes.
 func (f *fileSystem) Lseek(_ <-chan struct{}, in *fuse.LseekIn, out *fuse.LseekOut) fuse.Status {
 	defer f.answered(metrics.OpLseek, time.Now())
 	o, code := f.fileHandle(in.Fh)
@@ -146,7 +155,7 @@ func (f *fileSystem) Lseek(_ <-chan struct{}, in *fuse.LseekIn, out *fuse.LseekO
 	return allData(in, out, size)
 }
 
-// allData answers an LSEEK for a file without holes.
+// allData handles an LSEEK for a file without holes.
 func allData(in *fuse.LseekIn, out *fuse.LseekOut, size int64) fuse.Status {
 	if in.Whence != unix.SEEK_DATA && in.Whence != unix.SEEK_HOLE {
 		return fuse.EINVAL

@@ -14,8 +14,9 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Read fills buf up to the end of the file: to the kernel, fewer bytes mean the end of the file. Each READ asks package tier where the bytes are,
-// and they stay there until it is answered.
+// Read fills buf completely unless the file ends first, because the kernel treats a short read as
+// the end of the file. Each READ asks package tier where the data is, and the data stays there
+// until the READ has finished.
 func (f *fileSystem) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
 	defer f.answered(metrics.OpRead, time.Now())
 	o, code := f.fileHandle(in.Fh)
@@ -28,10 +29,11 @@ func (f *fileSystem) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (
 	return f.read(cancel, in, o, buf)
 }
 
-// read carries out a READ of an open file.
+// read executes a READ of an open file.
 func (f *fileSystem) read(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, buf []byte) (fuse.ReadResult, fuse.Status) {
 	readLocal := readFull
-	if f.holes && len(buf) >= leastSparseRead && !o.file.TakesRecords() { // before Source, which keeps the lock that this takes
+	// TakesRecords needs the lock that Source keeps, so it comes first
+	if f.holes && len(buf) >= leastSparseRead && !o.file.TakesRecords() {
 		readLocal = readSparse
 	}
 	src := o.file.Source()
@@ -55,7 +57,7 @@ func (f *fileSystem) read(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, 
 	return inPlace(n), fuse.OK
 }
 
-// readCold is readRemote with an error that is logged and turned into an answer.
+// readCold calls readRemote, logs any error, and converts the error to a FUSE status.
 func (f *fileSystem) readCold(op string, req *request, n *node, src tier.Source, p []byte, off int64) (int, fuse.Status) {
 	read := coldRead{n, off, len(p)}
 	done, err := readRemote(req, src, p, off)
@@ -75,8 +77,9 @@ func (f *fileSystem) abortSend(tid uint32, r coldRead, err error) {
 	}
 }
 
-// refusesStat reports whether a GETATTR is the fstat(2) of a send that must be aborted. One with a
-// handle is for a read or a write, and a segment that is local again may be rolled by that thread.
+// refusesStat reports whether a GETATTR is the fstat(2) of a send that must be aborted. A GETATTR
+// with a handle is never refused, because it precedes a read or a write. Neither is a GETATTR of a
+// segment that is local again, because the thread may be rolling that segment.
 func (f *fileSystem) refusesStat(in *fuse.GetAttrIn, n *node) bool {
 	return f.aborts.Pending(n.id) && in.Flags()&fuse.FUSE_GETATTR_FH == 0 && n.file.State() != tier.Local && f.aborts.Refuses(in.Pid, n.id)
 }
@@ -99,7 +102,8 @@ func readFull(fd int, p []byte, off int64) (int, error) {
 	return done, nil
 }
 
-// readRemote is readFull for a segment whose bytes are in the store. If the source returns fewer bytes than it has, that is an error.
+// readRemote is like readFull, for a remote segment. A short read before the end of the segment is
+// an error.
 func readRemote(req *request, src tier.Source, p []byte, off int64) (int, error) {
 	n, err := src.ReadAt(req, p, off)
 	if err != nil && !errors.Is(err, io.EOF) {

@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Writev writes at the offset of the request, also for a file with O_APPEND.
+// Writev writes at the offset of the request, even if the file was opened with O_APPEND.
 func (f *fileSystem) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]byte) (uint32, fuse.Status) {
 	defer f.answered(metrics.OpWrite, time.Now())
 	o, code := f.fileHandle(in.Fh)
@@ -37,8 +37,9 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]b
 			return err
 		})
 	} else if err = f.writeThrough(req, in, write); written > 0 && !req.gathered && !req.direct {
-		// A short write is an answer, and the next write(2) gets the error. For mapped pages there is no next one, and the kernel turns a short direct
-		// write into EIO.
+		// Report a short write, so that the next write(2) gets the error. Mapped pages and direct
+		// writes are excluded, because mapped pages have no next write(2), and the kernel turns a
+		// short direct write into EIO.
 		err = nil
 	}
 	if err != nil {
@@ -58,11 +59,12 @@ func (f *fileSystem) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte
 	return f.Writev(cancel, in, [][]byte{data})
 }
 
-// writeFull writes all of p. With an error it returns how many bytes it has written.
+// writeFull writes all of p. On error, it also returns the number of bytes written.
 //
-// The bytes are copied into the page cache of the file below. Appends were slower with RWF_DONTCACHE, and an upload would then read
-// them from the disk again. With O_DIRECT they are only as fast as the disk. splice(2) instead of a copy made them 5 to 20 % faster, but
-// needs pipes of more than 1 MiB, which many containers may not have.
+// The data is copied into the backing file's page cache. With RWF_DONTCACHE, appends were slower,
+// and an upload would have to read the data from disk again. With O_DIRECT, appends are only as
+// fast as the disk. splice(2) made them 5 to 20 % faster than a copy, but needs pipes larger than 1
+// MiB, which many containers do not permit.
 func writeFull(fd int, p []byte, off int64) (int, error) {
 	done := 0
 	for done < len(p) {
@@ -78,8 +80,9 @@ func writeFull(fd int, p []byte, off int64) (int, error) {
 	return done, nil
 }
 
-// dropSetID clears the set-id bits of a file that a caller without CAP_FSETID has changed. The kernel leaves that to tierfs
-// (CAP_HANDLE_KILLPRIV_V2), and the file system below does not do it, because the daemon is root.
+// dropSetID clears the set-id bits of a file that a caller without CAP_FSETID has changed. The
+// kernel leaves that to tierfs (CAP_HANDLE_KILLPRIV_V2), and the backing file system does not do
+// it, because the daemon runs as root.
 func dropSetID(fd int) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
@@ -87,7 +90,7 @@ func dropSetID(fd int) error {
 	}
 	mode := st.Mode & 0o7777
 	keep := mode &^ unix.S_ISUID
-	if mode&unix.S_IXGRP != 0 { // without group execute, the bit once meant mandatory locking, and stays
+	if mode&unix.S_IXGRP != 0 { // without group execute, the bit marks mandatory locking and is kept
 		keep &^= unix.S_ISGID
 	}
 	if keep == mode {
@@ -96,7 +99,8 @@ func dropSetID(fd int) error {
 	return chmod(fd, keep)
 }
 
-// Fallocate allocates with or without a larger size, punches holes and zeroes ranges. The kernel refuses to collapse and to insert ranges.
+// Fallocate allocates space with or without extending the file, punches holes, and zeroes ranges.
+// The kernel itself rejects collapsing and inserting ranges.
 func (f *fileSystem) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
 	defer f.answered(metrics.OpFallocate, time.Now())
 	o, code := f.fileHandle(in.Fh)
@@ -118,7 +122,8 @@ func (f *fileSystem) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fus
 	return f.changeStatus("fallocate", o.node, err)
 }
 
-// retry repeats a system call as long as it fails with EINTR: the signal was for the daemon.
+// retry repeats a system call while it fails with EINTR, because the signal was meant for the
+// daemon and not for the caller.
 func retry(call func() error) error {
 	for {
 		if err := call(); err != unix.EINTR {
@@ -128,11 +133,12 @@ func retry(call func() error) error {
 }
 
 const (
-	copyStep         = 1 << 20  // bytes in the buffer
-	copyRequestLimit = 64 << 20 // bytes for one request; the caller sends another one
+	copyStep         = 1 << 20  // buffer size in bytes
+	copyRequestLimit = 64 << 20 // bytes per request; the caller repeats the call for the rest
 )
 
-// CopyFileRange copies through a buffer, step by step. So it never keeps one file while it waits for the other, for which the store may be needed.
+// CopyFileRange copies through a buffer in steps, so that it never holds one file's lock while it
+// waits for the other file, which may need the store.
 func (f *fileSystem) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRangeIn) (uint32, fuse.Status) {
 	defer f.answered(metrics.OpCopyFileRange, time.Now())
 	from, code := f.fileHandle(in.FhIn)
@@ -146,7 +152,8 @@ func (f *fileSystem) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRang
 	if in.Flags != 0 {
 		return 0, fuse.EINVAL
 	}
-	change := f.changeRequest(cancel, &in.InHeader) // the kernel holds a lock of the target, so this wait has a limit
+	// needs a timeout, because the kernel holds the target's lock
+	change := f.changeRequest(cancel, &in.InHeader)
 	err := change.forCaller(f.recall(change, to.file))
 	change.stop()
 	if err != nil {

@@ -17,25 +17,26 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// fileSystem answers the kernel's requests. Its methods run in parallel. While the kernel creates, removes or renames in a directory, it holds the
-// lock of that directory. go-fuse's default implementation is not embedded, because it answers ENOSYS.
+// fileSystem handles the kernel's requests. Its methods run concurrently. The kernel holds a
+// directory's lock while it creates, removes or renames an entry in that directory. fileSystem does
+// not embed go-fuse's default implementation, because that returns ENOSYS.
 type fileSystem struct {
-	root    int    // descriptor of the source; file handles are opened by it
-	rootDev uint64 // device of the source
-	holes   bool   // the source's file system reports holes reliably
+	root    int    // descriptor of the backing directory, used to open file handles
+	rootDev uint64 // device of the backing directory
+	holes   bool   // the backing file system reports holes reliably
 	volume  *tier.Volume
 	memory  *session.Table // inodes and open files, for the next daemon
-	private bool           // memory was made here: there will be no next daemon
+	private bool           // the table was created here, so there is no next daemon
 	inodes  *inodeTable
 	handles *handleTable
-	notify  *notifier // nil before anything is served
+	notify  *notifier // nil until serving starts
 
 	base     context.Context // parent of every request's context; ends with the mount
 	fuseFD   int             // open while any request is in flight
 	log      *slog.Logger
 	failures *rate.Sometimes
-	damaged  *rate.Sometimes // limits the log lines about damaged objects: a consumer tries for ever
-	// descriptors limits the log lines about a lack of descriptors.
+	damaged  *rate.Sometimes // rate-limits logs about damaged objects, which consumers retry forever
+	// fdLimitLog rate-limits the log lines about running out of descriptors.
 	descriptors *rate.Sometimes
 	cold        *coldLog
 	unread      readFailures
@@ -45,7 +46,7 @@ type fileSystem struct {
 	aborts      coldread.Aborts
 	direct      directLoad
 
-	lateLimit time.Duration // see the constant
+	lateLimit time.Duration // see the constant writebackTimeout
 	metrics   *metrics.Fuse
 
 	retrying sync.Mutex // held while tryHandle opens a handle
@@ -54,9 +55,9 @@ type fileSystem struct {
 	rootAttr RootAttr // guarded by rootMu
 	setRoot  func(RootAttr) error
 
-	// Set before anything is served.
-	writeback  bool // the kernel gathers writes
-	acls       bool // the kernel obeys ACLs, and sends umasks instead of applying them
+	// These fields are set before serving starts.
+	writeback  bool // the kernel's write-back cache is enabled
+	acls       bool // the kernel enforces ACLs, and sends umasks instead of applying them
 	xattrFlags bool // a SETXATTR says whether the set-group-id bit must be cleared
 }
 
@@ -107,18 +108,20 @@ func (f *fileSystem) String() string { return fsType }
 // SetDebug does nothing.
 func (f *fileSystem) SetDebug(bool) {}
 
-// Init does nothing: the device handles the INIT.
+// Init does nothing, because the device handles the INIT request.
 func (f *fileSystem) Init(*fuse.Server) {}
 
-// OnUnmount releases everything after the last request. The kernel sends no FORGET for what it knew when the mount ended.
+// OnUnmount releases all handles and nodes after the last request. The kernel sends no FORGET for
+// the inodes that it still knew at the unmount.
 func (f *fileSystem) OnUnmount() {
 	f.handles.clear()
 	f.inodes.clear()
 	f.closeMemory()
 }
 
-// abandon closes the descriptors of this process, and leaves the mount, the memory and the holder's descriptors to the next daemon. The last
-// handler has returned. The volume still has all files open, as when a process dies.
+// abandon closes this process's descriptors, and leaves the mount, the session table and the
+// supervisor's descriptors to the next daemon. All handlers must have returned. The volume still
+// counts all files as open, as it would if the process had died.
 func (f *fileSystem) abandon() {
 	f.handles.abandon()
 	f.inodes.abandon()
@@ -131,12 +134,14 @@ func (f *fileSystem) closeMemory() {
 	}
 }
 
-// answered counts a request and its duration. Handlers defer it with the time at which they began.
+// recordRequest records a request and its duration in the metrics. Handlers defer it with their
+// start time.
 func (f *fileSystem) answered(op metrics.FuseOp, began time.Time) {
 	f.metrics.Request(op, time.Since(began))
 }
 
-// directory returns a directory by its number, with a descriptor that the caller releases.
+// directory returns the directory with the given number, and a descriptor that the caller must
+// release.
 func (f *fileSystem) directory(id uint64) (*node, tier.Dir, borrowed, fuse.Status) {
 	n := f.inodes.get(id)
 	if n == nil {

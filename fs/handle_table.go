@@ -16,14 +16,15 @@ import (
 type openFile struct {
 	id     uint64
 	node   *node
-	flags  uint32 // of open(2), as the kernel sent them
-	fd     int    // -1 if it could not be opened again after a takeover: see retryHandle
+	flags  uint32 // open(2) flags, as the kernel sent them
+	fd     int    // -1 if it could not be reopened after a takeover: see retryHandle
 	slot   session.HandleSlot
-	unique uint64 // number of the request that opened it, if another daemon got that; else 0
+	unique uint64 // id of the opening request if a previous daemon handled it, else 0
 
-	refs int // guarded by node.mu: 1 for the handle, and 1 for each borrowed use of fd
+	refs int // guarded by node.mu; 1 for the handle plus 1 for each borrower of fd
 
-	// file is node.file with another reference: the kernel may forget an inode before it releases the last handle.
+	// file is node.file with a reference of its own, because the kernel may forget an inode before
+	// it releases the last handle.
 	file    *tier.File
 	listing listing // of a directory
 	direct  directReads
@@ -31,19 +32,19 @@ type openFile struct {
 
 func (o *openFile) writes() bool { return o.flags&unix.O_ACCMODE != unix.O_RDONLY }
 
-// put drops one reference. The last one closes the descriptor.
+// put drops one reference, and closes the descriptor if that was the last reference.
 func (o *openFile) put() {
 	o.node.mu.Lock()
 	o.refs--
 	last := o.refs == 0
 	o.node.mu.Unlock()
 	if last && o.fd >= 0 {
-		_ = unix.Close(o.fd) // an error of close is of no use: who needs the bytes calls fsync
+		_ = unix.Close(o.fd) // callers that need durability get their errors from fsync
 	}
 }
 
-// handleTable holds the open files by number. A number is never used twice. A handle is in memory, for the next daemon, before the kernel learns of
-// it.
+// handleTable maps handle numbers to open files. Numbers are never reused. A handle is added to the
+// session table, for the next daemon, before the kernel learns of it.
 type handleTable struct {
 	volume *tier.Volume
 	inodes *inodeTable
@@ -51,14 +52,15 @@ type handleTable struct {
 
 	mu       sync.RWMutex
 	byID     map[uint64]*openFile
-	byUnique map[uint64]*openFile // those that another daemon opened, by the number of the request
+	byUnique map[uint64]*openFile // handles that a previous daemon opened, by request id
 }
 
 func newHandleTable(v *tier.Volume, inodes *inodeTable, m *session.Table) *handleTable {
 	return &handleTable{volume: v, inodes: inodes, memory: m, byID: map[uint64]*openFile{}, byUnique: map[uint64]*openFile{}}
 }
 
-// addHandle makes a handle for fd, which it takes over, also if it fails. unique is the number of the request.
+// addHandle creates a handle for fd. It takes ownership of fd, even if it fails. unique is the id
+// of the request.
 func (f *fileSystem) addHandle(n *node, fd int, flags uint32, unique uint64) (*openFile, error) {
 	t := f.handles
 	if f.inodes.opened(n) {
@@ -76,7 +78,8 @@ func (f *fileSystem) addHandle(n *node, fd int, flags uint32, unique uint64) (*o
 	return o, nil
 }
 
-// add adds a handle that has its slot in memory. opened is called with its file.
+// add adds a handle that already has a slot in the session table. For a regular file, it calls
+// opened with the handle's file.
 func (t *handleTable) add(o *openFile, opened func(f *tier.File, write bool)) {
 	n := o.node
 	if n.isRegular() {
@@ -94,7 +97,7 @@ func (t *handleTable) add(o *openFile, opened func(f *tier.File, write bool)) {
 	}
 }
 
-// replace replaces a handle without a descriptor by one with fd.
+// replace replaces a handle that has no descriptor with a copy that uses fd.
 func (t *handleTable) replace(o *openFile, fd int) *openFile {
 	with := &openFile{id: o.id, node: o.node, flags: o.flags, fd: fd, slot: o.slot, unique: o.unique, refs: 1, file: o.file}
 	t.mu.Lock()
@@ -114,7 +117,7 @@ func (t *handleTable) all() []*openFile {
 	return slices.Collect(maps.Values(t.byID))
 }
 
-// writes reports whether the handle with a number is open for writing.
+// writes reports whether the handle with the given number is open for writing.
 func (t *handleTable) writes(id uint64) bool {
 	o := t.get(id)
 	return o != nil && o.file != nil && o.writes()
@@ -152,8 +155,8 @@ func (f *fileSystem) fileHandle(id uint64) (*openFile, fuse.Status) {
 	return o, code
 }
 
-// takeRepeated returns the handle that another daemon made for a repeated request, whose answer was not sent. It returns that handle once, and nil if
-// there is none.
+// takeReplayed returns the handle that a previous daemon created for a replayed request, or nil if
+// there is none. Each handle is returned only once.
 func (t *handleTable) takeRepeated(unique uint64) *openFile {
 	if !repeated(unique) {
 		return nil
@@ -165,7 +168,8 @@ func (t *handleTable) takeRepeated(unique uint64) *openFile {
 	return o
 }
 
-// remove closes a handle. If there is none, the request was repeated, and was carried out the first time.
+// remove closes a handle. A missing handle means that the request is a replay, and that the
+// previous daemon has already closed the handle.
 func (t *handleTable) remove(id uint64) {
 	t.mu.Lock()
 	o := t.byID[id]
@@ -175,13 +179,13 @@ func (t *handleTable) remove(id uint64) {
 	}
 	t.mu.Unlock()
 	if o != nil {
-		t.memory.DropHandle(o.slot) // before the inode's slot, to which it refers
+		t.memory.DropHandle(o.slot) // must precede dropping the inode's slot, to which it refers
 		o.end()
 		t.inodes.closed(o.node)
 	}
 }
 
-// clear closes all handles, when the mount is gone.
+// clear closes all handles after an unmount.
 func (t *handleTable) clear() {
 	for _, o := range t.takeAll() {
 		t.memory.DropHandle(o.slot)
@@ -190,7 +194,7 @@ func (t *handleTable) clear() {
 	}
 }
 
-// abandon closes the descriptors of all handles. They stay in memory.
+// abandon closes the descriptors of all handles. The handles stay in the session table.
 func (t *handleTable) abandon() {
 	for _, o := range t.takeAll() {
 		o.put()
@@ -211,7 +215,7 @@ func (t *handleTable) size() int {
 	return len(t.byID)
 }
 
-// end closes a handle that is in no table any more.
+// close closes a handle that has been removed from the table.
 func (o *openFile) end() {
 	n := o.node
 	n.mu.Lock()
@@ -237,8 +241,8 @@ func (o *openFile) closeFile() {
 // A borrowed descriptor is valid until release.
 type borrowed struct {
 	fd    int
-	owner *openFile // the handle whose descriptor it is; nil if it was opened for this request
-	keep  bool      // the descriptor of the volume's root, which stays open
+	owner *openFile // the handle that owns fd, or nil if fd was opened for this request
+	keep  bool      // fd is the backing directory's descriptor, which stays open
 }
 
 func (l borrowed) release() {
@@ -250,8 +254,9 @@ func (l borrowed) release() {
 	}
 }
 
-// descriptor returns a descriptor of an inode. It uses that of an open handle if there is one: that saves two system calls, and also works for an
-// inode without a name. Otherwise it opens the inode with flags. With O_PATH in flags any descriptor is good enough.
+// descriptor returns a descriptor for an inode. It borrows the descriptor of an open handle if
+// there is one, which saves two system calls and also works for an unlinked inode. Otherwise it
+// opens the inode with flags. If flags include O_PATH, any descriptor is sufficient.
 func (f *fileSystem) descriptor(n *node, flags int) (borrowed, error) {
 	if n.isRoot() {
 		return borrowed{fd: f.root, keep: true}, nil
@@ -266,14 +271,15 @@ func (f *fileSystem) descriptor(n *node, flags int) (borrowed, error) {
 	return borrowed{fd: fd}, nil
 }
 
-// offer makes the descriptor of an open handle available to [fileSystem.descriptor].
+// registerHandle makes the descriptor of an open handle available to [fileSystem.descriptor].
 func (n *node) offer(o *openFile) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.open = append(n.open, o)
 }
 
-// borrow returns an open handle with one more reference, or nil. write means that it must be open for writing.
+// borrow returns an open handle with an additional reference, or nil. If write is set, the handle
+// must be open for writing.
 func (n *node) borrow(write bool) *openFile {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -12,24 +12,31 @@ import (
 	"github.com/tierfs/tierfs/internal/session"
 )
 
-// A request that ends with a lock held on which all others wait makes the daemon hang. Whoever started the daemon ends it by SIGABRT, and the next one
-// repeats the request. That one does not know which request it was: all that are left had to wait. So after such an end it repeats them one after the
-// other, before it reads new ones, and looks after each whether the locks are free. If they are not, it crashes in the name of that request, and the
-// daemon after it treats the request as any that has crashed a daemon.
+// This file finds poison requests that hang the daemon. A request that never releases a lock that
+// all other requests need hangs the daemon. The supervisor then aborts the daemon with SIGABRT, and
+// the next daemon replays the request. That daemon cannot tell which request was at fault, because
+// all of them were blocked. It therefore replays them one at a time before it reads new requests,
+// and checks after each one that the locks are free. If they are not, it crashes deliberately with
+// that request's label, and the daemon after it treats the request like any other that has crashed
+// a daemon.
 //
-// A request that hangs alone, for example because it waits for the store, ends no daemon. It proves nothing either: behind it, a lock that is not free
-// could be the fault of either. So the first request that takes long ends the search, and the rest is repeated at once. READs come last, because they
-// are the ones that wait for the store. The order is another one each time.
+// A request that blocks only itself, for example because it waits for the store, does not end the
+// daemon. However, while it is still running, a stuck lock could be the fault of either this
+// request or the next. The first slow request therefore ends the search, and the rest are replayed
+// concurrently. READs come last, because they are the requests that wait for the store. Apart from
+// that, the order is random.
 
 const (
-	// quickRequest is how long the search waits for the answer to a request.
+	// replayWait is how long the search waits for a replayed request to finish.
 	quickRequest = time.Second
-	// aliveChecks times alivePause is how long the locks may not be free. A process that was stopped for that time has missed only one check.
+	// aliveChecks times aliveInterval is how long the locks may stay held. The time is split into
+	// checks so that a process that was suspended for that long misses only one check.
 	aliveChecks = 100
 	alivePause  = 100 * time.Millisecond
 )
 
-// resume repeats the requests that an earlier daemon had read, and reads new ones. alive returns unless the daemon hangs.
+// resume replays the requests that a previous daemon had read, and starts reading new requests.
+// alive must return unless the daemon hangs.
 func (d *device) resume(slots []session.RequestSlot, alive func()) {
 	if d.last == "" {
 		d.start()
@@ -46,8 +53,9 @@ func (d *device) resume(slots []session.RequestSlot, alive func()) {
 	}()
 }
 
-// repeatInTurn repeats one request after the other, up to the first that takes long, and returns the others. If a request makes the daemon hang, it ends
-// the process by a crash that names the request.
+// replaySerially replays requests one at a time, up to and including the first slow request, and
+// returns the rest. If a request hangs the daemon, replaySerially crashes the process with that
+// request's label.
 func (d *device) repeatInTurn(slots []session.RequestSlot, alive func()) []session.RequestSlot {
 	rand.Shuffle(len(slots), func(i, k int) { slots[i], slots[k] = slots[k], slots[i] })
 	slices.SortStableFunc(slots, func(a, b session.RequestSlot) int { return cmp.Compare(readsLast(a), readsLast(b)) })
@@ -73,7 +81,8 @@ func readsLast(s session.RequestSlot) int {
 	return 0
 }
 
-// returns runs f in another goroutine and reports whether it has returned at one of several checks, with a pause before each.
+// returnsWithin runs f in another goroutine, and reports whether f returns within the given number
+// of checks, each of which waits for up to interval.
 func returns(f func(), checks int, pause time.Duration) bool {
 	done := make(chan struct{})
 	go func() {

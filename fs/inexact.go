@@ -6,28 +6,33 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// After a takeover the lookup count of an inode may be too high, never too low: the dead daemon may have received a FORGET that its memory does not
-// show, and a LOOKUP that is answered again counts twice. Such a node is *inexact*. When the kernel forgets the inode, something of the count would be
-// left, and with it the node and its descriptor. So the kernel is asked: a notification that the attributes of an inode are stale fails with ENOENT
-// if the kernel does not know the inode, and else does no harm.
+// After a takeover, the lookup count of an inode may be too high, but never too low. The dead
+// daemon may have received a FORGET that the session table does not reflect, and a replayed LOOKUP
+// counts twice. Such a node is called inexact. When the kernel forgets the inode, part of the count
+// would remain, and the node and its descriptor would leak. tierfs therefore probes the kernel with
+// a notification that invalidates the inode's attributes. The notification fails with ENOENT if the
+// kernel does not know the inode, and is harmless otherwise.
 //
-//   - After a takeover the kernel is asked about every node once.
-//   - It is asked again after each FORGET that leaves an inexact node with lookups. There is a FORGET at the end of every inode that the kernel
-//     knows, so nothing else is needed.
-//   - A node is dropped when the answer is ENOENT, it has no open handle, and nobody has looked it up from answerTime before the question until
-//     the answer.
+//   - After a takeover, every node is probed once.
+//   - A node is probed again after each FORGET that leaves it inexact with a positive count. That
+//     is sufficient, because the kernel sends a FORGET whenever it drops an inode.
+//   - A node is dropped if the probe returns ENOENT, the node has no open handle, and it was not
+//     looked up between lookupSettleTime before the probe and the end of the probe.
 //
-// The last condition is about answers that the kernel has not used yet: it has no inode until the thread that sent the LOOKUP has taken the answer.
-// That thread waits only for a processor, so answerTime is long enough. If it were not, the kernel would use a number that is gone, get ESTALE, and
-// look the name up again. A FORGET on its way does no harm: numbers are never used twice, and a FORGET of an unknown number is ignored.
+// The last condition covers replies that the kernel has not processed yet. The kernel has no inode
+// until the thread that sent the LOOKUP has consumed the reply. That thread waits only for a CPU,
+// so lookupSettleTime is long enough. If it were not, the kernel would use a dropped number, get
+// ESTALE, and look the name up again. A FORGET in flight is harmless, because numbers are never
+// reused and a FORGET of an unknown number is ignored.
 const (
-	// answerTime is longer than the kernel needs to take the answer to a LOOKUP.
+	// lookupSettleTime is longer than the kernel needs to process the reply to a LOOKUP.
 	answerTime = 10 * time.Second
-	askPause   = time.Millisecond // time between two questions
+	askPause   = time.Millisecond // time between two probes
 )
 
-// askKernel asks the kernel about inexact nodes until quit is closed, in rounds that are answerTime apart. ask notifies the kernel that the attributes
-// of a node are stale. It is called without a lock and from no handler of a request.
+// probeInexact probes the inexact nodes every lookupSettleTime until quit is closed. ask
+// invalidates a node's attributes in the kernel. It is called with no lock held, and never from a
+// request handler.
 func (f *fileSystem) askKernel(quit <-chan struct{}, ask func(node uint64) fuse.Status) {
 	rounds := time.NewTicker(answerTime)
 	defer rounds.Stop()
@@ -50,7 +55,7 @@ func (f *fileSystem) askKernel(quit <-chan struct{}, ask func(node uint64) fuse.
 	}
 }
 
-// toAsk returns the nodes about which the kernel is to be asked now.
+// dueForProbe returns the nodes that should be probed now.
 func (t *inodeTable) toAsk(now time.Time) []*node {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -63,10 +68,11 @@ func (t *inodeTable) toAsk(now time.Time) []*node {
 	return out
 }
 
-// answerTaken reports whether the kernel has taken every answer with this node. The caller holds inodeTable.mu.
+// lookupsSettled reports whether the kernel has processed every reply that contained this node. The
+// caller must hold inodeTable.mu.
 func (n *node) answerTaken(now time.Time) bool { return now.Sub(n.lastLookup) >= answerTime }
 
-// answerOf asks the kernel about one node, and drops the node if the kernel does not know it.
+// probe asks the kernel whether it knows a node, and drops the node if not.
 func (t *inodeTable) answerOf(n *node, now time.Time, ask func(node uint64) fuse.Status) {
 	t.mu.Lock()
 	raised, ok := n.lastLookup, n.answerTaken(now) && t.byID[n.id] == n

@@ -14,40 +14,44 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Lock order: node.keeping comes first. inodeTable.mu, node.mu and handleTable.mu are leaves: none is held while another one is taken, or while
-// package tier or the kernel is called.
+// Lock order: node.pinMu comes first. inodeTable.mu, node.mu and handleTable.mu are leaf locks.
+// None of them is held while another lock is acquired, or during a call into package tier or the
+// kernel.
 
 // A node is an inode that the kernel knows, or that has an open handle.
 type node struct {
 	id     uint64
 	handle handle.Handle
-	format uint32            // S_IFMT bits: an inode never changes its type
-	file   *tier.File        // of a regular file, with one reference; nil for other inodes
-	slot   session.InodeSlot // place in memory; the root has none
+	format uint32            // S_IFMT bits, which never change
+	file   *tier.File        // holds one reference; nil unless the inode is a regular file
+	slot   session.InodeSlot // slot in the session table; the root has none
 
-	keeping sync.Mutex // held while the holder gets a descriptor or drops it
+	keeping sync.Mutex // held while pinFD is passed to the supervisor or dropped there
 
 	// Guarded by inodeTable.mu.
 	lookups    uint64
 	opens      int       // open handles
-	spare      int       // keeps an inode without a name alive: a descriptor, or -1; see keepLastName
-	kept       bool      // the holder has that descriptor too, or is about to get it
+	spare      int       // keeps an unlinked inode alive, or is -1: see pinBeforeUnlink
+	kept       bool      // the supervisor has a duplicate of pinFD, or is about to get one
 	inexact    bool      // lookups may be too high: see inexact.go
-	unopened   bool      // it is in inodeTable.unopened
-	lastLookup time.Time // of an inexact node: time of the last lookup since the takeover
+	unopened   bool      // counted in inodeTable.unopened
+	lastLookup time.Time // last lookup since the takeover; only for inexact nodes
 	sync       syncNote
 
-	// writing is held while bytes are written to the file below. That lets one writer in at a time, and the others would wait for each other in the kernel,
-	// which takes a tenth more of the daemon's processor time.
+	// writing is held during a write to the backing file. The backing file admits only one writer
+	// at a time, and letting the others contend in the kernel costs the daemon a tenth more CPU
+	// time.
 	writing sync.Mutex
-	mtime   mtime // for a file whose writes the kernel gathers
+	mtime   mtime // used with the write-back cache
 
-	listedCtime atomic.Int64 // of a directory: its backing ctime when the cached listing was last dropped, in ns since 1970
+	// listedCtime is a directory's backing ctime at the time when its cached listing was last
+	// invalidated, in Unix nanoseconds.
+	listedCtime atomic.Int64
 
 	onReserve atomic.Bool // a WRITE has used the reserve since the last fsync or close that returned ENOSPC
 
 	mu   sync.Mutex
-	open []*openFile // guarded by mu: handles whose descriptor may be borrowed
+	open []*openFile // guarded by mu; handles whose descriptors may be borrowed
 }
 
 func (n *node) isRoot() bool    { return n.id == fuse.FUSE_ROOT_ID }
@@ -61,8 +65,8 @@ func (n *node) String() string {
 	return fmt.Sprintf("%d (%s)", n.id, n.handle)
 }
 
-// inodeTable holds the nodes by number and by file handle. A node is in memory, for the next daemon, from before the kernel learns of it until the
-// kernel has forgotten it.
+// inodeTable maps numbers and file handles to nodes. A node is in the session table, for the next
+// daemon, from before the kernel learns of it until the kernel has forgotten it.
 type inodeTable struct {
 	memory *session.Table
 	keeper Keeper
@@ -70,10 +74,11 @@ type inodeTable struct {
 	mu        sync.RWMutex
 	byID      map[uint64]*node
 	byHandle  map[handle.Handle]*node
-	questions map[uint64]struct{} // numbers of the inexact nodes about which the kernel is to be asked
+	questions map[uint64]struct{} // numbers of the inexact nodes that need a probe
 	unopened  unopenedNodes
 
-	// pruning is held while the kernel drops inodes, and shared while a node is taken out of unopened. It comes before mu.
+	// pruning is held exclusively while the kernel prunes inodes, and in shared mode while
+	// neverPrune removes a node from unopened. It is acquired before mu.
 	pruning sync.RWMutex
 }
 
@@ -89,25 +94,27 @@ func newInodeTable(root handle.Handle, m *session.Table, k Keeper) *inodeTable {
 	}
 }
 
-// get returns the node with a number. nil is answered with ESTALE: the number can only be one from before this mount.
+// get returns the node with the given number, or nil. Handlers return ESTALE for nil, because the
+// number then does not belong to a live inode of this mount.
 func (t *inodeTable) get(id uint64) *node {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.byID[id]
 }
 
-// find returns the node of an inode. It is nil if the kernel does not know the inode.
+// find returns the node with the given file handle, or nil if the kernel does not know the inode.
 func (t *inodeTable) find(h handle.Handle) *node {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.byHandle[h]
 }
 
-// add returns the node of e with one more lookup. It takes over the reference to e.File. It fails if there is no room for another node.
+// add returns the node of e and increments its lookup count. It takes ownership of the reference to
+// e.File. It fails if the session table has no space for another node.
 func (t *inodeTable) add(e tier.Entry) (*node, error) {
 	n, known, err := t.addLocked(e)
 	if (known || err != nil) && e.File != nil {
-		e.File.Release() // the node has its own
+		e.File.Release() // the node has its own reference
 	}
 	return n, err
 }
@@ -135,7 +142,7 @@ func (t *inodeTable) addLocked(e tier.Entry) (n *node, known bool, err error) {
 	return n, false, nil
 }
 
-// addLookup counts one more lookup. The caller holds mu.
+// addLookup increments a node's lookup count. The caller must hold mu.
 func (t *inodeTable) addLookup(n *node) {
 	if n.isRoot() {
 		return
@@ -147,14 +154,15 @@ func (t *inodeTable) addLookup(n *node) {
 	}
 }
 
-// lookedUpAgain counts one more lookup of a known node.
+// lookedUpAgain increments the lookup count of a known node.
 func (t *inodeTable) lookedUpAgain(n *node) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.addLookup(n)
 }
 
-// forget subtracts lookups. It drops the node if none is left and no handle is open.
+// forget decreases a node's lookup count. It drops the node if the count reaches zero and no handle
+// is open.
 func (t *inodeTable) forget(id, count uint64) {
 	t.mu.Lock()
 	n := t.byID[id]
@@ -174,8 +182,9 @@ func (t *inodeTable) forget(id, count uint64) {
 	}
 }
 
-// dropUnused removes a node from the table if it has no lookups and no open handle, and reports whether it did. The caller holds mu, and then calls
-// end without it.
+// dropUnused removes a node from the table if it has no lookups and no open handle, and reports
+// whether it did. The caller must hold mu, and must call release for a removed node after unlocking
+// mu.
 func (t *inodeTable) dropUnused(n *node) bool {
 	if n.lookups > 0 || n.opens > 0 || n.isRoot() || t.byID[n.id] != n {
 		return false
@@ -187,8 +196,9 @@ func (t *inodeTable) dropUnused(n *node) bool {
 	return true
 }
 
-// end releases what a node holds that is in no table any more. Its slot goes last, after the holder's descriptor: if this daemon dies in between, the
-// next one finds a slot without lookups and does the rest.
+// release frees the resources of a node that has been removed from the table. It frees the node's
+// slot after the supervisor's descriptor. If this daemon dies in between, the next daemon finds a
+// slot without lookups and finishes the cleanup.
 func (t *inodeTable) end(n *node) {
 	if n.kept {
 		t.drop(n.id)
@@ -210,8 +220,8 @@ func (n *node) releaseFile() {
 	}
 }
 
-// opened counts one more open handle of a node. keep means that the inode has no name, so that the holder must get a descriptor of it before the
-// kernel learns of the handle.
+// opened increments a node's count of open handles. keep is set if the inode is unlinked, in which
+// case the supervisor must get a descriptor for it before the kernel learns of the handle.
 func (t *inodeTable) opened(n *node) (keep bool) {
 	t.neverPrune(n)
 	t.mu.Lock()
@@ -220,7 +230,7 @@ func (t *inodeTable) opened(n *node) (keep bool) {
 	return n.spare >= 0 && !n.kept
 }
 
-// closed undoes opened. It drops the node if the kernel has forgotten the inode before.
+// closed undoes opened. It drops the node if the kernel has already forgotten the inode.
 func (t *inodeTable) closed(n *node) {
 	t.mu.Lock()
 	n.opens--
@@ -231,7 +241,7 @@ func (t *inodeTable) closed(n *node) {
 	}
 }
 
-// clear drops all nodes, when the mount is gone.
+// clear drops all nodes after an unmount.
 func (t *inodeTable) clear() {
 	for _, n := range t.takeAll() {
 		if !n.isRoot() {
@@ -240,7 +250,7 @@ func (t *inodeTable) clear() {
 	}
 }
 
-// abandon closes the descriptors of all nodes. They stay in memory.
+// abandon closes the descriptors of all nodes. The nodes stay in the session table.
 func (t *inodeTable) abandon() {
 	for _, n := range t.takeAll() {
 		n.closeSpare()
@@ -256,7 +266,7 @@ func (t *inodeTable) takeAll() map[uint64]*node {
 	return nodes
 }
 
-// size returns the number of nodes, with the root.
+// size returns the number of nodes, including the root.
 func (t *inodeTable) size() int {
 	t.mu.RLock()
 	defer t.mu.RUnlock()

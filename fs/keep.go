@@ -9,18 +9,21 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// keptName is the name under which the holder keeps the descriptor of an inode without a name.
+// unlinkedName returns the name under which the supervisor stores the descriptor of an unlinked
+// inode.
 func keptName(id uint64) string { return keptPrefix + strconv.FormatUint(id, 10) }
 
 const keptPrefix = "unlinked."
 
-// keepLastName is called before a request removes a name. If that may be the last name of an inode that the kernel knows, it keeps the inode alive by
-// a descriptor until the kernel forgets it: the kernel may be about to open the inode, and its file handle would be stale. If the inode is open, the
-// holder gets the descriptor too, before the name goes. If the request fails, it calls undoKeep with the result.
+// pinBeforeUnlink is called before a request removes a name. If the name may be the last link of an
+// inode that the kernel knows, it pins the inode with a descriptor until the kernel forgets the
+// inode. The kernel may be about to open the inode, whose file handle would otherwise be stale. If
+// the inode is open, the supervisor also gets the descriptor before the name is removed. A request
+// that fails must call unpin with the result.
 func (f *fileSystem) keepLastName(dir tier.Dir, name string) handle.Handle {
 	e, err := f.volume.Lookup(dir, name)
 	if err != nil {
-		return handle.Handle{} // there is no such name, or the request gets the same error
+		return handle.Handle{} // the name does not exist, or the request will get the same error
 	}
 	if e.File != nil {
 		e.File.Release()
@@ -33,7 +36,8 @@ func (f *fileSystem) keepLastName(dir tier.Dir, name string) handle.Handle {
 	return e.Handle
 }
 
-// keepNode keeps the inode of a node alive. It reports false if it was kept already, or cannot be opened.
+// pinNode keeps a node's inode alive with a descriptor. It returns false if the inode is already
+// pinned or cannot be opened.
 func (f *fileSystem) keepNode(n *node) bool {
 	fd, err := n.handle.Open(f.root, unix.O_PATH|unix.O_NOFOLLOW)
 	if err != nil {
@@ -50,8 +54,9 @@ func (f *fileSystem) keepNode(n *node) bool {
 	return true
 }
 
-// keepWithHolder gives a node's spare descriptor to the holder, unless the holder has it. The slot says so before: if the next daemon finds no
-// descriptor, the name was not removed yet.
+// storePin passes a node's pinFD to the supervisor, unless the supervisor already has it. The
+// node's slot is marked first. If the next daemon finds the mark but no descriptor, the name has
+// not been removed yet.
 func (f *fileSystem) keepWithHolder(n *node) {
 	n.keeping.Lock()
 	defer n.keeping.Unlock()
@@ -64,7 +69,7 @@ func (f *fileSystem) keepWithHolder(n *node) {
 	}
 }
 
-// undoKeep undoes keepLastName, because the name was not removed.
+// unpin undoes pinBeforeUnlink if the name was not removed.
 func (f *fileSystem) undoKeep(h handle.Handle) {
 	n := f.inodes.find(h)
 	if n == nil {
@@ -82,14 +87,15 @@ func (f *fileSystem) undoKeep(h handle.Handle) {
 	}
 }
 
-// drop makes the holder close its descriptor of an inode.
+// dropStoredPin makes the supervisor close its descriptor for an inode.
 func (t *inodeTable) drop(id uint64) {
 	if t.keeper != nil {
-		_ = t.keeper.Drop(keptName(id)) // an error means that the holder is gone, and its descriptors with it
+		_ = t.keeper.Drop(keptName(id)) // an error means that the supervisor and its descriptors are gone
 	}
 }
 
-// setSpare gives fd to a node. ok is false if the node has a descriptor or was dropped. open means that it has open handles.
+// setPin makes fd the node's pinFD. ok is false if the node is already pinned or has been dropped.
+// open is set if the node has open handles.
 func (t *inodeTable) setSpare(n *node, fd int) (ok, open bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -100,7 +106,8 @@ func (t *inodeTable) setSpare(n *node, fd int) (ok, open bool) {
 	return true, n.opens > 0
 }
 
-// setKept notes that the holder gets the spare descriptor, and returns that. It returns -1 if the holder has it, or if there is none.
+// markPinStored records that the supervisor is about to get the node's pinFD, and returns that
+// descriptor. It returns -1 if the supervisor already has it, or if the node is not pinned.
 func (t *inodeTable) setKept(n *node) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -119,7 +126,7 @@ func (t *inodeTable) unsetKept(n *node) {
 	t.memory.SetKept(n.slot, false)
 }
 
-// takeSpare removes the spare descriptor from a node and returns it, or -1 if there is none.
+// takePin removes pinFD from a node and returns it, or -1 if the node is not pinned.
 func (t *inodeTable) takeSpare(n *node) (fd int, kept bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

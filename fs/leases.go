@@ -9,29 +9,35 @@ import (
 )
 
 const (
-	// leaseTime is how long the kernel may cache attributes under a lease.
+	// leaseDuration is how long the kernel may cache attributes under a lease.
 	leaseTime = time.Second
-	// maxLeases is how many leases are remembered, expired ones included. Then all are revoked.
+	// maxLeases is the number of leases that are tracked, including expired ones. When it is
+	// reached, all leases are revoked.
 	maxLeases = 1024
 )
 
-// attrLeases are the exception to the rule of recall.go, that the kernel never has the attributes of a remote file that is open for writing. Kafka asks
-// for a segment's size twice before each sendfile(2), and a request for each would take a fifth of a consumer's speed. So the kernel may cache the
-// attributes where no write(2) can come next: see [tier.File.OnlySentBy].
+// attrLeases tracks the exception to the rule in remote_write.go that the kernel never caches the
+// attributes of a remote file that is open for writing. Kafka asks for a segment's size twice
+// before each sendfile(2), and a request for each call would cost a consumer a fifth of its
+// throughput. The kernel may therefore cache the attributes when no write(2) can follow: see
+// [tier.File.OnlySentBy].
 //
-// Each request after which one can come ends the lease before it is answered: an open for writing and a SETATTR by askBeforeWrite, the removal of
-// a segment by segmentRemoved.
+// Every request that could lead to a write revokes the lease before it is answered. forceGetAttr
+// does that for an open for writing and for a SETATTR, and segmentRemoved for the removal of a
+// segment.
 type attrLeases struct {
-	mu    sync.Mutex          // held while leases are revoked, so that nobody answers before that is done
-	nodes map[uint64]struct{} // guarded by mu: numbers of the inodes that may have a lease
+	mu    sync.Mutex          // held during a revocation, so that no request is answered before it ends
+	nodes map[uint64]struct{} // guarded by mu; numbers of the inodes that may have a lease
 }
 
-// lease reports whether the kernel may cache the attributes of a remote file that thread tid asks for.
+// lease reports whether the kernel may cache the attributes of a remote file that thread tid has
+// requested.
 func (f *fileSystem) lease(n *node, tid uint32) bool {
 	if f.notify == nil || !f.mustRecall(n) || f.full() || f.aborts.Pending(n.id) {
 		return false
 	}
-	// The lease is noted before it is decided. If it is revoked in between, the kernel ignores the attributes in the answer.
+	// Record the lease before deciding whether to grant it. If it is revoked in between, the kernel
+	// ignores the attributes in the reply.
 	l := &f.leases
 	l.mu.Lock()
 	if l.nodes == nil || len(l.nodes) >= maxLeases {
@@ -42,7 +48,8 @@ func (f *fileSystem) lease(n *node, tid uint32) bool {
 	return n.file.OnlySentBy(tid)
 }
 
-// segmentRemoved revokes all leases if a name that was removed or renamed is a segment's: the segment before it may be the active one now.
+// segmentRemoved revokes all leases if the removed or renamed name belongs to a segment, because
+// the previous segment may now be the active segment.
 func (f *fileSystem) segmentRemoved(name string) {
 	if f.notify == nil || !strings.HasSuffix(name, source.LogSuffix) {
 		return
@@ -52,7 +59,8 @@ func (f *fileSystem) segmentRemoved(name string) {
 	f.leases.revoke(f.notify.kernel)
 }
 
-// revoke makes the kernel drop all attributes that it has under a lease. The caller holds mu.
+// revoke invalidates all attributes that the kernel has cached under a lease. The caller must hold
+// mu.
 func (l *attrLeases) revoke(k kernel) {
 	for id := range l.nodes {
 		k.InodeNotify(id, attributes, 0) // an error means that the kernel has forgotten the inode

@@ -12,27 +12,30 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// limitPoll is how often the limit is checked, roomPoll how often if it depends on the memory that is left.
+// limitPoll is how often the dirty page limit is checked. headroomPoll replaces it if the limit
+// depends on free memory.
 const (
 	limitPoll = 10 * time.Second
 	roomPoll  = time.Second
 )
 
-// dirtyLimit limits the bytes that the kernel has gathered for a mount and not sent yet. The kernel stores the limit as a share of the memory that
-// could be page cache, so it moves when programs take and free memory, and has to be set again.
+// dirtyLimit limits the size of a mount's dirty pages in the kernel's write-back cache. The kernel
+// stores the limit as a share of the memory that is available for the page cache. The effective
+// limit therefore drifts as programs allocate and free memory, and has to be set again.
 //
-// The kernel gives a writer only a part of the limit, by how much of all recent writes on the machine went to this mount. A broker that appends slowly
-// beside a busy disk would be stopped for 200 ms now and then, because its part is smaller than what it has written. So the minimum is set to the same
-// value as the maximum.
+// The kernel grants a mount only part of the limit, in proportion to the mount's share of all
+// recent writes on the machine. A broker that appends slowly while another disk is busy would
+// occasionally be throttled for 200 ms, because its part is smaller than its dirty data. The
+// minimum is therefore set to the same value as the maximum.
 type dirtyLimit struct {
 	device string       // as in /proc/self/mountinfo
-	most   int64        // bytes; 0 keeps the kernel's own limit. So does a kernel without HasDirtyLimit
-	room   func() int64 // for how many bytes there is memory now; nil: always for most
+	most   int64        // in bytes; the kernel's default applies if 0, or without HasDirtyLimit
+	room   func() int64 // returns the bytes that currently fit in memory; nil if only maxBytes applies
 
-	changed <-chan struct{} // receives when room may have changed abruptly
+	changed <-chan struct{} // signals that headroom may have changed abruptly
 }
 
-// bytes returns the limit that is to hold now.
+// bytes returns the limit that should apply now.
 func (l dirtyLimit) bytes() int64 {
 	if l.most <= 0 || l.room == nil {
 		return l.most
@@ -40,7 +43,8 @@ func (l dirtyLimit) bytes() int64 {
 	return min(l.most, max(l.room(), leastLimit))
 }
 
-// leastLimit is the lowest limit in bytes, however little memory there is: two WRITEs of the largest size.
+// minDirtyLimit is the lowest limit in bytes, however little memory is free. It allows two WRITEs
+// of the maximum size.
 const leastLimit = 2 << 20
 
 func (l dirtyLimit) file(name string) string { return "/sys/class/bdi/" + l.device + "/" + name }
@@ -71,11 +75,12 @@ func (l dirtyLimit) set() error {
 	return nil
 }
 
-// errNoMinimum means that the kernel took the maximum but refused the minimum, because the minimums of all mounts would be too much: writers may be
-// slowed before the limit.
+// errNoMinimum means that the kernel accepted the maximum but rejected the minimum, because the sum
+// of all mounts' minimums would be too large. Writers may then be throttled before they reach the
+// limit.
 var errNoMinimum = errors.New("the kernel may throttle writers briefly before they reach the dirty page limit")
 
-// keep sets the limit again if it is off by more than a 16th.
+// refresh sets the limit again if it has drifted by more than a sixteenth.
 func (l dirtyLimit) keep() error {
 	bytes := l.bytes()
 	if bytes <= 0 || !HasDirtyLimit() {
@@ -93,17 +98,20 @@ func (l dirtyLimit) keep() error {
 	return nil
 }
 
-// ownPercent is how much of all dirty memory the kernel itself allows a FUSE mount, in percent.
+// defaultDirtyPercent is the percentage of all dirty memory that the kernel allows a FUSE mount by
+// default.
 const ownPercent = 1
 
-// HasDirtyLimit reports whether the kernel takes a limit in bytes for what it gathers for a mount (Linux 6.8 and later).
+// HasDirtyLimit reports whether the kernel accepts a limit in bytes on a mount's dirty pages (Linux
+// 6.8 and later).
 func HasDirtyLimit() bool {
 	limits, err := filepath.Glob("/sys/class/bdi/*/max_bytes")
 	return err == nil && len(limits) > 0
 }
 
-// OwnDirtyLimit returns how many bytes the kernel gathers for a FUSE mount if it takes no other limit: 1 % of the memory that may be dirty, which is
-// vm.dirty_bytes, or vm.dirty_ratio percent of the memory that is available.
+// OwnDirtyLimit returns the kernel's default limit on the dirty pages of a FUSE mount, in bytes.
+// That is 1 % of the system-wide limit, which is vm.dirty_bytes, or vm.dirty_ratio percent of the
+// memory.
 func OwnDirtyLimit() (int64, error) {
 	var info unix.Sysinfo_t
 	if err := unix.Sysinfo(&info); err != nil {

@@ -13,12 +13,13 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// A listing holds the names of an open directory as they were when it was last read from its start: "." and "..", then the visible names in the order
-// of their offsets. The offset of a name depends only on the name. So if another daemon reads the directory again and goes on at an offset, each name
-// that was there all the time is returned exactly once.
+// A listing is a snapshot of an open directory from when it was last read from the start. It
+// contains "." and "..", followed by the visible names in the order of their offsets. The offset of
+// a name depends only on the name. If another daemon reads the directory again and continues at an
+// offset, each name that existed throughout is therefore returned exactly once.
 type listing struct {
 	mu    sync.Mutex
-	names []listed // guarded by mu; nil before the first read. The elements never change.
+	names []listed // guarded by mu; nil before the first read; the elements are immutable
 }
 
 type listed struct {
@@ -30,8 +31,9 @@ func (e listed) dirent() fuse.DirEntry {
 	return fuse.DirEntry{Name: e.Name, Ino: e.Ino, Mode: e.Type, Off: e.off}
 }
 
-// Offsets of "." and "..", and the form of the others: 56 bits of the name's hash, which are never 0, above 7 bits that count the names with the same
-// hash. That makes 63 bits, as seekdir(3) needs.
+// "." and ".." have fixed offsets. Every other offset consists of 56 bits of the name's hash, which
+// are never all 0, followed by 7 bits that number the names with the same hash. That makes 63 bits,
+// as seekdir(3) requires.
 const (
 	dotOffset    = 1
 	dotDotOffset = 2
@@ -40,7 +42,8 @@ const (
 
 func isDots(name string) bool { return name == "." || name == ".." }
 
-// list returns the names of an open directory behind an offset. Offset 0 reads the directory again.
+// list returns the entries of an open directory after an offset. Offset 0 reads the directory
+// again.
 func (f *fileSystem) list(o *openFile, off uint64) ([]listed, error) {
 	l := &o.listing
 	l.mu.Lock()
@@ -65,7 +68,7 @@ func (f *fileSystem) readNames(o *openFile) ([]listed, error) {
 		return nil, err
 	}
 	self, err := inodeNumber(o.fd, ".")
-	up := self // ".." of the root: what is above the source is not shown
+	up := self // the root's ".." is the root, which hides the backing directory's parent
 	if err == nil && !o.node.isRoot() {
 		up, err = inodeNumber(o.fd, "..")
 	}
@@ -77,15 +80,17 @@ func (f *fileSystem) readNames(o *openFile) ([]listed, error) {
 		listed{tier.ListEntry{Name: "..", Type: unix.S_IFDIR, Ino: up}, dotDotOffset}), nil
 }
 
-// inodeNumber returns that of a name in a directory. Where the mount covers its source, ".." of a partition is the root of the mount. The flag keeps
-// the kernel from asking this daemon about it: a daemon that is killed while it waits for itself never ends, and so gets no successor.
+// inodeNumber returns the inode number of a name in a directory. If the mount covers its backing
+// directory, ".." of a partition is the root of the mount. AT_STATX_DONT_SYNC keeps the kernel from
+// sending a request to this daemon in that case. A daemon that is killed while it waits for itself
+// never exits, and so is never replaced.
 func inodeNumber(dir int, name string) (uint64, error) {
 	var st unix.Statx_t
 	err := unix.Statx(dir, name, unix.AT_SYMLINK_NOFOLLOW|unix.AT_STATX_DONT_SYNC, unix.STATX_INO, &st)
 	return st.Ino, err
 }
 
-// inOrder computes the offsets of names and sorts the names by them.
+// assignOffsets computes the offset of each name, and returns the entries sorted by offset.
 func inOrder(names []tier.ListEntry, hash func(string) uint64) []listed {
 	out := make([]listed, len(names))
 	for i, e := range names {
@@ -98,7 +103,7 @@ func inOrder(names []tier.ListEntry, hash func(string) uint64) []listed {
 		return strings.Compare(a.Name, b.Name)
 	})
 	for i := 1; i < len(out); i++ {
-		if out[i].off <= out[i-1].off { // the same hash
+		if out[i].off <= out[i-1].off { // hash collision
 			out[i].off = out[i-1].off + 1
 		}
 	}

@@ -5,16 +5,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// listingFlags returns the flags for a directory that was just opened. They say whether the handle may use the listing that the kernel has cached, and
-// fill it. A broker that starts lists each partition six times.
+// listingFlags returns the open flags for a directory that was just opened. They determine whether
+// the handle may use and fill the kernel's cached listing. The cache matters because a broker lists
+// each partition six times during startup.
 //
-// The kernel drops a cached listing when a name in it changes through the mount. Three cases are left to this function:
+// The kernel invalidates a cached listing when a name in it changes through the mount. This
+// function handles the three remaining cases:
 //
-//   - A handle answers from the names that it read at its start. If two filled the cache at once, the older one could add its names to those of
-//     the newer one. So only a directory's sole handle uses the cache.
-//   - Package tier plants partitions in the root, and takes them back. So the root is never cached.
-//   - A request that failed may have changed a name all the same. So the listing is dropped if the directory below has changed since it was cached.
-//     That takes a notification: Linux 6.9 to early 6.12 keeps the listing even without FOPEN_KEEP_CACHE.
+//   - A handle serves the snapshot that it took at its first read. If two handles filled the cache
+//     concurrently, the older snapshot could be mixed into the newer one. A handle therefore uses
+//     the cache only if it is the directory's only handle.
+//   - Package tier adds and removes seeded partitions in the root, so the root is never cached.
+//   - A failed request may still have changed a name. The listing is therefore invalidated if the
+//     backing directory has changed since it was cached. That needs a notification, because Linux
+//     6.9 to early 6.12 keeps the listing even without FOPEN_KEEP_CACHE.
 func (f *fileSystem) listingFlags(o *openFile) uint32 {
 	n := o.node
 	var st unix.Stat_t
@@ -25,7 +29,8 @@ func (f *fileSystem) listingFlags(o *openFile) uint32 {
 		return fuse.FOPEN_KEEP_CACHE
 	}
 	if changed := st.Ctim.Nano(); n.listedCtime.Load() != changed {
-		// The notification waits for page locks. No reader has one, because this handle is the only one.
+		// The notification waits for page locks. No reader holds any, because this is the only
+		// handle.
 		if f.notify == nil || !f.notify.kernel.InodeNotify(n.id, 0, 0).Ok() {
 			return 0
 		}

@@ -20,25 +20,35 @@ const (
 	// maxRequest is the largest READ and WRITE in bytes, the kernel's default limit.
 	maxRequest = 1 << 20
 
-	// maxBackground is how many read-ahead requests the kernel may have open. With its default of 12, 12 cold reads would block all warm ones.
+	// maxBackground is the number of read-ahead requests that the kernel may have in flight. With
+	// the default of 12, 12 cold reads would block all warm reads.
 	maxBackground = 1024
 )
 
-// wantedFlags are the FUSE features that every mount asks for, besides go-fuse's own.
+// wantedFlags are the FUSE features that every mount requests in addition to go-fuse's defaults:
 //
-// CAP_HANDLE_KILLPRIV_V2: tierfs clears set-id bits, so that the kernel need not read security.capability before each write(2).
-// CAP_READDIRPLUS_AUTO: READDIRPLUS is sent only if the reader of a directory uses attributes.
-// CAP_ALLOW_IDMAP, with [Options].noIDMap unset: the mount can be shown with other owners, as a pod with a user namespace of its own needs it. Then only
-// requests that create something have the caller's ids.
-// CAP_ASYNC_DIO, with [Options].noAsyncDirect unset: reads with O_DIRECT that a thread has queued are sent at once, not one after the other.
-// CAP_EXPLICIT_INVAL_DATA: a new mtime does not make the kernel drop the pages of a file.
+//   - With CAP_HANDLE_KILLPRIV_V2, tierfs clears set-id bits, so the kernel need not read
+//     security.capability before each write(2).
+//   - With CAP_READDIRPLUS_AUTO, the kernel sends READDIRPLUS only if the reader of a directory
+//     uses the attributes.
+//   - With CAP_EXPLICIT_INVAL_DATA, a new mtime does not invalidate the cached pages of a file.
+//
+// Two more features are requested unless [Options].noIDMap or [Options].noAsyncDirect is set:
+//
+//   - CAP_ALLOW_IDMAP permits idmapped mounts, which a pod with its own user namespace needs. Only
+//     requests that create an inode then carry the caller's ids.
+//   - With CAP_ASYNC_DIO, the kernel sends a thread's queued O_DIRECT reads concurrently instead of
+//     one at a time.
 const wantedFlags = fuse.CAP_HANDLE_KILLPRIV_V2 | fuse.CAP_READDIRPLUS_AUTO | fuse.CAP_EXPLICIT_INVAL_DATA
 
-// unwantedFlags are features that are refused. With passthrough the kernel would hold the inode below open, and an eviction would free nothing. The
-// others are for file systems that answer ENOSYS to an open.
+// unwantedFlags are the FUSE features that tierfs declines. With passthrough, the kernel reads an
+// open file directly from its backing inode, and that cannot be revoked, so tierfs could not evict
+// a segment that the broker has open. Passthrough also excludes the write-back cache. The other two
+// features are for file systems that return ENOSYS for an open.
 const unwantedFlags = fuse.CAP_PASSTHROUGH | fuse.CAP_NO_OPEN_SUPPORT | fuse.CAP_NO_OPENDIR_SUPPORT
 
-// mountFuse opens /dev/fuse and mounts it. go-fuse's own mount would let every child of the daemon inherit the descriptor.
+// mountFuse opens /dev/fuse and mounts it. go-fuse's mount function is not used, because it would
+// let every child of the daemon inherit the descriptor.
 func mountFuse(opt Options) (fd int, err error) {
 	fd, err = unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -57,7 +67,8 @@ func mountFuse(opt Options) (fd int, err error) {
 	return fd, nil
 }
 
-// attach mounts the file system of a descriptor of /dev/fuse. If that is mounted elsewhere too, this is another mount of the same file system.
+// attach mounts the file system of a /dev/fuse descriptor. If the file system is already mounted
+// elsewhere, attach adds another mount of it.
 func attach(fd int, source, point string) error {
 	data := fmt.Sprintf("fd=%d,rootmode=%o,user_id=0,group_id=0,default_permissions,allow_other,max_read=%d",
 		fd, unix.S_IFDIR, maxRequest)
@@ -67,7 +78,8 @@ func attach(fd int, source, point string) error {
 	return nil
 }
 
-// remedyOf says what to do if this machine or container does not let anybody mount; "" for other errors.
+// mountHint returns advice for an error that means that this machine or container does not allow
+// FUSE mounts. It returns "" for other errors.
 func remedyOf(err error) string {
 	switch {
 	case errors.Is(err, unix.ENOENT), errors.Is(err, unix.ENODEV), errors.Is(err, unix.ENXIO):
@@ -79,7 +91,8 @@ func remedyOf(err error) string {
 	return ""
 }
 
-// wantedFeatures returns the features that the mount asks for besides those of go-fuse's options.
+// wantedFeatures returns the features that the mount requests in addition to those implied by
+// go-fuse's options.
 func wantedFeatures(opt Options) uint64 {
 	flags := uint64(wantedFlags)
 	if !opt.NoResend {
@@ -97,9 +110,10 @@ func wantedFeatures(opt Options) uint64 {
 	return flags
 }
 
-// mountOptions returns go-fuse's options for the protocol. Those that only go-fuse's own mount would use are left out.
+// mountOptions returns go-fuse's protocol options. It omits the options that only go-fuse's mount
+// function uses.
 func mountOptions(opt Options) *fuse.MountOptions {
-	var onPanic func(any) fuse.Status // nil: answer EIO, and go on
+	var onPanic func(any) fuse.Status // if nil, go-fuse replies with EIO and continues
 	if opt.keepsRequests() {
 		onPanic = crashOn
 	}
@@ -109,9 +123,9 @@ func mountOptions(opt Options) *fuse.MountOptions {
 		CongestionThreshold:      maxBackground,
 		MaxWrite:                 maxRequest,
 		ExplicitDataCacheControl: true,
-		EnableLocks:              false,        // the kernel keeps flock, fcntl and OFD locks itself
-		EnableSymlinkCaching:     true,         // a symlink below never changes its target
-		IDMappedMount:            !opt.noIDMap, // go-fuse asks for CAP_ALLOW_IDMAP by this alone
+		EnableLocks:              false,        // the kernel handles flock, fcntl and OFD locks itself
+		EnableSymlinkCaching:     true,         // a backing symlink never changes its target
+		IDMappedMount:            !opt.noIDMap, // the only way to make go-fuse request CAP_ALLOW_IDMAP
 		ExtraCapabilities:        wantedFeatures(opt),
 		DisabledCapabilities:     unwantedFlags,
 		PanicHandler:             onPanic,

@@ -12,7 +12,7 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Create makes a regular file and opens it.
+// Create creates and opens a regular file.
 func (f *fileSystem) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
 	defer f.answered(metrics.OpCreate, time.Now())
 	if code, ok := f.createdBefore(&in.InHeader, out); ok {
@@ -36,7 +36,8 @@ func (f *fileSystem) Create(cancel <-chan struct{}, in *fuse.CreateIn, name stri
 	})
 }
 
-// makeIn calls do with the directory in which a request makes an inode, unless the volume is full.
+// createIn calls do with the directory in which a request creates an inode, unless the request is
+// refused because the volume is full.
 func (f *fileSystem) makeIn(in *fuse.InHeader, do func(parent *node, dir tier.Dir) fuse.Status) fuse.Status {
 	if f.noRoom(in) {
 		return f.fullStatus()
@@ -49,7 +50,8 @@ func (f *fileSystem) makeIn(in *fuse.InHeader, do func(parent *node, dir tier.Di
 	return do(parent, dir)
 }
 
-// answerCreate makes a handle for fd, which it takes over, and fills the answer. If it fails, it undoes the lookup of n.
+// finishCreate creates a handle that takes ownership of fd, and fills in the reply. If it fails, it
+// undoes the lookup of n.
 func (f *fileSystem) answerCreate(n *node, fd int, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
 	o, err := f.addHandle(n, fd, in.Flags, in.Unique)
 	if err != nil {
@@ -63,8 +65,9 @@ func (f *fileSystem) answerCreate(n *node, fd int, in *fuse.CreateIn, out *fuse.
 	return fuse.OK
 }
 
-// openExisting is Create for a name that exists. The kernel looks a name up before it sends a CREATE, so that is a repeated request, or the name is new
-// since the lookup. With O_EXCL only a repeated request is answered with the file.
+// openExisting handles a CREATE for a name that exists. The kernel looks a name up before it sends
+// a CREATE, so either the request is a replay, or the name has appeared since the lookup. With
+// O_EXCL, only a replayed request succeeds.
 func (f *fileSystem) openExisting(dir tier.Dir, name string, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
 	n, err := f.lookup(dir, name, &out.EntryOut)
 	if err != nil {
@@ -86,7 +89,7 @@ func (f *fileSystem) openExisting(dir tier.Dir, name string, in *fuse.CreateIn, 
 	return code
 }
 
-// create makes a regular file that belongs to owner. The caller owns fd.
+// create creates a regular file that belongs to owner. The caller owns the returned descriptor.
 func (f *fileSystem) create(dir tier.Dir, name string, flags, mode uint32, owner fuse.Owner, out *fuse.EntryOut) (*node, int, error) {
 	fd, e, err := f.volume.Create(dir, name, flagsBelow(flags), mode&0o7777)
 	if err != nil {
@@ -106,8 +109,10 @@ func (f *fileSystem) create(dir tier.Dir, name string, flags, mode uint32, owner
 	return n, fd, nil
 }
 
-// own sets owner and mode of a new inode, which nobody else can see yet, and returns its attributes. The daemon made it as root. The creator's umask is
-// in mode. In a directory with the set-group-id bit the inode gets the directory's group.
+// setOwnerAndMode sets the owner and mode of a new inode, and returns its attributes. The daemon
+// has created the inode as root, and no other process can see it yet. The creator's umask has
+// already been applied to mode. In a directory with the set-group-id bit, the inode gets the
+// directory's group.
 func (f *fileSystem) own(dir tier.Dir, fd int, mode uint32, owner fuse.Owner) (unix.Stat_t, error) {
 	group, setgid, err := f.groupOf(dir)
 	if err != nil {
@@ -126,7 +131,7 @@ func (f *fileSystem) own(dir tier.Dir, fd int, mode uint32, owner fuse.Owner) (u
 	if st.Uid == owner.Uid && st.Gid == owner.Gid && st.Mode&0o7777 == mode&0o7777 {
 		return st, nil
 	}
-	// In this order: a change of owner clears set-id bits.
+	// Change the owner before the mode, because a change of owner clears the set-id bits.
 	if err := unix.Fchownat(fd, "", int(owner.Uid), int(owner.Gid), unix.AT_EMPTY_PATH); err != nil {
 		return st, err
 	}
@@ -139,7 +144,8 @@ func (f *fileSystem) own(dir tier.Dir, fd int, mode uint32, owner fuse.Owner) (u
 	return st, err
 }
 
-// groupOf returns the group of a directory. setgid means that new inodes in the directory get that group.
+// groupOf returns the group of a directory. setgid is set if new inodes in the directory inherit
+// that group.
 func (f *fileSystem) groupOf(dir tier.Dir) (group uint32, setgid bool, err error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(dir.FD, &st); err != nil {
@@ -151,7 +157,7 @@ func (f *fileSystem) groupOf(dir tier.Dir) (group uint32, setgid bool, err error
 	return st.Gid, st.Mode&unix.S_ISGID != 0, nil
 }
 
-// Mkdir makes a directory.
+// Mkdir creates a directory.
 func (f *fileSystem) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
 	defer f.answered(metrics.OpMkdir, time.Now())
 	return f.make("mkdir", &in.InHeader, name, in.Mode, out, maker{
@@ -163,7 +169,7 @@ func (f *fileSystem) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string
 	})
 }
 
-// Symlink makes a symlink.
+// Symlink creates a symlink.
 func (f *fileSystem) Symlink(_ <-chan struct{}, in *fuse.InHeader, target, name string, out *fuse.EntryOut) fuse.Status {
 	defer f.answered(metrics.OpSymlink, time.Now())
 	return f.make("symlink", in, name, 0, out, maker{
@@ -177,8 +183,8 @@ func (f *fileSystem) Symlink(_ <-chan struct{}, in *fuse.InHeader, target, name 
 	})
 }
 
-// Mknod makes a file of any type. The kernel has checked that the caller may make
-// devices; on the mount they cannot be opened (MS_NODEV).
+// Mknod creates a file of any type. The kernel has checked that the caller may create devices.
+// Devices on the mount cannot be opened (MS_NODEV).
 func (f *fileSystem) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
 	defer f.answered(metrics.OpMknod, time.Now())
 	if format := in.Mode & unix.S_IFMT; format == unix.S_IFREG || format == 0 {
@@ -207,14 +213,14 @@ func (f *fileSystem) mknodRegular(in *fuse.MknodIn, name string, out *fuse.Entry
 	})
 }
 
-// maker makes one kind of inode under a name.
+// A maker creates one kind of inode under a name.
 type maker struct {
 	do   func(dir int) error
 	undo func(dir int)
-	made func(dir int, st *unix.Stat_t) bool // reports whether the existing inode is what do makes
+	made func(dir int, st *unix.Stat_t) bool // reports whether an existing inode is what do would create
 }
 
-// make makes an inode that is no regular file.
+// make creates an inode other than a regular file.
 func (f *fileSystem) make(op string, in *fuse.InHeader, name string, mode uint32, out *fuse.EntryOut, m maker) fuse.Status {
 	return f.makeIn(in, func(parent *node, dir tier.Dir) fuse.Status {
 		if f.volume.Reserves(dir, name) {
@@ -238,7 +244,8 @@ func (f *fileSystem) make(op string, in *fuse.InHeader, name string, mode uint32
 	})
 }
 
-// enterNew sets owner and mode of a new inode and describes it in out.
+// addNewEntry sets the owner and mode of a new inode, counts a lookup of it, and describes it in
+// out.
 func (f *fileSystem) enterNew(dir tier.Dir, name string, mode uint32, owner fuse.Owner, out *fuse.EntryOut) error {
 	fd, err := unix.Openat(dir.FD, name, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -257,7 +264,7 @@ func (f *fileSystem) enterNew(dir tier.Dir, name string, mode uint32, owner fuse
 	return err
 }
 
-// Link gives an inode another name, or its first one after O_TMPFILE.
+// Link creates a hard link to an inode, which may be its first name after O_TMPFILE.
 func (f *fileSystem) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
 	defer f.answered(metrics.OpLink, time.Now())
 	n := f.inodes.get(in.Oldnodeid)
@@ -298,14 +305,15 @@ func (f *fileSystem) link(n *node, dir tier.Dir, name string) (tier.Entry, error
 	return f.volume.Lookup(dir, name)
 }
 
-// Tmpfile makes a regular file without a name and opens it.
+// Tmpfile creates and opens an unnamed regular file.
 func (f *fileSystem) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
 	defer f.answered(metrics.OpCreate, time.Now())
 	if code, ok := f.createdBefore(&in.InHeader, out); ok {
 		return code
 	}
 	return f.makeIn(&in.InHeader, func(parent *node, dir tier.Dir) fuse.Status {
-		flags := flagsBelow(in.Flags) | unix.O_TMPFILE | int(in.Flags)&unix.O_EXCL // with O_EXCL it can never get a name
+		// O_EXCL forbids linking it later
+		flags := flagsBelow(in.Flags) | unix.O_TMPFILE | int(in.Flags)&unix.O_EXCL
 		fd, err := unix.Openat(dir.FD, ".", flags, in.Mode&0o7777)
 		if err != nil {
 			return f.status("tmpfile", parent, err)
@@ -315,12 +323,12 @@ func (f *fileSystem) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.Cre
 			_ = unix.Close(fd)
 			return f.status("tmpfile", parent, err)
 		}
-		f.keepNode(n) // without a name, only a descriptor keeps the inode alive
+		f.keepNode(n) // only a descriptor keeps an unnamed inode alive
 		return f.answerCreate(n, fd, in, out)
 	})
 }
 
-// enterNameless is enterNew for a file without a name.
+// addTmpfileEntry is like addNewEntry, for an unnamed file.
 func (f *fileSystem) enterNameless(dir tier.Dir, fd int, in *fuse.CreateIn, out *fuse.EntryOut) (*node, error) {
 	st, err := f.own(dir, fd, in.Mode, in.Owner)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Lookup finds a name in a directory. The kernel also caches that a name is missing.
+// Lookup looks up a name in a directory. The kernel also caches negative results.
 func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
 	defer f.answered(metrics.OpLookup, time.Now())
 	parent, dir, l, code := f.directory(in.NodeId)
@@ -30,7 +30,7 @@ func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, o
 	return f.status("lookup", parent, err)
 }
 
-// lookup returns the node of a name, counts one lookup of it, and describes it in out.
+// lookup returns the node of a name, increments its lookup count, and describes it in out.
 func (f *fileSystem) lookup(dir tier.Dir, name string, out *fuse.EntryOut) (*node, error) {
 	e, err := f.volume.Lookup(dir, name)
 	if err != nil {
@@ -39,9 +39,10 @@ func (f *fileSystem) lookup(dir tier.Dir, name string, out *fuse.EntryOut) (*nod
 	return f.enter(e, out)
 }
 
-// enter is lookup for an entry that the caller has. It takes over the reference to e.File.
+// addEntry is like lookup, for an entry that the caller already has. It takes ownership of the
+// reference to e.File.
 func (f *fileSystem) enter(e tier.Entry, out *fuse.EntryOut) (*node, error) {
-	if e.Stat.Dev != f.rootDev { // another file system is mounted there, which file handles of the source do not reach
+	if e.Stat.Dev != f.rootDev { // another file system, which the backing file handles cannot reach
 		if e.File != nil {
 			e.File.Release()
 		}
@@ -52,7 +53,7 @@ func (f *fileSystem) enter(e tier.Entry, out *fuse.EntryOut) (*node, error) {
 		return nil, err
 	}
 	fillEntry(n, &e.Stat, out)
-	if f.volume.Unopened(n.handle) { // it may be taken back
+	if f.volume.Unopened(n.handle) { // a seeded partition that no broker has opened may be removed again
 		out.SetEntryTimeout(0)
 	}
 	if f.paced(n) {
@@ -69,7 +70,7 @@ func fillEntry(n *node, st *unix.Stat_t, out *fuse.EntryOut) {
 	out.SetAttrTimeout(cacheTime)
 }
 
-// Forget subtracts lookups of an inode.
+// Forget decreases the lookup count of an inode.
 func (f *fileSystem) Forget(id, count uint64) {
 	defer f.answered(metrics.OpForget, time.Now())
 	f.inodes.forget(id, count)
@@ -101,7 +102,7 @@ func (f *fileSystem) Access(_ <-chan struct{}, _ *fuse.AccessIn) fuse.Status {
 	return fuse.OK
 }
 
-// StatFs describes the file system below.
+// StatFs returns the statistics of the backing file system.
 func (f *fileSystem) StatFs(_ <-chan struct{}, in *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
 	defer f.answered(metrics.OpStatFs, time.Now())
 	var st unix.Statfs_t

@@ -8,27 +8,29 @@ import (
 	"github.com/tierfs/tierfs/handle"
 )
 
-// attributes is the offset in a notification that means only the attributes of an inode, not its pages.
+// attrsOnly is the notification offset that invalidates only the attributes of an inode, and not
+// its pages.
 const attributes = -1
 
-// A notifier tells the kernel which cached attributes and names are stale: those that changed below, and those that a failed request may have changed
-// in part. It also makes the kernel drop inodes when that knows too many (see prune.go). It has a goroutine of its own, because a notification may have to
-// wait in the kernel.
+// A notifier invalidates attributes and names in the kernel's cache that have changed in the
+// backing directory, or that a failed request may have partly changed. It also makes the kernel
+// drop inodes when there are too many (see prune.go). It runs in its own goroutine, because a
+// notification may block in the kernel.
 type notifier struct {
 	inodes *inodeTable
 	kernel kernel
 
-	wake  chan struct{} // cap 1
+	wake  chan struct{} // capacity 1
 	quit  chan struct{}
 	ended chan struct{}
 
 	mu         sync.Mutex
-	pending    map[handle.Handle]struct{} // guarded by mu: inodes whose attributes are stale
-	namesStale bool                       // guarded by mu: names may be stale
-	waiting    []chan struct{}            // guarded by mu: closed when the kernel was told all of the above
+	pending    map[handle.Handle]struct{} // guarded by mu; inodes whose attributes are stale
+	namesStale bool                       // guarded by mu; set if names may be stale
+	waiting    []chan struct{}            // guarded by mu; closed once the notifications above are sent
 }
 
-// kernel is what a notifier needs of a device.
+// kernel is the part of a device that a notifier uses.
 type kernel interface {
 	InodeNotify(node uint64, off, length int64) fuse.Status
 	EpochNotify() fuse.Status
@@ -46,7 +48,7 @@ func newNotifier(inodes *inodeTable, kernel kernel) *notifier {
 	}
 }
 
-// changed notes that the attributes of an inode are stale. It does not wait.
+// changed records that the attributes of an inode are stale. It does not block.
 func (n *notifier) changed(h handle.Handle) {
 	n.mu.Lock()
 	n.pending[h] = struct{}{}
@@ -54,8 +56,8 @@ func (n *notifier) changed(h handle.Handle) {
 	n.wakeUp()
 }
 
-// dropAttributes is changed, but returns when the kernel has dropped the attributes. It reports false if the notifier has ended. Handlers of requests
-// must not call it.
+// dropAttributes is like changed, but waits until the kernel has invalidated the attributes. It
+// returns false if the notifier has stopped. Request handlers must not call it.
 func (n *notifier) dropAttributes(h handle.Handle) bool {
 	told := make(chan struct{})
 	n.mu.Lock()
@@ -71,7 +73,7 @@ func (n *notifier) dropAttributes(h handle.Handle) bool {
 	}
 }
 
-// namesChanged notes that names are stale. It does not wait.
+// namesChanged records that cached names are stale. It does not block.
 func (n *notifier) namesChanged() {
 	n.mu.Lock()
 	n.namesStale = true
@@ -94,8 +96,9 @@ func (n *notifier) take() (inodes map[handle.Handle]struct{}, names bool, waitin
 	return inodes, names, waiting
 }
 
-// run sends the notifications until stop. Their errors have no consequence: the kernel has just forgotten the inode, the mount is gone, or the kernel
-// is too old for EpochNotify and uses stale names for cacheTime at most.
+// run sends notifications until stop is called. It ignores their errors, which mean that the kernel
+// has just forgotten the inode, that the file system was unmounted, or that the kernel is too old
+// for EpochNotify and will use stale names for at most cacheTimeout.
 func (n *notifier) run() {
 	defer close(n.ended)
 	for {
@@ -124,15 +127,16 @@ func (n *notifier) run() {
 	}
 }
 
-// refreshAttributes makes the kernel drop the attributes of an inode, because a failed request may have changed some.
+// refreshAttributes invalidates the cached attributes of an inode, which a failed request may have
+// changed.
 func (f *fileSystem) refreshAttributes(n *node) {
 	if f.notify != nil {
 		f.notify.changed(n.handle)
 	}
 }
 
-// refreshNames makes the kernel look up every name again, because a failed request may have changed one. What is mounted on a directory of the mount is
-// detached by that.
+// refreshNames makes the kernel look up every name again, because a failed request may have changed
+// a name. As a side effect, the kernel detaches any file system that is mounted inside the mount.
 func (f *fileSystem) refreshNames() {
 	if f.notify != nil {
 		f.notify.namesChanged()

@@ -6,10 +6,10 @@ import (
 	"strconv"
 )
 
-// operations says how a log line describes each operation, by its code in the kernel's linux/fuse.h.
+// operations describes each operation for log lines. It is indexed by the opcode in linux/fuse.h.
 var operations = [...]struct {
 	name   string
-	ranged bool // the request has an offset and a size, where a READ has them
+	ranged bool // the request has an offset and a size, in the same position as a READ
 	named  bool // the request ends with a name in a directory
 }{
 	1: {"lookup", false, true}, 3: {name: "getattr"}, 4: {name: "setattr"}, 5: {name: "readlink"}, 6: {"symlink", false, true}, 8: {"mknod", false, true},
@@ -21,11 +21,11 @@ var operations = [...]struct {
 	47: {name: "copy_file_range"}, 51: {name: "tmpfile"}, 52: {name: "statx"},
 }
 
-// describe returns attributes of a log line about a request. pathOf returns the path of an inode.
+// describe returns the log attributes that describe a request. pathOf returns the path of an inode.
 func (m message) describe(pathOf func(node uint64) string) []any {
 	code := int(m.opcode())
 	op := operations[min(code, len(operations)-1)]
-	caller, _ := statusOf(m.pid()) // an error means that the caller is gone, or is the kernel
+	caller, _ := statusOf(m.pid()) // fails if the caller has exited or is the kernel
 	what := []any{"operation", cmp.Or(op.name, strconv.Itoa(code)), "file", pathOf(m.node()), "pid", m.pid(), "program", caller["Name"]}
 	if op.ranged {
 		r := m.byteRange()
@@ -33,7 +33,8 @@ func (m message) describe(pathOf func(node uint64) string) []any {
 	}
 	if op.named {
 		names := bytes.TrimRight(m, "\x00")
-		what = append(what, "name", string(names[bytes.LastIndexByte(names, 0)+1:])) // the new one, if there are two
+		// the new name, if there are two
+		what = append(what, "name", string(names[bytes.LastIndexByte(names, 0)+1:]))
 	}
 	return what
 }

@@ -2,16 +2,18 @@ package fs
 
 import "github.com/hanwen/go-fuse/v2/fuse"
 
-// A partition that the broker moves here from another log directory is copied no faster than the disk allows: see [tier.File.Pace]. Where the kernel
-// gathers writes, the delay must come before it takes them. So the kernel may not cache the attributes of such a segment: it then asks for them by a
-// GETATTR before each write(2).
+// When the broker moves a partition here from another log directory, its writes are throttled so
+// that the disk does not fill up: see [tier.File.Pace]. With the write-back cache, the delay must
+// happen before the kernel accepts the data. The kernel is therefore not allowed to cache the
+// attributes of such a segment, which makes it send a GETATTR before each write(2).
 
-// paced reports whether the kernel must ask before each write(2) into a file, because that may be delayed.
+// throttled reports whether writes to a file may be delayed, so that the kernel must send a GETATTR
+// before each write(2).
 func (f *fileSystem) paced(n *node) bool {
 	return f.writeback && n.file != nil && n.file.Moving()
 }
 
-// pace delays the write(2) before which a GETATTR comes.
+// throttle delays the GETATTR that precedes a write(2).
 func (f *fileSystem) pace(cancel <-chan struct{}, in *fuse.GetAttrIn, n *node) {
 	req := f.requestOf(cancel, &in.InHeader)
 	defer req.stop()

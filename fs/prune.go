@@ -6,30 +6,36 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// The kernel keeps an inode for every name that was ever looked up, until it needs the memory, and this process keeps a node for each of them. One find(1)
-// over a million segments makes three million nodes. So when more than mostUnopened files were looked up and never opened, the kernel is made to drop the
-// oldest of them (Linux 6.18 and later).
+// The kernel keeps an inode for every name that was ever looked up, until it needs the memory, and
+// the daemon keeps a node for each inode. One find(1) over a million segments creates three million
+// nodes. When more than maxUnopened files have been looked up but never opened, tierfs therefore
+// asks the kernel to drop the oldest of them (Linux 6.18 and later).
 //
-// Files that were opened are left alone. To drop such an inode, the kernel may have to wait for its pages, that is, for an answer of this process. If this
-// process were killed in that wait, it could not end before the next daemon answers, and that one starts only when this one has ended.
+// Files that have been opened are never pruned. To drop such an inode, the kernel may have to wait
+// for its pages, and thus for a reply from this daemon. If the daemon were killed during that wait,
+// it could not exit until the next daemon replied, and the next daemon starts only after this one
+// has exited.
 
 const (
-	// mostUnopened files take about 100 MiB.
+	// maxUnopened is the number of unopened files above which pruning starts. That many nodes take
+	// about 100 MiB.
 	mostUnopened = 100_000
-	// pruned is how many inodes the kernel drops at once. Who opens a file waits for that, well under a millisecond.
+	// pruneBatch is the number of inodes that the kernel drops per notification. A concurrent open
+	// waits for the batch, which takes well under a millisecond.
 	pruned = 256
 )
 
-// unopenedNodes are the regular files that the kernel has looked up and never opened. inodeTable.mu guards all but tooMany.
+// unopenedNodes tracks the regular files that the kernel has looked up but never opened.
+// inodeTable.mu guards all fields except tooMany.
 type unopenedNodes struct {
-	most  int // 0 means that the kernel cannot drop inodes, and nothing is counted
+	most  int // 0 if the kernel cannot prune, in which case nothing is counted
 	count int
-	// order has the numbers of the nodes, the oldest first, and of some that are no longer counted.
+	// order lists the node numbers, oldest first. It may include nodes that are no longer counted.
 	order   []uint64
-	tooMany chan struct{} // cap 1: receives when there are more than most
+	tooMany chan struct{} // capacity 1; signals that count exceeds limit
 }
 
-// addUnopened counts a new node. The caller holds mu.
+// addUnopened counts a new node. The caller must hold mu.
 func (t *inodeTable) addUnopened(n *node) {
 	u := &t.unopened
 	if u.most == 0 {
@@ -53,7 +59,7 @@ func (u *unopenedNodes) wakeUp() {
 	}
 }
 
-// dropUnopened no longer counts a node. The caller holds mu.
+// dropUnopened stops counting a node. The caller must hold mu.
 func (t *inodeTable) dropUnopened(n *node) {
 	if n.unopened {
 		n.unopened = false
@@ -61,7 +67,8 @@ func (t *inodeTable) dropUnopened(n *node) {
 	}
 }
 
-// neverPrune must be called before an answer after which the kernel may have pages or times of a file. It returns when the kernel is not dropping the inode.
+// neverPrune exempts a node from pruning, and waits for any pruning in progress. It must be called
+// before a reply after which the kernel may cache pages or dirty timestamps of the file.
 func (t *inodeTable) neverPrune(n *node) {
 	t.pruning.RLock()
 	defer t.pruning.RUnlock()
@@ -87,7 +94,9 @@ func (t *inodeTable) prune(tell func(nodes []uint64) fuse.Status) (more bool) {
 	return true
 }
 
-// oldestUnopened takes the numbers of some nodes, until an eighth less than most is left. The kernel drops the inodes unless somebody uses them just now.
+// oldestUnopened removes up to pruneBatch of the oldest nodes from unopened and returns their
+// numbers. It stops when the count is an eighth below the limit. The kernel drops these inodes
+// unless they are in use at that moment.
 func (t *inodeTable) oldestUnopened() (nodes []uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-// ReadFailures says which reads of evicted data were answered with an error since the daemon began.
+// ReadFailures summarizes the reads of evicted data that have failed since the daemon started.
 type ReadFailures struct {
 	Reads int64
 	// Since is the time of the first failure after ten minutes or more without one.
@@ -19,16 +19,17 @@ type ReadFailures struct {
 	Last time.Time
 	File string
 	Err  error
-	// Unavailable has only the reads for which the store did not deliver in time. Its Since restarts
-	// after 30 seconds without one. Unreadable has only those that a retry will not fix, such as of
-	// a damaged or missing object. Each is nil until there is such a read.
+	// Unavailable covers only the reads for which the store did not deliver in time. Its Since
+	// restarts after 30 seconds without such a read. Unreadable covers only the reads that a retry
+	// will not fix, such as reads of a damaged or missing object. Each field is nil until there is
+	// such a read.
 	Unavailable, Unreadable *ReadFailures
 }
 
-// unavailableOver is the gap between two failed reads that ends a period of unavailability.
+// unavailableMaxGap is the gap between two failed reads that ends a period of unavailability.
 const unavailableOver = 30 * time.Second
 
-// readFailures counts reads that failed. Its methods may be called in parallel.
+// readFailures counts failed reads. It is safe for concurrent use.
 type readFailures struct {
 	mu                           sync.Mutex // guards the fields below
 	all, unavailable, unreadable failureSeries
@@ -39,7 +40,7 @@ type failureSeries struct {
 	node         uint64 // inode number of the last failure
 }
 
-// add counts a failure. Since restarts if the previous one was gap or longer ago.
+// add counts a failure. Since restarts if the previous failure was at least gap ago.
 func (s *failureSeries) add(n *node, err error, now time.Time, gap time.Duration) {
 	if now.Sub(s.Last) >= gap {
 		s.Since = now
@@ -56,7 +57,8 @@ func (r *readFailures) note(n *node, err error, now time.Time) {
 	defer r.mu.Unlock()
 	r.all.add(n, err, now, coldLogOver)
 	switch {
-	case errors.Is(err, coldread.ErrDenied): // as configured: neither the store nor an object is at fault
+	case errors.Is(err, coldread.ErrDenied):
+		// denied by configuration, not by a fault of the store or an object
 	case errors.Is(err, coldread.ErrUnavailable):
 		r.unavailable.add(n, err, now, unavailableOver)
 	default:
@@ -64,7 +66,7 @@ func (r *readFailures) note(n *node, err error, now time.Time) {
 	}
 }
 
-// ReadFailures returns which reads of evicted data have failed.
+// ReadFailures returns a summary of the failed reads of evicted data.
 func (s *Server) ReadFailures() ReadFailures {
 	r := &s.fs.unread
 	r.mu.Lock()
@@ -78,7 +80,8 @@ func (s *Server) ReadFailures() ReadFailures {
 	return *failures
 }
 
-// named returns a series with the path of its last failure, or nil if it is empty.
+// withPath returns a series with the path of its last failure filled in, or nil if the series is
+// empty.
 func (f *fileSystem) named(s failureSeries) *ReadFailures {
 	if s.Reads == 0 {
 		return nil
@@ -87,7 +90,8 @@ func (f *fileSystem) named(s failureSeries) *ReadFailures {
 	return &s.ReadFailures
 }
 
-// nameOf returns the path of an inode as the broker sees it, for people. It is the inode's number and handle if it has no path.
+// nameOf returns the path of an inode for messages, with the file name that the broker sees. If the
+// inode has no path, it returns the inode's number and file handle.
 func (f *fileSystem) nameOf(n *node) string {
 	if n == nil {
 		return "unknown"

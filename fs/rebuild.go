@@ -12,11 +12,13 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// rebuild makes the tables of the last daemon again, from memory and from the holder's descriptors, before any request is answered. No thread of the
-// last daemon runs any more, and the volume was opened after its end.
+// rebuild restores the previous daemon's inode and handle tables from the session table and the
+// supervisor's descriptors. It runs before any request is handled. All threads of the previous
+// daemon must have exited before the volume was opened.
 //
-// An inode that is gone below gets a node too, and answers ESTALE as before. A handle that cannot be opened again is logged, and its next request
-// tries once more. If that fails too, the answer is EIO.
+// An inode that no longer exists in the backing directory also gets a node, and returns ESTALE as
+// it did before. A handle that cannot be reopened is logged, and its next request tries again. If
+// that attempt fails too, the request fails with EIO.
 func (f *fileSystem) rebuild() {
 	needed := map[uint64]bool{}
 	for _, o := range f.memory.Handles() {
@@ -25,7 +27,7 @@ func (f *fileSystem) rebuild() {
 	began, kept := time.Now(), f.keptNames()
 	for slot, in := range f.memory.Inodes() {
 		if in.Lookups == 0 && !needed[in.Number] {
-			f.dropSlot(slot, in) // the last daemon died while it dropped the node
+			f.dropSlot(slot, in) // the previous daemon died while it dropped the node
 			continue
 		}
 		f.rebuildNode(slot, in, kept[keptName(in.Number)], began)
@@ -36,7 +38,7 @@ func (f *fileSystem) rebuild() {
 	}
 }
 
-// dropSlot does the rest of inodeTable.end.
+// dropSlot finishes an interrupted inodeTable.release.
 func (f *fileSystem) dropSlot(slot session.InodeSlot, in session.Inode) {
 	if in.Kept {
 		f.inodes.drop(in.Number)
@@ -54,7 +56,7 @@ func (f *fileSystem) rebuildNode(slot session.InodeSlot, in session.Inode, kept 
 	case in.Kept && kept:
 		n.kept = true
 		n.spare = f.inodes.keptFD(n)
-	case in.Kept: // the last daemon died before it removed the name
+	case in.Kept: // the previous daemon died before it removed the name
 		f.memory.SetKept(slot, false)
 	}
 	if n.isRegular() {
@@ -70,7 +72,7 @@ func (f *fileSystem) rebuildNode(slot session.InodeSlot, in session.Inode, kept 
 	t.questions[n.id] = struct{}{}
 }
 
-// keptNames returns the names of the holder's descriptors.
+// storedNames returns the names of the supervisor's descriptors.
 func (f *fileSystem) keptNames() map[string]bool {
 	names := map[string]bool{}
 	if f.inodes.keeper != nil {
@@ -81,7 +83,8 @@ func (f *fileSystem) keptNames() map[string]bool {
 	return names
 }
 
-// keptFD returns a duplicate of the holder's descriptor of a node, or -1 if there is none to be had now.
+// takeStoredPin returns a duplicate of the supervisor's descriptor for a node, or -1 if the
+// descriptor is currently unavailable.
 func (t *inodeTable) keptFD(n *node) int {
 	if fd, ok := t.keeper.Take(keptName(n.id)); ok {
 		return fd
@@ -89,13 +92,15 @@ func (t *inodeTable) keptFD(n *node) int {
 	return -1
 }
 
-// dropStrays drops the holder's descriptors that belong to no node. The last daemon died after it put them there, or before it dropped them.
+// dropOrphanedPins drops the supervisor's descriptors of unlinked inodes that belong to no node.
+// They are left over if the previous daemon died just after storing them or just before dropping
+// them.
 func (f *fileSystem) dropStrays() {
 	if f.inodes.keeper == nil {
 		return
 	}
 	kept := map[string]bool{}
-	for id, n := range f.inodes.byID { // without the lock: nobody else uses the table yet
+	for id, n := range f.inodes.byID { // no lock is needed, because the table is not shared yet
 		if n.kept {
 			kept[keptName(id)] = true
 		}
@@ -120,7 +125,7 @@ func (f *fileSystem) rebuildHandle(slot session.HandleSlot, h session.Open) {
 	f.handles.add(o, (*tier.File).Reopened)
 }
 
-// flagsAgain returns the flags with which a handle is opened again.
+// reopenFlags returns the flags with which a handle is reopened after a takeover.
 func (o *openFile) flagsAgain() int {
 	if o.node.isDir() {
 		return unix.O_RDONLY | unix.O_DIRECTORY | unix.O_CLOEXEC
@@ -128,12 +133,15 @@ func (o *openFile) flagsAgain() int {
 	return flagsBelow(o.flags)
 }
 
-// scarceWait is how long a request waits for a free descriptor or memory to open its handle again. It may be a WRITE whose bytes would be lost.
+// reopenTimeout is how long a request waits for a free descriptor or for memory to reopen its
+// handle. It waits because it may be a WRITE whose data would otherwise be lost.
 const scarceWait = 10 * time.Second
 
-// retryHandle opens a handle that rebuild could not open. The result may still have no descriptor. It is nil if the handle was released meanwhile.
+// retryHandle reopens a handle that rebuild could not open. The result may still lack a descriptor.
+// It is nil if the handle has been released in the meantime.
 func (f *fileSystem) retryHandle(o *openFile) *openFile {
-	for until := time.Now().Add(scarceWait); ; time.Sleep(scarceWait / 1000) { // no event tells when there are enough again
+	// poll, because no event signals free resources
+	for until := time.Now().Add(scarceWait); ; time.Sleep(scarceWait / 1000) {
 		var err error
 		if o, err = f.tryHandle(o.id); !isScarce(err) || time.Now().After(until) {
 			return o
@@ -141,7 +149,7 @@ func (f *fileSystem) retryHandle(o *openFile) *openFile {
 	}
 }
 
-// tryHandle is one try of retryHandle.
+// tryHandle makes one attempt for retryHandle.
 func (f *fileSystem) tryHandle(id uint64) (*openFile, error) {
 	f.retrying.Lock()
 	defer f.retrying.Unlock()
@@ -156,18 +164,19 @@ func (f *fileSystem) tryHandle(id uint64) (*openFile, error) {
 	return f.handles.replace(o, fd), nil
 }
 
-// isScarce reports whether an open failed for want of descriptors or memory.
+// isResourceShortage reports whether an open failed for lack of descriptors or memory.
 func isScarce(err error) bool {
 	return errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) || errors.Is(err, unix.ENOMEM)
 }
 
-// openAgain is reopen for a handle of another daemon, whose inode may have no name. It also notes the file's mtime, which is the last one that the
-// kernel has sent: WRITEs that come later must not change it.
+// reopenHandle is like reopen, for a previous daemon's handle, whose inode may be unlinked. It also
+// records the file's mtime, which is the last mtime that the kernel sent, so that later WRITEs do
+// not change it.
 func (f *fileSystem) openAgain(o *openFile) (fd int, err error) {
 	n, flags := o.node, o.flagsAgain()
 	if spare := f.inodes.spareOf(n); spare < 0 {
 		fd, err = f.reopen(n, flags)
-	} else { // without O_NOFOLLOW, because the path ends in a link of procfs
+	} else { // omit O_NOFOLLOW, because the path ends in a procfs link
 		fd, err = unix.Open(procPath(spare), flags&^unix.O_NOFOLLOW, 0)
 	}
 	if err == nil && n.isRegular() && o.writes() {
@@ -180,7 +189,8 @@ func (f *fileSystem) openAgain(o *openFile) (fd int, err error) {
 	return fd, err
 }
 
-// spareOf returns the spare descriptor of a node, or -1 if there is none. If rebuild could not get it from the holder, it tries again.
+// pinOf returns a node's pinFD, or -1 if the node is not pinned. If rebuild could not get the
+// descriptor from the supervisor, pinOf tries again.
 func (t *inodeTable) spareOf(n *node) int {
 	t.mu.RLock()
 	fd, missing := n.spare, n.spare < 0 && n.kept

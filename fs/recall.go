@@ -17,38 +17,47 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// A change of a segment whose bytes are in the store has to wait for them, and nobody else may. But while the kernel waits for the answer to a WRITE,
-// it holds locks: of the inode if write(2) sent the WRITE, of the pages if the kernel sends them later. Whoever removes, closes or syncs the file
-// waits too then, and no signal ends that.
+// A change to a remote segment has to wait for the segment's rehydration, and must not block other
+// callers meanwhile. However, the kernel holds locks while it waits for the reply to a WRITE: the
+// inode's lock if write(2) sent the request, and the pages' locks if write-back did. Any process
+// that removes, closes or syncs the file then waits too, and no signal can interrupt it.
 //
-// Where the kernel gathers writes, it needs the mode of a file before each write(2). If it has no valid attributes, it sends a GETATTR with the file's
-// handle, and holds no lock meanwhile. So it is never left with the attributes of a remote file that is open for writing: that GETATTR brings the bytes
-// back before the kernel takes new ones. A read needs only the size, and causes such a GETATTR only if the attributes are an hour old. The system call
-// in which the thread waits tells the two apart. leases.go has the one exception.
+// With the write-back cache, the kernel needs a file's mode before each write(2). If it has no
+// valid attributes, it sends a GETATTR with the file's handle, and holds no lock while it waits.
+// tierfs therefore never lets the kernel cache the attributes of a remote file that is open for
+// writing, and rehydrates the segment during that GETATTR, before the kernel accepts new data. A
+// read needs only the size, and causes such a GETATTR only if the attributes are an hour old. The
+// thread's current system call distinguishes the two cases. leases.go describes the one exception.
 //
-// All other changes block the rest for changeLimit at most. The exception is a WRITE that the kernel sends later although the file is remote: one
-// from a mapping, or of bytes that it took before the eviction. It waits while bytes come from the store, and then for one to two times lateLimit.
+// All other changes block other callers for at most changeTimeout. The exception is a write-back
+// into a remote file, which comes from a mapping or contains data that the kernel accepted before
+// the eviction. It waits for as long as data arrives from the store, and then for one to two times
+// writebackTimeout.
 const (
-	// changeLimit is how long write(2) where nothing is gathered, ftruncate(2) and fallocate(2) may wait at a time. Then they fail with EINTR, and
-	// programs repeat them. Others get the lock in between, and the bytes go on coming.
+	// changeTimeout is how long one call of ftruncate(2), fallocate(2), or write(2) without the
+	// write-back cache may wait. The call then fails with EINTR, and programs retry it. Other
+	// callers get the lock in between, and the rehydration continues.
 	changeLimit = 3 * time.Second
-	// changeLimitAgain replaces changeLimit once the file has been waited for that long. Who waits for a lock can miss it once if it is taken again at
-	// once, so the second wait is short.
+	// changeRetryTimeout replaces changeTimeout once the rehydration has run for that long. A
+	// caller that waits for the lock can miss it once if the retry reacquires it immediately, so
+	// the second wait is short.
 	changeLimitAgain = 250 * time.Millisecond
-	// lateLimit is after how long such a WRITE looks whether bytes have come since its last look. It fails if none have: 2 to 4 minutes after the last
-	// ones, and after 4 if none came at all. That is long because nobody repeats the WRITE: its bytes are lost, and the next fsync or close of the file
-	// fails.
+	// writebackTimeout is the interval at which a write-back into a remote file checks whether the
+	// rehydration has progressed. Without progress, the WRITE fails 2 to 4 minutes after the last
+	// data arrived, or after 4 minutes if none arrived. The timeout is long because the kernel
+	// never retries the WRITE. Its data is lost, and the next fsync or close of the file fails.
 	lateLimit = 2 * time.Minute
 )
 
-// changeRequest is requestOf for a change whose caller waits.
+// changeRequest is like requestOf, for a change whose caller is waiting.
 func (f *fileSystem) changeRequest(interrupted <-chan struct{}, in *fuse.InHeader) *request {
 	r := f.requestOf(interrupted, in)
 	r.limit, r.interruptible = changeLimit, true
 	return r
 }
 
-// writeRequest is changeRequest for a WRITE, which may have no caller that waits.
+// writeRequest is like changeRequest, for a WRITE, which has no waiting caller if it is a
+// write-back.
 func (f *fileSystem) writeRequest(interrupted <-chan struct{}, in *fuse.WriteIn) *request {
 	if in.WriteFlags&fuse.WRITE_CACHE == 0 {
 		r := f.changeRequest(interrupted, &in.InHeader)
@@ -60,7 +69,8 @@ func (f *fileSystem) writeRequest(interrupted <-chan struct{}, in *fuse.WriteIn)
 	return r
 }
 
-// waitLimit returns how long a request may wait for a recall that began some time ago.
+// waitTimeout returns how long the request may wait for a rehydration that has already run for the
+// given time.
 func (r *request) waitLimit(since time.Duration) time.Duration {
 	switch {
 	case r.gathered:
@@ -71,8 +81,9 @@ func (r *request) waitLimit(since time.Duration) time.Duration {
 	return math.MaxInt64
 }
 
-// forCaller returns the error with which to answer. If the request has waited for its limit, that is EINTR, on which programs repeat the call. For a
-// WRITE that nobody repeats it is EIO, with the loss in words.
+// forCaller returns the error to report to the kernel. A timeout becomes EINTR, so that the program
+// retries the call. A write-back is never retried, so its timeout becomes an EIO whose message
+// describes the data loss.
 func (r *request) forCaller(err error) error {
 	switch {
 	case errors.Is(err, errWaitLimit) && r.gathered:
@@ -83,7 +94,8 @@ func (r *request) forCaller(err error) error {
 	return err
 }
 
-// mustRecall reports whether a write(2) into a file has to bring its bytes back first, so that the kernel must ask before it takes any.
+// mustRehydrate reports whether a write(2) has to rehydrate the file first, so that the kernel must
+// send a GETATTR before it accepts any data.
 func (f *fileSystem) mustRecall(n *node) bool {
 	if !f.writeback || n.file == nil || !n.file.Writable() {
 		return false
@@ -92,22 +104,26 @@ func (f *fileSystem) mustRecall(n *node) bool {
 	return needsRecall(s) || s == tier.Quarantined
 }
 
-// needsRecall reports whether the bytes of a file in state s have to come back before they are changed.
+// needsRehydration reports whether a file in state s must be rehydrated before its data is changed.
 func needsRecall(s tier.State) bool {
 	return s == tier.Leaving || s == tier.Remote || s == tier.Filling
 }
 
-// askBeforeWrite is called before the attributes of a file are sent. It makes the kernel ignore them if it must ask again before the next write(2).
+// forceGetAttr is called before a reply that contains a file's attributes. If the kernel must send
+// a GETATTR before the next write(2), forceGetAttr makes it ignore these attributes.
 func (f *fileSystem) askBeforeWrite(n *node) {
 	f.stillFull(n)
 	if f.notify != nil && (f.mustRecall(n) || f.aborts.Pending(n.id)) {
-		// The notifier would be too late. After a notification the kernel ignores the attributes in answers to older requests, and so in the one that
-		// follows now. One behind the answer would let a write(2) begin in between. It waits for no lock, so that a handler may send it.
+		// Notify synchronously, because the notifier would be too late. After a notification, the
+		// kernel ignores the attributes in replies to older requests, including the reply that
+		// follows now. A notification after the reply would let a write(2) start in between. This
+		// notification waits for no lock, so a handler may send it.
 		f.notify.kernel.InodeNotify(n.id, attributes, 0)
 	}
 }
 
-// forgetRemote makes the kernel drop the attributes that another daemon may have sent for remote files that are open for writing.
+// invalidateRemote invalidates the attributes that a previous daemon may have sent for remote files
+// that are open for writing.
 func (f *fileSystem) forgetRemote() {
 	for _, o := range f.handles.all() {
 		if f.mustRecall(o.node) {
@@ -116,8 +132,8 @@ func (f *fileSystem) forgetRemote() {
 	}
 }
 
-// beforeWrite handles a GETATTR that the kernel sends before a write(2). It delays that if it must be paced, refuses it if the volume is full, and
-// brings the file's bytes back if they are in the store.
+// beforeWrite handles the GETATTR that the kernel sends before a write(2). It delays the write if
+// the file is throttled, refuses it if the volume is full, and rehydrates the file if it is remote.
 func (f *fileSystem) beforeWrite(cancel <-chan struct{}, in *fuse.GetAttrIn, n *node) error {
 	if in.Flags()&fuse.FUSE_GETATTR_FH == 0 || !f.writeback || !f.handles.writes(in.Fh()) {
 		return nil
@@ -149,16 +165,18 @@ var readCalls = map[int]bool{
 	unix.SYS_LSEEK: true,
 }
 
-// fallAsleep is how long a thread that has sent a request may take until it sleeps. On a busy machine it waits for a processor first.
+// sleepTimeout is how long a thread may take to go to sleep after it has sent a request. On a busy
+// machine, it first has to wait for a CPU.
 const fallAsleep = time.Second
 
-// isReading reports whether a thread that waits for an answer is in one of readCalls.
+// isReading reports whether a thread that waits for a reply is in one of readCalls.
 func isReading(thread uint32) bool {
 	if thread == 0 {
 		return false
 	}
 	for begun, last := time.Now(), false; !last; {
-		last = time.Since(begun) >= fallAsleep // the last look comes after that time, however long this process has stalled
+		// always check once after the timeout, even if this process stalled
+		last = time.Since(begun) >= fallAsleep
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/syscall", thread))
 		if err != nil {
 			return false

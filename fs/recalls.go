@@ -11,38 +11,41 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// A recall brings the bytes of a remote file back for all requests that want to change it. Each request waits as long as it may. The recall goes on
-// while one waits, and for a while after that: a caller that got EINTR repeats the change, and finds what was done meanwhile.
+// A rehydration downloads a remote file on behalf of all requests that want to change it. Each
+// request waits up to its own timeout. The rehydration continues while any request waits, and for a
+// while longer, so that a caller that retries after EINTR benefits from the progress so far.
 type recall struct {
 	file     *tier.File
 	began    time.Time
-	ctx      context.Context // ends when no request needs the recall
+	ctx      context.Context // canceled when no request needs the rehydration
 	stop     context.CancelFunc
-	done     chan struct{} // closed at the end
+	done     chan struct{} // closed when the rehydration has ended
 	err      error         // set before done is closed
-	panicked any           // value of a panic, which the waiting requests repeat; set before done is closed
+	panicked any           // recovered panic, which the waiters raise again; set before done is closed
 
-	// Guarded by recalls.mu.
+	// Guarded by rehydrations.mu.
 	waiters   int
-	idleTimer *time.Timer // runs while no request waits but one may come again
+	idleTimer *time.Timer // runs while no request waits but a retry is expected
 }
 
-// errWaitLimit ends a wait because others may need a lock that the kernel holds meanwhile.
+// errWaitTimeout ends a wait because other callers may need a lock that the kernel holds during the
+// request.
 var errWaitLimit = errors.New("timed out waiting for the segment to be rehydrated")
 
-// recallIdleLimit is how long a recall goes on while no request waits for it.
+// rehydrationIdleTimeout is how long a rehydration continues while no request waits for it.
 const recallIdleLimit = 30 * time.Second
 
-// recalls holds the recalls that run. No other lock is taken while mu is held.
+// rehydrations tracks the running rehydrations. No other lock is acquired while mu is held.
 type recalls struct {
 	running sync.WaitGroup
 
 	mu     sync.Mutex
 	closed bool
-	byFile map[*tier.File]*recall // those that further requests can wait for
+	byFile map[*tier.File]*recall // rehydrations that requests can still join
 }
 
-// recall waits until the bytes of a file are local, as long as the request may. The recall goes on if the request ends before.
+// rehydrate waits until a file is local or the request times out. The rehydration continues after a
+// timeout.
 func (f *fileSystem) recall(req *request, file *tier.File) error {
 	if !needsRecall(file.State()) {
 		return nil
@@ -50,7 +53,8 @@ func (f *fileSystem) recall(req *request, file *tier.File) error {
 	return f.recalls.join(f.base, req, file)
 }
 
-// recallFor is recall for a WRITE. One of gathered bytes waits on as long as bytes come from the store.
+// rehydrateForWrite is like rehydrate, for a WRITE. A write-back keeps waiting for as long as data
+// arrives from the store.
 func (f *fileSystem) recallFor(req *request, o *openFile) error {
 	for before := int64(-1); ; {
 		err := f.recall(req, o.file)
@@ -65,7 +69,8 @@ func (f *fileSystem) recallFor(req *request, o *openFile) error {
 	}
 }
 
-// mutate calls [tier.File.Mutate] for a request, after a recall if the change needs the file's bytes.
+// mutate calls [tier.File.Mutate] for a request. It first rehydrates the file if the change needs
+// the file's data.
 func (f *fileSystem) mutate(req *request, file *tier.File, m tier.Mutation) (done func(), err error) {
 	if m.Kind != tier.Attr && (m.Kind != tier.Truncate || m.Size != 0) {
 		if err := f.recall(req, file); err != nil {
@@ -75,7 +80,8 @@ func (f *fileSystem) mutate(req *request, file *tier.File, m tier.Mutation) (don
 	return file.Mutate(req, m)
 }
 
-// join waits for the recall of a file, and starts one if there is none. base is the context of the mount.
+// join waits for the rehydration of a file, and starts one if none is running. base is the context
+// of the mount.
 func (r *recalls) join(base context.Context, req *request, file *tier.File) error {
 	if err := req.Err(); err != nil {
 		return err
@@ -101,7 +107,8 @@ func (r *recalls) join(base context.Context, req *request, file *tier.File) erro
 	return c.err
 }
 
-// start returns the recall of a file, with one more waiter. It is nil after close.
+// start adds a waiter to the file's rehydration, which it starts if necessary. It returns nil after
+// close.
 func (r *recalls) start(base context.Context, file *tier.File) *recall {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -140,7 +147,8 @@ func (r *recalls) run(c *recall) {
 	}
 }
 
-// endLocked stops a recall. No further request can wait for it. The caller holds mu.
+// endLocked cancels a rehydration, and prevents further requests from joining it. The caller must
+// hold mu.
 func (r *recalls) endLocked(c *recall) {
 	c.stop()
 	if c.idleTimer != nil {
@@ -151,7 +159,7 @@ func (r *recalls) endLocked(c *recall) {
 	}
 }
 
-// stopWaiting notes that a request waits no more. again means that its caller may repeat it.
+// stopWaiting removes a waiter. again is set if the request's caller may retry.
 func (r *recalls) stopWaiting(c *recall, again bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -165,7 +173,7 @@ func (r *recalls) stopWaiting(c *recall, again bool) {
 	}
 }
 
-// endIdle ends a recall if no request waits for it.
+// endIdle cancels a rehydration if no request waits for it.
 func (r *recalls) endIdle(c *recall) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -174,7 +182,7 @@ func (r *recalls) endIdle(c *recall) {
 	}
 }
 
-// close ends all recalls and waits for them. No request comes any more.
+// close cancels all rehydrations and waits for them. It is called after the last request.
 func (r *recalls) close() {
 	r.mu.Lock()
 	r.closed = true

@@ -9,19 +9,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The first released version did not keep the requests that it had read. Its mounts can be taken over if the kernel sends what was not answered again
-// (Linux 6.9 and later), or if nothing was left unanswered, as before an upgrade on an older kernel. From then on such a mount is like all others.
+// A mount whose session table has version 1 has no request slots, so the requests that a dead
+// daemon had read are not saved. Such a mount can be taken over if the kernel can resend unanswered
+// requests (Linux 6.9 and later), or if no request was left unanswered, as before an upgrade on an
+// older kernel. After the takeover, it behaves like any other mount.
 //
-// Mounts of programs that set [Options].Table and no Keeper are the same: nobody keeps the requests.
+// The same applies to a program that sets [Options].Table but no Keeper, because the requests are
+// not saved in that case either.
 
-// losesWrites reports whether the WRITEs that a dead daemon had read would be lost. request is the INIT of the kernel.
+// losesWrites reports whether the WRITEs that a dead daemon had read would be lost. request is the
+// kernel's INIT request.
 func losesWrites(opt Options, request []byte) bool {
 	return !opt.keepsRequests() && (opt.NoResend || offered(request)&fuse.CAP_HAS_RESEND == 0)
 }
 
-// inheritReleased takes over a mount whose requests nobody has kept, and keeps them from now on.
+// inheritV1 takes over a mount whose requests were not saved, and saves them from now on.
 func (s *Server) inheritReleased(opt Options) error {
-	if err := unix.SetNonblock(s.device.fd, false); err != nil { // that version waited in poll(2) on old kernels
+	if err := unix.SetNonblock(s.device.fd, false); err != nil { // the previous daemon may have used poll(2)
 		return fmt.Errorf("/dev/fuse: %w", err)
 	}
 	switch {
@@ -35,20 +39,21 @@ func (s *Server) inheritReleased(opt Options) error {
 	return s.keepRequests(opt)
 }
 
-// notifyResend is the code of the notification that makes the kernel send all unanswered requests again, with repeatedBit set in their numbers.
+// notifyResend is the code of the notification that makes the kernel resend all unanswered
+// requests, with replayedBit set in their ids.
 const notifyResend = 7
 
-// Resend reports whether the kernel can send unanswered requests again. No daemon needs that any more.
+// Resend reports whether the kernel can resend unanswered requests.
 //
-// Deprecated: a mount with a [Keeper] can be taken over without it.
+// Deprecated: A mount with a [Keeper] can be taken over without that feature.
 func (s *Server) Resend() bool { return s.features&fuse.CAP_HAS_RESEND != 0 }
 
-// Drain returns at once.
+// Drain returns immediately.
 //
-// Deprecated: the next daemon answers what this one has not answered.
+// Deprecated: Draining is unnecessary, because the next daemon replays unanswered requests.
 func (s *Server) Drain(context.Context) error { return nil }
 
 // Continue does nothing.
 //
-// Deprecated: it undid Drain.
+// Deprecated: Drain has no effect that needs to be undone.
 func (s *Server) Continue() {}

@@ -11,7 +11,7 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Unlink removes a name of anything but a directory.
+// Unlink removes a name that is not a directory.
 func (f *fileSystem) Unlink(_ <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
 	defer f.answered(metrics.OpUnlink, time.Now())
 	parent, dir, l, code := f.directory(in.NodeId)
@@ -29,7 +29,7 @@ func (f *fileSystem) Unlink(_ <-chan struct{}, in *fuse.InHeader, name string) f
 	return fuse.OK
 }
 
-// Rmdir removes a directory in which the broker sees no names.
+// Rmdir removes a directory that is empty from the broker's point of view.
 func (f *fileSystem) Rmdir(_ <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
 	defer f.answered(metrics.OpRmdir, time.Now())
 	parent, dir, l, code := f.directory(in.NodeId)
@@ -45,7 +45,8 @@ func (f *fileSystem) Rmdir(_ <-chan struct{}, in *fuse.InHeader, name string) fu
 	return fuse.OK
 }
 
-// Rename moves a name, with the flags of renameat2(2). RENAME_WHITEOUT is refused: only overlayfs uses it.
+// Rename renames a file or directory, and supports the flags of renameat2(2). It refuses
+// RENAME_WHITEOUT, which only overlayfs uses.
 func (f *fileSystem) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName string) fuse.Status {
 	defer f.answered(metrics.OpRename, time.Now())
 	if in.Flags&^(unix.RENAME_NOREPLACE|unix.RENAME_EXCHANGE) != 0 {
@@ -68,7 +69,8 @@ func (f *fileSystem) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newNa
 	defer f.segmentRemoved(oldName)
 	renamed := f.nodeAt(oldDir, oldName)
 	if err := f.rename(in, oldDir, oldName, newDir, newName); err != nil {
-		if !errors.Is(err, unix.ENOTEMPTY) && !errors.Is(err, unix.EEXIST) { // the target is not empty, or exists: nothing was changed
+		// these two errors change nothing
+		if !errors.Is(err, unix.ENOTEMPTY) && !errors.Is(err, unix.EEXIST) {
 			f.refreshNames()
 		}
 		return f.status("rename", parent, err)
@@ -77,7 +79,8 @@ func (f *fileSystem) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newNa
 	return fuse.OK
 }
 
-// nodeAt returns the node of a name if the kernel gathers writes and knows the inode, else nil.
+// nodeAt returns the node of a name if the write-back cache is enabled and the kernel knows the
+// inode. Otherwise it returns nil.
 func (f *fileSystem) nodeAt(dir tier.Dir, name string) *node {
 	if !f.writeback {
 		return nil

@@ -12,25 +12,31 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// When a daemon dies, the next one answers all requests for whose answer the kernel still waits: see unanswered.go. The dead daemon may have carried them
-// out, in part or in full. They get the answer that they would have had.
+// This file makes replayed requests idempotent. When a daemon dies, the next daemon replays all
+// requests for which the kernel is still waiting: see unanswered.go. The dead daemon may have
+// executed them partly or completely. Each request gets the reply that it would have had.
 //
-// That is possible because the caller still waits, and the kernel holds the locks of the directories and inodes of the request: no other request has
-// changed them since. The kernel creates a name only where it knows that there is none, and removes or renames only a name that exists, and nobody
-// else changes the tree. So if a repeated request finds its work done, it has done the work itself. What was half done, package tier has finished or
-// undone when the volume was opened.
+// That is possible because the caller is still waiting and the kernel still holds the locks of the
+// request's directories and inodes, so no other request has changed them. The kernel creates a name
+// only if it knows that the name does not exist, it removes or renames only names that exist, and
+// no other process changes the tree. If a replayed request finds its work already done, its own
+// first execution must therefore have done it. Package tier has finished or undone any partial
+// operation when it opened the volume.
 
-// alreadyGone reports whether err means that a repeated request has removed its name the first time.
+// alreadyGone reports whether err means that the first execution of a replayed request has removed
+// the name.
 func alreadyGone(in *fuse.InHeader, err error) bool {
 	return repeated(in.Unique) && errnoOf(err) == unix.ENOENT
 }
 
-// alreadyThere reports whether err means that a repeated request may have made its name the first time.
+// alreadyThere reports whether err means that the first execution of a replayed request may have
+// created the name.
 func alreadyThere(in *fuse.InHeader, err error) bool {
 	return repeated(in.Unique) && errors.Is(err, unix.EEXIST)
 }
 
-// openedBefore answers a repeated request with the handle that it made the first time. It returns nil if there is none.
+// openedBefore fills in the reply to a replayed request with the handle that its first execution
+// created. It returns that handle, or nil if there is none.
 func (f *fileSystem) openedBefore(in *fuse.InHeader, out *fuse.OpenOut) *openFile {
 	o := f.handles.takeRepeated(in.Unique)
 	if o == nil {
@@ -43,7 +49,8 @@ func (f *fileSystem) openedBefore(in *fuse.InHeader, out *fuse.OpenOut) *openFil
 	return o
 }
 
-// createdBefore is openedBefore for a CREATE. If there is a handle, the file was finished before.
+// createdBefore is like openedBefore, for a CREATE. If a handle exists, the first execution has
+// fully created the file.
 func (f *fileSystem) createdBefore(in *fuse.InHeader, out *fuse.CreateOut) (fuse.Status, bool) {
 	o := f.openedBefore(in, &out.OpenOut)
 	if o == nil {
@@ -62,8 +69,9 @@ func (f *fileSystem) createdBefore(in *fuse.InHeader, out *fuse.CreateOut) (fuse
 	return fuse.OK, true
 }
 
-// finishNew sets owner and mode of a regular file that a repeated request finds, because the last daemon may have died before it did that. A file with
-// bytes or with another name is left as it is.
+// finishNew sets the owner and mode of a regular file that a replayed request finds, because the
+// previous daemon may have died before it set them. A file that has data or another link is left
+// unchanged.
 func (f *fileSystem) finishNew(dir tier.Dir, n *node, mode uint32, owner fuse.Owner, out *fuse.EntryOut) error {
 	l, err := f.descriptor(n, unix.O_PATH|unix.O_NOFOLLOW)
 	if err != nil {
@@ -81,7 +89,7 @@ func (f *fileSystem) finishNew(dir tier.Dir, n *node, mode uint32, owner fuse.Ow
 	return nil
 }
 
-// mknodBefore answers a repeated MKNOD of a regular file that exists.
+// mknodBefore handles a replayed MKNOD of a regular file that already exists.
 func (f *fileSystem) mknodBefore(dir tier.Dir, in *fuse.MknodIn, name string, out *fuse.EntryOut) error {
 	n, err := f.lookup(dir, name, out)
 	if err != nil {
@@ -96,7 +104,8 @@ func (f *fileSystem) mknodBefore(dir tier.Dir, in *fuse.MknodIn, name string, ou
 	return err
 }
 
-// linkedBefore returns the entry of a name that a repeated LINK finds, if the name has the right inode.
+// linkedBefore returns the existing entry that a replayed LINK finds, provided that the entry
+// refers to n.
 func (f *fileSystem) linkedBefore(n *node, dir tier.Dir, name string) (tier.Entry, error) {
 	e, err := f.volume.Lookup(dir, name)
 	if err != nil || e.Handle == n.handle {
@@ -108,7 +117,8 @@ func (f *fileSystem) linkedBefore(n *node, dir tier.Dir, name string) (tier.Entr
 	return tier.Entry{}, unix.EEXIST
 }
 
-// renamedBefore reports whether a repeated RENAME was done the first time: the old name is gone, and the new one exists.
+// renamedBefore reports whether the first execution of a replayed RENAME succeeded, which is the
+// case if the old name is gone and the new name exists.
 func (f *fileSystem) renamedBefore(oldDir tier.Dir, oldName string, newDir tier.Dir, newName string) bool {
 	if _, err := f.handleOf(oldDir, oldName); errnoOf(err) != unix.ENOENT {
 		return false
@@ -125,8 +135,9 @@ func (f *fileSystem) handleOf(dir tier.Dir, name string) (handle.Handle, error) 
 	return e.Handle, err
 }
 
-// exchange exchanges two names. Before that it notes their inodes, so that a repeated request does not exchange them back. The last 64 notes are kept,
-// which is more than the exchanges that run at the same time.
+// exchange swaps two names. It first records their inodes in the session table, so that a replay
+// does not swap them back. The table keeps the last 64 exchanges, which is more than can run
+// concurrently.
 func (f *fileSystem) exchange(in *fuse.RenameIn, oldDir tier.Dir, oldName string, newDir tier.Dir, newName string) error {
 	first, err1 := f.handleOf(oldDir, oldName)
 	second, err2 := f.handleOf(newDir, newName)
@@ -143,17 +154,20 @@ func (f *fileSystem) exchange(in *fuse.RenameIn, oldDir tier.Dir, oldName string
 	return f.volume.Rename(oldDir, oldName, newDir, newName, in.Flags)
 }
 
-// syncNote is the error of an fsync whose caller may not have got the answer. The disk below reports an error only once. The next daemon finds it in
-// memory.
+// syncError is the error of an fsync whose caller may not have received the reply. The backing file
+// system reports an error only once, so the error is saved in the session table for the next
+// daemon.
 type syncNote struct {
 	errno unix.Errno
 	since time.Time
 }
 
-// noteLasts is how long a syncNote is kept: longer than an answer, or a takeover and the repeated request, can take.
+// syncErrorTTL is how long a syncError is kept. It is longer than a reply can take, or a takeover
+// and the replay.
 const noteLasts = 10 * time.Second
 
-// syncedBefore returns the error that a repeated fsync had the first time, or 0. An fsync that is not repeated removes an old note.
+// syncedBefore returns the error from the first execution of a replayed fsync, or 0. For an fsync
+// that is not a replay, it clears an expired error.
 func (t *inodeTable) syncedBefore(n *node, unique uint64) unix.Errno {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -168,7 +182,7 @@ func (t *inodeTable) syncedBefore(n *node, unique uint64) unix.Errno {
 	return 0
 }
 
-// syncFailed notes the error of an fsync, before that is answered.
+// syncFailed records the error of an fsync. It is called before the reply is sent.
 func (t *inodeTable) syncFailed(n *node, err error) {
 	if n.isRoot() {
 		return
@@ -179,7 +193,7 @@ func (t *inodeTable) syncFailed(n *node, err error) {
 	t.memory.SetSyncError(n.slot, n.sync.errno)
 }
 
-// sync makes an open file or directory durable, as the FSYNC in asks.
+// sync executes an FSYNC request on an open file or directory.
 func (f *fileSystem) sync(o *openFile, in *fuse.FsyncIn) error {
 	if errno := f.inodes.syncedBefore(o.node, in.Unique); errno != 0 {
 		return errno

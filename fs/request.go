@@ -15,44 +15,50 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// killPoll is how often an interrupted request checks whether its caller is being killed. The kernel reports only the first signal, which may be any.
+// killPoll is how often an interrupted request checks whether its caller is being killed. Polling
+// is needed because the kernel reports only the first signal, which need not be fatal.
 const killPoll = 250 * time.Millisecond
 
-// A request is the context of a FUSE request. It ends when the mount ends, when its limit is over, or when the calling thread is being killed. Other
-// signals do not end it, unless it is interruptible.
+// A request is the context of a FUSE request. It is canceled when the mount ends, when its timeout
+// expires, or when the calling thread is being killed. Other signals cancel it only if it is
+// interruptible.
 //
-// It starts a goroutine only when Done is called. The handler must call stop.
+// A request starts a goroutine only when Done is called. The handler must call stop.
 type request struct {
-	context.Context // the mount's, with the caller
+	context.Context // the mount's context, annotated with the caller
 	fs              *fileSystem
 	interrupted     <-chan struct{}
 	pid             uint32
-	// limit is how long the request may last, from the first call of Done. 0 means no limit.
+	// timeout is how long the request may last, counted from the first call of Done. 0 means no
+	// timeout.
 	limit time.Duration
-	// interruptible means that any signal ends the wait of a caller in another PID namespace, because nothing shows whether that one is being killed.
-	// A read must not end so: it may be a page fault.
+	// interruptible is set if any signal cancels the request of a caller in another PID namespace,
+	// for which tierfs cannot tell whether it is being killed. A read must not be interruptible,
+	// because it may serve a page fault.
 	interruptible bool
-	// gathered means a WRITE of bytes that the kernel has gathered: no caller waits for it.
+	// writeback is set for a WRITE of dirty pages, for which no caller waits.
 	gathered bool
-	// direct means a READ or WRITE with O_DIRECT. The kernel reports no signal for it, and keeps a killed caller until the answer. A thread that has only
-	// queued it may end before.
+	// direct is set for a READ or WRITE with O_DIRECT. The kernel reports no signals for such a
+	// request, and keeps a killed caller waiting until the reply. A thread that has only queued the
+	// request may exit earlier.
 	direct bool
 
 	mu         sync.Mutex
 	waitCtx    context.Context    // guarded by mu; nil until Done is called
-	cancelWait context.CancelFunc // guarded by mu: cancels waitCtx
+	cancelWait context.CancelFunc // guarded by mu; cancels waitCtx
 	watch      sync.WaitGroup
 }
 
-// repeatedBit is set in the number of a request that an earlier daemon had read.
+// replayedBit is set in the id of a request that a previous daemon had read.
 const repeatedBit = 1 << 63
 
 func repeated(unique uint64) bool { return unique&repeatedBit != 0 }
 
-// firstUnique returns the number that a request had the first time.
+// originalUnique returns the id that a request had before it was replayed.
 func firstUnique(unique uint64) uint64 { return unique &^ repeatedBit }
 
-// requestOf returns the context of the request with a header. A repeated request counts as interrupted: the last daemon may have received its INTERRUPT.
+// requestOf returns the context for the request with the given header. A replayed request counts as
+// interrupted, because the previous daemon may have received its INTERRUPT.
 func (f *fileSystem) requestOf(interrupted <-chan struct{}, in *fuse.InHeader) *request {
 	if repeated(in.Unique) {
 		interrupted = alreadyInterrupted()
@@ -71,7 +77,8 @@ func (f *fileSystem) request(interrupted <-chan struct{}, pid uint32) *request {
 	return &request{Context: tier.WithCaller(f.base, pid), fs: f, interrupted: interrupted, pid: pid}
 }
 
-// Done is closed when nobody needs an answer any more, or the limit is over.
+// Done returns a channel that is closed when the reply is no longer needed or the timeout has
+// expired.
 func (r *request) Done() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -86,7 +93,7 @@ func (r *request) Done() <-chan struct{} {
 	return r.waitCtx.Done()
 }
 
-// Err is nil until Done is closed.
+// Err returns nil until the Done channel is closed.
 func (r *request) Err() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -96,7 +103,7 @@ func (r *request) Err() error {
 	return r.waitCtx.Err()
 }
 
-// stop ends the context and its goroutine. The handler calls it at its end.
+// stop cancels the context and waits for its goroutine. The handler calls it before returning.
 func (r *request) stop() {
 	r.mu.Lock()
 	end := r.cancelWait
@@ -107,7 +114,7 @@ func (r *request) stop() {
 	}
 }
 
-// watchCaller calls end when the caller of an interrupted request, or of a direct one, is being killed.
+// watchCaller calls end when the caller of an interrupted or direct request is being killed.
 func (r *request) watchCaller(ctx context.Context, end context.CancelFunc) {
 	defer end()
 	var look <-chan time.Time
@@ -118,7 +125,7 @@ func (r *request) watchCaller(ctx context.Context, end context.CancelFunc) {
 	case <-look:
 	case <-ctx.Done():
 		return
-	case <-r.interrupted: // by a signal, or because the mount is gone
+	case <-r.interrupted: // by a signal or an unmount
 	}
 	tick := time.NewTicker(killPoll)
 	defer tick.Stop()
@@ -138,8 +145,9 @@ func disconnected(fuseFD int) bool {
 	return err == nil && n > 0 && fds[0].Revents&(unix.POLLERR|unix.POLLNVAL) != 0
 }
 
-// callerKilled reports whether the calling thread has a SIGKILL pending, or has ended although it waited for the answer. pid 0 means that there is no
-// thread, or that it is in another PID namespace.
+// callerKilled reports whether the calling thread has a SIGKILL pending, or has exited while it
+// waited for the reply. A pid of 0 means that there is no thread, or that the thread is in another
+// PID namespace.
 func (r *request) callerKilled() bool {
 	if r.pid == 0 {
 		return false
@@ -149,7 +157,7 @@ func (r *request) callerKilled() bool {
 		return os.IsNotExist(err) && !r.direct
 	}
 	if r.direct && status["VmSize"] == "" && strings.HasPrefix(status["State"], "D") {
-		return true // its process has given up its memory, and waits for what it has queued before it ends
+		return true // the exiting process has freed its memory and waits for its queued I/O
 	}
 	for _, key := range [...]string{"SigPnd", "ShdPnd"} {
 		mask, err := strconv.ParseUint(status[key], 16, 64)

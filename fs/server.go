@@ -18,14 +18,15 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// RootAttr are mode and owner of the mount's root as the broker sees them. The directory below is open to root only.
+// RootAttr contains the mode and owner of the mount's root as the broker sees them. The backing
+// directory itself is accessible only to root.
 type RootAttr struct {
 	Mode     uint32 // permission bits
 	UID, GID uint32
 }
 
-// A Keeper keeps descriptors by name that outlive the daemon. Put replaces one of the same name. Drop of an unknown name is no error. Take returns a
-// duplicate.
+// A Keeper stores named descriptors so that they outlive the daemon. Put replaces any descriptor
+// with the same name. Drop succeeds for an unknown name. Take returns a duplicate.
 type Keeper interface {
 	Put(name string, fd int) error
 	Drop(name string) error
@@ -35,88 +36,98 @@ type Keeper interface {
 
 // Options are the options of [Mount] and [TakeOver].
 type Options struct {
-	// Root is a descriptor of the source directory without O_PATH, opened before the mount may cover the source. The caller closes it after the
-	// server's end.
+	// Root is a descriptor of the backing directory. It must not use O_PATH, and must be opened
+	// before the mount covers the directory. The caller closes it after the server has stopped.
 	Root   int
 	Volume *tier.Volume
-	// Mountpoint is an existing directory. It may be the source itself.
+	// Mountpoint is an existing directory. It may be the backing directory itself.
 	Mountpoint string
-	// FsName is the mount's source in /proc/self/mountinfo. Commands find the daemon by it.
+	// FsName is the mount's source field in /proc/self/mountinfo. Commands use it to find the
+	// daemon.
 	FsName string
 	// ReadAhead is the kernel's read-ahead in bytes. 0 keeps the kernel's default.
 	ReadAhead int64
 
 	RootAttr RootAttr
-	// SetRootAttr stores new attributes of the root durably. Without it chmod and chown of the root fail with EPERM.
+	// SetRootAttr durably stores new attributes of the root. If it is nil, chmod and chown of the
+	// root fail with EPERM.
 	SetRootAttr func(RootAttr) error
 
-	// Writeback asks the kernel to gather writes. [Server.Writeback] tells whether it does.
+	// Writeback requests the kernel's write-back cache. [Server.Writeback] reports whether it was
+	// enabled.
 	Writeback bool
-	// MaxDirty is how many gathered bytes the kernel may hold. 0 keeps the kernel's own limit.
+	// MaxDirty limits the mount's dirty pages, in bytes. 0 keeps the kernel's default limit.
 	MaxDirty int64
-	// DirtyRoom returns for how many gathered bytes there is memory now, if that may be less than MaxDirty. It is called once a second.
+	// DirtyRoom returns how many bytes of dirty pages currently fit in memory. Set it if that can
+	// be less than MaxDirty. It is called once a second.
 	DirtyRoom func() int64
 	// DirtyRoomChanged makes the server call DirtyRoom immediately. It may be nil.
 	DirtyRoomChanged <-chan struct{}
-	// LowMemory makes reads that wait for the store take less memory, and more processor time.
+	// LowMemory makes reads that wait for the store use less memory, at the cost of CPU time.
 	LowMemory bool
-	// Table is where the next daemon finds inodes and open files. The caller closes it. Without it the mount ends with this daemon.
+	// Table is the session table, in which the next daemon finds the inodes and open files. The
+	// caller closes it. If it is nil, the mount ends with this daemon.
 	Table *session.Table
-	// Keeper keeps for the next daemon the requests that are not answered, under the name "requests", and the descriptors of inodes without a name,
-	// under names that begin with "unlinked.".
+	// Keeper stores descriptors for the next daemon. The unanswered requests are stored under the
+	// name "requests", and unlinked inodes under names that begin with "unlinked.".
 	Keeper Keeper
-	// Alive takes the locks of the program on which every request may wait, and returns. See [Server.Alive]. nil: there are none.
+	// Alive acquires and releases the program's locks on which any request may wait: see
+	// [Server.Alive]. It may be nil if there are no such locks.
 	Alive func()
-	// Fuse is the descriptor of /dev/fuse, only for TakeOver. The server closes it at its end.
+	// Fuse is the descriptor of /dev/fuse. Only TakeOver uses it. The server closes it when it
+	// stops.
 	Fuse int
-	// Crash is what the Go runtime printed when the last daemon crashed, or got a SIGABRT because it hung, only for TakeOver: see [debug.SetCrashOutput].
-	// It is empty if that daemon was killed. With GODEBUG=tracebacklabels=1 it names the request that ended the daemon.
+	// Crash is the Go runtime's output from when the previous daemon crashed, or got a SIGABRT
+	// because it hung: see [debug.SetCrashOutput]. It is empty if that daemon was killed. With
+	// GODEBUG=tracebacklabels=1, the output identifies the poison request. Only TakeOver uses it.
 	Crash string
-	// Drained means that the last daemon answered every request before it ended. Only the first released version does that, and only where the kernel
-	// sends no request again.
+	// Drained is set if the previous daemon answered every request before it exited. It matters
+	// only for a session table of version 1, on a kernel that cannot resend requests.
 	Drained bool
-	// NoResend is about mounts whose requests nobody keeps: see released.go.
+	// NoResend disables the kernel's resending of unanswered requests. It matters only for mounts
+	// whose requests are not saved: see table_v1.go.
 	NoResend bool
 
-	// Opened is called with the descriptor of /dev/fuse before anything is mounted. The mount lives as long as a duplicate of it. The server closes the
-	// descriptor itself.
+	// Opened is called with the descriptor of /dev/fuse before anything is mounted. The mount stays
+	// alive for as long as a duplicate of the descriptor is open. The server closes the original.
 	Opened func(fuse int) error
 
 	Log     *slog.Logger
 	Metrics *metrics.Fuse
 
-	noACLs        bool                   // the mount was made without ACLs
-	noIDMap       bool                   // the mount was made by a version that refuses idmapped mounts
-	noAsyncDirect bool                   // the mount was made by a version that gets direct reads one after the other
-	released      bool                   // set by tests: Mount does as the first released version did
-	lateLimit     time.Duration          // set by tests; 0 means the constant lateLimit
-	before        func(operation uint32) // set by tests: called before a reply is written
+	noACLs        bool                   // the mount did not negotiate ACLs
+	noIDMap       bool                   // the mount did not negotiate idmapped mounts
+	noAsyncDirect bool                   // the mount did not negotiate concurrent direct I/O
+	released      bool                   // for tests: Mount leaves the session table at version 1
+	lateLimit     time.Duration          // for tests; 0 means the constant writebackTimeout
+	before        func(operation uint32) // for tests: called before a reply is written
 
-	receive func(fd int, p []byte) (int, error) // set by tests: device.receive
+	receive func(fd int, p []byte) (int, error) // for tests: replaces device.receive
 }
 
-// A Server is one mount.
+// A Server serves one mount.
 type Server struct {
 	mountpoint string // without symbolic links
 	name       string // device as in /proc/self/mountinfo
 	source     string // Options.FsName
 	features   uint64 // negotiated with the kernel
 	fs         *fileSystem
-	stop       context.CancelFunc // ends the context of all requests
+	stop       context.CancelFunc // cancels the contexts of all requests
 	device     *device
 	volume     *tier.Volume
 	limit      dirtyLimit
 	limitPoll  time.Duration // how often limit is checked
 	alive      func()        // Options.Alive; may be nil
 	tuned      chan struct{} // closed when limit is set
-	// afterReleased means that the mount was taken over from the first released version.
+	// inheritedV1 is set if the session table had version 1 at the takeover.
 	afterReleased bool
-	abandoned     chan struct{} // closed when the mount was left to the next daemon: no handler runs any more
-	done          chan struct{} // closed when all goroutines of the server have ended
+	// closed when all handlers have returned and the mount is left to the next daemon
+	abandoned chan struct{}
+	done      chan struct{} // closed when all goroutines of the server have ended
 }
 
-// Mount mounts the volume and serves it. When it returns, requests are answered. Requests get the values of ctx, but its end does not end the mount:
-// see [Server.Unmount].
+// Mount mounts the volume, and returns once the mount is serving requests. Requests inherit the
+// values of ctx, but canceling ctx does not end the mount: see [Server.Unmount].
 func Mount(ctx context.Context, opt Options) (*Server, error) {
 	opt.NoResend = opt.NoResend || opt.keepsRequests()
 	s, err := newServer(ctx, &opt)
@@ -170,7 +181,8 @@ func newServer(ctx context.Context, opt *Options) (*Server, error) {
 	}, nil
 }
 
-// prepare makes the device for a descriptor of /dev/fuse, with the memory for requests that requests returns.
+// prepare creates the device for a descriptor of /dev/fuse. It calls requests to obtain the request
+// slots.
 func (s *Server) prepare(fd int, opt Options, requests func(lock func([]byte)) (*session.Requests, error)) (err error) {
 	s.fs.fuseFD = fd
 	s.device = newDevice(fd, fuse.NewProtocolServer(masked{s.fs}, mountOptions(opt)), opt.Log, s.stop)
@@ -185,7 +197,7 @@ func (s *Server) prepare(fd int, opt Options, requests func(lock func([]byte)) (
 	return err
 }
 
-// startSession answers the kernel's INIT.
+// startSession handles the kernel's INIT request.
 func (s *Server) startSession(opt Options) error {
 	return s.device.answerInit(func(request []byte) {
 		if opt.Writeback && losesWrites(opt, request) {
@@ -204,7 +216,8 @@ func (s *Server) startSession(opt Options) error {
 	})
 }
 
-// serve starts the goroutines that run as long as the mount, but for those that read requests.
+// serve starts the goroutines that run for the lifetime of the mount, except for the request
+// readers.
 func (s *Server) serve() {
 	f := s.fs
 	f.notify = newNotifier(f.inodes, s.device)
@@ -248,12 +261,13 @@ func (s *Server) finish() {
 		_ = unix.Close(s.device.fd)
 		s.fs.OnUnmount()
 		if s.fs.inodes.keeper != nil {
-			_ = s.fs.inodes.keeper.Drop(keptRequests) // an error means that the holder is gone
+			_ = s.fs.inodes.keeper.Drop(keptRequests) // an error means that the supervisor is gone
 		}
 	}
 }
 
-// tune sets the read-ahead and the limit of gathered bytes, which the kernel has in /sys/class/bdi and not in the FUSE protocol.
+// tune sets the read-ahead and the dirty page limit, which are configured in /sys/class/bdi and not
+// through the FUSE protocol.
 func (s *Server) tune(opt Options) {
 	defer close(s.tuned)
 	s.source = opt.FsName
@@ -281,7 +295,7 @@ func (s *Server) tune(opt Options) {
 	}
 }
 
-// keepLimit sets the limit of gathered bytes again whenever it has moved.
+// maintainLimit sets the dirty page limit again whenever it has drifted.
 func (s *Server) keepLimit(tick <-chan time.Time) {
 	select {
 	case <-s.tuned:
@@ -302,30 +316,36 @@ func (s *Server) keepLimit(tick <-chan time.Time) {
 	}
 }
 
-// Writeback reports whether the kernel gathers writes. Then it owns the sizes and times of files.
+// Writeback reports whether the kernel's write-back cache is enabled. If it is, the kernel owns the
+// sizes and timestamps of files.
 func (s *Server) Writeback() bool { return s.features&fuse.CAP_WRITEBACK_CACHE != 0 }
 
-// Lockable reports whether the memory for requests can be locked. If not, a crash may fail a request, and with it lose bytes that the kernel has
-// gathered: do not use Writeback then.
+// Lockable reports whether the request buffers can be locked in memory. If they cannot, a crash may
+// fail a request and thereby lose dirty pages, so Writeback should not be used.
 func Lockable() bool { return probeLock() == nil }
 
-// Failed is closed when the server can no longer read requests although the mount lives. Err returns the reason. If Options had a Table, the server
-// answers nothing from then on, also no request that it has read, and leaves all to the next daemon. Done may take long then: end the process.
+// Failed returns a channel that is closed when the server can no longer read requests although the
+// mount still exists. Err returns the reason. If [Options].Table was set, the server then sends no
+// more replies, not even to requests that it has already read, and leaves them to the next daemon.
+// Done may take a long time in that case, so the caller should exit the process.
 func (s *Server) Failed() <-chan struct{} { return s.device.broken }
 
-// Err returns why Failed was closed. It is nil while the server serves, and after an unmount.
+// Err returns the error that closed the Failed channel. It returns nil while the server is serving,
+// and after an unmount.
 func (s *Server) Err() error { return s.device.cause() }
 
 // Device returns the mount's device as in /proc/self/mountinfo, such as "0:57". It is "" if the mount was not found there.
 func (s *Server) Device() string { return s.name }
 
-// Wait returns when the mount is gone, whoever unmounted it, and all goroutines of the server have ended.
+// Wait blocks until the file system has been unmounted, by any process, and all goroutines of the
+// server have exited.
 func (s *Server) Wait() { <-s.done }
 
-// Done is closed when Wait would return.
+// Done returns a channel that is closed when Wait would return.
 func (s *Server) Done() <-chan struct{} { return s.done }
 
-// rootOf checks the source's descriptor and returns its handle and attributes.
+// rootOf validates the backing directory's descriptor, and returns the directory's file handle and
+// attributes.
 func rootOf(fd int) (handle.Handle, unix.Stat_t, error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {

@@ -40,14 +40,17 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fu
 		return f.changeStatus("setattr", n, err)
 	}
 	answerAttr(&st, out)
-	if f.mustRecall(n) || f.paced(n) || f.aborts.Pending(n.id) { // the kernel uses the attributes of this answer in any case, so they must expire at once
+	// The kernel uses the attributes in this reply even after a notification, so they must expire
+	// immediately.
+	if f.mustRecall(n) || f.paced(n) || f.aborts.Pending(n.id) {
 		out.SetTimeout(0)
 	}
 	f.askBeforeWrite(n)
 	return fuse.OK
 }
 
-// forSetAttr returns a descriptor of an inode with which a SETATTR can be done. To change the size it must be open for writing.
+// forSetAttr returns a descriptor of an inode that is suitable for a SETATTR. To change the size,
+// the descriptor must be open for writing.
 func (f *fileSystem) forSetAttr(n *node, in *fuse.SetAttrIn) (borrowed, error) {
 	if _, ok := in.GetSize(); !ok {
 		return f.descriptor(n, unix.O_PATH|unix.O_NOFOLLOW)
@@ -79,11 +82,13 @@ func (f *fileSystem) setAttr(cancel <-chan struct{}, n *node, fd int, in *fuse.S
 	return f.change(n, fd, in)
 }
 
-// notAttributes are the bits of a SETATTR that name no attribute to change. A SETATTR without any other bit asks for set-id bits to be cleared:
-// before a write by a caller without CAP_FSETID, and at a chown that changes neither id.
+// notAttributes are the SETATTR bits that name no attribute to change. A SETATTR that has only
+// these bits asks for the set-id bits to be cleared. The kernel sends it before a write by a caller
+// without CAP_FSETID, and for a chown that changes neither id.
 const notAttributes = fuse.FATTR_FH | fuse.FATTR_LOCKOWNER | fuse.FATTR_CTIME | fuse.FATTR_KILL_SUIDGID
 
-// change does the system calls of a SETATTR. Times come last, because the other calls change them.
+// change makes the system calls for a SETATTR. It sets the timestamps last, because the other calls
+// change them.
 func (f *fileSystem) change(n *node, fd int, in *fuse.SetAttrIn) error {
 	if in.Valid&^notAttributes == 0 && n.isRegular() {
 		return dropSetID(fd)
@@ -91,7 +96,7 @@ func (f *fileSystem) change(n *node, fd int, in *fuse.SetAttrIn) error {
 	uid, setUID := in.GetUID()
 	gid, setGID := in.GetGID()
 	if setUID || setGID {
-		// An id that is not to change is -1, both in the request and for the system call.
+		// An unchanged id is -1, both in the request and in the system call.
 		err := unix.Fchownat(fd, "", int(int32(uid)), int(int32(gid)), unix.AT_EMPTY_PATH)
 		if err != nil {
 			return err
@@ -123,8 +128,8 @@ func chmod(fd int, mode uint32) error {
 	return unix.Chmod(procPath(fd), mode)
 }
 
-// procPath returns a path to the inode of a descriptor, for system calls that refuse descriptors with O_PATH. The path does not lead through the
-// source, so neither a rename nor a mount changes it.
+// procPath returns a path to a descriptor's inode, for system calls that reject O_PATH descriptors.
+// The path does not lead through the backing directory, so neither a rename nor a mount affects it.
 func procPath(fd int) string { return "/proc/self/fd/" + strconv.Itoa(fd) }
 
 func setTimes(fd int, in *fuse.SetAttrIn) error {
@@ -153,7 +158,9 @@ func timeOf(valid, set, now uint32, sec uint64, nsec uint32) unix.Timespec {
 	return unix.Timespec{Sec: int64(sec), Nsec: int64(nsec)}
 }
 
-// changeRoot keeps mode and owner of the root beside the volume, because the directory below stays closed. Times are set on the directory below.
+// changeRoot applies a SETATTR to the root. It saves the mode and owner through setRoot, because
+// the backing directory must stay accessible only to root. Timestamps are set on the backing
+// directory.
 func (f *fileSystem) changeRoot(fd int, in *fuse.SetAttrIn) error {
 	f.rootMu.Lock()
 	defer f.rootMu.Unlock()

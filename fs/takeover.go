@@ -11,11 +11,14 @@ import (
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
-// TakeOver serves a mount that another daemon served before, and from which opt.Fuse, opt.Table and opt.Keeper come. No thread of that daemon may run
-// any more: its late writes could overwrite newer bytes. Writeback and FsName are those with which the mount was made, whatever opt says.
+// TakeOver serves a mount that another daemon served before. opt.Fuse, opt.Table and opt.Keeper
+// must come from that daemon. All of its threads must have exited, because their delayed writes
+// could overwrite newer data. Writeback and FsName keep the values with which the mount was
+// created, regardless of opt.
 //
-// When TakeOver returns, requests are answered, also those that the last daemon had read and not answered. If it fails, with ErrCannotTakeOver or
-// another error, nothing has changed for the kernel, and opt.Fuse is still the caller's.
+// When TakeOver returns, the mount is serving requests, including the requests that the previous
+// daemon had read but not answered. If TakeOver fails, with ErrCannotTakeOver or any other error,
+// nothing has changed for the kernel, and the caller still owns opt.Fuse.
 func TakeOver(ctx context.Context, opt Options) (*Server, error) {
 	if opt.Table == nil || opt.Fuse <= 0 {
 		return nil, fmt.Errorf("%w: the previous daemon left no FUSE session", ErrCannotTakeOver)
@@ -46,12 +49,16 @@ func TakeOver(ctx context.Context, opt Options) (*Server, error) {
 	return s, nil
 }
 
-// refreshDelay is how long after a takeover every request of the last daemon has been answered, or has no caller any more.
+// refreshDelay is the time after a takeover by which every request of the previous daemon has been
+// answered or has lost its caller.
 const refreshDelay = 2 * time.Second
 
-// refreshAfterTakeover makes the kernel look up every name again, once after a takeover. If the kernel gathers writes, and a caller was killed while no
-// daemon served, it may have left an error at an inode (see pendingCtimes). After the first released version it may also have changed a name without the
-// kernel's knowledge. If something is mounted inside the mount, that would be detached, and so nothing is done: stale names then last for an hour at most.
+// refreshAfterTakeover makes the kernel look up every name again, once after a takeover. With the
+// write-back cache, a caller that was killed while no daemon was running may have left an error on
+// an inode (see pendingCtimes). With a session table of version 1, such a caller may also have
+// changed a name without the kernel's knowledge. The refresh is skipped if another file system is
+// mounted inside the mount, because the kernel would detach it. Stale names then last for at most
+// an hour.
 func (s *Server) refreshAfterTakeover() {
 	if s.fs.memory.Takeovers() == 0 || !s.Writeback() && !s.afterReleased {
 		return
@@ -69,7 +76,8 @@ func (s *Server) refreshAfterTakeover() {
 	}
 }
 
-// inherit restores the state of the last daemon. It returns the requests that are still to be answered.
+// inherit restores the state of the previous daemon, and returns the requests that must be
+// replayed.
 func (s *Server) inherit(request, reply []byte, opt Options) ([]session.RequestSlot, error) {
 	unix.CloseOnExec(opt.Fuse)
 	requests := session.NewRequests

@@ -5,12 +5,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// masked is the file system that the kernel is served. Where the kernel sends umasks instead of applying them, masked applies them to the mode of
-// each request that makes an inode.
+// umaskFS wraps the fileSystem that is served to the kernel. If the kernel sends umasks instead of
+// applying them, umaskFS applies the umask to the mode of each request that creates an inode.
 type masked struct{ *fileSystem }
 
-// modeIn returns the mode of an inode that is made in a directory. If the directory has a default ACL, that replaces the umask: the file system below
-// gives the new inode the ACL, limited by the mode.
+// modeIn returns the mode for an inode that is created in a directory. A default ACL on the
+// directory replaces the umask. The backing file system then gives the new inode that ACL, limited
+// by the mode.
 func (m masked) modeIn(directory uint64, mode, umask uint32) uint32 {
 	if !m.acls {
 		return mode // the kernel has applied the umask
@@ -48,31 +49,32 @@ func readXAttr(fd int, attr string) ([]byte, error) {
 			return nil, err
 		}
 		value := make([]byte, size)
-		if size, err = unix.Getxattr(procPath(fd), attr, value); err != unix.ERANGE { // with ERANGE the value has grown: read it again
+		// ERANGE means that the value has grown
+		if size, err = unix.Getxattr(procPath(fd), attr, value); err != unix.ERANGE {
 			return value[:max(size, 0)], err
 		}
 	}
 }
 
-// Create makes a regular file and opens it.
+// Create creates and opens a regular file.
 func (m masked) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
 	in.Mode = m.modeIn(in.NodeId, in.Mode, in.Umask)
 	return m.fileSystem.Create(cancel, in, name, out)
 }
 
-// Tmpfile makes a regular file without a name and opens it.
+// Tmpfile creates and opens an unnamed regular file.
 func (m masked) Tmpfile(cancel <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
 	in.Mode = m.modeIn(in.NodeId, in.Mode, in.Umask)
 	return m.fileSystem.Tmpfile(cancel, in, out)
 }
 
-// Mkdir makes a directory.
+// Mkdir creates a directory.
 func (m masked) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
 	in.Mode = m.modeIn(in.NodeId, in.Mode, in.Umask)
 	return m.fileSystem.Mkdir(cancel, in, name, out)
 }
 
-// Mknod makes a file of any type.
+// Mknod creates a file of any type.
 func (m masked) Mknod(cancel <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
 	in.Mode = m.modeIn(in.NodeId, in.Mode, in.Umask)
 	return m.fileSystem.Mknod(cancel, in, name, out)

@@ -11,20 +11,25 @@ import (
 	"github.com/tierfs/tierfs/internal/session"
 )
 
-// When a daemon dies, the kernel goes on waiting for the answers to all requests that this daemon had read: they belong to the open file description
-// of /dev/fuse, which the holder keeps. The requests themselves are in [session.Requests], which it keeps too. So the next daemon can answer them. The
-// dead one may have answered some already. To carry these out again would be wrong: an old WRITE would replace newer bytes. So the kernel is asked.
+// When a daemon dies, the kernel keeps waiting for the replies to all requests that the daemon had
+// read, because they belong to the open file description of /dev/fuse, which the supervisor keeps
+// open. The requests themselves are in [session.Requests], which the supervisor also keeps, so the
+// next daemon can replay them. The dead daemon may already have answered some of them. Replaying
+// those would be wrong, because an old WRITE could overwrite newer data. The next daemon therefore
+// asks the kernel which requests are still pending.
 //
-// FORGETs and INTERRUPTs have no answer, so the kernel does not know whether they were handled. Both are left out. Then the lookup count of an inode may
-// be too high (see inexact.go), and every request that is answered now counts as interrupted.
+// FORGET and INTERRUPT requests have no reply, so the kernel does not know whether they were
+// handled. Neither is replayed. As a result, the lookup count of an inode may be too high (see
+// inexact.go), and every replayed request counts as interrupted.
 
-// keptRequests is the name under which the keeper has the memory for requests.
+// requestsName is the name under which the Keeper stores the request slots.
 const keptRequests = "requests"
 
-// keepsRequests reports whether somebody keeps the memory for requests.
+// keepsRequests reports whether the request slots are saved for the next daemon.
 func (o *Options) keepsRequests() bool { return o.Table != nil && o.Keeper != nil && !o.released }
 
-// keepRequests gives the memory for requests to the keeper. From then on the mount can be taken over at any moment.
+// keepRequests passes the request slots to the Keeper. From then on, the mount can be taken over at
+// any time.
 func (s *Server) keepRequests(opt Options) error {
 	if !opt.keepsRequests() {
 		return nil
@@ -36,7 +41,7 @@ func (s *Server) keepRequests(opt Options) error {
 	return nil
 }
 
-// inheritRequests takes the memory for requests from the keeper.
+// inheritRequests takes the request slots from the Keeper.
 func inheritRequests(k Keeper, lock func([]byte)) (*session.Requests, error) {
 	if k == nil {
 		return nil, fmt.Errorf("%w: its in-flight requests were not saved", ErrCannotTakeOver)
@@ -53,7 +58,7 @@ func inheritRequests(k Keeper, lock func([]byte)) (*session.Requests, error) {
 	return r, nil
 }
 
-// findUnanswered returns the requests for whose answer the kernel still waits.
+// findUnanswered returns the requests for which the kernel is still waiting.
 func (d *device) findUnanswered() ([]session.RequestSlot, error) {
 	var waiting []session.RequestSlot
 	for _, slot := range d.requests.Left() {
@@ -79,11 +84,12 @@ func (d *device) findUnanswered() ([]session.RequestSlot, error) {
 	return waiting, nil
 }
 
-// interruptBit is set in the number of an INTERRUPT. The other bits are those of the request that it interrupts.
+// interruptBit is set in the id of an INTERRUPT. The other bits are the id of the interrupted
+// request.
 const interruptBit = 1
 
-// isWaitedFor asks the kernel whether it waits for the answer to a request. The question is a reply to an INTERRUPT of that request: it changes nothing,
-// and fails if there is no such request.
+// isWaitedFor reports whether the kernel is waiting for the reply to a request. It sends a reply to
+// an INTERRUPT of that request, which has no effect, and fails if the request is not pending.
 func (d *device) isWaitedFor(unique uint64) (bool, error) {
 	question := make([]byte, outHeaderBytes)
 	binary.NativeEndian.PutUint32(question, uint32(outHeaderBytes))
@@ -98,7 +104,7 @@ func (d *device) isWaitedFor(unique uint64) (bool, error) {
 	return err == nil, err
 }
 
-// repeatAll answers requests that an earlier daemon had read.
+// replayAll concurrently replays requests that a previous daemon had read.
 func (d *device) repeatAll(slots []session.RequestSlot) {
 	d.begin(len(slots))
 	for _, slot := range slots {
@@ -106,14 +112,15 @@ func (d *device) repeatAll(slots []session.RequestSlot) {
 	}
 }
 
-// begin counts goroutines that are about to answer requests.
+// addRunning counts n goroutines that are about to handle requests.
 func (d *device) begin(n int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.running += n
 }
 
-// repeat answers a request that an earlier daemon had read. Its number is marked, so that handlers know that the request may have been carried out.
+// replay handles a request that a previous daemon had read. It sets replayedBit in the id, so that
+// handlers know that the request may already have been executed.
 func (d *device) repeat(slot session.RequestSlot) {
 	defer d.loopEnded()
 	request := message(slot.Request())
@@ -127,7 +134,8 @@ func (d *device) repeat(slot session.RequestSlot) {
 	d.answer(slot, header, request[inHeaderBytes:])
 }
 
-// repeats reports whether an INTERRUPT is for a request that is repeated, and so counts as interrupted anyway.
+// isReplaying reports whether an INTERRUPT refers to a request that is being replayed, and that
+// therefore already counts as interrupted.
 func (d *device) repeats(interrupt message) bool {
 	_, ok := d.repeated.Load(interrupt.unique() &^ interruptBit)
 	return ok

@@ -12,14 +12,16 @@ import (
 )
 
 const (
-	// endGrace is how long the server may take to end after the unmount.
+	// stopTimeout is how long the server may take to stop after the unmount.
 	endGrace = 5 * time.Second
 
-	// copyGrace is how long the kernel may take to end the session after its last mount is gone. If it takes longer, there is another mount of it.
+	// sessionEndTimeout is how long the kernel may take to end the session after the last unmount.
+	// If it takes longer, the file system is still mounted elsewhere.
 	copyGrace = 200 * time.Millisecond
 
-	// busyGrace is how long Unmount tries again while the mount is busy. The kernel releases a file a little after its last close, and a forked
-	// process has its parent's descriptors until it executes another program.
+	// busyTimeout is how long Unmount retries while the mount is busy. The kernel releases a file
+	// shortly after its last close, and a forked process has its parent's descriptors until it
+	// calls exec.
 	busyGrace = time.Second
 )
 
@@ -36,9 +38,11 @@ func (e *CopyError) Error() string {
 // Unwrap returns EBUSY, the error of umount(2) for a mount in use.
 func (e *CopyError) Unwrap() error { return unix.EBUSY }
 
-// Unmount detaches the mount if nobody uses it. While somebody does, it fails after a second with an error that wraps EBUSY, and the server goes on.
-// The same holds if another mount covers this one, and if this one is also mounted elsewhere ([CopyError]): by a bind mount, or in another mount
-// namespace. The mount stays in place then, so that a restarted broker finds it. If the mount is gone already, that is no error.
+// Unmount unmounts the file system if it is not in use. If it is in use, Unmount fails after a
+// second with an error that wraps EBUSY, and the server keeps running. The same happens if another
+// mount covers this mount, or if the file system is also mounted elsewhere ([CopyError]), by a bind
+// mount or in another mount namespace. The mount then stays in place, so that a restarted broker
+// finds it. It is not an error if the file system has already been unmounted.
 func (s *Server) Unmount() error {
 	detached, err := s.detach()
 	for deadline := time.Now().Add(busyGrace); errors.Is(err, unix.EBUSY) && time.Now().Before(deadline); detached, err = s.detach() {
@@ -60,7 +64,8 @@ func (s *Server) Unmount() error {
 	}
 }
 
-// detach unmounts the mount from its mount point. detached is false if the mount was gone before.
+// detach unmounts the file system from its mount point. detached is false if it was already
+// unmounted.
 func (s *Server) detach() (detached bool, err error) {
 	select {
 	case <-s.done:
@@ -73,13 +78,14 @@ func (s *Server) detach() (detached bool, err error) {
 	}
 	at := slices.IndexFunc(on, func(m mountinfo.Mount) bool { return m.Device == s.name })
 	switch {
-	case at < 0 && s.name != "": // somebody else has unmounted it
+	case at < 0 && s.name != "": // another process has unmounted it
 		return false, nil
 	case s.name != "" && at != len(on)-1:
 		return false, fmt.Errorf("%s is mounted over it: %w", on[len(on)-1].Type, unix.EBUSY)
 	}
 	if at >= 0 {
-		if c, left, err := mountinfo.Left(on[at]); err == nil && left { // putBack finds copies that this process cannot see
+		// reattach detects the copies that this process cannot see
+		if c, left, err := mountinfo.Left(on[at]); err == nil && left {
 			return false, &CopyError{c}
 		}
 	}
@@ -87,7 +93,8 @@ func (s *Server) detach() (detached bool, err error) {
 	return err == nil, err
 }
 
-// putBack mounts again after detach if the kernel does not end the session: there is another mount of it, which this process cannot see.
+// reattach mounts the file system again if the kernel does not end the session after detach. That
+// means that there is another mount, which this process cannot see.
 func (s *Server) putBack() error {
 	ends := time.NewTimer(copyGrace)
 	defer ends.Stop()
@@ -98,7 +105,7 @@ func (s *Server) putBack() error {
 	}
 	err := attach(s.device.fd, s.source, s.mountpoint)
 	select {
-	case <-s.fs.base.Done(): // it has ended meanwhile
+	case <-s.fs.base.Done(): // the session has ended in the meantime
 		return nil
 	default:
 	}

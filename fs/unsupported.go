@@ -9,7 +9,8 @@ import (
 	"github.com/tierfs/tierfs/metrics"
 )
 
-// Requests that are not supported get an error number of their own, and never ENOSYS, after which the kernel would not send that operation again.
+// Unsupported requests fail with a specific error number. They never fail with ENOSYS, after which
+// the kernel would stop sending the operation.
 
 // Ioctl refuses all calls with ENOTTY, the usual answer for a file. Programs call it to find out whether a file is a terminal.
 func (f *fileSystem) Ioctl(_ <-chan struct{}, _ *fuse.IoctlIn, _ []byte, _ *fuse.IoctlOut, _ []byte) fuse.Status {
@@ -17,7 +18,7 @@ func (f *fileSystem) Ioctl(_ <-chan struct{}, _ *fuse.IoctlIn, _ []byte, _ *fuse
 	return fuse.Status(unix.ENOTTY)
 }
 
-// GetLk is never sent, because the kernel keeps all locks itself (EnableLocks is false).
+// GetLk is never sent, because the kernel handles all locks itself (EnableLocks is false).
 func (f *fileSystem) GetLk(_ <-chan struct{}, _ *fuse.LkIn, _ *fuse.LkOut) fuse.Status {
 	return f.unasked()
 }
@@ -28,7 +29,7 @@ func (f *fileSystem) SetLk(_ <-chan struct{}, _ *fuse.LkIn) fuse.Status { return
 // SetLkw is never sent either.
 func (f *fileSystem) SetLkw(_ <-chan struct{}, _ *fuse.LkIn) fuse.Status { return f.unasked() }
 
-// unasked answers a request that the kernel should not send.
+// unexpected handles a request that the kernel should never send.
 func (f *fileSystem) unasked() fuse.Status {
 	defer f.answered(metrics.OpOther, time.Now())
 	return fuse.ENOTSUP

@@ -10,27 +10,32 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Where the kernel gathers writes, it answers write(2) by itself and sends the bytes later, in WRITEs of up to 1 MiB. It owns the size and the times
-// of regular files, and ignores those in answers. So this package has to do the following:
+// With the write-back cache, the kernel completes write(2) by itself and sends the dirty pages
+// later, in WRITEs of up to 1 MiB. It owns the size and timestamps of regular files, and ignores
+// these attributes in replies. That has the following consequences for this package:
 //
-//   - A WRITE of gathered bytes is done in full or fails, because the kernel does not check how much was written. On a full disk it uses the volume's
-//     reserve.
-//   - While the volume is full ([tier.Volume.Full]), brokers must learn that from their next call. The kernel would accept a write(2). But if it has no
-//     valid attributes of the file, it first sends a GETATTR with the file's handle, and write(2) returns the error of that. So the kernel is made to
-//     drop the attributes of files that are open for writing. An fsync or a close also fails, once, if bytes of the file are in the room of the reserve.
-//   - Small writes go on as long as there is room for them ([tier.Volume.RoomForSmall]): new names, and writes into files that take no records, such as
-//     the cluster's metadata. A starting broker is never refused: see [tier.Volume.WithRoom].
+//   - A write-back must succeed completely or fail, because the kernel does not check how much was
+//     written. On a full disk, it uses the volume's reserve.
+//   - While the volume is full ([tier.Volume.Full]), the broker's next call must fail. The kernel
+//     would accept a write(2). However, if it has no valid attributes for the file, it first sends
+//     a GETATTR with the file's handle, and write(2) returns that request's error. tierfs therefore
+//     invalidates the attributes of files that are open for writing. An fsync or close also fails,
+//     once, if data of the file has used the reserve.
+//   - Small writes are allowed while there is space for them ([tier.Volume.RoomForSmall]). These
+//     are new names, and writes to files that contain no topic records, such as the cluster's
+//     metadata. A starting broker is never refused: see [tier.Volume.WithRoom].
 //   - Only the kernel knows where a file has data and holes: see Lseek.
 
-// full reports whether brokers must be refused because the volume is full.
+// full reports whether the broker's writes must be refused because the volume is full.
 func (f *fileSystem) full() bool { return f.writeback && f.volume.Full() }
 
-// noRoom reports whether a request for a new name is refused. A repeated one is not: it may have been carried out before.
+// refusesCreate reports whether a request for a new name must be refused because the volume is
+// full. A replayed request is never refused, because it may already have been executed.
 func (f *fileSystem) noRoom(in *fuse.InHeader) bool {
 	return f.full() && !repeated(in.Unique) && !f.volume.RoomForSmall(in.Pid)
 }
 
-// fullStatus returns the answer to a request that is refused because the volume is full.
+// fullStatus returns the status for a request that is refused because the volume is full.
 func (f *fileSystem) fullStatus() fuse.Status { return fuse.Status(f.volume.WhyFull()) }
 
 // mayWrite reports whether thread tid may write to an open file now.
@@ -39,7 +44,8 @@ func (f *fileSystem) mayWrite(handle uint64, tid uint32) bool {
 		!f.handles.get(handle).file.TakesRecords() && f.volume.RoomForSmall(tid)
 }
 
-// writeThrough runs a WRITE whose bytes the kernel has not gathered. They may be dirty pages of a mapping.
+// writeThrough runs a WRITE that does not come from the write-back cache. It may still contain the
+// dirty pages of a mapping.
 func (f *fileSystem) writeThrough(req *request, in *fuse.WriteIn, write func() error) error {
 	if in.WriteFlags&fuse.WRITE_CACHE != 0 {
 		return f.volume.Mapped(write)
@@ -47,35 +53,36 @@ func (f *fileSystem) writeThrough(req *request, in *fuse.WriteIn, write func() e
 	return f.volume.WithRoom(req, write)
 }
 
-// withRoom calls do, which needs a little room on the disk, for the caller of a request.
+// withSpace calls do, which needs a small amount of disk space, on behalf of a request's caller.
 func (f *fileSystem) withRoom(cancel <-chan struct{}, in *fuse.InHeader, do func() error) error {
 	req := f.requestOf(cancel, in)
 	defer req.stop()
 	return f.volume.WithRoom(req, do)
 }
 
-// fullChanged is called when the volume becomes full, and when it no longer is. When it becomes full, the kernel must drop the attributes of all
-// files that are open for writing.
+// fullChanged is called when the volume becomes full, and when it stops being full. In the first
+// case, it invalidates the attributes of all files that are open for writing.
 func (f *fileSystem) fullChanged(full bool) {
 	for _, o := range f.handles.all() {
 		switch {
 		case o.file == nil || !o.writes():
 		case !full:
-			o.node.onReserve.Store(false) // all its bytes have room outside of the reserve again
+			o.node.onReserve.Store(false) // the file's data fits outside the reserve again
 		case f.notify != nil:
 			f.notify.changed(o.node.handle)
 		}
 	}
 }
 
-// stillFull makes the kernel drop the attributes that an answer has just sent, if the volume is full.
+// invalidateIfFull invalidates the attributes that a reply is sending, if the volume is full.
 func (f *fileSystem) stillFull(n *node) {
 	if n.isRegular() && f.full() && f.notify != nil {
 		f.notify.changed(n.handle)
 	}
 }
 
-// late runs a WRITE of gathered bytes. If the disk is full, it uses the reserve and calls write again, from the start.
+// runWriteback runs a WRITE from the write-back cache. If the disk is full, it takes space from the
+// reserve and calls write again from the start.
 func (f *fileSystem) late(n *node, write func() error) error {
 	return f.volume.Late(f.base, func() error {
 		err := write()
@@ -86,10 +93,11 @@ func (f *fileSystem) late(n *node, write func() error) error {
 	})
 }
 
-// mtime is the kernel's mtime of a file whose writes it gathers. The kernel may send the mtime before the last WRITEs, which change the mtime below.
-// After a restart the broker would see another time than before. So each WRITE sets the mtime again.
+// mtime is the kernel's mtime of a file that uses the write-back cache. The kernel may send the
+// mtime before the last WRITEs, which then change the backing file's mtime, so the broker would see
+// a different mtime after a restart. Each WRITE therefore restores the mtime.
 type mtime struct {
-	mu    sync.Mutex // held during the system call, so that the last mtime that was sent is the one that stays
+	mu    sync.Mutex // held during the system call, so that the last mtime sent wins
 	known bool
 	last  unix.Timespec
 }
@@ -103,8 +111,8 @@ func (m *mtime) set(fd int, in *fuse.SetAttrIn) error {
 	return setTimes(fd, in)
 }
 
-// told notes the mtime that the kernel has of a new file, or of one that is open during a takeover. The kernel sends none for bytes that are written
-// within the same clock tick.
+// setInitial records the kernel's mtime of a new file, or of a file that is open during a takeover.
+// The kernel sends no mtime for data that is written within the same clock tick.
 func (m *mtime) told(a *fuse.Attr) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -113,7 +121,7 @@ func (m *mtime) told(a *fuse.Attr) {
 	}
 }
 
-// restore sets the mtime again after a WRITE. If that fails, only the time is wrong.
+// restore sets the mtime again after a WRITE. It ignores errors, which affect only the timestamp.
 func (m *mtime) restore(fd int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -122,8 +130,9 @@ func (m *mtime) restore(fd int) {
 	}
 }
 
-// reserveError returns ENOSPC, or another error of a full disk, to the first fsync or close after a write that used the reserve, while the disk is
-// full. Files that take no records are left out: small writes may go on.
+// reserveError returns ENOSPC, or another disk-full error, for the first fsync or close after a
+// write that used the reserve, as long as the volume is full. Files that contain no topic records
+// are exempt, because small writes are still allowed.
 func (f *fileSystem) reserveError(o *openFile) error {
 	if o.writes() && f.full() && o.file.TakesRecords() && o.node.onReserve.Swap(false) {
 		return f.volume.WhyFull()
@@ -131,12 +140,12 @@ func (f *fileSystem) reserveError(o *openFile) error {
 	return nil
 }
 
-// lateWrite reports whether a WRITE brings bytes that the kernel has gathered.
+// isWriteback reports whether a WRITE comes from the write-back cache.
 func (f *fileSystem) lateWrite(in *fuse.WriteIn) bool {
 	return f.writeback && in.WriteFlags&fuse.WRITE_CACHE != 0
 }
 
-// write does one WRITE. With an error it returns how many bytes it has written before.
+// write executes one WRITE. On error, it also returns the number of bytes written.
 func (f *fileSystem) write(req *request, o *openFile, in *fuse.WriteIn, data [][]byte) (written uint32, err error) {
 	done, err := o.file.Mutate(req, tier.Mutation{Kind: tier.Write})
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// GetXAttr reads an extended attribute of the inode below. With an empty dest it returns the size of the value.
+// GetXAttr reads an extended attribute of the backing inode. If dest is empty, it returns the size
+// of the value.
 func (f *fileSystem) GetXAttr(_ <-chan struct{}, in *fuse.InHeader, attr string, dest []byte) (uint32, fuse.Status) {
 	defer f.answered(metrics.OpGetXAttr, time.Now())
 	n, l, code := f.forXAttr(in.NodeId)
@@ -80,7 +81,7 @@ func (f *fileSystem) visibleXAttrs(n *node, list []byte) []byte {
 	return visible
 }
 
-// SetXAttr sets an extended attribute of the inode below.
+// SetXAttr sets an extended attribute of the backing inode.
 func (f *fileSystem) SetXAttr(cancel <-chan struct{}, in *fuse.SetXAttrIn, attr string, data []byte) fuse.Status {
 	defer f.answered(metrics.OpSetXAttr, time.Now())
 	return f.changeXAttr("setxattr", cancel, &in.InHeader, attr, func(n *node, fd int) error {
@@ -96,7 +97,7 @@ func (f *fileSystem) SetXAttr(cancel <-chan struct{}, in *fuse.SetXAttrIn, attr 
 	})
 }
 
-// RemoveXAttr removes an extended attribute of the inode below.
+// RemoveXAttr removes an extended attribute of the backing inode.
 func (f *fileSystem) RemoveXAttr(cancel <-chan struct{}, in *fuse.InHeader, attr string) fuse.Status {
 	defer f.answered(metrics.OpRemoveXAttr, time.Now())
 	return f.changeXAttr("removexattr", cancel, in, attr, func(_ *node, fd int) error {
@@ -108,7 +109,7 @@ func (f *fileSystem) RemoveXAttr(cancel <-chan struct{}, in *fuse.InHeader, attr
 	})
 }
 
-// hasXAttr reports whether an extended attribute has a value.
+// hasXAttr reports whether an extended attribute has the value data.
 func hasXAttr(path, attr string, data []byte) bool {
 	got := make([]byte, len(data)+1)
 	n, err := unix.Getxattr(path, attr, got)
@@ -136,7 +137,7 @@ func (f *fileSystem) changeXAttr(op string, cancel <-chan struct{}, in *fuse.InH
 	err := do(n, l.fd)
 	if err == nil {
 		if strings.HasPrefix(attr, xfsACLPrefix) {
-			f.refreshAttributes(n) // this changes an ACL, which the kernel has cached under its other name
+			f.refreshAttributes(n) // the kernel has cached this ACL under its other name
 		}
 		f.expectCtime(in.Pid, n)
 	}
