@@ -61,7 +61,7 @@ func aclEntries(acl []byte, f func(tag, bits uint16) uint16) error {
 }
 
 // applyModeToACL sets the permission bits of an ACL from mode, as chmod(2) does.
-func withMode(acl []byte, mode uint32) error {
+func applyModeToACL(acl []byte, mode uint32) error {
 	group := uint16(aclGroupObj)
 	err := aclEntries(acl, func(tag, bits uint16) uint16 {
 		if tag == aclMask {
@@ -87,7 +87,7 @@ func withMode(acl []byte, mode uint32) error {
 
 // aclMode returns the permission bits of a file that has the given ACL. plain is set if these bits
 // express the whole ACL.
-func modeOf(acl []byte) (mode uint32, plain bool, err error) {
+func aclMode(acl []byte) (mode uint32, plain bool, err error) {
 	plain = true
 	var group, mask uint32
 	err = aclEntries(acl, func(tag, bits uint16) uint16 {
@@ -142,7 +142,7 @@ func (f *fileSystem) rootACL(dest []byte) (int, error) {
 	if err != nil || len(dest) == 0 {
 		return size, err
 	}
-	return size, withMode(dest[:size], f.rootAttr.Mode)
+	return size, applyModeToACL(dest[:size], f.rootAttr.Mode)
 }
 
 // setACL sets an ACL. clearSetGID also clears the set-group-id bit.
@@ -164,7 +164,7 @@ func (f *fileSystem) setACL(n *node, fd int, attr string, acl []byte, flags int,
 // setRoot. The other entries are stored on the backing directory, which stays accessible only to
 // root.
 func (f *fileSystem) setRootACL(acl []byte, clearSetGID bool) error {
-	mode, plain, err := modeOf(acl)
+	mode, plain, err := aclMode(acl)
 	if err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (f *fileSystem) setRootACL(acl []byte, clearSetGID bool) error {
 	}
 	if plain {
 		err = removeXAttr(procPath(f.root), aclAccess)
-	} else if err = withMode(acl, closedMode); err == nil {
+	} else if err = applyModeToACL(acl, backingRootMode); err == nil {
 		err = unix.Setxattr(procPath(f.root), aclAccess, acl, 0)
 	}
 	if err != nil {
@@ -194,7 +194,7 @@ func (f *fileSystem) setRootACL(acl []byte, clearSetGID bool) error {
 }
 
 // backingRootMode is the mode of the backing directory, which only root may access.
-const closedMode = 0o700
+const backingRootMode = 0o700
 
 // removeXAttr removes an extended attribute. A missing attribute is not an error.
 func removeXAttr(path, attr string) error {

@@ -11,7 +11,7 @@ import (
 
 // cacheTimeout is how long the kernel may cache a name, a negative lookup or an attribute. Only
 // tierfs changes the tree, so the timeout merely limits how long the effect of a bug lasts.
-const cacheTime = time.Hour
+const cacheTimeout = time.Hour
 
 // generation is the same for every inode number, because numbers are never reused.
 const generation = 1
@@ -25,23 +25,24 @@ func (f *fileSystem) attributesOf(n *node, fd int) (unix.Stat_t, error) {
 	}
 	err := unix.Fstat(fd, &st)
 	if n.isRoot() {
-		f.showRoot(&st)
+		f.applyRootAttr(&st)
 	}
 	return st, err
 }
 
 // applyRootAttr replaces the mode and owner in st with the root's mode and owner as the broker sees
 // them.
-func (f *fileSystem) showRoot(st *unix.Stat_t) {
+func (f *fileSystem) applyRootAttr(st *unix.Stat_t) {
 	f.rootMu.Lock()
 	defer f.rootMu.Unlock()
 	st.Mode = st.Mode&unix.S_IFMT | f.rootAttr.Mode&0o7777
 	st.Uid, st.Gid = f.rootAttr.UID, f.rootAttr.GID
 }
 
-// GetAttr returns the attributes of an inode. The kernel also sends it before a write(2): see beforeWrite.
+// GetAttr returns the attributes of an inode. The kernel also sends it before a write(2): see
+// beforeWrite.
 func (f *fileSystem) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
-	defer f.answered(metrics.OpGetAttr, time.Now())
+	defer f.recordRequest(metrics.OpGetAttr, time.Now())
 	n := f.inodes.get(in.NodeId)
 	if n == nil {
 		return fuse.Status(unix.ESTALE)
@@ -61,20 +62,20 @@ func (f *fileSystem) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fu
 	if err != nil {
 		return f.status("getattr", n, err)
 	}
-	answerAttr(&st, out)
-	if f.paced(n) {
+	fillAttrOut(&st, out)
+	if f.throttled(n) {
 		out.SetTimeout(0)
 	} else if f.lease(n, in.Pid) {
-		out.SetTimeout(leaseTime)
+		out.SetTimeout(leaseDuration)
 		return fuse.OK
 	}
-	f.askBeforeWrite(n)
+	f.forceGetAttr(n)
 	return fuse.OK
 }
 
-func answerAttr(st *unix.Stat_t, out *fuse.AttrOut) {
+func fillAttrOut(st *unix.Stat_t, out *fuse.AttrOut) {
 	fillAttr(st, &out.Attr)
-	out.SetTimeout(cacheTime)
+	out.SetTimeout(cacheTimeout)
 }
 
 func fillAttr(st *unix.Stat_t, a *fuse.Attr) {
@@ -98,7 +99,7 @@ func fillAttr(st *unix.Stat_t, a *fuse.Attr) {
 
 // Statx handles a statx(2) call that requests the birth time.
 func (f *fileSystem) Statx(_ <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxOut) fuse.Status {
-	defer f.answered(metrics.OpStatx, time.Now())
+	defer f.recordRequest(metrics.OpStatx, time.Now())
 	n := f.inodes.get(in.NodeId)
 	if n == nil {
 		return fuse.Status(unix.ESTALE)
@@ -108,26 +109,26 @@ func (f *fileSystem) Statx(_ <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxO
 		return f.status("statx", n, err)
 	}
 	defer l.release()
-	var below unix.Statx_t
-	if err := unix.Statx(l.fd, "", unix.AT_EMPTY_PATH, unix.STATX_BTIME, &below); err != nil {
+	var backing unix.Statx_t
+	if err := unix.Statx(l.fd, "", unix.AT_EMPTY_PATH, unix.STATX_BTIME, &backing); err != nil {
 		return f.status("statx", n, err)
 	}
 	st, err := f.attributesOf(n, l.fd)
 	if err != nil {
 		return f.status("statx", n, err)
 	}
-	fillStatx(&st, &below, &out.Statx)
-	out.SetTimeout(cacheTime)
-	f.askBeforeWrite(n)
+	fillStatx(&st, &backing, &out.Statx)
+	out.SetTimeout(cacheTimeout)
+	f.forceGetAttr(n)
 	return fuse.OK
 }
 
-func fillStatx(st *unix.Stat_t, below *unix.Statx_t, out *fuse.Statx) {
+func fillStatx(st *unix.Stat_t, backing *unix.Statx_t, out *fuse.Statx) {
 	*out = fuse.Statx{
-		Mask:           unix.STATX_BASIC_STATS | below.Mask&unix.STATX_BTIME,
+		Mask:           unix.STATX_BASIC_STATS | backing.Mask&unix.STATX_BTIME,
 		Blksize:        uint32(st.Blksize),
-		Attributes:     below.Attributes,
-		AttributesMask: below.Attributes_mask,
+		Attributes:     backing.Attributes,
+		AttributesMask: backing.Attributes_mask,
 		Nlink:          uint32(st.Nlink),
 		Uid:            st.Uid,
 		Gid:            st.Gid,
@@ -138,7 +139,7 @@ func fillStatx(st *unix.Stat_t, below *unix.Statx_t, out *fuse.Statx) {
 		Atime:          fuse.SxTime{Sec: uint64(st.Atim.Sec), Nsec: uint32(st.Atim.Nsec)},
 		Mtime:          fuse.SxTime{Sec: uint64(st.Mtim.Sec), Nsec: uint32(st.Mtim.Nsec)},
 		Ctime:          fuse.SxTime{Sec: uint64(st.Ctim.Sec), Nsec: uint32(st.Ctim.Nsec)},
-		Btime:          fuse.SxTime{Sec: uint64(below.Btime.Sec), Nsec: below.Btime.Nsec},
+		Btime:          fuse.SxTime{Sec: uint64(backing.Btime.Sec), Nsec: backing.Btime.Nsec},
 		RdevMajor:      unix.Major(st.Rdev),
 		RdevMinor:      unix.Minor(st.Rdev),
 	}

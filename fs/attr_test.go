@@ -144,15 +144,15 @@ func TestTimes(t *testing.T) {
 func TestStatx(t *testing.T) {
 	m := mountTest(t)
 	check(t, os.WriteFile(m.path("file"), []byte("12345"), 0o640))
-	var got, below unix.Statx_t
+	var got, backing unix.Statx_t
 	check(t, unix.Statx(unix.AT_FDCWD, m.path("file"), 0, unix.STATX_BASIC_STATS|unix.STATX_BTIME, &got))
-	check(t, unix.Statx(unix.AT_FDCWD, m.below("file"), 0, unix.STATX_BASIC_STATS|unix.STATX_BTIME, &below))
+	check(t, unix.Statx(unix.AT_FDCWD, m.below("file"), 0, unix.STATX_BASIC_STATS|unix.STATX_BTIME, &backing))
 	if m.count(metrics.OpStatx) == 0 {
 		t.Skip("this kernel does not ask for the time of birth; Linux 6.6 does")
 	}
-	if got.Mask&unix.STATX_BTIME == 0 || got.Btime != below.Btime || got.Size != 5 || got.Mode != below.Mode ||
-		got.Ino != below.Ino || got.Mtime != below.Mtime && !m.cfg.gather || got.Blocks != below.Blocks {
-		t.Errorf("got  %+v\nwant %+v", got, below)
+	if got.Mask&unix.STATX_BTIME == 0 || got.Btime != backing.Btime || got.Size != 5 || got.Mode != backing.Mode ||
+		got.Ino != backing.Ino || got.Mtime != backing.Mtime && !m.cfg.gather || got.Blocks != backing.Blocks {
+		t.Errorf("got  %+v\nwant %+v", got, backing)
 	}
 }
 
@@ -191,10 +191,10 @@ func TestXAttr(t *testing.T) {
 // statfs(2) of the mount gives the sizes of the file system below.
 func TestStatFs(t *testing.T) {
 	m := mountTest(t)
-	var got, below unix.Statfs_t
+	var got, backing unix.Statfs_t
 	check(t, unix.Statfs(m.mnt, &got))
-	check(t, unix.Statfs(m.src, &below))
-	if got.Blocks != below.Blocks || got.Bsize != below.Bsize || got.Namelen != below.Namelen || got.Files != below.Files {
-		t.Errorf("got  %+v\nwant %+v", got, below)
+	check(t, unix.Statfs(m.src, &backing))
+	if got.Blocks != backing.Blocks || got.Bsize != backing.Bsize || got.Namelen != backing.Namelen || got.Files != backing.Files {
+		t.Errorf("got  %+v\nwant %+v", got, backing)
 	}
 }

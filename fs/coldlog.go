@@ -12,13 +12,13 @@ import (
 
 const (
 	// coldLogInterval is the time between two log lines while reads keep failing.
-	coldLogEvery = time.Minute
+	coldLogInterval = time.Minute
 	// coldLogQuiet is the period after an outage during which a new outage is not logged
 	// separately, so that a flapping store is summarized too.
 	coldLogQuiet = 10 * time.Second
 	// coldLogMaxGap is the longest time between two failures of the same outage. The limit is
 	// needed because tierfs cannot observe the store's recovery while there are no reads.
-	coldLogOver = 10 * time.Minute
+	coldLogMaxGap = 10 * time.Minute
 )
 
 // coldLog summarizes reads that fail because the store is unavailable. It logs the first error,
@@ -58,7 +58,7 @@ func (l *coldLog) failed(op string, r coldRead, err error, now time.Time) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.failing.Swap(true) || now.Sub(l.lastAt) >= coldLogOver {
+	if !l.failing.Swap(true) || now.Sub(l.lastAt) >= coldLogMaxGap {
 		l.since, l.total, l.unlogged, l.logged = now, 0, 0, false
 	}
 	l.total++
@@ -72,20 +72,20 @@ func (l *coldLog) failed(op string, r coldRead, err error, now time.Time) bool {
 	} else {
 		l.log.Warn("reads of evicted data are still failing", "reads", l.unlogged, "for", now.Sub(l.since).Round(time.Second), "file", l.nameOf(r.node), "err", err)
 	}
-	l.logged, l.unlogged, l.next = true, 0, now.Add(coldLogEvery)
+	l.logged, l.unlogged, l.next = true, 0, now.Add(coldLogInterval)
 	return true
 }
 
 // succeeded records a successful read. An outage ends when the range that failed last can be read,
 // because other ranges may have come from the cache. If that range has not been requested for
 // coldLogInterval, any range ends the outage.
-func (l *coldLog) worked(r coldRead, now time.Time) {
+func (l *coldLog) succeeded(r coldRead, now time.Time) {
 	if !l.failing.Load() {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.failing.Load() || !r.overlaps(l.last) && now.Sub(l.lastAt) < coldLogEvery {
+	if !l.failing.Load() || !r.overlaps(l.last) && now.Sub(l.lastAt) < coldLogInterval {
 		return
 	}
 	l.failing.Store(false)

@@ -45,25 +45,25 @@ func TestColdLog(t *testing.T) {
 	fail(b, 8192, "key-c")
 	said("level=WARN reads=1000 key-b")
 
-	l.worked(coldRead{a, 0, 4096}, now) // another range, which may have come from the cache
-	l.worked(coldRead{b, 0, 4096}, now)
+	l.succeeded(coldRead{a, 0, 4096}, now) // another range, which may have come from the cache
+	l.succeeded(coldRead{b, 0, 4096}, now)
 	said()
-	l.worked(coldRead{b, 4096, 8192}, now)
+	l.succeeded(coldRead{b, 4096, 8192}, now)
 	said("level=INFO failed=1002 after=1m1s")
-	l.worked(coldRead{b, 4096, 8192}, now)
+	l.succeeded(coldRead{b, 4096, 8192}, now)
 	said()
 
 	for range 20 { // the store comes and goes
 		now = now.Add(100 * time.Millisecond)
 		fail(a, 0, "key")
-		l.worked(coldRead{a, 0, 4096}, now)
+		l.succeeded(coldRead{a, 0, 4096}, now)
 	}
 	said()
 	now = now.Add(coldLogQuiet)
 	fail(a, 0, "key-d")
 	said("request failed key-d")
-	now = now.Add(coldLogEvery)
-	l.worked(coldRead{b, 0, 4096}, now) // nobody reads a any more
+	now = now.Add(coldLogInterval)
+	l.succeeded(coldRead{b, 0, 4096}, now) // nobody reads a any more
 	said("failed=1")
 
 	now = now.Add(coldLogQuiet)

@@ -35,17 +35,17 @@ func (r crashReport) crashed() bool { return r != "" && !strings.HasPrefix(strin
 
 // replayLabel is the pprof label of goroutines that replay a request after a crash. Goroutines that
 // they start inherit the label.
-const repeatedLabel = "repeated request"
+const replayLabel = "repeated request"
 
 // poisonRequest returns the id of the replayed request that crashed the daemon, or 0 if there is
 // none.
-func (r crashReport) culprit() uint64 {
+func (r crashReport) poisonRequest() uint64 {
 	if !r.crashed() {
 		return 0
 	}
 	_, stacks, _ := strings.Cut(string(r), "\ngoroutine ") // the first goroutine is the one that crashed
 	header, _, _ := strings.Cut(stacks, "\n")
-	_, value, _ := strings.Cut(header, strconv.Quote(repeatedLabel)+`: "`)
+	_, value, _ := strings.Cut(header, strconv.Quote(replayLabel)+`: "`)
 	value, _, _ = strings.Cut(value, `"`)
 	unique, _ := strconv.ParseUint(value, 10, 64) // 0 if there is no label
 	return unique
@@ -54,20 +54,20 @@ func (r crashReport) culprit() uint64 {
 // labelGoroutine labels the calling goroutine with a request's id, so that a crash report
 // identifies the request.
 func labelGoroutine(unique uint64) {
-	labels := pprof.Labels(repeatedLabel, strconv.FormatUint(unique, 10))
+	labels := pprof.Labels(replayLabel, strconv.FormatUint(unique, 10))
 	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), labels))
 }
 
 // crashOnPanic ends the process after a panic in a handler, because locks may still be held, and
 // because the request may succeed in the next daemon. By default, go-fuse would reply with EIO and
 // continue.
-func crashOn(cause any) fuse.Status { panic(cause) }
+func crashOnPanic(cause any) fuse.Status { panic(cause) }
 
 // refusePoisonRequest replies with EIO to the request that crashed the previous daemon, if that
 // request is in slots. It returns the remaining slots. pathOf returns the path of an inode.
-func (d *device) refuseCulprit(slots []session.RequestSlot, pathOf func(node uint64) string) []session.RequestSlot {
-	culprit := d.last.culprit()
-	i := slices.IndexFunc(slots, func(s session.RequestSlot) bool { return message(s.Request()).unique() == culprit })
+func (d *device) refusePoisonRequest(slots []session.RequestSlot, pathOf func(node uint64) string) []session.RequestSlot {
+	poison := d.lastCrash.poisonRequest()
+	i := slices.IndexFunc(slots, func(s session.RequestSlot) bool { return message(s.Request()).unique() == poison })
 	if i < 0 {
 		return slots
 	}

@@ -30,7 +30,7 @@ var crashes = map[string]struct {
 	named bool
 }{
 	"panic":                    {func() { panic("one\n\ngoroutine 1 [running]:") }, true},
-	"panic in a handler":       {func() { defer func() { crashOn(recover()) }(); panic("one") }, true},
+	"panic in a handler":       {func() { defer func() { crashOnPanic(recover()) }(); panic("one") }, true},
 	"nil pointer":              {func() { _ = *(*int)(nil) }, true},
 	"goroutine of the request": {func() { go panic("one"); select {} }, true},
 	"stack overflow":           {func() { debug.SetMaxStack(1 << 16); _ = deep(0) }, true},
@@ -59,11 +59,11 @@ func hang(slow bool) {
 	log := slog.New(slog.DiscardHandler)
 	d := newDevice(-1, fuse.NewProtocolServer(raw, mountOptions(Options{Log: log})), log, func() {})
 	d.requests, _ = session.NewRequests(func([]byte) {})
-	d.last = "SIGABRT: abort"
+	d.lastCrash = "SIGABRT: abort"
 	slots := []session.RequestSlot{d.requests.Take(), d.requests.Take()}
 	copy(slots[0].Room(), requestBytes(opRead, guilty+2, 5, readBody(4096)))
 	copy(slots[1].Room(), requestBytes(opWrite, guilty, 5, writeBody(nil)))
-	rest := d.repeatInTurn(slots, func() { lock.Lock(); defer lock.Unlock(); close(looked) })
+	rest := d.replaySerially(slots, func() { lock.Lock(); defer lock.Unlock(); close(looked) })
 	if len(rest) != 1 || message(rest[0].Request()).unique() != guilty+2 {
 		os.Exit(0) // no crash: the test fails
 	}
@@ -121,8 +121,8 @@ func TestCulprit(t *testing.T) {
 			if c.named {
 				want = guilty
 			}
-			if killed := how == "killed" || how == "watchdog"; r.crashed() == killed || r.culprit() != want {
-				t.Errorf("crashed %v, by request %d; printed was:\n%s", r.crashed(), r.culprit(), text)
+			if killed := how == "killed" || how == "watchdog"; r.crashed() == killed || r.poisonRequest() != want {
+				t.Errorf("crashed %v, by request %d; printed was:\n%s", r.crashed(), r.poisonRequest(), text)
 			}
 		})
 	}
@@ -157,7 +157,7 @@ func TestCulpritIsRefused(t *testing.T) {
 		requests, err := session.OpenRequests(first.requests.FD(), func([]byte) {})
 		check(t, err)
 		d := newDevice(first.fd, first.protocol, first.log, func() {})
-		d.requests, d.last = requests, life.last
+		d.requests, d.lastCrash = requests, life.last
 		s := newStopper(t)
 		d.receive = s.receive
 		slots, err := d.findUnanswered()
@@ -168,7 +168,7 @@ func TestCulpritIsRefused(t *testing.T) {
 		if len(slots) != life.waiting {
 			t.Fatalf("after %q %d requests are left", life.last, len(slots))
 		}
-		slots = d.refuseCulprit(slots, func(uint64) string { return "file" })
+		slots = d.refusePoisonRequest(slots, func(uint64) string { return "file" })
 		if life.waiting > 0 {
 			if unique, errno, _ := answer(t, kernel); unique != 1002 || errno != unix.EIO {
 				t.Errorf("request %d got %v", unique, errno)

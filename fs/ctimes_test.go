@@ -35,7 +35,7 @@ func TestKilledWhileRenaming(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			renamed, proceed := make(chan struct{}), make(chan struct{})
 			m := mountTest(t, gathered, func(c *mountConfig) {
-				c.fs.before = func(operation uint32) {
+				c.fs.beforeReply = func(operation uint32) {
 					if operation == opRename {
 						renamed <- struct{}{}
 						<-proceed

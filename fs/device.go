@@ -54,9 +54,9 @@ type device struct {
 	// and afterReply between the reply and the release of its slot.
 	beforeReply, afterReply func(operation uint32)
 
-	repeated sync.Map // ids of the requests that are being replayed
-	last     crashReport
-	refused  map[refusedRead]bool // read-only while requests are being read
+	replaying sync.Map // ids of the requests that are being replayed
+	lastCrash crashReport
+	refused   map[refusedRead]bool // read-only while requests are being read
 
 	mu       sync.Mutex
 	hasEnded bool  // guarded by mu; no more requests are read
@@ -107,9 +107,9 @@ func (d *device) loop() {
 		}
 		slot = d.requests.Shrink(slot) // a blocked handler must not occupy a large slot
 		request := message(slot.Request())
-		forgets = request.forgets()
+		forgets = request.isForget()
 		d.requestRead(forgets)
-		if request.opcode() == opInterrupt && d.repeats(request) {
+		if request.opcode() == opInterrupt && d.isReplaying(request) {
 			d.requests.Free(slot)
 			continue
 		}
@@ -118,7 +118,7 @@ func (d *device) loop() {
 			d.requests.Free(slot)
 			continue
 		}
-		d.answer(slot, request)
+		d.handleRequest(slot, request)
 	}
 }
 
@@ -134,7 +134,7 @@ func (d *device) read(p []byte) (int, error) {
 
 // handleRequest handles the request in a slot, replies, and frees the slot. request contains the
 // request's bytes, either in one slice or split into header and body.
-func (d *device) answer(slot session.RequestSlot, request ...[]byte) {
+func (d *device) handleRequest(slot session.RequestSlot, request ...[]byte) {
 	x := d.work.Get().(*exchange)
 	in := x.in[:copy(x.in[:], request)]
 	payload := message(slot.Request()).payload()
@@ -157,7 +157,7 @@ func (d *device) answer(slot session.RequestSlot, request ...[]byte) {
 // reply writes the reply to a request. n is the reply's size, or 0 if there is no reply.
 func (d *device) reply(request message, reply []byte, n int, status fuse.Status) {
 	if n == 0 && !status.Ok() {
-		n = failure(reply, status)
+		n = errorReply(reply, status)
 	}
 	if d.beforeReply != nil {
 		d.beforeReply(request.opcode())

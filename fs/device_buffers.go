@@ -14,7 +14,7 @@ const (
 	pageBytes = 4096
 
 	smallPayload  = 4 << 10
-	middlePayload = 128 << 10
+	mediumPayload = 128 << 10
 	largePayload  = maxRequest
 
 	// fewReplies is the number of buffers of one size that may be in use before a lowMemory pool
@@ -49,14 +49,14 @@ type buffers struct {
 	// waiting for the store, and each reused buffer would keep the pages of its previous reply
 	// resident. A lowMemory pool hands out new buffers instead, at the cost of page faults. The
 	// field must be set before the first use.
-	frugal bool
+	lowMemory bool
 }
 
 // bufferClass holds the free buffers of one size.
 type bufferClass struct {
-	size int          // bytes
-	keep int          // how many free buffers stay mapped
-	lent atomic.Int32 // buffers in use
+	size    int          // bytes
+	maxFree int          // how many free buffers stay mapped
+	inUse   atomic.Int32 // buffers in use
 
 	mu   sync.Mutex
 	free [][]byte // guarded by mu
@@ -65,9 +65,9 @@ type bufferClass struct {
 func newBuffers(log *slog.Logger) *buffers {
 	b := &buffers{log: log}
 	for i, c := range [...]struct{ payload, keep int }{
-		{smallPayload, 128}, {middlePayload, 16}, {largePayload, 4},
+		{smallPayload, 128}, {mediumPayload, 16}, {largePayload, 4},
 	} {
-		b.classes[i].size, b.classes[i].keep = pageBytes+c.payload, c.keep
+		b.classes[i].size, b.classes[i].maxFree = pageBytes+c.payload, c.keep
 	}
 	if err := probeLock(); err != nil {
 		b.unlocked.Store(true)
@@ -100,7 +100,7 @@ func (b *buffers) get(payload int) []byte {
 				p = b.make(c.size)
 			}
 			if len(p) == c.size {
-				c.lent.Add(1)
+				c.inUse.Add(1)
 			}
 			return p
 		}
@@ -123,14 +123,14 @@ func (c *bufferClass) take() []byte {
 func (b *buffers) make(size int) []byte {
 	p, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
-		b.refused(err)
+		b.lockFailed(err)
 		return make([]byte, size+1) // matches no class, so put leaves it to the garbage collector
 	}
 	// Without a memory policy, NUMA balancing makes locked pages briefly inaccessible. It does not
 	// touch shared memory. An error means that there is only one node, or that the container may
 	// not set policies.
 	_, _, _ = unix.Syscall6(unix.SYS_MBIND, uintptr(unsafe.Pointer(&p[0])), uintptr(size), mpolLocal, 0, 0, 0)
-	b.lockAs(p, unix.MLOCK_ONFAULT)
+	b.lockWithFlags(p, unix.MLOCK_ONFAULT)
 	return p
 }
 
@@ -139,15 +139,15 @@ func (b *buffers) make(size int) []byte {
 const mpolLocal = 4
 
 // lock faults in p and locks it, unless locking has failed before.
-func (b *buffers) lock(p []byte) { b.lockAs(p, 0) }
+func (b *buffers) lock(p []byte) { b.lockWithFlags(p, 0) }
 
 // lockWithFlags is like lock, but passes flags to mlock2(2).
-func (b *buffers) lockAs(p []byte, flags int) {
+func (b *buffers) lockWithFlags(p []byte, flags int) {
 	if !b.locked() {
 		return
 	}
 	if err := mlock2(p, flags); err != nil {
-		b.refused(err)
+		b.lockFailed(err)
 	}
 }
 
@@ -159,7 +159,7 @@ func mlock2(p []byte, flags int) error {
 	return nil
 }
 
-func (b *buffers) refused(err error) {
+func (b *buffers) lockFailed(err error) {
 	b.unlocked.Store(true)
 	b.warn.Do(func() {
 		b.log.Warn("cannot lock the request buffers in memory; a daemon crash may fail a request that is in flight", "err", err)
@@ -173,17 +173,17 @@ func (b *buffers) put(p []byte) {
 		if len(p) != c.size {
 			continue
 		}
-		if many := c.lent.Add(-1) >= fewReplies; many && b.frugal || !c.give(p) {
+		if many := c.inUse.Add(-1) >= fewReplies; many && b.lowMemory || !c.put(p) {
 			_ = unix.Munmap(p)
 		}
 		return
 	}
 }
 
-func (c *bufferClass) give(p []byte) bool {
+func (c *bufferClass) put(p []byte) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.free) >= c.keep {
+	if len(c.free) >= c.maxFree {
 		return false
 	}
 	c.free = append(c.free, p)

@@ -14,7 +14,7 @@ func TestFrugalBuffers(t *testing.T) {
 	}{{true, fewReplies, false}, {true, fewReplies - 1, true}, {false, fewReplies, true}} {
 		b := newBuffers(slog.New(slog.DiscardHandler))
 		defer b.close()
-		b.frugal = c.frugal
+		b.lowMemory = c.frugal
 		for range c.waiting {
 			defer b.put(b.get(maxRequest))
 		}

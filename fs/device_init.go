@@ -14,7 +14,7 @@ var ErrCannotTakeOver = errors.New("the mount cannot be taken over")
 // handleInit reads the kernel's INIT request and replies to it. choose is called with the request
 // first, and may replace the device's protocol server. keep is called with the request and the
 // reply before the reply is sent, because the next daemon needs both.
-func (d *device) answerInit(choose func(request []byte), keep func(request, reply []byte) error) error {
+func (d *device) handleInit(choose func(request []byte), keep func(request, reply []byte) error) error {
 	slot := d.requests.Take()
 	defer d.requests.Free(slot)
 	n, err := d.read(slot.Room())
@@ -36,15 +36,15 @@ func (d *device) answerInit(choose func(request []byte), keep func(request, repl
 	return nil
 }
 
-// initReply passes an INIT to the protocol server, which learns the kernel's features from it, and returns the reply. Nothing is sent to the
-// kernel.
+// initReply passes an INIT to the protocol server, which learns the kernel's features from it, and
+// returns the reply. Nothing is sent to the kernel.
 func (d *device) initReply(request []byte) ([]byte, error) {
 	out := make([]byte, pageBytes)
 	n, status := d.protocol.HandleRequest([][]byte{request}, [][]byte{out})
 	if n < outHeaderBytes || !status.Ok() {
 		return nil, fmt.Errorf("INIT of %d bytes: %w", len(request), unix.EPROTO)
 	}
-	if errno := message(out).number(4); errno != 0 {
+	if errno := message(out).uint32At(4); errno != 0 {
 		return nil, fmt.Errorf("INIT of %d bytes: %w", len(request), unix.Errno(-int32(errno)))
 	}
 	return out[:n], nil

@@ -60,7 +60,7 @@ func (m message) byteRange() byteRange {
 }
 
 // uint32At returns the 32-bit integer at an offset, or 0 if the message is too short.
-func (m message) number(at uintptr) int {
+func (m message) uint32At(at uintptr) int {
 	if len(m) < int(at)+4 {
 		return 0
 	}
@@ -69,7 +69,7 @@ func (m message) number(at uintptr) int {
 
 // isForget reports whether the request is a FORGET or BATCH_FORGET, to which the kernel expects no
 // reply.
-func (m message) forgets() bool {
+func (m message) isForget() bool {
 	op := m.opcode()
 	return op == opForget || op == opBatchForget
 }
@@ -78,18 +78,18 @@ func (m message) forgets() bool {
 func (m message) payload() int {
 	switch m.opcode() {
 	case opRead, opReadDir, opReadDirPlus:
-		return m.number(unsafe.Offsetof(fuse.ReadIn{}.Size))
+		return m.uint32At(unsafe.Offsetof(fuse.ReadIn{}.Size))
 	case opGetXAttr, opListXAttr:
-		return m.number(unsafe.Offsetof(fuse.GetXAttrIn{}.Size))
+		return m.uint32At(unsafe.Offsetof(fuse.GetXAttrIn{}.Size))
 	case opIoctl:
-		return m.number(unsafe.Offsetof(fuse.IoctlIn{}.OutSize)) + int(unsafe.Sizeof(fuse.IoctlOut{}))
+		return m.uint32At(unsafe.Offsetof(fuse.IoctlIn{}.OutSize)) + int(unsafe.Sizeof(fuse.IoctlOut{}))
 	}
 	return 0 // a link's target and all fixed parts fit into the smallest buffer
 }
 
 // errorReply encodes an error reply for a request that go-fuse did not answer, and returns the
 // reply's size.
-func failure(reply []byte, status fuse.Status) int {
+func errorReply(reply []byte, status fuse.Status) int {
 	binary.NativeEndian.PutUint32(reply[0:], uint32(outHeaderBytes))
 	binary.NativeEndian.PutUint32(reply[4:], uint32(-int32(status)))
 	return outHeaderBytes
@@ -110,9 +110,9 @@ const (
 
 // flagsAt returns the 64 feature bits whose halves are at two offsets.
 func flagsAt(m message, low, high int) uint64 {
-	flags := uint64(m.number(uintptr(low)))
+	flags := uint64(m.uint32At(uintptr(low)))
 	if flags&fuse.CAP_INIT_EXT != 0 {
-		flags |= uint64(m.number(uintptr(high))) << 32
+		flags |= uint64(m.uint32At(uintptr(high))) << 32
 	}
 	return flags
 }
@@ -134,7 +134,7 @@ func initDifference(before, now []byte) string {
 	}
 	var differ []string
 	for _, field := range initFields() {
-		was, is := message(before).number(field.at), message(now).number(field.at)
+		was, is := message(before).uint32At(field.at), message(now).uint32At(field.at)
 		if was != is {
 			differ = append(differ, fmt.Sprintf("%s %#x, now %#x", field.name, was, is))
 		}

@@ -127,7 +127,7 @@ func TestDeviceReads(t *testing.T) {
 	}}
 	d, kernel := pipedDevice(t, s)
 	d.start()
-	for i, size := range []int{0, 1, 4096, 4097, middlePayload, middlePayload + 1, maxRequest} {
+	for i, size := range []int{0, 1, 4096, 4097, mediumPayload, mediumPayload + 1, maxRequest} {
 		for _, short := range []int{0, min(size, 7)} {
 			body := readBody(uint32(size))
 			binary.NativeEndian.PutUint64(body[8:], uint64(short))
@@ -310,7 +310,7 @@ func TestBuffers(t *testing.T) {
 	defer b.close()
 	var lent [][]byte
 	for range 300 {
-		for _, payload := range []int{0, 4096, 4097, middlePayload, middlePayload + 1} {
+		for _, payload := range []int{0, 4096, 4097, mediumPayload, mediumPayload + 1} {
 			p := b.get(payload)
 			if len(p) < pageBytes+payload {
 				t.Fatalf("%d bytes for %d", len(p), payload)
@@ -323,7 +323,7 @@ func TestBuffers(t *testing.T) {
 		b.put(p)
 	}
 	for i := range b.classes {
-		if c := &b.classes[i]; len(c.free) != c.keep {
+		if c := &b.classes[i]; len(c.free) != c.maxFree {
 			t.Errorf("%d of %d bytes are kept", len(c.free), c.size)
 		}
 	}
@@ -378,7 +378,7 @@ func TestDeviceAllocations(t *testing.T) {
 			slot := d.requests.Take()
 			copy(slot.Room(), m)
 			slot = d.requests.Shrink(slot)
-			d.answer(slot, slot.Request())
+			d.handleRequest(slot, slot.Request())
 		}
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)

@@ -12,7 +12,7 @@ import (
 
 // OpenDir opens a directory.
 func (f *fileSystem) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
-	defer f.answered(metrics.OpOpenDir, time.Now())
+	defer f.recordRequest(metrics.OpOpenDir, time.Now())
 	n := f.inodes.get(in.NodeId)
 	if n == nil {
 		return fuse.Status(unix.ESTALE)
@@ -34,13 +34,13 @@ func (f *fileSystem) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenO
 
 // ReleaseDir closes a handle that OpenDir returned.
 func (f *fileSystem) ReleaseDir(in *fuse.ReleaseIn) {
-	defer f.answered(metrics.OpReleaseDir, time.Now())
+	defer f.recordRequest(metrics.OpReleaseDir, time.Now())
 	f.handles.remove(in.Fh)
 }
 
 // FsyncDir makes the names in a directory durable.
 func (f *fileSystem) FsyncDir(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
-	defer f.answered(metrics.OpFsyncDir, time.Now())
+	defer f.recordRequest(metrics.OpFsyncDir, time.Now())
 	o, code := f.handle(in.Fh)
 	if !code.Ok() {
 		return code
@@ -50,7 +50,7 @@ func (f *fileSystem) FsyncDir(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 
 // ReadDir returns the entries after an offset.
 func (f *fileSystem) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
-	defer f.answered(metrics.OpReadDir, time.Now())
+	defer f.recordRequest(metrics.OpReadDir, time.Now())
 	o, code := f.handle(in.Fh)
 	if !code.Ok() {
 		return code
@@ -67,9 +67,10 @@ func (f *fileSystem) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEn
 	return fuse.OK
 }
 
-// ReadDirPlus is ReadDir with a lookup of each name. A name whose lookup fails is listed without attributes: a later lookup returns the error.
+// ReadDirPlus is ReadDir with a lookup of each name. A name whose lookup fails is listed without
+// attributes: a later lookup returns the error.
 func (f *fileSystem) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
-	defer f.answered(metrics.OpReadDirPlus, time.Now())
+	defer f.recordRequest(metrics.OpReadDirPlus, time.Now())
 	o, code := f.handle(in.Fh)
 	if !code.Ok() {
 		return code

@@ -16,16 +16,16 @@ import (
 const (
 	// maxDirectRequests is the number of direct READs per handle that may run concurrently, and the
 	// number of direct WRITEs per mount that may wait for the disk.
-	directAtOnce = 32
+	maxDirectRequests = 32
 	// maxDirectColdReads is the number of direct READs per mount that may wait for the store
 	// concurrently.
-	directCold = maxBackground / 4
+	maxDirectColdReads = maxBackground / 4
 	// maxDirectQueued is the number of direct READs per mount that may stay queued while no READ
 	// succeeds.
-	directCrowd = maxBackground / 2
+	maxDirectQueued = maxBackground / 2
 	// directQueueTimeout is how long the READs beyond maxDirectQueued wait without progress before
 	// they fail.
-	directPatience = time.Second
+	directQueueTimeout = time.Second
 )
 
 // isDirect reports whether the open(2) flags include O_DIRECT.
@@ -42,7 +42,7 @@ type directLoad struct {
 
 // writesSaturated reports whether further requests must stay queued in the kernel until a direct
 // WRITE has finished.
-func (l *directLoad) enoughWrites() bool { return l.writes.Load() >= directAtOnce }
+func (l *directLoad) writesSaturated() bool { return l.writes.Load() >= maxDirectRequests }
 
 // directReads limits the concurrency of direct READs.
 type directReads struct {
@@ -57,25 +57,25 @@ type directReads struct {
 func (f *fileSystem) readDirect(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, buf []byte) (_ fuse.ReadResult, code fuse.Status) {
 	d := &o.direct
 	failed := d.failed.Load()
-	waited, ok := d.enter(&f.direct, directAtOnce)
+	waited, ok := d.acquire(&f.direct, maxDirectRequests)
 	if !ok {
 		return nil, fuse.EIO
 	}
-	defer func() { d.leave(code) }()
+	defer func() { d.release(code) }()
 	if waited && d.failed.Load() != failed {
 		return nil, fuse.EIO
 	}
-	if needsRecall(o.file.State()) {
-		if _, ok := f.direct.cold.enter(&f.direct, directCold); !ok {
+	if needsRehydration(o.file.State()) {
+		if _, ok := f.direct.cold.acquire(&f.direct, maxDirectColdReads); !ok {
 			return nil, fuse.EIO
 		}
-		defer func() { f.direct.cold.leave(code) }()
+		defer func() { f.direct.cold.release(code) }()
 	}
 	return f.read(cancel, in, o, buf)
 }
 
 // release frees the slot of a READ that has finished with the given status.
-func (d *directReads) leave(code fuse.Status) {
+func (d *directReads) release(code fuse.Status) {
 	if code.Ok() {
 		d.served.Add(1)
 	} else {
@@ -86,8 +86,8 @@ func (d *directReads) leave(code fuse.Status) {
 
 // acquire waits for a slot. slots is the total number of slots. ok is false if the READ must fail
 // instead, to free its background slot in the kernel for other requests.
-func (d *directReads) enter(mount *directLoad, places int) (waited, ok bool) {
-	d.once.Do(func() { d.running = make(chan struct{}, places) })
+func (d *directReads) acquire(mount *directLoad, slots int) (waited, ok bool) {
+	d.once.Do(func() { d.running = make(chan struct{}, slots) })
 	select {
 	case d.running <- struct{}{}:
 		return false, true
@@ -100,9 +100,9 @@ func (d *directReads) enter(mount *directLoad, places int) (waited, ok bool) {
 		select {
 		case d.running <- struct{}{}:
 			return true, true
-		case <-time.After(directPatience):
+		case <-time.After(directQueueTimeout):
 		}
-		if d.served.Load() == served && mount.queuedReads.Load() > directCrowd {
+		if d.served.Load() == served && mount.queuedReads.Load() > maxDirectQueued {
 			return true, false
 		}
 	}

@@ -23,7 +23,7 @@ func TestQueuedDirectReads(t *testing.T) {
 	fio := launch(t, exec.Command("fio", "--name=job", "--filename="+m.path(segmentPath(0)), "--readonly", "--rw=randread", "--bs=64k",
 		"--ioengine=libaio", "--direct=1", "--iodepth=40"))
 	wait.Eventually(t, "all reads", func() bool {
-		return m.cache.Stats().Waiting == directAtOnce && m.server.fs.direct.queuedReads.Load() == 40-directAtOnce
+		return m.cache.Stats().Waiting == maxDirectRequests && m.server.fs.direct.queuedReads.Load() == 40-maxDirectRequests
 	})
 	store.back()
 	check(t, <-fio.ended)
@@ -36,9 +36,9 @@ func TestDirectReadsOfManyHandles(t *testing.T) {
 	m.tierOut()
 	store := m.hang()
 	fio := launch(t, exec.Command("fio", "--name=job", "--filename="+m.path(segmentPath(0)), "--readonly", "--rw=randread", "--bs=64k", "--thread",
-		"--ioengine=libaio", "--direct=1", fmt.Sprint("--iodepth=", directAtOnce), fmt.Sprint("--numjobs=", directCold/directAtOnce+1)))
+		"--ioengine=libaio", "--direct=1", fmt.Sprint("--iodepth=", maxDirectRequests), fmt.Sprint("--numjobs=", maxDirectColdReads/maxDirectRequests+1)))
 	wait.Eventually(t, "all reads", func() bool {
-		return m.cache.Stats().Waiting == directCold && m.server.fs.direct.queuedReads.Load() == directAtOnce
+		return m.cache.Stats().Waiting == maxDirectColdReads && m.server.fs.direct.queuedReads.Load() == maxDirectRequests
 	})
 	store.back()
 	check(t, <-fio.ended)
@@ -47,7 +47,7 @@ func TestDirectReadsOfManyHandles(t *testing.T) {
 // One call with O_DIRECT that has more pieces than are carried out at once moves the right bytes: out of the store, and into a local file.
 func TestLargeDirectCalls(t *testing.T) {
 	inBothModes(t, func(t *testing.T, mode func(*mountConfig)) {
-		const size = (directAtOnce + 16) << 20
+		const size = (maxDirectRequests + 16) << 20
 		m := tieredTest(t, mode, func(c *mountConfig) { c.options.FetchTimeout = -1 })
 		m.fill(1, size)
 		m.tierOut()
@@ -65,19 +65,19 @@ func TestCrowdOfDirectReads(t *testing.T) {
 		var mount directLoad
 		var reads directReads
 		for range maxBackground {
-			go reads.enter(&mount, directAtOnce)
+			go reads.acquire(&mount, maxDirectRequests)
 			time.Sleep(time.Microsecond)
 		}
 		for range 10 {
 			reads.served.Add(1)
-			time.Sleep(directPatience / 2)
+			time.Sleep(directQueueTimeout / 2)
 		}
-		if n := mount.queuedReads.Load(); n != maxBackground-directAtOnce {
+		if n := mount.queuedReads.Load(); n != maxBackground-maxDirectRequests {
 			t.Errorf("%d wait while others are served", n)
 		}
 		time.Sleep(time.Minute)
 		left := mount.queuedReads.Load()
-		if left != directCrowd {
+		if left != maxDirectQueued {
 			t.Errorf("%d wait while nothing moves", left)
 		}
 		for range left {
@@ -90,20 +90,20 @@ func TestCrowdOfDirectReads(t *testing.T) {
 // are queued and none completes.
 func TestQueuedDirectReadFails(t *testing.T) {
 	for name, event := range map[string]func(*fileSystem, *openFile){
-		"a read fails":   func(_ *fileSystem, o *openFile) { o.direct.leave(fuse.EIO) },
-		"too many queue": func(f *fileSystem, _ *openFile) { f.direct.queuedReads.Add(directCrowd) },
+		"a read fails":   func(_ *fileSystem, o *openFile) { o.direct.release(fuse.EIO) },
+		"too many queue": func(f *fileSystem, _ *openFile) { f.direct.queuedReads.Add(maxDirectQueued) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f, o := &fileSystem{}, &openFile{} // without a file, a read that is tried panics
-			for range directAtOnce {
-				o.direct.enter(&f.direct, directAtOnce)
+			for range maxDirectRequests {
+				o.direct.acquire(&f.direct, maxDirectRequests)
 			}
 			result := make(chan fuse.Status, 1)
 			go func() {
 				_, code := f.readDirect(nil, &fuse.ReadIn{}, o, nil)
 				result <- code
 			}()
-			time.Sleep(10 * directPatience)
+			time.Sleep(10 * directQueueTimeout)
 			if len(result) > 0 {
 				t.Fatalf("%s: the read did not wait", name)
 			}
@@ -118,7 +118,7 @@ func TestQueuedDirectReadFails(t *testing.T) {
 // Direct writes beyond the limit stay in the kernel while the disk is blocked, and complete later.
 func TestQueuedDirectWrites(t *testing.T) {
 	inBothModes(t, func(t *testing.T, mode func(*mountConfig)) {
-		const queued, size = 16 * directAtOnce, 16 * directAtOnce * 4096
+		const queued, size = 16 * maxDirectRequests, 16 * maxDirectRequests * 4096
 		m := mountTest(t, mode)
 		check(t, os.WriteFile(m.path("f"), make([]byte, size), 0o644))
 		m.waitReleased()
@@ -138,8 +138,8 @@ func TestQueuedDirectWrites(t *testing.T) {
 			return writes == d.running || writes == queued
 		})
 		disk.Unlock()
-		if writes < directAtOnce || writes == queued { // goroutines that were already reading exceed the limit
-			t.Errorf("%d of %d writes were accepted, the limit is %d", writes, queued, directAtOnce)
+		if writes < maxDirectRequests || writes == queued { // goroutines that were already reading exceed the limit
+			t.Errorf("%d of %d writes were accepted, the limit is %d", writes, queued, maxDirectRequests)
 		}
 		check(t, <-fio.ended)
 		if got, err := os.ReadFile(m.below("f")); err != nil || !bytes.Equal(got, bytes.Repeat([]byte("x"), size)) {

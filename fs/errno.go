@@ -50,7 +50,7 @@ var sentinels = []struct {
 }
 
 // stdlibErrors maps the standard library's errors, for error chains that contain no error number.
-var portable = []struct {
+var stdlibErrors = []struct {
 	err   error
 	errno unix.Errno
 }{
@@ -64,7 +64,7 @@ var portable = []struct {
 // allowedErrnos are the error numbers that a system call on a file may return. All other numbers
 // become EIO. That includes socket errors, and the kernel's internal numbers above 511, for which
 // the kernel would reject the reply.
-var passed = map[unix.Errno]bool{
+var allowedErrnos = map[unix.Errno]bool{
 	unix.EPERM: true, unix.ENOENT: true, unix.EINTR: true, unix.EIO: true, unix.ENXIO: true,
 	unix.E2BIG: true, unix.EBADF: true, unix.EAGAIN: true, unix.ENOMEM: true, unix.EACCES: true,
 	unix.EBUSY: true, unix.EEXIST: true, unix.EXDEV: true, unix.ENODEV: true, unix.ENOTDIR: true,
@@ -91,12 +91,12 @@ func errnoOf(err error) unix.Errno {
 		switch {
 		case errno == unix.ENOSYS: // ENOSYS would make the kernel stop sending this operation
 			return unix.EOPNOTSUPP
-		case passed[errno]:
+		case allowedErrnos[errno]:
 			return errno
 		}
 		return unix.EIO
 	}
-	for _, p := range portable {
+	for _, p := range stdlibErrors {
 		if errors.Is(err, p.err) {
 			return p.errno
 		}
@@ -112,13 +112,13 @@ func (f *fileSystem) status(op string, n *node, err error) fuse.Status {
 	case unix.EIO:
 		f.logFailure(op, n, err)
 	case unix.EMFILE:
-		f.descriptors.Do(func() {
+		f.fdLimitLog.Do(func() {
 			var limit unix.Rlimit
 			_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &limit)
 			f.log.Error("requests are failing because tierfs has reached its open file limit; raise LimitNOFILE in its unit (or ulimit -n) and mount again", "limit", limit.Cur, "op", op, "err", err)
 		})
 	case unix.ENFILE:
-		f.descriptors.Do(func() {
+		f.fdLimitLog.Do(func() {
 			f.log.Error("requests are failing because the system has reached its open file limit; raise the sysctl fs.file-max", "op", op, "err", err)
 		})
 	}
@@ -145,7 +145,7 @@ func (f *fileSystem) coldStatus(op string, r coldRead, err error) fuse.Status {
 		return fuse.EIO // not counted as a failure, because the broker does not see it
 	}
 	now := time.Now()
-	f.unread.note(r.node, err, now)
+	f.readFailures.record(r.node, err, now)
 	if !f.cold.failed(op, r, err, now) {
 		f.logFailure(op, r.node, err)
 	}
@@ -153,9 +153,9 @@ func (f *fileSystem) coldStatus(op string, r coldRead, err error) fuse.Status {
 }
 
 func (f *fileSystem) logFailure(op string, n *node, err error) {
-	limit := f.failures
+	limit := f.failureLog
 	if errors.Is(err, chunkcache.ErrBadObject) {
-		limit = f.damaged
+		limit = f.damageLog
 	}
 	limit.Do(func() {
 		f.log.Warn("request failed", "op", op, "file", f.nameOf(n), "err", err)

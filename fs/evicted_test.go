@@ -52,9 +52,9 @@ type evictedFile struct {
 func (e *evictedFile) attributes(t *testing.T) {
 	wait.Eventually(t, "the kernel is told", func() bool { return stat(t, e.path).Blocks < e.before.Blocks })
 	after := stat(t, e.path)
-	below := stat(t, e.m.below("t-0", "00000000000000000000.remote"))
-	if after.Blocks != below.Blocks || below.Ino != e.before.Ino {
-		t.Errorf("%d blocks, %d below", after.Blocks, below.Blocks)
+	backing := stat(t, e.m.below("t-0", "00000000000000000000.remote"))
+	if after.Blocks != backing.Blocks || backing.Ino != e.before.Ino {
+		t.Errorf("%d blocks, %d below", after.Blocks, backing.Blocks)
 	}
 	after.Blocks, after.Ctim, after.Atim = e.before.Blocks, e.before.Ctim, e.before.Atim
 	if after != e.before {

@@ -61,7 +61,7 @@ func TestToldOfNamesUnderLock(t *testing.T) {
 	const opMkdir = 9
 	held, release := make(chan struct{}), make(chan struct{})
 	m := mountTest(t, func(c *mountConfig) {
-		c.fs.before = func(operation uint32) {
+		c.fs.beforeReply = func(operation uint32) {
 			if operation == opMkdir {
 				close(held)
 				<-release

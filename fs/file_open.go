@@ -14,25 +14,25 @@ import (
 // a partially written page. O_APPEND is dropped because each request has an offset, O_TRUNC and
 // O_CREAT because package tier truncates and creates files, and O_DIRECT so that the backing file's
 // page cache is always used.
-func flagsBelow(flags uint32) int {
-	below := unix.O_RDONLY
+func backingFlags(flags uint32) int {
+	backing := unix.O_RDONLY
 	if flags&unix.O_ACCMODE != unix.O_RDONLY {
-		below = unix.O_RDWR
+		backing = unix.O_RDWR
 	}
-	return below | int(flags)&unix.O_SYNC | unix.O_NOFOLLOW | unix.O_CLOEXEC
+	return backing | int(flags)&unix.O_SYNC | unix.O_NOFOLLOW | unix.O_CLOEXEC
 }
 
 // Open opens a regular file. The kernel has already checked the permissions, and sends a separate
 // SETATTR for O_TRUNC. The file's cached pages stay valid.
 func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
-	defer f.answered(metrics.OpOpen, time.Now())
+	defer f.recordRequest(metrics.OpOpen, time.Now())
 	n := f.inodes.get(in.NodeId)
 	if n == nil {
 		return fuse.Status(unix.ESTALE)
 	}
 	if n.isRegular() && in.Flags&unix.O_ACCMODE != unix.O_RDONLY {
 		n.file.OpenedBy(in.Pid, false)
-		if err := n.file.AdmitStart(in.Pid); err != nil && !repeated(in.Unique) {
+		if err := n.file.AdmitStart(in.Pid); err != nil && !isReplayed(in.Unique) {
 			return f.status("open", n, err)
 		}
 	}
@@ -45,12 +45,12 @@ func (f *fileSystem) open(n *node, in *fuse.InHeader, flags uint32, out *fuse.Op
 		return fuse.Status(unix.ENXIO)
 	}
 	if flags&unix.O_ACCMODE != unix.O_RDONLY {
-		defer f.askBeforeWrite(n) // the kernel may have cached the attributes before this open
+		defer f.forceGetAttr(n) // the kernel may have cached the attributes before this open
 	}
 	if f.openedBefore(in, out) != nil {
 		return fuse.OK
 	}
-	fd, err := f.reopen(n, flagsBelow(flags))
+	fd, err := f.reopen(n, backingFlags(flags))
 	if err != nil {
 		return f.status("open", n, err)
 	}
@@ -72,7 +72,7 @@ func (f *fileSystem) reopen(n *node, flags int) (int, error) {
 
 // Release closes a handle, after the last request on it.
 func (f *fileSystem) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
-	defer f.answered(metrics.OpRelease, time.Now())
+	defer f.recordRequest(metrics.OpRelease, time.Now())
 	f.handles.remove(in.Fh)
 }
 
@@ -81,7 +81,7 @@ func (f *fileSystem) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
 // outlive the close, because a mapping references it, and Java keeps the mappings of an index until
 // they are garbage-collected.
 func (f *fileSystem) Flush(_ <-chan struct{}, in *fuse.FlushIn) fuse.Status {
-	defer f.answered(metrics.OpFlush, time.Now())
+	defer f.recordRequest(metrics.OpFlush, time.Now())
 	o, code := f.handle(in.Fh)
 	if !code.Ok() {
 		return code
@@ -97,7 +97,7 @@ const fsyncData = 1
 
 // Fsync makes the backing file durable. The kernel has already sent all dirty pages.
 func (f *fileSystem) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
-	defer f.answered(metrics.OpFsync, time.Now())
+	defer f.recordRequest(metrics.OpFsync, time.Now())
 	o, code := f.handle(in.Fh)
 	if !code.Ok() {
 		return code
@@ -129,7 +129,7 @@ func syncFD(fd int, flags uint32) error {
 // which no other request does, and from then on the kernel itself reports all files as having no
 // holes.
 func (f *fileSystem) Lseek(_ <-chan struct{}, in *fuse.LseekIn, out *fuse.LseekOut) fuse.Status {
-	defer f.answered(metrics.OpLseek, time.Now())
+	defer f.recordRequest(metrics.OpLseek, time.Now())
 	o, code := f.fileHandle(in.Fh)
 	if !code.Ok() {
 		return code

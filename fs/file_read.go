@@ -18,7 +18,7 @@ import (
 // the end of the file. Each READ asks package tier where the data is, and the data stays there
 // until the READ has finished.
 func (f *fileSystem) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
-	defer f.answered(metrics.OpRead, time.Now())
+	defer f.recordRequest(metrics.OpRead, time.Now())
 	o, code := f.fileHandle(in.Fh)
 	if !code.Ok() {
 		return nil, code
@@ -33,7 +33,7 @@ func (f *fileSystem) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (
 func (f *fileSystem) read(cancel <-chan struct{}, in *fuse.ReadIn, o *openFile, buf []byte) (fuse.ReadResult, fuse.Status) {
 	readLocal := readFull
 	// TakesRecords needs the lock that Source keeps, so it comes first
-	if f.holes && len(buf) >= leastSparseRead && !o.file.TakesRecords() {
+	if f.holes && len(buf) >= minSparseRead && !o.file.TakesRecords() {
 		readLocal = readSparse
 	}
 	src := o.file.Source()
@@ -65,7 +65,7 @@ func (f *fileSystem) readCold(op string, req *request, n *node, src tier.Source,
 		f.abortSend(req.pid, read, err)
 		return 0, f.coldStatus(op, read, err)
 	}
-	f.cold.worked(read, time.Now())
+	f.cold.succeeded(read, time.Now())
 	return done, fuse.OK
 }
 
@@ -73,7 +73,7 @@ func (f *fileSystem) readCold(op string, req *request, n *node, src tier.Source,
 func (f *fileSystem) abortSend(tid uint32, r coldRead, err error) {
 	broker, failed := f.volume.Broker(), coldread.FailedRead{Thread: tid, File: r.node.id, Off: r.off, Size: r.size, Err: err}
 	if broker != nil && f.aborts.ReadFailed(f.base, broker.ServesClients, failed) {
-		f.askBeforeWrite(r.node)
+		f.forceGetAttr(r.node)
 	}
 }
 

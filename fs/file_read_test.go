@@ -23,7 +23,7 @@ func TestReadsBesideRenames(t *testing.T) {
 	defer readers.Wait()
 	defer ended.Store(true)
 	readers.Go(func() {
-		for buf := make([]byte, leastSparseRead); !ended.Load(); {
+		for buf := make([]byte, minSparseRead); !ended.Load(); {
 			if got, code := l.f.Read(nil, &fuse.ReadIn{Fh: opened.Fh}, buf); !code.Ok() || string(buf[:got.Size()]) != "bytes" {
 				t.Errorf("read: %v, %v", got, code)
 				return

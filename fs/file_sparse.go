@@ -3,7 +3,7 @@ package fs
 import "golang.org/x/sys/unix"
 
 // minSparseRead is the size in bytes of the smallest READ that checks for holes.
-const leastSparseRead = 128 << 10
+const minSparseRead = 128 << 10
 
 // reportsHoles reports whether SEEK_DATA is known to be reliable on the descriptor's file system,
 // even for data that has not been written to disk yet.

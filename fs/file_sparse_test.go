@@ -49,10 +49,10 @@ func TestEmptyIndexIsNotRead(t *testing.T) {
 		c.disk, c.fs.ReadAhead = disktest.Mount(t, disktest.Ext4, disktest.Smallest, ""), 1<<20
 	})
 	m.sh("mkdir t-0; truncate -s 10M " + name + "; dd if=" + name + " bs=1M iflag=direct status=none | cmp -n 10M - /dev/zero")
-	below, err := os.Open(m.below(name))
+	backing, err := os.Open(m.below(name))
 	check(t, err)
-	defer below.Close()
-	mapped, err := unix.Mmap(int(below.Fd()), 0, 10<<20, unix.PROT_NONE, unix.MAP_SHARED)
+	defer backing.Close()
+	mapped, err := unix.Mmap(int(backing.Fd()), 0, 10<<20, unix.PROT_NONE, unix.MAP_SHARED)
 	check(t, err)
 	defer unix.Munmap(mapped)
 	cached := make([]byte, len(mapped)/os.Getpagesize())

@@ -12,7 +12,7 @@ import (
 
 // Writev writes at the offset of the request, even if the file was opened with O_APPEND.
 func (f *fileSystem) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]byte) (uint32, fuse.Status) {
-	defer f.answered(metrics.OpWrite, time.Now())
+	defer f.recordRequest(metrics.OpWrite, time.Now())
 	o, code := f.fileHandle(in.Fh)
 	if !code.Ok() {
 		return 0, code
@@ -24,19 +24,19 @@ func (f *fileSystem) Writev(cancel <-chan struct{}, in *fuse.WriteIn, data [][]b
 	}
 	var written uint32
 	write := func() (err error) {
-		if err = f.recallFor(req, o); err == nil {
+		if err = f.rehydrateForWrite(req, o); err == nil {
 			written, err = f.write(req, o, in, data)
 		}
 		return err
 	}
 	var err error
-	if f.lateWrite(in) {
-		err = f.late(o.node, func() error {
+	if f.isWriteback(in) {
+		err = f.runWriteback(o.node, func() error {
 			err := write()
 			o.node.mtime.restore(o.fd)
 			return err
 		})
-	} else if err = f.writeThrough(req, in, write); written > 0 && !req.gathered && !req.direct {
+	} else if err = f.writeThrough(req, in, write); written > 0 && !req.writeback && !req.direct {
 		// Report a short write, so that the next write(2) gets the error. Mapped pages and direct
 		// writes are excluded, because mapped pages have no next write(2), and the kernel turns a
 		// short direct write into EIO.
@@ -102,7 +102,7 @@ func dropSetID(fd int) error {
 // Fallocate allocates space with or without extending the file, punches holes, and zeroes ranges.
 // The kernel itself rejects collapsing and inserting ranges.
 func (f *fileSystem) Fallocate(cancel <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
-	defer f.answered(metrics.OpFallocate, time.Now())
+	defer f.recordRequest(metrics.OpFallocate, time.Now())
 	o, code := f.fileHandle(in.Fh)
 	if !code.Ok() {
 		return code
@@ -140,7 +140,7 @@ const (
 // CopyFileRange copies through a buffer in steps, so that it never holds one file's lock while it
 // waits for the other file, which may need the store.
 func (f *fileSystem) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRangeIn) (uint32, fuse.Status) {
-	defer f.answered(metrics.OpCopyFileRange, time.Now())
+	defer f.recordRequest(metrics.OpCopyFileRange, time.Now())
 	from, code := f.fileHandle(in.FhIn)
 	if !code.Ok() {
 		return 0, code
@@ -154,7 +154,7 @@ func (f *fileSystem) CopyFileRange(cancel <-chan struct{}, in *fuse.CopyFileRang
 	}
 	// needs a timeout, because the kernel holds the target's lock
 	change := f.changeRequest(cancel, &in.InHeader)
-	err := change.forCaller(f.recall(change, to.file))
+	err := change.forCaller(f.rehydrate(change, to.file))
 	change.stop()
 	if err != nil {
 		return 0, f.changeStatus("copy_file_range", to.node, err)

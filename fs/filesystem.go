@@ -21,33 +21,33 @@ import (
 // directory's lock while it creates, removes or renames an entry in that directory. fileSystem does
 // not embed go-fuse's default implementation, because that returns ENOSYS.
 type fileSystem struct {
-	root    int    // descriptor of the backing directory, used to open file handles
-	rootDev uint64 // device of the backing directory
-	holes   bool   // the backing file system reports holes reliably
-	volume  *tier.Volume
-	memory  *session.Table // inodes and open files, for the next daemon
-	private bool           // the table was created here, so there is no next daemon
-	inodes  *inodeTable
-	handles *handleTable
-	notify  *notifier // nil until serving starts
+	root             int    // descriptor of the backing directory, used to open file handles
+	rootDev          uint64 // device of the backing directory
+	holes            bool   // the backing file system reports holes reliably
+	volume           *tier.Volume
+	sessionTable     *session.Table // inodes and open files, for the next daemon
+	ownsSessionTable bool           // the table was created here, so there is no next daemon
+	inodes           *inodeTable
+	handles          *handleTable
+	notify           *notifier // nil until serving starts
 
-	base     context.Context // parent of every request's context; ends with the mount
-	fuseFD   int             // open while any request is in flight
-	log      *slog.Logger
-	failures *rate.Sometimes
-	damaged  *rate.Sometimes // rate-limits logs about damaged objects, which consumers retry forever
+	base       context.Context // parent of every request's context; ends with the mount
+	fuseFD     int             // open while any request is in flight
+	log        *slog.Logger
+	failureLog *rate.Sometimes
+	damageLog  *rate.Sometimes // rate-limits logs about damaged objects, which consumers retry forever
 	// fdLimitLog rate-limits the log lines about running out of descriptors.
-	descriptors *rate.Sometimes
-	cold        *coldLog
-	unread      readFailures
-	ctimes      *pendingCtimes
-	recalls     recalls
-	leases      attrLeases
-	aborts      coldread.Aborts
-	direct      directLoad
+	fdLimitLog   *rate.Sometimes
+	cold         *coldLog
+	readFailures readFailures
+	ctimes       *pendingCtimes
+	rehydrations rehydrations
+	leases       attrLeases
+	aborts       coldread.Aborts
+	direct       directLoad
 
-	lateLimit time.Duration // see the constant writebackTimeout
-	metrics   *metrics.Fuse
+	writebackTimeout time.Duration // see the constant writebackTimeout
+	metrics          *metrics.Fuse
 
 	retrying sync.Mutex // held while tryHandle opens a handle
 
@@ -68,35 +68,35 @@ func newFileSystem(ctx context.Context, opt Options) (*fileSystem, error) {
 	if err != nil {
 		return nil, err
 	}
-	memory := opt.Table
-	if memory == nil {
-		if memory, err = session.NewTable(); err != nil {
+	table := opt.Table
+	if table == nil {
+		if table, err = session.NewTable(); err != nil {
 			return nil, err
 		}
 	}
-	inodes := newInodeTable(root, memory, opt.Keeper)
+	inodes := newInodeTable(root, table, opt.Keeper)
 	f := &fileSystem{
-		root:        opt.Root,
-		rootDev:     st.Dev,
-		holes:       reportsHoles(opt.Root),
-		volume:      opt.Volume,
-		memory:      memory,
-		private:     opt.Table == nil,
-		inodes:      inodes,
-		handles:     newHandleTable(opt.Volume, inodes, memory),
-		base:        ctx,
-		fuseFD:      -1,
-		log:         opt.Log,
-		failures:    &rate.Sometimes{First: 10, Interval: time.Second},
-		damaged:     &rate.Sometimes{Interval: time.Minute},
-		descriptors: &rate.Sometimes{Interval: time.Minute},
-		cold:        &coldLog{log: opt.Log},
-		ctimes:      newPendingCtimes(),
-		metrics:     opt.Metrics,
-		rootAttr:    opt.RootAttr,
-		setRoot:     opt.SetRootAttr,
+		root:             opt.Root,
+		rootDev:          st.Dev,
+		holes:            reportsHoles(opt.Root),
+		volume:           opt.Volume,
+		sessionTable:     table,
+		ownsSessionTable: opt.Table == nil,
+		inodes:           inodes,
+		handles:          newHandleTable(opt.Volume, inodes, table),
+		base:             ctx,
+		fuseFD:           -1,
+		log:              opt.Log,
+		failureLog:       &rate.Sometimes{First: 10, Interval: time.Second},
+		damageLog:        &rate.Sometimes{Interval: time.Minute},
+		fdLimitLog:       &rate.Sometimes{Interval: time.Minute},
+		cold:             &coldLog{log: opt.Log},
+		ctimes:           newPendingCtimes(),
+		metrics:          opt.Metrics,
+		rootAttr:         opt.RootAttr,
+		setRoot:          opt.SetRootAttr,
 
-		lateLimit: cmp.Or(opt.lateLimit, lateLimit),
+		writebackTimeout: cmp.Or(opt.writebackTimeout, writebackTimeout),
 	}
 	f.cold.nameOf = f.nameOf
 	return f, nil
@@ -116,7 +116,7 @@ func (f *fileSystem) Init(*fuse.Server) {}
 func (f *fileSystem) OnUnmount() {
 	f.handles.clear()
 	f.inodes.clear()
-	f.closeMemory()
+	f.closeSessionTable()
 }
 
 // abandon closes this process's descriptors, and leaves the mount, the session table and the
@@ -125,18 +125,18 @@ func (f *fileSystem) OnUnmount() {
 func (f *fileSystem) abandon() {
 	f.handles.abandon()
 	f.inodes.abandon()
-	f.closeMemory()
+	f.closeSessionTable()
 }
 
-func (f *fileSystem) closeMemory() {
-	if f.private {
-		_ = f.memory.Close()
+func (f *fileSystem) closeSessionTable() {
+	if f.ownsSessionTable {
+		_ = f.sessionTable.Close()
 	}
 }
 
 // recordRequest records a request and its duration in the metrics. Handlers defer it with their
 // start time.
-func (f *fileSystem) answered(op metrics.FuseOp, began time.Time) {
+func (f *fileSystem) recordRequest(op metrics.FuseOp, began time.Time) {
 	f.metrics.Request(op, time.Since(began))
 }
 

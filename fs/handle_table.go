@@ -46,9 +46,9 @@ func (o *openFile) put() {
 // handleTable maps handle numbers to open files. Numbers are never reused. A handle is added to the
 // session table, for the next daemon, before the kernel learns of it.
 type handleTable struct {
-	volume *tier.Volume
-	inodes *inodeTable
-	memory *session.Table
+	volume       *tier.Volume
+	inodes       *inodeTable
+	sessionTable *session.Table
 
 	mu       sync.RWMutex
 	byID     map[uint64]*openFile
@@ -56,7 +56,7 @@ type handleTable struct {
 }
 
 func newHandleTable(v *tier.Volume, inodes *inodeTable, m *session.Table) *handleTable {
-	return &handleTable{volume: v, inodes: inodes, memory: m, byID: map[uint64]*openFile{}, byUnique: map[uint64]*openFile{}}
+	return &handleTable{volume: v, inodes: inodes, sessionTable: m, byID: map[uint64]*openFile{}, byUnique: map[uint64]*openFile{}}
 }
 
 // addHandle creates a handle for fd. It takes ownership of fd, even if it fails. unique is the id
@@ -64,11 +64,11 @@ func newHandleTable(v *tier.Volume, inodes *inodeTable, m *session.Table) *handl
 func (f *fileSystem) addHandle(n *node, fd int, flags uint32, unique uint64) (*openFile, error) {
 	t := f.handles
 	if f.inodes.opened(n) {
-		f.keepWithHolder(n)
+		f.storePin(n)
 	}
-	o := &openFile{node: n, fd: fd, flags: flags, refs: 1, id: t.memory.NextHandle()}
+	o := &openFile{node: n, fd: fd, flags: flags, refs: 1, id: t.sessionTable.NextHandle()}
 	var err error
-	o.slot, err = t.memory.AddHandle(session.Open{Number: o.id, Node: n.id, Flags: flags, Unique: firstUnique(unique)})
+	o.slot, err = t.sessionTable.AddHandle(session.Open{Number: o.id, Node: n.id, Flags: flags, Unique: originalUnique(unique)})
 	if err != nil {
 		_ = unix.Close(fd)
 		f.inodes.closed(n)
@@ -93,7 +93,7 @@ func (t *handleTable) add(o *openFile, opened func(f *tier.File, write bool)) {
 	}
 	t.mu.Unlock()
 	if o.fd >= 0 {
-		n.offer(o)
+		n.registerHandle(o)
 	}
 }
 
@@ -106,7 +106,7 @@ func (t *handleTable) replace(o *openFile, fd int) *openFile {
 		t.byUnique[o.unique] = with
 	}
 	t.mu.Unlock()
-	with.node.offer(with)
+	with.node.registerHandle(with)
 	return with
 }
 
@@ -123,8 +123,8 @@ func (t *handleTable) writes(id uint64) bool {
 	return o != nil && o.file != nil && o.writes()
 }
 
-// get returns an open handle, or nil. Its descriptor stays open for the request, because the kernel releases a handle only after the last request on
-// it.
+// get returns an open handle, or nil. Its descriptor stays open for the request, because the kernel
+// releases a handle only after the last request on it.
 func (t *handleTable) get(id uint64) *openFile {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -157,14 +157,14 @@ func (f *fileSystem) fileHandle(id uint64) (*openFile, fuse.Status) {
 
 // takeReplayed returns the handle that a previous daemon created for a replayed request, or nil if
 // there is none. Each handle is returned only once.
-func (t *handleTable) takeRepeated(unique uint64) *openFile {
-	if !repeated(unique) {
+func (t *handleTable) takeReplayed(unique uint64) *openFile {
+	if !isReplayed(unique) {
 		return nil
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	o := t.byUnique[firstUnique(unique)]
-	delete(t.byUnique, firstUnique(unique))
+	o := t.byUnique[originalUnique(unique)]
+	delete(t.byUnique, originalUnique(unique))
 	return o
 }
 
@@ -179,8 +179,8 @@ func (t *handleTable) remove(id uint64) {
 	}
 	t.mu.Unlock()
 	if o != nil {
-		t.memory.DropHandle(o.slot) // must precede dropping the inode's slot, to which it refers
-		o.end()
+		t.sessionTable.DropHandle(o.slot) // must precede dropping the inode's slot, to which it refers
+		o.close()
 		t.inodes.closed(o.node)
 	}
 }
@@ -188,8 +188,8 @@ func (t *handleTable) remove(id uint64) {
 // clear closes all handles after an unmount.
 func (t *handleTable) clear() {
 	for _, o := range t.takeAll() {
-		t.memory.DropHandle(o.slot)
-		o.end()
+		t.sessionTable.DropHandle(o.slot)
+		o.close()
 		t.inodes.closed(o.node)
 	}
 }
@@ -216,7 +216,7 @@ func (t *handleTable) size() int {
 }
 
 // close closes a handle that has been removed from the table.
-func (o *openFile) end() {
+func (o *openFile) close() {
 	n := o.node
 	n.mu.Lock()
 	for i := range n.open {
@@ -272,7 +272,7 @@ func (f *fileSystem) descriptor(n *node, flags int) (borrowed, error) {
 }
 
 // registerHandle makes the descriptor of an open handle available to [fileSystem.descriptor].
-func (n *node) offer(o *openFile) {
+func (n *node) registerHandle(o *openFile) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.open = append(n.open, o)

@@ -28,42 +28,42 @@ import (
 
 const (
 	// replayWait is how long the search waits for a replayed request to finish.
-	quickRequest = time.Second
+	replayWait = time.Second
 	// aliveChecks times aliveInterval is how long the locks may stay held. The time is split into
 	// checks so that a process that was suspended for that long misses only one check.
-	aliveChecks = 100
-	alivePause  = 100 * time.Millisecond
+	aliveChecks   = 100
+	aliveInterval = 100 * time.Millisecond
 )
 
 // resume replays the requests that a previous daemon had read, and starts reading new requests.
 // alive must return unless the daemon hangs.
 func (d *device) resume(slots []session.RequestSlot, alive func()) {
-	if d.last == "" {
+	if d.lastCrash == "" {
 		d.start()
-		d.repeatAll(slots)
+		d.replayAll(slots)
 		return
 	}
-	d.begin(1)
+	d.addRunning(1)
 	go func() {
 		defer d.loopEnded()
-		rest := d.repeatInTurn(slots, alive)
+		rest := d.replaySerially(slots, alive)
 		pprof.SetGoroutineLabels(context.Background()) // the goroutines that read new requests would inherit the label
 		d.start()
-		d.repeatAll(rest)
+		d.replayAll(rest)
 	}()
 }
 
 // replaySerially replays requests one at a time, up to and including the first slow request, and
 // returns the rest. If a request hangs the daemon, replaySerially crashes the process with that
 // request's label.
-func (d *device) repeatInTurn(slots []session.RequestSlot, alive func()) []session.RequestSlot {
+func (d *device) replaySerially(slots []session.RequestSlot, alive func()) []session.RequestSlot {
 	rand.Shuffle(len(slots), func(i, k int) { slots[i], slots[k] = slots[k], slots[i] })
 	slices.SortStableFunc(slots, func(a, b session.RequestSlot) int { return cmp.Compare(readsLast(a), readsLast(b)) })
 	for i, slot := range slots {
 		labelGoroutine(message(slot.Request()).unique())
-		d.begin(1)
-		quick := returns(func() { d.repeat(slot) }, 1, quickRequest)
-		if !returns(alive, aliveChecks, alivePause) {
+		d.addRunning(1)
+		quick := returnsWithin(func() { d.replay(slot) }, 1, replayWait)
+		if !returnsWithin(alive, aliveChecks, aliveInterval) {
 			debug.SetTraceback("all")
 			panic("a replayed request hangs the daemon")
 		}
@@ -83,7 +83,7 @@ func readsLast(s session.RequestSlot) int {
 
 // returnsWithin runs f in another goroutine, and reports whether f returns within the given number
 // of checks, each of which waits for up to interval.
-func returns(f func(), checks int, pause time.Duration) bool {
+func returnsWithin(f func(), checks int, interval time.Duration) bool {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -93,7 +93,7 @@ func returns(f func(), checks int, pause time.Duration) bool {
 		select {
 		case <-done:
 			return true
-		case <-time.After(pause):
+		case <-time.After(interval):
 		}
 	}
 	return false

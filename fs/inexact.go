@@ -26,17 +26,17 @@ import (
 // reused and a FORGET of an unknown number is ignored.
 const (
 	// lookupSettleTime is longer than the kernel needs to process the reply to a LOOKUP.
-	answerTime = 10 * time.Second
-	askPause   = time.Millisecond // time between two probes
+	lookupSettleTime = 10 * time.Second
+	probeInterval    = time.Millisecond // time between two probes
 )
 
 // probeInexact probes the inexact nodes every lookupSettleTime until quit is closed. ask
 // invalidates a node's attributes in the kernel. It is called with no lock held, and never from a
 // request handler.
-func (f *fileSystem) askKernel(quit <-chan struct{}, ask func(node uint64) fuse.Status) {
-	rounds := time.NewTicker(answerTime)
+func (f *fileSystem) probeInexact(quit <-chan struct{}, ask func(node uint64) fuse.Status) {
+	rounds := time.NewTicker(lookupSettleTime)
 	defer rounds.Stop()
-	pause := time.NewTicker(askPause)
+	pause := time.NewTicker(probeInterval)
 	defer pause.Stop()
 	for {
 		select {
@@ -44,24 +44,24 @@ func (f *fileSystem) askKernel(quit <-chan struct{}, ask func(node uint64) fuse.
 			return
 		case <-rounds.C:
 		}
-		for _, n := range f.inodes.toAsk(time.Now()) {
+		for _, n := range f.inodes.dueForProbe(time.Now()) {
 			select {
 			case <-quit:
 				return
 			case <-pause.C:
 			}
-			f.inodes.answerOf(n, time.Now(), ask)
+			f.inodes.probe(n, time.Now(), ask)
 		}
 	}
 }
 
 // dueForProbe returns the nodes that should be probed now.
-func (t *inodeTable) toAsk(now time.Time) []*node {
+func (t *inodeTable) dueForProbe(now time.Time) []*node {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var out []*node
-	for id := range t.questions {
-		if n := t.byID[id]; n != nil && n.answerTaken(now) {
+	for id := range t.toProbe {
+		if n := t.byID[id]; n != nil && n.lookupsSettled(now) {
 			out = append(out, n)
 		}
 	}
@@ -70,12 +70,12 @@ func (t *inodeTable) toAsk(now time.Time) []*node {
 
 // lookupsSettled reports whether the kernel has processed every reply that contained this node. The
 // caller must hold inodeTable.mu.
-func (n *node) answerTaken(now time.Time) bool { return now.Sub(n.lastLookup) >= answerTime }
+func (n *node) lookupsSettled(now time.Time) bool { return now.Sub(n.lastLookup) >= lookupSettleTime }
 
 // probe asks the kernel whether it knows a node, and drops the node if not.
-func (t *inodeTable) answerOf(n *node, now time.Time, ask func(node uint64) fuse.Status) {
+func (t *inodeTable) probe(n *node, now time.Time, ask func(node uint64) fuse.Status) {
 	t.mu.Lock()
-	raised, ok := n.lastLookup, n.answerTaken(now) && t.byID[n.id] == n
+	lastLookup, ok := n.lastLookup, n.lookupsSettled(now) && t.byID[n.id] == n
 	t.mu.Unlock()
 	if !ok {
 		return
@@ -89,18 +89,18 @@ func (t *inodeTable) answerOf(n *node, now time.Time, ask func(node uint64) fuse
 		return // the mount is ending
 	}
 	t.mu.Lock()
-	same := n.lastLookup.Equal(raised) && t.byID[n.id] == n
+	same := n.lastLookup.Equal(lastLookup) && t.byID[n.id] == n
 	dropped := false
 	if same && !unknown {
-		delete(t.questions, n.id) // until its next FORGET
+		delete(t.toProbe, n.id) // until its next FORGET
 	}
 	if same && unknown && n.opens == 0 {
 		n.lookups = 0
-		t.memory.SetLookups(n.slot, 0)
+		t.sessionTable.SetLookups(n.slot, 0)
 		dropped = t.dropUnused(n)
 	}
 	t.mu.Unlock()
 	if dropped {
-		t.end(n)
+		t.release(n)
 	}
 }

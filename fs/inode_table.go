@@ -26,17 +26,17 @@ type node struct {
 	file   *tier.File        // holds one reference; nil unless the inode is a regular file
 	slot   session.InodeSlot // slot in the session table; the root has none
 
-	keeping sync.Mutex // held while pinFD is passed to the supervisor or dropped there
+	pinMu sync.Mutex // held while pinFD is passed to the supervisor or dropped there
 
 	// Guarded by inodeTable.mu.
 	lookups    uint64
 	opens      int       // open handles
-	spare      int       // keeps an unlinked inode alive, or is -1: see pinBeforeUnlink
-	kept       bool      // the supervisor has a duplicate of pinFD, or is about to get one
+	pinFD      int       // keeps an unlinked inode alive, or is -1: see pinBeforeUnlink
+	pinStored  bool      // the supervisor has a duplicate of pinFD, or is about to get one
 	inexact    bool      // lookups may be too high: see inexact.go
 	unopened   bool      // counted in inodeTable.unopened
 	lastLookup time.Time // last lookup since the takeover; only for inexact nodes
-	sync       syncNote
+	syncErr    syncError
 
 	// writing is held during a write to the backing file. The backing file admits only one writer
 	// at a time, and letting the others contend in the kernel costs the daemon a tenth more CPU
@@ -68,14 +68,14 @@ func (n *node) String() string {
 // inodeTable maps numbers and file handles to nodes. A node is in the session table, for the next
 // daemon, from before the kernel learns of it until the kernel has forgotten it.
 type inodeTable struct {
-	memory *session.Table
-	keeper Keeper
+	sessionTable *session.Table
+	keeper       Keeper
 
-	mu        sync.RWMutex
-	byID      map[uint64]*node
-	byHandle  map[handle.Handle]*node
-	questions map[uint64]struct{} // numbers of the inexact nodes that need a probe
-	unopened  unopenedNodes
+	mu       sync.RWMutex
+	byID     map[uint64]*node
+	byHandle map[handle.Handle]*node
+	toProbe  map[uint64]struct{} // numbers of the inexact nodes that need a probe
+	unopened unopenedNodes
 
 	// pruning is held exclusively while the kernel prunes inodes, and in shared mode while
 	// neverPrune removes a node from unopened. It is acquired before mu.
@@ -83,14 +83,14 @@ type inodeTable struct {
 }
 
 func newInodeTable(root handle.Handle, m *session.Table, k Keeper) *inodeTable {
-	n := &node{id: fuse.FUSE_ROOT_ID, handle: root, format: unix.S_IFDIR, spare: -1}
+	n := &node{id: fuse.FUSE_ROOT_ID, handle: root, format: unix.S_IFDIR, pinFD: -1}
 	return &inodeTable{
-		memory:    m,
-		keeper:    k,
-		byID:      map[uint64]*node{n.id: n},
-		byHandle:  map[handle.Handle]*node{root: n},
-		questions: map[uint64]struct{}{},
-		unopened:  unopenedNodes{most: mostUnopened, tooMany: make(chan struct{}, 1)},
+		sessionTable: m,
+		keeper:       k,
+		byID:         map[uint64]*node{n.id: n},
+		byHandle:     map[handle.Handle]*node{root: n},
+		toProbe:      map[uint64]struct{}{},
+		unopened:     unopenedNodes{limit: maxUnopened, tooMany: make(chan struct{}, 1)},
 	}
 }
 
@@ -127,10 +127,10 @@ func (t *inodeTable) addLocked(e tier.Entry) (n *node, known bool, err error) {
 		return n, true, nil
 	}
 	n = &node{
-		id: t.memory.NextNode(), handle: e.Handle, format: e.Stat.Mode & unix.S_IFMT,
-		file: e.File, lookups: 1, spare: -1,
+		id: t.sessionTable.NextNode(), handle: e.Handle, format: e.Stat.Mode & unix.S_IFMT,
+		file: e.File, lookups: 1, pinFD: -1,
 	}
-	n.slot, err = t.memory.AddInode(session.Inode{Number: n.id, Handle: n.handle, Format: n.format, Lookups: n.lookups})
+	n.slot, err = t.sessionTable.AddInode(session.Inode{Number: n.id, Handle: n.handle, Format: n.format, Lookups: n.lookups})
 	if err != nil {
 		return nil, false, err
 	}
@@ -148,7 +148,7 @@ func (t *inodeTable) addLookup(n *node) {
 		return
 	}
 	n.lookups++
-	t.memory.SetLookups(n.slot, n.lookups)
+	t.sessionTable.SetLookups(n.slot, n.lookups)
 	if n.inexact {
 		n.lastLookup = time.Now()
 	}
@@ -171,14 +171,14 @@ func (t *inodeTable) forget(id, count uint64) {
 		return
 	}
 	n.lookups -= min(count, n.lookups)
-	t.memory.SetLookups(n.slot, n.lookups)
+	t.sessionTable.SetLookups(n.slot, n.lookups)
 	if n.lookups > 0 && n.inexact {
-		t.questions[n.id] = struct{}{}
+		t.toProbe[n.id] = struct{}{}
 	}
 	dropped := t.dropUnused(n)
 	t.mu.Unlock()
 	if dropped {
-		t.end(n)
+		t.release(n)
 	}
 }
 
@@ -191,7 +191,7 @@ func (t *inodeTable) dropUnused(n *node) bool {
 	}
 	delete(t.byID, n.id)
 	delete(t.byHandle, n.handle)
-	delete(t.questions, n.id)
+	delete(t.toProbe, n.id)
 	t.dropUnopened(n)
 	return true
 }
@@ -199,18 +199,18 @@ func (t *inodeTable) dropUnused(n *node) bool {
 // release frees the resources of a node that has been removed from the table. It frees the node's
 // slot after the supervisor's descriptor. If this daemon dies in between, the next daemon finds a
 // slot without lookups and finishes the cleanup.
-func (t *inodeTable) end(n *node) {
-	if n.kept {
-		t.drop(n.id)
+func (t *inodeTable) release(n *node) {
+	if n.pinStored {
+		t.dropStoredPin(n.id)
 	}
-	t.memory.DropInode(n.slot)
-	n.closeSpare()
+	t.sessionTable.DropInode(n.slot)
+	n.closePin()
 	n.releaseFile()
 }
 
-func (n *node) closeSpare() {
-	if n.spare >= 0 {
-		_ = unix.Close(n.spare)
+func (n *node) closePin() {
+	if n.pinFD >= 0 {
+		_ = unix.Close(n.pinFD)
 	}
 }
 
@@ -227,7 +227,7 @@ func (t *inodeTable) opened(n *node) (keep bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n.opens++
-	return n.spare >= 0 && !n.kept
+	return n.pinFD >= 0 && !n.pinStored
 }
 
 // closed undoes opened. It drops the node if the kernel has already forgotten the inode.
@@ -237,7 +237,7 @@ func (t *inodeTable) closed(n *node) {
 	dropped := t.dropUnused(n)
 	t.mu.Unlock()
 	if dropped {
-		t.end(n)
+		t.release(n)
 	}
 }
 
@@ -245,7 +245,7 @@ func (t *inodeTable) closed(n *node) {
 func (t *inodeTable) clear() {
 	for _, n := range t.takeAll() {
 		if !n.isRoot() {
-			t.end(n)
+			t.release(n)
 		}
 	}
 }
@@ -253,7 +253,7 @@ func (t *inodeTable) clear() {
 // abandon closes the descriptors of all nodes. The nodes stay in the session table.
 func (t *inodeTable) abandon() {
 	for _, n := range t.takeAll() {
-		n.closeSpare()
+		n.closePin()
 	}
 }
 
@@ -262,7 +262,7 @@ func (t *inodeTable) takeAll() map[uint64]*node {
 	defer t.mu.Unlock()
 	nodes := t.byID
 	t.byID, t.byHandle = nil, nil
-	clear(t.questions)
+	clear(t.toProbe)
 	return nodes
 }
 

@@ -158,7 +158,7 @@ func mortalChild(args []string) error {
 	const initial = "/proc/self/fd/6"
 	request, err := os.ReadFile(initial)
 	if err == nil && len(request) == 0 {
-		err = d.answerInit(func([]byte) {}, func(request, _ []byte) error { return os.WriteFile(initial, request, 0o600) })
+		err = d.handleInit(func([]byte) {}, func(request, _ []byte) error { return os.WriteFile(initial, request, 0o600) })
 	} else if err == nil {
 		_, err = d.initReply(request)
 	}
@@ -172,7 +172,7 @@ func mortalChild(args []string) error {
 	if err != nil {
 		return err
 	}
-	d.repeatAll(left)
+	d.replayAll(left)
 	d.start()
 	<-d.ended
 	return nil

@@ -14,7 +14,7 @@ import (
 // Bytes that write(2) has put into an uploaded segment just before its eviction reach the file without the store, which hangs from then on.
 func TestWriteBeforeEviction(t *testing.T) {
 	const size = 300000
-	m := tieredTest(t, gathered, func(c *mountConfig) { c.fs.lateLimit = time.Second })
+	m := tieredTest(t, gathered, func(c *mountConfig) { c.fs.writebackTimeout = time.Second })
 	m.fill(2, size)
 	var held []*os.File
 	for _, start := range []int{0, 1000} { // open for writing, as in a broker

@@ -10,7 +10,7 @@ import (
 
 const (
 	// leaseDuration is how long the kernel may cache attributes under a lease.
-	leaseTime = time.Second
+	leaseDuration = time.Second
 	// maxLeases is the number of leases that are tracked, including expired ones. When it is
 	// reached, all leases are revoked.
 	maxLeases = 1024
@@ -33,7 +33,7 @@ type attrLeases struct {
 // lease reports whether the kernel may cache the attributes of a remote file that thread tid has
 // requested.
 func (f *fileSystem) lease(n *node, tid uint32) bool {
-	if f.notify == nil || !f.mustRecall(n) || f.full() || f.aborts.Pending(n.id) {
+	if f.notify == nil || !f.mustRehydrate(n) || f.full() || f.aborts.Pending(n.id) {
 		return false
 	}
 	// Record the lease before deciding whether to grant it. If it is revoked in between, the kernel
@@ -63,7 +63,7 @@ func (f *fileSystem) segmentRemoved(name string) {
 // mu.
 func (l *attrLeases) revoke(k kernel) {
 	for id := range l.nodes {
-		k.InodeNotify(id, attributes, 0) // an error means that the kernel has forgotten the inode
+		k.InodeNotify(id, attrsOnly, 0) // an error means that the kernel has forgotten the inode
 	}
 	l.nodes = map[uint64]struct{}{}
 }

@@ -19,15 +19,15 @@ import (
 // offset, each name that existed throughout is therefore returned exactly once.
 type listing struct {
 	mu    sync.Mutex
-	names []listed // guarded by mu; nil before the first read; the elements are immutable
+	names []dirEntry // guarded by mu; nil before the first read; the elements are immutable
 }
 
-type listed struct {
+type dirEntry struct {
 	tier.ListEntry
 	off uint64
 }
 
-func (e listed) dirent() fuse.DirEntry {
+func (e dirEntry) dirent() fuse.DirEntry {
 	return fuse.DirEntry{Name: e.Name, Ino: e.Ino, Mode: e.Type, Off: e.off}
 }
 
@@ -44,7 +44,7 @@ func isDots(name string) bool { return name == "." || name == ".." }
 
 // list returns the entries of an open directory after an offset. Offset 0 reads the directory
 // again.
-func (f *fileSystem) list(o *openFile, off uint64) ([]listed, error) {
+func (f *fileSystem) list(o *openFile, off uint64) ([]dirEntry, error) {
 	l := &o.listing
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -55,14 +55,14 @@ func (f *fileSystem) list(o *openFile, off uint64) ([]listed, error) {
 		}
 		l.names = names
 	}
-	i, found := slices.BinarySearchFunc(l.names, off, func(e listed, off uint64) int { return cmp.Compare(e.off, off) })
+	i, found := slices.BinarySearchFunc(l.names, off, func(e dirEntry, off uint64) int { return cmp.Compare(e.off, off) })
 	if found {
 		i++
 	}
 	return l.names[i:], nil
 }
 
-func (f *fileSystem) readNames(o *openFile) ([]listed, error) {
+func (f *fileSystem) readNames(o *openFile) ([]dirEntry, error) {
 	names, err := f.volume.List(tier.Dir{FD: o.fd, Handle: o.node.handle})
 	if err != nil {
 		return nil, err
@@ -75,9 +75,9 @@ func (f *fileSystem) readNames(o *openFile) ([]listed, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slices.Insert(inOrder(names, xxh3.HashString), 0,
-		listed{tier.ListEntry{Name: ".", Type: unix.S_IFDIR, Ino: self}, dotOffset},
-		listed{tier.ListEntry{Name: "..", Type: unix.S_IFDIR, Ino: up}, dotDotOffset}), nil
+	return slices.Insert(assignOffsets(names, xxh3.HashString), 0,
+		dirEntry{tier.ListEntry{Name: ".", Type: unix.S_IFDIR, Ino: self}, dotOffset},
+		dirEntry{tier.ListEntry{Name: "..", Type: unix.S_IFDIR, Ino: up}, dotDotOffset}), nil
 }
 
 // inodeNumber returns the inode number of a name in a directory. If the mount covers its backing
@@ -91,12 +91,12 @@ func inodeNumber(dir int, name string) (uint64, error) {
 }
 
 // assignOffsets computes the offset of each name, and returns the entries sorted by offset.
-func inOrder(names []tier.ListEntry, hash func(string) uint64) []listed {
-	out := make([]listed, len(names))
+func assignOffsets(names []tier.ListEntry, hash func(string) uint64) []dirEntry {
+	out := make([]dirEntry, len(names))
 	for i, e := range names {
-		out[i] = listed{e, max(hash(e.Name)>>8, 1) << countBits}
+		out[i] = dirEntry{e, max(hash(e.Name)>>8, 1) << countBits}
 	}
-	slices.SortFunc(out, func(a, b listed) int {
+	slices.SortFunc(out, func(a, b dirEntry) int {
 		if a.off != b.off {
 			return cmp.Compare(a.off, b.off)
 		}

@@ -17,7 +17,7 @@ import (
 // Names with the same hash have different offsets, always in the same order.
 func TestOffsets(t *testing.T) {
 	names := []tier.ListEntry{{Name: "c"}, {Name: "b"}, {Name: "x"}, {Name: "a"}, {Name: "zero"}}
-	got := inOrder(names, func(name string) uint64 {
+	got := assignOffsets(names, func(name string) uint64 {
 		switch name {
 		case "x":
 			return ^uint64(0)

@@ -41,9 +41,9 @@ func TestModel(t *testing.T) {
 			for _, e := range readDir(t, m.mnt) {
 				through, err := os.ReadFile(m.path(e))
 				check(t, err)
-				below, err := os.ReadFile(m.below(e))
+				backing, err := os.ReadFile(m.below(e))
 				check(t, err)
-				if !bytes.Equal(through, below) {
+				if !bytes.Equal(through, backing) {
 					t.Errorf("%s differs from the file below", e)
 				}
 			}

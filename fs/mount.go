@@ -52,7 +52,7 @@ const unwantedFlags = fuse.CAP_PASSTHROUGH | fuse.CAP_NO_OPEN_SUPPORT | fuse.CAP
 func mountFuse(opt Options) (fd int, err error) {
 	fd, err = unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return -1, fmt.Errorf("open /dev/fuse: %w%s", err, remedyOf(err))
+		return -1, fmt.Errorf("open /dev/fuse: %w%s", err, mountHint(err))
 	}
 	if opt.Opened != nil {
 		if err := opt.Opened(fd); err != nil {
@@ -73,14 +73,14 @@ func attach(fd int, source, point string) error {
 	data := fmt.Sprintf("fd=%d,rootmode=%o,user_id=0,group_id=0,default_permissions,allow_other,max_read=%d",
 		fd, unix.S_IFDIR, maxRequest)
 	if err := unix.Mount(source, point, mountinfo.FSType, unix.MS_NOSUID|unix.MS_NODEV, data); err != nil {
-		return fmt.Errorf("mount on %s: %w%s", point, err, remedyOf(err))
+		return fmt.Errorf("mount on %s: %w%s", point, err, mountHint(err))
 	}
 	return nil
 }
 
 // mountHint returns advice for an error that means that this machine or container does not allow
 // FUSE mounts. It returns "" for other errors.
-func remedyOf(err error) string {
+func mountHint(err error) string {
 	switch {
 	case errors.Is(err, unix.ENOENT), errors.Is(err, unix.ENODEV), errors.Is(err, unix.ENXIO):
 		return "; load FUSE with `modprobe fuse`; in a container, pass --device /dev/fuse"
@@ -115,7 +115,7 @@ func wantedFeatures(opt Options) uint64 {
 func mountOptions(opt Options) *fuse.MountOptions {
 	var onPanic func(any) fuse.Status // if nil, go-fuse replies with EIO and continues
 	if opt.keepsRequests() {
-		onPanic = crashOn
+		onPanic = crashOnPanic
 	}
 	return &fuse.MountOptions{
 		Name:                     fsType,

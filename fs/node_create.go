@@ -14,14 +14,14 @@ import (
 
 // Create creates and opens a regular file.
 func (f *fileSystem) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
-	defer f.answered(metrics.OpCreate, time.Now())
+	defer f.recordRequest(metrics.OpCreate, time.Now())
 	if code, ok := f.createdBefore(&in.InHeader, out); ok {
 		return code
 	}
-	return f.makeIn(&in.InHeader, func(parent *node, dir tier.Dir) fuse.Status {
+	return f.createIn(&in.InHeader, func(parent *node, dir tier.Dir) fuse.Status {
 		var n *node
 		var fd int
-		err := f.withRoom(cancel, &in.InHeader, func() (err error) {
+		err := f.withSpace(cancel, &in.InHeader, func() (err error) {
 			n, fd, err = f.create(dir, name, in.Flags, in.Mode, in.Owner, &out.EntryOut)
 			return err
 		})
@@ -31,15 +31,15 @@ func (f *fileSystem) Create(cancel <-chan struct{}, in *fuse.CreateIn, name stri
 		if err != nil {
 			return f.status("create", parent, err)
 		}
-		n.mtime.told(&out.Attr)
-		return f.answerCreate(n, fd, in, out)
+		n.mtime.setInitial(&out.Attr)
+		return f.finishCreate(n, fd, in, out)
 	})
 }
 
 // createIn calls do with the directory in which a request creates an inode, unless the request is
 // refused because the volume is full.
-func (f *fileSystem) makeIn(in *fuse.InHeader, do func(parent *node, dir tier.Dir) fuse.Status) fuse.Status {
-	if f.noRoom(in) {
+func (f *fileSystem) createIn(in *fuse.InHeader, do func(parent *node, dir tier.Dir) fuse.Status) fuse.Status {
+	if f.refusesCreate(in) {
 		return f.fullStatus()
 	}
 	parent, dir, l, code := f.directory(in.NodeId)
@@ -52,7 +52,7 @@ func (f *fileSystem) makeIn(in *fuse.InHeader, do func(parent *node, dir tier.Di
 
 // finishCreate creates a handle that takes ownership of fd, and fills in the reply. If it fails, it
 // undoes the lookup of n.
-func (f *fileSystem) answerCreate(n *node, fd int, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
+func (f *fileSystem) finishCreate(n *node, fd int, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
 	o, err := f.addHandle(n, fd, in.Flags, in.Unique)
 	if err != nil {
 		f.inodes.forget(n.id, 1)
@@ -75,7 +75,7 @@ func (f *fileSystem) openExisting(dir tier.Dir, name string, in *fuse.CreateIn, 
 	}
 	code := fuse.OK
 	switch {
-	case n.isRegular() && repeated(in.Unique):
+	case n.isRegular() && isReplayed(in.Unique):
 		code = f.status("create", n, f.finishNew(dir, n, in.Mode, in.Owner, &out.EntryOut))
 	case in.Flags&unix.O_EXCL != 0:
 		code = fuse.Status(unix.EEXIST)
@@ -91,17 +91,17 @@ func (f *fileSystem) openExisting(dir tier.Dir, name string, in *fuse.CreateIn, 
 
 // create creates a regular file that belongs to owner. The caller owns the returned descriptor.
 func (f *fileSystem) create(dir tier.Dir, name string, flags, mode uint32, owner fuse.Owner, out *fuse.EntryOut) (*node, int, error) {
-	fd, e, err := f.volume.Create(dir, name, flagsBelow(flags), mode&0o7777)
+	fd, e, err := f.volume.Create(dir, name, backingFlags(flags), mode&0o7777)
 	if err != nil {
 		return nil, -1, err
 	}
-	e.Stat, err = f.own(dir, fd, mode, owner)
+	e.Stat, err = f.setOwnerAndMode(dir, fd, mode, owner)
 	if err != nil {
 		_ = unix.Close(fd)
 		e.File.Release()
 		return nil, -1, errors.Join(err, f.volume.Unlink(dir, name))
 	}
-	n, err := f.enter(e, out)
+	n, err := f.addEntry(e, out)
 	if err != nil {
 		_ = unix.Close(fd)
 		return nil, -1, errors.Join(err, f.volume.Unlink(dir, name))
@@ -113,7 +113,7 @@ func (f *fileSystem) create(dir tier.Dir, name string, flags, mode uint32, owner
 // has created the inode as root, and no other process can see it yet. The creator's umask has
 // already been applied to mode. In a directory with the set-group-id bit, the inode gets the
 // directory's group.
-func (f *fileSystem) own(dir tier.Dir, fd int, mode uint32, owner fuse.Owner) (unix.Stat_t, error) {
+func (f *fileSystem) setOwnerAndMode(dir tier.Dir, fd int, mode uint32, owner fuse.Owner) (unix.Stat_t, error) {
 	group, setgid, err := f.groupOf(dir)
 	if err != nil {
 		return unix.Stat_t{}, err
@@ -152,30 +152,30 @@ func (f *fileSystem) groupOf(dir tier.Dir) (group uint32, setgid bool, err error
 		return 0, false, err
 	}
 	if n := f.inodes.find(dir.Handle); n != nil && n.isRoot() {
-		f.showRoot(&st)
+		f.applyRootAttr(&st)
 	}
 	return st.Gid, st.Mode&unix.S_ISGID != 0, nil
 }
 
 // Mkdir creates a directory.
 func (f *fileSystem) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
-	defer f.answered(metrics.OpMkdir, time.Now())
+	defer f.recordRequest(metrics.OpMkdir, time.Now())
 	return f.make("mkdir", &in.InHeader, name, in.Mode, out, maker{
 		do: func(dir int) error {
-			return f.withRoom(cancel, &in.InHeader, func() error { return unix.Mkdirat(dir, name, in.Mode&0o7777) })
+			return f.withSpace(cancel, &in.InHeader, func() error { return unix.Mkdirat(dir, name, in.Mode&0o7777) })
 		},
-		undo: func(dir int) { _ = unix.Unlinkat(dir, name, unix.AT_REMOVEDIR) },
-		made: func(_ int, st *unix.Stat_t) bool { return st.Mode&unix.S_IFMT == unix.S_IFDIR },
+		undo:    func(dir int) { _ = unix.Unlinkat(dir, name, unix.AT_REMOVEDIR) },
+		matches: func(_ int, st *unix.Stat_t) bool { return st.Mode&unix.S_IFMT == unix.S_IFDIR },
 	})
 }
 
 // Symlink creates a symlink.
 func (f *fileSystem) Symlink(_ <-chan struct{}, in *fuse.InHeader, target, name string, out *fuse.EntryOut) fuse.Status {
-	defer f.answered(metrics.OpSymlink, time.Now())
+	defer f.recordRequest(metrics.OpSymlink, time.Now())
 	return f.make("symlink", in, name, 0, out, maker{
 		do:   func(dir int) error { return unix.Symlinkat(target, dir, name) },
 		undo: func(dir int) { _ = unix.Unlinkat(dir, name, 0) },
-		made: func(dir int, _ *unix.Stat_t) bool {
+		matches: func(dir int, _ *unix.Stat_t) bool {
 			b := make([]byte, len(target)+1)
 			n, err := unix.Readlinkat(dir, name, b)
 			return err == nil && string(b[:n]) == target
@@ -186,21 +186,21 @@ func (f *fileSystem) Symlink(_ <-chan struct{}, in *fuse.InHeader, target, name 
 // Mknod creates a file of any type. The kernel has checked that the caller may create devices.
 // Devices on the mount cannot be opened (MS_NODEV).
 func (f *fileSystem) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
-	defer f.answered(metrics.OpMknod, time.Now())
+	defer f.recordRequest(metrics.OpMknod, time.Now())
 	if format := in.Mode & unix.S_IFMT; format == unix.S_IFREG || format == 0 {
 		return f.mknodRegular(in, name, out)
 	}
 	return f.make("mknod", &in.InHeader, name, in.Mode, out, maker{
 		do:   func(dir int) error { return unix.Mknodat(dir, name, in.Mode, int(in.Rdev)) },
 		undo: func(dir int) { _ = unix.Unlinkat(dir, name, 0) },
-		made: func(_ int, st *unix.Stat_t) bool {
+		matches: func(_ int, st *unix.Stat_t) bool {
 			return st.Mode&unix.S_IFMT == in.Mode&unix.S_IFMT && uint32(st.Rdev) == in.Rdev
 		},
 	})
 }
 
 func (f *fileSystem) mknodRegular(in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
-	return f.makeIn(&in.InHeader, func(parent *node, dir tier.Dir) fuse.Status {
+	return f.createIn(&in.InHeader, func(parent *node, dir tier.Dir) fuse.Status {
 		_, fd, err := f.create(dir, name, unix.O_RDONLY, in.Mode, in.Owner, out)
 		if alreadyThere(&in.InHeader, err) {
 			return f.status("mknod", parent, f.mknodBefore(dir, in, name, out))
@@ -215,28 +215,28 @@ func (f *fileSystem) mknodRegular(in *fuse.MknodIn, name string, out *fuse.Entry
 
 // A maker creates one kind of inode under a name.
 type maker struct {
-	do   func(dir int) error
-	undo func(dir int)
-	made func(dir int, st *unix.Stat_t) bool // reports whether an existing inode is what do would create
+	do      func(dir int) error
+	undo    func(dir int)
+	matches func(dir int, st *unix.Stat_t) bool // reports whether an existing inode is what do would create
 }
 
 // make creates an inode other than a regular file.
 func (f *fileSystem) make(op string, in *fuse.InHeader, name string, mode uint32, out *fuse.EntryOut, m maker) fuse.Status {
-	return f.makeIn(in, func(parent *node, dir tier.Dir) fuse.Status {
+	return f.createIn(in, func(parent *node, dir tier.Dir) fuse.Status {
 		if f.volume.Reserves(dir, name) {
 			return fuse.EPERM
 		}
 		err := m.do(dir.FD)
 		if alreadyThere(in, err) {
 			var st unix.Stat_t
-			if unix.Fstatat(dir.FD, name, &st, unix.AT_SYMLINK_NOFOLLOW) == nil && m.made(dir.FD, &st) {
+			if unix.Fstatat(dir.FD, name, &st, unix.AT_SYMLINK_NOFOLLOW) == nil && m.matches(dir.FD, &st) {
 				err = nil
 			}
 		}
 		if err != nil {
 			return f.status(op, parent, err)
 		}
-		if err := f.enterNew(dir, name, mode, in.Owner, out); err != nil {
+		if err := f.addNewEntry(dir, name, mode, in.Owner, out); err != nil {
 			m.undo(dir.FD)
 			return f.status(op, parent, err)
 		}
@@ -246,13 +246,13 @@ func (f *fileSystem) make(op string, in *fuse.InHeader, name string, mode uint32
 
 // addNewEntry sets the owner and mode of a new inode, counts a lookup of it, and describes it in
 // out.
-func (f *fileSystem) enterNew(dir tier.Dir, name string, mode uint32, owner fuse.Owner, out *fuse.EntryOut) error {
+func (f *fileSystem) addNewEntry(dir tier.Dir, name string, mode uint32, owner fuse.Owner, out *fuse.EntryOut) error {
 	fd, err := unix.Openat(dir.FD, name, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(fd)
-	st, err := f.own(dir, fd, mode, owner)
+	st, err := f.setOwnerAndMode(dir, fd, mode, owner)
 	if err != nil {
 		return err
 	}
@@ -260,13 +260,13 @@ func (f *fileSystem) enterNew(dir tier.Dir, name string, mode uint32, owner fuse
 	if err != nil {
 		return err
 	}
-	_, err = f.enter(tier.Entry{Stat: st, Handle: h}, out)
+	_, err = f.addEntry(tier.Entry{Stat: st, Handle: h}, out)
 	return err
 }
 
 // Link creates a hard link to an inode, which may be its first name after O_TMPFILE.
 func (f *fileSystem) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
-	defer f.answered(metrics.OpLink, time.Now())
+	defer f.recordRequest(metrics.OpLink, time.Now())
 	n := f.inodes.get(in.Oldnodeid)
 	if n == nil {
 		return fuse.Status(unix.ESTALE)
@@ -281,7 +281,7 @@ func (f *fileSystem) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *
 		e, err = f.linkedBefore(n, dir, name)
 	}
 	if err == nil {
-		_, err = f.enter(e, out)
+		_, err = f.addEntry(e, out)
 		f.expectCtime(in.Pid, n)
 	}
 	return f.status("link", n, err)
@@ -307,30 +307,30 @@ func (f *fileSystem) link(n *node, dir tier.Dir, name string) (tier.Entry, error
 
 // Tmpfile creates and opens an unnamed regular file.
 func (f *fileSystem) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
-	defer f.answered(metrics.OpCreate, time.Now())
+	defer f.recordRequest(metrics.OpCreate, time.Now())
 	if code, ok := f.createdBefore(&in.InHeader, out); ok {
 		return code
 	}
-	return f.makeIn(&in.InHeader, func(parent *node, dir tier.Dir) fuse.Status {
+	return f.createIn(&in.InHeader, func(parent *node, dir tier.Dir) fuse.Status {
 		// O_EXCL forbids linking it later
-		flags := flagsBelow(in.Flags) | unix.O_TMPFILE | int(in.Flags)&unix.O_EXCL
+		flags := backingFlags(in.Flags) | unix.O_TMPFILE | int(in.Flags)&unix.O_EXCL
 		fd, err := unix.Openat(dir.FD, ".", flags, in.Mode&0o7777)
 		if err != nil {
 			return f.status("tmpfile", parent, err)
 		}
-		n, err := f.enterNameless(dir, fd, in, &out.EntryOut)
+		n, err := f.addTmpfileEntry(dir, fd, in, &out.EntryOut)
 		if err != nil {
 			_ = unix.Close(fd)
 			return f.status("tmpfile", parent, err)
 		}
-		f.keepNode(n) // only a descriptor keeps an unnamed inode alive
-		return f.answerCreate(n, fd, in, out)
+		f.pinNode(n) // only a descriptor keeps an unnamed inode alive
+		return f.finishCreate(n, fd, in, out)
 	})
 }
 
 // addTmpfileEntry is like addNewEntry, for an unnamed file.
-func (f *fileSystem) enterNameless(dir tier.Dir, fd int, in *fuse.CreateIn, out *fuse.EntryOut) (*node, error) {
-	st, err := f.own(dir, fd, in.Mode, in.Owner)
+func (f *fileSystem) addTmpfileEntry(dir tier.Dir, fd int, in *fuse.CreateIn, out *fuse.EntryOut) (*node, error) {
+	st, err := f.setOwnerAndMode(dir, fd, in.Mode, in.Owner)
 	if err != nil {
 		return nil, err
 	}
@@ -338,5 +338,5 @@ func (f *fileSystem) enterNameless(dir tier.Dir, fd int, in *fuse.CreateIn, out 
 	if err != nil {
 		return nil, err
 	}
-	return f.enter(tier.Entry{Stat: st, Handle: h, File: f.volume.FileOf(h)}, out)
+	return f.addEntry(tier.Entry{Stat: st, Handle: h, File: f.volume.FileOf(h)}, out)
 }

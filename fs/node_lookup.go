@@ -12,7 +12,7 @@ import (
 
 // Lookup looks up a name in a directory. The kernel also caches negative results.
 func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
-	defer f.answered(metrics.OpLookup, time.Now())
+	defer f.recordRequest(metrics.OpLookup, time.Now())
 	parent, dir, l, code := f.directory(in.NodeId)
 	if !code.Ok() {
 		return code
@@ -24,7 +24,7 @@ func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, o
 		return fuse.OK
 	case unix.ENOENT:
 		*out = fuse.EntryOut{}
-		out.SetEntryTimeout(cacheTime)
+		out.SetEntryTimeout(cacheTimeout)
 		return fuse.OK
 	}
 	return f.status("lookup", parent, err)
@@ -36,12 +36,12 @@ func (f *fileSystem) lookup(dir tier.Dir, name string, out *fuse.EntryOut) (*nod
 	if err != nil {
 		return nil, err
 	}
-	return f.enter(e, out)
+	return f.addEntry(e, out)
 }
 
 // addEntry is like lookup, for an entry that the caller already has. It takes ownership of the
 // reference to e.File.
-func (f *fileSystem) enter(e tier.Entry, out *fuse.EntryOut) (*node, error) {
+func (f *fileSystem) addEntry(e tier.Entry, out *fuse.EntryOut) (*node, error) {
 	if e.Stat.Dev != f.rootDev { // another file system, which the backing file handles cannot reach
 		if e.File != nil {
 			e.File.Release()
@@ -56,29 +56,29 @@ func (f *fileSystem) enter(e tier.Entry, out *fuse.EntryOut) (*node, error) {
 	if f.volume.Unopened(n.handle) { // a seeded partition that no broker has opened may be removed again
 		out.SetEntryTimeout(0)
 	}
-	if f.paced(n) {
+	if f.throttled(n) {
 		out.SetAttrTimeout(0)
 	}
-	f.askBeforeWrite(n)
+	f.forceGetAttr(n)
 	return n, nil
 }
 
 func fillEntry(n *node, st *unix.Stat_t, out *fuse.EntryOut) {
 	*out = fuse.EntryOut{NodeId: n.id, Generation: generation}
 	fillAttr(st, &out.Attr)
-	out.SetEntryTimeout(cacheTime)
-	out.SetAttrTimeout(cacheTime)
+	out.SetEntryTimeout(cacheTimeout)
+	out.SetAttrTimeout(cacheTimeout)
 }
 
 // Forget decreases the lookup count of an inode.
 func (f *fileSystem) Forget(id, count uint64) {
-	defer f.answered(metrics.OpForget, time.Now())
+	defer f.recordRequest(metrics.OpForget, time.Now())
 	f.inodes.forget(id, count)
 }
 
 // Readlink returns the target of a symlink.
 func (f *fileSystem) Readlink(_ <-chan struct{}, in *fuse.InHeader) ([]byte, fuse.Status) {
-	defer f.answered(metrics.OpReadlink, time.Now())
+	defer f.recordRequest(metrics.OpReadlink, time.Now())
 	n := f.inodes.get(in.NodeId)
 	if n == nil {
 		return nil, fuse.Status(unix.ESTALE)
@@ -96,15 +96,16 @@ func (f *fileSystem) Readlink(_ <-chan struct{}, in *fuse.InHeader) ([]byte, fus
 	return target[:size], fuse.OK
 }
 
-// Access allows everything. The kernel does not send it, because it checks permissions itself (default_permissions).
+// Access allows everything. The kernel does not send it, because it checks permissions itself
+// (default_permissions).
 func (f *fileSystem) Access(_ <-chan struct{}, _ *fuse.AccessIn) fuse.Status {
-	defer f.answered(metrics.OpAccess, time.Now())
+	defer f.recordRequest(metrics.OpAccess, time.Now())
 	return fuse.OK
 }
 
 // StatFs returns the statistics of the backing file system.
 func (f *fileSystem) StatFs(_ <-chan struct{}, in *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
-	defer f.answered(metrics.OpStatFs, time.Now())
+	defer f.recordRequest(metrics.OpStatFs, time.Now())
 	var st unix.Statfs_t
 	if err := unix.Fstatfs(f.root, &st); err != nil {
 		return f.status("statfs", f.inodes.get(in.NodeId), err)

@@ -10,7 +10,7 @@ import (
 
 // attrsOnly is the notification offset that invalidates only the attributes of an inode, and not
 // its pages.
-const attributes = -1
+const attrsOnly = -1
 
 // A notifier invalidates attributes and names in the kernel's cache that have changed in the
 // backing directory, or that a failed request may have partly changed. It also makes the kernel
@@ -118,7 +118,7 @@ func (n *notifier) run() {
 		}
 		for h := range inodes {
 			if node := n.inodes.find(h); node != nil {
-				n.kernel.InodeNotify(node.id, attributes, 0)
+				n.kernel.InodeNotify(node.id, attrsOnly, 0)
 			}
 		}
 		for _, told := range waiting {

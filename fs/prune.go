@@ -19,16 +19,16 @@ import (
 const (
 	// maxUnopened is the number of unopened files above which pruning starts. That many nodes take
 	// about 100 MiB.
-	mostUnopened = 100_000
+	maxUnopened = 100_000
 	// pruneBatch is the number of inodes that the kernel drops per notification. A concurrent open
 	// waits for the batch, which takes well under a millisecond.
-	pruned = 256
+	pruneBatch = 256
 )
 
 // unopenedNodes tracks the regular files that the kernel has looked up but never opened.
 // inodeTable.mu guards all fields except tooMany.
 type unopenedNodes struct {
-	most  int // 0 if the kernel cannot prune, in which case nothing is counted
+	limit int // 0 if the kernel cannot prune, in which case nothing is counted
 	count int
 	// order lists the node numbers, oldest first. It may include nodes that are no longer counted.
 	order   []uint64
@@ -38,16 +38,16 @@ type unopenedNodes struct {
 // addUnopened counts a new node. The caller must hold mu.
 func (t *inodeTable) addUnopened(n *node) {
 	u := &t.unopened
-	if u.most == 0 {
+	if u.limit == 0 {
 		return
 	}
-	if len(u.order) >= 2*u.count+u.most {
+	if len(u.order) >= 2*u.count+u.limit {
 		u.order = slices.DeleteFunc(u.order, func(id uint64) bool { return t.byID[id] == nil || !t.byID[id].unopened })
 	}
 	n.unopened = true
 	u.count++
 	u.order = append(u.order, n.id)
-	if u.count > u.most {
+	if u.count > u.limit {
 		u.wakeUp()
 	}
 }
@@ -77,7 +77,8 @@ func (t *inodeTable) neverPrune(n *node) {
 	t.dropUnopened(n)
 }
 
-// prune makes the kernel drop some inodes if there are too many, and reports whether there are more to drop.
+// prune makes the kernel drop some inodes if there are too many, and reports whether there are more
+// to drop.
 func (t *inodeTable) prune(tell func(nodes []uint64) fuse.Status) (more bool) {
 	t.pruning.Lock()
 	defer t.pruning.Unlock()
@@ -88,7 +89,7 @@ func (t *inodeTable) prune(tell func(nodes []uint64) fuse.Status) (more bool) {
 	if tell(nodes) == fuse.EINVAL {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.unopened.most, t.unopened.order = 0, nil
+		t.unopened.limit, t.unopened.order = 0, nil
 		return false
 	}
 	return true
@@ -101,7 +102,7 @@ func (t *inodeTable) oldestUnopened() (nodes []uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	u := &t.unopened
-	for len(nodes) < pruned && len(u.order) > 0 && u.count > u.most-u.most/8 {
+	for len(nodes) < pruneBatch && len(u.order) > 0 && u.count > u.limit-u.limit/8 {
 		if n := t.byID[u.order[0]]; n != nil && n.unopened {
 			t.dropUnopened(n)
 			nodes = append(nodes, n.id)

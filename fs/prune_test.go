@@ -18,7 +18,7 @@ import (
 // Of files that were only looked at, the kernel is asked to drop the oldest. It is never asked about one that was opened, nor again if it cannot do so.
 func TestPruneOldestUnopened(t *testing.T) {
 	table := newNodes(t)
-	table.unopened.most = 16
+	table.unopened.limit = 16
 	var nodes []uint64
 	add := func(from, to int) {
 		for i := from; i < to; i++ {
@@ -46,7 +46,7 @@ func TestPruneOldestUnopened(t *testing.T) {
 		add(25, 26)
 		table.forget(nodes[len(nodes)-1], 1)
 	}
-	if n := len(table.unopened.order); n > 3*table.unopened.most || table.unopened.count != 14 {
+	if n := len(table.unopened.order); n > 3*table.unopened.limit || table.unopened.count != 14 {
 		t.Errorf("%d numbers are kept for %d nodes", n, table.unopened.count)
 	}
 	add(30, 40)
@@ -73,7 +73,7 @@ func TestPruneInKernel(t *testing.T) {
 	}
 	table := m.server.fs.inodes
 	table.mu.Lock()
-	table.unopened.most = most
+	table.unopened.limit = most
 	table.mu.Unlock()
 	open, err := os.Open(filepath.Join(m.mnt, "f0"))
 	check(t, err)

@@ -27,7 +27,7 @@ type ReadFailures struct {
 }
 
 // unavailableMaxGap is the gap between two failed reads that ends a period of unavailability.
-const unavailableOver = 30 * time.Second
+const unavailableMaxGap = 30 * time.Second
 
 // readFailures counts failed reads. It is safe for concurrent use.
 type readFailures struct {
@@ -52,37 +52,37 @@ func (s *failureSeries) add(n *node, err error, now time.Time, gap time.Duration
 	}
 }
 
-func (r *readFailures) note(n *node, err error, now time.Time) {
+func (r *readFailures) record(n *node, err error, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.all.add(n, err, now, coldLogOver)
+	r.all.add(n, err, now, coldLogMaxGap)
 	switch {
 	case errors.Is(err, coldread.ErrDenied):
 		// denied by configuration, not by a fault of the store or an object
 	case errors.Is(err, coldread.ErrUnavailable):
-		r.unavailable.add(n, err, now, unavailableOver)
+		r.unavailable.add(n, err, now, unavailableMaxGap)
 	default:
-		r.unreadable.add(n, err, now, coldLogOver)
+		r.unreadable.add(n, err, now, coldLogMaxGap)
 	}
 }
 
 // ReadFailures returns a summary of the failed reads of evicted data.
 func (s *Server) ReadFailures() ReadFailures {
-	r := &s.fs.unread
+	r := &s.fs.readFailures
 	r.mu.Lock()
 	all, unavailable, unreadable := r.all, r.unavailable, r.unreadable
 	r.mu.Unlock()
 	if all.Reads == 0 {
 		return ReadFailures{}
 	}
-	failures := s.fs.named(all)
-	failures.Unavailable, failures.Unreadable = s.fs.named(unavailable), s.fs.named(unreadable)
+	failures := s.fs.withPath(all)
+	failures.Unavailable, failures.Unreadable = s.fs.withPath(unavailable), s.fs.withPath(unreadable)
 	return *failures
 }
 
 // withPath returns a series with the path of its last failure filled in, or nil if the series is
 // empty.
-func (f *fileSystem) named(s failureSeries) *ReadFailures {
+func (f *fileSystem) withPath(s failureSeries) *ReadFailures {
 	if s.Reads == 0 {
 		return nil
 	}

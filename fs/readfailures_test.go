@@ -13,11 +13,11 @@ import (
 func TestReadFailuresByCause(t *testing.T) {
 	var r readFailures
 	start, timeout := time.Now(), fmt.Errorf("%w after 300ms", coldread.ErrUnavailable)
-	r.note(nil, chunkcache.ErrBadObject, start)
-	r.note(nil, timeout, start.Add(time.Second))
-	r.note(nil, timeout, start.Add(time.Minute))
-	r.note(nil, timeout, start.Add(70*time.Second))
-	r.note(nil, coldread.ErrDenied, start.Add(2*time.Minute))
+	r.record(nil, chunkcache.ErrBadObject, start)
+	r.record(nil, timeout, start.Add(time.Second))
+	r.record(nil, timeout, start.Add(time.Minute))
+	r.record(nil, timeout, start.Add(70*time.Second))
+	r.record(nil, coldread.ErrDenied, start.Add(2*time.Minute))
 	if u := r.unreadable; r.all.Reads != 5 || u.Reads != 1 || u.Err != chunkcache.ErrBadObject {
 		t.Errorf("all: %+v, unreadable: %+v", r.all, u)
 	}

@@ -21,19 +21,19 @@ import (
 // that attempt fails too, the request fails with EIO.
 func (f *fileSystem) rebuild() {
 	needed := map[uint64]bool{}
-	for _, o := range f.memory.Handles() {
+	for _, o := range f.sessionTable.Handles() {
 		needed[o.Node] = true
 	}
-	began, kept := time.Now(), f.keptNames()
-	for slot, in := range f.memory.Inodes() {
+	began, kept := time.Now(), f.storedNames()
+	for slot, in := range f.sessionTable.Inodes() {
 		if in.Lookups == 0 && !needed[in.Number] {
 			f.dropSlot(slot, in) // the previous daemon died while it dropped the node
 			continue
 		}
-		f.rebuildNode(slot, in, kept[keptName(in.Number)], began)
+		f.rebuildNode(slot, in, kept[unlinkedName(in.Number)], began)
 	}
-	f.dropStrays()
-	for slot, o := range f.memory.Handles() {
+	f.dropOrphanedPins()
+	for slot, o := range f.sessionTable.Handles() {
 		f.rebuildHandle(slot, o)
 	}
 }
@@ -41,23 +41,23 @@ func (f *fileSystem) rebuild() {
 // dropSlot finishes an interrupted inodeTable.release.
 func (f *fileSystem) dropSlot(slot session.InodeSlot, in session.Inode) {
 	if in.Kept {
-		f.inodes.drop(in.Number)
+		f.inodes.dropStoredPin(in.Number)
 	}
-	f.memory.DropInode(slot)
+	f.sessionTable.DropInode(slot)
 }
 
 func (f *fileSystem) rebuildNode(slot session.InodeSlot, in session.Inode, kept bool, now time.Time) {
 	n := &node{
 		id: in.Number, handle: in.Handle, format: in.Format, slot: slot,
-		lookups: in.Lookups, spare: -1, inexact: true,
-		sync: syncNote{errno: in.SyncError, since: now},
+		lookups: in.Lookups, pinFD: -1, inexact: true,
+		syncErr: syncError{errno: in.SyncError, since: now},
 	}
 	switch {
 	case in.Kept && kept:
-		n.kept = true
-		n.spare = f.inodes.keptFD(n)
+		n.pinStored = true
+		n.pinFD = f.inodes.takeStoredPin(n)
 	case in.Kept: // the previous daemon died before it removed the name
-		f.memory.SetKept(slot, false)
+		f.sessionTable.SetKept(slot, false)
 	}
 	if n.isRegular() {
 		n.file = f.volume.FileOf(n.handle)
@@ -69,11 +69,11 @@ func (f *fileSystem) rebuildNode(slot session.InodeSlot, in session.Inode, kept 
 	if old := t.byHandle[n.handle]; old == nil || old.lookups == 0 {
 		t.byHandle[n.handle] = n
 	}
-	t.questions[n.id] = struct{}{}
+	t.toProbe[n.id] = struct{}{}
 }
 
 // storedNames returns the names of the supervisor's descriptors.
-func (f *fileSystem) keptNames() map[string]bool {
+func (f *fileSystem) storedNames() map[string]bool {
 	names := map[string]bool{}
 	if f.inodes.keeper != nil {
 		for _, name := range f.inodes.keeper.Names() {
@@ -85,8 +85,8 @@ func (f *fileSystem) keptNames() map[string]bool {
 
 // takeStoredPin returns a duplicate of the supervisor's descriptor for a node, or -1 if the
 // descriptor is currently unavailable.
-func (t *inodeTable) keptFD(n *node) int {
-	if fd, ok := t.keeper.Take(keptName(n.id)); ok {
+func (t *inodeTable) takeStoredPin(n *node) int {
+	if fd, ok := t.keeper.Take(unlinkedName(n.id)); ok {
 		return fd
 	}
 	return -1
@@ -95,18 +95,18 @@ func (t *inodeTable) keptFD(n *node) int {
 // dropOrphanedPins drops the supervisor's descriptors of unlinked inodes that belong to no node.
 // They are left over if the previous daemon died just after storing them or just before dropping
 // them.
-func (f *fileSystem) dropStrays() {
+func (f *fileSystem) dropOrphanedPins() {
 	if f.inodes.keeper == nil {
 		return
 	}
 	kept := map[string]bool{}
 	for id, n := range f.inodes.byID { // no lock is needed, because the table is not shared yet
-		if n.kept {
-			kept[keptName(id)] = true
+		if n.pinStored {
+			kept[unlinkedName(id)] = true
 		}
 	}
 	for _, name := range f.inodes.keeper.Names() {
-		if strings.HasPrefix(name, keptPrefix) && !kept[name] {
+		if strings.HasPrefix(name, unlinkedPrefix) && !kept[name] {
 			_ = f.inodes.keeper.Drop(name)
 		}
 	}
@@ -116,7 +116,7 @@ func (f *fileSystem) rebuildHandle(slot session.HandleSlot, h session.Open) {
 	n := f.inodes.get(h.Node)
 	o := &openFile{id: h.Number, node: n, flags: h.Flags, slot: slot, unique: h.Unique, refs: 1}
 	var err error
-	if o.fd, err = f.openAgain(o); err != nil {
+	if o.fd, err = f.reopenHandle(o); err != nil {
 		o.fd = -1
 		f.log.Error("cannot reopen an open file after the takeover; the next request for the file retries",
 			"handle", o.id, "inode", n.String(), "err", err)
@@ -126,24 +126,24 @@ func (f *fileSystem) rebuildHandle(slot session.HandleSlot, h session.Open) {
 }
 
 // reopenFlags returns the flags with which a handle is reopened after a takeover.
-func (o *openFile) flagsAgain() int {
+func (o *openFile) reopenFlags() int {
 	if o.node.isDir() {
 		return unix.O_RDONLY | unix.O_DIRECTORY | unix.O_CLOEXEC
 	}
-	return flagsBelow(o.flags)
+	return backingFlags(o.flags)
 }
 
 // reopenTimeout is how long a request waits for a free descriptor or for memory to reopen its
 // handle. It waits because it may be a WRITE whose data would otherwise be lost.
-const scarceWait = 10 * time.Second
+const reopenTimeout = 10 * time.Second
 
 // retryHandle reopens a handle that rebuild could not open. The result may still lack a descriptor.
 // It is nil if the handle has been released in the meantime.
 func (f *fileSystem) retryHandle(o *openFile) *openFile {
 	// poll, because no event signals free resources
-	for until := time.Now().Add(scarceWait); ; time.Sleep(scarceWait / 1000) {
+	for until := time.Now().Add(reopenTimeout); ; time.Sleep(reopenTimeout / 1000) {
 		var err error
-		if o, err = f.tryHandle(o.id); !isScarce(err) || time.Now().After(until) {
+		if o, err = f.tryHandle(o.id); !isResourceShortage(err) || time.Now().After(until) {
 			return o
 		}
 	}
@@ -157,7 +157,7 @@ func (f *fileSystem) tryHandle(id uint64) (*openFile, error) {
 	if o == nil || o.fd >= 0 { // another request has opened it
 		return o, nil
 	}
-	fd, err := f.openAgain(o)
+	fd, err := f.reopenHandle(o)
 	if err != nil {
 		return o, err
 	}
@@ -165,25 +165,25 @@ func (f *fileSystem) tryHandle(id uint64) (*openFile, error) {
 }
 
 // isResourceShortage reports whether an open failed for lack of descriptors or memory.
-func isScarce(err error) bool {
+func isResourceShortage(err error) bool {
 	return errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) || errors.Is(err, unix.ENOMEM)
 }
 
 // reopenHandle is like reopen, for a previous daemon's handle, whose inode may be unlinked. It also
 // records the file's mtime, which is the last mtime that the kernel sent, so that later WRITEs do
 // not change it.
-func (f *fileSystem) openAgain(o *openFile) (fd int, err error) {
-	n, flags := o.node, o.flagsAgain()
-	if spare := f.inodes.spareOf(n); spare < 0 {
+func (f *fileSystem) reopenHandle(o *openFile) (fd int, err error) {
+	n, flags := o.node, o.reopenFlags()
+	if pin := f.inodes.pinOf(n); pin < 0 {
 		fd, err = f.reopen(n, flags)
 	} else { // omit O_NOFOLLOW, because the path ends in a procfs link
-		fd, err = unix.Open(procPath(spare), flags&^unix.O_NOFOLLOW, 0)
+		fd, err = unix.Open(procPath(pin), flags&^unix.O_NOFOLLOW, 0)
 	}
 	if err == nil && n.isRegular() && o.writes() {
 		if st, err := f.attributesOf(n, fd); err == nil {
 			var a fuse.Attr
 			fillAttr(&st, &a)
-			n.mtime.told(&a)
+			n.mtime.setInitial(&a)
 		}
 	}
 	return fd, err
@@ -191,22 +191,22 @@ func (f *fileSystem) openAgain(o *openFile) (fd int, err error) {
 
 // pinOf returns a node's pinFD, or -1 if the node is not pinned. If rebuild could not get the
 // descriptor from the supervisor, pinOf tries again.
-func (t *inodeTable) spareOf(n *node) int {
+func (t *inodeTable) pinOf(n *node) int {
 	t.mu.RLock()
-	fd, missing := n.spare, n.spare < 0 && n.kept
+	fd, missing := n.pinFD, n.pinFD < 0 && n.pinStored
 	t.mu.RUnlock()
 	if !missing {
 		return fd
 	}
-	if fd = t.keptFD(n); fd < 0 {
+	if fd = t.takeStoredPin(n); fd < 0 {
 		return -1
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if n.spare >= 0 {
+	if n.pinFD >= 0 {
 		_ = unix.Close(fd)
 	} else {
-		n.spare = fd
+		n.pinFD = fd
 	}
-	return n.spare
+	return n.pinFD
 }

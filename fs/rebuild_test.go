@@ -68,7 +68,7 @@ func TestRebuild(t *testing.T) {
 	}
 	l.f.Forget(nodes["unlinked"], 1)
 	l.release(fhs["unlinked"])
-	if l.f.inodes.get(nodes["unlinked"]) != nil || slices.Contains(l.kept.names(), keptName(nodes["unlinked"])) {
+	if l.f.inodes.get(nodes["unlinked"]) != nil || slices.Contains(l.kept.names(), unlinkedName(nodes["unlinked"])) {
 		t.Error("not forgotten with its last handle")
 	}
 }
@@ -97,7 +97,7 @@ func TestTimeOutlivesTakeover(t *testing.T) {
 			restore()
 			l.f.writeback = tc.gathered
 			in := fuse.WriteIn{InHeader: l.request(node), Fh: fh, WriteFlags: fuse.WRITE_CACHE}
-			in.Unique |= repeatedBit
+			in.Unique |= replayedBit
 			_, code := l.f.Write(nil, &in, []byte("data"))
 			l.ok("write", code)
 			if got := stat(t, l.at("a")).Mtim; (got == sent) != tc.gathered {
@@ -206,7 +206,7 @@ func TestRebuildWithoutDescriptors(t *testing.T) {
 		l.ok("write", code)
 	}
 	<-back
-	in.Unique |= repeatedBit
+	in.Unique |= replayedBit
 	again := fuse.CreateOut{}
 	if l.ok("create", l.f.Create(nil, &in, "created", &again)); again.Fh != created.Fh {
 		t.Errorf("handle %d, was %d", again.Fh, created.Fh)
@@ -227,10 +227,10 @@ func noDescriptors(t *testing.T) (restore func()) {
 	return restore
 }
 
-// questions runs one round of askKernel at a time, with a kernel that has only the known inodes. It returns the numbers about which it was asked.
+// questions runs one round of probeInexact at a time, with a kernel that has only the known inodes. It returns the numbers about which it was asked.
 func (l *lives) questions(now time.Time, known ...uint64) (asked []uint64) {
-	for _, n := range l.f.inodes.toAsk(now) {
-		l.f.inodes.answerOf(n, now, func(node uint64) fuse.Status {
+	for _, n := range l.f.inodes.dueForProbe(now) {
+		l.f.inodes.probe(n, now, func(node uint64) fuse.Status {
 			asked = append(asked, node)
 			if slices.Contains(known, node) {
 				return fuse.OK
@@ -254,7 +254,7 @@ func TestInexactLookups(t *testing.T) {
 	root := l.request(fuse.FUSE_ROOT_ID)
 	l.ok("unlink", l.f.Unlink(nil, &root, "open"))
 	now := time.Now()
-	if asked := l.questions(now.Add(answerTime)); len(asked) > 0 {
+	if asked := l.questions(now.Add(lookupSettleTime)); len(asked) > 0 {
 		t.Errorf("asked %v before any takeover", asked)
 	}
 	l.takeOver()
@@ -268,7 +268,7 @@ func TestInexactLookups(t *testing.T) {
 			t.Errorf("%s: known %v, want %v", name, got, want)
 		}
 	}
-	now = time.Now().Add(2 * answerTime)
+	now = time.Now().Add(2 * lookupSettleTime)
 	l.release(fh)
 	if asked := l.questions(now, ids["again"]); !slices.Equal(asked, []uint64{ids["again"], ids["open"]}) {
 		t.Errorf("asked %v", asked)
@@ -296,27 +296,27 @@ func TestInexactRace(t *testing.T) {
 	id := l.lookup("a").NodeId
 	l.takeOver()
 	n := l.f.inodes.get(id)
-	l.f.inodes.answerOf(n, time.Now(), func(uint64) fuse.Status {
+	l.f.inodes.probe(n, time.Now(), func(uint64) fuse.Status {
 		l.lookup("a")
 		return fuse.ENOENT
 	})
 	if l.f.inodes.get(id) != n {
 		t.Error("dropped")
 	}
-	l.f.inodes.answerOf(n, time.Now().Add(2*answerTime), func(uint64) fuse.Status { return fuse.ENODEV })
-	if l.f.inodes.get(id) != n || len(l.f.inodes.questions) != 1 {
+	l.f.inodes.probe(n, time.Now().Add(2*lookupSettleTime), func(uint64) fuse.Status { return fuse.ENODEV })
+	if l.f.inodes.get(id) != n || len(l.f.inodes.toProbe) != 1 {
 		t.Error("dropped, or not asked again, after an answer that is none")
 	}
 }
 
-// askKernel returns when it is told to quit, so that its goroutine does not outlive the
+// probeInexact returns when it is told to quit, so that its goroutine does not outlive the
 // server.
 func TestAskKernelEnds(t *testing.T) {
 	l := newLives(t, tier.Options{})
 	quit, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
-		l.f.askKernel(quit, func(uint64) fuse.Status { return fuse.OK })
+		l.f.probeInexact(quit, func(uint64) fuse.Status { return fuse.OK })
 	}()
 	close(quit)
 	<-ended

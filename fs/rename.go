@@ -13,16 +13,16 @@ import (
 
 // Unlink removes a name that is not a directory.
 func (f *fileSystem) Unlink(_ <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
-	defer f.answered(metrics.OpUnlink, time.Now())
+	defer f.recordRequest(metrics.OpUnlink, time.Now())
 	parent, dir, l, code := f.directory(in.NodeId)
 	if !code.Ok() {
 		return code
 	}
 	defer l.release()
 	defer f.segmentRemoved(name)
-	lost := f.keepLastName(dir, name)
+	pinned := f.pinBeforeUnlink(dir, name)
 	if err := f.volume.Unlink(dir, name); err != nil && !alreadyGone(in, err) {
-		f.undoKeep(lost)
+		f.unpin(pinned)
 		f.refreshNames()
 		return f.status("unlink", parent, err)
 	}
@@ -31,15 +31,15 @@ func (f *fileSystem) Unlink(_ <-chan struct{}, in *fuse.InHeader, name string) f
 
 // Rmdir removes a directory that is empty from the broker's point of view.
 func (f *fileSystem) Rmdir(_ <-chan struct{}, in *fuse.InHeader, name string) fuse.Status {
-	defer f.answered(metrics.OpRmdir, time.Now())
+	defer f.recordRequest(metrics.OpRmdir, time.Now())
 	parent, dir, l, code := f.directory(in.NodeId)
 	if !code.Ok() {
 		return code
 	}
 	defer l.release()
-	lost := f.keepLastName(dir, name)
+	pinned := f.pinBeforeUnlink(dir, name)
 	if err := f.volume.Rmdir(dir, name); err != nil && !alreadyGone(in, err) {
-		f.undoKeep(lost)
+		f.unpin(pinned)
 		return f.status("rmdir", parent, err)
 	}
 	return fuse.OK
@@ -48,7 +48,7 @@ func (f *fileSystem) Rmdir(_ <-chan struct{}, in *fuse.InHeader, name string) fu
 // Rename renames a file or directory, and supports the flags of renameat2(2). It refuses
 // RENAME_WHITEOUT, which only overlayfs uses.
 func (f *fileSystem) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName string) fuse.Status {
-	defer f.answered(metrics.OpRename, time.Now())
+	defer f.recordRequest(metrics.OpRename, time.Now())
 	if in.Flags&^(unix.RENAME_NOREPLACE|unix.RENAME_EXCHANGE) != 0 {
 		return fuse.EINVAL
 	}
@@ -96,13 +96,13 @@ func (f *fileSystem) rename(in *fuse.RenameIn, oldDir tier.Dir, oldName string, 
 	if in.Flags&unix.RENAME_EXCHANGE != 0 {
 		return f.exchange(in, oldDir, oldName, newDir, newName)
 	}
-	if repeated(in.Unique) && f.renamedBefore(oldDir, oldName, newDir, newName) {
+	if isReplayed(in.Unique) && f.renamedBefore(oldDir, oldName, newDir, newName) {
 		return nil
 	}
-	lost := f.keepLastName(newDir, newName)
+	pinned := f.pinBeforeUnlink(newDir, newName)
 	err := f.volume.Rename(oldDir, oldName, newDir, newName, in.Flags)
 	if err != nil {
-		f.undoKeep(lost)
+		f.unpin(pinned)
 	}
 	return err
 }

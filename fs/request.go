@@ -31,13 +31,13 @@ type request struct {
 	pid             uint32
 	// timeout is how long the request may last, counted from the first call of Done. 0 means no
 	// timeout.
-	limit time.Duration
+	timeout time.Duration
 	// interruptible is set if any signal cancels the request of a caller in another PID namespace,
 	// for which tierfs cannot tell whether it is being killed. A read must not be interruptible,
 	// because it may serve a page fault.
 	interruptible bool
 	// writeback is set for a WRITE of dirty pages, for which no caller waits.
-	gathered bool
+	writeback bool
 	// direct is set for a READ or WRITE with O_DIRECT. The kernel reports no signals for such a
 	// request, and keeps a killed caller waiting until the reply. A thread that has only queued the
 	// request may exit earlier.
@@ -50,17 +50,17 @@ type request struct {
 }
 
 // replayedBit is set in the id of a request that a previous daemon had read.
-const repeatedBit = 1 << 63
+const replayedBit = 1 << 63
 
-func repeated(unique uint64) bool { return unique&repeatedBit != 0 }
+func isReplayed(unique uint64) bool { return unique&replayedBit != 0 }
 
 // originalUnique returns the id that a request had before it was replayed.
-func firstUnique(unique uint64) uint64 { return unique &^ repeatedBit }
+func originalUnique(unique uint64) uint64 { return unique &^ replayedBit }
 
 // requestOf returns the context for the request with the given header. A replayed request counts as
 // interrupted, because the previous daemon may have received its INTERRUPT.
 func (f *fileSystem) requestOf(interrupted <-chan struct{}, in *fuse.InHeader) *request {
-	if repeated(in.Unique) {
+	if isReplayed(in.Unique) {
 		interrupted = alreadyInterrupted()
 	}
 	return f.request(interrupted, in.Pid)
@@ -84,8 +84,8 @@ func (r *request) Done() <-chan struct{} {
 	defer r.mu.Unlock()
 	if r.waitCtx == nil {
 		inner, end := context.WithCancel(r.Context)
-		if r.limit > 0 {
-			inner, end = context.WithTimeout(r.Context, r.limit)
+		if r.timeout > 0 {
+			inner, end = context.WithTimeout(r.Context, r.timeout)
 		}
 		r.waitCtx, r.cancelWait = inner, end
 		r.watch.Go(func() { r.watchCaller(inner, end) })
@@ -117,12 +117,12 @@ func (r *request) stop() {
 // watchCaller calls end when the caller of an interrupted or direct request is being killed.
 func (r *request) watchCaller(ctx context.Context, end context.CancelFunc) {
 	defer end()
-	var look <-chan time.Time
+	var firstCheck <-chan time.Time
 	if r.direct {
-		look = time.After(killPoll)
+		firstCheck = time.After(killPoll)
 	}
 	select {
-	case <-look:
+	case <-firstCheck:
 	case <-ctx.Done():
 		return
 	case <-r.interrupted: // by a signal or an unmount

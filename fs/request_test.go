@@ -101,11 +101,11 @@ func TestRepeatedRequestEndsWithItsCaller(t *testing.T) {
 		t.Error("nobody has interrupted it")
 	case <-time.After(2 * killPoll):
 	}
-	in.Unique |= repeatedBit
+	in.Unique |= replayedBit
 	again := f.requestOf(nil, &in)
 	defer again.stop()
 	<-again.Done()
-	if firstUnique(in.Unique) != 8 || repeated(firstUnique(in.Unique)) {
+	if originalUnique(in.Unique) != 8 || isReplayed(originalUnique(in.Unique)) {
 		t.Errorf("the first number of %#x", in.Unique)
 	}
 }

@@ -95,12 +95,12 @@ type Options struct {
 	Log     *slog.Logger
 	Metrics *metrics.Fuse
 
-	noACLs        bool                   // the mount did not negotiate ACLs
-	noIDMap       bool                   // the mount did not negotiate idmapped mounts
-	noAsyncDirect bool                   // the mount did not negotiate concurrent direct I/O
-	released      bool                   // for tests: Mount leaves the session table at version 1
-	lateLimit     time.Duration          // for tests; 0 means the constant writebackTimeout
-	before        func(operation uint32) // for tests: called before a reply is written
+	noACLs           bool                   // the mount did not negotiate ACLs
+	noIDMap          bool                   // the mount did not negotiate idmapped mounts
+	noAsyncDirect    bool                   // the mount did not negotiate concurrent direct I/O
+	tableV1          bool                   // for tests: Mount leaves the session table at version 1
+	writebackTimeout time.Duration          // for tests; 0 means the constant writebackTimeout
+	beforeReply      func(operation uint32) // for tests: called before a reply is written
 
 	receive func(fd int, p []byte) (int, error) // for tests: replaces device.receive
 }
@@ -120,7 +120,7 @@ type Server struct {
 	alive      func()        // Options.Alive; may be nil
 	tuned      chan struct{} // closed when limit is set
 	// inheritedV1 is set if the session table had version 1 at the takeover.
-	afterReleased bool
+	inheritedV1 bool
 	// closed when all handlers have returned and the mount is left to the next daemon
 	abandoned chan struct{}
 	done      chan struct{} // closed when all goroutines of the server have ended
@@ -173,7 +173,7 @@ func newServer(ctx context.Context, opt *Options) (*Server, error) {
 	}
 	poll := limitPoll
 	if opt.DirtyRoom != nil {
-		poll = roomPoll
+		poll = headroomPoll
 	}
 	return &Server{
 		mountpoint: point, fs: f, stop: stop, volume: opt.Volume, limitPoll: poll, alive: opt.Alive,
@@ -185,24 +185,24 @@ func newServer(ctx context.Context, opt *Options) (*Server, error) {
 // slots.
 func (s *Server) prepare(fd int, opt Options, requests func(lock func([]byte)) (*session.Requests, error)) (err error) {
 	s.fs.fuseFD = fd
-	s.device = newDevice(fd, fuse.NewProtocolServer(masked{s.fs}, mountOptions(opt)), opt.Log, s.stop)
-	s.device.beforeReply = opt.before
+	s.device = newDevice(fd, fuse.NewProtocolServer(umaskFS{s.fs}, mountOptions(opt)), opt.Log, s.stop)
+	s.device.beforeReply = opt.beforeReply
 	if opt.receive != nil {
 		s.device.receive = opt.receive
 	}
-	s.device.buffers.frugal = opt.LowMemory
-	s.device.saturated = s.fs.direct.enoughWrites
-	s.device.hasSuccessor = !s.fs.private
+	s.device.buffers.lowMemory = opt.LowMemory
+	s.device.saturated = s.fs.direct.writesSaturated
+	s.device.hasSuccessor = !s.fs.ownsSessionTable
 	s.device.requests, err = requests(s.device.buffers.lock)
 	return err
 }
 
 // startSession handles the kernel's INIT request.
 func (s *Server) startSession(opt Options) error {
-	return s.device.answerInit(func(request []byte) {
+	return s.device.handleInit(func(request []byte) {
 		if opt.Writeback && losesWrites(opt, request) {
 			opt.Writeback = false
-			s.device.protocol = fuse.NewProtocolServer(masked{s.fs}, mountOptions(opt))
+			s.device.protocol = fuse.NewProtocolServer(umaskFS{s.fs}, mountOptions(opt))
 		}
 	}, func(request, reply []byte) error {
 		s.features = negotiated(reply)
@@ -229,7 +229,7 @@ func (s *Server) serve() {
 	f.xattrFlags = s.features&fuse.CAP_SETXATTR_EXT != 0
 	s.volume.OnFull(f.fullChanged)
 	f.fullChanged(f.full())
-	f.forgetRemote()
+	f.invalidateRemote()
 	go f.notify.run()
 	go s.finish()
 }
@@ -237,23 +237,23 @@ func (s *Server) serve() {
 // finish runs the server's background goroutines, and releases everything when the device has ended.
 func (s *Server) finish() {
 	defer close(s.done)
-	var asking sync.WaitGroup
-	asking.Go(func() {
-		s.fs.askKernel(s.device.ended, func(node uint64) fuse.Status {
-			return s.device.InodeNotify(node, attributes, 0)
+	var background sync.WaitGroup
+	background.Go(func() {
+		s.fs.probeInexact(s.device.ended, func(node uint64) fuse.Status {
+			return s.device.InodeNotify(node, attrsOnly, 0)
 		})
 	})
-	asking.Go(func() { s.keepLimit(time.Tick(s.limitPoll)) })
-	asking.Go(s.refreshAfterTakeover)
-	asking.Go(func() { s.fs.ctimes.watch(s.device.ended, s.fs.refreshNames) })
+	background.Go(func() { s.maintainLimit(time.Tick(s.limitPoll)) })
+	background.Go(s.refreshAfterTakeover)
+	background.Go(func() { s.fs.ctimes.watch(s.device.ended, s.fs.refreshNames) })
 	<-s.device.ended
-	s.fs.recalls.close()
+	s.fs.rehydrations.close()
 	s.volume.OnChange(nil)
 	if s.device.silent.Load() {
 		s.fs.abandon()
 		close(s.abandoned)
 	}
-	asking.Wait()
+	background.Wait()
 	s.fs.aborts.Wait()
 	s.fs.notify.stop()
 	s.device.close()
@@ -261,7 +261,7 @@ func (s *Server) finish() {
 		_ = unix.Close(s.device.fd)
 		s.fs.OnUnmount()
 		if s.fs.inodes.keeper != nil {
-			_ = s.fs.inodes.keeper.Drop(keptRequests) // an error means that the supervisor is gone
+			_ = s.fs.inodes.keeper.Drop(requestsName) // an error means that the supervisor is gone
 		}
 	}
 }
@@ -296,7 +296,7 @@ func (s *Server) tune(opt Options) {
 }
 
 // maintainLimit sets the dirty page limit again whenever it has drifted.
-func (s *Server) keepLimit(tick <-chan time.Time) {
+func (s *Server) maintainLimit(tick <-chan time.Time) {
 	select {
 	case <-s.tuned:
 	case <-s.device.ended:
@@ -309,7 +309,7 @@ func (s *Server) keepLimit(tick <-chan time.Time) {
 		case <-s.device.ended:
 			return
 		}
-		err, logged := s.limit.keep(), failed
+		err, logged := s.limit.refresh(), failed
 		if failed = err != nil && !errors.Is(err, errNoMinimum); failed && !logged { // errNoMinimum was logged by tune
 			s.device.log.Warn("cannot update the mount's dirty page limit", "err", err)
 		}
@@ -334,7 +334,8 @@ func (s *Server) Failed() <-chan struct{} { return s.device.broken }
 // and after an unmount.
 func (s *Server) Err() error { return s.device.cause() }
 
-// Device returns the mount's device as in /proc/self/mountinfo, such as "0:57". It is "" if the mount was not found there.
+// Device returns the mount's device as in /proc/self/mountinfo, such as "0:57". It is "" if the
+// mount was not found there.
 func (s *Server) Device() string { return s.name }
 
 // Wait blocks until the file system has been unmounted, by any process, and all goroutines of the

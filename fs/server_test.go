@@ -57,7 +57,7 @@ func TestUnmountWaitsForLeaving(t *testing.T) {
 	f, err := os.Create(m.path("file"))
 	check(t, err)
 	closed := make(chan error, 1)
-	time.AfterFunc(busyGrace/10, func() { closed <- f.Close() })
+	time.AfterFunc(busyTimeout/10, func() { closed <- f.Close() })
 	check(t, m.unmountAlone())
 	check(t, <-closed)
 }

@@ -18,7 +18,7 @@ const (
 
 // SetAttr changes mode, owner, size and times. The kernel has checked the permissions.
 func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
-	defer f.answered(metrics.OpSetAttr, time.Now())
+	defer f.recordRequest(metrics.OpSetAttr, time.Now())
 	f.ctimes.received(in.Pid, in.NodeId)
 	n := f.inodes.get(in.NodeId)
 	if n == nil {
@@ -30,7 +30,7 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fu
 		return f.changeStatus("setattr", n, err)
 	}
 	defer l.release()
-	err = f.withRoom(cancel, &in.InHeader, func() error { return f.setAttr(cancel, n, l.fd, in) })
+	err = f.withSpace(cancel, &in.InHeader, func() error { return f.setAttr(cancel, n, l.fd, in) })
 	if err != nil {
 		f.refreshAttributes(n)
 		return f.changeStatus("setattr", n, err)
@@ -39,13 +39,13 @@ func (f *fileSystem) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fu
 	if err != nil {
 		return f.changeStatus("setattr", n, err)
 	}
-	answerAttr(&st, out)
+	fillAttrOut(&st, out)
 	// The kernel uses the attributes in this reply even after a notification, so they must expire
 	// immediately.
-	if f.mustRecall(n) || f.paced(n) || f.aborts.Pending(n.id) {
+	if f.mustRehydrate(n) || f.throttled(n) || f.aborts.Pending(n.id) {
 		out.SetTimeout(0)
 	}
-	f.askBeforeWrite(n)
+	f.forceGetAttr(n)
 	return fuse.OK
 }
 
@@ -143,7 +143,8 @@ func setTimes(fd int, in *fuse.SetAttrIn) error {
 	return utimens(fd, times)
 }
 
-// utimens is futimens(3), but also works on a descriptor with O_PATH. Linux before 5.8 refuses utimensat(2) with AT_EMPTY_PATH.
+// utimens is futimens(3), but also works on a descriptor with O_PATH. Linux before 5.8 refuses
+// utimensat(2) with AT_EMPTY_PATH.
 func utimens(fd int, times []unix.Timespec) error {
 	return unix.UtimesNanoAt(unix.AT_FDCWD, procPath(fd), times, 0)
 }

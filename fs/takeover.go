@@ -24,10 +24,10 @@ func TakeOver(ctx context.Context, opt Options) (*Server, error) {
 		return nil, fmt.Errorf("%w: the previous daemon left no FUSE session", ErrCannotTakeOver)
 	}
 	request, reply := opt.Table.Init()
-	if err := initKept(request, reply); err != nil {
+	if err := checkInitSaved(request, reply); err != nil {
 		return nil, err
 	}
-	opt.asNegotiated(reply)
+	opt.setNegotiated(reply)
 	s, err := newServer(ctx, &opt)
 	if err != nil {
 		return nil, err
@@ -42,7 +42,7 @@ func TakeOver(ctx context.Context, opt Options) (*Server, error) {
 		return nil, err
 	}
 	opt.Table.CountTakeover()
-	unanswered = s.device.refuseCulprit(unanswered, s.fs.pathOf)
+	unanswered = s.device.refusePoisonRequest(unanswered, s.fs.pathOf)
 	s.serve()
 	s.device.resume(unanswered, s.Alive)
 	s.tune(opt)
@@ -60,7 +60,7 @@ const refreshDelay = 2 * time.Second
 // mounted inside the mount, because the kernel would detach it. Stale names then last for at most
 // an hour.
 func (s *Server) refreshAfterTakeover() {
-	if s.fs.memory.Takeovers() == 0 || !s.Writeback() && !s.afterReleased {
+	if s.fs.sessionTable.Takeovers() == 0 || !s.Writeback() && !s.inheritedV1 {
 		return
 	}
 	wait := time.NewTimer(refreshDelay)
@@ -87,13 +87,13 @@ func (s *Server) inherit(request, reply []byte, opt Options) ([]session.RequestS
 	if err := s.prepare(opt.Fuse, opt, requests); err != nil {
 		return nil, err
 	}
-	s.device.last = crashReport(opt.Crash)
+	s.device.lastCrash = crashReport(opt.Crash)
 	if err := s.device.checkInitReply(request, reply); err != nil {
 		return nil, err
 	}
 	s.fs.rebuild()
-	if s.afterReleased = !opt.Table.KeepsRequests(); s.afterReleased {
-		return nil, s.inheritReleased(opt)
+	if s.inheritedV1 = !opt.Table.KeepsRequests(); s.inheritedV1 {
+		return nil, s.inheritV1(opt)
 	}
 	return s.device.findUnanswered()
 }

@@ -24,7 +24,7 @@ func (m *testMount) keep(opt *Options) {
 	m.stopper = newStopper(m.t)
 	opt.receive = m.stopper.receive
 	m.cut, m.wasCut, m.interrupts = new(atomic.Uint32), make(chan struct{}, 1), new(atomic.Int32)
-	opt.before = func(op uint32) {
+	opt.beforeReply = func(op uint32) {
 		if op == opInterrupt {
 			m.interrupts.Add(1)
 		}

@@ -7,12 +7,12 @@ import (
 
 // umaskFS wraps the fileSystem that is served to the kernel. If the kernel sends umasks instead of
 // applying them, umaskFS applies the umask to the mode of each request that creates an inode.
-type masked struct{ *fileSystem }
+type umaskFS struct{ *fileSystem }
 
 // modeIn returns the mode for an inode that is created in a directory. A default ACL on the
 // directory replaces the umask. The backing file system then gives the new inode that ACL, limited
 // by the mode.
-func (m masked) modeIn(directory uint64, mode, umask uint32) uint32 {
+func (m umaskFS) modeIn(directory uint64, mode, umask uint32) uint32 {
 	if !m.acls {
 		return mode // the kernel has applied the umask
 	}
@@ -23,7 +23,7 @@ func (m masked) modeIn(directory uint64, mode, umask uint32) uint32 {
 }
 
 // allowedIn returns the permission bits of a directory's default ACL, if it has one.
-func (m masked) allowedIn(directory uint64) (mode uint32, ok bool) {
+func (m umaskFS) allowedIn(directory uint64) (mode uint32, ok bool) {
 	n := m.inodes.get(directory)
 	if n == nil || !n.isDir() {
 		return 0, false
@@ -37,7 +37,7 @@ func (m masked) allowedIn(directory uint64) (mode uint32, ok bool) {
 	if err != nil || len(acl) == 0 {
 		return 0, false
 	}
-	mode, _, err = modeOf(acl)
+	mode, _, err = aclMode(acl)
 	return mode, err == nil
 }
 
@@ -57,25 +57,25 @@ func readXAttr(fd int, attr string) ([]byte, error) {
 }
 
 // Create creates and opens a regular file.
-func (m masked) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
+func (m umaskFS) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
 	in.Mode = m.modeIn(in.NodeId, in.Mode, in.Umask)
 	return m.fileSystem.Create(cancel, in, name, out)
 }
 
 // Tmpfile creates and opens an unnamed regular file.
-func (m masked) Tmpfile(cancel <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
+func (m umaskFS) Tmpfile(cancel <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOut) fuse.Status {
 	in.Mode = m.modeIn(in.NodeId, in.Mode, in.Umask)
 	return m.fileSystem.Tmpfile(cancel, in, out)
 }
 
 // Mkdir creates a directory.
-func (m masked) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
+func (m umaskFS) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
 	in.Mode = m.modeIn(in.NodeId, in.Mode, in.Umask)
 	return m.fileSystem.Mkdir(cancel, in, name, out)
 }
 
 // Mknod creates a file of any type.
-func (m masked) Mknod(cancel <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
+func (m umaskFS) Mknod(cancel <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
 	in.Mode = m.modeIn(in.NodeId, in.Mode, in.Umask)
 	return m.fileSystem.Mknod(cancel, in, name, out)
 }

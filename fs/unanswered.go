@@ -23,10 +23,10 @@ import (
 // inexact.go), and every replayed request counts as interrupted.
 
 // requestsName is the name under which the Keeper stores the request slots.
-const keptRequests = "requests"
+const requestsName = "requests"
 
 // keepsRequests reports whether the request slots are saved for the next daemon.
-func (o *Options) keepsRequests() bool { return o.Table != nil && o.Keeper != nil && !o.released }
+func (o *Options) keepsRequests() bool { return o.Table != nil && o.Keeper != nil && !o.tableV1 }
 
 // keepRequests passes the request slots to the Keeper. From then on, the mount can be taken over at
 // any time.
@@ -34,7 +34,7 @@ func (s *Server) keepRequests(opt Options) error {
 	if !opt.keepsRequests() {
 		return nil
 	}
-	if err := opt.Keeper.Put(keptRequests, s.device.requests.FD()); err != nil {
+	if err := opt.Keeper.Put(requestsName, s.device.requests.FD()); err != nil {
 		return err
 	}
 	opt.Table.KeepRequests()
@@ -46,7 +46,7 @@ func inheritRequests(k Keeper, lock func([]byte)) (*session.Requests, error) {
 	if k == nil {
 		return nil, fmt.Errorf("%w: its in-flight requests were not saved", ErrCannotTakeOver)
 	}
-	fd, ok := k.Take(keptRequests)
+	fd, ok := k.Take(requestsName)
 	if !ok {
 		return nil, fmt.Errorf("%w: the supervisor does not have its in-flight requests", ErrCannotTakeOver)
 	}
@@ -65,13 +65,13 @@ func (d *device) findUnanswered() ([]session.RequestSlot, error) {
 		request := message(slot.Request())
 		waits := false
 		switch {
-		case len(request) < inHeaderBytes, request.forgets(), request.opcode() == opInterrupt:
+		case len(request) < inHeaderBytes, request.isForget(), request.opcode() == opInterrupt:
 		case request.unique()&refusedBit == 0:
 			var err error
 			if waits, err = d.isWaitedFor(request.unique()); err != nil {
 				return nil, fmt.Errorf("%w: cannot determine whether the kernel is waiting for a reply: %w", ErrCannotTakeOver, err)
 			}
-		case d.last != "":
+		case d.lastCrash != "":
 			d.refused[readOf(request)] = true
 			continue
 		}
@@ -91,11 +91,11 @@ const interruptBit = 1
 // isWaitedFor reports whether the kernel is waiting for the reply to a request. It sends a reply to
 // an INTERRUPT of that request, which has no effect, and fails if the request is not pending.
 func (d *device) isWaitedFor(unique uint64) (bool, error) {
-	question := make([]byte, outHeaderBytes)
-	binary.NativeEndian.PutUint32(question, uint32(outHeaderBytes))
-	setUnique(question, unique|interruptBit)
+	probe := make([]byte, outHeaderBytes)
+	binary.NativeEndian.PutUint32(probe, uint32(outHeaderBytes))
+	setUnique(probe, unique|interruptBit)
 	err := retry(func() error {
-		_, err := unix.Write(d.fd, question)
+		_, err := unix.Write(d.fd, probe)
 		return err
 	})
 	if errors.Is(err, unix.ENOENT) {
@@ -105,15 +105,15 @@ func (d *device) isWaitedFor(unique uint64) (bool, error) {
 }
 
 // replayAll concurrently replays requests that a previous daemon had read.
-func (d *device) repeatAll(slots []session.RequestSlot) {
-	d.begin(len(slots))
+func (d *device) replayAll(slots []session.RequestSlot) {
+	d.addRunning(len(slots))
 	for _, slot := range slots {
-		go d.repeat(slot)
+		go d.replay(slot)
 	}
 }
 
 // addRunning counts n goroutines that are about to handle requests.
-func (d *device) begin(n int) {
+func (d *device) addRunning(n int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.running += n
@@ -121,22 +121,22 @@ func (d *device) begin(n int) {
 
 // replay handles a request that a previous daemon had read. It sets replayedBit in the id, so that
 // handlers know that the request may already have been executed.
-func (d *device) repeat(slot session.RequestSlot) {
+func (d *device) replay(slot session.RequestSlot) {
 	defer d.loopEnded()
 	request := message(slot.Request())
 	header := slices.Clone(request[:inHeaderBytes])
-	binary.NativeEndian.PutUint64(header[uniqueAt:], request.unique()|repeatedBit)
-	if d.last != "" {
+	binary.NativeEndian.PutUint64(header[uniqueAt:], request.unique()|replayedBit)
+	if d.lastCrash != "" {
 		labelGoroutine(request.unique())
 	}
-	d.repeated.Store(request.unique(), nil)
-	defer d.repeated.Delete(request.unique())
-	d.answer(slot, header, request[inHeaderBytes:])
+	d.replaying.Store(request.unique(), nil)
+	defer d.replaying.Delete(request.unique())
+	d.handleRequest(slot, header, request[inHeaderBytes:])
 }
 
 // isReplaying reports whether an INTERRUPT refers to a request that is being replayed, and that
 // therefore already counts as interrupted.
-func (d *device) repeats(interrupt message) bool {
-	_, ok := d.repeated.Load(interrupt.unique() &^ interruptBit)
+func (d *device) isReplaying(interrupt message) bool {
+	_, ok := d.replaying.Load(interrupt.unique() &^ interruptBit)
 	return ok
 }

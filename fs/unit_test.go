@@ -108,7 +108,7 @@ type fakeKernel struct {
 }
 
 func (k *fakeKernel) InodeNotify(node uint64, off, length int64) fuse.Status {
-	if off != attributes || length != 0 {
+	if off != attrsOnly || length != 0 {
 		node = 0
 	}
 	k.told <- node
@@ -116,7 +116,7 @@ func (k *fakeKernel) InodeNotify(node uint64, off, length int64) fuse.Status {
 	return fuse.OK
 }
 
-func (k *fakeKernel) EpochNotify() fuse.Status { return k.InodeNotify(allNames, attributes, 0) }
+func (k *fakeKernel) EpochNotify() fuse.Status { return k.InodeNotify(allNames, attrsOnly, 0) }
 
 func (k *fakeKernel) PruneNotify([]uint64) fuse.Status { return fuse.EINVAL }
 
@@ -163,7 +163,7 @@ func TestFlagsBelow(t *testing.T) {
 		unix.O_WRONLY | unix.O_SYNC:                   unix.O_RDWR | unix.O_SYNC,
 		unix.O_WRONLY | unix.O_DSYNC | unix.O_NOATIME: unix.O_RDWR | unix.O_DSYNC,
 	} {
-		if got := flagsBelow(flags); got != want|unix.O_NOFOLLOW|unix.O_CLOEXEC {
+		if got := backingFlags(flags); got != want|unix.O_NOFOLLOW|unix.O_CLOEXEC {
 			t.Errorf("%#o: got %#o", flags, got)
 		}
 	}

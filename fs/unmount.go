@@ -13,16 +13,16 @@ import (
 
 const (
 	// stopTimeout is how long the server may take to stop after the unmount.
-	endGrace = 5 * time.Second
+	stopTimeout = 5 * time.Second
 
 	// sessionEndTimeout is how long the kernel may take to end the session after the last unmount.
 	// If it takes longer, the file system is still mounted elsewhere.
-	copyGrace = 200 * time.Millisecond
+	sessionEndTimeout = 200 * time.Millisecond
 
 	// busyTimeout is how long Unmount retries while the mount is busy. The kernel releases a file
 	// shortly after its last close, and a forked process has its parent's descriptors until it
 	// calls exec.
-	busyGrace = time.Second
+	busyTimeout = time.Second
 )
 
 // A CopyError means that the mount is also mounted elsewhere. It wraps EBUSY.
@@ -45,21 +45,21 @@ func (e *CopyError) Unwrap() error { return unix.EBUSY }
 // finds it. It is not an error if the file system has already been unmounted.
 func (s *Server) Unmount() error {
 	detached, err := s.detach()
-	for deadline := time.Now().Add(busyGrace); errors.Is(err, unix.EBUSY) && time.Now().Before(deadline); detached, err = s.detach() {
-		time.Sleep(busyGrace / 100)
+	for deadline := time.Now().Add(busyTimeout); errors.Is(err, unix.EBUSY) && time.Now().Before(deadline); detached, err = s.detach() {
+		time.Sleep(busyTimeout / 100)
 	}
 	if err == nil && detached {
-		err = s.putBack()
+		err = s.reattach()
 	}
 	if err != nil {
 		return fmt.Errorf("unmount %s: %w", s.mountpoint, err)
 	}
-	grace := time.NewTimer(endGrace)
-	defer grace.Stop()
+	timeout := time.NewTimer(stopTimeout)
+	defer timeout.Stop()
 	select {
 	case <-s.done:
 		return nil
-	case <-grace.C:
+	case <-timeout.C:
 		return fmt.Errorf("it was unmounted from %s, but is still mounted elsewhere: %w", s.mountpoint, unix.EBUSY)
 	}
 }
@@ -95,8 +95,8 @@ func (s *Server) detach() (detached bool, err error) {
 
 // reattach mounts the file system again if the kernel does not end the session after detach. That
 // means that there is another mount, which this process cannot see.
-func (s *Server) putBack() error {
-	ends := time.NewTimer(copyGrace)
+func (s *Server) reattach() error {
+	ends := time.NewTimer(sessionEndTimeout)
 	defer ends.Stop()
 	select {
 	case <-s.fs.base.Done():

@@ -106,7 +106,7 @@ func TestUnmountPutBack(t *testing.T) {
 	other := t.TempDir()
 	check(t, unix.Mount(m.mnt, other, "", unix.MS_BIND, ""))
 	check(t, unix.Unmount(m.mnt, 0))
-	wantErrno(t, "put back", m.server.putBack(), unix.EBUSY)
+	wantErrno(t, "put back", m.server.reattach(), unix.EBUSY)
 	if got, err := os.ReadFile(m.path("file")); string(got) != "x" || err != nil {
 		t.Errorf("the mount has %q, %v", got, err)
 	}
@@ -122,5 +122,5 @@ func TestPutBackAfterTheEnd(t *testing.T) {
 	defer unix.Close(fd)
 	check(t, m.unmountAlone())
 	unaware := &Server{mountpoint: m.mnt, source: m.server.source, device: &device{fd: fd}, fs: &fileSystem{base: t.Context()}}
-	check(t, unaware.putBack())
+	check(t, unaware.reattach())
 }

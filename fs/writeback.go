@@ -31,8 +31,8 @@ func (f *fileSystem) full() bool { return f.writeback && f.volume.Full() }
 
 // refusesCreate reports whether a request for a new name must be refused because the volume is
 // full. A replayed request is never refused, because it may already have been executed.
-func (f *fileSystem) noRoom(in *fuse.InHeader) bool {
-	return f.full() && !repeated(in.Unique) && !f.volume.RoomForSmall(in.Pid)
+func (f *fileSystem) refusesCreate(in *fuse.InHeader) bool {
+	return f.full() && !isReplayed(in.Unique) && !f.volume.RoomForSmall(in.Pid)
 }
 
 // fullStatus returns the status for a request that is refused because the volume is full.
@@ -54,7 +54,7 @@ func (f *fileSystem) writeThrough(req *request, in *fuse.WriteIn, write func() e
 }
 
 // withSpace calls do, which needs a small amount of disk space, on behalf of a request's caller.
-func (f *fileSystem) withRoom(cancel <-chan struct{}, in *fuse.InHeader, do func() error) error {
+func (f *fileSystem) withSpace(cancel <-chan struct{}, in *fuse.InHeader, do func() error) error {
 	req := f.requestOf(cancel, in)
 	defer req.stop()
 	return f.volume.WithRoom(req, do)
@@ -75,7 +75,7 @@ func (f *fileSystem) fullChanged(full bool) {
 }
 
 // invalidateIfFull invalidates the attributes that a reply is sending, if the volume is full.
-func (f *fileSystem) stillFull(n *node) {
+func (f *fileSystem) invalidateIfFull(n *node) {
 	if n.isRegular() && f.full() && f.notify != nil {
 		f.notify.changed(n.handle)
 	}
@@ -83,7 +83,7 @@ func (f *fileSystem) stillFull(n *node) {
 
 // runWriteback runs a WRITE from the write-back cache. If the disk is full, it takes space from the
 // reserve and calls write again from the start.
-func (f *fileSystem) late(n *node, write func() error) error {
+func (f *fileSystem) runWriteback(n *node, write func() error) error {
 	return f.volume.Late(f.base, func() error {
 		err := write()
 		if reserve.NoSpace(err) {
@@ -113,7 +113,7 @@ func (m *mtime) set(fd int, in *fuse.SetAttrIn) error {
 
 // setInitial records the kernel's mtime of a new file, or of a file that is open during a takeover.
 // The kernel sends no mtime for data that is written within the same clock tick.
-func (m *mtime) told(a *fuse.Attr) {
+func (m *mtime) setInitial(a *fuse.Attr) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.known {
@@ -141,7 +141,7 @@ func (f *fileSystem) reserveError(o *openFile) error {
 }
 
 // isWriteback reports whether a WRITE comes from the write-back cache.
-func (f *fileSystem) lateWrite(in *fuse.WriteIn) bool {
+func (f *fileSystem) isWriteback(in *fuse.WriteIn) bool {
 	return f.writeback && in.WriteFlags&fuse.WRITE_CACHE != 0
 }
 
@@ -152,7 +152,7 @@ func (f *fileSystem) write(req *request, o *openFile, in *fuse.WriteIn, data [][
 		return 0, err
 	}
 	defer done()
-	if req.direct && !repeated(in.Unique) {
+	if req.direct && !isReplayed(in.Unique) {
 		f.direct.writes.Add(1)
 		defer f.direct.writes.Add(-1)
 	}

@@ -36,8 +36,8 @@ func TestGathered(t *testing.T) {
 	if n := m.count(metrics.OpWrite); n > appends/8 {
 		t.Errorf("%d WRITEs for %d appends", n, appends)
 	}
-	below, err := os.ReadFile(m.below("log"))
-	if check(t, err); !bytes.Equal(below, want) {
+	backing, err := os.ReadFile(m.below("log"))
+	if check(t, err); !bytes.Equal(backing, want) {
 		t.Error("below are other bytes")
 	}
 	if n := m.count(metrics.OpRead); n > 0 {
@@ -206,12 +206,12 @@ func TestLimitKept(t *testing.T) {
 	const limit = 8 << 20
 	m := mountTest(t, gathered, func(c *mountConfig) { c.options.DirtyCap, c.fs.MaxDirty = limit, limit })
 	kept := m.server.limit
-	check(t, dirtyLimit{device: kept.device, most: 4 * limit}.set())
+	check(t, dirtyLimit{device: kept.device, maxBytes: 4 * limit}.set())
 	look := make(chan time.Time)
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
-		m.server.keepLimit(look)
+		m.server.maintainLimit(look)
 	}()
 	for range 2 { // the second tick is taken when the first one was handled
 		look <- time.Now()

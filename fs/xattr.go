@@ -15,7 +15,7 @@ import (
 // GetXAttr reads an extended attribute of the backing inode. If dest is empty, it returns the size
 // of the value.
 func (f *fileSystem) GetXAttr(_ <-chan struct{}, in *fuse.InHeader, attr string, dest []byte) (uint32, fuse.Status) {
-	defer f.answered(metrics.OpGetXAttr, time.Now())
+	defer f.recordRequest(metrics.OpGetXAttr, time.Now())
 	n, l, code := f.forXAttr(in.NodeId)
 	if !code.Ok() {
 		return 0, code
@@ -37,9 +37,10 @@ func (f *fileSystem) GetXAttr(_ <-chan struct{}, in *fuse.InHeader, attr string,
 	return uint32(size), fuse.OK
 }
 
-// ListXAttr lists the names of the extended attributes. With an empty dest it returns the size of the list.
+// ListXAttr lists the names of the extended attributes. With an empty dest it returns the size of
+// the list.
 func (f *fileSystem) ListXAttr(_ <-chan struct{}, in *fuse.InHeader, dest []byte) (uint32, fuse.Status) {
-	defer f.answered(metrics.OpListXAttr, time.Now())
+	defer f.recordRequest(metrics.OpListXAttr, time.Now())
 	n, l, code := f.forXAttr(in.NodeId)
 	if !code.Ok() {
 		return 0, code
@@ -83,7 +84,7 @@ func (f *fileSystem) visibleXAttrs(n *node, list []byte) []byte {
 
 // SetXAttr sets an extended attribute of the backing inode.
 func (f *fileSystem) SetXAttr(cancel <-chan struct{}, in *fuse.SetXAttrIn, attr string, data []byte) fuse.Status {
-	defer f.answered(metrics.OpSetXAttr, time.Now())
+	defer f.recordRequest(metrics.OpSetXAttr, time.Now())
 	return f.changeXAttr("setxattr", cancel, &in.InHeader, attr, func(n *node, fd int) error {
 		if strings.HasPrefix(attr, aclPrefix) {
 			return f.setACL(n, fd, attr, data, int(in.Flags), f.xattrFlags && in.SetXAttrFlags&fuse.SETXATTR_ACL_KILL_SGID != 0)
@@ -99,10 +100,10 @@ func (f *fileSystem) SetXAttr(cancel <-chan struct{}, in *fuse.SetXAttrIn, attr 
 
 // RemoveXAttr removes an extended attribute of the backing inode.
 func (f *fileSystem) RemoveXAttr(cancel <-chan struct{}, in *fuse.InHeader, attr string) fuse.Status {
-	defer f.answered(metrics.OpRemoveXAttr, time.Now())
+	defer f.recordRequest(metrics.OpRemoveXAttr, time.Now())
 	return f.changeXAttr("removexattr", cancel, in, attr, func(_ *node, fd int) error {
 		err := unix.Removexattr(procPath(fd), attr)
-		if repeated(in.Unique) && err == unix.ENODATA {
+		if isReplayed(in.Unique) && err == unix.ENODATA {
 			return nil
 		}
 		return err

@@ -18,7 +18,7 @@ func TestOwnDirtyLimit(t *testing.T) {
 		dir := t.TempDir() + "/"
 		check(t, os.WriteFile(filepath.Join(dir, "dirty_bytes"), []byte(tc.bytes), 0o600))
 		check(t, os.WriteFile(filepath.Join(dir, "dirty_ratio"), []byte(tc.ratio), 0o600))
-		if got, err := ownDirtyLimit(dir, 1000<<20); got != tc.want || err != nil {
+		if got, err := defaultDirtyLimit(dir, 1000<<20); got != tc.want || err != nil {
 			t.Errorf("%s: %d, %v, want %d", name, got, err, tc.want)
 		}
 	}
@@ -29,8 +29,8 @@ func TestOwnDirtyLimit(t *testing.T) {
 
 // The kernel may gather less while there is little memory, but always something.
 func TestDirtyRoom(t *testing.T) {
-	for room, want := range map[int64]int64{64 << 20: 32 << 20, 8 << 20: 8 << 20, -1: leastLimit} {
-		if got := (dirtyLimit{most: 32 << 20, room: func() int64 { return room }}).bytes(); got != want {
+	for room, want := range map[int64]int64{64 << 20: 32 << 20, 8 << 20: 8 << 20, -1: minDirtyLimit} {
+		if got := (dirtyLimit{maxBytes: 32 << 20, headroom: func() int64 { return room }}).bytes(); got != want {
 			t.Errorf("with room for %d: %d, want %d", room, got, want)
 		}
 	}

@@ -62,8 +62,8 @@ func launch(t *testing.T, cmd *exec.Cmd) launched {
 	return l
 }
 
-// longestWait checks the promise that others wait for a writer for at most changeLimit.
-const longestWait = 5 * changeLimit
+// longestWait checks the promise that others wait for a writer for at most changeTimeout.
+const longestWait = 5 * changeTimeout
 
 // ends returns the result of the process. It fails the test if that takes longer than longestWait.
 func (l launched) ends(t *testing.T) error {
@@ -161,7 +161,7 @@ func writeMappedChild(args []string) error {
 // WRITE fails after a while, and the writer's msync returns the error.
 func TestMappedWriteWhileStoreHangs(t *testing.T) {
 	inBothModes(t, func(t *testing.T, mode func(*mountConfig)) {
-		m := tieredTest(t, mode, func(c *mountConfig) { c.fs.lateLimit = 500 * time.Millisecond })
+		m := tieredTest(t, mode, func(c *mountConfig) { c.fs.writebackTimeout = 500 * time.Millisecond })
 		m.fill(1, 300000)
 		path := m.path(segmentPath(0))
 		if n := m.tierOut(); n != 1 {
@@ -171,7 +171,7 @@ func TestMappedWriteWhileStoreHangs(t *testing.T) {
 		m.hang()
 		writer := launch(t, child("write mapped", path))
 		wait.Eventually(t, "the write", func() bool {
-			r := &m.server.fs.recalls
+			r := &m.server.fs.rehydrations
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			return len(r.byFile) > 0

@@ -37,22 +37,22 @@ const (
 	// changeTimeout is how long one call of ftruncate(2), fallocate(2), or write(2) without the
 	// write-back cache may wait. The call then fails with EINTR, and programs retry it. Other
 	// callers get the lock in between, and the rehydration continues.
-	changeLimit = 3 * time.Second
+	changeTimeout = 3 * time.Second
 	// changeRetryTimeout replaces changeTimeout once the rehydration has run for that long. A
 	// caller that waits for the lock can miss it once if the retry reacquires it immediately, so
 	// the second wait is short.
-	changeLimitAgain = 250 * time.Millisecond
+	changeRetryTimeout = 250 * time.Millisecond
 	// writebackTimeout is the interval at which a write-back into a remote file checks whether the
 	// rehydration has progressed. Without progress, the WRITE fails 2 to 4 minutes after the last
 	// data arrived, or after 4 minutes if none arrived. The timeout is long because the kernel
 	// never retries the WRITE. Its data is lost, and the next fsync or close of the file fails.
-	lateLimit = 2 * time.Minute
+	writebackTimeout = 2 * time.Minute
 )
 
 // changeRequest is like requestOf, for a change whose caller is waiting.
 func (f *fileSystem) changeRequest(interrupted <-chan struct{}, in *fuse.InHeader) *request {
 	r := f.requestOf(interrupted, in)
-	r.limit, r.interruptible = changeLimit, true
+	r.timeout, r.interruptible = changeTimeout, true
 	return r
 }
 
@@ -65,18 +65,18 @@ func (f *fileSystem) writeRequest(interrupted <-chan struct{}, in *fuse.WriteIn)
 		return r
 	}
 	r := f.requestOf(interrupted, &in.InHeader)
-	r.gathered = true
+	r.writeback = true
 	return r
 }
 
 // waitTimeout returns how long the request may wait for a rehydration that has already run for the
 // given time.
-func (r *request) waitLimit(since time.Duration) time.Duration {
+func (r *request) waitTimeout(since time.Duration) time.Duration {
 	switch {
-	case r.gathered:
-		return r.fs.lateLimit
-	case r.limit > 0:
-		return max(r.limit-since, changeLimitAgain)
+	case r.writeback:
+		return r.fs.writebackTimeout
+	case r.timeout > 0:
+		return max(r.timeout-since, changeRetryTimeout)
 	}
 	return math.MaxInt64
 }
@@ -86,9 +86,9 @@ func (r *request) waitLimit(since time.Duration) time.Duration {
 // describes the data loss.
 func (r *request) forCaller(err error) error {
 	switch {
-	case errors.Is(err, errWaitLimit) && r.gathered:
-		return fmt.Errorf("write-back to a remote segment failed and the written data is lost, because the store sent no data of the segment for %v: %w", r.fs.lateLimit, unix.EIO)
-	case errors.Is(err, errWaitLimit) || err != nil && errors.Is(r.Err(), context.DeadlineExceeded):
+	case errors.Is(err, errWaitTimeout) && r.writeback:
+		return fmt.Errorf("write-back to a remote segment failed and the written data is lost, because the store sent no data of the segment for %v: %w", r.fs.writebackTimeout, unix.EIO)
+	case errors.Is(err, errWaitTimeout) || err != nil && errors.Is(r.Err(), context.DeadlineExceeded):
 		return unix.EINTR
 	}
 	return err
@@ -96,37 +96,37 @@ func (r *request) forCaller(err error) error {
 
 // mustRehydrate reports whether a write(2) has to rehydrate the file first, so that the kernel must
 // send a GETATTR before it accepts any data.
-func (f *fileSystem) mustRecall(n *node) bool {
+func (f *fileSystem) mustRehydrate(n *node) bool {
 	if !f.writeback || n.file == nil || !n.file.Writable() {
 		return false
 	}
 	s := n.file.State()
-	return needsRecall(s) || s == tier.Quarantined
+	return needsRehydration(s) || s == tier.Quarantined
 }
 
 // needsRehydration reports whether a file in state s must be rehydrated before its data is changed.
-func needsRecall(s tier.State) bool {
+func needsRehydration(s tier.State) bool {
 	return s == tier.Leaving || s == tier.Remote || s == tier.Filling
 }
 
 // forceGetAttr is called before a reply that contains a file's attributes. If the kernel must send
 // a GETATTR before the next write(2), forceGetAttr makes it ignore these attributes.
-func (f *fileSystem) askBeforeWrite(n *node) {
-	f.stillFull(n)
-	if f.notify != nil && (f.mustRecall(n) || f.aborts.Pending(n.id)) {
+func (f *fileSystem) forceGetAttr(n *node) {
+	f.invalidateIfFull(n)
+	if f.notify != nil && (f.mustRehydrate(n) || f.aborts.Pending(n.id)) {
 		// Notify synchronously, because the notifier would be too late. After a notification, the
 		// kernel ignores the attributes in replies to older requests, including the reply that
 		// follows now. A notification after the reply would let a write(2) start in between. This
 		// notification waits for no lock, so a handler may send it.
-		f.notify.kernel.InodeNotify(n.id, attributes, 0)
+		f.notify.kernel.InodeNotify(n.id, attrsOnly, 0)
 	}
 }
 
 // invalidateRemote invalidates the attributes that a previous daemon may have sent for remote files
 // that are open for writing.
-func (f *fileSystem) forgetRemote() {
+func (f *fileSystem) invalidateRemote() {
 	for _, o := range f.handles.all() {
-		if f.mustRecall(o.node) {
+		if f.mustRehydrate(o.node) {
 			f.notify.changed(o.node.handle)
 		}
 	}
@@ -139,11 +139,11 @@ func (f *fileSystem) beforeWrite(cancel <-chan struct{}, in *fuse.GetAttrIn, n *
 		return nil
 	}
 	reading := sync.OnceValue(func() bool { return isReading(in.Pid) })
-	if f.paced(n) && !reading() {
-		f.pace(cancel, in, n)
+	if f.throttled(n) && !reading() {
+		f.throttle(cancel, in, n)
 	}
 	full := !f.mayWrite(in.Fh(), in.Pid)
-	if !full && !f.mustRecall(n) || reading() {
+	if !full && !f.mustRehydrate(n) || reading() {
 		return nil
 	}
 	if full {
@@ -167,7 +167,7 @@ var readCalls = map[int]bool{
 
 // sleepTimeout is how long a thread may take to go to sleep after it has sent a request. On a busy
 // machine, it first has to wait for a CPU.
-const fallAsleep = time.Second
+const sleepTimeout = time.Second
 
 // isReading reports whether a thread that waits for a reply is in one of readCalls.
 func isReading(thread uint32) bool {
@@ -176,7 +176,7 @@ func isReading(thread uint32) bool {
 	}
 	for begun, last := time.Now(), false; !last; {
 		// always check once after the timeout, even if this process stalled
-		last = time.Since(begun) >= fallAsleep
+		last = time.Since(begun) >= sleepTimeout
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/syscall", thread))
 		if err != nil {
 			return false

@@ -11,13 +11,13 @@ import (
 // releasedMount makes a mount as the first released version did. Later servers are of this version.
 func releasedMount(t *testing.T, resend bool) *testMount {
 	m := mountTest(t, kept, func(c *mountConfig) {
-		c.fs.released, c.fs.NoResend = true, !resend
+		c.fs.tableV1, c.fs.NoResend = true, !resend
 		c.gather = c.gather && resend
 	})
 	if m.cfg.fs.Table.KeepsRequests() || m.server.Resend() != resend {
 		t.Fatal("this is no mount of the released version")
 	}
-	m.cfg.fs.released = false
+	m.cfg.fs.tableV1 = false
 	return m
 }
 

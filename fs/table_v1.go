@@ -24,7 +24,7 @@ func losesWrites(opt Options, request []byte) bool {
 }
 
 // inheritV1 takes over a mount whose requests were not saved, and saves them from now on.
-func (s *Server) inheritReleased(opt Options) error {
+func (s *Server) inheritV1(opt Options) error {
 	if err := unix.SetNonblock(s.device.fd, false); err != nil { // the previous daemon may have used poll(2)
 		return fmt.Errorf("/dev/fuse: %w", err)
 	}

@@ -167,7 +167,7 @@ func TestRepeatedAtEveryStep(t *testing.T) {
 					}
 					for range 2 {
 						l.takeOver()
-						in.Unique |= repeatedBit
+						in.Unique |= replayedBit
 						l.ok("repeated", op.do(l, in))
 						l.wantSegments(op.want)
 						buf := make([]byte, 1<<16)

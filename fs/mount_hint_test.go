@@ -14,11 +14,11 @@ func TestRemedies(t *testing.T) {
 		unix.ENOENT: "modprobe fuse", unix.ENODEV: "--device /dev/fuse", unix.ENXIO: "--device /dev/fuse",
 		unix.EPERM: "--cap-add SYS_ADMIN", unix.EACCES: "--cap-add SYS_ADMIN",
 	} {
-		if got := remedyOf(fmt.Errorf("open /dev/fuse: %w", err)); !strings.Contains(got, want) {
+		if got := mountHint(fmt.Errorf("open /dev/fuse: %w", err)); !strings.Contains(got, want) {
 			t.Errorf("%v: %q does not name %q", err, got, want)
 		}
 	}
-	if got := remedyOf(unix.EIO); got != "" {
+	if got := mountHint(unix.EIO); got != "" {
 		t.Errorf("%v: %q", unix.EIO, got)
 	}
 }

@@ -111,7 +111,7 @@ func TestRepeated(t *testing.T) {
 		again := func(l *lives, in fuse.InHeader) {
 			l.t.Helper()
 			l.takeOver()
-			in.Unique |= repeatedBit
+			in.Unique |= replayedBit
 			nodes, handles := l.f.inodes.size(), l.f.handles.size()
 			l.ok("repeated", op.do(l, in))
 			op.done(l)
@@ -153,7 +153,7 @@ func TestRepeatedNotDone(t *testing.T) {
 	check(t, os.Mkdir(l.at("dir"), 0o700))
 	l.takeOver()
 	in := l.request(fuse.FUSE_ROOT_ID)
-	in.Unique |= repeatedBit
+	in.Unique |= replayedBit
 	var entry fuse.EntryOut
 	var created fuse.CreateOut
 	for what, code := range map[string]fuse.Status{
@@ -187,7 +187,7 @@ func TestRepeatedXAttr(t *testing.T) {
 	set := fuse.SetXAttrIn{InHeader: l.request(node), Flags: unix.XATTR_CREATE}
 	l.ok("setxattr", l.f.SetXAttr(nil, &set, "user.x", []byte("value")))
 	l.takeOver()
-	set.Unique |= repeatedBit
+	set.Unique |= replayedBit
 	l.ok("repeated setxattr", l.f.SetXAttr(nil, &set, "user.x", []byte("value")))
 	wantErrno(t, "of another value", unix.Errno(l.f.SetXAttr(nil, &set, "user.x", []byte("other"))), unix.EEXIST)
 	set.Unique = 2
@@ -197,7 +197,7 @@ func TestRepeatedXAttr(t *testing.T) {
 	l.ok("removexattr", l.f.RemoveXAttr(nil, &remove, "user.x"))
 	l.takeOver()
 	wantErrno(t, "a new one", unix.Errno(l.f.RemoveXAttr(nil, &remove, "user.x")), unix.ENODATA)
-	remove.Unique |= repeatedBit
+	remove.Unique |= replayedBit
 	l.ok("repeated removexattr", l.f.RemoveXAttr(nil, &remove, "user.x"))
 }
 
@@ -217,7 +217,7 @@ func TestRepeatedOpen(t *testing.T) {
 	tmp = created.OpenOut
 	l.takeOver()
 	for _, in := range []*fuse.InHeader{&open.InHeader, &opendir.InHeader, &tmpfile.InHeader} {
-		in.Unique |= repeatedBit
+		in.Unique |= replayedBit
 	}
 	var out fuse.OpenOut
 	l.ok("open", l.f.Open(nil, &open, &out))
@@ -243,7 +243,7 @@ func TestRepeatedOpen(t *testing.T) {
 	release := fuse.ReleaseIn{InHeader: l.request(l.lookup("a").NodeId), Fh: first.Fh}
 	l.f.Release(nil, &release)
 	l.takeOver()
-	release.Unique |= repeatedBit
+	release.Unique |= replayedBit
 	l.f.Release(nil, &release)
 	if n := l.f.handles.size(); n != 3 {
 		t.Errorf("%d handles", n)
@@ -263,13 +263,13 @@ func TestRepeatedFsync(t *testing.T) {
 	check(t, err)
 	wantErrno(t, "first", unix.Errno(l.f.Fsync(nil, &in)), unix.EBADF)
 	l.takeOver()
-	in.Unique |= repeatedBit
+	in.Unique |= replayedBit
 	wantErrno(t, "repeated", unix.Errno(l.f.Fsync(nil, &in)), unix.EBADF)
 	next := fuse.FsyncIn{InHeader: l.request(node), Fh: fh}
 	l.ok("the next", l.f.Fsync(nil, &next))
 	wantErrno(t, "the repeated one behind it", unix.Errno(l.f.Fsync(nil, &in)), unix.EBADF)
 	n := l.f.inodes.get(node)
-	n.sync.since = n.sync.since.Add(-2 * noteLasts)
+	n.syncErr.since = n.syncErr.since.Add(-2 * syncErrorTTL)
 	l.ok("one much later", l.f.Fsync(nil, &next))
 	l.ok("repeated", l.f.Fsync(nil, &in))
 	l.takeOver()

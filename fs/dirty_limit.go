@@ -15,8 +15,8 @@ import (
 // limitPoll is how often the dirty page limit is checked. headroomPoll replaces it if the limit
 // depends on free memory.
 const (
-	limitPoll = 10 * time.Second
-	roomPoll  = time.Second
+	limitPoll    = 10 * time.Second
+	headroomPoll = time.Second
 )
 
 // dirtyLimit limits the size of a mount's dirty pages in the kernel's write-back cache. The kernel
@@ -28,24 +28,24 @@ const (
 // occasionally be throttled for 200 ms, because its part is smaller than its dirty data. The
 // minimum is therefore set to the same value as the maximum.
 type dirtyLimit struct {
-	device string       // as in /proc/self/mountinfo
-	most   int64        // in bytes; the kernel's default applies if 0, or without HasDirtyLimit
-	room   func() int64 // returns the bytes that currently fit in memory; nil if only maxBytes applies
+	device   string       // as in /proc/self/mountinfo
+	maxBytes int64        // in bytes; the kernel's default applies if 0, or without HasDirtyLimit
+	headroom func() int64 // returns the bytes that currently fit in memory; nil if only maxBytes applies
 
 	changed <-chan struct{} // signals that headroom may have changed abruptly
 }
 
 // bytes returns the limit that should apply now.
 func (l dirtyLimit) bytes() int64 {
-	if l.most <= 0 || l.room == nil {
-		return l.most
+	if l.maxBytes <= 0 || l.headroom == nil {
+		return l.maxBytes
 	}
-	return min(l.most, max(l.room(), leastLimit))
+	return min(l.maxBytes, max(l.headroom(), minDirtyLimit))
 }
 
 // minDirtyLimit is the lowest limit in bytes, however little memory is free. It allows two WRITEs
 // of the maximum size.
-const leastLimit = 2 << 20
+const minDirtyLimit = 2 << 20
 
 func (l dirtyLimit) file(name string) string { return "/sys/class/bdi/" + l.device + "/" + name }
 
@@ -59,12 +59,13 @@ func (l dirtyLimit) set() error {
 		return nil
 	}
 	if !HasDirtyLimit() {
-		return l.write("min_ratio", ownPercent)
+		return l.write("min_ratio", defaultDirtyPercent)
 	}
 	for _, f := range [...]struct {
 		name  string
 		value int64
-	}{{"min_bytes", 0}, {"max_bytes", bytes}, {"strict_limit", 1}} { // the kernel refuses a minimum above the maximum, so the minimum is set last
+	}{{"min_bytes", 0}, {"max_bytes", bytes}, {"strict_limit", 1}} {
+		// the kernel refuses a minimum above the maximum, so the minimum is set last
 		if err := l.write(f.name, f.value); err != nil {
 			return err
 		}
@@ -81,7 +82,7 @@ func (l dirtyLimit) set() error {
 var errNoMinimum = errors.New("the kernel may throttle writers briefly before they reach the dirty page limit")
 
 // refresh sets the limit again if it has drifted by more than a sixteenth.
-func (l dirtyLimit) keep() error {
+func (l dirtyLimit) refresh() error {
 	bytes := l.bytes()
 	if bytes <= 0 || !HasDirtyLimit() {
 		return nil
@@ -100,7 +101,7 @@ func (l dirtyLimit) keep() error {
 
 // defaultDirtyPercent is the percentage of all dirty memory that the kernel allows a FUSE mount by
 // default.
-const ownPercent = 1
+const defaultDirtyPercent = 1
 
 // HasDirtyLimit reports whether the kernel accepts a limit in bytes on a mount's dirty pages (Linux
 // 6.8 and later).
@@ -117,10 +118,10 @@ func OwnDirtyLimit() (int64, error) {
 	if err := unix.Sysinfo(&info); err != nil {
 		return 0, fmt.Errorf("sysinfo: %w", err)
 	}
-	return ownDirtyLimit("/proc/sys/vm/", int64(info.Totalram)*int64(info.Unit))
+	return defaultDirtyLimit("/proc/sys/vm/", int64(info.Totalram)*int64(info.Unit))
 }
 
-func ownDirtyLimit(settings string, memory int64) (int64, error) {
+func defaultDirtyLimit(settings string, memory int64) (int64, error) {
 	dirty, err := readNumber(settings + "dirty_bytes")
 	if err != nil {
 		return 0, err
@@ -132,7 +133,7 @@ func ownDirtyLimit(settings string, memory int64) (int64, error) {
 		}
 		dirty = memory / 100 * percent
 	}
-	return dirty / 100 * ownPercent, nil
+	return dirty / 100 * defaultDirtyPercent, nil
 }
 
 func readNumber(file string) (int64, error) {

@@ -14,7 +14,7 @@ import (
 // A rehydration downloads a remote file on behalf of all requests that want to change it. Each
 // request waits up to its own timeout. The rehydration continues while any request waits, and for a
 // while longer, so that a caller that retries after EINTR benefits from the progress so far.
-type recall struct {
+type rehydration struct {
 	file     *tier.File
 	began    time.Time
 	ctx      context.Context // canceled when no request needs the rehydration
@@ -30,35 +30,35 @@ type recall struct {
 
 // errWaitTimeout ends a wait because other callers may need a lock that the kernel holds during the
 // request.
-var errWaitLimit = errors.New("timed out waiting for the segment to be rehydrated")
+var errWaitTimeout = errors.New("timed out waiting for the segment to be rehydrated")
 
 // rehydrationIdleTimeout is how long a rehydration continues while no request waits for it.
-const recallIdleLimit = 30 * time.Second
+const rehydrationIdleTimeout = 30 * time.Second
 
 // rehydrations tracks the running rehydrations. No other lock is acquired while mu is held.
-type recalls struct {
+type rehydrations struct {
 	running sync.WaitGroup
 
 	mu     sync.Mutex
 	closed bool
-	byFile map[*tier.File]*recall // rehydrations that requests can still join
+	byFile map[*tier.File]*rehydration // rehydrations that requests can still join
 }
 
 // rehydrate waits until a file is local or the request times out. The rehydration continues after a
 // timeout.
-func (f *fileSystem) recall(req *request, file *tier.File) error {
-	if !needsRecall(file.State()) {
+func (f *fileSystem) rehydrate(req *request, file *tier.File) error {
+	if !needsRehydration(file.State()) {
 		return nil
 	}
-	return f.recalls.join(f.base, req, file)
+	return f.rehydrations.join(f.base, req, file)
 }
 
 // rehydrateForWrite is like rehydrate, for a WRITE. A write-back keeps waiting for as long as data
 // arrives from the store.
-func (f *fileSystem) recallFor(req *request, o *openFile) error {
+func (f *fileSystem) rehydrateForWrite(req *request, o *openFile) error {
 	for before := int64(-1); ; {
-		err := f.recall(req, o.file)
-		if !req.gathered || !errors.Is(err, errWaitLimit) {
+		err := f.rehydrate(req, o.file)
+		if !req.writeback || !errors.Is(err, errWaitTimeout) {
 			return err
 		}
 		var st unix.Stat_t
@@ -73,7 +73,7 @@ func (f *fileSystem) recallFor(req *request, o *openFile) error {
 // the file's data.
 func (f *fileSystem) mutate(req *request, file *tier.File, m tier.Mutation) (done func(), err error) {
 	if m.Kind != tier.Attr && (m.Kind != tier.Truncate || m.Size != 0) {
-		if err := f.recall(req, file); err != nil {
+		if err := f.rehydrate(req, file); err != nil {
 			return nil, err
 		}
 	}
@@ -82,7 +82,7 @@ func (f *fileSystem) mutate(req *request, file *tier.File, m tier.Mutation) (don
 
 // join waits for the rehydration of a file, and starts one if none is running. base is the context
 // of the mount.
-func (r *recalls) join(base context.Context, req *request, file *tier.File) error {
+func (r *rehydrations) join(base context.Context, req *request, file *tier.File) error {
 	if err := req.Err(); err != nil {
 		return err
 	}
@@ -90,13 +90,13 @@ func (r *recalls) join(base context.Context, req *request, file *tier.File) erro
 	if c == nil {
 		return context.Canceled
 	}
-	turn := time.NewTimer(req.waitLimit(time.Since(c.began)))
-	defer turn.Stop()
+	timeout := time.NewTimer(req.waitTimeout(time.Since(c.began)))
+	defer timeout.Stop()
 	select {
 	case <-c.done:
-	case <-turn.C:
+	case <-timeout.C:
 		r.stopWaiting(c, true)
-		return errWaitLimit
+		return errWaitTimeout
 	case <-req.Done():
 		r.stopWaiting(c, errors.Is(req.Err(), context.DeadlineExceeded))
 		return req.Err()
@@ -109,7 +109,7 @@ func (r *recalls) join(base context.Context, req *request, file *tier.File) erro
 
 // start adds a waiter to the file's rehydration, which it starts if necessary. It returns nil after
 // close.
-func (r *recalls) start(base context.Context, file *tier.File) *recall {
+func (r *rehydrations) start(base context.Context, file *tier.File) *rehydration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed {
@@ -117,10 +117,10 @@ func (r *recalls) start(base context.Context, file *tier.File) *recall {
 	}
 	c := r.byFile[file]
 	if c == nil {
-		c = &recall{file: file, began: time.Now(), done: make(chan struct{})}
+		c = &rehydration{file: file, began: time.Now(), done: make(chan struct{})}
 		c.ctx, c.stop = context.WithCancel(base)
 		if r.byFile == nil {
-			r.byFile = map[*tier.File]*recall{}
+			r.byFile = map[*tier.File]*rehydration{}
 		}
 		r.byFile[file] = c
 		r.running.Go(func() { r.run(c) })
@@ -133,7 +133,7 @@ func (r *recalls) start(base context.Context, file *tier.File) *recall {
 	return c
 }
 
-func (r *recalls) run(c *recall) {
+func (r *rehydrations) run(c *rehydration) {
 	defer close(c.done)
 	defer func() {
 		c.panicked = recover()
@@ -149,7 +149,7 @@ func (r *recalls) run(c *recall) {
 
 // endLocked cancels a rehydration, and prevents further requests from joining it. The caller must
 // hold mu.
-func (r *recalls) endLocked(c *recall) {
+func (r *rehydrations) endLocked(c *rehydration) {
 	c.stop()
 	if c.idleTimer != nil {
 		c.idleTimer.Stop()
@@ -160,21 +160,21 @@ func (r *recalls) endLocked(c *recall) {
 }
 
 // stopWaiting removes a waiter. again is set if the request's caller may retry.
-func (r *recalls) stopWaiting(c *recall, again bool) {
+func (r *rehydrations) stopWaiting(c *rehydration, again bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c.waiters--
 	switch {
 	case c.waiters > 0:
 	case again:
-		c.idleTimer = time.AfterFunc(recallIdleLimit, func() { r.endIdle(c) })
+		c.idleTimer = time.AfterFunc(rehydrationIdleTimeout, func() { r.endIdle(c) })
 	default:
 		r.endLocked(c)
 	}
 }
 
 // endIdle cancels a rehydration if no request waits for it.
-func (r *recalls) endIdle(c *recall) {
+func (r *rehydrations) endIdle(c *rehydration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if c.waiters == 0 {
@@ -183,7 +183,7 @@ func (r *recalls) endIdle(c *recall) {
 }
 
 // close cancels all rehydrations and waits for them. It is called after the last request.
-func (r *recalls) close() {
+func (r *rehydrations) close() {
 	r.mu.Lock()
 	r.closed = true
 	for _, c := range r.byFile {

@@ -25,23 +25,23 @@ func GathersWrites(reply []byte) bool {
 		return false
 	}
 	var opt Options
-	opt.asNegotiated(reply)
+	opt.setNegotiated(reply)
 	return opt.Writeback
 }
 
 // CanTakeOver returns ErrCannotTakeOver if this binary's reply to a mount's INIT request would
 // differ from the saved reply. It has no side effects.
 func CanTakeOver(request, reply []byte) error {
-	if err := initKept(request, reply); err != nil {
+	if err := checkInitSaved(request, reply); err != nil {
 		return err
 	}
 	opt := Options{Log: slog.New(slog.DiscardHandler)}
-	opt.asNegotiated(reply)
+	opt.setNegotiated(reply)
 	return newDevice(-1, fuse.NewProtocolServer(&fileSystem{}, mountOptions(opt)), opt.Log, nil).checkInitReply(request, reply)
 }
 
 // checkInitSaved returns ErrCannotTakeOver if the mount's INIT request or its reply was not saved.
-func initKept(request, reply []byte) error {
+func checkInitSaved(request, reply []byte) error {
 	if len(request) < inHeaderBytes || len(reply) < outHeaderBytes {
 		return fmt.Errorf("%w: its FUSE session was never initialized", ErrCannotTakeOver)
 	}
@@ -50,7 +50,7 @@ func initKept(request, reply []byte) error {
 
 // setNegotiated sets the options to the features that an existing mount negotiated. reply is the
 // reply to the mount's INIT request.
-func (o *Options) asNegotiated(reply []byte) {
+func (o *Options) setNegotiated(reply []byte) {
 	features := negotiated(reply)
 	o.Writeback = features&fuse.CAP_WRITEBACK_CACHE != 0
 	o.NoResend = features&fuse.CAP_HAS_RESEND == 0

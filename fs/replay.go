@@ -26,19 +26,19 @@ import (
 // alreadyGone reports whether err means that the first execution of a replayed request has removed
 // the name.
 func alreadyGone(in *fuse.InHeader, err error) bool {
-	return repeated(in.Unique) && errnoOf(err) == unix.ENOENT
+	return isReplayed(in.Unique) && errnoOf(err) == unix.ENOENT
 }
 
 // alreadyThere reports whether err means that the first execution of a replayed request may have
 // created the name.
 func alreadyThere(in *fuse.InHeader, err error) bool {
-	return repeated(in.Unique) && errors.Is(err, unix.EEXIST)
+	return isReplayed(in.Unique) && errors.Is(err, unix.EEXIST)
 }
 
 // openedBefore fills in the reply to a replayed request with the handle that its first execution
 // created. It returns that handle, or nil if there is none.
 func (f *fileSystem) openedBefore(in *fuse.InHeader, out *fuse.OpenOut) *openFile {
-	o := f.handles.takeRepeated(in.Unique)
+	o := f.handles.takeReplayed(in.Unique)
 	if o == nil {
 		return nil
 	}
@@ -82,7 +82,7 @@ func (f *fileSystem) finishNew(dir tier.Dir, n *node, mode uint32, owner fuse.Ow
 	if err != nil || st.Size > 0 || st.Nlink != 1 {
 		return err
 	}
-	if st, err = f.own(dir, l.fd, mode, owner); err != nil {
+	if st, err = f.setOwnerAndMode(dir, l.fd, mode, owner); err != nil {
 		return err
 	}
 	fillEntry(n, &st, out)
@@ -143,11 +143,11 @@ func (f *fileSystem) exchange(in *fuse.RenameIn, oldDir tier.Dir, oldName string
 	second, err2 := f.handleOf(newDir, newName)
 	if err1 == nil && err2 == nil {
 		now := [2]handle.Handle{first, second}
-		e, noted := f.memory.ExchangeOf(firstUnique(in.Unique))
-		if repeated(in.Unique) && noted && e.Before == [2]handle.Handle{second, first} {
+		e, noted := f.sessionTable.ExchangeOf(originalUnique(in.Unique))
+		if isReplayed(in.Unique) && noted && e.Before == [2]handle.Handle{second, first} {
 			return nil
 		}
-		if err := f.memory.NoteExchange(session.Exchange{Unique: firstUnique(in.Unique), Before: now}); err != nil {
+		if err := f.sessionTable.NoteExchange(session.Exchange{Unique: originalUnique(in.Unique), Before: now}); err != nil {
 			return err
 		}
 	}
@@ -157,14 +157,14 @@ func (f *fileSystem) exchange(in *fuse.RenameIn, oldDir tier.Dir, oldName string
 // syncError is the error of an fsync whose caller may not have received the reply. The backing file
 // system reports an error only once, so the error is saved in the session table for the next
 // daemon.
-type syncNote struct {
+type syncError struct {
 	errno unix.Errno
 	since time.Time
 }
 
 // syncErrorTTL is how long a syncError is kept. It is longer than a reply can take, or a takeover
 // and the replay.
-const noteLasts = 10 * time.Second
+const syncErrorTTL = 10 * time.Second
 
 // syncedBefore returns the error from the first execution of a replayed fsync, or 0. For an fsync
 // that is not a replay, it clears an expired error.
@@ -172,12 +172,12 @@ func (t *inodeTable) syncedBefore(n *node, unique uint64) unix.Errno {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
-	case n.sync.errno == 0:
-	case repeated(unique):
-		return n.sync.errno
-	case time.Since(n.sync.since) > noteLasts:
-		n.sync = syncNote{}
-		t.memory.SetSyncError(n.slot, 0)
+	case n.syncErr.errno == 0:
+	case isReplayed(unique):
+		return n.syncErr.errno
+	case time.Since(n.syncErr.since) > syncErrorTTL:
+		n.syncErr = syncError{}
+		t.sessionTable.SetSyncError(n.slot, 0)
 	}
 	return 0
 }
@@ -189,8 +189,8 @@ func (t *inodeTable) syncFailed(n *node, err error) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	n.sync = syncNote{errno: errnoOf(err), since: time.Now()}
-	t.memory.SetSyncError(n.slot, n.sync.errno)
+	n.syncErr = syncError{errno: errnoOf(err), since: time.Now()}
+	t.sessionTable.SetSyncError(n.slot, n.syncErr.errno)
 }
 
 // sync executes an FSYNC request on an open file or directory.

@@ -9,12 +9,12 @@ import "github.com/hanwen/go-fuse/v2/fuse"
 
 // throttled reports whether writes to a file may be delayed, so that the kernel must send a GETATTR
 // before each write(2).
-func (f *fileSystem) paced(n *node) bool {
+func (f *fileSystem) throttled(n *node) bool {
 	return f.writeback && n.file != nil && n.file.Moving()
 }
 
 // throttle delays the GETATTR that precedes a write(2).
-func (f *fileSystem) pace(cancel <-chan struct{}, in *fuse.GetAttrIn, n *node) {
+func (f *fileSystem) throttle(cancel <-chan struct{}, in *fuse.GetAttrIn, n *node) {
 	req := f.requestOf(cancel, &in.InHeader)
 	defer req.stop()
 	n.file.Pace(req)
