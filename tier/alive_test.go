@@ -10,7 +10,9 @@ import (
 )
 
 // Only the last heartbeat of a mount says that the volume is unmounted.
-func TestHeartbeatAfterUnmount(t *testing.T) {
+func TestHeartbeatAfterUnmount(t *testing.T) { bubble(t, testHeartbeatAfterUnmount) }
+
+func testHeartbeatAfterUnmount(t *testing.T) {
 	w := newWorld(t, 0)
 	check := func(after string, err error, want bool) {
 		t.Helper()
@@ -30,7 +32,9 @@ func TestHeartbeatAfterUnmount(t *testing.T) {
 	check("the next mount", w.v.GiveSign(t.Context()), false)
 }
 
-func TestReferencesNameTheVolumeID(t *testing.T) {
+func TestReferencesNameTheVolumeID(t *testing.T) { bubble(t, testReferencesNameTheVolumeID) }
+
+func testReferencesNameTheVolumeID(t *testing.T) {
 	w := newWorld(t, 2)
 	w.group = "g"
 	w.reopen()

@@ -21,7 +21,7 @@ func TestGapWithAnchor(t *testing.T) {
 		{"an anchor before the gap", []int{0}, true},
 		{"an anchor after the gap", []int{2}, false},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		runInBubble(t, c.name, func(t *testing.T) {
 			w := newWorld(t, 0)
 			becomeIggy(w)
 			w.close()

@@ -8,7 +8,9 @@ import (
 )
 
 // A segment whose object cannot be read where it is stays local, those behind it may go, and the store is not asked again at once.
-func TestArchivedObject(t *testing.T) {
+func TestArchivedObject(t *testing.T) { bubble(t, testArchivedObject) }
+
+func testArchivedObject(t *testing.T) {
 	w := newWorld(t, 4)
 	logged := &bytes.Buffer{}
 	w.tune = func(o *Options) { o.Log = slog.New(slog.NewTextHandler(logged, nil)) }
@@ -42,7 +44,9 @@ func TestArchivedObject(t *testing.T) {
 }
 
 // An eviction that stopped half way is undone when the object has been archived meanwhile.
-func TestArchivedObjectOfAnEviction(t *testing.T) {
+func TestArchivedObjectOfAnEviction(t *testing.T) { bubble(t, testArchivedObjectOfAnEviction) }
+
+func testArchivedObjectOfAnEviction(t *testing.T) {
 	w := newWorld(t, 3)
 	leaving(w)
 	w.store.Archive(w.logObjects()[0], true)

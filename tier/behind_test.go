@@ -7,7 +7,9 @@ import (
 )
 
 // What is remote counts, what is local does not.
-func TestBehind(t *testing.T) {
+func TestBehind(t *testing.T) { bubble(t, testBehind) }
+
+func testBehind(t *testing.T) {
 	w := newWorld(t, 5)
 	dir := w.dir("t-0").Handle
 	for _, start := range w.starts[:3] {
@@ -45,7 +47,9 @@ func TestBehind(t *testing.T) {
 }
 
 // A reader goes on in the next segment, if that is remote.
-func TestNextSegment(t *testing.T) {
+func TestNextSegment(t *testing.T) { bubble(t, testNextSegment) }
+
+func testNextSegment(t *testing.T) {
 	w := newWorld(t, 3)
 	for _, start := range w.starts[:2] {
 		w.do(w.upload("t-0", start))

@@ -20,7 +20,7 @@ func TestStrangersBesideASegment(t *testing.T) {
 		"link":      func(path string) error { return os.Symlink("/etc/passwd", path) },
 		"socket":    func(path string) error { return unix.Mknod(path, unix.S_IFSOCK|0o600, 0) },
 	} {
-		t.Run(what, func(t *testing.T) {
+		runInBubble(t, what, func(t *testing.T) {
 			w := newWorld(t, 3)
 			start := w.starts[0]
 			index := filepath.Join(w.path, "t-0", segment.Stem(start)+".index")
@@ -35,7 +35,9 @@ func TestStrangersBesideASegment(t *testing.T) {
 }
 
 // A segment whose record has no place is not put at all: it would be put for ever.
-func TestNoPlaceForARecord(t *testing.T) {
+func TestNoPlaceForARecord(t *testing.T) { bubble(t, testNoPlaceForARecord) }
+
+func testNoPlaceForARecord(t *testing.T) {
 	w := newWorld(t, 3)
 	start := w.starts[0]
 	place := filepath.Join(w.path, "t-0", source.UploadedName(name(start)))

@@ -17,7 +17,9 @@ import (
 )
 
 // A volume that is open cannot be opened a second time.
-func TestLock(t *testing.T) {
+func TestLock(t *testing.T) { bubble(t, testLock) }
+
+func testLock(t *testing.T) {
 	w := newWorld(t, 1)
 	fd, err := unix.Open(w.path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	w.do(err)
@@ -29,7 +31,9 @@ func TestLock(t *testing.T) {
 
 // An uploaded segment that was changed while nothing was mounted is not evicted, and
 // counts as local again.
-func TestPairFoundAtBootIsCompared(t *testing.T) {
+func TestPairFoundAtBootIsCompared(t *testing.T) { bubble(t, testPairFoundAtBootIsCompared) }
+
+func testPairFoundAtBootIsCompared(t *testing.T) {
 	w := newWorld(t, 3)
 	start := w.starts[0]
 	w.do(w.upload("t-0", start))
@@ -47,7 +51,9 @@ func TestPairFoundAtBootIsCompared(t *testing.T) {
 
 // A remote segment with an invalid record is quarantined: reads fail, its object stays,
 // and the right record restores it.
-func TestBadMarkers(t *testing.T) {
+func TestBadMarkers(t *testing.T) { bubble(t, testBadMarkers) }
+
+func testBadMarkers(t *testing.T) {
 	w := newWorld(t, 3)
 	start := w.starts[0]
 	w.remote(start)
@@ -64,24 +70,23 @@ func TestBadMarkers(t *testing.T) {
 		"short": good[:100], "long": append(bytes.Clone(good), 0), "empty": {}, "checksum": append([]byte{good[0] ^ 1}, good[1:]...),
 		"incarnation": unknown[:],
 	} {
-		t.Run(what, func(t *testing.T) {
-			w.do(os.WriteFile(path, bad, 0o644))
-			w.open()
-			w.wantState("t-0", start, Quarantined)
-			if _, err := w.content(w.dir("t-0"), name(start)); err == nil {
-				t.Error("reads of a quarantined segment succeed")
-			}
-			if e, err := w.v.Lookup(w.dir("t-0"), name(start)); err != nil || e.Stat.Size == 0 {
-				t.Errorf("it looks empty: a read would end at once, without an error (%v)", err)
-			} else {
-				e.File.Release()
-			}
-			w.retireAll()
-			if len(w.logObjects()) != 1 {
-				t.Error("its object is gone")
-			}
-			w.close()
-		})
+		t.Log("case:", what)
+		w.do(os.WriteFile(path, bad, 0o644))
+		w.open()
+		w.wantState("t-0", start, Quarantined)
+		if _, err := w.content(w.dir("t-0"), name(start)); err == nil {
+			t.Error("reads of a quarantined segment succeed")
+		}
+		if e, err := w.v.Lookup(w.dir("t-0"), name(start)); err != nil || e.Stat.Size == 0 {
+			t.Errorf("it looks empty: a read would end at once, without an error (%v)", err)
+		} else {
+			e.File.Release()
+		}
+		w.retireAll()
+		if len(w.logObjects()) != 1 {
+			t.Error("its object is gone")
+		}
+		w.close()
 	}
 	w.do(os.WriteFile(path, good, 0o644))
 	w.open()
@@ -89,7 +94,9 @@ func TestBadMarkers(t *testing.T) {
 }
 
 // A quarantined file stays one under a name that is no segment's.
-func TestQuarantineOfOtherNames(t *testing.T) {
+func TestQuarantineOfOtherNames(t *testing.T) { bubble(t, testQuarantineOfOtherNames) }
+
+func testQuarantineOfOtherNames(t *testing.T) {
 	w := newWorld(t, 3)
 	start := w.starts[0]
 	w.remote(start)
@@ -111,7 +118,9 @@ func TestQuarantineOfOtherNames(t *testing.T) {
 
 // A local file that somebody made beside a remote one is served; when it goes, the
 // marker does not come back as a file of 128 bytes.
-func TestTwins(t *testing.T) {
+func TestTwins(t *testing.T) { bubble(t, testTwins) }
+
+func testTwins(t *testing.T) {
 	w := newWorld(t, 3)
 	start := w.starts[0]
 	w.remote(start)
@@ -127,7 +136,9 @@ func TestTwins(t *testing.T) {
 }
 
 // A disk without a free block is when tierfs is needed most.
-func TestOpenOnAFullDisk(t *testing.T) {
+func TestOpenOnAFullDisk(t *testing.T) { bubble(t, testOpenOnAFullDisk) }
+
+func testOpenOnAFullDisk(t *testing.T) {
 	w := newWorld(t, 0)
 	w.close()
 	w.path = t.TempDir()
@@ -147,7 +158,9 @@ func TestOpenOnAFullDisk(t *testing.T) {
 }
 
 // A segment that the broker gave another start is the segment of its new name.
-func TestRenameToAnotherStart(t *testing.T) {
+func TestRenameToAnotherStart(t *testing.T) { bubble(t, testRenameToAnotherStart) }
+
+func testRenameToAnotherStart(t *testing.T) {
 	for _, evicted := range []bool{false, true} {
 		w := newWorld(t, 3)
 		start := w.starts[0]
@@ -179,7 +192,7 @@ func TestLostObjectIsUploadedAgain(t *testing.T) {
 			w.store.Corrupt(key, func(b []byte) []byte { return b[:len(b)-1] })
 		},
 	} {
-		t.Run(what, func(t *testing.T) {
+		runInBubble(t, what, func(t *testing.T) {
 			w := newWorld(t, 3)
 			start := w.starts[0]
 			w.do(w.upload("t-0", start))
@@ -193,7 +206,7 @@ func TestLostObjectIsUploadedAgain(t *testing.T) {
 			w.wantContent(w.dir("t-0"), name(start), w.logs[start])
 		})
 	}
-	t.Run("another store", func(t *testing.T) {
+	runInBubble(t, "another store", func(t *testing.T) {
 		w := newWorld(t, 3)
 		w.do(w.upload("t-0", 0))
 		w.do(w.v.CheckOwner(t.Context()))
@@ -208,7 +221,9 @@ func TestLostObjectIsUploadedAgain(t *testing.T) {
 
 // A marker that no catalog knows is not served as a file of 128 bytes, and goes on
 // as what it is.
-func TestStrayMarker(t *testing.T) {
+func TestStrayMarker(t *testing.T) { bubble(t, testStrayMarker) }
+
+func testStrayMarker(t *testing.T) {
 	w := newWorld(t, 3)
 	start := w.starts[0]
 	w.remote(start)

@@ -7,7 +7,9 @@ import (
 )
 
 // Kafka makes its checkpoint files empty, and that of its cleaner stays so where nothing is compacted: evictions go on.
-func TestEmptyCheckpointFile(t *testing.T) {
+func TestEmptyCheckpointFile(t *testing.T) { bubble(t, testEmptyCheckpointFile) }
+
+func testEmptyCheckpointFile(t *testing.T) {
 	w := newWorld(t, 3)
 	w.write("cleaner-offset-checkpoint", nil)
 	w.remote(0)

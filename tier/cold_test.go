@@ -7,6 +7,7 @@ import (
 	"os"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -87,7 +88,7 @@ var (
 // A reader is told only what waiting cannot change.
 func TestColdReadWaitsForWhatMayPass(t *testing.T) {
 	for what, failure := range passing {
-		t.Run(what, func(t *testing.T) {
+		runInBubble(t, what, func(t *testing.T) {
 			w, f := newColdWorld(t, nil)
 			w.failFirst(3, failure)
 			b, err := cold(t.Context(), f)
@@ -97,13 +98,13 @@ func TestColdReadWaitsForWhatMayPass(t *testing.T) {
 		})
 	}
 	for what, failure := range lasting {
-		t.Run(what, func(t *testing.T) {
+		runInBubble(t, what, func(t *testing.T) {
 			w, f := newColdWorld(t, nil)
 			gets, began := w.failFirst(1<<30, failure), time.Now()
 			if _, err := cold(t.Context(), f); !errors.Is(err, failure) || errors.Is(err, ErrUnavailable) {
 				t.Errorf("got %v after %d requests", err, gets.Load())
 			}
-			if took := time.Since(began); took > 10*time.Second { // half of the time that a read may take
+			if took := time.Since(began); took > 0 {
 				t.Errorf("told after %v", took)
 			}
 		})
@@ -115,7 +116,7 @@ func TestColdReadWaitsForWhatMayPass(t *testing.T) {
 func TestWriteWaitsForWhatMayPass(t *testing.T) {
 	patch := overwrite(0, []byte("written"))
 	for what, failure := range passing {
-		t.Run(what, func(t *testing.T) {
+		runInBubble(t, what, func(t *testing.T) {
 			w, _ := newColdWorld(t, nil)
 			w.failFirst(1, failure)
 			w.do(w.mutate(w.dir("t-0"), name(0), Mutation{Kind: Write}, patch))
@@ -123,7 +124,7 @@ func TestWriteWaitsForWhatMayPass(t *testing.T) {
 		})
 	}
 	for what, failure := range lasting {
-		t.Run(what, func(t *testing.T) {
+		runInBubble(t, what, func(t *testing.T) {
 			w, _ := newColdWorld(t, nil)
 			w.failFirst(1<<30, failure)
 			if err := w.mutate(w.dir("t-0"), name(0), Mutation{Kind: Write}, patch); !errors.Is(err, failure) {
@@ -135,7 +136,9 @@ func TestWriteWaitsForWhatMayPass(t *testing.T) {
 }
 
 // A read of what the cache has allocates nothing.
-func TestWarmReadsAllocateNothing(t *testing.T) {
+func TestWarmReadsAllocateNothing(t *testing.T) { bubble(t, testWarmReadsAllocateNothing) }
+
+func testWarmReadsAllocateNothing(t *testing.T) {
 	w, f := newColdWorld(t, nil)
 	w.v.cold.Opened(uint32(os.Getpid()), coldread.Opening{Segment: new(coldread.Segment), Made: true}) // a broker
 	ctx, buf := WithCaller(t.Context(), uint32(os.Getpid())), make([]byte, 1000)
@@ -147,15 +150,7 @@ func TestWarmReadsAllocateNothing(t *testing.T) {
 		}
 	}
 	read()
-	warm := func() bool {
-		r := f.used().object.Load()
-		return r != nil && w.v.opt.Cache.TryReadAt(r.Object, buf, 0) && w.v.opt.Cache.Stats().Chunks > 0
-	}
-	for until := time.Now().Add(2 * time.Minute); !warm(); time.Sleep(time.Millisecond) {
-		if time.Now().After(until) {
-			t.Fatal("it does not become warm")
-		}
-	}
+	synctest.Wait() // the cache has written the chunk
 	if n := testing.AllocsPerRun(100, read); n > 0 {
 		t.Errorf("%v allocations", n)
 	}

@@ -24,7 +24,7 @@ func TestCompactedBeforeTheMount(t *testing.T) {
 			t.Errorf("the partition's reason is %q", got)
 		}
 	}
-	t.Run("there at the start", func(t *testing.T) {
+	runInBubble(t, "there at the start", func(t *testing.T) {
 		var said bytes.Buffer
 		w := newWorld(t, 4)
 		w.remote(w.starts[0])
@@ -42,7 +42,7 @@ func TestCompactedBeforeTheMount(t *testing.T) {
 		w.v.Watch().Close()
 		wantNever(t, w)
 	})
-	t.Run("written by a running broker", func(t *testing.T) {
+	runInBubble(t, "written by a running broker", func(t *testing.T) {
 		w := newWorld(t, 3)
 		w.v.Watch().Close()
 		w.do(w.upload("t-0", w.starts[0]))
@@ -51,13 +51,13 @@ func TestCompactedBeforeTheMount(t *testing.T) {
 		w.do(w.v.Rename(root, file+".tmp", root, file, 0))
 		wantNever(t, w)
 	})
-	t.Run("written before anybody looks", func(t *testing.T) {
+	runInBubble(t, "written before anybody looks", func(t *testing.T) {
 		w := newWorld(t, 3)
 		w.do(w.upload("t-0", w.starts[0]))
 		w.write(file, []byte(names))
 		w.wantRefused(w.evict("t-0", w.starts[0]), layout.Compaction)
 	})
-	t.Run("of another partition", func(t *testing.T) {
+	runInBubble(t, "of another partition", func(t *testing.T) {
 		w := newWorld(t, 3)
 		w.write(file, []byte("0\n1\nt 1 17\n"))
 		w.v.Watch().Close()

@@ -75,7 +75,7 @@ var uploadFaults = map[string]func(w *world){
 // copy, and the unusable upload is deleted with its marker.
 func TestReaderSwitchesCopy(t *testing.T) {
 	for fault, apply := range uploadFaults {
-		t.Run(fault, func(t *testing.T) {
+		runInBubble(t, fault, func(t *testing.T) {
 			w, other := twoCopies(t)
 			old, good := w.stem(), other.stem()
 			apply(w)
@@ -107,7 +107,7 @@ func TestReaderSwitchesCopy(t *testing.T) {
 
 func TestRehydrationUsesAnotherCopy(t *testing.T) {
 	for fault, apply := range uploadFaults {
-		t.Run(fault, func(t *testing.T) {
+		runInBubble(t, fault, func(t *testing.T) {
 			w, other := twoCopies(t)
 			apply(w)
 			w.do(rehydrate(w))
@@ -127,7 +127,9 @@ func TestRehydrationUsesAnotherCopy(t *testing.T) {
 
 // One replica has evicted the only upload, and finds it damaged. The others evict nothing against
 // it. One of them uploads it again, and all end up with that copy.
-func TestMarkedUploadIsReplaced(t *testing.T) {
+func TestMarkedUploadIsReplaced(t *testing.T) { bubble(t, testMarkedUploadIsReplaced) }
+
+func testMarkedUploadIsReplaced(t *testing.T) {
 	all := replicas(t, 3, 2)
 	w := all[0]
 	w.remote(0)
@@ -154,7 +156,9 @@ func TestMarkedUploadIsReplaced(t *testing.T) {
 }
 
 // With upload verification, a replica that refuses an upload also marks it for the others.
-func TestRefusedUploadIsMarked(t *testing.T) {
+func TestRefusedUploadIsMarked(t *testing.T) { bubble(t, testRefusedUploadIsMarked) }
+
+func testRefusedUploadIsMarked(t *testing.T) {
 	all := replicas(t, 2, 2)
 	uploaded(all[0])
 	w := all[1]
@@ -191,7 +195,9 @@ func (n *noisy) GetRange(ctx context.Context, key string, off, size int64) (io.R
 	return io.NopCloser(bytes.NewReader(b)), err
 }
 
-func TestDamageInTransitIsNotMarked(t *testing.T) {
+func TestDamageInTransitIsNotMarked(t *testing.T) { bubble(t, testDamageInTransitIsNotMarked) }
+
+func testDamageInTransitIsNotMarked(t *testing.T) {
 	for _, damagedReads := range []int{2, 100} {
 		w, _ := twoCopies(t)
 		own := w.stem()
@@ -207,7 +213,9 @@ func TestDamageInTransitIsNotMarked(t *testing.T) {
 }
 
 // An archived upload can be restored. It is not released for a copy that turns out to be damaged.
-func TestReplacementIsVerified(t *testing.T) {
+func TestReplacementIsVerified(t *testing.T) { bubble(t, testReplacementIsVerified) }
+
+func testReplacementIsVerified(t *testing.T) {
 	w, other := twoCopies(t)
 	own := w.stem()
 	uploadFaults["archived"](w)
@@ -219,7 +227,9 @@ func TestReplacementIsVerified(t *testing.T) {
 	}
 }
 
-func TestSwitchIsRetried(t *testing.T) {
+func TestSwitchIsRetried(t *testing.T) { bubble(t, testSwitchIsRetried) }
+
+func testSwitchIsRetried(t *testing.T) {
 	w, other := twoCopies(t)
 	uploadFaults["missing"](w)
 	w.do(w.readsFirst())
@@ -241,7 +251,9 @@ func TestSwitchIsRetried(t *testing.T) {
 
 // After a crash at any step, the marker names an upload on which the volume has a reference, and
 // no other reference is left.
-func TestCrashSwitchCopy(t *testing.T) {
+func TestCrashSwitchCopy(t *testing.T) { bubble(t, testCrashSwitchCopy) }
+
+func testCrashSwitchCopy(t *testing.T) {
 	var steps []string
 	for i := -1; i < len(steps); i++ {
 		w, _ := twoCopies(t)
@@ -267,7 +279,9 @@ func TestCrashSwitchCopy(t *testing.T) {
 }
 
 // The start file still serves a startup of the broker after a switch.
-func TestSwitchKeepsStartFile(t *testing.T) {
+func TestSwitchKeepsStartFile(t *testing.T) { bubble(t, testSwitchKeepsStartFile) }
+
+func testSwitchKeepsStartFile(t *testing.T) {
 	all := replicas(t, 2, 1)
 	for _, w := range all {
 		w.brief = true
@@ -299,7 +313,7 @@ var sidecarFaults = map[string]func(x *indexed, key string){
 // keeps damaged bytes from being served, and serves good ones.
 func TestLocalIndexOutlivesSidecar(t *testing.T) {
 	for fault, apply := range sidecarFaults {
-		t.Run(fault, func(t *testing.T) {
+		runInBubble(t, fault, func(t *testing.T) {
 			x := newIndexed(t)
 			stem, err := x.v.key(x.segment("t-1", 0).Record, "")
 			x.do(err)
@@ -322,7 +336,7 @@ func TestLocalIndexOutlivesSidecar(t *testing.T) {
 // If both indexes are unusable, the segment is read without one once its digest is verified.
 func TestNoUsableIndex(t *testing.T) {
 	for fault, apply := range sidecarFaults {
-		t.Run(fault, func(t *testing.T) {
+		runInBubble(t, fault, func(t *testing.T) {
 			x := newIndexed(t)
 			key, err := x.v.key(x.segment("t-1", 0).Record, source.SideSuffix)
 			x.do(err)
@@ -339,7 +353,9 @@ func TestNoUsableIndex(t *testing.T) {
 }
 
 // Block checksums are rebuilt from the segment. A damaged segment is not downloaded for each read.
-func TestSumsAreRebuilt(t *testing.T) {
+func TestSumsAreRebuilt(t *testing.T) { bubble(t, testSumsAreRebuilt) }
+
+func testSumsAreRebuilt(t *testing.T) {
 	w := oddWorld(t, damages["several blocks"])
 	w.remote(0)
 	w.do(w.store.Delete(t.Context(), w.stem().Side()))

@@ -202,16 +202,18 @@ func TestCrash(t *testing.T) {
 // crashEverywhere runs an operation once to its end, and once to each of its steps.
 func crashEverywhere(t *testing.T, op operation, newWorld func(*testing.T) *world) {
 	var steps []string
-	w := newWorld(t)
-	op.prepare(w)
-	w.step = func(s string) { steps = append(steps, s) }
-	w.do(op.run(w))
-	check(t, w, op)
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t)
+		op.prepare(w)
+		w.step = func(s string) { steps = append(steps, s) }
+		w.do(op.run(w))
+		check(t, w, op)
+	})
 	if len(steps) == 0 {
 		t.Fatal("no steps")
 	}
 	for i := range steps {
-		t.Run(fmt.Sprintf("%d %s", i, steps[i]), func(t *testing.T) {
+		runInBubble(t, fmt.Sprintf("%d %s", i, steps[i]), func(t *testing.T) {
 			w := newWorld(t)
 			op.prepare(w)
 			w.crashAt(i, func() { _ = op.run(w) })

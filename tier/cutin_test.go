@@ -26,7 +26,7 @@ type cutIn struct {
 // raceWorld is a world of three segments with two files beside them that can
 // replace the first.
 func raceWorld(t *testing.T) *world {
-	w := newWorld(t, 3)
+	w := newRealTimeWorld(t, 3, "the actors block on mutexes, which stops the clock of a bubble")
 	for start, log := range w.logs {
 		setEpochs(log, 7)
 		w.write("t-0/"+name(start), log)

@@ -8,7 +8,9 @@ import (
 )
 
 // TestDeletionsAreLogged guards that the log says which segment the broker has deleted, and which object the store.
-func TestDeletionsAreLogged(t *testing.T) {
+func TestDeletionsAreLogged(t *testing.T) { bubble(t, testDeletionsAreLogged) }
+
+func testDeletionsAreLogged(t *testing.T) {
 	w := newWorld(t, 4)
 	var log bytes.Buffer
 	w.tune = func(o *Options) {

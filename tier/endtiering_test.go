@@ -25,7 +25,9 @@ func leaveTiering(w *world) error {
 }
 
 // An upload that is under way when tiering ends must not leave an object that nobody deletes.
-func TestEndTieringDuringUpload(t *testing.T) {
+func TestEndTieringDuringUpload(t *testing.T) { bubble(t, testEndTieringDuringUpload) }
+
+func testEndTieringDuringUpload(t *testing.T) {
 	w := newWorld(t, 3)
 	err := proveUpload(0, endTiering)(w)
 	if r := (*Refused)(nil); !errors.As(err, &r) || r.Reason != ReasonLeft {
@@ -38,7 +40,9 @@ func TestEndTieringDuringUpload(t *testing.T) {
 }
 
 // Tiering that could not be ended durably goes on, and can be ended by another try.
-func TestEndTieringFails(t *testing.T) {
+func TestEndTieringFails(t *testing.T) { bubble(t, testEndTieringFails) }
+
+func testEndTieringFails(t *testing.T) {
 	w := newWorld(t, 3)
 	hidden := filepath.Join(w.path, "t-0", source.PartitionFile)
 	w.do(os.Mkdir(hidden, 0o755))
@@ -54,7 +58,9 @@ func TestEndTieringFails(t *testing.T) {
 }
 
 // A partition that came while another version served the volume has left with its topic.
-func TestEndTieringLater(t *testing.T) {
+func TestEndTieringLater(t *testing.T) { bubble(t, testEndTieringLater) }
+
+func testEndTieringLater(t *testing.T) {
 	w := newWorld(t, 3)
 	w.do(endTiering(w))
 	w.close()
@@ -70,7 +76,9 @@ func TestEndTieringLater(t *testing.T) {
 }
 
 // Bringing a segment back takes an eviction back that waits for its last reader.
-func TestBringBackLeaving(t *testing.T) {
+func TestBringBackLeaving(t *testing.T) { bubble(t, testBringBackLeaving) }
+
+func testBringBackLeaving(t *testing.T) {
 	w := newWorld(t, 3)
 	leaving(w)
 	f := w.segment("t-0", w.starts[0]).File
@@ -83,7 +91,9 @@ func TestBringBackLeaving(t *testing.T) {
 }
 
 // Whoever wants a topic tiered again removes the hidden files of its partitions while nothing is mounted.
-func TestTieringAgain(t *testing.T) {
+func TestTieringAgain(t *testing.T) { bubble(t, testTieringAgain) }
+
+func testTieringAgain(t *testing.T) {
 	w := newWorld(t, 3)
 	remoteOnly(w)
 	w.do(leaveTiering(w))
@@ -95,7 +105,9 @@ func TestTieringAgain(t *testing.T) {
 }
 
 // A topic that was created while another version served the volume is not tiered either.
-func TestTieringOffForTheVolume(t *testing.T) {
+func TestTieringOffForTheVolume(t *testing.T) { bubble(t, testTieringOffForTheVolume) }
+
+func testTieringOffForTheVolume(t *testing.T) {
 	w := newWorld(t, 3)
 	w.do(source.SetTieringOff(w.v.StateDir()))
 	w.reopen()

@@ -6,7 +6,9 @@ import (
 )
 
 // A second evictor leaves alone what a first one is at work on: that may still be wanted back.
-func TestEvictionAtWork(t *testing.T) {
+func TestEvictionAtWork(t *testing.T) { bubble(t, testEvictionAtWork) }
+
+func testEvictionAtWork(t *testing.T) {
 	w := newWorld(t, 3)
 	w.do(w.upload("t-0", 0))
 	held := 0

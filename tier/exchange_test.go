@@ -23,7 +23,7 @@ func TestExchange(t *testing.T) {
 	}
 	for one, first := range states {
 		for other, second := range states {
-			t.Run(one+" and "+other, func(t *testing.T) {
+			runInBubble(t, one+" and "+other, func(t *testing.T) {
 				w := newWorld(t, 4)
 				a, b := w.starts[0], w.starts[1]
 				if one == "local" || one == "uploaded" { // what is evicted is the older one
@@ -69,7 +69,7 @@ func TestOtherThingsInASegmentsPlace(t *testing.T) {
 		"a directory and a segment":  exchangeWithDirectory,
 	} {
 		for _, state := range []string{"local", "uploaded", "remote"} {
-			t.Run(what+" "+state, func(t *testing.T) {
+			runInBubble(t, what+" "+state, func(t *testing.T) {
 				w := newWorld(t, 3)
 				if state != "local" {
 					w.do(w.upload("t-0", 0))
@@ -154,7 +154,9 @@ func exchangeWithDirectory(t *testing.T, w *world, d Dir, state string) {
 }
 
 // Two partitions change places, and keep their objects.
-func TestExchangeOfPartitions(t *testing.T) {
+func TestExchangeOfPartitions(t *testing.T) { bubble(t, testExchangeOfPartitions) }
+
+func testExchangeOfPartitions(t *testing.T) {
 	w := newWorld(t, 3)
 	w.mkdir("t-1")
 	next := uint64(1000)

@@ -11,7 +11,9 @@ import (
 
 // TestAlike: a reader of one partition is expected in the others at the oldest segment or at that of the same time, if it is remote, and
 // not again where nobody came.
-func TestAlike(t *testing.T) {
+func TestAlike(t *testing.T) { bubble(t, testAlike) }
+
+func testAlike(t *testing.T) {
 	w := newWorld(t, 3)
 	w.mkdir("t-1")
 	next := uint64(0)

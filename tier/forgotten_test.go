@@ -16,7 +16,9 @@ import (
 
 // A segment that stopped half way back is listed for the evictor, though all up to it
 // were remote when it last looked.
-func TestStoppedHalfWayBackIsListed(t *testing.T) {
+func TestStoppedHalfWayBackIsListed(t *testing.T) { bubble(t, testStoppedHalfWayBackIsListed) }
+
+func testStoppedHalfWayBackIsListed(t *testing.T) {
 	w := newWorld(t, 4)
 	for _, start := range w.starts[:3] {
 		w.remote(start)
@@ -46,7 +48,9 @@ func TestStoppedHalfWayBackIsListed(t *testing.T) {
 }
 
 // The registry keeps what explains a record that came while objects were deleted.
-func TestUploadEndsDuringARetirement(t *testing.T) {
+func TestUploadEndsDuringARetirement(t *testing.T) { bubble(t, testUploadEndsDuringARetirement) }
+
+func testUploadEndsDuringARetirement(t *testing.T) {
 	w := newWorld(t, 4)
 	root, d := w.dir("."), w.dir("t-0")
 	w.do(w.upload("t-0", w.starts[0]))
@@ -74,7 +78,9 @@ func TestUploadEndsDuringARetirement(t *testing.T) {
 }
 
 // Only the index tells of a hole, so only when that goes it is none.
-func TestHoleOutlivesOtherFiles(t *testing.T) {
+func TestHoleOutlivesOtherFiles(t *testing.T) { bubble(t, testHoleOutlivesOtherFiles) }
+
+func testHoleOutlivesOtherFiles(t *testing.T) {
 	w := newWorld(t, 3)
 	other := segment.Stem(w.starts[0]) + ".timeindex"
 	w.write("t-0/"+other, []byte("x"))
@@ -92,7 +98,9 @@ func TestHoleOutlivesOtherFiles(t *testing.T) {
 }
 
 // A segment that an operator keeps elsewhere is no hole.
-func TestLinkedSegmentIsNoHole(t *testing.T) {
+func TestLinkedSegmentIsNoHole(t *testing.T) { bubble(t, testLinkedSegmentIsNoHole) }
+
+func testLinkedSegmentIsNoHole(t *testing.T) {
 	w := newWorld(t, 3)
 	w.close()
 	path := filepath.Join(w.path, "t-0", name(w.starts[0]))
@@ -108,7 +116,9 @@ func TestLinkedSegmentIsNoHole(t *testing.T) {
 }
 
 // A segment that goes while a directory is read is no hole for the next look.
-func TestSegmentGoesDuringALook(t *testing.T) {
+func TestSegmentGoesDuringALook(t *testing.T) { bubble(t, testSegmentGoesDuringALook) }
+
+func testSegmentGoesDuringALook(t *testing.T) {
 	w := newWorld(t, 4)
 	p := w.partition("t-0")
 	before, err := p.countingNames()
@@ -122,7 +132,9 @@ func TestSegmentGoesDuringALook(t *testing.T) {
 
 // That an earlier upload of a segment came to nothing does not tell where the segment
 // is: the record of the later one is still beside the index.
-func TestHoleAfterAnUploadThatFailed(t *testing.T) {
+func TestHoleAfterAnUploadThatFailed(t *testing.T) { bubble(t, testHoleAfterAnUploadThatFailed) }
+
+func testHoleAfterAnUploadThatFailed(t *testing.T) {
 	w := newWorld(t, 3)
 	u, err := w.v.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[0]))
 	w.do(err)

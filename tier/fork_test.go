@@ -83,7 +83,7 @@ func TestFork(t *testing.T) {
 	for _, group := range []string{"", "c"} {
 		var steps []string
 		for i := -1; i < len(steps); i++ {
-			t.Run(fmt.Sprint(group, i), func(t *testing.T) {
+			runInBubble(t, fmt.Sprint(group, i), func(t *testing.T) {
 				original, fork := staging(t, group)
 				before := original.keysBelow("p")
 				take := func() {
@@ -116,7 +116,9 @@ func TestFork(t *testing.T) {
 
 // A fork's reference keeps a shared object that the original deletes. The fork then removes only
 // its reference, even though that is the last one.
-func TestForkKeepsSharedObject(t *testing.T) {
+func TestForkKeepsSharedObject(t *testing.T) { bubble(t, testForkKeepsSharedObject) }
+
+func testForkKeepsSharedObject(t *testing.T) {
 	original, fork := staging(t, "c")
 	fork.do(forkAndRenew(fork))
 	original.empty("t-0")
@@ -131,7 +133,9 @@ func TestForkKeepsSharedObject(t *testing.T) {
 }
 
 // A fork evicts a segment only against an object of its own, if it had the segment's bytes.
-func TestForkUploadsLocalSegmentsAgain(t *testing.T) {
+func TestForkUploadsLocalSegmentsAgain(t *testing.T) { bubble(t, testForkUploadsLocalSegmentsAgain) }
+
+func testForkUploadsLocalSegmentsAgain(t *testing.T) {
 	fork := production(t, "").copyDisk()
 	fork.mountAt("s3://b", "staging")
 	fork.do(fork.v.TakeOwnership(t.Context(), false))
@@ -139,7 +143,9 @@ func TestForkUploadsLocalSegmentsAgain(t *testing.T) {
 }
 
 // A fork that is decommissioned leaves nothing of its own, and all of the original.
-func TestForkWithdraws(t *testing.T) {
+func TestForkWithdraws(t *testing.T) { bubble(t, testForkWithdraws) }
+
+func testForkWithdraws(t *testing.T) {
 	original, fork := staging(t, "c")
 	_, err := original.v.Announce(t.Context())
 	original.do(err)
@@ -152,7 +158,9 @@ func TestForkWithdraws(t *testing.T) {
 }
 
 // A registration that has lost its flag, as in a backup, still does not let a fork delete.
-func TestForkWithoutApart(t *testing.T) {
+func TestForkWithoutApart(t *testing.T) { bubble(t, testForkWithoutApart) }
+
+func testForkWithoutApart(t *testing.T) {
 	original, fork := staging(t, "")
 	before := original.keysBelow("p")
 	fork.do(forkAndRenew(fork))
@@ -163,7 +171,9 @@ func TestForkWithoutApart(t *testing.T) {
 }
 
 // The start file still serves a startup of the broker once the segment has the fork's incarnation.
-func TestForkKeepsStartFile(t *testing.T) {
+func TestForkKeepsStartFile(t *testing.T) { bubble(t, testForkKeepsStartFile) }
+
+func testForkKeepsStartFile(t *testing.T) {
 	w := replicas(t, 1, 1)[0]
 	w.brief = true
 	iggyRemote(w)
@@ -181,6 +191,10 @@ func TestForkKeepsStartFile(t *testing.T) {
 // A forgotten store.take_ownership and a mistyped bucket do not fork a volume, although it has no
 // evicted segment that the other bucket would lack.
 func TestSettingDoesNotForkInAnotherBucket(t *testing.T) {
+	bubble(t, testSettingDoesNotForkInAnotherBucket)
+}
+
+func testSettingDoesNotForkInAnotherBucket(t *testing.T) {
 	w := newWorld(t, 4)
 	w.mountAt("s3://b", "p")
 	claimed(w)

@@ -7,7 +7,9 @@ import (
 
 // An identity that was written anew from the names in the store is one that the first release refuses, as the lost one
 // was, if records say so; and what such segments have in the store goes with them.
-func TestFormComesBack(t *testing.T) {
+func TestFormComesBack(t *testing.T) { bubble(t, testFormComesBack) }
+
+func testFormComesBack(t *testing.T) {
 	w := oddWorld(t, damages["torn"])
 	w.remote(0)
 	id := w.v.Identity()

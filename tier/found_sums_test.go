@@ -7,7 +7,9 @@ import (
 )
 
 // Without its sums in the store no local copy goes: the segment could not be read.
-func TestOddSegmentWithoutItsSums(t *testing.T) {
+func TestOddSegmentWithoutItsSums(t *testing.T) { bubble(t, testOddSegmentWithoutItsSums) }
+
+func testOddSegmentWithoutItsSums(t *testing.T) {
 	w := oddWorld(t, damages["torn"])
 	w.do(w.upload("t-0", 0))
 	key, err := w.v.key(w.segment("t-0", 0).Record, source.SideSuffix)

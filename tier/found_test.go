@@ -13,7 +13,9 @@ import (
 
 // An eviction asks the store before it reads a pair that was found at boot, for a few
 // seconds at most, and the others not soon again when the store is away.
-func TestEvictionAsksTheStoreFirst(t *testing.T) {
+func TestEvictionAsksTheStoreFirst(t *testing.T) { bubble(t, testEvictionAsksTheStoreFirst) }
+
+func testEvictionAsksTheStoreFirst(t *testing.T) {
 	w := newWorld(t, 4)
 	for _, start := range w.starts[:2] {
 		w.do(w.upload("t-0", start))
@@ -51,7 +53,9 @@ func TestEvictionAsksTheStoreFirst(t *testing.T) {
 }
 
 // The bytes of a found pair are read once.
-func TestFoundPairIsReadOnce(t *testing.T) {
+func TestFoundPairIsReadOnce(t *testing.T) { bubble(t, testFoundPairIsReadOnce) }
+
+func testFoundPairIsReadOnce(t *testing.T) {
 	w := newWorld(t, 3)
 	w.do(w.upload("t-0", 0))
 	w.reopen()
@@ -62,7 +66,9 @@ func TestFoundPairIsReadOnce(t *testing.T) {
 }
 
 // An eviction costs one request, and one that is refused for another reason none.
-func TestEvictionAsksOnce(t *testing.T) {
+func TestEvictionAsksOnce(t *testing.T) { bubble(t, testEvictionAsksOnce) }
+
+func testEvictionAsksOnce(t *testing.T) {
 	w := newWorld(t, 3)
 	w.do(w.upload("t-0", 0))
 	w.do(w.link(first(w), "backup"))
@@ -101,7 +107,7 @@ func TestEvictionKeepsTheLastCopy(t *testing.T) {
 		},
 	} {
 		for how, lose := range lost {
-			t.Run(what+", "+how, func(t *testing.T) {
+			runInBubble(t, what+", "+how, func(t *testing.T) {
 				w := newWorld(t, 3)
 				claimed(w)
 				prepare(w)
@@ -123,7 +129,9 @@ func TestEvictionKeepsTheLastCopy(t *testing.T) {
 }
 
 // An object of which the store says nothing, by its permissions or because it cannot, keeps its own partition local and no other.
-func TestEvictionOfOneObjectFails(t *testing.T) {
+func TestEvictionOfOneObjectFails(t *testing.T) { bubble(t, testEvictionOfOneObjectFails) }
+
+func testEvictionOfOneObjectFails(t *testing.T) {
 	w := newWorld(t, 3)
 	w.mkdir("t-1")
 	next := uint64(0)
@@ -155,7 +163,9 @@ func TestEvictionOfOneObjectFails(t *testing.T) {
 }
 
 // An eviction asks although the store wants fewer requests and long uploads take all places.
-func TestEvictionAsksBesideUploads(t *testing.T) {
+func TestEvictionAsksBesideUploads(t *testing.T) { bubble(t, testEvictionAsksBesideUploads) }
+
+func testEvictionAsksBesideUploads(t *testing.T) {
 	w := newWorld(t, 3)
 	gate := new(objstore.Gate)
 	w.tune = func(o *Options) { o.Store = objstore.WithGate(w.store, gate, objstore.Ordinary) }

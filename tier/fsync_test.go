@@ -40,7 +40,7 @@ func TestFailedFsyncIsNotTriedAgain(t *testing.T) {
 func fsyncChild(t *testing.T, dir string) {
 	runtime.LockOSThread() // strace counts by thread
 	defer runtime.UnlockOSThread()
-	w := newWorld(t, 3)
+	w := newRealTimeWorld(t, 3, "the test is a child process of strace, bound to one thread")
 	w.close()
 	w.do(os.Rename(w.path, dir)) // the trace knows it by this name
 	w.path = dir

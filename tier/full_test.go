@@ -38,7 +38,7 @@ func newFullWorldOf(t *testing.T, batches, remote, uploaded, local int) *fullWor
 // newFullWorldOn has them on the disk that is mounted at path.
 func newFullWorldOn(t *testing.T, path string, batches, remote, uploaded, local int) *fullWorld {
 	t.Helper()
-	w := &fullWorld{world: newWorld(t, 0)}
+	w := &fullWorld{world: newRealTimeWorld(t, 0, needsUnmount)}
 	w.close()
 	w.path = path
 	t.Cleanup(w.close) // before the disk goes

@@ -14,7 +14,9 @@ import (
 
 // A partition whose hidden file cannot be read is seen, served and left alone, until
 // the file is put back.
-func TestHiddenFileCannotBeRead(t *testing.T) {
+func TestHiddenFileCannotBeRead(t *testing.T) { bubble(t, testHiddenFileCannotBeRead) }
+
+func testHiddenFileCannotBeRead(t *testing.T) {
 	logged := &bytes.Buffer{}
 	w := newWorld(t, 5)
 	w.remote(w.starts[0])
@@ -78,7 +80,7 @@ func TestHiddenFileOfADamagedPartition(t *testing.T) {
 		},
 		"nothing": func(*world) {},
 	} {
-		t.Run(what, func(t *testing.T) {
+		runInBubble(t, what, func(t *testing.T) {
 			w := newWorld(t, 4)
 			w.remote(w.starts[0])
 			w.do(w.upload("t-0", w.starts[1]))

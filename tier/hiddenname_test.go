@@ -8,6 +8,10 @@ import (
 
 // What version 1 does not see is not tiered: after a downgrade and an upgrade its remote segments would be of nobody.
 func TestPartitionsThatVersion1DoesNotSee(t *testing.T) {
+	bubble(t, testPartitionsThatVersion1DoesNotSee)
+}
+
+func testPartitionsThatVersion1DoesNotSee(t *testing.T) {
 	w := newWorld(t, 0)
 	for _, dir := range []string{".tierfs-orders-0", "orders-0"} {
 		w.mkdir(dir)

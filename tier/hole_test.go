@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/source"
@@ -80,7 +79,7 @@ func TestHoleFoundAtBoot(t *testing.T) {
 		"the segment is put back through the mount": func(w *world) { w.do(w.create("t-0", name(w.starts[0]))) },
 		"the topic is deleted":                      func(w *world) { w.do(w.v.Rename(w.dir("."), "t-0", w.dir("."), "t-0.abc-delete", 0)) },
 	} {
-		t.Run(what, func(t *testing.T) {
+		runInBubble(t, what, func(t *testing.T) {
 			w, logged := holeWorld(t)
 			if got := w.partition("t-0").Holes(); !slices.Equal(got, w.starts[:1]) {
 				t.Fatalf("holes %v", got)
@@ -98,7 +97,7 @@ func TestHoleFoundAtBoot(t *testing.T) {
 			w.wantGoesOn()
 		})
 	}
-	t.Run("the segment is put back before the next start", func(t *testing.T) {
+	runInBubble(t, "the segment is put back before the next start", func(t *testing.T) {
 		w, _ := holeWorld(t)
 		w.wantHeldBack()
 		w.close()
@@ -137,7 +136,9 @@ func (w *world) create(dir, name string) error {
 }
 
 // All segments of a partition are gone: nothing but the indexes says that it was one.
-func TestHolesOnly(t *testing.T) {
+func TestHolesOnly(t *testing.T) { bubble(t, testHolesOnly) }
+
+func testHolesOnly(t *testing.T) {
 	w := newWorld(t, 3)
 	w.do(w.upload("t-0", w.starts[0]))
 	w.do(w.v.Unlink(w.dir("t-0"), name(w.starts[0])))
@@ -163,11 +164,9 @@ func TestHolesOnly(t *testing.T) {
 
 // A segment that goes behind the volume's back is seen before anything is deleted,
 // but reported only if it stays away.
-func TestHoleAtRunTime(t *testing.T) {
-	synctest.Test(t, holeAtRunTime) // the clock stands still, so no hole gets old by itself
-}
+func TestHoleAtRunTime(t *testing.T) { bubble(t, testHoleAtRunTime) }
 
-func holeAtRunTime(t *testing.T) {
+func testHoleAtRunTime(t *testing.T) {
 	logged := &bytes.Buffer{}
 	w := newWorld(t, 4)
 	w.tune = func(o *Options) { o.Log = slog.New(slog.NewTextHandler(logged, nil)) }
@@ -194,7 +193,9 @@ func holeAtRunTime(t *testing.T) {
 }
 
 // A hole in a partition whose incarnation cannot be read holds back everything.
-func TestHoleOfAnUnknownPartition(t *testing.T) {
+func TestHoleOfAnUnknownPartition(t *testing.T) { bubble(t, testHoleOfAnUnknownPartition) }
+
+func testHoleOfAnUnknownPartition(t *testing.T) {
 	w, _ := holeWorld(t)
 	w.close()
 	w.write("t-0/"+source.PartitionFile, []byte("{"))
@@ -206,7 +207,9 @@ func TestHoleOfAnUnknownPartition(t *testing.T) {
 }
 
 // What the broker deletes through the volume is no hole, whatever it leaves beside.
-func TestBrokerLeavesAnIndex(t *testing.T) {
+func TestBrokerLeavesAnIndex(t *testing.T) { bubble(t, testBrokerLeavesAnIndex) }
+
+func testBrokerLeavesAnIndex(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		w := newWorld(t, 3)
 		w.do(w.upload("t-0", w.starts[0]))
@@ -243,14 +246,14 @@ func TestRecordOfALostSegment(t *testing.T) {
 		}
 		return w
 	}
-	t.Run("it is put back", func(t *testing.T) {
+	runInBubble(t, "it is put back", func(t *testing.T) {
 		w := lost(t)
 		w.write("t-0/"+name(w.starts[0]), w.logs[w.starts[0]])
 		w.reopen()
 		w.do(w.evict("t-0", w.starts[0]))
 		w.wantContent(w.dir("t-0"), name(w.starts[0]), w.logs[w.starts[0]])
 	})
-	t.Run("its record takes its place", func(t *testing.T) {
+	runInBubble(t, "its record takes its place", func(t *testing.T) {
 		w := lost(t)
 		n := name(w.starts[0])
 		w.do(os.Rename(filepath.Join(w.path, "t-0", source.UploadedName(n)), filepath.Join(w.path, "t-0", source.RemoteName(n))))
@@ -260,7 +263,7 @@ func TestRecordOfALostSegment(t *testing.T) {
 			t.Errorf("holes %v", got)
 		}
 	})
-	t.Run("another is written in its place", func(t *testing.T) {
+	runInBubble(t, "another is written in its place", func(t *testing.T) {
 		w := lost(t)
 		w.do(w.create("t-0", name(w.starts[0])))
 		w.do(w.mutate(w.dir("t-0"), name(w.starts[0]), Mutation{Kind: Write}, overwrite(0, w.logs[w.starts[0]])))
@@ -271,7 +274,7 @@ func TestRecordOfALostSegment(t *testing.T) {
 			t.Errorf("the store has %v, named are %v", got, want)
 		}
 	})
-	t.Run("the index goes too", func(t *testing.T) {
+	runInBubble(t, "the index goes too", func(t *testing.T) {
 		w := lost(t)
 		w.do(w.v.Unlink(w.dir("t-0"), segment.Stem(w.starts[0])+".index"))
 		w.retireAll()

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/segment"
@@ -71,7 +71,7 @@ func shifted(index []byte) []byte {
 // Cold reads use the local index, and succeed also if it is wrong or gone; a bad object
 // is not retried for ever.
 func TestIndexBesideASegment(t *testing.T) {
-	t.Run("is used", func(t *testing.T) {
+	runInBubble(t, "is used", func(t *testing.T) {
 		x := newIndexed(t)
 		x.store.SetHook(func(_ context.Context, op, key string) error {
 			if op == "get" && strings.HasSuffix(key, source.SideSuffix) {
@@ -83,7 +83,7 @@ func TestIndexBesideASegment(t *testing.T) {
 			t.Errorf("%d GETs, %v", gets, err)
 		}
 	})
-	t.Run("of another size", func(t *testing.T) {
+	runInBubble(t, "of another size", func(t *testing.T) {
 		x := newIndexed(t)
 		x.beside(shifted(x.index)[:len(x.index)-8])
 		if _, err := x.read(); err != nil {
@@ -93,7 +93,7 @@ func TestIndexBesideASegment(t *testing.T) {
 			t.Error("it was used until the object looked bad")
 		}
 	})
-	t.Run("with wrong positions", func(t *testing.T) {
+	runInBubble(t, "with wrong positions", func(t *testing.T) {
 		x := newIndexed(t)
 		x.beside(shifted(x.index))
 		for range 2 {
@@ -105,7 +105,7 @@ func TestIndexBesideASegment(t *testing.T) {
 			t.Error("it was never used")
 		}
 	})
-	t.Run("that is gone", func(t *testing.T) {
+	runInBubble(t, "that is gone", func(t *testing.T) {
 		x := newIndexed(t)
 		x.do(os.Remove(filepath.Join(x.path, "t-1", segment.Stem(0)+".index")))
 		dir := t.TempDir()
@@ -121,13 +121,9 @@ func TestIndexBesideASegment(t *testing.T) {
 		if _, err := x.read(); err != nil || indexes != 1 {
 			t.Fatalf("%d GETs of the index object, %v", indexes, err)
 		}
-		var logs []string
-		for len(logs) == 0 || x.v.opt.Cache.Stats().Chunks < 2 { // what is not on the disk by then is lost
-			var err error
-			logs, err = filepath.Glob(filepath.Join(dir, "chunks", "*"+source.LogSuffix))
-			x.do(err)
-			time.Sleep(time.Millisecond)
-		}
+		synctest.Wait() // closing the cache discards the chunks that are not written yet
+		logs, err := filepath.Glob(filepath.Join(dir, "chunks", "*"+source.LogSuffix))
+		x.do(err)
 		x.do(x.v.opt.Cache.Close())
 		for _, chunks := range logs {
 			x.do(os.RemoveAll(chunks))
@@ -138,7 +134,7 @@ func TestIndexBesideASegment(t *testing.T) {
 			t.Errorf("after a restart without the chunks of %v: %d GETs, %d of the index object, %v", logs, gets, indexes, err)
 		}
 	})
-	t.Run("of an object that is bad", func(t *testing.T) {
+	runInBubble(t, "of an object that is bad", func(t *testing.T) {
 		x := newIndexed(t)
 		for _, key := range x.store.Keys() {
 			if strings.Contains(key, "/t-1/") && strings.HasSuffix(key, source.LogSuffix) {

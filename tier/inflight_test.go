@@ -17,7 +17,9 @@ import (
 )
 
 // An eviction that failed after its rename is finished by the next one.
-func TestEvictGoesOnAfterAFailure(t *testing.T) {
+func TestEvictGoesOnAfterAFailure(t *testing.T) { bubble(t, testEvictGoesOnAfterAFailure) }
+
+func testEvictGoesOnAfterAFailure(t *testing.T) {
 	w := newWorld(t, 2)
 	w.do(w.upload("t-0", 0))
 	w.crashIn("evict:dirsync", func() { _ = w.evict("t-0", 0) })
@@ -28,7 +30,9 @@ func TestEvictGoesOnAfterAFailure(t *testing.T) {
 }
 
 // A mutation whose bytes are still to come may fall on either side of a look.
-func TestNoLookDuringAMutation(t *testing.T) {
+func TestNoLookDuringAMutation(t *testing.T) { bubble(t, testNoLookDuringAMutation) }
+
+func testNoLookDuringAMutation(t *testing.T) {
 	w := newWorld(t, 2)
 	s := w.segment("t-0", 0)
 	before, err := s.File.Usage()
@@ -53,7 +57,9 @@ func TestNoLookDuringAMutation(t *testing.T) {
 
 // An eviction was taken back, but the fsync behind the rename failed: going on
 // with the eviction must not empty a file that has its own name.
-func TestEvictionTakenBackHalfWay(t *testing.T) {
+func TestEvictionTakenBackHalfWay(t *testing.T) { bubble(t, testEvictionTakenBackHalfWay) }
+
+func testEvictionTakenBackHalfWay(t *testing.T) {
 	w := newWorld(t, 3)
 	start := w.starts[0]
 	d := w.dir("t-0")
@@ -77,7 +83,9 @@ func TestEvictionTakenBackHalfWay(t *testing.T) {
 }
 
 // Whatever the catalog believes: what has the broker's own name is not emptied.
-func TestOwnNameIsNeverEmptied(t *testing.T) {
+func TestOwnNameIsNeverEmptied(t *testing.T) { bubble(t, testOwnNameIsNeverEmptied) }
+
+func testOwnNameIsNeverEmptied(t *testing.T) {
 	w := newWorld(t, 2)
 	w.do(w.upload("t-0", 0))
 	w.crashIn("evict:empty", func() { _ = w.evict("t-0", 0) })
@@ -93,7 +101,9 @@ func TestOwnNameIsNeverEmptied(t *testing.T) {
 
 // The record became a tombstone, but the fsync behind the rename failed: the next
 // try finds it done.
-func TestTombstoneThatIsThereAlready(t *testing.T) {
+func TestTombstoneThatIsThereAlready(t *testing.T) { bubble(t, testTombstoneThatIsThereAlready) }
+
+func testTombstoneThatIsThereAlready(t *testing.T) {
 	w := newWorld(t, 3)
 	start := w.starts[0]
 	d := w.dir("t-0")
@@ -107,6 +117,10 @@ func TestTombstoneThatIsThereAlready(t *testing.T) {
 // A segment that is renamed over an uploaded one during its rehydration keeps its own
 // bytes and can be written.
 func TestRenameOfAFillingSegmentOverAnUploadedOne(t *testing.T) {
+	bubble(t, testRenameOfAFillingSegmentOverAnUploadedOne)
+}
+
+func testRenameOfAFillingSegmentOverAnUploadedOne(t *testing.T) {
 	w := newWorld(t, 4)
 	d := w.dir("t-0")
 	a, b := w.starts[0], w.starts[1]
@@ -125,7 +139,9 @@ func TestRenameOfAFillingSegmentOverAnUploadedOne(t *testing.T) {
 }
 
 // A rename that fails behind the removal of its target leaves no ghost of it.
-func TestRenameFailsBehindItsTarget(t *testing.T) {
+func TestRenameFailsBehindItsTarget(t *testing.T) { bubble(t, testRenameFailsBehindItsTarget) }
+
+func testRenameFailsBehindItsTarget(t *testing.T) {
 	w := newWorld(t, 4)
 	d := w.dir("t-0")
 	a, b := w.starts[0], w.starts[1]
@@ -148,7 +164,9 @@ func TestRenameFailsBehindItsTarget(t *testing.T) {
 
 // While an eviction waits for a reader, the broker cuts off the segments behind:
 // the one that is to go has become the active one.
-func TestEvictionOfWhatBecameActive(t *testing.T) {
+func TestEvictionOfWhatBecameActive(t *testing.T) { bubble(t, testEvictionOfWhatBecameActive) }
+
+func testEvictionOfWhatBecameActive(t *testing.T) {
 	w := newWorld(t, 2)
 	start := w.starts[0]
 	w.do(w.upload("t-0", start))
@@ -168,7 +186,9 @@ func TestEvictionOfWhatBecameActive(t *testing.T) {
 }
 
 // A truncation to 0 needs no bytes: it ends a rehydration that waits for the store.
-func TestTruncationEndsARehydration(t *testing.T) {
+func TestTruncationEndsARehydration(t *testing.T) { bubble(t, testTruncationEndsARehydration) }
+
+func testTruncationEndsARehydration(t *testing.T) {
 	w := newWorld(t, 3)
 	start := w.starts[0]
 	d := w.dir("t-0")
@@ -209,7 +229,9 @@ func TestTruncationEndsARehydration(t *testing.T) {
 
 // A disk that fails while a segment is emptied leaves it with neither bytes nor a
 // marker; the next pass finishes that.
-func TestHalfEmptiedIsFinished(t *testing.T) {
+func TestHalfEmptiedIsFinished(t *testing.T) { bubble(t, testHalfEmptiedIsFinished) }
+
+func testHalfEmptiedIsFinished(t *testing.T) {
 	w := newWorld(t, 3)
 	start := w.starts[0]
 	w.remote(start)
@@ -236,7 +258,9 @@ func TestHalfEmptiedIsFinished(t *testing.T) {
 }
 
 // A segment that is shorter than a marker comes back as long as it was.
-func TestRehydrateAShortSegment(t *testing.T) {
+func TestRehydrateAShortSegment(t *testing.T) { bubble(t, testRehydrateAShortSegment) }
+
+func testRehydrateAShortSegment(t *testing.T) {
 	w := newWorld(t, 2)
 	log, _, _ := segmenttest.Kafka(0, 1, 1, 1)
 	if len(log) >= marker.Size {
@@ -262,7 +286,7 @@ func TestErrorsOfHiddenFiles(t *testing.T) {
 			return w.v.Rename(d, "swap", d, name(0), 0)
 		},
 	} {
-		t.Run(what, func(t *testing.T) {
+		runInBubble(t, what, func(t *testing.T) {
 			w := newWorld(t, 2)
 			w.do(w.upload("t-0", 0))
 			w.do(os.Remove(filepath.Join(w.path, "t-0", source.UploadedName(name(0)))))
@@ -275,7 +299,9 @@ func TestErrorsOfHiddenFiles(t *testing.T) {
 }
 
 // A directory goes although an upload writes tierfs' own file into it just then.
-func TestRmdirDuringTheFirstUpload(t *testing.T) {
+func TestRmdirDuringTheFirstUpload(t *testing.T) { bubble(t, testRmdirDuringTheFirstUpload) }
+
+func testRmdirDuringTheFirstUpload(t *testing.T) {
 	w := newWorld(t, 1)
 	w.empty("t-0")
 	w.write("t-0/.tierfs-partition", []byte("{}"))
@@ -291,7 +317,9 @@ func TestRmdirDuringTheFirstUpload(t *testing.T) {
 
 // An upload whose record cannot be written leaves a tombstone, and a segment that
 // can be uploaded later.
-func TestCommitFails(t *testing.T) {
+func TestCommitFails(t *testing.T) { bubble(t, testCommitFails) }
+
+func testCommitFails(t *testing.T) {
 	w := newWorld(t, 2)
 	w.step = func(s string) {
 		if s == "upload:record" { // earlier it would not be put at all

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"testing"
-	"testing/synctest"
 
 	"golang.org/x/sys/unix"
 
@@ -47,7 +46,9 @@ func uploadedAndOpen(w *world) {
 }
 
 // What the kernel took just before an eviction comes while the bytes are there, and the segment stays.
-func TestWriteJustBeforeEviction(t *testing.T) {
+func TestWriteJustBeforeEviction(t *testing.T) { bubble(t, testWriteJustBeforeEviction) }
+
+func testWriteJustBeforeEviction(t *testing.T) {
 	w := newWorld(t, 3)
 	var told []handle.Handle
 	o := heldOpen(w, func(o *opened) error {
@@ -73,11 +74,9 @@ func TestWriteJustBeforeEviction(t *testing.T) {
 }
 
 // An eviction that does not learn what the kernel holds is undone, and is not begun again at once.
-func TestEvictionWithoutFlush(t *testing.T) {
-	synctest.Test(t, evictionWithoutFlush) // the clock stands still, so no pause ends by itself
-}
+func TestEvictionWithoutFlush(t *testing.T) { bubble(t, testEvictionWithoutFlush) }
 
-func evictionWithoutFlush(t *testing.T) {
+func testEvictionWithoutFlush(t *testing.T) {
 	w := newWorld(t, 3)
 	fail := errors.New("no answer")
 	asked := 0
@@ -103,7 +102,9 @@ func evictionWithoutFlush(t *testing.T) {
 
 // A daemon that was killed in an eviction leaves a segment half way, and the kernel with what it holds of it. That comes before
 // the successor ends the eviction.
-func TestWriteBeforeKilledEviction(t *testing.T) {
+func TestWriteBeforeKilledEviction(t *testing.T) { bubble(t, testWriteBeforeKilledEviction) }
+
+func testWriteBeforeKilledEviction(t *testing.T) {
 	w := newWorld(t, 3)
 	uploadedAndOpen(w)
 	w.crashIn("evict:flush", func() { _ = evictFirst(w) })

@@ -58,7 +58,9 @@ func (w *world) native(mode os.FileMode) {
 
 // A source with no evicted segment goes back to its broker at an unmount, and the next mount knows its uploads,
 // also if the broker has changed a segment meanwhile.
-func TestLeaveUploads(t *testing.T) {
+func TestLeaveUploads(t *testing.T) { bubble(t, testLeaveUploads) }
+
+func testLeaveUploads(t *testing.T) {
 	w := newWorld(t, 4)
 	w.do(os.Chmod(w.path, 0o750))
 	w.do(w.upload("t-0", w.starts[0]))
@@ -108,7 +110,9 @@ func TestLeaveUploads(t *testing.T) {
 }
 
 // Where nothing was uploaded, nothing stays.
-func TestLeaveNothing(t *testing.T) {
+func TestLeaveNothing(t *testing.T) { bubble(t, testLeaveNothing) }
+
+func testLeaveNothing(t *testing.T) {
 	w := newWorld(t, 2)
 	w.do(os.Chown(w.path, 1234, 1234))
 	w.do(w.v.Close())
@@ -128,7 +132,9 @@ func TestLeaveNothing(t *testing.T) {
 }
 
 // Whoever removes .tierfs to start the broker finds a copy beside it, and the message says how it comes back.
-func TestSavedState(t *testing.T) {
+func TestSavedState(t *testing.T) { bubble(t, testSavedState) }
+
+func testSavedState(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(w.starts[0])
 	instance := w.v.Identity().Instance
@@ -164,7 +170,9 @@ func (w *world) shell(command string) {
 }
 
 // What the owner of a source does with it while its broker runs without tierfs holds at the next mount, too.
-func TestOwnerChangedWhileParked(t *testing.T) {
+func TestOwnerChangedWhileParked(t *testing.T) { bubble(t, testOwnerChangedWhileParked) }
+
+func testOwnerChangedWhileParked(t *testing.T) {
 	w := newWorld(t, 3)
 	w.do(os.Chown(w.path, 1234, 1234))
 	w.do(w.upload("t-0", w.starts[0]))
@@ -181,7 +189,7 @@ func TestOwnerChangedWhileParked(t *testing.T) {
 
 // An unmount that ends while it removes .tierfs leaves the owner's attributes on the source.
 func TestLeaveNothingHalfWay(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newRealTimeWorld(t, 1, needsUnmount)
 	w.do(os.Chown(w.path, 1234, 1234))
 	w.closed()
 	w.mkdir(".tierfs/held")
@@ -200,7 +208,9 @@ func TestLeaveNothingHalfWay(t *testing.T) {
 }
 
 // The copy in the guard is older than a change of the identity's form, and brings that back all the same.
-func TestSavedStateOfEarlierForm(t *testing.T) {
+func TestSavedStateOfEarlierForm(t *testing.T) { bubble(t, testSavedStateOfEarlierForm) }
+
+func testSavedStateOfEarlierForm(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(w.starts[0])
 	instance := w.v.Identity().Instance

@@ -16,7 +16,9 @@ func name(start uint64) string { return segment.Stem(start) + ".log" }
 
 // Upload and eviction free a segment's blocks and keep its bytes and attributes, also
 // over a restart; steps out of order are refused.
-func TestUploadAndEvict(t *testing.T) {
+func TestUploadAndEvict(t *testing.T) { bubble(t, testUploadAndEvict) }
+
+func testUploadAndEvict(t *testing.T) {
 	w := newWorld(t, 4)
 	d := w.dir("t-0")
 	start := w.starts[0]
@@ -56,7 +58,7 @@ func TestUploadAndEvict(t *testing.T) {
 // A segment stays local if either of Kafka's checkpoints is too low or missing.
 func TestEvictionBounds(t *testing.T) {
 	for _, file := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
-		t.Run(file, func(t *testing.T) {
+		runInBubble(t, file, func(t *testing.T) {
 			w := newWorld(t, 3)
 			w.do(w.upload("t-0", w.starts[0]))
 			w.write(file, []byte("0\n1\nt 0 3\n"))
@@ -74,7 +76,9 @@ func TestEvictionBounds(t *testing.T) {
 
 // A write into an uploaded segment gives its object a tombstone, and the next upload uses
 // a new key.
-func TestWriteForgetsTheObject(t *testing.T) {
+func TestWriteForgetsTheObject(t *testing.T) { bubble(t, testWriteForgetsTheObject) }
+
+func testWriteForgetsTheObject(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
 	start := w.starts[0]
@@ -99,7 +103,9 @@ func TestWriteForgetsTheObject(t *testing.T) {
 
 // Commit refuses a segment that was written during its upload, and turns the intent into
 // a tombstone.
-func TestChangeDuringUpload(t *testing.T) {
+func TestChangeDuringUpload(t *testing.T) { bubble(t, testChangeDuringUpload) }
+
+func testChangeDuringUpload(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
 	start := w.starts[0]
@@ -116,7 +122,9 @@ func TestChangeDuringUpload(t *testing.T) {
 
 // A write into a remote segment makes it local with all its other bytes, and its object
 // is deleted.
-func TestWriteIntoRemote(t *testing.T) {
+func TestWriteIntoRemote(t *testing.T) { bubble(t, testWriteIntoRemote) }
+
+func testWriteIntoRemote(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
 	start := w.starts[0]
@@ -136,7 +144,9 @@ func TestWriteIntoRemote(t *testing.T) {
 
 // Truncating a remote segment makes it local and gives up its object; to size 0 it needs
 // no GET.
-func TestTruncateRemote(t *testing.T) {
+func TestTruncateRemote(t *testing.T) { bubble(t, testTruncateRemote) }
+
+func testTruncateRemote(t *testing.T) {
 	for _, size := range []int64{0, 100} {
 		w := newWorld(t, 3)
 		d := w.dir("t-0")
@@ -158,7 +168,9 @@ func TestTruncateRemote(t *testing.T) {
 
 // A segment is not uploaded while its index has unsynced writes, and the sync wakes the
 // watchers.
-func TestDirtySideFileWaits(t *testing.T) {
+func TestDirtySideFileWaits(t *testing.T) { bubble(t, testDirtySideFileWaits) }
+
+func testDirtySideFileWaits(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
 	index := segment.Stem(w.starts[0]) + ".index"
@@ -181,7 +193,9 @@ func TestDirtySideFileWaits(t *testing.T) {
 }
 
 // What every READ, WRITE and stat of local data passes through allocates nothing.
-func TestHotPathsAllocateNothing(t *testing.T) {
+func TestHotPathsAllocateNothing(t *testing.T) { bubble(t, testHotPathsAllocateNothing) }
+
+func testHotPathsAllocateNothing(t *testing.T) {
 	w := newWorld(t, 2)
 	f := w.segment("t-0", 0).File
 	fd, err := f.open(unix.O_RDONLY)

@@ -14,7 +14,9 @@ import (
 
 // A segment with a second hard link stays local, even if the link was made below the
 // mount.
-func TestEvictionRefusesLinks(t *testing.T) {
+func TestEvictionRefusesLinks(t *testing.T) { bubble(t, testEvictionRefusesLinks) }
+
+func testEvictionRefusesLinks(t *testing.T) {
 	w := newWorld(t, 3)
 	w.do(w.upload("t-0", w.starts[0]))
 	w.do(os.Link(filepath.Join(w.path, "t-0", name(w.starts[0])), filepath.Join(w.path, "t-0", "other")))
@@ -23,7 +25,9 @@ func TestEvictionRefusesLinks(t *testing.T) {
 
 // A hard link to a remote segment keeps its bytes when the first name is gone, also over
 // a restart.
-func TestLinkOfRemote(t *testing.T) {
+func TestLinkOfRemote(t *testing.T) { bubble(t, testLinkOfRemote) }
+
+func testLinkOfRemote(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
 	start := w.starts[0]
@@ -62,13 +66,15 @@ func linkedRemote(w *world) (Dir, *File) {
 // After a crash at any step of a rehydration, both names of a linked segment give its
 // bytes.
 func TestCrashWhileALinkedSegmentIsFilled(t *testing.T) {
-	w := newWorld(t, 3)
-	_, f := linkedRemote(w)
 	var steps []string
-	w.step = func(s string) { steps = append(steps, s) }
-	w.do(w.v.Rehydrate(t.Context(), f))
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t, 3)
+		_, f := linkedRemote(w)
+		w.step = func(s string) { steps = append(steps, s) }
+		w.do(w.v.Rehydrate(t.Context(), f))
+	})
 	for i, step := range steps {
-		t.Run(step, func(t *testing.T) {
+		runInBubble(t, step, func(t *testing.T) {
 			w := newWorld(t, 3)
 			_, f := linkedRemote(w)
 			w.crashAt(i, func() { _ = w.v.Rehydrate(t.Context(), f) })
@@ -85,7 +91,7 @@ func TestCrashWhileALinkedSegmentIsFilled(t *testing.T) {
 // The name that the record stands beside goes during the fill: the record has to
 // go over to the other name, or the bytes are lost with a crash.
 func TestUnlinkOfTheHomeWhileFilling(t *testing.T) {
-	t.Run("crash", func(t *testing.T) {
+	runInBubble(t, "crash", func(t *testing.T) {
 		w := newWorld(t, 3)
 		d, f := linkedRemote(w)
 		w.step = func(s string) {
@@ -108,7 +114,7 @@ func TestUnlinkOfTheHomeWhileFilling(t *testing.T) {
 			t.Error("the only whole copy was deleted from the store")
 		}
 	})
-	t.Run("write", func(t *testing.T) {
+	runInBubble(t, "write", func(t *testing.T) {
 		w := newWorld(t, 3)
 		d, _ := linkedRemote(w)
 		w.step = func(s string) {
@@ -124,6 +130,10 @@ func TestUnlinkOfTheHomeWhileFilling(t *testing.T) {
 // A backup by hard links (cp -al) shares the inode, not the record: after a
 // restart the record is still beside the segment.
 func TestRecordStaysBesideItsNameOverARestart(t *testing.T) {
+	bubble(t, testRecordStaysBesideItsNameOverARestart)
+}
+
+func testRecordStaysBesideItsNameOverARestart(t *testing.T) {
 	w := newWorld(t, 3)
 	start := w.starts[0]
 	w.do(w.upload("t-0", start))
@@ -179,12 +189,12 @@ func TestRecordsOfFillingSegments(t *testing.T) {
 		w.remote(w.starts[1])
 		return w
 	}
-	t.Run("one over the other", func(t *testing.T) {
+	runInBubble(t, "one over the other", func(t *testing.T) {
 		w := prepare(t)
 		while(t, w, func(d Dir) { w.do(w.v.Rename(d, first(w), d, second(w), 0)) })
 		w.wantContent(w.dir("t-0"), second(w), w.logs[w.starts[0]])
 	})
-	t.Run("over one of two names", func(t *testing.T) {
+	runInBubble(t, "over one of two names", func(t *testing.T) {
 		w := prepare(t)
 		w.do(w.link(first(w), "backup"))
 		w.write("t-0/swap", swapped)
@@ -192,7 +202,7 @@ func TestRecordsOfFillingSegments(t *testing.T) {
 		w.wantContent(w.dir("t-0"), "backup", w.logs[w.starts[0]])
 		w.wantContent(w.dir("t-0"), first(w), swapped)
 	})
-	t.Run("the other name moves", func(t *testing.T) {
+	runInBubble(t, "the other name moves", func(t *testing.T) {
 		w := prepare(t)
 		w.do(w.link(first(w), "backup"))
 		while(t, w, func(d Dir) { w.do(w.v.Rename(d, "backup", d, "moved", 0)) })
@@ -206,6 +216,10 @@ func TestRecordsOfFillingSegments(t *testing.T) {
 
 // Renaming a segment's second name during its rehydration leaves no stray .uploaded file.
 func TestRenameOfTheOtherNameWhileFilling(t *testing.T) {
+	bubble(t, testRenameOfTheOtherNameWhileFilling)
+}
+
+func testRenameOfTheOtherNameWhileFilling(t *testing.T) {
 	w := newWorld(t, 3)
 	d, f := linkedRemote(w)
 	w.step = func(s string) {
@@ -233,12 +247,14 @@ func TestCrashWhileALinkedSegmentIsEmptied(t *testing.T) {
 		return w
 	}
 	for order := range 2 {
-		w := prepare(t, order)
 		var steps []string
-		w.step = func(s string) { steps = append(steps, s) }
-		w.do(emptied(w))
+		bubble(t, func(t *testing.T) {
+			w := prepare(t, order)
+			w.step = func(s string) { steps = append(steps, s) }
+			w.do(emptied(w))
+		})
 		for i, step := range steps {
-			t.Run(fmt.Sprint(order, " ", i, " ", step), func(t *testing.T) {
+			runInBubble(t, fmt.Sprint(order, " ", i, " ", step), func(t *testing.T) {
 				w := prepare(t, order)
 				w.crashAt(i, func() { _ = emptied(w) })
 				for range 2 {

@@ -7,7 +7,9 @@ import (
 
 // A broker that starts lists each of its partitions: what a listing allocates is what
 // its names need, or the garbage collector has more to do than all the rest.
-func TestListingsAllocateLittle(t *testing.T) {
+func TestListingsAllocateLittle(t *testing.T) { bubble(t, testListingsAllocateLittle) }
+
+func testListingsAllocateLittle(t *testing.T) {
 	w := newWorld(t, 2)
 	d := w.dir("t-0")
 	const listings = 500

@@ -133,7 +133,7 @@ func TestWrongLocation(t *testing.T) {
 		"bucket":                      {"s3://c", "p", "at s3://b/p, not at s3://c/p", false},
 		"prefix of a released volume": {"s3://b", "q", `at the prefix "p", not at s3://b/q`, true},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runInBubble(t, name, func(t *testing.T) {
 			w := production(t, "c")
 			id := w.v.Identity().ID
 			if c.released {
@@ -155,7 +155,9 @@ func TestWrongLocation(t *testing.T) {
 }
 
 // Omitting the URL, a slash at its end, and turning sharing off or on do not change the location.
-func TestSameLocation(t *testing.T) {
+func TestSameLocation(t *testing.T) { bubble(t, testSameLocation) }
+
+func testSameLocation(t *testing.T) {
 	w := production(t, "c")
 	for _, tune := range []func(*Options){
 		func(*Options) {},
@@ -172,7 +174,9 @@ func TestSameLocation(t *testing.T) {
 }
 
 // Another share prefix needs an operator, and does not let a copy displace the original.
-func TestChangedSharePrefix(t *testing.T) {
+func TestChangedSharePrefix(t *testing.T) { bubble(t, testChangedSharePrefix) }
+
+func testChangedSharePrefix(t *testing.T) {
 	w := production(t, "c")
 	copied := w.copyDisk()
 	for _, disk := range []*world{copied, w} {
@@ -192,7 +196,9 @@ func TestChangedSharePrefix(t *testing.T) {
 }
 
 // A volume follows a complete copy of its store: a bucket when asked, a directory by itself.
-func TestMovedStore(t *testing.T) {
+func TestMovedStore(t *testing.T) { bubble(t, testMovedStore) }
+
+func testMovedStore(t *testing.T) {
 	for from, to := range map[string]string{"s3://b": "gs://c", "fs:/old": "fs:/new"} {
 		w := newWorld(t, 4)
 		w.mountAt(from, "p")
@@ -223,7 +229,9 @@ func TestMovedStore(t *testing.T) {
 }
 
 // A released volume records a location only where its segments are.
-func TestLocationNeedsSegments(t *testing.T) {
+func TestLocationNeedsSegments(t *testing.T) { bubble(t, testLocationNeedsSegments) }
+
+func testLocationNeedsSegments(t *testing.T) {
 	w := production(t, "")
 	w.forgetLocation()
 	w.store = w.store.Clone()
@@ -237,7 +245,9 @@ func TestLocationNeedsSegments(t *testing.T) {
 
 // Objects that were copied to another prefix do not make that the location of a released volume:
 // its registry still names the old keys.
-func TestObjectsCopiedToAnotherPrefix(t *testing.T) {
+func TestObjectsCopiedToAnotherPrefix(t *testing.T) { bubble(t, testObjectsCopiedToAnotherPrefix) }
+
+func testObjectsCopiedToAnotherPrefix(t *testing.T) {
 	w := production(t, "")
 	old := w.store.Keys()
 	for _, key := range old {
@@ -252,7 +262,9 @@ func TestObjectsCopiedToAnotherPrefix(t *testing.T) {
 }
 
 // A volume whose prefix a released version let change continues, and stays in use under both.
-func TestSplitByReleasedVersion(t *testing.T) {
+func TestSplitByReleasedVersion(t *testing.T) { bubble(t, testSplitByReleasedVersion) }
+
+func testSplitByReleasedVersion(t *testing.T) {
 	w := production(t, "")
 	old := w.v.owner.HeartbeatKey(w.v.Identity().Epoch)
 	w.claimAsReleased("q")
@@ -271,7 +283,9 @@ func TestSplitByReleasedVersion(t *testing.T) {
 }
 
 // A copy that a released version let claim under another prefix stops, and can be forked there.
-func TestCopyClaimedByReleasedVersion(t *testing.T) {
+func TestCopyClaimedByReleasedVersion(t *testing.T) { bubble(t, testCopyClaimedByReleasedVersion) }
+
+func testCopyClaimedByReleasedVersion(t *testing.T) {
 	w := production(t, "c")
 	copied := w.copyDisk()
 	copied.claimAsReleased("staging")
@@ -285,7 +299,9 @@ func TestCopyClaimedByReleasedVersion(t *testing.T) {
 }
 
 // Nothing forks by accident, without its segments, or over a volume that is in use.
-func TestForkIsRefused(t *testing.T) {
+func TestForkIsRefused(t *testing.T) { bubble(t, testForkIsRefused) }
+
+func testForkIsRefused(t *testing.T) {
 	w := production(t, "c")
 	id := w.v.Identity().ID
 	one, other := w.copyDisk(), w.copyDisk()
@@ -318,7 +334,9 @@ func TestForkIsRefused(t *testing.T) {
 }
 
 // A mistake in the settings of a volume's first mount can be corrected without a fork.
-func TestMoveBeforeFirstUpload(t *testing.T) {
+func TestMoveBeforeFirstUpload(t *testing.T) { bubble(t, testMoveBeforeFirstUpload) }
+
+func testMoveBeforeFirstUpload(t *testing.T) {
 	w := newWorld(t, 2)
 	w.group, w.brief = "c", true
 	w.mountAt("s3://b", "typo")

@@ -30,7 +30,7 @@ func TestCheckState(t *testing.T) {
 		{"the registry, nothing evicted", uploaded, ".tierfs/partitions", ""},
 		{"nothing uploaded", func(*world) {}, ".tierfs/volume", ""},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		runInBubble(t, c.name, func(t *testing.T) {
 			w := newWorld(t, 3)
 			c.prepare(w)
 			if c.lose != "" {
@@ -45,7 +45,9 @@ func TestCheckState(t *testing.T) {
 }
 
 // Files of others that end in .remote, and evicted segments on another disk, are no loss.
-func TestCheckStateOfOthers(t *testing.T) {
+func TestCheckStateOfOthers(t *testing.T) { bubble(t, testCheckStateOfOthers) }
+
+func testCheckStateOfOthers(t *testing.T) {
 	w := newWorld(t, 1)
 	w.write("t-0/backup.remote", []byte("rsync"))
 	w.do(os.RemoveAll(filepath.Join(w.path, ".tierfs")))

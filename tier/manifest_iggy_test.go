@@ -12,7 +12,7 @@ func TestIggyManifestWithUnreadableFirstSegment(t *testing.T) {
 		"removed by retention meanwhile": os.Remove,
 		"damaged header":                 func(file string) error { return os.WriteFile(file, make([]byte, 4096), 0o644) },
 	} {
-		t.Run(what, func(t *testing.T) {
+		runInBubble(t, what, func(t *testing.T) {
 			w := newWorld(t, 0)
 			becomeIggy(w)
 			w.do(w.upload(iggyPartition, w.starts[1]))

@@ -2,7 +2,6 @@ package tier
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
@@ -42,7 +41,9 @@ func TestPaceOfMoves(t *testing.T) {
 
 // On a disk that a copy has filled, writes of the copy's segments wait, and those of other
 // partitions do not. When the broker has given the copy the partition's name it is like these.
-func TestOnlyMovingWritesWait(t *testing.T) {
+func TestOnlyMovingWritesWait(t *testing.T) { bubble(t, testOnlyMovingWritesWait) }
+
+func testOnlyMovingWritesWait(t *testing.T) {
 	w := newWorld(t, 1)
 	w.mkdir("m-0.0123456789abcdef0123456789abcdef-future")
 	next := uint64(0)
@@ -50,14 +51,11 @@ func TestOnlyMovingWritesWait(t *testing.T) {
 	w.reopen()
 	copies := w.partition("m-0.0123456789abcdef0123456789abcdef-future").Segments()
 	others := w.segment("t-0", 0)
-	waits := func(f *File) (waited time.Duration) {
-		synctest.Test(t, func(t *testing.T) {
-			w.v.copies = copyPace{looked: time.Now().Add(time.Hour), local: 1 << 60}
-			began := time.Now()
-			f.Pace(t.Context())
-			waited = time.Since(began)
-		})
-		return waited
+	waits := func(f *File) time.Duration {
+		w.v.copies = copyPace{looked: time.Now().Add(time.Hour), local: 1 << 60}
+		began := time.Now()
+		f.Pace(t.Context())
+		return time.Since(began)
 	}
 	if got := waits(copies[0].File); got <= 0 || got > moveDelay {
 		t.Errorf("a write of the copy waits %v", got)

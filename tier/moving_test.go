@@ -10,7 +10,9 @@ const movingDir = "t-0.0123456789abcdef0123456789abcdef-future"
 
 // A partition that moves here is tiered by the checkpoints that Kafka writes under the
 // partition's own name, and stays so when its directory gets that name.
-func TestMovingPartitionIsTiered(t *testing.T) {
+func TestMovingPartitionIsTiered(t *testing.T) { bubble(t, testMovingPartitionIsTiered) }
+
+func testMovingPartitionIsTiered(t *testing.T) {
 	w := newWorld(t, 0)
 	w.mkdir(movingDir)
 	next := uint64(0)

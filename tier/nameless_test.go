@@ -30,7 +30,9 @@ func (w *world) wantNoTombstone() {
 }
 
 // A write into an unlinked segment leaves its object to the reads that are under way.
-func TestGraceOfReadsUnderWay(t *testing.T) {
+func TestGraceOfReadsUnderWay(t *testing.T) { bubble(t, testGraceOfReadsUnderWay) }
+
+func testGraceOfReadsUnderWay(t *testing.T) {
 	w := newWorld(t, 3)
 	f, fd := w.unlinkRemote()
 	for _, stone := range w.v.Tombstones() { // it was unlinked long ago
@@ -59,7 +61,7 @@ func TestGraceOfReadsUnderWay(t *testing.T) {
 // A tombstone that is written while it is retired is known, and goes.
 func TestTombstoneWrittenWhileItGoes(t *testing.T) {
 	for _, at := range []string{"rehydrate:record", "rehydrate:record:done"} {
-		t.Run(at, func(t *testing.T) {
+		runInBubble(t, at, func(t *testing.T) {
 			w := newWorld(t, 3)
 			f, _ := w.unlinkRemote()
 			f.Closed(true)

@@ -15,7 +15,9 @@ import (
 
 // Records and the partition's state file cannot be found, made or removed by name; a
 // remote segment is listed as N.log.
-func TestHidden(t *testing.T) {
+func TestHidden(t *testing.T) { bubble(t, testHidden) }
+
+func testHidden(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
 	w.remote(w.starts[0])
@@ -54,7 +56,7 @@ func TestHidden(t *testing.T) {
 // object would never be free to go, and a write would look for the old name.
 func TestLookupOvertakenByARename(t *testing.T) {
 	overtaken := func(t *testing.T) (w *world, d Dir, gone string) {
-		w = newWorld(t, 3)
+		w = newRealTimeWorld(t, 3, "the lookup blocks on a mutex, which stops the clock of a bubble")
 		d = w.dir("t-0")
 		old := name(w.starts[0])
 		w.remote(w.starts[0])
@@ -93,7 +95,9 @@ func TestLookupOvertakenByARename(t *testing.T) {
 
 // Names that are too long for a marker are names all the same: Kafka's topics may
 // have 249 characters.
-func TestLongNames(t *testing.T) {
+func TestLongNames(t *testing.T) { bubble(t, testLongNames) }
+
+func testLongNames(t *testing.T) {
 	w := newWorld(t, 1)
 	for _, n := range []int{248, 249, 255} {
 		if _, err := w.v.Lookup(w.dir("."), strings.Repeat("a", n)); !isNotExist(err) {
@@ -106,7 +110,9 @@ func TestLongNames(t *testing.T) {
 }
 
 // A directory is no marker, whatever it is called: it has its own name.
-func TestDirectoryCalledLikeAMarker(t *testing.T) {
+func TestDirectoryCalledLikeAMarker(t *testing.T) { bubble(t, testDirectoryCalledLikeAMarker) }
+
+func testDirectoryCalledLikeAMarker(t *testing.T) {
 	w := newWorld(t, 1)
 	w.mkdir("x.remote")
 	if _, err := w.v.Lookup(w.dir("."), "x"); !isNotExist(err) {
@@ -133,7 +139,9 @@ func (w *world) names(path string) []string {
 }
 
 // TestReserves: a volume knows its root, the only directory in which .tierfs is its own.
-func TestReserves(t *testing.T) {
+func TestReserves(t *testing.T) { bubble(t, testReserves) }
+
+func testReserves(t *testing.T) {
 	w := newWorld(t, 0)
 	for dir, want := range map[string]bool{".": true, "t-0": false} {
 		if got := w.v.Reserves(w.dir(dir), source.StateDir); got != want {
@@ -145,7 +153,9 @@ func TestReserves(t *testing.T) {
 // Files that only end as markers do are the broker's, before and after a start: they keep
 // their names and their bytes, and a segment that would need one of their names below
 // has to be copied to its new name (EXDEV).
-func TestFilesThatEndAsMarkersDo(t *testing.T) {
+func TestFilesThatEndAsMarkersDo(t *testing.T) { bubble(t, testFilesThatEndAsMarkersDo) }
+
+func testFilesThatEndAsMarkersDo(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(w.starts[0])
 	d := w.dir("t-0")

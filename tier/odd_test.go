@@ -59,7 +59,7 @@ func coldBytes(t *testing.T, f *File) ([]byte, error) {
 // in the store when it goes.
 func TestOddSegments(t *testing.T) {
 	for what, change := range damages {
-		t.Run(what, func(t *testing.T) {
+		runInBubble(t, what, func(t *testing.T) {
 			w := oddWorld(t, change)
 			for _, start := range w.starts[:3] {
 				w.remote(start)
@@ -89,7 +89,9 @@ func TestOddSegments(t *testing.T) {
 }
 
 // Of a segment that its own checksums do not prove, not one wrong byte is served, and none without its sums.
-func TestOddSegmentDamagedInTheStore(t *testing.T) {
+func TestOddSegmentDamagedInTheStore(t *testing.T) { bubble(t, testOddSegmentDamagedInTheStore) }
+
+func testOddSegmentDamagedInTheStore(t *testing.T) {
 	w := oddWorld(t, damages["several blocks"])
 	w.remote(0)
 	f := w.segment("t-0", 0).File
@@ -114,6 +116,10 @@ func TestOddSegmentDamagedInTheStore(t *testing.T) {
 
 // What does not verify waits while its broker may cut it at its next start, and is not read again meanwhile.
 func TestOddSegmentWaitsForTheCheckpoints(t *testing.T) {
+	bubble(t, testOddSegmentWaitsForTheCheckpoints)
+}
+
+func testOddSegmentWaitsForTheCheckpoints(t *testing.T) {
 	w := oddWorld(t, damages["torn"])
 	w.write("recovery-point-offset-checkpoint", []byte("0\n1\nt 0 0\n"))
 	w.wantRefused(w.upload("t-0", 0), layout.RecoveryPoint)
@@ -132,7 +138,9 @@ func TestOddSegmentWaitsForTheCheckpoints(t *testing.T) {
 }
 
 // A segment without a byte needs no object and holds nothing back, until it gets bytes.
-func TestEmptySegment(t *testing.T) {
+func TestEmptySegment(t *testing.T) { bubble(t, testEmptySegment) }
+
+func testEmptySegment(t *testing.T) {
 	w := newWorld(t, 4)
 	w.withoutIndexes()
 	w.write("t-0/"+name(w.starts[1]), nil)
@@ -158,7 +166,9 @@ func TestEmptySegment(t *testing.T) {
 }
 
 // Old message formats are proved, and read back with the checks of their own.
-func TestOldFormatSegment(t *testing.T) {
+func TestOldFormatSegment(t *testing.T) { bubble(t, testOldFormatSegment) }
+
+func testOldFormatSegment(t *testing.T) {
 	w := oddWorld(t, func([]byte) []byte { log, _, _ := segmenttest.KafkaOld(0, 8, 5, 200); return log })
 	w.remote(0)
 	s := w.segment("t-0", 0)
@@ -195,7 +205,9 @@ func (w *world) wantRefusedByReleased() {
 
 // Before the first record that the released version cannot serve, the volume is one that it refuses, in the same inode; a crash
 // at any byte of that change leaves the same identity.
-func TestRefuseOlder(t *testing.T) {
+func TestRefuseOlder(t *testing.T) { bubble(t, testRefuseOlder) }
+
+func testRefuseOlder(t *testing.T) {
 	w := oddWorld(t, damages["torn"])
 	w.withoutIndexes()
 	told := 0
@@ -243,7 +255,9 @@ func (w *world) withoutIndexes() {
 }
 
 // The records of what the released version can serve are those that it writes, and nothing stands beside the segment's object.
-func TestPlainRecords(t *testing.T) {
+func TestPlainRecords(t *testing.T) { bubble(t, testPlainRecords) }
+
+func testPlainRecords(t *testing.T) {
 	w := newWorld(t, 3)
 	w.withoutIndexes()
 	w.remote(0)

@@ -69,7 +69,9 @@ func (w *world) lostOrphan() source.Upload {
 }
 
 // An orphan gets a tombstone and goes with all of its objects; of a forgotten partition nothing is left in the registry.
-func TestSweep(t *testing.T) {
+func TestSweep(t *testing.T) { bubble(t, testSweep) }
+
+func testSweep(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(w.starts[0])
 	one, lost := w.ownOrphan(".log", ".index", ".timeindex"), w.lostOrphan()
@@ -97,7 +99,9 @@ func (w *world) listed(rec marker.Record) source.Upload {
 
 // Nothing is swept that a record, an intent or an open handle names, whatever the listing took it for; nor what is young, or was not
 // stored in a form that this version knows.
-func TestSweepKeeps(t *testing.T) {
+func TestSweepKeeps(t *testing.T) { bubble(t, testSweepKeeps) }
+
+func testSweepKeeps(t *testing.T) {
 	w := newWorld(t, 4)
 	w.remote(w.starts[0])
 	w.do(w.upload("t-0", w.starts[1]))
@@ -135,7 +139,7 @@ func TestSweepHeld(t *testing.T) {
 			w.write("t-0/"+source.TwinPrefix+source.RemoteName(name(w.starts[0])), []byte("?"))
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runInBubble(t, name, func(t *testing.T) {
 			w := newWorld(t, 3)
 			w.remote(w.starts[0])
 			breakIt(w)
@@ -151,7 +155,9 @@ func TestSweepHeld(t *testing.T) {
 }
 
 // Who is not the owner sweeps nothing.
-func TestSweepNotOwner(t *testing.T) {
+func TestSweepNotOwner(t *testing.T) { bubble(t, testSweepNotOwner) }
+
+func testSweepNotOwner(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(w.starts[0])
 	w.do(w.v.CheckOwner(t.Context()))
@@ -162,7 +168,9 @@ func TestSweepNotOwner(t *testing.T) {
 }
 
 // After an operator took the volume over, what is older is left alone: this source may be an older state, which does not know it.
-func TestSweepAfterTakeover(t *testing.T) {
+func TestSweepAfterTakeover(t *testing.T) { bubble(t, testSweepAfterTakeover) }
+
+func testSweepAfterTakeover(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(w.starts[0])
 	w.do(w.v.CheckOwner(t.Context()))
@@ -170,6 +178,7 @@ func TestSweepAfterTakeover(t *testing.T) {
 	w.store.Corrupt(w.v.owner.OwnerKey(), func(b []byte) []byte { return []byte(strings.Replace(string(b), w.v.Identity().Nonce, "another", 1)) })
 	w.do(w.v.TakeOwnership(t.Context(), false))
 	w.reopen()
+	time.Sleep(time.Second) // the next orphan is newer than the takeover
 	if b := w.sweep(unknown, w.ownOrphan(".log")); b != (source.Buried{Foreign: 1, Uploads: 1, Bytes: b.Bytes}) {
 		t.Errorf("%+v", b)
 	}
@@ -179,7 +188,7 @@ func TestSweepAfterTakeover(t *testing.T) {
 func TestSweepAfterCrashedTakeover(t *testing.T) {
 	for _, step := range []string{"housekeeping:note", "epoch:local", "sign:store", "epoch:store", "epoch:claimed"} {
 		for _, at := range []string{step, step + ":done"} {
-			t.Run(at, func(t *testing.T) {
+			runInBubble(t, at, func(t *testing.T) {
 				w := newWorld(t, 3)
 				remoteOnly(w)
 				claimed(w)
@@ -200,7 +209,9 @@ func TestSweepAfterCrashedTakeover(t *testing.T) {
 }
 
 // Under a name that somebody chose, another volume may have been before: what is of no partition of this one may be the last of that.
-func TestSweepNamedVolume(t *testing.T) {
+func TestSweepNamedVolume(t *testing.T) { bubble(t, testSweepNamedVolume) }
+
+func testSweepNamedVolume(t *testing.T) {
 	w := newWorld(t, 3)
 	w.close()
 	w.do(os.RemoveAll(filepath.Join(w.path, ".tierfs")))
@@ -213,7 +224,9 @@ func TestSweepNamedVolume(t *testing.T) {
 }
 
 // No more uploads of a partition wait for their deletion than the settings allow.
-func TestSweepPending(t *testing.T) {
+func TestSweepPending(t *testing.T) { bubble(t, testSweepPending) }
+
+func testSweepPending(t *testing.T) {
 	w := newWorld(t, 3)
 	w.tune = func(o *Options) { o.DeletePending = 2 }
 	w.reopen()
@@ -224,7 +237,9 @@ func TestSweepPending(t *testing.T) {
 }
 
 // What the catalog says it has in the store is what its segments' records say, wherever those are by now.
-func TestStored(t *testing.T) {
+func TestStored(t *testing.T) { bubble(t, testStored) }
+
+func testStored(t *testing.T) {
 	w := newWorld(t, 4)
 	w.remote(w.starts[0])
 	w.do(w.upload("t-0", w.starts[1]))

@@ -19,7 +19,9 @@ import (
 
 // A source owns its volume over restarts, but not after a rollback; a copy owns it only
 // by taking it from the original.
-func TestOwner(t *testing.T) {
+func TestOwner(t *testing.T) { bubble(t, testOwner) }
+
+func testOwner(t *testing.T) {
 	w := newWorld(t, 2)
 	w.do(w.v.CheckOwner(t.Context()))
 	w.do(w.v.CheckOwner(t.Context()))
@@ -64,7 +66,9 @@ func TestOwner(t *testing.T) {
 
 // TestAnotherStoreIsNotClaimed: a known volume's store that is suddenly empty is a
 // wrong one, or one that is not mounted. Its objects are not to be taken for missing.
-func TestAnotherStoreIsNotClaimed(t *testing.T) {
+func TestAnotherStoreIsNotClaimed(t *testing.T) { bubble(t, testAnotherStoreIsNotClaimed) }
+
+func testAnotherStoreIsNotClaimed(t *testing.T) {
 	w := newWorld(t, 2)
 	w.do(w.v.CheckOwner(t.Context()))
 	right := w.store
@@ -86,7 +90,9 @@ func TestAnotherStoreIsNotClaimed(t *testing.T) {
 
 // A disk that was rolled back knows no claim that the store has seen: it is
 // refused at every mount, not only at its first.
-func TestRolledBackSourceStaysRefused(t *testing.T) {
+func TestRolledBackSourceStaysRefused(t *testing.T) { bubble(t, testRolledBackSourceStaysRefused) }
+
+func testRolledBackSourceStaysRefused(t *testing.T) {
 	w := newWorld(t, 0)
 	w.do(w.v.CheckOwner(t.Context()))
 	epoch, err := os.ReadFile(filepath.Join(w.path, ".tierfs/epoch"))
@@ -110,7 +116,7 @@ func TestSnapshotOfLivingMount(t *testing.T) {
 		"the next sign": func(w *world) error { w.v.owner.Backdate(SignInterval); return w.v.GiveSign(w.t.Context()) },
 		"an unmount":    lastSign,
 	} {
-		t.Run(name, func(t *testing.T) {
+		runInBubble(t, name, func(t *testing.T) {
 			w := newWorld(t, 3)
 			claimed(w)
 			w.remote(0)
@@ -137,7 +143,9 @@ func TestSnapshotOfLivingMount(t *testing.T) {
 }
 
 // A version that knows no serials drops the source's when it begins a claim. The source stays the owner if that claim has not reached the store.
-func TestSerialDroppedByEarlierVersion(t *testing.T) {
+func TestSerialDroppedByEarlierVersion(t *testing.T) { bubble(t, testSerialDroppedByEarlierVersion) }
+
+func testSerialDroppedByEarlierVersion(t *testing.T) {
 	w := newWorld(t, 0)
 	claimed(w)
 	w.do(lastSign(w))
@@ -181,7 +189,7 @@ func TestAnotherMachine(t *testing.T) {
 			w.ageSign(1, source.LivesFor+time.Minute)
 		}, ErrNotOwner},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		runInBubble(t, c.name, func(t *testing.T) {
 			w := movedWorld(t)
 			c.do(w)
 			if err := w.v.CheckOwner(t.Context()); !errors.Is(err, c.want) {
@@ -216,7 +224,9 @@ func (w *world) editOwner(edit func(*source.Owner)) {
 }
 
 // Each mount leaves one sign of life, and removes that of the one before.
-func TestOneSignOfLife(t *testing.T) {
+func TestOneSignOfLife(t *testing.T) { bubble(t, testOneSignOfLife) }
+
+func testOneSignOfLife(t *testing.T) {
 	w := newWorld(t, 0)
 	for range 3 {
 		w.do(w.v.GiveSign(t.Context()))
@@ -236,7 +246,9 @@ func TestOneSignOfLife(t *testing.T) {
 
 // An owner object that is missing at a look, or for a while, is looked for again: no mount stays without one that is there, or without
 // one that only a clean-up took.
-func TestMissingOwnerComesBack(t *testing.T) {
+func TestMissingOwnerComesBack(t *testing.T) { bubble(t, testMissingOwnerComesBack) }
+
+func testMissingOwnerComesBack(t *testing.T) {
 	w := newWorld(t, 3)
 	claimed(w)
 	w.do(w.upload("t-0", 0))
@@ -264,7 +276,9 @@ func TestMissingOwnerComesBack(t *testing.T) {
 }
 
 // A store that has none of the remote segments is not taken over, unless they are lost.
-func TestWrongStoreIsNotTakenOver(t *testing.T) {
+func TestWrongStoreIsNotTakenOver(t *testing.T) { bubble(t, testWrongStoreIsNotTakenOver) }
+
+func testWrongStoreIsNotTakenOver(t *testing.T) {
 	w := newWorld(t, 3)
 	claimed(w)
 	w.remote(0)
@@ -290,7 +304,9 @@ func TestWrongStoreIsNotTakenOver(t *testing.T) {
 }
 
 // The name of a volume whose disk was replaced can be given to the new one, which touches nothing of the old one's. That of a living one cannot.
-func TestNameOfAnotherVolume(t *testing.T) {
+func TestNameOfAnotherVolume(t *testing.T) { bubble(t, testNameOfAnotherVolume) }
+
+func testNameOfAnotherVolume(t *testing.T) {
 	named := func(o *Options) { o.Name = "orders" }
 	old := newWorld(t, 3)
 	old.tune = named
@@ -328,7 +344,9 @@ func TestNameOfAnotherVolume(t *testing.T) {
 }
 
 // A setting that made a mount the owner once takes nothing back from who was given the volume since.
-func TestTakingIsForTheFirstClaim(t *testing.T) {
+func TestTakingIsForTheFirstClaim(t *testing.T) { bubble(t, testTakingIsForTheFirstClaim) }
+
+func testTakingIsForTheFirstClaim(t *testing.T) {
 	w := newWorld(t, 0)
 	w.take = true
 	w.reopen()

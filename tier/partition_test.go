@@ -11,7 +11,9 @@ import (
 
 // One file of Kafka's cleaner ends the tiering of a partition, also after that file is
 // gone and the volume is reopened.
-func TestCompactionDisqualifies(t *testing.T) {
+func TestCompactionDisqualifies(t *testing.T) { bubble(t, testCompactionDisqualifies) }
+
+func testCompactionDisqualifies(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
 	fd, e, err := w.v.Create(d, name(0)+".cleaned", unix.O_RDWR, 0o644)
@@ -30,7 +32,9 @@ func TestCompactionDisqualifies(t *testing.T) {
 }
 
 // A volume over Kafka's files reports Kafka's layout.
-func TestRules(t *testing.T) {
+func TestRules(t *testing.T) { bubble(t, testRules) }
+
+func testRules(t *testing.T) {
 	w := newWorld(t, 1)
 	if got := w.v.Layout().Kind(); got != layout.Kafka {
 		t.Fatalf("layout %s", got)
@@ -39,7 +43,9 @@ func TestRules(t *testing.T) {
 
 // A partition that is found to be compacted while its first upload mints its
 // incarnation is never tiered, now and later.
-func TestCompactionDuringTheFirstUpload(t *testing.T) {
+func TestCompactionDuringTheFirstUpload(t *testing.T) { bubble(t, testCompactionDuringTheFirstUpload) }
+
+func testCompactionDuringTheFirstUpload(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
 	w.step = func(s string) {
@@ -63,7 +69,9 @@ func TestCompactionDuringTheFirstUpload(t *testing.T) {
 
 // A partition whose empty directory is replaced by a rename leaves both the catalog and
 // the registry.
-func TestRenameOverAnEmptyPartition(t *testing.T) {
+func TestRenameOverAnEmptyPartition(t *testing.T) { bubble(t, testRenameOverAnEmptyPartition) }
+
+func testRenameOverAnEmptyPartition(t *testing.T) {
 	w := newWorld(t, 3)
 	root := w.dir(".")
 	w.do(w.upload("t-0", w.starts[0]))
@@ -90,7 +98,9 @@ func TestRenameOverAnEmptyPartition(t *testing.T) {
 }
 
 // The floor moves up by looking and down with whatever becomes local below it.
-func TestFloor(t *testing.T) {
+func TestFloor(t *testing.T) { bubble(t, testFloor) }
+
+func testFloor(t *testing.T) {
 	w := newWorld(t, 6)
 	p, d := w.partition("t-0"), w.dir("t-0")
 	bounds, err := w.v.Bounds()
@@ -146,7 +156,9 @@ func TestFloor(t *testing.T) {
 
 // Looks for what is to be uploaded or evicted are at what is neither already, also
 // after changes below.
-func TestMarks(t *testing.T) {
+func TestMarks(t *testing.T) { bubble(t, testMarks) }
+
+func testMarks(t *testing.T) {
 	w := newWorld(t, 6)
 	p, d := w.partition("t-0"), w.dir("t-0")
 	want := func(what string, held, remote int) {

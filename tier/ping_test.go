@@ -32,7 +32,7 @@ var notPinged = map[string]string{
 
 // Every mutex that is reachable from a Volume either blocks Ping or is listed in notPinged.
 func TestPing(t *testing.T) {
-	w := newWorld(t, 2)
+	w := newRealTimeWorld(t, 2, "Ping blocks on mutexes, which stops the clock of a bubble")
 	found := lockFinder{locks: map[string][]sync.Locker{}, seen: map[visitedValue]bool{}}
 	found.walk("", reflect.TypeOf(w.v), reflect.ValueOf(w.v))
 	for name := range notPinged {

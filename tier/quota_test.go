@@ -6,11 +6,11 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // quotaWorld is a volume below a quota of 100 MB, of which statfs says nothing, and a kernel that may gather 8 MiB.
@@ -44,7 +44,7 @@ func TestLateWritesUnderQuota(t *testing.T) {
 	if w.do(f.Close()); !errors.Is(err, unix.EDQUOT) {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout())
 	defer cancel()
 	for range 8 { // all that the kernel may hold
 		b, off := w.accept(1 << 20)

@@ -27,7 +27,9 @@ func unlinkedUploads(t *testing.T, n int) *world {
 }
 
 // A key that the store never deletes stops no other.
-func TestRefusedDeletion(t *testing.T) {
+func TestRefusedDeletion(t *testing.T) { bubble(t, testRefusedDeletion) }
+
+func testRefusedDeletion(t *testing.T) {
 	w := unlinkedUploads(t, 4)
 	locked := w.logObjects()[1]
 	w.store.SetHook(func(_ context.Context, op, key string) error {
@@ -64,7 +66,7 @@ func TestRefusingStore(t *testing.T) {
 	for failure, requests := range map[error]int{
 		objstore.ErrAuth: 1 + deletion.MaxRefused, objstore.ErrConfig: 1, objstore.ErrTransient: 1,
 	} {
-		t.Run(strings.ReplaceAll(failure.Error(), " ", "_"), func(t *testing.T) {
+		runInBubble(t, strings.ReplaceAll(failure.Error(), " ", "_"), func(t *testing.T) {
 			w := unlinkedUploads(t, uploads)
 			w.store.SetHook(func(_ context.Context, op, _ string) error {
 				if op == "delete" {

@@ -13,7 +13,9 @@ import (
 
 // An entry of the registry that cannot be read costs what it explains, and nothing
 // else; when it is back, so is all that it explains.
-func TestDamagedRegistry(t *testing.T) {
+func TestDamagedRegistry(t *testing.T) { bubble(t, testDamagedRegistry) }
+
+func testDamagedRegistry(t *testing.T) {
 	w := newWorld(t, 3)
 	next := uint64(0)
 	w.mkdir("u-0")
@@ -35,17 +37,16 @@ func TestDamagedRegistry(t *testing.T) {
 	w.do(err)
 	objects := len(w.logObjects())
 	for what, bad := range map[string]string{"nothing": "", "cut": string(good[:20]), "empty": "{}", "another": `{"prefix":"p/v/t-0/` + strings.Repeat("a", 32) + `"}`} {
-		t.Run(what, func(t *testing.T) {
-			w.do(os.WriteFile(path, []byte(bad), 0o600))
-			w.reopen()
-			w.wantState("t-0", start, Quarantined)
-			w.wantContent(w.dir("t-0"), name(w.starts[1]), w.logs[w.starts[1]])
-			w.wantContent(w.dir("u-0"), name(start), w.logs[start])
-			w.retireAll()
-			if n := len(w.logObjects()); n != objects {
-				t.Errorf("%d objects of %d are left", n, objects)
-			}
-		})
+		t.Log("case:", what)
+		w.do(os.WriteFile(path, []byte(bad), 0o600))
+		w.reopen()
+		w.wantState("t-0", start, Quarantined)
+		w.wantContent(w.dir("t-0"), name(w.starts[1]), w.logs[w.starts[1]])
+		w.wantContent(w.dir("u-0"), name(start), w.logs[start])
+		w.retireAll()
+		if n := len(w.logObjects()); n != objects {
+			t.Errorf("%d objects of %d are left", n, objects)
+		}
 	}
 	w.do(os.WriteFile(path, good, 0o600))
 	w.reopen()
@@ -54,7 +55,9 @@ func TestDamagedRegistry(t *testing.T) {
 }
 
 // A volume is not minted anew over what it had.
-func TestLostIdentity(t *testing.T) {
+func TestLostIdentity(t *testing.T) { bubble(t, testLostIdentity) }
+
+func testLostIdentity(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(w.starts[0])
 	path := filepath.Join(w.path, ".tierfs", "volume")
@@ -66,15 +69,14 @@ func TestLostIdentity(t *testing.T) {
 		"no identity": func() error { return os.WriteFile(path, []byte("{}"), 0o600) },
 		"a directory": func() error { _ = os.Remove(path); return os.Mkdir(path, 0o700) },
 	} {
-		t.Run(what, func(t *testing.T) {
-			w.close()
-			w.do(lose())
-			if err := w.tryOpen(); err == nil || !strings.Contains(err.Error(), ".tierfs/volume") || !strings.Contains(err.Error(), "backup") {
-				t.Errorf("got %v", err)
-			}
-			w.do(os.RemoveAll(path))
-			w.do(os.WriteFile(path, good, 0o600))
-		})
+		t.Log("case:", what)
+		w.close()
+		w.do(lose())
+		if err := w.tryOpen(); err == nil || !strings.Contains(err.Error(), ".tierfs/volume") || !strings.Contains(err.Error(), "backup") {
+			t.Errorf("got %v", err)
+		}
+		w.do(os.RemoveAll(path))
+		w.do(os.WriteFile(path, good, 0o600))
 	}
 	w.reopen()
 	w.wantContent(w.dir("t-0"), name(w.starts[0]), w.logs[w.starts[0]])
@@ -82,7 +84,9 @@ func TestLostIdentity(t *testing.T) {
 
 // A background scan looks up incarnations while uploads register new ones. The race detector fails
 // this test if the lookup takes no lock.
-func TestScanReadsRegistryConcurrently(t *testing.T) {
+func TestScanReadsRegistryConcurrently(t *testing.T) { bubble(t, testScanReadsRegistryConcurrently) }
+
+func testScanReadsRegistryConcurrently(t *testing.T) {
 	w := newWorld(t, 0)
 	inc := marker.NewIncarnation()
 	scan := &dirScan{scanner: w.v.scanner}

@@ -47,7 +47,7 @@ func TestRehydrationGoesOn(t *testing.T) {
 		err := w.v.Rehydrate(t.Context(), w.segment("t-0", 0).File)
 		return w, offs, err
 	}
-	t.Run("from where it broke off", func(t *testing.T) {
+	runInBubble(t, "from where it broke off", func(t *testing.T) {
 		w, offs, err := rehydrate(t, 1000)
 		w.do(err)
 		w.wantState("t-0", 0, Uploaded)
@@ -62,7 +62,7 @@ func TestRehydrationGoesOn(t *testing.T) {
 			t.Errorf("%d GETs", len(offs))
 		}
 	})
-	t.Run("not without bytes", func(t *testing.T) {
+	runInBubble(t, "not without bytes", func(t *testing.T) {
 		w, offs, err := rehydrate(t, 0)
 		if !errors.Is(err, objstore.ErrTransient) || len(offs) != 1 {
 			t.Errorf("got %v after %d GETs", err, len(offs))
@@ -72,7 +72,9 @@ func TestRehydrationGoesOn(t *testing.T) {
 }
 
 // TestRehydrationOfTheUnlinked: the object goes with its segment, under the eyes of who fetches it.
-func TestRehydrationOfTheUnlinked(t *testing.T) {
+func TestRehydrationOfTheUnlinked(t *testing.T) { bubble(t, testRehydrationOfTheUnlinked) }
+
+func testRehydrationOfTheUnlinked(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(0)
 	f := w.segment("t-0", 0).File

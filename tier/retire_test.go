@@ -13,7 +13,9 @@ import (
 
 // An unlinked remote segment stays readable by an open handle; its object goes after the
 // last close.
-func TestUnlinkWhileOpen(t *testing.T) {
+func TestUnlinkWhileOpen(t *testing.T) { bubble(t, testUnlinkWhileOpen) }
+
+func testUnlinkWhileOpen(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
 	start := w.starts[0]
@@ -39,7 +41,9 @@ func TestUnlinkWhileOpen(t *testing.T) {
 }
 
 // TestKafkaDeletesASegment and a topic: names move, handles stay, objects go.
-func TestKafkaDeletes(t *testing.T) {
+func TestKafkaDeletes(t *testing.T) { bubble(t, testKafkaDeletes) }
+
+func testKafkaDeletes(t *testing.T) {
 	w := newWorld(t, 4)
 	d := w.dir("t-0")
 	w.remote(w.starts[0])
@@ -74,7 +78,9 @@ func TestKafkaDeletes(t *testing.T) {
 }
 
 // A restart does not make a tombstone due before its grace is over.
-func TestGraceGoesOnAfterARestart(t *testing.T) {
+func TestGraceGoesOnAfterARestart(t *testing.T) { bubble(t, testGraceGoesOnAfterARestart) }
+
+func testGraceGoesOnAfterARestart(t *testing.T) {
 	w := newWorld(t, 3)
 	w.grace = time.Hour
 	w.reopen()
@@ -89,7 +95,9 @@ func TestGraceGoesOnAfterARestart(t *testing.T) {
 
 // A topic is deleted while an upload of it hangs: the registry keeps what the
 // upload's tombstone will need.
-func TestTopicDeletedDuringAnUpload(t *testing.T) {
+func TestTopicDeletedDuringAnUpload(t *testing.T) { bubble(t, testTopicDeletedDuringAnUpload) }
+
+func testTopicDeletedDuringAnUpload(t *testing.T) {
 	w := newWorld(t, 4)
 	w.do(w.upload("t-0", w.starts[0]))
 	u, err := w.v.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[1]))
@@ -110,7 +118,9 @@ func TestTopicDeletedDuringAnUpload(t *testing.T) {
 
 // A segment that was unlinked while it was remote, and that a predecessor left
 // open, is still the segment to its successor.
-func TestUnlinkedAndOpenOverARestart(t *testing.T) {
+func TestUnlinkedAndOpenOverARestart(t *testing.T) { bubble(t, testUnlinkedAndOpenOverARestart) }
+
+func testUnlinkedAndOpenOverARestart(t *testing.T) {
 	w := newWorld(t, 3)
 	start := w.starts[0]
 	w.remote(start)
@@ -170,7 +180,7 @@ func TestRegistrySweep(t *testing.T) {
 		return w
 	}
 	entries := func(w *world) int { return len(w.below(".tierfs/partitions")) }
-	t.Run("without segments", func(t *testing.T) {
+	runInBubble(t, "without segments", func(t *testing.T) {
 		w := prepare(t)
 		w.empty("t-1")
 		w.retireAll()
@@ -179,7 +189,7 @@ func TestRegistrySweep(t *testing.T) {
 			t.Errorf("%d entries, want 2", got)
 		}
 	})
-	t.Run("gone", func(t *testing.T) {
+	runInBubble(t, "gone", func(t *testing.T) {
 		w := prepare(t)
 		w.empty("t-1")
 		w.retireAll() // the last tombstone goes before the directory
@@ -190,7 +200,7 @@ func TestRegistrySweep(t *testing.T) {
 		}
 		w.do(w.upload("t-0", w.starts[1]))
 	})
-	t.Run("moved segment", func(t *testing.T) {
+	runInBubble(t, "moved segment", func(t *testing.T) {
 		w := prepare(t)
 		w.do(w.v.Rename(w.dir("t-1"), name(0), w.dir("."), "kept", 0))
 		w.empty("t-1")
@@ -201,7 +211,7 @@ func TestRegistrySweep(t *testing.T) {
 			t.Errorf("%d entries, want 2", got)
 		}
 	})
-	t.Run("quarantine", func(t *testing.T) {
+	runInBubble(t, "quarantine", func(t *testing.T) {
 		w := prepare(t)
 		w.empty("t-1")
 		w.retireAll()
@@ -215,7 +225,9 @@ func TestRegistrySweep(t *testing.T) {
 }
 
 // Where a partition cannot be told, its quarantined segment may be anybody's.
-func TestQuarantineOutsideAPartition(t *testing.T) {
+func TestQuarantineOutsideAPartition(t *testing.T) { bubble(t, testQuarantineOutsideAPartition) }
+
+func testQuarantineOutsideAPartition(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(0)
 	w.do(w.v.Unlink(w.dir("t-0"), name(0)))
@@ -234,7 +246,9 @@ func TestQuarantineOutsideAPartition(t *testing.T) {
 
 // The incarnation of a directory that is removed when its last object is long gone
 // goes with the next object, without a restart.
-func TestVacantIncarnation(t *testing.T) {
+func TestVacantIncarnation(t *testing.T) { bubble(t, testVacantIncarnation) }
+
+func testVacantIncarnation(t *testing.T) {
 	w := newWorld(t, 2)
 	w.mkdir("u-0")
 	next := uint64(0)

@@ -32,7 +32,7 @@ func tmpfs(t *testing.T) (string, int) {
 // On a full disk without a reserve a segment is not read: its intent could not be
 // written.
 func TestNoRoomForAnIntent(t *testing.T) {
-	w := newWorld(t, 3)
+	w := newRealTimeWorld(t, 3, needsUnmount)
 	bad := append([]byte(nil), w.logs[0]...)
 	bad[len(bad)-1] ^= 1 // whoever reads it says so
 	w.write("t-0/"+name(0), bad)

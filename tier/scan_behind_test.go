@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -155,6 +156,10 @@ func TestUseWhileDirectoriesAreRead(t *testing.T) {
 
 // What a tombstone names may be the only copy of a segment whose directory is not read yet.
 func TestNothingIsDeletedBeforeAllIsRead(t *testing.T) {
+	bubble(t, testNothingIsDeletedBeforeAllIsRead)
+}
+
+func testNothingIsDeletedBeforeAllIsRead(t *testing.T) {
 	w := newWorld(t, 3)
 	w.write("t-0/swap", swapped)
 	w.remote(w.starts[0])
@@ -175,6 +180,10 @@ func TestNothingIsDeletedBeforeAllIsRead(t *testing.T) {
 
 // A remote file with names in two directories is used when both are read: a change of one name changes the other.
 func TestLinkedDirectoriesAreReadTogether(t *testing.T) {
+	bubble(t, testLinkedDirectoriesAreReadTogether)
+}
+
+func testLinkedDirectoriesAreReadTogether(t *testing.T) {
 	w := newWorld(t, 3)
 	w.mkdir("u-0")
 	w.remote(w.starts[0])
@@ -188,10 +197,11 @@ func TestLinkedDirectoriesAreReadTogether(t *testing.T) {
 	d := w.dir("t-0")
 	looked := make(chan error)
 	go func() { looked <- write(w) }()
+	synctest.Wait()
 	select {
 	case err := <-looked:
 		t.Fatalf("it was used before its other name was known: %v", err)
-	case <-time.After(50 * time.Millisecond): // a failure is missed if this is too short, no more
+	default:
 	}
 	resumeScan()
 	w.do(<-looked)
@@ -200,7 +210,9 @@ func TestLinkedDirectoriesAreReadTogether(t *testing.T) {
 }
 
 // A partition that is renamed or removed before it was read is what it would be otherwise.
-func TestMovedBeforeItIsRead(t *testing.T) {
+func TestMovedBeforeItIsRead(t *testing.T) { bubble(t, testMovedBeforeItIsRead) }
+
+func testMovedBeforeItIsRead(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(w.starts[0])
 	resumeScan := w.held()

@@ -57,7 +57,7 @@ func TestPlantedRecoveryPoint(t *testing.T) {
 			p.do(p.v.Rename(p.dir("."), "u-1", p.dir("."), "u-1.0123-delete", 0))
 		}},
 	} {
-		t.Run(title, func(t *testing.T) {
+		runInBubble(t, title, func(t *testing.T) {
 			p := newTakenUp(t, c.before)
 			if c.between != nil {
 				c.between(p)
@@ -74,7 +74,9 @@ func TestPlantedRecoveryPoint(t *testing.T) {
 }
 
 // The completed checkpoint is still the broker's own file.
-func TestPlantedRecoveryPointKeepsOwner(t *testing.T) {
+func TestPlantedRecoveryPointKeepsOwner(t *testing.T) { bubble(t, testPlantedRecoveryPointKeepsOwner) }
+
+func testPlantedRecoveryPointKeepsOwner(t *testing.T) {
 	p := newTakenUp(t, "0\n0\n")
 	path := filepath.Join(p.path, plant.RecoveryFile)
 	p.do(os.Chown(path, 1001, 1002))

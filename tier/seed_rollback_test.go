@@ -28,7 +28,7 @@ func TestTakeBackSparesBrokersOwn(t *testing.T) {
 	}
 	for history, leaveNote := range histories {
 		for event, start := range map[string]func(*planter){"start": (*planter).startBroker, "mount": (*planter).reopen} {
-			t.Run(history+", "+event, func(t *testing.T) {
+			runInBubble(t, history+", "+event, func(t *testing.T) {
 				p := newPlanter(t)
 				leaveNote(p)
 				p.mkdir("u-1")
@@ -46,7 +46,9 @@ func TestTakeBackSparesBrokersOwn(t *testing.T) {
 }
 
 // A directory that could not be taken back is the broker's once it has opened it.
-func TestTakeBackFails(t *testing.T) {
+func TestTakeBackFails(t *testing.T) { bubble(t, testTakeBackFails) }
+
+func testTakeBackFails(t *testing.T) {
 	p := newPlanter(t)
 	p.do(p.v.Plant(t.Context(), p.planting("u-1")))
 	obstacle := filepath.Join(p.path, ".tierfs", stagingDir)
@@ -60,7 +62,9 @@ func TestTakeBackFails(t *testing.T) {
 }
 
 // A successor leaves a planted directory for the running broker, and takes it back when one starts.
-func TestTakeBackAfterTakeover(t *testing.T) {
+func TestTakeBackAfterTakeover(t *testing.T) { bubble(t, testTakeBackAfterTakeover) }
+
+func testTakeBackAfterTakeover(t *testing.T) {
 	p := newPlanter(t)
 	p.do(p.v.Plant(t.Context(), p.planting("u-1")))
 	p.takeOver(nil)
@@ -72,7 +76,9 @@ func TestTakeBackAfterTakeover(t *testing.T) {
 }
 
 // Notes that a crash has left half written are in nobody's way.
-func TestHalfWrittenNotes(t *testing.T) {
+func TestHalfWrittenNotes(t *testing.T) { bubble(t, testHalfWrittenNotes) }
+
+func testHalfWrittenNotes(t *testing.T) {
 	p := newTakenUp(t, "0\n0\n")
 	for _, dir := range []string{unopenedDir, freshDir} {
 		p.write(filepath.Join(".tierfs", dir, durable.TempPrefix+"0123456789abcdef"), nil)

@@ -74,7 +74,9 @@ func (p *planter) left(dirs ...string) (names []string) {
 
 // A planted partition is one that a broker can use at once: all segments are remote, read right,
 // and held. The lookup of it is not to be kept until a broker has opened it.
-func TestPlant(t *testing.T) {
+func TestPlant(t *testing.T) { bubble(t, testPlant) }
+
+func testPlant(t *testing.T) {
 	p := newPlanter(t)
 	p.do(p.v.CanPlant(t.Context()))
 	p.do(p.v.Plant(t.Context(), p.planting("u-1")))
@@ -129,7 +131,7 @@ func TestPlantTakenBack(t *testing.T) {
 		},
 		"a mount": func(p *planter) { p.reopen() },
 	} {
-		t.Run(name, func(t *testing.T) {
+		runInBubble(t, name, func(t *testing.T) {
 			p := newPlanter(t)
 			p.do(p.v.Plant(t.Context(), p.planting("u-1")))
 			start(p)
@@ -157,12 +159,14 @@ func TestPlantTakenBack(t *testing.T) {
 // A crash at any step leaves the partition whole, or nothing of it; the next mount takes it back in
 // any case, and gives its objects back.
 func TestPlantCrash(t *testing.T) {
-	p := newPlanter(t)
 	var steps []string
-	p.step = func(s string) { steps = append(steps, s) }
-	p.do(p.v.Plant(t.Context(), p.planting("u-1")))
+	bubble(t, func(t *testing.T) {
+		p := newPlanter(t)
+		p.step = func(s string) { steps = append(steps, s) }
+		p.do(p.v.Plant(t.Context(), p.planting("u-1")))
+	})
 	for i, step := range steps {
-		t.Run(fmt.Sprintf("%d %s", i, step), func(t *testing.T) {
+		runInBubble(t, fmt.Sprintf("%d %s", i, step), func(t *testing.T) {
 			p := newPlanter(t)
 			p.crashAt(i, func() { _ = p.v.Plant(t.Context(), p.planting("u-1")) })
 			p.reopen()
@@ -183,7 +187,9 @@ func TestPlantCrash(t *testing.T) {
 }
 
 // Without a running Kafka, or a group to share with, nothing is planted.
-func TestCanPlant(t *testing.T) {
+func TestCanPlant(t *testing.T) { bubble(t, testCanPlant) }
+
+func testCanPlant(t *testing.T) {
 	p := newPlanter(t)
 	p.lock.Closed(true)
 	if err := p.v.CanPlant(t.Context()); err == nil {

@@ -52,7 +52,9 @@ func (p *planter) firstPage(start uint64) error {
 	return nil
 }
 
-func TestPlantKeepsOpenTransactions(t *testing.T) {
+func TestPlantKeepsOpenTransactions(t *testing.T) { bubble(t, testPlantKeepsOpenTransactions) }
+
+func testPlantKeepsOpenTransactions(t *testing.T) {
 	p := newCachingPlanter(t)
 	p.do(p.v.Plant(t.Context(), p.plantingInTransaction(p.starts[1]+1)))
 	p.takeUp("u-1")
@@ -74,6 +76,10 @@ func TestPlantKeepsOpenTransactions(t *testing.T) {
 }
 
 func TestPlantFailsWithoutOpenTransaction(t *testing.T) {
+	bubble(t, testPlantFailsWithoutOpenTransaction)
+}
+
+func testPlantFailsWithoutOpenTransaction(t *testing.T) {
 	p := newCachingPlanter(t)
 	planting := p.plantingInTransaction(0)
 	p.store.SetHook(func(_ context.Context, op, key string) error {

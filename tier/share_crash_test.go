@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/share"
@@ -39,7 +38,9 @@ func TestCrashShared(t *testing.T) {
 }
 
 // What a crash leaves of an adoption does neither keep the object for ever nor take it from who else needs it.
-func TestCrashAdoption(t *testing.T) {
+func TestCrashAdoption(t *testing.T) { bubble(t, testCrashAdoption) }
+
+func testCrashAdoption(t *testing.T) {
 	var steps []string
 	for i := -1; i < len(steps); i++ {
 		all := replicas(t, 2, 2)
@@ -92,41 +93,39 @@ func (w *world) passes(d time.Duration) {
 // two for a while: the volume deletes the first one share.DefaultWait after the grace, counted anew by each start, and the marks of that after the same time again.
 func TestKilledBehindUpload(t *testing.T) {
 	for when, grace := range map[string]time.Duration{"within the grace": time.Hour, "after the grace": time.Second} {
-		t.Run(when, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				w := replicas(t, 1, 2)[0]
-				w.grace, w.tune = grace, func(o *Options) { o.Share.Wait = share.DefaultWait }
-				w.reopen()
-				want := func(objects, tombstones int, marked bool) {
-					t.Helper()
-					marks := slices.ContainsFunc(w.store.Keys(), func(key string) bool { return strings.HasSuffix(key, ".doomed") })
-					if n := len(w.logObjects()); n != objects || len(w.v.Tombstones()) != tombstones || marks != marked {
-						t.Errorf("%d objects, want %d; %d tombstones, want %d; marks of deletion: %v", n, objects, len(w.v.Tombstones()), tombstones, marks)
-					}
+		runInBubble(t, when, func(t *testing.T) {
+			w := replicas(t, 1, 2)[0]
+			w.grace, w.tune = grace, func(o *Options) { o.Share.Wait = share.DefaultWait }
+			w.reopen()
+			want := func(objects, tombstones int, marked bool) {
+				t.Helper()
+				marks := slices.ContainsFunc(w.store.Keys(), func(key string) bool { return strings.HasSuffix(key, ".doomed") })
+				if n := len(w.logObjects()); n != objects || len(w.v.Tombstones()) != tombstones || marks != marked {
+					t.Errorf("%d objects, want %d; %d tombstones, want %d; marks of deletion: %v", n, objects, len(w.v.Tombstones()), tombstones, marks)
 				}
-				w.crashIn("upload:record", func() { _ = w.upload("t-0", 0) })
+			}
+			w.crashIn("upload:record", func() { _ = w.upload("t-0", 0) })
+			w.reopen()
+			w.passes(time.Minute)
+			w.do(w.upload("t-0", 0))
+			if grace > time.Minute {
+				want(1, 1, false)
+				w.passes(grace)
+			} else {
+				want(2, 1, true)
 				w.reopen()
+				w.passes(share.DefaultWait)
+				want(2, 1, true)
 				w.passes(time.Minute)
-				w.do(w.upload("t-0", 0))
-				if grace > time.Minute {
-					want(1, 1, false)
-					w.passes(grace)
-				} else {
-					want(2, 1, true)
-					w.reopen()
-					w.passes(share.DefaultWait)
-					want(2, 1, true)
-					w.passes(time.Minute)
-					want(1, 1, true)
-					w.passes(share.DefaultWait)
-				}
-				want(1, 0, false)
-				if n := refs(w.store); n != 1 {
-					t.Errorf("%d refs", n)
-				}
-				w.do(w.evict("t-0", 0))
-				w.wantContent(w.dir("t-0"), name(0), w.logs[0])
-			})
+				want(1, 1, true)
+				w.passes(share.DefaultWait)
+			}
+			want(1, 0, false)
+			if n := refs(w.store); n != 1 {
+				t.Errorf("%d refs", n)
+			}
+			w.do(w.evict("t-0", 0))
+			w.wantContent(w.dir("t-0"), name(0), w.logs[0])
 		})
 	}
 }

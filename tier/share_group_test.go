@@ -7,7 +7,9 @@ import (
 )
 
 // By itself only a volume of one cluster shares that was made by a version which does so. What somebody has set counts for all.
-func TestShareGroup(t *testing.T) {
+func TestShareGroup(t *testing.T) { bubble(t, testShareGroup) }
+
+func testShareGroup(t *testing.T) {
 	w := newWorld(t, 1)
 	for _, tc := range []struct {
 		about  string
@@ -35,7 +37,9 @@ func TestShareGroup(t *testing.T) {
 }
 
 // A partition has the same name on every replica, whatever its broker does with the directory.
-func TestReplicaPath(t *testing.T) {
+func TestReplicaPath(t *testing.T) { bubble(t, testReplicaPath) }
+
+func testReplicaPath(t *testing.T) {
 	w := newWorld(t, 1)
 	p := w.partition("t-0")
 	for _, path := range []string{"t-0", "t-0.6f3c1cbb1f9f4f7d9f7d0a1b2c3d4e5f-future", "t-0.6f3c1cbb1f9f4f7d9f7d0a1b2c3d4e5f-delete"} {

@@ -46,7 +46,7 @@ func renew(w *world) error { return w.v.renewHold(w.t.Context(), w.segment("t-0"
 
 // uploadedElsewhere has another volume of the group upload the first segment.
 func uploadedElsewhere(w *world) {
-	other := newWorld(w.t, len(w.starts))
+	other := buildWorld(w.t, len(w.starts))
 	other.store = w.store
 	sharing(other)
 	uploaded(other)
@@ -79,7 +79,9 @@ func refs(s *sim.Store) int {
 }
 
 // The store has each segment once. Each volume evicts it and reads it back, and it stays until the last of them has deleted it.
-func TestReplicasShareObjects(t *testing.T) {
+func TestReplicasShareObjects(t *testing.T) { bubble(t, testReplicasShareObjects) }
+
+func testReplicasShareObjects(t *testing.T) {
 	all := replicas(t, 3, 2)
 	for _, w := range all {
 		w.remote(0)
@@ -87,6 +89,7 @@ func TestReplicasShareObjects(t *testing.T) {
 			t.Fatalf("the store has %v", w.logObjects())
 		}
 	}
+	time.Sleep(time.Second) // a deletion removes only the claims that are older than its mark
 	for i, w := range all {
 		for _, other := range all[i:] {
 			other.wantContent(other.dir("t-0"), name(0), other.logs[0])
@@ -105,7 +108,9 @@ func TestReplicasShareObjects(t *testing.T) {
 }
 
 // Who uploads a segment puts 4 objects and lists twice. Who adopts it puts one, lists twice and looks at the object once.
-func TestSharedRequests(t *testing.T) {
+func TestSharedRequests(t *testing.T) { bubble(t, testSharedRequests) }
+
+func testSharedRequests(t *testing.T) {
 	all := replicas(t, 2, 2)
 	s := all[0].store
 	for i, want := range []map[string]int{{"put": 4, "list": 2}, {"put": 1, "list": 2, "head": 1}} {
@@ -124,7 +129,9 @@ func TestSharedRequests(t *testing.T) {
 }
 
 // A replica whose segment differs has an object of its own.
-func TestReplicaThatDiffers(t *testing.T) {
+func TestReplicaThatDiffers(t *testing.T) { bubble(t, testReplicaThatDiffers) }
+
+func testReplicaThatDiffers(t *testing.T) {
 	all := replicas(t, 2, 2)
 	other := otherLog(all[1])
 	all[1].write("t-0/"+name(0), other)
@@ -141,7 +148,9 @@ func TestReplicaThatDiffers(t *testing.T) {
 }
 
 // A volume that uses an object again does so by another hold: the end of the first use does not end the second.
-func TestHeldAgain(t *testing.T) {
+func TestHeldAgain(t *testing.T) { bubble(t, testHeldAgain) }
+
+func testHeldAgain(t *testing.T) {
 	w := replicas(t, 1, 2)[0]
 	w.do(w.upload("t-0", 0))
 	first, _ := w.segment("t-0", 0).File.Record()
@@ -161,7 +170,9 @@ func TestHeldAgain(t *testing.T) {
 }
 
 // While another volume uploads the same bytes, a proof costs no descriptors. It serves for the adoption, but not for another upload.
-func TestClaimedUpload(t *testing.T) {
+func TestClaimedUpload(t *testing.T) { bubble(t, testClaimedUpload) }
+
+func testClaimedUpload(t *testing.T) {
 	all := replicas(t, 2, 2)
 	proofs := make([]*Proof, 2)
 	for i, w := range all {
@@ -200,7 +211,9 @@ func TestClaimedUpload(t *testing.T) {
 
 // An object that is not what its metadata says, or that the settings' proof refuses, is not adopted: the segment is uploaded again, and nothing keeps the
 // bad object but who uploaded it.
-func TestUnfitObject(t *testing.T) {
+func TestUnfitObject(t *testing.T) { bubble(t, testUnfitObject) }
+
+func testUnfitObject(t *testing.T) {
 	all := replicas(t, 2, 2)
 	all[0].do(all[0].upload("t-0", 0))
 	w := all[1]
@@ -230,7 +243,9 @@ func TestUnfitObject(t *testing.T) {
 }
 
 // Before the first shared record, earlier versions refuse the volume. The registry says where its objects are.
-func TestFirstSharedRecord(t *testing.T) {
+func TestFirstSharedRecord(t *testing.T) { bubble(t, testFirstSharedRecord) }
+
+func testFirstSharedRecord(t *testing.T) {
 	w := replicas(t, 1, 3)[0]
 	told := 0
 	w.tune = func(o *Options) { o.RefuseUnshared = func() { told++ } }
@@ -269,7 +284,9 @@ func (w *world) uploadPrivately(start uint64) error {
 }
 
 // The record of a segment whose bytes do not prove themselves is nobody else's.
-func TestOddSegmentIsNotShared(t *testing.T) {
+func TestOddSegmentIsNotShared(t *testing.T) { bubble(t, testOddSegmentIsNotShared) }
+
+func testOddSegmentIsNotShared(t *testing.T) {
 	w := oddWorld(t, damages["torn"])
 	w.group = "c"
 	w.reopen()
@@ -283,7 +300,9 @@ func TestOddSegmentIsNotShared(t *testing.T) {
 }
 
 // A source that takes its volume over holds each shared object anew before it evicts anything: whoever had the volume may yet give back the old holds.
-func TestHoldsAreRenewed(t *testing.T) {
+func TestHoldsAreRenewed(t *testing.T) { bubble(t, testHoldsAreRenewed) }
+
+func testHoldsAreRenewed(t *testing.T) {
 	all := replicas(t, 2, 3)
 	w := all[0]
 	w.remote(0)
@@ -318,7 +337,9 @@ func TestHoldsAreRenewed(t *testing.T) {
 }
 
 // A mark of deletion that the last owner has left does not stop the renewal, and with it all evictions: the object is held again.
-func TestMarkedObjectIsHeldAgain(t *testing.T) {
+func TestMarkedObjectIsHeldAgain(t *testing.T) { bubble(t, testMarkedObjectIsHeldAgain) }
+
+func testMarkedObjectIsHeldAgain(t *testing.T) {
 	w := replicas(t, 2, 3)[0]
 	w.remote(0)
 	w.do(w.v.CheckOwner(t.Context()))
@@ -337,7 +358,9 @@ func TestMarkedObjectIsHeldAgain(t *testing.T) {
 }
 
 // A volume that leaves the store does not wait, and takes nothing from others.
-func TestSharingVolumeLeaves(t *testing.T) {
+func TestSharingVolumeLeaves(t *testing.T) { bubble(t, testSharingVolumeLeaves) }
+
+func testSharingVolumeLeaves(t *testing.T) {
 	all := replicas(t, 2, 3)
 	for _, w := range all {
 		w.tune = func(o *Options) { o.Share.Wait = time.Hour }
@@ -363,7 +386,9 @@ func TestSharingVolumeLeaves(t *testing.T) {
 }
 
 // A follower's index has other entries than that of the replica which uploaded the segment. It serves all the same, without a request to the store.
-func TestOwnIndexOfAdopted(t *testing.T) {
+func TestOwnIndexOfAdopted(t *testing.T) { bubble(t, testOwnIndexOfAdopted) }
+
+func testOwnIndexOfAdopted(t *testing.T) {
 	all := replicas(t, 2, 2)
 	w := all[1]
 	index := "t-0/" + strings.TrimSuffix(name(0), ".log") + ".index"

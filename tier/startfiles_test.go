@@ -101,7 +101,9 @@ func withCache(w *world) {
 
 // TestAStartNeedsNoStore guards that what a start of Iggy reads of an evicted segment is still on the disk, also after a restart, and that a
 // damaged copy of it, or one of another upload, is not believed.
-func TestAStartNeedsNoStore(t *testing.T) {
+func TestAStartNeedsNoStore(t *testing.T) { bubble(t, testAStartNeedsNoStore) }
+
+func testAStartNeedsNoStore(t *testing.T) {
 	w := newWorld(t, 0)
 	withCache(w)
 	iggyRemote(w)
@@ -130,15 +132,17 @@ func TestAStartNeedsNoStore(t *testing.T) {
 // file. One that was not evicted has none after the next start.
 func TestCrashOfAnIggyEviction(t *testing.T) {
 	var steps []string
-	w := newWorld(t, 0)
-	iggyUploaded(w)
-	w.step = func(s string) { steps = append(steps, s) }
-	w.do(evictIggy(w))
+	bubble(t, func(t *testing.T) {
+		w := newWorld(t, 0)
+		iggyUploaded(w)
+		w.step = func(s string) { steps = append(steps, s) }
+		w.do(evictIggy(w))
+	})
 	if !slices.Contains(steps, "evict:start") {
 		t.Fatal("no start file is written")
 	}
 	for i := range steps {
-		t.Run(fmt.Sprintf("%d %s", i, steps[i]), func(t *testing.T) {
+		runInBubble(t, fmt.Sprintf("%d %s", i, steps[i]), func(t *testing.T) {
 			w := newWorld(t, 0)
 			iggyUploaded(w)
 			w.crashAt(i, func() { _ = evictIggy(w) })
@@ -153,7 +157,9 @@ func TestCrashOfAnIggyEviction(t *testing.T) {
 
 // TestStartFileGoesWithItsSegment guards that nothing is left of a segment that comes back, or that its broker deletes, and that a partition
 // whose segments are gone can be removed.
-func TestStartFileGoesWithItsSegment(t *testing.T) {
+func TestStartFileGoesWithItsSegment(t *testing.T) { bubble(t, testStartFileGoesWithItsSegment) }
+
+func testStartFileGoesWithItsSegment(t *testing.T) {
 	w := newWorld(t, 0)
 	iggyRemote(w)
 	if got := w.startFiles(); len(got) != 1 {
@@ -175,7 +181,9 @@ func TestStartFileGoesWithItsSegment(t *testing.T) {
 }
 
 // TestWithoutAnIndexNothingIsEvicted guards that a segment stays local when a start of Iggy could not use what would be left of it.
-func TestWithoutAnIndexNothingIsEvicted(t *testing.T) {
+func TestWithoutAnIndexNothingIsEvicted(t *testing.T) { bubble(t, testWithoutAnIndexNothingIsEvicted) }
+
+func testWithoutAnIndexNothingIsEvicted(t *testing.T) {
 	w := newWorld(t, 0)
 	iggyUploaded(w)
 	index := filepath.Join(w.path, iggyPartition, segment.Stem(0)+".index")
@@ -190,7 +198,7 @@ func TestWithoutAnIndexNothingIsEvicted(t *testing.T) {
 // TestStartFileOnAFullDisk guards that a disk without room for the start file does not keep the segment: the file is written when the
 // segment has gone.
 func TestStartFileOnAFullDisk(t *testing.T) {
-	w := &fullWorld{world: newWorld(t, 0)}
+	w := &fullWorld{world: newRealTimeWorld(t, 0, needsUnmount)}
 	w.close()
 	w.path = tiertest.SmallDisk(t, 5)
 	t.Cleanup(w.close) // before the disk goes
@@ -226,14 +234,16 @@ func TestStartFileFollowsARename(t *testing.T) {
 	}
 	move := func(w *world, from, to string) error { return w.v.Rename(w.dir(from), name(0), w.dir(to), name(0), 0) }
 	steps := 0
-	w := prepare(t)
-	w.step = func(string) { steps++ }
-	w.do(move(w, iggyPartition, fenced))
-	if got := w.startFiles(); len(got) != 0 {
-		t.Errorf("left behind: %v", got)
-	}
+	bubble(t, func(t *testing.T) {
+		w := prepare(t)
+		w.step = func(string) { steps++ }
+		w.do(move(w, iggyPartition, fenced))
+		if got := w.startFiles(); len(got) != 0 {
+			t.Errorf("left behind: %v", got)
+		}
+	})
 	for i := range steps {
-		t.Run(fmt.Sprint(i), func(t *testing.T) {
+		runInBubble(t, fmt.Sprint(i), func(t *testing.T) {
 			w := prepare(t)
 			w.crashAt(i, func() { _ = move(w, iggyPartition, fenced) })
 			w.reopen()

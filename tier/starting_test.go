@@ -75,7 +75,7 @@ func TestReadsOfABrokerThatStarts(t *testing.T) {
 		"its thread": func(s *starter) uint32 { return s.tid },
 		"the kernel": func(*starter) uint32 { return 0 },
 	} {
-		t.Run("writes of "+what, func(t *testing.T) {
+		runInBubble(t, "writes of "+what, func(t *testing.T) {
 			s := newStarter(t, nil)
 			s.index.OpenedBy(s.tid, false)
 			s.want(false, "an index was opened")
@@ -89,7 +89,7 @@ func TestReadsOfABrokerThatStarts(t *testing.T) {
 			s.want(false, "a segment was opened later")
 		})
 	}
-	t.Run("another process", func(t *testing.T) {
+	runInBubble(t, "another process", func(t *testing.T) {
 		s := newStarter(t, nil)
 		s.log.OpenedBy(uint32(unix.Getppid()), false)
 		s.mustWrite(s.ctx, s.log)
@@ -101,7 +101,9 @@ func TestReadsOfABrokerThatStarts(t *testing.T) {
 
 // An idle Kafka writes no segment. It is over when it writes its high watermarks; a start
 // that fails writes every other file.
-func TestStartOfAnIdleBroker(t *testing.T) {
+func TestStartOfAnIdleBroker(t *testing.T) { bubble(t, testStartOfAnIdleBroker) }
+
+func testStartOfAnIdleBroker(t *testing.T) {
 	s := newStarter(t, nil)
 	s.log.OpenedBy(s.tid, false)
 	for _, name := range []string{"recovery-point-offset-checkpoint", "log-start-offset-checkpoint", ".kafka_cleanshutdown"} {
@@ -117,7 +119,9 @@ func TestStartOfAnIdleBroker(t *testing.T) {
 }
 
 // A broker that meets an empty partition first makes a segment before it opens one.
-func TestStartWithAnEmptyPartition(t *testing.T) {
+func TestStartWithAnEmptyPartition(t *testing.T) { bubble(t, testStartWithAnEmptyPartition) }
+
+func testStartWithAnEmptyPartition(t *testing.T) {
 	s := newStarter(t, nil)
 	s.log.OpenedBy(s.tid, true)
 	s.mustWrite(s.ctx, s.log)
@@ -133,7 +137,9 @@ func TestStartWithAnEmptyPartition(t *testing.T) {
 
 // A broker opens, recovers and writes the cluster's metadata before it loads its
 // partitions: its start begins with the first, and no write of the metadata ends it.
-func TestMetadataBeforeAStart(t *testing.T) {
+func TestMetadataBeforeAStart(t *testing.T) { bubble(t, testMetadataBeforeAStart) }
+
+func testMetadataBeforeAStart(t *testing.T) {
 	s := newStarter(t, nil)
 	metadata := s.metadata()
 	metadata.OpenedBy(s.tid, false)
@@ -151,7 +157,9 @@ func TestMetadataBeforeAStart(t *testing.T) {
 }
 
 // A write of an earlier process that the kernel sends late, before the broker has come to its partitions, does not end the start of those.
-func TestLateWriteBeforeAStart(t *testing.T) {
+func TestLateWriteBeforeAStart(t *testing.T) { bubble(t, testLateWriteBeforeAStart) }
+
+func testLateWriteBeforeAStart(t *testing.T) {
 	s := newStarter(t, nil)
 	s.metadata().OpenedBy(s.tid, false)
 	s.mustWrite(WithCaller(t.Context(), 0), s.log)

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 	"github.com/tierfs/tierfs/objstore"
 )
 
@@ -48,7 +49,7 @@ func TestStress(t *testing.T) {
 	begin := time.Now()
 	over := func() bool {
 		late := time.Since(begin) - length
-		return t.Failed() || late > 0 && s.rare() == "" || late > time.Minute
+		return t.Failed() || late > 0 && s.rare() == "" || late > wait.Timeout()
 	}
 	var all sync.WaitGroup
 	for i, hand := range []func(*rand.Rand) error{
@@ -112,7 +113,7 @@ type stress struct {
 }
 
 func newStress(t *testing.T) *stress {
-	w := newWorld(t, stressFiles+1)
+	w := newRealTimeWorld(t, stressFiles+1, "the workers must run in parallel for a real duration")
 	s := &stress{w: w, d: w.dir("t-0")}
 	for _, start := range w.starts[:stressFiles] {
 		s.files = append(s.files, &model{start: start, name: name(start), inode: &inode{w.logs[start]}})

@@ -25,7 +25,7 @@ func TestNamesDuringSwaps(t *testing.T) {
 }
 
 func namesDuringSwaps(t *testing.T) {
-	w := newWorld(t, 2)
+	w := newRealTimeWorld(t, 2, "the goroutines never block, which stops the clock of a bubble")
 	for i := range 2000 { // more than one read of the directory takes
 		w.write(fmt.Sprintf("t-0/%0200d", i), nil)
 	}

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"golang.org/x/sys/unix"
 
@@ -86,7 +85,9 @@ func (o *opened) close() {
 
 // The lock that a holder keeps shuts others out between two daemons, and only that
 // descriptor opens the volume.
-func TestInheritedLock(t *testing.T) {
+func TestInheritedLock(t *testing.T) { bubble(t, testInheritedLock) }
+
+func testInheritedLock(t *testing.T) {
 	w := newWorld(t, 1)
 	kept, err := unix.FcntlInt(uintptr(w.v.LockFD()), unix.F_DUPFD_CLOEXEC, 0)
 	w.do(err)
@@ -187,12 +188,14 @@ func TestTakeover(t *testing.T) {
 			}
 			t.Run(fmt.Sprintf("%s/%d", op.name, quick), func(t *testing.T) {
 				var steps []string
-				w := newWorld(t, 3)
-				op.prepare(w)
-				w.step = func(s string) { steps = append(steps, s) }
-				w.do(op.run(w))
+				bubble(t, func(t *testing.T) {
+					w := newWorld(t, 3)
+					op.prepare(w)
+					w.step = func(s string) { steps = append(steps, s) }
+					w.do(op.run(w))
+				})
 				for i := range steps {
-					t.Run(fmt.Sprintf("%d %s", i, steps[i]), func(t *testing.T) { op.takenOver(t, i, quick) })
+					runInBubble(t, fmt.Sprintf("%d %s", i, steps[i]), func(t *testing.T) { op.takenOver(t, i, quick) })
 				}
 			})
 		}
@@ -253,7 +256,7 @@ func (op resent) takenOver(t *testing.T, step int, quick int64) {
 func TestTakeoverOfANamelessFill(t *testing.T) {
 	for what, unname := range map[string]func(w *world) error{"unlink": unlink, "replace": replace} {
 		for _, before := range []bool{false, true} { // unnamed before the write comes, or during
-			t.Run(fmt.Sprintf("%s/%v", what, before), func(t *testing.T) {
+			runInBubble(t, fmt.Sprintf("%s/%v", what, before), func(t *testing.T) {
 				w := newWorld(t, 3)
 				w.write("t-0/swap", swapped)
 				w.remote(w.starts[0])
@@ -296,7 +299,9 @@ func TestTakeoverOfANamelessFill(t *testing.T) {
 }
 
 // A start without a broker keeps nothing for one; who closes a file ends it as well.
-func TestRetainedGo(t *testing.T) {
+func TestRetainedGo(t *testing.T) { bubble(t, testRetainedGo) }
+
+func testRetainedGo(t *testing.T) {
 	w := newWorld(t, 3)
 	w.write("t-0/swap", swapped)
 	w.remote(w.starts[0])
@@ -318,6 +323,10 @@ func TestRetainedGo(t *testing.T) {
 
 // What an eviction left whole is written without the store.
 func TestTakeoverNeedsNoStoreForWholeBytes(t *testing.T) {
+	bubble(t, testTakeoverNeedsNoStoreForWholeBytes)
+}
+
+func testTakeoverNeedsNoStoreForWholeBytes(t *testing.T) {
 	w := newWorld(t, 3)
 	w.do(w.upload("t-0", w.starts[0]))
 	o := w.openHandle(first(w))
@@ -333,11 +342,9 @@ func TestTakeoverNeedsNoStoreForWholeBytes(t *testing.T) {
 }
 
 // A broker that is about to delete an index leaves no hole.
-func TestTakeoverDuringADeletion(t *testing.T) {
-	synctest.Test(t, takeoverDuringADeletion) // the clock stands still, so no hole gets old by itself
-}
+func TestTakeoverDuringADeletion(t *testing.T) { bubble(t, testTakeoverDuringADeletion) }
 
-func takeoverDuringADeletion(t *testing.T) {
+func testTakeoverDuringADeletion(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
 	w.do(w.v.Unlink(d, first(w))) // a local one: no tombstone tells of it
@@ -353,7 +360,9 @@ func takeoverDuringADeletion(t *testing.T) {
 }
 
 // An upload that a predecessor began is not this one's.
-func TestTakeoverOfAnUpload(t *testing.T) {
+func TestTakeoverOfAnUpload(t *testing.T) { bubble(t, testTakeoverOfAnUpload) }
+
+func testTakeoverOfAnUpload(t *testing.T) {
 	w := newWorld(t, 3)
 	u, err := w.v.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", 0))
 	w.do(err)
@@ -371,7 +380,9 @@ func TestTakeoverOfAnUpload(t *testing.T) {
 }
 
 // A segment with two names, stopped half way back, keeps both.
-func TestTakeoverOfALinkedFill(t *testing.T) {
+func TestTakeoverOfALinkedFill(t *testing.T) { bubble(t, testTakeoverOfALinkedFill) }
+
+func testTakeoverOfALinkedFill(t *testing.T) {
 	w := newWorld(t, 3)
 	w.remote(w.starts[0])
 	w.do(w.link(first(w), "backup"))

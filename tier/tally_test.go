@@ -31,7 +31,9 @@ func wrongTally(v *Volume) string {
 }
 
 // The tally is what a full count gives, after whatever happens to the segments.
-func TestTally(t *testing.T) {
+func TestTally(t *testing.T) { bubble(t, testTally) }
+
+func testTally(t *testing.T) {
 	w := newWorld(t, 7)
 	d := w.dir("t-0")
 	random := rand.New(rand.NewPCG(seed(t), 0))

@@ -70,13 +70,15 @@ func TestTimesOverACrash(t *testing.T) {
 			return w.v.Rehydrate(w.t.Context(), f)
 		},
 	} {
-		w, f := aged(t)
 		var steps []string
-		w.step = func(s string) { steps = append(steps, s) }
-		w.do(run(w, f))
-		w.wantModified(longAgo)
+		bubble(t, func(t *testing.T) {
+			w, f := aged(t)
+			w.step = func(s string) { steps = append(steps, s) }
+			w.do(run(w, f))
+			w.wantModified(longAgo)
+		})
 		for i, step := range steps {
-			t.Run(fmt.Sprintf("%s/%d %s", what, i, step), func(t *testing.T) {
+			runInBubble(t, fmt.Sprintf("%s/%d %s", what, i, step), func(t *testing.T) {
 				w, f := aged(t)
 				w.crashAt(i, func() { _ = run(w, f) })
 				w.reopen()
@@ -93,7 +95,9 @@ func TestTimesOverACrash(t *testing.T) {
 
 // A crash in the middle of markRemote: the inode is empty, and its times are those
 // of the crash.
-func TestTimesOfAHalfEmptiedSegment(t *testing.T) {
+func TestTimesOfAHalfEmptiedSegment(t *testing.T) { bubble(t, testTimesOfAHalfEmptiedSegment) }
+
+func testTimesOfAHalfEmptiedSegment(t *testing.T) {
 	w, f := aged(t)
 	w.do(w.v.Rehydrate(t.Context(), f))
 	w.crashIn("evict:empty", func() { _ = w.evict("t-0", w.starts[0]) })
@@ -106,7 +110,9 @@ func TestTimesOfAHalfEmptiedSegment(t *testing.T) {
 
 // Wherever a stat can be answered during a rehydration, it shows the segment's old
 // modification time.
-func TestTimesWhileFilling(t *testing.T) {
+func TestTimesWhileFilling(t *testing.T) { bubble(t, testTimesWhileFilling) }
+
+func testTimesWhileFilling(t *testing.T) {
 	w, f := aged(t)
 	var seen []string
 	w.step = func(s string) {
@@ -135,7 +141,7 @@ func TestTimesSetOnTheWay(t *testing.T) {
 		w.do(w.mutate(w.dir("t-0"), name(w.starts[0]), Mutation{Kind: Attr}, func(fd int) error { return unix.Fchmod(fd, 0o600) }))
 	}
 	for _, at := range []string{"rehydrate:fill", "rehydrate:fill:done", "rehydrate:fsync:done"} {
-		t.Run(at, func(t *testing.T) {
+		runInBubble(t, at, func(t *testing.T) {
 			for _, crashes := range []bool{false, true} {
 				w, f := aged(t)
 				w.step = func(s string) {
@@ -155,7 +161,7 @@ func TestTimesSetOnTheWay(t *testing.T) {
 			}
 		})
 	}
-	t.Run("leaving", func(t *testing.T) {
+	runInBubble(t, "leaving", func(t *testing.T) {
 		w, f := aged(t)
 		w.do(w.v.Rehydrate(t.Context(), f))
 		w.crashIn("evict:empty", func() { _ = w.evict("t-0", w.starts[0]) })
@@ -165,7 +171,7 @@ func TestTimesSetOnTheWay(t *testing.T) {
 		w.open()
 		w.wantModified(want)
 	})
-	t.Run("during the eviction", func(t *testing.T) {
+	runInBubble(t, "during the eviction", func(t *testing.T) {
 		w, f := aged(t)
 		w.do(w.v.Rehydrate(t.Context(), f))
 		w.step = func(s string) {
@@ -181,13 +187,15 @@ func TestTimesSetOnTheWay(t *testing.T) {
 }
 
 // The kill comes when the record is in the inode, and the times are not.
-func TestTimesOverAKillBehindTheRecord(t *testing.T) {
+func TestTimesOverAKillBehindTheRecord(t *testing.T) { bubble(t, testTimesOverAKillBehindTheRecord) }
+
+func testTimesOverAKillBehindTheRecord(t *testing.T) {
 	{
 		w, f := aged(t)
 		rec, _ := f.Record()
 		d := w.dir("t-0")
 		w.do(writeRecord(d.FD, first(w), rec, times{unix.NsecToTimespec(longAgo.UnixNano()), unix.NsecToTimespec(longAgo.UnixNano())}))
-		w.do(os.Chtimes(filepath.Join(w.path, "t-0", source.RemoteName(first(w))), time.Now(), time.Now()))
+		w.do(os.Chtimes(filepath.Join(w.path, "t-0", source.RemoteName(first(w))), longAgo.Add(time.Hour), longAgo.Add(time.Hour)))
 		w.reopen()
 		w.wantModified(longAgo)
 		w.wantState("t-0", w.starts[0], Remote)

@@ -109,7 +109,7 @@ func say(what string) {
 func traceChild(t *testing.T) {
 	for _, op := range tracedOperations() {
 		t.Run(op.name, func(t *testing.T) {
-			w := newWorld(t, 3)
+			w := newRealTimeWorld(t, 3, "the test is a child process of strace")
 			w.tune = func(o *Options) { o.Name = "volume" }
 			w.close()
 			w.do(os.RemoveAll(filepath.Join(w.path, source.StateDir)))

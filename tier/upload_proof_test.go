@@ -22,7 +22,9 @@ func (w *world) soil(name string) {
 }
 
 // A proof that is closed without an upload leaves no descriptor, intent or tombstone.
-func TestProofLeavesNothing(t *testing.T) {
+func TestProofLeavesNothing(t *testing.T) { bubble(t, testProofLeavesNothing) }
+
+func testProofLeavesNothing(t *testing.T) {
 	w := newWorld(t, 3)
 	proof, err := w.v.Prove(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[0]))
 	w.do(err)
@@ -63,7 +65,7 @@ func TestProofIsChecked(t *testing.T) {
 			w.write("t-0/"+segment.Stem(w.starts[0])+".timeindex", make([]byte, 12))
 		}, ReasonChanged},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		runInBubble(t, c.name, func(t *testing.T) {
 			w := newWorld(t, 3)
 			proof, err := w.v.Prove(t.Context(), w.partition("t-0"), w.segment("t-0", w.starts[0]))
 			w.do(err)

@@ -31,7 +31,9 @@ func left(w *world) {
 
 // After tiering was ended for all topics an unmount leaves no object and a plain directory, on which the next mount
 // begins anew and still knows that the topic has left.
-func TestWithdraw(t *testing.T) {
+func TestWithdraw(t *testing.T) { bubble(t, testWithdraw) }
+
+func testWithdraw(t *testing.T) {
 	w := newWorld(t, 3)
 	w.tune = func(o *Options) { o.Name = "readable" }
 	w.close()
@@ -59,7 +61,9 @@ func TestWithdraw(t *testing.T) {
 }
 
 // Who has not left everything keeps everything, and so does who meets a store that deletes nothing.
-func TestWithdrawNot(t *testing.T) {
+func TestWithdrawNot(t *testing.T) { bubble(t, testWithdrawNot) }
+
+func testWithdrawNot(t *testing.T) {
 	w := newWorld(t, 3)
 	remoteOnly(w)
 	claimed(w)
@@ -84,7 +88,9 @@ func TestWithdrawNot(t *testing.T) {
 }
 
 // The sign of life of a lost disk goes with the volume that was restored from it.
-func TestWithdrawTakesAllSigns(t *testing.T) {
+func TestWithdrawTakesAllSigns(t *testing.T) { bubble(t, testWithdrawTakesAllSigns) }
+
+func testWithdrawTakesAllSigns(t *testing.T) {
 	w := newWorld(t, 3)
 	left(w)
 	w.do(w.store.Put(t.Context(), w.v.owner.HeartbeatKey(77), objstore.BytesBody([]byte("{}")), objstore.PutOptions{}))
@@ -95,7 +101,9 @@ func TestWithdrawTakesAllSigns(t *testing.T) {
 }
 
 // What the source does not know stays in the store, is named, and can still be found by `tierfs gc`. A failed listing does not count as an empty one.
-func TestWithdrawLeavesUnknown(t *testing.T) {
+func TestWithdrawLeavesUnknown(t *testing.T) { bubble(t, testWithdrawLeavesUnknown) }
+
+func testWithdrawLeavesUnknown(t *testing.T) {
 	w := newWorld(t, 3)
 	left(w)
 	orphan := w.lostOrphan()
@@ -120,7 +128,9 @@ func TestWithdrawLeavesUnknown(t *testing.T) {
 }
 
 // A volume that shares and was taken over may have holds that its source does not know. It stays where `tierfs gc` finds it.
-func TestWithdrawAfterTakeover(t *testing.T) {
+func TestWithdrawAfterTakeover(t *testing.T) { bubble(t, testWithdrawAfterTakeover) }
+
+func testWithdrawAfterTakeover(t *testing.T) {
 	w := newWorld(t, 3)
 	sharing(w)
 	claimed(w)
@@ -149,7 +159,9 @@ func members(t *testing.T, count int) []*world {
 }
 
 // When all volumes of a group have withdrawn, the last one has deleted what they shared. Until then it is there for the others.
-func TestGroupWithdraws(t *testing.T) {
+func TestGroupWithdraws(t *testing.T) { bubble(t, testGroupWithdraws) }
+
+func testGroupWithdraws(t *testing.T) {
 	for _, count := range []int{1, 3} {
 		all := members(t, count)
 		for _, w := range all {
@@ -166,7 +178,9 @@ func TestGroupWithdraws(t *testing.T) {
 }
 
 // What only an earlier member had, and no sweep has found yet, is named by the last one, which stays where `tierfs gc` finds it.
-func TestLastMemberNamesOrphans(t *testing.T) {
+func TestLastMemberNamesOrphans(t *testing.T) { bubble(t, testLastMemberNamesOrphans) }
+
+func testLastMemberNamesOrphans(t *testing.T) {
 	all := members(t, 2)
 	first, last := all[0], all[1]
 	left(first)
@@ -179,7 +193,9 @@ func TestLastMemberNamesOrphans(t *testing.T) {
 }
 
 // The last member takes nothing from a volume that holds an object and is no member.
-func TestLastMemberSparesHeld(t *testing.T) {
+func TestLastMemberSparesHeld(t *testing.T) { bubble(t, testLastMemberSparesHeld) }
+
+func testLastMemberSparesHeld(t *testing.T) {
 	all := replicas(t, 2, 3)
 	last, silent := all[0], all[1]
 	remoteOnly(silent)

@@ -41,7 +41,8 @@ type world struct {
 	logs   map[uint64][]byte
 }
 
-func newWorld(t *testing.T, segments int) *world {
+// buildWorld is the common part of newWorld and newRealTimeWorld.
+func buildWorld(t *testing.T, segments int) *world {
 	t.Helper()
 	w := &world{t: t, path: t.TempDir(), store: sim.New(sim.Options{}), logs: map[uint64][]byte{}, root: -1}
 	w.mkdir("t-0")
@@ -104,9 +105,9 @@ func (w *world) tryOpen() (err error) {
 		},
 	}
 	if w.group != "" {
-		opt.Share = Sharing{Group: w.group, Prefix: "p", Wait: 1}
+		opt.Share = Sharing{Group: w.group, Prefix: "p", Wait: elapsed}
 		if w.brief {
-			opt.Share.ClaimFor = 1
+			opt.Share.ClaimFor = elapsed
 		}
 	}
 	if w.tune != nil {

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -86,11 +85,9 @@ func (b *backWorld) wantWhole() {
 }
 
 // What ends at a batch is whole to whoever walks it.
-func TestTailThatTheKernelHolds(t *testing.T) {
-	synctest.Test(t, tailThatTheKernelHolds) // the clock stands still, so no pause ends by itself
-}
+func TestTailThatTheKernelHolds(t *testing.T) { bubble(t, testTailThatTheKernelHolds) }
 
-func tailThatTheKernelHolds(t *testing.T) {
+func testTailThatTheKernelHolds(t *testing.T) {
 	b := newBackWorld(t, false)
 	b.do(b.upload("t-0", 0))
 	object, _ := b.store.Bytes(b.logObjects()[0])
@@ -122,7 +119,9 @@ func tailThatTheKernelHolds(t *testing.T) {
 }
 
 // An answer that is no fsync is none.
-func TestFlushThatComesToNothing(t *testing.T) {
+func TestFlushThatComesToNothing(t *testing.T) { bubble(t, testFlushThatComesToNothing) }
+
+func testFlushThatComesToNothing(t *testing.T) {
 	b := newBackWorld(t, true)
 	b.flush = func(context.Context, string, uint64) error { return b.send(false) }
 	b.wantRefused(b.upload("t-0", 0), ReasonUnsent)
@@ -193,7 +192,7 @@ func TestSent(t *testing.T) {
 			b.do(b.create("t-0", name(next)))
 		}, false},
 	} {
-		t.Run(what, func(t *testing.T) {
+		runInBubble(t, what, func(t *testing.T) {
 			b := newBackWorld(t, true)
 			c.do(b)
 			b.write("t-0/"+first(b.world), firstLog(b.world))
@@ -208,7 +207,9 @@ func TestSent(t *testing.T) {
 
 // What a start finds was sent, also if the broker opens it now; a successor does not
 // know.
-func TestSentBeforeAStart(t *testing.T) {
+func TestSentBeforeAStart(t *testing.T) { bubble(t, testSentBeforeAStart) }
+
+func testSentBeforeAStart(t *testing.T) {
 	w := newWorld(t, 3)
 	var o *opened
 	w.tune = func(opt *Options) {
@@ -235,7 +236,9 @@ func TestSentBeforeAStart(t *testing.T) {
 
 // The files beside a segment are held to the same, and after a takeover an index that
 // stays mapped is flushed in either mode.
-func TestSentBeside(t *testing.T) {
+func TestSentBeside(t *testing.T) { bubble(t, testSentBeside) }
+
+func testSentBeside(t *testing.T) {
 	for _, back := range []bool{true, false} {
 		w := newWorld(t, 3)
 		index := segment.Stem(w.starts[0]) + ".index"
@@ -280,7 +283,7 @@ func TestLateTimes(t *testing.T) {
 		w.remote(w.starts[0])
 		w.crashIn("rehydrate:fsync", func() { w.do(w.v.Rehydrate(w.t.Context(), w.segment("t-0", w.starts[0]).File)) })
 	}}} {
-		t.Run(at.name, func(t *testing.T) {
+		runInBubble(t, at.name, func(t *testing.T) {
 			w := newWorld(t, 3)
 			at.prepare(w)
 			s := w.segment("t-0", w.starts[0])
