@@ -33,7 +33,7 @@ func (s *supervisor) prepare() {
 
 // warnWhenReady logs a warning as soon as a daemon is ready. If the first one refuses to start, its reason is then the only line.
 func (s *supervisor) warnWhenReady(what string, err error) {
-	if s.everReady {
+	if s.policy.everReady {
 		s.log.Warn(what, "err", err)
 		return
 	}
@@ -64,7 +64,7 @@ func (s *supervisor) start() error {
 		return err
 	}
 	s.pid, s.pidfd, s.sock = pid, pidfd, ours
-	s.ready, s.stopping, s.lastSignal, s.dyingSince, s.killAt, s.lastBeat = false, false, 0, time.Time{}, time.Time{}, time.Now()
+	s.observe(event{kind: started})
 	s.log.Debug("started the daemon", "pid", pid, "descriptors", len(s.kept))
 	return nil
 }
@@ -203,7 +203,7 @@ func (s *supervisor) forward() {
 	for {
 		select {
 		case sig := <-s.signals:
-			if s.everReady && !s.ready && (s.pidfd < 0 || len(s.keptSignals) == 0) {
+			if s.policy.everReady && !s.policy.ready && (s.pidfd < 0 || len(s.keptSignals) == 0) {
 				s.keepSignal(sig)
 				continue
 			}
@@ -223,9 +223,7 @@ func (s *supervisor) keepSignal(sig syscall.Signal) {
 }
 
 func (s *supervisor) signal(sig syscall.Signal) {
-	if sig != unix.SIGHUP {
-		s.lastSignal, s.lastSignalAt = sig, time.Now()
-	}
+	s.observe(event{kind: signalSent, signal: sig})
 	s.log.Debug("forwarding a signal to the daemon", "signal", sig.String())
 	if err := unix.PidfdSendSignal(s.pidfd, sig, nil, 0); err != nil {
 		s.log.Warn("cannot forward a signal to the daemon", "signal", sig.String(), "err", err)

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // A child is a daemon that carries out commands of the test.
@@ -67,8 +69,6 @@ func (d *child) do(words []string) (string, error) {
 	switch k, arg := d.keeper, words[1]; words[0] {
 	case "ready":
 		return "", k.Ready()
-	case "crash": // as soon as it is ready
-		return "", errors.Join(k.Ready(), unix.Kill(os.Getpid(), unix.SIGKILL))
 	case "stopping":
 		return "", k.Stopping()
 	case "beat":
@@ -219,6 +219,27 @@ func roundsChild() int {
 	_ = unix.Kill(os.Getpid(), unix.SIGKILL)
 	time.Sleep(time.Hour)
 	return 0
+}
+
+// hangChild hangs as soon as it is ready. Its successor also ignores SIGABRT, and the third daemon
+// exits on purpose. The daemons count themselves by the descriptors that they store.
+func hangChild() int {
+	k, err := Connect(os.Getenv)
+	if err != nil {
+		return fail(err)
+	}
+	predecessors := len(k.Names()) - 1 // without the binary
+	switch predecessors {
+	case 1:
+		signal.Ignore(unix.SIGABRT)
+	case 2:
+		return stopRounds(k)
+	}
+	if err := errors.Join(putContent(k, "hung"+strconv.Itoa(predecessors), ""), k.Ready()); err != nil {
+		return fail(err)
+	}
+	time.Sleep(wait.Timeout())
+	return fail("the supervisor did not kill the daemon")
 }
 
 func stopRounds(k *Keeper) int {

@@ -21,10 +21,9 @@ import (
 
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
-)
 
-// patience is how long a test waits for events that usually come at once.
-const patience = 30 * time.Second
+	"github.com/tierfs/tierfs/internal/testutil/wait"
+)
 
 // TestMain runs a supervisor or a daemon instead of the tests, if the first argument says so.
 func TestMain(m *testing.M) {
@@ -36,6 +35,8 @@ func TestMain(m *testing.M) {
 			os.Exit(adoptChild(os.Args[2]))
 		case "child:daemon":
 			os.Exit(daemonChild(os.Args[2]))
+		case "child:hang":
+			os.Exit(hangChild())
 		case "child:rounds":
 			os.Exit(roundsChild())
 		}
@@ -207,15 +208,10 @@ func (r *rig) output() string {
 // exit waits until the supervisor has ended and returns its exit status.
 func (r *rig) exit() int {
 	r.t.Helper()
-	return r.exitWithin(patience)
-}
-
-func (r *rig) exitWithin(d time.Duration) int {
-	r.t.Helper()
 	select {
 	case <-r.dead:
 		return r.cmd.ProcessState.ExitCode()
-	case <-time.After(d):
+	case <-time.After(wait.Timeout()):
 		r.t.Fatal("the supervisor does not end")
 		return 0
 	}
@@ -231,7 +227,7 @@ type tester struct {
 // next waits for the next daemon. A lock shows that no other daemon runs.
 func (r *rig) next() *tester {
 	r.t.Helper()
-	check(r.t, r.ctl.SetDeadline(time.Now().Add(patience)))
+	check(r.t, r.ctl.SetDeadline(time.Now().Add(wait.Timeout())))
 	conn, err := r.ctl.AcceptUnix()
 	check(r.t, err)
 	d := &tester{t: r.t, conn: conn}
@@ -255,11 +251,7 @@ func (r *rig) none(d time.Duration) {
 // says waits until the supervisor's log contains a text.
 func (r *rig) says(text string) {
 	r.t.Helper()
-	for until := time.Now().Add(patience); !strings.Contains(r.output(), text); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(until) {
-			r.t.Fatalf("the supervisor never says %q", text)
-		}
-	}
+	wait.Eventually(r.t, fmt.Sprintf("%q in the log", text), func() bool { return strings.Contains(r.output(), text) })
 }
 
 // hangUp sends SIGHUP to the supervisor, and waits until it has forwarded it to its daemon d.
@@ -304,7 +296,7 @@ func holdExit(t *testing.T, pid int) (let func()) {
 
 func (d *tester) read() string {
 	d.t.Helper()
-	check(d.t, d.conn.SetDeadline(time.Now().Add(patience)))
+	check(d.t, d.conn.SetDeadline(time.Now().Add(wait.Timeout())))
 	buf := make([]byte, 4096)
 	n, err := d.conn.Read(buf)
 	if err != nil {

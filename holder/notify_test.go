@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // A fakeSystemd reads NOTIFY_SOCKET as systemd does: it keeps several descriptors under one name, and closes those that come with BARRIER=1.
@@ -96,11 +98,7 @@ func (s *fakeSystemd) hasHeard(text string) bool {
 // waitToHear waits until a message has arrived.
 func (s *fakeSystemd) waitToHear(t *testing.T, text string) {
 	t.Helper()
-	for until := time.Now().Add(patience); !s.hasHeard(text); time.Sleep(time.Millisecond) {
-		if time.Now().After(until) {
-			t.Fatalf("the service manager never hears %q", text)
-		}
-	}
+	wait.Eventually(t, text+" at the service manager", func() bool { return s.hasHeard(text) })
 }
 
 func connect(t *testing.T, env map[string]string) *Keeper {

@@ -51,15 +51,12 @@ func (s *supervisor) logBadMessage(err error) {
 func (s *supervisor) disconnected() {
 	closeFD(s.sock)
 	s.sock = -1
-	if s.dyingSince.IsZero() && s.pidfd >= 0 {
-		s.dyingSince = time.Now()
-		s.complainAt = s.dyingSince.Add(complainEvery)
-	}
+	s.observe(event{kind: socketClosed})
 }
 
 // handle does what a message asks for.
 func (s *supervisor) handle(m message, fds []int) {
-	s.lastBeat = time.Now()
+	s.observe(event{kind: gotMessage})
 	switch {
 	case m.store:
 		s.keep(m.name, fds[0])
@@ -70,13 +67,13 @@ func (s *supervisor) handle(m message, fds []int) {
 		}
 	}
 	if m.reloading {
-		s.ready = false
+		s.observe(event{kind: gotReloading})
 	}
 	if m.ready {
 		s.isReady()
 	}
 	if m.stopping {
-		s.stopping = true
+		s.observe(event{kind: gotStopping})
 		s.notifyOuter("STOPPING=1")
 	}
 	if m.beat {
@@ -91,7 +88,7 @@ func (s *supervisor) keep(name string, fd int) {
 	s.kept[name] = fd
 	switch {
 	case !ok:
-	case name == Binary && s.everReady && s.previousBinary < 0:
+	case name == Binary && s.policy.everReady && s.previousBinary < 0:
 		s.previousBinary = old
 	default:
 		closeFD(old)
@@ -100,10 +97,10 @@ func (s *supervisor) keep(name string, fd int) {
 
 // isReady handles READY=1 of the daemon.
 func (s *supervisor) isReady() {
-	if !s.everReady {
+	if !s.policy.everReady {
 		s.notifyOuter("READY=1")
 	}
-	s.everReady, s.ready, s.failures = true, true, 0
+	s.observe(event{kind: gotReady})
 	for _, say := range s.delayedWarnings {
 		say()
 	}

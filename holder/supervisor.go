@@ -13,23 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const (
-	firstDelay  = 100 * time.Millisecond
-	maxDelay    = 2 * time.Second
-	maxFailures = 5
-	// abortTime is how long a daemon that hangs may take to print where, after SIGABRT. Then it gets SIGKILL.
-	abortTime = 5 * time.Second
-	// complainEvery is how often the log says that a daemon does not die.
-	complainEvery = 30 * time.Second
-	// messageBatch is how many messages are handled before the supervisor checks everything else again.
-	messageBatch = 64
-	// startFactor times Options.Hang is how long a restarted daemon may be silent before it is ready, because it opens the volume.
-	startFactor = 10
-	// maxLateness is how late the supervisor can notice that a daemon hangs. If it is later, it did not run itself.
-	maxLateness = time.Second
-	// signalGrace is how long a daemon may need to react to a signal. After that it has obeyed or refused.
-	signalGrace = 10 * time.Second
-)
+// messageBatch is how many messages are handled before the supervisor checks everything else again.
+const messageBatch = 64
 
 // ErrGaveUp means that the daemon died too often before it was ready.
 var ErrGaveUp = errors.New("the daemon cannot be started")
@@ -119,36 +104,31 @@ type supervisor struct {
 	sock   int  // to the daemon; -1 if there is none
 	exited bool // the daemon has ended, and died is to be called
 
-	everReady      bool      // a daemon was ready since the start
-	ready          bool      // the current daemon is ready
-	stopping       bool      // the daemon has sent STOPPING=1
-	failures       int       // how many daemons in a row died before they were ready
-	startAt        time.Time // when to start the next daemon, while there is none
-	previousBinary int       // the binary of the last ready daemon, if it was replaced since; else -1
+	policy         policy // changed only by observe
+	previousBinary int    // the binary of the last ready daemon, if it was replaced since; else -1
 
-	lastBeat         time.Time // time of the daemon's last message
-	dyingSince       time.Time // since when the daemon should be dead; zero if it should live
-	killAt           time.Time // when a daemon that was aborted is killed; zero if none was
-	complainAt       time.Time // when to log that again
 	badLoggedAt      time.Time // when the last bad message was logged
 	ioFlusherRefused bool      // the kernel refuses PR_SET_IO_FLUSHER, and that was logged
 	delayedWarnings  []func()  // logged when the first daemon is ready
 
-	signals      chan syscall.Signal
-	wake         int              // eventfd, for signals
-	keptSignals  []syscall.Signal // sent when the next daemon is ready
-	lastSignal   syscall.Signal   // the last SIGTERM or SIGINT that the current daemon got; 0 if none
-	lastSignalAt time.Time
+	signals     chan syscall.Signal
+	wake        int              // eventfd, for signals
+	keptSignals []syscall.Signal // sent when the next daemon is ready
 }
 
-func newSupervisor(opt Options) (*supervisor, error) {
+// unstartedSupervisor returns a supervisor that owns no descriptors yet.
+func unstartedSupervisor(opt Options) *supervisor {
 	if opt.Log == nil {
 		opt.Log = slog.New(slog.DiscardHandler)
 	}
-	s := &supervisor{
-		opt: opt, log: opt.Log, kept: map[string]int{}, buf: make([]byte, maxMessage+1),
+	return &supervisor{
+		opt: opt, log: opt.Log, kept: map[string]int{}, buf: make([]byte, maxMessage+1), policy: policy{hang: opt.Hang},
 		pidfd: -1, sock: -1, previousBinary: -1, wake: -1, signals: make(chan syscall.Signal, 16),
 	}
+}
+
+func newSupervisor(opt Options) (*supervisor, error) {
+	s := unstartedSupervisor(opt)
 	if err := s.takeFiles(); err != nil {
 		s.close()
 		return nil, err
@@ -196,7 +176,7 @@ func (s *supervisor) close() {
 
 // adopt takes over a living daemon, which is ready, and tells it after how much silence it is killed.
 func (s *supervisor) adopt() {
-	s.everReady, s.ready, s.lastBeat = true, true, time.Now()
+	s.observe(event{kind: tookOver})
 	if err := unix.Send(s.sock, []byte(watchdogVar(s.opt.Hang)), unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL); err != nil {
 		s.log.Warn("cannot send a message to the adopted daemon", "err", err)
 	}
@@ -211,7 +191,7 @@ func (s *supervisor) wait() error {
 		{Fd: int32(s.sock), Events: unix.POLLIN},
 	}
 	timeout := time.Duration(-1)
-	if due := s.due(); !due.IsZero() {
+	if due := s.policy.due(); !due.IsZero() {
 		timeout = max(0, time.Until(due))
 	}
 	if err := poll(fds, timeout); err != nil {
@@ -225,31 +205,10 @@ func (s *supervisor) wait() error {
 	return nil
 }
 
-// due returns when the supervisor has to act without an event. Zero means never.
-func (s *supervisor) due() time.Time {
-	switch {
-	case s.pidfd < 0:
-		return s.startAt
-	case !s.killAt.IsZero():
-		return s.killAt
-	case !s.dyingSince.IsZero():
-		return s.complainAt
-	case s.silenceLimit() > 0:
-		return s.lastBeat.Add(s.silenceLimit())
-	}
-	return time.Time{}
-}
-
-// silenceLimit returns how long the daemon may send no message. 0 means for ever. That holds for the first daemon until it is ready: whoever starts
-// it sees that it hangs, and nobody uses the mount yet.
-func (s *supervisor) silenceLimit() time.Duration {
-	switch {
-	case s.stopping || !s.everReady:
-		return 0
-	case !s.ready:
-		return startFactor * s.opt.Hang
-	}
-	return s.opt.Hang
+// observe reports an event to the policy and returns the policy's decision.
+func (s *supervisor) observe(e event) (d decision) {
+	s.policy, d = s.policy.next(time.Now(), e)
+	return d
 }
 
 // step does what is due now. It handles messages first, because the rest depends on them.
@@ -262,12 +221,17 @@ func (s *supervisor) step() (done bool, status int, err error) {
 		}
 	}
 	s.forward()
-	now := time.Now()
-	switch {
-	case s.pidfd < 0 && !now.Before(s.startAt):
+	switch d := s.observe(event{kind: tick}); d.action {
+	case doStart:
 		return s.startAgain()
-	case s.pidfd >= 0:
-		s.checkHang(now)
+	case doAbort:
+		s.log.Error("the daemon is unresponsive; killing it", "silent", d.duration)
+		s.kill(unix.SIGABRT)
+	case doKill:
+		s.kill(unix.SIGKILL)
+	case doLogStuck:
+		s.log.Error("the daemon has not fully exited: one of its threads is probably blocked in the kernel; the next daemon starts when that thread exits",
+			"since", d.duration)
 	}
 	return false, 0, nil
 }
@@ -278,39 +242,17 @@ func (s *supervisor) startAgain() (done bool, status int, err error) {
 	case err == nil:
 		return false, 0, nil
 	case slices.ContainsFunc(temporary, func(e error) bool { return errors.Is(err, e) }):
-		s.log.Error("cannot start the daemon; retrying", "err", err, "in", maxDelay)
-		s.startAt = time.Now().Add(maxDelay)
+		d := s.observe(event{kind: startDeferred})
+		s.log.Error("cannot start the daemon; retrying", "err", err, "in", d.duration)
 		return false, 0, nil
 	default:
 		s.log.Error("cannot start the daemon", "err", err)
-		return s.failed(1)
+		return s.failed(s.observe(event{kind: startFailed}), 1)
 	}
 }
 
 // temporary are errors of fork, execve and socket that can be gone at the next try.
 var temporary = []error{unix.EAGAIN, unix.ENOMEM, unix.EMFILE, unix.ENFILE, unix.ENOBUFS}
-
-// checkHang kills a daemon that has sent no message for too long. A program in Go prints its goroutines before. One that waits in the kernel, for instance
-// for a disk, does not die at once. No other daemon is started before it is gone.
-func (s *supervisor) checkHang(now time.Time) {
-	limit := s.silenceLimit()
-	switch hangs := s.dyingSince.IsZero() && limit > 0 && now.Sub(s.lastBeat) >= limit; {
-	case hangs && now.Sub(s.lastBeat) >= limit+maxLateness:
-		// The supervisor did not run either. Probably both were frozen, and the daemon does not hang.
-		s.lastBeat = now
-	case hangs:
-		s.log.Error("the daemon is unresponsive; killing it", "silent", now.Sub(s.lastBeat))
-		s.kill(unix.SIGABRT)
-		s.dyingSince, s.killAt, s.complainAt = now, now.Add(abortTime), now.Add(complainEvery)
-	case !s.killAt.IsZero() && !now.Before(s.killAt):
-		s.kill(unix.SIGKILL)
-		s.killAt = time.Time{}
-	case !s.dyingSince.IsZero() && !now.Before(s.complainAt):
-		s.log.Error("the daemon has not fully exited: one of its threads is probably blocked in the kernel; the next daemon starts when that thread exits",
-			"since", now.Sub(s.dyingSince))
-		s.complainAt = now.Add(complainEvery)
-	}
-}
 
 // kill ends the daemon by a signal.
 func (s *supervisor) kill(sig unix.Signal) {
@@ -324,47 +266,36 @@ func (s *supervisor) died() (done bool, status int, err error) {
 	s.receive(-1)
 	status, known := s.reap()
 	s.closeDaemon()
-	if s.stopping && !known {
-		status = 0
+	d := s.observe(event{kind: exited, status: status, unknown: !known})
+	if d.resend != 0 {
+		s.keepSignal(d.resend)
 	}
-	if s.stopping || !s.everReady {
-		if s.everReady { // a daemon that refused to start has printed the reason, which stays the last line
-			s.log.Info("the daemon exited", "status", status)
+	switch d.action {
+	case doExit:
+		if s.policy.everReady { // a daemon that refused to start has printed the reason, which stays the last line
+			s.log.Info("the daemon exited", "status", d.status)
 		}
-		return true, status, nil
-	}
-	if s.lastSignal != 0 && time.Since(s.lastSignalAt) < signalGrace {
-		s.keepSignal(s.lastSignal) // it died before it could react
-	}
-	s.lastSignal = 0
-	if !s.ready {
+		return true, d.status, nil
+	case doReplace:
+		s.log.Error("the daemon died; starting a replacement", "status", status)
+		return false, 0, nil
+	default:
 		s.log.Error("the daemon died before it was ready", "status", status)
-		return s.failed(status)
+		return s.failed(d, status)
 	}
-	s.log.Error("the daemon died; starting a replacement", "status", status)
-	s.ready, s.startAt = false, time.Now()
-	return false, 0, nil
 }
 
-// failed counts a daemon that died before it was ready, and decides when the next one is started.
-func (s *supervisor) failed(status int) (done bool, _ int, err error) {
-	s.failures++
-	if s.failures >= maxFailures {
-		return true, max(status, 1), fmt.Errorf("%w: it died %d times in a row before it was ready, the last time with status %d",
-			ErrGaveUp, s.failures, status)
+// failed carries out doGiveUp or doBackOff for a daemon that ended with status before it was ready.
+func (s *supervisor) failed(d decision, status int) (done bool, _ int, err error) {
+	if d.action == doGiveUp {
+		return true, d.status, fmt.Errorf("%w: it died %d times in a row before it was ready, the last time with status %d",
+			ErrGaveUp, s.policy.failures, status)
 	}
 	if s.previousBinary >= 0 {
 		s.log.Error("the new binary failed to start; rolling back to the previous binary")
 		closeFD(s.kept[Binary])
 		s.kept[Binary], s.previousBinary = s.previousBinary, -1
 	}
-	wait := delay(s.failures)
-	s.log.Info("restarting the daemon", "in", wait, "failures", s.failures)
-	s.startAt = time.Now().Add(wait)
+	s.log.Info("restarting the daemon", "in", d.duration, "failures", s.policy.failures)
 	return false, 0, nil
-}
-
-// delay returns how long to wait before the next start, after a number of failures in a row.
-func delay(failures int) time.Duration {
-	return min(firstDelay<<(failures-1), maxDelay)
 }

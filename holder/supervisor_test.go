@@ -45,7 +45,7 @@ func TestRestartWithAllDescriptors(t *testing.T) {
 func TestPutThenDeath(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{Role: "child:rounds"})
-	if got := r.exitWithin(10 * patience); got != 42 {
+	if got := r.exit(); got != 42 {
 		t.Errorf("exit status %d, want 42", got)
 	}
 	if got := strings.Count(r.output(), "the daemon died; starting a replacement"); got != rounds {
@@ -85,14 +85,8 @@ func TestGiveUp(t *testing.T) {
 	r := startRig(t, plan{})
 	d := r.next()
 	d.ask("ready")
-	d.kill(unix.SIGKILL)
-	for range maxFailures - 1 {
-		r.next().ask("exit 3")
-	}
-	d = r.next()
-	d.ask("ready") // which resets the count of failures
-	d.kill(unix.SIGKILL)
 	begin := time.Now()
+	d.kill(unix.SIGKILL)
 	for range maxFailures {
 		r.next().ask("exit 4")
 	}
@@ -117,19 +111,9 @@ func TestScarcity(t *testing.T) {
 	check(t, unix.Prlimit(r.cmd.Process.Pid, unix.RLIMIT_NOFILE, nil, &limit))
 	check(t, unix.Prlimit(r.cmd.Process.Pid, unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: 3, Max: limit.Max}, nil))
 	d.kill(unix.SIGKILL)
-	r.none(3 * time.Second) // in this time it would give up if these failures counted
+	r.says("cannot start the daemon; retrying")
 	check(t, unix.Prlimit(r.cmd.Process.Pid, unix.RLIMIT_NOFILE, &limit, nil))
 	r.next().ask("ready")
-}
-
-// The pause before a restart doubles from 100 ms up to 2 seconds.
-func TestDelay(t *testing.T) {
-	want := []time.Duration{100, 200, 400, 800, 1600, 2000, 2000}
-	for i, w := range want {
-		if got := delay(i + 1); got != w*time.Millisecond {
-			t.Errorf("after %d failures: %v, want %v", i+1, got, w*time.Millisecond)
-		}
-	}
 }
 
 // SIGTERM, SIGINT and SIGHUP to the holder each reach the daemon exactly once.
@@ -185,81 +169,20 @@ func TestSignalsWaitForReady(t *testing.T) {
 	d.want("interrupt", "signal")
 	d.ask("ready")
 	d.want("terminated", "signal")
-	// It dies before it has reacted to the signal: the next daemon gets it too.
-	d.kill(unix.SIGKILL)
-	d = r.next()
-	d.ask("ready")
-	d.want("terminated", "signal")
 }
 
-// A silent daemon is replaced, but not before the first one is ready, nor after it said
-// that it stops.
+// A hung daemon is aborted and prints its stacks, a daemon that ignores SIGABRT is killed, and both
+// are replaced. TestPolicy covers the timing.
 func TestHungDaemonIsReplaced(t *testing.T) {
 	t.Parallel()
-	const limit = 3 * time.Second
-	r := startRig(t, plan{Hang: limit})
-	d := r.next()
-	d.want("1.5s", "every")
-	time.Sleep(limit + limit/2) // longer than the limit: the first daemon is not killed before it is ready
-	d.ask("ready")
-	for begin := time.Now(); time.Since(begin) < limit+limit/2; time.Sleep(limit / 10) {
-		d.ask("beat")
+	r := startRig(t, plan{Role: "child:hang", Hang: time.Second})
+	if got := r.exit(); got != 42 {
+		t.Errorf("exit status %d, want 42", got)
 	}
-	begin := time.Now()
-	d.ask("beat")
-	d.kill(unix.SIGSTOP)
-	d = r.next()
-	if took := time.Since(begin); took < limit {
-		t.Errorf("replaced after %v", took)
-	}
-	d.ask("ready")
-	d.ask("stopping") // from now on it may be silent
-	time.Sleep(limit + limit/2)
-	d.ask("exit 0")
-	if got := r.exit(); got != 0 {
-		t.Errorf("exit status %d, want 0", got)
-	}
-}
-
-// A restarted daemon that hangs before it is ready is killed, after startFactor times the limit.
-func TestHungSuccessorIsReplaced(t *testing.T) {
-	t.Parallel()
-	const limit = 500 * time.Millisecond // too short for a ready daemon to wait for the test's next command
-	r := startRig(t, plan{Hang: limit})
-	d := r.next()
-	begin := time.Now()
-	d.send("crash")
-	r.next() // this one hangs
-	d = r.next()
-	if took := time.Since(begin); took < startFactor*limit {
-		t.Errorf("replaced after %v", took)
-	}
-	r.says("SIGABRT: abort") // and then where it hung
-	d.ask("stopping")
-	d.ask("ready")
-	d.ask("exit 0")
-	if got := r.exit(); got != 0 {
-		t.Errorf("exit status %d, want 0", got)
-	}
-}
-
-// A supervisor that was stopped for longer than the limit does not kill the daemon, whose messages it could not read.
-func TestStoppedSupervisorKillsNobody(t *testing.T) {
-	t.Parallel()
-	const limit = 3 * time.Second
-	r := startRig(t, plan{Hang: limit})
-	d := r.next()
-	d.ask("ready")
-	r.hangUp(d) // so the supervisor has handled READY=1
-	check(t, r.cmd.Process.Signal(unix.SIGSTOP))
-	time.Sleep(2*limit + maxLateness)
-	check(t, r.cmd.Process.Signal(unix.SIGCONT))
-	time.Sleep(limit / 6) // the daemon is silent for less than the limit
-	d.ask("beat")
-	d.ask("stopping")
-	d.ask("exit 0")
-	if got := r.exit(); got != 0 {
-		t.Errorf("exit status %d, want 0", got)
+	for _, text := range []string{"the daemon is unresponsive", "SIGABRT: abort", "status=137"} {
+		if !strings.Contains(r.output(), text) {
+			t.Errorf("the output lacks %q", text)
+		}
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // pidOf returns the process id of a daemon's holder, which is killed at the end of the test.
@@ -28,7 +30,7 @@ func waitFor(t *testing.T, pid int) {
 	}
 	check(t, err)
 	defer closeFD(fd)
-	if !ended(fd, patience) {
+	if !ended(fd, wait.Timeout()) {
 		t.Fatalf("process %d does not end", pid)
 	}
 }
@@ -36,11 +38,7 @@ func waitFor(t *testing.T, pid int) {
 // gone waits until a process has ended and was reaped.
 func gone(t *testing.T, pid int) {
 	t.Helper()
-	for until := time.Now().Add(patience); unix.Kill(pid, 0) == nil; time.Sleep(time.Millisecond) {
-		if time.Now().After(until) {
-			t.Fatalf("nobody reaps %d", pid)
-		}
-	}
+	wait.Eventually(t, "process "+strconv.Itoa(pid)+" to be reaped", func() bool { return unix.Kill(pid, 0) != nil })
 }
 
 // copyOfBinary returns the path of a copy of this program.
