@@ -26,14 +26,9 @@ func (f *fixture) leave(o Object, off, n int64) {
 	f.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error)
-	before := f.waiting.Load()
+	before := f.Stats().Waiting
 	go func() { done <- f.ReadAt(ctx, o, make([]byte, n), off) }()
-	f.until("waiting for a fetch", func() bool {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		obj := f.byKey[o.Key]
-		return f.waiting.Load() > before && obj != nil && obj.find(off) != nil && obj.find(off).pins > 0
-	})
+	f.wantWaiting(before + 1)
 	cancel()
 	if err := <-done; !errors.Is(err, context.Canceled) {
 		f.t.Errorf("a reader that left: %v", err)
@@ -52,7 +47,7 @@ func (f *fixture) queued() (n int) {
 // Fetches whose readers have left go on for a reader who comes back, but only a few stay
 // queued, and waiting readers go first.
 func TestAbandoned(t *testing.T) {
-	t.Run("fetches that nobody waits for are not hoarded", func(t *testing.T) {
+	runInBubble(t, "fetches that nobody waits for are not hoarded", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Concurrency = 2 })
 		over := outage(f)
 		for i := range 200 {
@@ -65,8 +60,8 @@ func TestAbandoned(t *testing.T) {
 		over()
 		f.consistent()
 	})
-	t.Run("a reader comes before them", readerComesFirst)
-	t.Run("what one reader wants in several pieces goes with it", func(t *testing.T) {
+	runInBubble(t, "a reader comes before them", readerComesFirst)
+	runInBubble(t, "what one reader wants in several pieces goes with it", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Concurrency, o.ChunkSize = 1, 64<<10 })
 		over := outage(f)
 		first, _ := f.store.object("first", 100<<10, 3000)
@@ -81,7 +76,7 @@ func TestAbandoned(t *testing.T) {
 		over()
 		f.consistent()
 	})
-	t.Run("the fetch goes on for a reader who comes back", func(t *testing.T) {
+	runInBubble(t, "the fetch goes on for a reader who comes back", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Concurrency = 2 })
 		over := outage(f)
 		for i := range 4 {
@@ -112,11 +107,7 @@ func readerComesFirst(t *testing.T) {
 		defer close(done)
 		f.read(o, data, 50<<10, 1000)
 	}()
-	f.until("queued", func() bool {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		return f.byKey[o.Key] != nil && len(f.byKey[o.Key].extents) > 0
-	})
+	f.wantWaiting(1)
 	over()
 	<-done
 	f.settleDown()

@@ -33,7 +33,7 @@ func (f *fixture) scan(o Object, data []byte) {
 // A backfill uses the room that nobody else wants and does not push out what others read,
 // also after a restart.
 func TestBackfill(t *testing.T) {
-	t.Run("leaves what others read", func(t *testing.T) {
+	runInBubble(t, "leaves what others read", func(t *testing.T) {
 		f, warm, data, old, oldData := backfill(t)
 		f.scan(old, oldData)
 		gets := f.store.reset()
@@ -51,7 +51,7 @@ func TestBackfill(t *testing.T) {
 		}
 		f.consistent()
 	})
-	t.Run("has the cache when nobody else wants it", func(t *testing.T) {
+	runInBubble(t, "has the cache when nobody else wants it", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Size, o.ChunkSize = 8<<20, 64<<10 })
 		o, data := f.store.object("old", 6<<20, 3000)
 		o.Cold = always
@@ -63,7 +63,7 @@ func TestBackfill(t *testing.T) {
 		}
 		f.consistent()
 	})
-	t.Run("gives way to those who come later", func(t *testing.T) {
+	runInBubble(t, "gives way to those who come later", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Size, o.ChunkSize = 8<<20, 64<<10 })
 		old, oldData := f.store.object("old", 12<<20, 3000)
 		old.Cold = always
@@ -86,7 +86,7 @@ func TestBackfill(t *testing.T) {
 		}
 		f.consistent()
 	})
-	t.Run("what others want stays", func(t *testing.T) {
+	runInBubble(t, "what others want stays", func(t *testing.T) {
 		f, _, _, old, oldData := backfill(t)
 		first, firstData := f.store.object("first", 300<<10, 3000)
 		first.Cold = always
@@ -107,7 +107,7 @@ func TestBackfill(t *testing.T) {
 		}
 		f.consistent()
 	})
-	t.Run("is remembered over a restart", func(t *testing.T) {
+	runInBubble(t, "is remembered over a restart", func(t *testing.T) {
 		f, warm, data, old, oldData := backfill(t)
 		f.read(old, oldData, 0, 400<<10)
 		f.settleDown()
@@ -123,7 +123,7 @@ func TestBackfill(t *testing.T) {
 			t.Errorf("%d GETs for what was there", len(gets))
 		}
 	})
-	t.Run("is asked for only where it matters", func(t *testing.T) {
+	runInBubble(t, "is asked for only where it matters", func(t *testing.T) {
 		f := newFixture(t, nil)
 		o, data := f.store.object("k", 100<<10, 3000)
 		f.read(o, data, 0, o.Size)
@@ -137,7 +137,7 @@ func TestBackfill(t *testing.T) {
 // what they ask for. In either case the others keep three quarters of the cache.
 func TestManyBackfills(t *testing.T) {
 	for readers, chunk := range map[int]int64{12: 64 << 10, 30: 256 << 10} {
-		t.Run(fmt.Sprint(readers), func(t *testing.T) {
+		runInBubble(t, fmt.Sprint(readers), func(t *testing.T) {
 			f, warm, data, _, _ := backfill(t)
 			f.opts.ChunkSize = chunk
 			var olds []Object

@@ -30,7 +30,7 @@ func flip(times int, pos int64) func(get, []byte) []byte {
 // Bytes that fail the batch check are fetched once more; if they fail again, only the
 // reads that need them get ErrBadObject.
 func TestBadObject(t *testing.T) {
-	t.Run("wrong once: fetched again from there", func(t *testing.T) {
+	runInBubble(t, "wrong once: fetched again from there", func(t *testing.T) {
 		f := newFixture(t, nil)
 		o, data := f.store.object("k", 1<<20, 3000)
 		f.store.mangle = flip(1, 20_000)
@@ -40,7 +40,7 @@ func TestBadObject(t *testing.T) {
 			t.Errorf("%v", gets)
 		}
 	})
-	t.Run("wrong twice: an error that names it", func(t *testing.T) {
+	runInBubble(t, "wrong twice: an error that names it", func(t *testing.T) {
 		f := newFixture(t, nil)
 		o, data := f.store.object("topic/k.log", 1<<20, 3000)
 		f.store.mangle = flip(-1, 20_000)
@@ -58,13 +58,13 @@ func TestBadObject(t *testing.T) {
 		f.read(o, data, 15_000, 20_000)
 		f.consistent()
 	})
-	t.Run("wrong behind the bytes that were asked for", func(t *testing.T) {
+	runInBubble(t, "wrong behind the bytes that were asked for", func(t *testing.T) {
 		f := newFixture(t, nil)
 		o, data := f.store.object("k", 1<<20, 3000)
 		f.store.mangle = flip(-1, 20_000)
 		f.read(o, data, 100, 10_000)
 	})
-	t.Run("batches that start elsewhere than the index says", func(t *testing.T) {
+	runInBubble(t, "batches that start elsewhere than the index says", func(t *testing.T) {
 		f := newFixture(t, nil)
 		o, _, index := f.store.indexed("k", 1<<20, 3000)
 		o.Index = func(context.Context) ([]int64, error) {
@@ -82,7 +82,7 @@ func TestBadObject(t *testing.T) {
 
 // An object or a body that ends too early fails the read, and does not spoil later reads.
 func TestShortObject(t *testing.T) {
-	t.Run("shorter than it should be: an error at once", func(t *testing.T) {
+	runInBubble(t, "shorter than it should be: an error at once", func(t *testing.T) {
 		f := newFixture(t, nil)
 		o, data := f.store.object("k", 1<<20, 3000)
 		f.store.objects["k"] = data[:o.Size/2]
@@ -91,7 +91,7 @@ func TestShortObject(t *testing.T) {
 		}
 		f.read(o, data, 0, 100)
 	})
-	t.Run("a body that ends early", func(t *testing.T) {
+	runInBubble(t, "a body that ends early", func(t *testing.T) {
 		f := newFixture(t, nil)
 		o, data := f.store.object("k", 1<<20, 3000)
 		f.store.mangle = func(_ get, b []byte) []byte { return b[:len(b)-1] }
@@ -104,7 +104,9 @@ func TestShortObject(t *testing.T) {
 }
 
 // TestBadObjectLog: a damaged object that a consumer asks for again and again does not fill the log.
-func TestBadObjectLog(t *testing.T) {
+func TestBadObjectLog(t *testing.T) { bubble(t, testBadObjectLog) }
+
+func testBadObjectLog(t *testing.T) {
 	var out bytes.Buffer
 	f := newFixture(t, func(o *Options) { o.Log = slog.New(slog.NewTextHandler(&out, nil)) })
 	o, data := f.store.object("k", 1<<20, 3000)
@@ -121,7 +123,9 @@ func TestBadObjectLog(t *testing.T) {
 }
 
 // TestLateSaysWhy: a read that ends before the store has given its bytes knows why there are none.
-func TestLateSaysWhy(t *testing.T) {
+func TestLateSaysWhy(t *testing.T) { bubble(t, testLateSaysWhy) }
+
+func testLateSaysWhy(t *testing.T) {
 	store := sim.New(sim.Options{})
 	if err := store.Put(t.Context(), "k", objstore.BytesBody(make([]byte, 1000)), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)

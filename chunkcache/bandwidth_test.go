@@ -76,6 +76,7 @@ func TestBandwidth(t *testing.T) {
 				t.Errorf("read %d waits %v behind the fills", i, took)
 			}
 		}
+		time.Sleep(time.Minute) // the fills wait for bandwidth
 		f.settleDown()
 		var sum int64
 		for _, g := range all {
@@ -87,7 +88,7 @@ func TestBandwidth(t *testing.T) {
 		if sum < total-10*4096 { // what stands behind the first chunk is not filled
 			t.Errorf("%d bytes of %d", sum, total)
 		}
-		if took := time.Since(began); took < time.Duration(sum-2*rate)*time.Second/rate || took > time.Duration(total)*time.Second/rate {
+		if took := all[len(all)-1].at; took < time.Duration(sum-2*rate)*time.Second/rate || took > time.Duration(total)*time.Second/rate {
 			t.Errorf("it took %v", took)
 		}
 	})

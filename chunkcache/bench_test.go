@@ -11,7 +11,7 @@ import (
 func BenchmarkWarm(b *testing.B) {
 	for _, n := range []int64{4 << 10, 128 << 10, 1 << 20} {
 		b.Run(fmt.Sprint(n>>10, "KiB"), func(b *testing.B) {
-			f := newFixture(b, func(o *Options) { o.ChunkSize = 8 << 20 })
+			f := newRealTimeFixture(b, "a benchmark measures real time", func(o *Options) { o.ChunkSize = 8 << 20 })
 			o, data := f.store.object("k", 32<<20, 16<<10)
 			f.read(o, data, 0, o.Size)
 			f.settleDown()
@@ -63,7 +63,7 @@ func BenchmarkPlain(b *testing.B) {
 
 // BenchmarkCold scans objects that nobody has read, from a store in memory.
 func BenchmarkCold(b *testing.B) {
-	f := newFixture(b, func(o *Options) { o.ChunkSize, o.FirstFetch, o.Size = 8<<20, 1<<20, 256<<20 })
+	f := newRealTimeFixture(b, "a benchmark measures real time", func(o *Options) { o.ChunkSize, o.FirstFetch, o.Size = 8<<20, 1<<20, 256<<20 })
 	o, data := f.store.object("k", 64<<20, 16<<10)
 	p := make([]byte, 128<<10)
 	b.SetBytes(o.Size)

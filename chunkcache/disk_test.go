@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -17,7 +18,7 @@ import (
 func TestDamage(t *testing.T) {
 	for _, how := range damages {
 		for _, open := range []bool{true, false} {
-			t.Run(fmt.Sprintf("%s, open %v", how, open), func(t *testing.T) {
+			runInBubble(t, fmt.Sprintf("%s, open %v", how, open), func(t *testing.T) {
 				f := newFixture(t, nil)
 				o, data := f.store.object("k", 300<<10, 3000)
 				f.read(o, data, 0, o.Size)
@@ -37,7 +38,9 @@ func TestDamage(t *testing.T) {
 }
 
 // TestMovedFile: the same name in the directory of another object; all but the object in its header is right.
-func TestMovedFile(t *testing.T) {
+func TestMovedFile(t *testing.T) { bubble(t, testMovedFile) }
+
+func testMovedFile(t *testing.T) {
 	f := newFixture(t, nil)
 	a, aData := f.store.object("a", 20<<10, 3000)
 	b, bData := f.store.object("b", 20<<10, 3000)
@@ -63,7 +66,9 @@ func TestMovedFile(t *testing.T) {
 
 // A start removes partial, overlapping and foreign files from the chunks' directory, and
 // keeps whole chunks and what lies outside it.
-func TestWalk(t *testing.T) {
+func TestWalk(t *testing.T) { bubble(t, testWalk) }
+
+func testWalk(t *testing.T) {
 	f := newFixture(t, nil)
 	o, data := f.store.object("topic-1/00.log", 1<<20, 3000)
 	f.read(o, data, 0, o.Size)
@@ -121,15 +126,17 @@ func TestWalk(t *testing.T) {
 
 // TestReadBeforeWalk: reads find what is on the disk before the directory has been looked through, and are served from the
 // store and memory where it is not; nothing is written until then.
-func TestReadBeforeWalk(t *testing.T) {
+func TestReadBeforeWalk(t *testing.T) { bubble(t, testReadBeforeWalk) }
+
+func testReadBeforeWalk(t *testing.T) {
 	f := newFixture(t, nil)
 	o, data := f.store.object("a", 100<<10, 3000)
 	f.read(o, data, 0, o.Size)
 	f.settleDown()
 	f.stop()
 	f.start()
-	<-f.walkDone
-	f.mu.Lock() // as if the walk had only begun
+	synctest.Wait() // the startup scan has finished
+	f.mu.Lock()     // as if the walk had only begun
 	f.walked, f.walkDone, f.scanned = false, make(chan struct{}), map[hash]string{}
 	f.objects, f.byKey, f.lru, f.open, f.space.used, f.space.files = map[hash]*object{}, map[string]*object{}, lru{}, nil, 0, 0
 	f.mu.Unlock()
@@ -155,7 +162,9 @@ func TestReadBeforeWalk(t *testing.T) {
 }
 
 // A start that finds more chunk files than MaxObjects allows deletes the excess.
-func TestLeftovers(t *testing.T) {
+func TestLeftovers(t *testing.T) { bubble(t, testLeftovers) }
+
+func testLeftovers(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.MaxObjects = 100 })
 	f.stop()
 	for i := range 3000 {
@@ -170,7 +179,9 @@ func TestLeftovers(t *testing.T) {
 	}
 	f.start()
 	f.settleDown()
-	f.until("within its limit", func() bool { return f.Stats().Chunks <= 100 })
+	if n := f.Stats().Chunks; n > 100 {
+		t.Errorf("%d chunks", n)
+	}
 	f.consistent()
 	if n := len(f.files()); n > 100 {
 		t.Errorf("%d files", n)
@@ -192,7 +203,9 @@ func tmpfs(t *testing.T, size string) string {
 }
 
 // Others may need the disk: the cache leaves them some of it, gives back what it has when that is gone, and takes it again later.
-func TestFullDisk(t *testing.T) {
+func TestFullDisk(t *testing.T) { bubble(t, testFullDisk) }
+
+func testFullDisk(t *testing.T) {
 	dir := tmpfs(t, "8m")
 	f := newFixtureAt(t, dir, nil)
 	o, data := f.store.object("k", 16<<20, 3000)
@@ -241,7 +254,9 @@ func TestFullDisk(t *testing.T) {
 
 // On a read-only disk the cache serves the chunks that it has, fetches the rest, and
 // reports itself degraded.
-func TestReadOnlyDisk(t *testing.T) {
+func TestReadOnlyDisk(t *testing.T) { bubble(t, testReadOnlyDisk) }
+
+func testReadOnlyDisk(t *testing.T) {
 	dir := tmpfs(t, "8m")
 	f := newFixtureAt(t, dir, nil)
 	o, data := f.store.object("k", 1<<20, 3000)
@@ -274,7 +289,9 @@ func TestReadOnlyDisk(t *testing.T) {
 }
 
 // What cannot be removed counts until it is gone, and is tried again.
-func TestRemovedLater(t *testing.T) {
+func TestRemovedLater(t *testing.T) { bubble(t, testRemovedLater) }
+
+func testRemovedLater(t *testing.T) {
 	dir := tmpfs(t, "8m")
 	f := newFixtureAt(t, dir, nil)
 	o, data := f.store.object("k", 1<<20, 3000)
@@ -300,7 +317,9 @@ func TestRemovedLater(t *testing.T) {
 }
 
 // TestUnreadableDisk: writes are gathered by the kernel, so that a disk which fails them all may show by reads alone.
-func TestUnreadableDisk(t *testing.T) {
+func TestUnreadableDisk(t *testing.T) { bubble(t, testUnreadableDisk) }
+
+func testUnreadableDisk(t *testing.T) {
 	f := newFixture(t, nil)
 	o, data := f.store.object("k", 1<<20, 3000)
 	f.read(o, data, 0, 100_000)
@@ -333,9 +352,11 @@ func TestUnreadableDisk(t *testing.T) {
 
 // After a disk failure the cache writes no files, and serves small reads from a bounded
 // amount of memory instead of one GET each.
-func TestDegradedReads(t *testing.T) {
+func TestDegradedReads(t *testing.T) { bubble(t, testDegradedReads) }
+
+func testDegradedReads(t *testing.T) {
 	f := newFixture(t, nil)
-	<-f.walkDone
+	synctest.Wait() // the startup scan has finished
 	f.diskFailed("test", errors.New("sick"))
 	o, data := f.store.object("k", 1<<20, 3000)
 	for off := int64(0); off < 96<<10; off += 4096 {

@@ -3,17 +3,20 @@ package chunkcache
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 )
 
 // TestForesee: what was foreseen is fetched once, and no more before somebody reads it; then what a broker sends behind the header follows.
-func TestForesee(t *testing.T) {
+func TestForesee(t *testing.T) { bubble(t, testForesee) }
+
+func testForesee(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.ChunkSize, o.FirstFetch, o.FirstAnswer = 4<<20, 1<<20, 512<<10 })
 	a, data := f.store.object("a", 4<<20, 3000)
 	b, _ := f.store.object("b", 4<<20, 3000)
 	f.Foresee(func() []Place {
 		return []Place{{Object: a, Off: 2 << 20}, {Object: b, Exact: true}, {Object: a, Off: 2<<20 + 4096}, {Object: a, Off: 5 << 20}}
 	})
-	f.until("fetching both", func() bool { return f.store.count() == 2 })
+	f.wantGets(2)
 	f.settleDown()
 	for _, g := range f.store.reset() {
 		if most := map[string]int64{"a": 560 << 10, "b": 96 << 10}[g.key]; g.n > most {
@@ -37,7 +40,9 @@ func TestForesee(t *testing.T) {
 }
 
 // TestForeseeGivesWay: a reader's fetch does not wait for those that were foreseen.
-func TestForeseeGivesWay(t *testing.T) {
+func TestForeseeGivesWay(t *testing.T) { bubble(t, testForeseeGivesWay) }
+
+func testForeseeGivesWay(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.Concurrency = 2 })
 	var places []Place
 	for _, key := range []string{"a", "b", "c", "d"} {
@@ -53,7 +58,10 @@ func TestForeseeGivesWay(t *testing.T) {
 		return nil
 	}
 	f.Foresee(func() []Place { return places })
-	f.until("queued behind one", func() bool { return f.queued() == 3 })
+	synctest.Wait()
+	if n := f.queued(); n != 3 {
+		t.Errorf("%d fetches are queued behind the first, want 3", n)
+	}
 	f.read(o, data, 0, 4096)
 	close(hold)
 }

@@ -17,7 +17,7 @@ func TestFormats(t *testing.T) {
 		format     segment.Format
 		log, index []byte
 	}{{segment.Kafka, kafka, kafkaIndex}, {segment.Iggy, iggy, iggyIndex}, {segment.Generic, kafka, nil}} {
-		t.Run(c.format.String(), func(t *testing.T) {
+		runInBubble(t, c.format.String(), func(t *testing.T) {
 			f := newFixture(t, nil)
 			f.store.objects["k"] = c.log
 			o := Object{

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -35,21 +36,16 @@ func (f *fixture) wantHeadroom() {
 // if it fits only without another write that is in flight.
 func TestPrefetchLeavesHeadroom(t *testing.T) {
 	for name, inFlight := range map[string]int64{"alone": 0, "beside another write": 1 << 20} {
-		t.Run(name, func(t *testing.T) {
+		runInBubble(t, name, func(t *testing.T) {
 			f := newFixtureAt(t, tmpfs(t, "16m"), func(o *Options) { o.ChunkSize = 4 << 20 })
-			<-f.walkDone
+			synctest.Wait() // the startup scan has finished
 			f.lingerTime = time.Hour
 			o, data := f.store.object("a", 7<<20, 3000)
 			f.read(o, data, 0, 64<<10)
 			f.settleDown()
 			f.read(o, data, 64<<10, 64<<10)
-			var waiting int64
-			f.until("only the prefetched extent is unwritten", func() bool {
-				f.mu.Lock()
-				defer f.mu.Unlock()
-				waiting = f.lingering
-				return waiting > 0 && f.busy == 0 && f.writing == 0
-			})
+			synctest.Wait() // only the prefetched extent is unwritten
+			waiting := f.lingeringBytes()
 			defer f.leaveFree(waiting + inFlight/2)()
 			finish := func() error {
 				f.read(o, data, 5<<20, o.Size-5<<20)
@@ -67,9 +63,11 @@ func TestPrefetchLeavesHeadroom(t *testing.T) {
 	}
 }
 
-func TestAccessTableLeavesHeadroom(t *testing.T) {
+func TestAccessTableLeavesHeadroom(t *testing.T) { bubble(t, testAccessTableLeavesHeadroom) }
+
+func testAccessTableLeavesHeadroom(t *testing.T) {
 	f := newFixtureAt(t, tmpfs(t, "8m"), nil)
-	<-f.walkDone
+	synctest.Wait() // the startup scan has finished
 	defer f.leaveFree(0)()
 	f.mu.Lock()
 	err := f.saveAccess()

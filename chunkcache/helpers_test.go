@@ -8,11 +8,14 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -34,17 +37,42 @@ type fixture struct {
 	*Cache
 }
 
+// newFixture returns a fixture on a temporary directory. It must be called in a bubble.
 func newFixture(t tb, change func(*Options)) *fixture {
+	t.Helper()
+	return newFixtureAt(t, tempDir(t), change)
+}
+
+// newFixtureAt is newFixture on the given directory.
+func newFixtureAt(t tb, dir string, change func(*Options)) *fixture {
+	t.Helper()
+	if !inBubble() {
+		t.Fatal("newFixture needs a synctest bubble: use bubble or runInBubble, or else newRealTimeFixture")
+	}
+	return buildFixture(t, dir, change)
+}
+
+// newRealTimeFixture is newFixture for code that cannot run in a bubble, for the given reason. Such
+// code polls only with package wait, and asserts no upper bound on elapsed time.
+func newRealTimeFixture(t tb, reason string, change func(*Options)) *fixture {
+	t.Helper()
+	if inBubble() {
+		t.Fatalf("this test cannot run in a synctest bubble: %s", reason)
+	}
+	return buildFixture(t, tempDir(t), change)
+}
+
+func tempDir(t tb) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "chunkcache")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	return newFixtureAt(t, dir, change)
+	return dir
 }
 
-func newFixtureAt(t tb, dir string, change func(*Options)) *fixture {
+func buildFixture(t tb, dir string, change func(*Options)) *fixture {
 	t.Helper()
 	s := newFakeStore()
 	f := &fixture{t: t, dir: dir, store: s, opts: Options{
@@ -121,45 +149,69 @@ func (f *fixture) tryRead(o Object, data []byte, off, n int64) error {
 	return nil
 }
 
-// settleDown waits until nothing is queued, fetched or written, the walk is over, and the indexes that were read are in memory.
+// settleDown waits until the background work has finished. In a bubble it advances the clock by a
+// millisecond, so that earlier and later accesses have different times; a test whose background
+// work waits for a longer timer sleeps first.
 func (f *fixture) settleDown() {
 	f.t.Helper()
-	<-f.walkDone
-	f.until("idle", func() bool {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		for k := range f.queues {
-			if f.queues[k].Len() > 0 {
-				return false
-			}
+	if !inBubble() {
+		<-f.walkDone
+		if err := wait.Until(context.Background(), func() (bool, error) { return f.idle(), nil }); err != nil {
+			f.t.Fatalf("waiting for an idle cache: %v", err)
 		}
-		files := len(f.space.undeleted)
-		for _, o := range f.objects {
-			if o.index != nil || o.readingNext {
-				return false
-			}
-			for _, e := range o.extents {
-				if e.state < stored {
-					return false
-				}
-				if e.state == stored {
-					files++
-				}
-			}
-		}
-		// An extent that was dropped during its fetch is in no object, and keeps its space until a moment after the fetch.
-		return f.busy == 0 && f.writing == 0 && f.lingering == 0 && f.space.unlinking == 0 && f.space.files <= files
-	})
-	f.memory.Wait()
+		f.memory.Wait()
+		return
+	}
+	time.Sleep(time.Millisecond)
+	synctest.Wait()
+	if !f.idle() {
+		f.t.Fatal("background work is blocked, or waits for a timer")
+	}
 }
 
-func (f *fixture) until(what string, ok func() bool) {
+// wantWaiting lets all goroutines block, and then checks how many readers wait for the store.
+func (f *fixture) wantWaiting(want int) {
 	f.t.Helper()
-	for end := time.Now().Add(2 * time.Minute); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			f.t.Fatalf("not %s after 2 min", what)
+	synctest.Wait()
+	if got := f.Stats().Waiting; got != want {
+		f.t.Fatalf("%d readers are waiting, want %d", got, want)
+	}
+}
+
+// wantGets lets all goroutines block, and then checks how many GETs the store has received.
+func (f *fixture) wantGets(want int) {
+	f.t.Helper()
+	synctest.Wait()
+	if got := f.store.count(); got != want {
+		f.t.Fatalf("%d GETs, want %d", got, want)
+	}
+}
+
+// idle reports whether nothing is queued, being fetched or being written.
+func (f *fixture) idle() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for k := range f.queues {
+		if f.queues[k].Len() > 0 {
+			return false
 		}
 	}
+	files := len(f.space.undeleted)
+	for _, o := range f.objects {
+		if o.index != nil || o.readingNext {
+			return false
+		}
+		for _, e := range o.extents {
+			if e.state < stored {
+				return false
+			}
+			if e.state == stored {
+				files++
+			}
+		}
+	}
+	// An extent that was dropped during its fetch is in no object, and keeps its space until a moment after the fetch.
+	return f.busy == 0 && f.writing == 0 && f.lingering == 0 && f.space.unlinking == 0 && f.space.files <= files
 }
 
 // files returns the paths of all chunk files.

@@ -8,7 +8,7 @@ import (
 
 // With an index, chunk files begin and end where batches do.
 func TestIndex(t *testing.T) {
-	t.Run("no batch is split over two files", func(t *testing.T) {
+	runInBubble(t, "no batch is split over two files", func(t *testing.T) {
 		f := newFixture(t, nil)
 		o, data := f.store.object("k", 3<<20, 9000)
 		starts := map[int64]bool{o.Size: true}
@@ -38,7 +38,7 @@ func TestIndex(t *testing.T) {
 // Concurrent readers share one read of an object's index, and a reader who leaves does
 // not spoil it.
 func TestIndexWait(t *testing.T) {
-	t.Run("is read once for all who ask at once", func(t *testing.T) {
+	runInBubble(t, "is read once for all who ask at once", func(t *testing.T) {
 		f := newFixture(t, nil)
 		o, data := f.store.object("k", 1<<20, 3000)
 		calls, begun, resume := 0, make(chan struct{}), make(chan struct{})
@@ -56,7 +56,7 @@ func TestIndexWait(t *testing.T) {
 			go func() { done <- f.tryRead(o, data, int64(i)*100_000, 1000) }()
 		}
 		<-begun
-		f.until("waiting", func() bool { return f.Stats().Waiting == 8 })
+		f.wantWaiting(8)
 		close(resume)
 		for range 8 {
 			if err := <-done; err != nil {
@@ -67,7 +67,7 @@ func TestIndexWait(t *testing.T) {
 			t.Errorf("%d calls", calls)
 		}
 	})
-	t.Run("a reader that leaves while it is read", func(t *testing.T) {
+	runInBubble(t, "a reader that leaves while it is read", func(t *testing.T) {
 		f := newFixture(t, nil)
 		o, data := f.store.object("k", 1<<20, 3000)
 		real, resume := o.Index, make(chan struct{})
@@ -95,7 +95,7 @@ func TestIndexFallback(t *testing.T) {
 		{"none", func(context.Context) ([]int64, error) { return nil, nil }},
 		{"not there", nil},
 	} {
-		t.Run(c.name+": plain offsets", func(t *testing.T) {
+		runInBubble(t, c.name+": plain offsets", func(t *testing.T) {
 			f := newFixture(t, nil)
 			o, data := f.store.object("k", 2<<20, 3000)
 			o.Index = c.index
@@ -106,7 +106,7 @@ func TestIndexFallback(t *testing.T) {
 			f.consistent()
 		})
 	}
-	t.Run("another one after a restart", func(t *testing.T) {
+	runInBubble(t, "another one after a restart", func(t *testing.T) {
 		f := newFixture(t, nil)
 		o, data, index := f.store.indexed("k", 2<<20, 3000)
 		plain := o
@@ -132,7 +132,9 @@ func TestIndexFallback(t *testing.T) {
 }
 
 // TestMisfit: what was cut at plain offsets must not keep what borders on it from being checked when there is an index.
-func TestMisfit(t *testing.T) {
+func TestMisfit(t *testing.T) { bubble(t, testMisfit) }
+
+func testMisfit(t *testing.T) {
 	f := newFixture(t, nil)
 	o, data := f.store.object("k", 200<<10, 3000)
 	plain := o
@@ -171,7 +173,9 @@ func TestMisfit(t *testing.T) {
 }
 
 // TestMisfitInMemory: the same for what could not go to the disk.
-func TestMisfitInMemory(t *testing.T) {
+func TestMisfitInMemory(t *testing.T) { bubble(t, testMisfitInMemory) }
+
+func testMisfitInMemory(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.Size = 4096 }) // smaller than any chunk
 	o, data := f.store.object("k", 200<<10, 3000)
 	plain := o

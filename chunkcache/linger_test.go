@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -13,13 +14,24 @@ import (
 func lingering(t *testing.T, wait time.Duration) (f *fixture, o Object, data []byte) {
 	t.Helper()
 	f = newFixture(t, func(o *Options) { o.ChunkSize = 4 << 20 })
-	<-f.walkDone
+	synctest.Wait() // the startup scan has finished
 	f.lingerTime = wait
 	o, data = f.store.object("a", 7<<20, 3000)
 	f.read(o, data, 0, 64<<10)
 	f.settleDown()
 	f.read(o, data, 64<<10, 64<<10)
 	return f, o, data
+}
+
+// lingeringBytes returns how many bytes wait in memory for their reader. It fails the test if none do.
+func (f *fixture) lingeringBytes() int64 {
+	f.t.Helper()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.lingering == 0 {
+		f.t.Fatal("no extent is lingering")
+	}
+	return f.lingering
 }
 
 // wantOnDisk fails the test unless the next start finds all of an object.
@@ -34,13 +46,12 @@ func (f *fixture) wantOnDisk(o Object, data []byte) {
 }
 
 // What is read ahead is written when its reader has had it from memory, and the file is right.
-func TestLingerUntilRead(t *testing.T) {
+func TestLingerUntilRead(t *testing.T) { bubble(t, testLingerUntilRead) }
+
+func testLingerUntilRead(t *testing.T) {
 	f, o, data := lingering(t, time.Hour)
-	f.until("lingering", func() bool {
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		return f.lingering > 0
-	})
+	synctest.Wait()
+	f.lingeringBytes()
 	f.read(o, data, 5<<20, 1<<20)
 	if n := f.onDisk(); n > 5<<20 {
 		t.Errorf("%d bytes were written before the reader came to their end", n)
@@ -50,7 +61,9 @@ func TestLingerUntilRead(t *testing.T) {
 }
 
 // What is read ahead of a reader who does not come is written all the same.
-func TestLingerInVain(t *testing.T) {
+func TestLingerInVain(t *testing.T) { bubble(t, testLingerInVain) }
+
+func testLingerInVain(t *testing.T) {
 	f, o, data := lingering(t, time.Millisecond)
 	f.wantOnDisk(o, data)
 }

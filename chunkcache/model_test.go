@@ -226,7 +226,9 @@ func (m *model) breakDisk(t *rapid.T) {
 func (m *model) again() {
 	m.restart()
 	m.settleDown()
-	m.until("within the budget", func() bool { st := m.Stats(); return st.Bytes <= st.Budget && st.Chunks <= m.opts.MaxObjects })
+	if st := m.Stats(); st.Bytes > st.Budget || st.Chunks > m.opts.MaxObjects {
+		m.t.Fatalf("over budget after a restart: %+v", st)
+	}
 	m.strays = m.strays && m.broken
 }
 
@@ -243,43 +245,45 @@ func (m *model) check(t *rapid.T) {
 // has said how many.
 func TestModel(t *testing.T) {
 	rapidtest.Checks(t, "40")
-	rapid.Check(t, func(t *rapid.T) {
-		m := newModel(t)
-		t.Repeat(map[string]func(*rapid.T){
-			"read":    func(t *rapid.T) { m.reads(t, 1) },
-			"read 8":  func(t *rapid.T) { m.reads(t, 8) },
-			"scan":    m.scan,
-			"trim":    func(*rapid.T) { m.trim() },
-			"restart": func(*rapid.T) { m.again() },
-			"reindex": m.reindex,
-			"damage":  m.damage,
-			"damage more": func(t *rapid.T) {
-				for range 5 {
-					m.damage(t)
-				}
-			},
-			"break disk": m.breakDisk,
-			"drop":       func(t *rapid.T) { m.Drop(m.objects[rapid.IntRange(0, 2).Draw(t, "object")].Key) },
-			"fail store": func(t *rapid.T) {
-				m.mu.Lock()
-				defer m.mu.Unlock()
-				m.fail = rapid.IntRange(1, 5).Draw(t, "times")
-			},
-			"mangle": func(t *rapid.T) {
-				if !m.indexed() {
-					return
-				}
-				m.settleDown() // what is under way may belong to a time without an index
-				m.mu.Lock()
-				defer m.mu.Unlock()
-				m.mangle = rapid.IntRange(1, 3).Draw(t, "times")
-			},
-			"compare": func(*rapid.T) {
-				if !m.broken {
-					m.consistent()
-				}
-			},
-			"": m.check,
-		})
+	rapid.Check(t, func(t *rapid.T) { rapid.SyncTest(t, runModel) })
+}
+
+func runModel(t *rapid.T) {
+	m := newModel(t)
+	t.Repeat(map[string]func(*rapid.T){
+		"read":    func(t *rapid.T) { m.reads(t, 1) },
+		"read 8":  func(t *rapid.T) { m.reads(t, 8) },
+		"scan":    m.scan,
+		"trim":    func(*rapid.T) { m.trim() },
+		"restart": func(*rapid.T) { m.again() },
+		"reindex": m.reindex,
+		"damage":  m.damage,
+		"damage more": func(t *rapid.T) {
+			for range 5 {
+				m.damage(t)
+			}
+		},
+		"break disk": m.breakDisk,
+		"drop":       func(t *rapid.T) { m.Drop(m.objects[rapid.IntRange(0, 2).Draw(t, "object")].Key) },
+		"fail store": func(t *rapid.T) {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			m.fail = rapid.IntRange(1, 5).Draw(t, "times")
+		},
+		"mangle": func(t *rapid.T) {
+			if !m.indexed() {
+				return
+			}
+			m.settleDown() // what is under way may belong to a time without an index
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			m.mangle = rapid.IntRange(1, 3).Draw(t, "times")
+		},
+		"compare": func(*rapid.T) {
+			if !m.broken {
+				m.consistent()
+			}
+		},
+		"": m.check,
 	})
 }

@@ -3,16 +3,22 @@ package chunkcache
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 )
 
 // A scan goes on from one object to the next without a reader that waits, and fetches no byte twice.
-func TestReadAheadIntoTheNext(t *testing.T) {
+func TestReadAheadIntoTheNext(t *testing.T) { bubble(t, testReadAheadIntoTheNext) }
+
+func testReadAheadIntoTheNext(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.ChunkSize = 64 << 10 })
 	last, lastData := f.store.object("last", 500<<10, 3000)
 	first, firstData := f.store.object("first", 500<<10, 3000)
 	first.Next = func() (Object, bool) { return last, true }
 	f.scan(first, firstData)
-	f.until("read ahead", func() bool { return f.gets("last") == 4 }) // ReadaheadMax
+	synctest.Wait()
+	if n := f.gets("last"); n != 4 { // ReadaheadMax
+		t.Fatalf("%d GETs of the next object, want 4", n)
+	}
 	f.read(last, lastData, 0, 1000)
 	f.settleDown()
 	if st := f.Stats(); st.Misses > 2 {
@@ -46,7 +52,9 @@ func (f *fixture) gets(key string) (n int) {
 }
 
 // Nothing follows, or what follows is known already.
-func TestNextObject(t *testing.T) {
+func TestNextObject(t *testing.T) { bubble(t, testNextObject) }
+
+func testNextObject(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.ChunkSize = 64 << 10 })
 	alone, aloneData := f.store.object("alone", 200<<10, 3000)
 	alone.Next = func() (Object, bool) { return Object{}, false }

@@ -7,7 +7,9 @@ import (
 )
 
 // After a prefetch of several chunks, reads of the range do not wait for the store.
-func TestPrefetch(t *testing.T) {
+func TestPrefetch(t *testing.T) { bubble(t, testPrefetch) }
+
+func testPrefetch(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.ReadaheadMax = 0 })
 	o, data := f.store.object("a", 4<<20, 3000)
 	const off, n = 100_000, 2 << 20
@@ -28,7 +30,9 @@ func TestPrefetch(t *testing.T) {
 }
 
 // A prefetch ends with its context, and its fetch continues.
-func TestPrefetchGivesUp(t *testing.T) {
+func TestPrefetchGivesUp(t *testing.T) { bubble(t, testPrefetchGivesUp) }
+
+func testPrefetchGivesUp(t *testing.T) {
 	f := newFixture(t, nil)
 	o, _ := f.store.object("a", 1<<20, 3000)
 	ctx, cancel := context.WithCancel(t.Context())

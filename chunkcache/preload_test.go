@@ -2,18 +2,21 @@ package chunkcache
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"golang.org/x/sys/unix"
 )
 
 // The file after the one that a reader goes through is read before the reader comes to it.
-func TestPreload(t *testing.T) {
+func TestPreload(t *testing.T) { bubble(t, testPreload) }
+
+func testPreload(t *testing.T) {
 	f := newFixture(t, nil)
 	o, data := f.store.object("a", 1<<20, 3000)
 	f.read(o, data, 0, o.Size)
 	f.consistent()
 	f.restart()
-	<-f.walkDone
+	synctest.Wait() // the startup scan has finished
 	events, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
 	if err != nil {
 		t.Fatal(err)
@@ -24,8 +27,8 @@ func TestPreload(t *testing.T) {
 	}
 	f.read(o, data, 0, 32<<10)
 	f.read(o, data, 32<<10, 32<<10)
-	f.until("reading the second file", func() bool {
-		n, _ := unix.Read(events, make([]byte, 4096))
-		return n > 0
-	})
+	synctest.Wait()
+	if n, _ := unix.Read(events, make([]byte, 4096)); n <= 0 {
+		t.Error("the second file was not read")
+	}
 }

@@ -30,7 +30,9 @@ func proved(f *fixture, key string, size int64) (Object, []byte) {
 }
 
 // An object with a Proof is read anywhere, cold and warm, and a byte that is not its own is never served.
-func TestProof(t *testing.T) {
+func TestProof(t *testing.T) { bubble(t, testProof) }
+
+func testProof(t *testing.T) {
 	f := newFixture(t, nil)
 	o, data := proved(f, "k", 3<<20+12345)
 	size := o.Size
@@ -52,7 +54,9 @@ func TestProof(t *testing.T) {
 }
 
 // Without its Proof nothing of an object is served or fetched, and the next read asks for it again.
-func TestProofFails(t *testing.T) {
+func TestProofFails(t *testing.T) { bubble(t, testProofFails) }
+
+func testProofFails(t *testing.T) {
 	f := newFixture(t, nil)
 	o, data := proved(f, "k", 1<<20)
 	away := errors.New("away")

@@ -3,6 +3,7 @@ package chunkcache
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"testing"
 	"time"
@@ -13,7 +14,7 @@ import (
 // A cold read needs one small GET, even across a chunk's border; the rest of the chunk is
 // fetched behind it.
 func TestRequests(t *testing.T) {
-	t.Run("one GET for a cold read, none for a warm one", func(t *testing.T) {
+	runInBubble(t, "one GET for a cold read, none for a warm one", func(t *testing.T) {
 		f := newFixture(t, nil)
 		o, data := f.store.object("a/b.log", 4<<20, 3000)
 		f.store.before = func(_ context.Context, g get) error {
@@ -35,7 +36,7 @@ func TestRequests(t *testing.T) {
 			}
 		}
 	})
-	t.Run("the chunk is filled behind a read", func(t *testing.T) {
+	runInBubble(t, "the chunk is filled behind a read", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.ReadaheadMax = 0 })
 		o, data := f.store.object("k", 2<<20, 3000)
 		f.read(o, data, 1<<20+100_000, 1000)
@@ -46,7 +47,7 @@ func TestRequests(t *testing.T) {
 			t.Errorf("%v", gets)
 		}
 	})
-	t.Run("a read across a chunk's border is one GET", func(t *testing.T) {
+	runInBubble(t, "a read across a chunk's border is one GET", func(t *testing.T) {
 		f := newFixture(t, nil)
 		o, data := f.store.object("k", 2<<20, 3000)
 		f.read(o, data, 256<<10-5000, 10000)
@@ -58,7 +59,7 @@ func TestRequests(t *testing.T) {
 
 // No byte is fetched twice, by many readers of one range or by a sequential scan.
 func TestShared(t *testing.T) {
-	t.Run("64 readers share one GET", func(t *testing.T) {
+	runInBubble(t, "64 readers share one GET", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.FirstFetch = 256 << 10 })
 		o, data := f.store.object("k", 256<<10, 3000)
 		all := make(chan struct{})
@@ -67,7 +68,7 @@ func TestShared(t *testing.T) {
 		for range 64 {
 			wg.Go(func() { f.read(o, data, 100<<10, 64<<10) })
 		}
-		f.until("waiting", func() bool { return f.Stats().Waiting == 64 })
+		f.wantWaiting(64)
 		close(all)
 		wg.Wait()
 		f.settleDown()
@@ -76,7 +77,7 @@ func TestShared(t *testing.T) {
 			t.Errorf("GETs %v, twice: %v", gets, g)
 		}
 	})
-	t.Run("a sequential scan fetches no byte twice", func(t *testing.T) {
+	runInBubble(t, "a sequential scan fetches no byte twice", func(t *testing.T) {
 		for _, n := range []int64{4096, 32 << 10, 128 << 10} {
 			f := newFixture(t, nil)
 			o, data := f.store.object("k", 5<<20, 3000)
@@ -95,7 +96,7 @@ func TestShared(t *testing.T) {
 
 // What was cached before a restart is read without a GET after it.
 func TestRestart(t *testing.T) {
-	t.Run("none after a restart", func(t *testing.T) {
+	runInBubble(t, "none after a restart", func(t *testing.T) {
 		f := newFixture(t, nil)
 		o, data := f.store.object("k", 3<<20, 3000)
 		for off := int64(0); off < o.Size; off += 64 << 10 {
@@ -119,7 +120,9 @@ func TestRestart(t *testing.T) {
 
 // A read that reaches outside the object fails with ErrRange; one up to its very end
 // succeeds.
-func TestRange(t *testing.T) {
+func TestRange(t *testing.T) { bubble(t, testRange) }
+
+func testRange(t *testing.T) {
 	f := newFixture(t, nil)
 	o, data := f.store.object("k", 1<<20, 3000)
 	for _, c := range []struct{ off, n int64 }{{-1, 1}, {o.Size, 1}, {o.Size - 10, 11}, {o.Size + 1, 0}, {1 << 62, 1}} {
@@ -134,7 +137,7 @@ func TestRange(t *testing.T) {
 
 // A reader waits only for its own bytes, and the fetch goes on when the reader leaves.
 func TestWaiting(t *testing.T) {
-	t.Run("a reader that leaves does not end the fetch", func(t *testing.T) {
+	runInBubble(t, "a reader that leaves does not end the fetch", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.FirstFetch = 256 << 10 })
 		o, data := f.store.object("k", 256<<10, 3000)
 		begun, resume := make(chan struct{}), make(chan struct{})
@@ -155,7 +158,7 @@ func TestWaiting(t *testing.T) {
 			t.Errorf("%d GETs", n)
 		}
 	})
-	t.Run("a reader waits for its own bytes of a fill, not for the chunk", func(t *testing.T) {
+	runInBubble(t, "a reader waits for its own bytes of a fill, not for the chunk", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.ChunkSize, o.ReadaheadMax, o.FirstFetch = 4<<20, 1, 64<<10 })
 		o, data := f.store.object("k", 4<<20, 3000)
 		hold := make(chan struct{})
@@ -166,7 +169,7 @@ func TestWaiting(t *testing.T) {
 			return nil
 		}
 		f.read(o, data, 0, 1000)
-		f.until("filling", func() bool { return f.store.count() == 2 })
+		f.wantGets(2)
 		f.read(o, data, 500<<10, 100<<10)
 		if n := f.store.count(); n != 2 {
 			t.Errorf("%d GETs", n)
@@ -178,28 +181,30 @@ func TestWaiting(t *testing.T) {
 // TestFirstFetch: for who may be looking at a header more is fetched than he asks for, and he waits for all of it.
 func TestFirstFetch(t *testing.T) {
 	for _, n := range []int64{4096, 16 << 10} {
-		f := newFixture(t, func(o *Options) { o.ChunkSize, o.FirstFetch = 4<<20, 1<<20 })
-		o, data := f.store.object("k", 4<<20, 3000)
-		half, resume := make(chan struct{}), make(chan struct{})
-		f.store.gate = func(_ context.Context, g get, pos int64) error {
-			if g.off == 0 && pos == 512<<10 {
-				close(half)
-				<-resume
+		runInBubble(t, fmt.Sprint(n, " bytes"), func(t *testing.T) {
+			f := newFixture(t, func(o *Options) { o.ChunkSize, o.FirstFetch = 4<<20, 1<<20 })
+			o, data := f.store.object("k", 4<<20, 3000)
+			half, resume := make(chan struct{}), make(chan struct{})
+			f.store.gate = func(_ context.Context, g get, pos int64) error {
+				if g.off == 0 && pos == 512<<10 {
+					close(half)
+					<-resume
+				}
+				return nil
 			}
-			return nil
-		}
-		answered := make(chan struct{})
-		go func() {
-			f.read(o, data, 0, n)
-			close(answered)
-		}()
-		<-half
-		f.read(o, data, 0, 64<<10) // whoever begins no fetch waits for his own bytes only
-		f.until("waiting for more than what was asked for", func() bool { return f.Stats().Waiting == 1 })
-		close(resume)
-		<-answered
+			answered := make(chan struct{})
+			go func() {
+				f.read(o, data, 0, n)
+				close(answered)
+			}()
+			<-half
+			f.read(o, data, 0, 64<<10) // whoever begins no fetch waits for his own bytes only
+			f.wantWaiting(1)
+			close(resume)
+			<-answered
+		})
 	}
-	t.Run("answered before all is there", func(t *testing.T) {
+	runInBubble(t, "answered before all is there", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.ChunkSize, o.FirstFetch, o.FirstAnswer = 4<<20, 2<<20, 1<<20 })
 		o, data := f.store.object("k", 4<<20, 3000)
 		answered := make(chan struct{})
@@ -216,16 +221,20 @@ func TestFirstFetch(t *testing.T) {
 			t.Errorf("%d bytes were fetched at first", g.n)
 		}
 	})
-	f := newFixture(t, func(o *Options) { o.ChunkSize, o.FirstFetch = 4<<20, 1<<20 })
-	o, data := f.store.object("k", 4<<20, 3000)
-	f.read(o, data, 0, 20<<10)
-	if g := f.store.reset()[0]; g.n < 64<<10 || g.n > 80<<10 {
-		t.Errorf("%d bytes were fetched for 20 KiB", g.n)
-	}
+	runInBubble(t, "more than a header", func(t *testing.T) {
+		f := newFixture(t, func(o *Options) { o.ChunkSize, o.FirstFetch = 4<<20, 1<<20 })
+		o, data := f.store.object("k", 4<<20, 3000)
+		f.read(o, data, 0, 20<<10)
+		if g := f.store.reset()[0]; g.n < 64<<10 || g.n > 80<<10 {
+			t.Errorf("%d bytes were fetched for 20 KiB", g.n)
+		}
+	})
 }
 
 // TestFillOrder guards that a chunk is fetched once after a read in its middle, and the part after the read before the other.
-func TestFillOrder(t *testing.T) {
+func TestFillOrder(t *testing.T) { bubble(t, testFillOrder) }
+
+func testFillOrder(t *testing.T) {
 	for _, files := range []int{1, 2, 1000} {
 		f := newFixture(t, func(o *Options) { o.ReadaheadMax, o.MaxObjects = 0, files })
 		o, data := f.store.object("k", 256<<10, 3000)
@@ -241,7 +250,7 @@ func TestFillOrder(t *testing.T) {
 // A failed fetch fails the readers for whom it was made and no later ones; a failed fill
 // fails nobody.
 func TestFailedFetch(t *testing.T) {
-	t.Run("a failed fetch fails its readers once", func(t *testing.T) {
+	runInBubble(t, "a failed fetch fails its readers once", func(t *testing.T) {
 		f := newFixture(t, nil)
 		o, data := f.store.object("k", 256<<10, 3000)
 		begun, resume := make(chan struct{}), make(chan struct{})
@@ -255,11 +264,7 @@ func TestFailedFetch(t *testing.T) {
 			})
 		}
 		<-begun
-		f.until("waiting for the fetch", func() bool { // not for the index any more
-			f.mu.Lock()
-			defer f.mu.Unlock()
-			return f.byKey[o.Key].extents[0].pins == 5
-		})
+		f.wantWaiting(5)
 		close(resume)
 		wg.Wait()
 		if n := f.store.count(); n != 1 {
@@ -268,7 +273,7 @@ func TestFailedFetch(t *testing.T) {
 		f.store.set(func(s *fakeStore) { s.before = nil })
 		f.read(o, data, 77, 100)
 	})
-	t.Run("the failure of a fill is no reader's failure", func(t *testing.T) {
+	runInBubble(t, "the failure of a fill is no reader's failure", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.ChunkSize = 4 << 20 })
 		o, data := f.store.object("k", 4<<20, 3000)
 		hold := make(chan struct{})
@@ -280,15 +285,15 @@ func TestFailedFetch(t *testing.T) {
 			return nil
 		}
 		f.read(o, data, 0, 1000)
-		f.until("filling", func() bool { return f.store.count() == 2 })
-		time.AfterFunc(10*time.Millisecond, func() { close(hold) })
+		f.wantGets(2)
+		time.AfterFunc(time.Millisecond, func() { close(hold) }) // when the next read is blocked
 		f.read(o, data, 100<<10, 1000)
 	})
 }
 
 // Close ends waiting and later reads with ErrClosed, and may be called twice.
 func TestClose(t *testing.T) {
-	t.Run("close ends every read and fetch", func(t *testing.T) {
+	runInBubble(t, "close ends every read and fetch", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Concurrency = 1 })
 		var wg sync.WaitGroup
 		f.store.before = func(ctx context.Context, _ get) error { <-ctx.Done(); return ctx.Err() }
@@ -300,7 +305,7 @@ func TestClose(t *testing.T) {
 				}
 			})
 		}
-		f.until("waiting", func() bool { return f.Stats().Waiting == 3 })
+		f.wantWaiting(3)
 		c := f.Cache
 		f.stop()
 		wg.Wait()

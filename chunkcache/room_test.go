@@ -8,7 +8,9 @@ import (
 )
 
 // More is asked for than there is memory for; what the store has answered takes no more than there is, and a reader's fetch finds room.
-func TestRoom(t *testing.T) {
+func TestRoom(t *testing.T) { bubble(t, testRoom) }
+
+func testRoom(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.Size, o.ChunkSize, o.FirstFetch = 200<<20, 8<<20, 1<<20 })
 	const fills = 6 // of some 7 MiB
 	asked, begun, release := make(chan get, 100), make(chan struct{}, 100), make(chan struct{})

@@ -14,7 +14,7 @@ func TestScatteredReads(t *testing.T) {
 		"at the start":       {[]int64{7 << 20}, func(int64) int64 { return 0 }},
 		"going on":           {[]int64{3 << 20}, func(end int64) int64 { return end }},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runInBubble(t, name, func(t *testing.T) {
 			f := newFixture(t, func(o *Options) { o.ChunkSize, o.FirstFetch, o.ReadaheadMax = chunk, 1<<20, 0 })
 			o, data := f.store.object("a", chunk, 3000)
 			o.RandomAccess = true

@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
 // No more GETs run at once than Concurrency allows, and fills that hang leave a slot for
 // readers.
 func TestConcurrency(t *testing.T) {
-	t.Run("is bounded", func(t *testing.T) {
+	runInBubble(t, "is bounded", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Concurrency = 3 })
 		var mu sync.Mutex
 		now, most, full := 0, 0, make(chan struct{})
@@ -38,12 +39,13 @@ func TestConcurrency(t *testing.T) {
 			wg.Go(func() { f.read(o, data, 150<<10, 1000) })
 		}
 		wg.Wait()
+		time.Sleep(time.Second) // the queued fills take a millisecond each
 		f.settleDown()
 		if most != 3 {
 			t.Errorf("%d GETs at once", most)
 		}
 	})
-	t.Run("readers come before fills and read-ahead", func(t *testing.T) {
+	runInBubble(t, "readers come before fills and read-ahead", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Concurrency, o.ChunkSize = 2, 1<<20 })
 		hold := make(chan struct{})
 		defer close(hold)
@@ -60,11 +62,7 @@ func TestConcurrency(t *testing.T) {
 			o, data := f.store.object(fmt.Sprint("k", i), 900<<10, 3000)
 			f.read(o, data, 0, 1000)
 		}
-		f.until("filling", func() bool {
-			f.mu.Lock()
-			defer f.mu.Unlock()
-			return f.busyBackground > 0
-		})
+		synctest.Wait()
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		if f.busyBackground != 1 || f.queues[filling].Len() > backgroundQueue*2 || f.queues[filling].Len() == 0 {
@@ -76,7 +74,7 @@ func TestConcurrency(t *testing.T) {
 // A reader does not wait for a queued fill of its range, and the fill does not fetch
 // these bytes again.
 func TestOvertaking(t *testing.T) {
-	t.Run("a fill that has not begun lets a reader by", func(t *testing.T) {
+	runInBubble(t, "a fill that has not begun lets a reader by", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Concurrency, o.ChunkSize = 2, 1<<20 })
 		hold := make(chan struct{})
 		f.store.before = func(ctx context.Context, g get) error {
@@ -88,7 +86,7 @@ func TestOvertaking(t *testing.T) {
 		a, aData := f.store.object("a", 1<<20, 3000)
 		b, bData := f.store.object("b", 1<<20, 3000)
 		f.read(a, aData, 0, 1000)
-		f.until("filling", func() bool { return f.store.count() == 2 })
+		f.wantGets(2)
 		f.read(b, bData, 0, 1000)
 		f.read(b, bData, 700<<10, 1000)
 		gets := f.store.reset()
@@ -116,7 +114,7 @@ func TestOvertaking(t *testing.T) {
 // Read-ahead grows with a sequential reader up to its limit, and follows each reader of
 // an object separately.
 func TestReadahead(t *testing.T) {
-	t.Run("grows with the reader and stays within its limit", func(t *testing.T) {
+	runInBubble(t, "grows with the reader and stays within its limit", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.ReadaheadMax = 4 })
 		o, data := f.store.object("k", 8<<20, 3000)
 		chunk := f.opts.ChunkSize
@@ -146,7 +144,7 @@ func TestReadahead(t *testing.T) {
 			t.Errorf("%d chunks after reading 4", n)
 		}
 	})
-	t.Run("several readers of one object are told apart", func(t *testing.T) {
+	runInBubble(t, "several readers of one object are told apart", func(t *testing.T) {
 		f := newFixture(t, nil)
 		o, data := f.store.object("k", 24<<20, 3000)
 		for i := range int64(40) {
@@ -170,7 +168,7 @@ func TestReadahead(t *testing.T) {
 // Random reads cause no read-ahead, and what is read ahead takes about a quarter of the
 // cache at most.
 func TestReadaheadBounds(t *testing.T) {
-	t.Run("random reads are not read ahead of", func(t *testing.T) {
+	runInBubble(t, "random reads are not read ahead of", func(t *testing.T) {
 		f := newFixture(t, nil)
 		o, data := f.store.object("k", 24<<20, 3000)
 		for i := range int64(12) {
@@ -181,7 +179,7 @@ func TestReadaheadBounds(t *testing.T) {
 			t.Errorf("%+v", st)
 		}
 	})
-	t.Run("has a budget", func(t *testing.T) {
+	runInBubble(t, "has a budget", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Size, o.ReadaheadMax = 2<<20, 100 })
 		o, data := f.store.object("k", 30<<20, 3000)
 		for off := int64(0); off < 2<<20; off += 64 << 10 {

@@ -27,7 +27,7 @@ func (f *fixture) cached(n int) (out []int) {
 // was read last.
 func TestBudget(t *testing.T) {
 	t.Run("is never exceeded and gives way to the newest", func(t *testing.T) {
-		f := newFixture(t, func(o *Options) { o.Size, o.ChunkSize = 1<<20, 64<<10 })
+		f := newRealTimeFixture(t, "the observer never blocks, which stops the clock of a bubble", func(o *Options) { o.Size, o.ChunkSize = 1<<20, 64<<10 })
 		stop := make(chan struct{})
 		var wg sync.WaitGroup
 		wg.Go(func() {
@@ -61,7 +61,7 @@ func TestBudget(t *testing.T) {
 			t.Errorf("%v for what was read last: %+v", f.store.reset(), f.Stats())
 		}
 	})
-	t.Run("files", func(t *testing.T) {
+	runInBubble(t, "files", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.MaxObjects = 3 })
 		for i := range 10 {
 			o, data := f.store.object(fmt.Sprint("k", i), 20<<10, 3000)
@@ -72,7 +72,7 @@ func TestBudget(t *testing.T) {
 			}
 		}
 	})
-	t.Run("a percentage of the disk", func(t *testing.T) {
+	runInBubble(t, "a percentage of the disk", func(t *testing.T) {
 		f := newFixtureAt(t, tmpfs(t, "4m"), func(o *Options) { o.SizePercent = 50 })
 		if st := f.Stats(); st.Budget != 2<<20 {
 			t.Errorf("%+v", st)
@@ -82,7 +82,7 @@ func TestBudget(t *testing.T) {
 
 // Reads succeed when the cache is smaller than a chunk, or has fewer chunks than readers.
 func TestSmallBudget(t *testing.T) {
-	t.Run("smaller than a chunk: memory serves", func(t *testing.T) {
+	runInBubble(t, "smaller than a chunk: memory serves", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Size = 5000 })
 		o, data := f.store.object("k", 1<<20, 3000)
 		for off := int64(0); off < o.Size; off += 50_000 {
@@ -93,7 +93,7 @@ func TestSmallBudget(t *testing.T) {
 			t.Errorf("%d bytes on disk", n)
 		}
 	})
-	t.Run("three chunks and four scanners", func(t *testing.T) {
+	runInBubble(t, "three chunks and four scanners", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Size, o.ChunkSize, o.Concurrency = 3*(64<<10)+3*8192, 64<<10, 2 })
 		var wg sync.WaitGroup
 		for i := range 4 {
@@ -121,7 +121,7 @@ func fill(f *fixture, n int) {
 // A trim removes the least recently used chunks down to the low watermark, in an order
 // that survives a restart.
 func TestTrim(t *testing.T) {
-	t.Run("the least recently used go first, down to the watermark", func(t *testing.T) {
+	runInBubble(t, "the least recently used go first, down to the watermark", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Size, o.LowWatermarkPercent = 2000<<10, 30 })
 		fill(f, 10)
 		o, data := f.store.object("k0", 100<<10, 3000)
@@ -135,7 +135,7 @@ func TestTrim(t *testing.T) {
 			t.Errorf("%+v", st)
 		}
 	})
-	t.Run("the order survives a restart", func(t *testing.T) {
+	runInBubble(t, "the order survives a restart", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Size, o.LowWatermarkPercent = 2000<<10, 30 })
 		fill(f, 10)
 		for _, i := range []int{3, 1, 4} {
@@ -151,7 +151,7 @@ func TestTrim(t *testing.T) {
 			t.Errorf("left: %v", all)
 		}
 	})
-	t.Run("a damaged access table costs the order only", func(t *testing.T) {
+	runInBubble(t, "a damaged access table costs the order only", func(t *testing.T) {
 		f := newFixture(t, nil)
 		fill(f, 3)
 		f.stop()
@@ -169,7 +169,7 @@ func TestTrim(t *testing.T) {
 // A trim spares chunks that are being read, keeps its minimum interval, and takes unused
 // read-ahead first.
 func TestTrimRules(t *testing.T) {
-	t.Run("never what is being read", func(t *testing.T) {
+	runInBubble(t, "never what is being read", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Size, o.LowWatermarkPercent = 300<<10, 1 })
 		fill(f, 2)
 		o, _ := f.store.object("k0", 100<<10, 3000)
@@ -188,14 +188,14 @@ func TestTrimRules(t *testing.T) {
 			t.Errorf("left: %v", got)
 		}
 	})
-	t.Run("keeps its distance unless space is needed", func(t *testing.T) {
+	runInBubble(t, "keeps its distance unless space is needed", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Size, o.TrimMinInterval = 1200<<10, time.Hour })
 		fill(f, 30) // the first trim takes it to 80 %, a second one must wait
 		if st := f.Stats(); st.Bytes < 1000<<10 || st.Bytes > st.Budget {
 			t.Errorf("%+v", st)
 		}
 	})
-	t.Run("what was read ahead in vain goes first", func(t *testing.T) {
+	runInBubble(t, "what was read ahead in vain goes first", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.LowWatermarkPercent = 100 })
 		fill(f, 3)
 		f.mu.Lock()
@@ -217,7 +217,9 @@ func TestTrimRules(t *testing.T) {
 
 // Drop removes all files of an object, also those still being written and those from
 // before a restart.
-func TestDrop(t *testing.T) {
+func TestDrop(t *testing.T) { bubble(t, testDrop) }
+
+func testDrop(t *testing.T) {
 	f := newFixture(t, nil)
 	o, data := f.store.object("k", 1<<20, 3000)
 	f.Drop("k")
@@ -243,7 +245,9 @@ func TestDrop(t *testing.T) {
 
 // The number of open descriptors stays bounded when there are more chunks than may be
 // open.
-func TestOpenFiles(t *testing.T) {
+func TestOpenFiles(t *testing.T) { bubble(t, testOpenFiles) }
+
+func testOpenFiles(t *testing.T) {
 	before, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
 		t.Fatal(err)
@@ -270,7 +274,9 @@ func TestOpenFiles(t *testing.T) {
 }
 
 // Where the process may open no more files, the cache closes some of its own, and drops nothing.
-func TestNoDescriptorLeft(t *testing.T) {
+func TestNoDescriptorLeft(t *testing.T) { bubble(t, testNoDescriptorLeft) }
+
+func testNoDescriptorLeft(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.ChunkSize, o.FirstFetch, o.ReadaheadMax = 64<<10, 64<<10, 0 })
 	o, data := f.store.object("k", 1<<20, 1000)
 	f.read(o, data, 0, o.Size)

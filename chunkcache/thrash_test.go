@@ -48,7 +48,9 @@ func TestThrash(t *testing.T) {
 }
 
 // No more is remembered than is worth it.
-func TestThrashIsBounded(t *testing.T) {
+func TestThrashIsBounded(t *testing.T) { bubble(t, testThrashIsBounded) }
+
+func testThrashIsBounded(t *testing.T) {
 	f := newFixture(t, nil)
 	f.mu.Lock()
 	defer f.mu.Unlock()

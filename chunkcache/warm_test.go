@@ -15,7 +15,9 @@ func (f *fixture) warm(places ...Place) (WarmResult, error) {
 }
 
 // Warm fetches with background priority, and its chunks displace older ones and serve reads.
-func TestWarm(t *testing.T) {
+func TestWarm(t *testing.T) { bubble(t, testWarm) }
+
+func testWarm(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.Size = 4 << 20 })
 	old, oldData := f.store.object("old", 3<<20, 3000)
 	o, data := f.store.object("a", 3<<20, 3000)
@@ -44,7 +46,9 @@ func TestWarm(t *testing.T) {
 	f.consistent()
 }
 
-func TestWarmKeepsTheBeginning(t *testing.T) {
+func TestWarmKeepsTheBeginning(t *testing.T) { bubble(t, testWarmKeepsTheBeginning) }
+
+func testWarmKeepsTheBeginning(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.Size = 2 << 20 })
 	o, _ := f.store.object("a", 4<<20, 3000)
 	r, err := f.warm(Place{Object: o})
@@ -57,7 +61,9 @@ func TestWarmKeepsTheBeginning(t *testing.T) {
 }
 
 // A lost object is reported, and does not keep later objects from being loaded.
-func TestWarmSkipsALostObject(t *testing.T) {
+func TestWarmSkipsALostObject(t *testing.T) { bubble(t, testWarmSkipsALostObject) }
+
+func testWarmSkipsALostObject(t *testing.T) {
 	f := newFixture(t, nil)
 	o, _ := f.store.object("a", 1<<20, 3000)
 	if r, err := f.warm(Place{Object: Object{Key: "missing", Size: 1 << 20}}, Place{Object: o}); !errors.Is(err, objstore.ErrNotFound) || r.Cached != o.Size {
@@ -68,7 +74,9 @@ func TestWarmSkipsALostObject(t *testing.T) {
 }
 
 // Purge finds the files of an earlier run, whose keys the cache does not know.
-func TestPurgeAll(t *testing.T) {
+func TestPurgeAll(t *testing.T) { bubble(t, testPurgeAll) }
+
+func testPurgeAll(t *testing.T) {
 	f := newFixture(t, nil)
 	o, data := f.store.object("a", 1<<20, 3000)
 	f.read(o, data, 0, o.Size)
@@ -105,7 +113,9 @@ func TestPurgeDuringAFetch(t *testing.T) {
 }
 
 // Warm stores its chunks also while other writes have used up their share of the memory.
-func TestWarmWithABusyDisk(t *testing.T) {
+func TestWarmWithABusyDisk(t *testing.T) { bubble(t, testWarmWithABusyDisk) }
+
+func testWarmWithABusyDisk(t *testing.T) {
 	f := newFixture(t, nil)
 	o, _ := f.store.object("a", 1<<20, 3000)
 	f.mu.Lock()
