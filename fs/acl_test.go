@@ -15,8 +15,9 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
-// aclSteps are scripts with the user and the group that run them. In a native directory and in a mount they must print the same. The broker is user
-// 1234 of group 2345, another user is 1235 of the same group.
+// aclSteps are scripts, each with the user and group that run it. They must print the same output
+// in a native directory and in a mount. The broker is user 1234 of group 2345, and user 1235 is
+// another member of that group.
 var aclSteps = []struct {
 	what     string
 	uid, gid uint32
@@ -56,7 +57,8 @@ func runIn(t *testing.T, dir string, uid, gid uint32, script string) string {
 	return strings.ReplaceAll(string(out), dir, ".")
 }
 
-// TestACLs compares a mount with a native directory on the same disk, on each file system that brokers use.
+// TestACLs compares a mount with a native directory on the same disk, on each file system that
+// brokers use.
 func TestACLs(t *testing.T) {
 	disktest.Each(t, disktest.Smallest, func(t *testing.T, _ disktest.Kind, disk string) {
 		native := filepath.Join(disk, "native")
@@ -84,7 +86,8 @@ func xattrNames(t *testing.T, path string) []string {
 	return names
 }
 
-// A mount that was made by a version without ACLs has none after a takeover either: the kernel would not obey them, and applies umasks itself.
+// A mount that did not negotiate ACLs has none after a takeover either, because the kernel would
+// not enforce them, and applies umasks itself.
 func TestWithoutACLs(t *testing.T) {
 	m := mountTest(t, kept, func(c *mountConfig) { c.fs.noACLs = true })
 	before := m.sh(`umask 027; touch one; setfacl -m u:1234:r one 2>&1 || getfacl -cn one; stat -c %A one`)

@@ -13,8 +13,8 @@ import (
 
 const nobody, nogroup = 65534, 65534
 
-// New files get their maker's ids and umask, others are kept out, and a chmod of the root
-// goes to SetRootAttr.
+// New files get their creator's ids and umask, other users are denied access, and a chmod of the
+// root goes to SetRootAttr.
 func TestOwnership(t *testing.T) {
 	kept := make(chan RootAttr, 10)
 	m := mountTest(t, func(c *mountConfig) {
@@ -53,8 +53,8 @@ func TestOwnership(t *testing.T) {
 	}
 }
 
-// What is made in a set-group-ID directory, the root included, gets its group; a
-// subdirectory also gets the bit.
+// An inode that is created in a set-group-ID directory, including the root, inherits the
+// directory's group. A subdirectory also inherits the bit.
 func TestSetGroupDirectory(t *testing.T) {
 	for _, c := range []struct{ name, dir string }{{"root", "."}, {"directory", "d"}} {
 		t.Run(c.name, func(t *testing.T) {
@@ -140,7 +140,7 @@ func TestTimes(t *testing.T) {
 	}
 }
 
-// statx(2) gives the time of birth and the other attributes of the file below.
+// statx(2) returns the birth time and the other attributes of the backing file.
 func TestStatx(t *testing.T) {
 	m := mountTest(t)
 	check(t, os.WriteFile(m.path("file"), []byte("12345"), 0o640))
@@ -188,7 +188,7 @@ func TestXAttr(t *testing.T) {
 	}
 }
 
-// statfs(2) of the mount gives the sizes of the file system below.
+// statfs(2) of the mount returns the sizes of the backing file system.
 func TestStatFs(t *testing.T) {
 	m := mountTest(t)
 	var got, backing unix.Statfs_t

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Each kind of change makes an evicted segment local in the same inode; one that empties
-// it needs no GET.
+// Each kind of change rehydrates an evicted segment into the same inode. A change that empties the
+// segment needs no GET.
 func TestChangeEvictedFile(t *testing.T) {
 	const size = 200000
 	want := pattern(size, 0)
@@ -75,7 +75,8 @@ func writeAt(path string, off int64, s string) error {
 	return errors.Join(err, f.Close())
 }
 
-// Opening, reading attributes, renaming, unlinking and linking a remote segment send no request to the store.
+// Opening, reading attributes, renaming, unlinking and linking a remote segment send no request to
+// the store.
 func TestEvictedFileWithoutStore(t *testing.T) {
 	const size = 200000
 	m := tieredTest(t)

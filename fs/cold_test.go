@@ -16,7 +16,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// A read that the store does not answer fails with EIO at its deadline. When the kernel repeats it, it fails at once.
+// A read that the store does not answer fails with EIO at its deadline. When the kernel repeats it,
+// it fails at once.
 func TestColdReadDeadline(t *testing.T) {
 	m := tieredTest(t, func(c *mountConfig) { c.options.FetchTimeout = time.Second })
 	m.fill(1, 200000)
@@ -38,7 +39,7 @@ func TestColdReadDeadline(t *testing.T) {
 	if f := m.server.ReadFailures(); f.Reads < 2 || f.Last.Sub(f.Since) > 900*time.Millisecond {
 		t.Errorf("%d READs have failed within %v", f.Reads, f.Last.Sub(f.Since))
 	}
-	// 700 ms are what the short wait of every read leaves of the second.
+	// A read's initial short wait leaves 700 ms of the second.
 	if log := m.log.String(); !strings.Contains(log, "request failed") || !strings.Contains(log, "remote data is unavailable after 700ms") {
 		t.Errorf("log: %s", m.log)
 	}
@@ -69,7 +70,8 @@ func TestReadArchived(t *testing.T) {
 	}
 }
 
-// A read that waits for the store without a limit ends when its process is killed, and by no other signal.
+// A read that waits for the store without a limit ends when its process is killed, and by no other
+// signal.
 func TestKillColdReader(t *testing.T) {
 	for name, noAsyncDirect := range map[string]bool{"the kernel reports signals": true, "it reports none": false} {
 		t.Run(name, func(t *testing.T) { signalColdReaders(t, func(c *mountConfig) { c.fs.noAsyncDirect = noAsyncDirect }) })
@@ -124,7 +126,8 @@ func signalColdReaders(t *testing.T, mode func(*mountConfig)) {
 	check(t, survivor.Wait())
 }
 
-// The read-ahead of a killed reader still waits for the store. That does not delay the end of the mount, whoever unmounts it.
+// The read-ahead of a killed reader still waits for the store. That does not delay an unmount, by
+// any process.
 func TestUnmountDuringColdRead(t *testing.T) {
 	for name, unmount := range map[string]func(m *tieredMount) error{
 		"by the server": func(m *tieredMount) error { return m.unmountAlone() },
@@ -156,7 +159,8 @@ func TestUnmountDuringColdRead(t *testing.T) {
 	}
 }
 
-// A process that has opened a segment for writing, and has written to none yet, is a starting broker: its reads wait beyond the deadline.
+// A process that has opened a segment for writing, and has written to none yet, is a starting
+// broker: its reads wait beyond the deadline.
 func TestColdReadOfABrokerThatStarts(t *testing.T) {
 	const deadline = 200 * time.Millisecond
 	m := tieredTest(t, func(c *mountConfig) { c.options.FetchTimeout = deadline })

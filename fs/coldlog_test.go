@@ -53,7 +53,7 @@ func TestColdLog(t *testing.T) {
 	l.succeeded(coldRead{b, 4096, 8192}, now)
 	said()
 
-	for range 20 { // the store comes and goes
+	for range 20 { // the store is flapping
 		now = now.Add(100 * time.Millisecond)
 		fail(a, 0, "key")
 		l.succeeded(coldRead{a, 0, 4096}, now)
@@ -63,18 +63,19 @@ func TestColdLog(t *testing.T) {
 	fail(a, 0, "key-d")
 	said("request failed key-d")
 	now = now.Add(coldLogInterval)
-	l.succeeded(coldRead{b, 0, 4096}, now) // nobody reads a any more
+	l.succeeded(coldRead{b, 0, 4096}, now) // a is no longer read
 	said("failed=1")
 
 	now = now.Add(coldLogQuiet)
 	fail(a, 0, "key-e")
 	said("request failed key-e")
-	now = now.Add(5 * time.Hour) // without reads nobody knows when the outage ended
+	now = now.Add(5 * time.Hour) // without reads, the end of the outage is unknown
 	fail(a, 0, "key-f")
 	said("request failed key-f")
 }
 
-// wantLines fails the test unless the log since the last call has one line for each of want, which contains its words.
+// wantLines fails the test unless the log since the last call has one line for each element of
+// want, containing that element's words.
 func wantLines(t *testing.T, out *bytes.Buffer, want []string) {
 	t.Helper()
 	lines := slices.Collect(strings.Lines(out.String()))

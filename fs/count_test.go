@@ -26,7 +26,8 @@ func (c *countedFile) sent(op metrics.FuseOp, do func()) int {
 	return c.m.count(op) - before
 }
 
-// least returns the smallest result of several tries, because the kernel may drop cached pages at any time.
+// least returns the smallest result of several tries, because the kernel may drop cached pages at
+// any time.
 func (c *countedFile) least(op metrics.FuseOp, do func()) int {
 	c.m.t.Helper()
 	n := c.sent(op, do)

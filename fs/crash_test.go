@@ -18,13 +18,15 @@ import (
 	"github.com/tierfs/tierfs/internal/session"
 )
 
-// crashing is the child that ends in one of crashes, in a goroutine that repeats the request guilty.
+// crashing is the child that dies in one of the ways in crashes, in a goroutine that replays the
+// request poisonID.
 const (
 	crashing = "crash"
 	guilty   = 4242
 )
 
-// crashes are ways for a daemon to end. named means that the next daemon must learn that the request did it.
+// crashes are ways for a daemon to die. named is set if the next daemon must be able to identify
+// the poison request.
 var crashes = map[string]struct {
 	end   func()
 	named bool
@@ -43,8 +45,9 @@ var crashes = map[string]struct {
 	"watchdog":                 {func() { _ = unix.Tgkill(unix.Getpid(), unix.Gettid(), unix.SIGABRT); select {} }, false},
 }
 
-// hang repeats requests as the daemon after one that hung: the WRITE guilty, whose handler takes a lock and keeps it, and a READ, which comes behind
-// it. A slow handler takes the lock only when the daemon has stopped waiting for it, and has looked at the lock.
+// hang replays two requests as the successor of a hung daemon would: the WRITE poisonID, whose
+// handler never releases a lock, and then a READ. A slow handler takes the lock only after the
+// daemon has stopped waiting for it and has checked the lock.
 func hang(slow bool) {
 	pprof.SetGoroutineLabels(context.Background())
 	var lock sync.Mutex
@@ -79,7 +82,7 @@ func deep(n int) int {
 	return deep(n+1) + 1
 }
 
-// beyondEnd returns memory of an empty file.
+// beyondEnd returns mapped memory beyond the end of an empty file.
 func beyondEnd() []byte {
 	fd, _ := unix.MemfdCreate("empty", 0)
 	p, _ := unix.Mmap(fd, 0, 4096, unix.PROT_READ, unix.MAP_SHARED)
@@ -100,7 +103,8 @@ func crashChild(args []string) error {
 	select {}
 }
 
-// Whatever crashes a daemon, the next one learns whether a repeated request did it. A kill is no crash.
+// However a daemon crashes, the next daemon learns whether a replayed request caused it. A kill
+// does not count as a crash.
 func TestCulprit(t *testing.T) {
 	for how, c := range crashes {
 		t.Run(how, func(t *testing.T) {
@@ -128,7 +132,8 @@ func TestCulprit(t *testing.T) {
 	}
 }
 
-// The request that crashed two daemons gets EIO, and the others are answered. The same READ is not tried again until a daemon is killed or upgraded.
+// The request that crashed two daemons gets EIO, and the others are answered. The same READ is not
+// tried again until a daemon is killed or upgraded.
 func TestCulpritIsRefused(t *testing.T) {
 	const report = "panic: one\n\ngoroutine 7 [running labels:{\"repeated request\": \"1002\"}]:\nmain.main()\n"
 	var mu sync.Mutex
@@ -151,7 +156,7 @@ func TestCulpritIsRefused(t *testing.T) {
 	}
 	for _, life := range []struct {
 		last    crashReport
-		waiting int // requests of the last daemon
+		waiting int // requests of the previous daemon
 		refused bool
 	}{{report, 3, true}, {"panic: another\n\ngoroutine 8 [running]:\n", 0, true}, {"", 0, false}, {report, 0, false}} {
 		requests, err := session.OpenRequests(first.requests.FD(), func([]byte) {})
@@ -163,7 +168,7 @@ func TestCulpritIsRefused(t *testing.T) {
 		slots, err := d.findUnanswered()
 		check(t, err)
 		for range slots {
-			answer(t, kernel) // the question whether the kernel waits
+			answer(t, kernel) // the probe for whether the kernel is still waiting
 		}
 		if len(slots) != life.waiting {
 			t.Fatalf("after %q %d requests are left", life.last, len(slots))

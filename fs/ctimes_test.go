@@ -27,8 +27,9 @@ func checkpointChild(args []string) error {
 	return errors.Join(f.Sync(), f.Close(), os.Rename(path+".tmp", path))
 }
 
-// A process is killed in the middle of a rename. The kernel then does not send the new ctime, and notes an error at the inode. The next close of the
-// file, by a restarted broker, must not return that error.
+// A process is killed in the middle of a rename. The kernel then does not send the new ctime, and
+// records an error on the inode. The next close of the file, by a restarted broker, must not return
+// that error.
 func TestKilledWhileRenaming(t *testing.T) {
 	const opRename = 12
 	for name, there := range map[string]bool{"a new name": false, "a name that is there": true} {
@@ -60,7 +61,7 @@ func TestKilledWhileRenaming(t *testing.T) {
 				}
 				// The promise: the thread's exit ends the wait for its ctime, and not ctimeLimit.
 				check(t, wait.Within(t.Context(), ctimeLimit/2, func() (bool, error) { return !m.server.fs.ctimes.waiting(), nil }))
-				for range 2 { // the watcher takes the first only when it has reported what is lost
+				for range 2 { // the watcher receives the first only after it has reported lost ctimes
 					m.server.fs.ctimes.wake <- struct{}{}
 				}
 				m.server.fs.notify.dropAttributes(root) // names are refreshed before attributes

@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestNoDescriptors guards that the log says what to do when no file can be opened, and says it once.
+// TestNoDescriptors checks that the log says what to do when no file can be opened, and says it
+// once.
 func TestNoDescriptors(t *testing.T) {
 	for errno, cure := range map[unix.Errno]string{unix.EMFILE: "LimitNOFILE", unix.ENFILE: "fs.file-max"} {
 		f := unmounted(t)

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Where memory is scarce and many READs wait, the next one does not get the pages of a reply that is done. Otherwise buffers are used again.
+// If memory is scarce and many READs are waiting, the next READ does not get the pages of a
+// finished reply. Otherwise buffers are reused.
 func TestFrugalBuffers(t *testing.T) {
 	for _, c := range []struct {
 		frugal  bool

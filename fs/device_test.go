@@ -17,7 +17,8 @@ import (
 	"github.com/tierfs/tierfs/internal/session"
 )
 
-// pipedDevice returns a device and a socket on which the test plays the kernel. Each packet is a message.
+// pipedDevice returns a device and a socket on which the test plays the kernel. Each packet is a
+// message.
 func pipedDevice(t *testing.T, raw fuse.RawFileSystem) (d *device, kernel int) {
 	t.Helper()
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
@@ -41,7 +42,7 @@ func pipedDevice(t *testing.T, raw fuse.RawFileSystem) (d *device, kernel int) {
 	return d, pair[1]
 }
 
-// request returns a message: a header for an operation, and its body.
+// requestBytes returns a request that consists of a header for op and a body.
 func requestBytes(op uint32, unique uint64, node uint64, body []byte) []byte {
 	m := make([]byte, inHeaderBytes, inHeaderBytes+len(body))
 	binary.NativeEndian.PutUint32(m, uint32(inHeaderBytes+len(body)))
@@ -57,7 +58,7 @@ func send(t testing.TB, kernel int, m []byte) {
 	check(t, err)
 }
 
-// answer receives the next reply. It returns the request's number, the error and the rest.
+// answer receives the next reply, and returns its request id, error and body.
 func answer(t testing.TB, kernel int) (unique uint64, errno unix.Errno, body []byte) {
 	t.Helper()
 	fds := []unix.PollFd{{Fd: int32(kernel), Events: unix.POLLIN}}
@@ -101,7 +102,7 @@ func (s *scripted) Forget(uint64, uint64) { s.forget() }
 const (
 	opStatFs = 17
 	opWrite  = 16
-	opUnique = 1000 // first number of a test's requests
+	opUnique = 1000 // first request id of a test
 )
 
 func readBody(size uint32) []byte {
@@ -140,8 +141,8 @@ func TestDeviceReads(t *testing.T) {
 	}
 }
 
-// The bytes of a WRITE arrive whole, from none to the most, and on both sides of the size
-// of a small request.
+// The data of a WRITE arrives intact, from zero bytes to the maximum, and on both sides of the size
+// limit of a small request.
 func TestDeviceWrites(t *testing.T) {
 	var mu sync.Mutex
 	var got []byte
@@ -191,7 +192,8 @@ func TestDeviceAnswersFailures(t *testing.T) {
 	}
 }
 
-// While handlers wait, another goroutine reads requests, and an INTERRUPT reaches the handler of its request.
+// While handlers wait, another goroutine reads requests, and an INTERRUPT reaches the handler of
+// its request.
 func TestDeviceInterrupts(t *testing.T) {
 	const waiting = 100
 	s := &scripted{read: func(cancel <-chan struct{}, _ *fuse.ReadIn, _ []byte) (fuse.ReadResult, fuse.Status) {
@@ -230,7 +232,8 @@ func TestDeviceInterrupts(t *testing.T) {
 	}
 }
 
-// FORGETs that take long, as those of a deleted topic's segments, stall no other request. The goroutines for them have a limit.
+// Slow FORGETs, such as those of a deleted topic's segments, stall no other request. The number of
+// their goroutines is limited.
 func TestDeviceForgets(t *testing.T) {
 	hold, begun := make(chan struct{}), make(chan struct{}, 2*maxForgets)
 	release := sync.OnceFunc(func() { close(hold) })
@@ -303,8 +306,8 @@ func TestNotifications(t *testing.T) {
 	}
 }
 
-// Buffers are large enough and locked in memory, and only a fixed number of each size is
-// kept when they come back.
+// Buffers are large enough and locked in memory, and the pool keeps only a fixed number of free
+// buffers of each size.
 func TestBuffers(t *testing.T) {
 	b := newBuffers(slog.New(slog.DiscardHandler))
 	defer b.close()

@@ -14,7 +14,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// Reads with O_DIRECT that one thread has queued wait for the store side by side, however few reads may block.
+// O_DIRECT reads that one thread has queued wait for the store concurrently, however low the limit
+// on blocking reads is.
 func TestQueuedDirectReads(t *testing.T) {
 	m := tieredTest(t, func(c *mountConfig) { c.options.FetchTimeout, c.options.MaxBlocked = -1, 1 })
 	m.fill(1, 4<<20)
@@ -29,7 +30,7 @@ func TestQueuedDirectReads(t *testing.T) {
 	check(t, <-fio.ended)
 }
 
-// Direct reads of many handles that wait for the store have a limit together.
+// Direct reads that wait for the store share one limit across all handles.
 func TestDirectReadsOfManyHandles(t *testing.T) {
 	m := tieredTest(t, func(c *mountConfig) { c.options.FetchTimeout = -1 })
 	m.fill(1, 4<<20)
@@ -44,7 +45,8 @@ func TestDirectReadsOfManyHandles(t *testing.T) {
 	check(t, <-fio.ended)
 }
 
-// One call with O_DIRECT that has more pieces than are carried out at once moves the right bytes: out of the store, and into a local file.
+// One O_DIRECT call with more pieces than may run concurrently transfers the right bytes, both from
+// the store and into a local file.
 func TestLargeDirectCalls(t *testing.T) {
 	inBothModes(t, func(t *testing.T, mode func(*mountConfig)) {
 		const size = (maxDirectRequests + 16) << 20
@@ -59,7 +61,8 @@ func TestLargeDirectCalls(t *testing.T) {
 	})
 }
 
-// Direct reads that wait for their turn give up only if nothing moves and they are so many that the kernel could send no gathered writes.
+// Queued direct reads fail only if there is no progress and they are so many that they could block
+// write-back.
 func TestCrowdOfDirectReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mount directLoad
@@ -148,7 +151,8 @@ func TestQueuedDirectWrites(t *testing.T) {
 	})
 }
 
-// A direct read goes on when the thread that has queued it ends, as an idle worker of an io_uring does. Other requests end then.
+// A direct read continues when the thread that queued it exits, as an idle io_uring worker does.
+// Other requests are canceled in that case.
 func TestCallerThatHasEnded(t *testing.T) {
 	ended := exec.Command("true")
 	check(t, ended.Run())

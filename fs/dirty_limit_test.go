@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Before Linux 6.8 the kernel's own limit decides how large the reserve for late writes must be.
+// Before Linux 6.8, the kernel's default limit determines the size of the write-back reserve.
 func TestOwnDirtyLimit(t *testing.T) {
 	for name, tc := range map[string]struct {
 		bytes, ratio string
@@ -27,7 +27,7 @@ func TestOwnDirtyLimit(t *testing.T) {
 	}
 }
 
-// The kernel may gather less while there is little memory, but always something.
+// The dirty page limit shrinks while memory is scarce, but never to zero.
 func TestDirtyRoom(t *testing.T) {
 	for room, want := range map[int64]int64{64 << 20: 32 << 20, 8 << 20: 8 << 20, -1: minDirtyLimit} {
 		if got := (dirtyLimit{maxBytes: 32 << 20, headroom: func() int64 { return room }}).bytes(); got != want {

@@ -74,7 +74,8 @@ func (e *evictedFile) names(t *testing.T) {
 }
 
 func (e *evictedFile) warm(t *testing.T) {
-	wait.Eventually(t, "the file is opened and read without a READ", func() bool { // the kernel may reclaim a page at any time
+	// the kernel may reclaim a page at any time
+	wait.Eventually(t, "the file is opened and read without a READ", func() bool {
 		before := e.m.count(metrics.OpRead)
 		if got, err := os.ReadFile(e.path); !bytes.Equal(got, e.want) || err != nil {
 			t.Fatalf("%d bytes, %v", len(got), err)

@@ -13,24 +13,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// This process serves the mounts that it tests. When it ends early, by a panic or at the time limit of `go test`, with a file
-// of such a mount open, then the kernel waits for it to take the file's last pages, and so it never ends. Another process
-// waits for that and ends the connections.
+// This process serves the mounts that it tests. If it dies early, from a panic or the timeout of
+// `go test`, while it has a file of such a mount open, the kernel waits for it to accept the file's
+// last dirty pages, and it never exits. A second process watches for that and aborts the FUSE
+// connections.
 
 // dieVar makes a process of TestDeathWithOpenFile the one that dies.
 const dieVar = "TIERFS_FS_TEST_DIE"
 
-// mountBase is how the directories of this process' mounts begin.
+// mountBase returns the name prefix of the mount directories of process pid.
 func mountBase(pid int) string { return fmt.Sprintf("tierfs-fs-%d-", pid) }
 
-// startAborter starts that other process. It ends by itself, after this one.
+// startAborter starts the second process, which exits by itself after this one.
 func startAborter() error {
 	cmd := child("abort", strconv.Itoa(os.Getpid()))
 	cmd.Stderr = os.Stderr
 	return cmd.Start()
 }
 
-// abortChild waits until the process that it is told has ended or is ending, and aborts the mounts that it has left.
+// abortChild waits until the given process has exited or is exiting, and aborts the mounts that it
+// has left.
 func abortChild(args []string) error {
 	pid, err := strconv.Atoi(args[0])
 	if err != nil {
@@ -42,8 +44,8 @@ func abortChild(args []string) error {
 	return abortMounts(mountBase(pid))
 }
 
-// isEnding reports whether a process has ended, or will as soon as the kernel lets it: its main thread has no memory any more, or
-// waits with a SIGKILL pending.
+// isEnding reports whether a process has exited, or will as soon as the kernel lets it. That is the
+// case if its main thread has no memory left, or is blocked with a SIGKILL pending.
 func isEnding(pid int) bool {
 	status, err := statusOf(uint32(pid))
 	if err != nil {
@@ -69,7 +71,8 @@ func abortMounts(base string) error {
 	return failed
 }
 
-// TestDeathWithOpenFile guards the end of a test run: a test process that dies while it has written to a mount of its own is gone soon after.
+// TestDeathWithOpenFile checks that a test process that dies after writing to its own mount exits
+// soon afterwards.
 func TestDeathWithOpenFile(t *testing.T) {
 	if os.Getenv(dieVar) != "" {
 		m := mountTest(t, gathered)

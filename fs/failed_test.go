@@ -12,10 +12,13 @@ import (
 	"github.com/tierfs/tierfs/metrics"
 )
 
-// A failed request may have changed names and attributes in part, so the kernel must ask for them again.
+// A failed request may have changed names and attributes in part, so the kernel must ask for them
+// again.
 func TestAskedAgain(t *testing.T) {
 	for name, tc := range map[string]struct {
-		swapped string // a file that is replaced by a directory below, so that the request fails
+		// a file that is replaced by a directory in the backing directory, so that the request
+		// fails
+		swapped string
 		fail    func(path string) error
 	}{
 		"unlink":  {"file", unix.Unlink},
@@ -55,8 +58,9 @@ func TestAskedAgain(t *testing.T) {
 	})
 }
 
-// During a request the kernel holds the lock of a directory. A notification about names must not wait for that lock: a daemon that is killed in that
-// wait could not end, and the request would wait for the next daemon.
+// During a request the kernel holds the lock of a directory. A notification about names must not
+// wait for that lock: a daemon that is killed in that wait could not end, and the request would
+// wait for the next daemon.
 func TestToldOfNamesUnderLock(t *testing.T) {
 	const opMkdir = 9
 	held, release := make(chan struct{}), make(chan struct{})

@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Large READs and steps that need the file's lock for themselves never wait for each other for ever.
+// Large READs never deadlock with operations that need the file's lock exclusively.
 func TestReadsBesideRenames(t *testing.T) {
 	l := newLives(t, tier.Options{})
 	l.f.holes = true

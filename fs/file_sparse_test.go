@@ -13,7 +13,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
-// Skipping a hole changes no byte, wherever data and the file's end are, and whether or not the data is on the disk yet.
+// Skipping a hole changes no byte, wherever data and the file's end are, and whether or not the
+// data is on the disk yet.
 func TestReadSparse(t *testing.T) {
 	for _, kind := range []disktest.Kind{disktest.Ext4, disktest.XFS} {
 		f, err := os.Create(filepath.Join(disktest.Mount(t, kind, disktest.Smallest, ""), "file"))
@@ -42,7 +43,7 @@ func TestReadSparse(t *testing.T) {
 	}
 }
 
-// A read of an empty index puts none of its zeros into the page cache below.
+// A read of an empty index puts none of its zeros into the backing file's page cache.
 func TestEmptyIndexIsNotRead(t *testing.T) {
 	const name = "t-0/00000000000000000000.index"
 	m := mountTest(t, func(c *mountConfig) {

@@ -21,7 +21,7 @@ func pattern(size int, seed byte) []byte {
 	return b
 }
 
-// An open file without a name can be read, written and changed.
+// An open but unlinked file can be read, written and changed.
 func TestUnlinkedOpenFile(t *testing.T) {
 	m := mountTest(t)
 	f, err := os.Create(m.path("file"))
@@ -58,7 +58,7 @@ func dropFD(t *testing.T, f *os.File) {
 	check(t, unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED))
 }
 
-// Writes with O_APPEND reach the file below once and in order, over several opens.
+// Writes with O_APPEND reach the backing file once and in order, across several opens.
 func TestAppendOpen(t *testing.T) {
 	m := mountTest(t)
 	var all []byte
@@ -78,8 +78,8 @@ func TestAppendOpen(t *testing.T) {
 	}
 }
 
-// O_TRUNC empties the file below at the open, and no old bytes show in a hole that is
-// made afterwards.
+// O_TRUNC empties the backing file during the open, and no old data appears in a hole that is
+// created afterwards.
 func TestTruncatingOpen(t *testing.T) {
 	m := mountTest(t)
 	check(t, os.WriteFile(m.path("file"), pattern(100000, 1), 0o644))
@@ -97,8 +97,8 @@ func TestTruncatingOpen(t *testing.T) {
 	}
 }
 
-// fallocate(2) punches, zeroes and allocates alike in the mount and below; modes that
-// shift bytes are refused.
+// fallocate(2) punches, zeroes and allocates ranges in both the mount and the backing file. Modes
+// that shift data are refused.
 func TestFallocateModes(t *testing.T) {
 	m := mountTest(t)
 	f, err := os.Create(m.path("file"))
@@ -135,8 +135,8 @@ func TestFallocateModes(t *testing.T) {
 	same("refused modes")
 }
 
-// SEEK_DATA and SEEK_HOLE find the holes of the file below; where the kernel gathers
-// writes, everything is data.
+// SEEK_DATA and SEEK_HOLE find the holes of the backing file. With the write-back cache, the whole
+// file is data.
 func TestSeekDataAndHole(t *testing.T) {
 	m := mountTest(t)
 	w, err := os.Create(m.path("file"))

@@ -14,11 +14,11 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
-// pod is the id, outside of a pod, of whoever is 0 in it.
+// pod is the host id of the user that has id 0 inside a pod.
 const pod = 1000
 
-// TestIdmapped guards that the mount can be shown with other owners, as in a pod with a user namespace of its own, and that what is created there
-// belongs below to whom it must.
+// TestIdmapped checks that the mount can be idmapped, as for a pod with its own user namespace, and
+// that files created there get the right owner in the backing directory.
 func TestIdmapped(t *testing.T) {
 	m := mountTest(t, kept)
 	if request, _ := m.cfg.fs.Table.Init(); offered(request)&fuse.CAP_ALLOW_IDMAP == 0 {
@@ -48,7 +48,7 @@ func TestIdmapped(t *testing.T) {
 	owner(m.below("dir"), 0)
 }
 
-// A mount that was made by a version without idmapped mounts is taken over as it is.
+// A mount that did not negotiate idmapped mounts is taken over unchanged.
 func TestWithoutIdmap(t *testing.T) {
 	m := mountTest(t, kept, func(c *mountConfig) { c.fs.noIDMap = true })
 	m.cfg.fs.noIDMap = false
@@ -58,7 +58,8 @@ func TestWithoutIdmap(t *testing.T) {
 	wantErrno(t, "an idmapped mount", err, unix.EINVAL)
 }
 
-// showToPod mounts m once more, so that what belongs to 0 belongs to pod there. It returns where.
+// showToPod creates an idmapped mount of m in which the files of user 0 belong to pod, and returns
+// its path.
 func (m *testMount) showToPod() (string, error) {
 	shown := filepath.Join(filepath.Dir(m.mnt), "shown")
 	check(m.t, os.Mkdir(shown, 0o755))

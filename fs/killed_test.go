@@ -20,7 +20,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// kills is how many servers TestKilledServers kills in each mode. One takes about 15 ms of a processor.
+// kills returns how many servers TestKilledServers kills in each mode. Each takes about 15 ms of
+// CPU time.
 func kills() int {
 	if os.Getenv("TIERFS_SOAK") != "" {
 		return 2000
@@ -28,8 +29,9 @@ func kills() int {
 	return 150
 }
 
-// Servers of one file are killed one after the other, at all steps of a request: when it was read, in the middle of the change, before the answer, and
-// after it. The writer notices nothing: no call fails, and what it reads is what it wrote last.
+// Servers of one file are killed one after the other, at all steps of a request: when it was read,
+// in the middle of the change, before the answer, and after it. The writer notices nothing: no call
+// fails, and what it reads is what it wrote last.
 func TestKilledServers(t *testing.T) {
 	for name, gather := range map[string]bool{"through": false, "writeback": true} {
 		t.Run(name, func(t *testing.T) {
@@ -51,11 +53,12 @@ func TestKilledServers(t *testing.T) {
 			fd, err := unix.Open("/dev/fuse", unix.O_RDWR|unix.O_CLOEXEC, 0)
 			check(t, err)
 			dev := os.NewFile(uintptr(fd), "/dev/fuse")
-			defer dev.Close() // ends the mount for whoever still waits in it
+			defer dev.Close() // ends the mount for any process that is still blocked in it
 			check(t, attach(fd, "killed-servers", mnt))
 			defer unix.Unmount(mnt, unix.MNT_DETACH)
 
-			// The writer is another process: this one, if it had files of the mount open, could start no server while none serves.
+			// The writer is a separate process, because this process could not start a server while
+			// it had files open in a mount that is not being served.
 			writer := child(rewriting, filepath.Join(mnt, "file"))
 			writer.Stderr = os.Stderr
 			more, err := writer.StdinPipe()
@@ -72,7 +75,8 @@ func TestKilledServers(t *testing.T) {
 			}
 			for range kills() {
 				server := serve(false)
-				watch := time.AfterFunc(wait.Timeout(), func() { _ = server.Process.Signal(unix.SIGTERM) }) // it gets no requests
+				// it gets no requests
+				watch := time.AfterFunc(wait.Timeout(), func() { _ = server.Process.Signal(unix.SIGTERM) })
 				err := server.Wait()
 				watch.Stop()
 				if err == nil || err.Error() != "signal: killed" {
@@ -178,7 +182,8 @@ func mortalChild(args []string) error {
 	return nil
 }
 
-// die kills this process in one of 25 calls. Sometimes it waits before, so that other threads go on.
+// die kills this process in one of 25 calls. Sometimes it sleeps first, so that other threads make
+// progress.
 func die(uint32) {
 	if rand.N(25) > 0 {
 		return

@@ -11,7 +11,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Bytes that write(2) has put into an uploaded segment just before its eviction reach the file without the store, which hangs from then on.
+// Data that write(2) has put into an uploaded segment just before its eviction reaches the file
+// without the store, which hangs from then on.
 func TestWriteBeforeEviction(t *testing.T) {
 	const size = 300000
 	m := tieredTest(t, gathered, func(c *mountConfig) { c.fs.writebackTimeout = time.Second })

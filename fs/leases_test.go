@@ -13,7 +13,8 @@ import (
 
 const networkThread = "data-plane-kafka-network-thread-1"
 
-// heldByKafka returns a mount with an evicted segment of Kafka, a broker's handle of that, and the path of the active segment.
+// heldByKafka returns a mount with an evicted Kafka segment, a broker's open file for that segment,
+// and the path of the active segment.
 func heldByKafka(t *testing.T) (m *tieredMount, held *os.File, active string) {
 	t.Helper()
 	m = tieredTest(t, gathered, func(c *mountConfig) { c.options.Layout = layout.Kafka })
@@ -34,7 +35,8 @@ func heldByKafka(t *testing.T) (m *tieredMount, held *os.File, active string) {
 	return m, held, active
 }
 
-// statsAs has a thread of some name ask for the size of a file 100 times, and returns how many requests came of that.
+// statsAs makes a thread with the given name stat a file 100 times, and returns the number of
+// resulting requests.
 func (m *tieredMount) statsAs(thread string, f *os.File) int {
 	m.t.Helper()
 	runtime.LockOSThread()
@@ -52,8 +54,9 @@ func (m *tieredMount) statsAs(thread string, f *os.File) int {
 	return m.count(metrics.OpGetAttr) - before
 }
 
-// The kernel answers Kafka's network threads by itself when they ask for the size of an evicted segment, but only as long as no write can follow.
-// One that follows then still finds the bytes local before the kernel takes it.
+// The kernel serves the size of an evicted segment to Kafka's network threads from its cache, but
+// only while no write can follow. A later write still rehydrates the segment before the kernel
+// accepts the data.
 func TestAttrLeases(t *testing.T) {
 	for name, allowWrites := range map[string]func(t *testing.T, path, active string){
 		"the next segment is renamed": func(t *testing.T, _, active string) { check(t, os.Rename(active, active+".deleted")) },

@@ -10,7 +10,8 @@ import (
 	"github.com/tierfs/tierfs/metrics"
 )
 
-// listAlone returns the sorted names of a directory, read when no other handle is open, and how many requests for names that took.
+// listAlone returns the sorted names of a directory, read when no other handle is open, and how
+// many requests for names that took.
 func (m *testMount) listAlone(dir string) (names []string, requests int) {
 	m.t.Helper()
 	m.waitReleased()
@@ -30,7 +31,8 @@ func TestCachedListings(t *testing.T) {
 		{"mkdir d e; touch d/a e/b", "[a]"}, {"mv e/b d", "[a b]"}, {"ln d/a d/c", "[a b c]"}, {"rm d/a", "[b c]"}, {"mv d/b e", "[c]"},
 	} {
 		m.sh(step.change)
-		// The kernel may drop cached pages at any time, and the release of the last handle may still be under way.
+		// The kernel may drop cached pages at any time, and the release of the last handle may
+		// still be in flight.
 		wait.Eventually(t, "a listing without requests after "+step.change, func() bool {
 			names, requests := m.listAlone("d")
 			if fmt.Sprint(names) != step.want {
@@ -68,7 +70,7 @@ func TestStaleListingIsDropped(t *testing.T) {
 	}
 }
 
-// A partition that is planted below is in the next listing of the root.
+// A partition that is seeded in the backing directory appears in the next listing of the root.
 func TestRootIsNotCached(t *testing.T) {
 	m := mountTest(t)
 	m.listAlone(".")
@@ -78,7 +80,8 @@ func TestRootIsNotCached(t *testing.T) {
 	}
 }
 
-// A handle that began to list before a change does not put its old names into the cache that a later one has begun to fill.
+// A handle that began to list before a change does not put its old names into the cache that a
+// later one has begun to fill.
 func TestOldListingIsNotCached(t *testing.T) {
 	m := mountTest(t)
 	m.sh("mkdir d; cd d; seq 1000 | xargs touch")

@@ -40,7 +40,7 @@ func TestOffsets(t *testing.T) {
 	}
 }
 
-// readSome reads one small buffer of names behind an offset.
+// readSome reads one small buffer of names after an offset.
 func (l *lives) readSome(fh, off uint64) (names []string, next uint64) {
 	l.t.Helper()
 	buf := make([]byte, 512)
@@ -72,7 +72,8 @@ func le64(b []byte) (v uint64) {
 	return v
 }
 
-// While a directory is read, daemons take over and names are made and removed. Each name that exists all the time is returned once.
+// While a directory is read, daemons take over and names are made and removed. Each name that
+// exists all the time is returned once.
 func TestListingOverTakeovers(t *testing.T) {
 	l := newLives(t, tier.Options{})
 	r := rand.New(rand.NewPCG(1, 1))

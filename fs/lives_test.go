@@ -19,7 +19,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// lives is a file system without a mount, served by one daemon after another. The test calls its handlers.
+// daemonChain is a file system without a mount, served by one daemon after another. The test calls
+// its handlers directly.
 type lives struct {
 	t      *testing.T
 	path   string
@@ -143,7 +144,7 @@ func (l *lives) read(fh uint64) (string, fuse.Status) {
 
 func (l *lives) release(fh uint64) { l.f.Release(nil, &fuse.ReleaseIn{Fh: fh}) }
 
-// below lists the names in the source with their contents.
+// backing lists the names in the backing directory with their contents.
 func (l *lives) below() []string {
 	l.t.Helper()
 	var names []string

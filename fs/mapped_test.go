@@ -15,12 +15,13 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// mapShared maps a file and reads its pages during the system call. A page fault would block a thread that the Go runtime believes to be running, and
-// this process also serves the mount.
+// mapShared maps a file and reads its pages during the system call. A page fault would block a
+// thread that the Go runtime believes to be running, and this process also serves the mount.
 const mapShared = unix.MAP_SHARED | unix.MAP_POPULATE
 
-// An index is written as Kafka does at a roll: through a mapping, then cut by a descriptor that is closed while the mapping lives. From that close on
-// the index counts as completely sent, and its object has every byte.
+// An index is written as Kafka does at a roll: through a mapping, and then truncated through a
+// descriptor that is closed while the mapping still exists. After that close, the index counts as
+// flushed, and its object has every byte.
 func TestMappedIndex(t *testing.T) {
 	m := tieredTest(t, func(c *mountConfig) { c.options.Layout = layout.Kafka })
 	log, index, next := segmenttest.Kafka(0, 40, 3, 1000)

@@ -37,7 +37,7 @@ func (m *model) mapped(h *modelHandle) error {
 	return errors.Join(err, unix.Munmap(mem))
 }
 
-// mapForLong makes a mapping that lives while the file is closed, unlinked or evicted.
+// mapForLong creates a mapping that persists while the file is closed, unlinked or evicted.
 func (m *model) mapForLong(h *modelHandle) error {
 	if len(h.inode.data) == 0 || len(m.maps) >= 5 {
 		return m.unmap()

@@ -52,7 +52,7 @@ func (m *model) closeIt(h *modelHandle) error {
 	return unix.Close(h.fd)
 }
 
-// span returns a random range in a file. With grow it may end behind the end of the file.
+// span returns a random range in a file. With grow, the range may extend past the end of the file.
 func (m *model) span(h *modelHandle, grow bool) (off, size int64) {
 	have := int64(len(h.inode.data))
 	off = m.rnd.Int64N(have + 1)

@@ -32,7 +32,8 @@ func modelSeeds() uint64 {
 	return 2
 }
 
-// The results of random operations on a few files are those of a model in memory. The operations run in a child process, because it maps files.
+// The results of random operations on a few files are those of a model in memory. The operations
+// run in a child process, because it maps files.
 func TestModel(t *testing.T) {
 	for seed := range modelSeeds() {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -62,8 +63,8 @@ func readDir(t *testing.T, dir string) []string {
 	return names
 }
 
-// slowVar is how many times slower than usual this machine is, such as an emulated one. The model then has that many times fewer operations, and more
-// time for them, and takeovers are rarer.
+// slowVar is how many times slower than usual this machine is, such as an emulated one. The model
+// then has that many times fewer operations, and more time for them, and takeovers are rarer.
 const slowVar = "TIERFS_FS_TEST_SLOW"
 
 func slowness(t testing.TB) int {
@@ -77,8 +78,9 @@ func slowness(t testing.TB) int {
 	return n
 }
 
-// runModel runs the child. answers are functions that the child can ask for by name, and that must change nothing for the child. Before a restart the
-// child has closed all files. tiered means that files may be evicted at any time.
+// runModel runs the child. answers are functions that the child can ask for by name, and that must
+// change nothing for the child. Before a restart the child has closed all files. tiered means that
+// files may be evicted at any time.
 func runModel(t *testing.T, m *testMount, seed uint64, tiered bool, answers map[string]func()) {
 	t.Helper()
 	asks := slices.Sorted(maps.Keys(answers))

@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestRemedies guards that a machine or container that lets nobody mount is told what it lacks.
+// TestRemedies checks that the error says what is missing if a machine or container does not allow
+// FUSE mounts.
 func TestRemedies(t *testing.T) {
 	for err, want := range map[error]string{
 		unix.ENOENT: "modprobe fuse", unix.ENODEV: "--device /dev/fuse", unix.ENXIO: "--device /dev/fuse",

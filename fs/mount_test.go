@@ -27,9 +27,9 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// childVar names what this test binary is to do as a child process. Faults on a
-// mapping and reads of evicted data block a thread that the Go runtime believes to
-// be running, so whoever serves a mount must not do them itself.
+// childVar selects what this test binary does as a child process. Page faults on a mapping and
+// reads of evicted data block a thread that the Go runtime believes to be running, so the process
+// that serves a mount must not cause them itself.
 const childVar = "TIERFS_FS_TEST_CHILD"
 
 func TestMain(m *testing.M) {
@@ -47,7 +47,7 @@ func TestMain(m *testing.M) {
 // A testMount is a real mount over a fresh directory.
 type testMount struct {
 	t      testing.TB
-	src    string // the source, by its own path
+	src    string // path of the backing directory
 	mnt    string
 	root   int
 	volume *tier.Volume
@@ -56,31 +56,32 @@ type testMount struct {
 	log    *syncBuffer
 	cfg    mountConfig // of the last start
 
-	// Of a mount that is taken over: what outlives each server.
+	// These fields outlive each server of a mount that is taken over.
 	keeper  *fakeKeeper
 	stopper stopper
-	past    []*Server // that were left
+	past    []*Server // servers that were abandoned
 	attr    *atomic.Pointer[RootAttr]
-	cut     *atomic.Uint32 // the operation that is not answered any more
+	cut     *atomic.Uint32 // the operation whose replies are suppressed
 	wasCut  chan struct{}
 
-	interrupts *atomic.Int32 // that the servers got
+	interrupts *atomic.Int32 // INTERRUPTs that the servers received
 }
 
 type mountConfig struct {
 	options tier.Options
 	fs      Options
-	over    bool // mount over the source
+	over    bool // mount over the backing directory
 	prepare func(src string)
 	kept    bool   // a successor can take the mount over
-	gather  bool   // the kernel gathers writes
-	disk    string // where the source is; "": with the rest
+	gather  bool   // enable the write-back cache
+	disk    string // location of the backing directory; "" for the default
 }
 
-// gathered makes the kernel gather writes.
+// withWriteback enables the write-back cache.
 func gathered(c *mountConfig) { c.gather = true }
 
-// writesVar has every mount of a run in the mode "writeback", to see what differs.
+// writesVar puts every mount of a run into the write mode "writeback", to find differences between
+// the modes.
 const writesVar = "TIERFS_FS_TEST_WRITES"
 
 // flush syncs a file through the mount, in another process.
@@ -203,7 +204,7 @@ func (m *testMount) noPoll() {
 // unmountAlone is Unmount at a moment when no other test has a copy of the mount.
 func (m *testMount) unmountAlone() error { return serial.Do(serial.Unmount, m.server.Unmount) }
 
-// unmount never leaves a mount behind: a test that failed may still have files open.
+// unmount always removes the mount, even if a failed test still has files open.
 func (m *testMount) unmount() {
 	if err := m.unmountAlone(); err != nil {
 		m.t.Errorf("unmount: %v", err)
@@ -221,17 +222,17 @@ func (m *testMount) unmount() {
 	}
 }
 
-// path is a name inside the mount.
+// path returns the path of a name inside the mount.
 func (m *testMount) path(name ...string) string {
 	return filepath.Join(append([]string{m.mnt}, name...)...)
 }
 
-// below is a name in the source.
+// backing returns the path of a name in the backing directory.
 func (m *testMount) below(name ...string) string {
 	return filepath.Join(append([]string{m.src}, name...)...)
 }
 
-// count is how many requests of an operation the kernel has sent.
+// count returns how many requests of an operation the kernel has sent.
 func (m *testMount) count(op metrics.FuseOp) int {
 	m.t.Helper()
 	families, err := m.reg.Gather()
@@ -250,10 +251,10 @@ func (m *testMount) count(op metrics.FuseOp) int {
 	return 0
 }
 
-// as runs a shell script inside the mount as another user. The shell goes there by
-// itself: a fork of this process stands still until the child has its directory and
-// has been executed, and so would the mount that it serves, once a garbage
-// collection begins in between.
+// as runs a shell script inside the mount as another user. The shell changes into the mount by
+// itself. A fork blocks this process's thread until the child has changed directory and called
+// exec, and a garbage collection in between would block the whole process, including the mount that
+// it serves.
 func (m *testMount) as(uid, gid uint32, script string) (string, error) {
 	cmd := exec.Command("/bin/sh", "-c", `cd "$0" || exit 1; `+script, m.mnt)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uid, Gid: gid}}
@@ -271,7 +272,7 @@ func (m *testMount) sh(script string) string {
 	return out
 }
 
-// dropCaches makes the kernel forget the pages of a file.
+// dropPages evicts a file's pages from the page cache.
 func dropPages(t testing.TB, path string) {
 	t.Helper()
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)

@@ -21,7 +21,7 @@ var hiddenNames = []string{
 // nor made (EPERM).
 func TestHiddenNames(t *testing.T) {
 	m := mountTest(t, func(c *mountConfig) {
-		c.prepare = func(src string) { // as in a source that was mounted before
+		c.prepare = func(src string) { // as in a backing directory that was mounted before
 			check(t, os.WriteFile(src+"/.tierfs-partition", nil, 0o600))
 		}
 	})
@@ -53,8 +53,8 @@ func TestHiddenNames(t *testing.T) {
 	}
 }
 
-// Names that only look like tierfs' own are visible. Otherwise Kafka could not make or rename the directory of such a partition, and would take its
-// log directory out of service.
+// Names that only look like tierfs' own are visible. Otherwise Kafka could not make or rename the
+// directory of such a partition, and would take its log directory out of service.
 func TestNamesThatOnlyLookHidden(t *testing.T) {
 	m := mountTest(t)
 	for _, name := range []string{".tierfs-orders-0", ".tierfs-tmp-0", "orders.remote", "orders.uploaded"} {
@@ -301,7 +301,7 @@ func TestRename(t *testing.T) {
 	wantErrno(t, "over a full directory", rename("f", "e", 0), unix.ENOTEMPTY)
 }
 
-// A file without a name gets its first one by link.
+// An unnamed file gets its first name through link.
 func TestNameForNamelessFile(t *testing.T) {
 	m := mountTest(t)
 	make := func(flags int) int {
@@ -325,7 +325,8 @@ func TestNameForNamelessFile(t *testing.T) {
 	}
 }
 
-// A file system that is mounted below the source is not shown, because its inodes may have the same numbers and file handles.
+// A file system that is mounted inside the backing directory is not shown, because its inodes may
+// have the same numbers and file handles.
 func TestOtherFileSystemBelow(t *testing.T) {
 	m := mountTest(t)
 	check(t, os.Mkdir(m.below("other"), 0o755))

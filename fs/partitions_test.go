@@ -12,7 +12,8 @@ import (
 
 const partitionsOf = "partitions"
 
-// partitionsChild makes the calls of a phase of a broker's life. The arguments are the phase, the log directory, and how many partitions there are.
+// partitionsChild makes the calls of a phase of a broker's life. The arguments are the phase, the
+// log directory, and how many partitions there are.
 func partitionsChild(args []string) error {
 	count, err := strconv.Atoi(args[2])
 	if err != nil {
@@ -21,7 +22,8 @@ func partitionsChild(args []string) error {
 	return kafkacalls.Run(kafkacalls.Phase(args[0]), args[1], count)
 }
 
-// A broker with thousands of partitions starts as fast as its requests are answered: there is a limit to how many each partition takes.
+// The startup time of a broker with thousands of partitions depends on the number of requests, so
+// the requests per partition are limited.
 func TestRequestsOfPartitions(t *testing.T) {
 	const partitions = 20
 	m := mountTest(t, gathered, func(c *mountConfig) { c.options.Layout = layout.Kafka })

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// posixTests returns go-fuse's tests of POSIX behaviour, except for one that expects two locks of the same process to conflict. TestLocks has that
-// part.
+// posixTests returns go-fuse's tests of POSIX behaviour, except for one that expects two locks of
+// the same process to conflict. TestLocks has that part.
 func posixTests() []string {
 	names := slices.Sorted(maps.Keys(posixtest.All))
 	return slices.DeleteFunc(names, func(name string) bool { return name == "FcntlFlockLocksFile" })

@@ -15,7 +15,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Of files that were only looked at, the kernel is asked to drop the oldest. It is never asked about one that was opened, nor again if it cannot do so.
+// The kernel is asked to drop the oldest of the files that were only looked up. It is never asked
+// to drop a file that was opened, and is not asked again if it cannot prune.
 func TestPruneOldestUnopened(t *testing.T) {
 	table := newNodes(t)
 	table.unopened.limit = 16
@@ -58,7 +59,7 @@ func TestPruneOldestUnopened(t *testing.T) {
 	}
 }
 
-// A look at very many files leaves the daemon with few nodes, and those that are open stay.
+// A scan of very many files leaves the daemon with few nodes, and open files keep theirs.
 func TestPruneInKernel(t *testing.T) {
 	const files, most = 2000, 200
 	m := mountTest(t, func(c *mountConfig) {

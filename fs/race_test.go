@@ -19,7 +19,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// raced is a name that threads of a broker and the background use in parallel. Its lock stands for the broker's own locks.
+// raced is a name that threads of a broker and the background use in parallel. Its lock stands for
+// the broker's own locks.
 type raced struct {
 	sync.RWMutex
 	path        string
@@ -45,8 +46,9 @@ type racedHandle struct {
 	*racedInode
 }
 
-// Threads change, link, replace, unlink and create the same few segments through a mount, and read them by name and through old handles, while the
-// background uploads, evicts, recalls and deletes. Every read, and in the end the files below and the store, must be as in a model.
+// Threads change, link, replace, unlink and create the same few segments through a mount, and read
+// them by name and through old handles, while the background uploads, evicts, rehydrates and
+// deletes. Every read, and finally the backing files and the store, must match a model.
 func TestRaces(t *testing.T) {
 	const segments, size = 4, 50000
 	c := &race{m: tieredTest(t)}
@@ -102,7 +104,7 @@ func (c *race) checkEnd(t *testing.T) {
 				held++
 			}
 		}
-		return len(c.m.store.Keys()) == held+2 // 2 more: the owner object and its sign of life
+		return len(c.m.store.Keys()) == held+2 // plus the owner object and its heartbeat
 	})
 	for _, s := range c.m.volume.Partitions()[0].Segments() {
 		check(t, c.m.volume.Rehydrate(t.Context(), s.File))

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// While the disk is full, a broker can read an evicted segment that it has open for writing up to its end, although the kernel sends the same GETATTR
-// as before a write.
+// While the disk is full, a broker can read an evicted segment that it has open for writing up to
+// its end, although the kernel sends the same GETATTR as before a write.
 func TestReadWhileFull(t *testing.T) {
 	const size = 300000
 	m, path, held := heldEvicted(t, size)

@@ -21,8 +21,8 @@ import (
 
 const lifeVar = "TIERFS_FS_TEST_LIFE"
 
-// TestLife is the process that TestRebuildAfterKills kills. It takes over from the memory that it inherits, and then changes files in parallel until
-// it is killed.
+// TestLife is the process that TestRebuildAfterKills kills. It takes over from the session table
+// that it inherits, and then changes files concurrently until it is killed.
 func TestLife(t *testing.T) {
 	dir := os.Getenv(lifeVar)
 	if dir == "" {
@@ -51,7 +51,7 @@ func TestLife(t *testing.T) {
 	select {}
 }
 
-// liveOn makes, opens, closes, removes and forgets one of a few files.
+// churn creates, opens, closes, removes and forgets one of a few files.
 func liveOn(f *fileSystem, who, i int) {
 	in := fuse.InHeader{NodeId: fuse.FUSE_ROOT_ID, Unique: rand.Uint64() >> 1}
 	name := fmt.Sprintf("%d-%d", who, i)

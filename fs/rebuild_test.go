@@ -13,7 +13,7 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// After a takeover, handles and inode numbers are valid as before, also those of inodes without a name.
+// After a takeover, handles and inode numbers remain valid, including those of unlinked inodes.
 func TestRebuild(t *testing.T) {
 	l := newLives(t, tier.Options{})
 	for _, name := range []string{"stays", "unlinked", "replaced", "moved", "new"} {
@@ -73,8 +73,9 @@ func TestRebuild(t *testing.T) {
 	}
 }
 
-// The kernel sends a WRITE, then the mtime of the file, then after a takeover the WRITE again. That must not change the mtime below. Where writes are
-// not gathered, each WRITE changes it.
+// The kernel sends a WRITE and then the file's mtime, and the WRITE is replayed after a takeover.
+// The replay must not change the backing file's mtime. Without the write-back cache, each WRITE
+// changes it.
 func TestTimeOutlivesTakeover(t *testing.T) {
 	sent := unix.Timespec{Sec: 1000, Nsec: 7}
 	for name, tc := range map[string]struct{ gathered, late bool }{
@@ -107,7 +108,7 @@ func TestTimeOutlivesTakeover(t *testing.T) {
 	}
 }
 
-// A file without a name is opened: the holder gets its descriptor then.
+// When an unlinked file is opened, the supervisor gets its descriptor.
 func TestKeptWhenOpened(t *testing.T) {
 	l := newLives(t, tier.Options{})
 	l.write("a", "a")
@@ -128,7 +129,8 @@ func TestKeptWhenOpened(t *testing.T) {
 	}
 }
 
-// A descriptor that the holder got for a name that was not removed is dropped, by the same daemon or by the next one.
+// If a name was not removed after all, the same daemon or the next one drops the descriptor that
+// the supervisor got for it.
 func TestKeptForNothing(t *testing.T) {
 	l := newLives(t, tier.Options{})
 	check(t, os.MkdirAll(l.at("dir/sub"), 0o700))
@@ -151,7 +153,7 @@ func TestLostHandle(t *testing.T) {
 	l := newLives(t, tier.Options{})
 	l.write("a", "a")
 	node, fh := l.open("a", unix.O_RDWR)
-	check(t, os.Remove(l.at("a"))) // below, so that no descriptor of it is kept
+	check(t, os.Remove(l.at("a"))) // in the backing directory, so that the inode is not pinned
 	l.takeOver()
 	if _, code := l.read(fh); code != fuse.EIO {
 		t.Errorf("read: %v", code)
@@ -177,7 +179,7 @@ func TestLostHandle(t *testing.T) {
 	}
 }
 
-// If the next daemon has too few descriptors at first, handles and files without a name are opened later.
+// If the next daemon has too few descriptors at first, handles and unlinked files are opened later.
 func TestRebuildWithoutDescriptors(t *testing.T) {
 	l := newLives(t, tier.Options{})
 	fhs, nodes := map[string]uint64{}, map[string]uint64{}
@@ -227,7 +229,8 @@ func noDescriptors(t *testing.T) (restore func()) {
 	return restore
 }
 
-// questions runs one round of probeInexact at a time, with a kernel that has only the known inodes. It returns the numbers about which it was asked.
+// probeRound runs one round of probeInexact at the time now, with a kernel that has only the known
+// inodes. It returns the numbers of the probed nodes.
 func (l *lives) questions(now time.Time, known ...uint64) (asked []uint64) {
 	for _, n := range l.f.inodes.dueForProbe(now) {
 		l.f.inodes.probe(n, now, func(node uint64) fuse.Status {
@@ -242,7 +245,8 @@ func (l *lives) questions(now time.Time, known ...uint64) (asked []uint64) {
 	return asked
 }
 
-// After a takeover, nodes that the kernel has forgotten are dropped. Those that it knows, or has looked up since, stay.
+// After a takeover, nodes that the kernel has forgotten are dropped. Those that it knows, or has
+// looked up since, stay.
 func TestInexactLookups(t *testing.T) {
 	l := newLives(t, tier.Options{})
 	ids := map[string]uint64{}
@@ -289,7 +293,7 @@ func TestInexactLookups(t *testing.T) {
 	}
 }
 
-// A node that is looked up between the question and the kernel's answer stays.
+// A node that is looked up during its probe is not dropped.
 func TestInexactRace(t *testing.T) {
 	l := newLives(t, tier.Options{})
 	l.write("a", "a")
@@ -322,7 +326,8 @@ func TestAskKernelEnds(t *testing.T) {
 	<-ended
 }
 
-// A daemon was killed between the last FORGET of an inode and the end of its slot: the next one finishes that.
+// If a daemon was killed between the last FORGET of an inode and the release of its slot, the next
+// daemon finishes the cleanup.
 func TestRebuildAfterHalfAnEnd(t *testing.T) {
 	l := newLives(t, tier.Options{})
 	l.write("a", "a")

@@ -18,7 +18,7 @@ import (
 	"github.com/tierfs/tierfs/metrics"
 )
 
-// inBothModes runs a test on a mount where the kernel gathers writes, and on one where it does not.
+// inBothModes runs a test on a mount with the write-back cache, and on a mount without it.
 func inBothModes(t *testing.T, test func(t *testing.T, mode func(*mountConfig))) {
 	for name, gather := range map[string]bool{"through": false, "writeback": true} {
 		t.Run(name, func(t *testing.T) { test(t, func(c *mountConfig) { c.gather = gather }) })
@@ -93,8 +93,9 @@ func writeChild(args []string) error {
 	return f.Close()
 }
 
-// While the store does not answer, only the writer into an evicted segment waits, and can be killed. Other uses of the file and its directory wait
-// for a few seconds at most. When the store is back, the written bytes are in the file.
+// While the store does not answer, only the writer into an evicted segment waits, and can be
+// killed. Other uses of the file and its directory wait for a few seconds at most. When the store
+// is back, the written bytes are in the file.
 func TestWriteWhileStoreHangs(t *testing.T) {
 	inBothModes(t, func(t *testing.T, mode func(*mountConfig)) {
 		const size = 300000
@@ -157,8 +158,9 @@ func writeMappedChild(args []string) error {
 	return unix.Msync(mem, unix.MS_SYNC)
 }
 
-// The kernel does not ask before a write through a mapping. While its WRITE waits for the store, others wait too, and no signal ends that. So the
-// WRITE fails after a while, and the writer's msync returns the error.
+// The kernel sends no GETATTR before a write through a mapping. While the WRITE waits for the
+// store, other callers wait too, and no signal can interrupt them. The WRITE therefore times out,
+// and the writer's msync returns the error.
 func TestMappedWriteWhileStoreHangs(t *testing.T) {
 	inBothModes(t, func(t *testing.T, mode func(*mountConfig)) {
 		m := tieredTest(t, mode, func(c *mountConfig) { c.fs.writebackTimeout = 500 * time.Millisecond })
@@ -187,7 +189,8 @@ func TestMappedWriteWhileStoreHangs(t *testing.T) {
 	})
 }
 
-// heldEvicted returns a mount where writes are gathered, with one evicted segment of size bytes that stays open for writing until the test ends.
+// heldEvicted returns a mount with the write-back cache, and one evicted segment of size bytes that
+// stays open for writing until the test ends.
 func heldEvicted(t *testing.T, size int) (m *tieredMount, path string, held *os.File) {
 	m = tieredTest(t, gathered)
 	m.fill(1, size)
@@ -201,8 +204,8 @@ func heldEvicted(t *testing.T, size int) (m *tieredMount, path string, held *os.
 	return m, path, held
 }
 
-// Reading an evicted segment that is open for writing does not bring its bytes back, although the kernel may send the same GETATTR as before a write:
-// for a read at the end of the file, and for a seek to it.
+// Reading an evicted segment that is open for writing does not rehydrate it, although a read at the
+// end of the file and a seek to the end may cause the same GETATTR as a write.
 func TestReadRecallsNothing(t *testing.T) {
 	const size = 300000
 	m, path, held := heldEvicted(t, size)

@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Names in the directory of the test: two segments that are evicted in the mount, a local one, a directory "sub", a symlink "sym" and a "file".
+// Names in the directory of the test: two segments that are evicted in the mount, a local one, a
+// directory "sub", a symlink "sym" and a "file".
 const evictedLog, secondLog, localLog = "00000000000000000000.log", "00000000000000001000.log", "00000000000000002000.log"
 
 // nameChange is a change of names in a directory.
@@ -58,7 +59,8 @@ func nameChanges() []nameChange {
 	}
 }
 
-// Changes of the names of evicted segments have the same results in a mount as in a native directory, and leave the same files under the names.
+// Changes of the names of evicted segments have the same results in a mount as in a native
+// directory, and leave the same files under the names.
 func TestNamesOfSegmentsAsNative(t *testing.T) {
 	for _, c := range nameChanges() {
 		t.Run(c.what, func(t *testing.T) {

@@ -20,8 +20,9 @@ import (
 // killedAt is a panic with which a durable step of the volume ends a request, as a kill would.
 type killedAt struct{ step string }
 
-// tieredLives returns lives with a directory t-0 of segments in the generic layout. Those with the first offsets 0 and 1000 are uploaded, and also
-// evicted if evict is set. Those with 2000 and 3000 are local.
+// tieredChain is a daemonChain with a directory t-0 of segments in the generic layout. The segments
+// with base offsets 0 and 1000 are uploaded, and also evicted if evict is set. The segments 2000
+// and 3000 are local.
 type tieredLives struct {
 	*lives
 	dir uint64
@@ -87,8 +88,8 @@ func (l *tieredLives) content(name string) string {
 	return string(buf[:r.Size()])
 }
 
-// A stepOp is a request about segments, and what is under their names afterwards: the number of a segment, -1 if the name is missing, -2 if the file
-// is empty.
+// A stepOp is a request about segments, and what is under their names afterwards: the number of a
+// segment, -1 if the name is missing, -2 if the file is empty.
 type stepOp struct {
 	evict bool
 	do    func(l *tieredLives, in fuse.InHeader) fuse.Status
@@ -125,7 +126,8 @@ func stepOps() map[string]stepOp {
 	}
 }
 
-// run answers a request. It ends it as a kill would at step number at. It returns the number of steps before.
+// run executes a request, and aborts it at the step named at, as a kill would. It returns the names
+// of the steps that it has passed.
 func (l *tieredLives) run(do func() fuse.Status, at string) (steps []string, code fuse.Status, was bool) {
 	l.step = func(s string) {
 		if s == at {
@@ -145,8 +147,8 @@ func (l *tieredLives) run(do func() fuse.Status, at string) (steps []string, cod
 	return steps, do(), false
 }
 
-// The daemon is killed before or after each durable step of a request. The next one repeats the request, and it succeeds. If it has removed the
-// name of an open file, that can still be read.
+// The daemon is killed before or after each durable step of a request. The next daemon replays the
+// request, which succeeds. If the request has unlinked an open file, that file can still be read.
 func TestRepeatedAtEveryStep(t *testing.T) {
 	for name, op := range stepOps() {
 		t.Run(name, func(t *testing.T) {

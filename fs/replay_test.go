@@ -10,8 +10,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// A repeatedOp is a request that changes names. half makes the state below that a kill in the middle may leave. done is the state that must be there in
-// the end.
+// A replayOp is a request that changes names. half creates the backing state that a kill in the
+// middle may leave. done is the expected final state.
 type repeatedOp struct {
 	prepare func(l *lives)
 	do      func(l *lives, in fuse.InHeader) fuse.Status
@@ -97,8 +97,8 @@ func repeatedOps() map[string]repeatedOp {
 	}
 }
 
-// A repeated request succeeds, whether it was carried out before, in part, or not at all. If it is not marked as repeated, it fails where its work is
-// done already.
+// A replayed request succeeds whether it was executed completely, partly or not at all before. A
+// request that is not flagged as a replay fails if its work is already done.
 func TestRepeated(t *testing.T) {
 	for name, op := range repeatedOps() {
 		begin := func(t *testing.T) (*lives, fuse.InHeader) {
@@ -145,7 +145,7 @@ func TestRepeated(t *testing.T) {
 	}
 }
 
-// A repeated request fails if another request has made the name that it finds.
+// A replayed request fails if another request has created the name that it finds.
 func TestRepeatedNotDone(t *testing.T) {
 	l := newLives(t, tier.Options{})
 	l.write("a", "a")
@@ -178,8 +178,8 @@ func TestRepeatedNotDone(t *testing.T) {
 	}
 }
 
-// A SETXATTR or REMOVEXATTR that is repeated after a takeover succeeds again, where a new
-// request would fail.
+// A SETXATTR or REMOVEXATTR that is replayed after a takeover succeeds again, where a new request
+// would fail.
 func TestRepeatedXAttr(t *testing.T) {
 	l := newLives(t, tier.Options{})
 	l.write("a", "")
@@ -201,7 +201,7 @@ func TestRepeatedXAttr(t *testing.T) {
 	l.ok("repeated removexattr", l.f.RemoveXAttr(nil, &remove, "user.x"))
 }
 
-// A repeated open gets the handle that it made the first time, once.
+// A replayed open gets the handle that its first execution created, but only once.
 func TestRepeatedOpen(t *testing.T) {
 	l := newLives(t, tier.Options{})
 	l.write("a", "a")
@@ -250,7 +250,7 @@ func TestRepeatedOpen(t *testing.T) {
 	}
 }
 
-// The error of an fsync is returned after a takeover too, and not for ever.
+// The error of an fsync survives a takeover, but eventually expires.
 func TestRepeatedFsync(t *testing.T) {
 	l := newLives(t, tier.Options{})
 	l.write("a", "a")

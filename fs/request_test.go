@@ -30,7 +30,7 @@ func closedChannel() <-chan struct{} {
 	return c
 }
 
-// An interrupted request goes on while its caller lives.
+// An interrupted request continues while its caller is alive.
 func TestSignalDoesNotEndRequest(t *testing.T) {
 	caller := exec.Command("sleep", "1000")
 	check(t, caller.Start())
@@ -71,7 +71,7 @@ func TestRequestEndsWithTheConnection(t *testing.T) {
 	<-r.Done()
 }
 
-// Stopping a request wakes whoever still waits on its Done channel.
+// Stopping a request wakes any goroutine that still waits on its Done channel.
 func TestRequestEndsWithItsHandler(t *testing.T) {
 	r := working(t).request(nil, 1)
 	done := r.Done()
@@ -88,7 +88,8 @@ func TestRequestCostsNothingUnlessWaitedFor(t *testing.T) {
 	r.stop()
 }
 
-// A repeated request ends when its caller is gone, without an INTERRUPT: that may have been sent to the last daemon.
+// A replayed request ends when its caller has exited, even without an INTERRUPT, which may have
+// gone to the previous daemon.
 func TestRepeatedRequestEndsWithItsCaller(t *testing.T) {
 	gone := exec.Command("true")
 	check(t, gone.Run())

@@ -14,7 +14,7 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// A mount can cover its own source.
+// A mount can cover its own backing directory.
 func TestMountOverSource(t *testing.T) {
 	m := mountTest(t, func(c *mountConfig) {
 		c.over = true
@@ -36,8 +36,8 @@ func TestMountOverSource(t *testing.T) {
 	}
 }
 
-// With a file open, Unmount fails with EBUSY and the mount serves on; afterwards it
-// succeeds, also twice.
+// With a file open, Unmount fails with EBUSY and the mount keeps serving. Afterwards Unmount
+// succeeds, even twice.
 func TestUnmountBusy(t *testing.T) {
 	m := mountTest(t)
 	f, err := os.Create(m.path("file"))
@@ -51,7 +51,7 @@ func TestUnmountBusy(t *testing.T) {
 	check(t, m.unmountAlone())
 }
 
-// Unmount waits a moment for users that are just leaving.
+// Unmount waits briefly for processes that are about to close their files.
 func TestUnmountWaitsForLeaving(t *testing.T) {
 	m := mountTest(t)
 	f, err := os.Create(m.path("file"))
@@ -74,8 +74,7 @@ func TestUnmountedByOthers(t *testing.T) {
 	}
 }
 
-// Mount refuses a missing mount point, which it names, and a source that is not a
-// directory.
+// Mount refuses a missing mount point, which it names, and a backing path that is not a directory.
 func TestMountFails(t *testing.T) {
 	m := mountTest(t)
 	opt := Options{Root: m.root, Volume: m.volume, FsName: "x", Mountpoint: filepath.Join(m.src, "missing")}
@@ -139,7 +138,8 @@ func TestNoLeaks(t *testing.T) {
 	}
 }
 
-// waitReleased waits until all handles are released in full. A handle leaves the table before its descriptor is closed and the volume is told.
+// waitReleased waits until all handles are released in full. A handle leaves the table before its
+// descriptor is closed and the volume is told.
 func (m *testMount) waitReleased() {
 	m.t.Helper()
 	wait.Eventually(m.t, "all handles are released", func() bool { return m.server.fs.handles.size() == 0 })

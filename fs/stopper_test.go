@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A stopper ends the goroutines of a device that wait for requests while the mount lives. Otherwise only the end of the process does that.
+// A stopper ends a device's idle goroutines while the mount still exists. Normally only the exit of
+// the process does that.
 type stopper struct{ event int }
 
 func newStopper(t testing.TB) stopper {
@@ -15,7 +16,7 @@ func newStopper(t testing.TB) stopper {
 	return stopper{event}
 }
 
-// receive is a device's function of this name.
+// receive replaces device.receive.
 func (s stopper) receive(fd int, p []byte) (int, error) {
 	if err := unix.SetNonblock(fd, true); err != nil { // several goroutines may wait for the same request
 		return 0, err
@@ -34,7 +35,8 @@ func (s stopper) receive(fd int, p []byte) (int, error) {
 	}
 }
 
-// end ends a device, and returns when none of its goroutines runs any more. Then the next device can have this stopper.
+// end stops a device, and waits until all its goroutines have exited. The next device can then
+// reuse the stopper.
 func (s stopper) end(d *device) {
 	d.end(nil)
 	_, _ = unix.Write(s.event, []byte{1, 0, 0, 0, 0, 0, 0, 0})

@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// releasedMount makes a mount as the first released version did. Later servers are of this version.
+// v1Mount creates a mount whose session table has version 1. The servers that take it over use the
+// current version.
 func releasedMount(t *testing.T, resend bool) *testMount {
 	m := mountTest(t, kept, func(c *mountConfig) {
 		c.fs.tableV1, c.fs.NoResend = true, !resend
@@ -21,7 +22,8 @@ func releasedMount(t *testing.T, resend bool) *testMount {
 	return m
 }
 
-// A mount of the released version is taken over with the request that was not answered, and from then on as all others.
+// A mount with a version 1 table is taken over together with its unanswered request, and then
+// behaves like any other mount.
 func TestTakeOverReleased(t *testing.T) {
 	m := releasedMount(t, true)
 	for _, name := range []string{"by the kernel", "by this version", "and again"} {
@@ -36,7 +38,8 @@ func TestTakeOverReleased(t *testing.T) {
 	}
 }
 
-// Where the kernel sends nothing again, a mount of the released version is taken over only if that has answered everything.
+// If the kernel cannot resend requests, a mount with a version 1 table is taken over only if its
+// daemon has answered every request.
 func TestTakeOverReleasedWithoutResend(t *testing.T) {
 	m := releasedMount(t, false)
 	check(t, os.WriteFile(m.path("file"), []byte("data"), 0o644))

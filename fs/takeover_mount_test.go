@@ -57,7 +57,8 @@ func (m *testMount) forget() {
 	m.keeper = nil
 }
 
-// takeOver ends the server as a kill would, opens the volume again, and starts another server that takes the mount over.
+// takeOver ends the server as a kill would, opens the volume again, and starts another server that
+// takes the mount over.
 func (m *testMount) takeOver() {
 	m.t.Helper()
 	fd := m.leave()
@@ -65,8 +66,9 @@ func (m *testMount) takeOver() {
 	m.succeed(fd)
 }
 
-// leave ends the server as a kill would, at whatever moment this is: no further reply is written, and everything stays as it is for the next daemon.
-// It returns the descriptor of /dev/fuse when no handler runs any more. The server's Done may need the next daemon, for a notification that waits.
+// abandon stops the server immediately, as a kill would. No further reply is written, and all state
+// stays as it is for the next daemon. It returns the descriptor of /dev/fuse once all handlers have
+// returned. The server's Done may have to wait for the next daemon if a notification is blocked.
 func (m *testMount) leave() (fuse int) {
 	s := m.server
 	s.device.silent.Store(true)
@@ -104,9 +106,10 @@ func (m *testMount) succeed(fd int) {
 	m.server = s
 }
 
-// restless takes the mount over again and again, with pauses of up to pause and the time that the last one took: a slow
-// machine gets on, too. It ends when stop is called. Only the holder of serving may use m.server and
-// the volume meanwhile. stop returns the number of takeovers.
+// keepTakingOver takes the mount over repeatedly until stop is called. Between takeovers it sleeps
+// for up to pause plus the duration of the last takeover, so that a slow machine makes progress
+// too. Meanwhile, m.server and the volume may be used only with serving locked. stop returns the
+// number of takeovers.
 func (m *testMount) restless(pause time.Duration, serving sync.Locker) (stop func() int) {
 	quit, done := make(chan struct{}), make(chan struct{})
 	times, took := 0, time.Duration(0)
@@ -136,8 +139,8 @@ func (m *testMount) restless(pause time.Duration, serving sync.Locker) (stop fun
 
 func kept(c *mountConfig) { c.kept = true }
 
-// unanswered starts a call, and returns when its request op was carried out. The server sends no reply to that, nor to any later request. answer gets
-// the result of the call.
+// unanswered starts a call, and returns when the call's request op has been executed. The server
+// sends no reply to that request or to any later one. answer receives the result of the call.
 func (m *testMount) unanswered(op uint32, call func() error) (answer chan error) {
 	m.t.Helper()
 	m.cut.Store(op)

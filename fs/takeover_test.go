@@ -20,7 +20,8 @@ import (
 	"github.com/tierfs/tierfs/metrics"
 )
 
-// A request that a server has carried out but not answered is sent to the next one, which gives the same answer.
+// A request that a server has executed but not answered is replayed by the next server, which gives
+// the same reply.
 func TestAnsweredBySuccessor(t *testing.T) {
 	file := func(m *testMount) { check(m.t, os.WriteFile(m.path("file"), []byte("old"), 0o644)) }
 	for name, tc := range map[string]struct {
@@ -93,7 +94,7 @@ func TestAnsweredBySuccessor(t *testing.T) {
 	}
 }
 
-// Open files, also those without a name, open directories and locks survive many takeovers.
+// Open files, including unlinked ones, open directories and locks survive many takeovers.
 func TestHandlesOutliveServers(t *testing.T) {
 	m := mountTest(t, kept)
 	f, err := os.Create(m.path("file"))
@@ -143,8 +144,8 @@ func TestHandlesOutliveServers(t *testing.T) {
 	}
 }
 
-// A read that waits for the store goes on waiting after a takeover. Its process can still be killed, although the INTERRUPT for an earlier signal
-// went to the first server, or the kernel sends none.
+// A read that waits for the store keeps waiting after a takeover. Its process can still be killed,
+// although the INTERRUPT for an earlier signal went to the first server, or the kernel sends none.
 func TestColdReadersOutliveServer(t *testing.T) {
 	t.Run("direct reads one after the other", func(t *testing.T) { coldReadersOutliveServer(t, true) })
 	t.Run("direct reads side by side", func(t *testing.T) { coldReadersOutliveServer(t, false) })
@@ -242,7 +243,7 @@ func TestModelTakeOver(t *testing.T) {
 	}
 }
 
-// TestModelTakeOver, while segments are evicted and brought back.
+// TestModelTakeOverWithEvictions is TestModelTakeOver while segments are evicted and rehydrated.
 func TestModelTakeOverWithEvictions(t *testing.T) {
 	for seed := range takeoverSeeds() {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -333,7 +334,7 @@ func TestUnreadableDevice(t *testing.T) {
 	}
 }
 
-// After a takeover the kernel looks up every name again, if it gathers writes.
+// With the write-back cache, the kernel looks up every name again after a takeover.
 func TestNamesAfterTakeover(t *testing.T) {
 	m := mountTest(t, kept, gathered)
 	check(t, os.WriteFile(m.path("file"), nil, 0o644))

@@ -9,8 +9,9 @@ import (
 	"github.com/tierfs/tierfs/metrics"
 )
 
-// Where the kernel gathers writes, it asks before each write(2) into a segment that the broker copies from another log directory, so that the write
-// can be delayed. It does not ask for other segments, nor when the copy has got the partition's name.
+// With the write-back cache, the kernel sends a GETATTR before each write(2) into a segment that
+// the broker copies from another log directory, so that the write can be delayed. It sends none for
+// other segments, or once the copy has been renamed to the partition's name.
 func TestAskedBeforeMovingWrites(t *testing.T) {
 	m := tieredTest(t, gathered, func(c *mountConfig) { c.options.Layout = layout.Kafka })
 	m.fill(1, 1000)

@@ -20,7 +20,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// A tieredMount is a mount with a store in memory, and a directory t-0 of segments in the generic layout.
+// A tieredMount is a mount with a store in memory, and a directory t-0 of segments in the generic
+// layout.
 type tieredMount struct {
 	*testMount
 	store *sim.Store
@@ -102,7 +103,7 @@ func (m *tieredMount) upload(ctx context.Context, p *tier.Partition, s tier.Segm
 	return u.Commit()
 }
 
-// Listings and lookups find every segment while segments are evicted and brought back.
+// Listings and lookups find every segment while segments are evicted and rehydrated.
 func TestNamesDuringEvictions(t *testing.T) {
 	const segments = 30
 	m := tieredTest(t)
@@ -162,8 +163,8 @@ func TestNamesDuringEvictions(t *testing.T) {
 	}
 }
 
-// The model again, while segments are uploaded and evicted all the time: between
-// two operations, and during them; and while the server is another now and then.
+// TestModelWithEvictions runs the model while segments are constantly uploaded and evicted, both
+// between and during operations, and while the server is occasionally replaced.
 func TestModelWithEvictions(t *testing.T) {
 	modelWithEvictions(t, func(t *testing.T) *tieredMount { return tieredTest(t) })
 }

@@ -123,7 +123,8 @@ func (k *fakeKernel) PruneNotify([]uint64) fuse.Status { return fuse.EINVAL }
 // allNames is what a fakeKernel records for an EpochNotify, instead of a node.
 const allNames = 1 << 40
 
-// While a notification waits in the kernel, nobody else waits. Changes of that time are sent afterwards, each once.
+// A notification that blocks in the kernel blocks no other goroutine. Changes during that time are
+// sent afterwards, each once.
 func TestNotifier(t *testing.T) {
 	table := newNodes(t)
 	a, b := table.enter(entryOf("a")), table.enter(entryOf("b"))
@@ -152,8 +153,8 @@ func TestNotifier(t *testing.T) {
 	n.stop()
 }
 
-// The file below is always opened for reading, too, and keeps the caller's sync flags but
-// not O_APPEND, O_TRUNC or O_DIRECT.
+// The backing file is always opened for reading too, and keeps the caller's sync flags but not
+// O_APPEND, O_TRUNC or O_DIRECT.
 func TestFlagsBelow(t *testing.T) {
 	for flags, want := range map[uint32]int{
 		unix.O_RDONLY:                                 unix.O_RDONLY,

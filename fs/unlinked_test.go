@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// An inode without a name can be used by whoever looked it up before.
+// An unlinked inode can still be used by a caller that looked it up before.
 func TestNameless(t *testing.T) {
 	m := mountTest(t)
 	for name, lose := range map[string]func(t *testing.T, path string){
@@ -67,8 +67,10 @@ func TestNotKept(t *testing.T) {
 	}
 }
 
-// An open succeeds while its name is replaced again and again and the mount is taken over. A replaced inode that nobody had open ends with its
-// daemon, so the next one answers ESTALE, and the kernel looks the name up again. It does that once for a call, so no call here meets two takeovers.
+// An open succeeds while its name is replaced repeatedly and the mount is taken over. A replaced
+// inode that was not open is freed when its daemon dies, so the next daemon returns ESTALE, and the
+// kernel looks the name up again. The kernel does that only once per call, so the test lets no call
+// span two takeovers.
 func TestOpenOfReplacedAtTakeOver(t *testing.T) {
 	m := mountTest(t, kept)
 	path, target := m.path("file"), filepath.Join(t.TempDir(), "target")

@@ -35,7 +35,7 @@ func TestMountByLink(t *testing.T) {
 	check(t, m.unmountAlone())
 }
 
-// What somebody has mounted over the mount is not ours to detach.
+// Unmount does not detach a file system that is mounted over the mount.
 func TestUnmountCovered(t *testing.T) {
 	m := mountTest(t)
 	check(t, os.WriteFile(m.path("file"), []byte("x"), 0o644))
@@ -49,8 +49,8 @@ func TestUnmountCovered(t *testing.T) {
 	}
 }
 
-// Who sees the mount elsewhere, as a container does, is in it still, and goes on
-// reading what is in the store.
+// A process that uses a bind mount, as a container does, keeps the mount busy, and can still read
+// remote data.
 func TestUnmountWhileBound(t *testing.T) {
 	m := tieredTest(t)
 	m.fill(1, 200000)
@@ -74,8 +74,9 @@ func TestUnmountWhileBound(t *testing.T) {
 	}
 }
 
-// TestUnmountWhileCopied: a process that has the mount in a namespace of its own would go on there, and a broker that is
-// started again in the old place would find the bare source. So the mount stays, whatever that process does with it.
+// A process that has a copy of the mount in its own namespace would keep using it, while a broker
+// that restarts at the original path would find the bare backing directory. The mount therefore
+// stays, whatever that process does with it.
 func TestUnmountWhileCopied(t *testing.T) {
 	m := mountTest(t)
 	check(t, os.WriteFile(m.path("file"), []byte("x"), 0o644))
@@ -99,7 +100,7 @@ func TestUnmountWhileCopied(t *testing.T) {
 	check(t, m.unmountAlone())
 }
 
-// TestUnmountPutBack: a copy of which nothing is to be seen is noticed by the session that does not end.
+// An invisible copy of the mount is detected because the session does not end.
 func TestUnmountPutBack(t *testing.T) {
 	m := mountTest(t)
 	check(t, os.WriteFile(m.path("file"), []byte("x"), 0o644))
@@ -114,7 +115,8 @@ func TestUnmountPutBack(t *testing.T) {
 	check(t, m.unmountAlone())
 }
 
-// A mount is not put back, and that is no error, if the kernel has ended the session and the server has not noticed yet.
+// If the kernel has ended the session but the server has not noticed yet, the mount is not
+// reattached, and that is not an error.
 func TestPutBackAfterTheEnd(t *testing.T) {
 	m := mountTest(t)
 	fd, err := unix.FcntlInt(uintptr(m.server.device.fd), unix.F_DUPFD_CLOEXEC, 0)

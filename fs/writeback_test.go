@@ -19,7 +19,7 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// The kernel sends many appends in few WRITEs, and after an fsync the file below has all of them.
+// The kernel sends many appends in few WRITEs, and after an fsync the backing file has all of them.
 func TestGathered(t *testing.T) {
 	m := mountTest(t, gathered)
 	f, err := os.OpenFile(m.path("log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
@@ -45,7 +45,7 @@ func TestGathered(t *testing.T) {
 	}
 }
 
-// A WRITE that the kernel sends after the mtime of the file does not change the mtime below.
+// A WRITE that the kernel sends after the file's mtime does not change the backing file's mtime.
 func TestTimeBehindLateWrites(t *testing.T) {
 	m := mountTest(t, gathered)
 	f, err := os.Create(m.path("log"))
@@ -61,7 +61,8 @@ func TestTimeBehindLateWrites(t *testing.T) {
 	time.Sleep(20 * time.Millisecond) // file times have the resolution of a clock tick
 	_, err = f.Write(pattern(1<<20, 2))
 	check(t, err)
-	check(t, unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE|unix.SYNC_FILE_RANGE_WAIT_AFTER)) // sends the bytes, not the mtime
+	// sends the bytes, not the mtime
+	check(t, unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE|unix.SYNC_FILE_RANGE_WAIT_AFTER))
 	if m.count(metrics.OpWrite) == writes {
 		t.Fatal("the kernel has sent nothing")
 	}
@@ -74,7 +75,8 @@ func TestTimeBehindLateWrites(t *testing.T) {
 	}
 }
 
-// A file that is made and written within one clock tick has the mtime of that tick, whenever the kernel sends the bytes.
+// A file that is made and written within one clock tick has the mtime of that tick, whenever the
+// kernel sends the bytes.
 func TestTimeOfNewFile(t *testing.T) {
 	m := mountTest(t, gathered)
 	met := 0
@@ -101,16 +103,18 @@ func TestTimeOfNewFile(t *testing.T) {
 }
 
 const (
-	// smallCap is the kernel's limit of gathered bytes.
+	// smallCap is the dirty page limit in bytes.
 	smallCap = 2 << 20
-	// mostGathered is how many bytes the kernel may really take. It looks at its limit only after a thread has written for some milliseconds at the
-	// speed that it assumes of a new device, which is 2 MiB more. A write beyond the reserve would wait for room for ever.
+	// maxAccepted is how many bytes the kernel may actually accept. It checks its limit only after
+	// a thread has written for some milliseconds at the speed that it assumes for a new device,
+	// which adds 2 MiB. A write beyond the reserve would wait for free space forever.
 	mostGathered = 4 * smallCap
 
 	fullChild = "full"
 )
 
-// The disk below becomes full. write(2) soon fails with ENOSPC, and every byte that it accepted before is in the files.
+// When the backing disk fills up, write(2) soon fails with ENOSPC, and every byte that it accepted
+// before is in the files.
 func TestFullWhileGathering(t *testing.T) {
 	disk := tiertest.Disk(t, 64<<20, 0)
 	m := mountTest(t, gathered, func(c *mountConfig) {
@@ -154,7 +158,9 @@ func fillChild(args []string) error {
 	var want []byte
 	for i := 0; ; i++ {
 		more := pattern(16384, byte(i))
-		time.Sleep(5 * time.Millisecond) // so that the notification reaches the kernel before the reserve is used up, also on a busy machine
+		// so that the notification reaches the kernel before the reserve is used up, also on a busy
+		// machine
+		time.Sleep(5 * time.Millisecond)
 		n, err := f.Write(more)
 		want = append(want, more[:n]...)
 		if errors.Is(err, unix.ENOSPC) {
@@ -201,7 +207,7 @@ func appendChild(args []string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// The limit of gathered bytes is set again when it has moved, as it does when the memory in use changes.
+// The dirty page limit is set again when it has drifted, as it does when memory usage changes.
 func TestLimitKept(t *testing.T) {
 	const limit = 8 << 20
 	m := mountTest(t, gathered, func(c *mountConfig) { c.options.DirtyCap, c.fs.MaxDirty = limit, limit })
