@@ -94,8 +94,8 @@ func TestWithoutACLs(t *testing.T) {
 	if !strings.Contains(before, "not supported") || !strings.Contains(before, "-rw-r-----") {
 		t.Errorf("at first: %s", before)
 	}
-	check(t, unix.Setxattr(m.below("one"), "user.kept", nil, 0))
-	disktest.Run(t, "setfacl", "-m", "u:1234:r", m.below("one"))
+	check(t, unix.Setxattr(m.backing("one"), "user.kept", nil, 0))
+	disktest.Run(t, "setfacl", "-m", "u:1234:r", m.backing("one"))
 	m.cfg.fs.noACLs = false
 	m.takeOver()
 	after := m.sh(`rm -f two; umask 027; touch two; setfacl -m u:1234:r two 2>&1 || getfacl -cn two; stat -c %A two`)

@@ -30,7 +30,7 @@ func TestOwnership(t *testing.T) {
 	if err != nil || out != want {
 		t.Errorf("%v\n%s", err, out)
 	}
-	if st := stat(t, m.below("file")); st.Uid != nobody || st.Mode&0o777 != 0o640 {
+	if st := stat(t, m.backing("file")); st.Uid != nobody || st.Mode&0o777 != 0o640 {
 		t.Errorf("below: %d %o", st.Uid, st.Mode)
 	}
 	if out, err := m.as(1000, 1000, "cat file"); err == nil {
@@ -146,12 +146,12 @@ func TestStatx(t *testing.T) {
 	check(t, os.WriteFile(m.path("file"), []byte("12345"), 0o640))
 	var got, backing unix.Statx_t
 	check(t, unix.Statx(unix.AT_FDCWD, m.path("file"), 0, unix.STATX_BASIC_STATS|unix.STATX_BTIME, &got))
-	check(t, unix.Statx(unix.AT_FDCWD, m.below("file"), 0, unix.STATX_BASIC_STATS|unix.STATX_BTIME, &backing))
+	check(t, unix.Statx(unix.AT_FDCWD, m.backing("file"), 0, unix.STATX_BASIC_STATS|unix.STATX_BTIME, &backing))
 	if m.count(metrics.OpStatx) == 0 {
 		t.Skip("this kernel does not ask for the time of birth; Linux 6.6 does")
 	}
 	if got.Mask&unix.STATX_BTIME == 0 || got.Btime != backing.Btime || got.Size != 5 || got.Mode != backing.Mode ||
-		got.Ino != backing.Ino || got.Mtime != backing.Mtime && !m.cfg.gather || got.Blocks != backing.Blocks {
+		got.Ino != backing.Ino || got.Mtime != backing.Mtime && !m.cfg.writeback || got.Blocks != backing.Blocks {
 		t.Errorf("got  %+v\nwant %+v", got, backing)
 	}
 }

@@ -53,7 +53,7 @@ func TestChangeEvictedFile(t *testing.T) {
 			if got, err := os.ReadFile(path); !bytes.Equal(got, c.want) || err != nil {
 				t.Errorf("read %d bytes, %v", len(got), err)
 			}
-			if got, err := os.ReadFile(m.below(segmentPath(0))); !bytes.Equal(got, c.want) || err != nil {
+			if got, err := os.ReadFile(m.backing(segmentPath(0))); !bytes.Equal(got, c.want) || err != nil {
 				t.Errorf("below: %d bytes, %v", len(got), err)
 			}
 			if st := stat(t, path); st.Ino != ino || st.Size != int64(len(c.want)) {

@@ -22,7 +22,7 @@ import (
 // request poisonID.
 const (
 	crashing = "crash"
-	guilty   = 4242
+	poisonID = 4242
 )
 
 // crashes are ways for a daemon to die. named is set if the next daemon must be able to identify
@@ -64,10 +64,10 @@ func hang(slow bool) {
 	d.requests, _ = session.NewRequests(func([]byte) {})
 	d.lastCrash = "SIGABRT: abort"
 	slots := []session.RequestSlot{d.requests.Take(), d.requests.Take()}
-	copy(slots[0].Room(), requestBytes(opRead, guilty+2, 5, readBody(4096)))
-	copy(slots[1].Room(), requestBytes(opWrite, guilty, 5, writeBody(nil)))
+	copy(slots[0].Room(), requestBytes(opRead, poisonID+2, 5, readBody(4096)))
+	copy(slots[1].Room(), requestBytes(opWrite, poisonID, 5, writeBody(nil)))
 	rest := d.replaySerially(slots, func() { lock.Lock(); defer lock.Unlock(); close(looked) })
-	if len(rest) != 1 || message(rest[0].Request()).unique() != guilty+2 {
+	if len(rest) != 1 || message(rest[0].Request()).unique() != poisonID+2 {
 		os.Exit(0) // no crash: the test fails
 	}
 	pprof.SetGoroutineLabels(context.Background())
@@ -97,7 +97,7 @@ func crashChild(args []string) error {
 	}
 	go func() { <-unlabelled; panic("not the request") }()
 	go func() {
-		labelGoroutine(guilty)
+		labelGoroutine(poisonID)
 		crashes[args[0]].end()
 	}()
 	select {}
@@ -123,7 +123,7 @@ func TestCulprit(t *testing.T) {
 			r := crashReport(text)
 			want := uint64(0)
 			if c.named {
-				want = guilty
+				want = poisonID
 			}
 			if killed := how == "killed" || how == "watchdog"; r.crashed() == killed || r.poisonRequest() != want {
 				t.Errorf("crashed %v, by request %d; printed was:\n%s", r.crashed(), r.poisonRequest(), text)

@@ -35,7 +35,7 @@ func TestKilledWhileRenaming(t *testing.T) {
 	for name, there := range map[string]bool{"a new name": false, "a name that is there": true} {
 		t.Run(name, func(t *testing.T) {
 			renamed, proceed := make(chan struct{}), make(chan struct{})
-			m := mountTest(t, gathered, func(c *mountConfig) {
+			m := mountTest(t, withWriteback, func(c *mountConfig) {
 				c.fs.beforeReply = func(operation uint32) {
 					if operation == opRename {
 						renamed <- struct{}{}

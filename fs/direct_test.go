@@ -145,7 +145,7 @@ func TestQueuedDirectWrites(t *testing.T) {
 			t.Errorf("%d of %d writes were accepted, the limit is %d", writes, queued, maxDirectRequests)
 		}
 		check(t, <-fio.ended)
-		if got, err := os.ReadFile(m.below("f")); err != nil || !bytes.Equal(got, bytes.Repeat([]byte("x"), size)) {
+		if got, err := os.ReadFile(m.backing("f")); err != nil || !bytes.Equal(got, bytes.Repeat([]byte("x"), size)) {
 			t.Errorf("the backing file has other bytes: %v", err)
 		}
 	})

@@ -52,7 +52,7 @@ type evictedFile struct {
 func (e *evictedFile) attributes(t *testing.T) {
 	wait.Eventually(t, "the kernel is told", func() bool { return stat(t, e.path).Blocks < e.before.Blocks })
 	after := stat(t, e.path)
-	backing := stat(t, e.m.below("t-0", "00000000000000000000.remote"))
+	backing := stat(t, e.m.backing("t-0", "00000000000000000000.remote"))
 	if after.Blocks != backing.Blocks || backing.Ino != e.before.Ino {
 		t.Errorf("%d blocks, %d below", after.Blocks, backing.Blocks)
 	}

@@ -75,7 +75,7 @@ func abortMounts(base string) error {
 // soon afterwards.
 func TestDeathWithOpenFile(t *testing.T) {
 	if os.Getenv(dieVar) != "" {
-		m := mountTest(t, gathered)
+		m := mountTest(t, withWriteback)
 		f, err := os.Create(m.path("file"))
 		check(t, err)
 		_, err = f.Write(make([]byte, 1<<20))

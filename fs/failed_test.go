@@ -37,8 +37,8 @@ func TestAskedAgain(t *testing.T) {
 			stat(t, path)
 			_, err := os.Lstat(path + ".deleted") // the kernel caches that this name is missing
 			wantErrno(t, "stat", err, unix.ENOENT)
-			check(t, os.RemoveAll(m.below(tc.swapped)))
-			check(t, os.Mkdir(m.below(tc.swapped), 0o755))
+			check(t, os.RemoveAll(m.backing(tc.swapped)))
+			check(t, os.Mkdir(m.backing(tc.swapped), 0o755))
 			wantErrno(t, name, tc.fail(path), unix.EISDIR)
 			wait.Eventually(t, "the kernel asks again", func() bool {
 				info, err := os.Lstat(m.path(tc.swapped))

@@ -12,7 +12,7 @@ import (
 
 // Large READs never deadlock with operations that need the file's lock exclusively.
 func TestReadsBesideRenames(t *testing.T) {
-	l := newLives(t, tier.Options{})
+	l := newDaemonChain(t, tier.Options{})
 	l.f.holes = true
 	from, to := "00000000000000000000.log", "00000000000000000000.log.deleted"
 	l.write(from, "bytes")

@@ -50,7 +50,7 @@ func TestEmptyIndexIsNotRead(t *testing.T) {
 		c.disk, c.fs.ReadAhead = disktest.Mount(t, disktest.Ext4, disktest.Smallest, ""), 1<<20
 	})
 	m.sh("mkdir t-0; truncate -s 10M " + name + "; dd if=" + name + " bs=1M iflag=direct status=none | cmp -n 10M - /dev/zero")
-	backing, err := os.Open(m.below(name))
+	backing, err := os.Open(m.backing(name))
 	check(t, err)
 	defer backing.Close()
 	mapped, err := unix.Mmap(int(backing.Fd()), 0, 10<<20, unix.PROT_NONE, unix.MAP_SHARED)

@@ -73,7 +73,7 @@ func TestAppendOpen(t *testing.T) {
 		}
 		check(t, f.Close())
 	}
-	if got, err := os.ReadFile(m.below("file")); !bytes.Equal(got, all) || err != nil {
+	if got, err := os.ReadFile(m.backing("file")); !bytes.Equal(got, all) || err != nil {
 		t.Errorf("below: %q, %v", got, err)
 	}
 }
@@ -86,7 +86,7 @@ func TestTruncatingOpen(t *testing.T) {
 	f, err := os.OpenFile(m.path("file"), os.O_RDWR|os.O_TRUNC, 0)
 	check(t, err)
 	defer f.Close()
-	if st := stat(t, m.below("file")); st.Size != 0 {
+	if st := stat(t, m.backing("file")); st.Size != 0 {
 		t.Errorf("size below: %d", st.Size)
 	}
 	_, err = f.WriteAt([]byte("x"), 5000)
@@ -110,7 +110,7 @@ func TestFallocateModes(t *testing.T) {
 	check(t, err)
 	same := func(what string) {
 		t.Helper()
-		for _, path := range []string{m.path("file"), m.below("file")} {
+		for _, path := range []string{m.path("file"), m.backing("file")} {
 			if got, _ := os.ReadFile(path); !bytes.Equal(got, data) {
 				t.Errorf("%s: %s differs", what, path)
 			}
@@ -149,7 +149,7 @@ func TestSeekDataAndHole(t *testing.T) {
 	f, err := os.Open(m.path("file"))
 	check(t, err)
 	defer f.Close()
-	if m.cfg.gather { // the kernel answers by itself that everything is data
+	if m.cfg.writeback { // the kernel answers by itself that everything is data
 		for whence, want := range map[int]int64{unix.SEEK_DATA: 5, unix.SEEK_HOLE: 2 << 20} {
 			if got, err := unix.Seek(int(f.Fd()), 5, whence); got != want || err != nil {
 				t.Errorf("whence %d: %d, %v; want %d", whence, got, err, want)

@@ -44,8 +44,8 @@ func TestIdmapped(t *testing.T) {
 		t.Fatalf("%s: %v", out, err)
 	}
 	owner(filepath.Join(shown, "dir/new"), pod)
-	owner(m.below("dir/new"), 0)
-	owner(m.below("dir"), 0)
+	owner(m.backing("dir/new"), 0)
+	owner(m.backing("dir"), 0)
 }
 
 // A mount that did not negotiate idmapped mounts is taken over unchanged.

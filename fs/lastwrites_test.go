@@ -15,7 +15,7 @@ import (
 // without the store, which hangs from then on.
 func TestWriteBeforeEviction(t *testing.T) {
 	const size = 300000
-	m := tieredTest(t, gathered, func(c *mountConfig) { c.fs.writebackTimeout = time.Second })
+	m := tieredTest(t, withWriteback, func(c *mountConfig) { c.fs.writebackTimeout = time.Second })
 	m.fill(2, size)
 	var held []*os.File
 	for _, start := range []int{0, 1000} { // open for writing, as in a broker

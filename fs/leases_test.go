@@ -17,7 +17,7 @@ const networkThread = "data-plane-kafka-network-thread-1"
 // and the path of the active segment.
 func heldByKafka(t *testing.T) (m *tieredMount, held *os.File, active string) {
 	t.Helper()
-	m = tieredTest(t, gathered, func(c *mountConfig) { c.options.Layout = layout.Kafka })
+	m = tieredTest(t, withWriteback, func(c *mountConfig) { c.options.Layout = layout.Kafka })
 	log, _, next := segmenttest.Kafka(0, 10, 2, 1000)
 	active = m.path(segmentPath(int(next)))
 	check(t, os.WriteFile(m.path(segmentPath(0)), log, 0o640))

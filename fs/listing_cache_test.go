@@ -55,11 +55,11 @@ func TestStaleListingIsDropped(t *testing.T) {
 	m.waitReleased()
 	first, err := os.Open(m.path("d"))
 	check(t, err)
-	cached := stat(t, m.below("d")).Ctim
-	check(t, os.WriteFile(m.below("d", "b"), nil, 0o644))
+	cached := stat(t, m.backing("d")).Ctim
+	check(t, os.WriteFile(m.backing("d", "b"), nil, 0o644))
 	wait.Eventually(t, "a new ctime", func() bool { // it has the resolution of the kernel's tick
-		check(t, os.Chmod(m.below("d"), 0o755))
-		return stat(t, m.below("d")).Ctim != cached
+		check(t, os.Chmod(m.backing("d"), 0o755))
+		return stat(t, m.backing("d")).Ctim != cached
 	})
 	if entries, err := os.ReadDir(m.path("d")); len(entries) != 2 {
 		t.Errorf("the second handle lists %v, %v", entries, err)
@@ -74,7 +74,7 @@ func TestStaleListingIsDropped(t *testing.T) {
 func TestRootIsNotCached(t *testing.T) {
 	m := mountTest(t)
 	m.listAlone(".")
-	check(t, os.Mkdir(m.below("planted-0"), 0o755))
+	check(t, os.Mkdir(m.backing("planted-0"), 0o755))
 	if names, _ := m.listAlone("."); !slices.Contains(names, "planted-0") {
 		t.Errorf("names: %v", names)
 	}

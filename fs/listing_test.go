@@ -41,7 +41,7 @@ func TestOffsets(t *testing.T) {
 }
 
 // readSome reads one small buffer of names after an offset.
-func (l *lives) readSome(fh, off uint64) (names []string, next uint64) {
+func (l *daemonChain) readSome(fh, off uint64) (names []string, next uint64) {
 	l.t.Helper()
 	buf := make([]byte, 512)
 	list := fuse.NewDirEntryList(buf, off)
@@ -75,7 +75,7 @@ func le64(b []byte) (v uint64) {
 // While a directory is read, daemons take over and names are made and removed. Each name that
 // exists all the time is returned once.
 func TestListingOverTakeovers(t *testing.T) {
-	l := newLives(t, tier.Options{})
+	l := newDaemonChain(t, tier.Options{})
 	r := rand.New(rand.NewPCG(1, 1))
 	check(t, os.Mkdir(l.at("d"), 0o700))
 	var stay []string

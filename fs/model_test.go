@@ -42,7 +42,7 @@ func TestModel(t *testing.T) {
 			for _, e := range readDir(t, m.mnt) {
 				through, err := os.ReadFile(m.path(e))
 				check(t, err)
-				backing, err := os.ReadFile(m.below(e))
+				backing, err := os.ReadFile(m.backing(e))
 				check(t, err)
 				if !bytes.Equal(through, backing) {
 					t.Errorf("%s differs from the file below", e)

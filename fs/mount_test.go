@@ -57,28 +57,28 @@ type testMount struct {
 	cfg    mountConfig // of the last start
 
 	// These fields outlive each server of a mount that is taken over.
-	keeper  *fakeKeeper
-	stopper stopper
-	past    []*Server // servers that were abandoned
-	attr    *atomic.Pointer[RootAttr]
-	cut     *atomic.Uint32 // the operation whose replies are suppressed
-	wasCut  chan struct{}
+	keeper     *fakeKeeper
+	stopper    stopper
+	past       []*Server // servers that were abandoned
+	attr       *atomic.Pointer[RootAttr]
+	suppressed *atomic.Uint32 // the operation whose replies are suppressed
+	wasCut     chan struct{}
 
 	interrupts *atomic.Int32 // INTERRUPTs that the servers received
 }
 
 type mountConfig struct {
-	options tier.Options
-	fs      Options
-	over    bool // mount over the backing directory
-	prepare func(src string)
-	kept    bool   // a successor can take the mount over
-	gather  bool   // enable the write-back cache
-	disk    string // location of the backing directory; "" for the default
+	options   tier.Options
+	fs        Options
+	over      bool // mount over the backing directory
+	prepare   func(src string)
+	kept      bool   // a successor can take the mount over
+	writeback bool   // enable the write-back cache
+	disk      string // location of the backing directory; "" for the default
 }
 
 // withWriteback enables the write-back cache.
-func gathered(c *mountConfig) { c.gather = true }
+func withWriteback(c *mountConfig) { c.writeback = true }
 
 // writesVar puts every mount of a run into the write mode "writeback", to find differences between
 // the modes.
@@ -104,7 +104,7 @@ func fsyncChild(args []string) error {
 
 func mountTest(t testing.TB, configure ...func(*mountConfig)) *testMount {
 	t.Helper()
-	cfg := mountConfig{gather: os.Getenv(writesVar) == "writeback"}
+	cfg := mountConfig{writeback: os.Getenv(writesVar) == "writeback"}
 	for _, c := range configure {
 		c(&cfg)
 	}
@@ -140,7 +140,7 @@ func (m *testMount) start(cfg mountConfig) {
 	log := slog.New(slog.NewTextHandler(m.log, nil))
 
 	cfg.options.Root, cfg.options.Log = m.root, log
-	if cfg.gather {
+	if cfg.writeback {
 		cfg.fs.Writeback, cfg.options.Writeback, cfg.options.Flush = true, true, m.flush
 	}
 	m.volume, err = tier.Open(context.Background(), cfg.options)
@@ -165,7 +165,7 @@ func (m *testMount) start(cfg mountConfig) {
 	m.cfg.fs, m.cfg.options = cfg.fs, cfg.options
 	m.server, err = Mount(context.Background(), cfg.fs)
 	check(t, err)
-	if m.server.Writeback() != cfg.gather {
+	if m.server.Writeback() != cfg.writeback {
 		t.Fatalf("the kernel gathers writes: %v", m.server.Writeback())
 	}
 	m.noPoll()
@@ -228,7 +228,7 @@ func (m *testMount) path(name ...string) string {
 }
 
 // backing returns the path of a name in the backing directory.
-func (m *testMount) below(name ...string) string {
+func (m *testMount) backing(name ...string) string {
 	return filepath.Join(append([]string{m.src}, name...)...)
 }
 

@@ -75,12 +75,12 @@ func TestNamesThatOnlyLookHidden(t *testing.T) {
 func TestRmdirWithHiddenFiles(t *testing.T) {
 	m := mountTest(t)
 	check(t, os.Mkdir(m.path("topic-0"), 0o755))
-	check(t, os.WriteFile(m.below("topic-0", ".tierfs-partition"), []byte("{}"), 0o600))
+	check(t, os.WriteFile(m.backing("topic-0", ".tierfs-partition"), []byte("{}"), 0o600))
 	check(t, os.WriteFile(m.path("topic-0", "visible"), nil, 0o644))
 	wantErrno(t, "with a visible file", unix.Rmdir(m.path("topic-0")), unix.ENOTEMPTY)
 	check(t, os.Remove(m.path("topic-0", "visible")))
 	check(t, unix.Rmdir(m.path("topic-0")))
-	if _, err := os.Lstat(m.below("topic-0")); !os.IsNotExist(err) {
+	if _, err := os.Lstat(m.backing("topic-0")); !os.IsNotExist(err) {
 		t.Errorf("below: %v", err)
 	}
 }
@@ -211,7 +211,7 @@ func TestHardLinks(t *testing.T) {
 	check(t, os.WriteFile(m.path("a"), []byte("one"), 0o644))
 	check(t, os.Link(m.path("a"), m.path("d", "b")))
 	a, b := stat(t, m.path("a")), stat(t, m.path("d", "b"))
-	if a.Ino != b.Ino || a.Nlink != 2 || b.Nlink != 2 || a.Ino != stat(t, m.below("a")).Ino {
+	if a.Ino != b.Ino || a.Nlink != 2 || b.Nlink != 2 || a.Ino != stat(t, m.backing("a")).Ino {
 		t.Errorf("inode %d and %d, links %d and %d", a.Ino, b.Ino, a.Nlink, b.Nlink)
 	}
 	if n := m.server.fs.inodes.size(); n != 3 { // the root, d, and one for both names
@@ -320,7 +320,7 @@ func TestNameForNamelessFile(t *testing.T) {
 	if got, err := os.ReadFile(m.path("name")); string(got) != "content" || err != nil {
 		t.Errorf("%q, %v", got, err)
 	}
-	if st := stat(t, m.below("name")); st.Mode != unix.S_IFREG|0o640 || st.Nlink != 1 {
+	if st := stat(t, m.backing("name")); st.Mode != unix.S_IFREG|0o640 || st.Nlink != 1 {
 		t.Errorf("mode %o, %d links", st.Mode, st.Nlink)
 	}
 }
@@ -329,9 +329,9 @@ func TestNameForNamelessFile(t *testing.T) {
 // have the same numbers and file handles.
 func TestOtherFileSystemBelow(t *testing.T) {
 	m := mountTest(t)
-	check(t, os.Mkdir(m.below("other"), 0o755))
-	check(t, unix.Mount("tmpfs", m.below("other"), "tmpfs", 0, ""))
-	defer disktest.Unmount(t, m.below("other"))
+	check(t, os.Mkdir(m.backing("other"), 0o755))
+	check(t, unix.Mount("tmpfs", m.backing("other"), "tmpfs", 0, ""))
+	defer disktest.Unmount(t, m.backing("other"))
 	var st unix.Stat_t
 	wantErrno(t, "stat", unix.Stat(m.path("other"), &st), unix.EXDEV)
 }

@@ -26,7 +26,7 @@ func partitionsChild(args []string) error {
 // the requests per partition are limited.
 func TestRequestsOfPartitions(t *testing.T) {
 	const partitions = 20
-	m := mountTest(t, gathered, func(c *mountConfig) { c.options.Layout = layout.Kafka })
+	m := mountTest(t, withWriteback, func(c *mountConfig) { c.options.Layout = layout.Kafka })
 	counts := func() (all [metrics.OpIoctl + 1]int) {
 		for op := range all {
 			all[op] = m.count(metrics.FuseOp(op))

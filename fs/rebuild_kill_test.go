@@ -44,7 +44,7 @@ func TestLife(t *testing.T) {
 	for i := range 3 {
 		go func() {
 			for {
-				liveOn(f, i, rand.IntN(20))
+				churn(f, i, rand.IntN(20))
 			}
 		}()
 	}
@@ -52,7 +52,7 @@ func TestLife(t *testing.T) {
 }
 
 // churn creates, opens, closes, removes and forgets one of a few files.
-func liveOn(f *fileSystem, who, i int) {
+func churn(f *fileSystem, who, i int) {
 	in := fuse.InHeader{NodeId: fuse.FUSE_ROOT_ID, Unique: rand.Uint64() >> 1}
 	name := fmt.Sprintf("%d-%d", who, i)
 	var out fuse.CreateOut

@@ -15,7 +15,7 @@ import (
 
 // After a takeover, handles and inode numbers remain valid, including those of unlinked inodes.
 func TestRebuild(t *testing.T) {
-	l := newLives(t, tier.Options{})
+	l := newDaemonChain(t, tier.Options{})
 	for _, name := range []string{"stays", "unlinked", "replaced", "moved", "new"} {
 		l.write(name, name)
 	}
@@ -82,7 +82,7 @@ func TestTimeOutlivesTakeover(t *testing.T) {
 		"gathered": {true, false}, "through": {false, false}, "opened late": {true, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newLives(t, tier.Options{})
+			l := newDaemonChain(t, tier.Options{})
 			l.f.writeback = tc.gathered
 			l.write("a", "")
 			node, fh := l.open("a", unix.O_RDWR)
@@ -110,7 +110,7 @@ func TestTimeOutlivesTakeover(t *testing.T) {
 
 // When an unlinked file is opened, the supervisor gets its descriptor.
 func TestKeptWhenOpened(t *testing.T) {
-	l := newLives(t, tier.Options{})
+	l := newDaemonChain(t, tier.Options{})
 	l.write("a", "a")
 	node := l.lookup("a").NodeId
 	root := l.request(fuse.FUSE_ROOT_ID)
@@ -132,7 +132,7 @@ func TestKeptWhenOpened(t *testing.T) {
 // If a name was not removed after all, the same daemon or the next one drops the descriptor that
 // the supervisor got for it.
 func TestKeptForNothing(t *testing.T) {
-	l := newLives(t, tier.Options{})
+	l := newDaemonChain(t, tier.Options{})
 	check(t, os.MkdirAll(l.at("dir/sub"), 0o700))
 	var out fuse.OpenOut
 	l.ok("opendir", l.f.OpenDir(nil, &fuse.OpenIn{InHeader: l.request(l.lookup("dir").NodeId)}, &out))
@@ -150,7 +150,7 @@ func TestKeptForNothing(t *testing.T) {
 
 // A handle that cannot be opened again answers EIO, and can be released.
 func TestLostHandle(t *testing.T) {
-	l := newLives(t, tier.Options{})
+	l := newDaemonChain(t, tier.Options{})
 	l.write("a", "a")
 	node, fh := l.open("a", unix.O_RDWR)
 	check(t, os.Remove(l.at("a"))) // in the backing directory, so that the inode is not pinned
@@ -181,7 +181,7 @@ func TestLostHandle(t *testing.T) {
 
 // If the next daemon has too few descriptors at first, handles and unlinked files are opened later.
 func TestRebuildWithoutDescriptors(t *testing.T) {
-	l := newLives(t, tier.Options{})
+	l := newDaemonChain(t, tier.Options{})
 	fhs, nodes := map[string]uint64{}, map[string]uint64{}
 	for _, name := range []string{"named", "unlinked"} {
 		l.write(name, name)
@@ -231,7 +231,7 @@ func noDescriptors(t *testing.T) (restore func()) {
 
 // probeRound runs one round of probeInexact at the time now, with a kernel that has only the known
 // inodes. It returns the numbers of the probed nodes.
-func (l *lives) questions(now time.Time, known ...uint64) (asked []uint64) {
+func (l *daemonChain) probeRound(now time.Time, known ...uint64) (asked []uint64) {
 	for _, n := range l.f.inodes.dueForProbe(now) {
 		l.f.inodes.probe(n, now, func(node uint64) fuse.Status {
 			asked = append(asked, node)
@@ -248,7 +248,7 @@ func (l *lives) questions(now time.Time, known ...uint64) (asked []uint64) {
 // After a takeover, nodes that the kernel has forgotten are dropped. Those that it knows, or has
 // looked up since, stay.
 func TestInexactLookups(t *testing.T) {
-	l := newLives(t, tier.Options{})
+	l := newDaemonChain(t, tier.Options{})
 	ids := map[string]uint64{}
 	for _, name := range []string{"known", "forgotten", "again", "open"} {
 		l.write(name, name)
@@ -258,12 +258,12 @@ func TestInexactLookups(t *testing.T) {
 	root := l.request(fuse.FUSE_ROOT_ID)
 	l.ok("unlink", l.f.Unlink(nil, &root, "open"))
 	now := time.Now()
-	if asked := l.questions(now.Add(lookupSettleTime)); len(asked) > 0 {
+	if asked := l.probeRound(now.Add(lookupSettleTime)); len(asked) > 0 {
 		t.Errorf("asked %v before any takeover", asked)
 	}
 	l.takeOver()
 	l.lookup("again")
-	asked := l.questions(now, ids["known"])
+	asked := l.probeRound(now, ids["known"])
 	if want := []uint64{ids["known"], ids["forgotten"], ids["open"]}; !slices.Equal(asked, want) {
 		t.Errorf("asked %v, want %v", asked, want)
 	}
@@ -274,14 +274,14 @@ func TestInexactLookups(t *testing.T) {
 	}
 	now = time.Now().Add(2 * lookupSettleTime)
 	l.release(fh)
-	if asked := l.questions(now, ids["again"]); !slices.Equal(asked, []uint64{ids["again"], ids["open"]}) {
+	if asked := l.probeRound(now, ids["again"]); !slices.Equal(asked, []uint64{ids["again"], ids["open"]}) {
 		t.Errorf("asked %v", asked)
 	}
 	if len(l.kept.fds) > 0 {
 		t.Errorf("kept %v", l.kept.names())
 	}
 	l.f.Forget(ids["again"], 1) // one of two lookups: the other one was not answered
-	if asked := l.questions(now); !slices.Equal(asked, []uint64{ids["again"]}) {
+	if asked := l.probeRound(now); !slices.Equal(asked, []uint64{ids["again"]}) {
 		t.Errorf("asked %v", asked)
 	}
 	if n := l.f.inodes.size(); n != 2 {
@@ -295,7 +295,7 @@ func TestInexactLookups(t *testing.T) {
 
 // A node that is looked up during its probe is not dropped.
 func TestInexactRace(t *testing.T) {
-	l := newLives(t, tier.Options{})
+	l := newDaemonChain(t, tier.Options{})
 	l.write("a", "a")
 	id := l.lookup("a").NodeId
 	l.takeOver()
@@ -316,7 +316,7 @@ func TestInexactRace(t *testing.T) {
 // probeInexact returns when it is told to quit, so that its goroutine does not outlive the
 // server.
 func TestAskKernelEnds(t *testing.T) {
-	l := newLives(t, tier.Options{})
+	l := newDaemonChain(t, tier.Options{})
 	quit, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -329,7 +329,7 @@ func TestAskKernelEnds(t *testing.T) {
 // If a daemon was killed between the last FORGET of an inode and the release of its slot, the next
 // daemon finishes the cleanup.
 func TestRebuildAfterHalfAnEnd(t *testing.T) {
-	l := newLives(t, tier.Options{})
+	l := newDaemonChain(t, tier.Options{})
 	l.write("a", "a")
 	node, fh := l.open("a", unix.O_RDWR)
 	root := l.request(fuse.FUSE_ROOT_ID)
@@ -345,7 +345,7 @@ func TestRebuildAfterHalfAnEnd(t *testing.T) {
 
 // The kernel may forget an inode before it releases the last handle.
 func TestForgottenBeforeReleased(t *testing.T) {
-	l := newLives(t, tier.Options{})
+	l := newDaemonChain(t, tier.Options{})
 	l.write("a", "a")
 	node, fh := l.open("a", 0)
 	l.f.Forget(node, 1)

@@ -21,7 +21,7 @@ import (
 // inBothModes runs a test on a mount with the write-back cache, and on a mount without it.
 func inBothModes(t *testing.T, test func(t *testing.T, mode func(*mountConfig))) {
 	for name, gather := range map[string]bool{"through": false, "writeback": true} {
-		t.Run(name, func(t *testing.T) { test(t, func(c *mountConfig) { c.gather = gather }) })
+		t.Run(name, func(t *testing.T) { test(t, func(c *mountConfig) { c.writeback = gather }) })
 	}
 }
 
@@ -192,7 +192,7 @@ func TestMappedWriteWhileStoreHangs(t *testing.T) {
 // heldEvicted returns a mount with the write-back cache, and one evicted segment of size bytes that
 // stays open for writing until the test ends.
 func heldEvicted(t *testing.T, size int) (m *tieredMount, path string, held *os.File) {
-	m = tieredTest(t, gathered)
+	m = tieredTest(t, withWriteback)
 	m.fill(1, size)
 	path = m.path(segmentPath(0))
 	held, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -227,11 +227,11 @@ func TestReadRecallsNothing(t *testing.T) {
 		}
 	}
 	t.Logf("%d GETATTRs", m.count(metrics.OpGetAttr)-before)
-	if _, err := os.Stat(m.below("t-0", "00000000000000000000.remote")); err != nil {
+	if _, err := os.Stat(m.backing("t-0", "00000000000000000000.remote")); err != nil {
 		t.Errorf("the segment is back: %v", err)
 	}
 	check(t, writeAt(path, 0, "x"))
-	if _, err := os.Stat(m.below("t-0", "00000000000000000000.log")); err != nil {
+	if _, err := os.Stat(m.backing("t-0", "00000000000000000000.log")); err != nil {
 		t.Errorf("a write has not brought it back: %v", err)
 	}
 }

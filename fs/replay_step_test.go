@@ -23,14 +23,14 @@ type killedAt struct{ step string }
 // tieredChain is a daemonChain with a directory t-0 of segments in the generic layout. The segments
 // with base offsets 0 and 1000 are uploaded, and also evicted if evict is set. The segments 2000
 // and 3000 are local.
-type tieredLives struct {
-	*lives
+type tieredChain struct {
+	*daemonChain
 	dir uint64
 }
 
 const liveSegments = 4
 
-func newTieredLives(t *testing.T, evict bool) *tieredLives {
+func newTieredChain(t *testing.T, evict bool) *tieredChain {
 	t.Helper()
 	store := sim.New(sim.Options{})
 	dir, err := unix.Open(t.TempDir(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -39,7 +39,7 @@ func newTieredLives(t *testing.T, evict bool) *tieredLives {
 	cache, err := chunkcache.New(chunkcache.Options{Dir: dir, Store: store, ChunkSize: 1 << 20})
 	check(t, err)
 	t.Cleanup(func() { check(t, cache.Close()) })
-	l := newLives(t, tier.Options{Layout: layout.Generic, Store: store, Cache: cache, Prefix: "p", FetchTimeout: 10 * time.Second})
+	l := newDaemonChain(t, tier.Options{Layout: layout.Generic, Store: store, Cache: cache, Prefix: "p", FetchTimeout: 10 * time.Second})
 	check(t, os.Mkdir(l.at("t-0"), 0o755))
 	for i := range liveSegments {
 		check(t, os.WriteFile(l.at(segmentPath(i*1000)), liveSegment(i), 0o644))
@@ -56,15 +56,15 @@ func newTieredLives(t *testing.T, evict bool) *tieredLives {
 			}
 		}
 	}
-	return &tieredLives{l, l.lookup("t-0").NodeId}
+	return &tieredChain{l, l.lookup("t-0").NodeId}
 }
 
 func liveSegment(i int) []byte { return pattern(5000+i, byte(i)) }
 
 // name returns the name of segment i.
-func (l *tieredLives) name(i int) string { return fmt.Sprintf("%020d.log", i*1000) }
+func (l *tieredChain) name(i int) string { return fmt.Sprintf("%020d.log", i*1000) }
 
-func (l *tieredLives) find(name string) (fuse.EntryOut, bool) {
+func (l *tieredChain) find(name string) (fuse.EntryOut, bool) {
 	l.t.Helper()
 	var out fuse.EntryOut
 	in := l.request(l.dir)
@@ -73,7 +73,7 @@ func (l *tieredLives) find(name string) (fuse.EntryOut, bool) {
 }
 
 // content returns what a reader gets under a name, or "missing" if there is no such name.
-func (l *tieredLives) content(name string) string {
+func (l *tieredChain) content(name string) string {
 	l.t.Helper()
 	e, ok := l.find(name)
 	if !ok {
@@ -92,18 +92,18 @@ func (l *tieredLives) content(name string) string {
 // segment, -1 if the name is missing, -2 if the file is empty.
 type stepOp struct {
 	evict bool
-	do    func(l *tieredLives, in fuse.InHeader) fuse.Status
+	do    func(l *tieredChain, in fuse.InHeader) fuse.Status
 	want  [liveSegments]int
 }
 
 func stepOps() map[string]stepOp {
-	unlink := func(l *tieredLives, in fuse.InHeader) fuse.Status { return l.f.Unlink(nil, &in, l.name(0)) }
-	rename := func(from, to int, flags uint32) func(l *tieredLives, in fuse.InHeader) fuse.Status {
-		return func(l *tieredLives, in fuse.InHeader) fuse.Status {
+	unlink := func(l *tieredChain, in fuse.InHeader) fuse.Status { return l.f.Unlink(nil, &in, l.name(0)) }
+	rename := func(from, to int, flags uint32) func(l *tieredChain, in fuse.InHeader) fuse.Status {
+		return func(l *tieredChain, in fuse.InHeader) fuse.Status {
 			return l.f.Rename(nil, &fuse.RenameIn{InHeader: in, Newdir: l.dir, Flags: flags}, l.name(from), l.name(to))
 		}
 	}
-	empty := func(l *tieredLives, in fuse.InHeader) fuse.Status {
+	empty := func(l *tieredChain, in fuse.InHeader) fuse.Status {
 		e, _ := l.find(l.name(0))
 		in.NodeId = e.NodeId
 		var out fuse.AttrOut
@@ -128,7 +128,7 @@ func stepOps() map[string]stepOp {
 
 // run executes a request, and aborts it at the step named at, as a kill would. It returns the names
 // of the steps that it has passed.
-func (l *tieredLives) run(do func() fuse.Status, at string) (steps []string, code fuse.Status, was bool) {
+func (l *tieredChain) run(do func() fuse.Status, at string) (steps []string, code fuse.Status, was bool) {
 	l.step = func(s string) {
 		if s == at {
 			panic(killedAt{s})
@@ -152,7 +152,7 @@ func (l *tieredLives) run(do func() fuse.Status, at string) (steps []string, cod
 func TestRepeatedAtEveryStep(t *testing.T) {
 	for name, op := range stepOps() {
 		t.Run(name, func(t *testing.T) {
-			l := newTieredLives(t, op.evict)
+			l := newTieredChain(t, op.evict)
 			steps, code, _ := l.run(func() fuse.Status { return op.do(l, l.request(l.dir)) }, "")
 			l.ok("undisturbed", code)
 			l.wantSegments(op.want)
@@ -161,7 +161,7 @@ func TestRepeatedAtEveryStep(t *testing.T) {
 			}
 			for _, step := range steps {
 				t.Run(step, func(t *testing.T) {
-					l := newTieredLives(t, op.evict)
+					l := newTieredChain(t, op.evict)
 					fh := l.openSegment(0)
 					in := l.request(l.dir)
 					if _, _, was := l.run(func() fuse.Status { return op.do(l, in) }, step); !was {
@@ -185,7 +185,7 @@ func TestRepeatedAtEveryStep(t *testing.T) {
 	}
 }
 
-func (l *tieredLives) openSegment(i int) uint64 {
+func (l *tieredChain) openSegment(i int) uint64 {
 	l.t.Helper()
 	e, _ := l.find(l.name(i))
 	var out fuse.OpenOut
@@ -193,7 +193,7 @@ func (l *tieredLives) openSegment(i int) uint64 {
 	return out.Fh
 }
 
-func (l *tieredLives) wantSegments(want [liveSegments]int) {
+func (l *tieredChain) wantSegments(want [liveSegments]int) {
 	l.t.Helper()
 	for i, w := range want {
 		expected := "missing"

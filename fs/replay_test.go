@@ -12,15 +12,15 @@ import (
 
 // A replayOp is a request that changes names. half creates the backing state that a kill in the
 // middle may leave. done is the expected final state.
-type repeatedOp struct {
-	prepare func(l *lives)
-	do      func(l *lives, in fuse.InHeader) fuse.Status
-	halves  []func(l *lives)
-	done    func(l *lives)
+type replayOp struct {
+	prepare func(l *daemonChain)
+	do      func(l *daemonChain, in fuse.InHeader) fuse.Status
+	halves  []func(l *daemonChain)
+	done    func(l *daemonChain)
 }
 
-func isNew(mode, uid, gid uint32, name string) func(l *lives) {
-	return func(l *lives) {
+func isNew(mode, uid, gid uint32, name string) func(l *daemonChain) {
+	return func(l *daemonChain) {
 		l.t.Helper()
 		st := stat(l.t, l.at(name))
 		if st.Mode != mode || st.Uid != uid || st.Gid != gid {
@@ -29,9 +29,9 @@ func isNew(mode, uid, gid uint32, name string) func(l *lives) {
 	}
 }
 
-func repeatedOps() map[string]repeatedOp {
-	create := func(flags uint32) func(l *lives, in fuse.InHeader) fuse.Status {
-		return func(l *lives, in fuse.InHeader) fuse.Status {
+func replayOps() map[string]replayOp {
+	create := func(flags uint32) func(l *daemonChain, in fuse.InHeader) fuse.Status {
+		return func(l *daemonChain, in fuse.InHeader) fuse.Status {
 			var out fuse.CreateOut
 			code := l.f.Create(nil, &fuse.CreateIn{InHeader: in, Flags: flags | unix.O_CREAT | unix.O_RDWR, Mode: unix.S_IFREG | 0o640}, "new", &out)
 			if code.Ok() && (out.Uid != 7 || out.Mode != unix.S_IFREG|0o640 || l.f.inodes.get(out.NodeId) == nil || l.f.handles.get(out.Fh) == nil) {
@@ -40,9 +40,9 @@ func repeatedOps() map[string]repeatedOp {
 			return code
 		}
 	}
-	file := func(l *lives) { l.write("new", "") }
-	entry := func(do func(l *lives, in fuse.InHeader, out *fuse.EntryOut) fuse.Status) func(l *lives, in fuse.InHeader) fuse.Status {
-		return func(l *lives, in fuse.InHeader) fuse.Status {
+	file := func(l *daemonChain) { l.write("new", "") }
+	entry := func(do func(l *daemonChain, in fuse.InHeader, out *fuse.EntryOut) fuse.Status) func(l *daemonChain, in fuse.InHeader) fuse.Status {
+		return func(l *daemonChain, in fuse.InHeader) fuse.Status {
 			var out fuse.EntryOut
 			code := do(l, in, &out)
 			if code.Ok() && l.f.inodes.get(out.NodeId) == nil {
@@ -51,64 +51,67 @@ func repeatedOps() map[string]repeatedOp {
 			return code
 		}
 	}
-	rename := func(flags uint32) func(l *lives, in fuse.InHeader) fuse.Status {
-		return func(l *lives, in fuse.InHeader) fuse.Status {
+	rename := func(flags uint32) func(l *daemonChain, in fuse.InHeader) fuse.Status {
+		return func(l *daemonChain, in fuse.InHeader) fuse.Status {
 			return l.f.Rename(nil, &fuse.RenameIn{InHeader: in, Newdir: fuse.FUSE_ROOT_ID, Flags: flags}, "a", "b")
 		}
 	}
-	ab := func(l *lives) { l.write("a", "a"); l.write("b", "b") }
-	a := func(l *lives) { l.write("a", "a") }
-	content := func(name, want string) func(l *lives) {
-		return func(l *lives) {
+	ab := func(l *daemonChain) { l.write("a", "a"); l.write("b", "b") }
+	a := func(l *daemonChain) { l.write("a", "a") }
+	content := func(name, want string) func(l *daemonChain) {
+		return func(l *daemonChain) {
 			if got, err := os.ReadFile(l.at(name)); string(got) != want || err != nil {
 				l.t.Errorf("%s: %q, %v", name, got, err)
 			}
 		}
 	}
-	return map[string]repeatedOp{
-		"create":      {nil, create(0), []func(*lives){file}, isNew(unix.S_IFREG|0o640, 7, 8, "new")},
-		"create excl": {nil, create(unix.O_EXCL), []func(*lives){file}, isNew(unix.S_IFREG|0o640, 7, 8, "new")},
-		"mkdir": {nil, entry(func(l *lives, in fuse.InHeader, out *fuse.EntryOut) fuse.Status {
+	return map[string]replayOp{
+		"create":      {nil, create(0), []func(*daemonChain){file}, isNew(unix.S_IFREG|0o640, 7, 8, "new")},
+		"create excl": {nil, create(unix.O_EXCL), []func(*daemonChain){file}, isNew(unix.S_IFREG|0o640, 7, 8, "new")},
+		"mkdir": {nil, entry(func(l *daemonChain, in fuse.InHeader, out *fuse.EntryOut) fuse.Status {
 			return l.f.Mkdir(nil, &fuse.MkdirIn{InHeader: in, Mode: 0o750}, "new", out)
-		}), []func(*lives){func(l *lives) { check(l.t, os.Mkdir(l.at("new"), 0o700)) }}, isNew(unix.S_IFDIR|0o750, 7, 8, "new")},
-		"symlink": {nil, entry(func(l *lives, in fuse.InHeader, out *fuse.EntryOut) fuse.Status {
+		}), []func(*daemonChain){func(l *daemonChain) { check(l.t, os.Mkdir(l.at("new"), 0o700)) }}, isNew(unix.S_IFDIR|0o750, 7, 8, "new")},
+		"symlink": {nil, entry(func(l *daemonChain, in fuse.InHeader, out *fuse.EntryOut) fuse.Status {
 			return l.f.Symlink(nil, &in, "target", "new", out)
-		}), []func(*lives){func(l *lives) { check(l.t, os.Symlink("target", l.at("new"))) }}, isNew(unix.S_IFLNK|0o777, 7, 8, "new")},
-		"mknod": {nil, entry(func(l *lives, in fuse.InHeader, out *fuse.EntryOut) fuse.Status {
+		}), []func(*daemonChain){func(l *daemonChain) { check(l.t, os.Symlink("target", l.at("new"))) }}, isNew(unix.S_IFLNK|0o777, 7, 8, "new")},
+		"mknod": {nil, entry(func(l *daemonChain, in fuse.InHeader, out *fuse.EntryOut) fuse.Status {
 			return l.f.Mknod(nil, &fuse.MknodIn{InHeader: in, Mode: unix.S_IFREG | 0o604}, "new", out)
-		}), []func(*lives){file}, isNew(unix.S_IFREG|0o604, 7, 8, "new")},
-		"mkfifo": {nil, entry(func(l *lives, in fuse.InHeader, out *fuse.EntryOut) fuse.Status {
+		}), []func(*daemonChain){file}, isNew(unix.S_IFREG|0o604, 7, 8, "new")},
+		"mkfifo": {nil, entry(func(l *daemonChain, in fuse.InHeader, out *fuse.EntryOut) fuse.Status {
 			return l.f.Mknod(nil, &fuse.MknodIn{InHeader: in, Mode: unix.S_IFIFO | 0o604}, "new", out)
-		}), []func(*lives){func(l *lives) { check(l.t, unix.Mkfifo(l.at("new"), 0o600)) }}, isNew(unix.S_IFIFO|0o604, 7, 8, "new")},
-		"link": {a, entry(func(l *lives, in fuse.InHeader, out *fuse.EntryOut) fuse.Status {
+		}), []func(*daemonChain){func(l *daemonChain) { check(l.t, unix.Mkfifo(l.at("new"), 0o600)) }}, isNew(unix.S_IFIFO|0o604, 7, 8, "new")},
+		"link": {a, entry(func(l *daemonChain, in fuse.InHeader, out *fuse.EntryOut) fuse.Status {
 			return l.f.Link(nil, &fuse.LinkIn{InHeader: in, Oldnodeid: l.lookup("a").NodeId}, "new", out)
-		}), []func(*lives){func(l *lives) { check(l.t, os.Link(l.at("a"), l.at("new"))) }}, content("new", "a")},
-		"unlink": {a, func(l *lives, in fuse.InHeader) fuse.Status { return l.f.Unlink(nil, &in, "a") },
-			[]func(*lives){func(l *lives) { check(l.t, os.Remove(l.at("a"))) }}, func(l *lives) { l.want() }},
-		"rmdir": {func(l *lives) { check(l.t, os.Mkdir(l.at("a"), 0o700)) },
-			func(l *lives, in fuse.InHeader) fuse.Status { return l.f.Rmdir(nil, &in, "a") },
-			[]func(*lives){func(l *lives) { check(l.t, os.Remove(l.at("a"))) }}, func(l *lives) { l.want() }},
+		}), []func(*daemonChain){func(l *daemonChain) { check(l.t, os.Link(l.at("a"), l.at("new"))) }}, content("new", "a")},
+		"unlink": {a, func(l *daemonChain, in fuse.InHeader) fuse.Status { return l.f.Unlink(nil, &in, "a") },
+			[]func(*daemonChain){func(l *daemonChain) { check(l.t, os.Remove(l.at("a"))) }}, func(l *daemonChain) { l.want() }},
+		"rmdir": {func(l *daemonChain) { check(l.t, os.Mkdir(l.at("a"), 0o700)) },
+			func(l *daemonChain, in fuse.InHeader) fuse.Status { return l.f.Rmdir(nil, &in, "a") },
+			[]func(*daemonChain){func(l *daemonChain) { check(l.t, os.Remove(l.at("a"))) }}, func(l *daemonChain) { l.want() }},
 		"rename":    {a, rename(0), nil, content("b", "a")},
 		"replace":   {ab, rename(0), nil, content("b", "a")},
 		"noreplace": {a, rename(unix.RENAME_NOREPLACE), nil, content("b", "a")},
 		"exchange":  {ab, rename(unix.RENAME_EXCHANGE), nil, content("a", "b")},
-		"rename dir": {func(l *lives) { check(l.t, os.MkdirAll(l.at("a/x"), 0o700)); check(l.t, os.Mkdir(l.at("b"), 0o700)) },
-			rename(0), nil, func(l *lives) { check(l.t, unix.Access(l.at("b/x"), 0)) }},
+		"rename dir": {func(l *daemonChain) {
+			check(l.t, os.MkdirAll(l.at("a/x"), 0o700))
+			check(l.t, os.Mkdir(l.at("b"), 0o700))
+		},
+			rename(0), nil, func(l *daemonChain) { check(l.t, unix.Access(l.at("b/x"), 0)) }},
 	}
 }
 
 // A replayed request succeeds whether it was executed completely, partly or not at all before. A
 // request that is not flagged as a replay fails if its work is already done.
 func TestRepeated(t *testing.T) {
-	for name, op := range repeatedOps() {
-		begin := func(t *testing.T) (*lives, fuse.InHeader) {
-			l := newLives(t, tier.Options{})
+	for name, op := range replayOps() {
+		begin := func(t *testing.T) (*daemonChain, fuse.InHeader) {
+			l := newDaemonChain(t, tier.Options{})
 			if op.prepare != nil {
 				op.prepare(l)
 			}
 			return l, l.request(fuse.FUSE_ROOT_ID)
 		}
-		again := func(l *lives, in fuse.InHeader) {
+		again := func(l *daemonChain, in fuse.InHeader) {
 			l.t.Helper()
 			l.takeOver()
 			in.Unique |= replayedBit
@@ -147,7 +150,7 @@ func TestRepeated(t *testing.T) {
 
 // A replayed request fails if another request has created the name that it finds.
 func TestRepeatedNotDone(t *testing.T) {
-	l := newLives(t, tier.Options{})
+	l := newDaemonChain(t, tier.Options{})
 	l.write("a", "a")
 	l.write("full", "something")
 	check(t, os.Mkdir(l.at("dir"), 0o700))
@@ -181,7 +184,7 @@ func TestRepeatedNotDone(t *testing.T) {
 // A SETXATTR or REMOVEXATTR that is replayed after a takeover succeeds again, where a new request
 // would fail.
 func TestRepeatedXAttr(t *testing.T) {
-	l := newLives(t, tier.Options{})
+	l := newDaemonChain(t, tier.Options{})
 	l.write("a", "")
 	node := l.lookup("a").NodeId
 	set := fuse.SetXAttrIn{InHeader: l.request(node), Flags: unix.XATTR_CREATE}
@@ -203,7 +206,7 @@ func TestRepeatedXAttr(t *testing.T) {
 
 // A replayed open gets the handle that its first execution created, but only once.
 func TestRepeatedOpen(t *testing.T) {
-	l := newLives(t, tier.Options{})
+	l := newDaemonChain(t, tier.Options{})
 	l.write("a", "a")
 	node := l.lookup("a").NodeId
 	var first, dir, tmp fuse.OpenOut
@@ -252,7 +255,7 @@ func TestRepeatedOpen(t *testing.T) {
 
 // The error of an fsync survives a takeover, but eventually expires.
 func TestRepeatedFsync(t *testing.T) {
-	l := newLives(t, tier.Options{})
+	l := newDaemonChain(t, tier.Options{})
 	l.write("a", "a")
 	node, fh := l.open("a", unix.O_RDWR)
 	in := fuse.FsyncIn{InHeader: l.request(node), Fh: fh}

@@ -10,10 +10,10 @@ import (
 
 // v1Mount creates a mount whose session table has version 1. The servers that take it over use the
 // current version.
-func releasedMount(t *testing.T, resend bool) *testMount {
+func v1Mount(t *testing.T, resend bool) *testMount {
 	m := mountTest(t, kept, func(c *mountConfig) {
 		c.fs.tableV1, c.fs.NoResend = true, !resend
-		c.gather = c.gather && resend
+		c.writeback = c.writeback && resend
 	})
 	if m.cfg.fs.Table.KeepsRequests() || m.server.Resend() != resend {
 		t.Fatal("this is no mount of the released version")
@@ -25,7 +25,7 @@ func releasedMount(t *testing.T, resend bool) *testMount {
 // A mount with a version 1 table is taken over together with its unanswered request, and then
 // behaves like any other mount.
 func TestTakeOverReleased(t *testing.T) {
-	m := releasedMount(t, true)
+	m := v1Mount(t, true)
 	for _, name := range []string{"by the kernel", "by this version", "and again"} {
 		answer := m.unanswered(9, func() error { return unix.Mkdir(m.path(name), 0o755) })
 		m.takeOver()
@@ -41,9 +41,9 @@ func TestTakeOverReleased(t *testing.T) {
 // If the kernel cannot resend requests, a mount with a version 1 table is taken over only if its
 // daemon has answered every request.
 func TestTakeOverReleasedWithoutResend(t *testing.T) {
-	m := releasedMount(t, false)
+	m := v1Mount(t, false)
 	check(t, os.WriteFile(m.path("file"), []byte("data"), 0o644))
-	fd := m.leave()
+	fd := m.abandon()
 	m.reopen()
 	opt := m.cfg.fs
 	opt.Fuse = fd

@@ -23,12 +23,12 @@ func (m *testMount) keep(opt *Options) {
 	opt.Table, opt.Keeper = table, m.keeper
 	m.stopper = newStopper(m.t)
 	opt.receive = m.stopper.receive
-	m.cut, m.wasCut, m.interrupts = new(atomic.Uint32), make(chan struct{}, 1), new(atomic.Int32)
+	m.suppressed, m.wasCut, m.interrupts = new(atomic.Uint32), make(chan struct{}, 1), new(atomic.Int32)
 	opt.beforeReply = func(op uint32) {
 		if op == opInterrupt {
 			m.interrupts.Add(1)
 		}
-		if m.cut.CompareAndSwap(op, 0) {
+		if m.suppressed.CompareAndSwap(op, 0) {
 			m.server.device.silent.Store(true)
 			m.wasCut <- struct{}{}
 		}
@@ -61,7 +61,7 @@ func (m *testMount) forget() {
 // takes the mount over.
 func (m *testMount) takeOver() {
 	m.t.Helper()
-	fd := m.leave()
+	fd := m.abandon()
 	m.reopen()
 	m.succeed(fd)
 }
@@ -69,7 +69,7 @@ func (m *testMount) takeOver() {
 // abandon stops the server immediately, as a kill would. No further reply is written, and all state
 // stays as it is for the next daemon. It returns the descriptor of /dev/fuse once all handlers have
 // returned. The server's Done may have to wait for the next daemon if a notification is blocked.
-func (m *testMount) leave() (fuse int) {
+func (m *testMount) abandon() (fuse int) {
 	s := m.server
 	s.device.silent.Store(true)
 	m.stopper.end(s.device)
@@ -110,7 +110,7 @@ func (m *testMount) succeed(fd int) {
 // for up to pause plus the duration of the last takeover, so that a slow machine makes progress
 // too. Meanwhile, m.server and the volume may be used only with serving locked. stop returns the
 // number of takeovers.
-func (m *testMount) restless(pause time.Duration, serving sync.Locker) (stop func() int) {
+func (m *testMount) keepTakingOver(pause time.Duration, serving sync.Locker) (stop func() int) {
 	quit, done := make(chan struct{}), make(chan struct{})
 	times, took := 0, time.Duration(0)
 	pause *= time.Duration(slowness(m.t))
@@ -143,7 +143,7 @@ func kept(c *mountConfig) { c.kept = true }
 // sends no reply to that request or to any later one. answer receives the result of the call.
 func (m *testMount) unanswered(op uint32, call func() error) (answer chan error) {
 	m.t.Helper()
-	m.cut.Store(op)
+	m.suppressed.Store(op)
 	answer = make(chan error, 1)
 	go func() { answer <- call() }()
 	select {

@@ -202,7 +202,7 @@ func coldReadersOutliveServer(t *testing.T, noAsyncDirect bool) {
 func TestTakeOverRefused(t *testing.T) {
 	m := mountTest(t, kept)
 	check(t, os.WriteFile(m.path("file"), []byte("data"), 0o644))
-	fd := m.leave()
+	fd := m.abandon()
 	opt := m.cfg.fs
 	opt.Fuse = fd
 	request, reply := opt.Table.Init()
@@ -236,7 +236,7 @@ func TestModelTakeOver(t *testing.T) {
 	for seed := range takeoverSeeds() {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			m := mountTest(t, kept)
-			stop := m.restless(10*time.Millisecond, new(sync.Mutex))
+			stop := m.keepTakingOver(10*time.Millisecond, new(sync.Mutex))
 			defer func() { t.Logf("%d takeovers", stop()) }()
 			runModel(t, m, seed, false, nil)
 		})
@@ -265,7 +265,7 @@ func TestModelTakeOverWithEvictions(t *testing.T) {
 				}
 				ended <- err
 			}()
-			stop := m.restless(10*time.Millisecond, &serving)
+			stop := m.keepTakingOver(10*time.Millisecond, &serving)
 			defer func() {
 				cancel()
 				check(t, <-ended)
@@ -287,7 +287,7 @@ func TestPosixTakeOver(t *testing.T) {
 	for _, name := range slices.DeleteFunc(posixTests(), func(name string) bool { return name == "OpenSymlinkRace" }) {
 		t.Run(name, func(t *testing.T) {
 			m := mountTest(t, kept)
-			stop := m.restless(3*time.Millisecond, new(sync.Mutex))
+			stop := m.keepTakingOver(3*time.Millisecond, new(sync.Mutex))
 			defer stop()
 			posixtest.All[name](t, m.mnt)
 		})
@@ -336,7 +336,7 @@ func TestUnreadableDevice(t *testing.T) {
 
 // With the write-back cache, the kernel looks up every name again after a takeover.
 func TestNamesAfterTakeover(t *testing.T) {
-	m := mountTest(t, kept, gathered)
+	m := mountTest(t, kept, withWriteback)
 	check(t, os.WriteFile(m.path("file"), nil, 0o644))
 	stat(t, m.path("file"))
 	lookups := m.count(metrics.OpLookup)

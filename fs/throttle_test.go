@@ -13,7 +13,7 @@ import (
 // the broker copies from another log directory, so that the write can be delayed. It sends none for
 // other segments, or once the copy has been renamed to the partition's name.
 func TestAskedBeforeMovingWrites(t *testing.T) {
-	m := tieredTest(t, gathered, func(c *mountConfig) { c.options.Layout = layout.Kafka })
+	m := tieredTest(t, withWriteback, func(c *mountConfig) { c.options.Layout = layout.Kafka })
 	m.fill(1, 1000)
 	const copied = "m-0.0123456789abcdef0123456789abcdef-future"
 	check(t, os.Mkdir(m.path(copied), 0o755))

@@ -108,7 +108,7 @@ func TestNamesDuringEvictions(t *testing.T) {
 	const segments = 30
 	m := tieredTest(t)
 	m.fill(segments, 1000)
-	dir, err := os.Open(m.below("t-0"))
+	dir, err := os.Open(m.backing("t-0"))
 	check(t, err)
 	defer dir.Close()
 	h, err := handle.At(int(dir.Fd()), "")

@@ -21,7 +21,7 @@ import (
 
 // The kernel sends many appends in few WRITEs, and after an fsync the backing file has all of them.
 func TestGathered(t *testing.T) {
-	m := mountTest(t, gathered)
+	m := mountTest(t, withWriteback)
 	f, err := os.OpenFile(m.path("log"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	check(t, err)
 	defer f.Close()
@@ -36,7 +36,7 @@ func TestGathered(t *testing.T) {
 	if n := m.count(metrics.OpWrite); n > appends/8 {
 		t.Errorf("%d WRITEs for %d appends", n, appends)
 	}
-	backing, err := os.ReadFile(m.below("log"))
+	backing, err := os.ReadFile(m.backing("log"))
 	if check(t, err); !bytes.Equal(backing, want) {
 		t.Error("below are other bytes")
 	}
@@ -47,13 +47,13 @@ func TestGathered(t *testing.T) {
 
 // A WRITE that the kernel sends after the file's mtime does not change the backing file's mtime.
 func TestTimeBehindLateWrites(t *testing.T) {
-	m := mountTest(t, gathered)
+	m := mountTest(t, withWriteback)
 	f, err := os.Create(m.path("log"))
 	check(t, err)
 	defer f.Close()
 	_, err = f.Write(pattern(1<<20, 1))
 	check(t, errors.Join(err, f.Sync())) // sends the mtime too
-	sent := stat(t, m.below("log")).Mtim
+	sent := stat(t, m.backing("log")).Mtim
 	if now := stat(t, m.path("log")).Mtim; now != sent {
 		t.Fatalf("below it is %v, the kernel's is %v", sent, now)
 	}
@@ -66,11 +66,11 @@ func TestTimeBehindLateWrites(t *testing.T) {
 	if m.count(metrics.OpWrite) == writes {
 		t.Fatal("the kernel has sent nothing")
 	}
-	if got := stat(t, m.below("log")).Mtim; got != sent {
+	if got := stat(t, m.backing("log")).Mtim; got != sent {
 		t.Errorf("below it is %v, the kernel has sent %v", got, sent)
 	}
 	check(t, f.Sync())
-	if got, want := stat(t, m.below("log")).Mtim, stat(t, m.path("log")).Mtim; got != want || got == sent {
+	if got, want := stat(t, m.backing("log")).Mtim, stat(t, m.path("log")).Mtim; got != want || got == sent {
 		t.Errorf("below it is %v, the kernel's is %v", got, want)
 	}
 }
@@ -78,7 +78,7 @@ func TestTimeBehindLateWrites(t *testing.T) {
 // A file that is made and written within one clock tick has the mtime of that tick, whenever the
 // kernel sends the bytes.
 func TestTimeOfNewFile(t *testing.T) {
-	m := mountTest(t, gathered)
+	m := mountTest(t, withWriteback)
 	met := 0
 	for i := range 20 {
 		name := fmt.Sprint("log", i)
@@ -92,7 +92,7 @@ func TestTimeOfNewFile(t *testing.T) {
 		}
 		time.Sleep(10 * time.Millisecond) // file times have the resolution of a clock tick
 		check(t, f.Sync())
-		if got, want := stat(t, m.below(name)).Mtim, stat(t, m.path(name)).Mtim; got != want {
+		if got, want := stat(t, m.backing(name)).Mtim, stat(t, m.path(name)).Mtim; got != want {
 			t.Errorf("below it is %v, the kernel's is %v", got, want)
 		}
 		check(t, f.Close())
@@ -108,7 +108,7 @@ const (
 	// maxAccepted is how many bytes the kernel may actually accept. It checks its limit only after
 	// a thread has written for some milliseconds at the speed that it assumes for a new device,
 	// which adds 2 MiB. A write beyond the reserve would wait for free space forever.
-	mostGathered = 4 * smallCap
+	maxAccepted = 4 * smallCap
 
 	fullChild = "full"
 )
@@ -117,10 +117,10 @@ const (
 // before is in the files.
 func TestFullWhileGathering(t *testing.T) {
 	disk := tiertest.Disk(t, 64<<20, 0)
-	m := mountTest(t, gathered, func(c *mountConfig) {
-		c.disk, c.options.DirtyCap, c.fs.MaxDirty = disk, mostGathered, smallCap
+	m := mountTest(t, withWriteback, func(c *mountConfig) {
+		c.disk, c.options.DirtyCap, c.fs.MaxDirty = disk, maxAccepted, smallCap
 	})
-	if m.volume.LateReserve() < mostGathered {
+	if m.volume.LateReserve() < maxAccepted {
 		t.Fatalf("a reserve of %d bytes", m.volume.LateReserve())
 	}
 	log := m.path("t-0/00000000000000000000.log")
@@ -135,7 +135,7 @@ func TestFullWhileGathering(t *testing.T) {
 	}
 	check(t, os.Remove(filepath.Join(disk, "ballast")))
 	m.volume.CheckRoom()
-	if m.volume.Full() || m.volume.LateReserve() < mostGathered {
+	if m.volume.Full() || m.volume.LateReserve() < maxAccepted {
 		t.Errorf("there is room, but full %v, reserve %d", m.volume.Full(), m.volume.LateReserve())
 	}
 	out, err = child("append", log).CombinedOutput()
@@ -166,7 +166,7 @@ func fillChild(args []string) error {
 		if errors.Is(err, unix.ENOSPC) {
 			break
 		}
-		if err != nil || len(want) > mostGathered {
+		if err != nil || len(want) > maxAccepted {
 			return fmt.Errorf("after %d bytes: %w", len(want), err)
 		}
 	}
@@ -210,7 +210,7 @@ func appendChild(args []string) error {
 // The dirty page limit is set again when it has drifted, as it does when memory usage changes.
 func TestLimitKept(t *testing.T) {
 	const limit = 8 << 20
-	m := mountTest(t, gathered, func(c *mountConfig) { c.options.DirtyCap, c.fs.MaxDirty = limit, limit })
+	m := mountTest(t, withWriteback, func(c *mountConfig) { c.options.DirtyCap, c.fs.MaxDirty = limit, limit })
 	kept := m.server.limit
 	check(t, dirtyLimit{device: kept.device, maxBytes: 4 * limit}.set())
 	look := make(chan time.Time)

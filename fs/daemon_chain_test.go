@@ -21,7 +21,7 @@ import (
 
 // daemonChain is a file system without a mount, served by one daemon after another. The test calls
 // its handlers directly.
-type lives struct {
+type daemonChain struct {
 	t      *testing.T
 	path   string
 	root   int
@@ -37,9 +37,9 @@ type lives struct {
 	opts       tier.Options
 }
 
-func newLives(t *testing.T, opts tier.Options) *lives {
+func newDaemonChain(t *testing.T, opts tier.Options) *daemonChain {
 	t.Helper()
-	l := &lives{t: t, path: t.TempDir(), kept: &keptFDs{fds: map[string]int{}}, unique: 100, opts: opts}
+	l := &daemonChain{t: t, path: t.TempDir(), kept: &keptFDs{fds: map[string]int{}}, unique: 100, opts: opts}
 	var err error
 	l.root, err = unix.Open(l.path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	check(t, err)
@@ -58,7 +58,7 @@ func newLives(t *testing.T, opts tier.Options) *lives {
 	return l
 }
 
-func (l *lives) start() {
+func (l *daemonChain) start() {
 	l.t.Helper()
 	opts := l.opts
 	opts.Root = l.root
@@ -78,7 +78,7 @@ func (l *lives) start() {
 }
 
 // takeOver ends this daemon and starts the next one, which gets only what a process could inherit.
-func (l *lives) takeOver() {
+func (l *daemonChain) takeOver() {
 	l.t.Helper()
 	l.step = nil
 	l.f.abandon()
@@ -96,27 +96,27 @@ func (l *lives) takeOver() {
 }
 
 // request returns the header of a new request about a node.
-func (l *lives) request(node uint64) fuse.InHeader {
+func (l *daemonChain) request(node uint64) fuse.InHeader {
 	l.unique += 2
 	return fuse.InHeader{Unique: l.unique, NodeId: node, Caller: fuse.Caller{Owner: fuse.Owner{Uid: 7, Gid: 8}}}
 }
 
 // ok fails the test unless a request was answered with success.
-func (l *lives) ok(what string, code fuse.Status) {
+func (l *daemonChain) ok(what string, code fuse.Status) {
 	l.t.Helper()
 	if !code.Ok() {
 		l.t.Fatalf("%s: %v", what, code)
 	}
 }
 
-func (l *lives) at(name string) string { return filepath.Join(l.path, name) }
+func (l *daemonChain) at(name string) string { return filepath.Join(l.path, name) }
 
-func (l *lives) write(name, data string) {
+func (l *daemonChain) write(name, data string) {
 	l.t.Helper()
 	check(l.t, os.WriteFile(l.at(name), []byte(data), 0o644))
 }
 
-func (l *lives) lookup(name string) fuse.EntryOut {
+func (l *daemonChain) lookup(name string) fuse.EntryOut {
 	l.t.Helper()
 	var out fuse.EntryOut
 	in := l.request(fuse.FUSE_ROOT_ID)
@@ -124,7 +124,7 @@ func (l *lives) lookup(name string) fuse.EntryOut {
 	return out
 }
 
-func (l *lives) open(name string, flags uint32) (node, fh uint64) {
+func (l *daemonChain) open(name string, flags uint32) (node, fh uint64) {
 	l.t.Helper()
 	e := l.lookup(name)
 	in := fuse.OpenIn{InHeader: l.request(e.NodeId), Flags: flags}
@@ -133,7 +133,7 @@ func (l *lives) open(name string, flags uint32) (node, fh uint64) {
 	return e.NodeId, out.Fh
 }
 
-func (l *lives) read(fh uint64) (string, fuse.Status) {
+func (l *daemonChain) read(fh uint64) (string, fuse.Status) {
 	buf := make([]byte, 100)
 	r, code := l.f.Read(nil, &fuse.ReadIn{Fh: fh, Size: 100}, buf)
 	if !code.Ok() {
@@ -142,10 +142,10 @@ func (l *lives) read(fh uint64) (string, fuse.Status) {
 	return string(buf[:r.Size()]), code
 }
 
-func (l *lives) release(fh uint64) { l.f.Release(nil, &fuse.ReleaseIn{Fh: fh}) }
+func (l *daemonChain) release(fh uint64) { l.f.Release(nil, &fuse.ReleaseIn{Fh: fh}) }
 
 // backing lists the names in the backing directory with their contents.
-func (l *lives) below() []string {
+func (l *daemonChain) backing() []string {
 	l.t.Helper()
 	var names []string
 	for _, name := range readDir(l.t, l.path) {
@@ -156,9 +156,9 @@ func (l *lives) below() []string {
 	return names
 }
 
-func (l *lives) want(names ...string) {
+func (l *daemonChain) want(names ...string) {
 	l.t.Helper()
-	if got := l.below(); !slices.Equal(got, names) {
+	if got := l.backing(); !slices.Equal(got, names) {
 		l.t.Errorf("below: %q, want %q", got, names)
 	}
 }
