@@ -184,8 +184,7 @@ func (m *testMount) close() {
 	}
 }
 
-// restart ends the server, in which nobody may have a file open, and starts
-// another over the same source.
+// restart stops the server and starts another over the same backing directory. No file may be open.
 func (m *testMount) restart() {
 	m.t.Helper()
 	m.close()
