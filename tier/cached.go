@@ -21,7 +21,7 @@ func (s Segment) CacheKeys() ([]string, error) {
 	}
 	var keys []string
 	for _, rec := range slices.Compact([]marker.Record{s.Record, s.File.currentCopy(s.Record).from}) {
-		partition, err := s.File.v.registration(rec)
+		partition, err := s.File.v.registry.Lookup(rec)
 		if err != nil {
 			return nil, err
 		}

@@ -54,3 +54,6 @@ func IsUpload(name string) bool { return source.IsUpload(name) }
 // ValidName reports whether a volume may be called so: up to 63 letters, digits,
 // '.', '_' and '-', a letter or digit first. The name is a part of keys.
 func ValidName(name string) bool { return source.ValidName(name) }
+
+// Layout is [Volume.Broker] with the methods that tierfs 0.1.0 had.
+func (v *Volume) Layout() layout.Rules { return v.Broker().Rules() }

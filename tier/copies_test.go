@@ -22,7 +22,7 @@ func flipBit(b []byte) []byte { b[len(b)/2] ^= 1; return b }
 // stem is that of the upload that the first segment's marker names.
 func (w *world) stem() share.Stem {
 	w.t.Helper()
-	key, err := w.v.key(w.segment("t-0", 0).Record, "")
+	key, err := w.v.registry.Key(w.segment("t-0", 0).Record, "")
 	w.do(err)
 	return share.Stem(key)
 }
@@ -315,7 +315,7 @@ func TestLocalIndexOutlivesSidecar(t *testing.T) {
 	for fault, apply := range sidecarFaults {
 		runInBubble(t, fault, func(t *testing.T) {
 			x := newIndexed(t)
-			stem, err := x.v.key(x.segment("t-1", 0).Record, "")
+			stem, err := x.v.registry.Key(x.segment("t-1", 0).Record, "")
 			x.do(err)
 			apply(x, stem+source.SideSuffix)
 			x.store.Corrupt(stem+source.LogSuffix, flipBit)
@@ -338,7 +338,7 @@ func TestNoUsableIndex(t *testing.T) {
 	for fault, apply := range sidecarFaults {
 		runInBubble(t, fault, func(t *testing.T) {
 			x := newIndexed(t)
-			key, err := x.v.key(x.segment("t-1", 0).Record, source.SideSuffix)
+			key, err := x.v.registry.Key(x.segment("t-1", 0).Record, source.SideSuffix)
 			x.do(err)
 			apply(x, key)
 			x.beside(shifted(x.index))

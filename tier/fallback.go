@@ -101,6 +101,6 @@ func (v *Volume) nextCopy(ctx context.Context, reader waitingRead, rec marker.Re
 }
 
 func (v *Volume) copiesOf(rec marker.Record) (remote.Copies, error) {
-	partition, err := v.registration(rec)
+	partition, err := v.registry.Lookup(rec)
 	return remote.Copies{Group: v.group, Partition: partition}, err
 }

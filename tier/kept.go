@@ -179,7 +179,7 @@ func hasBytes(ctx context.Context, fd int, rec marker.Record) (bool, error) {
 
 // isUnmarked reports whether the upload of a shared record is free of a damage marker.
 func (v *Volume) isUnmarked(ctx context.Context, rec marker.Record) (bool, error) {
-	partition, err := v.registration(rec)
+	partition, err := v.registry.Lookup(rec)
 	if err != nil {
 		return false, err
 	}
@@ -233,7 +233,7 @@ func (v *Volume) noteArchived(f *File, rec marker.Record) {
 	if !say {
 		return
 	}
-	key, err := v.key(rec, source.LogSuffix)
+	key, err := v.registry.Key(rec, source.LogSuffix)
 	v.log.Warn("objects are in an archive storage class and cannot be read, so their segments stay local; "+
 		"exclude the tierfs prefix from the lifecycle rule that archives them, and restore them permanently", "first", key, "err", err)
 }

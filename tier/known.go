@@ -35,7 +35,7 @@ func (v *Volume) findKnown(ctx context.Context, evicted bool) (found bool, all, 
 func (v *Volume) findAmong(ctx context.Context, evicted bool) (found bool, all, asked int, err error) {
 	records := v.records(evicted)
 	for _, rec := range spread(records, maxKnown) {
-		key, err := v.key(rec, source.LogSuffix)
+		key, err := v.registry.Key(rec, source.LogSuffix)
 		if err != nil {
 			continue // its incarnation is unknown: it is quarantined
 		}
@@ -58,7 +58,7 @@ func (v *Volume) firstMissing(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("the scan of the backing directory is not complete yet: %w", err)
 	}
 	for _, rec := range spread(v.records(true), maxKnown) {
-		key, err := v.key(rec, source.LogSuffix)
+		key, err := v.registry.Key(rec, source.LogSuffix)
 		if err != nil {
 			continue // its incarnation is unknown: it is quarantined
 		}

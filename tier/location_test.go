@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/tierfs/tierfs/internal/ownership"
 	"github.com/tierfs/tierfs/internal/source"
@@ -105,7 +106,7 @@ func (w *world) wantElsewhere(words ...string) {
 				w.t.Errorf("%q is not in: %v", word, err)
 			}
 		}
-		w.v.owner.Backdate(ownership.MissingGrace)
+		time.Sleep(ownership.MissingGrace)
 	}
 	if w.store.Count("put")+w.store.Count("delete") != writes {
 		w.t.Errorf("the mount has written to the store: %v", w.store.Keys())

@@ -113,7 +113,7 @@ func testRolledBackSourceStaysRefused(t *testing.T) {
 // A snapshot from the time of the last mount knows that mount's claim. It is an older state all the same once the mount has given another sign of life.
 func TestSnapshotOfLivingMount(t *testing.T) {
 	for name, goOn := range map[string]func(*world) error{
-		"the next sign": func(w *world) error { w.v.owner.Backdate(SignInterval); return w.v.GiveSign(w.t.Context()) },
+		"the next sign": func(w *world) error { time.Sleep(SignInterval); return w.v.GiveSign(w.t.Context()) },
 		"an unmount":    lastSign,
 	} {
 		runInBubble(t, name, func(t *testing.T) {
@@ -270,7 +270,7 @@ func testMissingOwnerComesBack(t *testing.T) {
 	if err := w.v.CheckOwner(t.Context()); !errors.Is(err, ErrNotOwner) {
 		t.Fatalf("got %v, want ErrNotOwner", err)
 	}
-	w.v.owner.Backdate(ownership.MissingGrace)
+	time.Sleep(ownership.MissingGrace)
 	w.do(w.v.CheckOwner(t.Context()))
 	w.do(w.v.Owner())
 }

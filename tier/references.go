@@ -71,7 +71,7 @@ func (v *Volume) uncache(rec marker.Record) {
 	if v.opt.Cache == nil {
 		return
 	}
-	partition, err := v.registration(rec)
+	partition, err := v.registry.Lookup(rec)
 	if err != nil {
 		return
 	}

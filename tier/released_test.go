@@ -97,7 +97,7 @@ func TestReleasedVolumeOpens(t *testing.T) {
 			if stats := cache.Stats(); stats.Hits == 0 {
 				t.Errorf("nothing was read from the cache that it left: %+v", stats)
 			}
-			key, err := w.v.key(f.Source().rec, ".log")
+			key, err := w.v.registry.Key(f.Source().rec, ".log")
 			w.do(err)
 			cache.Drop(key)
 			_ = os.Remove(filepath.Join(w.path, "t-0", segment.Stem(start)+".index"))

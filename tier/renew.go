@@ -84,7 +84,7 @@ func (v *Volume) renewHold(ctx context.Context, f *File) error {
 	if f.State() == Uploaded {
 		return v.GiveUpObject(f)
 	}
-	reg, err := v.registration(rec)
+	reg, err := v.registry.Lookup(rec)
 	if err != nil {
 		return err
 	}

@@ -86,7 +86,7 @@ func (s *dirScan) name(rec marker.Record) {
 // explained reports whether the registry knows where a record's object is. The
 // broker may have given the segment another name since, also another start's.
 func (s *dirScan) explained(rec marker.Record) bool {
-	reg, err := s.v.registration(rec)
+	reg, err := s.v.registry.Lookup(rec)
 	return err == nil && (reg.Shared != "" || !rec.Shared())
 }
 

@@ -133,7 +133,7 @@ func (u *Upload) Hold(ctx context.Context, prove func(context.Context, UploadObj
 }
 
 func (u *Upload) hold(ctx context.Context, prove func(context.Context, UploadObject) error) error {
-	reg, err := u.v.registration(u.Record)
+	reg, err := u.v.registry.Lookup(u.Record)
 	if err != nil {
 		return err
 	}

@@ -318,7 +318,7 @@ func testHoldsAreRenewed(t *testing.T) {
 	if now.Hold == old.Hold || now.UploadID != old.UploadID {
 		t.Errorf("record %+v, was %+v", now, old)
 	}
-	reg, err := w.v.registration(old)
+	reg, err := w.v.registry.Lookup(old)
 	w.do(err)
 	w.do(w.store.Delete(t.Context(), share.Stem(reg.Stem(old)).Ref(old.Hold))) // by whoever had the volume
 	all[1].do(all[1].v.Unlink(all[1].dir("t-0"), name(0)))
@@ -344,7 +344,7 @@ func testMarkedObjectIsHeldAgain(t *testing.T) {
 	w.remote(0)
 	w.do(w.v.CheckOwner(t.Context()))
 	old, _ := w.segment("t-0", 0).File.Record()
-	reg, err := w.v.registration(old)
+	reg, err := w.v.registry.Lookup(old)
 	w.do(err)
 	last := share.Group{Store: w.store, Volume: w.v.group.Volume}
 	_, err = last.Release(t.Context(), &share.Release{Upload: share.Stem(reg.Stem(old)), Hold: old.Hold})

@@ -16,7 +16,7 @@ func (v *Volume) ObjectKey(s Segment) string {
 	if !held(s.State) {
 		return ""
 	}
-	key, err := v.key(s.Record, source.LogSuffix)
+	key, err := v.registry.Key(s.Record, source.LogSuffix)
 	if err != nil {
 		return ""
 	}

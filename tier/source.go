@@ -184,7 +184,7 @@ func (f *File) inodeNumber() uint64 {
 // gives wrong batch boundaries, and intact data then fails its checksums.
 func (s *Source) distrust(ctx context.Context, reader waitingRead, why error) bool {
 	v := s.f.v
-	partition, err := v.registration(s.from)
+	partition, err := v.registry.Lookup(s.from)
 	if err != nil || s.from.IndexSize == 0 {
 		return false
 	}
@@ -204,7 +204,7 @@ func (s *Source) distrust(ctx context.Context, reader waitingRead, why error) bo
 
 // uploadOf returns the upload that a record names.
 func (v *Volume) uploadOf(rec marker.Record) (remote.Segment, error) {
-	partition, err := v.registration(rec)
+	partition, err := v.registry.Lookup(rec)
 	if err != nil {
 		return remote.Segment{}, err
 	}

@@ -265,7 +265,7 @@ func (s *stress) stored(m *model) error {
 	if !ok {
 		return nil
 	}
-	key, err := s.w.v.key(rec, source.LogSuffix)
+	key, err := s.w.v.registry.Key(rec, source.LogSuffix)
 	if err != nil {
 		return err
 	}

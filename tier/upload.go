@@ -166,7 +166,7 @@ func (u *Upload) name() (err error) {
 			o.Metadata = remote.Metadata(u.Record)
 			maps.Copy(o.Metadata, u.broker.AboutSegment(read, u.Record.Start, u.Record.End))
 		}
-		if o.Key, err = u.v.key(u.Record, o.suffix); err != nil {
+		if o.Key, err = u.v.registry.Key(u.Record, o.suffix); err != nil {
 			return err
 		}
 	}

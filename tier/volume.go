@@ -163,26 +163,12 @@ func (v *Volume) dropIfUnused(f *File) {
 	delete(v.files, f.handle)
 }
 
-// key returns where a record's object is, with the suffix of the file: ".log" for
-// the segment, ".side" for the files beside it.
-func (v *Volume) key(rec marker.Record, suffix string) (string, error) {
-	return v.registry.Key(rec, suffix)
-}
-
-// registration returns the entry of the registry that says where a record's objects are.
-func (v *Volume) registration(rec marker.Record) (source.Registration, error) {
-	return v.registry.Lookup(rec)
-}
-
 // Broker returns whose the volume is, nil while that is not known.
 func (v *Volume) Broker() *layout.Broker {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	return v.broker
 }
-
-// Layout returns the same with the methods of the first release.
-func (v *Volume) Layout() layout.Rules { return v.Broker().Rules() }
 
 // Bounds reads what the broker's checkpoints allow.
 func (v *Volume) Bounds() (layout.Bounds, error) {

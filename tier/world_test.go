@@ -218,7 +218,7 @@ func (w *world) bytesOf(f *File) ([]byte, error) {
 		return nil, src.err
 	}
 	if !src.Local() {
-		key, err := w.v.key(src.rec, ".log")
+		key, err := w.v.registry.Key(src.rec, ".log")
 		if err != nil {
 			return nil, err
 		}
@@ -344,7 +344,7 @@ func (w *world) liveObjects() []string {
 	w.v.mu.RUnlock()
 	for _, f := range files {
 		if rec, ok := f.Record(); ok {
-			key, err := w.v.key(rec, ".log")
+			key, err := w.v.registry.Key(rec, ".log")
 			w.do(err)
 			out = append(out, key)
 		}

@@ -172,9 +172,3 @@ func (m *Manager) storeTime(ctx context.Context) (time.Time, error) {
 	}
 	return m.clock.store.Add(time.Since(m.clock.local)), nil
 }
-
-// Backdate lets a test act as if d had passed since the last heartbeat and the last check.
-func (m *Manager) Backdate(d time.Duration) {
-	m.missingSince = time.Now().Add(-d)
-	m.lastHeartbeat.Store(nil)
-}
