@@ -14,33 +14,36 @@ import (
 )
 
 const (
-	// abortLimit is how long an abort lasts at most. Kafka closes an idle connection after that time.
+	// abortLimit is the maximum duration of an abort. Kafka closes an idle connection after that
+	// time.
 	abortLimit = 10 * time.Minute
 	// abortPoll is the first and shortest time between two inspections of a network thread.
 	abortPoll = 2 * time.Millisecond
-	// pollWithin is how soon a network thread is seen in its poll. Other threads never are.
+	// pollWithin is the time within which a network thread is seen in its poll call. Other threads
+	// are never seen in one.
 	pollWithin = 30 * time.Second
-	// settleTime is how long a thread may take to fall asleep in a request that it has made.
+	// settleTime is how long a thread may take to go to sleep after it has made a request.
 	settleTime = time.Second
 )
 
-// Aborts make Kafka close a TLS connection whose read has failed.
+// Aborts make Kafka close a TLS connection after a read has failed.
 //
-// If the read was not the first of its turn, SslTransportLayer.transferFrom swallows the error, and
-// in its next turn sends the old content of its buffer as if that were the file's. Only the
-// consumer's CRC check, where it is on, would notice. But each turn begins with an fstat(2) of the
-// segment, and an error of that closes the connection. So after a failed read, the thread's fstat
-// calls on that segment fail until the connection is gone.
+// If the read was not the first of a call to SslTransportLayer.transferFrom, that method swallows
+// the error, and its next call sends the stale content of its buffer as file data. Only the
+// consumer's CRC check, if it is enabled, would notice. However, each call begins with an fstat(2)
+// of the segment, and an error there closes the connection. After a failed read, the thread's fstat
+// calls on that segment therefore fail until the connection is closed.
 //
-// tierfs does not know which connection that is, only that the thread polls it for writing until it
-// is closed. So an abort ends when every such connection has been seen closed or done writing.
+// tierfs does not know which connection is affected, only that the thread polls it for writing
+// until it is closed. An abort therefore ends when every such connection has been closed or has
+// finished writing.
 //
-// The zero value is ready, and methods may be called in parallel.
+// The zero value is ready to use, and the methods are safe for concurrent use.
 type Aborts struct {
 	active   atomic.Int32 // the sum of pending
 	watchers sync.WaitGroup
 
-	mu      sync.Mutex                // guards pending; a leaf
+	mu      sync.Mutex                // guards pending; a leaf lock
 	pending map[uint64]map[uint32]int // the number of aborts, by file and thread
 }
 
@@ -53,7 +56,7 @@ type FailedRead struct {
 	Err    error
 }
 
-// underTLS reports whether the READ may be one for which a send under TLS waits.
+// underTLS reports whether a send on a TLS connection may be waiting for the READ.
 func (r FailedRead) underTLS() bool {
 	switch c := settledCall(r.Thread, abortPoll); c.kind {
 	case unknownCall: // the thread may be about to sleep in a read
@@ -66,10 +69,10 @@ func (r FailedRead) underTLS() bool {
 	return false
 }
 
-// ReadFailed begins an abort if the READ may be of a send under TLS. serves tells Kafka's threads by
-// their names. If ReadFailed returns true, the caller must make the kernel forget the file's
-// attributes before it fails the READ, and for as long as Pending is true. The abort ends with ctx
-// at the latest.
+// ReadFailed begins an abort if the READ may belong to a send on a TLS connection. serves
+// recognizes Kafka's threads by name. If ReadFailed returns true, the caller must invalidate the
+// kernel's cached attributes of the file before it fails the READ, and keep them invalid while
+// Pending is true. The abort ends at the latest when ctx is done.
 func (a *Aborts) ReadFailed(ctx context.Context, serves func(name string) bool, r FailedRead) bool {
 	tid, file := r.Thread, r.File
 	if tid == 0 || !serves(nameOf(tid)) || !r.underTLS() {
@@ -103,7 +106,8 @@ func (a *Aborts) count(tid uint32, file uint64, n int) {
 	a.active.Add(int32(n))
 }
 
-// Pending reports whether the file has an abort. It costs one atomic load while no file has.
+// Pending reports whether an abort is in progress for the file. It costs one atomic load if there
+// are no aborts at all.
 func (a *Aborts) Pending(file uint64) bool {
 	if a.active.Load() == 0 {
 		return false
@@ -114,7 +118,8 @@ func (a *Aborts) Pending(file uint64) bool {
 }
 
 // Refuses reports whether a request of thread tid for the file's attributes must fail. A request by
-// path never does: it is not a send's, and Kafka would take its log directory offline.
+// path never fails, because it does not belong to a send, and Kafka would take its log directory
+// offline.
 func (a *Aborts) Refuses(tid uint32, file uint64) bool {
 	a.mu.Lock()
 	aborts := a.pending[file][tid]
@@ -129,7 +134,7 @@ func (a *Aborts) Refuses(tid uint32, file uint64) bool {
 // Wait returns when all aborts have ended.
 func (a *Aborts) Wait() { a.watchers.Wait() }
 
-// settledCall is callOf, but waits for up to limit while the thread is running.
+// settledCall is like callOf, but waits for up to limit while the thread is running.
 func settledCall(tid uint32, limit time.Duration) call {
 	for deadline := time.Now().Add(limit); ; time.Sleep(abortPoll / 8) {
 		if c := callOf(tid); c.kind != unknownCall || time.Now().After(deadline) {
@@ -141,7 +146,7 @@ func settledCall(tid uint32, limit time.Duration) call {
 // awaitWriters returns when each connection that thread tid polls for writing has stopped writing.
 func awaitWriters(ctx context.Context, tid uint32) {
 	var epoll int64
-	var writers map[string]bool // nil until the thread was seen in its poll
+	var writers map[string]bool // nil until the thread has been seen in its poll call
 	for began := time.Now(); ; {
 		select {
 		case <-ctx.Done():

@@ -10,59 +10,63 @@ import (
 	"github.com/tierfs/tierfs/internal/session"
 )
 
-// stallTime is how long a start goes on without progress.
+// stallTimeout is how long a startup may last without progress.
 const stallTime = 10 * time.Minute
 
-// startToCome is what a keeper has as the end of a start for a process that has created segments but not yet opened an old one: a broker
-// whose start may still come. It is long over for a version of tierfs that does not know it.
+// startupPending is the end time that a StartupTable stores for a process that has created segments
+// but has not yet opened an existing one, so that its startup may still follow. Older binaries read
+// the value as a startup that ended long ago.
 var startToCome = time.Unix(0, 1)
 
-// StartKeeper keeps the starts of brokers for a successor; a *session.Table is one. Its methods are called with a lock held and must not
-// wait.
+// StartupTable preserves the startup state of brokers for the next daemon. *session.Table
+// implements it. Its methods are called with a lock held and must not block.
 type StartKeeper interface {
 	Starts() []session.Start
 	SetStart(session.Start) bool
 	DropStart(session.Start)
 }
 
-// starts knows the brokers, and which of them start.
+// startups tracks the broker processes and which of them are starting.
 type starts struct {
-	active atomic.Int32 // how many start
-	keeper StartKeeper  // nil: they are known to this process only
+	active atomic.Int32 // the number of brokers that are starting
+	keeper StartKeeper  // nil if the state is not preserved
 
-	mu       sync.Mutex // guards what follows; a leaf, but for the keeper
+	mu       sync.Mutex // guards the following fields; a leaf lock, except for table
 	brokers  map[process]*broker
-	threads  map[uint32]process // processes of threads, known for a second
-	since    time.Time          // when threads was begun
-	deciding sync.Mutex         // guards admitted, and is taken before mu
-	admitted map[process]bool   // what was decided of processes that started
+	threads  map[uint32]process // caches the process of each thread for a second
+	since    time.Time          // when threads was last reset
+	deciding sync.Mutex         // guards admitted, and is acquired before mu
+	admitted map[process]bool   // the decision for each process that has started
 }
 
-// broker is a process that has opened segments for writing, and what is known of its start.
+// broker is the startup state of a process that has opened segments for writing.
 type broker struct {
 	phase           phase
-	inherited       bool      // its start went on before this policy was made
-	loads           bool      // it has opened segments of partitions that are loaded after the metadata
-	began, last     time.Time // of the start, and of its last progress
-	kept            time.Time // the progress that the keeper knows of
-	waiting         int       // reads that wait and must be a part of the start
+	inherited       bool      // the startup began before this policy was created
+	loads           bool      // has opened segments of partitions that load after the metadata
+	began, last     time.Time // the beginning of the startup and its latest progress
+	kept            time.Time // the time of the progress that was last saved
+	waiting         int       // waiting reads that are certainly part of the startup
 	segments, bytes int64
-	lastOpened      time.Time // when it opened a segment for writing last
-	// blind: a predecessor knew which segments the process had opened, and this policy does not.
+	lastOpened      time.Time // when the process last opened a segment for writing
+	// opensUnknown is set if only a previous daemon knew which segments the process has opened.
 	blind bool
-	mark  mark // as it was when the broker came to load its partitions
+	mark  mark // the serving file when the broker began to load its partitions
 }
 
 type phase uint8
 
 const (
-	pending phase = iota // the process has made segments, or its start has ended before it came to load its partitions
+	// pending means that the process has only created segments, or that its startup ended before it
+	// began to load its partitions.
+	pending phase = iota
 	ongoing
 	over
 )
 
-// inherit takes what a predecessor has kept. A predecessor that did not know progress ended a start by the clock: it goes on here until
-// there is a better sign.
+// inherit loads the state that the previous daemon has saved. Older binaries did not track progress
+// and ended a startup after a fixed time. Such a startup continues here until one of the usual
+// conditions ends it.
 func (s *starts) inherit(k StartKeeper) {
 	s.keeper, s.brokers = k, map[process]*broker{}
 	if k == nil {
@@ -111,13 +115,14 @@ func (s *starts) opened(tid uint32, o Opening, serving mark, now time.Time) {
 	if !again || b.segments == 0 {
 		b.segments++
 	}
-	if !b.loads { // until now an earlier process may have been on its way out
+	if !b.loads { // until now, a previous process may still have been exiting
 		b.loads, b.mark = !o.First, serving
 	}
 	s.progress(p, b, now)
 }
 
-// read tells that a thread has got so many bytes of an evicted segment, or has made other progress.
+// read records that a thread has read the given number of bytes of an evicted segment, or has made
+// other progress.
 func (s *starts) read(tid uint32, bytes int, now time.Time) {
 	if s.active.Load() == 0 || tid == 0 {
 		return
@@ -140,7 +145,7 @@ func (s *starts) isStarting(tid uint32, now time.Time) bool {
 	return b != nil
 }
 
-// readsOnce reports whether a thread's process is no broker, or one that starts.
+// readsOnce reports whether a thread's process is not a broker, or is a broker that is starting.
 func (s *starts) readsOnce(tid uint32, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -149,7 +154,8 @@ func (s *starts) readsOnce(tid uint32, now time.Time) bool {
 	return ok && (b == nil || b.phase == ongoing)
 }
 
-// waits keeps the start of a thread's process, if one goes on, from ending for want of progress until done is called.
+// trackWait keeps the startup of a thread's process, if there is one, from timing out until done is
+// called.
 func (s *starts) waits(tid uint32, now time.Time) (done func()) {
 	if s.active.Load() == 0 || tid == 0 {
 		return func() {}
@@ -169,7 +175,7 @@ func (s *starts) waits(tid uint32, now time.Time) (done func()) {
 	}
 }
 
-// knows reports whether a thread's process is known as a broker.
+// isBroker reports whether a thread's process is a known broker.
 func (s *starts) knows(tid uint32, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -184,7 +190,8 @@ func (s *starts) processes() []process {
 	return slices.Collect(maps.Keys(s.brokers))
 }
 
-// hasOpened reports whether a thread's process has opened the segment for writing, or may have before this policy was made.
+// hasOpened reports whether a thread's process has opened the segment for writing, or may have done
+// so before this policy was created.
 func (s *starts) hasOpened(tid uint32, segment *Segment, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -193,10 +200,12 @@ func (s *starts) hasOpened(tid uint32, segment *Segment, now time.Time) bool {
 	return ok && b != nil && (segment.openedBy.Load() == p.mark() || b.blind && b.phase == over)
 }
 
-// restTime is how long a broker that starts has opened no segment before a read of one that it has opened counts as a consumer's.
+// openIdleTime is how long a starting broker must have opened no segment before its read of an
+// already opened segment counts as a consumer's read.
 const restTime = 10 * time.Second
 
-// consumes ends the start of a thread's process if it reads a segment that it has opened long ago, and opens no others: it serves.
+// endIfConsuming ends the startup of a thread's process if the process reads a segment that it has
+// already opened and has opened no segment recently. Such a process is serving clients.
 func (s *starts) consumes(tid uint32, segment *Segment, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -236,7 +245,7 @@ func (s *starts) isInherited(p process) bool {
 	return b != nil && b.phase == ongoing && b.inherited
 }
 
-// wrote ends the start of a thread's process; 0: all of them.
+// wrote ends the startup of a thread's process, or all startups if tid is 0.
 func (s *starts) wrote(tid uint32, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -251,14 +260,15 @@ func (s *starts) wrote(tid uint32, now time.Time) {
 	}
 }
 
-// endServing ends the starts of brokers that serve. With one broker to a volume the mark is that of the starting one.
+// endServing ends the startups of brokers whose serving file has changed. A volume has only one
+// broker, so the change is attributed to the broker that is starting.
 func (s *starts) endServing(now mark) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for p, b := range s.brokers {
 		switch {
 		case !now.known:
-		case !b.mark.known: // it has begun before a takeover
+		case !b.mark.known: // the startup began before a takeover
 			b.mark = now
 		case now != b.mark:
 			s.end(p, b)
@@ -266,7 +276,7 @@ func (s *starts) endServing(now mark) {
 	}
 }
 
-// list returns the starts that go on.
+// list returns the startups that are in progress.
 func (s *starts) list(now time.Time) (all []Start) {
 	if s.active.Load() == 0 {
 		return nil
@@ -282,9 +292,10 @@ func (s *starts) list(now time.Time) (all []Start) {
 	return all
 }
 
-// The caller of what follows holds s.mu.
+// The following methods require that the caller holds s.mu.
 
-// startOf returns the process of a thread, and what is known of it if it starts, else nil.
+// startupOf returns the process of a thread and its state. The state is nil unless the process is
+// starting.
 func (s *starts) startOf(tid uint32, now time.Time) (process, *broker) {
 	p, ok := s.processOf(tid, now)
 	b := s.brokers[p]
@@ -297,7 +308,8 @@ func (s *starts) startOf(tid uint32, now time.Time) (process, *broker) {
 	return p, b
 }
 
-// endStalled ends a start without progress. It may begin again.
+// endStalled ends a startup that has made no progress for stallTimeout. The startup may begin
+// again.
 func (s *starts) endStalled(p process, b *broker, now time.Time) {
 	if b.phase == ongoing && b.waiting == 0 && now.Sub(b.last) > stallTime {
 		b.loads = false
@@ -305,7 +317,7 @@ func (s *starts) endStalled(p process, b *broker, now time.Time) {
 	}
 }
 
-// progress notes that a start gets on. The keeper learns of it once a minute.
+// progress records that a startup has made progress. It saves the state at most once a minute.
 func (s *starts) progress(p process, b *broker, now time.Time) {
 	b.last = now
 	if now.Sub(b.kept) >= time.Minute {
@@ -314,7 +326,8 @@ func (s *starts) progress(p process, b *broker, now time.Time) {
 	}
 }
 
-// end ends a start. That of a broker which has not come to load its partitions may begin again.
+// end ends a startup. If the broker has not yet begun to load its partitions, the startup may begin
+// again.
 func (s *starts) end(p process, b *broker) {
 	if b.phase != ongoing {
 		return
@@ -327,7 +340,8 @@ func (s *starts) end(p process, b *broker) {
 	s.keep(p, b)
 }
 
-// keep tells the keeper what is known of a process. Without room there it is known to this process only.
+// save writes the state of a process to the table. If the table is full, the state does not survive
+// a takeover.
 func (s *starts) keep(p process, b *broker) {
 	if s.keeper == nil {
 		return
@@ -342,7 +356,7 @@ func (s *starts) keep(p process, b *broker) {
 	s.keeper.SetStart(k)
 }
 
-// forgetEnded forgets processes that have ended.
+// forgetExited removes the processes that have exited.
 func (s *starts) forgetEnded() {
 	for p, b := range s.brokers {
 		if p.alive() {
@@ -358,8 +372,8 @@ func (s *starts) forgetEnded() {
 	}
 }
 
-// processOf returns a thread's process. A broker opens thousands of segments on a few threads, so the answers are kept for a second. The
-// caller holds mu.
+// processOf returns a thread's process. A broker opens thousands of segments on a few threads, so
+// the results are cached for a second. The caller holds mu.
 func (s *starts) processOf(tid uint32, now time.Time) (process, bool) {
 	if s.threads == nil || now.Sub(s.since) > time.Second || now.Before(s.since) {
 		s.threads, s.since = map[uint32]process{}, now

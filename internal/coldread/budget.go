@@ -6,32 +6,36 @@ import (
 	"time"
 )
 
-// budgets limit how long the cold reads of one thread may wait together.
+// budgets limit the total time for which the cold reads of one thread may wait.
 //
-// A fetch of a Kafka consumer looks into one segment of each of its partitions, one after the other, on a thread that producers and
-// followers need too. If each of these reads took the short time, fifty cold partitions would keep the thread for fifty times that,
-// and a few such consumers all threads. So the reads of one thread share the short time. When it is used up, then for as long again
-// the next ones have their bytes fetched and do not wait: the consumer comes again, and they are there.
+// A Kafka consumer's fetch reads one segment of each of its partitions in sequence, on a thread
+// that producers and followers also need. If each of these reads could take the short timeout,
+// fifty cold partitions would block the thread for fifty times as long, and a few such consumers
+// would block all threads. The reads of one thread therefore share the short timeout. Once that is
+// used up, the thread's reads start their downloads without waiting, for the duration of another
+// short timeout. The consumer retries and finds the data in the cache.
 type budgets struct {
 	mu sync.Mutex
-	of map[uint32]budget // by thread; guarded by mu, a leaf
+	of map[uint32]budget // by thread; guarded by mu, a leaf lock
 }
 
-// budget is that of one thread: the time its reads waited, which drains as time passes.
+// budget tracks the time that one thread's reads have waited. The amount drains as time passes.
 type budget struct {
-	waited time.Duration // as it was at the time at
+	waited time.Duration // as of the time at
 	at     time.Time
-	until  time.Time // no read waits before; zero: the budget was never used up
+	until  time.Time // reads do not wait before this time; zero if never exhausted
 }
 
 const (
-	// askTime is how long a read takes that does not wait: enough to find out where its bytes are in the object and to ask for them.
+	// minWait is the timeout of a read that is not supposed to wait. It is long enough to locate
+	// the data in the object and to start the download.
 	askTime = 2 * time.Millisecond
-	// maxBudgets is how many threads are remembered before those are forgotten whose budget is whole again.
+	// maxBudgets is the number of tracked threads at which those with a full budget are dropped.
 	maxBudgets = 128
 )
 
-// left returns how much of the short time a thread has left; 0: its read is not to wait.
+// left returns how much of the short timeout a thread has left. Zero means that its read must not
+// wait.
 func (b *budgets) left(tid uint32, short time.Duration, now time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -42,11 +46,11 @@ func (b *budgets) left(tid uint32, short time.Duration, now time.Time) time.Dura
 	return max(0, short-t.waitedBy(now))
 }
 
-// waitedBy is what is left of the time that reads waited.
+// waitedBy returns the part of the waiting time that has not drained by now.
 func (t budget) waitedBy(now time.Time) time.Duration { return max(0, t.waited-now.Sub(t.at)) }
 
-// spend adds what a read of a thread has waited until now. Where reads waited at the same time, as those of the kernel's read-ahead do,
-// the time counts once.
+// spend charges a thread for the time that one of its reads has waited until now. If reads wait
+// concurrently, as those of the kernel's read-ahead do, the time counts once.
 func (b *budgets) spend(tid uint32, waited, short time.Duration, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -65,7 +69,7 @@ func (b *budgets) spend(tid uint32, waited, short time.Duration, now time.Time) 
 	b.of[tid] = t
 }
 
-// earn takes d off the time that a thread's reads have waited.
+// earn subtracts d from the time that a thread's reads have waited.
 func (b *budgets) earn(tid uint32, d time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -75,7 +79,8 @@ func (b *budgets) earn(tid uint32, d time.Duration) {
 	}
 }
 
-// hasBudget reports whether a thread's reads share the short time: it is one of a broker that reads many segments for one request.
+// hasBudget reports whether a thread's reads share the short timeout. That applies to the threads
+// of a broker that reads many segments for one request.
 func (p *Policy) hasBudget(tid uint32) bool {
 	rules := p.opt.Rules()
 	return tid != 0 && rules != nil && rules.ReadsOneByOne() && !p.readsOnce(tid)

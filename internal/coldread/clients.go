@@ -10,10 +10,11 @@ import (
 	"time"
 )
 
-// Kafka serves a fetch in two steps, on threads that its producers and followers need too.
+// Kafka serves a fetch in two steps, on threads that its producers and followers also need.
 //
 // In the lookup, one of a pool of request handlers reads a batch header or two. A limited number of
-// handlers may wait for long, as long as no other thread waits for the same pages (threads.go).
+// handlers may wait for a long time, as long as no other thread waits for the same pages
+// (threads.go).
 //
 // In the send, a network thread reads the records. All connections of that thread wait with it, so
 // its reads share a small budget. When the budget is used up, the read fails, and Kafka closes the
@@ -21,34 +22,36 @@ import (
 // lookup of the consumer's retry reaches tierfs. That lookup waits until the bytes of the send have
 // arrived.
 
-// ErrReadAhead is the error of a READ that the kernel made ahead of a send, and gave up on. The
-// broker does not see it: the kernel requests each page again when it is needed.
+// ErrReadAhead is the error of a read-ahead READ for a send that timed out. The broker does not see
+// the error, because the kernel requests each page again when it is needed.
 var ErrReadAhead = errors.New("read-ahead was canceled")
 
 // errSend is the error of a READ that makes a send fail.
 var errSend = errors.New("a send to a consumer was aborted")
 
 const (
-	// sendCredit is the waiting time that a network thread earns back for each MiB that it gets. A
+	// sendCredit is the waiting time that a network thread earns back for each MiB that it reads. A
 	// consumer that is faster than a healthy store makes the thread wait most of the time, but in
-	// short pieces between which other connections are served.
+	// short intervals, between which other connections are served.
 	sendCredit = 25 * time.Millisecond
 	// largestSend is the size in bytes of the largest send for which a lookup waits. Kafka's
 	// fetch.max.bytes is 55 MiB.
 	largestSend = 64 << 20
-	// usualSend is the size in bytes of a send with a consumer's default settings, and of the batches
-	// around it that share its first and last page.
+	// usualSend is the size in bytes of a send with a consumer's default settings, including the
+	// adjacent batches that share its first and last page.
 	usualSend = 1<<20 + 64<<10
-	// slowSendsFor is how long lookups wait for the bytes of their sends after a send has failed or
-	// such a wait was long. On a healthy store, a fetch of many partitions is faster without that.
+	// slowSendsFor is how long lookups keep waiting for the data of their sends after a send has
+	// failed or such a wait was long. On a healthy store, a fetch of many partitions is faster
+	// without this wait.
 	slowSendsFor = 20 * time.Second
-	// crowdedTimeout is the budget of a handler for crowdedFor after a lookup has failed for lack of
-	// handlers. A producer's request waits behind one fetch of each cold consumer.
+	// crowdedTimeout is a handler's budget during the time crowdedFor after a lookup has failed for
+	// lack of handlers. It is small because a producer's request queues behind one fetch of each
+	// cold consumer.
 	crowdedTimeout = 20 * time.Millisecond
 	crowdedFor     = time.Second
 )
 
-// Causes that end a lookup early.
+// These errors are the causes that end a lookup early.
 var (
 	errSenderWaits  = fmt.Errorf("%w while a network thread needs the same pages", ErrUnavailable)
 	errHandlersWait = fmt.Errorf("%w while too many request handlers need the same pages", ErrUnavailable)
@@ -61,11 +64,11 @@ func (p *period) extend(d time.Duration) { p.until.Store(time.Now().Add(d).UnixN
 
 func (p *period) active() bool { return time.Now().UnixNano() < p.until.Load() }
 
-// sendTimeout is the budget of a network thread.
+// sendTimeout returns the budget of a network thread.
 func (p *Policy) sendTimeout() time.Duration { return min(p.shortTimeout()/2, p.timeout()) }
 
-// handlerTimeout is the budget of a request handler without a slot. It is shorter while consumers
-// that have failed come back at once and keep all handlers busy.
+// handlerTimeout returns the budget of a request handler without a slot. The budget is shorter
+// while failed consumers retry immediately and keep all handlers busy.
 func (p *Policy) handlerTimeout() time.Duration {
 	if p.crowded.active() {
 		return min(p.shortTimeout(), crowdedTimeout)
@@ -73,8 +76,9 @@ func (p *Policy) handlerTimeout() time.Duration {
 	return p.shortTimeout()
 }
 
-// forClient reports whether the READ is of a thread with which Kafka serves its clients, and whether
-// it is a lookup's. A thread that tierfs cannot inspect is treated like any other reader.
+// forClient reports whether the READ comes from a thread with which Kafka serves its clients, and
+// whether it belongs to a lookup. A thread that tierfs cannot inspect is treated like any other
+// reader.
 func (r *coldRead) forClient() (serves, isLookup bool) {
 	p := r.p
 	if serves = p.ServesClients(r.tid); serves {
@@ -90,7 +94,7 @@ func (r *coldRead) forClient() (serves, isLookup bool) {
 	return serves, isLookup
 }
 
-// serveClient is the wait of a thread with which Kafka serves its clients.
+// serveClient waits on behalf of a thread with which Kafka serves its clients.
 func (r *coldRead) serveClient(ctx context.Context, isLookup bool) error {
 	p := r.p
 	if !isLookup && r.cached {
@@ -111,14 +115,14 @@ func (r *coldRead) serveClient(ctx context.Context, isLookup bool) error {
 	return err
 }
 
-// inspect reads the system call of the thread, and reports whether the READ is a lookup's.
+// inspect reads the thread's system call, and reports whether the READ belongs to a lookup.
 func (r *coldRead) inspect(now time.Time) (isLookup bool) {
 	r.call, isLookup = r.p.threads.lookupOf(r.tid, r.Off, len(r.Buf), now)
 	return isLookup
 }
 
-// recoverFile calls Options.Recover for the descriptor that the thread reads, if that is the segment's.
-// After a read-ahead, the thread may be reading another file.
+// recoverFile calls Options.Recover for the descriptor that the thread is reading, if it refers to
+// the segment. After a read-ahead, the thread may be reading another file.
 func (r *coldRead) recoverFile(off, length int64) {
 	p := r.p
 	if r.call.kind <= otherCall {
@@ -132,12 +136,12 @@ func (r *coldRead) recoverFile(off, length int64) {
 	}
 }
 
-// send waits for what is left of a network thread's budget, or not at all if a lookup of the same
-// bytes has just failed.
+// send waits for the rest of a network thread's budget, or not at all if a lookup of the same bytes
+// has just failed.
 func (r *coldRead) send(ctx context.Context, late bool) error {
 	p, began := r.p, time.Now()
 	limit := p.sendBudgets.left(r.tid, p.sendTimeout(), began)
-	// The bytes have been late for a whole budget if another READ of them has just failed.
+	// If another READ of these bytes has just failed, they are already a whole budget late.
 	repeated := r.Segment.unsent.Load().covers(r.Off, len(r.Buf), began)
 	if repeated || late {
 		limit = 0
@@ -162,8 +166,8 @@ func (r *coldRead) send(ctx context.Context, late bool) error {
 	return fmt.Errorf("%w: %w", errSend, err)
 }
 
-// lookup waits as any other read does, but only while that blocks no network thread and not too
-// many request handlers.
+// lookup waits like any other read, but only while it blocks no network thread and not too many
+// request handlers.
 func (r *coldRead) lookup(ctx context.Context) error {
 	p, began := r.p, time.Now()
 	if !r.cached {
@@ -174,7 +178,8 @@ func (r *coldRead) lookup(ctx context.Context) error {
 	}
 	giveWay := r.giveWay(began)
 	wait, stop := watch(ctx, samplePeriod, func(now time.Time) error {
-		if r.call.kind == unknownCall && !r.inspect(now) { // it was still running when its READ arrived
+		// the thread was still running when its READ arrived
+		if r.call.kind == unknownCall && !r.inspect(now) {
 			return errSenderWaits
 		}
 		return giveWay(now)
@@ -190,8 +195,8 @@ func (r *coldRead) lookup(ctx context.Context) error {
 	return err
 }
 
-// giveWay returns a check that fails when the pages of a READ, which began to wait at began, block a
-// network thread or too many request handlers.
+// yieldCheck returns a check that fails when the pages of a READ block a network thread or too many
+// request handlers. began is when the READ began to wait.
 func (r *coldRead) giveWay(began time.Time) func(now time.Time) error {
 	p, inode := r.p, sync.OnceValue(r.Inode)
 	return func(now time.Time) error {
@@ -214,8 +219,9 @@ func (p *Policy) servingThreads() (threads []uint32) {
 	return threads
 }
 
-// endOfSend estimates where the send ends that follows a lookup at off. Behind a send that has
-// failed lately, the estimate doubles what that one got, so a large fetch needs few retries.
+// endOfSend estimates the end of the send that follows a lookup at off. If a send has failed
+// recently, the estimate is twice the amount that it transferred, so that a large fetch needs few
+// retries.
 func (s *Segment) endOfSend(off int64, now time.Time) int64 {
 	f := s.unsent.Load()
 	if f == nil || now.Sub(f.at) > slowSendsFor || f.off < off || f.off-off > largestSend {

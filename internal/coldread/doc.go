@@ -1,17 +1,22 @@
-// Package coldread decides how long a read of remote data may wait for it.
+// Package coldread decides how long a read of remote data may wait.
 //
-// Brokers read on threads that their producers need, so most reads may wait only for a short time, and a few at once for longer. Some
-// must wait until the store answers, because an error makes the broker give up more than the read: those of a broker that starts,
-// which takes what it cannot read for lost, and those of threads that do not try again ([layout.GivesUp]).
+// Brokers read on threads that their producers also need, so most reads may wait only for a short
+// timeout. A few reads at a time get a slot, which lets them wait longer. Some reads must wait
+// until the store responds, because an error would cost the broker more than that read. These are
+// the reads of a broker during startup, which treats unreadable data as lost (startup.go), and the
+// reads of threads that never retry ([layout.GivesUp]).
 //
 // Kafka's request handlers and network threads have different limits (clients.go).
 //
-// Workers of an io_uring are few, and a thread's writes need them: one is kept free of reads that wait (workers.go).
+// An io_uring has few workers, and a thread's writes need them too. One worker is therefore kept
+// free of waiting reads (workers.go).
 //
-// For one fetch of a consumer a broker looks at one partition after the other. What it will look at next is foreseen and fetched beside
-// what it waits for (sweeps.go).
+// To serve one fetch of a consumer, a broker reads one partition after another. The policy predicts
+// the next reads and prefetches their data while the current read waits (rounds.go).
 //
-// [Policy.Read] is all that a reader needs. The other methods tell the policy what brokers do, by which it knows the starts.
+// A reader needs only [Policy.Read]. The other methods report what brokers do, from which the
+// policy detects their startups.
 //
-// Nothing lies on disk. Which brokers start is kept for a successor of this process by a [StartKeeper].
+// The package stores nothing on disk. A [StartupTable] preserves for the next daemon which brokers
+// are starting.
 package coldread

@@ -16,76 +16,81 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Errors of a read; test with errors.Is.
+// Reads return these errors. Test for them with errors.Is.
 var (
-	// ErrDenied: the reader is one of Options.Deny.
+	// ErrDenied means that the reader is listed in Options.Deny.
 	ErrDenied = errors.New("fetch.deny forbids this process to read evicted data")
-	// ErrUnavailable: the store did not give the bytes before the read's deadline.
+	// ErrUnavailable means that the store did not deliver the data before the read's deadline.
 	ErrUnavailable = errors.New("remote data is unavailable")
 )
 
 const (
 	defaultShortTimeout = 300 * time.Millisecond
 	defaultTimeout      = 30 * time.Second
-	// retryForEver is how long each try of a read takes that may wait for ever.
+	// unlimitedAttemptTimeout is the timeout of each attempt of a read that may wait indefinitely.
 	retryForEver = time.Minute
 )
 
-// Cache has the bytes, or fetches them; a *chunkcache.Cache is one.
+// Cache serves the data of objects, and downloads it if necessary. *chunkcache.Cache implements it.
 type Cache interface {
-	// TryReadAt fills b if all its bytes are there.
+	// TryReadAt fills b if the whole range is cached.
 	TryReadAt(o chunkcache.Object, b []byte, off int64) bool
-	// ReadAt waits for them until ctx ends. The fetch goes on after that.
+	// ReadAt waits for the data until ctx is done. The download continues after that.
 	ReadAt(ctx context.Context, o chunkcache.Object, b []byte, off int64) error
 }
 
 // Options configure a policy.
 type Options struct {
 	Cache Cache
-	// Rules returns those of the volume's broker; nil while it is not known which one that is.
+	// Rules returns the rules of the volume's broker, or nil while the kind of broker is unknown.
 	Rules func() *layout.Broker
-	// Root is a descriptor of the volume's root, where a broker may say that it serves. It stays the caller's.
+	// Root is a descriptor of the volume's root directory, which contains the broker's serving
+	// file, if it has one. The caller keeps ownership of the descriptor.
 	Root int
 
-	// Timeout is how long a read may wait. 0: as long as the layout says; negative: for ever.
+	// Timeout is how long a read may wait. Zero selects the layout's default, and a negative value
+	// means no limit.
 	Timeout time.Duration
-	// ShortTimeout is how long every read may wait, however many there are; 0: 300 ms.
+	// ShortTimeout is how long any read may wait, regardless of the number of waiting reads. Zero
+	// means 300 ms.
 	ShortTimeout time.Duration
-	// MaxBlocked is how many reads may wait longer than that at once; 0: as many as the layout says.
+	// MaxBlocked is the number of slots, that is, how many reads at a time may wait longer than
+	// ShortTimeout. Zero selects the layout's default.
 	MaxBlocked int
-	// Deny names processes that get no remote bytes. Only the first 15 bytes of a name count.
+	// Deny lists the names of processes that may not read remote data. Only the first 15 bytes of a
+	// name are compared.
 	Deny []string
 
-	// Foresee fetches in the background what somebody may want soon, at the places that find returns; nil: nobody does. It must not wait.
-	// A *chunkcache.Cache has such a method.
+	// PrefetchTargets downloads the targets that find returns in the background, as
+	// [chunkcache.Cache.Foresee] does. It must not block, and may be nil.
 	Foresee func(find func() []chunkcache.Place)
-	// Prefetch waits until a range has arrived, as [chunkcache.Cache.Prefetch] does. nil: a request
-	// handler waits only for its own bytes.
+	// Prefetch waits until a range has arrived, as [chunkcache.Cache.Prefetch] does. If it is nil,
+	// a request handler waits only for its own bytes.
 	Prefetch func(ctx context.Context, o chunkcache.Object, off, n int64) error
-	// Recover is called after a read of a broker's descriptor has failed. It restores the descriptor's
-	// read-ahead, which the kernel divides by four at each error, and drops length bytes at off from
-	// the page cache. It must not wait, and may be nil.
+	// Recover is called after a read of a broker's descriptor has failed. It restores the
+	// descriptor's read-ahead, which the kernel divides by four at each error, and drops length
+	// bytes at off from the page cache. It must not block, and may be nil.
 	Recover func(pid, fd int, off, length int64)
 
-	// Starts keeps for a successor which brokers start; nil: it will not know.
+	// Startups preserves for the next daemon which brokers are starting. It may be nil.
 	Starts StartKeeper
 	// Log may be nil.
 	Log *slog.Logger
 }
 
-// Policy is that of one volume. All methods may be called in parallel.
+// Policy applies the read timeouts of one volume. Its methods are safe for concurrent use.
 type Policy struct {
 	opt     Options
-	blocked atomic.Int64 // reads that wait longer than the short time now
+	blocked atomic.Int64 // reads that are waiting beyond the short timeout
 	budgets budgets
 	workers workers
 	queues  queues
 	sweeps  sweeps
 	starts  starts
 	store   storeSigns
-	made    uint64 // when the policy was made, in ticks since the machine's start
+	made    uint64 // when the policy was created, in clock ticks since boot
 
-	// For Kafka's lookups and sends: see clients.go.
+	// These fields are for Kafka's lookups and sends. See clients.go.
 	threads     threads
 	sendBudgets budgets
 	slowSends   period
@@ -93,7 +98,7 @@ type Policy struct {
 	warnHidden  sync.Once
 }
 
-// New returns a policy that knows the starts which opt.Starts has kept.
+// New returns a policy that resumes the startups saved in opt.Startups.
 func New(opt Options) *Policy {
 	opt.Log = cmp.Or(opt.Log, slog.New(slog.DiscardHandler))
 	p := &Policy{opt: opt, queues: queues{reads: map[uint32]int{}}}
@@ -101,33 +106,36 @@ func New(opt Options) *Policy {
 		callOf: callOf, inodeOf: inodeOf, listAll: p.servingThreads,
 		senders: map[uint32]time.Time{}, reads: map[uint32]int{},
 	}
-	p.made, _ = birth(uint32(os.Getpid())) // of this process, which is hardly older
+	p.made, _ = birth(uint32(os.Getpid())) // this process is only slightly older than the policy
 	p.starts.inherit(opt.Starts)
 	return p
 }
 
-// Request is one read of a remote segment: len(Buf) bytes at Off.
+// Request is a read of len(Buf) bytes at Off of a remote segment.
 type Request struct {
 	Segment *Segment
 	Object  chunkcache.Object
 	Buf     []byte
 	Off     int64
-	// Backfill reports whether the reader is so far behind that nobody else will want the bytes soon. It must not wait.
+	// Backfill reports whether the reader is so far behind that no other reader will need the data
+	// soon. It must not block.
 	Backfill func() bool
-	// Kept fills b if all its bytes are still on the disk; nil: none are.
+	// ReadLocal fills b if the whole range is still on the local disk. It is nil if no range is.
 	Kept func(b []byte, off int64) bool
-	// Alike returns where a reader that reads at off here is likely to read in other partitions of the topic, the likeliest first. It may
-	// read small local files. nil: nobody knows.
+	// Predict returns the positions in other partitions of the topic that a reader at off is likely
+	// to read, the most likely first. It may read small local files. It is nil if no prediction is
+	// possible.
 	Alike func(off int64) []chunkcache.Place
 	// Inode returns the file's inode number, or 0. It is called only under Kafka.
 	Inode func() uint64
 }
 
-// Read fills the request's buffer within the time that the thread named by [WithCaller] may wait, or fails whole: with
-// [ErrUnavailable] when the store did not give the bytes in time. The fetch goes on after the read has given up.
+// Read fills the request's buffer within the timeout of the thread that [WithCaller] names, or
+// fails as a whole. The error is [ErrUnavailable] if the store did not deliver the data in time.
+// The download continues after the read has timed out.
 //
-// Every read may wait for the short time, or what its thread's budget has left of it. One that is not served by then goes on only if
-// there is a place among the reads that block, or if it must not fail.
+// Every read may wait for the short timeout, or for the rest of its thread's budget. After that, a
+// read keeps waiting only if it gets a slot or if it must not fail.
 func (p *Policy) Read(ctx context.Context, r Request) error {
 	tid := Caller(ctx)
 	if isNamed(tid, p.opt.Deny) {
@@ -147,18 +155,19 @@ func (p *Policy) Read(ctx context.Context, r Request) error {
 	return nil
 }
 
-// Wait runs another request to the store that read r depends on, for as long as r may wait. After an
-// error that is not final, do may be called again with a new deadline.
+// Wait calls do, which makes another store request that read r depends on, under the timeout of r.
+// After an error that is not final, do may be called again with a new deadline.
 func (p *Policy) Wait(ctx context.Context, r Request, do func(context.Context) error) error {
 	openedBy := r.Segment.openedBy.Load()
-	r.Segment = new(Segment) // without the remembered failure, which do is to repair
+	r.Segment = new(Segment) // omits the remembered failure, which do is meant to repair
 	r.Segment.openedBy.Store(openedBy)
 	read := &coldRead{Request: r, p: p, tid: Caller(ctx), timeout: p.timeout(), get: do}
 	return read.run(ctx)
 }
 
-// IsFinal reports whether waiting cannot change a failure to get bytes of an object. Everything else may pass: an outage,
-// credentials, a bucket or an endpoint that is not what the settings say, an answer that nobody knows.
+// IsFinal reports whether an error in reading an object is permanent, so that waiting cannot help.
+// All other errors may be transient: an outage, invalid credentials, a bucket or endpoint that does
+// not match the settings, or an unrecognized response.
 func IsFinal(err error) bool {
 	for _, e := range []error{
 		objstore.ErrNotFound, objstore.ErrArchived, objstore.ErrRange, objstore.ErrUnsupported,
@@ -171,7 +180,7 @@ func IsFinal(err error) bool {
 	return false
 }
 
-// timeout is how long a read may wait that nothing hurries.
+// timeout returns how long a read may wait if no shorter limit applies.
 func (p *Policy) timeout() time.Duration {
 	switch t := p.opt.Timeout; {
 	case t > 0:
@@ -192,13 +201,13 @@ func (p *Policy) shortTimeout() time.Duration {
 	return defaultShortTimeout
 }
 
-// isPatient reports whether reads without a place go on waiting while the store answers.
+// waitsWhileHealthy reports whether reads without a slot keep waiting while the store responds.
 func (p *Policy) isPatient() bool {
 	rules := p.opt.Rules()
 	return rules != nil && rules.EmptyAfterError()
 }
 
-// maxBlocked is how many reads may block; 0: any number.
+// maxBlocked returns the number of slots, or 0 if there is no limit.
 func (p *Policy) maxBlocked() int {
 	most := p.opt.MaxBlocked
 	if rules := p.opt.Rules(); most == 0 && rules != nil {
@@ -207,7 +216,8 @@ func (p *Policy) maxBlocked() int {
 	return most
 }
 
-// mostWorkers is how many workers of an io_uring may wait for long; 0: any number, or the broker has none.
+// maxWorkers returns how many workers of an io_uring may wait for a long time. It returns 0 if
+// there is no limit or the broker does not use io_uring.
 func (p *Policy) mostWorkers() int {
 	if rules := p.opt.Rules(); rules == nil || !rules.UsesRing() {
 		return 0
@@ -215,16 +225,17 @@ func (p *Policy) mostWorkers() int {
 	return p.maxBlocked()
 }
 
-// mustNotFail reports whether an error would make the reading thread give up more than the read. placed: the read has a place among
-// those that block, of which a consumer's must not take more.
+// mustNotFail reports whether an error would cost the reading thread more than this read. hasSlot
+// is set if the read has a slot. A read that may be a consumer's must not keep waiting without one.
 func (p *Policy) mustNotFail(s *Segment, tid uint32, placed bool) bool {
 	return tid != 0 && (givesUp(tid) || p.mayBeStart(s, tid, placed))
 }
 
-// givesUp reports whether a thread is one of a broker that does not try again.
+// neverRetries reports whether tid is a broker thread that does not retry after an error.
 func givesUp(tid uint32) bool { return tid != 0 && layout.GivesUp(nameOf(tid)) }
 
-// ServesClients reports whether a thread is one with which a broker of this volume answers its clients. tid 0 means unknown.
+// ServesClients reports whether a broker of this volume uses the thread to serve its clients. A tid
+// of 0 means that the thread is unknown.
 func (p *Policy) ServesClients(tid uint32) bool {
 	rules := p.opt.Rules()
 	return tid != 0 && rules != nil && rules.ServesClients(nameOf(tid)) && p.current().knows(tid, time.Now())

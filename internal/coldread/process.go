@@ -12,27 +12,28 @@ import (
 
 type callerKey struct{}
 
-// WithCaller names the thread that a read, or another request, is for.
+// WithCaller returns a context that names the thread for which a read or another request is made.
 func WithCaller(ctx context.Context, tid uint32) context.Context {
 	return context.WithValue(ctx, callerKey{}, tid)
 }
 
-// Caller returns the thread that WithCaller named; 0: it is not known.
+// Caller returns the thread that WithCaller named, or 0 if the thread is unknown.
 func Caller(ctx context.Context) uint32 {
 	tid, _ := ctx.Value(callerKey{}).(uint32)
 	return tid
 }
 
-// process is told from a later one with the same number by its time of birth, in ticks since the machine's start.
+// process identifies a process. Its start time, in clock ticks since boot, distinguishes it from a
+// later process with the same PID.
 type process struct {
 	pid  uint32
 	born uint64
 }
 
-// mark returns a number that only this process has, as far as 64 bits can tell. It is not 0.
+// key returns a nonzero number that identifies the process, as far as 64 bits allow.
 func (p process) mark() uint64 { return uint64(p.pid)<<40 ^ p.born | 1<<63 }
 
-// processOfThread asks the kernel for a thread's process.
+// processOfThread looks up a thread's process in /proc.
 func processOfThread(tid uint32) (process, error) {
 	pid, err := processID(tid)
 	if err != nil {
@@ -42,7 +43,7 @@ func processOfThread(tid uint32) (process, error) {
 	return process{pid, born}, err
 }
 
-// alive reports whether the process still runs.
+// alive reports whether the process is still running.
 func (p process) alive() bool {
 	born, err := birth(p.pid)
 	return err == nil && born == p.born
@@ -63,8 +64,8 @@ func processID(tid uint32) (uint32, error) {
 	return 0, fmt.Errorf("/proc/%d/status has no process ID", tid)
 }
 
-// birth reads a process' time of birth: field 22 of /proc/PID/stat, the 20th after
-// the name, which stands in parentheses and may hold anything.
+// startTime returns the start time of a process. That is field 22 of /proc/PID/stat, or the 20th
+// field after the name, which is in parentheses and may contain any character.
 func birth(pid uint32) (ticks uint64, err error) {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -77,13 +78,14 @@ func birth(pid uint32) (ticks uint64, err error) {
 	return strconv.ParseUint(string(fields[19]), 10, 64)
 }
 
-// nameOf returns the name of a thread, or of a process, of which the kernel keeps 15 bytes. Empty: it has ended.
+// nameOf returns the name of a thread or process, which the kernel truncates to 15 bytes. It
+// returns "" if the thread has exited.
 func nameOf(id uint32) string {
 	name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", id))
 	return strings.TrimSuffix(string(name), "\n")
 }
 
-// maxName is how many bytes of a process' name the kernel keeps.
+// maxName is the length in bytes to which the kernel truncates a process name.
 const maxName = 15
 
 // isNamed reports whether a thread, or its process, has one of these names.

@@ -7,21 +7,22 @@ import (
 
 type queuedKey struct{}
 
-// WithQueued marks a read as one of many that its thread may have under way, as with O_DIRECT. Together they block that thread at most, and no
-// worker of an io_uring.
+// WithQueued marks a read as one of many that its thread may have in flight, as with O_DIRECT.
+// Together, these reads block at most that thread, and no worker of an io_uring.
 func WithQueued(ctx context.Context) context.Context {
 	return context.WithValue(ctx, queuedKey{}, true)
 }
 
 func isQueued(ctx context.Context) bool { return ctx.Value(queuedKey{}) != nil }
 
-// queues has the threads whose queued reads block. All of one thread share one place.
+// queues tracks the threads whose queued reads are blocked. All reads of one thread share a slot.
 type queues struct {
 	mu    sync.Mutex
-	reads map[uint32]int // guarded by mu, a leaf: how many of each thread that has a place
+	reads map[uint32]int // reads of each thread that has a slot; guarded by mu, a leaf lock
 }
 
-// takePlace counts a read of thread tid among those that block until leave is called, and reports whether it is within their limit.
+// takeSlot counts a read of thread tid as blocked until release is called, and reports whether the
+// read is within the limit for blocked reads.
 func (p *Policy) takePlace(ctx context.Context, tid uint32) (placed bool, leave func()) {
 	if isQueued(ctx) {
 		return p.sharePlace(tid)
@@ -30,7 +31,7 @@ func (p *Policy) takePlace(ctx context.Context, tid uint32) (placed bool, leave 
 	return p.blocked.Add(1) <= int64(most) || most <= 0, func() { p.blocked.Add(-1) }
 }
 
-// sharePlace is takePlace for a queued read.
+// shareSlot implements takeSlot for a queued read.
 func (p *Policy) sharePlace(tid uint32) (placed bool, leave func()) {
 	q, most := &p.queues, p.maxBlocked()
 	q.mu.Lock()

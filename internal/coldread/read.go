@@ -13,12 +13,12 @@ import (
 type coldRead struct {
 	Request
 	p       *Policy
-	tid     uint32                      // the thread that reads; 0: it is not known
-	timeout time.Duration               // how long it may wait in all, the short time included
-	get     func(context.Context) error // what it waits for
+	tid     uint32                      // the reading thread; 0 if unknown
+	timeout time.Duration               // the total, including the short timeout
+	get     func(context.Context) error // the operation that the read waits for
 	cached  bool                        // Buf is filled
 	call    call                        // the thread's system call, for a thread that serves clients
-	ahead   int64                       // how many bytes from Off on a lookup waits for; 0: its own
+	ahead   int64                       // bytes from Off that a lookup waits for; 0 for only Buf
 }
 
 // getBytes fills the buffer, and waits for the send that follows a lookup.
@@ -32,7 +32,7 @@ func (r *coldRead) getBytes(ctx context.Context) error {
 	return r.awaitSend(ctx)
 }
 
-// run waits for as long as the reading thread may.
+// run waits for as long as the reading thread is allowed to.
 func (r *coldRead) run(ctx context.Context) error {
 	p, tid, backfill := r.p, r.tid, r.Backfill
 	r.Object.Cold = func() bool { return p.readsOnce(tid) || backfill != nil && backfill() }
@@ -71,8 +71,8 @@ func (r *coldRead) run(ctx context.Context) error {
 	return r.wait(ctx, wait)
 }
 
-// wait waits for the short time, and then for longer if it may. ctx is the reader's context. wait
-// is derived from it, and ends when the read must give way to others.
+// wait waits for the short timeout, and then for longer if that is allowed. ctx is the reader's
+// context. wait is derived from ctx, and is canceled when the read must yield to other threads.
 func (r *coldRead) wait(ctx, wait context.Context) error {
 	served := r.p.store.asked(time.Now())
 	short, err := r.tryShort(wait)
@@ -81,15 +81,17 @@ func (r *coldRead) wait(ctx, wait context.Context) error {
 	}
 	served(err == nil, time.Now())
 	if err != nil && !IsFinal(err) && wait.Err() != nil && ctx.Err() == nil {
-		err = context.Cause(wait) // even if a deadline has passed at the same moment
+		err = context.Cause(wait) // even if a deadline expired at the same moment
 	}
-	if err != nil && ctx.Err() == nil && short > 0 { // one that did not wait is no reason for others not to
+	// a read that did not wait must not make others fail early
+	if err != nil && ctx.Err() == nil && short > 0 {
 		r.Segment.note(r.Off, len(r.Buf), err)
 	}
 	return err
 }
 
-// tryBriefly waits for limit. Who asks for the same bytes soon after it need not wait again.
+// tryBriefly waits for at most limit. It remembers a timeout, so that a read of the same bytes
+// shortly afterwards does not wait again.
 func (r *coldRead) tryBriefly(ctx context.Context, limit time.Duration) error {
 	err := r.try(ctx, limit)
 	if isUnserved(ctx, err) {
@@ -98,12 +100,13 @@ func (r *coldRead) tryBriefly(ctx context.Context, limit time.Duration) error {
 	return err
 }
 
-// isUnserved reports whether a read that ended with err could go on waiting.
+// canKeepWaiting reports whether a read that ended with err could continue to wait.
 func isUnserved(ctx context.Context, err error) bool {
 	return errors.Is(err, ErrUnavailable) && ctx.Err() == nil
 }
 
-// tryShort waits for the short time, or what the thread's budget has left of it. It returns which it was.
+// tryShort waits for the short timeout, or for the rest of the thread's budget. It returns the
+// limit that applied.
 func (r *coldRead) tryShort(ctx context.Context) (time.Duration, error) {
 	short := min(r.p.shortTimeout(), r.timeout)
 	if !r.p.hasBudget(r.tid) {
@@ -120,8 +123,9 @@ func (r *coldRead) tryShort(ctx context.Context) (time.Duration, error) {
 	return left, err
 }
 
-// block goes on with a read that the short time was not enough for, and that err would end: for rest if there is a place among the
-// reads that block, and without limit where that is wanted. A thread on which no client waits takes no place.
+// block continues a read that exceeded the short timeout and would otherwise fail with err. The
+// read waits for the duration rest if it gets a slot, and indefinitely if it must not fail or the
+// settings say so. A thread on which no client waits needs no slot.
 func (r *coldRead) block(ctx context.Context, rest time.Duration, err error) error {
 	p, placed := r.p, true
 	if p.mustBeStart(r.Segment, r.tid) {
@@ -148,7 +152,7 @@ func (r *coldRead) block(ctx context.Context, rest time.Duration, err error) err
 	return err
 }
 
-// tryWhileServed goes on with a read that has no place among those that block, for as long as the store answers others.
+// tryWhileHealthy continues a read that has no slot for as long as the store serves other reads.
 func (r *coldRead) tryWhileServed(ctx context.Context, rest time.Duration, err error) error {
 	for slice := r.p.shortTimeout(); rest > 0 && isUnserved(ctx, err) && r.p.store.answers(time.Now()); rest -= slice {
 		err = r.try(ctx, min(slice, rest))
@@ -156,7 +160,7 @@ func (r *coldRead) tryWhileServed(ctx context.Context, rest time.Duration, err e
 	return err
 }
 
-// try waits for the bytes for so long.
+// try waits for the data for at most limit.
 func (r *coldRead) try(ctx context.Context, limit time.Duration) error {
 	wait, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -175,7 +179,8 @@ func (r *coldRead) try(ctx context.Context, limit time.Duration) error {
 	return r.retry(wait, err)
 }
 
-// retry repeats a read that the store failed, until its time is over: a consumer gets data late rather than an error early.
+// retry repeats a read after a store error until its deadline, because late data is better for a
+// consumer than an early error.
 func (r *coldRead) retry(wait context.Context, err error) error {
 	for pause := 50 * time.Millisecond; ; pause = min(2*pause, time.Second) {
 		select {

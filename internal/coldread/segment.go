@@ -5,28 +5,29 @@ import (
 	"time"
 )
 
-// rememberFor is how long the error of a cold read answers other reads of the same bytes. The kernel repeats a failed read-ahead as a
-// second READ, which must not wait again.
+// failureTTL is how long the error of a cold read is also returned to other reads of the same
+// bytes. The kernel repeats a failed read-ahead as a second READ, which must not wait again.
 const rememberFor = 500 * time.Millisecond
 
 // maxFailures is the number of failures that are remembered for one segment.
 const maxFailures = 32
 
-// Segment is what the policy knows of one segment. The zero value is ready, and methods may be called in parallel.
+// Segment is the policy's state for one segment. The zero value is ready to use, and the methods
+// are safe for concurrent use.
 type Segment struct {
-	last     atomic.Pointer[[]*failure] // the last cold reads that failed, newest first; immutable
-	unsent   atomic.Pointer[failure]    // the last READ of a send that failed; nil: none has
-	openedBy atomic.Uint64              // mark of the process that opened the segment for writing last; 0: none has
+	last     atomic.Pointer[[]*failure] // the latest failed cold reads, newest first; immutable
+	unsent   atomic.Pointer[failure]    // the latest failed READ of a send, or nil
+	openedBy atomic.Uint64              // key of the last process to open the segment for writing, or 0
 }
 
-// failure is a cold read that failed. It never changes.
+// failure describes a failed cold read. It is immutable.
 type failure struct {
 	off, size int64
 	at        time.Time
 	err       error
 }
 
-// note remembers a failure. Of two that are noted at the same time, one may be lost.
+// recordFailure remembers a failure. If two failures are recorded concurrently, one may be lost.
 func (s *Segment) note(off int64, size int, err error) {
 	recent := []*failure{{off, int64(size), time.Now(), err}}
 	for _, f := range s.failures() {
@@ -44,10 +45,12 @@ func (s *Segment) failures() []*failure {
 	return nil
 }
 
-// Forget lets the next read of the segment ask the store again, whatever the last one met.
+// Forget discards the remembered failures, so that the next read of the segment tries the store
+// again.
 func (s *Segment) Forget() { s.last.Store(nil) }
 
-// recall returns the error of a read that failed just now and overlapped this one.
+// recentError returns the error of a read that has just failed and overlaps the given range, or
+// nil.
 func (s *Segment) recall(off int64, size int) error {
 	for _, f := range s.failures() {
 		if f.covers(off, size, time.Now()) {

@@ -11,78 +11,95 @@ import (
 	"github.com/tierfs/tierfs/internal/sys"
 )
 
-// A broker that starts decides by what it reads which segments it believes in: an error or a gap makes it cut the log, and so does a
-// file that it cannot make. So its reads wait for the store for as long as the start goes on, whatever the settings say.
+// A starting broker decides from its reads which segments are valid. An error or a gap makes it
+// truncate the log, and so does a file that it cannot create. Its reads therefore wait for the
+// store for as long as the startup lasts, regardless of the settings.
 //
-// A start begins when a process opens a segment for writing that it has not made. It is over when
+// A startup begins when a process opens a segment for writing that it has not created. It ends when
+// one of the following happens:
 //
-//   - the process writes a segment;
-//   - its broker says that it serves ([layout.Broker.ServingFile]), which an idle one does, too;
-//   - it reads a segment that it has opened, and has opened no other for restTime, where a start reads each segment only before that;
-//   - it has made no progress for stallTime: no segment or index opened, no evicted bytes read, and no read waits that must be a part
-//     of the start. Where the broker says when it serves, each read is one. Where it reads a segment before it opens that, those of
-//     segments are which the process has not opened yet. Others may be those of consumers.
+//   - The process writes to a segment.
+//   - The broker signals that it is serving ([layout.Broker.ServingFile]), which an idle broker
+//     also does.
+//   - The process reads a segment that it has opened, and has opened no other segment for
+//     openIdleTime. This applies to a broker whose startup reads each segment only before opening
+//     it.
+//   - The process has made no progress for stallTimeout. It has opened no segment or index and read
+//     no evicted data, and no read is waiting that is certainly part of the startup. If the broker
+//     has a serving file, every read is certainly part of the startup. If the broker reads segments
+//     before it opens them, the reads of segments that it has not yet opened are. Any other read
+//     may be a consumer's.
 //
-// Kafka opens, recovers and writes the cluster's metadata first, and loads its other partitions when it knows what they are, which may
-// be much later: neither such a write nor the time until then ends the start of the others.
+// Kafka first opens, recovers and writes the cluster metadata. It loads its other partitions once
+// it knows them, which may be much later. Neither a write of the metadata nor that delay ends the
+// startup of the other partitions.
 
-// Start is how far the start of a broker has come.
+// Startup describes the progress of a broker's startup.
 type Start struct {
 	PID   uint32
 	Since time.Time
-	// Segments is how many were opened, Bytes how much of evicted ones was read, both since this policy was made.
+	// Segments is the number of segments opened, and Bytes is the amount of evicted data read. Both
+	// count from the creation of this policy.
 	Segments, Bytes int64
 }
 
-// Opening is a segment that a thread opens for writing.
+// Opening describes a segment that a thread opens for writing.
 type Opening struct {
 	Segment *Segment
-	Made    bool // this process has just made it
-	First   bool // it is of a partition that the broker uses before it loads the others ([layout.Broker.UsedFirst])
+	Made    bool // the process has just created the segment
+	// UsedFirst is set if the broker uses the segment's partition before it loads the others
+	// ([layout.Broker.UsedFirst]).
+	First bool
 }
 
-// Opened tells that a thread has opened a segment for writing. Its process is a broker; one that starts, unless it has made this segment
-// and all before.
+// Opened records that a thread has opened a segment for writing. Its process then counts as a
+// broker. The broker is starting unless it has created this segment and all that it opened before.
 func (p *Policy) Opened(tid uint32, o Opening) {
 	p.starts.opened(tid, o, p.servingMark(), time.Now())
 }
 
-// OpenedBeside tells that a thread has opened an index or snapshot of a partition that is not used first: its start makes progress.
+// OpenedSidecar records that a thread has opened an index or snapshot of a partition that is not
+// used first. That counts as progress of its startup.
 func (p *Policy) OpenedBeside(tid uint32) { p.starts.read(tid, 0, time.Now()) }
 
-// AnyStarts reports whether Wrote is to be called. It is one atomic load, and nearly always false.
+// AnyStarting reports whether any broker is starting, in which case the caller must report writes
+// with Wrote. It costs one atomic load, and is nearly always false.
 func (p *Policy) AnyStarts() bool { return p.starts.active.Load() != 0 }
 
-// Wrote tells that a thread writes a segment of a partition that is not used first: its process serves. 0: the kernel writes what it has
-// gathered, and with one broker to a volume that is the starting one's.
+// Wrote records that a thread writes to a segment of a partition that is not used first, which
+// means that its process is serving. A tid of 0 stands for the kernel's write-back. A volume has
+// only one broker, so such a write is attributed to the broker that is starting.
 func (p *Policy) Wrote(tid uint32) { p.starts.wrote(tid, time.Now()) }
 
-// Starting reports whether a thread's process is a broker whose start is not over: it has opened segments for writing, the cluster's
-// metadata included, and may have to make files and write a little to recover them. It costs one atomic load while no broker starts.
-// 0 is no thread.
+// Starting reports whether a thread's process is a broker whose startup has not ended. Such a
+// broker has opened segments for writing, which includes the cluster metadata, and may have to
+// create files and write a little to recover them. The call costs one atomic load while no broker
+// is starting. It returns false if tid is 0.
 func (p *Policy) Starting(tid uint32) bool { return p.current().isStarting(tid, time.Now()) }
 
-// Starts returns the starts that go on, the latest last.
+// Startups returns the startups that are in progress, oldest first.
 func (p *Policy) Starts() []Start {
 	all := p.current().list(time.Now())
 	slices.SortFunc(all, func(a, b Start) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.PID, b.PID)) })
 	return all
 }
 
-// Admit returns whether the process of a thread may go on with its start. decide is asked once for each process, with its number;
-// inherited: the start went on before this policy was made. Of a process that has ended nothing is decided.
+// Admit reports whether a thread's process may continue its startup. It calls decide once for each
+// process, with its PID. inherited is set if the startup began before this policy was created. For
+// a process that has exited, Admit returns true without a decision.
 func (p *Policy) Admit(tid uint32, decide func(pid uint32, inherited bool) bool) bool {
 	return p.starts.admit(tid, decide)
 }
 
-// mark tells whether the file was replaced that a broker replaces when it serves.
+// fileStamp identifies a version of the serving file, which a broker replaces once it is serving.
 type mark struct {
 	known bool
-	inode uint64 // 0: there is no such file
+	inode uint64 // 0 if the file does not exist
 	mtime unix.Timespec
 }
 
-// servingMark returns the mark as it is now; the zero one if no file of the broker tells.
+// servingStamp returns the current stamp of the serving file. It returns the zero value if the
+// broker has no such file or the stat fails.
 func (p *Policy) servingMark() mark {
 	rules := p.opt.Rules()
 	if rules == nil || rules.ServingFile() == "" {
@@ -98,7 +115,8 @@ func (p *Policy) servingMark() mark {
 	return mark{true, st.Ino, st.Mtim}
 }
 
-// current returns the starts after a look at whether their brokers serve by now. It costs one atomic load while none starts.
+// current ends the startups of brokers that are serving by now, and returns p.startups. It costs
+// one atomic load while no broker is starting.
 func (p *Policy) current() *starts {
 	if p.AnyStarts() {
 		p.starts.endServing(p.servingMark())
@@ -106,12 +124,14 @@ func (p *Policy) current() *starts {
 	return &p.starts
 }
 
-// readsOnce reports whether a thread reads what nobody will want again soon: its process is no broker, or one that starts.
+// readsOnce reports whether a thread reads data that is unlikely to be needed again soon. That is
+// the case if its process is not a broker, or is a broker that is starting.
 func (p *Policy) readsOnce(tid uint32) bool {
 	return tid != 0 && p.current().readsOnce(tid, time.Now())
 }
 
-// mayBeStart reports whether a broker's start may depend on a read that has waited its time. placed: see mustNotFail.
+// mayBeStartup reports whether a broker's startup may depend on a read that has timed out. See
+// mustNotFail for hasSlot.
 func (p *Policy) mayBeStart(s *Segment, tid uint32, placed bool) bool {
 	starts, now := p.current(), time.Now()
 	if starts.isStarting(tid, now) {
@@ -124,10 +144,11 @@ func (p *Policy) mayBeStart(s *Segment, tid uint32, placed bool) bool {
 	if starts.knows(tid, now) {
 		return !starts.hasOpened(tid, s, now)
 	}
-	return placed || p.isNewBroker(tid) // it may read its first segment before it has opened any
+	return placed || p.isNewBroker(tid) // a broker may read its first segment before it opens any
 }
 
-// mustBeStart reports whether a read of the segment by a broker that starts can be nothing but a part of its start.
+// mustBeStartup reports whether a starting broker's read of the segment is certainly part of its
+// startup.
 func (p *Policy) mustBeStart(s *Segment, tid uint32) bool {
 	rules := p.opt.Rules()
 	switch {
@@ -139,8 +160,9 @@ func (p *Policy) mustBeStart(s *Segment, tid uint32) bool {
 	return rules.ServingFile() != ""
 }
 
-// isNewBroker reports whether a thread's process has the name of the broker's program, and has begun since this policy was made. An older one
-// may be a broker that serves, and that a predecessor did not know as one.
+// isNewBroker reports whether a thread's process has the name of the broker's program and was
+// started after this policy was created. An older process may be a serving broker that the previous
+// daemon did not recognize.
 func (p *Policy) isNewBroker(tid uint32) bool {
 	rules := p.opt.Rules()
 	process, err := processOfThread(tid)

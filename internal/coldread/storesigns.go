@@ -5,21 +5,23 @@ import (
 	"time"
 )
 
-// silentTime is how long the store may serve none of the reads that wait before it counts as away.
+// unavailableAfter is how long the store may serve none of the waiting reads before it counts as
+// unavailable.
 const silentTime = 2 * time.Second
 
-// storeSigns tell a store that is slow from one that is away, by what becomes of the cold reads.
+// storeHealth distinguishes a slow store from an unavailable one by the outcome of cold reads.
 //
-// A read that ends early is bad where a consumer takes the error for the end of the data. But reads that all wait for a store that is away
-// fill the threads that producers need. So further reads go on waiting only while others are served.
+// Failing a read early is harmful if the consumer mistakes the error for the end of the data. But
+// if all reads wait for an unavailable store, they occupy the threads that producers need. Reads
+// without a slot therefore keep waiting only while other reads are being served.
 type storeSigns struct {
-	mu     sync.Mutex // guards what follows; a leaf
-	reads  int        // that wait now
-	since  time.Time  // of the last read that was served, or the first one that waits
+	mu     sync.Mutex // guards the following fields; a leaf lock
+	reads  int        // the number of waiting reads
+	since  time.Time  // when a read was last served, or the first one began to wait
 	failed bool       // the last read that ended was not served
 }
 
-// asked tells that a read begins to wait. Its end is told by what it returns.
+// beginRead records that a read begins to wait. The caller must call done when the read ends.
 func (s *storeSigns) asked(now time.Time) (done func(served bool, now time.Time)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -37,7 +39,8 @@ func (s *storeSigns) asked(now time.Time) (done func(served bool, now time.Time)
 	}
 }
 
-// answers reports whether the store has served a read lately, or has not had the time for one.
+// responsive reports whether the store has served a read recently, or has not yet had the time to
+// do so.
 func (s *storeSigns) answers(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,40 +10,45 @@ import (
 )
 
 const (
-	// headerRead is the largest read that may be of a batch header.
+	// headerRead is the size of the largest read that may be for a batch header.
 	headerRead = 16 << 10
-	// sweepPause is how long a thread may look at no other partition before its sweep is over.
+	// roundTimeout is the time without a read of another partition after which a fetch round is
+	// over.
 	sweepPause = time.Second
-	// foreseenEach is how many places are fetched for each partition that a sweep has come to. So a guess that is wrong, because the consumer
-	// has few partitions, costs little.
+	// targetsPerPartition is the number of targets that are prefetched for each partition that a
+	// round has visited. The limit makes a wrong prediction cheap if the consumer has only a few
+	// partitions.
 	foreseenEach = 8
-	// maxForeseen is how many places are fetched for one sweep. That many are from its third partition on where the place is exact: then
-	// little is fetched for each.
+	// maxTargets is the maximum number of targets that are prefetched for one round. If the targets
+	// are exact, each needs only a small download, so the full number is allowed from the third
+	// partition on.
 	maxForeseen = 128
-	// maxSweeps is how many threads are remembered before those are forgotten whose sweep is over.
+	// maxRounds is the number of tracked threads at which those whose round is over are dropped.
 	maxSweeps = 128
 )
 
-// sweeps foresee what a broker will read for a consumer of many partitions. For one fetch it looks at a batch header in each of them, one
-// after the other on one thread, and would wait for the store as many times. From the second partition on, the places where the consumer is
-// likely to be in the others are fetched beside the one that the thread waits for.
+// fetchRounds predicts what a broker will read for a consumer of many partitions. For one fetch,
+// the broker reads a batch header in each partition, in sequence and on one thread, and would wait
+// for the store each time. From the second partition on, the consumer's likely positions in the
+// other partitions are prefetched while the thread waits.
 type sweeps struct {
-	last atomic.Int64 // when a sweep came to a partition last, in Unix nanoseconds; 0: there was none
-	mu   sync.Mutex   // guards of, and what the sweeps in it have; a leaf
+	last atomic.Int64 // the latest visit of any round, in Unix nanoseconds, or 0
+	mu   sync.Mutex   // guards byThread and its rounds; a leaf lock
 	of   map[uint32]*sweep
 }
 
-// sweep is what one thread reads for one fetch.
+// fetchRound is the sequence of reads that one thread makes for one fetch.
 type sweep struct {
 	topic  string
 	seen   map[*Segment]struct{}
 	at     time.Time
-	found  sync.Once // has set places
+	found  sync.Once // sets targets
 	places []chunkcache.Place
-	taken  int // how many of them have been asked for
+	taken  int // the number of targets that have been requested
 }
 
-// noteRead notes a read that may not have to wait for the store. It costs one atomic load while there is no sweep.
+// noteRead records a read that may not have to wait for the store. It costs one atomic load while
+// there is no round.
 func (s *sweeps) noteRead(tid uint32, r Request, now time.Time) {
 	if tid == 0 || r.Alike == nil || len(r.Buf) > headerRead || now.UnixNano()-s.last.Load() > int64(sweepPause) {
 		return
@@ -59,7 +64,7 @@ func (w *sweep) isOf(r Request, now time.Time) bool {
 	return w.topic == r.Object.Label && now.Sub(w.at) <= sweepPause
 }
 
-// see adds a partition to a sweep. s.mu is held.
+// visit adds a partition to a round. The caller holds s.mu.
 func (s *sweeps) see(w *sweep, r Request, now time.Time) {
 	if len(w.seen) < maxForeseen {
 		w.seen[r.Segment] = struct{}{}
@@ -68,7 +73,7 @@ func (s *sweeps) see(w *sweep, r Request, now time.Time) {
 	s.last.Store(now.UnixNano())
 }
 
-// wait notes a read that waits for the store, and returns the sweep that it is a part of.
+// wait records a read that waits for the store, and returns the round to which the read belongs.
 func (s *sweeps) wait(tid uint32, r Request, now time.Time) *sweep {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -87,7 +92,8 @@ func (s *sweeps) wait(tid uint32, r Request, now time.Time) *sweep {
 	return w
 }
 
-// foresee has places fetched for a read that waits, if its thread goes through the partitions of a topic.
+// prefetchRound starts prefetches for a waiting read if its thread is iterating over the partitions
+// of a topic.
 func (p *Policy) foresee(tid uint32, r Request) {
 	if p.opt.Foresee == nil || r.Alike == nil || len(r.Buf) > headerRead || !p.hasBudget(tid) {
 		return
@@ -107,7 +113,8 @@ func (p *Policy) foresee(tid uint32, r Request) {
 	})
 }
 
-// mayTake returns how many more places a sweep may ask for by now: none before it has come to a second partition.
+// mayTake returns how many more targets a round may request by now. The result is 0 until the round
+// has reached a second partition.
 func (s *sweeps) mayTake(w *sweep) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -125,7 +132,7 @@ func (w *sweep) left() int {
 	}
 }
 
-// take returns the next places of a sweep, as many as it may ask for.
+// take returns as many of a round's next targets as the round may request.
 func (s *sweeps) take(w *sweep) []chunkcache.Place {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,25 +11,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// callKind says what the system call in which a thread of Kafka sleeps is for.
+// callKind classifies the system call in which a Kafka thread is sleeping.
 type callKind uint8
 
 const (
 	unknownCall callKind = iota // the thread is running
-	hiddenCall                  // tierfs may not inspect the thread, or it has ended
-	otherCall                   // it does not read a file
+	hiddenCall                  // tierfs may not inspect the thread, or it has exited
+	otherCall                   // the call does not read a file
 	lookupCall                  // a request handler reads a batch header or a batch
 	sendCall                    // a network thread reads records to send them
 	shortCall                   // the end of a send under TLS, or a small batch
 )
 
-// tlsRead is the size of a network thread's reads under TLS, but for the last one of a send.
+// tlsRead is the size of a network thread's reads under TLS, except for the last read of a send.
 const tlsRead = 32 << 10
 
 // call is a system call in which a thread sleeps.
 type call struct {
 	kind      callKind
-	fd        int64 // of the file that is read; of another call, its first argument
+	fd        int64 // the file that is read; for other calls, the first argument
 	off, size int64 // off is -1 for sendfile(2), which has its offset in the caller's memory
 }
 
@@ -103,7 +103,7 @@ func fdInfo(tid uint32, fd int64) string {
 
 // threadsOf returns the threads of a process whose names match.
 func threadsOf(pid uint32, match func(name string) bool) (threads []uint32) {
-	entries, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid)) // an error: the process has ended
+	entries, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid)) // fails if the process has exited
 	for _, e := range entries {
 		if id, err := strconv.ParseUint(e.Name(), 10, 32); err == nil && match(nameOf(uint32(id))) {
 			threads = append(threads, uint32(id))

@@ -9,27 +9,27 @@ import (
 const (
 	// samplePeriod is the time between two samples of the broker's threads while a READ waits.
 	samplePeriod = 20 * time.Millisecond
-	// listFor is how long a list of the broker's threads is used.
+	// threadListTTL is how long the list of the broker's threads is cached.
 	listFor = time.Second
-	// senderFor is how long a thread that was seen sending counts as a network thread.
+	// senderTTL is how long a thread that was seen sending counts as a network thread.
 	senderFor = time.Minute
 )
 
-// threads tells what the threads with which Kafka serves clients are doing.
+// threads tracks what the threads with which Kafka serves clients are doing.
 //
 // The kernel locks a page until its READ is answered. Another thread that needs the page then waits
-// in the kernel, and tierfs gets no request from it. So while a READ waits, the system calls of
-// all these threads are sampled.
+// in the kernel, and tierfs gets no request from it. While a READ waits, tierfs therefore samples
+// the system calls of all these threads.
 type threads struct {
 	callOf  func(tid uint32) call
 	inodeOf func(tid uint32, fd int64) uint64
 	listAll func() []uint32 // the threads that serve clients
 
-	mu      sync.Mutex           // guards the following fields; a leaf
+	mu      sync.Mutex           // guards the following fields; a leaf lock
 	senders map[uint32]time.Time // when each network thread was last seen sending
 	reads   map[uint32]int       // the number of waiting READs of each thread
 
-	sampling sync.Mutex // guards the following fields, and is taken before mu
+	sampling sync.Mutex // guards the following fields, and is acquired before mu
 	list     []uint32
 	listed   time.Time
 	calls    map[uint32]call // the last sample
@@ -37,8 +37,8 @@ type threads struct {
 	stuck    map[uint32]call // the calls that were the same in the last two samples
 }
 
-// lookupOf reports whether a READ of n bytes at off is one for which a request handler waits, and
-// returns the handler's call. Where the call is not known, the size of the READ decides.
+// lookupOf returns a thread's system call, and reports whether a request handler is waiting for the
+// READ of n bytes at off. If the call is unknown, the size of the READ decides.
 func (t *threads) lookupOf(tid uint32, off int64, n int, now time.Time) (call, bool) {
 	c := t.callOf(tid)
 	t.mu.Lock()
@@ -53,7 +53,7 @@ func (t *threads) lookupOf(tid uint32, off int64, n int, now time.Time) (call, b
 	return c, c.kind == unknownCall && n <= headerRead || c.kind == lookupCall && c.overlaps(off, n)
 }
 
-// waits counts a READ of a thread until done is called.
+// trackWait counts a READ of a thread as waiting until done is called.
 func (t *threads) waits(tid uint32) (done func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -71,7 +71,8 @@ type queue struct {
 	allHandlers       int // the handlers that wait in a lookup of any page, with or without a READ
 }
 
-// behind returns the threads that wait for a READ of n bytes at off. inode returns the file's number.
+// queuedBehind counts the threads that wait for a READ of n bytes at off. inode returns the file's
+// inode number.
 func (t *threads) behind(inode func() uint64, off int64, n int, now time.Time) (q queue) {
 	t.sampling.Lock()
 	defer t.sampling.Unlock()

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// watch returns a context that ends when check, which is called periodically, returns an error.
-// That error is the context's cause. The caller must call stop.
+// watch returns a context that is canceled when check, which is called periodically, returns an
+// error. That error is the context's cause. The caller must call stop.
 func watch(ctx context.Context, every time.Duration, check func(now time.Time) error) (_ context.Context, stop func()) {
 	watched, end := context.WithCancelCause(ctx)
 	var checking sync.WaitGroup

@@ -17,46 +17,51 @@ import (
 
 // workers limits how many workers of an io_uring wait for the store.
 //
-// The kernel gives each thread with a ring a few workers for its reads and writes of files. When evicted data keep all of them, what the thread
-// writes waits as well, and with it the producers. So one worker is left to others while the store is slow. A read that finds only that one has
-// its bytes fetched, and fails: the server answers the consumer with nothing, and the consumer comes again.
+// The kernel gives each thread with a ring a few workers for its file reads and writes. If reads of
+// evicted data occupy all of them, the thread's writes wait too, and so do the producers. One
+// worker is therefore kept free while the store is slow. A read that would occupy that worker
+// starts its download and fails. The server then sends an empty response, and the consumer retries.
 //
-// The thread itself asks for the bytes, and then a worker waits for them. So what counts first are the segments for which a thread or one of its
-// workers waits. Several workers may wait for the same bytes, and nothing tells tierfs. So the workers are counted, too, while a read waits long.
+// The thread itself requests the data, and a worker then waits for it. The first measure is
+// therefore the number of segments for which a thread or its workers wait. However, several workers
+// may wait for the same data without tierfs getting a request, so the workers are also counted
+// while a read waits for a long time.
 //
-// The name of a worker has its thread's number in the first PID namespace. Where tierfs runs in another one, threads and workers are told apart by
-// their segments only.
+// A worker's name contains the ID that its thread has in the initial PID namespace. If tierfs runs
+// in another namespace, it distinguishes threads and workers only by their segments.
 type workers struct {
 	mu    sync.Mutex
-	rings map[uint32]*ring // by thread; guarded by mu, a leaf
+	rings map[uint32]*ring // by thread; guarded by mu, a leaf lock
 }
 
-// ring is a thread with an io_uring of which workers wait, or have waited for long not long ago. All is guarded by workers.mu.
+// ring is the state of a thread with an io_uring whose workers are waiting, or have recently waited
+// for a long time. All fields are guarded by workers.mu.
 type ring struct {
-	segments map[*Segment]int // how many reads of each wait, also those of the kernel's read-ahead
-	readers  map[uint32]int   // how many reads of each worker wait
-	slow     time.Time        // when a read was seen last that had waited for slowAnswer; zero: never
-	blocked  int              // workers that waited at the last count, without those that were freed since
-	counted  time.Time        // when that was; zero: never
+	segments map[*Segment]int // waiting reads by segment, including read-ahead
+	readers  map[uint32]int   // waiting reads by worker
+	slow     time.Time        // when a read last exceeded slowResponse; zero if never
+	blocked  int              // waiting workers at the last count, minus those freed since
+	counted  time.Time        // the time of the last count; zero if never
 	recount  time.Time        // when the next count is due
 	counting bool
 }
 
 const (
-	// ringWorker begins the name of a worker. The number of its ring's thread follows.
+	// ringWorker is the prefix of a worker's name. The ID of the ring's thread follows.
 	ringWorker = "iou-wrk-"
-	// slowAnswer is how long a read waits before the store counts as slow.
+	// slowResponse is how long a read waits before the store counts as slow.
 	slowAnswer = 100 * time.Millisecond
-	// countPause is the least time between two counts of workers. It is longer where a count takes much processor time: one processor in 20 at most does that.
+	// minCountInterval is the minimum time between two counts of workers. If a count is expensive,
+	// the interval grows, so that counting uses at most a twentieth of one CPU.
 	countPause = 20 * time.Millisecond
 	// slowFor is how long the store counts as slow after such a read.
 	slowFor = 10 * time.Second
 )
 
-// errNoWorker ends a read that kept the last worker of a ring.
+// errNoWorker ends a read that occupied the last worker of a ring.
 var errNoWorker = fmt.Errorf("%w while other requests need the waiting worker thread", ErrUnavailable)
 
-// ringOf returns the thread whose ring a thread reads for: its own number, but for a worker.
+// ringOf returns the thread that owns the ring of worker tid, or tid itself if it is not a worker.
 func ringOf(tid uint32) uint32 {
 	if number, ok := strings.CutPrefix(nameOf(tid), ringWorker); ok {
 		if owner, err := strconv.ParseUint(number, 10, 32); err == nil {
@@ -66,8 +71,9 @@ func ringOf(tid uint32) uint32 {
 	return tid
 }
 
-// wait notes that a read of a segment by thread tid waits until done is called. owner is the thread whose ring it reads for, and most how many of that
-// ring's workers may wait for long. limit is how long this read may wait because there are as many; 0: no limit.
+// wait records that thread tid waits for a read of a segment until done is called. owner is the
+// thread that owns the ring, and maxWaiting is how many of the ring's workers may wait for a long
+// time. If that many are already waiting, limit is the timeout for this read. Otherwise it is 0.
 func (w *workers) wait(owner, tid uint32, segment *Segment, most int, now time.Time) (limit time.Duration, done func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -107,7 +113,8 @@ func (r *ring) isFull(most int, now time.Time) bool {
 
 func (r *ring) isSlow(now time.Time) bool { return now.Sub(r.slow) < slowFor }
 
-// whileFree returns a context that ends when more than so many workers of a thread's ring wait. The caller must call stop.
+// whileFree returns a context that is canceled when more than maxWaiting workers of a thread's ring
+// are waiting. The caller must call stop.
 func (w *workers) whileFree(ctx context.Context, owner uint32, most int) (_ context.Context, stop func()) {
 	return watch(ctx, slowAnswer, func(now time.Time) error {
 		if w.mustLeave(owner, most, now) {
@@ -117,7 +124,8 @@ func (w *workers) whileFree(ctx context.Context, owner uint32, most int) (_ cont
 	})
 }
 
-// mustLeave reports whether a read that has waited for slowAnswer is to end, because more than so many workers of its ring wait.
+// mustYield reports whether a read that has waited for slowResponse must end, because more than
+// maxWaiting workers of its ring are waiting.
 func (w *workers) mustLeave(owner uint32, most int, now time.Time) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -143,7 +151,8 @@ func (w *workers) mustLeave(owner uint32, most int, now time.Time) bool {
 	return true
 }
 
-// processorTime returns how much of a processor's time do takes. On a busy machine that is much less than the time until it returns.
+// cpuTime returns the CPU time that do consumes. On a busy machine, that is much less than the
+// elapsed time.
 func processorTime(do func()) time.Duration {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -157,13 +166,14 @@ func processorTime(do func()) time.Duration {
 	return used() - before
 }
 
-// blockedWorkers counts the workers of a thread's ring that wait for a file's bytes: those whose reads are known, and those that wait for what
-// somebody else reads, in a sleep that no signal ends.
+// blockedWorkers counts the workers of a thread's ring that are waiting for file data. These are
+// the workers with a known read, and those in uninterruptible sleep, which wait for another
+// thread's read.
 func blockedWorkers(owner uint32, readers map[uint32]int) (blocked int) {
 	tasks := fmt.Sprintf("/proc/%d/task", owner)
 	threads, err := os.ReadDir(tasks)
 	if err != nil {
-		return 0 // the broker has ended
+		return 0 // the broker has exited
 	}
 	waiting := fmt.Sprintf("(%s%d) D", ringWorker, owner)
 	for _, thread := range threads {
@@ -177,7 +187,7 @@ func blockedWorkers(owner uint32, readers map[uint32]int) (blocked int) {
 	return blocked
 }
 
-// forgetIdle forgets the rings of which nothing matters any more. The caller holds mu.
+// forgetIdle removes the rings that have no waiting reads and are not slow. The caller holds mu.
 func (w *workers) forgetIdle(now time.Time) {
 	if w.rings == nil {
 		w.rings = map[uint32]*ring{}
