@@ -140,7 +140,7 @@ func TestWarmReadsAllocateNothing(t *testing.T) { bubble(t, testWarmReadsAllocat
 
 func testWarmReadsAllocateNothing(t *testing.T) {
 	w, f := newColdWorld(t, nil)
-	w.v.cold.Opened(uint32(os.Getpid()), coldread.Opening{Segment: new(coldread.Segment), Made: true}) // a broker
+	w.v.cold.Opened(uint32(os.Getpid()), coldread.Opening{Segment: new(coldread.Segment), Created: true}) // a broker
 	ctx, buf := WithCaller(t.Context(), uint32(os.Getpid())), make([]byte, 1000)
 	read := func() {
 		s := f.Source()

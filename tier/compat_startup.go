@@ -7,7 +7,7 @@ import "context"
 func (v *Volume) Starting(tid uint32) bool { return v.cold.Starting(tid) }
 
 // BrokerStarts returns the startups in progress, the latest last.
-func (v *Volume) BrokerStarts() []BrokerStart { return v.cold.Starts() }
+func (v *Volume) BrokerStarts() []BrokerStart { return v.cold.Startups() }
 
 // Complete waits until the catalog has all partitions. With Options.Behind, some are missing for a
 // while after Open. A caller must wait before it concludes anything from a missing entry.

@@ -50,11 +50,11 @@ func Open(ctx context.Context, opt Options) (*Volume, error) {
 		renewed:    map[marker.HoldID]bool{},
 	}
 	cold := coldread.Options{
-		Cache: opt.Cache, Rules: v.Broker, Root: opt.Root, Starts: opt.Starts, Log: opt.Log,
+		Cache: opt.Cache, Rules: v.Broker, Root: opt.Root, Startups: opt.Starts, Log: opt.Log,
 		Timeout: opt.FetchTimeout, ShortTimeout: opt.BusyTimeout, MaxBlocked: opt.MaxBlocked, Deny: opt.Deny, Recover: opt.RecoverReads,
 	}
 	if opt.Cache != nil {
-		cold.Foresee, cold.Prefetch = opt.Cache.Foresee, opt.Cache.Prefetch
+		cold.PrefetchTargets, cold.Prefetch = opt.Cache.Foresee, opt.Cache.Prefetch
 	}
 	v.cold = coldread.New(cold)
 	v.swaps.init()

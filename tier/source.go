@@ -123,7 +123,7 @@ func (s *Source) read(ctx context.Context, p []byte, off int64) error {
 		r.partition.wasRead()
 	}
 	return s.f.v.cold.Read(ctx, coldread.Request{
-		Segment: &s.f.used().cold, Object: r.Object, Buf: p, Off: off, Backfill: r.backfill, Kept: r.kept, Alike: r.foresee, Inode: r.inode,
+		Segment: &s.f.used().cold, Object: r.Object, Buf: p, Off: off, Backfill: r.backfill, ReadLocal: r.kept, Predict: r.foresee, Inode: r.inode,
 	})
 }
 

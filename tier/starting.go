@@ -16,9 +16,9 @@ import (
 
 type (
 	// BrokerStart is how far the start of a broker has come.
-	BrokerStart = coldread.Start
+	BrokerStart = coldread.Startup
 	// StartKeeper keeps the starts of brokers for a successor; a *session.Table is one.
-	StartKeeper = coldread.StartKeeper
+	StartKeeper = coldread.StartupTable
 )
 
 // Errors of a cold read.
@@ -41,9 +41,9 @@ func (f *File) OpenedBy(tid uint32, made bool) {
 	switch what := f.startFile(); what {
 	case notOfStart:
 	case besideSegment:
-		f.v.cold.OpenedBeside(tid)
+		f.v.cold.OpenedSidecar(tid)
 	default:
-		f.v.cold.Opened(tid, coldread.Opening{Segment: &f.used().cold, Made: made, First: what == firstSegment})
+		f.v.cold.Opened(tid, coldread.Opening{Segment: &f.used().cold, Created: made, UsedFirst: what == firstSegment})
 	}
 }
 
@@ -79,7 +79,7 @@ func (f *File) TakesRecords() bool { return f.startFile() == laterSegment }
 
 // writtenBy tells that a thread is about to write into the file, whose lock the caller holds shared; 0: it is not known which.
 func (f *File) writtenBy(tid uint32) {
-	if f.v.cold.AnyStarts() && f.startFileLocked() == laterSegment {
+	if f.v.cold.AnyStarting() && f.startFileLocked() == laterSegment {
 		f.v.cold.Wrote(tid)
 	}
 }

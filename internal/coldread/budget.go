@@ -15,8 +15,8 @@ import (
 // used up, the thread's reads start their downloads without waiting, for the duration of another
 // short timeout. The consumer retries and finds the data in the cache.
 type budgets struct {
-	mu sync.Mutex
-	of map[uint32]budget // by thread; guarded by mu, a leaf lock
+	mu       sync.Mutex
+	byThread map[uint32]budget // by thread; guarded by mu, a leaf lock
 }
 
 // budget tracks the time that one thread's reads have waited. The amount drains as time passes.
@@ -29,7 +29,7 @@ type budget struct {
 const (
 	// minWait is the timeout of a read that is not supposed to wait. It is long enough to locate
 	// the data in the object and to start the download.
-	askTime = 2 * time.Millisecond
+	minWait = 2 * time.Millisecond
 	// maxBudgets is the number of tracked threads at which those with a full budget are dropped.
 	maxBudgets = 128
 )
@@ -39,7 +39,7 @@ const (
 func (b *budgets) left(tid uint32, short time.Duration, now time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	t := b.of[tid]
+	t := b.byThread[tid]
 	if now.Before(t.until) {
 		return 0
 	}
@@ -54,28 +54,28 @@ func (t budget) waitedBy(now time.Time) time.Duration { return max(0, t.waited-n
 func (b *budgets) spend(tid uint32, waited, short time.Duration, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(b.of) >= maxBudgets {
-		maps.DeleteFunc(b.of, func(_ uint32, t budget) bool { return t.waitedBy(now) == 0 && now.After(t.until) })
+	if len(b.byThread) >= maxBudgets {
+		maps.DeleteFunc(b.byThread, func(_ uint32, t budget) bool { return t.waitedBy(now) == 0 && now.After(t.until) })
 	}
-	if b.of == nil {
-		b.of = map[uint32]budget{}
+	if b.byThread == nil {
+		b.byThread = map[uint32]budget{}
 	}
-	t := b.of[tid]
+	t := b.byThread[tid]
 	waited = max(0, min(waited, now.Sub(t.at)))
 	t = budget{waited: t.waitedBy(now.Add(-waited)) + waited, at: now}
 	if t.waited >= short {
 		t.until = now.Add(short)
 	}
-	b.of[tid] = t
+	b.byThread[tid] = t
 }
 
 // earn subtracts d from the time that a thread's reads have waited.
 func (b *budgets) earn(tid uint32, d time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if t, ok := b.of[tid]; ok {
+	if t, ok := b.byThread[tid]; ok {
 		t.waited = max(0, t.waited-d)
-		b.of[tid] = t
+		b.byThread[tid] = t
 	}
 }
 

@@ -64,7 +64,7 @@ func TestBudgetsAreForgotten(t *testing.T) {
 		now = now.Add(time.Second)
 		r.spend(tid, 100*time.Millisecond, 300*time.Millisecond, now)
 	}
-	if n := len(r.of); n > maxBudgets {
+	if n := len(r.byThread); n > maxBudgets {
 		t.Errorf("%d threads are remembered", n)
 	}
 }
@@ -84,7 +84,7 @@ func TestReadsOfOneRequest(t *testing.T) {
 		})
 		p.blocked.Store(1) // no place is free
 		ctx := nameThread(t, "request-handler")
-		p.Opened(Caller(ctx), Opening{Segment: new(Segment), Made: true})
+		p.Opened(Caller(ctx), Opening{Segment: new(Segment), Created: true})
 		var first, second Segment
 		waited := func(ctx context.Context, s *Segment, key string, want time.Duration) {
 			t.Helper()
@@ -98,15 +98,15 @@ func TestReadsOfOneRequest(t *testing.T) {
 			}
 		}
 		waited(ctx, &first, "first", short)
-		if p.budgets.of[Caller(ctx)].until.IsZero() {
+		if p.budgets.byThread[Caller(ctx)].until.IsZero() {
 			t.Error("its next reads may wait at once")
 		}
-		p.budgets.of[Caller(ctx)] = budget{until: time.Now().Add(time.Hour)} // it is as if no time passed
-		waited(ctx, &second, "second", askTime)
-		if err := first.recall(0, 1); err == nil {
+		p.budgets.byThread[Caller(ctx)] = budget{until: time.Now().Add(time.Hour)} // it is as if no time passed
+		waited(ctx, &second, "second", minWait)
+		if err := first.recentError(0, 1); err == nil {
 			t.Error("the error of a read that waited is not remembered")
 		}
-		if err := second.recall(0, 1); err != nil {
+		if err := second.recentError(0, 1); err != nil {
 			t.Errorf("others are told %v", err)
 		}
 		waited(WithCaller(t.Context(), 1), &second, "second", short) // it is no broker

@@ -100,8 +100,8 @@ func (r *coldRead) serveClient(ctx context.Context, isLookup bool) error {
 	if !isLookup && r.cached {
 		return nil
 	}
-	defer p.threads.waits(r.tid)()
-	err := r.Segment.recall(r.Off, len(r.Buf))
+	defer p.threads.trackWait(r.tid)()
+	err := r.Segment.recentError(r.Off, len(r.Buf))
 	switch {
 	case IsFinal(err) && !r.cached:
 	case !isLookup:
@@ -142,21 +142,21 @@ func (r *coldRead) send(ctx context.Context, late bool) error {
 	p, began := r.p, time.Now()
 	limit := p.sendBudgets.left(r.tid, p.sendTimeout(), began)
 	// If another READ of these bytes has just failed, they are already a whole budget late.
-	repeated := r.Segment.unsent.Load().covers(r.Off, len(r.Buf), began)
+	repeated := r.Segment.failedSend.Load().covers(r.Off, len(r.Buf), began)
 	if repeated || late {
 		limit = 0
 	}
-	err := r.try(ctx, max(limit, askTime))
+	err := r.try(ctx, max(limit, minWait))
 	if now := time.Now(); limit > 0 {
 		p.sendBudgets.spend(r.tid, now.Sub(began), p.sendTimeout(), now)
 	}
 	if IsFinal(err) {
-		r.Segment.note(r.Off, len(r.Buf), err)
+		r.Segment.recordFailure(r.Off, len(r.Buf), err)
 	}
-	if !isUnserved(ctx, err) {
+	if !canKeepWaiting(ctx, err) {
 		return err
 	}
-	r.Segment.unsent.Store(&failure{r.Off, int64(len(r.Buf)), time.Now(), err})
+	r.Segment.failedSend.Store(&failure{r.Off, int64(len(r.Buf)), time.Now(), err})
 	if !repeated && len(r.Buf) > os.Getpagesize() {
 		return fmt.Errorf("%w: %w", ErrReadAhead, err)
 	}
@@ -171,18 +171,18 @@ func (r *coldRead) send(ctx context.Context, late bool) error {
 func (r *coldRead) lookup(ctx context.Context) error {
 	p, began := r.p, time.Now()
 	if !r.cached {
-		p.foresee(r.tid, r.Request)
+		p.prefetchRound(r.tid, r.Request)
 	}
 	if p.slowSends.active() {
 		r.ahead = r.Segment.endOfSend(r.Off, began) - r.Off
 	}
-	giveWay := r.giveWay(began)
+	mustYield := r.yieldCheck(began)
 	wait, stop := watch(ctx, samplePeriod, func(now time.Time) error {
 		// the thread was still running when its READ arrived
 		if r.call.kind == unknownCall && !r.inspect(now) {
 			return errSenderWaits
 		}
-		return giveWay(now)
+		return mustYield(now)
 	})
 	defer stop()
 	err := r.wait(ctx, wait)
@@ -197,10 +197,10 @@ func (r *coldRead) lookup(ctx context.Context) error {
 
 // yieldCheck returns a check that fails when the pages of a READ block a network thread or too many
 // request handlers. began is when the READ began to wait.
-func (r *coldRead) giveWay(began time.Time) func(now time.Time) error {
+func (r *coldRead) yieldCheck(began time.Time) func(now time.Time) error {
 	p, inode := r.p, sync.OnceValue(r.Inode)
 	return func(now time.Time) error {
-		switch q := p.threads.behind(inode, r.Off, len(r.Buf), now); {
+		switch q := p.threads.queuedBehind(inode, r.Off, len(r.Buf), now); {
 		case q.senders > 0 && now.Sub(began) >= p.sendTimeout():
 			return errSenderWaits
 		case q.handlers > 0 && q.allHandlers > p.maxBlocked() && now.Sub(began) >= p.handlerTimeout():
@@ -213,7 +213,7 @@ func (r *coldRead) giveWay(began time.Time) func(now time.Time) error {
 
 // servingThreads returns the threads with which the volume's brokers serve their clients.
 func (p *Policy) servingThreads() (threads []uint32) {
-	for _, broker := range p.starts.processes() {
+	for _, broker := range p.startups.processes() {
 		threads = append(threads, threadsOf(broker.pid, p.opt.Rules().ServesClients)...)
 	}
 	return threads
@@ -223,7 +223,7 @@ func (p *Policy) servingThreads() (threads []uint32) {
 // recently, the estimate is twice the amount that it transferred, so that a large fetch needs few
 // retries.
 func (s *Segment) endOfSend(off int64, now time.Time) int64 {
-	f := s.unsent.Load()
+	f := s.failedSend.Load()
 	if f == nil || now.Sub(f.at) > slowSendsFor || f.off < off || f.off-off > largestSend {
 		return off + usualSend
 	}

@@ -60,7 +60,7 @@ func newFakeKafka(t *testing.T) *fakeKafka {
 			return after(k.arrives)(ctx, o)
 		}
 	})
-	k.Opened(Caller(k.ctx), Opening{Segment: new(Segment), Made: true})
+	k.Opened(Caller(k.ctx), Opening{Segment: new(Segment), Created: true})
 	k.threads.callOf = func(tid uint32) call {
 		k.mu.Lock()
 		defer k.mu.Unlock()
@@ -116,13 +116,13 @@ func TestSendHasASmallBudget(t *testing.T) {
 					t.Errorf("read-ahead: %v after %v, dropped %v", err, took, k.dropped)
 				}
 				took, err := k.read(c, 100<<20, page)
-				if !errors.Is(err, ErrUnavailable) || errors.Is(err, ErrReadAhead) || took != askTime {
+				if !errors.Is(err, ErrUnavailable) || errors.Is(err, ErrReadAhead) || took != minWait {
 					t.Errorf("the kernel's second request: %v after %v", err, took)
 				}
 				if len(k.dropped) != 1 || k.dropped[0][0] > 50<<20 || k.dropped[0][1] <= 100<<20 {
 					t.Errorf("dropped %v, which may miss the header of a send of 50 MiB", k.dropped)
 				}
-				if took, _ := k.read(c, 0, page); took != askTime {
+				if took, _ := k.read(c, 0, page); took != minWait {
 					t.Errorf("the thread's next connection waits for %v", took)
 				}
 			})

@@ -28,7 +28,7 @@ const (
 	defaultShortTimeout = 300 * time.Millisecond
 	defaultTimeout      = 30 * time.Second
 	// unlimitedAttemptTimeout is the timeout of each attempt of a read that may wait indefinitely.
-	retryForEver = time.Minute
+	unlimitedAttemptTimeout = time.Minute
 )
 
 // Cache serves the data of objects, and downloads it if necessary. *chunkcache.Cache implements it.
@@ -63,7 +63,7 @@ type Options struct {
 
 	// PrefetchTargets downloads the targets that find returns in the background, as
 	// [chunkcache.Cache.Foresee] does. It must not block, and may be nil.
-	Foresee func(find func() []chunkcache.Place)
+	PrefetchTargets func(find func() []chunkcache.Place)
 	// Prefetch waits until a range has arrived, as [chunkcache.Cache.Prefetch] does. If it is nil,
 	// a request handler waits only for its own bytes.
 	Prefetch func(ctx context.Context, o chunkcache.Object, off, n int64) error
@@ -73,22 +73,22 @@ type Options struct {
 	Recover func(pid, fd int, off, length int64)
 
 	// Startups preserves for the next daemon which brokers are starting. It may be nil.
-	Starts StartKeeper
+	Startups StartupTable
 	// Log may be nil.
 	Log *slog.Logger
 }
 
 // Policy applies the read timeouts of one volume. Its methods are safe for concurrent use.
 type Policy struct {
-	opt     Options
-	blocked atomic.Int64 // reads that are waiting beyond the short timeout
-	budgets budgets
-	workers workers
-	queues  queues
-	sweeps  sweeps
-	starts  starts
-	store   storeSigns
-	made    uint64 // when the policy was created, in clock ticks since boot
+	opt      Options
+	blocked  atomic.Int64 // reads that are waiting beyond the short timeout
+	budgets  budgets
+	workers  workers
+	queues   queues
+	rounds   fetchRounds
+	startups startups
+	store    storeHealth
+	created  uint64 // when the policy was created, in clock ticks since boot
 
 	// These fields are for Kafka's lookups and sends. See clients.go.
 	threads     threads
@@ -106,8 +106,8 @@ func New(opt Options) *Policy {
 		callOf: callOf, inodeOf: inodeOf, listAll: p.servingThreads,
 		senders: map[uint32]time.Time{}, reads: map[uint32]int{},
 	}
-	p.made, _ = birth(uint32(os.Getpid())) // this process is only slightly older than the policy
-	p.starts.inherit(opt.Starts)
+	p.created, _ = startTime(uint32(os.Getpid())) // this process is only slightly older than the policy
+	p.startups.inherit(opt.Startups)
 	return p
 }
 
@@ -121,11 +121,11 @@ type Request struct {
 	// soon. It must not block.
 	Backfill func() bool
 	// ReadLocal fills b if the whole range is still on the local disk. It is nil if no range is.
-	Kept func(b []byte, off int64) bool
+	ReadLocal func(b []byte, off int64) bool
 	// Predict returns the positions in other partitions of the topic that a reader at off is likely
 	// to read, the most likely first. It may read small local files. It is nil if no prediction is
 	// possible.
-	Alike func(off int64) []chunkcache.Place
+	Predict func(off int64) []chunkcache.Place
 	// Inode returns the file's inode number, or 0. It is called only under Kafka.
 	Inode func() uint64
 }
@@ -141,8 +141,8 @@ func (p *Policy) Read(ctx context.Context, r Request) error {
 	if isNamed(tid, p.opt.Deny) {
 		return ErrDenied
 	}
-	p.sweeps.noteRead(tid, r, time.Now())
-	cached := r.Kept != nil && r.Kept(r.Buf, r.Off) || p.opt.Cache.TryReadAt(r.Object, r.Buf, r.Off)
+	p.rounds.noteRead(tid, r, time.Now())
+	cached := r.ReadLocal != nil && r.ReadLocal(r.Buf, r.Off) || p.opt.Cache.TryReadAt(r.Object, r.Buf, r.Off)
 	if !cached || p.slowSends.active() && len(r.Buf) <= headerRead {
 		read := &coldRead{Request: r, p: p, tid: tid, timeout: p.timeout(), cached: cached}
 		read.get = read.getBytes
@@ -150,7 +150,7 @@ func (p *Policy) Read(ctx context.Context, r Request) error {
 			return err
 		}
 	}
-	p.starts.read(tid, len(r.Buf), time.Now())
+	p.startups.read(tid, len(r.Buf), time.Now())
 	p.sendBudgets.earn(tid, sendCredit*time.Duration(len(r.Buf))/(1<<20))
 	return nil
 }
@@ -186,7 +186,7 @@ func (p *Policy) timeout() time.Duration {
 	case t > 0:
 		return t
 	case t < 0:
-		return retryForEver
+		return unlimitedAttemptTimeout
 	}
 	if rules := p.opt.Rules(); rules != nil {
 		return rules.FetchTimeout()
@@ -202,23 +202,23 @@ func (p *Policy) shortTimeout() time.Duration {
 }
 
 // waitsWhileHealthy reports whether reads without a slot keep waiting while the store responds.
-func (p *Policy) isPatient() bool {
+func (p *Policy) waitsWhileHealthy() bool {
 	rules := p.opt.Rules()
 	return rules != nil && rules.EmptyAfterError()
 }
 
 // maxBlocked returns the number of slots, or 0 if there is no limit.
 func (p *Policy) maxBlocked() int {
-	most := p.opt.MaxBlocked
-	if rules := p.opt.Rules(); most == 0 && rules != nil {
-		most = rules.MaxBlocked(runtime.NumCPU())
+	maxWaiting := p.opt.MaxBlocked
+	if rules := p.opt.Rules(); maxWaiting == 0 && rules != nil {
+		maxWaiting = rules.MaxBlocked(runtime.NumCPU())
 	}
-	return most
+	return maxWaiting
 }
 
 // maxWorkers returns how many workers of an io_uring may wait for a long time. It returns 0 if
 // there is no limit or the broker does not use io_uring.
-func (p *Policy) mostWorkers() int {
+func (p *Policy) maxWorkers() int {
 	if rules := p.opt.Rules(); rules == nil || !rules.UsesRing() {
 		return 0
 	}
@@ -227,16 +227,16 @@ func (p *Policy) mostWorkers() int {
 
 // mustNotFail reports whether an error would cost the reading thread more than this read. hasSlot
 // is set if the read has a slot. A read that may be a consumer's must not keep waiting without one.
-func (p *Policy) mustNotFail(s *Segment, tid uint32, placed bool) bool {
-	return tid != 0 && (givesUp(tid) || p.mayBeStart(s, tid, placed))
+func (p *Policy) mustNotFail(s *Segment, tid uint32, hasSlot bool) bool {
+	return tid != 0 && (neverRetries(tid) || p.mayBeStartup(s, tid, hasSlot))
 }
 
 // neverRetries reports whether tid is a broker thread that does not retry after an error.
-func givesUp(tid uint32) bool { return tid != 0 && layout.GivesUp(nameOf(tid)) }
+func neverRetries(tid uint32) bool { return tid != 0 && layout.GivesUp(nameOf(tid)) }
 
 // ServesClients reports whether a broker of this volume uses the thread to serve its clients. A tid
 // of 0 means that the thread is unknown.
 func (p *Policy) ServesClients(tid uint32) bool {
 	rules := p.opt.Rules()
-	return tid != 0 && rules != nil && rules.ServesClients(nameOf(tid)) && p.current().knows(tid, time.Now())
+	return tid != 0 && rules != nil && rules.ServesClients(nameOf(tid)) && p.current().isBroker(tid, time.Now())
 }

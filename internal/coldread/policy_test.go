@@ -87,7 +87,7 @@ func TestRememberedError(t *testing.T) {
 			o.Cache = &fakeCache{fetch: func(context.Context, chunkcache.Object) error { asked++; return nil }}
 		})
 		var s Segment
-		s.note(0, 4096, fmt.Errorf("%w: a consumer's", ErrUnavailable))
+		s.recordFailure(0, 4096, fmt.Errorf("%w: a consumer's", ErrUnavailable))
 		if err := p.Read(t.Context(), request(&s)); !errors.Is(err, ErrUnavailable) || asked != 0 {
 			t.Errorf("a consumer waits again: %v", err)
 		}
@@ -207,8 +207,8 @@ func TestWhoReadsOnce(t *testing.T) {
 		want     bool
 	}{
 		"a stranger":            {func(*Policy, uint32) {}, false, true},
-		"a broker":              {func(p *Policy, tid uint32) { p.Opened(tid, Opening{Segment: new(Segment), Made: true}) }, false, false},
-		"a broker far behind":   {func(p *Policy, tid uint32) { p.Opened(tid, Opening{Segment: new(Segment), Made: true}) }, true, true},
+		"a broker":              {func(p *Policy, tid uint32) { p.Opened(tid, Opening{Segment: new(Segment), Created: true}) }, false, false},
+		"a broker far behind":   {func(p *Policy, tid uint32) { p.Opened(tid, Opening{Segment: new(Segment), Created: true}) }, true, true},
 		"a broker that starts":  {func(p *Policy, tid uint32) { p.Opened(tid, Opening{Segment: new(Segment)}) }, false, true},
 		"a broker that started": {func(p *Policy, tid uint32) { p.Opened(tid, Opening{Segment: new(Segment)}); p.Wrote(tid) }, false, false},
 	} {
@@ -223,7 +223,7 @@ func TestWhoReadsOnce(t *testing.T) {
 			t.Errorf("%s: %v, %v", what, once, err)
 		}
 	}
-	if p := newPolicy(t, layout.Kafka, nil); p.starts.readsOnce(1<<30, time.Now()) {
+	if p := newPolicy(t, layout.Kafka, nil); p.startups.readsOnce(1<<30, time.Now()) {
 		t.Error("nobody is a stranger")
 	}
 }
@@ -253,7 +253,7 @@ func TestReadersOfASlowStoreAreServed(t *testing.T) {
 			}
 			soon := 0
 			for range readers {
-				if <-ended < silentTime+defaultShortTimeout+time.Millisecond {
+				if <-ended < unavailableAfter+defaultShortTimeout+time.Millisecond {
 					soon++
 				}
 			}

@@ -26,12 +26,12 @@ func Caller(ctx context.Context) uint32 {
 // process identifies a process. Its start time, in clock ticks since boot, distinguishes it from a
 // later process with the same PID.
 type process struct {
-	pid  uint32
-	born uint64
+	pid     uint32
+	started uint64
 }
 
 // key returns a nonzero number that identifies the process, as far as 64 bits allow.
-func (p process) mark() uint64 { return uint64(p.pid)<<40 ^ p.born | 1<<63 }
+func (p process) key() uint64 { return uint64(p.pid)<<40 ^ p.started | 1<<63 }
 
 // processOfThread looks up a thread's process in /proc.
 func processOfThread(tid uint32) (process, error) {
@@ -39,14 +39,14 @@ func processOfThread(tid uint32) (process, error) {
 	if err != nil {
 		return process{}, err
 	}
-	born, err := birth(pid)
-	return process{pid, born}, err
+	started, err := startTime(pid)
+	return process{pid, started}, err
 }
 
 // alive reports whether the process is still running.
 func (p process) alive() bool {
-	born, err := birth(p.pid)
-	return err == nil && born == p.born
+	started, err := startTime(p.pid)
+	return err == nil && started == p.started
 }
 
 // processID reads a thread's process from /proc/TID/status.
@@ -66,7 +66,7 @@ func processID(tid uint32) (uint32, error) {
 
 // startTime returns the start time of a process. That is field 22 of /proc/PID/stat, or the 20th
 // field after the name, which is in parentheses and may contain any character.
-func birth(pid uint32) (ticks uint64, err error) {
+func startTime(pid uint32) (ticks uint64, err error) {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return 0, err

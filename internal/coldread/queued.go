@@ -23,20 +23,20 @@ type queues struct {
 
 // takeSlot counts a read of thread tid as blocked until release is called, and reports whether the
 // read is within the limit for blocked reads.
-func (p *Policy) takePlace(ctx context.Context, tid uint32) (placed bool, leave func()) {
+func (p *Policy) takeSlot(ctx context.Context, tid uint32) (hasSlot bool, release func()) {
 	if isQueued(ctx) {
-		return p.sharePlace(tid)
+		return p.shareSlot(tid)
 	}
-	most := p.maxBlocked()
-	return p.blocked.Add(1) <= int64(most) || most <= 0, func() { p.blocked.Add(-1) }
+	maxWaiting := p.maxBlocked()
+	return p.blocked.Add(1) <= int64(maxWaiting) || maxWaiting <= 0, func() { p.blocked.Add(-1) }
 }
 
 // shareSlot implements takeSlot for a queued read.
-func (p *Policy) sharePlace(tid uint32) (placed bool, leave func()) {
-	q, most := &p.queues, p.maxBlocked()
+func (p *Policy) shareSlot(tid uint32) (hasSlot bool, release func()) {
+	q, maxWaiting := &p.queues, p.maxBlocked()
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.reads[tid] == 0 && p.blocked.Add(1) > int64(most) && most > 0 {
+	if q.reads[tid] == 0 && p.blocked.Add(1) > int64(maxWaiting) && maxWaiting > 0 {
 		p.blocked.Add(-1)
 		return false, func() {}
 	}

@@ -42,30 +42,30 @@ func (r *coldRead) run(ctx context.Context) error {
 	if r.cached {
 		return nil
 	}
-	if err := r.Segment.recall(r.Off, len(r.Buf)); err != nil && !p.mustNotFail(r.Segment, tid, true) {
+	if err := r.Segment.recentError(r.Off, len(r.Buf)); err != nil && !p.mustNotFail(r.Segment, tid, true) {
 		return err
 	}
-	r.Object.RandomAccess = tid != 0 && !p.current().knows(tid, time.Now())
+	r.Object.RandomAccess = tid != 0 && !p.current().isBroker(tid, time.Now())
 	rules := p.opt.Rules()
-	if p.AnyStarts() && rules != nil && rules.ReadsBeforeOpens() {
-		p.starts.consumes(tid, r.Segment, time.Now())
+	if p.AnyStarting() && rules != nil && rules.ReadsBeforeOpens() {
+		p.startups.endIfConsuming(tid, r.Segment, time.Now())
 	}
-	p.foresee(tid, r.Request)
+	p.prefetchRound(tid, r.Request)
 	wait := ctx
 	if rules != nil && rules.ReadsOneByOne() && !isQueued(ctx) && !p.mustNotFail(r.Segment, tid, true) {
 		var stop func()
-		wait, stop = watch(ctx, samplePeriod, r.giveWay(time.Now()))
+		wait, stop = watch(ctx, samplePeriod, r.yieldCheck(time.Now()))
 		defer stop()
 	}
-	if most := p.mostWorkers(); most > 0 && tid != 0 && !isQueued(ctx) && !p.mustNotFail(r.Segment, tid, true) {
+	if maxWaiting := p.maxWorkers(); maxWaiting > 0 && tid != 0 && !isQueued(ctx) && !p.mustNotFail(r.Segment, tid, true) {
 		owner := ringOf(tid)
-		limit, done := p.workers.wait(owner, tid, r.Segment, most, time.Now())
+		limit, done := p.workers.wait(owner, tid, r.Segment, maxWaiting, time.Now())
 		defer done()
 		if limit > 0 {
 			return r.tryBriefly(ctx, limit)
 		}
 		var stop func()
-		wait, stop = p.workers.whileFree(ctx, owner, most)
+		wait, stop = p.workers.whileFree(ctx, owner, maxWaiting)
 		defer stop()
 	}
 	return r.wait(ctx, wait)
@@ -74,9 +74,9 @@ func (r *coldRead) run(ctx context.Context) error {
 // wait waits for the short timeout, and then for longer if that is allowed. ctx is the reader's
 // context. wait is derived from ctx, and is canceled when the read must yield to other threads.
 func (r *coldRead) wait(ctx, wait context.Context) error {
-	served := r.p.store.asked(time.Now())
+	served := r.p.store.beginRead(time.Now())
 	short, err := r.tryShort(wait)
-	if isUnserved(wait, err) {
+	if canKeepWaiting(wait, err) {
 		err = r.block(wait, r.timeout-short, err)
 	}
 	served(err == nil, time.Now())
@@ -85,7 +85,7 @@ func (r *coldRead) wait(ctx, wait context.Context) error {
 	}
 	// a read that did not wait must not make others fail early
 	if err != nil && ctx.Err() == nil && short > 0 {
-		r.Segment.note(r.Off, len(r.Buf), err)
+		r.Segment.recordFailure(r.Off, len(r.Buf), err)
 	}
 	return err
 }
@@ -94,14 +94,14 @@ func (r *coldRead) wait(ctx, wait context.Context) error {
 // shortly afterwards does not wait again.
 func (r *coldRead) tryBriefly(ctx context.Context, limit time.Duration) error {
 	err := r.try(ctx, limit)
-	if isUnserved(ctx, err) {
-		r.Segment.note(r.Off, len(r.Buf), err)
+	if canKeepWaiting(ctx, err) {
+		r.Segment.recordFailure(r.Off, len(r.Buf), err)
 	}
 	return err
 }
 
 // canKeepWaiting reports whether a read that ended with err could continue to wait.
-func isUnserved(ctx context.Context, err error) bool {
+func canKeepWaiting(ctx context.Context, err error) bool {
 	return errors.Is(err, ErrUnavailable) && ctx.Err() == nil
 }
 
@@ -115,7 +115,7 @@ func (r *coldRead) tryShort(ctx context.Context) (time.Duration, error) {
 	short, began := min(short, r.p.handlerTimeout()), time.Now()
 	left := r.p.budgets.left(r.tid, short, began)
 	if left == 0 {
-		return 0, r.try(ctx, askTime)
+		return 0, r.try(ctx, minWait)
 	}
 	err := r.try(ctx, left)
 	now := time.Now()
@@ -127,34 +127,34 @@ func (r *coldRead) tryShort(ctx context.Context) (time.Duration, error) {
 // read waits for the duration rest if it gets a slot, and indefinitely if it must not fail or the
 // settings say so. A thread on which no client waits needs no slot.
 func (r *coldRead) block(ctx context.Context, rest time.Duration, err error) error {
-	p, placed := r.p, true
-	if p.mustBeStart(r.Segment, r.tid) {
-		defer p.starts.waits(r.tid, time.Now())()
+	p, hasSlot := r.p, true
+	if p.mustBeStartup(r.Segment, r.tid) {
+		defer p.startups.trackWait(r.tid, time.Now())()
 	}
-	if !givesUp(r.tid) {
-		var leave func()
-		placed, leave = p.takePlace(ctx, r.tid)
-		defer leave()
+	if !neverRetries(r.tid) {
+		var release func()
+		hasSlot, release = p.takeSlot(ctx, r.tid)
+		defer release()
 	}
-	if !placed {
+	if !hasSlot {
 		p.crowded.extend(crowdedFor)
 	}
-	forEver := placed && p.opt.Timeout < 0
-	if placed && rest > 0 {
+	unlimited := hasSlot && p.opt.Timeout < 0
+	if hasSlot && rest > 0 {
 		err = r.try(ctx, rest)
 	}
-	if !placed && p.isPatient() {
-		err = r.tryWhileServed(ctx, rest, err)
+	if !hasSlot && p.waitsWhileHealthy() {
+		err = r.tryWhileHealthy(ctx, rest, err)
 	}
-	for isUnserved(ctx, err) && (forEver || p.mustNotFail(r.Segment, r.tid, placed)) {
+	for canKeepWaiting(ctx, err) && (unlimited || p.mustNotFail(r.Segment, r.tid, hasSlot)) {
 		err = r.try(ctx, r.timeout)
 	}
 	return err
 }
 
 // tryWhileHealthy continues a read that has no slot for as long as the store serves other reads.
-func (r *coldRead) tryWhileServed(ctx context.Context, rest time.Duration, err error) error {
-	for slice := r.p.shortTimeout(); rest > 0 && isUnserved(ctx, err) && r.p.store.answers(time.Now()); rest -= slice {
+func (r *coldRead) tryWhileHealthy(ctx context.Context, rest time.Duration, err error) error {
+	for slice := r.p.shortTimeout(); rest > 0 && canKeepWaiting(ctx, err) && r.p.store.responsive(time.Now()); rest -= slice {
 		err = r.try(ctx, min(slice, rest))
 	}
 	return err
@@ -169,8 +169,8 @@ func (r *coldRead) try(ctx context.Context, limit time.Duration) error {
 	case err == nil || IsFinal(err):
 		return err
 	case wait.Err() != nil && ctx.Err() == nil:
-		if why := chunkcache.StoreError(err); why != nil {
-			return fmt.Errorf("%w after %v: %s at %d: %v", ErrUnavailable, limit, r.Object.Key, r.Off, why)
+		if cause := chunkcache.StoreError(err); cause != nil {
+			return fmt.Errorf("%w after %v: %s at %d: %v", ErrUnavailable, limit, r.Object.Key, r.Off, cause)
 		}
 		return fmt.Errorf("%w after %v: %s at %d", ErrUnavailable, limit, r.Object.Key, r.Off)
 	case ctx.Err() != nil:
@@ -182,11 +182,11 @@ func (r *coldRead) try(ctx context.Context, limit time.Duration) error {
 // retry repeats a read after a store error until its deadline, because late data is better for a
 // consumer than an early error.
 func (r *coldRead) retry(wait context.Context, err error) error {
-	for pause := 50 * time.Millisecond; ; pause = min(2*pause, time.Second) {
+	for backoff := 50 * time.Millisecond; ; backoff = min(2*backoff, time.Second) {
 		select {
 		case <-wait.Done():
 			return fmt.Errorf("%w: %w", ErrUnavailable, err)
-		case <-time.After(pause):
+		case <-time.After(backoff):
 		}
 		if err = r.get(wait); err == nil || IsFinal(err) {
 			return err

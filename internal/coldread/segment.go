@@ -7,7 +7,7 @@ import (
 
 // failureTTL is how long the error of a cold read is also returned to other reads of the same
 // bytes. The kernel repeats a failed read-ahead as a second READ, which must not wait again.
-const rememberFor = 500 * time.Millisecond
+const failureTTL = 500 * time.Millisecond
 
 // maxFailures is the number of failures that are remembered for one segment.
 const maxFailures = 32
@@ -15,9 +15,9 @@ const maxFailures = 32
 // Segment is the policy's state for one segment. The zero value is ready to use, and the methods
 // are safe for concurrent use.
 type Segment struct {
-	last     atomic.Pointer[[]*failure] // the latest failed cold reads, newest first; immutable
-	unsent   atomic.Pointer[failure]    // the latest failed READ of a send, or nil
-	openedBy atomic.Uint64              // key of the last process to open the segment for writing, or 0
+	last       atomic.Pointer[[]*failure] // the latest failed cold reads, newest first; immutable
+	failedSend atomic.Pointer[failure]    // the latest failed READ of a send, or nil
+	openedBy   atomic.Uint64              // key of the last process to open the segment for writing, or 0
 }
 
 // failure describes a failed cold read. It is immutable.
@@ -28,10 +28,10 @@ type failure struct {
 }
 
 // recordFailure remembers a failure. If two failures are recorded concurrently, one may be lost.
-func (s *Segment) note(off int64, size int, err error) {
+func (s *Segment) recordFailure(off int64, size int, err error) {
 	recent := []*failure{{off, int64(size), time.Now(), err}}
 	for _, f := range s.failures() {
-		if len(recent) < maxFailures && time.Since(f.at) <= rememberFor {
+		if len(recent) < maxFailures && time.Since(f.at) <= failureTTL {
 			recent = append(recent, f)
 		}
 	}
@@ -51,7 +51,7 @@ func (s *Segment) Forget() { s.last.Store(nil) }
 
 // recentError returns the error of a read that has just failed and overlaps the given range, or
 // nil.
-func (s *Segment) recall(off int64, size int) error {
+func (s *Segment) recentError(off int64, size int) error {
 	for _, f := range s.failures() {
 		if f.covers(off, size, time.Now()) {
 			return f.err
@@ -62,5 +62,5 @@ func (s *Segment) recall(off int64, size int) error {
 
 // covers reports whether f, which may be nil, is recent and overlaps a read.
 func (f *failure) covers(off int64, size int, now time.Time) bool {
-	return f != nil && now.Sub(f.at) <= rememberFor && off < f.off+f.size && f.off < off+int64(size)
+	return f != nil && now.Sub(f.at) <= failureTTL && off < f.off+f.size && f.off < off+int64(size)
 }

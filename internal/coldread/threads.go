@@ -10,9 +10,9 @@ const (
 	// samplePeriod is the time between two samples of the broker's threads while a READ waits.
 	samplePeriod = 20 * time.Millisecond
 	// threadListTTL is how long the list of the broker's threads is cached.
-	listFor = time.Second
+	threadListTTL = time.Second
 	// senderTTL is how long a thread that was seen sending counts as a network thread.
-	senderFor = time.Minute
+	senderTTL = time.Minute
 )
 
 // threads tracks what the threads with which Kafka serves clients are doing.
@@ -44,17 +44,17 @@ func (t *threads) lookupOf(tid uint32, off int64, n int, now time.Time) (call, b
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if c.kind == sendCall {
-		maps.DeleteFunc(t.senders, func(_ uint32, at time.Time) bool { return now.Sub(at) > senderFor })
+		maps.DeleteFunc(t.senders, func(_ uint32, at time.Time) bool { return now.Sub(at) > senderTTL })
 		t.senders[tid] = now
 	}
-	if now.Sub(t.senders[tid]) <= senderFor {
+	if now.Sub(t.senders[tid]) <= senderTTL {
 		return c, false
 	}
 	return c, c.kind == unknownCall && n <= headerRead || c.kind == lookupCall && c.overlaps(off, n)
 }
 
 // trackWait counts a READ of a thread as waiting until done is called.
-func (t *threads) waits(tid uint32) (done func()) {
+func (t *threads) trackWait(tid uint32) (done func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.reads[tid]++
@@ -73,7 +73,7 @@ type queue struct {
 
 // queuedBehind counts the threads that wait for a READ of n bytes at off. inode returns the file's
 // inode number.
-func (t *threads) behind(inode func() uint64, off int64, n int, now time.Time) (q queue) {
+func (t *threads) queuedBehind(inode func() uint64, off int64, n int, now time.Time) (q queue) {
 	t.sampling.Lock()
 	defer t.sampling.Unlock()
 	t.sample(now)
@@ -104,14 +104,14 @@ func (t *threads) sample(now time.Time) {
 	if age < samplePeriod/2 {
 		return
 	}
-	if now.Sub(t.listed) >= listFor {
+	if now.Sub(t.listed) >= threadListTTL {
 		t.list, t.listed = t.listAll(), now
 	}
 	calls, stuck := map[uint32]call{}, map[uint32]call{}
 	for _, thread := range t.list {
 		c := t.callOf(thread)
 		calls[thread] = c
-		if c.kind > otherCall && c == t.calls[thread] && age < listFor {
+		if c.kind > otherCall && c == t.calls[thread] && age < threadListTTL {
 			stuck[thread] = c
 		}
 	}

@@ -50,10 +50,10 @@ const (
 	// ringWorker is the prefix of a worker's name. The ID of the ring's thread follows.
 	ringWorker = "iou-wrk-"
 	// slowResponse is how long a read waits before the store counts as slow.
-	slowAnswer = 100 * time.Millisecond
+	slowResponse = 100 * time.Millisecond
 	// minCountInterval is the minimum time between two counts of workers. If a count is expensive,
 	// the interval grows, so that counting uses at most a twentieth of one CPU.
-	countPause = 20 * time.Millisecond
+	minCountInterval = 20 * time.Millisecond
 	// slowFor is how long the store counts as slow after such a read.
 	slowFor = 10 * time.Second
 )
@@ -74,7 +74,7 @@ func ringOf(tid uint32) uint32 {
 // wait records that thread tid waits for a read of a segment until done is called. owner is the
 // thread that owns the ring, and maxWaiting is how many of the ring's workers may wait for a long
 // time. If that many are already waiting, limit is the timeout for this read. Otherwise it is 0.
-func (w *workers) wait(owner, tid uint32, segment *Segment, most int, now time.Time) (limit time.Duration, done func()) {
+func (w *workers) wait(owner, tid uint32, segment *Segment, maxWaiting int, now time.Time) (limit time.Duration, done func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	r := w.rings[owner]
@@ -83,10 +83,10 @@ func (w *workers) wait(owner, tid uint32, segment *Segment, most int, now time.T
 		r = &ring{segments: map[*Segment]int{}, readers: map[uint32]int{}}
 		w.rings[owner] = r
 	}
-	if r.segments[segment] == 0 && r.isFull(most, now) {
-		limit = slowAnswer
+	if r.segments[segment] == 0 && r.isFull(maxWaiting, now) {
+		limit = slowResponse
 		if r.isSlow(now) {
-			limit = askTime
+			limit = minWait
 		}
 	}
 	r.segments[segment]++
@@ -107,17 +107,17 @@ func countDown[K comparable](counts map[K]int, key K) {
 	}
 }
 
-func (r *ring) isFull(most int, now time.Time) bool {
-	return len(r.segments) >= most || r.blocked >= most && now.Sub(r.counted) < 2*slowAnswer
+func (r *ring) isFull(maxWaiting int, now time.Time) bool {
+	return len(r.segments) >= maxWaiting || r.blocked >= maxWaiting && now.Sub(r.counted) < 2*slowResponse
 }
 
 func (r *ring) isSlow(now time.Time) bool { return now.Sub(r.slow) < slowFor }
 
 // whileFree returns a context that is canceled when more than maxWaiting workers of a thread's ring
 // are waiting. The caller must call stop.
-func (w *workers) whileFree(ctx context.Context, owner uint32, most int) (_ context.Context, stop func()) {
-	return watch(ctx, slowAnswer, func(now time.Time) error {
-		if w.mustLeave(owner, most, now) {
+func (w *workers) whileFree(ctx context.Context, owner uint32, maxWaiting int) (_ context.Context, stop func()) {
+	return watch(ctx, slowResponse, func(now time.Time) error {
+		if w.mustYield(owner, maxWaiting, now) {
 			return errNoWorker
 		}
 		return nil
@@ -126,7 +126,7 @@ func (w *workers) whileFree(ctx context.Context, owner uint32, most int) (_ cont
 
 // mustYield reports whether a read that has waited for slowResponse must end, because more than
 // maxWaiting workers of its ring are waiting.
-func (w *workers) mustLeave(owner uint32, most int, now time.Time) bool {
+func (w *workers) mustYield(owner uint32, maxWaiting int, now time.Time) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	r := w.rings[owner]
@@ -139,12 +139,12 @@ func (w *workers) mustLeave(owner uint32, most int, now time.Time) bool {
 		readers := maps.Clone(r.readers)
 		w.mu.Unlock()
 		var blocked int
-		cost := processorTime(func() { blocked = blockedWorkers(owner, readers) })
-		pause := max(countPause, 20*cost)
+		cost := cpuTime(func() { blocked = blockedWorkers(owner, readers) })
+		interval := max(minCountInterval, 20*cost)
 		w.mu.Lock()
-		r.counting, r.blocked, r.counted, r.recount = false, blocked, now, now.Add(pause)
+		r.counting, r.blocked, r.counted, r.recount = false, blocked, now, now.Add(interval)
 	}
-	if r.blocked <= most {
+	if r.blocked <= maxWaiting {
 		return false
 	}
 	r.blocked--
@@ -153,7 +153,7 @@ func (w *workers) mustLeave(owner uint32, most int, now time.Time) bool {
 
 // cpuTime returns the CPU time that do consumes. On a busy machine, that is much less than the
 // elapsed time.
-func processorTime(do func()) time.Duration {
+func cpuTime(do func()) time.Duration {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	used := func() time.Duration {

@@ -13,32 +13,32 @@ func TestWorkers(t *testing.T) {
 	nameThread(t, fmt.Sprint(ringWorker, thread))
 	worker := Caller(nameThread(t, fmt.Sprint(ringWorker, thread)))
 	var w workers
-	const most = 7
-	segments := make([]Segment, most+2)
+	const maxWaiting = 7
+	segments := make([]Segment, maxWaiting+2)
 	begun := time.Now().Add(time.Hour) // so that no end is late
 	var ends []func()
 	want := func(tid uint32, segment *Segment, after, want time.Duration) {
 		t.Helper()
-		limit, done := w.wait(ringOf(tid), tid, segment, most, begun.Add(after))
+		limit, done := w.wait(ringOf(tid), tid, segment, maxWaiting, begun.Add(after))
 		if limit != want {
 			t.Errorf("%d reads wait, and the next one may for %v, want %v", len(ends), limit, want)
 		}
 		ends = append(ends, done)
 	}
-	for i := range most {
+	for i := range maxWaiting {
 		want([]uint32{thread, worker}[i%2], &segments[i], 0, 0)
 	}
 	want(thread, &segments[0], 0, 0) // the kernel's read-ahead, or another reader of the same bytes
-	want(worker, &segments[most], slowAnswer/2, slowAnswer)
-	if w.mustLeave(thread, most, begun.Add(slowAnswer)) {
+	want(worker, &segments[maxWaiting], slowResponse/2, slowResponse)
+	if w.mustYield(thread, maxWaiting, begun.Add(slowResponse)) {
 		t.Error("a read must end although nobody has such workers")
 	}
-	want(thread, &segments[most+1], 2*slowAnswer, askTime)
-	want(other, &segments[most+1], time.Second, 0)
+	want(thread, &segments[maxWaiting+1], 2*slowResponse, minWait)
+	want(other, &segments[maxWaiting+1], time.Second, 0)
 	for _, done := range ends {
 		done()
 	}
-	if w.forgetIdle(begun.Add(slowAnswer + slowFor + time.Second)); len(w.rings) != 0 {
+	if w.forgetIdle(begun.Add(slowResponse + slowFor + time.Second)); len(w.rings) != 0 {
 		t.Errorf("nobody waits any more, but %v is known", w.rings)
 	}
 	if got := ringOf(uint32(os.Getpid())); got != uint32(os.Getpid()) && got != thread {

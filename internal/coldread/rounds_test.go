@@ -18,21 +18,21 @@ func TestSweep(t *testing.T) {
 		exact := false
 		p := newPolicy(t, layout.Kafka, func(o *Options) {
 			o.Cache = &fakeCache{fetch: func(context.Context, chunkcache.Object) error { return nil }}
-			o.Foresee = func(find func() []chunkcache.Place) { got += len(find()) }
+			o.PrefetchTargets = func(find func() []chunkcache.Place) { got += len(find()) }
 		})
 		ctx := nameThread(t, "request-handler")
 		read := func(ctx context.Context, topic string, size int) int {
 			t.Helper()
 			before := got
 			r := Request{Segment: new(Segment), Object: chunkcache.Object{Label: topic}, Buf: make([]byte, size)}
-			r.Alike = func(int64) []chunkcache.Place {
+			r.Predict = func(int64) []chunkcache.Place {
 				looks++
-				places := make([]chunkcache.Place, 3*foreseenEach+1)
+				targets := make([]chunkcache.Place, 3*targetsPerPartition+1)
 				if exact {
-					places = make([]chunkcache.Place, 2*maxForeseen)
-					places[0].Exact = true
+					targets = make([]chunkcache.Place, 2*maxTargets)
+					targets[0].Exact = true
 				}
-				return places
+				return targets
 			}
 			if err := p.Read(ctx, r); err != nil {
 				t.Fatal(err)
@@ -46,12 +46,12 @@ func TestSweep(t *testing.T) {
 			}
 		}
 		want("no broker", read(ctx, "a", 4096)+read(ctx, "a", 4096), 0)
-		p.Opened(Caller(ctx), Opening{Segment: new(Segment), Made: true})
+		p.Opened(Caller(ctx), Opening{Segment: new(Segment), Created: true})
 		want("the first partition", read(ctx, "a", 4096), 0)
 		want("another topic", read(ctx, "b", 4096), 0)
 		want("no header", read(ctx, "b", 64<<10), 0)
-		want("the second partition", read(ctx, "b", 4096), 2*foreseenEach)
-		want("the third", read(ctx, "b", 4096), foreseenEach)
+		want("the second partition", read(ctx, "b", 4096), 2*targetsPerPartition)
+		want("the third", read(ctx, "b", 4096), targetsPerPartition)
 		want("the fourth", read(ctx, "b", 4096), 1)
 		want("the fifth", read(ctx, "b", 4096), 0)
 		if looks != 1 {
@@ -59,9 +59,9 @@ func TestSweep(t *testing.T) {
 		}
 		exact = true
 		want("the first of exact ones", read(ctx, "c", 4096), 0)
-		want("the second", read(ctx, "c", 4096), 2*foreseenEach)
-		want("the third", read(ctx, "c", 4096), maxForeseen-2*foreseenEach)
-		p.sweeps.of[Caller(ctx)].at = time.Now().Add(-2 * sweepPause)
+		want("the second", read(ctx, "c", 4096), 2*targetsPerPartition)
+		want("the third", read(ctx, "c", 4096), maxTargets-2*targetsPerPartition)
+		p.rounds.byThread[Caller(ctx)].at = time.Now().Add(-2 * roundTimeout)
 		want("after a pause", read(ctx, "c", 4096), 0)
 	})
 }

@@ -13,15 +13,15 @@ import (
 // self is a thread of this process, which plays a broker.
 func self() uint32 { return uint32(os.Getpid()) }
 
-func (s *starts) open(o Opening, now time.Time) {
+func (s *startups) open(o Opening, now time.Time) {
 	if o.Segment == nil {
 		o.Segment = new(Segment)
 	}
-	s.opened(self(), o, mark{}, now)
+	s.opened(self(), o, fileStamp{}, now)
 }
 
-func newStarts(k StartKeeper) *starts {
-	s := new(starts)
+func newStarts(k StartupTable) *startups {
+	s := new(startups)
 	s.inherit(k)
 	return s
 }
@@ -48,7 +48,7 @@ func TestStartGoesOnWithProgress(t *testing.T) {
 	s.open(Opening{}, now)
 	for range 10 {
 		for what, do := range progress {
-			now = now.Add(stallTime - time.Second)
+			now = now.Add(stallTimeout - time.Second)
 			if !s.isStarting(self(), now) {
 				t.Fatalf("it is over before %s", what)
 			}
@@ -58,8 +58,8 @@ func TestStartGoesOnWithProgress(t *testing.T) {
 	if all := s.list(now); len(all) != 1 || all[0].Segments != 11 || all[0].Bytes != 1000 || now.Sub(all[0].Since) < 4*time.Hour {
 		t.Errorf("it is said to be %+v", all)
 	}
-	served := s.waits(self(), now)
-	if now = now.Add(100 * stallTime); !s.isStarting(self(), now) {
+	served := s.trackWait(self(), now)
+	if now = now.Add(100 * stallTimeout); !s.isStarting(self(), now) {
 		t.Error("it ends while one of its reads waits")
 	}
 	served()
@@ -75,12 +75,12 @@ func TestStartGoesOnWithProgress(t *testing.T) {
 // TestReadThatOutlivesAStart guards that a read which waits while a start ends and begins again counts once.
 func TestReadThatOutlivesAStart(t *testing.T) {
 	s, now := newStarts(nil), time.Now()
-	s.open(Opening{First: true}, now)
-	served := s.waits(self(), now)
+	s.open(Opening{UsedFirst: true}, now)
+	served := s.trackWait(self(), now)
 	s.wrote(self(), now)
 	s.open(Opening{}, now)
 	served()
-	if now = now.Add(2 * stallTime); s.isStarting(self(), now) {
+	if now = now.Add(2 * stallTimeout); s.isStarting(self(), now) {
 		t.Error("the start does not end without progress")
 	}
 }
@@ -89,7 +89,7 @@ func TestReadThatOutlivesAStart(t *testing.T) {
 // of its other partitions.
 func TestStartAfterHoursWithTheMetadata(t *testing.T) {
 	s, now := newStarts(nil), time.Now()
-	s.open(Opening{First: true}, now)
+	s.open(Opening{UsedFirst: true}, now)
 	if now = now.Add(time.Hour); s.isStarting(self(), now) {
 		t.Error("the start does not end without progress")
 	}
@@ -172,7 +172,7 @@ func TestStartEndsWhenItsBrokerServes(t *testing.T) {
 		t.Error("the file of an earlier process ends the start")
 	}
 	serve()
-	if p.Starting(self()) || len(p.Starts()) != 0 {
+	if p.Starting(self()) || len(p.Startups()) != 0 {
 		t.Error("it goes on although the broker serves")
 	}
 }
@@ -187,8 +187,8 @@ func TestStartEndsWithAConsumersRead(t *testing.T) {
 		of       *Segment
 		after    time.Duration
 		starting bool
-	}{{&opened, restTime, true}, {&other, 2 * restTime, true}, {&opened, 2 * restTime, false}} {
-		s.consumes(self(), read.of, now.Add(read.after))
+	}{{&opened, openIdleTime, true}, {&other, 2 * openIdleTime, true}, {&opened, 2 * openIdleTime, false}} {
+		s.endIfConsuming(self(), read.of, now.Add(read.after))
 		if got := s.isStarting(self(), now.Add(read.after)); got != read.starting {
 			t.Errorf("%+v: it starts: %v", read, got)
 		}
@@ -214,7 +214,7 @@ func TestNewBrokerIsKnownByItsName(t *testing.T) {
 	if !p.mustNotFail(&s, self(), false) {
 		t.Error("the server's first read fails")
 	}
-	if p.made++; p.mustNotFail(&s, self(), false) {
+	if p.created++; p.mustNotFail(&s, self(), false) {
 		t.Error("a server that may serve already is taken for one that starts")
 	}
 }
@@ -223,7 +223,7 @@ func TestNewBrokerIsKnownByItsName(t *testing.T) {
 // which ended starts by the clock.
 func TestStartsOutliveATakeover(t *testing.T) {
 	table, now := newTable(t), time.Now()
-	newStarts(table).open(Opening{Made: true}, now)
+	newStarts(table).open(Opening{Created: true}, now)
 	if second := newStarts(table); second.readsOnce(self(), now) || second.active.Load() != 0 {
 		t.Error("who has made a segment is no broker, or starts")
 	}
@@ -243,8 +243,8 @@ func TestStartsOutliveATakeover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	table.SetStart(session.Start{PID: p.pid, Born: p.born, Until: began}) // as the first version left it
-	if first := newStarts(table).list(now); len(first) != 1 || !first[0].Since.Equal(began.Add(-stallTime)) {
+	table.SetStart(session.Start{PID: p.pid, Born: p.started, Until: began}) // as the first version left it
+	if first := newStarts(table).list(now); len(first) != 1 || !first[0].Since.Equal(began.Add(-stallTimeout)) {
 		t.Errorf("after the first version: %+v", first)
 	}
 	if kept := table.Starts(); len(kept) != 1 {
@@ -261,7 +261,7 @@ func TestStartsForAnOlderVersion(t *testing.T) {
 	for range 100 {
 		now = now.Add(time.Minute)
 		s.read(self(), 1, now)
-		if kept := table.Starts(); len(kept) != 1 || kept[0].Until.Sub(now) < stallTime-time.Minute {
+		if kept := table.Starts(); len(kept) != 1 || kept[0].Until.Sub(now) < stallTimeout-time.Minute {
 			t.Fatalf("at %v it finds %+v", now, kept)
 		}
 	}
@@ -272,7 +272,7 @@ func TestStartsForAnOlderVersion(t *testing.T) {
 func TestAdmitDecidesOnce(t *testing.T) {
 	table := newTable(t)
 	for _, inherited := range []bool{false, true} {
-		p := newPolicy(t, layout.Kafka, func(o *Options) { o.Starts = table })
+		p := newPolicy(t, layout.Kafka, func(o *Options) { o.Startups = table })
 		asked := 0
 		decide := func(pid uint32, was bool) bool {
 			asked++

@@ -35,7 +35,7 @@ import (
 // startup of the other partitions.
 
 // Startup describes the progress of a broker's startup.
-type Start struct {
+type Startup struct {
 	PID   uint32
 	Since time.Time
 	// Segments is the number of segments opened, and Bytes is the amount of evicted data read. Both
@@ -46,30 +46,30 @@ type Start struct {
 // Opening describes a segment that a thread opens for writing.
 type Opening struct {
 	Segment *Segment
-	Made    bool // the process has just created the segment
+	Created bool // the process has just created the segment
 	// UsedFirst is set if the broker uses the segment's partition before it loads the others
 	// ([layout.Broker.UsedFirst]).
-	First bool
+	UsedFirst bool
 }
 
 // Opened records that a thread has opened a segment for writing. Its process then counts as a
 // broker. The broker is starting unless it has created this segment and all that it opened before.
 func (p *Policy) Opened(tid uint32, o Opening) {
-	p.starts.opened(tid, o, p.servingMark(), time.Now())
+	p.startups.opened(tid, o, p.servingStamp(), time.Now())
 }
 
 // OpenedSidecar records that a thread has opened an index or snapshot of a partition that is not
 // used first. That counts as progress of its startup.
-func (p *Policy) OpenedBeside(tid uint32) { p.starts.read(tid, 0, time.Now()) }
+func (p *Policy) OpenedSidecar(tid uint32) { p.startups.read(tid, 0, time.Now()) }
 
 // AnyStarting reports whether any broker is starting, in which case the caller must report writes
 // with Wrote. It costs one atomic load, and is nearly always false.
-func (p *Policy) AnyStarts() bool { return p.starts.active.Load() != 0 }
+func (p *Policy) AnyStarting() bool { return p.startups.active.Load() != 0 }
 
 // Wrote records that a thread writes to a segment of a partition that is not used first, which
 // means that its process is serving. A tid of 0 stands for the kernel's write-back. A volume has
 // only one broker, so such a write is attributed to the broker that is starting.
-func (p *Policy) Wrote(tid uint32) { p.starts.wrote(tid, time.Now()) }
+func (p *Policy) Wrote(tid uint32) { p.startups.wrote(tid, time.Now()) }
 
 // Starting reports whether a thread's process is a broker whose startup has not ended. Such a
 // broker has opened segments for writing, which includes the cluster metadata, and may have to
@@ -78,9 +78,9 @@ func (p *Policy) Wrote(tid uint32) { p.starts.wrote(tid, time.Now()) }
 func (p *Policy) Starting(tid uint32) bool { return p.current().isStarting(tid, time.Now()) }
 
 // Startups returns the startups that are in progress, oldest first.
-func (p *Policy) Starts() []Start {
+func (p *Policy) Startups() []Startup {
 	all := p.current().list(time.Now())
-	slices.SortFunc(all, func(a, b Start) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.PID, b.PID)) })
+	slices.SortFunc(all, func(a, b Startup) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.PID, b.PID)) })
 	return all
 }
 
@@ -88,11 +88,11 @@ func (p *Policy) Starts() []Start {
 // process, with its PID. inherited is set if the startup began before this policy was created. For
 // a process that has exited, Admit returns true without a decision.
 func (p *Policy) Admit(tid uint32, decide func(pid uint32, inherited bool) bool) bool {
-	return p.starts.admit(tid, decide)
+	return p.startups.admit(tid, decide)
 }
 
 // fileStamp identifies a version of the serving file, which a broker replaces once it is serving.
-type mark struct {
+type fileStamp struct {
 	known bool
 	inode uint64 // 0 if the file does not exist
 	mtime unix.Timespec
@@ -100,28 +100,28 @@ type mark struct {
 
 // servingStamp returns the current stamp of the serving file. It returns the zero value if the
 // broker has no such file or the stat fails.
-func (p *Policy) servingMark() mark {
+func (p *Policy) servingStamp() fileStamp {
 	rules := p.opt.Rules()
 	if rules == nil || rules.ServingFile() == "" {
-		return mark{}
+		return fileStamp{}
 	}
 	var st unix.Stat_t
 	switch err := sys.Stat(p.opt.Root, rules.ServingFile(), &st); {
 	case errors.Is(err, unix.ENOENT):
-		return mark{known: true}
+		return fileStamp{known: true}
 	case err != nil:
-		return mark{}
+		return fileStamp{}
 	}
-	return mark{true, st.Ino, st.Mtim}
+	return fileStamp{true, st.Ino, st.Mtim}
 }
 
 // current ends the startups of brokers that are serving by now, and returns p.startups. It costs
 // one atomic load while no broker is starting.
-func (p *Policy) current() *starts {
-	if p.AnyStarts() {
-		p.starts.endServing(p.servingMark())
+func (p *Policy) current() *startups {
+	if p.AnyStarting() {
+		p.startups.endServing(p.servingStamp())
 	}
-	return &p.starts
+	return &p.startups
 }
 
 // readsOnce reports whether a thread reads data that is unlikely to be needed again soon. That is
@@ -132,30 +132,30 @@ func (p *Policy) readsOnce(tid uint32) bool {
 
 // mayBeStartup reports whether a broker's startup may depend on a read that has timed out. See
 // mustNotFail for hasSlot.
-func (p *Policy) mayBeStart(s *Segment, tid uint32, placed bool) bool {
-	starts, now := p.current(), time.Now()
-	if starts.isStarting(tid, now) {
-		return placed || p.mustBeStart(s, tid)
+func (p *Policy) mayBeStartup(s *Segment, tid uint32, hasSlot bool) bool {
+	startups, now := p.current(), time.Now()
+	if startups.isStarting(tid, now) {
+		return hasSlot || p.mustBeStartup(s, tid)
 	}
 	rules := p.opt.Rules()
 	if rules == nil || !rules.ReadsBeforeOpens() {
 		return false
 	}
-	if starts.knows(tid, now) {
-		return !starts.hasOpened(tid, s, now)
+	if startups.isBroker(tid, now) {
+		return !startups.hasOpened(tid, s, now)
 	}
-	return placed || p.isNewBroker(tid) // a broker may read its first segment before it opens any
+	return hasSlot || p.isNewBroker(tid) // a broker may read its first segment before it opens any
 }
 
 // mustBeStartup reports whether a starting broker's read of the segment is certainly part of its
 // startup.
-func (p *Policy) mustBeStart(s *Segment, tid uint32) bool {
+func (p *Policy) mustBeStartup(s *Segment, tid uint32) bool {
 	rules := p.opt.Rules()
 	switch {
 	case rules == nil:
 		return false
 	case rules.ReadsBeforeOpens():
-		return !p.starts.hasOpened(tid, s, time.Now())
+		return !p.startups.hasOpened(tid, s, time.Now())
 	}
 	return rules.ServingFile() != ""
 }
@@ -166,5 +166,5 @@ func (p *Policy) mustBeStart(s *Segment, tid uint32) bool {
 func (p *Policy) isNewBroker(tid uint32) bool {
 	rules := p.opt.Rules()
 	process, err := processOfThread(tid)
-	return err == nil && rules.Program() != "" && nameOf(process.pid) == rules.Program() && process.born >= p.made
+	return err == nil && rules.Program() != "" && nameOf(process.pid) == rules.Program() && process.started >= p.created
 }

@@ -52,17 +52,17 @@ func TestSweepIsFast(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			var places []chunkcache.Place
+			var targets []chunkcache.Place
 			for n := range partitions {
-				places = append(places, chunkcache.Place{Object: chunkcache.Object{Key: fmt.Sprint(n), Size: 256 << 10, Label: "topic"}})
+				targets = append(targets, chunkcache.Place{Object: chunkcache.Object{Key: fmt.Sprint(n), Size: 256 << 10, Label: "topic"}})
 			}
-			p := newPolicy(t, layout.Kafka, func(o *Options) { o.Cache, o.Foresee = cache, cache.Foresee })
+			p := newPolicy(t, layout.Kafka, func(o *Options) { o.Cache, o.PrefetchTargets = cache, cache.Foresee })
 			ctx := nameThread(t, "request-handler")
-			p.Opened(Caller(ctx), Opening{Segment: new(Segment), Made: true})
+			p.Opened(Caller(ctx), Opening{Segment: new(Segment), Created: true})
 			began := time.Now()
 			for _, n := range rand.Perm(partitions)[:c.read] {
-				r := Request{Segment: new(Segment), Object: places[n].Object, Buf: make([]byte, 4096)}
-				r.Alike = func(int64) []chunkcache.Place { return slices.Clone(places) }
+				r := Request{Segment: new(Segment), Object: targets[n].Object, Buf: make([]byte, 4096)}
+				r.Predict = func(int64) []chunkcache.Place { return slices.Clone(targets) }
 				if err := p.Read(ctx, r); err != nil {
 					t.Fatal(err)
 				}
