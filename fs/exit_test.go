@@ -38,7 +38,7 @@ func abortChild(args []string) error {
 	if err != nil {
 		return err
 	}
-	for !isEnding(pid) { // not polling: a watchdog for the whole run
+	for !isEnding(pid) { // testrules: a watchdog for the whole run
 		time.Sleep(500 * time.Millisecond)
 	}
 	return abortMounts(mountBase(pid))

@@ -76,7 +76,8 @@ func TestLeftByKernel(t *testing.T) {
 				}
 				defer unix.Unmount(m.point, unix.MNT_DETACH)
 			}
-			cmd := exec.Command("unshare", "-m", "--propagation", propagation, "sh", "-c", `echo ready; while read -r x; do grep -c " $0 " /proc/self/mountinfo; done`, dir)
+			const script = `echo ready; while read -r x; do grep -c " $0 " /proc/self/mountinfo; done`
+			cmd := exec.Command("unshare", "-m", "--propagation", propagation, "sh", "-c", script, dir) // testrules: locked above
 			in, err1 := cmd.StdinPipe()
 			out, err2 := cmd.StdoutPipe()
 			if err1 != nil || err2 != nil || cmd.Start() != nil {

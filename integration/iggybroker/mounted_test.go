@@ -255,7 +255,7 @@ func testSlowStore(t *testing.T, persisted bool) {
 	m.store.delay.Store(int64(slow))
 	for i := range 20 {
 		readers.Go(func() {
-			for m.ctx.Err() == nil && poll(i) == 0 { // not polling: the load of a consumer
+			for m.ctx.Err() == nil && poll(i) == 0 { // testrules: the load of a consumer
 				time.Sleep(50 * time.Millisecond)
 			}
 		})
