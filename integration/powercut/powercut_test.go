@@ -257,9 +257,9 @@ func TestSeesLies(t *testing.T) {
 
 // lying is a tierfs whose calls of fsync and fdatasync do nothing, and succeed.
 //
-// Only the mount runs under strace, because other commands are killed when the load ends. If the
-// process of `strace -D` is killed before the tracer has attached, a helper process of strace can
-// stay in pause(2) with the command's output open, and the test would wait for that output forever.
+// Only the mount runs under strace, because other commands are killed when the load ends. While
+// strace starts, it forks children that pause or stop until strace kills them. If strace is killed
+// first, such a child keeps the command's output open, and the test waits for that output forever.
 func lying(t *testing.T) string {
 	path := filepath.Join(t.TempDir(), "lying")
 	script := fmt.Sprintf(`#!/bin/sh
