@@ -7,19 +7,20 @@ import (
 	"github.com/tierfs/tierfs/metrics"
 )
 
-// movedEvery is the longest time between two log lines about segments that are moved without a pause.
+// activityLogInterval is the longest time between two log lines during continuous activity.
 const movedEvery = time.Minute
 
-// movedLog writes a line for segments that were uploaded, evicted, deleted by the broker, or deleted from the store: when nothing more moves, or after a
-// minute. Each segment has a line of its own at the level debug.
+// activityLog logs a summary of the segments that were uploaded, evicted, deleted by the broker, or
+// deleted from the store. It writes a line when the activity stops, or after activityLogInterval.
+// Individual segments are logged at the debug level.
 type movedLog struct {
 	log    *slog.Logger
 	told   metrics.Moved // totals at the last line
-	seen   metrics.Moved // totals at the last call of see
+	seen   metrics.Moved // totals at the last call of observe
 	logged time.Time
 }
 
-// see takes the totals of now.
+// observe records the current totals, and writes a summary if one is due.
 func (l *movedLog) see(total metrics.Moved, now time.Time) {
 	if total == l.seen || now.Sub(l.logged) >= movedEvery {
 		l.write(total, now)
@@ -27,7 +28,7 @@ func (l *movedLog) see(total metrics.Moved, now time.Time) {
 	l.seen = total
 }
 
-// write writes what has moved since the last line, if anything has.
+// write logs the activity since the last line, if there was any.
 func (l *movedLog) write(total metrics.Moved, now time.Time) {
 	if total == l.told {
 		l.logged = now

@@ -9,7 +9,8 @@ import (
 	"github.com/tierfs/tierfs/internal/openfiles"
 )
 
-// busy returns an error that names who uses a mount. device is that of the mount, err the error of the attempt to unmount.
+// busyError returns an error that names the process or mount that keeps a mount busy. device is the
+// mount's device number, and err is the error of the failed unmount.
 func busy(point, device string, err error) error {
 	if u, found, lookErr := openfiles.OnDevice(device); lookErr == nil && found {
 		return fmt.Errorf("%s: %w: %s open; stop that process first", point, admin.ErrBusy, u)

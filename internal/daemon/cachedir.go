@@ -28,14 +28,16 @@ func openCacheDir(c *config.Config, root int) (int, error) {
 	return fd, nil
 }
 
-// warnOfCachePath logs a warning if the cache's directory will be made together with the one above it: a disk may be missing there.
+// warnOfCachePath logs a warning if the parent of the cache directory is missing, because that may
+// mean that a disk is not mounted.
 func warnOfCachePath(c *config.Config, log *slog.Logger) {
 	if _, err := os.Stat(filepath.Dir(c.Cache.Path)); errors.Is(err, os.ErrNotExist) && ownCachePath(c) == "" {
 		log.Warn("creating the missing parent directory of the cache; if a disk belongs there, mount it, and the cache moves to that disk", "cache.path", c.Cache.Path)
 	}
 }
 
-// lockCacheDir locks a cache's directory. Two caches in one would delete each other's chunks.
+// lockCacheDir locks a cache directory. Two caches in the same directory would delete each other's
+// chunks.
 func lockCacheDir(c *config.Config, fd int) error {
 	if err := unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return fmt.Errorf("cache.path = %q: another tierfs mount uses this cache directory; give each mount its own directory", c.Cache.Path)
@@ -43,7 +45,8 @@ func lockCacheDir(c *config.Config, fd int) error {
 	return nil
 }
 
-// ownCachePath returns the cache's path below the source's .tierfs, "" if it is elsewhere.
+// ownCachePath returns the cache's path relative to .tierfs in the backing directory, or "" if the
+// cache is elsewhere.
 func ownCachePath(c *config.Config) string {
 	below, ok := strings.CutPrefix(c.Cache.Path, filepath.Join(c.Mount.Source, ".tierfs")+"/")
 	if !ok {
@@ -75,11 +78,11 @@ func makeCacheDir(c *config.Config, root int) (int, error) {
 	return fd, nil
 }
 
-// cachePace is the time between two looks at the cache's directory.
+// cacheCheckInterval is the time between two checks of the cache directory.
 const cachePace = 5 * time.Second
 
-// keepCacheDir lets the cache go on when its directory was removed, and moves it when another one has taken its place: made anew, or of a disk that was
-// mounted late.
+// watchCacheDir recreates the cache directory if it is removed. It switches the cache to another
+// directory that appears at the same path, for example when a disk is mounted late.
 func (d *daemon) keepCacheDir(ctx context.Context, pace time.Duration) {
 	said := ""
 	for tick := time.Tick(pace); ; {
@@ -100,7 +103,8 @@ func (d *daemon) keepCacheDir(ctx context.Context, pace time.Duration) {
 	}
 }
 
-// renewCacheDir replaces the cache's directory if another one, or none, has its path.
+// reopenCacheDir replaces the cache's directory descriptor if the directory was removed, or if its
+// path now names another directory.
 func (d *daemon) renewCacheDir() (moved bool, err error) {
 	var has, named unix.Stat_t
 	if err := unix.Fstat(d.cache.Dir(), &has); err != nil {
@@ -114,10 +118,10 @@ func (d *daemon) renewCacheDir() (moved bool, err error) {
 	switch {
 	case err == nil && named.Dev == has.Dev && named.Ino == has.Ino:
 		return false, nil
-	case err == unix.ENOENT && has.Nlink > 0: // it was renamed
+	case err == unix.ENOENT && has.Nlink > 0: // the directory was renamed
 		return false, nil
 	case err == unix.ENOENT:
-		err = unix.Mkdirat(at, path, 0o700) // not its parents: a disk may be missing there
+		err = unix.Mkdirat(at, path, 0o700) // no parents: a disk may be missing there
 	}
 	if err != nil {
 		return false, fmt.Errorf("cache.path %s: %w", d.cfg.Cache.Path, err)
@@ -130,7 +134,7 @@ func (d *daemon) renewCacheDir() (moved bool, err error) {
 	if err := lockCacheDir(d.cfg, next); err != nil {
 		return false, err
 	}
-	// The cache goes on with the same descriptor. It fetches again what it does not find.
+	// The cache keeps its descriptor number, and downloads the missing chunks again.
 	if err := unix.Dup3(next, d.cache.Dir(), unix.O_CLOEXEC); err != nil {
 		return false, fmt.Errorf("replace the cache directory: %w", err)
 	}

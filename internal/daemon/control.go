@@ -53,8 +53,8 @@ func (d *daemon) Segments(partition string) ([]admin.Segment, error) {
 	return list, nil
 }
 
-// stateName is a segment's state in the words of the metrics, or that of a
-// segment whose bytes cannot be found.
+// stateName returns a segment's state as the metrics name it, or the state of a quarantined
+// segment.
 func stateName(s tier.Segment) string {
 	switch {
 	case s.Empty:
@@ -136,8 +136,9 @@ func (d *daemon) Pause(paused bool) {
 	d.background.Resume()
 }
 
-// ready says whether the mount serves reads, and may tier. A store that is away, or has not said yet who owns the volume, is no reason to
-// take the broker from its clients.
+// ready returns nil if the mount serves reads and is allowed to tier. A store that is unreachable,
+// or has not confirmed the owner yet, does not make the mount unready, because the broker can still
+// serve its clients.
 func (d *daemon) ready() error {
 	select {
 	case <-d.server.Done():
@@ -161,8 +162,8 @@ func (d *daemon) Unmount() error {
 	return busy(d.cfg.Mount.Mountpoint, d.server.Device(), err)
 }
 
-// stillMounted is an error if the session has ended and the mount is still
-// there: it is left, so that no broker starts on the bare source.
+// stillMounted returns an error if the FUSE session has ended but the mount still exists. The dead
+// mount is left in place, so that no broker starts directly on the backing directory.
 func (d *daemon) stillMounted() error {
 	point := d.cfg.Mount.Mountpoint
 	m, mounted, err := mountinfo.At(point)

@@ -9,14 +9,15 @@ import (
 	"github.com/tierfs/tierfs/holder"
 )
 
-// keptCrash is what the Go runtime prints when a daemon crashes.
+// keptCrash names the memfd that receives the Go runtime's output when a daemon crashes.
 const keptCrash = "crash"
 
-// crashRoom is how much of it the next daemon reads, in bytes. The goroutine that crashed comes first.
+// maxCrashOutput is how many bytes of that output the next daemon reads. The goroutine that crashed
+// comes first.
 const crashRoom = 64 << 10
 
-// watchCrashes makes the runtime write what it prints when this process crashes also into memory that the holder keeps. It returns what is there of the
-// last daemon: nothing if that was killed.
+// watchCrashes makes the runtime copy its crash output to a memfd that the supervisor keeps. It
+// returns the output of the previous daemon, which is empty if that daemon was killed.
 func watchCrashes(keep *holder.Keeper) (last string, err error) {
 	f, err := keptMemory(keep, keptCrash)
 	if err != nil {

@@ -32,13 +32,12 @@ import (
 	"github.com/tierfs/tierfs/upload"
 )
 
-// daemon is one mount with everything that belongs to it. It implements admin.Daemon for
-// its control socket.
+// daemon owns all components of one mount. It implements admin.Daemon for its control socket.
 type daemon struct {
 	options    Options
 	cfg        *config.Config
 	log        *slog.Logger
-	step       func(string) // of tier.Options
+	step       func(string) // see tier.Options.Step
 	registry   *prometheus.Registry
 	metrics    *metrics.Metrics
 	source     *preflight.Source
@@ -52,35 +51,35 @@ type daemon struct {
 
 	keep      *holder.Keeper
 	table     *session.Table
-	takeover  bool // this process has taken the mount over from another one
+	takeover  bool // this process took over a running mount
 	ended     bool // the mount is gone
-	withdrawn bool // the store has nothing left of the volume
-	drained   bool // at the takeover no request was left unanswered
+	withdrawn bool // the volume was removed from the store
+	drained   bool // no request was in flight at the takeover
 	upgrades  chan upgrade
 	writes    writes
-	dirty     int64 // bytes that the kernel may gather; 0: it gathers none
+	dirty     int64 // cap on dirty bytes; 0 in write-through mode
 	flusher   *flusher.Flusher
 	reloads
 
-	memory         cgroup.MemoryLimit // at startup; the cache's buffers are sized by it
-	limits         *cgroup.Watcher    // has the current memory limit
-	limitChanged   chan struct{}      // tells the server of a new memory limit
+	memory         cgroup.MemoryLimit // at startup; sizes the cache's buffers
+	limits         *cgroup.Watcher    // tracks the current memory limit
+	limitChanged   chan struct{}      // notifies the server of a new limit
 	sysWasReadOnly bool               // at startup
 
 	began       time.Time                 // when this process began to serve
-	pausedSince atomic.Pointer[time.Time] // when this process was told to pause; nil: it was not
+	pausedSince atomic.Pointer[time.Time] // nil unless this process was told to pause
 
 	history history.History
 
 	setAside func() []string // lists the directories of repaired offset gaps
 
-	closers []func() error // in the order in which things were opened
+	closers []func() error // in the order of opening
 }
 
-// opened adds a function that close will call.
+// onClose registers a function for close to call.
 func (d *daemon) opened(f func() error) { d.closers = append(d.closers, f) }
 
-// close closes everything, in reverse order. The mount is gone by then.
+// close closes all components in reverse order. The mount must be gone already.
 func (d *daemon) close() error {
 	var errs []error
 	for i := len(d.closers) - 1; i >= 0; i-- {
@@ -90,10 +89,11 @@ func (d *daemon) close() error {
 	return errors.Join(errs...)
 }
 
-// startDaemon mounts, or takes a mount over. If mounting fails, the source is as it was:
-// nothing is changed before the settings, the source and (at a volume's first mount) the
-// store have been checked, and later changes are undone. If a takeover fails, the holder
-// keeps everything for the next daemon.
+// startDaemon mounts, or takes over a running mount.
+//
+// A failed mount leaves the backing directory unchanged. Nothing is written until the settings, the
+// backing directory and (at a volume's first mount) the store have been checked, and later changes
+// are undone. After a failed takeover, the supervisor keeps all descriptors for the next daemon.
 func (p *process) startDaemon(ctx context.Context, keep *holder.Keeper, c *config.Config, log *slog.Logger) (_ *daemon, err error) {
 	d := &daemon{
 		cfg: c, log: log, keep: keep, takeover: keep.Has(keptFuse), drained: p.handedOver, options: p.Options, upgrades: make(chan upgrade),
@@ -140,7 +140,8 @@ func (p *process) startDaemon(ctx context.Context, keep *holder.Keeper, c *confi
 	return d, nil
 }
 
-// openSource opens the source and the table, or inherits those of the previous daemon.
+// openSource opens the backing directory and the session table, or inherits them from the previous
+// daemon.
 func (d *daemon) openSource() (err error) {
 	if d.takeover {
 		d.source, err = inheritSource(d.keep)
@@ -170,7 +171,7 @@ func (d *daemon) openTable() (*session.Table, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer unix.Close(fd) // OpenTable has its own
+	defer unix.Close(fd) // OpenTable duplicates it
 	return session.OpenTable(fd)
 }
 
@@ -204,7 +205,8 @@ func (d *daemon) openVolume(ctx context.Context) error {
 	return d.keep.Put(keptLock, d.volume.LockFD())
 }
 
-// closeCache closes the cache. It only logs an error: the mount ends well without the saved access times.
+// closeCache closes the cache. An error is only logged, because losing the saved access times must
+// not fail the unmount.
 func (d *daemon) closeCache() error {
 	if err := d.cache.Close(); err != nil {
 		d.log.Warn("cannot save the access times of cached chunks; after the next startup, the cache orders them by age", "err", err)
@@ -223,8 +225,8 @@ func (d *daemon) openCacheDir() (int, error) {
 	return dir, err
 }
 
-// listen opens the sockets. It is called before the mount, because that cannot be undone
-// once a process uses it.
+// listen opens the sockets. It precedes the mount, because a mount cannot be undone once a process
+// uses it.
 func (d *daemon) listen() (err error) {
 	o := admin.Options{
 		Daemon: d, RunDir: d.options.RunDir, Volume: d.volume.Identity().ID, Listen: d.cfg.Admin.Listen,
@@ -248,9 +250,10 @@ func (d *daemon) listen() (err error) {
 	)
 }
 
-// mount closes the source and mounts. It is the last step that can fail.
+// mount restricts the backing directory to root and mounts, or takes over the mount. It is the last
+// step of the startup that can fail.
 func (d *daemon) mount(ctx context.Context) error {
-	if !d.takeover { // a takeover leaves it closed: the disk may be read-only by now
+	if !d.takeover { // already restricted at a takeover, and the disk may be read-only by now
 		if err := d.closeSource(); err != nil {
 			return err
 		}
@@ -301,7 +304,7 @@ func (d *daemon) mount(ctx context.Context) error {
 	return nil
 }
 
-// serve starts the background and the control socket.
+// serve starts the background loops and serves the control socket.
 func (d *daemon) serve() {
 	d.began = time.Now()
 	d.background = newBackground(d)
@@ -317,7 +320,8 @@ func (d *daemon) serve() {
 	d.opened(d.runBackground())
 }
 
-// runBackground starts the loops that use the store. The returned function ends them and waits.
+// runBackground starts the loops that use the store. The returned function stops them and waits for
+// them to return.
 func (d *daemon) runBackground() (stop func() error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -341,7 +345,7 @@ func (d *daemon) runBackground() (stop func() error) {
 	}
 }
 
-// newBackground returns the background with the options from the settings.
+// newBackground configures the background loops from the settings.
 func newBackground(d *daemon) *upload.Background {
 	c := d.cfg
 	return upload.New(upload.Options{
@@ -371,7 +375,7 @@ func newBackground(d *daemon) *upload.Background {
 // rule returns the retention of a topic from the settings.
 func (d *daemon) rule(topic string) upload.Rule { return settings.Retention(d.settings(), topic) }
 
-// raiseFileLimit raises the limit of open files to the maximum, and warns if that is low.
+// raiseFileLimit raises the open file limit to the maximum, and warns if the maximum is low.
 func raiseFileLimit(log *slog.Logger) {
 	limit, err := holder.RaiseFileLimit()
 	switch {

@@ -8,16 +8,19 @@ import (
 	"github.com/tierfs/tierfs/internal/reserve"
 )
 
-// Limits in bytes of what the kernel may have accepted and not sent to the local file: enough to keep a disk busy, and what the reserve has to take
-// when the disk is full. On a small disk it is a share of it.
+// The cap on dirty bytes, which the kernel has accepted but not yet written back to the backing
+// file, is 1/dirtyDiskDivisor of the disk, within these bounds. The cap must be high enough to keep
+// a disk busy, but the reserve has to absorb that many bytes when the disk is full.
 const (
 	mostDirty  = 128 << 20
 	leastDirty = 4 << 20
 	dirtyShare = 32
 )
 
-// dirtyCap returns how much the kernel may gather for a mount whose source is on the disk of a directory. 0 means that it must not gather anything, and
-// why says the reason. A mount that was taken over gathers already, whatever its limit is now. memory is the limit of this process; 0 means none.
+// dirtyCap returns the cap on dirty bytes for a mount whose backing directory is dir. A cap of 0
+// means that the write-back cache must not be used, and why then gives the reason. At a takeover
+// the cap is never 0, because the mount already uses the write-back cache. memory is the memory
+// limit of this process, or 0 if there is none.
 func dirtyCap(dir int, takeover bool, memory int64) (most int64, why string, err error) {
 	disk, err := reserve.SpaceOf(dir)
 	if err != nil {
@@ -32,8 +35,9 @@ func dirtyCap(dir int, takeover bool, memory int64) (most int64, why string, err
 	return most, why, nil
 }
 
-// capWithoutMaxBytes is the decision of dirtyCap for a kernel that takes no limit in bytes. own is how much that kernel may gather, unless err
-// says why this is not known. share is how much the disk can spare for a reserve.
+// capWithoutMaxBytes implements dirtyCap for a kernel that accepts no limit in bytes. own is the
+// kernel's own limit on dirty bytes, which is unknown if err is set. share is how much the disk can
+// spare for a reserve.
 func capWithoutMaxBytes(own int64, err error, share, memory int64, takeover bool) (most int64, why string) {
 	if takeover {
 		return max(own, leastDirty), ""

@@ -6,17 +6,21 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// dirtyAtClose replaces mostDirty for brokers that wait for the close of each full segment: the kernel then sends all that it has gathered of it. It begins to
-// send by itself at three quarters of the limit, so with mostDirty a segment of 64 MiB was sent whole by the close, which took 80 ms.
+// dirtyAtClose replaces maxDirtyCap for brokers that wait for the close of each full segment,
+// because a close writes back all dirty pages of the file. The kernel starts background write-back
+// only at three quarters of the cap. With maxDirtyCap, the close therefore wrote back a whole
+// segment of 64 MiB, which took 80 ms.
 const dirtyAtClose = 32 << 20
 
-// dirtyRoom returns a function that gives the current cap on dirty bytes, besides the static one.
+// dirtyLimit returns a function that gives the current cap on dirty bytes, which applies in
+// addition to the static cap.
 func (d *daemon) dirtyRoom() func() int64 {
 	memory := memoryForDirty(d.limits, d.log)
 	return func() int64 { return min(memory(), roomFor(d.volume.Broker())) }
 }
 
-// roomFor returns how many bytes the kernel may gather at most under a broker; nil: it is not known yet.
+// brokerDirtyLimit returns the cap on dirty bytes that suits a broker. broker is nil if the layout
+// has not been detected yet.
 func roomFor(broker *layout.Broker) int64 {
 	if broker != nil && broker.ClosesFull() {
 		return dirtyAtClose

@@ -16,10 +16,11 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// takeUp makes the source one of tierfs': with a guard against brokers that start on it bare, and with
-// what an earlier mount has left for this one.
+// prepareSource prepares the backing directory for a mount. It creates the guard directory, which
+// keeps a broker from starting without tierfs, and restores the state that an earlier mount has
+// parked.
 func (d *daemon) takeUp() error {
-	// The guard comes first: on some file systems the older of two names is read first.
+	// The guard is created first, because some file systems list the older of two entries first.
 	if err := source.Guard(d.source.FD, d.readme()); err != nil {
 		if !reserve.NoSpace(err) || !d.source.Known {
 			return fmt.Errorf("%s: %w", d.cfg.Mount.Source, err)
@@ -32,7 +33,8 @@ func (d *daemon) takeUp() error {
 	return nil
 }
 
-// closeSource closes the source to all but root, just before the mount covers it.
+// restrictSource makes the backing directory accessible to root only, just before the mount covers
+// it. It also restores Kafka's recovery points if a broker has emptied them.
 func (d *daemon) closeSource() error {
 	if err := d.volume.CloseSource(); err != nil {
 		return err
@@ -47,7 +49,7 @@ func (d *daemon) closeSource() error {
 	return nil
 }
 
-// readme is what an operator reads who looks at the source while nothing is mounted.
+// readme returns the text for an operator who inspects the backing directory while it is unmounted.
 func (d *daemon) readme() string {
 	const text = `Do not start the broker on this directory, and do not remove anything here.
 
@@ -84,20 +86,21 @@ to the broker automatically, and removes this guard directory.
 	return fmt.Sprintf(text, d.cfg.Mount.Source, point, d.access.Location, strings.Join(brokers, " and "), strings.Join(lines, "\n    "))
 }
 
-// A machine that shuts down waits for what an unmount still does in the store.
+// These timeouts bound the store requests of an unmount, because a host's shutdown waits for them.
 const (
-	withdrawTime = time.Minute      // at most for deletions
-	manifestTime = 10 * time.Second // at most for the last sign of life and the last manifests
+	withdrawTime = time.Minute      // for deletions
+	manifestTime = 10 * time.Second // for the last heartbeat and the last manifests
 )
 
-// finishManifests lets the store know what it has of the volume, once the mount is gone.
+// finishManifests uploads the final manifests after the unmount.
 func (d *daemon) finishManifests() {
 	ctx, cancel := context.WithTimeout(context.Background(), manifestTime)
 	defer cancel()
 	d.manifests.Finish(ctx)
 }
 
-// withdraw removes what the store has of a volume whose topics have all left tiering, once the mount is gone.
+// decommission runs after the unmount. It uploads the final manifests, and removes the volume from
+// the store if tiering is off for all topics.
 func (d *daemon) withdraw() {
 	if !d.unmounted() {
 		return
@@ -120,18 +123,19 @@ func (d *daemon) withdraw() {
 	case err == nil && d.withdrawn:
 		log.Info("the volume was removed from the store; objects that it shared now belong to the remaining volumes")
 	case err == nil: // some topic is still tiered
-	case errors.Is(err, tier.ErrNotOwner): // another mount may need them
+	case errors.Is(err, tier.ErrNotOwner): // another mount may need the objects
 		log.Warn(left+"; only its owner deletes them", "err", err)
 	case d.withdrawn:
 		log.Warn(left+"; "+byGC, "command", gc, "err", err)
-	default: // .tierfs keeps what is left to do
+	default: // .tierfs records the remaining work
 		log.Warn(left+"; to delete them, mount and unmount again, or, "+byGC, "command", gc, "err", err)
 	}
 }
 
-// releaseSource ends the use of the source. A directory that is not mounted any more, or never was, is given
-// back to its broker, as far as all of its segments are there. But a start that fails on what an older version has left
-// changes nothing: that version must be able to go on with it.
+// releaseSource closes the backing directory. If the directory is not mounted, it is first handed
+// back to the broker, provided that all segments are local. A failed startup on a directory that a
+// version without hand-back last used only removes the guard, so that this version can still mount
+// the directory.
 func (d *daemon) releaseSource() error {
 	var err error
 	switch {
@@ -144,7 +148,8 @@ func (d *daemon) releaseSource() error {
 	return errors.Join(err, unix.Close(d.source.FD))
 }
 
-// unmounted says whether nothing of the mount is left. A takeover that fails leaves it to the next daemon.
+// unmounted reports whether the mount is gone. After a failed takeover, the mount remains for the
+// next daemon.
 func (d *daemon) unmounted() bool {
 	if d.takeover && !d.ended {
 		return false
@@ -156,14 +161,15 @@ func (d *daemon) unmounted() bool {
 	return err == nil && (!mounted || m.Source != d.admin.Name())
 }
 
-// leave says what the broker may do now.
+// handBack returns the backing directory to the broker if no segment is evicted, and logs whether
+// the broker may run without tierfs.
 func (d *daemon) leave() {
 	path := d.cfg.Mount.Source
 	left, err := source.Leave(context.Background(), d.source.FD)
 	switch {
 	case err != nil:
 		d.log.Warn("the backing directory may remain inaccessible to the broker; to fix that, mount and unmount again", "source", path, "err", err)
-	case !d.ended: // the start has failed, and says why
+	case !d.ended: // the startup failed, and reports its own error
 	case left.Evicted > 0:
 		if err := d.keepCopy(); err != nil {
 			d.log.Warn("the backup copy of .tierfs could not be updated; keep your own backup", "source", path, "err", err)
@@ -183,9 +189,10 @@ func (d *daemon) leave() {
 	}
 }
 
-// keepCopy renews what the guard keeps, after a mount that served: state over which a start fails must not replace a good copy.
+// backUpState updates the copy of the state in the guard directory. It runs only after a successful
+// mount, because state that fails a startup must not replace a good copy.
 func (d *daemon) keepCopy() error {
-	// The guard may be missing: the mount was begun by an older version, or on a full disk.
+	// The guard is missing if the mount was created on a full disk, or by a version without guards.
 	if err := source.Guard(d.source.FD, d.readme()); err != nil {
 		return err
 	}

@@ -19,7 +19,8 @@ import (
 	"github.com/tierfs/tierfs/upload"
 )
 
-// tellCondition adds to a status how the mount is, and at last what is wrong with it.
+// addHealth adds the health of the mount to a status, and then derives the list of problems from
+// the complete status.
 func (d *daemon) tellCondition(s *admin.Status, b *upload.Status) {
 	now := time.Now()
 	s.Started = d.began
@@ -56,7 +57,8 @@ func readSeries(r *fs.ReadFailures) admin.ReadSeries {
 	return admin.ReadSeries{Reads: r.Reads, Since: r.Since, Last: r.Last, File: r.File, Error: message(r.Err)}
 }
 
-// snapshot is what a scrape reads. It says the same as the status.
+// snapshot returns the values for a metrics scrape. They are derived from the status, so the two
+// always agree.
 func (d *daemon) snapshot() metrics.Snapshot {
 	b := d.background.Status()
 	out, s := b.Snapshot(), d.statusOf(&b, false)
@@ -70,10 +72,11 @@ func (d *daemon) snapshot() metrics.Snapshot {
 	return out
 }
 
-// fullBelow is how many bytes of the disk have to be free for it not to count as full, where no reserve says so.
+// fullBelow is the free space in bytes below which the disk counts as full, even if the volume's
+// reserve does not report a full disk.
 const fullBelow = 1 << 20
 
-// disk says how full the disk of the source is.
+// disk returns the usage of the backing disk.
 func (d *daemon) disk() admin.Disk {
 	space, err := reserve.SpaceOf(d.volume.StateDir())
 	if err != nil {
@@ -93,7 +96,7 @@ func (d *daemon) disk() admin.Disk {
 	return disk
 }
 
-// causeOf returns the kind of a store's error, as admin.Store has it.
+// causeOf classifies a store error for admin.Store.Cause.
 func causeOf(err error) string {
 	for _, c := range []struct {
 		err  error

@@ -6,7 +6,7 @@ import (
 	"github.com/tierfs/tierfs/internal/preflight"
 )
 
-// hostStatus returns what the machine allows this daemon.
+// hostStatus returns the limits that the host imposes on this daemon.
 func (d *daemon) hostStatus() admin.Host {
 	limit := d.limits.Limit()
 	var fixedDirty int64

@@ -2,7 +2,7 @@ package daemon
 
 import "github.com/tierfs/tierfs/upload"
 
-// housekeeping returns what the settings say of comparisons of the store with the volume's records.
+// housekeeping returns the housekeeping options from the settings.
 func (d *daemon) housekeeping() upload.Housekeeping {
 	c := &d.cfg.Housekeeping
 	return upload.Housekeeping{

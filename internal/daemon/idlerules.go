@@ -11,7 +11,8 @@ import (
 // idleRulesInterval is the time between two checks for rules that have stopped matching.
 const idleRulesInterval = time.Minute
 
-// idleRules checks the current rules. It finds nothing until all directories have been read.
+// idleRules returns the topic rules that match no topic, with a warning for each. It returns
+// nothing until all directories have been scanned.
 func (d *daemon) idleRules() (names, warnings []string) {
 	broker, rules := d.volume.Broker(), d.settings().Retention.Topic
 	if broker == nil || len(rules) == 0 || d.volume.Unread() > 0 {
@@ -42,7 +43,7 @@ func (d *daemon) logIdleRules() []string {
 	return warnings
 }
 
-// watchIdleRules logs idle rules after the start, and as topics are created and deleted.
+// watchIdleRules logs idle rules after the startup, and as topics are created and deleted.
 func (d *daemon) watchIdleRules(ctx context.Context) {
 	for tick := time.Tick(idleRulesInterval); d.volume.Complete(ctx) == nil; {
 		d.reloading.Lock()

@@ -14,28 +14,33 @@ import (
 	"github.com/tierfs/tierfs/internal/human"
 )
 
-// A control group may limit the memory of the broker and of tierfs together. What the kernel has gathered for the mount takes up a part of it until this
-// process has written it below, for which it needs memory itself. If there was none, both would wait for each other.
+// A cgroup may limit the combined memory of the broker and tierfs. The mount's dirty pages count
+// against that limit until this process has written them to the backing files, and doing so needs
+// memory too. If dirty pages used up the limit, the kernel and the daemon would deadlock.
 const (
-	// leastMemory is the lowest limit in bytes with which tierfs mounts. Three writers that were faster than the disk still had their full speed with half of it.
+	// minMemory is the lowest memory limit, in bytes, under which tierfs mounts. Three writers that
+	// outpaced the disk still reached full speed with half of it.
 	leastMemory = 96 << 20
-	// The kernel may gather 1/gatheredShare of the memory that programs leave free. The requests that bring it here need as much again, and the rest is for
-	// the pages of the files below. With a half instead of a quarter, writers were half as fast.
+	// Dirty pages may use 1/dirtyMemoryDivisor of the memory that processes leave free. The WRITE
+	// requests that deliver them need the same amount again, and the rest is for the page cache of
+	// the backing files. With a half instead of a quarter, writers were half as fast.
 	gatheredShare = 4
 
-	// What is being fetched from the store may take mostFetched bytes, or 1/fetchShare of the limit if that is less. What is known of the cache's chunks
-	// may take cache.memory, or 1/indexShare of the limit.
+	// Downloads in flight may use maxFetchMemory bytes, or 1/fetchDivisor of the limit if that is
+	// less. The index of the chunk cache may use cache.memory, or 1/indexDivisor of the limit if
+	// that is less.
 	mostFetched = 32 << 20
 	fetchShare  = 16
 	indexShare  = 8
 
-	// lowMemory is the limit in bytes below which reads of evicted data save memory instead of time. Chunks then have smallChunk bytes: one that is larger
-	// than its share of the memory is still fetched and written whole.
+	// lowMemory is the memory limit in bytes below which remote reads trade speed for memory.
+	// Chunks then have smallChunk bytes, because a chunk is downloaded and written whole even if it
+	// exceeds the memory budget.
 	lowMemory  = 256 << 20
 	smallChunk = 1 << 20
 )
 
-// limited returns the lower one of most and share. A share of 0 means that there is no limit.
+// limited returns the smaller of most and share. A share of 0 means that there is no limit.
 func limited(most, share int64) int64 {
 	if share == 0 {
 		return most
@@ -46,7 +51,8 @@ func limited(most, share int64) int64 {
 // isLowMemory reports whether a memory limit is below lowMemory. 0 means that there is none.
 func isLowMemory(limit int64) bool { return limit > 0 && limit < lowMemory }
 
-// fetchSizes returns the size of the cache's chunks and the memory for its fetches under a memory limit, in bytes. chunk is the size in the settings.
+// fetchSizes returns the chunk size and the memory budget for downloads under a memory limit, in
+// bytes. chunk is the configured chunk size.
 func fetchSizes(chunk, limit int64) (chunkSize, buffers int64) {
 	if isLowMemory(limit) {
 		return smallChunk, limit / fetchShare / 2
@@ -108,7 +114,8 @@ func memoryNeeds(atStart, now, fixedDirty int64) string {
 // programs may take half.
 func tooMuchDirty(dirty, limit int64) bool { return limit > 0 && dirty > limit/gatheredShare/2 }
 
-// memoryForDirty returns a function that tells for how many dirty bytes there is memory now.
+// memoryForDirty returns a function that gives the number of bytes of memory that are currently
+// available for dirty pages.
 func memoryForDirty(limits *cgroup.Watcher, log *slog.Logger) func() int64 {
 	var warn sync.Once
 	return func() int64 {
@@ -122,7 +129,7 @@ func memoryForDirty(limits *cgroup.Watcher, log *slog.Logger) func() int64 {
 			return 0
 		}
 		if isLowMemory(limit.Bytes) {
-			left /= 2 // the pages of reads that wait for the store count as free, and cannot be reclaimed
+			left /= 2 // pages of pending remote reads count as free, but cannot be reclaimed
 		}
 		return left / gatheredShare
 	}

@@ -13,14 +13,15 @@ import (
 	"github.com/tierfs/tierfs/holder"
 )
 
-// keptOrigin is the name of a descriptor that outlives a daemon: memory with a settingsOrigin.
+// keptOrigin names the memfd that contains the settingsOrigin. The supervisor keeps it.
 const keptOrigin = "origin"
 
-// settingsOrigin says where the settings of a mount come from, so that they can be read again.
+// settingsOrigin records where the settings of a mount come from, so that a reload can read them
+// again.
 type settingsOrigin struct {
 	File  string           `json:"file"`
 	Flags []config.Setting `json:"flags"`
-	// Fixed are the settings that only a mount heeds; nil if they are not known any more.
+	// Fixed has the settings that only a new mount can change. It is nil if they are unknown.
 	Fixed map[string]string `json:"fixed"`
 }
 
@@ -35,7 +36,7 @@ func originOf(in config.Input, c *config.Config) (settingsOrigin, error) {
 	return o, err
 }
 
-// memory returns the origin in a file in memory.
+// memfd returns a memfd that contains the origin as JSON.
 func (o settingsOrigin) memory() (*os.File, error) {
 	text, err := json.Marshal(o)
 	if err != nil {
@@ -55,7 +56,8 @@ func (d *daemon) origin() (o settingsOrigin, err error) {
 	return o, json.NewDecoder(io.NewSectionReader(f, 0, 1<<20)).Decode(&o)
 }
 
-// originFromHolder finds the origin of the settings of a mount that an earlier version has made, in the command line of its holder.
+// originFromSupervisor recovers the origin of the settings from the supervisor's command line. It
+// is the fallback for a mount whose supervisor keeps no keptOrigin.
 func originFromHolder(keep *holder.Keeper, parse func([]string) (config.Input, error)) (o settingsOrigin, err error) {
 	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", keep.PID()))
 	args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")

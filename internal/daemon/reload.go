@@ -18,15 +18,15 @@ import (
 	"github.com/tierfs/tierfs/upload"
 )
 
-// reloads is what a daemon needs to change its settings.
+// reloads is the state that a daemon needs to reload its settings.
 type reloads struct {
 	changed    atomic.Pointer[config.Config] // nil before the first change
-	reloading  sync.Mutex                    // one reload at a time
+	reloading  sync.Mutex                    // serializes reloads
 	level      *slog.LevelVar
-	loggedIdle []string // the idle rules that are in the log; guarded by reloading
+	loggedIdle []string // idle rules already logged; guarded by reloading
 }
 
-// settings returns the settings as they are now.
+// settings returns the current settings.
 func (d *daemon) settings() *config.Config {
 	if c := d.changed.Load(); c != nil {
 		return c
@@ -53,7 +53,7 @@ func (d *daemon) Reload(ctx context.Context) (admin.Reloaded, error) {
 		return admin.Reloaded{}, fmt.Errorf("nothing was changed: the new settings conflict with settings that only a new mount can change: %w", err)
 	}
 	listening := d.relisten(now.Admin.Listen)
-	if listening != nil { // mostly because another mount has the same settings: the others change all the same
+	if listening != nil { // usually another mount has the address; the other settings still change
 		now.Admin.Listen, later.Admin.Listen = before.Admin.Listen, before.Admin.Listen
 		changes = slices.DeleteFunc(changes, func(c config.Change) bool { return c.Path == "admin.listen" })
 	}
@@ -66,7 +66,8 @@ func (d *daemon) Reload(ctx context.Context) (admin.Reloaded, error) {
 	return result, keepSettings(d.keep, later)
 }
 
-// logDoubts logs the settings that are valid but look like mistakes, and returns a line for each.
+// logSuspectSettings logs the settings that are valid but look like mistakes, and returns a line
+// for each.
 func logDoubts(log *slog.Logger, c *config.Config) (lines []string) {
 	for _, doubt := range c.Doubts() {
 		log.Warn("a setting looks like a mistake", "setting", doubt)
@@ -84,7 +85,8 @@ func reloaded(changes []config.Change) (r admin.Reloaded) {
 	return r
 }
 
-// apply makes the daemon work with other settings. Only the store can fail, and it is the first.
+// apply switches the daemon to new settings. Only reopening the store can fail, so that step comes
+// first.
 func (d *daemon) apply(ctx context.Context, c *config.Config, changes []config.Change) error {
 	for _, change := range changes {
 		if change.Effect == config.AtOnce && strings.HasPrefix(change.Path, "store.") {
@@ -108,7 +110,7 @@ func (d *daemon) apply(ctx context.Context, c *config.Config, changes []config.C
 	return nil
 }
 
-// hangup is what SIGHUP does.
+// hangup handles SIGHUP: it reloads the settings and logs the result.
 func (d *daemon) hangup() {
 	result, err := d.Reload(context.Background())
 	if err != nil {
@@ -121,7 +123,8 @@ func (d *daemon) hangup() {
 	d.log.Info("reloaded the settings", "changed", result.Applied, "with_the_next_upgrade", result.AtUpgrade, "with_the_next_mount", result.AtMount)
 }
 
-// relisten moves the page and the metrics to another address.
+// relisten moves the HTTP listener, which serves the status page and the metrics, to another
+// address.
 func (d *daemon) relisten(address string) error {
 	before := d.admin.Address()
 	err := d.admin.Relisten(address,

@@ -15,13 +15,16 @@ import (
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
-// A holder process gives a mount up when no daemon can serve it, and the mount ends with its descriptors. A service manager keeps them and starts the
-// next process for ever, while whoever uses the mount waits and cannot be killed. So there the daemon gives the mount up itself, and makes a new one.
+// A supervisor process gives up when no daemon can serve the mount, and closing its descriptors
+// ends the mount. systemd instead keeps the descriptors and restarts the daemon forever, while
+// processes that use the mount block and cannot be killed. Under systemd, the daemon therefore
+// aborts such a mount itself and creates a new one.
 
-// maxStarts is how many processes in a row may die before they have taken a mount over.
+// maxStarts is how many daemons in a row may die before they complete a takeover.
 const maxStarts = 5
 
-// resume serves the mount that the service manager keeps. givenUp means that nobody can take it over, and that it was ended.
+// resume serves the mount whose descriptors systemd keeps. givenUp is true if no daemon can take
+// over the mount, and resume has aborted it.
 func (p *process) resume(ctx context.Context, keep *holder.Keeper, log *slog.Logger) (givenUp bool, err error) {
 	starts, err := countStart(keep)
 	switch {
@@ -38,7 +41,8 @@ func (p *process) resume(ctx context.Context, keep *holder.Keeper, log *slog.Log
 	return true, giveUp(keep, err, log)
 }
 
-// countStart counts the starts since a process has last served the mount, with this one. The number is the size of a file in memory.
+// countStart increments and returns the number of daemon startups since the last successful one.
+// The counter is stored as the size of a memfd.
 func countStart(keep *holder.Keeper) (int64, error) {
 	f, err := keptMemory(keep, keptStarts)
 	if err != nil {
@@ -52,7 +56,8 @@ func countStart(keep *holder.Keeper) (int64, error) {
 	return info.Size() + 1, f.Truncate(info.Size() + 1)
 }
 
-// keptMemory returns a file in memory that the service manager or the holder keeps. It is empty if there was none.
+// keptMemfd returns the named memfd that systemd or the supervisor keeps. It creates an empty memfd
+// if there is none.
 func keptMemory(keep *holder.Keeper, name string) (*os.File, error) {
 	if fd, ok := keep.Take(name); ok {
 		return os.NewFile(uintptr(fd), name), nil
@@ -67,7 +72,7 @@ func keptMemory(keep *holder.Keeper, name string) (*os.File, error) {
 	return f, nil
 }
 
-// forgetStarts makes countStart begin again.
+// resetStarts resets the counter of countStart.
 func forgetStarts(keep *holder.Keeper) error {
 	fd, ok := keep.Take(keptStarts)
 	if !ok {
@@ -76,7 +81,8 @@ func forgetStarts(keep *holder.Keeper) error {
 	return errors.Join(unix.Ftruncate(fd, 0), unix.Close(fd))
 }
 
-// giveUp ends a mount that nobody can take over. Whoever waits in it gets an error.
+// abortMount ends a mount that no daemon can take over. System calls that are blocked in the mount
+// fail.
 func giveUp(keep *holder.Keeper, why error, log *slog.Logger) error {
 	c, err := settingsOf(keep)
 	if err != nil {
@@ -89,7 +95,7 @@ func giveUp(keep *holder.Keeper, why error, log *slog.Logger) error {
 		return err
 	}
 	if ok && m.Type == mountinfo.FSType {
-		// With MNT_FORCE the kernel ends the connection even if the mount is in use, which is the usual error.
+		// MNT_FORCE aborts the FUSE connection even if the mount is in use, so EBUSY is expected.
 		if err := unix.Unmount(m.Point, unix.MNT_FORCE|unix.UMOUNT_NOFOLLOW); err != nil && err != unix.EBUSY {
 			return fmt.Errorf("force the unmount of %s: %w", m.Point, err)
 		}

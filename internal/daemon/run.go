@@ -77,7 +77,7 @@ func Mount(ctx context.Context, in config.Input, o Options) (err error) {
 	p, log := newProcess(o)
 	getenv := os.Getenv
 	if p.Starter.Waiting() {
-		getenv = func(string) string { return "" } // a service manager waits for the command that started this process, not for this one
+		getenv = func(string) string { return "" } // systemd tracks the parent command, not this process
 	}
 	if getenv("FDSTORE") != "" {
 		if err := holder.FlushIO(); err != nil {
@@ -100,7 +100,7 @@ func Mount(ctx context.Context, in config.Input, o Options) (err error) {
 		return err
 	}
 	if p.Starter.Waiting() {
-		if err := os.Chdir("/"); err != nil { // the disk of the directory in which somebody typed the command can be unmounted
+		if err := os.Chdir("/"); err != nil { // do not keep the file system of the user's directory busy
 			return err
 		}
 	}
@@ -119,7 +119,7 @@ func Mount(ctx context.Context, in config.Input, o Options) (err error) {
 	return p.serve(ctx, keep, c, log)
 }
 
-// mountSettings returns the settings of a new mount and where they come from, or why nothing can be mounted with them.
+// mountSettings loads and checks the settings of a new mount, and returns them with their origin.
 func (p *process) mountSettings(in config.Input, log *slog.Logger) (*config.Config, settingsOrigin, error) {
 	var from settingsOrigin
 	c, err := settings.Load(in)

@@ -37,7 +37,8 @@ func (d *daemon) Plant(ctx context.Context, what admin.PlantRequest, progress fu
 		if f.Refused == "" && !what.DryRun {
 			if err := f.Plant(ctx, d.volume, func() { done.Add(1) }); ctx.Err() != nil {
 				return result, ctx.Err()
-			} else if what.Topic != "" && errors.Is(err, plant.ErrExists) { // the broker has made it meanwhile
+			} else if what.Topic != "" && errors.Is(err, plant.ErrExists) {
+				// the broker has created it meanwhile
 				result.Present = append(result.Present, f.Name)
 				continue
 			} else if err != nil {
@@ -56,7 +57,8 @@ func (d *daemon) Plant(ctx context.Context, what admin.PlantRequest, progress fu
 	return result, nil
 }
 
-// findReplicas looks in the store for the partitions of a request. present are those that match its pattern and that the broker has.
+// findReplicas searches the store for the partitions of a request. present lists the partitions
+// that match the request's pattern but already exist on the broker.
 func (d *daemon) findReplicas(ctx context.Context, what admin.PlantRequest) (found []replica.Found, present []string, err error) {
 	o := replica.Options{Volume: d.volume, Store: d.access.Checks, Prefix: d.cfg.Store.Prefix, SharePrefix: settings.Sharing(d.cfg).Prefix, TopicIDs: what.TopicIDs}
 	if what.Topic == "" {

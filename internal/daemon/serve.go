@@ -20,15 +20,16 @@ import (
 	"github.com/tierfs/tierfs/internal/logging"
 )
 
-// gcPercent is the default of GOGC. It is low because each cold read needs a buffer of up to 1 MiB, and memory that tierfs uses is
-// missing in the broker's page cache.
+// gcPercent is the default of GOGC. It is low because each cold read needs a buffer of up to 1 MiB,
+// and memory that tierfs uses is unavailable to the broker's page cache.
 const gcPercent = 25
 
-// processors is the smallest default of GOMAXPROCS. Most threads wait in the kernel for the next request. The runtime takes the processor
-// from such a thread, and returns it for each request, unless another one is idle.
+// minProcs is the lowest default of GOMAXPROCS. Most threads are blocked in the kernel, waiting for
+// the next request. Unless another P is idle, the runtime takes the P away from such a thread, and
+// has to hand it back for each request.
 const processors = 8
 
-// serveKept serves with the settings that the holder has kept.
+// serveKept serves with the settings that the supervisor has kept.
 func (p *process) serveKept(ctx context.Context, keep *holder.Keeper, log *slog.Logger) error {
 	c, err := settingsOf(keep)
 	if err != nil {
@@ -38,9 +39,11 @@ func (p *process) serveKept(ctx context.Context, keep *holder.Keeper, log *slog.
 	return p.serve(ctx, keep, c, log)
 }
 
-// serve mounts, or takes a mount over, and serves it until it is gone. A signal during the start
-// ends the start; a later one unmounts, unless the mount is in use. SIGHUP reads the settings again. SIGPIPE is ignored: a
-// terminal or a reader of the log that goes away must not end the mount.
+// serve mounts, or takes over a mount, and serves it until it is unmounted.
+//
+// SIGTERM and SIGINT abort a startup. After the startup, they unmount as soon as the mount is not
+// in use. SIGHUP reloads the settings. SIGPIPE is ignored, because a closed terminal or log reader
+// must not end the mount.
 func (p *process) serve(ctx context.Context, keep *holder.Keeper, c *config.Config, log *slog.Logger) error {
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(max(processors, runtime.GOMAXPROCS(0)))
@@ -73,27 +76,27 @@ func (p *process) serve(ctx context.Context, keep *holder.Keeper, c *config.Conf
 	if err := p.Starter.Ready(keep); err != nil {
 		log.Warn("the supervisor keeps a file descriptor that is no longer needed", "name", background.KeptName, "err", err)
 	}
-	if os.Getenv("GOGC") == "" { // during the start, while the heap grows, a low percentage would mean many collections
+	if os.Getenv("GOGC") == "" { // not earlier: a growing heap would be collected too often
 		debug.SetGCPercent(gcPercent)
 	}
-	if starting.Err() != nil { // the signal came too late to end the start
+	if starting.Err() != nil { // the signal came too late to abort the startup
 		select {
-		case signals <- unix.SIGTERM: // wait answers it
-		default: // there is another one
+		case signals <- unix.SIGTERM: // wait handles it
+		default: // a signal is already pending
 		}
 	}
 	return d.wait(ctx, signals, hangups)
 }
 
-// wait serves until the mount is gone.
+// wait handles signals, upgrades and the loss of the supervisor until the mount is gone.
 func (d *daemon) wait(ctx context.Context, signals, hangups <-chan os.Signal) error {
 	beating := make(chan struct{})
-	var beats sync.WaitGroup // and hangups
+	var beats sync.WaitGroup // also tracks reloads on SIGHUP
 	beats.Go(func() { d.beat(beating) })
 	defer beats.Wait()
 	defer close(beating)
 	lost, done := d.keep.Lost(), ctx.Done()
-	if d.keep.Kind() == holder.None { // it was lost before Lost could report it
+	if d.keep.Kind() == holder.None { // the supervisor died before Lost could report it
 		none := make(chan struct{})
 		close(none)
 		lost = none
@@ -131,7 +134,7 @@ func (d *daemon) wait(ctx context.Context, signals, hangups <-chan os.Signal) er
 	}
 }
 
-// started tells the holder, the service manager and the log that reads work.
+// reportStarted notifies the supervisor or systemd that the mount serves reads, and logs it.
 func (d *daemon) started() {
 	word, args := "mounted", []any{"mountpoint", d.cfg.Mount.Mountpoint, "source", d.cfg.Mount.Source,
 		"volume", d.volume.Identity().ID, "store", d.access.Location, "monitoring", d.admin.Address(), "writes", d.writes.mode}
@@ -154,11 +157,12 @@ func (d *daemon) started() {
 	d.log.Info(word, args...)
 }
 
-// beat sends signs of life until quit is closed. Before each it takes the locks of the tables: a
-// deadlock there stops them, but a store or disk that hangs does not.
+// sendHeartbeats sends heartbeats to the supervisor until quit is closed. It takes the locks of the
+// in-memory tables before each heartbeat, so a deadlock stops the heartbeats but a hung store or
+// disk does not.
 func (d *daemon) beat(quit <-chan struct{}) {
 	for {
-		every := d.keep.BeatEvery() // a new holder may want another interval
+		every := d.keep.BeatEvery() // a new supervisor may use another interval
 		if every <= 0 {
 			every = holderPause
 		}
@@ -172,7 +176,7 @@ func (d *daemon) beat(quit <-chan struct{}) {
 	}
 }
 
-// alive takes the locks of the volume.
+// alive acquires and releases the volume's locks, so it blocks if they are deadlocked.
 func (d *daemon) alive() {
 	d.volume.Ping()
 	if d.step != nil {
@@ -186,11 +190,12 @@ func (d *daemon) tellHolder(what string, send func() error) {
 	}
 }
 
-// holderPause is how long a daemon without a holder waits before it tries again.
+// supervisorBackoff is how long a daemon without a supervisor waits before it retries.
 const holderPause = 5 * time.Second
 
-// replaceHolder starts a new holder after the old one has died. If that fails, the mount is served as
-// before but ends with this process, and the returned channel says when to try again.
+// replaceSupervisor starts a new supervisor after the old one has died. If that fails, the daemon
+// continues to serve, but the mount would not survive its death. The returned channel then fires
+// when it is time to retry.
 func (d *daemon) replaceHolder() (again <-chan time.Time) {
 	err := d.keep.Adopt([]string{os.Args[0], "holder"}, d.options.Environ)
 	switch {
@@ -203,15 +208,16 @@ func (d *daemon) replaceHolder() (again <-chan time.Time) {
 	return nil
 }
 
-// end closes everything after the mount is gone. If the server has failed and the mount is still there,
-// it returns the error and changes nothing, as in a crash: the holder starts the next daemon.
+// end closes all components after the unmount. If the server has failed and the mount still exists,
+// end returns the error and changes nothing, as a crash would, and the supervisor starts the next
+// daemon.
 func (d *daemon) end() error {
 	if err := d.server.Err(); err != nil {
 		return err
 	}
 	d.tellHolder("stopping", d.keep.Stopping)
 	d.ended = true
-	stopped := d.closeLast() // the background: nothing else may use the volume from here on
+	stopped := d.closeLast() // stops the background loops, which must no longer use the volume
 	d.withdraw()
 	if err := errors.Join(stopped, d.close(), d.stillMounted(), d.dropKept()); err != nil {
 		return err
@@ -220,7 +226,7 @@ func (d *daemon) end() error {
 	return nil
 }
 
-// closeLast closes what was opened last.
+// closeLast closes the component that was opened last.
 func (d *daemon) closeLast() error {
 	last := len(d.closers) - 1
 	f := d.closers[last]
@@ -228,7 +234,7 @@ func (d *daemon) closeLast() error {
 	return f()
 }
 
-// dropKept removes everything from the holder.
+// dropKept removes all descriptors from the supervisor.
 func (d *daemon) dropKept() error {
 	var errs []error
 	for _, name := range d.keep.Names() {
@@ -237,7 +243,7 @@ func (d *daemon) dropKept() error {
 	return errors.Join(errs...)
 }
 
-// inherit returns a descriptor that the holder has kept. It fails if there is none.
+// inherit returns the named descriptor that the supervisor has kept. It fails if there is none.
 func inherit(keep *holder.Keeper, name string) (int, error) {
 	fd, ok := keep.Take(name)
 	if !ok {

@@ -19,7 +19,7 @@ func (d *daemon) Status(topics bool) admin.Status {
 	return d.statusOf(&b, topics)
 }
 
-// statusOf adds to the status of the background what others know.
+// statusOf combines the status of the background loops with that of the other components.
 func (d *daemon) statusOf(b *upload.Status, topics bool) admin.Status {
 	c, id := d.cache.Stats(), d.volume.Identity()
 	s := admin.Status{
@@ -81,7 +81,8 @@ func (d *daemon) statusOf(b *upload.Status, topics bool) admin.Status {
 	return s
 }
 
-// tellAmounts adds what stays local and why, and names each state and place, also those in which nothing is.
+// addAmounts adds the bytes that cannot be evicted, by reason. It also adds a zero for each segment
+// state and location that has no entry.
 func tellAmounts(s *admin.Status, b *upload.Status) {
 	for _, state := range metrics.States() {
 		s.Segments[state] += 0
@@ -94,7 +95,8 @@ func tellAmounts(s *admin.Status, b *upload.Status) {
 	}
 }
 
-// tellUnsafe adds what would be lost with this disk, and what the store has lost.
+// addDurability adds the age of the oldest data that is not uploaded, the objects that are missing
+// from the store, and the bytes that sharing saves.
 func (d *daemon) tellUnsafe(s *admin.Status, oldest upload.Unstored) {
 	s.UnstoredOldestSeconds = oldest.Age(time.Now()).Seconds()
 	s.UnstoredOldest, s.UnstoredOldestActive = oldest.Partition, oldest.Active
@@ -106,7 +108,8 @@ func (d *daemon) tellUnsafe(s *admin.Status, oldest upload.Unstored) {
 	s.Shared.SavedBytes = savedBytes(s.Shared.Bytes, kept, d.metrics.Upload.Moved())
 }
 
-// startList is what the status says of brokers that start; nil if there is none.
+// startList converts the broker startups in progress for the status. It returns nil if there are
+// none.
 func startList(starts []tier.BrokerStart) (list []admin.BrokerStart) {
 	for _, b := range starts {
 		list = append(list, admin.BrokerStart{
@@ -116,7 +119,7 @@ func startList(starts []tier.BrokerStart) (list []admin.BrokerStart) {
 	return list
 }
 
-// executable is the path of this process' binary, as far as it has one.
+// executable returns the path of the running binary, or the reason why it is unknown.
 func executable() string {
 	path, err := os.Readlink("/proc/self/exe")
 	if err != nil {
@@ -132,7 +135,8 @@ func message(err error) string {
 	return err.Error()
 }
 
-// costOf says what the store costs and saves by the prices of the settings; nil if there are none. saved are the bytes that other volumes have paid for.
+// costOf estimates the costs and savings of the store from the configured prices. It returns nil if
+// no price is set. saved is the number of bytes that other volumes pay for.
 func costOf(p config.Prices, topics []upload.Topic, saved int64, today admin.Requests) *admin.Cost {
 	if p.StorageGiBMonth == 0 && p.DiskGiBMonth == 0 && p.Writes1000 == 0 && p.Reads1000 == 0 && p.ReceivedGiB == 0 {
 		return nil
@@ -152,8 +156,9 @@ func costOf(p config.Prices, topics []upload.Topic, saved int64, today admin.Req
 	}
 }
 
-// savedBytes is about how many of the volume's shared bytes the store would have once more if it shared nothing. What the last comparison has found counts, unless the daemon has
-// stored more since it began.
+// savedBytes estimates how many additional bytes the store would need if the volume shared nothing.
+// It uses the ratio that the last housekeeping run found, unless this daemon has uploaded and
+// adopted more bytes than that run saw.
 func savedBytes(shared int64, kept upload.Housekept, moved metrics.Moved) int64 {
 	all, own := kept.SharedBytes, kept.SharedPart
 	if n := moved.UploadedBytes + moved.AdoptedBytes; n > all {
@@ -165,7 +170,7 @@ func savedBytes(shared int64, kept upload.Housekept, moved metrics.Moved) int64 
 	return int64(float64(shared) * (1 - float64(own)/float64(all)))
 }
 
-// sharedStatus converts what the background knows about sharing.
+// sharedStatus converts the sharing statistics for the status.
 func sharedStatus(b *upload.Status) admin.Shared {
 	s := admin.Shared{Group: b.Shared.Group, Segments: b.Shared.Segments, Bytes: b.Shared.Bytes, Others: b.Shared.Others, Ratio: b.Redundancy.Ratio}
 	for _, d := range b.Redundancy.Diverged {

@@ -3,18 +3,20 @@ package daemon
 import "time"
 
 const (
-	stopPause = 2 * time.Second // between two tries to unmount
+	stopPause = 2 * time.Second // between two unmount attempts
 	stopNews  = time.Minute     // between two log lines about the same process
 )
 
-// stopRequest is a request to end the mount, by a signal. Like a shutdown, it waits until nobody uses the mount any more.
+// stopRequest is a request to unmount that came from a signal. It is retried until no process uses
+// the mount.
 type stopRequest struct {
 	d    *daemon
-	said string // who is in the way, as logged last
+	said string // the last error that was logged
 	at   time.Time
 }
 
-// try unmounts. If somebody uses the mount, it logs who, and returns when to try again.
+// try attempts to unmount. If that fails, it logs the reason, such as the process that uses the
+// mount, and returns a channel that fires when it is time to retry.
 func (s *stopRequest) try() (again <-chan time.Time) {
 	err := s.d.Unmount()
 	if err == nil {

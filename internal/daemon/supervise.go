@@ -19,12 +19,12 @@ import (
 
 // Names of the descriptors that outlive a daemon. Package fs has more, for unlinked files.
 const (
-	keptSettings = "settings" // memory: the effective settings, as a file of settings
-	keptSource   = "source"   // the source directory, locked
+	keptSettings = "settings" // memfd with the effective settings, as TOML
+	keptSource   = "source"   // the backing directory, locked
 	keptLock     = "lock"     // .tierfs/lock, locked
 	keptCache    = "cache"    // the chunk cache's directory, locked
 	keptTable    = "table"    // a session.Table
-	keptFuse     = "fuse"     // the kernel's side of the mount
+	keptFuse     = "fuse"     // the FUSE connection
 	keptControl  = "control"  // the listening control socket
 	// keptMonitoring is the listener of admin.listen. It is kept so that no other process
 	// can take the address between two daemons.
@@ -32,11 +32,11 @@ const (
 	keptStarts     = "starts" // see countStart
 )
 
-// hangLimit is the time without a sign of life after which a daemon is replaced.
+// hangLimit is the time without a heartbeat after which the supervisor replaces a daemon.
 const hangLimit = 30 * time.Second
 
-// hold runs a daemon and starts it again when it dies, until the mount is gone. outer is the
-// notification socket of a service manager, or "".
+// runSupervisor starts a daemon and restarts it whenever it dies, until the mount is gone. outer is
+// the notification socket of a service manager, or "".
 func (p *process) hold(ctx context.Context, c *config.Config, from settingsOrigin, outer string, log *slog.Logger) error {
 	binary, err := os.Open("/proc/self/exe")
 	if err != nil {
@@ -65,8 +65,8 @@ func (p *process) hold(ctx context.Context, c *config.Config, from settingsOrigi
 	})
 }
 
-// supervise runs the holder, and returns the exit status of the last daemon, which has logged
-// the reason. SIGPIPE is ignored: a reader of the log that goes away must not end the mount.
+// supervise runs the supervisor, and returns the exit status of the last daemon, which has logged
+// the reason. SIGPIPE is ignored, because a closed log reader must not end the mount.
 func supervise(ctx context.Context, o holder.Options) error {
 	signal.Ignore(unix.SIGPIPE)
 	defer signal.Reset(unix.SIGPIPE)
@@ -80,7 +80,7 @@ func supervise(ctx context.Context, o holder.Options) error {
 	return nil
 }
 
-// keepSettings gives the settings to the holder, for later daemons.
+// keepSettings passes the settings to the supervisor, which keeps them for later daemons.
 func keepSettings(keep *holder.Keeper, c *config.Config) error {
 	f, err := memory(keptSettings, c.Encode())
 	if err != nil {
@@ -90,7 +90,7 @@ func keepSettings(keep *holder.Keeper, c *config.Config) error {
 	return keep.Put(keptSettings, int(f.Fd()))
 }
 
-// settingsOf reads the settings that the previous daemon or the holder has left.
+// settingsOf reads the settings that the supervisor keeps.
 func settingsOf(keep *holder.Keeper) (*config.Config, error) {
 	fd, ok := keep.Take(keptSettings)
 	if !ok {
@@ -104,7 +104,7 @@ func loadSettings(fd int) (*config.Config, error) {
 	return config.Load(config.Input{File: fmt.Sprintf("/proc/self/fd/%d", fd)})
 }
 
-// memory returns a file in memory with that content.
+// newMemfd returns a memfd with the given content.
 func memory(name string, content []byte) (*os.File, error) {
 	fd, err := unix.MemfdCreate("tierfs-"+name, unix.MFD_CLOEXEC)
 	if err != nil {

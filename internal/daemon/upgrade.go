@@ -18,14 +18,14 @@ import (
 // upgrade is a request to replace the binary of this process.
 type upgrade struct {
 	binary *os.File
-	failed chan error // receives the error if that fails
+	failed chan error // receives the error if the exec fails
 }
 
-// checkPatience is how long `daemon --check` of a new binary may take.
+// checkTimeout is how long `daemon --check` of a new binary may take.
 const checkPatience = 20 * time.Second
 
-// Upgrade implements admin.Daemon. It first asks the new binary whether it can read what this daemon
-// would leave to it.
+// Upgrade implements admin.Daemon. It first checks that the new binary can read the state that this
+// daemon would hand over.
 func (d *daemon) Upgrade(ctx context.Context, what admin.UpgradeRequest) (commit func() error, err error) {
 	if d.keep.Kind() == holder.None {
 		return nil, errors.New("this mount has no supervisor, so it cannot be upgraded in place; unmount, and mount again")
@@ -49,7 +49,8 @@ func (d *daemon) Upgrade(ctx context.Context, what admin.UpgradeRequest) (commit
 	}, nil
 }
 
-// askBinary runs `daemon --check` of a binary. That reads the table and the settings, and fails if it cannot take the mount over.
+// checkBinary runs `daemon --check` of a binary. That command reads the session table and the
+// settings, and fails if the binary cannot take over the mount.
 func (d *daemon) askBinary(ctx context.Context, binary *os.File) error {
 	ctx, cancel := context.WithTimeout(ctx, checkPatience)
 	defer cancel()
@@ -73,7 +74,7 @@ func (d *daemon) askBinary(ctx context.Context, binary *os.File) error {
 	return nil
 }
 
-// Descriptors that askBinary gives to `tierfs daemon --check`.
+// Descriptors that checkBinary passes to `tierfs daemon --check`.
 const (
 	checkedTable    = 4
 	checkedSettings = 5
@@ -87,7 +88,7 @@ func CheckTakeover() error {
 	if err != nil {
 		return err
 	}
-	if c.Store.Backend == "sim" { // earlier versions had it
+	if c.Store.Backend == "sim" { // a backend that is no longer supported
 		return errors.New("the store is in the running daemon's memory and would be lost; rehydrate everything, unmount, and mount with another store")
 	}
 	request, reply, err := session.InitOf(checkedTable)
@@ -97,7 +98,8 @@ func CheckTakeover() error {
 	return fs.CanTakeOver(request, reply)
 }
 
-// execute replaces the binary of this process. It returns only if that fails; then this process goes on serving.
+// execute replaces the binary of this process. It returns only if the exec fails, and the process
+// then continues to serve.
 func (d *daemon) execute(u upgrade) error {
 	d.log.Info("handing the mount over", "binary", u.binary.Name())
 	d.flusher.Pause()

@@ -21,7 +21,7 @@ import (
 
 var _ admin.Viewer = (*daemon)(nil)
 
-// requests are the totals since the daemon began.
+// requests returns the totals of store requests since the daemon started.
 func (d *daemon) requests() admin.Requests {
 	t := d.metrics.Store.Totals()
 	return admin.Requests{
@@ -29,7 +29,8 @@ func (d *daemon) requests() admin.Requests {
 	}
 }
 
-// remember takes a sample every ten seconds.
+// recordHistory adds a sample to the history at each history.Every, and logs the tiering activity,
+// until ctx ends.
 func (d *daemon) remember(ctx context.Context) {
 	tick := time.NewTicker(history.Every)
 	defer tick.Stop()
@@ -86,7 +87,7 @@ func partitionLine(p upload.PartitionStatus) admin.Partition {
 	return line
 }
 
-// topicList is what the status says of topics.
+// topicList converts the topics for the status.
 func (d *daemon) topicList(topics []upload.Topic) []admin.Topic {
 	cached := d.cachedBytes()
 	list := make([]admin.Topic, 0, len(topics))
@@ -109,23 +110,25 @@ func encodable(t time.Time) time.Time {
 	return t
 }
 
-// incarnationFrom and incarnationTo are where a key has the partition's incarnation, counted from its end: it is followed by 20 digits, the
-// id of the upload, and a suffix.
+// incarnationFrom and incarnationTo delimit the partition's incarnation in a key, counted from the
+// end of the key. The incarnation is followed by the base offset, the upload id and a suffix.
 const (
 	incarnationFrom = len("/00000000000000000000-0000000000000000.log") + 32
 	incarnationTo   = incarnationFrom - 32
 )
 
-// The key of a shared object has no incarnation. It ends with its partition and sharedTail more bytes: 20 digits, a hash, the id of the upload, and a suffix.
+// The key of a shared object has no incarnation. Its partition is followed by sharedTail bytes: the
+// base offset, a hash, the upload id and a suffix.
 const (
 	sharedTail  = len("/00000000000000000000-/0000000000000000.log") + 32
-	readableKey = 160 // how many bytes of a key's end the cache tells
+	readableKey = 160 // the cache reports this many trailing bytes of a key
 )
 
-// unreadable matches the characters of a key for which the cache tells a _.
+// unreadable matches the characters of a key that the cache reports as an underscore.
 var unreadable = regexp.MustCompile(`[^A-Za-z0-9._-]`)
 
-// cachedBytes says how many bytes of each topic are in the cache. Shared partitions whose names end in the same 85 characters cannot be told apart.
+// cachedBytes returns the number of cached bytes by topic. It cannot distinguish shared partitions
+// whose names end in the same 85 characters.
 func (d *daemon) cachedBytes() map[string]int64 {
 	own, shared, cached := d.volume.IncarnationTopics(), map[string]string{}, map[string]int64{}
 	for prefix, topic := range d.volume.SharedTopics() {
@@ -139,7 +142,8 @@ func (d *daemon) cachedBytes() map[string]int64 {
 	return cached
 }
 
-// keptBy says which rule keeps a segment local. The values are released; [reasons.Label] has the text for people.
+// keptBy returns the rule that keeps a segment local. The values are released, and [reasons.Label]
+// has the text for display.
 func keptBy(s *upload.Stay) string {
 	switch {
 	case s.Recalled:

@@ -28,7 +28,7 @@ func openCache(c *config.Config, memory int64, dir int, store objstore.Store, m 
 		SizePercent:         c.Cache.SizePercent,
 		MaxObjects:          c.Cache.MaxObjects,
 		LowWatermarkPercent: c.Cache.LowWatermarkPercent,
-		TrimMinInterval:     max(c.Cache.TrimMinInterval.Std(), 1), // 0 would be the cache's own default
+		TrimMinInterval:     max(c.Cache.TrimMinInterval.Std(), 1), // 0 would select the cache's default
 		Concurrency:         c.Fetch.Concurrency,
 		Bandwidth:           int64(c.Fetch.Bandwidth),
 		ReadaheadMax:        c.Cache.ReadaheadMax,
@@ -96,7 +96,8 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 	return v, nil
 }
 
-// setColdWaits sets how long cold reads may wait, and how many. What is automatic the volume decides by its layout.
+// setColdWaits sets the timeout of cold reads and how many of them may block. For settings that are
+// "auto", the volume chooses a value by its layout.
 func setColdWaits(o *tier.Options, c *config.Config) {
 	switch c.Fetch.Timeout {
 	case config.Auto:

@@ -5,8 +5,9 @@ import (
 	"sync"
 )
 
-// watch keeps up what others may take away from a daemon: its control socket, the cache's directory, and the files that the settings name. It also
-// reports idle topic rules. The returned function ends that, and waits.
+// watch monitors the resources that other processes can remove or replace: the control socket, the
+// cache directory, and the files that the settings name. It also reports idle topic rules. The
+// returned function stops the monitoring and waits for it to end.
 func (d *daemon) watch() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup

@@ -9,20 +9,21 @@ import (
 	"github.com/tierfs/tierfs/internal/preflight"
 )
 
-// Modes of writing.
+// Write modes.
 const (
-	through   = "through"   // each write reaches the local file before it is answered
-	writeback = "writeback" // the kernel gathers writes, and sends them later
+	through   = "through"   // each write reaches the backing file before it returns
+	writeback = "writeback" // writes go through the kernel's write-back cache
 )
 
-// writes is how a mount treats what the broker appends, and why not better.
+// writeMode is the write mode of a mount, with the reason if write-back could not be used.
 type writes struct {
 	mode string // through or writeback
-	why  string // why not writeback; "" if that is so, or through was asked for
+	why  string // empty if the mode is writeback, or if through was configured
 }
 
-// mayGather says whether the kernel is to gather writes, as far as that is known before
-// the volume is open, and why not. For a mount that is taken over it was decided long ago.
+// writebackAllowed reports whether the mount may use the write-back cache, judged by the conditions
+// that are known before the volume is open. If not, why gives the reason. A takeover keeps the mode
+// of the existing mount.
 func (d *daemon) mayGather() (may bool, why string) {
 	switch {
 	case d.takeover:
@@ -44,8 +45,8 @@ func (d *daemon) mayGather() (may bool, why string) {
 	return true, ""
 }
 
-// gathers is the same for the open volume, which was opened by what mayGather said and
-// needs a reserve for what the kernel gathers.
+// useWriteback makes the final decision on the write-back cache once the volume is open. In
+// addition to writebackAllowed, it requires a reserve that can absorb the dirty pages.
 func (d *daemon) gathers() (bool, string) {
 	switch {
 	case d.dirty == 0:
@@ -56,12 +57,12 @@ func (d *daemon) gathers() (bool, string) {
 	return true, ""
 }
 
-// recordWriteMode notes which mode of writing the mount got, and why it is not writeback. It fails if the settings insist on writeback
-// and a new mount did not get it.
+// recordWriteMode records the write mode that the mount got, and the reason if it is not writeback.
+// It fails if the settings require writeback and a new mount did not get it.
 func (d *daemon) recordWriteMode(why string) error {
 	d.writes = writes{mode: through, why: why}
 	switch {
-	case d.server == nil: // it was not even tried
+	case d.server == nil: // the mount was not attempted
 	case d.server.Writeback():
 		d.writes = writes{mode: writeback}
 	case why != "" || d.cfg.Mount.Writes == through || d.takeover:
