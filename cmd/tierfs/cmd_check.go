@@ -21,14 +21,14 @@ import (
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
-// checkEach is how many findings of one kind are printed, unless all are asked for.
+// findingsPerKind is how many findings of each kind are printed without --all.
 const checkEach = 3
 
-// checkOptions say how a check is shown.
+// checkOptions are the flags of `tierfs check` that are not part of the request.
 type checkOptions struct {
-	all  bool // each finding
-	json bool // the lines that the daemon's control socket sends
-	// repair: put right what can be put right without losing anything.
+	all  bool // print every finding
+	json bool // print the lines of the control socket
+	// repair enables the repairs that lose no data.
 	repair bool
 }
 
@@ -75,7 +75,8 @@ status is 1 if there are findings.`,
 	return cmd
 }
 
-// check asks the daemon if the path is mounted, and looks itself otherwise.
+// check sends the request to the daemon if the path is mounted, and runs the check in this process
+// otherwise.
 func (p *program) check(ctx context.Context, flags *settingFlags, source string, what admin.CheckRequest, show checkOptions) error {
 	m, mounted, err := mountinfo.At(source)
 	if err != nil {
@@ -86,7 +87,7 @@ func (p *program) check(ctx context.Context, flags *settingFlags, source string,
 	}
 	bar := p.progress("checking", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
 	report := func(f admin.Finding) {
-		_ = bar.Clear() // an error means that nobody looks
+		_ = bar.Clear() // an error means that the terminal is gone
 		if show.json {
 			p.printLine(admin.Line{Finding: &f})
 			return
@@ -97,7 +98,7 @@ func (p *program) check(ctx context.Context, flags *settingFlags, source string,
 		showProgress(bar, done.Done, done.Total)
 	}
 	served := mounted && m.Type == mountinfo.FSType
-	var repaired func(admin.Repair) // nil: only look
+	var repaired func(admin.Repair) // nil without --repair
 	if show.repair {
 		if served {
 			return fmt.Errorf("%s is mounted, and a repair changes the backing files: stop "+
@@ -143,8 +144,8 @@ func (p *program) printLine(l admin.Line) {
 	_ = json.NewEncoder(p.stdout).Encode(l) // an error means that stdout is closed
 }
 
-// printChecked prints what can be done about the findings, and their sum, which is always the last line. With --all there are no other lines than these
-// of findings.
+// printChecked prints a summary for each kind of finding, advice on repairs, and the totals, which
+// are always the last line. With --all, it prints only the totals.
 func (p *program) printChecked(r admin.CheckResult, show checkOptions) {
 	repairable := false
 	for _, g := range r.ByKind() {
@@ -180,7 +181,7 @@ func (p *program) checkMountedFlags(ctx context.Context, flags *settingFlags, cl
 	if err != nil {
 		return err
 	}
-	own, _ := buildVersion() // other versions describe a store in other words
+	own, _ := buildVersion() // other versions format the store's location differently
 	if s.Version == own && slices.ContainsFunc(flags.settings, func(f config.Setting) bool { return f.Path == "store.backend" }) {
 		c, err := flags.load(p)
 		if err != nil {

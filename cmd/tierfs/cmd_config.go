@@ -9,7 +9,7 @@ import (
 	"github.com/tierfs/tierfs/internal/human"
 )
 
-// configCommand shows the effective settings.
+// configCommand returns the command that shows the effective settings.
 func (p *program) configCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",

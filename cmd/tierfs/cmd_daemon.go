@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/flusher"
 )
 
-// daemonCommand is the process that a supervisor starts.
+// daemonCommand returns the hidden command that a supervisor starts.
 func (p *program) daemonCommand() *cobra.Command {
 	var check, handedOver bool
 	cmd := &cobra.Command{
@@ -27,7 +27,7 @@ func (p *program) daemonCommand() *cobra.Command {
 	return cmd
 }
 
-// holderCommand is the process that a daemon starts when its supervisor has died.
+// supervisorCommand returns the hidden command that a daemon starts when its supervisor has died.
 func (p *program) holderCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "holder", Hidden: true, Args: between(0, 0),
@@ -35,7 +35,7 @@ func (p *program) holderCommand() *cobra.Command {
 	}
 }
 
-// flusherCommand is the helper process of package flusher.
+// flusherCommand returns the hidden command that runs the helper process of package flusher.
 func (p *program) flusherCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: flusher.Command, Hidden: true, Args: between(0, 0),

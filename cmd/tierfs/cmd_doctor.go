@@ -57,7 +57,8 @@ deletes again. The exit status is 1 if there is an ERROR.`,
 	return cmd
 }
 
-// doctor prints what it finds. wrong is what is wrong with the settings, which are nil then. It returns errFound if a mount would fail.
+// doctor prints the diagnoses, and returns errFound if a mount would fail. If the settings could
+// not be loaded, c is nil and settingsErr is the error.
 func (p *program) doctor(ctx context.Context, c *config.Config, wrong error, bundle string) error {
 	found := doctor.Diagnose(ctx, c, wrong, p.runDir)
 	var report bytes.Buffer
@@ -74,7 +75,8 @@ func (p *program) doctor(ctx context.Context, c *config.Config, wrong error, bun
 	return nil
 }
 
-// plainWriter hides that a writer is a terminal, so that what is printed is also what is packed.
+// plainWriter hides that a writer is a terminal, so that the output matches the report in the
+// bundle.
 type plainWriter struct{ io.Writer }
 
 func printDiagnoses(w io.Writer, found []doctor.Diagnosis) {
@@ -98,18 +100,19 @@ func printDiagnoses(w io.Writer, found []doctor.Diagnosis) {
 }
 
 const (
-	journalLines = "20000" // of tierfs in the journal, at most
-	// partPatience is how long each part of a bundle may take.
+	journalLines = "20000" // most journal lines in a bundle
+	// bundleFileTimeout is how long collecting each file of a bundle may take.
 	partPatience = 15 * time.Second
 )
 
-// part is a file in a bundle.
+// bundleFile is a file in a support bundle.
 type part struct {
 	name string
 	read func(ctx context.Context) ([]byte, error)
 }
 
-// pack writes a bundle. What cannot be had is in it as the reason why. c is nil if the settings are wrong.
+// writeBundle writes a support bundle. A file that cannot be collected contains the error instead.
+// c is nil if the settings are invalid.
 func (p *program) pack(ctx context.Context, path string, c *config.Config, report []byte) (err error) {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -157,7 +160,7 @@ func (p *program) parts(c *config.Config, report []byte) []part {
 	}
 	parts = append(parts, part{"settings.txt", func(context.Context) ([]byte, error) {
 		var out bytes.Buffer
-		for _, l := range c.Lines() { // secrets are *** in it
+		for _, l := range c.Lines() { // secrets are masked
 			fmt.Fprintf(&out, "%s = %s # %s\n", l.Path, l.Value, l.Origin)
 		}
 		return out.Bytes(), nil
@@ -183,7 +186,7 @@ func (p *program) statusText(ctx context.Context, source string) ([]byte, error)
 	return json.MarshalIndent(s, "", "  ")
 }
 
-// scrape asks this machine's own listener for its metrics.
+// scrape fetches the metrics from the HTTP listener on this host.
 func scrape(ctx context.Context, listen string) ([]byte, error) {
 	host, port, err := net.SplitHostPort(listen)
 	if err != nil {

@@ -123,7 +123,8 @@ func (p *program) printEvicted(r evictReport) {
 	}
 }
 
-// already describes what had been done when the command began; "" if nothing.
+// already describes the segments that were done before the command began. It returns "" if there
+// were none.
 func already(done string, n, bytes int64) string {
 	if n == 0 {
 		return ""

@@ -32,7 +32,7 @@ type gcRequest struct {
 	gc.Target
 	yes  bool
 	gone string    // the volume's name again, as the operator's confirmation
-	in   io.Reader // from which the confirmation is read otherwise
+	in   io.Reader // supplies the confirmation if gone is empty
 }
 
 func (p *program) gcCommand() *cobra.Command {
@@ -144,7 +144,7 @@ func (p *program) gcList(ctx context.Context, o gc.Options, location string) err
 	return err
 }
 
-// gc shows what is left of a volume, and deletes it if the request says so.
+// gc shows the objects of a volume, and deletes them if the request has --yes.
 func (p *program) gc(ctx context.Context, o gc.Options, location string, what gcRequest) error {
 	o.Waiting = p.gcWaiting
 	bar := p.gcProgress(&o)
@@ -231,7 +231,8 @@ func printGCPlan(w io.Writer, plan *gc.Plan) {
 	}
 }
 
-// confirmGone makes the operator confirm what the store cannot know.
+// confirmGone asks the operator to confirm that the volume's disk is permanently gone, which the
+// store cannot tell.
 func (p *program) confirmGone(what gcRequest) error {
 	fmt.Fprintf(p.stderr, "The store cannot tell whether the volume's disk is permanently gone.\nTo delete the volume's objects, type its name (%s): ", what.Volume)
 	line, err := bufio.NewReader(what.in).ReadString('\n')

@@ -133,21 +133,24 @@ func printPartitions(w io.Writer, list []admin.TopicPartition) error {
 	return table.Flush()
 }
 
-// addGathered corrects the sizes of segments that are being written. Where the kernel gathers writes, the daemon does not know of the latest ones, and
-// must not ask the kernel: it would wait for itself. This process may.
+// updateSizes corrects the sizes of the segments that are being written. With the write-back cache,
+// the daemon does not see the latest writes, and it would deadlock if it called stat on its own
+// mount. This process can call stat safely.
 func addGathered(partition string, list []admin.Segment) {
 	for i := range list {
 		s := &list[i]
 		if s.State != "active" && s.State != "sealed" {
 			continue
 		}
-		if seen, err := os.Lstat(filepath.Join(partition, s.Stem+source.LogSuffix)); err == nil { // otherwise the broker has just removed it
+		// fails if just deleted
+		if seen, err := os.Lstat(filepath.Join(partition, s.Stem+source.LogSuffix)); err == nil {
 			s.Size = seen.Size()
 		}
 	}
 }
 
-// printSegments lists the segments of a partition: what each has, where it is, and until when it stays on this disk.
+// printSegments lists the segments of a partition with their offsets, sizes and states, and how
+// long each stays local.
 func printSegments(w io.Writer, list []admin.Segment) error {
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	odd := slices.ContainsFunc(list, func(s admin.Segment) bool { return s.Odd != "" })

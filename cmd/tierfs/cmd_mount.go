@@ -78,12 +78,12 @@ func (f *settingFlags) addMountArguments(args []string) error {
 	return checkOneStore(f.settings)
 }
 
-// backgroundFlag is the flag of `tierfs mount` for mountInBackground.
+// backgroundFlag is the flag of `tierfs mount` that selects mountInBackground.
 const backgroundFlag = "background"
 
-// withoutFlag returns a command line without a flag that takes no value.
+// withoutFlag removes a boolean flag from a command line.
 func withoutFlag(args []string, name string) []string {
-	end := slices.Index(args, "--") // what follows is no flag
+	end := slices.Index(args, "--") // no flags follow it
 	if end < 0 {
 		end = len(args)
 	}
@@ -94,8 +94,9 @@ func withoutFlag(args []string, name string) []string {
 	return append(flags, args[end:]...)
 }
 
-// mountInBackground runs `tierfs mount` with args, which must not have --background, and returns when reads work, or with the reason and the exit status
-// of the failure. SIGTERM and Ctrl-C end the start.
+// mountInBackground runs `tierfs mount` with args, which must not contain --background. It returns
+// when the mount serves reads, or with the reason and the exit status of a failure. SIGTERM and
+// Ctrl-C abort the startup.
 func (p *program) mountInBackground(ctx context.Context, in config.Input, args []string) error {
 	c, err := settings.Load(in)
 	if err != nil {
@@ -131,7 +132,8 @@ func (p *program) warnIfUnreachable(ctx context.Context, point string) {
 	}
 }
 
-// absoluteFiles returns an error if a file in the settings has a relative path: a mount in the background does not stay in the directory in which it was started.
+// checkAbsolutePaths returns an error if the settings name a file by a relative path, because a
+// background mount changes its working directory.
 func absoluteFiles(c *config.Config) error {
 	for path, value := range map[string]string{"store.ca_file": c.Store.CAFile, "store.gcs.credentials_file": c.Store.GCS.CredentialsFile} {
 		if value != "" && !strings.HasPrefix(value, "/") {

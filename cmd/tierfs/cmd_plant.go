@@ -23,15 +23,15 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// plantRequest is what `tierfs plant` is asked for.
+// plantRequest has the arguments and flags of `tierfs plant`.
 type plantRequest struct {
-	plan     string // path of a reassignment
+	plan     string // path of a reassignment plan
 	names    []string
-	topic    string  // a pattern; "": none was given
-	number   *uint32 // of the partition; nil: all
+	topic    string  // a pattern, or "" without --topic
+	number   *uint32 // the partition number, or nil for all
 	topicIDs []string
 	dryRun   bool
-	limit    uint32 // of a pattern without a plan; 0: --limit was not given
+	limit    uint32 // most partitions that topic may match; 0 without --limit
 }
 
 func (p *program) plantCommand() *cobra.Command {
@@ -128,7 +128,7 @@ func (p *program) plant(ctx context.Context, point string, what plantRequest) er
 	if request.TopicIDs, _, err = kafkainfo.ReadTopics(what.topicIDs); err != nil {
 		return exitcode.Usage(err)
 	}
-	if what.topic != "" && what.plan == "" { // only the daemon can ask the store
+	if what.topic != "" && what.plan == "" { // only the daemon can query the store
 		request.Topic, request.Number, request.Limit = what.topic, what.number, what.limit
 		err = kafkainfo.CheckLogDir(point, map[string]string{what.topic: ""})
 	} else {
@@ -153,7 +153,8 @@ func (p *program) plant(ctx context.Context, point string, what plantRequest) er
 	return p.tellPlanted(result, what)
 }
 
-// partitions returns the names of those that the broker is to get and does not have.
+// partitions returns the names of the partitions to seed. It omits the partitions of a plan that
+// the broker already has.
 func (what plantRequest) partitions(point string) ([]string, error) {
 	wanted := map[string]string{}
 	for _, name := range what.names {
@@ -178,7 +179,7 @@ func (what plantRequest) partitions(point string) ([]string, error) {
 		if len(wanted) == 0 {
 			return nil, fmt.Errorf("%s: no partition that the plan assigns to broker %s matches %s", what.plan, node, what.filter())
 		}
-		for name := range wanted { // replicas that stay
+		for name := range wanted { // skip the replicas that the broker keeps
 			if _, err := os.Lstat(filepath.Join(point, name)); err == nil {
 				delete(wanted, name)
 			}
@@ -190,7 +191,8 @@ func (what plantRequest) partitions(point string) ([]string, error) {
 	return slices.Sorted(maps.Keys(wanted)), nil
 }
 
-// tellPlanted prints what became of each partition. It returns an error if one was refused.
+// printSeeded prints the outcome for each partition. It returns an error if any partition was
+// refused.
 func (p *program) tellPlanted(result admin.PlantResult, what plantRequest) error {
 	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "PARTITION\tSEGMENTS\tSIZE\tTHE BROKER COPIES FROM OFFSET\tSOURCE VOLUMES")

@@ -17,7 +17,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
 
-// probeCommand tries each operation of a store.
+// probeCommand returns the command that tests each operation of a store.
 func (p *program) probeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "probe [STORE]",

@@ -147,14 +147,14 @@ func (p *program) restore(ctx context.Context, dir string, o restore.Options, as
 		}
 	}
 	told := 0
-	o.Begin = func(lines []string) { // what may cost a cluster records is read before the restore, not after
+	o.Begin = func(lines []string) { // warn of possible data loss before the restore starts
 		notes(lines)
 		told = len(lines)
 	}
 	bar := p.progress("restoring", progressbar.OptionShowBytes(false))
 	o.Progress = func(done, total int64) { showProgress(bar, done, total) }
 	o.Prepared = func(result restore.Result) {
-		_ = bar.Clear() // it only draws
+		_ = bar.Clear() // an error means that the terminal is gone
 		for _, line := range result.Lost {
 			fmt.Fprintln(out, "not in the store: "+line)
 		}
@@ -200,7 +200,7 @@ func printRestored(out io.Writer, dir string, o restore.Options, result restore.
 	}
 }
 
-// volumesIn opens the catalog of a store that must have a volume.
+// openCatalog opens the catalog of a store. It fails if the store has no volume.
 func volumesIn(ctx context.Context, o restore.Options) (*catalog.Catalog, error) {
 	c, err := catalog.Open(ctx, catalog.Options{Store: o.Store, Prefix: o.Prefix, SharePrefix: o.SharePrefix})
 	if err == nil && len(c.Volumes()) == 0 {
@@ -209,7 +209,8 @@ func volumesIn(ctx context.Context, o restore.Options) (*catalog.Catalog, error)
 	return c, err
 }
 
-// onlyVolume returns the name of the volume in a store that has only one, the drill being made aside.
+// onlyVolume returns the name of the only volume in a store. The drill that o.As names does not
+// count if there are other volumes.
 func onlyVolume(ctx context.Context, o restore.Options) (string, error) {
 	c, err := volumesIn(ctx, o)
 	if err != nil {
@@ -229,7 +230,8 @@ func noVolumes(location, prefix string) error {
 	return fmt.Errorf("%s has no volume under the prefix %q; check the store and the prefix (`--store-prefix` sets another prefix)", location, prefix)
 }
 
-// fromStore calls f with the store of the settings, which must be there.
+// withStore calls f with the store of the settings. It fails if the file system of a directory
+// store is not mounted.
 func (p *program) fromStore(ctx context.Context, c *config.Config, f func(s objstore.Store, location string) error) error {
 	if c.Store.Backend == "fs" {
 		if err := storeconn.CheckFstab(c); err != nil {

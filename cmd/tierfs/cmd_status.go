@@ -11,7 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/health"
 )
 
-// watchInterval is how often --watch asks again.
+// watchInterval is the refresh interval of --watch.
 const watchInterval = 2 * time.Second
 
 func (p *program) statusCommand() *cobra.Command {
@@ -49,7 +49,8 @@ Without --check, the exit status only says whether the daemon responded.`
 // statusOptions are the flags of `tierfs status`.
 type statusOptions struct{ json, watch, topics, check bool }
 
-// showStatus prints the status once. It returns errFound only with --check: without it the exit status says whether the daemon answered.
+// showStatus prints the status once. It returns errFound only with --check. Without that flag, the
+// exit status only shows whether the daemon responded.
 func (p *program) showStatus(ctx context.Context, c *admin.Client, o statusOptions) error {
 	s, err := c.Status(ctx, o.topics)
 	if err != nil {
@@ -75,7 +76,7 @@ func (p *program) showStatus(ctx context.Context, c *admin.Client, o statusOptio
 	return err
 }
 
-// clearScreen moves the cursor of a terminal home and clears what is below.
+// clearScreen moves a terminal's cursor to the top and clears the screen.
 const clearScreen = "\x1b[H\x1b[J"
 
 func (p *program) watch(ctx context.Context, show func() error) error {

@@ -12,12 +12,13 @@ import (
 	"github.com/tierfs/tierfs/config"
 )
 
-// textsCommand writes what a package has beside the program, and what it makes from the commands and settings.
+// textsCommand returns the hidden command that generates the man pages, shell completions and
+// sample settings file for a package.
 func (p *program) textsCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:    "texts DIRECTORY",
 		Short:  "Write man pages, shell completions and a sample settings file to a directory such as /usr/local/share",
-		Hidden: true, // once for each installation
+		Hidden: true, // needed only at installation
 		Args:   between(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			texts, err := texts(cmd.Root())
@@ -36,7 +37,7 @@ func (p *program) textsCommand() *cobra.Command {
 	}
 }
 
-// texts returns these files by their path below a directory such as /usr/share.
+// texts returns the generated files by their path relative to a directory such as /usr/share.
 func texts(root *cobra.Command) (map[string][]byte, error) {
 	files := map[string][]byte{"tierfs/tierfs.toml": config.Sample()}
 	for name, write := range map[string]func(io.Writer) error{

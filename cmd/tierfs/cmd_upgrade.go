@@ -49,8 +49,8 @@ running version continues to serve the mount. The packages run "tierfs upgrade -
 	return cmd
 }
 
-// takeoverPatience is how long a new binary may take until it serves. Opening a large volume
-// takes seconds.
+// takeoverTimeout is how long a new binary may take to start serving. Opening a large volume takes
+// seconds.
 const takeoverPatience = 2 * time.Minute
 
 func (p *program) upgrade(ctx context.Context, c *admin.Client, binary string) error {
@@ -70,7 +70,7 @@ func (p *program) upgrade(ctx context.Context, c *admin.Client, binary string) e
 		case ctx.Err() != nil:
 			return fmt.Errorf("%s: the daemon does not respond after the upgrade: %w; see its log", before.Mountpoint, context.Cause(ctx))
 		case err != nil || after.Takeovers == before.Takeovers:
-			time.Sleep(5 * time.Millisecond) // a connection to the old binary ends with it
+			time.Sleep(5 * time.Millisecond) // the exec closes connections to the old binary
 			continue
 		case after.Binary != binary:
 			return fmt.Errorf("%s: %s did not take the mount over, and %s continues to serve it; see the mount's log", after.Mountpoint, binary, after.Binary)
@@ -81,11 +81,13 @@ func (p *program) upgrade(ctx context.Context, c *admin.Client, binary string) e
 	}
 }
 
-// deletedMark is what the kernel adds to the path of a program whose file was replaced or removed.
+// deletedSuffix is appended by the kernel to the path of a program whose file was replaced or
+// removed.
 const deletedMark = " (deleted)"
 
-// upgradeAll hands over every mount of this machine whose daemon was started from the path of this binary. Daemons from other
-// paths are somebody else's choice. It goes on after a failure, and fails at the end.
+// upgradeAll upgrades every mount on this host whose daemon was started from the path of this
+// binary. Daemons from other paths belong to other installations, and are skipped. It continues
+// after a failure, and returns an error at the end.
 func (p *program) upgradeAll(ctx context.Context) error {
 	binary, err := os.Readlink("/proc/self/exe")
 	if err != nil {
@@ -110,7 +112,7 @@ func (p *program) upgradeAll(ctx context.Context) error {
 	return failed
 }
 
-// upgradeOwn hands one mount over if its daemon was started from the path of binary.
+// upgradeIfSamePath upgrades a mount if its daemon was started from the path of binary.
 func (p *program) upgradeOwn(ctx context.Context, c *admin.Client, binary string) error {
 	ctx, cancel := context.WithTimeout(ctx, takeoverPatience)
 	defer cancel()

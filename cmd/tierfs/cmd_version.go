@@ -20,7 +20,7 @@ import (
 //go:embed VERSION
 var sourceVersion string
 
-// versionCommand shows what this binary is and runs on.
+// versionCommand returns the command that shows the versions of this binary and its platform.
 func (p *program) versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",

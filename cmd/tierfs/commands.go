@@ -42,7 +42,8 @@ var commandGroups = []struct{ title, commands string }{
 	{"Recover and move data", "restore plant take-ownership gc"},
 }
 
-// commands returns the tree of commands. started becomes true when one of them has started: until then an error is one of usage.
+// commands returns the command tree. *started becomes true when a command starts to run. Any error
+// before that is a usage error.
 func (p *program) commands() (root *cobra.Command, started *bool) {
 	started = new(bool)
 	var showVersion bool
@@ -90,14 +91,14 @@ func groupCommands(root *cobra.Command) {
 	}
 }
 
-// interruptible runs f with a context that ends with Ctrl-C or SIGTERM.
+// interruptible runs f with a context that Ctrl-C or SIGTERM cancels.
 func interruptible(ctx context.Context, f func(ctx context.Context) error) error {
 	ctx, stop := signal.NotifyContext(ctx, unix.SIGINT, unix.SIGTERM)
 	defer stop()
 	return f(ctx)
 }
 
-// between accepts from least to most arguments.
+// between returns a validator that accepts from least to most arguments.
 func between(least, most int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) < least || len(args) > most {

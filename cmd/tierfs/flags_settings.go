@@ -79,7 +79,7 @@ func checkOneStore(settings []config.Setting) error {
 	return nil
 }
 
-// shortFlags has the settings with a second flag, which is shorter.
+// shortFlags maps settings to a second, shorter flag.
 var shortFlags = map[string]string{
 	"store.take_ownership": "take-ownership",
 	"mount.layout":         "layout",
@@ -114,7 +114,7 @@ func addSettingFlags(cmd *cobra.Command) *settingFlags {
 	return f
 }
 
-// load returns the effective settings, validated. extra come from arguments.
+// load returns the validated effective settings. extra has the settings from positional arguments.
 func (f *settingFlags) load(p *program, extra ...config.Setting) (*config.Config, error) {
 	in := f.input(p, extra...)
 	if err := checkOneStore(in.Flags); err != nil {
@@ -123,7 +123,7 @@ func (f *settingFlags) load(p *program, extra ...config.Setting) (*config.Config
 	return settings.Load(in)
 }
 
-// input says where the settings come from.
+// input returns the sources of the settings: the file, the environment and the flags.
 func (f *settingFlags) input(p *program, extra ...config.Setting) config.Input {
 	file := f.file
 	for _, entry := range p.environ {

@@ -5,8 +5,8 @@
 // mount` runs package daemon. The other commands send requests to a daemon over its control socket
 // (package admin), or work directly on a backing directory or a store.
 //
-// Exit status: 0 done, 1 it failed or found something, 2 usage. An error is one
-// line on stderr.
+// The exit status is 0 on success, 1 if the command failed or found a problem, and 2 for a usage
+// error. An error is printed as one line on stderr.
 package main
 
 import (
@@ -39,13 +39,14 @@ func main() {
 	os.Exit(exitStatus(err))
 }
 
-// report says why a command failed, if it has not said so itself.
+// report prints the error of a failed command, unless the command has already printed it.
 func (p *program) report(err error) {
 	var said *exitcode.ChildError
 	if err == nil || errors.Is(err, errFound) || errors.As(err, &said) {
 		return
 	}
-	fmt.Fprintln(logging.NonBlocking(os.Stderr), "tierfs: "+human.OneLine(err)) // the end of the process must not wait for a reader of stderr
+	// A stalled reader of stderr must not delay the exit.
+	fmt.Fprintln(logging.NonBlocking(os.Stderr), "tierfs: "+human.OneLine(err))
 	p.starter.Report(human.OneLine(err))
 }
 
@@ -53,7 +54,7 @@ func (p *program) report(err error) {
 type program struct {
 	stdout, stderr io.Writer
 	environ        []string
-	args           []string // of the command line, with the command's name
+	args           []string // the command line, starting with the subcommand
 	runDir         string
 	starter        background.Starter
 	forMount8      bool // mount(8) runs this process, and takes any failure to mean "not mounted"
@@ -77,7 +78,7 @@ func (p *program) run(ctx context.Context, args []string) error {
 	return err
 }
 
-// errFound is the result of a check that has found and printed something.
+// errFound is returned by a command that has found a problem and has already printed it.
 var errFound = errors.New("found a problem")
 
 func exitStatus(err error) int {

@@ -10,7 +10,8 @@ import (
 	"github.com/tierfs/tierfs/internal/manpage"
 )
 
-// manual returns the pages of all commands that people run, and that of the settings file.
+// manual returns the man pages of all visible commands, of the mount helper and of the settings
+// file.
 func manual(root *cobra.Command) []*manpage.Page {
 	top := newPage("tierfs", 8, root.Short)
 	top.Macro("SH", "SYNOPSIS")
@@ -36,7 +37,7 @@ func manual(root *cobra.Command) []*manpage.Page {
 	return append(commandPages(root), top, helperPage(), settingsPage())
 }
 
-// helperPage is about what mount(8) calls.
+// helperPage returns the man page of the helper that mount(8) calls.
 func helperPage() *manpage.Page {
 	m := newPage("mount.tierfs", 8, "mounts tierfs for mount(8) and /etc/fstab")
 	m.Macro("SH", "DESCRIPTION")

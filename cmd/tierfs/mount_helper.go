@@ -24,8 +24,9 @@ const (
 	mountFailed = 32
 )
 
-// helperOf returns what this program does under a name that mount(8) or umount(8) calls; nil for other names. The kernel's type of a mount is
-// fuse.tierfs, and umount(8) goes by that.
+// helperOf returns the helper to run if mount(8) or umount(8) has invoked this program under the
+// given name, and nil for other names. umount(8) chooses its helper by the file system type that
+// the kernel reports, which is fuse.tierfs.
 func helperOf(name string) func(p *program, args []string) (status int) {
 	switch filepath.Base(name) {
 	case "mount.tierfs", "mount.fuse.tierfs":
@@ -36,7 +37,7 @@ func helperOf(name string) func(p *program, args []string) (status int) {
 	return nil
 }
 
-// mountHelper is mount.tierfs. It returns when the mount serves reads.
+// mountHelper implements mount.tierfs. It returns when the mount serves reads.
 func (p *program) mountHelper(args []string) (status int) {
 	p.forMount8 = true
 	h, err := parseMountArgs(args)
@@ -47,7 +48,7 @@ func (p *program) mountHelper(args []string) (status int) {
 	return helperStatus(err)
 }
 
-// helperStatus is exitStatus in the words of mount(8).
+// helperStatus returns the exit status for err by the conventions of mount(8).
 func helperStatus(err error) int {
 	switch exitStatus(err) {
 	case 0:
@@ -58,15 +59,16 @@ func helperStatus(err error) int {
 	return mountFailed
 }
 
-// mountCall is how mount(8) has called this program.
+// mountCall is a parsed invocation by mount(8).
 type mountCall struct {
 	source, point string
 	settings      []string // as flags of `tierfs mount`
-	flags         uintptr  // for mount(2), beside those that every mount has
+	flags         uintptr  // for mount(2), in addition to the flags of every mount
 	fake          bool     // only check the settings
 }
 
-// helperFlags are the flags that mount(8) and umount(8) pass on, each with the letter by which it is known.
+// helperFlags returns a flag set for the arguments that mount(8) and umount(8) pass to a helper:
+// -t, and a boolean flag for each of the letters.
 func helperFlags(name, letters string) *pflag.FlagSet {
 	flags := pflag.NewFlagSet(name, pflag.ContinueOnError)
 	flags.Usage = func() {}
@@ -77,7 +79,7 @@ func helperFlags(name, letters string) *pflag.FlagSet {
 	return flags
 }
 
-// parseMountArgs reads SOURCE MOUNTPOINT [-fnsvrw] [-o OPTIONS] [-t TYPE].
+// parseMountArgs parses SOURCE MOUNTPOINT [-fnsvrw] [-o OPTIONS] [-t TYPE].
 func parseMountArgs(args []string) (*mountCall, error) {
 	flags := helperFlags("mount.tierfs", "fnsvrw")
 	options := flags.StringArrayP("options", "o", nil, "")
@@ -120,14 +122,16 @@ func splitOptions(s string) (list []string) {
 	return list
 }
 
-// accepted are options of mount(8) that say nothing to tierfs: they are for mount(8) or systemd, or true for each of its mounts.
+// ignoredOptions lists the mount options that tierfs accepts and ignores. They are meant for
+// mount(8) or systemd, or already apply to every tierfs mount.
 var accepted = []string{
 	"defaults", "rw", "auto", "noauto", "nofail", "_netdev", "user", "nouser", "users", "owner", "group", "comment", "uhelper", "helper",
 	"suid", "nosuid", "dev", "nodev", "exec", "async", "atime", "noatime", "diratime", "nodiratime", "relatime", "norelatime", "strictatime", "nostrictatime",
 	"lazytime", "nolazytime", "nomand", "silent", "loud", "allow_other", "default_permissions", "nonempty",
 }
 
-// apply sorts options into those for mount(2), for tierfs and for others.
+// apply turns mount options into flags for mount(2) and into tierfs settings. An unknown option is
+// an error unless sloppy is set.
 func (h *mountCall) apply(options []string, sloppy bool) error {
 	known := new(program).mountCommand().Flags()
 	for _, option := range options {
@@ -158,8 +162,9 @@ func (h *mountCall) apply(options []string, sloppy bool) error {
 	return nil
 }
 
-// run mounts in the background. That the source is mounted there already is no error: `mount -a` does not see it, because the table of mounts has the volume's
-// name in the source's place.
+// run mounts in the background. It succeeds if the directory is already mounted there. `mount -a`
+// cannot detect that case, because the mount table shows the volume's name instead of the backing
+// directory.
 func (h *mountCall) run(p *program) error {
 	ctx := context.Background()
 	p.stdout = io.Discard // mount(8) is silent on success
@@ -183,7 +188,7 @@ func (h *mountCall) run(p *program) error {
 	return nil
 }
 
-// mounted reports whether a living daemon serves the source at the mount point.
+// mounted reports whether a running daemon serves the backing directory at the mount point.
 func (h *mountCall) mounted(ctx context.Context, p *program) bool {
 	m, ok, err := mountinfo.At(h.point)
 	if err != nil || !ok || m.Type != mountinfo.FSType {
@@ -197,8 +202,8 @@ func (h *mountCall) mounted(ctx context.Context, p *program) bool {
 	return err == nil && source == s.Source
 }
 
-// unmountHelper is umount.fuse.tierfs: MOUNTPOINT [-flnrv] [-t TYPE]. Unlike umount(2), it returns when the daemon has ended, so that the disk below can be
-// unmounted next.
+// unmountHelper implements `umount.fuse.tierfs MOUNTPOINT [-flnrv] [-t TYPE]`. Unlike umount(2), it
+// waits for the daemon to exit, so that the backing disk can be unmounted next.
 func (p *program) unmountHelper(args []string) (status int) {
 	flags := helperFlags("umount.tierfs", "flnrv")
 	err := flags.Parse(args)
@@ -214,7 +219,8 @@ func (p *program) unmountHelper(args []string) (status int) {
 	return helperStatus(err)
 }
 
-// unmountAt asks the daemon to unmount. If it does not answer, or with lazy and force, the kernel is asked.
+// unmountAt asks the daemon to unmount. It calls umount2 directly if the daemon does not respond,
+// or if lazy or force is set.
 func (p *program) unmountAt(point string, lazy, force bool) error {
 	how := unix.UMOUNT_NOFOLLOW
 	if lazy {

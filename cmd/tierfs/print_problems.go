@@ -16,12 +16,13 @@ import (
 	"github.com/tierfs/tierfs/internal/human"
 )
 
-// failing reports whether there is more than warnings.
+// hasErrors reports whether any problem is an error rather than a warning.
 func failing(problems []admin.Problem) bool {
 	return slices.ContainsFunc(problems, func(p admin.Problem) bool { return p.Severity == admin.SeverityError })
 }
 
-// printProblems prints what is wrong and what to do, or that nothing is wrong. On a terminal long lines are broken, elsewhere each is one line.
+// printProblems prints each problem with its fix, or that there are no problems. Long lines are
+// wrapped only on a terminal.
 func printProblems(w io.Writer, s *admin.Status, now time.Time) {
 	out := newTextBlock(w)
 	switch {
@@ -45,7 +46,7 @@ func printProblems(w io.Writer, s *admin.Status, now time.Time) {
 	fmt.Fprintln(w)
 }
 
-// since says when something began; "" for the zero time.
+// since formats when a problem began and how long it has lasted. It returns "" for the zero time.
 func since(t, now time.Time) string {
 	if t.IsZero() {
 		return ""
@@ -57,7 +58,7 @@ func since(t, now time.Time) string {
 	return fmt.Sprintf(" (since %s, for %s)", t.Local().Format(layout), duration(now.Sub(t)))
 }
 
-// duration writes a time with one or two units.
+// duration formats a duration in whole days, hours, minutes or seconds.
 func duration(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch d = max(d, 0); {
@@ -71,7 +72,7 @@ func duration(d time.Duration) string {
 	return english.Plural(int(d/time.Second), "second", "")
 }
 
-// Colours of a terminal.
+// ANSI escape sequences for colors.
 const (
 	red    = "\x1b[1;31m"
 	yellow = "\x1b[1;33m"
@@ -82,7 +83,7 @@ const (
 // textBlock prints lines with a heading each.
 type textBlock struct {
 	w      io.Writer
-	width  int // characters of a line; 0: lines are not broken
+	width  int // in characters; 0 disables wrapping
 	colour bool
 }
 
@@ -112,7 +113,8 @@ func (b textBlock) line(colour, heading, text string) {
 	}
 }
 
-// broken breaks a text between words into lines of at most width characters; width 0 or less: it stays one.
+// wrapText wraps a text between words into lines of at most width characters. If width is not
+// positive, it returns the text as one line.
 func broken(text string, width int) []string {
 	if width <= 0 {
 		return []string{text}
@@ -131,7 +133,7 @@ func broken(text string, width int) []string {
 	return append(lines, line)
 }
 
-// diskUse says how full the disk is, and what tierfs does about it.
+// diskUse describes the disk usage and the thresholds for eviction.
 func diskUse(d admin.Disk) string {
 	if d.Size == 0 {
 		return "unknown"
@@ -143,7 +145,7 @@ func diskUse(d admin.Disk) string {
 	return text
 }
 
-// requestsToday says what the store was asked for since midnight.
+// requestsToday describes the store requests since midnight.
 func requestsToday(r admin.Requests) string {
 	if r.Since.IsZero() {
 		return "unknown"
@@ -152,7 +154,7 @@ func requestsToday(r admin.Requests) string {
 		humanize.Comma(r.Head+r.Delete+r.List), human.Size(r.Sent), human.Size(r.Received))
 }
 
-// moment writes a time to the minute; "-" for one that is not known.
+// formatMinute formats a time to the minute. It returns "-" for the zero time.
 func moment(t time.Time) string {
 	if t.IsZero() {
 		return "-"

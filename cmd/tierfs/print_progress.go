@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// progressRate is the time between two updates of a progress bar.
+	// progressBarInterval is the time between two updates of a progress bar.
 	progressRate = 100 * time.Millisecond
 	// progressLineInterval is the time before the first progress line, and between two lines.
 	progressLineInterval = 5 * time.Second
@@ -36,7 +36,7 @@ func (p *program) progress(what string, options ...progressbar.Option) *progress
 	return progressbar.NewOptions64(1, all...)
 }
 
-// showProgress moves a progress bar.
+// showProgress updates a progress bar.
 func showProgress(bar *progressbar.ProgressBar, done, total int64) {
 	if done < total && bar.IsFinished() { // the total has grown, and a finished bar draws nothing
 		bar.Reset()

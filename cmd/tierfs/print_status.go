@@ -43,7 +43,7 @@ func printStatus(w io.Writer, s *admin.Status) error {
 	return printTopics(w, s.Topics)
 }
 
-// data says where the log's bytes are.
+// data prints the rows about local and remote data.
 func (t statusTable) data(s *admin.Status) {
 	t.row("mount", "%s%s, layout %s", s.Mountpoint, when(s.Source != s.Mountpoint, ", backing directory "+s.Source), orElse(s.Layout, "not detected yet"))
 	t.row("store", "%s, %s", s.Store.Location, because(reachable(s.Store.Reachable), s.Store.Error))
@@ -68,7 +68,7 @@ func (t statusTable) data(s *admin.Status) {
 	}
 }
 
-// traffic says what is sent to the store and read from it.
+// traffic prints the rows about uploads, reads and other store requests.
 func (t statusTable) traffic(s *admin.Status) {
 	t.row("uploads", "%s%d running, %d queued, lag %s%s", uploadState(s), s.UploadsRunning, s.UploadsQueued, human.Size(s.UploadLagBytes),
 		when(s.UploadOldestSeconds > 0, ", oldest "+secondsAsDuration(s.UploadOldestSeconds).String()))
@@ -92,7 +92,7 @@ func (t statusTable) traffic(s *admin.Status) {
 	}
 }
 
-// daemon describes the volume and the processes that serve it.
+// daemon prints the rows about the volume and the processes that serve it.
 func (t statusTable) daemon(s *admin.Status) {
 	owner := "owned by this mount"
 	if !s.Owner {
@@ -133,7 +133,7 @@ func cacheUse(c admin.Cache) string {
 	return text + when(c.Degraded, ", its disk is failing")
 }
 
-// uploadState begins the row of uploads if they are stalled or paused.
+// uploadState returns the beginning of the uploads row if uploads are stalled or paused.
 func uploadState(s *admin.Status) string {
 	switch {
 	case s.UploadStalled:
@@ -146,10 +146,11 @@ func uploadState(s *admin.Status) string {
 	return ""
 }
 
-// longUnstored is the age of an active segment from which the status says how to roll it sooner.
+// rollAdviceAge is the age of an active segment from which the status explains how to roll it
+// sooner.
 const longUnstored = 24 * time.Hour
 
-// unstored describes the oldest segment that is not uploaded.
+// oldestNotUploaded describes the oldest segment that is not uploaded.
 func unstored(s *admin.Status) string {
 	age := secondsAsDuration(s.UnstoredOldestSeconds)
 	text := fmt.Sprintf("including active segments, the oldest data is %s old, in %s", age, s.UnstoredOldest)
@@ -201,7 +202,7 @@ func printTopics(w io.Writer, topics []admin.Topic) error {
 	return table.Flush()
 }
 
-// namedOthers is how many names of other volumes the status shows.
+// maxNamedVolumes is how many names of other volumes the status shows.
 const namedOthers = 8
 
 // sharedWith describes what a volume shares.
