@@ -32,7 +32,8 @@ func Start(ctx context.Context, args, environ []string, log logging.Destination,
 	cmd.ExtraFiles = []*os.File{theirs}
 	cmd.Stdout, cmd.Stderr = log.File, log.File
 	cmd.SysProcAttr = &unix.SysProcAttr{Setsid: true}
-	// What a shell has left open here, such as a pipe whose reader waits for its end, is not for the mount.
+	// The mount must not inherit descriptors that the shell has left open, such as a pipe whose
+	// reader waits for EOF.
 	if err := unix.CloseRange(3, math.MaxInt32, unix.CLOSE_RANGE_CLOEXEC); err != nil {
 		return fmt.Errorf("close_range: %w", err)
 	}
@@ -44,9 +45,9 @@ func Start(ctx context.Context, args, environ []string, log logging.Destination,
 	return awaitMount(ctx, cmd, ours, log, stderr)
 }
 
-// awaitMount reads what a mount in the background says about its start.
+// awaitMount waits for a background mount to report the outcome of its startup.
 func awaitMount(ctx context.Context, cmd *exec.Cmd, from io.Reader, log logging.Destination, stderr io.Writer) error {
-	stop := context.AfterFunc(ctx, func() { _ = cmd.Process.Signal(unix.SIGTERM) }) // it may have ended
+	stop := context.AfterFunc(ctx, func() { _ = cmd.Process.Signal(unix.SIGTERM) }) // it may have exited
 	said, err := readStarter(from)
 	if err == nil && said == starterReady && stop() {
 		return cmd.Process.Release()
@@ -62,14 +63,15 @@ func awaitMount(ctx context.Context, cmd *exec.Cmd, from io.Reader, log logging.
 		if ctx.Err() != nil {
 			said = "stopped while starting"
 		}
-	case log.Shared: // the reason stands there already
+	case log.Shared: // the reason is already in the shared log
 		return &exitcode.ChildError{Status: status}
 	}
 	fmt.Fprintln(stderr, "tierfs: "+said)
 	return &exitcode.ChildError{Status: status}
 }
 
-// readStarter returns what was said until the mount serves, or until its last process has ended.
+// readStarter reads from the pipe until the mount is ready or its last process has exited, and
+// returns the text.
 func readStarter(from io.Reader) (string, error) {
 	var said bytes.Buffer
 	part := make([]byte, 4096)

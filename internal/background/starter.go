@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	// starterVariable has the number of the pipe's descriptor.
+	// starterVariable is the environment variable with the number of the pipe's descriptor.
 	starterVariable = "MOUNT_STARTER_FD"
 	// KeptName names the pipe among the supervisor's descriptors, until the mount serves reads.
 	KeptName = "starter"
-	// starterReady is what the starter gets when reads work. Anything else is the reason of a failure.
+	// starterReady is sent when the mount serves reads. Any other text is the reason for a failure.
 	starterReady = "ready\n"
 )
 

@@ -25,7 +25,8 @@ import (
 var errNothingRemote = errors.New("nothing was repaired: no segment is evicted, and the next `tierfs " +
 	"mount` repairs the tierfs state in this directory automatically")
 
-// repairer returns a check that first repairs what it can, while no daemon can serve the source. repaired is told of each repair.
+// repairer returns a check that first makes all possible repairs. It locks the backing directory,
+// so that no daemon can serve it meanwhile, and calls repaired for each repair.
 func repairer(c *config.Config, repaired func(admin.Repair)) checkRun {
 	return func(ctx context.Context, o check.Options, report func(admin.Finding), progress func(admin.Progress)) (admin.CheckResult, error) {
 		options := check.RepairOptions{
@@ -42,7 +43,7 @@ func repairer(c *config.Config, repaired func(admin.Repair)) checkRun {
 		}
 		lock, err := source.Lock(o.Root)
 		switch {
-		case errors.Is(err, fs.ErrNotExist): // the check says that there is nothing
+		case errors.Is(err, fs.ErrNotExist): // the check reports that there is no volume
 			return Run(ctx, o, report, progress)
 		case errors.Is(err, source.ErrServed):
 			return admin.CheckResult{}, errors.New("another tierfs process is using this directory; `findmnt -t fuse.tierfs` shows its mount point, and `tierfs unmount` stops it")
@@ -101,7 +102,8 @@ func locationOf(c *config.Config) *source.Location {
 	return l
 }
 
-// sharedDir returns the directory of keys of the group with which the source shares by the settings; "": it shares nothing.
+// sharedDir returns the key prefix of the sharing group that the settings select for the volume, or
+// "" if the volume shares nothing.
 func sharedDir(c *config.Config, rules layout.Rules, root int) string {
 	group := settings.Sharing(c).Group
 	if group == tier.ShareByCluster {

@@ -8,7 +8,7 @@ import (
 	"github.com/tierfs/tierfs/internal/preflight"
 )
 
-// checkRun runs a check and tells of it in the terms of the control socket.
+// checkRun runs a check and reports in the types of the control socket.
 type checkRun func(ctx context.Context, o check.Options, report func(admin.Finding), progress func(admin.Progress)) (admin.CheckResult, error)
 
 // Run runs a check. It calls report for each finding, and progress as the check advances.
@@ -16,7 +16,7 @@ func Run(ctx context.Context, o check.Options, report func(admin.Finding), progr
 	return checkResult(check.Run(ctx, checkCalls(o, report, progress)))
 }
 
-// checkCalls sets what is common to checks and repairs.
+// withCallbacks sets the options that checks and repairs have in common.
 func checkCalls(o check.Options, report func(admin.Finding), progress func(admin.Progress)) check.Options {
 	o.Misplaced = preflight.NestedLogs(o.Root)
 	o.Report = func(f check.Finding) {

@@ -15,34 +15,34 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// crashVariable names the file with the orders. It must not lie in the mount.
+// crashVariable names the file with the directives. The file must be outside the mount.
 const crashVariable = "TIERFS_CRASHPOINTS"
 
-// orders are what a test tells the daemon to do at its named steps, in a file that
-// the test replaces while the daemon runs, so that what prepares a crash does not
-// meet it. Each line is one:
+// directives tell the daemon what to do at its named steps. They are in a file that a test replaces
+// while the daemon runs, so that the test's setup does not trigger the crash. Each line is one
+// directive:
 //
-//	crash POINT@N   at the N-th pass since the file was changed, end by SIGKILL, and the holder with it
-//	die POINT@N     the same without the holder
+//	crash POINT@N   SIGKILL the daemon and the supervisor at the Nth pass since the file changed
+//	die POINT@N     like crash, but the supervisor survives
 //	panic POINT     panic at each pass, as a bug would
-//	hold POINT      stand still there for as long as the file says so
-//	hang POINT      the same, and let the daemon give no sign of life any more, as with a lock that is never released
+//	hold POINT      block at the point for as long as the directive is in the file
+//	hang POINT      like hold, and stop the heartbeats for good, as a deadlock would
 //
-// Points are the names of package tier's steps, with ":done" behind them. Both are
-// announced on stderr. A file that is missing has no orders.
+// A point is the name of a step of package tier, optionally followed by ":done". Crashes and blocks
+// are announced on stderr. A missing file has no directives.
 type orders struct {
 	path   string
-	holder int // process; 0: none
+	holder int // the supervisor's process id, or 0
 	stderr func(format string, args ...any)
 
 	mu     sync.Mutex
 	last   string
 	passed map[string]int
 
-	hung sync.Mutex // held while the daemon is to give no sign of life
+	hung sync.Mutex // held to stop the daemon's heartbeats
 }
 
-// Hook returns the function to call at each step, or nil if environ names no file with orders.
+// Hook returns the function to call at each step, or nil if environ names no file with directives.
 // holder is the supervisor's process id, or 0.
 func Hook(environ []string, stderr io.Writer, holder int) func(step string) {
 	o := &orders{holder: holder, stderr: func(format string, args ...any) { fmt.Fprintf(stderr, format, args...) }}
@@ -83,8 +83,8 @@ func (o *orders) step(point string) {
 	}
 }
 
-// endBoth ends the holder and this process at once: neither may replace the other. A
-// third process does it, to which the holder stands still meanwhile.
+// killBoth kills the supervisor and this process together, so that neither replaces the other. A
+// third process sends the signals, and stops the supervisor first.
 func endBoth(holder int) {
 	kill := fmt.Sprintf("kill -STOP %d; kill -KILL %d; kill -KILL %[1]d", holder, unix.Getpid())
 	if err := exec.Command("/bin/sh", "-c", kill).Start(); err == nil {
@@ -92,7 +92,8 @@ func endBoth(holder int) {
 	}
 }
 
-// pass says what is ordered for one pass of a point; again: it has been counted.
+// pass returns the actions for one pass of a point. again is set if the pass has already been
+// counted.
 func (o *orders) pass(point string, again bool) (crash, die, hold bool) {
 	b, _ := os.ReadFile(o.path)
 	o.mu.Lock()

@@ -24,7 +24,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// probePatience is how long `tierfs doctor` waits for the store.
+// probeTimeout is how long `tierfs doctor` waits for the store.
 const probePatience = 30 * time.Second
 
 // Diagnosis is the result of one check.
@@ -45,19 +45,20 @@ func Diagnose(ctx context.Context, c *config.Config, wrong error, runDir string)
 		found = append(found, storeOf(ctx, c)...)
 	}
 	sys := health.ReadOnlySys()
-	if d := (Diagnosis{sys.Problem, sys.Cure, true}); preflight.SysReadOnly() && !slices.Contains(found, d) { // a mount may have reported it
+	// a mount may have reported it already
+	if d := (Diagnosis{sys.Problem, sys.Cure, true}); preflight.SysReadOnly() && !slices.Contains(found, d) {
 		found = append(found, d)
 	}
 	return found
 }
 
-// leastKernel is the oldest Linux on which tierfs works.
+// minKernel is the oldest Linux version on which tierfs works.
 var leastKernel = [2]int{5, 14}
 
-// leastFiles is how many open files a broker and tierfs need at least.
+// minOpenFiles is the lowest open file limit that suffices for a broker and tierfs.
 const leastFiles = 65536
 
-// machine looks at what every mount needs.
+// diagnoseHost checks the requirements that every mount has of the host.
 func machine() (found []Diagnosis) {
 	add := func(what, cure string, hint bool) { found = append(found, Diagnosis{what, cure, hint}) }
 	if os.Geteuid() != 0 {
@@ -96,13 +97,14 @@ func machine() (found []Diagnosis) {
 	return found
 }
 
-// place looks at the directory that is to be mounted, or is.
+// diagnoseDirectory checks the directory that the settings name, whether or not it is mounted.
 func place(ctx context.Context, runDir string, c *config.Config) []Diagnosis {
 	source := c.Mount.Source
 	if source == "" {
 		return []Diagnosis{{Finding: "no directory was given, so none was checked", Fix: "name the broker's data directory: `tierfs doctor /var/lib/kafka`", Warning: true}}
 	}
-	for _, point := range []string{source, c.Mount.Mountpoint} { // also a dead one, which preflight.Open would replace
+	// includes dead mounts, which preflight.Open would detach
+	for _, point := range []string{source, c.Mount.Mountpoint} {
 		if m, ok, err := mountinfo.At(point); point != "" && err == nil && ok && m.Type == mountinfo.FSType {
 			return mounted(ctx, runDir, point)
 		}
@@ -123,7 +125,7 @@ func place(ctx context.Context, runDir string, c *config.Config) []Diagnosis {
 	return []Diagnosis{{Finding: source + " can be mounted"}, fileSystemOf(dir.FD, source)}
 }
 
-// mounted says what is wrong with a living mount.
+// diagnoseMount returns the problems of an existing mount.
 func mounted(ctx context.Context, runDir, source string) (found []Diagnosis) {
 	client, _, err := admin.Connect(runDir, source)
 	var s admin.Status
@@ -142,7 +144,7 @@ func mounted(ctx context.Context, runDir, source string) (found []Diagnosis) {
 	return append(found, Diagnosis{Finding: source + " is mounted"})
 }
 
-// leastSystemd is the first systemd that restarts a service without restarting its dependent units.
+// minSystemd is the first systemd that restarts a service without restarting its dependent units.
 const leastSystemd = 257
 
 // diagnoseSystemd warns if systemd is too old to keep a mount's descriptors.
@@ -159,7 +161,7 @@ func diagnoseSystemd(ctx context.Context) []Diagnosis {
 	}}
 }
 
-// fileSystems are those with which tierfs is tested, by their magic numbers.
+// fileSystems maps the magic numbers of the file systems that tierfs is tested with to their names.
 var fileSystems = map[int64]string{unix.EXT4_SUPER_MAGIC: "ext4", unix.XFS_SUPER_MAGIC: "XFS", unix.BTRFS_SUPER_MAGIC: "btrfs"}
 
 func fileSystemOf(fd int, path string) Diagnosis {
@@ -178,7 +180,7 @@ func fileSystemOf(fd int, path string) Diagnosis {
 	return Diagnosis{Finding: fmt.Sprintf("the file system has the untested type %#x", st.Type), Fix: "prefer ext4, XFS or btrfs: tierfs is tested with these", Warning: true}
 }
 
-// storeOf tries the store of the settings, as `tierfs probe` does.
+// diagnoseStore tests the store of the settings, as `tierfs probe` does.
 func storeOf(ctx context.Context, c *config.Config) []Diagnosis {
 	if c.Store.Backend == "" {
 		return []Diagnosis{{Finding: "no store was given, so none was checked", Fix: "add --store s3://bucket/prefix, or [store] to the settings", Warning: true}}

@@ -40,10 +40,13 @@ func NodeID(point string) (string, error) {
 	return "", fmt.Errorf("%s/meta.properties has no node.id", point)
 }
 
-// recoveryPoints is a file that a broker makes in each of its log directories, but not in one that has the cluster's metadata only (metadata.log.dir).
+// recoveryPoints is a file that a broker creates in each of its log directories, but not in a
+// directory that has only the cluster metadata (metadata.log.dir).
 const recoveryPoints = "recovery-point-offset-checkpoint"
 
-// logDirs returns the log directories of the broker that runs on a mount, as it names them: each has a lock file that it keeps open. There is none if no broker runs.
+// logDirs returns the log directories of the broker that runs on a mount, with the paths that the
+// broker uses. It finds them by the lock file that the broker keeps open in each. The result is
+// empty if no broker is running.
 func logDirs(point string) ([]string, error) {
 	broker, found, err := openfiles.OpenerOf(filepath.Join(point, ".lock"))
 	if err != nil || !found {
@@ -61,7 +64,8 @@ func logDirs(point string) ([]string, error) {
 		if err != nil || filepath.Base(target) != ".lock" || slices.Contains(dirs, dir) {
 			continue
 		}
-		if _, err := os.Lstat(filepath.Join("/proc", strconv.Itoa(broker.PID), "root", dir, recoveryPoints)); err == nil { // the broker may be in a container
+		// The broker may be in a container.
+		if _, err := os.Lstat(filepath.Join("/proc", strconv.Itoa(broker.PID), "root", dir, recoveryPoints)); err == nil {
 			dirs = append(dirs, dir)
 		}
 	}

@@ -12,14 +12,15 @@ import (
 )
 
 const (
-	// journalSocket takes the output of services for systemd's journal.
+	// journalSocket is the socket on which systemd's journal receives the output of services.
 	journalSocket = "/run/systemd/journal/stdout"
 	// defaultLogFile is used where there is no journal.
 	defaultLogFile = "/var/log/tierfs.log"
 )
 
-// journalHeader begins a connection to journalSocket: the name under which lines are found, no unit, their priority if they do not say it (6: info), whether they
-// say it, and three targets to which the journal does not forward them by itself.
+// journalHeader begins a connection to journalSocket. Its lines are the syslog identifier, an empty
+// unit name, the default priority (6, info), whether lines have a priority prefix, and whether the
+// journal forwards them to syslog, kmsg and the console.
 const journalHeader = "tierfs\n\n6\n0\n0\n0\n0\n"
 
 // Destination is the file or journal connection to which a background mount writes its log.
@@ -60,7 +61,7 @@ func open(file, journal string, environ []string) (Destination, error) {
 	return Destination{log, file + " has the reason", false}, nil
 }
 
-// isJournal reports whether a file is the connection to the journal that systemd has made for this process.
+// isJournal reports whether f is the journal connection that systemd has set up for this process.
 func isJournal(f *os.File, environ []string) bool {
 	var st unix.Stat_t
 	if unix.Fstat(int(f.Fd()), &st) != nil {
@@ -75,7 +76,7 @@ func isJournal(f *os.File, environ []string) bool {
 	return false
 }
 
-// openJournal connects to the journal. What is written there line by line appears in it.
+// openJournal connects to the journal. Each line written to the file becomes a journal entry.
 func openJournal(socket string) (*os.File, error) {
 	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: socket, Net: "unix"})
 	if err != nil {

@@ -39,15 +39,15 @@ func withoutCredentials(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// logPatience is how long a line waits for the reader of the log.
+// writeTimeout is how long a write waits for the reader of the log.
 const logPatience = 200 * time.Millisecond
 
-// lossy writes lines to a pipe, socket or terminal and never waits long, because a reader that
-// has stopped reading must not stop a mount. Lines that the reader does not take are lost;
-// the next line that it takes says how many. Only one goroutine may write at a time.
+// lossyWriter writes lines to a pipe, socket or terminal and never blocks for long, because a
+// stalled reader must not stall a mount. It drops the lines that the reader does not accept in
+// time, and reports their number before the next line. It is not safe for concurrent use.
 type lossy struct {
 	fd    int
-	plain bool // RWF_NOWAIT does not work for it
+	plain bool // fd does not support RWF_NOWAIT
 	lost  int  // lines lost since the last one that was written
 	full  bool // the last line could not be written in time
 }
@@ -80,7 +80,8 @@ func (l *lossy) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// writeWhole writes the line or nothing, and reports whether it did. Only a line longer than a page may be cut.
+// writeWhole writes the whole line or nothing, and reports whether it wrote the line. Only a line
+// longer than a page may be truncated.
 func (l *lossy) writeWhole(line []byte) bool {
 	deadline := time.Now().Add(logPatience)
 	for len(line) > 0 {
@@ -103,8 +104,8 @@ func (l *lossy) writeWhole(line []byte) bool {
 	return true
 }
 
-// tryWrite writes once, if the reader makes room within the given time. RWF_NOWAIT is used where it works, because another process may
-// fill the same pipe between the poll and the write.
+// tryWrite makes one write, if the descriptor becomes writable within wait. It uses RWF_NOWAIT
+// where possible, because another process may fill the same pipe between the poll and the write.
 func (l *lossy) tryWrite(line []byte, wait time.Duration) (int, error) {
 	ready := []unix.PollFd{{Fd: int32(l.fd), Events: unix.POLLOUT}}
 	if n, err := unix.Poll(ready, int(max(wait, 0).Milliseconds())); err != nil {

@@ -7,12 +7,12 @@ import (
 
 // Page is a manual page under construction.
 type Page struct {
-	name    string // "tierfs-mount"
+	name    string // such as "tierfs-mount"
 	section int
 	text    strings.Builder
 }
 
-// Path returns where the page lies below a directory such as /usr/share.
+// Path returns the path of the page relative to a directory such as /usr/share.
 func (m *Page) Path() string {
 	return fmt.Sprintf("man/man%d/%s.%d", m.section, m.name, m.section)
 }
@@ -26,7 +26,7 @@ func New(name string, section int, release, short string) *Page {
 	return m
 }
 
-// Macro adds a line that begins with a macro, which has its arguments in quotes.
+// Macro adds a line with a macro and its quoted arguments.
 func (m *Page) Macro(name string, args ...string) {
 	m.text.WriteString("." + name)
 	for _, a := range args {
@@ -43,7 +43,7 @@ func (m *Page) Line(s string) {
 	m.text.WriteString(s + "\n")
 }
 
-// Item adds an entry of a list: a term in bold letters, and what it means.
+// Item adds a list entry with a bold term and its description.
 func (m *Page) Item(term, text string) {
 	m.Macro("TP")
 	m.Line(`\fB` + Escape(term) + `\fR`)

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// inode identifies a file by device and number, as statx has them.
+// inode identifies a file by its device and inode number, as statx reports them.
 type inode struct {
 	major, minor uint32
 	number       uint64
@@ -51,7 +51,8 @@ func regularFiles(root string) (map[inode]bool, error) {
 	return files, err
 }
 
-// statx returns what the kernel knows of a file. It never waits for a FUSE daemon.
+// statx returns the inode and the type of a file from the kernel's cached attributes. It never
+// waits for a FUSE daemon.
 func statx(path string, flags int) (inode, uint16, error) {
 	var st unix.Statx_t
 	err := unix.Statx(unix.AT_FDCWD, path, flags|unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE|unix.STATX_INO, &st)
@@ -64,8 +65,9 @@ func statx(path string, flags int) (inode, uint16, error) {
 // procDir is the mount point of the process file system.
 const procDir = "/proc"
 
-// whoHas returns another process that has an inode open or mapped for which wanted returns
-// true. links are the names below proc/PID to look at. It returns false if there is none.
+// findProcess returns another process that has opened or mapped an inode for which wanted returns
+// true. links lists the names below proc/PID to inspect. The second result is false if there is no
+// such process.
 func whoHas(proc string, links []string, wanted func(id inode, kind uint16) bool) (Process, bool, error) {
 	processes, err := os.ReadDir(proc)
 	if err != nil {
@@ -94,12 +96,12 @@ func lacksAddressSpace(dir string) bool {
 	return err == nil && strings.HasPrefix(string(statm), "0 ")
 }
 
-// stuckAfter is how long the look at one process may take.
+// inspectTimeout is how long the inspection of one process may take.
 const stuckAfter = 5 * time.Second
 
-// findLinks looks at links of one process. If that process is stuck in the kernel, for instance
-// on a disk that hangs, reading them may block too. Then it returns an error after
-// stuckAfter, and leaves its goroutine behind.
+// findLinks inspects the links of one process. Reading them may block if the process is stuck in
+// the kernel, for example on a hung disk. findLinks then returns an error after inspectTimeout, and
+// leaks its goroutine.
 func findLinks(proc string, pid int, links []string, wanted func(id inode, kind uint16) bool) (path string, ok bool, err error) {
 	found := make(chan string, 1)
 	go func() {
@@ -121,8 +123,8 @@ func findLinks(proc string, pid int, links []string, wanted func(id inode, kind 
 	}
 }
 
-// findLink looks at one link of /proc/PID, or at all links of a directory there. A process that
-// has ended has nothing open.
+// findLink inspects one link of /proc/PID, or all links in a directory there. A process that has
+// exited has no open files.
 func findLink(path string, wanted func(id inode, kind uint16) bool) (target string, ok bool) {
 	links := []string{path}
 	if isProcDir(path) {
@@ -147,8 +149,8 @@ func findLink(path string, wanted func(id inode, kind uint16) bool) (target stri
 	return "", false
 }
 
-// isProcDir reports whether a name below /proc/PID is a directory of links. It goes by the
-// name, because cwd and root may lead into a mount that does not answer.
+// isProcDir reports whether a name below /proc/PID is a directory of links. It decides by the name
+// alone, because cwd and root may lead into an unresponsive mount.
 func isProcDir(path string) bool {
 	base := filepath.Base(path)
 	return base == "fd" || base == "map_files"
@@ -194,7 +196,7 @@ func OnDevice(device string) (Process, bool, error) {
 	})
 }
 
-// deviceName returns a device in the form of /proc/self/mountinfo.
+// deviceName returns a device in the format of /proc/self/mountinfo.
 func deviceName(id inode) string { return fmt.Sprintf("%d:%d", id.major, id.minor) }
 
 // SameFile reports whether two paths exist and name the same inode.

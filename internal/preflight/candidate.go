@@ -22,16 +22,17 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// candidate is a directory that is to become a source. A mount closes it to everybody but root, and only
-// segments of a broker's log are tiered. So with a wrong directory other programs lose their files, or nothing is tiered.
+// candidate is a directory that is about to become a backing directory. A mount makes it
+// inaccessible to all users but root, and tiers only the segments of a broker's log. Mounting the
+// wrong directory therefore locks other programs out of their files, or tiers nothing.
 type candidate struct {
 	path  string
 	fd    int
-	fixed layout.Kind // by the settings; "" for auto
+	fixed layout.Kind // the configured layout; "" for auto
 }
 
-// checkPlace returns an error if the source is the wrong directory, with the right command. For a source that tierfs
-// has mounted before it only logs that.
+// checkPath returns an error, which suggests the right command, if the backing directory is the
+// wrong one to mount. If tierfs has mounted the directory before, checkPath only logs a warning.
 func (s *Source) checkPlace(c *config.Config, log *slog.Logger) error {
 	d := candidate{path: c.Mount.Source, fd: s.FD, fixed: settings.Layout(c)}
 	var err error
@@ -47,13 +48,13 @@ func (s *Source) checkPlace(c *config.Config, log *slog.Logger) error {
 	return err
 }
 
-// systemDirs are directories that other programs of the machine need.
+// systemDirs lists directories that other programs on the host need.
 var systemDirs = []string{
 	"/bin", "/boot", "/dev", "/etc", "/home", "/lib", "/proc", "/root", "/run", "/sbin", "/sys", "/tmp", "/usr",
 	"/var/cache", "/var/lib", "/var/log", "/var/spool", "/var/tmp",
 }
 
-// refuseSystemDir refuses a directory that is or holds one of systemDirs.
+// refuseSystemDir refuses a directory that is or contains one of systemDirs.
 func (d candidate) refuseSystemDir() error {
 	for _, dir := range systemDirs {
 		if !contains(d.path, dir) {
@@ -72,13 +73,13 @@ func (d candidate) refuseSystemDir() error {
 	return nil
 }
 
-// contains reports whether path is dir or lies below it, by the names alone.
+// contains reports whether path is dir or is inside it. The comparison is lexical.
 func contains(dir, path string) bool {
 	return dir == path || strings.HasPrefix(path, strings.TrimSuffix(dir, "/")+"/")
 }
 
-// refuseMountsBelow refuses a source or mount point in which another file system is mounted: that could not be reached through
-// the mount.
+// refuseMountsBelow refuses a backing directory or mount point that contains another mount, because
+// the tierfs mount would hide it.
 func refuseMountsBelow(c *config.Config) error {
 	mounts, err := mountinfo.Mounts()
 	if err != nil {
@@ -95,8 +96,8 @@ func refuseMountsBelow(c *config.Config) error {
 	return nil
 }
 
-// refusePart refuses a directory inside a broker's data directory, such as a partition: the broker could not remove it while it is
-// mounted.
+// refusePart refuses a directory inside a broker's data directory, such as a partition, because the
+// broker could not remove it while it is mounted.
 func (d candidate) refusePart() error {
 	whole := filepath.Dir(d.path)
 	for _, b := range layout.Brokers() {
@@ -116,7 +117,8 @@ func (d candidate) refusePart() error {
 	return nil
 }
 
-// refuseWithoutLog refuses a directory that is no broker's: nothing in it would be tiered.
+// refuseWithoutLog refuses a directory that is not a broker's log directory, because nothing in it
+// would be tiered.
 func (d candidate) refuseWithoutLog() error {
 	names := d.names(".")
 	if !slices.ContainsFunc(names, func(name string) bool { return !strings.HasPrefix(name, ".") && name != "lost+found" }) {
@@ -138,8 +140,8 @@ func (d candidate) refuseWithoutLog() error {
 		d.path, some(names), contents, settings)
 }
 
-// whatBrokersHave returns, for messages, what the data directory of each broker contains, and the setting of the broker that names
-// the directory.
+// describeBrokers returns two texts for messages: the typical contents of each broker's data
+// directory, and the broker settings that name that directory.
 func whatBrokersHave() (contents, settings string) {
 	var known, named []string
 	for _, b := range layout.Brokers() {
@@ -155,7 +157,7 @@ func whatBrokersHave() (contents, settings string) {
 // partitions itself.
 func NestedLogs(root int) []string { return candidate{fd: root}.elsewhere() }
 
-// elsewhere is [NestedLogs], with paths that begin with the path of the candidate.
+// nestedLogs is like [NestedLogs], but the paths begin with the candidate's path.
 func (d candidate) elsewhere() []string {
 	if d.hasPartitions(d.names(".")) {
 		return nil
@@ -163,7 +165,7 @@ func (d candidate) elsewhere() []string {
 	return d.logsBelow()
 }
 
-// elsewherePause is the time between two looks at a source without partitions.
+// nestedLogsInterval is the time between two scans of a backing directory without partitions.
 const elsewherePause = 10 * time.Second
 
 // WatchNestedLogs logs an error if the directory was mounted while empty, and a broker then creates
@@ -188,7 +190,7 @@ func (s *Source) WatchNestedLogs(ctx context.Context, c *config.Config, log *slo
 	}
 }
 
-// some lists the first three names, and how many more there are.
+// abbreviate lists the first three names in sorted order, and the number of remaining names.
 func some(names []string) string {
 	slices.Sort(names)
 	const few = 3
@@ -233,7 +235,7 @@ func isSegment(name string) bool {
 
 const (
 	maxDepth = 3   // levels below a candidate that logsBelow searches
-	maxDirs  = 300 // names that it looks at
+	maxDirs  = 300 // entries that it examines
 )
 
 // logsBelow returns the brokers' directories below the candidate, within maxDepth and maxDirs.
@@ -259,7 +261,8 @@ func (d candidate) logsBelow() (found []string) {
 	return found
 }
 
-// names returns the names in a directory below the candidate, as a broker sees them. It returns none if dir is no directory.
+// names returns the entries of a directory below the candidate, as a broker would see them. It
+// returns nil if dir cannot be opened as a directory.
 func (d candidate) names(dir string) []string {
 	fd, err := unix.Openat(d.fd, dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -267,7 +270,7 @@ func (d candidate) names(dir string) []string {
 	}
 	f := os.NewFile(uintptr(fd), dir)
 	defer f.Close()
-	all, _ := f.Readdirnames(-1) // what was read before an error counts
+	all, _ := f.Readdirnames(-1) // use the names read before an error
 	names := all[:0]
 	for _, name := range all {
 		if name, ok := source.Visible(name); ok {
@@ -277,7 +280,7 @@ func (d candidate) names(dir string) []string {
 	return names
 }
 
-// kindOfDir returns the kind of the broker whose files a directory has, "" for none.
+// kindOfDir returns the kind of broker that a directory belongs to, or "" if there is none.
 func kindOfDir(parent int, dir string) layout.Kind {
 	if broker, err := brokerOf(parent, dir); err == nil && broker != nil {
 		return broker.Kind()
@@ -285,7 +288,7 @@ func kindOfDir(parent int, dir string) layout.Kind {
 	return ""
 }
 
-// brokerOf returns the broker whose files a directory has, nil for none.
+// brokerOf returns the broker that a directory belongs to, or nil if there is none.
 func brokerOf(parent int, dir string) (*layout.Broker, error) {
 	fd, err := unix.Openat(parent, dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ELOOP) {

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SysReadOnly reports whether /sys is read-only or missing. The kernel takes a mount's read-ahead
-// and its limit on dirty pages only there.
+// SysReadOnly reports whether /sys is read-only or missing. A mount's read-ahead and its limit on
+// dirty pages can be set only through /sys.
 func SysReadOnly() bool {
 	err := unix.Access("/sys/class/bdi", unix.W_OK)
 	return errors.Is(err, unix.EROFS) || errors.Is(err, unix.ENOENT)
@@ -25,8 +25,8 @@ func KernelRelease() string {
 	return unix.ByteSliceToString(u.Release[:])
 }
 
-// The first request that the kernel sends to a new session (linux/fuse.h):
-// a header of 40 bytes, then the protocol's major u32@40 and minor u32@44.
+// Offsets of the protocol version in INIT, the first request of a session (linux/fuse.h). The major
+// and the minor version are 32-bit integers that follow a header of 40 bytes.
 const (
 	fuseMajor = 40
 	fuseMinor = 44

@@ -39,7 +39,8 @@ func OpenRestoreTarget(ctx context.Context, dir string, o *restore.Options) (int
 	return root, nil
 }
 
-// mayRestoreInto returns an error if a directory has something that a restore would not go on from.
+// checkRestoreTarget returns an error if a directory has contents from which a restore cannot
+// continue.
 func mayRestoreInto(ctx context.Context, root int, dir string, o *restore.Options) error {
 	state := source.CheckState(ctx, root)
 	if errors.Is(state, source.ErrUnfinished) || errors.Is(state, source.ErrLostState) {

@@ -58,7 +58,7 @@ func Open(c *config.Config, log *slog.Logger) (*Source, error) {
 	return s, nil
 }
 
-// checkHandles returns an error if the source's file system cannot name files by handles.
+// checkHandles returns an error if the backing file system does not support file handles.
 func (s *Source) checkHandles(path string) error {
 	if _, err := handle.At(s.FD, ""); !errors.Is(err, unix.EOPNOTSUPP) {
 		return err
@@ -67,7 +67,7 @@ func (s *Source) checkHandles(path string) error {
 		"a container; use a directory on ext4, XFS or btrfs (in a container, a volume)", path)
 }
 
-// checkState returns an error if something is missing in .tierfs that evicted segments need.
+// checkState returns an error if .tierfs lacks state that evicted segments need.
 func (s *Source) checkState(path string) error {
 	if err := source.CheckState(context.Background(), s.FD); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
@@ -75,7 +75,8 @@ func (s *Source) checkState(path string) error {
 	return nil
 }
 
-// checkUnused returns an error that names a process with open files in the source, if there is one.
+// checkUnused returns an error that names a process with open files in the backing directory, if
+// there is one.
 func (s *Source) checkUnused(path string) error {
 	u, used, err := openfiles.InDirectory(path)
 	if used {
@@ -94,8 +95,8 @@ func (e *OpenFilesError) Error() string {
 	return fmt.Sprintf("%s is in use: %s open; stop that process, mount, and start it again", e.Path, e.By)
 }
 
-// lock locks the source against other starts, and checks that no other tierfs serves it. It also sets
-// Known and Older.
+// lock locks the backing directory against concurrent startups, and checks that no other daemon
+// serves it. It also sets Known and Older.
 func (s *Source) lock(path string) (err error) {
 	if err := unix.Flock(s.FD, unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return LockedError(path)
@@ -104,7 +105,7 @@ func (s *Source) lock(path string) (err error) {
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	if parked { // nobody serves it
+	if parked { // no daemon serves a parked directory
 		s.Known = true
 		return nil
 	}
@@ -149,10 +150,10 @@ func CheckDirectory(path string) error {
 	return nil
 }
 
-// answerGrace is how long a mount may take to answer before it counts as stuck.
+// responseTimeout is how long a mount may take to respond before it counts as hung.
 const answerGrace = 10 * time.Second
 
-// clearMount detaches dead tierfs mounts from a path, and refuses living ones.
+// clearMount detaches dead tierfs mounts from a path. It fails if a running daemon serves the path.
 func clearMount(path string, log *slog.Logger) error {
 	for {
 		m, ok, err := mountinfo.At(path)
@@ -177,7 +178,8 @@ func clearMount(path string, log *slog.Logger) error {
 	}
 }
 
-// answers reports whether the daemon of a mount is alive, by a statfs, which the kernel always passes on to it.
+// responds reports whether the daemon of a mount is running. It calls statfs, which the kernel
+// always forwards to the daemon.
 func answers(point string) (bool, error) {
 	result := make(chan error, 1)
 	go func() {
@@ -191,8 +193,8 @@ func answers(point string) (bool, error) {
 		if errors.Is(err, unix.ENOTCONN) || errors.Is(err, unix.ECONNABORTED) {
 			return false, nil
 		}
-		return true, nil // another error comes from a living daemon
-	case <-timer.C: // the goroutine ends with this process, which ends now
+		return true, nil // any other error comes from a running daemon
+	case <-timer.C: // the goroutine leaks, but this process is about to exit
 		return false, fmt.Errorf("the tierfs mount on %s does not respond; kill its process, then mount again", filepath.Clean(point))
 	}
 }

@@ -19,29 +19,29 @@ import (
 // Conn is a mount's connection to its object store. The exported fields never change, and all
 // methods are safe for concurrent use.
 type Conn struct {
-	Store    objstore.Store // for reads, and for every use that has no store of its own
+	Store    objstore.Store // for reads, and everything not listed below
 	Uploads  objstore.Store // for uploads
 	Checks   objstore.Store // for commands that a user waits for; see [FailFast]
 	Location string         // the store's [URL]
 
 	bare    objstore.Store
 	pace    func(c *config.Config) // sets the deadlines of uploads
-	files   []string               // the versions of files that the store was opened with: see stampsOf
+	files   []string               // file versions at the time of opening; see fileVersions
 	prefix  string
 	log     *slog.Logger
 	breaker objstore.Breaker
 	gate    objstore.Gate
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	features objstore.Features
-	err      error     // why the store did not answer the last request; nil if it did
-	since    time.Time // when the first of the requests failed that have failed without a success between them
-	last     time.Time // when the last request ended; zero: there has been none
+	err      error     // why the last request got no response, or nil
+	since    time.Time // time of the first of the consecutive failures
+	last     time.Time // when the last request ended; zero before the first
 }
 
-// readPause is the longest pause between two tries of a read. It is well below the time
-// that any broker's read may wait: so a read that begins after an outage does not join a
-// fetch that pauses for longer than the read may wait.
+// maxReadBackoff is the longest backoff between two attempts of a read. It is well below the read
+// timeout of every broker, so that a read that begins after an outage does not time out by joining
+// a download that is still backing off.
 const readPause = 2 * time.Second
 
 // Volume describes the volume that connects to its store.
@@ -85,7 +85,7 @@ func Connect(ctx context.Context, c *config.Config, v Volume, m *metrics.Metrics
 	return a, nil
 }
 
-// newConn adds to a store the decorators that each of its uses needs.
+// newConn wraps a store in the decorators that each kind of request needs.
 func newConn(bare objstore.Store, c *config.Config, m *metrics.Metrics, log *slog.Logger) *Conn {
 	if _, directory := bare.(*dirstore.Place); !directory {
 		bare = newReplaceable(bare)
@@ -121,7 +121,7 @@ func (a *Conn) BreakerOpen() (since time.Time, open bool) { return a.breaker.Ope
 // Close closes the store.
 func (a *Conn) Close() error { return Close(a.bare) }
 
-// probe tries the operations of the store once, and records what it supports.
+// probe tests each operation of the store once, and records the supported features.
 func (a *Conn) probe(ctx context.Context) error {
 	report, err := objstore.Probe(ctx, a.bare, a.prefix)
 	a.observe(err)
@@ -137,7 +137,7 @@ func (a *Conn) probe(ctx context.Context) error {
 	return nil
 }
 
-// Pauses between probes of a store that does not answer.
+// Bounds of the backoff between probes of an unreachable store.
 const (
 	firstProbePause = time.Second
 	lastProbePause  = time.Minute
@@ -162,7 +162,7 @@ func (a *Conn) ProbeUntilReachable(ctx context.Context) {
 	}
 }
 
-// recheckAfter is how long a failure of the store may be its last known state.
+// recheckAfter is how long after a failed request Recheck tests the store again.
 const recheckAfter = 10 * time.Second
 
 // Recheck sends a HEAD whenever the last request has failed for a transient reason and no other has
@@ -200,14 +200,14 @@ func (a *Conn) Features() objstore.Features {
 	return a.features
 }
 
-// observe records the outcome of one try of a request.
+// observe records the outcome of one attempt of a request.
 func (a *Conn) observe(err error) {
 	switch {
 	case errors.Is(err, context.Canceled):
 		return
 	case errors.Is(err, objstore.ErrTransient), errors.Is(err, objstore.ErrAuth), errors.Is(err, objstore.ErrConfig),
 		errors.Is(err, objstore.ErrThrottled), errors.Is(err, context.DeadlineExceeded):
-	default: // any other error is an answer of the store
+	default: // any other error is a response from the store
 		err = nil
 	}
 	a.mu.Lock()
@@ -218,14 +218,15 @@ func (a *Conn) observe(err error) {
 	a.err, a.last = err, time.Now()
 }
 
-// Failing returns why the last request failed, and since when all have. It returns nil if the store has answered, or was not asked yet.
+// Failing returns the time since which all requests have failed, and the last error. The error is
+// nil if the store responded to the last request, or if no request has been sent yet.
 func (a *Conn) Failing() (since time.Time, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.since, a.err
 }
 
-// Reachable returns nil if the store has answered the last request, else the reason.
+// Reachable returns nil if the store responded to the last request, and the reason otherwise.
 func (a *Conn) Reachable() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -15,25 +15,28 @@ import (
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
 
-// ownStore recognizes the directory that has a volume's objects. The wrong one is mostly the empty directory below a mount point.
+// storeVerifier checks that a directory is the store that has a volume's objects. The usual wrong
+// directory is an empty mount point whose file system is not mounted.
 type ownStore struct {
-	source int    // descriptor of the volume's source; NoVolume if there is none
-	prefix string // of keys
+	source int    // descriptor of the backing directory, or NoVolume
+	prefix string // key prefix
 	take   bool   // store.take_ownership is set
 
-	mu      sync.Mutex // guards what follows
-	claimed bool       // the volume has put something into its store
-	dirs    []string   // directories in the store that have it
+	mu      sync.Mutex // guards the fields below
+	claimed bool       // the volume has written to its store
+	dirs    []string   // the directories in the store that it wrote to
 }
 
-// directoryStore returns the store in the directory of the settings. source is the descriptor of the volume's source, or NoVolume.
+// directoryStore returns the directory store that the settings name. source is the descriptor of
+// the volume's backing directory, or NoVolume.
 func directoryStore(c *config.Config, source int) *dirstore.Place {
 	o := &ownStore{source: source, prefix: c.Store.Prefix, take: c.Store.TakeOwnership}
 	return dirstore.At(c.Store.FS.Path, o.check)
 }
 
-// check returns an error if a directory is not the volume's store. A volume that has claimed its store has left objects there: a
-// directory without them is another one, even if it has the sign of a store. Before that only the sign can be checked.
+// check returns an error if a directory is not the volume's store. Once a volume has claimed its
+// store, a directory without the volume's objects is the wrong one, even if it is signed as a
+// tierfs store. Before the claim, only the signature can be checked.
 func (o *ownStore) check(d dirstore.Found) error {
 	if o.source < 0 {
 		return nil
@@ -52,7 +55,7 @@ func (o *ownStore) check(d dirstore.Found) error {
 	return nil
 }
 
-// load returns what the source knows of its store.
+// load returns what the backing directory records about its store.
 func (o *ownStore) load() (claimed bool, dirs []string, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -62,7 +65,8 @@ func (o *ownStore) load() (claimed bool, dirs []string, err error) {
 	return o.claimed, o.dirs, err
 }
 
-// initialiseStore makes the directory of the settings a store. It is for the first mount of a volume.
+// initializeStore turns the directory that the settings name into a store. It is called at the
+// first mount of a volume.
 func initialiseStore(c *config.Config) error {
 	if err := c.CheckStore(); err != nil {
 		return exitcode.Usage(err)
@@ -76,7 +80,8 @@ func initialiseStore(c *config.Config) error {
 	return nil
 }
 
-// mountedStore is a store whose listings fail at once if its file system is not mounted, instead of waiting for it.
+// mountedStore is a store whose listings fail immediately if its file system is not mounted,
+// instead of waiting for the mount.
 type mountedStore struct {
 	objstore.Store
 	bare objstore.Store

@@ -11,21 +11,21 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// lazyStore is a store that could not be opened yet, for example because a file of its settings
-// lies on a network file system that is away. Each call tries to open it until that works.
-// Opening may hang in the kernel; a call waits for it only until its context ends.
+// lazyStore is a store that could not be opened yet, for example because its settings name a file
+// on an unavailable network file system. Each call tries to open the store, until an attempt
+// succeeds. Opening may hang in the kernel, so a call waits only until its context ends.
 type lazyStore struct {
 	open func(ctx context.Context) (objstore.Store, error)
-	life context.Context // ends with the store
+	life context.Context // canceled by Close
 	end  context.CancelFunc
 
-	mu      sync.Mutex     // guards what follows; not held while the store is opened
+	mu      sync.Mutex     // guards the fields below; not held while opening
 	store   objstore.Store // nil until it has been opened
-	opening *opening       // nil unless a try is running
+	opening *opening       // nil unless an attempt is in flight
 	closed  bool
 }
 
-// opening is one try to open the store. All calls during that time share it.
+// opening is one attempt to open the store. Concurrent calls share it.
 type opening struct {
 	done  chan struct{}
 	store objstore.Store // set before done is closed, like err
@@ -66,7 +66,8 @@ func (l *lazyStore) get(ctx context.Context) (objstore.Store, error) {
 	return o.store, nil
 }
 
-// opened returns s, or the store that a lazyStore has opened, nil for none.
+// opened unwraps a lazyStore, and returns nil if it is not open yet. Any other store is returned
+// unchanged.
 func opened(s objstore.Store) objstore.Store {
 	l, ok := s.(*lazyStore)
 	if !ok {
@@ -88,17 +89,17 @@ func (l *lazyStore) try(o *opening) {
 	l.opening = nil
 	l.mu.Unlock()
 	if late {
-		_ = Close(o.store) // nobody has used it
+		_ = Close(o.store) // it was never used
 		o.err = errors.New("the store is closed")
 	}
 	close(o.done)
 }
 
-// closePatience is how long Close waits for a try to open the store.
+// closeTimeout is how long Close waits for an attempt to open the store.
 const closePatience = 2 * time.Second
 
-// Close implements io.Closer. It waits for a running try for closePatience at most, because one
-// that hangs in the kernel cannot be ended, and the unmount must go on.
+// Close implements io.Closer. It waits at most closeTimeout for an attempt in flight, because an
+// attempt that hangs in the kernel cannot be canceled and must not block the unmount.
 func (l *lazyStore) Close() error {
 	l.mu.Lock()
 	l.closed = true

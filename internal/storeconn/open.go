@@ -53,7 +53,7 @@ func URL(c *config.Config) string {
 	}
 }
 
-// withRemedy adds what to do to an error about a missing directory.
+// withRemedy adds advice to an error about a missing directory.
 func withRemedy(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w; create the directory, or correct the path", err)

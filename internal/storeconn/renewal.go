@@ -18,7 +18,8 @@ import (
 	"github.com/tierfs/tierfs/upload"
 )
 
-// replaceable is a store that can be replaced by another one while it is used. Calls under way stay with the old one.
+// replaceable is a store that can be swapped for another while it is in use. Calls in flight
+// continue with the old store.
 type replaceable struct {
 	now atomic.Pointer[objstore.Store]
 }
@@ -54,17 +55,21 @@ func (r *replaceable) List(ctx context.Context, prefix, after string) (objstore.
 // Close implements io.Closer.
 func (r *replaceable) Close() error { return Close(r.store()) }
 
-// uploadDeadline is how long the requests of uploads may take, by the bandwidth that they share.
+// uploadDeadline derives the deadlines of upload requests from the bandwidth that they share.
 func uploadDeadline(c *config.Config) objstore.DeadlineOptions {
 	return objstore.DeadlineOptions{MinRate: upload.FloorRate(int64(c.Upload.Bandwidth), c.Upload.Concurrency)}
 }
 
-// learner is a store that can be told what another one has found out about the service of both.
+// learner is a store that can copy what another client of the same service has detected about that
+// service.
 type learner interface{ LearnFrom(objstore.Store) }
 
-// Renew opens the store anew, with the credentials and certificates of other settings, or with what the files have now that the
-// settings name. If they cannot be verified, the store is used as before. A directory has nothing to renew. The service is the same one, so the new store
-// learns from the old one how to speak to it: a.features, by which uploads are verified, is true only of a store that knows this.
+// Renew reopens the store with the credentials and certificates of c, and with the current content
+// of the files that c names. If the new credentials cannot be verified, the old store stays in use.
+// Renew does nothing for a directory store.
+//
+// The new client inherits what the old one has detected about the service. The probed features,
+// which decide how uploads are verified, are valid only for a client with that knowledge.
 func (a *Conn) Renew(ctx context.Context, c *config.Config) error {
 	bare, ok := a.bare.(*replaceable)
 	if c.Store.Backend == "fs" || !ok {
@@ -81,11 +86,11 @@ func (a *Conn) Renew(ctx context.Context, c *config.Config) error {
 		return errors.Join(fmt.Errorf("store %s: %w", a.Location, err), Close(next))
 	}
 	old := bare.now.Swap(&next)
-	return Close(*old) // that ends no call under way
+	return Close(*old) // does not abort calls in flight
 }
 
 const (
-	// filePace is the time between two checks of the files that the settings name.
+	// fileCheckInterval is the time between two checks of the files that the settings name.
 	filePace = 5 * time.Second
 	// fileRetryChecks is the number of checks after which a file that did not work is tried again:
 	// the store may have been unreachable, or may accept a new key only after a while.
@@ -125,7 +130,8 @@ func (a *Conn) watchFiles(ctx context.Context, settings func() *config.Config, r
 	}
 }
 
-// stampsOf returns what tells one version of the files that the settings name from another one.
+// fileVersions returns a string for each file that the settings name. The string changes when the
+// file does.
 func stampsOf(c *config.Config) (stamps []string) {
 	for _, name := range []string{c.Store.CAFile, c.Store.GCS.CredentialsFile} {
 		var st unix.Stat_t
