@@ -14,14 +14,14 @@ import (
 func TestMovedLog(t *testing.T) {
 	var out bytes.Buffer
 	now := time.Now()
-	l := movedLog{log: slog.New(slog.NewTextHandler(&out, nil)), logged: now}
+	l := activityLog{log: slog.New(slog.NewTextHandler(&out, nil)), logged: now}
 	total := metrics.Moved{}
 	see := func(more int64, want string) {
 		t.Helper()
 		out.Reset()
 		total.Uploads += more
 		now = now.Add(10 * time.Second)
-		l.see(total, now)
+		l.observe(total, now)
 		if want == "" && out.Len() > 0 || !strings.Contains(out.String(), want) {
 			t.Errorf("got %q, want %q", out.String(), want)
 		}

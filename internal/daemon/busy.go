@@ -11,8 +11,8 @@ import (
 
 // busyError returns an error that names the process or mount that keeps a mount busy. device is the
 // mount's device number, and err is the error of the failed unmount.
-func busy(point, device string, err error) error {
-	if u, found, lookErr := openfiles.OnDevice(device); lookErr == nil && found {
+func busyError(point, device string, err error) error {
+	if u, found, scanErr := openfiles.OnDevice(device); scanErr == nil && found {
 		return fmt.Errorf("%s: %w: %s open; stop that process first", point, admin.ErrBusy, u)
 	}
 	copied, ok := errors.AsType[*fs.CopyError](err)

@@ -79,25 +79,25 @@ func makeCacheDir(c *config.Config, root int) (int, error) {
 }
 
 // cacheCheckInterval is the time between two checks of the cache directory.
-const cachePace = 5 * time.Second
+const cacheCheckInterval = 5 * time.Second
 
 // watchCacheDir recreates the cache directory if it is removed. It switches the cache to another
 // directory that appears at the same path, for example when a disk is mounted late.
-func (d *daemon) keepCacheDir(ctx context.Context, pace time.Duration) {
-	said := ""
-	for tick := time.Tick(pace); ; {
+func (d *daemon) watchCacheDir(ctx context.Context, interval time.Duration) {
+	lastErr := ""
+	for tick := time.Tick(interval); ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick:
 		}
-		moved, err := d.renewCacheDir()
+		moved, err := d.reopenCacheDir()
 		switch {
-		case err != nil && err.Error() != said:
-			said = err.Error()
+		case err != nil && err.Error() != lastErr:
+			lastErr = err.Error()
 			d.log.Warn("the cache directory is gone and cannot be recreated; reads bypass the cache", "err", err)
 		case moved:
-			said = ""
+			lastErr = ""
 			d.log.Info("switched to a new cache directory", "cache.path", d.cfg.Cache.Path)
 		}
 	}
@@ -105,7 +105,7 @@ func (d *daemon) keepCacheDir(ctx context.Context, pace time.Duration) {
 
 // reopenCacheDir replaces the cache's directory descriptor if the directory was removed, or if its
 // path now names another directory.
-func (d *daemon) renewCacheDir() (moved bool, err error) {
+func (d *daemon) reopenCacheDir() (moved bool, err error) {
 	var has, named unix.Stat_t
 	if err := unix.Fstat(d.cache.Dir(), &has); err != nil {
 		return false, err
@@ -138,5 +138,5 @@ func (d *daemon) renewCacheDir() (moved bool, err error) {
 	if err := unix.Dup3(next, d.cache.Dir(), unix.O_CLOEXEC); err != nil {
 		return false, fmt.Errorf("replace the cache directory: %w", err)
 	}
-	return true, d.keep.Put(keptCache, d.cache.Dir())
+	return true, d.keeper.Put(keptCache, d.cache.Dir())
 }

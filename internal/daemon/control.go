@@ -119,7 +119,7 @@ func (d *daemon) WarmCache(ctx context.Context, what admin.CacheRequest, progres
 // Check implements admin.Daemon.
 func (d *daemon) Check(ctx context.Context, what admin.CheckRequest, report func(admin.Finding), progress func(admin.Progress)) (admin.CheckResult, error) {
 	return checkrun.Run(ctx, check.Options{
-		Root: d.source.FD, Store: d.access.Checks, Rules: d.volume.Layout(), Deep: what.Deep, Each: what.Each, Steady: d.volume.Unswapped,
+		Root: d.source.FD, Store: d.conn.Checks, Rules: d.volume.Layout(), Deep: what.Deep, Each: what.Each, Steady: d.volume.Unswapped,
 	}, report, progress)
 }
 
@@ -159,7 +159,7 @@ func (d *daemon) Unmount() error {
 	if !errors.Is(err, unix.EBUSY) {
 		return err
 	}
-	return busy(d.cfg.Mount.Mountpoint, d.server.Device(), err)
+	return busyError(d.cfg.Mount.Mountpoint, d.server.Device(), err)
 }
 
 // stillMounted returns an error if the FUSE session has ended but the mount still exists. The dead

@@ -14,17 +14,17 @@ const keptCrash = "crash"
 
 // maxCrashOutput is how many bytes of that output the next daemon reads. The goroutine that crashed
 // comes first.
-const crashRoom = 64 << 10
+const maxCrashOutput = 64 << 10
 
 // watchCrashes makes the runtime copy its crash output to a memfd that the supervisor keeps. It
 // returns the output of the previous daemon, which is empty if that daemon was killed.
-func watchCrashes(keep *holder.Keeper) (last string, err error) {
-	f, err := keptMemory(keep, keptCrash)
+func watchCrashes(keeper *holder.Keeper) (last string, err error) {
+	f, err := keptMemfd(keeper, keptCrash)
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
-	text, err := io.ReadAll(io.NewSectionReader(f, 0, crashRoom))
+	text, err := io.ReadAll(io.NewSectionReader(f, 0, maxCrashOutput))
 	if err != nil {
 		return "", err
 	}

@@ -41,7 +41,7 @@ type daemon struct {
 	registry   *prometheus.Registry
 	metrics    *metrics.Metrics
 	source     *preflight.Source
-	access     *storeconn.Conn
+	conn       *storeconn.Conn
 	cache      *chunkcache.Cache
 	volume     *tier.Volume
 	background *upload.Background
@@ -49,16 +49,16 @@ type daemon struct {
 	server     *fs.Server
 	admin      *admin.Server
 
-	keep      *holder.Keeper
-	table     *session.Table
-	takeover  bool // this process took over a running mount
-	ended     bool // the mount is gone
-	withdrawn bool // the volume was removed from the store
-	drained   bool // no request was in flight at the takeover
-	upgrades  chan upgrade
-	writes    writes
-	dirty     int64 // cap on dirty bytes; 0 in write-through mode
-	flusher   *flusher.Flusher
+	keeper         *holder.Keeper
+	table          *session.Table
+	takeover       bool // this process took over a running mount
+	ended          bool // the mount is gone
+	decommissioned bool // the volume was removed from the store
+	drained        bool // no request was in flight at the takeover
+	upgrades       chan upgrade
+	writes         writeMode
+	maxDirty       int64 // cap on dirty bytes; 0 in write-through mode
+	flusher        *flusher.Flusher
 	reloads
 
 	memory         cgroup.MemoryLimit // at startup; sizes the cache's buffers
@@ -66,7 +66,7 @@ type daemon struct {
 	limitChanged   chan struct{}      // notifies the server of a new limit
 	sysWasReadOnly bool               // at startup
 
-	began       time.Time                 // when this process began to serve
+	startTime   time.Time                 // when this process began to serve
 	pausedSince atomic.Pointer[time.Time] // nil unless this process was told to pause
 
 	history history.History
@@ -77,7 +77,7 @@ type daemon struct {
 }
 
 // onClose registers a function for close to call.
-func (d *daemon) opened(f func() error) { d.closers = append(d.closers, f) }
+func (d *daemon) onClose(f func() error) { d.closers = append(d.closers, f) }
 
 // close closes all components in reverse order. The mount must be gone already.
 func (d *daemon) close() error {
@@ -94,14 +94,14 @@ func (d *daemon) close() error {
 // A failed mount leaves the backing directory unchanged. Nothing is written until the settings, the
 // backing directory and (at a volume's first mount) the store have been checked, and later changes
 // are undone. After a failed takeover, the supervisor keeps all descriptors for the next daemon.
-func (p *process) startDaemon(ctx context.Context, keep *holder.Keeper, c *config.Config, log *slog.Logger) (_ *daemon, err error) {
+func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *config.Config, log *slog.Logger) (_ *daemon, err error) {
 	d := &daemon{
-		cfg: c, log: log, keep: keep, takeover: keep.Has(keptFuse), drained: p.handedOver, options: p.Options, upgrades: make(chan upgrade),
-		step: crashpoint.Hook(p.Environ, p.Stderr, keep.PID()), registry: prometheus.NewRegistry(), reloads: reloads{level: &p.level},
+		cfg: c, log: log, keeper: keeper, takeover: keeper.Has(keptFuse), drained: p.handedOver, options: p.Options, upgrades: make(chan upgrade),
+		step: crashpoint.Hook(p.Environ, p.Stderr, keeper.PID()), registry: prometheus.NewRegistry(), reloads: reloads{level: &p.level},
 	}
 	d.sysWasReadOnly = preflight.SysReadOnly()
 	d.flusher = flusher.New(c.Mount.Mountpoint, p.Environ, d.log)
-	d.opened(d.flusher.Close)
+	d.onClose(d.flusher.Close)
 	d.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	d.metrics = metrics.New(d.registry)
 	defer func() {
@@ -119,10 +119,10 @@ func (p *process) startDaemon(ctx context.Context, keep *holder.Keeper, c *confi
 		return nil, err
 	}
 	volume := storeconn.Volume{Root: d.source.FD, Known: d.source.Known, Takeover: d.takeover}
-	if d.access, err = storeconn.Connect(ctx, c, volume, d.metrics, log); err != nil {
+	if d.conn, err = storeconn.Connect(ctx, c, volume, d.metrics, log); err != nil {
 		return nil, err
 	}
-	d.opened(d.access.Close)
+	d.onClose(d.conn.Close)
 	raiseFileLimit(log)
 	if err := d.openVolume(ctx); err != nil {
 		return nil, err
@@ -144,30 +144,30 @@ func (p *process) startDaemon(ctx context.Context, keep *holder.Keeper, c *confi
 // daemon.
 func (d *daemon) openSource() (err error) {
 	if d.takeover {
-		d.source, err = inheritSource(d.keep)
+		d.source, err = inheritSource(d.keeper)
 	} else {
 		d.source, err = preflight.Open(d.cfg, d.log)
 	}
 	if err != nil {
 		return err
 	}
-	d.opened(d.releaseSource)
+	d.onClose(d.releaseSource)
 	d.table, err = d.openTable()
 	if err != nil {
 		return err
 	}
-	d.opened(d.table.Close)
+	d.onClose(d.table.Close)
 	if d.takeover {
 		return nil
 	}
-	return errors.Join(d.keep.Put(keptSource, d.source.FD), d.keep.Put(keptTable, d.table.FD()))
+	return errors.Join(d.keeper.Put(keptSource, d.source.FD), d.keeper.Put(keptTable, d.table.FD()))
 }
 
 func (d *daemon) openTable() (*session.Table, error) {
 	if !d.takeover {
 		return session.NewTable()
 	}
-	fd, err := inherit(d.keep, keptTable)
+	fd, err := inherit(d.keeper, keptTable)
 	if err != nil {
 		return nil, err
 	}
@@ -178,7 +178,7 @@ func (d *daemon) openTable() (*session.Table, error) {
 // openVolume opens the chunk cache and the volume.
 func (d *daemon) openVolume(ctx context.Context) error {
 	if !d.takeover {
-		if err := d.takeUp(); err != nil {
+		if err := d.prepareSource(); err != nil {
 			return err
 		}
 	}
@@ -189,20 +189,20 @@ func (d *daemon) openVolume(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.opened(func() error { return unix.Close(dir) })
-	if d.cache, err = openCache(d.cfg, d.memory.Bytes, dir, d.access.Store, d.metrics, d.log); err != nil {
+	d.onClose(func() error { return unix.Close(dir) })
+	if d.cache, err = openCache(d.cfg, d.memory.Bytes, dir, d.conn.Store, d.metrics, d.log); err != nil {
 		return err
 	}
-	d.opened(d.closeCache)
+	d.onClose(d.closeCache)
 	d.volume, err = d.openTier(ctx)
 	if err != nil {
 		return err
 	}
-	d.opened(d.volume.Close)
+	d.onClose(d.volume.Close)
 	if d.takeover {
 		return nil
 	}
-	return d.keep.Put(keptLock, d.volume.LockFD())
+	return d.keeper.Put(keptLock, d.volume.LockFD())
 }
 
 // closeCache closes the cache. An error is only logged, because losing the saved access times must
@@ -216,11 +216,11 @@ func (d *daemon) closeCache() error {
 
 func (d *daemon) openCacheDir() (int, error) {
 	if d.takeover {
-		return inherit(d.keep, keptCache)
+		return inherit(d.keeper, keptCache)
 	}
 	dir, err := openCacheDir(d.cfg, d.source.FD)
 	if err == nil {
-		err = d.keep.Put(keptCache, dir)
+		err = d.keeper.Put(keptCache, dir)
 	}
 	return dir, err
 }
@@ -233,20 +233,20 @@ func (d *daemon) listen() (err error) {
 		Metrics: d.registry, Ready: d.ready, Log: d.log,
 	}
 	for name, file := range map[string]**os.File{keptControl: &o.Control, keptMonitoring: &o.Monitoring} {
-		if fd, ok := d.keep.Take(name); ok {
+		if fd, ok := d.keeper.Take(name); ok {
 			*file = os.NewFile(uintptr(fd), name)
 		}
 	}
 	if d.admin, err = admin.Listen(o); err != nil {
 		return err
 	}
-	d.opened(d.admin.Close)
+	d.onClose(d.admin.Close)
 	if d.takeover {
 		return nil
 	}
 	return d.admin.Lend(
-		func(fd int) error { return d.keep.Put(keptControl, fd) },
-		func(fd int) error { return d.keep.Put(keptMonitoring, fd) },
+		func(fd int) error { return d.keeper.Put(keptControl, fd) },
+		func(fd int) error { return d.keeper.Put(keptMonitoring, fd) },
 	)
 }
 
@@ -254,7 +254,7 @@ func (d *daemon) listen() (err error) {
 // step of the startup that can fail.
 func (d *daemon) mount(ctx context.Context) error {
 	if !d.takeover { // already restricted at a takeover, and the disk may be read-only by now
-		if err := d.closeSource(); err != nil {
+		if err := d.restrictSource(); err != nil {
 			return err
 		}
 	}
@@ -271,23 +271,23 @@ func (d *daemon) mount(ctx context.Context) error {
 		RootAttr:    fs.RootAttr(root),
 		SetRootAttr: func(a fs.RootAttr) error { return d.volume.SetRootAttr(tier.RootAttr(a)) },
 		Table:       d.table,
-		Keeper:      d.keep,
+		Keeper:      d.keeper,
 		Alive:       d.alive,
-		MaxDirty:    d.dirty, // ignored by a kernel without such a limit
-		Opened:      func(fuse int) error { return d.keep.Put(keptFuse, fuse) },
+		MaxDirty:    d.maxDirty, // ignored by a kernel without such a limit
+		Opened:      func(fuse int) error { return d.keeper.Put(keptFuse, fuse) },
 		Log:         d.log,
 		Metrics:     d.metrics.Fuse,
 	}
-	o.DirtyRoom, o.DirtyRoomChanged, o.LowMemory = d.dirtyRoom(), d.limitChanged, isLowMemory(d.memory.Bytes)
+	o.DirtyRoom, o.DirtyRoomChanged, o.LowMemory = d.dirtyLimit(), d.limitChanged, isLowMemory(d.memory.Bytes)
 	var why string
-	if o.Writeback, why = d.gathers(); !o.Writeback && d.cfg.Mount.Writes == writeback && !d.takeover {
+	if o.Writeback, why = d.useWriteback(); !o.Writeback && d.cfg.Mount.Writes == writeback && !d.takeover {
 		return d.recordWriteMode(why)
 	}
-	if o.Crash, err = watchCrashes(d.keep); err != nil {
+	if o.Crash, err = watchCrashes(d.keeper); err != nil {
 		d.log.Warn("cannot track requests across crashes; a poison request that crashes or hangs every daemon will not be detected", "err", err)
 	}
 	if d.takeover {
-		if o.Fuse, err = inherit(d.keep, keptFuse); err != nil {
+		if o.Fuse, err = inherit(d.keeper, keptFuse); err != nil {
 			return err
 		}
 		o.Drained = d.drained
@@ -306,7 +306,7 @@ func (d *daemon) mount(ctx context.Context) error {
 
 // serve starts the background loops and serves the control socket.
 func (d *daemon) serve() {
-	d.began = time.Now()
+	d.startTime = time.Now()
 	d.background = newBackground(d)
 	d.manifests = d.background.Manifests(d.cfg.Housekeeping.ManifestUploadInterval.Std())
 	if d.table.Paused() {
@@ -317,7 +317,7 @@ func (d *daemon) serve() {
 		d.metrics.Fuse.Takeovers(d.table.Takeovers())
 	}
 	d.admin.Serve()
-	d.opened(d.runBackground())
+	d.onClose(d.runBackground())
 }
 
 // runBackground starts the loops that use the store. The returned function stops them and waits for
@@ -329,14 +329,14 @@ func (d *daemon) runBackground() (stop func() error) {
 	running.Go(func() { result = d.background.Run(ctx) })
 	running.Go(func() { d.manifests.Run(ctx) })
 	running.Go(func() { d.source.WatchNestedLogs(ctx, d.cfg, d.log) })
-	running.Go(func() { d.remember(ctx) })
-	running.Go(func() { d.access.Recheck(ctx) })
+	running.Go(func() { d.recordHistory(ctx) })
+	running.Go(func() { d.conn.Recheck(ctx) })
 	running.Go(func() { d.followMemoryLimit(ctx) })
 	running.Go(func() {
-		tuneCollector(ctx, time.Tick(garbagePause), func() bool { return isLowMemory(d.limits.Limit().Bytes) })
+		tuneCollector(ctx, time.Tick(gcTuneInterval), func() bool { return isLowMemory(d.limits.Limit().Bytes) })
 	})
 	if d.source.Known {
-		running.Go(func() { d.access.ProbeUntilReachable(ctx) })
+		running.Go(func() { d.conn.ProbeUntilReachable(ctx) })
 	}
 	return func() error {
 		cancel()
@@ -350,9 +350,9 @@ func newBackground(d *daemon) *upload.Background {
 	c := d.cfg
 	return upload.New(upload.Options{
 		Volume:            d.volume,
-		Store:             d.access.Uploads,
-		Features:          d.access.Features,
-		Away:              d.access.BreakerOpen,
+		Store:             d.conn.Uploads,
+		Features:          d.conn.Features,
+		Away:              d.conn.BreakerOpen,
 		VerifyAlways:      c.Store.VerifyUploads == "always",
 		ConditionalWrites: c.Store.ConditionalWrites,
 		StorageClass:      c.Store.StorageClass(),
@@ -388,8 +388,8 @@ func raiseFileLimit(log *slog.Logger) {
 
 // inheritSource returns the backing directory of a mount that is taken over. It uses the previous
 // daemon's descriptor, because the path leads into the mount.
-func inheritSource(keep *holder.Keeper) (*preflight.Source, error) {
-	fd, err := inherit(keep, keptSource)
+func inheritSource(keeper *holder.Keeper) (*preflight.Source, error) {
+	fd, err := inherit(keeper, keptSource)
 	if err != nil {
 		return nil, err
 	}

@@ -12,9 +12,9 @@ import (
 // file, is 1/dirtyDiskDivisor of the disk, within these bounds. The cap must be high enough to keep
 // a disk busy, but the reserve has to absorb that many bytes when the disk is full.
 const (
-	mostDirty  = 128 << 20
-	leastDirty = 4 << 20
-	dirtyShare = 32
+	maxDirtyCap      = 128 << 20
+	minDirtyCap      = 4 << 20
+	dirtyDiskDivisor = 32
 )
 
 // dirtyCap returns the cap on dirty bytes for a mount whose backing directory is dir. A cap of 0
@@ -26,9 +26,9 @@ func dirtyCap(dir int, takeover bool, memory int64) (most int64, why string, err
 	if err != nil {
 		return 0, "", fmt.Errorf("size of the backing disk: %w", err)
 	}
-	share := max(disk.Size/dirtyShare, leastDirty)
+	share := max(disk.Size/dirtyDiskDivisor, minDirtyCap)
 	if fs.HasDirtyLimit() {
-		return min(share, mostDirty), "", nil
+		return min(share, maxDirtyCap), "", nil
 	}
 	own, err := fs.OwnDirtyLimit()
 	most, why = capWithoutMaxBytes(own, err, share, memory, takeover)
@@ -40,7 +40,7 @@ func dirtyCap(dir int, takeover bool, memory int64) (most int64, why string, err
 // spare for a reserve.
 func capWithoutMaxBytes(own int64, err error, share, memory int64, takeover bool) (most int64, why string) {
 	if takeover {
-		return max(own, leastDirty), ""
+		return max(own, minDirtyCap), ""
 	}
 	if err != nil {
 		return 0, "the kernel's limit on dirty pages is unknown: " + err.Error()
@@ -58,5 +58,5 @@ func capWithoutMaxBytes(own int64, err error, share, memory int64, takeover bool
 
 // DirtyReserve estimates how many bytes a mount reserves for write-back on a disk of the given size.
 func DirtyReserve(diskSize int64) int64 {
-	return min(max(diskSize/dirtyShare, leastDirty), mostDirty) * 5 / 4
+	return min(max(diskSize/dirtyDiskDivisor, minDirtyCap), maxDirtyCap) * 5 / 4
 }

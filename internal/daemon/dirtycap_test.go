@@ -25,7 +25,7 @@ func TestCapWithoutMaxBytes(t *testing.T) {
 		"too much for that":    {own: 32<<20 + 1, memory: 256 << 20, why: "may keep 32 MiB of dirty pages, which is too much for a memory limit of 256 MiB"},
 		"unknown":              {err: unknown, why: "unknown: unreadable"},
 		"takeover, too much":   {own: 2 * share, memory: share, takeover: true, most: 2 * share},
-		"takeover, unknown":    {err: unknown, takeover: true, most: leastDirty},
+		"takeover, unknown":    {err: unknown, takeover: true, most: minDirtyCap},
 	} {
 		most, why := capWithoutMaxBytes(c.own, c.err, share, c.memory, c.takeover)
 		if most != c.most || !strings.Contains(why, c.why) || (why == "") != (c.why == "") {

@@ -14,14 +14,14 @@ const dirtyAtClose = 32 << 20
 
 // dirtyLimit returns a function that gives the current cap on dirty bytes, which applies in
 // addition to the static cap.
-func (d *daemon) dirtyRoom() func() int64 {
+func (d *daemon) dirtyLimit() func() int64 {
 	memory := memoryForDirty(d.limits, d.log)
-	return func() int64 { return min(memory(), roomFor(d.volume.Broker())) }
+	return func() int64 { return min(memory(), brokerDirtyLimit(d.volume.Broker())) }
 }
 
 // brokerDirtyLimit returns the cap on dirty bytes that suits a broker. broker is nil if the layout
 // has not been detected yet.
-func roomFor(broker *layout.Broker) int64 {
+func brokerDirtyLimit(broker *layout.Broker) int64 {
 	if broker != nil && broker.ClosesFull() {
 		return dirtyAtClose
 	}

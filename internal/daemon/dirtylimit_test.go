@@ -13,11 +13,11 @@ func TestRoomForGathered(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := roomFor(broker); (got < mostDirty) != less {
+		if got := brokerDirtyLimit(broker); (got < maxDirtyCap) != less {
 			t.Errorf("%s: %d bytes", kind, got)
 		}
 	}
-	if got := roomFor(nil); got < mostDirty {
+	if got := brokerDirtyLimit(nil); got < maxDirtyCap {
 		t.Errorf("an unknown broker: %d bytes", got)
 	}
 }

@@ -13,15 +13,15 @@ const (
 	// With gcPercent alone, a small heap is collected after every few MiB. The minimum reduces the
 	// daemon's CPU time for the file system calls of a Kafka startup with 500 partitions from 1.87
 	// to 1.45 s, and costs 14 MiB of RSS. See docs/benchmarks.md.
-	leastGarbage = 16 << 20
+	minGarbage = 16 << 20
 
 	// gcTuneInterval is the time between two checks of the heap's size.
-	garbagePause = 2 * time.Second
+	gcTuneInterval = 2 * time.Second
 )
 
 // collectorPercent returns the percentage for debug.SetGCPercent for a live heap of inUse bytes.
 func collectorPercent(inUse uint64) uint64 {
-	return max(gcPercent, leastGarbage*100/max(inUse, 1<<20))
+	return max(gcPercent, minGarbage*100/max(inUse, 1<<20))
 }
 
 // tuneCollector adapts the garbage collector's percentage to the size of the heap until ctx ends.

@@ -19,7 +19,7 @@ import (
 // prepareSource prepares the backing directory for a mount. It creates the guard directory, which
 // keeps a broker from starting without tierfs, and restores the state that an earlier mount has
 // parked.
-func (d *daemon) takeUp() error {
+func (d *daemon) prepareSource() error {
 	// The guard is created first, because some file systems list the older of two entries first.
 	if err := source.Guard(d.source.FD, d.readme()); err != nil {
 		if !reserve.NoSpace(err) || !d.source.Known {
@@ -35,7 +35,7 @@ func (d *daemon) takeUp() error {
 
 // restrictSource makes the backing directory accessible to root only, just before the mount covers
 // it. It also restores Kafka's recovery points if a broker has emptied them.
-func (d *daemon) closeSource() error {
+func (d *daemon) restrictSource() error {
 	if err := d.volume.CloseSource(); err != nil {
 		return err
 	}
@@ -83,25 +83,25 @@ to the broker automatically, and removes this guard directory.
 			lines = append(lines, b.UnmountedErrors(d.cfg.Mount.Source)...)
 		}
 	}
-	return fmt.Sprintf(text, d.cfg.Mount.Source, point, d.access.Location, strings.Join(brokers, " and "), strings.Join(lines, "\n    "))
+	return fmt.Sprintf(text, d.cfg.Mount.Source, point, d.conn.Location, strings.Join(brokers, " and "), strings.Join(lines, "\n    "))
 }
 
 // These timeouts bound the store requests of an unmount, because a host's shutdown waits for them.
 const (
-	withdrawTime = time.Minute      // for deletions
-	manifestTime = 10 * time.Second // for the last heartbeat and the last manifests
+	decommissionTimeout = time.Minute      // for deletions
+	manifestTimeout     = 10 * time.Second // for the last heartbeat and the last manifests
 )
 
 // finishManifests uploads the final manifests after the unmount.
 func (d *daemon) finishManifests() {
-	ctx, cancel := context.WithTimeout(context.Background(), manifestTime)
+	ctx, cancel := context.WithTimeout(context.Background(), manifestTimeout)
 	defer cancel()
 	d.manifests.Finish(ctx)
 }
 
 // decommission runs after the unmount. It uploads the final manifests, and removes the volume from
 // the store if tiering is off for all topics.
-func (d *daemon) withdraw() {
+func (d *daemon) decommission() {
 	if !d.unmounted() {
 		return
 	}
@@ -109,23 +109,23 @@ func (d *daemon) withdraw() {
 	if d.table.Paused() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), withdrawTime)
+	ctx, cancel := context.WithTimeout(context.Background(), decommissionTimeout)
 	defer cancel()
 	var err error
-	d.withdrawn, err = d.volume.Withdraw(ctx)
+	d.decommissioned, err = d.volume.Withdraw(ctx)
 	const (
 		left = "tiering is off for all topics, but the store still has objects of the volume"
 		byGC = "if no other copy of this directory needs them, run this command after 15 minutes, with the mount's store settings and credentials that allow deletion"
 	)
-	log := d.log.With("store", d.access.Location)
+	log := d.log.With("store", d.conn.Location)
 	gc := "tierfs gc --from STORE --yes " + d.volume.Identity().Name
 	switch {
-	case err == nil && d.withdrawn:
+	case err == nil && d.decommissioned:
 		log.Info("the volume was removed from the store; objects that it shared now belong to the remaining volumes")
 	case err == nil: // some topic is still tiered
 	case errors.Is(err, tier.ErrNotOwner): // another mount may need the objects
 		log.Warn(left+"; only its owner deletes them", "err", err)
-	case d.withdrawn:
+	case d.decommissioned:
 		log.Warn(left+"; "+byGC, "command", gc, "err", err)
 	default: // .tierfs records the remaining work
 		log.Warn(left+"; to delete them, mount and unmount again, or, "+byGC, "command", gc, "err", err)
@@ -143,7 +143,7 @@ func (d *daemon) releaseSource() error {
 	case d.source.Older && !d.ended:
 		err = source.Unguard(d.source.FD)
 	default:
-		d.leave()
+		d.handBack()
 	}
 	return errors.Join(err, unix.Close(d.source.FD))
 }
@@ -163,7 +163,7 @@ func (d *daemon) unmounted() bool {
 
 // handBack returns the backing directory to the broker if no segment is evicted, and logs whether
 // the broker may run without tierfs.
-func (d *daemon) leave() {
+func (d *daemon) handBack() {
 	path := d.cfg.Mount.Source
 	left, err := source.Leave(context.Background(), d.source.FD)
 	switch {
@@ -171,7 +171,7 @@ func (d *daemon) leave() {
 		d.log.Warn("the backing directory may remain inaccessible to the broker; to fix that, mount and unmount again", "source", path, "err", err)
 	case !d.ended: // the startup failed, and reports its own error
 	case left.Evicted > 0:
-		if err := d.keepCopy(); err != nil {
+		if err := d.backUpState(); err != nil {
 			d.log.Warn("the backup copy of .tierfs could not be updated; keep your own backup", "source", path, "err", err)
 		}
 		segments := any(left.Evicted)
@@ -182,7 +182,7 @@ func (d *daemon) leave() {
 			"source", path, "segments", segments, "first", left.First)
 	case left.Uploads:
 		d.log.Info("no segment is evicted: the broker may also run without tierfs; .tierfs records the uploads for the next mount", "source", path)
-	case d.withdrawn:
+	case d.decommissioned:
 		d.log.Info("tiering is off for all topics: the backing directory is a plain directory again", "source", path)
 	default:
 		d.log.Info("nothing was uploaded: the backing directory is as it was before the mount", "source", path)
@@ -191,7 +191,7 @@ func (d *daemon) leave() {
 
 // backUpState updates the copy of the state in the guard directory. It runs only after a successful
 // mount, because state that fails a startup must not replace a good copy.
-func (d *daemon) keepCopy() error {
+func (d *daemon) backUpState() error {
 	// The guard is missing if the mount was created on a full disk, or by a version without guards.
 	if err := source.Guard(d.source.FD, d.readme()); err != nil {
 		return err

@@ -21,9 +21,9 @@ import (
 
 // addHealth adds the health of the mount to a status, and then derives the list of problems from
 // the complete status.
-func (d *daemon) tellCondition(s *admin.Status, b *upload.Status) {
+func (d *daemon) addHealth(s *admin.Status, b *upload.Status) {
 	now := time.Now()
-	s.Started = d.began
+	s.Started = d.startTime
 	s.SetAside = d.setAside()
 	s.Fenced, s.SilentVolumes = b.Fenced, silentList(b.Silent)
 	for _, dir := range slices.Sorted(maps.Keys(b.Strays)) {
@@ -43,7 +43,7 @@ func (d *daemon) tellCondition(s *admin.Status, b *upload.Status) {
 		s.FailedReads = admin.FailedReads{Reads: r.Reads, Since: r.Since, Last: r.Last, File: r.File, Error: message(r.Err)}
 		s.FailedReads.Unavailable, s.FailedReads.Unreadable = readSeries(r.Unavailable), readSeries(r.Unreadable)
 	}
-	if since, err := d.access.Failing(); err != nil {
+	if since, err := d.conn.Failing(); err != nil {
 		s.Store.Cause, s.Store.Since = causeOf(err), since
 	}
 	s.Problems = health.Problems(s, now)

@@ -11,7 +11,7 @@ func (d *daemon) hostStatus() admin.Host {
 	limit := d.limits.Limit()
 	var fixedDirty int64
 	if d.server.Writeback() && limit.Bytes > 0 && !fs.HasDirtyLimit() {
-		fixedDirty = d.dirty
+		fixedDirty = d.maxDirty
 	}
 	return admin.Host{
 		SysReadOnly: d.sysWasReadOnly || preflight.SysReadOnly(),

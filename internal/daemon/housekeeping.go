@@ -6,7 +6,7 @@ import "github.com/tierfs/tierfs/upload"
 func (d *daemon) housekeeping() upload.Housekeeping {
 	c := &d.cfg.Housekeeping
 	return upload.Housekeeping{
-		Store:          d.access.Checks,
+		Store:          d.conn.Checks,
 		Prefix:         d.cfg.Store.Prefix,
 		Interval:       c.Interval.Std(),
 		Requests:       c.RequestQuota,

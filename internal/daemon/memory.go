@@ -20,18 +20,18 @@ import (
 const (
 	// minMemory is the lowest memory limit, in bytes, under which tierfs mounts. Three writers that
 	// outpaced the disk still reached full speed with half of it.
-	leastMemory = 96 << 20
+	minMemory = 96 << 20
 	// Dirty pages may use 1/dirtyMemoryDivisor of the memory that processes leave free. The WRITE
 	// requests that deliver them need the same amount again, and the rest is for the page cache of
 	// the backing files. With a half instead of a quarter, writers were half as fast.
-	gatheredShare = 4
+	dirtyMemoryDivisor = 4
 
 	// Downloads in flight may use maxFetchMemory bytes, or 1/fetchDivisor of the limit if that is
 	// less. The index of the chunk cache may use cache.memory, or 1/indexDivisor of the limit if
 	// that is less.
-	mostFetched = 32 << 20
-	fetchShare  = 16
-	indexShare  = 8
+	maxFetchMemory = 32 << 20
+	fetchDivisor   = 16
+	indexDivisor   = 8
 
 	// lowMemory is the memory limit in bytes below which remote reads trade speed for memory.
 	// Chunks then have smallChunk bytes, because a chunk is downloaded and written whole even if it
@@ -55,9 +55,9 @@ func isLowMemory(limit int64) bool { return limit > 0 && limit < lowMemory }
 // bytes. chunk is the configured chunk size.
 func fetchSizes(chunk, limit int64) (chunkSize, buffers int64) {
 	if isLowMemory(limit) {
-		return smallChunk, limit / fetchShare / 2
+		return smallChunk, limit / fetchDivisor / 2
 	}
-	return chunk, limited(mostFetched, limit/fetchShare)
+	return chunk, limited(maxFetchMemory, limit/fetchDivisor)
 }
 
 // findMemoryLimit finds the memory limit of this process, and fails if that is too low for a mount.
@@ -66,10 +66,10 @@ func (d *daemon) findMemoryLimit() (err error) {
 		d.log.Warn("cannot read the memory limit of this process; with a low limit, writes may hang", "err", err)
 	}
 	d.memory, d.limitChanged = d.limits.Limit(), make(chan struct{}, 1)
-	if limit := d.memory.Bytes; limit > 0 && limit < leastMemory && !d.takeover {
+	if limit := d.memory.Bytes; limit > 0 && limit < minMemory && !d.takeover {
 		return fmt.Errorf("the memory limit of %s in %s is too low: tierfs needs %s, plus "+
 			"the broker's memory if the broker shares the limit; raise the limit",
-			human.Size(limit), d.memory.File, human.Size(leastMemory))
+			human.Size(limit), d.memory.File, human.Size(minMemory))
 	}
 	limitHeap(d.memory.Bytes)
 	return nil
@@ -100,11 +100,11 @@ func memoryNeeds(atStart, now, fixedDirty int64) string {
 	switch {
 	case now == 0:
 		return ""
-	case now < leastMemory:
+	case now < minMemory:
 		return admin.NeedsMemory
 	case tooMuchDirty(fixedDirty, now):
 		return admin.NeedsRemount
-	case now/fetchShare < limited(mostFetched, atStart/fetchShare):
+	case now/fetchDivisor < limited(maxFetchMemory, atStart/fetchDivisor):
 		return admin.NeedsTakeover
 	}
 	return ""
@@ -112,7 +112,7 @@ func memoryNeeds(atStart, now, fixedDirty int64) string {
 
 // tooMuchDirty reports whether a fixed cap on dirty bytes is too high for a memory limit, of which
 // programs may take half.
-func tooMuchDirty(dirty, limit int64) bool { return limit > 0 && dirty > limit/gatheredShare/2 }
+func tooMuchDirty(dirty, limit int64) bool { return limit > 0 && dirty > limit/dirtyMemoryDivisor/2 }
 
 // memoryForDirty returns a function that gives the number of bytes of memory that are currently
 // available for dirty pages.
@@ -131,6 +131,6 @@ func memoryForDirty(limits *cgroup.Watcher, log *slog.Logger) func() int64 {
 		if isLowMemory(limit.Bytes) {
 			left /= 2 // pages of pending remote reads count as free, but cannot be reclaimed
 		}
-		return left / gatheredShare
+		return left / dirtyMemoryDivisor
 	}
 }

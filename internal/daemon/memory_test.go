@@ -23,8 +23,8 @@ func TestMemoryNeeds(t *testing.T) {
 
 // Memory for reads of the store is a share of the limit, if that is less than without one.
 func TestLimited(t *testing.T) {
-	for share, want := range map[int64]int64{0: mostFetched, 256 << 20 / fetchShare: 16 << 20, 1 << 40: mostFetched} {
-		if got := limited(mostFetched, share); got != want {
+	for share, want := range map[int64]int64{0: maxFetchMemory, 256 << 20 / fetchDivisor: 16 << 20, 1 << 40: maxFetchMemory} {
+		if got := limited(maxFetchMemory, share); got != want {
 			t.Errorf("a share of %d: %d, want %d", share, got, want)
 		}
 	}

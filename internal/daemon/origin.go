@@ -37,19 +37,19 @@ func originOf(in config.Input, c *config.Config) (settingsOrigin, error) {
 }
 
 // memfd returns a memfd that contains the origin as JSON.
-func (o settingsOrigin) memory() (*os.File, error) {
+func (o settingsOrigin) memfd() (*os.File, error) {
 	text, err := json.Marshal(o)
 	if err != nil {
 		return nil, err
 	}
-	return memory(keptOrigin, text)
+	return newMemfd(keptOrigin, text)
 }
 
 // origin returns where the settings of this mount come from.
 func (d *daemon) origin() (o settingsOrigin, err error) {
-	fd, ok := d.keep.Take(keptOrigin)
+	fd, ok := d.keeper.Take(keptOrigin)
 	if !ok {
-		return originFromHolder(d.keep, d.options.ParseMountArgs)
+		return originFromSupervisor(d.keeper, d.options.ParseMountArgs)
 	}
 	f := os.NewFile(uintptr(fd), keptOrigin)
 	defer f.Close()
@@ -58,10 +58,10 @@ func (d *daemon) origin() (o settingsOrigin, err error) {
 
 // originFromSupervisor recovers the origin of the settings from the supervisor's command line. It
 // is the fallback for a mount whose supervisor keeps no keptOrigin.
-func originFromHolder(keep *holder.Keeper, parse func([]string) (config.Input, error)) (o settingsOrigin, err error) {
-	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", keep.PID()))
+func originFromSupervisor(keeper *holder.Keeper, parse func([]string) (config.Input, error)) (o settingsOrigin, err error) {
+	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", keeper.PID()))
 	args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
-	if err != nil || keep.Kind() != holder.Process || len(args) < 2 || args[1] != "mount" {
+	if err != nil || keeper.Kind() != holder.Process || len(args) < 2 || args[1] != "mount" {
 		return o, errors.New("the older version that created this mount did not record where its settings come from; unmount and mount once to enable reloading")
 	}
 	in, err := parse(args[2:])

@@ -32,13 +32,13 @@ func (d *daemon) Rehydrate(ctx context.Context, what admin.RehydrateRequest, pro
 	for _, why := range slices.SortedFunc(maps.Keys(r.Stayed), cmp.Compare) {
 		result.Stayed = append(result.Stayed, admin.Stayed{Reason: string(why), Segments: r.Stayed[why].Segments, Bytes: r.Stayed[why].Bytes})
 	}
-	var room *upload.NoRoomError
+	var noSpace *upload.NoRoomError
 	switch {
 	case errors.Is(err, upload.ErrNoTopic):
 		err = settings.NoTopicError(d.cfg.Mount.Mountpoint, what.Topic, d.topicNames())
-	case errors.As(err, &room) && r.Back.Segments == 0:
+	case errors.As(err, &noSpace) && r.Back.Segments == 0:
 		err = fmt.Errorf("%s: not enough free space: rehydrating %s needs %s, but only %s is free until the disk is %d %% full; nothing was changed. Free some space, or choose fewer topics with --topic",
-			d.cfg.Mount.Source, human.Quantity(int64(room.Segments), "segment"), human.Size(room.Need), human.Size(room.Room), room.Percent)
+			d.cfg.Mount.Source, human.Quantity(int64(noSpace.Segments), "segment"), human.Size(noSpace.Need), human.Size(noSpace.Room), noSpace.Percent)
 	case err != nil:
 		err = fmt.Errorf("%w; rehydrated %s so far; run the command again to continue", err, human.Segments(r.Back.Segments, r.Back.Bytes))
 	}

@@ -62,16 +62,16 @@ func (d *daemon) Reload(ctx context.Context) (admin.Reloaded, error) {
 	}
 	result := reloaded(changes)
 	result.Failed = message(listening)
-	result.Warnings = append(logDoubts(d.log, read), d.logIdleRules()...)
-	return result, keepSettings(d.keep, later)
+	result.Warnings = append(logSuspectSettings(d.log, read), d.logIdleRules()...)
+	return result, keepSettings(d.keeper, later)
 }
 
 // logSuspectSettings logs the settings that are valid but look like mistakes, and returns a line
 // for each.
-func logDoubts(log *slog.Logger, c *config.Config) (lines []string) {
-	for _, doubt := range c.Doubts() {
-		log.Warn("a setting looks like a mistake", "setting", doubt)
-		lines = append(lines, doubt.Error())
+func logSuspectSettings(log *slog.Logger, c *config.Config) (lines []string) {
+	for _, suspect := range c.Doubts() {
+		log.Warn("a setting looks like a mistake", "setting", suspect)
+		lines = append(lines, suspect.Error())
 	}
 	return lines
 }
@@ -90,7 +90,7 @@ func reloaded(changes []config.Change) (r admin.Reloaded) {
 func (d *daemon) apply(ctx context.Context, c *config.Config, changes []config.Change) error {
 	for _, change := range changes {
 		if change.Effect == config.AtOnce && strings.HasPrefix(change.Path, "store.") {
-			if err := d.access.Renew(ctx, c); err != nil {
+			if err := d.conn.Renew(ctx, c); err != nil {
 				return fmt.Errorf("%s: %w; the old settings stay in use until a reload succeeds", change.Path, err)
 			}
 			break
@@ -98,7 +98,7 @@ func (d *daemon) apply(ctx context.Context, c *config.Config, changes []config.C
 	}
 	d.changed.Store(c)
 	logging.SetLevel(d.level, c)
-	d.access.SetUploadDeadline(c)
+	d.conn.SetUploadDeadline(c)
 	d.cache.SetLimits(chunkcache.Limits{
 		Size: int64(c.Cache.Size), SizePercent: c.Cache.SizePercent, MaxObjects: c.Cache.MaxObjects,
 		Concurrency: c.Fetch.Concurrency, Bandwidth: int64(c.Fetch.Bandwidth),
@@ -128,7 +128,7 @@ func (d *daemon) hangup() {
 func (d *daemon) relisten(address string) error {
 	before := d.admin.Address()
 	err := d.admin.Relisten(address,
-		func(fd int) error { return d.keep.Put(keptMonitoring, fd) }, func() error { return d.keep.Drop(keptMonitoring) })
+		func(fd int) error { return d.keeper.Put(keptMonitoring, fd) }, func() error { return d.keeper.Drop(keptMonitoring) })
 	if now := d.admin.Address(); now != before {
 		d.log.Info("the HTTP listener has a new address", "monitoring", now)
 	}

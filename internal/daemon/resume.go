@@ -25,26 +25,26 @@ const maxStarts = 5
 
 // resume serves the mount whose descriptors systemd keeps. givenUp is true if no daemon can take
 // over the mount, and resume has aborted it.
-func (p *process) resume(ctx context.Context, keep *holder.Keeper, log *slog.Logger) (givenUp bool, err error) {
-	starts, err := countStart(keep)
+func (p *process) resume(ctx context.Context, keeper *holder.Keeper, log *slog.Logger) (givenUp bool, err error) {
+	starts, err := countStart(keeper)
 	switch {
 	case err != nil:
 		return false, err
 	case starts > maxStarts:
 		err = fmt.Errorf("%d daemons in a row died before they had taken the mount over", maxStarts)
 	default:
-		err = p.serveKept(ctx, keep, log)
+		err = p.serveKept(ctx, keeper, log)
 		if !errors.Is(err, fs.ErrCannotTakeOver) && !errors.Is(err, session.ErrVersion) && !errors.Is(err, session.ErrDamaged) {
 			return false, err
 		}
 	}
-	return true, giveUp(keep, err, log)
+	return true, abortMount(keeper, err, log)
 }
 
 // countStart increments and returns the number of daemon startups since the last successful one.
 // The counter is stored as the size of a memfd.
-func countStart(keep *holder.Keeper) (int64, error) {
-	f, err := keptMemory(keep, keptStarts)
+func countStart(keeper *holder.Keeper) (int64, error) {
+	f, err := keptMemfd(keeper, keptStarts)
 	if err != nil {
 		return 0, err
 	}
@@ -58,23 +58,23 @@ func countStart(keep *holder.Keeper) (int64, error) {
 
 // keptMemfd returns the named memfd that systemd or the supervisor keeps. It creates an empty memfd
 // if there is none.
-func keptMemory(keep *holder.Keeper, name string) (*os.File, error) {
-	if fd, ok := keep.Take(name); ok {
+func keptMemfd(keeper *holder.Keeper, name string) (*os.File, error) {
+	if fd, ok := keeper.Take(name); ok {
 		return os.NewFile(uintptr(fd), name), nil
 	}
-	f, err := memory(name, nil)
+	f, err := newMemfd(name, nil)
 	if err != nil {
 		return nil, err
 	}
-	if err := keep.Put(name, int(f.Fd())); err != nil {
+	if err := keeper.Put(name, int(f.Fd())); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil
 }
 
 // resetStarts resets the counter of countStart.
-func forgetStarts(keep *holder.Keeper) error {
-	fd, ok := keep.Take(keptStarts)
+func resetStarts(keeper *holder.Keeper) error {
+	fd, ok := keeper.Take(keptStarts)
 	if !ok {
 		return nil
 	}
@@ -83,8 +83,8 @@ func forgetStarts(keep *holder.Keeper) error {
 
 // abortMount ends a mount that no daemon can take over. System calls that are blocked in the mount
 // fail.
-func giveUp(keep *holder.Keeper, why error, log *slog.Logger) error {
-	c, err := settingsOf(keep)
+func abortMount(keeper *holder.Keeper, why error, log *slog.Logger) error {
+	c, err := settingsOf(keeper)
 	if err != nil {
 		return err
 	}
@@ -101,8 +101,8 @@ func giveUp(keep *holder.Keeper, why error, log *slog.Logger) error {
 		}
 	}
 	var errs []error
-	for _, name := range keep.Names() {
-		errs = append(errs, keep.Drop(name))
+	for _, name := range keeper.Names() {
+		errs = append(errs, keeper.Drop(name))
 	}
 	return errors.Join(errs...)
 }

@@ -51,13 +51,13 @@ func Serve(ctx context.Context, handedOver bool, o Options) (err error) {
 	_ = os.WriteFile("/proc/self/comm", []byte("tierfs"), 0)
 	p, log := newProcess(o)
 	p.handedOver = handedOver
-	keep, err := holder.Connect(os.Getenv)
+	keeper, err := holder.Connect(os.Getenv)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, keep.Close()) }()
-	p.Starter.Inherit(keep)
-	return p.serveKept(ctx, keep, log)
+	defer func() { err = errors.Join(err, keeper.Close()) }()
+	p.Starter.Inherit(keeper)
+	return p.serveKept(ctx, keeper, log)
 }
 
 // Supervise runs the supervisor that a daemon has started because the previous supervisor died.
@@ -85,13 +85,13 @@ func Mount(ctx context.Context, in config.Input, o Options) (err error) {
 		}
 	}
 	outer := getenv("NOTIFY_SOCKET") // Connect removes the variable
-	keep, err := holder.Connect(getenv)
+	keeper, err := holder.Connect(getenv)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, keep.Close()) }()
-	if keep.Has(keptFuse) { // the mount exists: paths lead into it, so the settings are not resolved again
-		if givenUp, err := p.resume(ctx, keep, log); !givenUp || err != nil {
+	defer func() { err = errors.Join(err, keeper.Close()) }()
+	if keeper.Has(keptFuse) { // the mount exists: paths lead into it, so the settings are not resolved again
+		if givenUp, err := p.resume(ctx, keeper, log); !givenUp || err != nil {
 			return err
 		}
 	}
@@ -105,18 +105,18 @@ func Mount(ctx context.Context, in config.Input, o Options) (err error) {
 		}
 	}
 	warnOfCachePath(c, log)
-	if keep.Kind() != holder.Systemd {
-		return p.hold(ctx, c, from, outer, log)
+	if keeper.Kind() != holder.Systemd {
+		return p.runSupervisor(ctx, c, from, outer, log)
 	}
-	origin, err := from.memory()
+	origin, err := from.memfd()
 	if err != nil {
 		return err
 	}
 	defer origin.Close()
-	if err := errors.Join(keepSettings(keep, c), keep.Put(keptOrigin, int(origin.Fd()))); err != nil {
+	if err := errors.Join(keepSettings(keeper, c), keeper.Put(keptOrigin, int(origin.Fd()))); err != nil {
 		return err
 	}
-	return p.serve(ctx, keep, c, log)
+	return p.serve(ctx, keeper, c, log)
 }
 
 // mountSettings loads and checks the settings of a new mount, and returns them with their origin.
@@ -127,7 +127,7 @@ func (p *process) mountSettings(in config.Input, log *slog.Logger) (*config.Conf
 		return nil, from, err
 	}
 	logging.SetLevel(&p.level, c)
-	logDoubts(log, c)
+	logSuspectSettings(log, c)
 	if from, err = originOf(in, c); err != nil {
 		return nil, from, err
 	}

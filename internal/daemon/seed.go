@@ -60,7 +60,7 @@ func (d *daemon) Plant(ctx context.Context, what admin.PlantRequest, progress fu
 // findReplicas searches the store for the partitions of a request. present lists the partitions
 // that match the request's pattern but already exist on the broker.
 func (d *daemon) findReplicas(ctx context.Context, what admin.PlantRequest) (found []replica.Found, present []string, err error) {
-	o := replica.Options{Volume: d.volume, Store: d.access.Checks, Prefix: d.cfg.Store.Prefix, SharePrefix: settings.Sharing(d.cfg).Prefix, TopicIDs: what.TopicIDs}
+	o := replica.Options{Volume: d.volume, Store: d.conn.Checks, Prefix: d.cfg.Store.Prefix, SharePrefix: settings.Sharing(d.cfg).Prefix, TopicIDs: what.TopicIDs}
 	if what.Topic == "" {
 		found, err = replica.Find(ctx, o, what.Partitions)
 		return found, nil, err

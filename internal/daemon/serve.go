@@ -27,16 +27,16 @@ const gcPercent = 25
 // minProcs is the lowest default of GOMAXPROCS. Most threads are blocked in the kernel, waiting for
 // the next request. Unless another P is idle, the runtime takes the P away from such a thread, and
 // has to hand it back for each request.
-const processors = 8
+const minProcs = 8
 
 // serveKept serves with the settings that the supervisor has kept.
-func (p *process) serveKept(ctx context.Context, keep *holder.Keeper, log *slog.Logger) error {
-	c, err := settingsOf(keep)
+func (p *process) serveKept(ctx context.Context, keeper *holder.Keeper, log *slog.Logger) error {
+	c, err := settingsOf(keeper)
 	if err != nil {
 		return err
 	}
 	logging.SetLevel(&p.level, c)
-	return p.serve(ctx, keep, c, log)
+	return p.serve(ctx, keeper, c, log)
 }
 
 // serve mounts, or takes over a mount, and serves it until it is unmounted.
@@ -44,9 +44,9 @@ func (p *process) serveKept(ctx context.Context, keep *holder.Keeper, log *slog.
 // SIGTERM and SIGINT abort a startup. After the startup, they unmount as soon as the mount is not
 // in use. SIGHUP reloads the settings. SIGPIPE is ignored, because a closed terminal or log reader
 // must not end the mount.
-func (p *process) serve(ctx context.Context, keep *holder.Keeper, c *config.Config, log *slog.Logger) error {
+func (p *process) serve(ctx context.Context, keeper *holder.Keeper, c *config.Config, log *slog.Logger) error {
 	if os.Getenv("GOMAXPROCS") == "" {
-		runtime.GOMAXPROCS(max(processors, runtime.GOMAXPROCS(0)))
+		runtime.GOMAXPROCS(max(minProcs, runtime.GOMAXPROCS(0)))
 	}
 	signals, hangups := make(chan os.Signal, 1), make(chan os.Signal, 1)
 	signal.Notify(signals, unix.SIGTERM, unix.SIGINT)
@@ -66,14 +66,14 @@ func (p *process) serve(ctx context.Context, keep *holder.Keeper, c *config.Conf
 		case <-started:
 		}
 	}()
-	d, err := p.startDaemon(starting, keep, c, log)
+	d, err := p.startDaemon(starting, keeper, c, log)
 	close(started)
 	<-watched
 	if err != nil {
 		return err
 	}
-	d.started()
-	if err := p.Starter.Ready(keep); err != nil {
+	d.reportStarted()
+	if err := p.Starter.Ready(keeper); err != nil {
 		log.Warn("the supervisor keeps a file descriptor that is no longer needed", "name", background.KeptName, "err", err)
 	}
 	if os.Getenv("GOGC") == "" { // not earlier: a growing heap would be collected too often
@@ -92,11 +92,11 @@ func (p *process) serve(ctx context.Context, keep *holder.Keeper, c *config.Conf
 func (d *daemon) wait(ctx context.Context, signals, hangups <-chan os.Signal) error {
 	beating := make(chan struct{})
 	var beats sync.WaitGroup // also tracks reloads on SIGHUP
-	beats.Go(func() { d.beat(beating) })
+	beats.Go(func() { d.sendHeartbeats(beating) })
 	defer beats.Wait()
 	defer close(beating)
-	lost, done := d.keep.Lost(), ctx.Done()
-	if d.keep.Kind() == holder.None { // the supervisor died before Lost could report it
+	lost, done := d.keeper.Lost(), ctx.Done()
+	if d.keeper.Kind() == holder.None { // the supervisor died before Lost could report it
 		none := make(chan struct{})
 		close(none)
 		lost = none
@@ -117,11 +117,11 @@ func (d *daemon) wait(ctx context.Context, signals, hangups <-chan os.Signal) er
 			done = nil
 		case <-lost:
 			d.log.Warn("the supervisor has died; starting a new one")
-			again = d.replaceHolder()
-			lost = d.keep.Lost()
+			again = d.replaceSupervisor()
+			lost = d.keeper.Lost()
 		case <-again:
-			again = d.replaceHolder()
-			lost = d.keep.Lost()
+			again = d.replaceSupervisor()
+			lost = d.keeper.Lost()
 		case u := <-d.upgrades:
 			u.failed <- d.execute(u)
 		case <-d.server.Failed():
@@ -135,9 +135,9 @@ func (d *daemon) wait(ctx context.Context, signals, hangups <-chan os.Signal) er
 }
 
 // reportStarted notifies the supervisor or systemd that the mount serves reads, and logs it.
-func (d *daemon) started() {
+func (d *daemon) reportStarted() {
 	word, args := "mounted", []any{"mountpoint", d.cfg.Mount.Mountpoint, "source", d.cfg.Mount.Source,
-		"volume", d.volume.Identity().ID, "store", d.access.Location, "monitoring", d.admin.Address(), "writes", d.writes.mode}
+		"volume", d.volume.Identity().ID, "store", d.conn.Location, "monitoring", d.admin.Address(), "writes", d.writes.mode}
 	if d.takeover {
 		word = "took the mount over"
 		args = append(args, "takeovers", d.table.Takeovers())
@@ -145,13 +145,13 @@ func (d *daemon) started() {
 	if d.writes.why != "" {
 		args = append(args, "because", d.writes.why)
 	}
-	if err := d.keep.WatchStore(); err != nil {
+	if err := d.keeper.WatchStore(); err != nil {
 		d.log.Warn("tierfs will not notice if systemd closes its file descriptor store", "err", err)
 	}
 	// systemd's watchdog keeps running during an upgrade, and the next heartbeat could be too late.
-	d.tellHolder("a heartbeat", d.keep.Beat)
-	d.tellHolder("ready", d.keep.Ready)
-	if err := forgetStarts(d.keep); err != nil {
+	d.notifySupervisor("a heartbeat", d.keeper.Beat)
+	d.notifySupervisor("ready", d.keeper.Ready)
+	if err := resetStarts(d.keeper); err != nil {
 		d.log.Warn("cannot reset the count of failed daemon startups", "err", err)
 	}
 	d.log.Info(word, args...)
@@ -160,11 +160,11 @@ func (d *daemon) started() {
 // sendHeartbeats sends heartbeats to the supervisor until quit is closed. It takes the locks of the
 // in-memory tables before each heartbeat, so a deadlock stops the heartbeats but a hung store or
 // disk does not.
-func (d *daemon) beat(quit <-chan struct{}) {
+func (d *daemon) sendHeartbeats(quit <-chan struct{}) {
 	for {
-		every := d.keep.BeatEvery() // a new supervisor may use another interval
+		every := d.keeper.BeatEvery() // a new supervisor may use another interval
 		if every <= 0 {
-			every = holderPause
+			every = supervisorBackoff
 		}
 		select {
 		case <-quit:
@@ -172,7 +172,7 @@ func (d *daemon) beat(quit <-chan struct{}) {
 		case <-time.After(every):
 		}
 		d.server.Alive()
-		d.tellHolder("a heartbeat", d.keep.Beat)
+		d.notifySupervisor("a heartbeat", d.keeper.Beat)
 	}
 }
 
@@ -184,26 +184,26 @@ func (d *daemon) alive() {
 	}
 }
 
-func (d *daemon) tellHolder(what string, send func() error) {
+func (d *daemon) notifySupervisor(what string, send func() error) {
 	if err := send(); err != nil {
 		d.log.Warn("cannot notify the supervisor", "what", what, "err", err)
 	}
 }
 
 // supervisorBackoff is how long a daemon without a supervisor waits before it retries.
-const holderPause = 5 * time.Second
+const supervisorBackoff = 5 * time.Second
 
 // replaceSupervisor starts a new supervisor after the old one has died. If that fails, the daemon
 // continues to serve, but the mount would not survive its death. The returned channel then fires
 // when it is time to retry.
-func (d *daemon) replaceHolder() (again <-chan time.Time) {
-	err := d.keep.Adopt([]string{os.Args[0], "holder"}, d.options.Environ)
+func (d *daemon) replaceSupervisor() (again <-chan time.Time) {
+	err := d.keeper.Adopt([]string{os.Args[0], "holder"}, d.options.Environ)
 	switch {
 	case err == nil:
-		d.log.Info("started a new supervisor", "pid", d.keep.PID())
+		d.log.Info("started a new supervisor", "pid", d.keeper.PID())
 	case !errors.Is(err, holder.ErrStopping):
 		d.log.Error("there is no supervisor: if this process dies, the mount fails", "err", err)
-		return time.After(holderPause)
+		return time.After(supervisorBackoff)
 	}
 	return nil
 }
@@ -215,10 +215,10 @@ func (d *daemon) end() error {
 	if err := d.server.Err(); err != nil {
 		return err
 	}
-	d.tellHolder("stopping", d.keep.Stopping)
+	d.notifySupervisor("stopping", d.keeper.Stopping)
 	d.ended = true
 	stopped := d.closeLast() // stops the background loops, which must no longer use the volume
-	d.withdraw()
+	d.decommission()
 	if err := errors.Join(stopped, d.close(), d.stillMounted(), d.dropKept()); err != nil {
 		return err
 	}
@@ -237,15 +237,15 @@ func (d *daemon) closeLast() error {
 // dropKept removes all descriptors from the supervisor.
 func (d *daemon) dropKept() error {
 	var errs []error
-	for _, name := range d.keep.Names() {
-		errs = append(errs, d.keep.Drop(name))
+	for _, name := range d.keeper.Names() {
+		errs = append(errs, d.keeper.Drop(name))
 	}
 	return errors.Join(errs...)
 }
 
 // inherit returns the named descriptor that the supervisor has kept. It fails if there is none.
-func inherit(keep *holder.Keeper, name string) (int, error) {
-	fd, ok := keep.Take(name)
+func inherit(keeper *holder.Keeper, name string) (int, error) {
+	fd, ok := keeper.Take(name)
 	if !ok {
 		return -1, fmt.Errorf("the previous daemon did not hand over %q; unmount, and mount again", name)
 	}

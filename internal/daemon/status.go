@@ -25,7 +25,7 @@ func (d *daemon) statusOf(b *upload.Status, topics bool) admin.Status {
 	s := admin.Status{
 		PID:                 os.Getpid(),
 		Binary:              executable(),
-		Holder:              admin.Holder{Kind: string(d.keep.Kind()), PID: d.keep.PID()},
+		Holder:              admin.Holder{Kind: string(d.keeper.Kind()), PID: d.keeper.PID()},
 		Writes:              d.writes.mode,
 		WritesWhy:           d.writes.why,
 		Takeovers:           d.table.Takeovers(),
@@ -36,7 +36,7 @@ func (d *daemon) statusOf(b *upload.Status, topics bool) admin.Status {
 		VolumeName:          id.Name,
 		Owner:               b.Owner == nil,
 		OwnerWhy:            message(b.Owner),
-		Store:               admin.Store{Backend: d.cfg.Store.Backend, Location: d.access.Location},
+		Store:               admin.Store{Backend: d.cfg.Store.Backend, Location: d.conn.Location},
 		Paused:              b.Paused,
 		Unread:              int64(b.Unread),
 		Segments:            b.Segments,
@@ -60,9 +60,9 @@ func (d *daemon) statusOf(b *upload.Status, topics bool) admin.Status {
 	}
 	s.Hostname, s.BrokerID = d.hostAndBroker()
 	s.Bytes["cache"] = c.Bytes
-	tellAmounts(&s, b)
-	d.tellUnsafe(&s, b.Unstored)
-	if err := d.access.Reachable(); err != nil {
+	addAmounts(&s, b)
+	d.addDurability(&s, b.Unstored)
+	if err := d.conn.Reachable(); err != nil {
 		s.Store.Error = err.Error()
 	} else {
 		s.Store.Reachable = true
@@ -77,13 +77,13 @@ func (d *daemon) statusOf(b *upload.Status, topics bool) admin.Status {
 	}
 	s.Today = d.history.Today(d.requests())
 	s.Cost = costOf(d.settings().Prices, b.Topics, s.Shared.SavedBytes, s.Today)
-	d.tellCondition(&s, b)
+	d.addHealth(&s, b)
 	return s
 }
 
 // addAmounts adds the bytes that cannot be evicted, by reason. It also adds a zero for each segment
 // state and location that has no entry.
-func tellAmounts(s *admin.Status, b *upload.Status) {
+func addAmounts(s *admin.Status, b *upload.Status) {
 	for _, state := range metrics.States() {
 		s.Segments[state] += 0
 	}
@@ -97,7 +97,7 @@ func tellAmounts(s *admin.Status, b *upload.Status) {
 
 // addDurability adds the age of the oldest data that is not uploaded, the objects that are missing
 // from the store, and the bytes that sharing saves.
-func (d *daemon) tellUnsafe(s *admin.Status, oldest upload.Unstored) {
+func (d *daemon) addDurability(s *admin.Status, oldest upload.Unstored) {
 	s.UnstoredOldestSeconds = oldest.Age(time.Now()).Seconds()
 	s.UnstoredOldest, s.UnstoredOldestActive = oldest.Partition, oldest.Active
 	if rules := d.volume.Broker(); rules != nil && oldest.Active {

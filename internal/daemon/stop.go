@@ -3,16 +3,16 @@ package daemon
 import "time"
 
 const (
-	stopPause = 2 * time.Second // between two unmount attempts
-	stopNews  = time.Minute     // between two log lines about the same process
+	unmountBackoff     = 2 * time.Second // between two unmount attempts
+	unmountLogInterval = time.Minute     // between two log lines about the same process
 )
 
 // stopRequest is a request to unmount that came from a signal. It is retried until no process uses
 // the mount.
 type stopRequest struct {
-	d    *daemon
-	said string // the last error that was logged
-	at   time.Time
+	d        *daemon
+	lastErr  string // the last error that was logged
+	loggedAt time.Time
 }
 
 // try attempts to unmount. If that fails, it logs the reason, such as the process that uses the
@@ -22,9 +22,9 @@ func (s *stopRequest) try() (again <-chan time.Time) {
 	if err == nil {
 		return nil
 	}
-	if now := time.Now(); err.Error() != s.said || now.Sub(s.at) >= stopNews {
-		s.said, s.at = err.Error(), now
+	if now := time.Now(); err.Error() != s.lastErr || now.Sub(s.loggedAt) >= unmountLogInterval {
+		s.lastErr, s.loggedAt = err.Error(), now
 		s.d.log.Warn("received a stop request, but not unmounted yet; serving until no process uses the mount", "err", err)
 	}
-	return time.After(stopPause)
+	return time.After(unmountBackoff)
 }

@@ -37,16 +37,16 @@ const hangLimit = 30 * time.Second
 
 // runSupervisor starts a daemon and restarts it whenever it dies, until the mount is gone. outer is
 // the notification socket of a service manager, or "".
-func (p *process) hold(ctx context.Context, c *config.Config, from settingsOrigin, outer string, log *slog.Logger) error {
+func (p *process) runSupervisor(ctx context.Context, c *config.Config, from settingsOrigin, outer string, log *slog.Logger) error {
 	binary, err := os.Open("/proc/self/exe")
 	if err != nil {
 		return fmt.Errorf("open the tierfs binary: %w", err)
 	}
-	settings, err := memory(keptSettings, c.Encode())
+	settings, err := newMemfd(keptSettings, c.Encode())
 	if err != nil {
 		return errors.Join(err, binary.Close())
 	}
-	origin, err := from.memory()
+	origin, err := from.memfd()
 	if err != nil {
 		return errors.Join(err, settings.Close(), binary.Close())
 	}
@@ -81,18 +81,18 @@ func supervise(ctx context.Context, o holder.Options) error {
 }
 
 // keepSettings passes the settings to the supervisor, which keeps them for later daemons.
-func keepSettings(keep *holder.Keeper, c *config.Config) error {
-	f, err := memory(keptSettings, c.Encode())
+func keepSettings(keeper *holder.Keeper, c *config.Config) error {
+	f, err := newMemfd(keptSettings, c.Encode())
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	return keep.Put(keptSettings, int(f.Fd()))
+	return keeper.Put(keptSettings, int(f.Fd()))
 }
 
 // settingsOf reads the settings that the supervisor keeps.
-func settingsOf(keep *holder.Keeper) (*config.Config, error) {
-	fd, ok := keep.Take(keptSettings)
+func settingsOf(keeper *holder.Keeper) (*config.Config, error) {
+	fd, ok := keeper.Take(keptSettings)
 	if !ok {
 		return nil, errors.New("this command is internal to tierfs; use `tierfs mount`")
 	}
@@ -105,7 +105,7 @@ func loadSettings(fd int) (*config.Config, error) {
 }
 
 // newMemfd returns a memfd with the given content.
-func memory(name string, content []byte) (*os.File, error) {
+func newMemfd(name string, content []byte) (*os.File, error) {
 	fd, err := unix.MemfdCreate("tierfs-"+name, unix.MFD_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("memfd_create: %w", err)

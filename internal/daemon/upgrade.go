@@ -22,19 +22,19 @@ type upgrade struct {
 }
 
 // checkTimeout is how long `daemon --check` of a new binary may take.
-const checkPatience = 20 * time.Second
+const checkTimeout = 20 * time.Second
 
 // Upgrade implements admin.Daemon. It first checks that the new binary can read the state that this
 // daemon would hand over.
 func (d *daemon) Upgrade(ctx context.Context, what admin.UpgradeRequest) (commit func() error, err error) {
-	if d.keep.Kind() == holder.None {
+	if d.keeper.Kind() == holder.None {
 		return nil, errors.New("this mount has no supervisor, so it cannot be upgraded in place; unmount, and mount again")
 	}
 	binary, err := os.Open(what.Binary)
 	if err != nil {
 		return nil, err
 	}
-	if err := d.askBinary(ctx, binary); err != nil {
+	if err := d.checkBinary(ctx, binary); err != nil {
 		return nil, errors.Join(err, binary.Close())
 	}
 	return func() error {
@@ -51,12 +51,12 @@ func (d *daemon) Upgrade(ctx context.Context, what admin.UpgradeRequest) (commit
 
 // checkBinary runs `daemon --check` of a binary. That command reads the session table and the
 // settings, and fails if the binary cannot take over the mount.
-func (d *daemon) askBinary(ctx context.Context, binary *os.File) error {
-	ctx, cancel := context.WithTimeout(ctx, checkPatience)
+func (d *daemon) checkBinary(ctx context.Context, binary *os.File) error {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	files := []*os.File{binary}
 	for _, name := range []string{keptTable, keptSettings} {
-		fd, err := inherit(d.keep, name)
+		fd, err := inherit(d.keeper, name)
 		if err != nil {
 			return err
 		}
@@ -66,10 +66,10 @@ func (d *daemon) askBinary(ctx context.Context, binary *os.File) error {
 	}
 	cmd := exec.CommandContext(ctx, "/proc/self/fd/3", "daemon", "--check")
 	cmd.Args[0], cmd.Env, cmd.ExtraFiles = binary.Name(), d.options.Environ, files
-	var said strings.Builder
-	cmd.Stderr = &said
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
 	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("%s cannot take the mount over: %s (%w); the running version continues to serve it", binary.Name(), strings.TrimSpace(said.String()), err)
+		return fmt.Errorf("%s cannot take the mount over: %s (%w); the running version continues to serve it", binary.Name(), strings.TrimSpace(stderr.String()), err)
 	}
 	return nil
 }
@@ -104,5 +104,5 @@ func (d *daemon) execute(u upgrade) error {
 	d.log.Info("handing the mount over", "binary", u.binary.Name())
 	d.flusher.Pause()
 	defer d.flusher.Resume()
-	return d.keep.Exec(int(u.binary.Fd()), []string{os.Args[0], "daemon", "--handed-over"}, d.options.Environ)
+	return d.keeper.Exec(int(u.binary.Fd()), []string{os.Args[0], "daemon", "--handed-over"}, d.options.Environ)
 }

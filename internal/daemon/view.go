@@ -25,18 +25,18 @@ var _ admin.Viewer = (*daemon)(nil)
 func (d *daemon) requests() admin.Requests {
 	t := d.metrics.Store.Totals()
 	return admin.Requests{
-		Since: d.began, Put: t.Put, Get: t.Get, Head: t.Head, Delete: t.Delete, List: t.List, Sent: t.Sent, Received: t.Received,
+		Since: d.startTime, Put: t.Put, Get: t.Get, Head: t.Head, Delete: t.Delete, List: t.List, Sent: t.Sent, Received: t.Received,
 	}
 }
 
 // recordHistory adds a sample to the history at each history.Every, and logs the tiering activity,
 // until ctx ends.
-func (d *daemon) remember(ctx context.Context) {
+func (d *daemon) recordHistory(ctx context.Context) {
 	tick := time.NewTicker(history.Every)
 	defer tick.Stop()
-	moved := movedLog{log: d.log, logged: time.Now()}
+	moved := activityLog{log: d.log, logged: time.Now()}
 	for {
-		moved.see(d.metrics.Moved(), time.Now())
+		moved.observe(d.metrics.Moved(), time.Now())
 		totals, cache := d.requests(), d.cache.Stats()
 		d.history.Add(admin.Sample{
 			At: time.Now(), Sent: totals.Sent, Received: totals.Received, Hits: int64(cache.Hits), Misses: int64(cache.Misses),

@@ -32,7 +32,7 @@ func openCache(c *config.Config, memory int64, dir int, store objstore.Store, m 
 		Concurrency:         c.Fetch.Concurrency,
 		Bandwidth:           int64(c.Fetch.Bandwidth),
 		ReadaheadMax:        c.Cache.ReadaheadMax,
-		Memory:              limited(int64(c.Cache.Memory), memory/indexShare),
+		Memory:              limited(int64(c.Cache.Memory), memory/indexDivisor),
 		Buffers:             buffers,
 		Log:                 log,
 		Metrics:             m.Cache,
@@ -53,7 +53,7 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 		RecoverReads:   d.flusher.Recover,
 		Layout:         settings.Layout(c),
 		QuietTime:      c.Mount.GenericQuietTime.Std(),
-		Store:          d.access.Store,
+		Store:          d.conn.Store,
 		Cache:          d.cache,
 		Prefix:         c.Store.Prefix,
 		Location:       storeconn.URL(c),
@@ -69,16 +69,16 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 		Metrics:        d.metrics.Tier,
 		Step:           d.step,
 	}
-	var may bool
-	if may, d.writes.why = d.mayGather(); may {
+	var allowed bool
+	if allowed, d.writes.why = d.writebackAllowed(); allowed {
 		var err error
-		if d.dirty, d.writes.why, err = dirtyCap(d.source.FD, d.takeover, d.memory.Bytes); err != nil {
+		if d.maxDirty, d.writes.why, err = dirtyCap(d.source.FD, d.takeover, d.memory.Bytes); err != nil {
 			return nil, err
 		}
-		o.Writeback, o.DirtyCap = d.dirty > 0, d.dirty
+		o.Writeback, o.DirtyCap = d.maxDirty > 0, d.maxDirty
 	}
 	if d.takeover {
-		lock, err := inherit(d.keep, keptLock)
+		lock, err := inherit(d.keeper, keptLock)
 		if err != nil {
 			return nil, err
 		}

@@ -16,7 +16,7 @@ const (
 )
 
 // writeMode is the write mode of a mount, with the reason if write-back could not be used.
-type writes struct {
+type writeMode struct {
 	mode string // through or writeback
 	why  string // empty if the mode is writeback, or if through was configured
 }
@@ -24,14 +24,14 @@ type writes struct {
 // writebackAllowed reports whether the mount may use the write-back cache, judged by the conditions
 // that are known before the volume is open. If not, why gives the reason. A takeover keeps the mode
 // of the existing mount.
-func (d *daemon) mayGather() (may bool, why string) {
+func (d *daemon) writebackAllowed() (allowed bool, why string) {
 	switch {
 	case d.takeover:
 		_, reply := d.table.Init()
 		return fs.GathersWrites(reply), ""
 	case d.cfg.Mount.Writes == through:
 		return false, ""
-	case d.keep.Kind() == holder.None:
+	case d.keeper.Kind() == holder.None:
 		return false, "there is no supervisor, so dirty pages would be lost if the daemon died"
 	case d.sysWasReadOnly:
 		return false, "/sys is read-only, so tierfs cannot limit the kernel's dirty pages"
@@ -47,12 +47,12 @@ func (d *daemon) mayGather() (may bool, why string) {
 
 // useWriteback makes the final decision on the write-back cache once the volume is open. In
 // addition to writebackAllowed, it requires a reserve that can absorb the dirty pages.
-func (d *daemon) gathers() (bool, string) {
+func (d *daemon) useWriteback() (bool, string) {
 	switch {
-	case d.dirty == 0:
+	case d.maxDirty == 0:
 		return false, d.writes.why
-	case !d.takeover && d.volume.LateReserve() < d.dirty:
-		return false, fmt.Sprintf("the disk has too little free space to reserve %s for the kernel's dirty pages", human.Size(d.dirty))
+	case !d.takeover && d.volume.LateReserve() < d.maxDirty:
+		return false, fmt.Sprintf("the disk has too little free space to reserve %s for the kernel's dirty pages", human.Size(d.maxDirty))
 	}
 	return true, ""
 }
@@ -60,11 +60,11 @@ func (d *daemon) gathers() (bool, string) {
 // recordWriteMode records the write mode that the mount got, and the reason if it is not writeback.
 // It fails if the settings require writeback and a new mount did not get it.
 func (d *daemon) recordWriteMode(why string) error {
-	d.writes = writes{mode: through, why: why}
+	d.writes = writeMode{mode: through, why: why}
 	switch {
 	case d.server == nil: // the mount was not attempted
 	case d.server.Writeback():
-		d.writes = writes{mode: writeback}
+		d.writes = writeMode{mode: writeback}
 	case why != "" || d.cfg.Mount.Writes == through || d.takeover:
 	default:
 		d.writes.why = "the kernel did not enable the write-back cache"
