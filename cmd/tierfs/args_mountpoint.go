@@ -100,7 +100,7 @@ func (p *program) onMount(use, short string, f func(ctx context.Context, c *admi
 
 // onMountPoint is like onMount, but for a command that applies to a whole mount. It refuses a path
 // below the mount point.
-func (p *program) onWhole(use, short string, f func(ctx context.Context, c *admin.Client) error) *cobra.Command {
+func (p *program) onMountPoint(use, short string, f func(ctx context.Context, c *admin.Client) error) *cobra.Command {
 	var cmd *cobra.Command
 	cmd = p.onMount(use, short, func(ctx context.Context, c *admin.Client, path, below string) error {
 		if below != "" {

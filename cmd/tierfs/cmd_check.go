@@ -22,7 +22,7 @@ import (
 )
 
 // findingsPerKind is how many findings of each kind are printed without --all.
-const checkEach = 3
+const findingsPerKind = 3
 
 // checkOptions are the flags of `tierfs check` that are not part of the request.
 type checkOptions struct {
@@ -62,7 +62,7 @@ status is 1 if there are findings.`,
 	var what admin.CheckRequest
 	var show checkOptions
 	cmd.Flags().BoolVar(&what.Deep, "deep", false, "also read and verify every byte of the sealed segments and the objects")
-	cmd.Flags().BoolVar(&show.all, "all", false, fmt.Sprintf("print every finding, not only the first %d of each kind", checkEach))
+	cmd.Flags().BoolVar(&show.all, "all", false, fmt.Sprintf("print every finding, not only the first %d of each kind", findingsPerKind))
 	cmd.Flags().BoolVar(&show.json, "json", false, "print JSON: one line for each finding, and one for the result")
 	cmd.Flags().BoolVar(&show.repair, "repair", false, "make the repairs that lose no data, and list them; the directory must be unmounted")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -83,7 +83,7 @@ func (p *program) check(ctx context.Context, flags *settingFlags, source string,
 		return err
 	}
 	if !show.all && !show.json {
-		what.Each = checkEach
+		what.Each = findingsPerKind
 	}
 	bar := p.progress("checking", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
 	report := func(f admin.Finding) {
@@ -149,7 +149,7 @@ func (p *program) printLine(l admin.Line) {
 func (p *program) printChecked(r admin.CheckResult, show checkOptions) {
 	repairable := false
 	for _, g := range r.ByKind() {
-		if !show.all && g.Findings > checkEach {
+		if !show.all && g.Findings > findingsPerKind {
 			fmt.Fprintf(p.stdout, "%s (--all lists them)\n", groupSummary(g))
 		}
 		repairable = repairable || check.Repairable(check.Kind(g.Kind))

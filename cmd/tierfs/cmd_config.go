@@ -31,8 +31,8 @@ The output shows the settings that a new mount would use. The command does not q
 		if err != nil {
 			return err
 		}
-		for _, doubt := range c.Doubts() {
-			p.warn(human.OneLine(doubt))
+		for _, suspect := range c.Doubts() {
+			p.warn(human.OneLine(suspect))
 		}
 		table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
 		for _, l := range c.Lines() {

@@ -28,7 +28,7 @@ func (p *program) daemonCommand() *cobra.Command {
 }
 
 // supervisorCommand returns the hidden command that a daemon starts when its supervisor has died.
-func (p *program) holderCommand() *cobra.Command {
+func (p *program) supervisorCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "holder", Hidden: true, Args: between(0, 0),
 		RunE: func(cmd *cobra.Command, _ []string) error { return daemon.Supervise(cmd.Context(), p.daemonOptions()) },

@@ -59,12 +59,12 @@ deletes again. The exit status is 1 if there is an ERROR.`,
 
 // doctor prints the diagnoses, and returns errFound if a mount would fail. If the settings could
 // not be loaded, c is nil and settingsErr is the error.
-func (p *program) doctor(ctx context.Context, c *config.Config, wrong error, bundle string) error {
-	found := doctor.Diagnose(ctx, c, wrong, p.runDir)
+func (p *program) doctor(ctx context.Context, c *config.Config, settingsErr error, bundle string) error {
+	found := doctor.Diagnose(ctx, c, settingsErr, p.runDir)
 	var report bytes.Buffer
 	printDiagnoses(io.MultiWriter(&report, plainWriter{p.stdout}), found)
 	if bundle != "" {
-		if err := p.pack(ctx, bundle, c, report.Bytes()); err != nil {
+		if err := p.writeBundle(ctx, bundle, c, report.Bytes()); err != nil {
 			return err
 		}
 		fmt.Fprintf(p.stdout, "wrote %s: it contains names of topics, hosts and paths, but no credentials; review it before you share it\n", bundle)
@@ -102,18 +102,18 @@ func printDiagnoses(w io.Writer, found []doctor.Diagnosis) {
 const (
 	journalLines = "20000" // most journal lines in a bundle
 	// bundleFileTimeout is how long collecting each file of a bundle may take.
-	partPatience = 15 * time.Second
+	bundleFileTimeout = 15 * time.Second
 )
 
 // bundleFile is a file in a support bundle.
-type part struct {
+type bundleFile struct {
 	name string
 	read func(ctx context.Context) ([]byte, error)
 }
 
 // writeBundle writes a support bundle. A file that cannot be collected contains the error instead.
 // c is nil if the settings are invalid.
-func (p *program) pack(ctx context.Context, path string, c *config.Config, report []byte) (err error) {
+func (p *program) writeBundle(ctx context.Context, path string, c *config.Config, report []byte) (err error) {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return fmt.Errorf("--bundle: %w", err)
@@ -122,8 +122,8 @@ func (p *program) pack(ctx context.Context, path string, c *config.Config, repor
 	zip := gzip.NewWriter(file)
 	out := tar.NewWriter(zip)
 	now := time.Now()
-	for _, part := range p.parts(c, report) {
-		limited, cancel := context.WithTimeout(ctx, partPatience)
+	for _, part := range p.bundleFiles(c, report) {
+		limited, cancel := context.WithTimeout(ctx, bundleFileTimeout)
 		text, err := part.read(limited)
 		cancel()
 		if err != nil {
@@ -141,8 +141,8 @@ func (p *program) pack(ctx context.Context, path string, c *config.Config, repor
 	return errors.Join(out.Close(), zip.Close())
 }
 
-func (p *program) parts(c *config.Config, report []byte) []part {
-	parts := []part{
+func (p *program) bundleFiles(c *config.Config, report []byte) []bundleFile {
+	parts := []bundleFile{
 		{"doctor.txt", func(context.Context) ([]byte, error) { return report, nil }},
 		{"version.txt", func(ctx context.Context) ([]byte, error) {
 			var out bytes.Buffer
@@ -158,7 +158,7 @@ func (p *program) parts(c *config.Config, report []byte) []part {
 	if c == nil {
 		return parts
 	}
-	parts = append(parts, part{"settings.txt", func(context.Context) ([]byte, error) {
+	parts = append(parts, bundleFile{"settings.txt", func(context.Context) ([]byte, error) {
 		var out bytes.Buffer
 		for _, l := range c.Lines() { // secrets are masked
 			fmt.Fprintf(&out, "%s = %s # %s\n", l.Path, l.Value, l.Origin)
@@ -166,10 +166,10 @@ func (p *program) parts(c *config.Config, report []byte) []part {
 		return out.Bytes(), nil
 	}})
 	if c.Mount.Source != "" {
-		parts = append(parts, part{"status.json", func(ctx context.Context) ([]byte, error) { return p.statusText(ctx, c.Mount.Source) }})
+		parts = append(parts, bundleFile{"status.json", func(ctx context.Context) ([]byte, error) { return p.statusText(ctx, c.Mount.Source) }})
 	}
 	if c.Admin.Listen != "" {
-		parts = append(parts, part{"metrics.txt", func(ctx context.Context) ([]byte, error) { return scrape(ctx, c.Admin.Listen) }})
+		parts = append(parts, bundleFile{"metrics.txt", func(ctx context.Context) ([]byte, error) { return scrape(ctx, c.Admin.Listen) }})
 	}
 	return parts
 }

@@ -130,8 +130,8 @@ func estimateSettings(in config.Input) (c *config.Config, warnings []string, err
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, doubt := range c.Doubts() {
-		warnings = append(warnings, doubt.Error())
+	for _, suspect := range c.Doubts() {
+		warnings = append(warnings, suspect.Error())
 	}
 	return c, warnings, nil
 }

@@ -24,7 +24,7 @@ type evictOptions struct {
 
 func (p *program) evictCommand() *cobra.Command {
 	var o evictOptions
-	cmd := p.onWhole("evict [MOUNTPOINT]", "Upload and evict segments now, and explain why others stay local",
+	cmd := p.onMountPoint("evict [MOUNTPOINT]", "Upload and evict segments now, and explain why others stay local",
 		func(ctx context.Context, c *admin.Client) error { return p.evict(ctx, c, o) })
 	cmd.Long = `Upload the segments whose local retention has expired, and free their disk space. The daemon does
 the same in the background; this command waits for the result. With --all, retention is ignored.

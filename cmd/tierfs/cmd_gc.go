@@ -74,7 +74,7 @@ old, you must confirm its name at the prompt or with --volume-is-gone. See docs/
 			return err
 		}
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
-			return p.fromStore(ctx, c, func(s objstore.Store, location string) error {
+			return p.withStore(ctx, c, func(s objstore.Store, location string) error {
 				o := gc.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}
 				if what.Volume == "" {
 					return p.gcList(ctx, o, location)

@@ -71,7 +71,7 @@ func (p *program) ls(ctx context.Context, c *admin.Client, path, below string, a
 	if below != "" {
 		switch list, err := c.Segments(ctx, below); {
 		case err == nil:
-			addGathered(path, list)
+			updateSizes(path, list)
 			if asJSON {
 				return printJSON(p.stdout, list)
 			}
@@ -136,7 +136,7 @@ func printPartitions(w io.Writer, list []admin.TopicPartition) error {
 // updateSizes corrects the sizes of the segments that are being written. With the write-back cache,
 // the daemon does not see the latest writes, and it would deadlock if it called stat on its own
 // mount. This process can call stat safely.
-func addGathered(partition string, list []admin.Segment) {
+func updateSizes(partition string, list []admin.Segment) {
 	for i := range list {
 		s := &list[i]
 		if s.State != "active" && s.State != "sealed" {
@@ -153,15 +153,15 @@ func addGathered(partition string, list []admin.Segment) {
 // long each stays local.
 func printSegments(w io.Writer, list []admin.Segment) error {
 	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
-	odd := slices.ContainsFunc(list, func(s admin.Segment) bool { return s.Odd != "" })
-	fmt.Fprintln(table, "BASE OFFSET\tLAST OFFSET\tSIZE\tLOCAL\tSTATE\tFIRST RECORD\tLAST RECORD\tLOCAL UNTIL\tLOCAL BECAUSE"+when(odd, "\tUNVERIFIED BECAUSE"))
+	unverified := slices.ContainsFunc(list, func(s admin.Segment) bool { return s.Odd != "" })
+	fmt.Fprintln(table, "BASE OFFSET\tLAST OFFSET\tSIZE\tLOCAL\tSTATE\tFIRST RECORD\tLAST RECORD\tLOCAL UNTIL\tLOCAL BECAUSE"+when(unverified, "\tUNVERIFIED BECAUSE"))
 	for _, s := range list {
 		end := "-"
 		if s.End != nil {
 			end = strconv.FormatUint(*s.End, 10)
 		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s%s\n", s.Stem, end, human.Size(s.Size), human.Size(s.Allocated), s.State,
-			moment(s.First), moment(s.Last), moment(s.Until), reasons.Label(orElse(s.Why, s.Kept)), when(odd, "\t"+s.Odd))
+			formatMinute(s.First), formatMinute(s.Last), formatMinute(s.Until), reasons.Label(orElse(s.Why, s.Kept)), when(unverified, "\t"+s.Odd))
 	}
 	return table.Flush()
 }

@@ -102,7 +102,7 @@ func (p *program) mountInBackground(ctx context.Context, in config.Input, args [
 	if err != nil {
 		return err
 	}
-	if err := absoluteFiles(c); err != nil {
+	if err := checkAbsolutePaths(c); err != nil {
 		return exitcode.Usage(err)
 	}
 	log, err := logging.Open(c.Log.File, p.environ)
@@ -134,7 +134,7 @@ func (p *program) warnIfUnreachable(ctx context.Context, point string) {
 
 // checkAbsolutePaths returns an error if the settings name a file by a relative path, because a
 // background mount changes its working directory.
-func absoluteFiles(c *config.Config) error {
+func checkAbsolutePaths(c *config.Config) error {
 	for path, value := range map[string]string{"store.ca_file": c.Store.CAFile, "store.gcs.credentials_file": c.Store.GCS.CredentialsFile} {
 		if value != "" && !strings.HasPrefix(value, "/") {
 			return &config.Error{Where: c.Origin(path).Where, Key: path, Value: value, Problem: "is not an absolute path", Remedy: "use a path that starts with /"}

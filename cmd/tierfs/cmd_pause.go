@@ -10,7 +10,7 @@ import (
 )
 
 func (p *program) pauseCommand() *cobra.Command {
-	cmd := p.onWhole("pause [MOUNTPOINT]", "Pause uploads, evictions and deletions",
+	cmd := p.onMountPoint("pause [MOUNTPOINT]", "Pause uploads, evictions and deletions",
 		func(ctx context.Context, c *admin.Client) error { return p.setPaused(ctx, c, true) })
 	cmd.Long = `Pause uploads, evictions and deletions in the store until "tierfs resume". The broker continues to
 read and write, so the disk fills up in the meantime. The pause survives a daemon crash and an

@@ -150,7 +150,7 @@ func (p *program) plant(ctx context.Context, point string, what plantRequest) er
 		return fmt.Errorf("%s: no partition that a running broker shares in the store matches "+
 			"%s; `tierfs status --topics` on the other brokers lists their topics", point, what.filter())
 	}
-	return p.tellPlanted(result, what)
+	return p.printSeeded(result, what)
 }
 
 // partitions returns the names of the partitions to seed. It omits the partitions of a plan that
@@ -193,7 +193,7 @@ func (what plantRequest) partitions(point string) ([]string, error) {
 
 // printSeeded prints the outcome for each partition. It returns an error if any partition was
 // refused.
-func (p *program) tellPlanted(result admin.PlantResult, what plantRequest) error {
+func (p *program) printSeeded(result admin.PlantResult, what plantRequest) error {
 	table := tabwriter.NewWriter(p.stdout, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(table, "PARTITION\tSEGMENTS\tSIZE\tTHE BROKER COPIES FROM OFFSET\tSOURCE VOLUMES")
 	refused := 0

@@ -22,7 +22,7 @@ func (p *program) rehydrateCommand() *cobra.Command {
 	var what admin.RehydrateRequest
 	var bandwidth string
 	var asJSON bool
-	cmd := p.onWhole("rehydrate [MOUNTPOINT]", "Download evicted segments, or turn tiering off",
+	cmd := p.onMountPoint("rehydrate [MOUNTPOINT]", "Download evicted segments, or turn tiering off",
 		func(ctx context.Context, c *admin.Client) error {
 			rate, err := config.ParseRate(bandwidth)
 			if err != nil {

@@ -12,7 +12,7 @@ import (
 
 func (p *program) reloadCommand() *cobra.Command {
 	var asJSON bool
-	cmd := p.onWhole("reload [MOUNTPOINT]", "Reload the settings of a running mount",
+	cmd := p.onMountPoint("reload [MOUNTPOINT]", "Reload the settings of a running mount",
 		func(ctx context.Context, c *admin.Client) error {
 			result, err := c.Reload(ctx)
 			if err != nil {

@@ -88,7 +88,7 @@ func (p *program) restoreCommand() *cobra.Command {
 		}
 		o.Typed, o.TakeOver, o.Prefix, o.SharePrefix = o.Volume != "", c.Store.TakeOwnership, c.Store.Prefix, settings.SharePrefix(c)
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
-			return p.fromStore(ctx, c, func(s objstore.Store, location string) error {
+			return p.withStore(ctx, c, func(s objstore.Store, location string) error {
 				if o.Store, o.Location = s, location; len(args) == 0 {
 					return p.listVolumes(ctx, o, asJSON)
 				}
@@ -201,7 +201,7 @@ func printRestored(out io.Writer, dir string, o restore.Options, result restore.
 }
 
 // openCatalog opens the catalog of a store. It fails if the store has no volume.
-func volumesIn(ctx context.Context, o restore.Options) (*catalog.Catalog, error) {
+func openCatalog(ctx context.Context, o restore.Options) (*catalog.Catalog, error) {
 	c, err := catalog.Open(ctx, catalog.Options{Store: o.Store, Prefix: o.Prefix, SharePrefix: o.SharePrefix})
 	if err == nil && len(c.Volumes()) == 0 {
 		err = noVolumes(o.Location, o.Prefix)
@@ -212,7 +212,7 @@ func volumesIn(ctx context.Context, o restore.Options) (*catalog.Catalog, error)
 // onlyVolume returns the name of the only volume in a store. The drill that o.As names does not
 // count if there are other volumes.
 func onlyVolume(ctx context.Context, o restore.Options) (string, error) {
-	c, err := volumesIn(ctx, o)
+	c, err := openCatalog(ctx, o)
 	if err != nil {
 		return "", err
 	}
@@ -232,7 +232,7 @@ func noVolumes(location, prefix string) error {
 
 // withStore calls f with the store of the settings. It fails if the file system of a directory
 // store is not mounted.
-func (p *program) fromStore(ctx context.Context, c *config.Config, f func(s objstore.Store, location string) error) error {
+func (p *program) withStore(ctx context.Context, c *config.Config, f func(s objstore.Store, location string) error) error {
 	if c.Store.Backend == "fs" {
 		if err := storeconn.CheckFstab(c); err != nil {
 			return err
@@ -264,7 +264,7 @@ type listedVolume struct {
 
 // listVolumes prints the volumes in a store, or the one that the options name.
 func (p *program) listVolumes(ctx context.Context, o restore.Options, asJSON bool) error {
-	c, err := volumesIn(ctx, o)
+	c, err := openCatalog(ctx, o)
 	if err != nil {
 		return err
 	}

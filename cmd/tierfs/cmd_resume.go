@@ -9,7 +9,7 @@ import (
 )
 
 func (p *program) resumeCommand() *cobra.Command {
-	cmd := p.onWhole("resume [MOUNTPOINT]", "Resume uploads, evictions and deletions",
+	cmd := p.onMountPoint("resume [MOUNTPOINT]", "Resume uploads, evictions and deletions",
 		func(ctx context.Context, c *admin.Client) error { return p.setPaused(ctx, c, false) })
 	cmd.Long = `Resume the uploads, evictions and deletions that "tierfs pause" has paused.`
 	cmd.Example = `  # Resume after maintenance of the store

@@ -16,7 +16,7 @@ const watchInterval = 2 * time.Second
 
 func (p *program) statusCommand() *cobra.Command {
 	var o statusOptions
-	cmd := p.onWhole("status [MOUNTPOINT]", "Show the health of a mount, its local and remote data, and its uploads",
+	cmd := p.onMountPoint("status [MOUNTPOINT]", "Show the health of a mount, its local and remote data, and its uploads",
 		func(ctx context.Context, c *admin.Client) error {
 			show := func() error { return p.showStatus(ctx, c, o) }
 			if !o.watch {
@@ -70,7 +70,7 @@ func (p *program) showStatus(ctx context.Context, c *admin.Client, o statusOptio
 		printProblems(p.stdout, &s, time.Now())
 		err = printStatus(p.stdout, &s)
 	}
-	if o.check && err == nil && failing(s.Problems) {
+	if o.check && err == nil && hasErrors(s.Problems) {
 		return errFound
 	}
 	return err

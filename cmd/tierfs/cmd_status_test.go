@@ -72,7 +72,7 @@ func TestStatusOfTopics(t *testing.T) {
 				t.Errorf("all is local, and nothing was read: %+v", got)
 			}
 			table := strings.Join(strings.Fields(w.must("status", "--topics", w.source)), " ")
-			if want := "0 B " + moment(segmenttest.Epoch); !strings.Contains(table, want) {
+			if want := "0 B " + formatMinute(segmenttest.Epoch); !strings.Contains(table, want) {
 				t.Errorf("%q is not in %s", want, table)
 			}
 			w.stop()

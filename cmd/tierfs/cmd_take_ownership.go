@@ -15,10 +15,10 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-func (p *program) ownCommand() *cobra.Command {
+func (p *program) takeOwnershipCommand() *cobra.Command {
 	var what admin.OwnRequest
-	cmd := p.onWhole("take-ownership [MOUNTPOINT]", "Make a mount the owner of its volume after an ownership conflict",
-		func(ctx context.Context, c *admin.Client) error { return p.own(ctx, c, os.Stdin, what) })
+	cmd := p.onMountPoint("take-ownership [MOUNTPOINT]", "Make a mount the owner of its volume after an ownership conflict",
+		func(ctx context.Context, c *admin.Client) error { return p.takeOwnership(ctx, c, os.Stdin, what) })
 	cmd.Long = `Make this mount the owner of its volume while the broker runs. A volume is one log directory as the
 store knows it. A mount that does not own its volume serves reads and writes, but does not upload,
 evict or delete; "tierfs status" says why.
@@ -37,7 +37,7 @@ To confirm, type the volume's name or pass it with --volume.`
 	return cmd
 }
 
-func (p *program) own(ctx context.Context, c *admin.Client, in io.Reader, what admin.OwnRequest) error {
+func (p *program) takeOwnership(ctx context.Context, c *admin.Client, in io.Reader, what admin.OwnRequest) error {
 	before, err := c.Status(ctx, false)
 	if err != nil {
 		return err

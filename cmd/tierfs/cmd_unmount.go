@@ -13,7 +13,7 @@ import (
 )
 
 func (p *program) unmountCommand() *cobra.Command {
-	cmd := p.onWhole("unmount [MOUNTPOINT]", "Unmount, and wait for the daemon to exit", p.unmount)
+	cmd := p.onMountPoint("unmount [MOUNTPOINT]", "Unmount, and wait for the daemon to exit", p.unmount)
 	cmd.Long = `Unmount, and wait for the daemon to exit. Stop the broker first: if a process uses the mount, the
 command fails and names that process.
 

@@ -16,7 +16,7 @@ import (
 
 func (p *program) upgradeCommand() *cobra.Command {
 	var all bool
-	cmd := p.onWhole("upgrade [MOUNTPOINT]", "Switch a running mount to this binary, without restarting the broker",
+	cmd := p.onMountPoint("upgrade [MOUNTPOINT]", "Switch a running mount to this binary, without restarting the broker",
 		func(ctx context.Context, c *admin.Client) error {
 			binary, err := os.Readlink("/proc/self/exe")
 			if err != nil {
@@ -51,7 +51,7 @@ running version continues to serve the mount. The packages run "tierfs upgrade -
 
 // takeoverTimeout is how long a new binary may take to start serving. Opening a large volume takes
 // seconds.
-const takeoverPatience = 2 * time.Minute
+const takeoverTimeout = 2 * time.Minute
 
 func (p *program) upgrade(ctx context.Context, c *admin.Client, binary string) error {
 	before, err := c.Status(ctx, false)
@@ -62,7 +62,7 @@ func (p *program) upgrade(ctx context.Context, c *admin.Client, binary string) e
 	if err := c.Upgrade(ctx, admin.UpgradeRequest{Binary: binary}); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, takeoverPatience)
+	ctx, cancel := context.WithTimeout(ctx, takeoverTimeout)
 	defer cancel()
 	for {
 		after, err := c.Status(ctx, false)
@@ -83,7 +83,7 @@ func (p *program) upgrade(ctx context.Context, c *admin.Client, binary string) e
 
 // deletedSuffix is appended by the kernel to the path of a program whose file was replaced or
 // removed.
-const deletedMark = " (deleted)"
+const deletedSuffix = " (deleted)"
 
 // upgradeAll upgrades every mount on this host whose daemon was started from the path of this
 // binary. Daemons from other paths belong to other installations, and are skipped. It continues
@@ -104,7 +104,7 @@ func (p *program) upgradeAll(ctx context.Context) error {
 			continue
 		}
 		asked[m.Source] = true
-		if err := p.upgradeOwn(ctx, admin.NewClient(p.runDir, m.Source), binary); err != nil {
+		if err := p.upgradeIfSamePath(ctx, admin.NewClient(p.runDir, m.Source), binary); err != nil {
 			fmt.Fprintf(p.stderr, "tierfs: %s: %s\n", m.Point, human.OneLine(err))
 			failed = errFound
 		}
@@ -113,14 +113,14 @@ func (p *program) upgradeAll(ctx context.Context) error {
 }
 
 // upgradeIfSamePath upgrades a mount if its daemon was started from the path of binary.
-func (p *program) upgradeOwn(ctx context.Context, c *admin.Client, binary string) error {
-	ctx, cancel := context.WithTimeout(ctx, takeoverPatience)
+func (p *program) upgradeIfSamePath(ctx context.Context, c *admin.Client, binary string) error {
+	ctx, cancel := context.WithTimeout(ctx, takeoverTimeout)
 	defer cancel()
 	s, err := c.Status(ctx, false)
 	switch {
 	case err != nil:
 		return err
-	case strings.TrimSuffix(s.Binary, deletedMark) != binary:
+	case strings.TrimSuffix(s.Binary, deletedSuffix) != binary:
 		fmt.Fprintf(p.stdout, "%s: skipped, because it runs a different binary, %s\n", s.Mountpoint, s.Binary)
 		return nil
 	}

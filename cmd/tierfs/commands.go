@@ -73,8 +73,8 @@ func (p *program) commands() (root *cobra.Command, started *bool) {
 	root.SetUsageFunc(printUsage)
 	root.SetHelpCommand(helpCommand())
 	root.AddCommand(
-		p.estimateCommand(), p.mountCommand(), p.daemonCommand(), p.holderCommand(), p.flusherCommand(), p.upgradeCommand(), p.unmountCommand(), p.reloadCommand(), p.statusCommand(), p.doctorCommand(), p.lsCommand(), p.evictCommand(), p.cacheCommand(), p.rehydrateCommand(),
-		p.pauseCommand(), p.resumeCommand(), p.ownCommand(), p.checkCommand(), p.restoreCommand(), p.plantCommand(), p.gcCommand(), p.probeCommand(), p.benchCommand(), p.configCommand(), p.versionCommand(), p.textsCommand(),
+		p.estimateCommand(), p.mountCommand(), p.daemonCommand(), p.supervisorCommand(), p.flusherCommand(), p.upgradeCommand(), p.unmountCommand(), p.reloadCommand(), p.statusCommand(), p.doctorCommand(), p.lsCommand(), p.evictCommand(), p.cacheCommand(), p.rehydrateCommand(),
+		p.pauseCommand(), p.resumeCommand(), p.takeOwnershipCommand(), p.checkCommand(), p.restoreCommand(), p.plantCommand(), p.gcCommand(), p.probeCommand(), p.benchCommand(), p.configCommand(), p.versionCommand(), p.textsCommand(),
 	)
 	groupCommands(root)
 	return root, started

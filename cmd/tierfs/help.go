@@ -35,7 +35,7 @@ func printUsage(cmd *cobra.Command) error {
 	fmt.Fprintln(w, "\nFlags:")
 	for _, f := range visibleFlags(cmd) {
 		term, text := describeFlag(f)
-		for _, line := range broken(text, flagTextWidth) {
+		for _, line := range wrapText(text, flagTextWidth) {
 			fmt.Fprintf(w, "  %s\t%s\n", term, line)
 			term = ""
 		}

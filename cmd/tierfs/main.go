@@ -41,8 +41,8 @@ func main() {
 
 // report prints the error of a failed command, unless the command has already printed it.
 func (p *program) report(err error) {
-	var said *exitcode.ChildError
-	if err == nil || errors.Is(err, errFound) || errors.As(err, &said) {
+	var childErr *exitcode.ChildError
+	if err == nil || errors.Is(err, errFound) || errors.As(err, &childErr) {
 		return
 	}
 	// A stalled reader of stderr must not delay the exit.

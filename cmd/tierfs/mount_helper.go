@@ -124,7 +124,7 @@ func splitOptions(s string) (list []string) {
 
 // ignoredOptions lists the mount options that tierfs accepts and ignores. They are meant for
 // mount(8) or systemd, or already apply to every tierfs mount.
-var accepted = []string{
+var ignoredOptions = []string{
 	"defaults", "rw", "auto", "noauto", "nofail", "_netdev", "user", "nouser", "users", "owner", "group", "comment", "uhelper", "helper",
 	"suid", "nosuid", "dev", "nodev", "exec", "async", "atime", "noatime", "diratime", "nodiratime", "relatime", "norelatime", "strictatime", "nostrictatime",
 	"lazytime", "nolazytime", "nomand", "silent", "loud", "allow_other", "default_permissions", "nonempty",
@@ -145,7 +145,7 @@ func (h *mountCall) apply(options []string, sloppy bool) error {
 			h.flags |= unix.MS_NOEXEC
 		case name == "remount":
 			return exitcode.Usage(errors.New("remount is not supported; change the settings and run `tierfs reload MOUNTPOINT`"))
-		case slices.Contains(accepted, name), strings.HasPrefix(name, "x-"), strings.HasPrefix(name, "X-"):
+		case slices.Contains(ignoredOptions, name), strings.HasPrefix(name, "x-"), strings.HasPrefix(name, "X-"):
 		case known.Lookup(flag) != nil && flag != backgroundFlag && flag != "help":
 			if valued {
 				flag += "=" + value

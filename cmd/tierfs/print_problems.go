@@ -17,7 +17,7 @@ import (
 )
 
 // hasErrors reports whether any problem is an error rather than a warning.
-func failing(problems []admin.Problem) bool {
+func hasErrors(problems []admin.Problem) bool {
 	return slices.ContainsFunc(problems, func(p admin.Problem) bool { return p.Severity == admin.SeverityError })
 }
 
@@ -105,7 +105,7 @@ func (b textBlock) line(colour, heading, text string) {
 	if b.colour && colour != "" {
 		head = colour + head + plain
 	}
-	for i, part := range broken(text, b.width-headingWidth) {
+	for i, part := range wrapText(text, b.width-headingWidth) {
 		if i > 0 {
 			head = strings.Repeat(" ", headingWidth)
 		}
@@ -115,7 +115,7 @@ func (b textBlock) line(colour, heading, text string) {
 
 // wrapText wraps a text between words into lines of at most width characters. If width is not
 // positive, it returns the text as one line.
-func broken(text string, width int) []string {
+func wrapText(text string, width int) []string {
 	if width <= 0 {
 		return []string{text}
 	}
@@ -155,7 +155,7 @@ func requestsToday(r admin.Requests) string {
 }
 
 // formatMinute formats a time to the minute. It returns "-" for the zero time.
-func moment(t time.Time) string {
+func formatMinute(t time.Time) string {
 	if t.IsZero() {
 		return "-"
 	}

@@ -11,7 +11,7 @@ import (
 
 const (
 	// progressBarInterval is the time between two updates of a progress bar.
-	progressRate = 100 * time.Millisecond
+	progressBarInterval = 100 * time.Millisecond
 	// progressLineInterval is the time before the first progress line, and between two lines.
 	progressLineInterval = 5 * time.Second
 	// progressPrefix begins each progress line, so that scripts can filter them out.
@@ -24,7 +24,7 @@ func (p *program) progress(what string, options ...progressbar.Option) *progress
 	all := []progressbar.Option{
 		progressbar.OptionSetWriter(p.stderr), progressbar.OptionSetDescription(what),
 		progressbar.OptionShowBytes(true), progressbar.OptionUseIECUnits(true), progressbar.OptionShowCount(),
-		progressbar.OptionClearOnFinish(), progressbar.OptionThrottle(progressRate),
+		progressbar.OptionClearOnFinish(), progressbar.OptionThrottle(progressBarInterval),
 	}
 	all = append(all, options...)
 	if !isTerminal(p.stderr) {

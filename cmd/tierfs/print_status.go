@@ -73,7 +73,7 @@ func (t statusTable) traffic(s *admin.Status) {
 	t.row("uploads", "%s%d running, %d queued, lag %s%s", uploadState(s), s.UploadsRunning, s.UploadsQueued, human.Size(s.UploadLagBytes),
 		when(s.UploadOldestSeconds > 0, ", oldest "+secondsAsDuration(s.UploadOldestSeconds).String()))
 	if s.UnstoredOldestSeconds > 0 {
-		t.row("not uploaded", "%s", unstored(s))
+		t.row("not uploaded", "%s", oldestNotUploaded(s))
 	}
 	t.row("cold reads", "%d waiting for the store", s.ColdReadsWaiting)
 	t.row("chunk cache", "%s", cacheUse(s.Cache))
@@ -148,13 +148,13 @@ func uploadState(s *admin.Status) string {
 
 // rollAdviceAge is the age of an active segment from which the status explains how to roll it
 // sooner.
-const longUnstored = 24 * time.Hour
+const rollAdviceAge = 24 * time.Hour
 
 // oldestNotUploaded describes the oldest segment that is not uploaded.
-func unstored(s *admin.Status) string {
+func oldestNotUploaded(s *admin.Status) string {
 	age := secondsAsDuration(s.UnstoredOldestSeconds)
 	text := fmt.Sprintf("including active segments, the oldest data is %s old, in %s", age, s.UnstoredOldest)
-	if s.UnstoredOldestActive && age >= longUnstored && s.UnstoredOldestCure != "" {
+	if s.UnstoredOldestActive && age >= rollAdviceAge && s.UnstoredOldestCure != "" {
 		text += fmt.Sprintf("; lower the topic's %s to roll its active segment sooner", s.UnstoredOldestCure)
 	}
 	return text
@@ -196,14 +196,14 @@ func printTopics(w io.Writer, topics []admin.Topic) error {
 			segments += n
 		}
 		fmt.Fprintf(table, "%s\t%d\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", printable(t.Name), t.Partitions, segments,
-			human.Size(t.LocalBytes), human.Size(t.RemoteBytes), human.Size(t.LagBytes), human.Size(t.CachedBytes), moment(t.OldestLocal), orElse(t.Rule, "-"), reasons.Label(t.Why))
+			human.Size(t.LocalBytes), human.Size(t.RemoteBytes), human.Size(t.LagBytes), human.Size(t.CachedBytes), formatMinute(t.OldestLocal), orElse(t.Rule, "-"), reasons.Label(t.Why))
 	}
 	fmt.Fprintln(table, sizeLegend+"CACHED: the part of REMOTE that is in the chunk cache.")
 	return table.Flush()
 }
 
 // maxNamedVolumes is how many names of other volumes the status shows.
-const namedOthers = 8
+const maxNamedVolumes = 8
 
 // sharedWith describes what a volume shares.
 func sharedWith(s *admin.Shared) string {
@@ -218,8 +218,8 @@ func sharedWith(s *admin.Shared) string {
 	switch n := len(s.Others); {
 	case n == 0:
 		return text + ", with no other volume yet"
-	case n > namedOthers:
-		return text + fmt.Sprintf(", with %s and %s", strings.Join(s.Others[:namedOthers], ", "), human.Quantity(int64(n-namedOthers), "other volume"))
+	case n > maxNamedVolumes:
+		return text + fmt.Sprintf(", with %s and %s", strings.Join(s.Others[:maxNamedVolumes], ", "), human.Quantity(int64(n-maxNamedVolumes), "other volume"))
 	}
 	return text + ", with " + strings.Join(s.Others, ", ")
 }

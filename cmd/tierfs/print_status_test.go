@@ -61,7 +61,7 @@ func TestDescribeUnstored(t *testing.T) {
 			UnstoredOldestSeconds: 3 * day, UnstoredOldest: "quiet-0", UnstoredOldestActive: true, UnstoredOldestCure: "segment.ms",
 		},
 	} {
-		if got := unstored(&s); got != want {
+		if got := oldestNotUploaded(&s); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
