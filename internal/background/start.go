@@ -48,8 +48,8 @@ func Start(ctx context.Context, args, environ []string, log logging.Destination,
 // awaitMount waits for a background mount to report the outcome of its startup.
 func awaitMount(ctx context.Context, cmd *exec.Cmd, from io.Reader, log logging.Destination, stderr io.Writer) error {
 	stop := context.AfterFunc(ctx, func() { _ = cmd.Process.Signal(unix.SIGTERM) }) // it may have exited
-	said, err := readStarter(from)
-	if err == nil && said == starterReady && stop() {
+	text, err := readStarter(from)
+	if err == nil && text == starterReady && stop() {
 		return cmd.Process.Release()
 	}
 	waitErr := cmd.Wait()
@@ -58,26 +58,26 @@ func awaitMount(ctx context.Context, cmd *exec.Cmd, from io.Reader, log logging.
 	}
 	status := max(cmd.ProcessState.ExitCode(), 1)
 	switch {
-	case said == "" || said == starterReady:
-		said = fmt.Sprintf("the mount process exited with status %d before it was ready; %s", status, log.Hint)
+	case text == "" || text == starterReady:
+		text = fmt.Sprintf("the mount process exited with status %d before it was ready; %s", status, log.Hint)
 		if ctx.Err() != nil {
-			said = "stopped while starting"
+			text = "stopped while starting"
 		}
 	case log.Shared: // the reason is already in the shared log
 		return &exitcode.ChildError{Status: status}
 	}
-	fmt.Fprintln(stderr, "tierfs: "+said)
+	fmt.Fprintln(stderr, "tierfs: "+text)
 	return &exitcode.ChildError{Status: status}
 }
 
 // readStarter reads from the pipe until the mount is ready or its last process has exited, and
 // returns the text.
 func readStarter(from io.Reader) (string, error) {
-	var said bytes.Buffer
+	var text bytes.Buffer
 	part := make([]byte, 4096)
-	for said.String() != starterReady {
+	for text.String() != starterReady {
 		n, err := from.Read(part)
-		said.Write(part[:n])
+		text.Write(part[:n])
 		if errors.Is(err, io.EOF) {
 			break
 		}
@@ -85,5 +85,5 @@ func readStarter(from io.Reader) (string, error) {
 			return "", err
 		}
 	}
-	return said.String(), nil
+	return text.String(), nil
 }

@@ -30,7 +30,7 @@ var errNothingRemote = errors.New("nothing was repaired: no segment is evicted, 
 func repairer(c *config.Config, repaired func(admin.Repair)) checkRun {
 	return func(ctx context.Context, o check.Options, report func(admin.Finding), progress func(admin.Progress)) (admin.CheckResult, error) {
 		options := check.RepairOptions{
-			Options: checkCalls(o, report, progress), Prefix: c.Store.Prefix, SharedDir: sharedDir(c, o.Rules, o.Root),
+			Options: withCallbacks(o, report, progress), Prefix: c.Store.Prefix, SharedDir: sharedDir(c, o.Rules, o.Root),
 			Repaired: func(path, done string) { repaired(admin.Repair{Path: path, Done: done}) },
 		}
 		switch parked, err := source.Parked(o.Root); {

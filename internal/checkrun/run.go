@@ -13,11 +13,11 @@ type checkRun func(ctx context.Context, o check.Options, report func(admin.Findi
 
 // Run runs a check. It calls report for each finding, and progress as the check advances.
 func Run(ctx context.Context, o check.Options, report func(admin.Finding), progress func(admin.Progress)) (admin.CheckResult, error) {
-	return checkResult(check.Run(ctx, checkCalls(o, report, progress)))
+	return checkResult(check.Run(ctx, withCallbacks(o, report, progress)))
 }
 
 // withCallbacks sets the options that checks and repairs have in common.
-func checkCalls(o check.Options, report func(admin.Finding), progress func(admin.Progress)) check.Options {
+func withCallbacks(o check.Options, report func(admin.Finding), progress func(admin.Progress)) check.Options {
 	o.Misplaced = preflight.NestedLogs(o.Root)
 	o.Report = func(f check.Finding) {
 		report(admin.Finding{Path: f.Path, Problem: f.Problem, Remedy: f.Remedy, Kind: string(f.Kind)})

@@ -30,10 +30,10 @@ const crashVariable = "TIERFS_CRASHPOINTS"
 //
 // A point is the name of a step of package tier, optionally followed by ":done". Crashes and blocks
 // are announced on stderr. A missing file has no directives.
-type orders struct {
-	path   string
-	holder int // the supervisor's process id, or 0
-	stderr func(format string, args ...any)
+type directives struct {
+	path       string
+	supervisor int // the supervisor's process id, or 0
+	stderr     func(format string, args ...any)
 
 	mu     sync.Mutex
 	last   string
@@ -43,9 +43,9 @@ type orders struct {
 }
 
 // Hook returns the function to call at each step, or nil if environ names no file with directives.
-// holder is the supervisor's process id, or 0.
-func Hook(environ []string, stderr io.Writer, holder int) func(step string) {
-	o := &orders{holder: holder, stderr: func(format string, args ...any) { fmt.Fprintf(stderr, format, args...) }}
+// supervisor is the supervisor's process id, or 0.
+func Hook(environ []string, stderr io.Writer, supervisor int) func(step string) {
+	o := &directives{supervisor: supervisor, stderr: func(format string, args ...any) { fmt.Fprintf(stderr, format, args...) }}
 	for _, entry := range environ {
 		if path, ok := strings.CutPrefix(entry, crashVariable+"="); ok {
 			o.path = path
@@ -57,9 +57,9 @@ func Hook(environ []string, stderr io.Writer, holder int) func(step string) {
 	return o.step
 }
 
-const holdPace = time.Millisecond
+const pollInterval = time.Millisecond
 
-func (o *orders) step(point string) {
+func (o *directives) step(point string) {
 	if point == "alive" {
 		o.hung.Lock()
 		defer o.hung.Unlock()
@@ -69,8 +69,8 @@ func (o *orders) step(point string) {
 		switch {
 		case crash, die:
 			o.stderr("crashing at %s\n", point)
-			if crash && o.holder > 0 {
-				endBoth(o.holder)
+			if crash && o.supervisor > 0 {
+				killBoth(o.supervisor)
 			}
 			_ = unix.Kill(unix.Getpid(), unix.SIGKILL)
 			select {}
@@ -79,14 +79,14 @@ func (o *orders) step(point string) {
 		case !held:
 			o.stderr("holding at %s\n", point)
 		}
-		time.Sleep(holdPace)
+		time.Sleep(pollInterval)
 	}
 }
 
 // killBoth kills the supervisor and this process together, so that neither replaces the other. A
 // third process sends the signals, and stops the supervisor first.
-func endBoth(holder int) {
-	kill := fmt.Sprintf("kill -STOP %d; kill -KILL %d; kill -KILL %[1]d", holder, unix.Getpid())
+func killBoth(supervisor int) {
+	kill := fmt.Sprintf("kill -STOP %d; kill -KILL %d; kill -KILL %[1]d", supervisor, unix.Getpid())
 	if err := exec.Command("/bin/sh", "-c", kill).Start(); err == nil {
 		select {}
 	}
@@ -94,7 +94,7 @@ func endBoth(holder int) {
 
 // pass returns the actions for one pass of a point. again is set if the pass has already been
 // counted.
-func (o *orders) pass(point string, again bool) (crash, die, hold bool) {
+func (o *directives) pass(point string, again bool) (crash, die, hold bool) {
 	b, _ := os.ReadFile(o.path)
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -25,7 +25,7 @@ import (
 )
 
 // probeTimeout is how long `tierfs doctor` waits for the store.
-const probePatience = 30 * time.Second
+const probeTimeout = 30 * time.Second
 
 // Diagnosis is the result of one check.
 type Diagnosis struct {
@@ -36,13 +36,13 @@ type Diagnosis struct {
 
 // Diagnose runs all checks. If the settings could not be loaded, c is nil and wrong is the error.
 // runDir has the control sockets of the mounts.
-func Diagnose(ctx context.Context, c *config.Config, wrong error, runDir string) []Diagnosis {
-	found := machine()
-	if wrong != nil {
-		found = append(found, Diagnosis{Finding: "the settings are invalid: " + human.OneLine(wrong), Fix: "correct the settings; `tierfs config` shows where each value comes from"})
+func Diagnose(ctx context.Context, c *config.Config, settingsErr error, runDir string) []Diagnosis {
+	found := diagnoseHost()
+	if settingsErr != nil {
+		found = append(found, Diagnosis{Finding: "the settings are invalid: " + human.OneLine(settingsErr), Fix: "correct the settings; `tierfs config` shows where each value comes from"})
 	} else {
-		found = append(found, place(ctx, runDir, c)...)
-		found = append(found, storeOf(ctx, c)...)
+		found = append(found, diagnoseDirectory(ctx, runDir, c)...)
+		found = append(found, diagnoseStore(ctx, c)...)
 	}
 	sys := health.ReadOnlySys()
 	// a mount may have reported it already
@@ -53,21 +53,21 @@ func Diagnose(ctx context.Context, c *config.Config, wrong error, runDir string)
 }
 
 // minKernel is the oldest Linux version on which tierfs works.
-var leastKernel = [2]int{5, 14}
+var minKernel = [2]int{5, 14}
 
 // minOpenFiles is the lowest open file limit that suffices for a broker and tierfs.
-const leastFiles = 65536
+const minOpenFiles = 65536
 
 // diagnoseHost checks the requirements that every mount has of the host.
-func machine() (found []Diagnosis) {
-	add := func(what, cure string, hint bool) { found = append(found, Diagnosis{what, cure, hint}) }
+func diagnoseHost() (found []Diagnosis) {
+	add := func(what, fix string, hint bool) { found = append(found, Diagnosis{what, fix, hint}) }
 	if os.Geteuid() != 0 {
 		add("tierfs is not running as root", "run the command as root: only root can mount", false)
 	}
 	var major, minor int
 	release := preflight.KernelRelease()
-	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err == nil && (major < leastKernel[0] || major == leastKernel[0] && minor < leastKernel[1]) {
-		add("Linux "+release, fmt.Sprintf("upgrade the kernel: tierfs needs Linux %d.%d or later", leastKernel[0], leastKernel[1]), false)
+	if _, err := fmt.Sscanf(release, "%d.%d", &major, &minor); err == nil && (major < minKernel[0] || major == minKernel[0] && minor < minKernel[1]) {
+		add("Linux "+release, fmt.Sprintf("upgrade the kernel: tierfs needs Linux %d.%d or later", minKernel[0], minKernel[1]), false)
 	} else {
 		add("Linux "+release, "", false)
 	}
@@ -88,17 +88,17 @@ func machine() (found []Diagnosis) {
 	}
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err == nil {
-		cure := ""
-		if limit.Max < leastFiles {
-			cure = "set LimitNOFILE=1048576 in the systemd units of tierfs and of the broker: a broker keeps every segment open"
+		fix := ""
+		if limit.Max < minOpenFiles {
+			fix = "set LimitNOFILE=1048576 in the systemd units of tierfs and of the broker: a broker keeps every segment open"
 		}
-		add(fmt.Sprintf("the open file limit is %d", limit.Max), cure, true)
+		add(fmt.Sprintf("the open file limit is %d", limit.Max), fix, true)
 	}
 	return found
 }
 
 // diagnoseDirectory checks the directory that the settings name, whether or not it is mounted.
-func place(ctx context.Context, runDir string, c *config.Config) []Diagnosis {
+func diagnoseDirectory(ctx context.Context, runDir string, c *config.Config) []Diagnosis {
 	source := c.Mount.Source
 	if source == "" {
 		return []Diagnosis{{Finding: "no directory was given, so none was checked", Fix: "name the broker's data directory: `tierfs doctor /var/lib/kafka`", Warning: true}}
@@ -106,7 +106,7 @@ func place(ctx context.Context, runDir string, c *config.Config) []Diagnosis {
 	// includes dead mounts, which preflight.Open would detach
 	for _, point := range []string{source, c.Mount.Mountpoint} {
 		if m, ok, err := mountinfo.At(point); point != "" && err == nil && ok && m.Type == mountinfo.FSType {
-			return mounted(ctx, runDir, point)
+			return diagnoseMount(ctx, runDir, point)
 		}
 	}
 	if err := c.Resolve(); err != nil {
@@ -122,11 +122,11 @@ func place(ctx context.Context, runDir string, c *config.Config) []Diagnosis {
 		return []Diagnosis{{Finding: source + " cannot be mounted now", Fix: human.OneLine(err)}}
 	}
 	defer unix.Close(dir.FD)
-	return []Diagnosis{{Finding: source + " can be mounted"}, fileSystemOf(dir.FD, source)}
+	return []Diagnosis{{Finding: source + " can be mounted"}, diagnoseFileSystem(dir.FD, source)}
 }
 
 // diagnoseMount returns the problems of an existing mount.
-func mounted(ctx context.Context, runDir, source string) (found []Diagnosis) {
+func diagnoseMount(ctx context.Context, runDir, source string) (found []Diagnosis) {
 	client, _, err := admin.Connect(runDir, source)
 	var s admin.Status
 	if err == nil {
@@ -145,13 +145,13 @@ func mounted(ctx context.Context, runDir, source string) (found []Diagnosis) {
 }
 
 // minSystemd is the first systemd that restarts a service without restarting its dependent units.
-const leastSystemd = 257
+const minSystemd = 257
 
 // diagnoseSystemd warns if systemd is too old to keep a mount's descriptors.
 func diagnoseSystemd(ctx context.Context) []Diagnosis {
 	var version int
 	out, _ := exec.CommandContext(ctx, "systemctl", "--version").Output() // a failure prints no version
-	if _, err := fmt.Sscanf(string(out), "systemd %d", &version); err != nil || version >= leastSystemd {
+	if _, err := fmt.Sscanf(string(out), "systemd %d", &version); err != nil || version >= minSystemd {
 		return nil
 	}
 	return []Diagnosis{{
@@ -164,7 +164,7 @@ func diagnoseSystemd(ctx context.Context) []Diagnosis {
 // fileSystems maps the magic numbers of the file systems that tierfs is tested with to their names.
 var fileSystems = map[int64]string{unix.EXT4_SUPER_MAGIC: "ext4", unix.XFS_SUPER_MAGIC: "XFS", unix.BTRFS_SUPER_MAGIC: "btrfs"}
 
-func fileSystemOf(fd int, path string) Diagnosis {
+func diagnoseFileSystem(fd int, path string) Diagnosis {
 	var st unix.Statfs_t
 	if err := unix.Fstatfs(fd, &st); err != nil {
 		return Diagnosis{Finding: path + ": " + err.Error(), Fix: "check the disk for errors"}
@@ -181,7 +181,7 @@ func fileSystemOf(fd int, path string) Diagnosis {
 }
 
 // diagnoseStore tests the store of the settings, as `tierfs probe` does.
-func storeOf(ctx context.Context, c *config.Config) []Diagnosis {
+func diagnoseStore(ctx context.Context, c *config.Config) []Diagnosis {
 	if c.Store.Backend == "" {
 		return []Diagnosis{{Finding: "no store was given, so none was checked", Fix: "add --store s3://bucket/prefix, or [store] to the settings", Warning: true}}
 	}
@@ -190,7 +190,7 @@ func storeOf(ctx context.Context, c *config.Config) []Diagnosis {
 			return []Diagnosis{{Finding: "the store cannot be used", Fix: human.OneLine(err)}}
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, probePatience)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	store, location, err := storeconn.Open(ctx, c, storeconn.NoVolume, slog.New(slog.DiscardHandler))
 	if err != nil {

@@ -40,12 +40,12 @@ func withoutCredentials(_ []string, a slog.Attr) slog.Attr {
 }
 
 // writeTimeout is how long a write waits for the reader of the log.
-const logPatience = 200 * time.Millisecond
+const writeTimeout = 200 * time.Millisecond
 
 // lossyWriter writes lines to a pipe, socket or terminal and never blocks for long, because a
 // stalled reader must not stall a mount. It drops the lines that the reader does not accept in
 // time, and reports their number before the next line. It is not safe for concurrent use.
-type lossy struct {
+type lossyWriter struct {
 	fd    int
 	plain bool // fd does not support RWF_NOWAIT
 	lost  int  // lines lost since the last one that was written
@@ -60,11 +60,11 @@ func NonBlocking(f *os.File) io.Writer {
 	if err := unix.Fstat(fd, &st); err != nil || st.Mode&unix.S_IFMT == unix.S_IFREG {
 		return f
 	}
-	return &lossy{fd: fd}
+	return &lossyWriter{fd: fd}
 }
 
 // Write writes one line. It returns no error, because there is no other place to report it.
-func (l *lossy) Write(line []byte) (int, error) {
+func (l *lossyWriter) Write(line []byte) (int, error) {
 	if l.lost > 0 {
 		notice := fmt.Appendf(nil, "time=%s level=WARN msg=\"log lines were dropped because the log's reader was too slow\" lines=%d\n",
 			time.Now().Format(time.RFC3339), l.lost)
@@ -82,8 +82,8 @@ func (l *lossy) Write(line []byte) (int, error) {
 
 // writeWhole writes the whole line or nothing, and reports whether it wrote the line. Only a line
 // longer than a page may be truncated.
-func (l *lossy) writeWhole(line []byte) bool {
-	deadline := time.Now().Add(logPatience)
+func (l *lossyWriter) writeWhole(line []byte) bool {
+	deadline := time.Now().Add(writeTimeout)
 	for len(line) > 0 {
 		wait := time.Until(deadline)
 		if l.full {
@@ -106,7 +106,7 @@ func (l *lossy) writeWhole(line []byte) bool {
 
 // tryWrite makes one write, if the descriptor becomes writable within wait. It uses RWF_NOWAIT
 // where possible, because another process may fill the same pipe between the poll and the write.
-func (l *lossy) tryWrite(line []byte, wait time.Duration) (int, error) {
+func (l *lossyWriter) tryWrite(line []byte, wait time.Duration) (int, error) {
 	ready := []unix.PollFd{{Fd: int32(l.fd), Events: unix.POLLOUT}}
 	if n, err := unix.Poll(ready, int(max(wait, 0).Milliseconds())); err != nil {
 		return 0, err

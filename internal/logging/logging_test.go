@@ -47,7 +47,7 @@ func TestStalledLogReader(t *testing.T) {
 				log.Info(text, "n", i)
 			}
 			// The promise: only the first blocked line waits. A wait per line would take an hour.
-			if took := time.Since(began); took > lines*logPatience/100 {
+			if took := time.Since(began); took > lines*writeTimeout/100 {
 				t.Errorf("%d lines took %v", lines, took)
 			}
 			read := make(chan []string)

@@ -68,7 +68,7 @@ const procDir = "/proc"
 // findProcess returns another process that has opened or mapped an inode for which wanted returns
 // true. links lists the names below proc/PID to inspect. The second result is false if there is no
 // such process.
-func whoHas(proc string, links []string, wanted func(id inode, kind uint16) bool) (Process, bool, error) {
+func findProcess(proc string, links []string, wanted func(id inode, kind uint16) bool) (Process, bool, error) {
 	processes, err := os.ReadDir(proc)
 	if err != nil {
 		return Process{}, false, fmt.Errorf("list processes: %w", err)
@@ -97,7 +97,7 @@ func lacksAddressSpace(dir string) bool {
 }
 
 // inspectTimeout is how long the inspection of one process may take.
-const stuckAfter = 5 * time.Second
+const inspectTimeout = 5 * time.Second
 
 // findLinks inspects the links of one process. Reading them may block if the process is stuck in
 // the kernel, for example on a hung disk. findLinks then returns an error after inspectTimeout, and
@@ -113,12 +113,12 @@ func findLinks(proc string, pid int, links []string, wanted func(id inode, kind 
 		}
 		close(found)
 	}()
-	late := time.NewTimer(stuckAfter)
-	defer late.Stop()
+	timeout := time.NewTimer(inspectTimeout)
+	defer timeout.Stop()
 	select {
 	case path, ok = <-found:
 		return path, ok, nil
-	case <-late.C:
+	case <-timeout.C:
 		return "", false, fmt.Errorf("process %d (%s) is blocked in the kernel, so tierfs cannot list its open files; unblock the process, and try again", pid, Command(pid))
 	}
 }
@@ -173,7 +173,7 @@ func InDirectory(source string) (Process, bool, error) {
 	if err != nil {
 		return Process{}, false, err
 	}
-	_, some, err := whoHas(procDir, []string{"fd", "map_files"}, func(id inode, kind uint16) bool {
+	_, some, err := findProcess(procDir, []string{"fd", "map_files"}, func(id inode, kind uint16) bool {
 		return kind == unix.S_IFREG && id.major == root.major && id.minor == root.minor
 	})
 	if !some || err != nil {
@@ -183,7 +183,7 @@ func InDirectory(source string) (Process, bool, error) {
 	if err != nil {
 		return Process{}, false, fmt.Errorf("list the files of the backing directory: %w", err)
 	}
-	return whoHas(procDir, []string{"fd", "map_files"}, func(id inode, kind uint16) bool {
+	return findProcess(procDir, []string{"fd", "map_files"}, func(id inode, kind uint16) bool {
 		return kind == unix.S_IFREG && files[id]
 	})
 }
@@ -191,7 +191,7 @@ func InDirectory(source string) (Process, bool, error) {
 // OnDevice returns a process that keeps a mount busy. The device has the format of
 // /proc/self/mountinfo.
 func OnDevice(device string) (Process, bool, error) {
-	return whoHas(procDir, []string{"cwd", "root", "fd", "map_files", "exe"}, func(id inode, _ uint16) bool {
+	return findProcess(procDir, []string{"cwd", "root", "fd", "map_files", "exe"}, func(id inode, _ uint16) bool {
 		return deviceName(id) == device
 	})
 }
@@ -212,5 +212,5 @@ func OpenerOf(path string) (Process, bool, error) {
 	if err != nil {
 		return Process{}, false, nil
 	}
-	return whoHas(procDir, []string{"fd"}, func(id inode, kind uint16) bool { return kind == unix.S_IFREG && id == file })
+	return findProcess(procDir, []string{"fd"}, func(id inode, kind uint16) bool { return kind == unix.S_IFREG && id == file })
 }

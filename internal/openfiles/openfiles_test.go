@@ -143,7 +143,7 @@ func TestScanSkipsKernelThreads(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	u, ok, err := whoHas(proc, []string{"fd"}, func(inode, uint16) bool { return true })
+	u, ok, err := findProcess(proc, []string{"fd"}, func(inode, uint16) bool { return true })
 	if !ok || err != nil || u.PID != 5000002 {
 		t.Errorf("got %v, %v, %v", u, ok, err)
 	}

@@ -33,11 +33,11 @@ type candidate struct {
 
 // checkPath returns an error, which suggests the right command, if the backing directory is the
 // wrong one to mount. If tierfs has mounted the directory before, checkPath only logs a warning.
-func (s *Source) checkPlace(c *config.Config, log *slog.Logger) error {
+func (s *Source) checkPath(c *config.Config, log *slog.Logger) error {
 	d := candidate{path: c.Mount.Source, fd: s.FD, fixed: settings.Layout(c)}
 	var err error
-	for _, look := range []func() error{d.refuseSystemDir, func() error { return refuseMountsBelow(c) }, d.refusePart, d.refuseWithoutLog} {
-		if err = look(); err != nil {
+	for _, check := range []func() error{d.refuseSystemDir, func() error { return refuseMountsBelow(c) }, d.refusePart, d.refuseWithoutLog} {
+		if err = check(); err != nil {
 			break
 		}
 	}
@@ -66,7 +66,7 @@ func (d candidate) refuseSystemDir() error {
 				"to all users but root; name the directory that the broker writes to", d.path)
 		}
 		if logs := d.logsBelow(); len(logs) > 0 {
-			err = fmt.Errorf("%w: %s", err, commands(logs))
+			err = fmt.Errorf("%w: %s", err, mountCommands(logs))
 		}
 		return err
 	}
@@ -127,22 +127,22 @@ func (d candidate) refuseWithoutLog() error {
 	if d.fixed == layout.Generic || d.hasPartitions(names) {
 		return nil
 	}
-	if logs := d.elsewhere(); len(logs) > 0 {
-		return fmt.Errorf("%s: the broker's log directory is a subdirectory of this one, and would not be tiered; use %s", d.path, commands(logs))
+	if logs := d.nestedLogs(); len(logs) > 0 {
+		return fmt.Errorf("%s: the broker's log directory is a subdirectory of this one, and would not be tiered; use %s", d.path, mountCommands(logs))
 	}
 	if d.fixed != "" || kindOfDir(d.fd, ".") != "" {
 		return nil
 	}
-	contents, settings := whatBrokersHave()
+	contents, settings := describeBrokers()
 	return fmt.Errorf("%s is not a broker's log directory: it contains %s, but neither %s, nor segments "+
 		"({20 digits}.log); a mount would make it inaccessible to all users but root; "+
 		"name the right directory (%s), or add --mount-layout generic if you mean this one",
-		d.path, some(names), contents, settings)
+		d.path, abbreviate(names), contents, settings)
 }
 
 // describeBrokers returns two texts for messages: the typical contents of each broker's data
 // directory, and the broker settings that name that directory.
-func whatBrokersHave() (contents, settings string) {
+func describeBrokers() (contents, settings string) {
 	var known, named []string
 	for _, b := range layout.Brokers() {
 		if b.Kind() != layout.Generic {
@@ -155,10 +155,10 @@ func whatBrokersHave() (contents, settings string) {
 
 // NestedLogs returns the relative paths of the brokers' directories below a directory that has no
 // partitions itself.
-func NestedLogs(root int) []string { return candidate{fd: root}.elsewhere() }
+func NestedLogs(root int) []string { return candidate{fd: root}.nestedLogs() }
 
 // nestedLogs is like [NestedLogs], but the paths begin with the candidate's path.
-func (d candidate) elsewhere() []string {
+func (d candidate) nestedLogs() []string {
 	if d.hasPartitions(d.names(".")) {
 		return nil
 	}
@@ -166,7 +166,7 @@ func (d candidate) elsewhere() []string {
 }
 
 // nestedLogsInterval is the time between two scans of a backing directory without partitions.
-const elsewherePause = 10 * time.Second
+const nestedLogsInterval = 10 * time.Second
 
 // WatchNestedLogs logs an error if the directory was mounted while empty, and a broker then creates
 // its log in a subdirectory. It returns when the directory has partitions, or when ctx ends.
@@ -175,11 +175,11 @@ func (s *Source) WatchNestedLogs(ctx context.Context, c *config.Config, log *slo
 		return
 	}
 	source := candidate{path: c.Mount.Source, fd: s.FD}
-	for tick := time.Tick(elsewherePause); !source.hasPartitions(source.names(".")); {
+	for tick := time.Tick(nestedLogsInterval); !source.hasPartitions(source.names(".")); {
 		if logs := source.logsBelow(); len(logs) > 0 {
 			log.Error("nothing is tiered, because the broker's log directory is a subdirectory "+
 				"of the mount; stop the broker, unmount, and mount that subdirectory",
-				"source", source.path, "instead", commands(logs))
+				"source", source.path, "instead", mountCommands(logs))
 			return
 		}
 		select {
@@ -191,7 +191,7 @@ func (s *Source) WatchNestedLogs(ctx context.Context, c *config.Config, log *slo
 }
 
 // abbreviate lists the first three names in sorted order, and the number of remaining names.
-func some(names []string) string {
+func abbreviate(names []string) string {
 	slices.Sort(names)
 	const few = 3
 	if len(names) <= few {
@@ -200,7 +200,7 @@ func some(names []string) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(names[:few], ", "), len(names)-few)
 }
 
-func commands(dirs []string) string {
+func mountCommands(dirs []string) string {
 	for i, dir := range dirs {
 		dirs[i] = "`tierfs mount " + dir + "`"
 	}
@@ -240,13 +240,13 @@ const (
 
 // logsBelow returns the brokers' directories below the candidate, within maxDepth and maxDirs.
 func (d candidate) logsBelow() (found []string) {
-	looked := 0
+	examined := 0
 	for level, depth := []string{"."}, 0; depth < maxDepth && len(found) == 0; depth++ {
 		var next []string
 		for _, dir := range level {
 			for _, name := range d.names(dir) {
 				at := path.Join(dir, name)
-				if looked++; looked > maxDirs || strings.HasPrefix(name, ".") {
+				if examined++; examined > maxDirs || strings.HasPrefix(name, ".") {
 					continue
 				}
 				if kind := kindOfDir(d.fd, at); kind != "" && kind != layout.Generic {

@@ -27,7 +27,7 @@ func QuotaRefuses(fd int) bool {
 	if errno != 0 || unix.Fstatfs(fd, &disk) != nil { // the file system has no quotas
 		return false
 	}
-	return enforces(state[:]) && (disk.Type != unix.EXT4_SUPER_MAGIC || !mayPassQuotas())
+	return enforces(state[:]) && (disk.Type != unix.EXT4_SUPER_MAGIC || !mayExceedQuotas())
 }
 
 func enforces(state []byte) bool {
@@ -35,7 +35,7 @@ func enforces(state []byte) bool {
 }
 
 // mayExceedQuotas reports whether this process has CAP_SYS_RESOURCE.
-func mayPassQuotas() bool {
+func mayExceedQuotas() bool {
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	var data [2]unix.CapUserData
 	return unix.Capget(&header, &data[0]) == nil && data[0].Effective&(1<<unix.CAP_SYS_RESOURCE) != 0

@@ -33,7 +33,7 @@ func OpenRestoreTarget(ctx context.Context, dir string, o *restore.Options) (int
 	if unix.Flock(root, unix.LOCK_EX|unix.LOCK_NB) != nil {
 		return -1, errors.Join(LockedError(dir), unix.Close(root))
 	}
-	if err := mayRestoreInto(ctx, root, dir, o); err != nil {
+	if err := checkRestoreTarget(ctx, root, dir, o); err != nil {
 		return -1, errors.Join(err, unix.Close(root))
 	}
 	return root, nil
@@ -41,7 +41,7 @@ func OpenRestoreTarget(ctx context.Context, dir string, o *restore.Options) (int
 
 // checkRestoreTarget returns an error if a directory has contents from which a restore cannot
 // continue.
-func mayRestoreInto(ctx context.Context, root int, dir string, o *restore.Options) error {
+func checkRestoreTarget(ctx context.Context, root int, dir string, o *restore.Options) error {
 	state := source.CheckState(ctx, root)
 	if errors.Is(state, source.ErrUnfinished) || errors.Is(state, source.ErrLostState) {
 		return nil
@@ -64,7 +64,7 @@ func mayRestoreInto(ctx context.Context, root int, dir string, o *restore.Option
 	case len(names) > 0 || known:
 		return fmt.Errorf("%s is not empty: it contains %s; restore into an empty directory, or add "+
 			"--older if this one is an older state of the volume, from a snapshot or a backup",
-			dir, some(append(names, source.StateDir)))
+			dir, abbreviate(append(names, source.StateDir)))
 	}
 	return nil
 }

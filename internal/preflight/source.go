@@ -44,14 +44,14 @@ func Open(c *config.Config, log *slog.Logger) (*Source, error) {
 		return nil, &os.PathError{Op: "open", Path: c.Mount.Source, Err: err}
 	}
 	s := &Source{FD: fd}
-	for _, look := range []func() error{
+	for _, check := range []func() error{
 		func() error { return s.checkHandles(c.Mount.Source) },
 		func() error { return s.lock(c.Mount.Source) },
-		func() error { return s.checkPlace(c, log) },
+		func() error { return s.checkPath(c, log) },
 		func() error { return s.checkState(c.Mount.Source) },
 		func() error { return s.checkUnused(c.Mount.Source) },
 	} {
-		if err := look(); err != nil {
+		if err := check(); err != nil {
 			return nil, errors.Join(err, unix.Close(fd))
 		}
 	}
@@ -151,7 +151,7 @@ func CheckDirectory(path string) error {
 }
 
 // responseTimeout is how long a mount may take to respond before it counts as hung.
-const answerGrace = 10 * time.Second
+const responseTimeout = 10 * time.Second
 
 // clearMount detaches dead tierfs mounts from a path. It fails if a running daemon serves the path.
 func clearMount(path string, log *slog.Logger) error {
@@ -163,7 +163,7 @@ func clearMount(path string, log *slog.Logger) error {
 		if !ok || m.Type != mountinfo.FSType {
 			return nil
 		}
-		alive, err := answers(m.Point)
+		alive, err := responds(m.Point)
 		if err != nil {
 			return err
 		}
@@ -180,13 +180,13 @@ func clearMount(path string, log *slog.Logger) error {
 
 // responds reports whether the daemon of a mount is running. It calls statfs, which the kernel
 // always forwards to the daemon.
-func answers(point string) (bool, error) {
+func responds(point string) (bool, error) {
 	result := make(chan error, 1)
 	go func() {
 		var st unix.Statfs_t
 		result <- unix.Statfs(point, &st)
 	}()
-	timer := time.NewTimer(answerGrace)
+	timer := time.NewTimer(responseTimeout)
 	defer timer.Stop()
 	select {
 	case err := <-result:

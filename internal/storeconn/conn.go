@@ -24,13 +24,13 @@ type Conn struct {
 	Checks   objstore.Store // for commands that a user waits for; see [FailFast]
 	Location string         // the store's [URL]
 
-	bare    objstore.Store
-	pace    func(c *config.Config) // sets the deadlines of uploads
-	files   []string               // file versions at the time of opening; see fileVersions
-	prefix  string
-	log     *slog.Logger
-	breaker objstore.Breaker
-	gate    objstore.Gate
+	bare              objstore.Store
+	setUploadDeadline func(c *config.Config) // sets the deadlines of uploads
+	files             []string               // file versions at the time of opening; see fileVersions
+	prefix            string
+	log               *slog.Logger
+	breaker           objstore.Breaker
+	limiter           objstore.Gate
 
 	mu       sync.Mutex // guards the fields below
 	features objstore.Features
@@ -42,7 +42,7 @@ type Conn struct {
 // maxReadBackoff is the longest backoff between two attempts of a read. It is well below the read
 // timeout of every broker, so that a read that begins after an outage does not time out by joining
 // a download that is still backing off.
-const readPause = 2 * time.Second
+const maxReadBackoff = 2 * time.Second
 
 // Volume describes the volume that connects to its store.
 type Volume struct {
@@ -57,11 +57,11 @@ type Volume struct {
 func Connect(ctx context.Context, c *config.Config, v Volume, m *metrics.Metrics, log *slog.Logger) (*Conn, error) {
 	known := v.Known || v.Takeover
 	if c.Store.Backend == "fs" && !known {
-		if err := initialiseStore(c); err != nil {
+		if err := initializeStore(c); err != nil {
 			return nil, err
 		}
 	}
-	files := stampsOf(c)
+	files := fileVersions(c)
 	bare, location, err := Open(ctx, c, v.Root, log)
 	if err != nil && v.Takeover {
 		log.Error("cannot open the store; tierfs retries when the store is needed", "err", err)
@@ -92,28 +92,28 @@ func newConn(bare objstore.Store, c *config.Config, m *metrics.Metrics, log *slo
 	}
 	a := &Conn{bare: bare, prefix: c.Store.Prefix, log: log}
 	seen := &observed{bare, a.observe}
-	a.Store = objstore.Decorate(seen, objstore.Options{Metrics: m.Store, Breaker: &a.breaker, Gate: &a.gate, Retry: objstore.RetryOptions{Max: readPause}})
+	a.Store = objstore.Decorate(seen, objstore.Options{Metrics: m.Store, Breaker: &a.breaker, Gate: &a.limiter, Retry: objstore.RetryOptions{Max: maxReadBackoff}})
 	forUploads := func(c *config.Config) objstore.Store {
 		return objstore.Decorate(seen, objstore.Options{
 			Metrics:  m.Store,
 			Breaker:  &a.breaker,
-			Gate:     &a.gate,
+			Gate:     &a.limiter,
 			Deadline: uploadDeadline(c),
 			Retry:    objstore.RetryOptions{Patience: upload.Patience},
 		})
 	}
 	uploads := newReplaceable(forUploads(c))
 	a.Uploads = uploads
-	a.pace = func(c *config.Config) {
+	a.setUploadDeadline = func(c *config.Config) {
 		next := forUploads(c)
-		uploads.now.Store(&next)
+		uploads.current.Store(&next)
 	}
-	a.Checks = &mountedStore{FailFast(seen, m.Store, &a.gate), bare}
+	a.Checks = &mountedStore{FailFast(seen, m.Store, &a.limiter), bare}
 	return a
 }
 
 // SetUploadDeadline adapts the deadlines of uploads to new bandwidth and concurrency settings.
-func (a *Conn) SetUploadDeadline(c *config.Config) { a.pace(c) }
+func (a *Conn) SetUploadDeadline(c *config.Config) { a.setUploadDeadline(c) }
 
 // BreakerOpen reports whether the circuit breaker considers the store unreachable, and since when.
 func (a *Conn) BreakerOpen() (since time.Time, open bool) { return a.breaker.Open() }
@@ -139,25 +139,25 @@ func (a *Conn) probe(ctx context.Context) error {
 
 // Bounds of the backoff between probes of an unreachable store.
 const (
-	firstProbePause = time.Second
-	lastProbePause  = time.Minute
+	minProbeBackoff = time.Second
+	maxProbeBackoff = time.Minute
 )
 
 // ProbeUntilReachable probes the store until it responds or ctx ends. Until then the store's
 // features are unknown, and every upload is read back.
 func (a *Conn) ProbeUntilReachable(ctx context.Context) {
-	for pause := firstProbePause; ; pause = min(2*pause, lastProbePause) {
+	for backoff := minProbeBackoff; ; backoff = min(2*backoff, maxProbeBackoff) {
 		err := a.probe(ctx)
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		if pause == firstProbePause {
-			a.log.Error(awayMessage(err), "store", a.Location, "err", err)
+		if backoff == minProbeBackoff {
+			a.log.Error(unavailableMessage(err), "store", a.Location, "err", err)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(pause):
+		case <-time.After(backoff):
 		}
 	}
 }
@@ -186,7 +186,7 @@ func (a *Conn) Recheck(ctx context.Context) {
 	}
 }
 
-func awayMessage(err error) string {
+func unavailableMessage(err error) string {
 	if errors.Is(err, dirstore.ErrNotMounted) {
 		return "the store is not mounted yet; tierfs serves local data, and uses the store as soon as it is mounted"
 	}

@@ -17,10 +17,10 @@ import (
 
 // storeVerifier checks that a directory is the store that has a volume's objects. The usual wrong
 // directory is an empty mount point whose file system is not mounted.
-type ownStore struct {
-	source int    // descriptor of the backing directory, or NoVolume
-	prefix string // key prefix
-	take   bool   // store.take_ownership is set
+type storeVerifier struct {
+	source        int    // descriptor of the backing directory, or NoVolume
+	prefix        string // key prefix
+	takeOwnership bool   // store.take_ownership is set
 
 	mu      sync.Mutex // guards the fields below
 	claimed bool       // the volume has written to its store
@@ -30,14 +30,14 @@ type ownStore struct {
 // directoryStore returns the directory store that the settings name. source is the descriptor of
 // the volume's backing directory, or NoVolume.
 func directoryStore(c *config.Config, source int) *dirstore.Place {
-	o := &ownStore{source: source, prefix: c.Store.Prefix, take: c.Store.TakeOwnership}
+	o := &storeVerifier{source: source, prefix: c.Store.Prefix, takeOwnership: c.Store.TakeOwnership}
 	return dirstore.At(c.Store.FS.Path, o.check)
 }
 
 // check returns an error if a directory is not the volume's store. Once a volume has claimed its
 // store, a directory without the volume's objects is the wrong one, even if it is signed as a
 // tierfs store. Before the claim, only the signature can be checked.
-func (o *ownStore) check(d dirstore.Found) error {
+func (o *storeVerifier) check(d dirstore.Found) error {
 	if o.source < 0 {
 		return nil
 	}
@@ -47,7 +47,7 @@ func (o *ownStore) check(d dirstore.Found) error {
 		return err
 	case slices.ContainsFunc(dirs, d.Has):
 		return nil
-	case claimed && !(o.take && d.Signed()):
+	case claimed && !(o.takeOwnership && d.Signed()):
 		return errors.New("the directory has no objects of this volume")
 	case !d.Signed() && !d.Tried():
 		return errors.New("the directory is not a tierfs store")
@@ -56,7 +56,7 @@ func (o *ownStore) check(d dirstore.Found) error {
 }
 
 // load returns what the backing directory records about its store.
-func (o *ownStore) load() (claimed bool, dirs []string, err error) {
+func (o *storeVerifier) load() (claimed bool, dirs []string, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if !o.claimed {
@@ -67,7 +67,7 @@ func (o *ownStore) load() (claimed bool, dirs []string, err error) {
 
 // initializeStore turns the directory that the settings name into a store. It is called at the
 // first mount of a volume.
-func initialiseStore(c *config.Config) error {
+func initializeStore(c *config.Config) error {
 	if err := c.CheckStore(); err != nil {
 		return exitcode.Usage(err)
 	}

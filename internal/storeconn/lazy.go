@@ -96,7 +96,7 @@ func (l *lazyStore) try(o *opening) {
 }
 
 // closeTimeout is how long Close waits for an attempt to open the store.
-const closePatience = 2 * time.Second
+const closeTimeout = 2 * time.Second
 
 // Close implements io.Closer. It waits at most closeTimeout for an attempt in flight, because an
 // attempt that hangs in the kernel cannot be canceled and must not block the unmount.
@@ -107,7 +107,7 @@ func (l *lazyStore) Close() error {
 	l.mu.Unlock()
 	l.end()
 	if o != nil {
-		wait := time.NewTimer(closePatience)
+		wait := time.NewTimer(closeTimeout)
 		defer wait.Stop()
 		select {
 		case <-o.done:

@@ -21,16 +21,16 @@ import (
 // replaceable is a store that can be swapped for another while it is in use. Calls in flight
 // continue with the old store.
 type replaceable struct {
-	now atomic.Pointer[objstore.Store]
+	current atomic.Pointer[objstore.Store]
 }
 
 func newReplaceable(s objstore.Store) *replaceable {
 	r := new(replaceable)
-	r.now.Store(&s)
+	r.current.Store(&s)
 	return r
 }
 
-func (r *replaceable) store() objstore.Store { return *r.now.Load() }
+func (r *replaceable) store() objstore.Store { return *r.current.Load() }
 
 func (r *replaceable) Put(ctx context.Context, key string, body objstore.Body, opts objstore.PutOptions) error {
 	return r.store().Put(ctx, key, body, opts)
@@ -85,13 +85,13 @@ func (a *Conn) Renew(ctx context.Context, c *config.Config) error {
 	if err := rotation.Verify(ctx, next, bare.store(), a.prefix); err != nil {
 		return errors.Join(fmt.Errorf("store %s: %w", a.Location, err), Close(next))
 	}
-	old := bare.now.Swap(&next)
+	old := bare.current.Swap(&next)
 	return Close(*old) // does not abort calls in flight
 }
 
 const (
 	// fileCheckInterval is the time between two checks of the files that the settings name.
-	filePace = 5 * time.Second
+	fileCheckInterval = 5 * time.Second
 	// fileRetryChecks is the number of checks after which a file that did not work is tried again:
 	// the store may have been unreachable, or may accept a new key only after a while.
 	fileRetryChecks = 12
@@ -101,18 +101,18 @@ const (
 // meanwhile, so that it never undoes a reload. Credentials that only the environment names are read
 // again when the store refuses the old ones.
 func (a *Conn) WatchFiles(ctx context.Context, settings func() *config.Config, reloading sync.Locker) {
-	a.watchFiles(ctx, settings, reloading, filePace)
+	a.watchFiles(ctx, settings, reloading, fileCheckInterval)
 }
 
-func (a *Conn) watchFiles(ctx context.Context, settings func() *config.Config, reloading sync.Locker, pace time.Duration) {
+func (a *Conn) watchFiles(ctx context.Context, settings func() *config.Config, reloading sync.Locker, interval time.Duration) {
 	seen, failed := a.files, false
-	for n, tick := 1, time.Tick(pace); ; n++ {
+	for n, tick := 1, time.Tick(interval); ; n++ {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick:
 		}
-		now := stampsOf(settings())
+		now := fileVersions(settings())
 		changed := !slices.Equal(now, seen)
 		if retry := failed && n%fileRetryChecks == 0; !changed && !retry {
 			continue
@@ -132,13 +132,13 @@ func (a *Conn) watchFiles(ctx context.Context, settings func() *config.Config, r
 
 // fileVersions returns a string for each file that the settings name. The string changes when the
 // file does.
-func stampsOf(c *config.Config) (stamps []string) {
+func fileVersions(c *config.Config) (versions []string) {
 	for _, name := range []string{c.Store.CAFile, c.Store.GCS.CredentialsFile} {
 		var st unix.Stat_t
 		if name != "" {
 			_ = unix.Stat(name, &st) // a missing file is a version, too
 		}
-		stamps = append(stamps, fmt.Sprint(name, st.Ino, st.Size, st.Mtim))
+		versions = append(versions, fmt.Sprint(name, st.Ino, st.Size, st.Mtim))
 	}
-	return stamps
+	return versions
 }

@@ -41,7 +41,7 @@ func TestRenewedCertificate(t *testing.T) {
 	}
 	said := make(logLines, 1)
 	a := newConn(bare, c, metrics.New(nil), slog.New(slog.NewTextHandler(said, nil)))
-	a.files = stampsOf(c)
+	a.files = fileVersions(c)
 	t.Cleanup(func() { must(t, a.Close()) })
 	reached := func(want bool) {
 		t.Helper()

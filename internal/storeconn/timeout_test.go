@@ -42,8 +42,8 @@ func TestReadsAreTriedOften(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		last := time.Now()
 		s := newConn(awayFor(time.Minute, func() {
-			if pause := time.Since(last); pause > readPause {
-				t.Errorf("a pause of %v", pause)
+			if backoff := time.Since(last); backoff > maxReadBackoff {
+				t.Errorf("a pause of %v", backoff)
 			}
 			last = time.Now()
 		}), config.Default(), metrics.New(nil), slog.New(slog.DiscardHandler)).Store
