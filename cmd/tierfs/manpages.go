@@ -31,7 +31,6 @@ func manual(root *cobra.Command) []*manpage.Page {
 	top.Item(config.DefaultFile, "The settings file.")
 	top.Item(admin.RunDir, "Control sockets of the mounts, for root only.")
 	top.Item(admin.RunDir+"-status", "Read-only status sockets of the mounts, for other users.")
-	top.Item(admin.RunDir+"-status", "Read-only sockets, through which other users get the status.")
 	top.Macro("SH", "SEE ALSO")
 	top.Line(manpage.Reference("tierfs.toml", 5))
 	return append(commandPages(root), top, helperPage(), settingsPage())
