@@ -53,7 +53,8 @@ func (w *world) runOnOwnMount(args ...string) string {
 	return strings.Join(strings.Fields(stdout.String()), " ")
 }
 
-// A session with the store as the first argument and no mount point: each command says what it did.
+// The store can be the first argument and the mount point can be omitted. Each command reports what
+// it did.
 func TestCommandsOnTheOnlyMount(t *testing.T) {
 	w := newWorld(t, 2)
 	for _, name := range []string{"orders-10", "orders-2", "clicks-0"} {

@@ -7,8 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestBackupAfterEviction guards that a backup program, which compares sizes, inode numbers and times, takes evicted segments for unchanged: it would read
-// all of them from the store.
+// TestBackupAfterEviction checks that eviction preserves the size, inode number and times of a
+// segment. Otherwise a backup program would see a change and read every evicted segment from the
+// store.
 func TestBackupAfterEviction(t *testing.T) {
 	w := newWorld(t, 3)
 	look := func() map[string][4]int64 {

@@ -11,8 +11,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/serial"
 )
 
-// TestUnmountCopied: a process that has a copy of the mount in a namespace of its own keeps the mount for everybody, whether
-// the end is asked for by a command or by a signal, and is named.
+// TestUnmountCopied checks that a copy of the mount in another mount namespace blocks an unmount by
+// command or by signal, and that the error names the process in that namespace.
 func TestUnmountCopied(t *testing.T) {
 	w := newWorld(t, 1)
 	held := map[string]string{"nothing open": "/dev/null"}
@@ -32,7 +32,7 @@ func TestUnmountCopied(t *testing.T) {
 			w.daemon.await(t, who, 1)
 			w.readBack()
 		})
-		w.ended(0) // the process has left, and the signal still holds
+		w.ended(0) // the process has exited, and the signal still applies
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
-// TestFullCache: a mount ends well although its cache can save nothing.
+// TestFullCache checks that an unmount succeeds even if the cache cannot save anything.
 func TestFullCache(t *testing.T) {
 	w, cache := newWorld(t, 1), t.TempDir()
 	if err := unix.Mount("tierfs-test", cache, "tmpfs", 0, "size=64k"); err != nil {
@@ -25,7 +25,7 @@ func TestFullCache(t *testing.T) {
 	w.stop()
 }
 
-// TestSharedCache: one file of settings for two mounts gives both the same cache.
+// TestSharedCache covers two mounts whose common settings file names the same cache directory.
 func TestSharedCache(t *testing.T) {
 	w, other := newWorld(t, 1), newWorld(t, 1)
 	cache := t.TempDir()

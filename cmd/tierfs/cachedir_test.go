@@ -14,8 +14,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// TestRemovedCache guards that the cache works again when its directory was removed, and made again, while mounted; and that nobody is left in the dark
-// about directories that are made for it.
+// TestRemovedCache checks that the cache recovers if its directory is removed and recreated while
+// mounted, and that the log reports the directories that tierfs creates for the cache.
 func TestRemovedCache(t *testing.T) {
 	w := newWorld(t, 2)
 	cache := filepath.Join(t.TempDir(), "missing", "cache")
@@ -23,7 +23,8 @@ func TestRemovedCache(t *testing.T) {
 	w.daemon.await(t, "if a disk belongs there", 1)
 	w.must("evict", "--all", w.source)
 	w.readBack()
-	// The cache is filled after a read is answered. A directory in which a file appears cannot be removed.
+	// The cache is filled after the read returns. Removing the directory would fail if a chunk file
+	// appeared in it meanwhile.
 	wait.Eventually(t, "the segment to be cached", func() bool {
 		return w.topic("orders").CachedBytes >= int64(len(w.logs["orders-0/00000000000000000000.log"]))
 	})
@@ -50,7 +51,8 @@ func TestRemovedCache(t *testing.T) {
 	w.stop()
 }
 
-// TestStopWaits guards that a stop that comes while somebody is in the mount is done as soon as he has left.
+// TestStopWaits checks that a stop signal takes effect as soon as the last process stops using the
+// mount.
 func TestStopWaits(t *testing.T) {
 	w := newWorld(t, 1)
 	w.mount()
@@ -69,7 +71,7 @@ func TestStopWaits(t *testing.T) {
 	w.ended(0)
 }
 
-// sit starts a shell in a directory. It leaves when the returned pipe is closed.
+// startShellIn starts a shell in a directory. The shell exits when the returned pipe is closed.
 func sit(t *testing.T, dir string) (io.Closer, int) {
 	t.Helper()
 	cmd := exec.Command("/bin/sh", "-c", "read x; :")

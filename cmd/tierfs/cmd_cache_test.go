@@ -44,7 +44,7 @@ func TestCacheDropAndWarm(t *testing.T) {
 	w.must("evict", "--all", w.source)
 	names := slices.Sorted(maps.Keys(w.logs))
 	first, each := filepath.Join(w.source, names[0]), len(w.logs[names[0]])
-	open, err := os.OpenFile(first, os.O_RDWR, 0) // as the broker has it
+	open, err := os.OpenFile(first, os.O_RDWR, 0) // as the broker opens it
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +98,8 @@ func TestCacheArguments(t *testing.T) {
 	w.stop()
 }
 
-// TestCacheWarmSince: the time index selects the part of a segment, and a small cache is reported.
+// TestCacheWarmSince checks that the time index selects the part of a segment to load, and that a
+// cache that is too small is reported.
 func TestCacheWarmSince(t *testing.T) {
 	w := newWorld(t, 0)
 	const records = 1000 // in each segment, of 4 KiB each

@@ -10,8 +10,8 @@ import (
 	"github.com/tierfs/tierfs/admin"
 )
 
-// TestPrintChecked: what was found often is one line with its cause. What was printed whole, and what a daemon without groups
-// has reported, is not printed again.
+// TestPrintChecked checks that a frequent kind of finding is summarized in one line with its cause.
+// Kinds that were printed in full, and findings of a daemon that reports no groups, get no summary.
 func TestPrintChecked(t *testing.T) {
 	r := admin.CheckResult{Partitions: 3, Records: 50, Objects: 100, Findings: 30, Groups: &[]admin.FindingGroup{
 		{Kind: "hole", Findings: 2, Files: 2, Partitions: 1, Problem: "are holes", Cause: "why"},
@@ -31,7 +31,7 @@ func TestPrintChecked(t *testing.T) {
 	}
 }
 
-// TestCheckAsJSON: the lines are those of the daemon's control socket.
+// TestCheckAsJSON checks that --json prints the lines of the daemon's control socket.
 func TestCheckAsJSON(t *testing.T) {
 	w := emptyWorld(t)
 	w.make("lost+found/")
@@ -44,8 +44,8 @@ func TestCheckAsJSON(t *testing.T) {
 	w.stop()
 }
 
-// TestCheckRepair: a volume that has lost the entry of its registry and a marker is whole after a repair, which is refused while
-// something is mounted.
+// TestCheckRepair checks that --repair restores a lost registry entry and a lost marker, and that
+// it is refused while the directory is mounted.
 func TestCheckRepair(t *testing.T) {
 	w := newWorld(t, 3)
 	w.mount()

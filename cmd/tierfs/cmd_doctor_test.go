@@ -11,7 +11,8 @@ import (
 	"testing"
 )
 
-// A new user learns what is missing before a mount, and a helper gets what he needs of a living one, without credentials.
+// Before a mount, doctor reports what is missing. For a running mount, it writes a support bundle
+// without credentials.
 func TestDoctor(t *testing.T) {
 	w := newWorld(t, 2)
 	if out := w.must("doctor", "--store", "fs:"+w.store, w.source); !strings.Contains(out, w.source+" can be mounted") || !strings.Contains(out, "works") {

@@ -15,7 +15,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
 
-// remains makes a store in a directory that has a volume with one segment, last written so long ago. It returns the store's URL.
+// storeWithVolume creates a directory store with a volume that has one segment and was last written
+// age ago. It returns the store's URL.
 func remains(t *testing.T, name string, owner source.Owner, age time.Duration) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -44,14 +45,15 @@ func remains(t *testing.T, name string, owner source.Owner, age time.Duration) s
 	return "fs:" + dir
 }
 
-// there reports whether the volume is in the store still.
+// hasVolume reports whether the volume is still in the store.
 func there(t *testing.T, store, name string) bool {
 	t.Helper()
 	_, err := os.Stat(strings.TrimPrefix(store, "fs:") + "/tierfs/" + name + "/owner")
 	return err == nil
 }
 
-// `tierfs gc` deletes only with --yes, never a volume that is in use, and one that may be in use only if its name is typed.
+// `tierfs gc` deletes only with --yes. It never deletes a volume that is in use, and deletes a
+// volume that may be in use only if its name is typed.
 func TestGC(t *testing.T) {
 	const month = 30 * 24 * time.Hour
 	signs, none := source.Owner{Volume: "id", Epoch: 1, Signs: true, Broker: "node.id=7"}, source.Owner{Volume: "id", Epoch: 1}
@@ -85,7 +87,7 @@ func TestGC(t *testing.T) {
 	}
 }
 
-// Without a volume it lists all, and what is known of each.
+// Without a volume argument, gc lists all volumes and their states.
 func TestGCList(t *testing.T) {
 	out, err := runHere(t, nil, "gc", "--from", remains(t, "kafka-1", source.Owner{Volume: "id", Epoch: 1, Signs: true}, time.Hour))
 	if err != nil || !strings.Contains(out, "kafka-1") || !strings.Contains(out, "may be in use") {
@@ -93,7 +95,8 @@ func TestGCList(t *testing.T) {
 	}
 }
 
-// Of what a lost volume shares, `tierfs gc` takes away its refs. Objects that others need stay.
+// `tierfs gc` removes a lost volume's references to shared objects, and keeps the objects that
+// other volumes need.
 func TestGCShared(t *testing.T) {
 	store := remains(t, "kafka-1", source.Owner{Volume: "id", Epoch: 1, Signs: true}, 30*24*time.Hour)
 	s, err := dirstore.Open(strings.TrimPrefix(store, "fs:"))

@@ -13,7 +13,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// TestBackground: `tierfs mount --background` returns when reads work and leaves the mount behind, or says why it failed. The log goes to a file.
+// TestBackground checks that `tierfs mount --background` returns when the mount serves reads and
+// leaves it running, or prints why it failed. The log goes to a file.
 func TestBackground(t *testing.T) {
 	w := newWorld(t, 2)
 	log := filepath.Join(filepath.Dir(w.source), "log")
@@ -57,7 +58,7 @@ func hasPipe(t *testing.T, pid int) bool {
 
 func procFile(pid int, name string) string { return filepath.Join("/proc", strconv.Itoa(pid), name) }
 
-// TestWithoutFlag guards what the process in the background gets of the command line.
+// TestWithoutFlag checks the command line that the background process receives.
 func TestWithoutFlag(t *testing.T) {
 	got := withoutFlag(strings.Fields("mount --background --store fs:/a --background=true /b -- --background"), backgroundFlag)
 	if want := strings.Fields("mount --store fs:/a /b -- --background"); !slices.Equal(got, want) {

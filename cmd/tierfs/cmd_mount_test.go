@@ -15,8 +15,8 @@ import (
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
-// TestLife is what an operator does, on a real mount: adopt, look, evict, read
-// back, check, unmount.
+// TestLife follows an operator through the life cycle of a real mount: mount, inspect, evict, read
+// back, check and unmount.
 func TestLife(t *testing.T) {
 	w := newWorld(t, 4)
 	w.mount()
@@ -146,14 +146,14 @@ func TestUnmountWhileInUse(t *testing.T) {
 	w.readBack()
 }
 
-// TestDeadMount: the daemon was killed, its mount is still there.
+// TestDeadMount covers a mount that remains after its daemon was killed.
 func TestDeadMount(t *testing.T) {
 	w := newWorld(t, 3)
 	w.mount()
 	w.must("evict", "--all", w.source)
 	w.daemon.kill()
 	w.fails(1, []string{"no daemon answers"}, "status", w.source)
-	if err := os.Rename(w.store, w.store+"-away"); err != nil { // and the store is away
+	if err := os.Rename(w.store, w.store+"-away"); err != nil { // the store is unavailable too
 		t.Fatal(err)
 	}
 	w.mount()
@@ -174,7 +174,7 @@ func TestDeadMount(t *testing.T) {
 	w.stop()
 }
 
-// TestAbortedSession: somebody aborted the connection by way of the kernel.
+// TestAbortedSession covers a FUSE connection that was aborted through the kernel.
 func TestAbortedSession(t *testing.T) {
 	w := newWorld(t, 1)
 	w.mount()
@@ -204,7 +204,7 @@ func TestAbortedSession(t *testing.T) {
 	w.stop()
 }
 
-// TestRefusals: each is one line, and nothing is touched.
+// TestRefusals checks that each refused mount prints one line and changes nothing.
 func TestRefusals(t *testing.T) {
 	w := newWorld(t, 2)
 	config := filepath.Join(t.TempDir(), "tierfs.toml")
@@ -246,12 +246,13 @@ func TestRefusals(t *testing.T) {
 	if err != nil || info.Mode().Perm() != 0o755 || len(entries) != 4 {
 		t.Errorf("the source was touched: %v, %v", entries, info.Mode())
 	}
-	if entries, err := os.ReadDir(w.store); err != nil || len(entries) > 1 { // its directory for temporary files
+	// the store's directory for temporary files
+	if entries, err := os.ReadDir(w.store); err != nil || len(entries) > 1 {
 		t.Errorf("the store was touched: %v, %v", entries, err)
 	}
 }
 
-// TestLock: the same source on two mount points.
+// TestLock tries to mount the same backing directory on two mount points.
 func TestLock(t *testing.T) {
 	w := newWorld(t, 1)
 	one, two := t.TempDir(), t.TempDir()

@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// newClusterWorld is a world of a broker in a cluster, so that it shares its objects. It has orders-0, and further partitions with the same segments.
+// newClusterWorld returns a world whose broker belongs to a cluster and therefore shares its
+// objects. It has orders-0, and further partitions with the same segments.
 func newClusterWorld(t *testing.T, node int, further ...string) *world {
 	t.Helper()
 	w := newWorld(t, 4)
@@ -30,7 +31,7 @@ func newClusterWorld(t *testing.T, node int, further ...string) *world {
 	return w
 }
 
-// mountDescribed leaves a living mount whose sealed segments and manifests are all in the store.
+// mountDescribed leaves a running mount whose sealed segments and manifests are all in the store.
 func (w *world) mountDescribed() {
 	w.t.Helper()
 	w.mount()
@@ -40,7 +41,8 @@ func (w *world) mountDescribed() {
 	w.must("evict", "--all", w.source) // waits until the volume is claimed
 }
 
-// TestPlant guards that a pattern, a number, a plan and names each plant the partitions that they choose and no others, and which of them fail.
+// TestPlant checks that a pattern, a partition number, a plan and names each seed exactly the
+// partitions that they select, and which selections fail.
 func TestPlant(t *testing.T) {
 	others := []string{"clicks-0", "clicks-1", "orders-1", "orders-10", "orders-eu-0", "orders-eu-1", "views-0", "views-1"}
 	from, w := newClusterWorld(t, 1, others...), newClusterWorld(t, 2)
@@ -95,7 +97,8 @@ func TestPlant(t *testing.T) {
 	}
 }
 
-// TestPlantUsage guards that a command line which chooses no partitions, or chooses them twice, is refused before a mount is looked for.
+// TestPlantUsage checks that a command line that selects no partitions, or selects them in two
+// ways, is refused before tierfs looks for a mount.
 func TestPlantUsage(t *testing.T) {
 	for args, want := range map[string]string{
 		"":                              "select the partitions",

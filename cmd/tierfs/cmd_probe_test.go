@@ -7,7 +7,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
-// TestProbeSays: the command says what a store lacks, and which rights the credentials lack.
+// TestProbeSays checks that probe reports the features that a store lacks and the permissions that
+// the credentials lack.
 func TestProbeSays(t *testing.T) {
 	store := s3test.StartMemory(t, s3test.Kind{RefusesChecksums: true, Refusal: s3test.Backblaze, IgnoresMD5: true})
 	args := []string{"probe", "s3://" + s3test.Bucket + "/p", "--store-s3-endpoint", store.URL, "--store-s3-access-key", "a"}

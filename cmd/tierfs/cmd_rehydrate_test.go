@@ -16,7 +16,8 @@ import (
 	"github.com/tierfs/tierfs/admin"
 )
 
-// TestRehydrate takes a topic out of tiering on a real mount, over a remount, after which a broker could run on the directory.
+// TestRehydrate turns tiering off for a topic on a real mount and remounts. Afterwards, a broker
+// could run on the directory without tierfs.
 func TestRehydrate(t *testing.T) {
 	w := newWorld(t, 4)
 	w.mount()
@@ -66,7 +67,8 @@ func TestRehydrate(t *testing.T) {
 	w.stop()
 }
 
-// A segment whose marker is damaged cannot come back, and the command says so. After a repair it can, and the directory becomes a plain one.
+// A segment with a damaged marker cannot be rehydrated, and the command reports that. After a
+// repair, rehydration succeeds and the directory becomes a plain directory.
 func TestRehydrateQuarantined(t *testing.T) {
 	w := newWorld(t, 4)
 	w.mount()
@@ -84,7 +86,8 @@ func TestRehydrateQuarantined(t *testing.T) {
 	w.readBack()
 }
 
-// Where tiered storage is turned off for a topic, what is remote stays readable, and nothing is uploaded or evicted any more.
+// If tiered storage is turned off for a topic, its remote segments stay readable, and no more
+// segments are uploaded or evicted.
 func TestTieredStorageOff(t *testing.T) {
 	w := newWorld(t, 4)
 	w.mount()

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestReload guards that settings change while a broker uses the mount: at once, with an upgrade or with the next mount, as the answer says; and that
-// neither a file with a mistake nor SIGHUP harms the mount.
+// TestReload checks that settings change while a broker uses the mount: immediately, at an upgrade
+// or at the next mount, as the response says. Neither an invalid file nor SIGHUP harms the mount.
 func TestReload(t *testing.T) {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, unix.SIGHUP) // nohup(1) makes it ignored, and a child would inherit that

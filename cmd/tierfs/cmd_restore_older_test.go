@@ -11,8 +11,9 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// A snapshot that is put back gets by `restore --older` what was uploaded since, from manifests of a real mount. Only what is lost is named, and the next
-// mount owns the volume and serves all of it.
+// After a rollback to a snapshot, `restore --older` adds the segments that were uploaded since,
+// from the manifests of a real mount. It reports only the lost data, and the next mount owns the
+// volume and serves all of it.
 func TestRestoreOlder(t *testing.T) {
 	w := newClusterWorld(t, 1, "quiet-0")
 	w.mount("--store-volume", "kafka-1")

@@ -13,7 +13,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
 
-// The list says whose a volume is and that it has nothing uploaded yet; an empty prefix of a store is an error that asks for the right one.
+// The list shows which broker a volume belongs to, and that the volume has no uploads yet. A prefix
+// without volumes is an error that asks for the right prefix.
 func TestRestoreList(t *testing.T) {
 	store := t.TempDir()
 	if err := dirstore.Initialise(store); err != nil {
@@ -42,12 +43,13 @@ func TestRestoreList(t *testing.T) {
 	}
 }
 
-// TestRestoreAs guards that a drill beside a living mount serves what was uploaded, cannot join the cluster, and leaves the volume with its owner.
+// TestRestoreAs checks that a drill of a volume that is still mounted serves the uploaded data,
+// cannot join the cluster, and does not take ownership of the volume.
 func TestRestoreAs(t *testing.T) {
 	w := newClusterWorld(t, 1)
 	w.mountDescribed()
 	drill := &world{t: t, source: w.source + "-drill", store: w.store, logs: maps.Clone(w.logs)}
-	delete(drill.logs, slices.Max(slices.Collect(maps.Keys(w.logs)))) // the active segment is in no store
+	delete(drill.logs, slices.Max(slices.Collect(maps.Keys(w.logs)))) // the active segment is not uploaded
 	if err := os.Mkdir(drill.source, 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +68,7 @@ func TestRestoreAs(t *testing.T) {
 	drill.stop()
 
 	w.stop()
-	w.mount() // asks the store anew who the owner is
+	w.mount() // checks the owner in the store again
 	w.must("evict", "--all", w.source)
 	if s := w.status(); !s.Owner {
 		t.Errorf("the original is not the owner: %s", s.OwnerWhy)

@@ -15,7 +15,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// TestStatusOfLastSegments guards that the status says why the last segments stay, with a setting that this broker has, before any disk is full.
+// TestStatusOfLastSegments checks that the status explains why active segments stay local before
+// the disk is full, and names a setting that this broker has.
 func TestStatusOfLastSegments(t *testing.T) {
 	for kind, want := range map[string]string{
 		"iggy":    "is never evicted; a smaller segment_size ",
@@ -30,7 +31,7 @@ func TestStatusOfLastSegments(t *testing.T) {
 	}
 }
 
-// topic returns what `status --topics` says of a topic.
+// topic returns a topic's entry in `status --topics`.
 func (w *world) topic(name string) admin.Topic {
 	w.t.Helper()
 	var s admin.Status
@@ -46,8 +47,8 @@ func (w *world) topic(name string) admin.Topic {
 	return admin.Topic{}
 }
 
-// TestStatusOfTopics guards that cached bytes count for the topic that was read, whether its objects are shared or not, and that the oldest local
-// record follows evictions and rehydrations.
+// TestStatusOfTopics checks that cached bytes count for the topic that was read, whether its
+// objects are shared or not, and that the oldest local record follows evictions and rehydrations.
 func TestStatusOfTopics(t *testing.T) {
 	const first = "-0/00000000000000000000.log"
 	long := strings.Repeat("long", 30) // the cache keeps only the end of its keys
@@ -62,7 +63,7 @@ func TestStatusOfTopics(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				// The cache is filled after a read is answered.
+				// The cache is filled after the read returns.
 				wait.Eventually(t, "the segment to be cached", func() bool { return w.topic(name).CachedBytes >= int64(len(read)) })
 				if got := w.topic(name); got.CachedBytes > got.RemoteBytes || got.OldestLocal.Before(segmenttest.Time(3*40)) {
 					t.Errorf("three segments of 40 records are evicted: %+v", got)
@@ -80,7 +81,8 @@ func TestStatusOfTopics(t *testing.T) {
 	}
 }
 
-// TestStatusWatch guards that --watch asks the daemon anew each time, writes nothing but the status into a pipe, and ends without an error when it is interrupted.
+// TestStatusWatch checks that --watch queries the daemon for each refresh, writes only the status
+// to a pipe, and exits without an error when it is interrupted.
 func TestStatusWatch(t *testing.T) {
 	w := newWorld(t, 1)
 	w.mount()

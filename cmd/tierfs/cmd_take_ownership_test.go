@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// TestTakeOwnership: a disk was replaced, and its volume's name stayed. The new mount says what is there, and is given the name while it serves.
+// TestTakeOwnership replaces a disk and keeps the volume's name. The new mount reports the
+// ownership conflict, and takes ownership while it serves.
 func TestTakeOwnership(t *testing.T) {
 	old := newWorld(t, 3)
 	old.mount("--store-volume", "kafka-1")
@@ -28,7 +29,7 @@ func TestTakeOwnership(t *testing.T) {
 	if r := w.run("status", "--check", w.source); r.code != 1 || !strings.HasPrefix(r.stdout, "ERROR ") || !strings.Contains(r.stdout, "tierfs take-ownership") {
 		t.Errorf("exit status %d: %s", r.code, r.stdout)
 	}
-	w.must("status", w.source) // scripts wait for the mount with it
+	w.must("status", w.source) // scripts use status to wait for the mount
 	w.fails(1, []string{id, "last heartbeat"}, "take-ownership", "--volume", "kafka-1", w.source)
 
 	signs, err := filepath.Glob(filepath.Join(w.store, "tierfs/kafka-1/.tierfs/alive-*"))
@@ -74,7 +75,7 @@ func TestTakeOwnershipForks(t *testing.T) {
 	w.stop()
 }
 
-// page asks the HTTP listener, whose address is in the log.
+// page requests a path from the HTTP listener, whose address is in the log.
 func (w *world) page(path string) (code int, body string) {
 	w.t.Helper()
 	text, _ := w.daemon.log()
@@ -96,7 +97,7 @@ func (w *world) page(path string) (code int, body string) {
 	return resp.StatusCode, string(b)
 }
 
-// isReady compares what /readyz answers.
+// isReady checks the response of /readyz.
 func (w *world) isReady(code int, words string) {
 	w.t.Helper()
 	if got, body := w.page("/readyz"); got != code || !strings.Contains(body, words) {

@@ -12,7 +12,8 @@ import (
 	"github.com/tierfs/tierfs/internal/manpage"
 )
 
-// TestTexts guards that the packages explain every command that help lists, and every setting.
+// TestTexts checks that the generated files document every command that help lists, and every
+// setting.
 func TestTexts(t *testing.T) {
 	dir := t.TempDir()
 	if _, err := runHere(t, nil, "texts", dir); err != nil {
@@ -54,7 +55,7 @@ func TestTexts(t *testing.T) {
 	if out, err := exec.Command("bash", "-n", filepath.Join(dir, "bash-completion/completions/tierfs")).CombinedOutput(); err != nil {
 		t.Errorf("bash does not read the completions: %v: %s", err, out)
 	}
-	first := regexp.MustCompile(`(?m)^[^.\\].*\\(?:[^e&fd-]|$)`) // escapes that nothing here writes
+	first := regexp.MustCompile(`(?m)^[^.\\].*\\(?:[^e&fd-]|$)`) // escapes that tierfs never generates
 	if bad := first.FindString(settings); bad != "" {
 		t.Errorf("a line of the manual has an escape that man(7) would take for its own: %q", bad)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
-// TestCoveredMount: somebody has mounted over the mount.
+// TestCoveredMount covers a mount that is hidden by another mount on the same path.
 func TestCoveredMount(t *testing.T) {
 	w := newWorld(t, 1)
 	w.mount()
@@ -29,10 +29,10 @@ func TestCoveredMount(t *testing.T) {
 		t.Errorf("the cover is gone: %v", err)
 	}
 	w.readBack()
-	w.ended(0) // the signal still holds
+	w.ended(0) // the signal still applies
 }
 
-// TestInsideMount: a command for a whole mount is not done for a path in it.
+// TestInsideMount checks that a command for a whole mount refuses a path inside the mount.
 func TestInsideMount(t *testing.T) {
 	w := newWorld(t, 1)
 	w.mount()
@@ -42,7 +42,8 @@ func TestInsideMount(t *testing.T) {
 	w.stop()
 }
 
-// TestWhoIsInTouchesNothing: to look for the users of a mount is not to use it.
+// TestWhoIsInTouchesNothing checks that the search for the users of a mount sends no request to the
+// mount.
 func TestWhoIsInTouchesNothing(t *testing.T) {
 	w := newWorld(t, 1)
 	address := freeAddress(t)
@@ -62,7 +63,7 @@ func TestWhoIsInTouchesNothing(t *testing.T) {
 	}
 }
 
-// requests are the counters of the kernel's requests that a monitor is shown.
+// requests returns the FUSE request counters from a metrics scrape.
 func requests(t *testing.T, address string) string {
 	t.Helper()
 	resp, err := http.Get("http://" + address + "/metrics")
@@ -83,7 +84,7 @@ func requests(t *testing.T, address string) string {
 	return strings.Join(lines, "")
 }
 
-// freeAddress is one that nobody listens on just now.
+// freeAddress returns an address that is currently unused.
 func freeAddress(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

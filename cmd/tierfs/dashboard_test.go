@@ -12,10 +12,11 @@ import (
 	"testing"
 )
 
-// emptyWhenWell are the panels that have nothing to show of a mount without failures.
+// emptyWhenHealthy names the panels that are empty for a mount without failures.
 const emptyWhenWell = "Failed requests"
 
-// checkPanels has Prometheus' engine answer what each panel asks, from the scrape of a real mount, and wants values that fit the panel's unit.
+// checkPanels evaluates each panel's query with Prometheus' engine on the scrape of a real mount,
+// and expects values that fit the panel's unit.
 func checkPanels(t *testing.T, panels []panelQuery, scrape string) {
 	t.Helper()
 	test := "tests:\n- interval: 1m\n  input_series:\n"
@@ -30,7 +31,8 @@ func checkPanels(t *testing.T, panels []panelQuery, scrape string) {
 	if err := os.WriteFile(file, []byte(test), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	said := promtool(t, "", "test", "rules", file) // each answer is one that the test did not expect
+	// The test file expects no samples, so promtool prints every result.
+	said := promtool(t, "", "test", "rules", file)
 	for _, p := range panels {
 		_, answer, found := strings.Cut(said, "expr: "+strconv.Quote(p.query)+",")
 		answer, _, _ = strings.Cut(answer, "expr: ")
@@ -49,7 +51,8 @@ func checkPanels(t *testing.T, panels []panelQuery, scrape string) {
 	}
 }
 
-// numbers returns the values of an answer such as `{op="get"} 1.5E-02, {op="put"} NaN`, but for those that are no numbers.
+// numbers returns the values of a query result such as `{op="get"} 1.5E-02, {op="put"} NaN`, except
+// those that are not numbers.
 func numbers(answer string) (list []float64) {
 	for _, m := range valueOfSeries.FindAllStringSubmatch(answer, -1) {
 		if v, err := strconv.ParseFloat(m[1], 64); err == nil && !math.IsNaN(v) {
@@ -66,10 +69,10 @@ var (
 	typeLine   = regexp.MustCompile(`(?m)^# TYPE (\S+) (?:counter|histogram)$`)
 )
 
-// scraped is a series with what Prometheus has of it after three scrapes.
+// scraped is a time series with its values in three scrapes.
 type scraped struct{ name, values string }
 
-// seriesOf reads a scrape. Whatever counts began at 0, with the daemon.
+// seriesOf parses a scrape. Counters are assumed to start at 0 when the daemon starts.
 func seriesOf(scrape string) (list []scraped) {
 	counts := map[string]bool{}
 	for _, m := range typeLine.FindAllStringSubmatch(scrape, -1) {

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// A mount that falls back to writing through gives the reason in both forms of its status. The cause here is a limit on the size of files,
-// which has that effect on every kernel.
+// A mount that falls back to write-through gives the reason in both formats of its status. The
+// cause here is a file size limit, which has that effect on every kernel.
 func TestStatusSaysWhyWritesGoThrough(t *testing.T) {
 	self, err := os.Executable()
 	if err != nil {

@@ -65,8 +65,8 @@ func (f *storeFlag) Type() string   { return "URL" }
 // Set implements pflag.Value.
 func (f *storeFlag) Set(value string) error { return (&urlFlag{f.into, fromFlag}).Set(value) }
 
-// checkOneStore fails if another flag contradicts --from or STORE. The later flag would otherwise win, and the
-// command would act on a store that the user did not mean.
+// checkOneStore fails if another flag contradicts --from or STORE. The later flag would otherwise
+// win, and the command would act on a store that the user did not mean.
 func checkOneStore(settings []config.Setting) error {
 	for _, from := range settings {
 		for _, other := range settings {

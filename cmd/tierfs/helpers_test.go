@@ -20,13 +20,14 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// hold runs a process that does something to a file and keeps it.
+// keepOpen starts a process that runs a script on a file and keeps the file open.
 func hold(t *testing.T, script, file string) int {
 	t.Helper()
 	return holdWith(t, exec.Command("/bin/sh", "-c", script, "sh", file))
 }
 
-// holdWith is hold for any command that prints "ready" and exits at the end of its input.
+// keepOpenWith is like keepOpen for any command that prints "ready" and exits at the end of its
+// input.
 func holdWith(t *testing.T, cmd *exec.Cmd) int {
 	t.Helper()
 	in, err := cmd.StdinPipe()

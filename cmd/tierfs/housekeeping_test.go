@@ -11,7 +11,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// A mount compares its store with its records by itself: what nothing names goes, what is missing shows in the status.
+// A mount compares its store with its markers automatically. Orphans are deleted, and missing
+// objects appear in the status.
 func TestHousekeeping(t *testing.T) {
 	w := newWorld(t, 4)
 	w.mount()

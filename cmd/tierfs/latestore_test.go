@@ -22,13 +22,13 @@ func (w *diskStore) attach() {
 	disktest.Run(w.t, "mount", "--bind", w.disk, w.store)
 }
 
-// detachStore unmounts it. A daemon that kept a file of it open would be in the way.
+// detachStore unmounts the store's disk. That fails if the daemon keeps a file on it open.
 func (w *diskStore) detachStore() {
 	w.t.Helper()
 	disktest.Unmount(w.t, w.store)
 }
 
-// untouched insists that nothing was made in the directory below the disk.
+// untouched checks that nothing was created in the mount point underneath the disk.
 func (w *diskStore) untouched() {
 	w.t.Helper()
 	if entries, err := os.ReadDir(w.store); err != nil || len(entries) > 0 {
@@ -36,7 +36,7 @@ func (w *diskStore) untouched() {
 	}
 }
 
-// saysNotMounted insists that nobody is told that objects are lost, or to take a volume over.
+// saysNotMounted checks that a command neither reports lost objects nor advises taking ownership.
 func (w *diskStore) saysNotMounted(args ...string) {
 	w.t.Helper()
 	r := w.run(args...)
@@ -46,8 +46,9 @@ func (w *diskStore) saysNotMounted(args ...string) {
 	}
 }
 
-// TestStoreMountedLater: a store whose file system is mounted after tierfs, or is away for a while, is waited for. Nothing goes to the directory below, nothing is
-// called lost, and cold reads come as soon as the store does.
+// TestStoreMountedLater checks that tierfs waits for a store whose file system is mounted late or
+// is temporarily unmounted. Nothing is written to the empty mount point, nothing is reported as
+// lost, and cold reads succeed as soon as the store is back.
 func TestStoreMountedLater(t *testing.T) {
 	w := &diskStore{newWorld(t, 4), disktest.Mount(t, disktest.Ext4, disktest.Smallest, "")}
 	w.attach()
@@ -74,7 +75,7 @@ func TestStoreMountedLater(t *testing.T) {
 		t.Error(out)
 	}
 
-	w.detachStore() // nobody reads or writes there now
+	w.detachStore() // no request is in flight now
 	w.saysNotMounted("check", w.source)
 	w.untouched()
 	w.attach()
@@ -89,8 +90,9 @@ func TestStoreMountedLater(t *testing.T) {
 	w.untouched()
 }
 
-// TestStoreOfTheFirstVersion: a store that has no sign is known by what it holds, and gets the sign; another directory that has a sign
-// is not taken for it.
+// TestStoreOfTheFirstVersion checks that a store without a signature file is recognized by its
+// objects and then gets the file. Another directory that has a signature file is not mistaken for
+// the store.
 func TestStoreOfTheFirstVersion(t *testing.T) {
 	w := newWorld(t, 3)
 	w.mount()
@@ -120,7 +122,8 @@ func TestStoreOfTheFirstVersion(t *testing.T) {
 	other.saysNotMounted("check", "--store", "fs:"+w.store, w.source)
 }
 
-// TestFirstMountBeforeItsDisk: where the machine's own table has a file system for the store's directory, the empty directory below is not made a store.
+// TestFirstMountBeforeItsDisk checks that an empty mount point does not become a store if
+// /etc/fstab lists a file system for it.
 func TestFirstMountBeforeItsDisk(t *testing.T) {
 	w := &diskStore{world: newWorld(t, 1)}
 	fstab := filepath.Join(t.TempDir(), "fstab")

@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// pictured is what lies in a source that is not mounted: modes, owners, sizes and inodes.
+// snapshot returns the modes, owners, sizes and inodes of the files in the unmounted backing
+// directory.
 func (w *world) pictured() map[string]string {
 	w.t.Helper()
 	all := map[string]string{}
@@ -37,7 +38,7 @@ func (w *world) pictured() map[string]string {
 	return all
 }
 
-// untouched compares two pictures of the source.
+// untouched checks that the backing directory still matches a snapshot.
 func (w *world) untouched(before map[string]string) {
 	w.t.Helper()
 	w.untouchedBut(before, "")
@@ -61,8 +62,9 @@ func (w *world) untouchedBut(before map[string]string, but string) {
 	}
 }
 
-// TestLostState: somebody has removed .tierfs, to start the broker without tierfs. No mount makes
-// a new volume of what is left, and what the error says brings everything back.
+// TestLostState covers an operator who has removed .tierfs to start the broker without tierfs. No
+// mount creates a new volume from the remaining files, and the advice in the error recovers
+// everything.
 func TestLostState(t *testing.T) {
 	w := newWorld(t, 4)
 	w.mount()
@@ -89,7 +91,7 @@ func TestLostState(t *testing.T) {
 	w.fails(1, append(words, "a saved copy exists"), "mount", "--store", "fs:"+w.store, w.source)
 	w.untouched(before)
 
-	guards, err := filepath.Glob(filepath.Join(w.source, "*RUN-tierfs-mount-FIRST*")) // this, too
+	guards, err := filepath.Glob(filepath.Join(w.source, "*RUN-tierfs-mount-FIRST*")) // remove the guard too
 	if err != nil || len(guards) != 1 || os.RemoveAll(guards[0]) != nil {
 		t.Fatal(guards, err)
 	}
@@ -107,7 +109,7 @@ func TestLostState(t *testing.T) {
 	w.stop()
 }
 
-// copied is the copy of .tierfs in the source's guard.
+// copied returns the path of the copy of .tierfs in the guard directory.
 func (w *world) copied() string {
 	w.t.Helper()
 	found, err := filepath.Glob(filepath.Join(w.source, "*RUN-tierfs-mount-FIRST*", "state", ".tierfs"))

@@ -142,8 +142,7 @@ func TestProbeCommand(t *testing.T) {
 	}
 }
 
-// The printed status has the reasons for what is wrong, and sizes and counts in a form
-// for people.
+// The printed status gives the reasons for problems, and formats sizes and counts for people.
 func TestPrintStatus(t *testing.T) {
 	s := admin.Status{
 		PID: 7, Mountpoint: "/m", Source: "/s", Writes: "through", Volume: "id", VolumeName: "kafka-1", OwnerWhy: "it is a copy",
@@ -171,7 +170,7 @@ func TestPrintStatus(t *testing.T) {
 	}
 }
 
-// TestTypedSecrets: a secret that somebody types where it does not belong is not repeated.
+// TestTypedSecrets checks that a secret that is typed in the wrong place is not echoed.
 func TestTypedSecrets(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "t.toml")
 	if err := os.WriteFile(file, []byte("store = \"s3://me:hush@bucket/x\"\n"), 0o600); err != nil {

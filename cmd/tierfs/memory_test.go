@@ -21,11 +21,12 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// leastMemory is the lowest memory limit, in bytes, under which tierfs mounts.
+// minMemory is the lowest memory limit, in bytes, under which tierfs mounts.
 const leastMemory = 96 << 20
 
-// TestSharedMemoryLimit: writers that are faster than the disk share the lowest limit with tierfs. All of them end, and nobody is killed. tierfs may not set
-// PR_SET_IO_FLUSHER, as in a container.
+// TestSharedMemoryLimit runs writers that outpace the disk in the same cgroup as tierfs, under the
+// lowest memory limit. All writers finish, and no process is killed. As in a container, tierfs is
+// not allowed to set PR_SET_IO_FLUSHER.
 func TestSharedMemoryLimit(t *testing.T) {
 	for _, writes := range []string{writeback, through} {
 		t.Run(writes, func(t *testing.T) {
@@ -128,12 +129,13 @@ func (g *memoryGroup) set(file string, value int) {
 	}
 }
 
-// view is a file of a writer.
+// view returns the path of a writer's file.
 func (w *world) view(writer int) string {
 	return filepath.Join(w.source, fmt.Sprintf("writer-%d", writer))
 }
 
-// TestLowMemoryLimit: a mount with too low a limit is refused, and says where the limit is and which one is needed.
+// TestLowMemoryLimit checks that a mount under too low a limit is refused, with an error that names
+// the limit's file and the required limit.
 func TestLowMemoryLimit(t *testing.T) {
 	w := newWorld(t, 1)
 	group := newMemoryGroup(t, leastMemory-1<<20)
@@ -147,7 +149,7 @@ func TestLowMemoryLimit(t *testing.T) {
 	}
 }
 
-// memoryGroup is a control group of a test.
+// memoryGroup is a cgroup for one test.
 type memoryGroup struct {
 	t     *testing.T
 	dir   string
@@ -202,7 +204,8 @@ func (g *memoryGroup) mount(w *world, args ...string) {
 	w.daemon.await(g.t, "msg=mounted", 1)
 }
 
-// rescue frees processes that are stuck after a while: it removes the limit, and later aborts the mount. Nobody could end them otherwise.
+// rescue frees processes that are still stuck after a timeout. It removes the limit, and later
+// aborts the mount, because the processes cannot be killed otherwise.
 func (g *memoryGroup) rescue(w *world) {
 	stuck := time.AfterFunc(wait.Timeout(), func() {
 		g.t.Errorf("writers and tierfs wait for each other; the limit is removed now: %v", os.WriteFile(g.limit, []byte("-1"), 0))
@@ -213,7 +216,7 @@ func (g *memoryGroup) rescue(w *world) {
 	g.t.Cleanup(func() { stuck.Stop(); hopeless.Stop() })
 }
 
-// killed returns how many processes of the group the kernel has killed because there was no memory.
+// killed returns how many processes of the group the OOM killer has killed.
 func (g *memoryGroup) killed() string {
 	for _, name := range []string{"memory.oom_control", "memory.events"} {
 		text, err := os.ReadFile(filepath.Join(g.dir, name))

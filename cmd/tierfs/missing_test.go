@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// The status and the metrics of a real mount name what is in no store: an active segment by its age, and a remote one whose object is lost.
+// The status and the metrics of a real mount report data that is not in the store: the age of an
+// active segment, and a remote segment whose object is lost.
 func TestWhatNoStoreHas(t *testing.T) {
 	w := newWorld(t, 3)
 	made := time.Now()

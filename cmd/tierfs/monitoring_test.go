@@ -15,7 +15,8 @@ import (
 // metricName matches the names in a query or a scrape.
 var metricName = regexp.MustCompile(`\b(tierfs|process)_[a-z_]+`)
 
-// Alerts and the dashboard ask only for metrics that a real mount has, and the documents have each of them.
+// The alerts and the dashboard query only metrics that a real mount exports, and every metric is
+// documented.
 func TestMonitoring(t *testing.T) {
 	w := newWorld(t, 3)
 	w.mount("--admin-listen", "127.0.0.1:0")
@@ -59,7 +60,7 @@ func TestMonitoring(t *testing.T) {
 	checkPanels(t, panels, scrape)
 }
 
-// panelQuery is what a panel of the dashboard asks Prometheus, with values for Grafana's variables.
+// panelQuery is the query of a dashboard panel, with values substituted for Grafana's variables.
 type panelQuery struct{ title, unit, query string }
 
 func dashboardQueries(t *testing.T) (list []panelQuery) {
@@ -90,7 +91,7 @@ func dashboardQueries(t *testing.T) (list []panelQuery) {
 	return list
 }
 
-// checkByPromtool has Prometheus' own tool read the rules and the scrape.
+// checkByPromtool validates the rules and the scrape with promtool.
 func checkByPromtool(t *testing.T, scrape string) {
 	t.Helper()
 	for _, args := range [][]string{{"check", "rules", "alerts.yml"}, {"test", "rules", "alerts_test.yml"}} {
@@ -99,13 +100,15 @@ func checkByPromtool(t *testing.T, scrape string) {
 		}
 	}
 	said := strings.Split(promtool(t, scrape, "check", "metrics"), "\n")
-	said = slices.DeleteFunc(said, func(line string) bool { return !strings.Contains(line, "tierfs_") }) // others are of the Go client
+	// The other lines are about the metrics of the Go client.
+	said = slices.DeleteFunc(said, func(line string) bool { return !strings.Contains(line, "tierfs_") })
 	if len(said) > 0 {
 		t.Errorf("promtool check metrics: %q", said)
 	}
 }
 
-// promtool returns what the tool says if it finds something wrong. `make setup` brings it.
+// promtool runs promtool, which `make setup` installs, and returns its output if it finds a
+// problem.
 func promtool(t *testing.T, stdin string, args ...string) string {
 	t.Helper()
 	tool, err := filepath.Abs("../../build/promtool")

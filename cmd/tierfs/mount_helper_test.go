@@ -13,12 +13,13 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/serial"
 )
 
-// TestMountArgs guards which options are settings, which are mount(2)'s, which say nothing, and which are errors.
+// TestMountArgs checks which options become settings, which become flags of mount(2), which are
+// ignored, and which are errors.
 func TestMountArgs(t *testing.T) {
 	for _, tc := range []struct {
 		args, settings string
 		flags          uintptr
-		wrong          string // "": nothing is
+		wrong          string // empty if the arguments are valid
 	}{
 		{"/a /b", "", 0, ""},
 		{"/a /b -o rw,_netdev,nofail,x-systemd.mount-timeout=5m,comment=x,noatime", "", 0, ""},
@@ -49,7 +50,8 @@ func TestMountArgs(t *testing.T) {
 	}
 }
 
-// TestMountProgram has mount(8) and umount(8) call this program: by type, by a line of fstab, with options that are not tierfs', and with mistakes.
+// TestMountProgram runs this program through mount(8) and umount(8): by type, from an fstab line,
+// with options that are not for tierfs, and with mistakes.
 func TestMountProgram(t *testing.T) {
 	w := newWorld(t, 1)
 	dir := filepath.Dir(w.source)

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestPathIsNotUTF8 guards that a directory with a name of any bytes is mounted, found by the other commands, and taken over.
+// TestPathIsNotUTF8 checks that a directory whose name has arbitrary bytes can be mounted, found by
+// the other commands, and taken over.
 func TestPathIsNotUTF8(t *testing.T) {
 	w := newWorld(t, 3)
 	odd := filepath.Join(filepath.Dir(w.source), "m\xfcller data")

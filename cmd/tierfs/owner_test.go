@@ -24,7 +24,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// TestOwnerOnEveryStore: of two sources of one volume one owns it, whatever the store is and however they meet.
+// TestOwnerOnEveryStore checks that exactly one of two backing directories of a volume owns it, on
+// every store and however their claims interleave.
 func TestOwnerOnEveryStore(t *testing.T) {
 	microsoft, google := azuretest.Start(t), gcstest.Start(t)
 	amazon := s3test.Start(t)
@@ -79,16 +80,16 @@ func TestOwnerOnEveryStore(t *testing.T) {
 	}
 }
 
-// claims are sources of one volume, which is new.
+// claims creates competing backing directories for one new volume.
 type claims struct {
 	t             *testing.T
 	store         objstore.Store
 	prefix        string
-	first         bool // the store keeps what was written first
-	unconditional bool // it is not asked to
+	first         bool // the store supports conditional writes
+	unconditional bool // the settings disable conditional writes
 }
 
-// source is a new directory; one that is a copy has the state of another one.
+// source creates a backing directory. If of is not empty, it copies that directory's state.
 func (c *claims) source(of string) string {
 	c.t.Helper()
 	dir := c.t.TempDir()
@@ -126,7 +127,7 @@ func (c *claims) open(dir string, store objstore.Store, take bool) *tier.Volume 
 	return v
 }
 
-// owns insists on being told that the volume is this one's.
+// owns checks that v owns its volume.
 func (c *claims) owns(v *tier.Volume) {
 	c.t.Helper()
 	if err := errors.Join(v.CheckOwner(c.t.Context()), v.Owner()); err != nil {
@@ -134,7 +135,7 @@ func (c *claims) owns(v *tier.Volume) {
 	}
 }
 
-// refused insists on being told that it is not, and why.
+// refused checks that v does not own its volume, for the given reason.
 func (c *claims) refused(v *tier.Volume, why string) {
 	c.t.Helper()
 	err := v.CheckOwner(c.t.Context())
@@ -148,7 +149,7 @@ func twoUnconditional(t *testing.T, c *claims) {
 	twoAtOnce(t, c)
 }
 
-// twoAtOnce has both find the volume without an owner before one of them claims it.
+// twoAtOnce makes two mounts both find the volume without an owner before either claims it.
 func twoAtOnce(t *testing.T, c *claims) {
 	var met sync.WaitGroup
 	met.Add(2)
@@ -169,7 +170,7 @@ func twoAtOnce(t *testing.T, c *claims) {
 		t.Error("both were told that they own the volume")
 	}
 	owners := 0
-	for i, v := range volumes { // else both may have been told for a while
+	for i, v := range volumes { // without conditional writes, both may own it briefly
 		err := v.CheckOwner(t.Context())
 		switch {
 		case err == nil && errs[i] == nil:
@@ -196,7 +197,7 @@ func aClone(_ *testing.T, c *claims) {
 	c.refused(original, "was taken over by instance")
 }
 
-// aLostAnswer: the next claim of a mount finds that of its last one.
+// aLostAnswer loses the response to a claim. The mount's next attempt must recognize that claim.
 func aLostAnswer(t *testing.T, c *claims) {
 	dir := c.source("")
 	v := c.open(dir, &putting{Store: c.store, lose: 1}, false)
@@ -221,7 +222,7 @@ func aLostAnswerRetried(_ *testing.T, c *claims) {
 	}
 }
 
-// putting is a store whose puts wait for something, or whose first answers are lost.
+// putting is a store that can delay its PUTs or lose their first responses.
 type putting struct {
 	objstore.Store
 	before func(objstore.PutOptions)

@@ -30,8 +30,8 @@ func (w *world) make(names ...string) {
 	}
 }
 
-// TestWrongDirectory: a directory in which nothing would be tiered, or that others need, is refused with the
-// command that is right, and is as before.
+// TestWrongDirectory checks that a directory in which nothing would be tiered, or that other
+// programs need, is refused and left unchanged. The error suggests the right command.
 func TestWrongDirectory(t *testing.T) {
 	const log = "00000000000000000000.log"
 	kafka := []string{"meta.properties", "t-0/partition.metadata", "t-0/" + log}
@@ -44,7 +44,7 @@ func TestWrongDirectory(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		files  []string
-		mount  string // below the source
+		mount  string // relative to the backing directory
 		layout string // "" for auto
 		says   []string
 	}{
@@ -75,7 +75,7 @@ func TestWrongDirectory(t *testing.T) {
 	}
 }
 
-// emptyWorld is a world whose source has nothing in it.
+// emptyWorld returns a world with an empty backing directory.
 func emptyWorld(t *testing.T) *world {
 	t.Helper()
 	w := newWorld(t, 0)
@@ -92,7 +92,8 @@ func emptyWorld(t *testing.T) *world {
 	return w
 }
 
-// TestOthersInSource: another disk in the source could not be reached through the mount.
+// TestOthersInSource covers another disk that is mounted inside the backing directory, which the
+// mount would hide.
 func TestOthersInSource(t *testing.T) {
 	w := newWorld(t, 1)
 	w.make("disk2/")
@@ -107,7 +108,8 @@ func TestOthersInSource(t *testing.T) {
 	w.asIs()
 }
 
-// TestRightDirectory: what may become a log directory, or is meant, is mounted, and given back when nothing was uploaded.
+// TestRightDirectory checks that a directory that may become a log directory, or is chosen
+// explicitly, is mounted, and is handed back if nothing was uploaded.
 func TestRightDirectory(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -127,13 +129,14 @@ func TestRightDirectory(t *testing.T) {
 			w.mount(c.args...)
 			w.must("unmount", w.source)
 			w.ended(0)
-			w.untouchedBut(before, w.source) // whose times say that something came and went
+			w.untouchedBut(before, w.source) // its timestamps have changed
 			w.asIs()
 		})
 	}
 }
 
-// TestLogElsewhere: the broker makes its log in a subdirectory of what was empty when it was mounted. Log and check say so.
+// TestLogElsewhere covers a broker that creates its log in a subdirectory of a mount that was
+// empty. Both the log and `tierfs check` report that.
 func TestLogElsewhere(t *testing.T) {
 	w := emptyWorld(t)
 	w.make("lost+found/")
@@ -146,7 +149,8 @@ func TestLogElsewhere(t *testing.T) {
 	w.stop()
 }
 
-// TestCheckParked: a check of a source that was left to its broker knows the uploads, and changes nothing.
+// TestCheckParked checks that `tierfs check` finds the uploads of a directory that was handed back
+// to its broker, and changes nothing.
 func TestCheckParked(t *testing.T) {
 	w := newWorld(t, 3)
 	w.mount()

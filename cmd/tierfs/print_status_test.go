@@ -8,7 +8,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 )
 
-// The status says with whom a volume shares, however many there are.
+// The status names the volumes that a volume shares with, however many there are.
 func TestSharedWith(t *testing.T) {
 	many := []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "j"}
 	for want, s := range map[string]admin.Shared{
@@ -51,7 +51,7 @@ func TestStatusPrintsSilentVolumes(t *testing.T) {
 	}
 }
 
-// TestDescribeUnstored: the broker's cure is named where it would help.
+// TestDescribeUnstored checks that the status names the broker's setting if changing it would help.
 func TestDescribeUnstored(t *testing.T) {
 	const day = 24 * 60 * 60
 	for want, s := range map[string]admin.Status{

@@ -23,7 +23,8 @@ import (
 	"github.com/tierfs/tierfs/metrics"
 )
 
-// TestReleasedNames guards that scripts, unit files, dashboards and settings that were written for the release go on working.
+// TestReleasedNames checks that scripts, unit files, dashboards and settings that were written for
+// a release continue to work.
 func TestReleasedNames(t *testing.T) {
 	released.Compare(t, "testdata/released", func([]string) []string {
 		root, _ := new(program).commands()
@@ -32,7 +33,8 @@ func TestReleasedNames(t *testing.T) {
 	})
 }
 
-// commandNames lists the commands, hidden ones too: a daemon of the release starts those of the binary that it is upgraded to.
+// commandNames lists the commands. It includes the hidden commands, because a released daemon runs
+// those of the binary that it is upgraded to.
 func commandNames(cmd *cobra.Command) (list []string) {
 	path := cmd.CommandPath()
 	for n := range 4 {
@@ -98,7 +100,8 @@ func typeName(t reflect.Type) string {
 	return t.Name()
 }
 
-// storeURLs lists what --store sets. It does not have sim:, a store in memory that the release still took.
+// storeURLs lists the settings that --store sets. It omits the in-memory store sim:, which was
+// released but is no longer accepted.
 func storeURLs(t *testing.T) (list []string) {
 	for _, url := range []string{"fs:/dir", "s3://bucket", "s3://bucket/prefix", "gs://bucket/prefix", "az://account/container/prefix"} {
 		settings, err := config.StoreURL(url, "--store")
@@ -112,7 +115,7 @@ func storeURLs(t *testing.T) (list []string) {
 	return list
 }
 
-// jsonNames lists the fields of what is printed, answered and asked.
+// jsonNames lists the JSON fields of command output, requests and responses.
 func jsonNames() (list []string) {
 	var walk func(path string, t reflect.Type)
 	walk = func(path string, t reflect.Type) {
@@ -148,7 +151,7 @@ func jsonNames() (list []string) {
 	return list
 }
 
-// quiet answers what is asked without a body.
+// quiet is a stub daemon that serves the requests without a body.
 type quiet struct{ admin.Daemon }
 
 func (quiet) Status(bool) admin.Status { return admin.Status{} }
@@ -161,7 +164,8 @@ func (quiet) Segments(partition string) ([]admin.Segment, error) {
 	return nil, nil
 }
 
-// routeNames lists the routes with what they answer. Those of POST with a body refuse an empty one.
+// routeNames lists the routes with their responses. POST routes that take a body refuse an empty
+// one.
 func routeNames(t *testing.T) (list []string) {
 	dir := t.TempDir()
 	server, err := admin.Listen(admin.Options{
@@ -205,7 +209,8 @@ func routeNames(t *testing.T) (list []string) {
 	return list
 }
 
-// metricNames lists the metrics with their types and labels, and the labels' values that are there from the start.
+// metricNames lists the metrics with their types and labels, and the label values that exist at
+// startup.
 func metricNames(t *testing.T) (list []string) {
 	registry := prometheus.NewPedanticRegistry()
 	m := metrics.New(registry)

@@ -17,7 +17,7 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/serial"
 )
 
-// asIs wants the source as the broker left it.
+// asIs checks that the backing directory is as the broker left it.
 func (w *world) asIs() {
 	w.t.Helper()
 	info, err := os.Stat(w.source)
@@ -29,7 +29,7 @@ func (w *world) asIs() {
 	}
 }
 
-// failsToStart wants the daemon to end with one line that has the word.
+// failsToStart checks that the daemon exits with one line that contains word.
 func (w *world) failsToStart(word string) {
 	w.t.Helper()
 	w.ended(1)
@@ -40,7 +40,7 @@ func (w *world) failsToStart(word string) {
 	}
 }
 
-// withoutFuse lets a daemon start where there is no FUSE.
+// withoutFuse makes a daemon start in an environment without FUSE.
 func withoutFuse(d *daemonProcess) *daemonProcess {
 	args := append([]string{"sh", "-c", `mount --bind /dev/null /dev/fuse && exec "$@"`, "sh", os.Args[0]}, d.cmd.Args[1:]...)
 	script := serial.Unshare(context.Background(), "", args...)
@@ -49,8 +49,8 @@ func withoutFuse(d *daemonProcess) *daemonProcess {
 	return d
 }
 
-// TestStartFails: a first mount that fails late leaves a source on which the broker
-// can start.
+// TestStartFails checks that the broker can still start on the directory after a first mount has
+// failed late.
 func TestStartFails(t *testing.T) {
 	w := newWorld(t, 2)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -110,7 +110,8 @@ func TestStartFails(t *testing.T) {
 		if err := unix.Unmount(w.source, unix.MNT_DETACH); err != nil {
 			t.Fatal(err)
 		}
-		guards, err := filepath.Glob(filepath.Join(w.source, "*RUN-tierfs-mount-FIRST*")) // which it does not make
+		// that release creates no guard
+		guards, err := filepath.Glob(filepath.Join(w.source, "*RUN-tierfs-mount-FIRST*"))
 		if err != nil || len(guards) != 1 || os.RemoveAll(guards[0]) != nil {
 			t.Fatal(guards, err)
 		}
@@ -138,7 +139,7 @@ func TestStartFails(t *testing.T) {
 	})
 }
 
-// TestLinkedSource: the operator names the source by a symbolic link.
+// TestLinkedSource names the backing directory by a symbolic link.
 func TestLinkedSource(t *testing.T) {
 	w := newWorld(t, 2)
 	real := w.source
@@ -158,8 +159,8 @@ func TestLinkedSource(t *testing.T) {
 	}
 }
 
-// TestLostTerminal: neither the terminal's end nor that of the log's reader ends the
-// mount under its users.
+// TestLostTerminal checks that a mount in use survives the loss of its terminal and of its log's
+// reader.
 func TestLostTerminal(t *testing.T) {
 	w := newWorld(t, 1)
 	reader, writer, err := os.Pipe()
@@ -181,7 +182,7 @@ func TestLostTerminal(t *testing.T) {
 		t.Fatal(err)
 	}
 	hold(t, `cd "$1"; echo ready; read x; :`, w.source)
-	for _, s := range []os.Signal{unix.SIGHUP, unix.SIGTERM} { // each is answered by a line in the log
+	for _, s := range []os.Signal{unix.SIGHUP, unix.SIGTERM} { // each causes a log line
 		if err := d.cmd.Process.Signal(s); err != nil {
 			t.Fatal(err)
 		}

@@ -9,7 +9,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
-// If the store refuses deletions at the last unmount, the log has the command that deletes the rest, and that command finds it.
+// If the store refuses deletions at the last unmount, the log has the command that deletes the
+// remaining objects, and that command finds them.
 func TestWithdrawRefused(t *testing.T) {
 	disk := disktest.Mount(t, disktest.Ext4, disktest.Smallest, "")
 	w := newWorld(t, 2)
@@ -33,7 +34,8 @@ func TestWithdrawRefused(t *testing.T) {
 	w.readBack()
 }
 
-// An object that the source does not know does not keep it from becoming a plain directory. The log names it, and `tierfs gc` lists the volume.
+// An orphan does not keep the backing directory from becoming a plain directory. The log names the
+// orphan, and `tierfs gc` lists the volume.
 func TestWithdrawBesideOrphan(t *testing.T) {
 	w := newWorld(t, 2)
 	w.mount("--store-volume", "kafka-1")

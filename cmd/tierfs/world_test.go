@@ -26,8 +26,8 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// asProgram makes the test binary behave as tierfs: a daemon is another process
-// than the one that uses its mount.
+// asProgram makes the test binary behave as tierfs. A daemon must be a different process than the
+// one that uses its mount.
 const asProgram = "TIERFS_TEST_AS_PROGRAM"
 
 func TestMain(m *testing.M) {
@@ -38,13 +38,14 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// world is a source as Kafka left it, a store, and a tierfs binary.
+// world is the fixture of a test: a backing directory as Kafka left it, a store, and a tierfs
+// binary.
 type world struct {
 	t      *testing.T
 	source string
 	store  string
-	logs   map[string][]byte // by path below the source
-	env    []string          // of commands, beside the test's own
+	logs   map[string][]byte // by path relative to the backing directory
+	env    []string          // added to the environment of commands
 	daemon *daemonProcess
 }
 
@@ -84,7 +85,7 @@ func (w *world) write(name string, b []byte) {
 	}
 }
 
-// detach ends the daemon and takes every mount off the source, however the test
+// detach stops the daemon and removes every mount from the backing directory, however the test
 // ended.
 func (w *world) detach() {
 	if w.daemon != nil && w.daemon.running() {
@@ -99,17 +100,17 @@ func (w *world) detach() {
 			w.t.Errorf("unmount %s: %v", w.source, err)
 			return
 		}
-		_ = os.Remove(admin.SocketPath(admin.RunDir, m.Source)) // a killed daemon's, if it is there
+		_ = os.Remove(admin.SocketPath(admin.RunDir, m.Source)) // a killed daemon leaves its socket
 		_ = os.Remove(admin.SocketPath(admin.RunDir+"-status", m.Source))
 	}
 }
 
-// worlds tells the processes of one mount from those of another.
+// worlds is a counter that distinguishes the processes of different mounts.
 var worlds atomic.Int64
 
-// daemonProcess is a running `tierfs mount`: a holder, and the daemon that is its child.
+// daemonProcess is a running `tierfs mount`: a supervisor and its child, the daemon.
 type daemonProcess struct {
-	cmd   *exec.Cmd     // of the holder
+	cmd   *exec.Cmd     // the supervisor
 	mark  string        // in the environment of both
 	ended chan struct{} // closed when both have ended
 
@@ -141,7 +142,7 @@ func (d *daemonProcess) running() bool {
 	}
 }
 
-// processes are the holder and the daemon, as far as they live.
+// processes returns the ids of the supervisor and the daemon, if they are running.
 func (d *daemonProcess) processes() (pids []int) {
 	environs, _ := filepath.Glob("/proc/[0-9]*/environ")
 	for _, path := range environs {
@@ -153,7 +154,7 @@ func (d *daemonProcess) processes() (pids []int) {
 	return pids
 }
 
-// kill ends all of them, and none may start another one while it lasts.
+// kill kills both processes. It stops them first, so that neither can replace the other.
 func (d *daemonProcess) kill() {
 	for all := d.processes(); len(all) > 0; all = d.processes() {
 		for _, s := range []unix.Signal{unix.SIGSTOP, unix.SIGKILL} {
@@ -165,7 +166,7 @@ func (d *daemonProcess) kill() {
 	<-d.ended
 }
 
-// await waits until the log says something so many times.
+// await waits until a text has appeared in the log the given number of times.
 func (d *daemonProcess) await(t *testing.T, what string, times int) {
 	t.Helper()
 	timeout := time.After(wait.Timeout())
@@ -186,7 +187,7 @@ func (d *daemonProcess) await(t *testing.T, what string, times int) {
 	}
 }
 
-// command is a `tierfs mount` that does not run yet.
+// command returns a `tierfs mount` that has not been started.
 func (w *world) command(args ...string) *daemonProcess {
 	args = append([]string{"mount", "--store", "fs:" + w.store, "--cache-size", "64 MiB",
 		"--retention-default-local-retention-age", "unlimited", w.source}, args...)
@@ -223,7 +224,7 @@ func (w *world) mount(args ...string) {
 	w.daemon.await(w.t, "scanned all directories", 1)
 }
 
-// result is how a command ended.
+// result is the outcome of a command.
 type result struct {
 	stdout, stderr string
 	code           int
@@ -285,7 +286,7 @@ func (w *world) status() admin.Status {
 	return s
 }
 
-// readBack compares every segment as the broker sees it with what it wrote.
+// readBack checks that every segment, as the broker sees it, has the bytes that were written.
 func (w *world) readBack() {
 	w.t.Helper()
 	for name, want := range w.logs {
@@ -296,7 +297,7 @@ func (w *world) readBack() {
 	}
 }
 
-// stop ends the daemon by SIGTERM and wants a clean end.
+// stop sends SIGTERM to the daemon and expects a clean exit.
 func (w *world) stop() {
 	w.t.Helper()
 	if err := w.daemon.cmd.Process.Signal(unix.SIGTERM); err != nil {
@@ -305,7 +306,7 @@ func (w *world) stop() {
 	w.ended(0)
 }
 
-// ended waits for the daemon's end.
+// ended waits for the daemon to exit with the given status.
 func (w *world) ended(code int) {
 	w.t.Helper()
 	select {

@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/metrics"
 )
 
-// What moves is in the log as a line when it is over, and once a minute while it goes on.
+// Activity is logged in one line when it stops, and once a minute while it continues.
 func TestMovedLog(t *testing.T) {
 	var out bytes.Buffer
 	now := time.Now()

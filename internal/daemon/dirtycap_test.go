@@ -6,8 +6,9 @@ import (
 	"testing"
 )
 
-// A kernel that takes no limit gathers writes only if its own limit is known and fits both disk and memory. A mount that is taken over
-// gathers in any case.
+// On a kernel that accepts no limit in bytes, the write-back cache is used only if the kernel's own
+// limit is known and fits both the disk and the memory. A takeover always keeps the write-back
+// cache.
 func TestCapWithoutMaxBytes(t *testing.T) {
 	const share = 64 << 20
 	unknown := errors.New("unreadable")

@@ -6,7 +6,8 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// TestRoomForGathered guards that less is gathered for a broker that waits at the end of each segment until all of it is sent, and for no other one.
+// TestRoomForGathered checks that the cap on dirty bytes is lower only for a broker that waits for
+// write-back at the end of each segment.
 func TestRoomForGathered(t *testing.T) {
 	for kind, less := range map[layout.Kind]bool{layout.Iggy: true, layout.Kafka: false, layout.Generic: false} {
 		broker, err := layout.Find(kind, 0)

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// A small heap is not collected after each MiB, and a large one has no more garbage than gcPercent says.
+// A small heap is not collected after each MiB, and a large one has no more garbage than gcPercent
+// says.
 func TestCollectorPercent(t *testing.T) {
 	for inUse, want := range map[uint64]uint64{0: 1600, 4 << 20: 400, 16 << 20: 100, 64 << 20: gcPercent, 1 << 30: gcPercent} {
 		if got := collectorPercent(inUse); got != want {
@@ -28,7 +29,7 @@ func TestTuneCollector(t *testing.T) {
 			defer close(ended)
 			tuneCollector(ctx, tick, func() bool { return scarce })
 		}()
-		for range 2 { // when the second one is taken, the first one was handled
+		for range 2 { // the second send proves that the first tick was handled
 			select {
 			case tick <- time.Time{}:
 			case <-ended:

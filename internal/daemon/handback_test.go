@@ -16,7 +16,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
-// A source that an older version has left is taken up although a quota has no room for the guard.
+// A known backing directory without a guard can be mounted even if a quota leaves no space for the
+// guard.
 func TestTakeUpUnderQuota(t *testing.T) {
 	disk := disktest.Mount(t, disktest.Btrfs, disktest.Smallest, "")
 	path := filepath.Join(disk, "source")
@@ -50,7 +51,8 @@ func TestTakeUpUnderQuota(t *testing.T) {
 	}
 }
 
-// What an operator finds in the source while nothing is mounted names the brokers, and the lines of their logs that mean the same.
+// The readme in an unmounted backing directory names the brokers, and the lines in their logs that
+// mean that tierfs is not mounted.
 func TestReadme(t *testing.T) {
 	c := config.Default()
 	c.Mount.Source, c.Mount.Mountpoint = "/data", "/data"

@@ -13,7 +13,8 @@ import (
 	"github.com/tierfs/tierfs/upload"
 )
 
-// What a volume saves follows from the last comparison with the store, or from what the daemon has stored since if that is more.
+// The savings of a volume are derived from the last housekeeping run, or from the daemon's own
+// uploads if those are larger.
 func TestSavedBytes(t *testing.T) {
 	kept := upload.Housekept{SharedBytes: 300, SharedPart: 100}
 	for _, c := range []struct {
@@ -33,7 +34,7 @@ func TestSavedBytes(t *testing.T) {
 	}
 }
 
-// TestCost guards what each price is multiplied with.
+// TestCost checks the quantity that each price is multiplied by.
 func TestCost(t *testing.T) {
 	const gib = int64(config.GiB)
 	prices := config.Prices{Currency: "USD", StorageGiBMonth: 0.02, DiskGiBMonth: 0.08, Writes1000: 0.005, Reads1000: 0.0004, ReceivedGiB: 0.09}

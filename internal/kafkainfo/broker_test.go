@@ -9,7 +9,8 @@ import (
 	"unicode/utf16"
 )
 
-// A plan is read as Kafka's tool writes it and as people save it: with other line ends, encodings and letters, or with all that the tool has printed.
+// A plan is accepted as Kafka's tool writes it and as people save it: with other line endings,
+// encodings and characters, or with the tool's complete output.
 func TestReadReassignment(t *testing.T) {
 	const plan = `{"version":1,"partitions":[{"topic":"a.b-c","partition":0,"replicas":[1,2],"log_dirs":["any","/data/2/"]},` +
 		`{"topic":"x","partition":12,"replicas":[2,3],"log_dirs":["any","any"]},{"topic":"x","partition":3,"replicas":[1,3]}]}`

@@ -10,7 +10,8 @@ import (
 	"unicode/utf16"
 )
 
-// The output of kafka-topics.sh --describe, as versions 3 and 4 print it, says the topics' ids and where one broker alone is in sync.
+// The output of kafka-topics.sh --describe from Kafka 3 and 4 gives the topic ids, and the
+// partitions with only one in-sync replica.
 func TestReadTopics(t *testing.T) {
 	const described = "Topic: a\tTopicId: AAAAAAAAAAAAAAAAAAAAAA\tPartitionCount: 3\tReplicationFactor: 3\tConfigs: \n" +
 		"\tTopic: a\tPartition: 0\tLeader: 1\tReplicas: 1,2,3\tIsr: 1\tElr: 2\tLastKnownElr: \n" +

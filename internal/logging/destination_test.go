@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestJournal guards what the journal is told before the first line, and that lines arrive there.
+// TestJournal checks the header that the journal receives, and that log lines follow it.
 func TestJournal(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "stdout")
 	journal, err := net.Listen("unix", path)

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// stalledReaders are the ends of logs whose readers do not read: a pipe and a socket.
+// stalledReaders returns both ends of a pipe and of a socket that are never read.
 func stalledReaders(t *testing.T) map[string][2]*os.File {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -35,7 +35,7 @@ func stalledReaders(t *testing.T) map[string][2]*os.File {
 	return all
 }
 
-// A reader of the log that stops reading costs lines, which are counted, and no time.
+// If the log's reader stalls, lines are dropped and counted, and the writer does not block.
 func TestStalledLogReader(t *testing.T) {
 	const lines = 20000
 	text := strings.Repeat("x", 90)
@@ -46,7 +46,7 @@ func TestStalledLogReader(t *testing.T) {
 			for i := range lines {
 				log.Info(text, "n", i)
 			}
-			// The promise: only the first blocked line waits. A wait per line would take an hour.
+			// Only the first blocked line may wait. A wait for each line would take an hour.
 			if took := time.Since(began); took > lines*writeTimeout/100 {
 				t.Errorf("%d lines took %v", lines, took)
 			}
@@ -58,7 +58,7 @@ func TestStalledLogReader(t *testing.T) {
 				}
 				read <- got
 			}()
-			for { // the reader is back, sooner or later
+			for { // the reader eventually resumes
 				select {
 				case got := <-read:
 					checkLines(t, got, lines)
@@ -71,7 +71,7 @@ func TestStalledLogReader(t *testing.T) {
 	}
 }
 
-// checkLines looks for each line, whole, or for its loss.
+// checkLines checks that each line either arrived whole or was counted as dropped.
 func checkLines(t *testing.T, got []string, lines int) {
 	t.Helper()
 	next, lost := 0, 0

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// usedSource is a source with one segment.
+// usedSource creates a backing directory with one segment.
 func usedSource(t *testing.T) (source, file string) {
 	t.Helper()
 	source = t.TempDir()
@@ -27,8 +27,8 @@ func usedSource(t *testing.T) (source, file string) {
 	return source, file
 }
 
-// Files elsewhere, this process' own files and a working directory do not count as a use
-// of the source.
+// Files elsewhere, this process's own files and a working directory do not count as a use of the
+// backing directory.
 func TestNobodyUsesSource(t *testing.T) {
 	source, file := usedSource(t)
 	other := filepath.Join(t.TempDir(), "other")
@@ -59,8 +59,8 @@ func TestNobodyUsesSource(t *testing.T) {
 	})
 }
 
-// A process is found that has a file of the source open, even by a hard link from
-// outside, or only mapped.
+// The scan finds a process that has a file of the backing directory open, even through a hard link
+// from outside, or only mapped.
 func TestWhoUsesSource(t *testing.T) {
 	source, file := usedSource(t)
 	t.Run("open", func(t *testing.T) {
@@ -149,7 +149,7 @@ func TestScanSkipsKernelThreads(t *testing.T) {
 	}
 }
 
-// hold runs a process that does something to a file and keeps it.
+// keepOpen starts a process that runs a script on a file and keeps the file open.
 func hold(t *testing.T, script, file string) int {
 	t.Helper()
 	cmd := exec.Command("/bin/sh", "-c", script, "sh", file)

@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestSystemDirectory: no setting makes tierfs close a directory that the machine needs. Only the names are those of such directories.
+// TestSystemDirectory checks that no setting lets tierfs mount a system directory. The test uses
+// only the names of such directories, with the descriptor of a temporary directory.
 func TestSystemDirectory(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, fstest.MapFS{"kafka/meta.properties": {}, "kafka/t-0/partition.metadata": {}}); err != nil {

@@ -2,8 +2,8 @@ package preflight
 
 import "testing"
 
-// TestEnforces guards which states of a file system's quotas keep the kernel from gathering writes: limits that are enforced, of anybody, and
-// not the mere counting.
+// TestEnforces checks which quota states rule out the write-back cache. Enforced limits of any type
+// do, but accounting alone does not.
 func TestEnforces(t *testing.T) {
 	for flags, want := range map[byte]bool{0: false, 0x15: false, 0x03: true, 0x0c: true, 0x30: true, 0x3f: true} {
 		state := make([]byte, quotaStateBytes)

@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestOverlay guards that whoever mounts a directory of a container's own file system learns what to use instead.
+// TestOverlay checks that the error for a directory on a container's root file system says what to
+// use instead.
 func TestOverlay(t *testing.T) {
 	dir := t.TempDir()
 	if err := unix.Mount("tierfs-test", dir, "tmpfs", 0, ""); err != nil {

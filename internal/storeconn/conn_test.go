@@ -18,8 +18,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/dirstore"
 )
 
-// The last answer decides whether the store counts as reachable; a cancelled call changes
-// nothing.
+// The last response decides whether the store counts as reachable. A canceled call changes nothing.
 func TestObserve(t *testing.T) {
 	a := &Conn{}
 	if a.Reachable() == nil {
@@ -31,7 +30,7 @@ func TestObserve(t *testing.T) {
 	}{
 		{nil, true},
 		{fmt.Errorf("put: %w", objstore.ErrTransient), false},
-		{context.Canceled, false}, // says nothing
+		{context.Canceled, false}, // is ignored
 		{fmt.Errorf("head: %w", objstore.ErrNotFound), true},
 		{objstore.ErrAuth, false},
 		{objstore.ErrExists, true},
@@ -104,7 +103,7 @@ func TestConnect(t *testing.T) {
 	})
 	t.Run("takeover, a directory that may hang", func(t *testing.T) {
 		path := t.TempDir()
-		sign := filepath.Join(path, ".tierfs-store") // as an operator makes one
+		sign := filepath.Join(path, ".tierfs-store") // as an operator would create it
 		if err := os.WriteFile(sign, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -12,14 +12,14 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// A store whose opening hangs holds no call longer than the call may take.
+// If opening the store hangs, each call still returns when its context ends.
 func TestLateStoreThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		comes := make(chan struct{})
 		var tries atomic.Int64
 		l := newLazyStore(func(context.Context) (objstore.Store, error) {
 			tries.Add(1)
-			<-comes // whatever becomes of the context, as in the kernel
+			<-comes // ignores the context, like a hang in the kernel
 			return sim.New(sim.Options{}), nil
 		})
 		ask := func(limit time.Duration) error {
@@ -53,7 +53,7 @@ func TestLateStoreThatHangs(t *testing.T) {
 	})
 }
 
-// Close ends a try and waits for it; nothing is tried afterwards.
+// Close cancels an attempt in flight and waits for it. No attempt follows.
 func TestLateStoreIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var ended atomic.Bool

@@ -19,8 +19,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// narrow is a store that takes so many calls at once, and asks for fewer when there are more. A put takes two
-// seconds, everything else a twentieth of one.
+// narrow is a store that accepts a limited number of concurrent calls, and throttles the rest. A
+// PUT takes two seconds, and every other call takes 50 ms.
 type narrow struct {
 	*sim.Store
 	room int
@@ -58,7 +58,7 @@ func (n *narrow) hook(ctx context.Context, op, _ string) error {
 	}
 }
 
-// putAlways has sixteen uploaders at work until ctx ends, and counts what each has put.
+// putAlways runs sixteen uploaders until ctx ends, and counts the PUTs of each.
 func putAlways(ctx context.Context, uploads *sync.WaitGroup, s objstore.Store) (put []int) {
 	put = make([]int, 16)
 	for i := range put {
@@ -73,8 +73,8 @@ func putAlways(ctx context.Context, uploads *sync.WaitGroup, s objstore.Store) (
 	return put
 }
 
-// TestReadsGoFirst: while the store asks for fewer requests, cold reads are answered soon, and uploads and what is read
-// ahead get what is left.
+// TestReadsGoFirst checks that cold reads complete quickly while the store throttles. Uploads and
+// read-ahead get the remaining capacity.
 func TestReadsGoFirst(t *testing.T) {
 	dir, err := unix.Open(t.TempDir(), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -101,14 +101,15 @@ func TestReadsGoFirst(t *testing.T) {
 		for i := range reads {
 			time.Sleep(500 * time.Millisecond)
 			began := time.Now()
-			p, off := make([]byte, 1000), int64(i)*40_000 // much of it is on its way for nobody when the reader comes
+			// Much of the data is already being read ahead when the reader asks for it.
+			p, off := make([]byte, 1000), int64(i)*40_000
 			if err := cache.ReadAt(t.Context(), chunkcache.Object{Key: "cold", Size: int64(len(data))}, p, off); err != nil || !bytes.Equal(p, data[off:off+1000]) {
 				t.Errorf("read %d: %v", i, err)
 				break
 			}
 			longest = max(longest, time.Since(began))
 		}
-		if longest > 6*time.Second { // the least patient broker waits nine
+		if longest > 6*time.Second { // the shortest read timeout of a broker is 9 s
 			t.Errorf("a reader waited %v", longest)
 		}
 		time.Sleep(time.Minute)

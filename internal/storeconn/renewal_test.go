@@ -24,7 +24,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
-// TestRenewedCertificate guards that the store is reached again when the file of its authority has changed, and is used as before when that file is broken or wrong.
+// TestRenewedCertificate checks that the store becomes reachable again when the CA file changes,
+// and that the old client stays in use if the new file is invalid or wrong.
 func TestRenewedCertificate(t *testing.T) {
 	server := httptest.NewUnstartedServer(s3test.StartMemory(t, s3test.Kind{}))
 	server.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
@@ -72,8 +73,8 @@ func TestRenewedCertificate(t *testing.T) {
 	}
 }
 
-// TestRenewedUploads guards that each upload is checked after the store was opened anew, also where the service ignores the checksum that is
-// tried first, and that this takes one request as before.
+// TestRenewedUploads checks that uploads are still verified, with one request each, after the store
+// is reopened. That includes a service that ignores the first checksum type that the client tries.
 func TestRenewedUploads(t *testing.T) {
 	for name, lazy := range map[string]bool{"opened at the start": false, "opened when needed": true} {
 		t.Run(name, func(t *testing.T) {
@@ -114,7 +115,7 @@ func TestRenewedUploads(t *testing.T) {
 	}
 }
 
-// logLines gets each line of a log.
+// logLines receives each line of a log.
 type logLines chan string
 
 func (l logLines) Write(line []byte) (int, error) {
@@ -135,7 +136,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// otherAuthority returns a certificate that signs nobody's.
+// otherAuthority returns a CA certificate that has signed no server certificate.
 func otherAuthority(t *testing.T) []byte {
 	t.Helper()
 	public, private, err := ed25519.GenerateKey(nil)

@@ -21,8 +21,8 @@ import (
 	"github.com/tierfs/tierfs/upload"
 )
 
-// awayFor is a store that answers when an outage is over, and tells when it was
-// asked.
+// unreachableFor returns a store that responds only after an outage, and calls asked for each
+// request.
 func awayFor(outage time.Duration, asked func()) *sim.Store {
 	s := sim.New(sim.Options{})
 	began := time.Now()
@@ -36,8 +36,7 @@ func awayFor(outage time.Duration, asked func()) *sim.Store {
 	return s
 }
 
-// A read that has been failing for a while does not sleep over the end of the
-// outage.
+// A read that has been failing for a while retries soon after the outage ends.
 func TestReadsAreTriedOften(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		last := time.Now()
@@ -56,7 +55,7 @@ func TestReadsAreTriedOften(t *testing.T) {
 	})
 }
 
-// Who checks a volume is told soon that its store is away.
+// A check fails quickly if the store is unreachable.
 func TestCheckIsToldSoon(t *testing.T) {
 	path := t.TempDir()
 	const incarnation = "101112131415161718191a1b1c1d1e1f"
