@@ -23,7 +23,7 @@ func TestUnmountCopied(t *testing.T) {
 		w.mount()
 		t.Run(what, func(t *testing.T) {
 			const script = `exec 3<"$0"; echo ready; read -r end; :`
-			pid := holdWith(t, serial.Unshare(context.Background(), w.source, "sh", "-c", script, file))
+			pid := keepOpenWith(t, serial.Unshare(context.Background(), w.source, "sh", "-c", script, file))
 			who := fmt.Sprintf("process %d (sh)", pid)
 			w.fails(1, []string{"in use", who}, "unmount", w.source)
 			if err := w.daemon.cmd.Process.Signal(unix.SIGTERM); err != nil {

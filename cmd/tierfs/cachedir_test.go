@@ -56,7 +56,7 @@ func TestRemovedCache(t *testing.T) {
 func TestStopWaits(t *testing.T) {
 	w := newWorld(t, 1)
 	w.mount()
-	in, pid := sit(t, w.source)
+	in, pid := startShellIn(t, w.source)
 	if err := w.daemon.cmd.Process.Signal(unix.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +72,7 @@ func TestStopWaits(t *testing.T) {
 }
 
 // startShellIn starts a shell in a directory. The shell exits when the returned pipe is closed.
-func sit(t *testing.T, dir string) (io.Closer, int) {
+func startShellIn(t *testing.T, dir string) (io.Closer, int) {
 	t.Helper()
 	cmd := exec.Command("/bin/sh", "-c", "read x; :")
 	cmd.Dir = dir

@@ -17,7 +17,7 @@ import (
 
 // storeWithVolume creates a directory store with a volume that has one segment and was last written
 // age ago. It returns the store's URL.
-func remains(t *testing.T, name string, owner source.Owner, age time.Duration) string {
+func storeWithVolume(t *testing.T, name string, owner source.Owner, age time.Duration) string {
 	t.Helper()
 	dir := t.TempDir()
 	if err := dirstore.Initialise(dir); err != nil {
@@ -46,7 +46,7 @@ func remains(t *testing.T, name string, owner source.Owner, age time.Duration) s
 }
 
 // hasVolume reports whether the volume is still in the store.
-func there(t *testing.T, store, name string) bool {
+func hasVolume(t *testing.T, store, name string) bool {
 	t.Helper()
 	_, err := os.Stat(strings.TrimPrefix(store, "fs:") + "/tierfs/" + name + "/owner")
 	return err == nil
@@ -75,12 +75,12 @@ func TestGC(t *testing.T) {
 		{"known to be gone", none, month, []string{"--yes", "--volume-is-gone", "kafka-1"}, 0, true, "is deleted"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			store := remains(t, "kafka-1", tc.owner, tc.age)
+			store := storeWithVolume(t, "kafka-1", tc.owner, tc.age)
 			out, err := runHere(t, nil, append([]string{"gc", "--from", store, "kafka-1"}, tc.args...)...)
 			if err != nil {
 				out += err.Error()
 			}
-			if exitStatus(err) != tc.status || there(t, store, "kafka-1") == tc.deleted || !strings.Contains(out, tc.says) {
+			if exitStatus(err) != tc.status || hasVolume(t, store, "kafka-1") == tc.deleted || !strings.Contains(out, tc.says) {
 				t.Errorf("exit status %d, %s", exitStatus(err), out)
 			}
 		})
@@ -89,7 +89,7 @@ func TestGC(t *testing.T) {
 
 // Without a volume argument, gc lists all volumes and their states.
 func TestGCList(t *testing.T) {
-	out, err := runHere(t, nil, "gc", "--from", remains(t, "kafka-1", source.Owner{Volume: "id", Epoch: 1, Signs: true}, time.Hour))
+	out, err := runHere(t, nil, "gc", "--from", storeWithVolume(t, "kafka-1", source.Owner{Volume: "id", Epoch: 1, Signs: true}, time.Hour))
 	if err != nil || !strings.Contains(out, "kafka-1") || !strings.Contains(out, "may be in use") {
 		t.Errorf("%v, %s", err, out)
 	}
@@ -98,7 +98,7 @@ func TestGCList(t *testing.T) {
 // `tierfs gc` removes a lost volume's references to shared objects, and keeps the objects that
 // other volumes need.
 func TestGCShared(t *testing.T) {
-	store := remains(t, "kafka-1", source.Owner{Volume: "id", Epoch: 1, Signs: true}, 30*24*time.Hour)
+	store := storeWithVolume(t, "kafka-1", source.Owner{Volume: "id", Epoch: 1, Signs: true}, 30*24*time.Hour)
 	s, err := dirstore.Open(strings.TrimPrefix(store, "fs:"))
 	if err != nil {
 		t.Fatal(err)
@@ -128,14 +128,14 @@ func TestGCShared(t *testing.T) {
 
 // A flag that has no effect without a volume is an error.
 func TestGCFlagsNeedVolume(t *testing.T) {
-	store := remains(t, "kafka-1", source.Owner{Volume: "id", Epoch: 1, Signs: true}, 30*24*time.Hour)
+	store := storeWithVolume(t, "kafka-1", source.Owner{Volume: "id", Epoch: 1, Signs: true}, 30*24*time.Hour)
 	for _, flag := range []string{"--yes", "--volume-is-gone=kafka-1", "--earlier"} {
 		if out, err := runHere(t, nil, "gc", "--from", store, flag); exitStatus(err) != 2 || !strings.Contains(err.Error(), "need a VOLUME") {
 			t.Errorf("%s: %v, %s", flag, err, out)
 		}
 	}
 	for _, args := range [][]string{{"--volume-is-gone=kafka-2"}, {"--earlier"}} {
-		if out, err := runHere(t, nil, append([]string{"gc", "--from", store, "--yes", "kafka-1"}, args...)...); err == nil || !there(t, store, "kafka-1") {
+		if out, err := runHere(t, nil, append([]string{"gc", "--from", store, "--yes", "kafka-1"}, args...)...); err == nil || !hasVolume(t, store, "kafka-1") {
 			t.Errorf("%s: %v, %s", args, err, out)
 		}
 	}
@@ -165,7 +165,7 @@ func TestGCAfterUnmount(t *testing.T) {
 			t.Errorf("%q is not in %s", words, out)
 		}
 	}
-	if _, err := os.Stat(readme); err != nil || there(t, "fs:"+w.store, "kafka-1") {
+	if _, err := os.Stat(readme); err != nil || hasVolume(t, "fs:"+w.store, "kafka-1") {
 		t.Errorf("the README is deleted, or the volume is not: %v", err)
 	}
 }
@@ -173,7 +173,7 @@ func TestGCAfterUnmount(t *testing.T) {
 // A flag that contradicts --from is a usage error, in either order. One that adds to it is accepted.
 func TestFromDisagrees(t *testing.T) {
 	owner := source.Owner{Volume: "id", Epoch: 1, Signs: true}
-	a, b := remains(t, "kafka-1", owner, 30*24*time.Hour), remains(t, "kafka-1", owner, 30*24*time.Hour)
+	a, b := storeWithVolume(t, "kafka-1", owner, 30*24*time.Hour), storeWithVolume(t, "kafka-1", owner, 30*24*time.Hour)
 	for _, flags := range [][]string{
 		{"--from", a, "--store", b}, {"--store", b, "--from", a}, {"--from", a + "?prefix=other", "--store-prefix", "tierfs"},
 	} {
@@ -183,7 +183,7 @@ func TestFromDisagrees(t *testing.T) {
 			}
 		}
 	}
-	if !there(t, a, "kafka-1") || !there(t, b, "kafka-1") {
+	if !hasVolume(t, a, "kafka-1") || !hasVolume(t, b, "kafka-1") {
 		t.Error("a volume is deleted")
 	}
 	for _, args := range [][]string{{"--store-prefix", "tierfs"}, {"--store", a + "/", "kafka-1"}} {

@@ -137,7 +137,7 @@ func lsAfterEviction(t *testing.T, w *world) {
 func TestUnmountWhileInUse(t *testing.T) {
 	w := newWorld(t, 2)
 	w.mount()
-	busy := fmt.Sprintf("process %d (sh)", hold(t, `cd "$1"; echo ready; read x; :`, w.source))
+	busy := fmt.Sprintf("process %d (sh)", keepOpen(t, `cd "$1"; echo ready; read x; :`, w.source))
 	w.fails(1, []string{"in use", busy}, "unmount", w.source)
 	if err := w.daemon.cmd.Process.Signal(unix.SIGTERM); err != nil {
 		t.Fatal(err)
@@ -235,7 +235,7 @@ func TestRefusals(t *testing.T) {
 		})
 	}
 	t.Run("source in use", func(t *testing.T) {
-		pid := hold(t, `exec 3<"$1"; echo ready; read x; :`, file)
+		pid := keepOpen(t, `exec 3<"$1"; echo ready; read x; :`, file)
 		w.fails(1, []string{w.source, "in use", fmt.Sprintf("process %d (sh)", pid), file}, "mount", "--store", store, w.source)
 	})
 	entries, err := os.ReadDir(w.source)

@@ -52,7 +52,7 @@ func TestWhoIsInTouchesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	pid := hold(t, `cd "$1"; echo ready; read x; :`, filepath.Join(w.source, "orders-0"))
+	pid := keepOpen(t, `cd "$1"; echo ready; read x; :`, filepath.Join(w.source, "orders-0"))
 	before := requests(t, address)
 	w.fails(1, []string{"in use"}, "unmount", w.source)
 	if u, ok, err := openfiles.OnDevice(m.Device); !ok || err != nil || u.PID != pid {

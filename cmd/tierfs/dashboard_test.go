@@ -13,7 +13,7 @@ import (
 )
 
 // emptyWhenHealthy names the panels that are empty for a mount without failures.
-const emptyWhenWell = "Failed requests"
+const emptyWhenHealthy = "Failed requests"
 
 // checkPanels evaluates each panel's query with Prometheus' engine on the scrape of a real mount,
 // and expects values that fit the panel's unit.
@@ -39,7 +39,7 @@ func checkPanels(t *testing.T, panels []panelQuery, scrape string) {
 		_, answer, _ = strings.Cut(answer, "got: ")
 		values := numbers(answer)
 		switch {
-		case !found && p.title == emptyWhenWell:
+		case !found && p.title == emptyWhenHealthy:
 		case len(values) == 0:
 			t.Errorf("the panel %q shows nothing: %s is %q", p.title, p.query, answer)
 		case p.unit == "percentunit" && (slices.Min(values) < 0 || slices.Max(values) > 1):

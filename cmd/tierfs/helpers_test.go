@@ -21,14 +21,14 @@ func must(t *testing.T, err error) {
 }
 
 // keepOpen starts a process that runs a script on a file and keeps the file open.
-func hold(t *testing.T, script, file string) int {
+func keepOpen(t *testing.T, script, file string) int {
 	t.Helper()
-	return holdWith(t, exec.Command("/bin/sh", "-c", script, "sh", file))
+	return keepOpenWith(t, exec.Command("/bin/sh", "-c", script, "sh", file))
 }
 
 // keepOpenWith is like keepOpen for any command that prints "ready" and exits at the end of its
 // input.
-func holdWith(t *testing.T, cmd *exec.Cmd) int {
+func keepOpenWith(t *testing.T, cmd *exec.Cmd) int {
 	t.Helper()
 	in, err := cmd.StdinPipe()
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 
 // snapshot returns the modes, owners, sizes and inodes of the files in the unmounted backing
 // directory.
-func (w *world) pictured() map[string]string {
+func (w *world) snapshot() map[string]string {
 	w.t.Helper()
 	all := map[string]string{}
 	err := filepath.WalkDir(w.source, func(path string, _ fs.DirEntry, err error) error {
@@ -47,7 +47,7 @@ func (w *world) untouched(before map[string]string) {
 // untouchedBut leaves a path out of the comparison.
 func (w *world) untouchedBut(before map[string]string, but string) {
 	w.t.Helper()
-	after := w.pictured()
+	after := w.snapshot()
 	delete(before, but)
 	delete(after, but)
 	for path, was := range before {
@@ -86,7 +86,7 @@ func TestLostState(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(w.source, ".tierfs")); err != nil {
 		t.Fatal(err)
 	}
-	before := w.pictured()
+	before := w.snapshot()
 	words := []string{w.source, ".tierfs is missing", "3 evicted segments", "orders-0/", "nothing was changed"}
 	w.fails(1, append(words, "a saved copy exists"), "mount", "--store", "fs:"+w.store, w.source)
 	w.untouched(before)
@@ -95,7 +95,7 @@ func TestLostState(t *testing.T) {
 	if err != nil || len(guards) != 1 || os.RemoveAll(guards[0]) != nil {
 		t.Fatal(guards, err)
 	}
-	before = w.pictured()
+	before = w.snapshot()
 	w.fails(1, append(words, "backup", "tierfs restore --from"), "mount", "--store", "fs:"+w.store, "--mount-layout", "generic", w.source)
 	w.untouched(before)
 

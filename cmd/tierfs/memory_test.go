@@ -22,7 +22,7 @@ import (
 )
 
 // minMemory is the lowest memory limit, in bytes, under which tierfs mounts.
-const leastMemory = 96 << 20
+const minMemory = 96 << 20
 
 // TestSharedMemoryLimit runs writers that outpace the disk in the same cgroup as tierfs, under the
 // lowest memory limit. All writers finish, and no process is killed. As in a container, tierfs is
@@ -31,7 +31,7 @@ func TestSharedMemoryLimit(t *testing.T) {
 	for _, writes := range []string{writeback, through} {
 		t.Run(writes, func(t *testing.T) {
 			w := newWorld(t, 1)
-			group := newMemoryGroup(t, leastMemory)
+			group := newMemoryGroup(t, minMemory)
 			group.mount(w, "--mount-writes", writes)
 			group.write(w)
 		})
@@ -138,11 +138,11 @@ func (w *world) view(writer int) string {
 // the limit's file and the required limit.
 func TestLowMemoryLimit(t *testing.T) {
 	w := newWorld(t, 1)
-	group := newMemoryGroup(t, leastMemory-1<<20)
+	group := newMemoryGroup(t, minMemory-1<<20)
 	group.launch(w)
 	w.ended(1)
 	text, _ := w.daemon.log()
-	for _, word := range []string{human.Size(leastMemory - 1<<20), group.limit, human.Size(leastMemory)} {
+	for _, word := range []string{human.Size(minMemory - 1<<20), group.limit, human.Size(minMemory)} {
 		if !strings.Contains(text, word) {
 			t.Errorf("%q is not in the error: %s", word, text)
 		}

@@ -61,7 +61,7 @@ func TestWrongDirectory(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			w := emptyWorld(t)
 			w.make(c.files...)
-			before := w.pictured()
+			before := w.snapshot()
 			args := []string{"mount", "--store", "fs:" + w.store, filepath.Join(w.source, c.mount)}
 			if c.layout != "" {
 				args = append(args, "--mount-layout", c.layout)
@@ -125,7 +125,7 @@ func TestRightDirectory(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			w := emptyWorld(t)
 			w.make(c.files...)
-			before := w.pictured()
+			before := w.snapshot()
 			w.mount(c.args...)
 			w.must("unmount", w.source)
 			w.ended(0)
@@ -159,7 +159,7 @@ func TestCheckParked(t *testing.T) {
 		return w.status().Segments["uploaded"] >= 2
 	})
 	w.stop()
-	before := w.pictured()
+	before := w.snapshot()
 	if out := w.must("check", "--deep", "--store", "fs:"+w.store, w.source); !strings.Contains(out, "1 partition, 2 uploaded segments, 4 objects: 0 findings") {
 		t.Errorf("got %s", out)
 	}

@@ -181,7 +181,7 @@ func TestLostTerminal(t *testing.T) {
 	if err := reader.Close(); err != nil {
 		t.Fatal(err)
 	}
-	hold(t, `cd "$1"; echo ready; read x; :`, w.source)
+	keepOpen(t, `cd "$1"; echo ready; read x; :`, w.source)
 	for _, s := range []os.Signal{unix.SIGHUP, unix.SIGTERM} { // each causes a log line
 		if err := d.cmd.Process.Signal(s); err != nil {
 			t.Fatal(err)

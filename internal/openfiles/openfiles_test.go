@@ -36,7 +36,7 @@ func TestNobodyUsesSource(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Run("nobody", func(t *testing.T) {
-		hold(t, `exec 3<"$1"; echo ready; read x; :`, other)
+		keepOpen(t, `exec 3<"$1"; echo ready; read x; :`, other)
 		if u, ok, err := InDirectory(source); ok || err != nil {
 			t.Errorf("got %v, %v", u, err)
 		}
@@ -52,7 +52,7 @@ func TestNobodyUsesSource(t *testing.T) {
 		}
 	})
 	t.Run("a directory does not count", func(t *testing.T) {
-		hold(t, `cd "$1"; echo ready; read x; :`, source)
+		keepOpen(t, `cd "$1"; echo ready; read x; :`, source)
 		if u, ok, err := InDirectory(source); ok || err != nil {
 			t.Errorf("got %v, %v", u, err)
 		}
@@ -64,7 +64,7 @@ func TestNobodyUsesSource(t *testing.T) {
 func TestWhoUsesSource(t *testing.T) {
 	source, file := usedSource(t)
 	t.Run("open", func(t *testing.T) {
-		pid := hold(t, `exec 3<"$1"; echo ready; read x; :`, file)
+		pid := keepOpen(t, `exec 3<"$1"; echo ready; read x; :`, file)
 		u, ok, err := InDirectory(source)
 		if !ok || err != nil || u.PID != pid || u.Command != "sh" || u.Path != file {
 			t.Errorf("got %v, %v, %v", u, ok, err)
@@ -79,7 +79,7 @@ func TestWhoUsesSource(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer os.Remove(link)
-		pid := hold(t, `exec 3<"$1"; echo ready; read x; :`, link)
+		pid := keepOpen(t, `exec 3<"$1"; echo ready; read x; :`, link)
 		if u, ok, err := InDirectory(source); !ok || err != nil || u.PID != pid {
 			t.Errorf("got %v, %v, %v", u, ok, err)
 		}
@@ -87,7 +87,7 @@ func TestWhoUsesSource(t *testing.T) {
 	t.Run("mapped, and closed", func(t *testing.T) {
 		program := filepath.Join(source, "orders-0", "program")
 		copyFile(t, "/bin/sh", program)
-		pid := hold(t, `exec "$1" -c 'echo ready; read x; :'`, program) // its text is mapped, no descriptor is left
+		pid := keepOpen(t, `exec "$1" -c 'echo ready; read x; :'`, program) // its text is mapped, no descriptor is left
 		u, ok, err := InDirectory(source)
 		if !ok || err != nil || u.PID != pid {
 			t.Errorf("got %v, %v, %v", u, ok, err)
@@ -126,7 +126,7 @@ func TestWhoIsIn(t *testing.T) {
 		t.Errorf("got %v, %v", u, err)
 	}
 	t.Run("working directory", func(t *testing.T) {
-		pid := hold(t, `cd "$1"; echo ready; read x; :`, dir)
+		pid := keepOpen(t, `cd "$1"; echo ready; read x; :`, dir)
 		if u, ok, err := OnDevice(device); !ok || err != nil || u.PID != pid || u.Path != dir {
 			t.Errorf("got %v, %v, %v", u, ok, err)
 		}
@@ -150,7 +150,7 @@ func TestScanSkipsKernelThreads(t *testing.T) {
 }
 
 // keepOpen starts a process that runs a script on a file and keeps the file open.
-func hold(t *testing.T, script, file string) int {
+func keepOpen(t *testing.T, script, file string) int {
 	t.Helper()
 	cmd := exec.Command("/bin/sh", "-c", script, "sh", file)
 	in, err := cmd.StdinPipe()

@@ -15,7 +15,7 @@ import (
 func TestIdleMountNoticesRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const outage = 3 * time.Minute
-		store := awayFor(outage, func() {})
+		store := unreachableFor(outage, func() {})
 		a := newConn(store, config.Default(), metrics.New(nil), slog.New(slog.DiscardHandler))
 		go a.Recheck(t.Context())
 		read, cancel := context.WithTimeout(t.Context(), time.Millisecond)

@@ -23,7 +23,7 @@ import (
 
 // unreachableFor returns a store that responds only after an outage, and calls asked for each
 // request.
-func awayFor(outage time.Duration, asked func()) *sim.Store {
+func unreachableFor(outage time.Duration, asked func()) *sim.Store {
 	s := sim.New(sim.Options{})
 	began := time.Now()
 	s.SetHook(func(context.Context, string, string) error {
@@ -40,7 +40,7 @@ func awayFor(outage time.Duration, asked func()) *sim.Store {
 func TestReadsAreTriedOften(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		last := time.Now()
-		s := newConn(awayFor(time.Minute, func() {
+		s := newConn(unreachableFor(time.Minute, func() {
 			if backoff := time.Since(last); backoff > maxReadBackoff {
 				t.Errorf("a pause of %v", backoff)
 			}
@@ -81,7 +81,7 @@ func TestCheckIsToldSoon(t *testing.T) {
 	}
 	defer unix.Close(root)
 	synctest.Test(t, func(t *testing.T) {
-		away := awayFor(time.Hour, func() {})
+		away := unreachableFor(time.Hour, func() {})
 		a := newConn(away, config.Default(), metrics.New(nil), slog.New(slog.DiscardHandler))
 		for what, store := range map[string]objstore.Store{"mounted": a.Checks, "unmounted": FailFast(away, nil, nil)} {
 			began := time.Now()
