@@ -15,12 +15,14 @@ const (
 	accessMagic  = "TIERFSAC"
 	accessRecord = 16
 	saveInterval = time.Minute
-	lookInterval = time.Second // short enough that a fast writer does not fill what mostSpare leaves free in between
+	// spaceCheckInterval is short enough that a fast writer cannot use up maxHeadroom between two
+	// checks.
+	lookInterval = time.Second
 )
 
 var errAccess = errors.New("not an access table")
 
-// accessTable has the time of each file's last read, in ns since 1970, by the nonce in its name.
+// accessTable maps the nonce in each file's name to the time of its last read, in Unix nanoseconds.
 type accessTable map[uint64]int64
 
 func appendAccess(b []byte, nonce uint64, at int64) []byte {
@@ -47,7 +49,7 @@ func parseAccess(b []byte) (accessTable, error) {
 	return t, nil
 }
 
-// loadAccess reads the table of the last run. It returns nil if there is none.
+// loadAccess reads the access table of the previous run. It returns nil if there is none.
 func (c *Cache) loadAccess() (accessTable, error) {
 	fd, err := c.disk.open(accessFile, unix.O_RDONLY|unix.O_NONBLOCK)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -71,8 +73,8 @@ func (c *Cache) loadAccess() (accessTable, error) {
 	return parseAccess(b)
 }
 
-// saveAccess writes the access table. It is not flushed: losing it costs only the order in which files are dropped. c.mu is
-// held when it is called and released while the file is written.
+// saveAccess writes the access table. The file is not synced, because its loss affects only the
+// order in which files are dropped. The caller holds c.mu, which is released during the write.
 func (c *Cache) saveAccess() error {
 	b := make([]byte, 0, len(accessMagic)+accessRecord*c.space.files+8)
 	b = append(b, accessMagic...)
@@ -91,7 +93,7 @@ func (c *Cache) saveAccess() error {
 	return c.withSpace(int64(len(b)), func() error { return c.disk.replace(accessFile, b) })
 }
 
-// replace makes data the content of a file at the top of the directory.
+// replace atomically replaces the content of a file at the top level of the cache directory.
 func (d disk) replace(name string, data []byte) error {
 	part := name + partSuffix
 	fd, err := d.open(part, unix.O_WRONLY|unix.O_CREAT|unix.O_TRUNC)
@@ -112,7 +114,7 @@ func (d disk) replace(name string, data []byte) error {
 	return nil
 }
 
-// housekeep saves the access table, watches the free space of the disk, and trims on request.
+// housekeep saves the access table, monitors the disk's free space, and trims the cache on request.
 func (c *Cache) housekeep() {
 	save, look := time.NewTicker(saveInterval), time.NewTicker(lookInterval)
 	defer save.Stop()
@@ -135,7 +137,7 @@ func (c *Cache) housekeep() {
 				err = c.saveAccess()
 			}
 			c.mu.Unlock()
-			if err != nil && !errors.Is(err, unix.ENOSPC) { // a full disk is not a failing one
+			if err != nil && !errors.Is(err, unix.ENOSPC) { // a full disk does not count as failing
 				c.diskFailed("save access table", err)
 			}
 		case <-look.C:

@@ -2,14 +2,15 @@ package chunkcache
 
 import "time"
 
-// backfillPause is the time without a new read after which a cold reader counts as gone.
+// backfillTimeout is the time without a read after which a cold reader counts as stopped.
 const backfillPause = time.Minute
 
-// backfills has the objects that cold readers are reading, with the time of the last such read, in ns since 1970. Reads of
-// extents that other readers use as well do not count. Guarded by Cache.mu.
+// backfills maps each object that cold readers are reading to the time of their last read, in Unix
+// nanoseconds. Reads of extents that other readers also use do not count. It is guarded by
+// Cache.mu.
 type backfills map[*object]int64
 
-// note records whether the latest reader of obj is a cold one.
+// note records whether the latest reader of obj is a cold reader.
 func (b backfills) note(obj *object, cold bool) {
 	obj.cold = cold
 	if cold {
@@ -17,7 +18,7 @@ func (b backfills) note(obj *object, cold bool) {
 	}
 }
 
-// prune forgets readers that have stopped.
+// prune removes the readers that have stopped.
 func (b backfills) prune() {
 	stopped := time.Now().Add(-backfillPause).UnixNano()
 	for obj, last := range b {
@@ -27,17 +28,19 @@ func (b backfills) prune() {
 	}
 }
 
-// coldNeed returns how many bytes cold readers need so that nothing is fetched twice: two chunks for each, the one that it
-// reads and the next. c.mu is held.
+// coldNeed returns how many bytes the cold readers need so that nothing is fetched twice. Each
+// needs its current chunk and the next one. The caller holds c.mu.
 func (c *Cache) coldNeed() int64 { return int64(len(c.backfills)) * 2 * c.opts.ChunkSize }
 
-// coldShare returns how many bytes of cold readers are kept as long as those of others: what they need, but at least a
-// sixteenth of the budget and at most coldMost. c.mu is held.
+// coldShare returns how many bytes of cold readers' data are kept as long as other data. The result
+// is coldNeed, but at least a sixteenth of the budget and at most maxColdShare. The caller holds
+// c.mu.
 func (c *Cache) coldShare() int64 {
 	return min(max(c.coldNeed(), c.space.budget/16), c.coldMost())
 }
 
-// coldMost returns the limit of coldShare: a quarter of the budget, or all of it while no other reader needs room. c.mu is held.
+// maxColdShare returns the upper limit of coldShare, which is a quarter of the budget, or the whole
+// budget while no other reader needs space. The caller holds c.mu.
 func (c *Cache) coldMost() int64 {
 	if c.contended() {
 		return c.space.budget / 4
@@ -45,11 +48,12 @@ func (c *Cache) coldMost() int64 {
 	return c.space.budget
 }
 
-// contended reports whether cold readers take room from others: these use the cache, and it is nearly full. c.mu is held.
+// contended reports whether cold readers take space from other readers, that is, whether other
+// readers use the cache and it is nearly full. The caller holds c.mu.
 func (c *Cache) contended() bool {
 	return c.lru.first != nil && c.space.used-c.space.unlinking > c.low(c.space.budget)
 }
 
-// tooManyCold reports whether there is no room for all cold readers. Then only what they ask for is fetched, not the rest
-// of the chunk. c.mu is held.
+// tooManyCold reports whether the cache is too small for all cold readers. In that case only the
+// ranges that they request are fetched, and not the rest of the chunk. The caller holds c.mu.
 func (c *Cache) tooManyCold() bool { return c.coldNeed() > c.coldMost() }

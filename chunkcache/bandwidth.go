@@ -5,14 +5,15 @@ import (
 	"time"
 )
 
-// bucket is a token bucket that limits the bytes fetched. It holds at most one second's worth, or as much as the largest
-// background fetch needs. A fetch for a waiting reader starts as soon as the level is positive, and may make it negative. A
-// background fetch starts only when the level covers all of it. So the background uses only what readers leave. Guarded by
-// Cache.mu.
+// bucket is a token bucket that limits the download rate. Its capacity is one second's worth of
+// bytes, or the size of the largest background fetch if that is more. A fetch for a waiting reader
+// starts as soon as the level is positive, and may make it negative. A background fetch starts only
+// when the level covers its whole size. Background fetches therefore use only the bandwidth that
+// readers leave unused. It is guarded by Cache.mu.
 type bucket struct {
-	rate      float64 // bytes a second; 0: no limit
-	level     float64 // bytes
-	most      float64 // upper limit of level
+	rate      float64 // in bytes per second; 0 for no limit
+	level     float64 // in bytes
+	most      float64 // the upper limit of level
 	at        time.Time
 	scheduled bool // dispatchLater is running
 }
@@ -21,7 +22,7 @@ func newBucket(rate int64, now time.Time) bucket {
 	return bucket{rate: float64(rate), level: float64(rate), most: float64(rate), at: now}
 }
 
-// wait returns how long it takes until n bytes may be fetched; 0 if they may be fetched now.
+// wait returns the time until n bytes may be fetched, or 0 if they may be fetched now.
 func (b *bucket) wait(n int64, background bool, now time.Time) time.Duration {
 	if b.rate == 0 {
 		return 0
@@ -39,17 +40,19 @@ func (b *bucket) wait(n int64, background bool, now time.Time) time.Duration {
 	return time.Duration((need-b.level)/b.rate*float64(time.Second)) + time.Millisecond
 }
 
-// spend takes n bytes. A negative n gives bytes back.
+// spend takes n bytes from the bucket. A negative n returns bytes to it.
 func (b *bucket) spend(n int64) {
 	if b.rate > 0 {
 		b.level -= float64(n)
 	}
 }
 
-// bucketLook is the longest time between two calls of dispatch while a fetch waits for the bucket.
+// bucketPollInterval is the longest time between two calls of dispatch while a fetch waits for the
+// bucket.
 const bucketLook = 20 * time.Millisecond
 
-// dispatchLater calls dispatch after the given time, or after bucketLook if that is shorter. c.mu is held.
+// dispatchLater calls dispatch after the given time, or after bucketPollInterval if that is
+// shorter. The caller holds c.mu.
 func (c *Cache) dispatchLater(wait time.Duration) {
 	if c.bucket.scheduled {
 		return
@@ -69,8 +72,8 @@ func (c *Cache) dispatchLater(wait time.Duration) {
 	})
 }
 
-// Throttle spends n bytes of Options.Bandwidth for a transfer that is not the cache's, as soon as readers leave them.
-// It fails only with ctx.
+// Throttle charges n bytes of a transfer outside the cache to Options.Bandwidth. It waits until
+// readers have left that much bandwidth unused, and fails only if ctx is done.
 func (c *Cache) Throttle(ctx context.Context, n int64) error {
 	for {
 		c.mu.Lock()

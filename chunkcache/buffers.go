@@ -9,26 +9,31 @@ import (
 )
 
 const (
-	// bufferGrain divides the size of larger buffers, so that few sizes exist. Smaller ones are a power of two.
+	// bufferGranularity is the unit to which the size of a large buffer is rounded up, so that
+	// there are few distinct sizes. Smaller sizes are rounded up to a power of two.
 	bufferGrain = 256 << 10
-	// hugePage is the size of a transparent huge page. The kernel gives and takes these several times as fast as the same bytes in small pages.
+	// hugePage is the size of a transparent huge page. The kernel allocates and frees huge pages
+	// several times as fast as the same amount of small pages.
 	hugePage = 2 << 20
 )
 
-// buffers allocates the memory that fetches fill. It is mapped, not taken from the heap: chunks are large and short-lived,
-// and on the heap they would double the memory in use until the next garbage collection. Some buffers are kept for reuse,
-// because getting pages from the kernel costs as much as filling them.
+// buffers allocates the memory that fetches fill. The memory is mapped and not on the Go heap,
+// because chunks are large and short-lived, and would double the memory use until the next garbage
+// collection. Some buffers are kept for reuse, because getting pages from the kernel costs as much
+// as filling them.
 type buffers struct {
-	limit int64 // bytes that are kept for reuse, as long as these and those in use are no more than twice as many
+	// limit is the number of bytes that are kept for reuse, provided that idle and used buffers
+	// together do not exceed twice the limit.
+	limit int64
 
 	lent atomic.Int64 // bytes in use by fetches
 
 	mu   sync.Mutex
-	idle [][]byte // guarded by mu, like size; the latest one is last
-	size int      // bytes of idle
+	idle [][]byte // most recent last; guarded by mu, like size
+	size int      // total bytes in idle
 }
 
-// get returns n bytes. Their content is undefined.
+// get returns a buffer of n bytes with undefined content.
 func (b *buffers) get(n int) []byte {
 	b.lent.Add(int64(n))
 	whole := (n + bufferGrain - 1) / bufferGrain * bufferGrain
@@ -42,13 +47,13 @@ func (b *buffers) get(n int) []byte {
 	return mapBuffer(whole)[:n]
 }
 
-// mapBuffer returns new memory that begins on a page, unless it has to come from the heap.
+// mapBuffer returns new memory, which is page-aligned unless it has to come from the heap.
 func mapBuffer(size int) []byte {
 	p, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
-	if err != nil { // too many mappings, or no memory, and then the heap says so
+	if err != nil { // too many mappings, or out of memory, which make will report
 		return make([]byte, size)
 	}
-	// Both only save time: without them the pages come one by one.
+	// Both calls are only optimizations. Without them, the pages are faulted in one by one.
 	if size >= hugePage {
 		_ = unix.Madvise(p, unix.MADV_HUGEPAGE)
 	}
@@ -56,7 +61,8 @@ func mapBuffer(size int) []byte {
 	return p
 }
 
-// reuse returns an idle buffer of that size or up to an eighth more, or nil if there is none.
+// reuse returns an idle buffer of the given size or up to an eighth larger, or nil if there is
+// none.
 func (b *buffers) reuse(whole int) []byte {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -70,8 +76,8 @@ func (b *buffers) reuse(whole int) []byte {
 	return nil
 }
 
-// put takes back a buffer of get. The caller must not use it after that. If too many are idle, the oldest go: they have sizes that nobody
-// asks for now.
+// put takes back a buffer that get returned. The caller must not use it afterwards. If too many
+// buffers are idle, the oldest are freed, because their sizes are no longer in demand.
 func (b *buffers) put(p []byte) {
 	lent := b.lent.Add(-int64(len(p)))
 	b.mu.Lock()
@@ -83,7 +89,7 @@ func (b *buffers) put(p []byte) {
 // drop frees the idle buffers.
 func (b *buffers) drop() { b.shrink(0) }
 
-// shrink frees idle buffers, the oldest first, until they have no more than so many bytes.
+// shrink frees idle buffers, oldest first, until their total size is at most limit.
 func (b *buffers) shrink(most int64) {
 	var surplus [][]byte
 	b.mu.Lock()
@@ -93,6 +99,6 @@ func (b *buffers) shrink(most int64) {
 	}
 	b.mu.Unlock()
 	for _, p := range surplus {
-		_ = unix.Munmap(p) // EINVAL: it is from the heap
+		_ = unix.Munmap(p) // fails with EINVAL for a heap buffer
 	}
 }

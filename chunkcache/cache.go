@@ -15,72 +15,77 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// Cache is a cache of objects' bytes on a local disk. All methods may be called in parallel.
+// Cache caches the data of objects on a local disk. Its methods are safe for concurrent use.
 //
-// Lock order: Cache.mu, then load.mu. Neither is held during I/O.
+// The lock order is Cache.mu, then load.mu. Neither lock is held during I/O.
 type Cache struct {
 	opts    Options
 	log     *slog.Logger
 	disk    disk
-	memory  *ristretto.Cache[uint64, any] // *table by the object's hash, *sums by nonce
+	memory  *ristretto.Cache[uint64, any] // *table by object hash, *fileChecksums by nonce
 	scratch sync.Pool                     // *[blockSize]byte
 	buffers buffers
 
-	lingerTime    time.Duration // the constant, but in tests
-	writingDirect chan struct{} // has an element for each file that is being written past the page cache
+	lingerTime    time.Duration // the constant of the same name, except in tests
+	writingDirect chan struct{} // a semaphore for writes with O_DIRECT
 
-	badBytes rate.Sometimes // limits the log lines about bytes that fail their check: a damaged object is read again and again
+	// badBytes limits the log lines about data that fails verification, because a corrupt object is
+	// read repeatedly.
+	badBytes rate.Sometimes
 
-	ctx        context.Context // ends with the cache
+	ctx        context.Context // canceled by Close
 	cancel     context.CancelFunc
-	wg         sync.WaitGroup // every goroutine of the cache
-	walkDone   chan struct{}  // closed when the directory has been read
+	wg         sync.WaitGroup // all goroutines of the cache
+	walkDone   chan struct{}  // closed when the directory has been scanned
 	trimWanted chan struct{}  // wakes housekeep for a trim
 
 	hits, misses     atomic.Uint64
 	waiting, readers atomic.Int64
 	closing          atomic.Bool
-	toDisk           atomic.Int64 // bytes of the files that are being written, whether they have lingered or not
+	toDisk           atomic.Int64 // bytes in files being written, after lingering or not
 
-	mu       sync.Mutex // guards all that follows
-	freed    *sync.Cond // signalled when a file was removed or a directory scanned, and when the last reader has left a cache that is being closed
+	mu sync.Mutex // guards all following fields
+	// freed is signaled when a file has been removed or a directory has been scanned, and when the
+	// last reader has left a cache that is being closed.
+	freed    *sync.Cond
 	closed   bool
 	walked   bool // walkDone is closed
 	objects  map[hash]*object
-	byKey    map[string]*object // of those in objects that have been read
+	byKey    map[string]*object // the entries of objects that have been read
 	nonce    uint64
-	scanning int              // directories that are being scanned
-	found    []*extent        // on the disk; nil after the start
-	scanned  map[hash]string  // directories that have been or are being scanned; nil after the start
-	access   map[uint64]int64 // the access table of the last run; nil after the start
+	scanning int              // the number of directory scans in progress
+	found    []*extent        // extents found on disk; nil after startup
+	scanned  map[hash]string  // scans begun so far; nil after startup
+	access   map[uint64]int64 // from the previous run; nil after startup
 
 	queues                         [classes]list.List // of *extent
-	busy, busyBackground           int                // running fetches, and the background ones among them
+	busy, busyBackground           int                // running fetches: all, and background only
 	busyBytes, busyBackgroundBytes int64
-	busySweep                      int       // running fetches that are foreseen or sending
-	lastSweep                      time.Time // when the last one of them began
+	busySweep                      int       // running fetches of class predicted or sending
+	lastSweep                      time.Time // when the latest such fetch began
 	room                           room
 	bucket                         bucket
 	thrash                         thrash
 	space                          space
-	lru                            lru // of extents that are stored and have been read
-	cold, coldDone                 lru // the same of cold readers; those of which they have reached the end
-	unread, coldUnread             lru // stored and read ahead, but not read yet; the same of cold readers
-	held                           lru // of extents that are only in memory
+	lru                            lru // stored extents that have been read
+	cold, coldDone                 lru // the same for cold readers; coldDone if read to the end
+	unread, coldUnread             lru // stored read-ahead that is unread; the same for cold readers
+	held                           lru // extents that are only in memory
 	coldBytes                      int64
 	backfills                      backfills
 	aheadBytes, coldAheadBytes     int64
 	writing                        int64
-	lingering                      int64 // bytes that wait for their reader, or are written after that
+	lingering                      int64 // bytes that linger, or are being written afterwards
 	heldBytes                      int64
-	open                           []*extent // those with an open file, for evictFile
+	open                           []*extent // extents with an open file, for evictFile
 	hand                           int
-	failing                        bool // the disk
+	failing                        bool // the disk is failing
 	retryAt                        time.Time
 }
 
-// New returns a cache in the directory o.Dir. The extents of earlier runs there are found in the background, and used as soon as they
-// are. If the directory is unusable, reads go past it, and the log says so.
+// New returns a cache in the directory o.Dir. It scans the directory in the background, and uses
+// the extents of earlier runs as soon as it finds them. If the directory is unusable, reads bypass
+// it and an error is logged.
 func New(o Options) (*Cache, error) {
 	o = o.withDefaults()
 	if err := o.validate(); err != nil {
@@ -117,7 +122,8 @@ func New(o Options) (*Cache, error) {
 	return c, nil
 }
 
-// Stats returns the figures of the cache. At the start, files count when their directory has been read.
+// Stats returns the cache's statistics. During startup, a file is counted once its directory has
+// been scanned.
 func (c *Cache) Stats() Stats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -133,8 +139,9 @@ func (c *Cache) Stats() Stats {
 	}
 }
 
-// Close ends every fetch and every read with ErrClosed, waits for them and for all goroutines of the cache, saves the access table
-// and closes all files. The first call returns the error of saving; later calls wait as well and return nil.
+// Close ends all fetches and reads with ErrClosed, waits for them and for all goroutines of the
+// cache, saves the access table and closes all files. The first call returns any error from saving
+// the table. Later calls also wait, and return nil.
 func (c *Cache) Close() error {
 	c.mu.Lock()
 	first := !c.closed
@@ -167,7 +174,7 @@ func (c *Cache) Close() error {
 	c.memory.Close()
 	c.buffers.drop()
 	if !c.walked {
-		return nil // only part of the directory has been read: the last table is more complete
+		return nil // after a partial scan, the previous table is more complete
 	}
 	return c.saveAccess()
 }

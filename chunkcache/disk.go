@@ -16,14 +16,16 @@ const (
 	accessFile = "access"
 	partSuffix = ".part"
 	tagFile    = "CACHEDIR.TAG"
-	// tagText tells backup programs to pass the directory by (https://bford.info/cachedir/).
+	// tagText tells backup programs to skip the directory (https://bford.info/cachedir/).
 	tagText = "Signature: 8a477f597d28d172789f06886806bc55\n# This directory holds copies of objects that tierfs can fetch again.\n"
 )
 
-// disk is the cache's directory. Everything is reached relative to its descriptor. Errors name the operation and the file.
+// disk is the cache directory. All paths are relative to its descriptor. Errors name the operation
+// and the file.
 type disk struct{ dir int }
 
-// dirName returns the name of an object's directory: its hash, and for people the end of its key.
+// dirName returns the name of an object's directory, which consists of the object's hash and, for
+// human readers, the end of its key.
 func dirName(h hash, key string) string {
 	const readable = 160
 	if len(key) > readable {
@@ -64,7 +66,8 @@ func (d disk) open(path string, flags int) (int, error) {
 	}
 }
 
-// create creates a new file, and its directories if they are missing. Another goroutine may be removing them just now.
+// create creates a new file, and its directories if they are missing. It retries because another
+// goroutine may be removing the directories concurrently.
 func (d disk) create(dir, name string) (fd int, err error) {
 	object := chunksDir + "/" + dir
 	for range 10 {
@@ -81,11 +84,12 @@ func (d disk) create(dir, name string) (fd int, err error) {
 	return fd, err
 }
 
-// mostSpare limits the space that the cache leaves free on its disk. It is a 32nd of the disk or this, whichever is less: the broker's
-// own files may be on the same disk.
+// maxHeadroom caps the space that the cache leaves free on its disk, which may also contain the
+// broker's files. The headroom is a 32nd of the disk or maxHeadroom, whichever is less.
 const mostSpare = 1 << 30
 
-// room returns the size of the disk, and how many more bytes the cache may take. If free is negative, it must give space back.
+// available returns the size of the disk, and how many more bytes the cache may use. If free is
+// negative, the cache must release space.
 func (d disk) room() (size, free int64, err error) {
 	disk, err := reserve.SpaceOf(d.dir)
 	if err != nil {
@@ -94,7 +98,7 @@ func (d disk) room() (size, free int64, err error) {
 	return disk.Size, disk.Available - min(mostSpare, disk.Size/32), nil
 }
 
-// roomFor fails with ENOSPC if the cache may not take n more bytes.
+// checkSpace fails with ENOSPC if the cache may not use n more bytes.
 func (d disk) roomFor(n int64) error {
 	_, free, err := d.room()
 	if err == nil && n > free {
@@ -103,7 +107,8 @@ func (d disk) roomFor(n int64) error {
 	return err
 }
 
-// write writes the bytes of a complete load to e's file and leaves that open. If it fails, the next start removes what may be left of it.
+// write writes the data of a complete load to e's file, and returns the open file. If write fails,
+// the next startup removes any remains of the file.
 func (d disk) write(e *extent, l *load) (*chunkFile, error) {
 	h := header{object: e.obj.hash, start: e.start, length: e.length(), nonce: e.nonce, sums: l.sums}
 	fd, err := d.create(e.obj.dir, fileName(e)+partSuffix)
@@ -130,8 +135,9 @@ func (d disk) write(e *extent, l *load) (*chunkFile, error) {
 	return &chunkFile{fd: fd, start: e.start, end: e.end, sums: h.sums}, nil
 }
 
-// read opens e's file and checks that it is the right one. sums are its checksums, or nil if they are not known. The file is read through
-// the page cache: O_DIRECT had less than half the throughput, and larger values of mount.read_ahead made no reliable difference.
+// read opens e's file and checks that it belongs to e. sums are its block checksums, or nil if they
+// are unknown. The file is read through the page cache, because O_DIRECT had less than half the
+// throughput, and larger values of mount.read_ahead made no reliable difference.
 func (d disk) read(e *extent, sums []uint64) (*chunkFile, error) {
 	path := filePath(e)
 	fd, err := d.open(path, unix.O_RDONLY|unix.O_NONBLOCK)
@@ -172,7 +178,8 @@ func (f *chunkFile) check(e *extent) error {
 	return nil
 }
 
-// unlink removes a chunk file. It is no error if the file is gone already, or something else has taken its place.
+// unlink removes a chunk file. It is not an error if the file no longer exists or has been replaced
+// by something else.
 func (d disk) unlink(dir, name string) error {
 	path := chunksDir + "/" + dir + "/" + name
 	err := unix.Unlinkat(d.dir, path, 0)

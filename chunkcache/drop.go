@@ -10,7 +10,7 @@ import (
 // purgeTimeout is how long Purge waits for fetches in flight. Their bytes are discarded in any case.
 const purgeTimeout = 10 * time.Second
 
-// Drop removes an object from the cache, its index included. Running reads are not affected. It
+// Drop removes an object and its index from the cache. It does not affect reads in progress, and
 // does not wait for the store.
 func (c *Cache) Drop(key string) {
 	c.mu.Lock()
@@ -25,9 +25,10 @@ func (c *Cache) Drop(key string) {
 	c.dispose(d.files)
 }
 
-// Purge is Drop for several objects, and with all also for every other object that has chunks. It
-// returns the number of bytes removed. It waits until the cache's directory has been read, and
-// briefly for the objects' fetches in flight, so that these do not overlap with the next read.
+// Purge is like Drop for several objects. If all is set, it also drops every other object that has
+// chunks. It returns the number of bytes removed. It waits until the cache directory has been
+// scanned, and briefly for the objects' fetches in flight, so that these do not overlap with the
+// next read.
 func (c *Cache) Purge(ctx context.Context, keys []string, all bool) (int64, error) {
 	if err := c.awaitWalk(ctx); err != nil {
 		return 0, err
@@ -71,14 +72,14 @@ func (c *Cache) awaitWalk(ctx context.Context) error {
 	}
 }
 
-// dropped is what remains to be done after dropObject.
+// dropped describes the work that remains after dropObject.
 type dropped struct {
-	bytes    int64             // that were cached or being fetched
+	bytes    int64             // bytes that were cached or being fetched
 	files    []*extent         // for dispose
 	inFlight []<-chan struct{} // closed when the fetches have ended
 }
 
-// dropHash is dropObject for an object that the cache may not know.
+// dropHash is like dropObject, for an object that the cache may not know.
 func (c *Cache) dropHash(h hash) (dropped, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -92,7 +93,8 @@ func (c *Cache) dropHash(h hash) (dropped, error) {
 	return dropped{}, nil
 }
 
-// dropObject removes the extents, the index and the pending read-ahead of an object. c.mu is held.
+// dropObject removes the extents, the index and the pending read-ahead of an object. The caller
+// holds c.mu.
 func (c *Cache) dropObject(obj *object) (d dropped) {
 	obj.users++
 	obj.table, obj.streams = nil, nil

@@ -6,7 +6,7 @@ import (
 	"sort"
 )
 
-// hash identifies an object on disk: the first 16 bytes of its key's SHA-256.
+// hash identifies an object on disk. It is the first 16 bytes of the SHA-256 of the key.
 type hash [16]byte
 
 func hashKey(key string) hash {
@@ -14,68 +14,68 @@ func hashKey(key string) hash {
 	return hash(sum[:16])
 }
 
-// state is the state of an extent. It only moves down this list, except that an extent that is dropped during its fetch is
-// stored for a moment before its file is removed.
+// state is the state of an extent. It only advances in the order of the constants, except that an
+// extent that is dropped during its fetch is briefly in state stored before its file is removed.
 type state uint8
 
 const (
-	queued  state = iota // its fetch waits to start
-	running              // its fetch or the writing of its file is running
+	queued  state = iota // the fetch has not started
+	running              // being fetched, or being written to its file
 	stored               // in a file
-	held                 // complete, in memory only, because the disk could not take it
-	gone                 // removed from its object; readers that have pinned it may finish
+	held                 // complete, but the disk could not take it
+	gone                 // no longer in its object; readers with a pin may finish
 )
 
-// extent is a range of an object that is cached or being fetched. The extents of an object never overlap. Fields that may
-// change are guarded by Cache.mu.
+// extent is a range of an object that is cached or being fetched. The extents of an object never
+// overlap. Mutable fields are guarded by Cache.mu.
 type extent struct {
-	obj        *object // never changes
-	start, end int64   // never change
-	nonce      uint64  // never changes; names the file
+	obj        *object // immutable
+	start, end int64   // immutable
+	nonce      uint64  // immutable; part of the file name
 
 	state     state
-	pins      int   // readers; a pinned extent is not trimmed and its file not closed
-	load      *load // while its bytes are fetched or in memory; else nil
-	size      int64 // bytes of the budget that it has reserved or uses
-	accessed  int64 // ns since 1970
-	ahead     bool  // was read ahead and not read since
-	foreseen  bool  // Foresee has caused its fetch, and nobody has read it
-	cold      bool  // only cold readers have read it
-	readToEnd bool  // a reader has reached its end
+	pins      int   // readers; a pin prevents trimming and closing the file
+	load      *load // nil unless the data is being fetched or in memory
+	size      int64 // bytes of the budget that are reserved or used
+	accessed  int64 // in Unix nanoseconds
+	ahead     bool  // read ahead and not yet read
+	foreseen  bool  // prefetched by Foresee and not yet read
+	cold      bool  // read only by cold readers
+	readToEnd bool  // a reader has reached the end
 
-	file         *chunkFile // while open
-	slot         int        // 1 + its index in Cache.open; 0 if it is not there
-	referenced   bool       // read since evictFile last looked at it
-	list         *lru       // the one that it is on; nil: none
+	file         *chunkFile // nil unless open
+	slot         int        // 1 + the index in Cache.open, or 0
+	referenced   bool       // read since evictFile last checked
+	list         *lru       // the list that contains the extent, or nil
 	newer, older *extent    // neighbours on that list
 }
 
 func (e *extent) length() int64 { return e.end - e.start }
 
-// object is what the cache knows of one object. It exists while it has extents or users.
-// Guarded by Cache.mu.
+// object is the cache's state for one object. It exists while the object has extents or users, and
+// is guarded by Cache.mu.
 type object struct {
-	hash    hash   // never changes
-	dir     string // never changes; its directory
-	key     string // "" until it is read for the first time
+	hash    hash   // immutable
+	dir     string // the directory name; immutable
+	key     string // empty until the first read
 	extents []*extent
 
-	scan        chan struct{} // closed when its directory has been read; nil after that
-	index       *indexCall    // while the index is being loaded
+	scan        chan struct{} // closed and set to nil when the directory has been scanned
+	index       *indexCall    // set while the index is being loaded
 	table       *table        // kept while loads > 0
 	loads       int           // number of extents that are queued or running
-	users       int           // callers that may still add extents: the object must not be forgotten
-	cold        bool          // the last answer of Object.Cold
+	users       int           // callers that may still add extents; keeps the object registered
+	cold        bool          // the latest result of Object.Cold
 	readingNext bool          // readNextAhead is running
 	streams     *streams
 }
 
-// at returns the index of the extent that holds off, or of the first one after it.
+// at returns the index of the extent that contains off, or else of the first extent after off.
 func (o *object) at(off int64) int {
 	return sort.Search(len(o.extents), func(i int) bool { return o.extents[i].end > off })
 }
 
-// find returns the extent that holds off, or nil.
+// find returns the extent that contains off, or nil.
 func (o *object) find(off int64) *extent {
 	if i := o.at(off); i < len(o.extents) && o.extents[i].start <= off {
 		return o.extents[i]
@@ -83,7 +83,7 @@ func (o *object) find(off int64) *extent {
 	return nil
 }
 
-// gap returns the range around off that no extent holds, within [0, size).
+// gap returns the range around off, within [0, size), that no extent covers.
 func (o *object) gap(off, size int64) (lo, hi int64) {
 	i := o.at(off)
 	hi = size
@@ -96,7 +96,7 @@ func (o *object) gap(off, size int64) (lo, hi int64) {
 	return lo, hi
 }
 
-// gaps returns the ranges of [lo, hi) that no extent holds.
+// gaps returns the parts of [lo, hi) that no extent covers.
 func (o *object) gaps(lo, hi int64) [][2]int64 {
 	var out [][2]int64
 	for i := o.at(lo); lo < hi; i++ {
@@ -148,7 +148,7 @@ func (l *lru) pushFirst(e *extent) {
 	l.first = e
 }
 
-// insert puts e at its place by the time of its last use. The search begins at the most recent.
+// insert adds e in the order of last use. The search begins at the most recently used extent.
 func (l *lru) insert(e *extent) {
 	at := l.first
 	for at != nil && at.accessed > e.accessed {

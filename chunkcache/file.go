@@ -17,25 +17,27 @@ import (
 const (
 	fileMagic   = "TIERFSCH"
 	fileVersion = 2
-	blockSize   = 4096 // page size: the kernel asks for whole pages
+	blockSize   = 4096 // the page size, because the kernel reads whole pages
 	fixedHeader = 64
 )
 
 // errBadChunk means that a chunk file is damaged. The chunk is dropped and fetched again.
 var errBadChunk = errors.New("bad chunk on the cache's disk")
 
-// blocks returns how many blocks of an object the n bytes from start on touch. The first and the last one may be partial.
-// headerSize returns the size of the header of their file, fileSize that of the whole file.
+// blocks returns how many blocks of an object the n bytes at start overlap. The first and the last
+// block may be partial. headerSize returns the header size of the file for that range, and fileSize
+// the size of the whole file.
 func blocks(start, n int64) int64 { return (start%blockSize + n + blockSize - 1) / blockSize }
 func headerSize(start, n int64) int64 {
 	return (fixedHeader + 8*blocks(start, n) + 8 + blockSize - 1) / blockSize * blockSize
 }
 func fileSize(start, n int64) int64 { return headerSize(start, n) + start%blockSize + n }
 
-// firstBlock returns the part of p that lies in the same block as its first byte, which is at pos in the object.
+// firstBlock returns the part of p that is in the same block as its first byte, which is at
+// position pos of the object.
 func firstBlock(p []byte, pos int64) []byte { return p[:min(blockSize-pos%blockSize, int64(len(p)))] }
 
-// header is the header of a chunk file. The package's documentation has its format.
+// header is the header of a chunk file. The package documentation describes its format.
 type header struct {
 	object hash
 	start  int64
@@ -94,12 +96,12 @@ func parseHeader(b []byte) (header, error) {
 // maxLength is the largest length that is accepted from a file's name or header.
 const maxLength = 1 << 32
 
-// fileName is the name of e's file in its object's directory.
+// fileName returns the name of e's file in its object's directory.
 func fileName(e *extent) string {
 	return fmt.Sprintf("%020d-%d-%016x", e.start, e.length(), e.nonce)
 }
 
-// parseFileName reads what fileName wrote, and nothing else.
+// parseFileName is the inverse of fileName. It accepts only names that fileName can produce.
 func parseFileName(name string) (start, length int64, nonce uint64, ok bool) {
 	f := strings.Split(name, "-")
 	if len(f) != 3 || len(f[0]) != 20 || len(f[2]) != 16 {
@@ -115,7 +117,7 @@ func parseFileName(name string) (start, length int64, nonce uint64, ok bool) {
 	return start, length, nonce, name == fileName(&e)
 }
 
-// chunkFile is an open chunk file. Its methods may be called in parallel.
+// chunkFile is an open chunk file. Its methods are safe for concurrent use.
 type chunkFile struct {
 	fd         int
 	start, end int64 // position in the object
@@ -124,12 +126,12 @@ type chunkFile struct {
 
 func (f *chunkFile) close() {
 	if f != nil {
-		unix.Close(f.fd) // read only, or never synced: there is nothing to lose
+		unix.Close(f.fd) // read-only or never synced, so an error loses nothing
 	}
 }
 
-// readAt fills p with the object's bytes from pos on. Every block that it touches is checked as a whole; scratch holds
-// *[blockSize]byte for blocks of which only a part is asked for.
+// readAt fills p with the object's bytes at pos. It verifies every block that overlaps the range as
+// a whole. scratch provides a *[blockSize]byte for blocks that are requested only in part.
 func (f *chunkFile) readAt(p []byte, pos int64, scratch *sync.Pool) error {
 	for len(p) > 0 {
 		n := f.wholeBlocks(pos, min(int64(len(p)), readSize))
@@ -153,7 +155,8 @@ func (f *chunkFile) readAt(p []byte, pos int64, scratch *sync.Pool) error {
 	return nil
 }
 
-// wholeBlocks returns how many of the n bytes from pos on can be read as whole blocks: 0 if pos is inside a block.
+// wholeBlocks returns how many of the n bytes at pos can be read as whole blocks. It returns 0 if
+// pos is in the middle of a block.
 func (f *chunkFile) wholeBlocks(pos, n int64) int64 {
 	switch end := pos + n; {
 	case pos != f.start && pos%blockSize != 0:
@@ -165,7 +168,7 @@ func (f *chunkFile) wholeBlocks(pos, n int64) int64 {
 	}
 }
 
-// readBlocks reads whole blocks and checks them.
+// readBlocks reads whole blocks and verifies their checksums.
 func (f *chunkFile) readBlocks(p []byte, pos int64) error {
 	first := f.start / blockSize
 	if err := pread(f.fd, p, headerSize(f.start, f.end-f.start)+pos-first*blockSize); err != nil {
@@ -181,7 +184,7 @@ func (f *chunkFile) readBlocks(p []byte, pos int64) error {
 	return nil
 }
 
-// pread fills p from off; the end of the file is an error.
+// pread fills p from offset off. Reaching the end of the file is an error.
 func pread(fd int, p []byte, off int64) error {
 	for len(p) > 0 {
 		n, err := unix.Pread(fd, p, off)
@@ -213,8 +216,9 @@ func pwrite(fd int, p []byte, off int64) error {
 	return nil
 }
 
-// pwriteDirect is pwrite that sends the whole blocks of p to the disk without a copy in the page cache, where the file system can. For that p must
-// begin as far into a page as off is into a block.
+// pwriteDirect is like pwrite, but writes the whole blocks of p with O_DIRECT if the file system
+// supports that. The offset of p within its memory page must then equal the offset of off within
+// its block.
 func pwriteDirect(fd int, p []byte, off int64) error {
 	from := (blockSize - off%blockSize) % blockSize
 	to := from + (int64(len(p))-from)/blockSize*blockSize
@@ -228,7 +232,7 @@ func pwriteDirect(fd int, p []byte, off int64) error {
 			return err
 		}
 	}
-	if refused != nil { // a disk that fails or is full says so again
+	if refused != nil { // a failing or full disk returns its error again
 		return pwrite(fd, p, off)
 	}
 	return errors.Join(pwrite(fd, p[:from], off), pwrite(fd, p[to:], off+to))

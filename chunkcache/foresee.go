@@ -1,18 +1,20 @@
 package chunkcache
 
-// Place is where somebody may soon read a batch header.
+// Place is a prefetch target: a position at which a reader may soon read a batch header.
 type Place struct {
 	Object Object
 	Off    int64
-	// Exact means that the read will be at Off, and not somewhere behind it.
+	// Exact is set if the read will be at Off, and not somewhere after it.
 	Exact bool
-	// Claim, if it is not nil, is called before something is fetched for the place. If it returns false, the place is left out.
+	// Claim, if not nil, is called before anything is fetched for the target. If it returns false,
+	// the target is skipped.
 	Claim func() bool
 }
 
-// Foresee fetches, in the background, what reads of batch headers at some places would wait for. Nobody may ever want it: so nothing more is
-// fetched there before somebody reads it. find returns the places. It is called in the background, with
-// no lock held, and may read small local files.
+// Foresee prefetches, in the background, the data that reads of batch headers at some targets would
+// wait for. The data may never be needed, so nothing more is fetched for a target until a reader
+// arrives. find returns the targets. It is called in the background, with no lock held, and may
+// read small local files.
 //
 // With this prefetch, a Kafka consumer of 100 evicted partitions gets its first record in 1.8 s
 // instead of 4.6 s, at 30 ms of store latency. See docs/benchmarks.md.
@@ -31,7 +33,7 @@ func (c *Cache) Foresee(find func() []Place) {
 	})
 }
 
-// foreseeAt queues the fetch for one place, unless it is cached or being fetched.
+// prefetchAt queues the fetch for one target, unless the data is cached or being fetched.
 func (c *Cache) foreseeAt(p Place) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -47,14 +49,14 @@ func (c *Cache) foreseeAt(p Place) {
 		if t == nil {
 			t = c.cachedTable(obj, p.Object.Size)
 		}
-		if t == nil { // what was waited for need not be in memory afterwards
+		if t == nil { // keep the result, because the memory cache may not retain it
 			var err error
 			if t, err = c.awaitTable(c.ctx, obj, p.Object, awaitUncounted); err != nil {
 				return
 			}
 			continue
 		}
-		obj.users++ // it must not be forgotten if nothing is fetched
+		obj.users++ // keeps obj registered even if nothing is fetched
 		c.dropMisfits(obj, t, p.Off, p.Off+1)
 		if obj.find(p.Off) == nil {
 			lo, hi := obj.gap(p.Off, p.Object.Size)
@@ -78,8 +80,9 @@ func (c *Cache) foreseeAt(p Place) {
 	}
 }
 
-// foreseenRight is called when a reader comes to an extent that was foreseen. What a broker sends behind a header is fetched then: the
-// extent has only what a read of the header waits for. c.mu is held.
+// predictionHit is called when a reader reaches a prefetched extent. The extent contains only the
+// data that a header read waits for, so predictionHit fetches the data that a broker sends after
+// the header. The caller holds c.mu.
 func (c *Cache) foreseenRight(e *extent, o Object, off int64) {
 	e.foreseen = false
 	c.opts.Metrics.ForeseenRight()

@@ -2,17 +2,19 @@ package chunkcache
 
 import "time"
 
-// retryInterval is the time after a failure of the disk until the next write is tried.
+// retryInterval is the time after a disk failure until the next write is attempted.
 const retryInterval = 5 * time.Second
 
-// diskUsable reports whether the disk should be written to: it works, or retryInterval is over.
+// diskUsable reports whether the cache should write to the disk, because the disk works or
+// retryInterval has elapsed.
 func (c *Cache) diskUsable() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return !c.failing || time.Now().After(c.retryAt)
 }
 
-// diskFailed records a failure of the disk. Until it works again nothing is written to it. Only the first failure is logged.
+// diskFailed records a disk failure, which suspends writes for retryInterval. Only the first of
+// consecutive failures is logged.
 func (c *Cache) diskFailed(what string, err error) {
 	c.mu.Lock()
 	changed := !c.failing

@@ -2,7 +2,8 @@ package chunkcache
 
 import "time"
 
-// Limits are the options that may change while the cache is used. They have the same meaning as in [Options].
+// Limits are the options that may change while the cache is in use. They have the same meaning as
+// in [Options].
 type Limits struct {
 	Size                    int64
 	SizePercent, MaxObjects int
@@ -10,11 +11,13 @@ type Limits struct {
 	Bandwidth               int64
 }
 
-// Dir returns the descriptor of the cache's directory. Whoever lets it mean another directory, with dup3(2), moves the cache there: it fetches again
-// what it does not find.
+// Dir returns the descriptor of the cache directory. A caller can move the cache by pointing the
+// descriptor at another directory with dup3(2). The cache then fetches again whatever it does not
+// find there.
 func (c *Cache) Dir() int { return c.opts.Dir }
 
-// SetLimits replaces the limits. Running fetches go on. It returns when the cache is no larger than it may be.
+// SetLimits replaces the limits. Running fetches continue. SetLimits returns once the cache has
+// been trimmed to the new limits.
 func (c *Cache) SetLimits(l Limits) {
 	o := Options{Size: l.Size, SizePercent: l.SizePercent, MaxObjects: l.MaxObjects, Concurrency: l.Concurrency}.withDefaults()
 	c.mu.Lock()

@@ -3,20 +3,23 @@ package chunkcache
 import "time"
 
 const (
-	// lingerTime is how long an extent that was read ahead waits in memory for its reader. With the default read-ahead that is enough from 130 MiB/s
-	// on. For slower readers the copies that this saves do not matter.
+	// lingerTime is how long an extent that was read ahead waits in memory for its reader. With the
+	// default read-ahead, that is enough for readers of 130 MiB/s or more. For slower readers, the
+	// copies that lingering saves do not matter.
 	lingerTime = 250 * time.Millisecond
-	// leastLingering is the size in bytes of the smallest extent that waits: small writes past the page cache are slow.
+	// minLingerSize is the size in bytes of the smallest extent that lingers. Small writes with
+	// O_DIRECT are slow.
 	leastLingering = 2 << 20
-	// directWrites is how many files are written past the page cache at once. If there are more, the disk does not keep up, and the page cache
-	// takes them.
+	// directWrites is the maximum number of concurrent writes with O_DIRECT. More writes mean that
+	// the disk is not keeping up, so they go through the page cache.
 	directWrites = 2
 )
 
-// keepAfterReader is keep, but an extent that was fetched ahead of a reader first waits until that has come to its end. The reader then gets it from
-// memory, and the file need not be in the page cache: the kernel has the bytes already, as those of the reader's own file.
+// lingerAndPersist is like persist, but an extent that was read ahead first waits until its reader
+// has reached its end. The reader is then served from memory, and the chunk file does not need to
+// be in the page cache, because the kernel already caches the same data for the reader's own file.
 //
-// Lingering cuts the daemon's CPU time for a cold sequential scan from 3.3 to 2.2 s per GiB, at
+// Lingering reduces the daemon's CPU time for a cold sequential scan from 3.3 to 2.2 s per GiB, at
 // 30 ms of store latency. See docs/benchmarks.md.
 func (c *Cache) keepAfterReader(e *extent, l *load) {
 	if !c.beginLinger(e, l) {
@@ -40,8 +43,9 @@ func (c *Cache) keepAfterReader(e *extent, l *load) {
 	c.lingering -= e.length()
 }
 
-// beginLinger reports whether e is to wait for its reader, and counts its memory then. Nothing waits while memory is scarce, as it is where
-// Options.Buffers was lowered.
+// beginLinger reports whether e should wait for its reader, and if so accounts for its memory. No
+// extent lingers while memory is scarce, which is always the case if Options.Buffers is below its
+// default.
 func (c *Cache) beginLinger(e *extent, l *load) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -57,7 +61,7 @@ func (c *Cache) beginLinger(e *extent, l *load) bool {
 	return true
 }
 
-// endLinger has the load written now, if it waits for a reader. Cache.mu is held.
+// endLinger makes a lingering load proceed to its write. The caller holds Cache.mu.
 func (l *load) endLinger() {
 	select {
 	case l.consumed <- struct{}{}:
@@ -65,7 +69,8 @@ func (l *load) endLinger() {
 	}
 }
 
-// writingBytes returns how much a load adds to Cache.writing. One that has lingered adds nothing: Cache.lingering counts it until it is written.
+// writingBytes returns how much a load adds to Cache.writing. A load that has lingered adds
+// nothing, because Cache.lingering counts it until it is written.
 func (l *load) writingBytes() int64 {
 	if l.consumed != nil {
 		return 0

@@ -15,47 +15,54 @@ import (
 )
 
 const (
-	// checkStep is how many bytes arrive before they are checked and given to readers.
+	// checkStep is how many bytes must arrive before they are verified and made available to
+	// readers.
 	checkStep = 32 << 10
-	// readSize is the size of one read from the connection or from a file. So many bytes are still in the processor's cache when they are checked.
+	// readSize is the size of one read from the connection or from a file. That much data is still
+	// in the CPU cache when it is verified.
 	readSize = 128 << 10
 )
 
-// errCheck marks bytes from the store that Object.Check refused.
+// errCheck marks data from the store that Object.Check has rejected.
 var errCheck = errors.New("batch check failed")
 
-// load is the fetch of one extent. Its bytes arrive in order. Readers are served from memory as soon as the batches that
-// their bytes belong to have arrived and been checked.
+// load is the fetch of one extent. Its bytes arrive in order. Readers are served from memory as
+// soon as the batches that contain their bytes have arrived and been verified.
 type load struct {
 	object     Object
 	table      *table
 	start, end int64
 
 	class       class             // guarded by Cache.mu
-	elem        *list.Element     // its place in Cache.queues; nil: none; guarded by Cache.mu
-	background  bool              // no reader waited for it when it started; set before it runs
-	urgency     *objstore.Urgency // of its GET; nil before; set with Cache.mu held
-	nowWanted   bool              // a reader has waited for it since; guarded by Cache.mu
+	elem        *list.Element     // in Cache.queues, or nil; guarded by Cache.mu
+	background  bool              // started without a waiting reader; set before it runs
+	urgency     *objstore.Urgency // nil until the GET starts; set with Cache.mu held
+	nowWanted   bool              // a reader arrived after the start; guarded by Cache.mu
 	refs        int               // number of users of buf; guarded by Cache.mu
-	hasRoom     bool              // it has got its memory from Cache.room; guarded by Cache.mu
-	inRoomQueue *list.Element     // its place in a queue of Cache.room; nil: none; guarded by Cache.mu
-	granted     chan struct{}     // closed when it gets its memory
-	// fill is the range that a reader asked for. The rest of its chunk is fetched after this load: the part after the range, and when that
-	// is this load (fillsAfter) the part before. Zero for others.
+	hasRoom     bool              // admitted by Cache.limiter; guarded by Cache.mu
+	inRoomQueue *list.Element     // in a queue of Cache.limiter, or nil; guarded by Cache.mu
+	granted     chan struct{}     // closed when Cache.limiter admits the load
+	// fill is the range that a reader requested, or zero if no further fetch follows this load. The
+	// rest of the range's chunk is fetched after this load: first the part after the range, and
+	// then the part before it. fillsAfter is set if this load fetches the part after the range.
 	fill       [2]int64
 	fillsAfter bool
 
-	forStream bool          // it is read ahead of a reader that goes forward
-	consumed  chan struct{} // cap 1: that reader has come to its end; nil: it does not linger; set with Cache.mu held
-	direct    bool          // its file is written past the page cache
+	forStream bool // read-ahead for a sequential reader
+	// consumed has capacity 1, and signals that the reader has reached the end. It is nil if the
+	// load does not linger, and is set with Cache.mu held.
+	consumed chan struct{}
+	direct   bool // the file is written with O_DIRECT
 
-	settled chan struct{} // closed when the extent is stored, kept in memory or given up
+	settled chan struct{} // closed when the extent is stored, kept in memory or abandoned
 
-	failure objstore.LastError // of its GET, which is tried again
+	failure objstore.LastError // the last error of the GET, which is being retried
 
-	memory []byte   // from Cache.buffers; buf begins as far into it as start is into its block, which a write past the page cache needs
-	buf    []byte   // the bytes [start, end); those below ready do not change any more
-	sums   []uint64 // checksums for its file, of the blocks below ready
+	// memory comes from Cache.buffers. The offset of buf in memory equals the offset of start in
+	// its block, as a write with O_DIRECT requires.
+	memory []byte
+	buf    []byte   // the bytes [start, end); immutable below ready
+	sums   []uint64 // checksums of the blocks below ready, for the file
 
 	mu      sync.Mutex
 	ready   int64 // position in the object; bytes below it may be read
@@ -66,18 +73,20 @@ type load struct {
 
 // waiter is a reader that waits for bytes of a load.
 type waiter struct {
-	need int64         // position in the object up to which it needs them
-	ch   chan struct{} // closed when ready reaches need, or at the end
+	need int64         // the position in the object up to which data is needed
+	ch   chan struct{} // closed when ready reaches need, or the load ends
 }
 
-// poll reports whether a wait for the bytes below need would be over at once, and its result.
+// poll reports whether a wait for the bytes below need would return immediately, and with which
+// error.
 func (l *load) poll(need int64) (over bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.ready >= need || l.done, l.result(need)
 }
 
-// wait waits until all bytes below need may be read. It returns the load's error if that fails, or the context's.
+// wait blocks until all bytes below need may be read. It returns the load's error if the load
+// fails, or the context's cause.
 func (l *load) wait(ctx context.Context, need int64) error {
 	l.mu.Lock()
 	if l.ready >= need || l.done {
@@ -98,10 +107,10 @@ func (l *load) wait(ctx context.Context, need int64) error {
 	}
 }
 
-// lateError ends a wait for bytes that the store has failed to give so far.
+// waitError is the error of a wait that ended while requests to the store were failing.
 type lateError struct {
 	error       // why the wait ended
-	store error // why there are no bytes yet
+	store error // why the data has not arrived
 }
 
 func (e lateError) Error() string { return e.error.Error() + "; last failure: " + e.store.Error() }
@@ -115,7 +124,8 @@ func late(cause, store error) error {
 	return lateError{cause, store}
 }
 
-// StoreError returns why the store had not given the bytes when a ReadAt ended with its context. It is nil if the store had not failed.
+// StoreError returns the store's last error for a ReadAt that ended because its context was done.
+// It returns nil if the store had not failed.
 func StoreError(err error) error {
 	if e, ok := errors.AsType[lateError](err); ok {
 		return e.store
@@ -144,7 +154,7 @@ func (l *load) publish(pos int64) {
 	l.wake()
 }
 
-// finish ends the load. err is nil when all bytes are there.
+// finish ends the load. err is nil if all bytes have arrived.
 func (l *load) finish(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -162,8 +172,8 @@ func (l *load) wake() {
 	})
 }
 
-// fetch reads the extent's bytes from the store into buf. Bytes that fail their check are fetched a second time, because they
-// may have been damaged on the way.
+// fetch reads the extent's data from the store into buf. Data that fails verification is fetched a
+// second time, because it may have been corrupted in transit.
 func (c *Cache) fetch(ctx context.Context, l *load) error {
 	ctx = objstore.WithLastError(ctx, &l.failure)
 	err := c.stream(objstore.WithUrgency(ctx, l.urgency), l)
@@ -174,7 +184,7 @@ func (c *Cache) fetch(ctx context.Context, l *load) error {
 	c.badBytes.Do(func() {
 		c.log.Warn("data from the store failed verification; fetching it again", "key", l.object.Key, "err", err)
 	})
-	err = c.stream(objstore.WithPriority(ctx, objstore.Resumed), l) // it has memory that others may wait for
+	err = c.stream(objstore.WithPriority(ctx, objstore.Resumed), l) // others may be waiting for its memory
 	if !errors.Is(err, errCheck) {
 		return err
 	}
@@ -190,7 +200,7 @@ func (l *load) priority() objstore.Priority {
 	return objstore.Waiting
 }
 
-// stream fetches what is missing, with one GET.
+// stream fetches the missing part of the load with one GET.
 func (c *Cache) stream(ctx context.Context, l *load) error {
 	from := l.ready // only this goroutine changes it
 	pos := from
@@ -233,8 +243,8 @@ func (l *load) get(ctx context.Context, store objstore.Store, from int64) (io.Re
 	return store.GetRange(ctx, l.object.Key, from, l.end-from)
 }
 
-// fetchError describes a GET that failed at pos. Bytes that cannot be decoded fail like bytes that
-// Object.Check refuses.
+// fetchError describes a GET that failed at pos. Data that cannot be decoded is treated like data
+// that Object.Check rejects.
 func (l *load) fetchError(pos int64, err error) error {
 	if l.object.Get != nil && errors.Is(err, objstore.ErrChecksum) {
 		return fmt.Errorf("%w at %d: %w", errCheck, pos, err)
@@ -242,9 +252,9 @@ func (l *load) fetchError(pos int64, err error) error {
 	return fmt.Errorf("fetch chunk at %d of %s: %w", pos, l.object.Key, err)
 }
 
-// verify checks the whole batches that have arrived below pos, and publishes them. If the extent does not start at a known
-// batch start, nothing can be checked; if it does not end at one, its last bytes cannot. Both happen only without a usable
-// index.
+// verify checks the whole batches that have arrived below pos, and publishes them. If the extent
+// does not start at a known batch boundary, nothing can be verified. If it does not end at one, its
+// last bytes cannot be verified. Both cases occur only without a usable index.
 func (l *load) verify(pos int64) error {
 	if !l.table.canCheck(l.object, l.start) {
 		l.publish(pos)
@@ -272,8 +282,8 @@ func (l *load) verify(pos int64) error {
 	return nil
 }
 
-// sumBlocks adds the checksums of the blocks that have become ready. Their bytes are in the processor's cache now: when the file is written, it would
-// take more than twice as long.
+// sumBlocks appends the checksums of the blocks that have become ready. Their data is in the CPU
+// cache now. Computing the checksums when the file is written would take more than twice as long.
 func (l *load) sumBlocks() {
 	if l.sums == nil {
 		l.sums = make([]uint64, 0, blocks(l.start, l.end-l.start))

@@ -1,7 +1,8 @@
 package chunkcache
 
-// readNextAhead reads the first bytes of the object after obj ahead, for a reader that comes near the end of obj. window is the
-// reader's read-ahead in chunks. Object.Next is called in the background, so that the reader does not wait for it. c.mu is held.
+// readNextAhead reads ahead into the object that follows obj, for a reader that approaches the end
+// of obj. window is the reader's read-ahead in chunks. Object.Next is called in the background, so
+// that the reader does not wait for it. The caller holds c.mu.
 func (c *Cache) readNextAhead(obj *object, next func() (Object, bool), bytes, window int64) {
 	obj.readingNext = true
 	obj.users++
@@ -19,7 +20,8 @@ func (c *Cache) readNextAhead(obj *object, next func() (Object, bool), bytes, wi
 	})
 }
 
-// readAheadInto reads the first bytes of an object ahead. c.mu is held, and released while it waits.
+// readAheadInto reads ahead the first bytes of an object. The caller holds c.mu, which is released
+// while readAheadInto waits.
 func (c *Cache) readAheadInto(o Object, bytes, window int64, cold bool) {
 	obj := c.byKey[o.Key]
 	for obj == nil || obj.scan != nil {
@@ -32,7 +34,7 @@ func (c *Cache) readAheadInto(o Object, bytes, window int64, cold bool) {
 		return
 	}
 	if len(obj.extents) == 0 {
-		obj.cold = cold // no reader of its own has said otherwise
+		obj.cold = cold // the object has no reader of its own yet
 	}
 	until := min(bytes, o.Size)
 	if obj.streams == nil {
@@ -40,7 +42,7 @@ func (c *Cache) readAheadInto(o Object, bytes, window int64, cold bool) {
 	}
 	stream := obj.streams.expect(until, window)
 	if t := c.cachedTable(obj, o.Size); t != nil {
-		obj.users++ // it must not be forgotten if nothing is fetched
+		obj.users++ // keeps obj registered even if nothing is fetched
 		until = c.readAhead(obj, o, t, 0, until)
 		if stream != nil {
 			stream.ahead = until
@@ -53,7 +55,8 @@ func (c *Cache) readAheadInto(o Object, bytes, window int64, cold bool) {
 	call.ahead = append(call.ahead, [2]int64{0, until})
 }
 
-// expect adds a stream that starts at 0 and has been read ahead up to until. It returns nil if there is a stream at the start already.
+// expect adds a stream that starts at 0 and has been read ahead up to until. It returns nil if
+// there is already a stream at the start of the object.
 func (s *streams) expect(until, window int64) *stream {
 	for i := range s.list {
 		if m := &s.list[i]; m.next > 0 && m.next <= slack {

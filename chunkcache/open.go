@@ -7,10 +7,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxOpen is how many chunk files are kept open. Readers may have more open while they read.
+// maxOpen is the number of chunk files that are kept open. Reads in progress may exceed it.
 const maxOpen = 512
 
-// sums are a chunk's checksums. They are kept in memory while its file is closed.
+// fileChecksums are the block checksums of a chunk file. They stay in memory while the file is
+// closed.
 type sums struct {
 	nonce uint64
 	sums  []uint64
@@ -46,7 +47,8 @@ func (c *Cache) openFile(e *extent) (*chunkFile, error) {
 	return f, nil
 }
 
-// adoptFile makes f the open file of e. If too many are open now, it returns another one that the caller must close. c.mu is held.
+// adoptFile makes f the open file of e. If too many files are open as a result, it returns another
+// file, which the caller must close. The caller holds c.mu.
 func (c *Cache) adoptFile(e *extent, f *chunkFile) *chunkFile {
 	e.file, e.referenced = f, true
 	if e.state == gone {
@@ -58,8 +60,9 @@ func (c *Cache) adoptFile(e *extent, f *chunkFile) *chunkFile {
 	return surplus
 }
 
-// evictFile returns a file to close if maxOpen are open, else nil. It picks by the clock algorithm: an extent that nobody has
-// read since the last time it was looked at. c.mu is held.
+// evictFile returns a file to close if maxOpen files are open, and otherwise nil. It uses the clock
+// algorithm, and picks an extent that has not been read since the hand last passed it. The caller
+// holds c.mu.
 func (c *Cache) evictFile() *chunkFile {
 	if len(c.open) < maxOpen {
 		return nil
@@ -79,7 +82,7 @@ func (c *Cache) evictFile() *chunkFile {
 func (c *Cache) closeIdle() {
 	var idle []*chunkFile
 	c.mu.Lock()
-	for i := len(c.open) - 1; i >= 0; i-- { // closable moves the last one into the gap
+	for i := len(c.open) - 1; i >= 0; i-- { // detachFile moves the last entry into the gap
 		idle = append(idle, c.closable(c.open[i]))
 	}
 	c.mu.Unlock()
@@ -88,7 +91,8 @@ func (c *Cache) closeIdle() {
 	}
 }
 
-// closable takes the open file from e and returns it, or nil if a reader uses it. c.mu is held.
+// detachFile removes the open file from e and returns it, or returns nil if a reader is using it.
+// The caller holds c.mu.
 func (c *Cache) closable(e *extent) *chunkFile {
 	if e.pins > 0 || e.file == nil {
 		return nil

@@ -13,97 +13,109 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Sentinels; test with errors.Is.
+// Reads return these errors. Test for them with errors.Is.
 var (
-	// ErrBadObject: the store gave bytes that Object.Check refuses, twice. The error names key and offset.
+	// ErrBadObject means that the store twice returned data that Object.Check rejects. The error
+	// names the key and the offset.
 	ErrBadObject = errors.New("bad object")
-	// ErrRange: the bytes asked for are not all inside the object.
+	// ErrRange means that the requested range is not entirely within the object.
 	ErrRange = errors.New("range outside the object")
-	// ErrClosed: the cache was closed.
+	// ErrClosed means that the cache has been closed.
 	ErrClosed = errors.New("chunk cache is closed")
 )
 
-// Object is an immutable object of the store, with functions that say how its bytes are divided and checked.
+// Object describes an immutable object in the store, with functions that determine how its data is
+// divided and verified.
 type Object struct {
-	Key  string // must never be used again for other bytes
-	Size int64  // bytes
+	Key  string // must never be reused for other data
+	Size int64  // in bytes
 
-	// Get reads a range of an object whose bytes the store has in an encoded form. It has the
-	// contract of GetRange, and sends its requests to store, which is Options.Store. Size and all
-	// positions then refer to the decoded bytes, and the cache keeps those. An error that matches
-	// objstore.ErrChecksum counts as a failed Check. If Get is nil, the store is read directly.
+	// Get reads a range of an object that is stored in an encoded form. It has the contract of
+	// GetRange, and sends its requests to store, which is Options.Store. Size and all positions
+	// then refer to the decoded bytes, and the cache stores the decoded bytes. An error that
+	// matches objstore.ErrChecksum counts as a failed Check. If Get is nil, the store is read
+	// directly.
 	Get func(ctx context.Context, store objstore.Store, off, n int64) (io.ReadCloser, error)
-	// Index returns positions at which batches start, ascending. Batches may be left out. Without positions, because it is
-	// nil, returns none or fails, the object is divided at multiples of 4 KiB. It may take long. Its context ends with the
-	// cache, not with a reader.
+	// Index returns the positions at which batches start, in ascending order. It may omit batches.
+	// If Index is nil, returns no positions or fails, the object is divided at multiples of 4 KiB.
+	// Index may be slow. Its context ends with the cache, not with a reader.
 	Index func(ctx context.Context) ([]int64, error)
-	// Check verifies data, which starts at the start of a batch, and returns how many bytes its whole and valid batches
-	// cover. A partial batch at the end is no error. With an error, covered is where the bad batch starts. It is called by
-	// several goroutines at once. nil: nothing is checked.
+	// Check verifies data, which begins at a batch boundary, and returns how many bytes are covered
+	// by whole, valid batches. A partial batch at the end is not an error. On error, covered is the
+	// start of the bad batch. Check is called concurrently. If it is nil, nothing is verified.
 	Check func(data []byte) (covered int64, err error)
-	// Proof replaces Index and Check for an object without reliable checksums of its own. It may take long. While it fails,
-	// reads of bytes that are not cached fail too. nil: Index and Check are used.
+	// Proof loads the block checksums of an object that has no reliable checksums of its own, and
+	// replaces Index and Check. It may be slow. While it fails, reads of uncached data fail too. If
+	// it is nil, Index and Check are used.
 	Proof func(ctx context.Context) (Proof, error)
-	// Cold reports whether the reader is one that must not take room from others: see the package's documentation. It is
-	// called only when that matters, with no lock held, and must not block. nil: it is not.
+	// Cold reports whether the reader must not displace the data of other readers, as the package
+	// documentation explains. It is called only when the result matters, with no lock held, and
+	// must not block. If it is nil, the reader is not cold.
 	Cold func() bool
-	// RandomAccess means that the reader may read anywhere. A broker does not: it goes on behind what it has read.
+	// RandomAccess is set if the reader may read anywhere, unlike a broker, which reads
+	// sequentially.
 	RandomAccess bool
-	// Next returns the object that a reader reads after this one, or false if none is in the store. It is called in the
-	// background, with no lock held, and must not block. nil: there is none.
+	// Next returns the object that a reader reads after this one, or false if the store has none.
+	// It is called in the background, with no lock held, and must not block. It may be nil.
 	Next func() (Object, bool)
 	// Label is the label for Metrics.Fetched, which counts fetched bytes.
 	Label string
 }
 
-// Proof has the checksums of an object that has none of its own.
+// Proof contains the block checksums of an object that has no checksums of its own.
 type Proof struct {
-	// Starts are the positions at which a checked range may begin: ascending from 0, at least 16 KiB apart.
+	// Starts are the positions at which a verified range may begin. They ascend from 0, and are at
+	// least 16 KiB apart.
 	Starts []int64
-	// Check verifies data, which starts at one of Starts. It returns how many bytes it has checked: up to the last of Starts
-	// that data reaches, or up to the object's end. It is called by several goroutines at once.
+	// Check verifies data, which begins at one of Starts. It returns the number of bytes verified,
+	// which extend to the last of Starts that data reaches, or to the end of the object. Check is
+	// called concurrently.
 	Check func(at int64, data []byte) (covered int64, err error)
-	// Cost is the memory that both take, in bytes.
+	// Cost is the memory that Starts and Check use, in bytes.
 	Cost int64
 }
 
-// Options are the settings of a cache. A zero field stands for its default. Dir, Store, Bandwidth and ReadaheadMax have no
-// default.
+// Options are the settings of a cache. A zero field selects the default. Dir, Store, Bandwidth and
+// ReadaheadMax have no default.
 type Options struct {
-	// Dir is a descriptor of the cache's directory, which may be one with O_PATH. The caller closes it after Close.
+	// Dir is a descriptor of the cache directory, which may have been opened with O_PATH. The
+	// caller closes it after Close.
 	Dir   int
 	Store objstore.Store
 
-	ChunkSize           int64         // bytes; 1 to 64 MiB, a multiple of 4096
-	Size                int64         // most bytes on disk
-	SizePercent         int           // the same in percent of the disk; the smaller limit holds
-	MaxObjects          int           // most files
-	FirstFetch          int64         // fewest bytes of a GET for a read of up to 16 KiB
-	FirstAnswer         int64         // how many of them must be there before that read is answered
-	LowWatermarkPercent int           // of the budget: a trim frees space down to this
-	TrimMinInterval     time.Duration // between two trims, unless a fetch needs space at once
-	Concurrency         int           // most GETs at once
-	Bandwidth           int64         // bytes fetched per second, on average; 0: no limit
-	ReadaheadMax        int           // in chunks; 0: nothing is read ahead
+	ChunkSize           int64         // in bytes; 1 to 64 MiB, a multiple of 4096
+	Size                int64         // maximum bytes on disk
+	SizePercent         int           // the same in percent of the disk; the smaller limit applies
+	MaxObjects          int           // maximum number of files
+	FirstFetch          int64         // minimum bytes in the GET for a read of up to 16 KiB
+	FirstAnswer         int64         // how many of these must arrive before that read returns
+	LowWatermarkPercent int           // a trim shrinks the cache to this share of the budget
+	TrimMinInterval     time.Duration // between two trims, unless a fetch needs space immediately
+	Concurrency         int           // maximum number of concurrent GETs
+	Bandwidth           int64         // average bytes fetched per second; 0 for no limit
+	ReadaheadMax        int           // in chunks; 0 disables read-ahead
 	Memory              int64         // bytes for decoded indexes and chunk tables
-	Buffers             int64         // bytes for what is being fetched; the other limits of memory in the package's documentation grow with it
+	// Buffers is the memory in bytes for data that is being fetched. The other memory limits in the
+	// package documentation scale with it.
+	Buffers int64
 
 	Log     *slog.Logger
 	Metrics *metrics.Cache // may be nil
 }
 
-// Stats are the figures of a cache.
+// Stats are the statistics of a cache.
 type Stats struct {
-	Bytes    int64  // on disk, including what running fetches have reserved
-	Budget   int64  // limit of Bytes
-	Chunks   int    // files
+	Bytes    int64  // on disk, including the reservations of running fetches
+	Budget   int64  // the limit for Bytes
+	Chunks   int    // the number of files
 	Hits     uint64 // reads that did not wait for the store
-	Misses   uint64 // reads that did
-	Waiting  int    // reads that wait for the store now
-	Degraded bool   // the disk fails: new bytes are not cached
+	Misses   uint64 // reads that waited for the store
+	Waiting  int    // reads that are waiting for the store
+	Degraded bool   // the disk is failing, so new data is not cached
 
-	// Refetched counts bytes of the last hour that were fetched again within an hour after they had been dropped because
-	// the cache was full. Wanted is the budget that would have kept them; 0 if there were none.
+	// Refetched is the number of bytes in the last hour that were fetched again within an hour of
+	// being dropped from the full cache. Wanted is the budget that would have retained them, or 0
+	// if there were none.
 	Refetched, Wanted int64
 }
 

@@ -1,13 +1,14 @@
 package chunkcache
 
-// headerRead is the largest read that may be a broker's read of a batch header. The kernel makes it 4 KiB, or 16 KiB with its
-// first read-ahead.
+// headerRead is the size of the largest read that may be a broker's read of a batch header. The
+// kernel requests 4 KiB for such a read, or 16 KiB with its initial read-ahead.
 const headerRead = 16 << 10
 
-// smallFetch is the smallest fetch for larger reads. A smaller one would hardly arrive sooner.
+// smallFetch is the minimum fetch size for larger reads. A smaller fetch would hardly arrive
+// sooner.
 const smallFetch = 64 << 10
 
-// minFetch returns the smallest fetch for a read of n bytes.
+// minFetch returns the minimum fetch size for a read of n bytes.
 func (c *Cache) minFetch(n int64) int64 {
 	if n <= headerRead {
 		return c.opts.FirstFetch
@@ -15,15 +16,17 @@ func (c *Cache) minFetch(n int64) int64 {
 	return min(c.opts.FirstFetch, smallFetch)
 }
 
-// SetFirstFetch changes Options.FirstFetch and Options.FirstAnswer for the reads to come.
+// SetFirstFetch changes Options.FirstFetch and Options.FirstAnswer for future reads.
 func (c *Cache) SetFirstFetch(fetch, answer int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.opts.FirstFetch, c.opts.FirstAnswer = fetch, min(answer, fetch)
 }
 
-// plan queues fetches for those of the n bytes at off that are neither cached nor being fetched. Each fetch begins at the last
-// batch start before the first missing byte, and is at least minFetch long if nothing cached follows sooner and the read is not scattered. c.mu is held.
+// plan queues fetches for the parts of the n bytes at off that are neither cached nor being
+// fetched. Each fetch begins at the last batch boundary before the first missing byte. It is at
+// least minFetch long, unless cached data follows sooner or the read is scattered. The caller holds
+// c.mu.
 func (c *Cache) plan(obj *object, o Object, t *table, off, n int64) {
 	c.dropMisfits(obj, t, off, off+n)
 	for pos := off; pos < off+n; {
@@ -45,8 +48,9 @@ func (c *Cache) plan(obj *object, o Object, t *table, off, n int64) {
 	}
 }
 
-// firstEnd returns where a reader's fetch from start ends. want is the end of what the reader wants, hi the next position that
-// is cached, least the smallest size of the fetch. A read of more than a chunk is divided into several fetches.
+// firstEnd returns the end of a reader's fetch that begins at start. want is the end of the
+// requested range, hi is the next cached position, and minSize is the minimum size of the fetch. A
+// read of more than a chunk is split into several fetches.
 func (c *Cache) firstEnd(t *table, start, want, hi, least int64) int64 {
 	if most := start + max(c.opts.ChunkSize, c.opts.FirstFetch); want > most {
 		if cut := t.floor(most); cut > start {
@@ -57,8 +61,9 @@ func (c *Cache) firstEnd(t *table, start, want, hi, least int64) int64 {
 	return min(hi, t.ceil(min(t.size, max(want, start+least))))
 }
 
-// dropMisfits drops extents in and beside [lo, hi) whose borders are no batch starts of today's index: what would be fetched
-// between them could not be checked. c.mu is held.
+// dropMisaligned drops the extents in and next to [lo, hi) whose borders are not batch boundaries
+// of the current index, because data fetched between them could not be verified. The caller holds
+// c.mu.
 func (c *Cache) dropMisfits(obj *object, t *table, lo, hi int64) {
 	var misfits, drop []*extent
 	for i := max(0, obj.at(lo)-1); i < len(obj.extents) && obj.extents[i].start <= hi; i++ {
@@ -66,7 +71,7 @@ func (c *Cache) dropMisfits(obj *object, t *table, lo, hi int64) {
 			misfits = append(misfits, e)
 		}
 	}
-	obj.users++ // the caller still needs it
+	obj.users++ // the caller still needs obj
 	for _, e := range misfits {
 		if e.state == held {
 			c.release(e)
@@ -81,8 +86,9 @@ func (c *Cache) dropMisfits(obj *object, t *table, lo, hi int64) {
 	}
 }
 
-// fillChunk queues fetches for what is missing of the chunks around a reader's read. The part before the read is fetched when the part
-// after it is there, because brokers read forward. c.mu is held.
+// fillChunk queues fetches for the missing parts of the chunks around a read. Brokers read forward,
+// so the part before the read is fetched only after the part that follows it has arrived. The
+// caller holds c.mu.
 func (c *Cache) fillChunk(obj *object, l *load) {
 	if c.failing {
 		return
@@ -92,7 +98,7 @@ func (c *Cache) fillChunk(obj *object, l *load) {
 		lo, hi := t.chunk(k)
 		c.dropMisfits(obj, t, lo, hi)
 		var after [][2]int64
-		if !l.fillsAfter { // else a cache that is too small for the chunk would fetch it for ever
+		if !l.fillsAfter { // or a cache smaller than the chunk would fetch it endlessly
 			after = obj.gaps(max(lo, l.fill[0]), hi)
 		}
 		for _, g := range after {
@@ -107,9 +113,10 @@ func (c *Cache) fillChunk(obj *object, l *load) {
 	}
 }
 
-// addBackground queues a fetch that no reader waits for. What is read ahead and not read yet may take a quarter of the budget; for cold
-// readers that is half of coldShare while others need room. It returns false when this is used up, and for cold readers when there are
-// too many of them. c.mu is held.
+// addBackground queues a fetch for which no reader waits. Unread read-ahead may use a quarter of
+// the budget. For cold readers, the limit is half of coldShare while other readers need space.
+// addBackground returns false if the limit is reached, or if the reader is cold and there are too
+// many cold readers. The caller holds c.mu.
 func (c *Cache) addBackground(obj *object, l *load) bool {
 	most, have := c.space.budget/4, c.aheadBytes
 	if obj.cold {

@@ -8,8 +8,8 @@ import (
 // prefetchChunks is the number of chunks that one Prefetch requests at a time.
 const prefetchChunks = 4
 
-// Prefetch waits until the n bytes at off have arrived from the store, and fetches those that are
-// missing with a reader's priority. It does not keep them from being evicted afterwards. Its errors
+// Prefetch waits until the n bytes at off have arrived from the store, and fetches the missing
+// parts with a reader's priority. It does not keep them from being dropped afterwards. Its errors
 // are those of [Cache.ReadAt], and the fetch continues when ctx ends.
 func (c *Cache) Prefetch(ctx context.Context, o Object, off, n int64) error {
 	if off < 0 || n < 0 || off > o.Size || n > o.Size-off {

@@ -6,8 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// preloadAfter brings the file of the extent that follows the one at off into the page cache, in the background. The kernel reads ahead only within
-// a file, so a reader that goes forward would wait for the disk at the beginning of each. c.mu is held.
+// preloadAfter loads the file of the extent that follows the extent at off into the page cache, in
+// the background. The kernel reads ahead only within a file, so a sequential reader would otherwise
+// wait for the disk at the start of each file. The caller holds c.mu.
 //
 // Preloading raises the throughput of a sequential scan of chunks that are on disk, but not in the
 // page cache, from 637 to 712 MiB/s. See docs/benchmarks.md.
@@ -24,8 +25,9 @@ func (c *Cache) preloadAfter(obj *object, s *stream, off int64) {
 	c.wg.Go(func() { c.disk.preload(e) })
 }
 
-// preload has the kernel read e's file. sendfile(2) to /dev/null copies nothing, and gets large folios, which POSIX_FADV_WILLNEED does not. Errors
-// are left to the reader who comes to the file.
+// preload makes the kernel read e's file. sendfile(2) to /dev/null copies nothing and, unlike
+// POSIX_FADV_WILLNEED, allocates large folios. Errors are left for the reader of the file to
+// discover.
 func (d disk) preload(e *extent) {
 	fd, err := d.open(filePath(e), unix.O_RDONLY|unix.O_NONBLOCK)
 	if err != nil {

@@ -12,10 +12,10 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// ReadAt fills all of p with the object's bytes from off on, or returns an error. It waits for the store if the cache lacks
-// any of them. When ctx ends it returns ctx's cause, and the fetch goes on for later readers. Other errors are ErrRange,
-// ErrBadObject, ErrClosed and those of the store, wrapped. After an error p's content is undefined. It may be called in
-// parallel.
+// ReadAt fills all of p with the object's bytes at off, or returns an error. It waits for the store
+// if any part is not cached. If ctx is done, ReadAt returns its cause, and the fetch continues for
+// later readers. The other errors wrap ErrRange, ErrBadObject, ErrClosed or an error of the store.
+// After an error, the content of p is undefined. ReadAt is safe for concurrent use.
 func (c *Cache) ReadAt(ctx context.Context, o Object, p []byte, off int64) error {
 	if off < 0 || off > o.Size || int64(len(p)) > o.Size-off {
 		return fmt.Errorf("%w: %d bytes at %d of %s, which has %d", ErrRange, len(p), off, o.Key, o.Size)
@@ -42,7 +42,7 @@ func (c *Cache) ReadAt(ctx context.Context, o Object, p []byte, off int64) error
 			at += n
 		case errors.Is(err, errBadChunk):
 		case behind && !retried && ctx.Err() == nil && c.ctx.Err() == nil:
-			retried = true // a background fetch failed; a fetch for this reader has not been tried yet
+			retried = true // a background fetch failed, so try one for this reader
 		default:
 			c.abandon(o.Key, pos, off+int64(len(p)))
 			return c.readDone(true, err)
@@ -51,8 +51,8 @@ func (c *Cache) ReadAt(ctx context.Context, o Object, p []byte, off int64) error
 	return c.readDone(cold, nil)
 }
 
-// TryReadAt is ReadAt for bytes that are cached. It returns false where ReadAt would wait for the store, for a fetch or for a
-// function of o; p's content is undefined then.
+// TryReadAt is like ReadAt for cached data. It returns false if ReadAt would wait for the store,
+// for a fetch or for a function of o. The content of p is then undefined.
 func (c *Cache) TryReadAt(o Object, p []byte, off int64) bool {
 	if off < 0 || off > o.Size || int64(len(p)) > o.Size-off {
 		return false
@@ -79,10 +79,12 @@ func (c *Cache) TryReadAt(o Object, p []byte, off int64) bool {
 	return true
 }
 
-// coldAnswerTime is how long TryReadAt may read an extent of cold readers without calling Object.Cold again.
+// coldResultTTL is how long TryReadAt may read an extent of cold readers without a new call of
+// Object.Cold.
 const coldAnswerTime = time.Second
 
-// pinReady is pin for an extent that has all the wanted bytes already. It returns false if there is none.
+// pinReady is like pin for an extent whose requested bytes have already arrived. It returns false
+// if there is no such extent.
 func (c *Cache) pinReady(o Object, off, n int64, first bool) (pinned, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -127,17 +129,17 @@ func (c *Cache) readDone(cold bool, err error) error {
 	return err
 }
 
-// pinned is an extent that a reader uses. It is not dropped until unpin.
+// pinned is an extent that a reader is using. The extent is not dropped before unpin.
 type pinned struct {
 	extent *extent
-	load   *load      // has the bytes in memory, or nil
+	load   *load      // has the data in memory; may be nil
 	file   *chunkFile // nil if load is set, or the file is not open yet
 	// need is the position up to which the load must have arrived before the reader is served.
 	need int64
 }
 
-// pin returns the extent that holds off. It first queues fetches for those of the n bytes at off that are neither cached nor
-// being fetched.
+// pin returns the extent that contains off. It first queues fetches for the parts of the n bytes at
+// off that are neither cached nor being fetched.
 func (c *Cache) pin(ctx context.Context, o Object, off, n int64, first bool) (pinned, error) {
 	var t *table
 	planned, cold := false, coldAnswer{o: o}
@@ -188,7 +190,7 @@ func (c *Cache) pin(ctx context.Context, o Object, off, n int64, first bool) (pi
 	return pinned{}, ErrClosed
 }
 
-// coldAnswer is the answer of Object.Cold, which is called at most once a read.
+// coldCheck caches the result of Object.Cold, which is called at most once per read.
 type coldAnswer struct {
 	o           Object
 	known, cold bool
@@ -199,8 +201,9 @@ func (a *coldAnswer) ask() {
 	a.cold = a.o.Cold != nil && a.o.Cold()
 }
 
-// needed returns up to where the bytes of e must have arrived for a read. Who reads a header for which e is fetched waits for FirstAnswer
-// bytes: see the package's documentation. c.mu is held.
+// needed returns the position up to which the data of e must have arrived for a read. A header read
+// for which e is being fetched waits for FirstAnswer bytes, as the package documentation explains.
+// The caller holds c.mu.
 func (c *Cache) needed(e *extent, off, n int64, planned bool) int64 {
 	if (planned || e.foreseen) && n <= headerRead {
 		n = max(n, e.start+c.opts.FirstAnswer-off)
@@ -208,7 +211,7 @@ func (c *Cache) needed(e *extent, off, n int64, planned bool) int64 {
 	return min(off+n, e.end)
 }
 
-// pinExtent pins e for a read of o. c.mu is held.
+// pinExtent pins e for a read of o. The caller holds c.mu.
 func (c *Cache) pinExtent(o Object, e *extent, off, n int64, planned bool) pinned {
 	e.pins++
 	g := pinned{extent: e, load: e.load, file: e.file, need: c.needed(e, off, n, planned)}
@@ -225,15 +228,16 @@ func (c *Cache) pinExtent(o Object, e *extent, off, n int64, planned bool) pinne
 	return g
 }
 
-// usable reports whether a reader of n bytes at off should wait for e. It drops e and returns false if e is a background fetch
-// that has not begun and would bring many bytes before off first: then the reader's own bytes are fetched first, and the
-// rest of the chunk after them. c.mu is held.
+// usable reports whether a read of n bytes at off should wait for e. If e is a background fetch
+// that has not started and would first download many bytes before off, usable drops e and returns
+// false. The reader's own bytes are then fetched first, and the rest of the chunk afterwards. The
+// caller holds c.mu.
 func (c *Cache) usable(e *extent, off, n int64) bool {
 	if e.state != queued || e.load.class == waiting {
 		return true
 	}
 	if min(off+n, e.end)-e.start > c.opts.FirstFetch+n {
-		e.obj.users++ // the caller still needs it
+		e.obj.users++ // the caller still needs e.obj
 		c.abort(e, errGivenUp)
 		e.obj.users--
 		return false
@@ -243,7 +247,8 @@ func (c *Cache) usable(e *extent, off, n int64) bool {
 	return true
 }
 
-// awaitTable waits for the index of obj by await, which is Cache.await for readers. c.mu is held, and released while it waits.
+// awaitTable waits for the index of obj with the function await, for which readers pass
+// Cache.await. The caller holds c.mu, which is released during the wait.
 func (c *Cache) awaitTable(ctx context.Context, obj *object, o Object, await func(context.Context, <-chan struct{}) error) (*table, error) {
 	call := c.loadTable(obj, o)
 	obj.users++
@@ -262,13 +267,13 @@ func (c *Cache) awaitTable(ctx context.Context, obj *object, o Object, await fun
 	return call.table, nil
 }
 
-// await waits for done, and counts the reader as one that waits for the store.
+// await waits for done, and counts the reader as waiting for the store.
 func (c *Cache) await(ctx context.Context, done <-chan struct{}) error {
 	defer c.countWaiting()()
 	return awaitUncounted(ctx, done)
 }
 
-// awaitUncounted waits for done where no reader does.
+// awaitUncounted waits for done without counting the caller as a waiting reader.
 func awaitUncounted(ctx context.Context, done <-chan struct{}) error {
 	select {
 	case <-done:
@@ -295,7 +300,7 @@ func (c *Cache) copyOut(ctx context.Context, g *pinned, p []byte, pos int64) (wa
 	e := g.extent
 	if l := g.load; l != nil {
 		if waited, err = c.awaitLoad(ctx, l, g.need); err != nil {
-			// The reader's own bytes may be there and good all the same.
+			// The reader's own bytes may have arrived and been verified despite the error.
 			if over, own := l.poll(pos + int64(len(p))); !over || own != nil {
 				return waited, err
 			}

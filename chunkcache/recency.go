@@ -2,7 +2,7 @@ package chunkcache
 
 import "time"
 
-// touch makes e the most recently used. c.mu is held.
+// touch makes e the most recently used extent. The caller holds c.mu.
 func (c *Cache) touch(e *extent) {
 	e.referenced = true
 	c.notAhead(e)
@@ -13,7 +13,8 @@ func (c *Cache) touch(e *extent) {
 	}
 }
 
-// aheadOf returns the counter of bytes that were read ahead and not read yet, for readers such as those of e. c.mu is held.
+// aheadOf returns the counter of unread read-ahead bytes for e's kind of reader. The caller holds
+// c.mu.
 func (c *Cache) aheadOf(e *extent) *int64 {
 	if e.cold {
 		return &c.coldAheadBytes
@@ -21,7 +22,7 @@ func (c *Cache) aheadOf(e *extent) *int64 {
 	return &c.aheadBytes
 }
 
-// notAhead stops counting e as read ahead and not read yet. c.mu is held.
+// clearAhead stops counting e as unread read-ahead. The caller holds c.mu.
 func (c *Cache) notAhead(e *extent) {
 	if e.ahead {
 		*c.aheadOf(e) -= e.length()
@@ -29,7 +30,7 @@ func (c *Cache) notAhead(e *extent) {
 	}
 }
 
-// listOf returns the list for a stored extent that has been read. c.mu is held.
+// listOf returns the list for a stored extent that has been read. The caller holds c.mu.
 func (c *Cache) listOf(e *extent) *lru {
 	switch {
 	case e.cold && e.readToEnd:
@@ -40,7 +41,8 @@ func (c *Cache) listOf(e *extent) *lru {
 	return &c.lru
 }
 
-// unmarkCold makes e an extent of all readers, because one that is not cold reads it. c.mu is held.
+// unmarkCold makes e an ordinary extent, because a reader that is not cold has read it. The caller
+// holds c.mu.
 func (c *Cache) unmarkCold(e *extent) {
 	c.notAhead(e)
 	e.cold = false

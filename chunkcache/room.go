@@ -5,20 +5,21 @@ import (
 	"context"
 )
 
-// room shares the memory of Options.Buffers among the running fetches. A fetch takes its memory only when the store has begun to
-// answer: so more can be requested at once than there is memory, which hides the store's latency. Fetches with a waiting reader
-// go first, and background ones may use three quarters at most. A fetch that is larger than its limit runs when no other of its
-// kind has memory. Guarded by Cache.mu.
+// memoryLimiter divides the memory of Options.Buffers among the running fetches. A fetch acquires
+// its memory only when the store has begun to respond. More data can therefore be requested at once
+// than fits in memory, which hides the store's latency. Fetches with a waiting reader go first, and
+// background fetches may use at most three quarters. A fetch that exceeds its limit on its own runs
+// when no other fetch of its kind has memory. It is guarded by Cache.mu.
 type room struct {
 	limit            int64        // Options.Buffers
-	used, background int64        // bytes; background is the part of background fetches
-	queues           [2]list.List // of *load that wait for memory: those with a waiting reader, and background ones
+	used, background int64        // in bytes: all fetches, and background only
+	queues           [2]list.List // of *load waiting for memory: with a reader, and background
 }
 
-// inFlight is how many bytes may be requested from the store at once.
+// inFlight returns how many bytes may be requested from the store at once.
 func (r *room) inFlight() int64 { return 2 * r.limit }
 
-// fits reports whether l may have its memory now.
+// fits reports whether l may acquire its memory now.
 func (r *room) fits(l *load) bool {
 	n := l.end - l.start
 	if l.wanted() {
@@ -36,7 +37,7 @@ func (r *room) take(l *load) {
 	}
 }
 
-// leave gives back the memory of l, if it has any.
+// release returns the memory of l, if it has any.
 func (r *room) leave(l *load) {
 	if l.hasRoom {
 		l.hasRoom = false
@@ -48,7 +49,7 @@ func (r *room) leave(l *load) {
 	r.admit()
 }
 
-// admit gives memory to the waiting loads, as far as it suffices. Those with a waiting reader go first.
+// admit grants memory to queued loads while there is enough. Loads with a waiting reader go first.
 func (r *room) admit() {
 	for k := range r.queues {
 		for q := &r.queues[k]; q.Len() > 0; {
@@ -70,7 +71,8 @@ func (r *room) unlist(l *load) {
 	l.inRoomQueue = nil
 }
 
-// readerWaits gives a load the priority of one with a waiting reader, whether it waits for memory already or not.
+// readerWaits raises a load's priority because a reader waits for it, whether or not the load is
+// already queued for memory.
 func (r *room) readerWaits(l *load) {
 	if l.wanted() {
 		return
@@ -83,7 +85,7 @@ func (r *room) readerWaits(l *load) {
 	}
 }
 
-// makeRoom waits until l may have its memory, and allocates the buffer.
+// acquireBuffer waits until the limiter admits l, and allocates its buffer.
 func (c *Cache) makeRoom(ctx context.Context, l *load) error {
 	c.mu.Lock()
 	if queue := &c.room.queues[l.queue()]; queue.Len() == 0 && c.room.fits(l) {
@@ -109,10 +111,10 @@ func (c *Cache) makeRoom(ctx context.Context, l *load) error {
 	return nil
 }
 
-// wanted reports whether a reader waits for l, or has waited.
+// wanted reports whether a reader is waiting for l, or has done so.
 func (l *load) wanted() bool { return !l.background || l.nowWanted }
 
-// queue returns the index of l's queue in room.queues.
+// queue returns the index of l's queue in memoryLimiter.queues.
 func (l *load) queue() int {
 	if l.wanted() {
 		return 0

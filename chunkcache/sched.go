@@ -8,32 +8,35 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// class is the reason of a fetch. The most urgent one is first.
+// class is the reason for a fetch. The constants are in order of decreasing priority.
 type class uint8
 
 const (
-	waiting  class = iota // a reader waits for it
-	foreseen              // a read that somebody is expected to make: see Cache.Foresee
-	sending               // what a broker sends behind a header that was foreseen
-	filling               // the rest of a chunk, behind a read
-	ahead                 // read ahead
+	waiting  class = iota // a reader waits for the data
+	foreseen              // a read that is expected; see Cache.Foresee
+	sending               // the data that a broker sends after a predicted header
+	filling               // the rest of a chunk, after a read
+	ahead                 // read-ahead
 	warming               // see Cache.Warm
 	classes
 )
 
-// isForSweep reports whether a load is a part of what a broker sends to a consumer of many partitions. The class of a running load does not change.
+// isForRound reports whether a load is part of a fetch round, in which a broker serves a consumer
+// of many partitions. The class of a running load does not change.
 func (l *load) isForSweep() bool { return l.class == foreseen || l.class == sending }
 
-// isGuess reports whether nobody has asked for what a fetch brings, or for bytes beside it.
+// isSpeculative reports whether no reader has requested the data of such a fetch, or adjacent data.
 func (k class) isGuess() bool { return k == foreseen || k == sending || k == ahead }
 
-// backgroundQueue is how many loads of a background class may be queued for each of Options.Concurrency. The oldest beyond that are given up.
+// backgroundQueue times Options.Concurrency is the number of loads of each background class that
+// may be queued. Beyond that, the oldest loads are canceled.
 const backgroundQueue = 8
 
-// errGivenUp ends a load that was given up before it began, because no reader waited for it.
+// errCanceled ends a load that was canceled before it started, because no reader was waiting for
+// it.
 var errGivenUp = errors.New("fetch canceled before it started")
 
-// add makes an extent and queues its load. c.mu is held; the range must be free.
+// add creates an extent and queues its load. The range must be free. The caller holds c.mu.
 func (c *Cache) add(obj *object, l *load) *extent {
 	e := &extent{obj: obj, start: l.start, end: l.end, load: l, ahead: l.class.isGuess(), cold: obj.cold, accessed: time.Now().UnixNano()}
 	c.nonce++
@@ -42,7 +45,7 @@ func (c *Cache) add(obj *object, l *load) *extent {
 		panic(fmt.Sprintf("chunkcache: %s: [%d, %d) is taken", obj.dir, l.start, l.end))
 	}
 	l.ready, l.refs, l.settled = l.start, 1, make(chan struct{})
-	l.object.Cold, l.object.Next = nil, nil // they belong to one reader
+	l.object.Cold, l.object.Next = nil, nil // these are specific to one reader
 	obj.loads++
 	obj.table = l.table
 	if e.ahead {
@@ -53,7 +56,8 @@ func (c *Cache) add(obj *object, l *load) *extent {
 	return e
 }
 
-// forgetOldest gives up the oldest queued load of a background class if too many are queued. c.mu is held.
+// cancelOldest cancels the oldest queued load of a background class if too many are queued. The
+// caller holds c.mu.
 func (c *Cache) forgetOldest(k class) {
 	if k != waiting && c.queues[k].Len() > backgroundQueue*c.opts.Concurrency {
 		c.abort(c.queues[k].Front().Value.(*extent), errGivenUp)
@@ -71,7 +75,7 @@ func (c *Cache) dequeue(e *extent) {
 	}
 }
 
-// promote moves a queued load to the queue of those with a waiting reader. c.mu is held.
+// promote moves a queued load to the queue for waiting readers. The caller holds c.mu.
 func (c *Cache) promote(e *extent) {
 	if e.state == queued && e.load.class != waiting {
 		c.dequeue(e)
@@ -80,8 +84,8 @@ func (c *Cache) promote(e *extent) {
 	}
 }
 
-// abandon is called by a reader that stops waiting for [lo, hi) of an object. Queued fetches there that no other reader waits for
-// become background ones. Running ones go on.
+// abandon is called by a reader that stops waiting for [lo, hi) of an object. Queued fetches in
+// that range for which no other reader waits become background fetches. Running fetches continue.
 func (c *Cache) abandon(key string, lo, hi int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -102,11 +106,11 @@ func (c *Cache) abandon(key string, lo, hi int64) {
 		c.forgetOldest(filling)
 	}
 	if len(left) > 0 {
-		c.dispatch() // a smaller one behind them may start now
+		c.dispatch() // a smaller fetch behind them may be able to start now
 	}
 }
 
-// abort removes a queued extent and ends its load with err. c.mu is held.
+// abort removes a queued extent and ends its load with err. The caller holds c.mu.
 func (c *Cache) abort(e *extent, err error) {
 	c.dequeue(e)
 	c.loadEnded(e.obj)
@@ -117,7 +121,7 @@ func (c *Cache) abort(e *extent, err error) {
 	close(l.settled)
 }
 
-// dispatch starts the queued fetches that may start now. c.mu is held.
+// dispatch starts the queued fetches that may start now. The caller holds c.mu.
 func (c *Cache) dispatch() {
 	for !c.closed {
 		e := c.nextLoad()
@@ -131,7 +135,7 @@ func (c *Cache) dispatch() {
 		}
 		c.bucket.spend(e.length())
 		c.dequeue(e)
-		if e.state != gone { // dropped, but readers wait for it
+		if e.state != gone { // a removed extent is still fetched if readers wait for it
 			e.state = running
 		}
 		l.background = l.class != waiting
@@ -150,9 +154,10 @@ func (c *Cache) dispatch() {
 	}
 }
 
-// nextLoad returns the extent to fetch next, or nil if none may start. Those with a waiting reader go first. Background fetches
-// may use three quarters of Options.Concurrency and of room.inFlight. What nobody has come to yet waits until the broker has what it sends to a
-// consumer of many partitions: it would take the bandwidth and the processors from that.
+// nextLoad returns the extent to fetch next, or nil if no fetch may start. Fetches with a waiting
+// reader go first. Background fetches may use three quarters of Options.Concurrency and of
+// memoryLimiter.inFlight. Data that no reader has reached yet waits for the fetches of a fetch
+// round, with which it would compete for bandwidth and CPU time.
 func (c *Cache) nextLoad() *extent {
 	slots := c.opts.Concurrency
 	if front := c.queues[waiting].Front(); front != nil {
@@ -180,10 +185,12 @@ func (c *Cache) nextLoad() *extent {
 	return nil
 }
 
-// sweepPriority is how long after the start of a fetch for a sweep the others are held back: a store that hangs must not hold them back, too.
+// roundPriority is how long other background fetches are delayed after a fetch for a fetch round
+// has started. The limit keeps a hanging request from blocking them too.
 const sweepPriority = time.Second
 
-// sweepGoesFirst reports whether what nobody has come to yet must wait for a sweep. c.mu is held.
+// roundGoesFirst reports whether fetches of data that no reader has reached yet must wait for a
+// fetch round. The caller holds c.mu.
 func (c *Cache) sweepGoesFirst() bool {
 	left := sweepPriority - time.Since(c.lastSweep)
 	if c.busySweep == 0 || left <= 0 {
@@ -215,7 +222,7 @@ func (c *Cache) run(e *extent) {
 	}
 	c.dispatch()
 	if err != nil {
-		c.bucket.spend(l.ready - l.end) // give back what did not arrive
+		c.bucket.spend(l.ready - l.end) // refund the bytes that did not arrive
 		c.unreserve(e)
 		if e.state != gone {
 			c.remove(e)
@@ -229,7 +236,8 @@ func (c *Cache) run(e *extent) {
 	}
 }
 
-// giveUp ends a background load for which there is no space in the cache. It returns false if a reader waits for it now.
+// cancelUnpinned ends a background load for which the cache has no space. It returns false if a
+// reader has begun to wait for the load.
 func (c *Cache) giveUp(e *extent) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -247,7 +255,7 @@ func (c *Cache) giveUp(e *extent) bool {
 	return true
 }
 
-// freeSlot ends the accounting of e as a running fetch. c.mu is held.
+// freeSlot stops counting e as a running fetch. The caller holds c.mu.
 func (c *Cache) freeSlot(e *extent) {
 	c.busy--
 	c.room.leave(e.load)
@@ -262,7 +270,7 @@ func (c *Cache) freeSlot(e *extent) {
 	c.loadEnded(e.obj)
 }
 
-// loadEnded subtracts one from the loads of obj. c.mu is held.
+// loadEnded decrements the number of loads of obj. The caller holds c.mu.
 func (c *Cache) loadEnded(obj *object) {
 	obj.loads--
 	if obj.loads == 0 {
@@ -270,7 +278,8 @@ func (c *Cache) loadEnded(obj *object) {
 	}
 }
 
-// unref ends one use of l's buffer, and frees it after the last one. c.mu is held.
+// unref drops one reference to l's buffer, and frees the buffer after the last one. The caller
+// holds c.mu.
 func (c *Cache) unref(l *load) {
 	l.refs--
 	if l.refs == 0 && l.buf != nil {

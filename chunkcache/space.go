@@ -9,23 +9,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// aheadGrace is how long extents that were read ahead are kept like others. Those that nobody has read by then are dropped first.
+// aheadGrace is the grace period for extents that were read ahead. Extents that are still unread
+// after it are dropped first.
 const aheadGrace = 30 * time.Second
 
-// space accounts for the disk space of the cache, in bytes. Guarded by Cache.mu.
+// space accounts for the disk space of the cache, in bytes. It is guarded by Cache.mu.
 type space struct {
 	budget         int64
-	used           int64 // by files, including those that fetches have reserved space for
+	used           int64 // by files, including the reservations of fetches
 	files          int   // counted like used
-	unlinking      int64 // part of used: of files that are being removed
+	unlinking      int64 // the part of used in files that are being removed
 	unlinkingFiles int
-	undeleted      []*extent // part of used: files that could not be removed; their objects do not have them any more
+	undeleted      []*extent // removed extents whose files could not be deleted; part of used
 	givingWay      bool      // the cache has shrunk because the disk is nearly full
 }
 
-// refreshBudget sets the budget from the settings, the size of the disk and its free space. The cache shrinks when the disk gets
-// full, because the broker's own files may be on it: a broker gives up a full disk, the cache only has to fetch again. It reports
-// whether files must be dropped. If the disk cannot be asked, the settings alone count.
+// refreshBudget computes the budget from the settings, the size of the disk and its free space, and
+// reports whether files must be dropped. The cache shrinks when the disk fills up, because the
+// broker's files may be on the same disk. A broker takes a full disk offline, whereas the cache
+// only has to fetch data again. If the free space cannot be determined, only the settings apply.
 func (c *Cache) refreshBudget() (over bool) {
 	size, free, err := c.disk.room()
 	c.mu.Lock()
@@ -50,8 +52,9 @@ func (c *Cache) refreshBudget() (over bool) {
 	return over
 }
 
-// reserve reserves space for e's file, and reports whether there was enough. With mayTrim it removes other files for that.
-// Nothing can be reserved before the directory has been read at the start.
+// reserve reserves space for e's file, and reports whether there was enough. If mayTrim is set, it
+// removes other files to free space. Nothing can be reserved until the initial directory scan has
+// finished.
 func (c *Cache) reserve(e *extent, mayTrim bool) bool {
 	size := fileSize(e.start, e.length())
 	c.mu.Lock()
@@ -85,7 +88,7 @@ func (c *Cache) reserve(e *extent, mayTrim bool) bool {
 	}
 }
 
-// unreserve gives back the space of e. c.mu is held.
+// unreserve releases the space of e. The caller holds c.mu.
 func (c *Cache) unreserve(e *extent) {
 	if e.size > 0 {
 		c.space.used -= e.size
@@ -94,9 +97,10 @@ func (c *Cache) unreserve(e *extent) {
 	}
 }
 
-// requestTrim wakes the trimming if three quarters of the space between the low watermark and the budget are used. c.mu is held.
+// requestTrim requests a trim if three quarters of the space between the low watermark and the
+// budget are used. The caller holds c.mu.
 func (c *Cache) requestTrim() {
-	if !c.walked { // the files of earlier runs are not ranked yet: a trim would find none of them, and put off the next one
+	if !c.walked { // the files of earlier runs are unranked, so a trim would only delay the next
 		return
 	}
 	s := &c.space
@@ -119,12 +123,13 @@ func (c *Cache) trim() {
 	c.dispose(victims)
 }
 
-// coldHandicap is added to the age of extents that only cold readers have read, while these have more than coldShare.
+// coldPenalty is added to the age of extents that only cold readers have read, while those extents
+// exceed coldShare.
 const coldHandicap = time.Hour
 
-// victims removes extents from their objects until no more than the given bytes and files are left, as far as they are not
-// pinned. Extents that were read ahead and not read within aheadGrace go first, then the least recently used. The caller must
-// pass the result to dispose. c.mu is held.
+// victims removes unpinned extents from their objects until at most the given number of bytes and
+// files remain. Extents that were read ahead and not read within aheadGrace go first, followed by
+// the least recently used. The caller holds c.mu, and must pass the result to dispose.
 func (c *Cache) victims(bytes int64, files int) []*extent {
 	var out []*extent
 	s := &c.space
@@ -145,7 +150,8 @@ func (c *Cache) victims(bytes int64, files int) []*extent {
 		}
 	}
 	hot := c.lru.last
-	colds := [...]*extent{c.coldDone.last, c.cold.last, c.coldUnread.last} // what cold readers have read goes before what they will read
+	// data that was read goes before unread data
+	colds := [...]*extent{c.coldDone.last, c.cold.last, c.coldUnread.last}
 	for over() {
 		next := &hot
 		for i := range colds {
@@ -166,8 +172,8 @@ func (c *Cache) victims(bytes int64, files int) []*extent {
 	return out
 }
 
-// coldGoesFirst reports whether cold, the oldest extent of cold readers, is to be dropped before hot, the oldest of the others.
-// Either may be nil. c.mu is held.
+// coldGoesFirst reports whether cold, the oldest extent of cold readers, should be dropped before
+// hot, the oldest extent of other readers. Either may be nil. The caller holds c.mu.
 func (c *Cache) coldGoesFirst(cold, hot *extent) bool {
 	if cold == nil || hot == nil {
 		return cold != nil
@@ -179,7 +185,8 @@ func (c *Cache) coldGoesFirst(cold, hot *extent) bool {
 	return age <= hot.accessed
 }
 
-// remove removes e from its object and its list. A file of it stays; dispose removes that. c.mu is held.
+// remove removes e from its object and its list. Its file remains until dispose deletes it. The
+// caller holds c.mu.
 func (c *Cache) remove(e *extent) {
 	e.obj.remove(e)
 	e.unlist()
@@ -195,7 +202,7 @@ func (c *Cache) remove(e *extent) {
 	c.forgetIfUnused(e.obj)
 }
 
-// dispose deletes the files of extents that were stored and have been removed, and gives back their space.
+// dispose deletes the files of stored extents that have been removed, and releases their space.
 func (c *Cache) dispose(extents []*extent) {
 	for _, e := range extents {
 		err := c.disk.unlink(e.obj.dir, fileName(e))
@@ -221,7 +228,7 @@ func (c *Cache) dispose(extents []*extent) {
 	}
 }
 
-// disposeAgain tries again to delete the files that could not be deleted before.
+// disposeAgain retries the deletion of files that could not be deleted earlier.
 func (c *Cache) disposeAgain() {
 	c.mu.Lock()
 	left := c.space.undeleted
@@ -234,7 +241,7 @@ func (c *Cache) disposeAgain() {
 	c.dispose(left)
 }
 
-// forgetIfUnused forgets obj if it has no extents and no users. c.mu is held.
+// forgetIfUnused unregisters obj if it has no extents and no users. The caller holds c.mu.
 func (c *Cache) forgetIfUnused(obj *object) {
 	if len(obj.extents) == 0 && obj.users == 0 && obj.scan == nil && obj.index == nil && c.objects[obj.hash] == obj {
 		delete(c.objects, obj.hash)
@@ -242,7 +249,8 @@ func (c *Cache) forgetIfUnused(obj *object) {
 	}
 }
 
-// keep writes a complete load to the disk. If that cannot be done, it stays in memory for a while.
+// persist writes a complete load to the disk. If that is not possible, the data stays in memory for
+// a while.
 func (c *Cache) keep(e *extent, l *load) {
 	f := c.write(e, l)
 	c.mu.Lock()
@@ -279,7 +287,7 @@ func (c *Cache) keep(e *extent, l *load) {
 	c.dispose(drop)
 }
 
-// write writes e's file. It returns nil if that fails or must not be done.
+// write writes e's file. It returns nil if the write fails or is not allowed.
 func (c *Cache) write(e *extent, l *load) *chunkFile {
 	if !c.diskUsable() || !c.mayWrite(e, l) {
 		c.opts.Metrics.Bypass()
@@ -293,7 +301,7 @@ func (c *Cache) write(e *extent, l *load) *chunkFile {
 	c.mu.Lock()
 	c.writing -= l.writingBytes()
 	full := errors.Is(err, unix.ENOSPC)
-	if full { // no more than this until refreshBudget asks the disk again
+	if full { // cap the budget until refreshBudget checks the disk again
 		c.space.budget = min(c.space.budget, c.space.used-e.size)
 	}
 	c.mu.Unlock()
@@ -324,9 +332,9 @@ func (c *Cache) withSpace(size int64, write func() error) error {
 }
 
 // mayWrite reserves space for e if it has none, and reports whether e may be written. It may not if
-// the extents that are being written have three quarters of Options.Buffers with its bytes. At the
-// start it waits until the directory has been read. Warm is exempt from that limit: warmChunks
-// bounds its memory, and it would only fetch e again.
+// the extents being written, including e, would exceed three quarters of Options.Buffers. Warm is
+// exempt from that limit, because warmChunks bounds its memory and it would only fetch e again. At
+// startup, mayWrite waits until the directory has been scanned.
 func (c *Cache) mayWrite(e *extent, l *load) bool {
 	n := l.writingBytes()
 	c.mu.Lock()
@@ -351,7 +359,8 @@ func (c *Cache) mayWrite(e *extent, l *load) bool {
 	return false
 }
 
-// hold keeps a complete load in memory, and drops the oldest ones beyond half of Options.Buffers. c.mu is held.
+// keepInMemory keeps a complete load in memory, and drops the oldest such loads beyond half of
+// Options.Buffers. The caller holds c.mu.
 func (c *Cache) hold(e *extent) {
 	e.state = held
 	c.heldBytes += e.length()
@@ -361,7 +370,7 @@ func (c *Cache) hold(e *extent) {
 	}
 }
 
-// release drops a held extent. c.mu is held.
+// release drops an extent that is only in memory. The caller holds c.mu.
 func (c *Cache) release(e *extent) {
 	c.heldBytes -= e.length()
 	l := e.load
@@ -369,7 +378,8 @@ func (c *Cache) release(e *extent) {
 	c.unref(l)
 }
 
-// rank adds the extents that were found on the disk to the LRU list, after all that were used since the start.
+// rank appends the extents that were found on disk to the LRU list, after all extents that have
+// been used since startup.
 func (c *Cache) rank(found []*extent) {
 	slices.SortFunc(found, func(a, b *extent) int { return cmp.Compare(b.accessed, a.accessed) })
 	for _, e := range found {

@@ -1,19 +1,19 @@
 package chunkcache
 
-// maxStreams is how many readers of one object are followed at once.
+// maxStreams is the number of readers of one object that are tracked at a time.
 const maxStreams = 8
 
-// slack is how far from its expected position a read may be and still belong to a stream. The kernel sends several READs at
-// once, and brokers read a header before they send the batch.
+// slack is how far a read may be from the expected position and still belong to a stream. The
+// kernel sends several READs at once, and brokers read a header before they send the batch.
 const slack = 1 << 20
 
-// stream is a reader that goes forward through an object.
+// stream tracks a sequential reader of an object.
 type stream struct {
-	from      int64 // position of its first read
-	next      int64 // expected position of its next read; 0: this entry is unused
-	ahead     int64 // up to where it has been read ahead
-	aheadNext int64 // the same for the object after this one
-	preloaded int64 // up to where files were brought into the page cache for it
+	from      int64 // the position of the first read
+	next      int64 // the expected position of the next read; 0 if the entry is unused
+	ahead     int64 // the end of the read-ahead
+	aheadNext int64 // the end of the read-ahead in the next object
+	preloaded int64 // the end of the files that were preloaded into the page cache
 	window    int64 // chunks to read ahead; 0 after the first read
 	lastUse   uint32
 }
@@ -24,8 +24,8 @@ type streams struct {
 	list [maxStreams]stream
 }
 
-// match returns the stream that a read of [off, end) belongs to, and whether the read continues it. If there is none, it replaces
-// the stream that has been unused for longest.
+// match returns the stream to which a read of [off, end) belongs, and whether the read continues
+// it. If there is no such stream, match replaces the least recently used one.
 func (s *streams) match(off, end int64) (m *stream, continues bool) {
 	s.uses++
 	oldest := &s.list[0]
@@ -43,8 +43,10 @@ func (s *streams) match(off, end int64) (m *stream, continues bool) {
 	return oldest, false
 }
 
-// advance records a read of n bytes at off, and reads ahead of a reader that goes on behind its first fetch: by one chunk, and by twice as
-// many with each chunk that the reader reaches, up to ReadaheadMax. At the end of the object it continues in the next one. c.mu is held.
+// advance records a read of n bytes at off, and reads ahead once the reader continues past its
+// first fetch. The window starts at one chunk, and doubles with each chunk that the reader reaches,
+// up to ReadaheadMax. At the end of the object, read-ahead continues in the next object. The caller
+// holds c.mu.
 func (c *Cache) advance(obj *object, o Object, off, n int64) {
 	if obj.streams == nil {
 		obj.streams = new(streams)
@@ -87,8 +89,9 @@ func (c *Cache) advance(obj *object, o Object, off, n int64) {
 	call.ahead = append(call.ahead, [2]int64{from, until})
 }
 
-// readAhead queues fetches for what is missing between from and about until, by whole chunks. It returns the position that it
-// reached: less than until if addBackground refused one. c.mu is held.
+// readAhead queues fetches for the missing data between from and approximately until, in whole
+// chunks. It returns the position that it reached, which is less than until if addBackground
+// rejected a fetch. The caller holds c.mu.
 func (c *Cache) readAhead(obj *object, o Object, t *table, from, until int64) int64 {
 	defer c.dispatch()
 	last := t.chunkAt(max(from, until-c.opts.ChunkSize/2))

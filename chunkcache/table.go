@@ -10,26 +10,29 @@ import (
 )
 
 const (
-	// plainStep divides the positions at which extents may begin where no batch starts are known.
+	// plainStep is the spacing of the positions at which extents may begin if no batch boundaries
+	// are known.
 	plainStep = 4096
-	// maxGap is the largest distance between two known batch starts. Wider gaps are divided at multiples of plainStep, to limit
-	// the memory of a chunk: no broker writes batches of that size.
+	// maxGap is the largest distance between two known batch boundaries. Wider gaps are divided at
+	// multiples of plainStep, to limit the memory that a chunk needs. No broker writes batches of
+	// that size.
 	maxGap = 64 << 20
-	// grain is the smallest distance of the batch starts that are kept of an index. A fetch may therefore bring up to this many
-	// bytes more than necessary at each end.
+	// minSpacing is the minimum distance between the batch boundaries that are kept from an index.
+	// A fetch may therefore download up to this many unnecessary bytes at each end.
 	grain = 16 << 10
 	// fallbackTime is the time after a failure of Object.Index until it is called again.
 	fallbackTime = 30 * time.Second
 )
 
-// table has the positions at which extents of an object may begin and end, derived from its index. It is immutable.
+// table contains the positions at which extents of an object may begin and end. It is derived from
+// the object's index, and is immutable.
 type table struct {
 	hash   hash
 	size   int64
-	plain  bool    // there is no index: any multiple of plainStep will do
+	plain  bool    // there is no index, so any multiple of plainStep is allowed
 	starts []int64 // known batch starts, ascending from 0
-	chunks []int64 // where chunks start, ascending from 0; each is a batch start or a multiple of plainStep
-	proof  Proof   // of an object that has one
+	chunks []int64 // chunk starts, ascending from 0; batch starts or multiples of plainStep
+	proof  Proof   // the block checksums, if the object has them
 }
 
 // newTable derives a table from an index, which may be nil. It fails if the positions do not ascend within the object.
@@ -49,7 +52,8 @@ func newTable(h hash, index []int64, size, chunk int64) (*table, error) {
 	return t, nil
 }
 
-// grid returns the starts of the chunks: for chunk k the possible position nearest to k × chunk, the lower one of two equally near.
+// grid returns the starts of the chunks. Chunk k starts at the allowed position nearest to k ×
+// chunk, or at the lower position in case of a tie.
 func (t *table) grid(chunk int64) []int64 {
 	grid := []int64{0}
 	for target := chunk; target < t.size; target += chunk {
@@ -64,8 +68,8 @@ func (t *table) grid(chunk int64) []int64 {
 	return grid
 }
 
-// thin drops batch starts that are less than grain after the one before. It keeps those where a chunk starts, and those without
-// which a gap would exceed maxGap.
+// thin drops the batch starts that are less than minSpacing after the previous one. It keeps those
+// at which a chunk starts, and those without which a gap would exceed maxGap.
 func (t *table) thin(index []int64) []int64 {
 	kept := make([]int64, 0, min(int64(len(index)), t.size/grain+1)+int64(len(t.chunks)))
 	kept = append(kept, 0)
@@ -94,7 +98,8 @@ func (t *table) span(off int64) (lo, hi int64, open bool) {
 	return lo, hi, t.plain || hi-lo > maxGap
 }
 
-// floor returns the last position at or below off at which an extent may begin, ceil the first at or above it. off is in [0, size].
+// floor returns the last position at or before off at which an extent may begin, and ceil returns
+// the first such position at or after off. off must be in [0, size].
 func (t *table) floor(off int64) int64 {
 	lo, _, open := t.span(off)
 	if open {
@@ -117,13 +122,14 @@ func (t *table) ceil(off int64) int64 {
 	return hi
 }
 
-// isBatchStart reports whether a batch is known to start at off, or the last one to end there.
+// isBatchStart reports whether off is a known batch start or the end of the object.
 func (t *table) isBatchStart(off int64) bool {
 	_, ok := slices.BinarySearch(t.starts, off)
 	return ok || off == t.size
 }
 
-// canBorder reports whether an extent of another table may have its border at off, beside extents of this one.
+// canBorder reports whether an extent that was created with another table may have a border at off,
+// next to extents of this table.
 func (t *table) canBorder(off int64) bool {
 	if t.isBatchStart(off) {
 		return true
@@ -135,7 +141,7 @@ func (t *table) canBorder(off int64) bool {
 	return open
 }
 
-// chunk returns the range of chunk k. chunkAt returns the number of the chunk that holds off.
+// chunk returns the range of chunk k. chunkAt returns the number of the chunk that contains off.
 func (t *table) chunk(k int) (lo, hi int64) {
 	if k+1 < len(t.chunks) {
 		return t.chunks[k], t.chunks[k+1]
@@ -147,10 +153,10 @@ func (t *table) chunkAt(off int64) int {
 	return sort.Search(len(t.chunks), func(i int) bool { return t.chunks[i] > off }) - 1
 }
 
-// cost returns the memory that t takes, in bytes.
+// cost returns the memory that t uses, in bytes.
 func (t *table) cost() int64 { return int64(128+8*(cap(t.starts)+cap(t.chunks))) + t.proof.Cost }
 
-// check verifies data, which was fetched from at on. canCheck must be true.
+// check verifies data, which begins at position at. canCheck must be true.
 func (t *table) check(o Object, at int64, data []byte) (covered int64, err error) {
 	if t.proof.Check != nil {
 		return t.proof.Check(at, data)
@@ -163,16 +169,16 @@ func (t *table) canCheck(o Object, at int64) bool {
 	return t.proof.Check != nil || o.Check != nil && t.isBatchStart(at)
 }
 
-// indexCall is one call of Object.Index, shared by all who need its result.
+// indexCall is one call of Object.Index, shared by all callers that need its result.
 type indexCall struct {
 	done  chan struct{}
-	table *table // set before done is closed, like err; nil after an error, or when the cache was closed
-	err   error  // reads of the object fail with it
-	// ahead has the ranges to read ahead when the table is known. Guarded by Cache.mu.
+	table *table // set before done is closed, like err; nil after an error or Close
+	err   error  // reads of the object fail with this error
+	// ahead lists the ranges to read ahead once the table is known. It is guarded by Cache.mu.
 	ahead [][2]int64
 }
 
-// cachedTable returns the object's table if it is in memory. c.mu is held.
+// cachedTable returns the object's table if it is in memory. The caller holds c.mu.
 func (c *Cache) cachedTable(obj *object, size int64) *table {
 	if obj.table != nil {
 		return obj.table
@@ -187,7 +193,8 @@ func (c *Cache) cachedTable(obj *object, size int64) *table {
 
 func tableKey(h hash) uint64 { return binary.LittleEndian.Uint64(h[:8]) }
 
-// loadTable loads the index of obj in the background. Callers that ask at the same time share one call. c.mu is held.
+// loadTable loads the index of obj in the background. Concurrent callers share one call. The caller
+// holds c.mu.
 func (c *Cache) loadTable(obj *object, o Object) *indexCall {
 	if obj.index != nil {
 		return obj.index
@@ -214,8 +221,9 @@ func (c *Cache) loadTable(obj *object, o Object) *indexCall {
 	return call
 }
 
-// buildTable returns the table of o, and how long it may be cached; 0 means without limit. Without a usable index it returns a table
-// without batch starts. It returns nil while the cache is being closed. It fails only for an object with a Proof.
+// buildTable returns the table of o and how long it may be cached, where 0 means indefinitely.
+// Without a usable index, the table has no batch starts. The table is nil if the cache is being
+// closed. buildTable fails only for an object with block checksums (Object.Proof).
 func (c *Cache) buildTable(h hash, o Object) (*table, time.Duration, error) {
 	if o.Proof != nil {
 		t, err := c.provedTable(h, o)
@@ -243,7 +251,8 @@ func (c *Cache) buildTable(h hash, o Object) (*table, time.Duration, error) {
 	return t, fallbackTime, nil
 }
 
-// provedTable returns the table of an object with a Proof, or nil without an error while the cache is being closed.
+// checksumTable returns the table of an object with block checksums. It returns nil and no error if
+// the cache is being closed.
 func (c *Cache) provedTable(h hash, o Object) (*table, error) {
 	proof, err := o.Proof(c.ctx)
 	if c.ctx.Err() != nil {

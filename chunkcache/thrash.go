@@ -6,37 +6,41 @@ import (
 )
 
 const (
-	// thrashTime is how long a dropped extent is remembered, and the time that the sums cover.
+	// thrashTime is how long a dropped extent is remembered, and the period that the counters
+	// cover.
 	thrashTime = time.Hour
-	// thrashPlaces is how many drops are remembered. Each takes about 100 bytes.
+	// maxDrops is the number of drops that are remembered. Each takes about 100 bytes.
 	thrashPlaces = 16 << 10
 )
 
-// thrash counts bytes that are fetched again because the cache was too small to keep them. Guarded by Cache.mu.
+// thrash counts the bytes that are fetched again because the cache was too small to keep them. It
+// is guarded by Cache.mu.
 type thrash struct {
 	dropped map[place]drop
 	order   []place // keys of dropped, as a ring; the oldest is at next
 	next    int
-	total   int64 // bytes dropped ever
+	total   int64 // all bytes ever dropped
 
-	now, before thrashed // in this half of thrashTime, and in the half before
+	now, before thrashed // for the current and the previous half of thrashTime
 	since       time.Time
 }
 
-// place identifies a dropped extent, about: the first 8 bytes of the object's hash, and the start divided by ChunkSize.
+// chunkID approximately identifies a dropped extent, by the first 8 bytes of the object's hash and
+// the extent's start divided by ChunkSize.
 type place struct{ object, chunk uint64 }
 
 func (c *Cache) placeOf(e *extent) place {
 	return place{binary.LittleEndian.Uint64(e.obj.hash[:8]), uint64(e.start / c.opts.ChunkSize)}
 }
 
-// drop is an entry about a place: the time of the last drop in ns since 1970, the bytes dropped there, and thrash.total after it.
+// drop records the drops of one chunk: the time of the last drop in Unix nanoseconds, the number of
+// bytes dropped, and thrash.total after the last drop.
 type drop struct{ at, bytes, total int64 }
 
 // thrashed counts the bytes that were fetched again, and the bytes by which the cache was too small to keep them.
 type thrashed struct{ refetched, missing int64 }
 
-// noteDrop records that an extent is dropped because the cache is full. c.mu is held.
+// noteDrop records that an extent is dropped because the cache is full. The caller holds c.mu.
 func (c *Cache) noteDrop(e *extent) {
 	t := &c.thrash
 	t.total += e.size
@@ -61,7 +65,7 @@ func (c *Cache) noteDrop(e *extent) {
 	t.dropped[p] = drop{now, last.bytes + e.length(), t.total}
 }
 
-// noteFetch records that an extent was fetched. c.mu is held.
+// noteFetch records that an extent was fetched. The caller holds c.mu.
 func (c *Cache) noteFetch(e *extent) {
 	t := &c.thrash
 	p := c.placeOf(e)
@@ -88,7 +92,7 @@ func (t *thrash) roll(now time.Time) {
 	}
 }
 
-// lastHour returns the sums of the last half to whole thrashTime.
+// lastHour returns the totals for a period of between half and all of thrashTime.
 func (t *thrash) lastHour(now time.Time) thrashed {
 	t.roll(now)
 	return thrashed{t.now.refetched + t.before.refetched, max(t.now.missing, t.before.missing)}

@@ -2,8 +2,8 @@ package chunkcache
 
 import "strings"
 
-// Usage calls each for every object of which the cache has bytes, with the readable end of its key, in which _ may stand for other
-// characters, and the number of bytes.
+// Usage calls each for every object that has data in the cache. It passes the readable end of the
+// key, in which _ may replace other characters, and the number of cached bytes.
 func (c *Cache) Usage(each func(readable string, bytes int64)) {
 	type use struct {
 		dir   string

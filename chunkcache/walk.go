@@ -12,8 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// walk reads the directory at the start, to find the extents of earlier runs. Until it is done nothing new is written, so that the
-// budget holds. Reads work meanwhile: the directory of an object that is read is scanned at once.
+// walk scans the cache directory at startup to find the extents of earlier runs. Nothing new is
+// written until it has finished, so that the budget is not exceeded. Reads work in the meantime,
+// because the directory of an object that is read is scanned immediately.
 func (c *Cache) walk() {
 	table, err := c.loadAccess()
 	if err != nil {
@@ -44,7 +45,7 @@ func (c *Cache) walk() {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.scanning > 0 { // scans that readers have caused
+	for c.scanning > 0 { // scans that readers have triggered
 		c.freed.Wait()
 	}
 	c.rank(c.found)
@@ -55,7 +56,7 @@ func (c *Cache) walk() {
 	c.dispatch()
 }
 
-// adopt scans the directory of an object, unless a reader has caused that already.
+// adopt scans the directory of an object, unless a reader has already triggered that scan.
 func (c *Cache) adopt(h hash, dir string) {
 	c.mu.Lock()
 	if mine, ok := c.scanned[h]; ok {
@@ -72,8 +73,8 @@ func (c *Cache) adopt(h hash, dir string) {
 	c.scanObject(obj)
 }
 
-// registerObject adds an object that is read to the cache's tables, and waits until its directory has been scanned. c.mu is held,
-// and released while it waits.
+// registerObject adds an object that is being read to the cache's maps, and waits until its
+// directory has been scanned. The caller holds c.mu, which is released during the wait.
 func (c *Cache) registerObject(ctx context.Context, key string) error {
 	h := hashKey(key)
 	obj := c.objects[h]
@@ -107,7 +108,7 @@ func (c *Cache) registerObject(ctx context.Context, key string) error {
 	return err
 }
 
-// beginScan marks obj as being scanned. The caller must call scanObject. c.mu is held.
+// beginScan marks obj as being scanned. The caller holds c.mu, and must call scanObject.
 func (c *Cache) beginScan(obj *object) {
 	obj.scan = make(chan struct{})
 	c.scanning++
@@ -176,7 +177,8 @@ func (c *Cache) lastAccess(dir, name string, nonce uint64) int64 {
 	return st.Mtim.Nano()
 }
 
-// removeForeign removes an entry of dir that is no finished file of the cache. A directory is removed only if it is empty.
+// removeForeign removes an entry of dir that is not a complete cache file. A directory is removed
+// only if it is empty.
 func (c *Cache) removeForeign(dir string, d fs.DirEntry) {
 	flags := 0
 	if d.IsDir() {
@@ -187,7 +189,8 @@ func (c *Cache) removeForeign(dir string, d fs.DirEntry) {
 	}
 }
 
-// removeAll removes the directory of an object, and the files in it. It is for a second directory of the same object.
+// removeAll removes an object's directory and the files in it. It is used for a duplicate directory
+// of the same object.
 func (c *Cache) removeAll(dir string) {
 	path := chunksDir + "/" + dir
 	err := c.disk.each(path, func(d fs.DirEntry) error {

@@ -18,7 +18,7 @@ const (
 	// warmChunks is the number of chunks that one Warm loads at a time. Two chunks of the default
 	// size leave half of Options.Buffers to readers.
 	warmChunks = 2
-	// warmAttempts is how often Warm fetches a chunk that does not reach the disk.
+	// warmAttempts is how many times Warm fetches a chunk that does not reach the disk.
 	warmAttempts = 3
 )
 
@@ -26,9 +26,9 @@ var errNotStored = errors.New("the cache's disk is full or failing")
 
 // WarmResult is the result of [Cache.Warm], in bytes.
 type WarmResult struct {
-	Cached   int64 // of the requested bytes, those that are on the cache's disk at the end
+	Cached   int64 // requested bytes that are on the cache's disk at the end
 	Fetched  int64 // from the store
-	Capacity int64 // what the cache keeps after a trim
+	Capacity int64 // the size of the cache after a trim
 }
 
 // Warm loads objects into the cache, each from Place.Off to its end, in order. Its fetches have the
@@ -57,18 +57,18 @@ func (c *Cache) Warm(ctx context.Context, places []Place, progress func(done int
 	return result, err
 }
 
-// warmer is one call of Warm.
+// warmer is the state of one call of Warm.
 type warmer struct {
 	c            *Cache
-	space, files int64 // bytes and files that are left of the cache's capacity
+	space, files int64 // the remaining capacity of the cache, in bytes and files
 
-	mu            sync.Mutex // guards what follows
+	mu            sync.Mutex // guards the following fields
 	progress      func(done int64)
 	done, fetched int64
-	unreadable    error // of the first object that was skipped
+	unreadable    error // the error of the first skipped object
 }
 
-// skips reports whether err concerns only one object, and then remembers it.
+// skips reports whether err concerns only one object, and if so records it.
 func (w *warmer) skips(o Object, err error) bool {
 	ofObject := []error{ErrBadObject, ErrRange, objstore.ErrNotFound, objstore.ErrArchived, objstore.ErrRange}
 	if !slices.ContainsFunc(ofObject, func(target error) bool { return errors.Is(err, target) }) {
@@ -80,7 +80,7 @@ func (w *warmer) skips(o Object, err error) bool {
 	return true
 }
 
-// queue starts the loading of one chunk after the other, for as long as the chunks fit.
+// queue starts loading one chunk after another, for as long as the chunks fit.
 func (w *warmer) queue(ctx context.Context, group *errgroup.Group, places []Place) error {
 	for _, p := range places {
 		if p.Off < 0 || p.Off >= p.Object.Size {
@@ -119,7 +119,8 @@ func (w *warmer) queue(ctx context.Context, group *errgroup.Group, places []Plac
 	return nil
 }
 
-// tableOf returns the table of an object, which it loads if necessary. The directory has been read.
+// tableOf returns the table of an object, and loads it if necessary. The directory scan must have
+// finished.
 func (c *Cache) tableOf(ctx context.Context, o Object) (*table, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -134,7 +135,8 @@ func (c *Cache) tableOf(ctx context.Context, o Object) (*table, error) {
 	return c.awaitTable(ctx, obj, o, awaitUncounted)
 }
 
-// objectOf registers an object. c.mu is held, and not released because the directory has been read.
+// objectOf registers an object. The caller holds c.mu, which is not released because the directory
+// scan has finished.
 func (c *Cache) objectOf(ctx context.Context, key string) (*object, error) {
 	if c.closed {
 		return nil, ErrClosed
@@ -143,7 +145,7 @@ func (c *Cache) objectOf(ctx context.Context, key string) (*object, error) {
 	return c.byKey[key], err
 }
 
-// warmRange returns when [lo, hi) of an object is on the disk, with the number of bytes fetched.
+// warmRange waits until [lo, hi) of an object is on disk, and returns the number of bytes fetched.
 func (c *Cache) warmRange(ctx context.Context, o Object, t *table, lo, hi int64) (fetched int64, _ error) {
 	failure := errNotStored
 	for attempt := 0; ; attempt++ {
@@ -168,8 +170,8 @@ func (c *Cache) warmRange(ctx context.Context, o Object, t *table, lo, hi int64)
 	}
 }
 
-// warmStep marks the extents in [lo, hi) as just read, and reports whether all of the range is on
-// the disk. With fetch it queues what is missing. It returns the loads to wait for.
+// warmStep marks the extents in [lo, hi) as just read, and reports whether the whole range is on
+// disk. If fetch is set, it queues fetches for the missing parts. It returns the loads to wait for.
 func (c *Cache) warmStep(ctx context.Context, o Object, t *table, lo, hi int64, fetch bool) (loads []*load, complete bool, _ error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -177,7 +179,7 @@ func (c *Cache) warmStep(ctx context.Context, o Object, t *table, lo, hi int64, 
 	if err != nil {
 		return nil, false, err
 	}
-	obj.users++ // it must not be forgotten while it has no extents
+	obj.users++ // keeps obj registered while it has no extents
 	c.dropMisfits(obj, t, lo, hi)
 	for _, e := range obj.within(lo, hi) {
 		if e.state == held && fetch { // only a fetch writes a file
@@ -205,7 +207,7 @@ func (c *Cache) warmStep(ctx context.Context, o Object, t *table, lo, hi int64, 
 	return loads, complete, nil
 }
 
-// storedFrom returns how many bytes of an object are on the disk, from a position on.
+// storedFrom returns how many bytes of an object are on disk, from p.Off to the end.
 func (c *Cache) storedFrom(p Place) (n int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
