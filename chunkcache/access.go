@@ -17,7 +17,7 @@ const (
 	saveInterval = time.Minute
 	// spaceCheckInterval is short enough that a fast writer cannot use up maxHeadroom between two
 	// checks.
-	lookInterval = time.Second
+	spaceCheckInterval = time.Second
 )
 
 var errAccess = errors.New("not an access table")
@@ -82,7 +82,7 @@ func (c *Cache) saveAccess() error {
 		for e := l.first; e != nil; e = e.older {
 			at := e.accessed
 			if e.cold {
-				at -= int64(coldHandicap)
+				at -= int64(coldPenalty)
 			}
 			b = appendAccess(b, e.nonce, at)
 		}
@@ -116,9 +116,9 @@ func (d disk) replace(name string, data []byte) error {
 
 // housekeep saves the access table, monitors the disk's free space, and trims the cache on request.
 func (c *Cache) housekeep() {
-	save, look := time.NewTicker(saveInterval), time.NewTicker(lookInterval)
+	save, check := time.NewTicker(saveInterval), time.NewTicker(spaceCheckInterval)
 	defer save.Stop()
-	defer look.Stop()
+	defer check.Stop()
 	trim := time.NewTimer(0)
 	<-trim.C
 	defer trim.Stop()
@@ -140,7 +140,7 @@ func (c *Cache) housekeep() {
 			if err != nil && !errors.Is(err, unix.ENOSPC) { // a full disk does not count as failing
 				c.diskFailed("save access table", err)
 			}
-		case <-look.C:
+		case <-check.C:
 			if c.refreshBudget() {
 				c.trim()
 			}

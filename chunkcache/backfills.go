@@ -3,7 +3,7 @@ package chunkcache
 import "time"
 
 // backfillTimeout is the time without a read after which a cold reader counts as stopped.
-const backfillPause = time.Minute
+const backfillTimeout = time.Minute
 
 // backfills maps each object that cold readers are reading to the time of their last read, in Unix
 // nanoseconds. Reads of extents that other readers also use do not count. It is guarded by
@@ -20,7 +20,7 @@ func (b backfills) note(obj *object, cold bool) {
 
 // prune removes the readers that have stopped.
 func (b backfills) prune() {
-	stopped := time.Now().Add(-backfillPause).UnixNano()
+	stopped := time.Now().Add(-backfillTimeout).UnixNano()
 	for obj, last := range b {
 		if last < stopped {
 			delete(b, obj)
@@ -36,12 +36,12 @@ func (c *Cache) coldNeed() int64 { return int64(len(c.backfills)) * 2 * c.opts.C
 // is coldNeed, but at least a sixteenth of the budget and at most maxColdShare. The caller holds
 // c.mu.
 func (c *Cache) coldShare() int64 {
-	return min(max(c.coldNeed(), c.space.budget/16), c.coldMost())
+	return min(max(c.coldNeed(), c.space.budget/16), c.maxColdShare())
 }
 
 // maxColdShare returns the upper limit of coldShare, which is a quarter of the budget, or the whole
 // budget while no other reader needs space. The caller holds c.mu.
-func (c *Cache) coldMost() int64 {
+func (c *Cache) maxColdShare() int64 {
 	if c.contended() {
 		return c.space.budget / 4
 	}
@@ -56,4 +56,4 @@ func (c *Cache) contended() bool {
 
 // tooManyCold reports whether the cache is too small for all cold readers. In that case only the
 // ranges that they request are fetched, and not the rest of the chunk. The caller holds c.mu.
-func (c *Cache) tooManyCold() bool { return c.coldNeed() > c.coldMost() }
+func (c *Cache) tooManyCold() bool { return c.coldNeed() > c.maxColdShare() }

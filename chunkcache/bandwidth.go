@@ -13,13 +13,13 @@ import (
 type bucket struct {
 	rate      float64 // in bytes per second; 0 for no limit
 	level     float64 // in bytes
-	most      float64 // the upper limit of level
+	burst     float64 // the upper limit of level
 	at        time.Time
 	scheduled bool // dispatchLater is running
 }
 
 func newBucket(rate int64, now time.Time) bucket {
-	return bucket{rate: float64(rate), level: float64(rate), most: float64(rate), at: now}
+	return bucket{rate: float64(rate), level: float64(rate), burst: float64(rate), at: now}
 }
 
 // wait returns the time until n bytes may be fetched, or 0 if they may be fetched now.
@@ -30,9 +30,9 @@ func (b *bucket) wait(n int64, background bool, now time.Time) time.Duration {
 	need := 1.0
 	if background {
 		need = float64(n)
-		b.most = max(b.most, need)
+		b.burst = max(b.burst, need)
 	}
-	b.level = min(b.most, b.level+b.rate*max(0, now.Sub(b.at).Seconds()))
+	b.level = min(b.burst, b.level+b.rate*max(0, now.Sub(b.at).Seconds()))
 	b.at = now
 	if b.level >= need {
 		return 0
@@ -49,7 +49,7 @@ func (b *bucket) spend(n int64) {
 
 // bucketPollInterval is the longest time between two calls of dispatch while a fetch waits for the
 // bucket.
-const bucketLook = 20 * time.Millisecond
+const bucketPollInterval = 20 * time.Millisecond
 
 // dispatchLater calls dispatch after the given time, or after bucketPollInterval if that is
 // shorter. The caller holds c.mu.
@@ -59,7 +59,7 @@ func (c *Cache) dispatchLater(wait time.Duration) {
 	}
 	c.bucket.scheduled = true
 	c.wg.Go(func() {
-		timer := time.NewTimer(min(wait, bucketLook))
+		timer := time.NewTimer(min(wait, bucketPollInterval))
 		defer timer.Stop()
 		select {
 		case <-timer.C:
@@ -88,7 +88,7 @@ func (c *Cache) Throttle(ctx context.Context, n int64) error {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(min(wait, bucketLook)):
+		case <-time.After(min(wait, bucketPollInterval)):
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 const (
 	// bufferGranularity is the unit to which the size of a large buffer is rounded up, so that
 	// there are few distinct sizes. Smaller sizes are rounded up to a power of two.
-	bufferGrain = 256 << 10
+	bufferGranularity = 256 << 10
 	// hugePage is the size of a transparent huge page. The kernel allocates and frees huge pages
 	// several times as fast as the same amount of small pages.
 	hugePage = 2 << 20
@@ -26,7 +26,7 @@ type buffers struct {
 	// together do not exceed twice the limit.
 	limit int64
 
-	lent atomic.Int64 // bytes in use by fetches
+	inUse atomic.Int64 // bytes in use by fetches
 
 	mu   sync.Mutex
 	idle [][]byte // most recent last; guarded by mu, like size
@@ -35,15 +35,15 @@ type buffers struct {
 
 // get returns a buffer of n bytes with undefined content.
 func (b *buffers) get(n int) []byte {
-	b.lent.Add(int64(n))
-	whole := (n + bufferGrain - 1) / bufferGrain * bufferGrain
-	if n < bufferGrain {
+	b.inUse.Add(int64(n))
+	whole := (n + bufferGranularity - 1) / bufferGranularity * bufferGranularity
+	if n < bufferGranularity {
 		whole = max(blockSize, 1<<bits.Len(uint(n-1)))
 	}
 	if p := b.reuse(whole); p != nil {
 		return p[:n]
 	}
-	b.shrink(2*b.limit - b.lent.Load())
+	b.shrink(2*b.limit - b.inUse.Load())
 	return mapBuffer(whole)[:n]
 }
 
@@ -79,21 +79,21 @@ func (b *buffers) reuse(whole int) []byte {
 // put takes back a buffer that get returned. The caller must not use it afterwards. If too many
 // buffers are idle, the oldest are freed, because their sizes are no longer in demand.
 func (b *buffers) put(p []byte) {
-	lent := b.lent.Add(-int64(len(p)))
+	inUse := b.inUse.Add(-int64(len(p)))
 	b.mu.Lock()
 	b.idle, b.size = append(b.idle, p[:cap(p)]), b.size+cap(p)
 	b.mu.Unlock()
-	b.shrink(min(b.limit, 2*b.limit-lent))
+	b.shrink(min(b.limit, 2*b.limit-inUse))
 }
 
 // drop frees the idle buffers.
 func (b *buffers) drop() { b.shrink(0) }
 
 // shrink frees idle buffers, oldest first, until their total size is at most limit.
-func (b *buffers) shrink(most int64) {
+func (b *buffers) shrink(limit int64) {
 	var surplus [][]byte
 	b.mu.Lock()
-	for len(b.idle) > 0 && int64(b.size) > most {
+	for len(b.idle) > 0 && int64(b.size) > limit {
 		surplus = append(surplus, b.idle[0])
 		b.idle, b.size = b.idle[1:], b.size-len(b.idle[0])
 	}

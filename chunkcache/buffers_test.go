@@ -8,20 +8,20 @@ import (
 // A buffer is lent to one at a time, and kept within a limit.
 func TestBuffers(t *testing.T) {
 	b := buffers{limit: 32 << 20}
-	const size = bufferGrain - 1000
+	const size = bufferGranularity - 1000
 	first := b.get(2 * size)
 	second := b.get(2 * size)
-	if &first[0] == &second[0] || len(first) != 2*size || b.lent.Load() != 4*size {
-		t.Errorf("lent %d bytes", b.lent.Load())
+	if &first[0] == &second[0] || len(first) != 2*size || b.inUse.Load() != 4*size {
+		t.Errorf("lent %d bytes", b.inUse.Load())
 	}
 	first[2*size-1] = 1
 	b.put(first)
-	if again := b.get(2 * bufferGrain); unsafe.SliceData(again) != unsafe.SliceData(first) || len(again) != 2*bufferGrain {
+	if again := b.get(2 * bufferGranularity); unsafe.SliceData(again) != unsafe.SliceData(first) || len(again) != 2*bufferGranularity {
 		t.Error("what fits is not used again")
 	} else {
 		b.put(again)
 	}
-	if other := b.get(2*bufferGrain + 1); unsafe.SliceData(other) == unsafe.SliceData(first) {
+	if other := b.get(2*bufferGranularity + 1); unsafe.SliceData(other) == unsafe.SliceData(first) {
 		t.Error("what is too small is used again")
 	} else {
 		b.put(other)
@@ -41,8 +41,8 @@ func TestBuffers(t *testing.T) {
 			b.put(p)
 		}
 	}
-	if int64(b.size) > b.limit || b.size == 0 || b.lent.Load() != 0 {
-		t.Errorf("%d bytes are kept, %d are lent", b.size, b.lent.Load())
+	if int64(b.size) > b.limit || b.size == 0 || b.inUse.Load() != 0 {
+		t.Errorf("%d bytes are kept, %d are lent", b.size, b.inUse.Load())
 	}
 	b.put(append([]byte(nil), make([]byte, 1000)...)) // of the heap
 	b.drop()

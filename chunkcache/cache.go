@@ -61,22 +61,22 @@ type Cache struct {
 	queues                         [classes]list.List // of *extent
 	busy, busyBackground           int                // running fetches: all, and background only
 	busyBytes, busyBackgroundBytes int64
-	busySweep                      int       // running fetches of class predicted or sending
-	lastSweep                      time.Time // when the latest such fetch began
-	room                           room
+	busyRound                      int       // running fetches of class predicted or sending
+	lastRound                      time.Time // when the latest such fetch began
+	limiter                        memoryLimiter
 	bucket                         bucket
 	thrash                         thrash
 	space                          space
 	lru                            lru // stored extents that have been read
 	cold, coldDone                 lru // the same for cold readers; coldDone if read to the end
 	unread, coldUnread             lru // stored read-ahead that is unread; the same for cold readers
-	held                           lru // extents that are only in memory
+	inMemory                       lru // extents that are only in memory
 	coldBytes                      int64
 	backfills                      backfills
 	aheadBytes, coldAheadBytes     int64
 	writing                        int64
 	lingering                      int64 // bytes that linger, or are being written afterwards
-	heldBytes                      int64
+	inMemoryBytes                  int64
 	open                           []*extent // extents with an open file, for evictFile
 	hand                           int
 	failing                        bool // the disk is failing
@@ -98,7 +98,7 @@ func New(o Options) (*Cache, error) {
 		objects: map[hash]*object{}, byKey: map[string]*object{}, scanned: map[hash]string{},
 		backfills: backfills{}, badBytes: rate.Sometimes{Interval: time.Minute},
 		lingerTime: lingerTime, writingDirect: make(chan struct{}, directWrites),
-		room: room{limit: o.Buffers}, buffers: buffers{limit: o.Buffers},
+		limiter: memoryLimiter{limit: o.Buffers}, buffers: buffers{limit: o.Buffers},
 	}
 	if c.log == nil {
 		c.log = slog.New(slog.DiscardHandler)
@@ -168,8 +168,8 @@ func (c *Cache) Close() error {
 		e.file, e.slot = nil, 0
 	}
 	c.open = nil
-	for c.held.last != nil {
-		c.release(c.held.last)
+	for c.inMemory.last != nil {
+		c.release(c.inMemory.last)
 	}
 	c.memory.Close()
 	c.buffers.drop()

@@ -86,21 +86,21 @@ func (d disk) create(dir, name string) (fd int, err error) {
 
 // maxHeadroom caps the space that the cache leaves free on its disk, which may also contain the
 // broker's files. The headroom is a 32nd of the disk or maxHeadroom, whichever is less.
-const mostSpare = 1 << 30
+const maxHeadroom = 1 << 30
 
 // available returns the size of the disk, and how many more bytes the cache may use. If free is
 // negative, the cache must release space.
-func (d disk) room() (size, free int64, err error) {
+func (d disk) available() (size, free int64, err error) {
 	disk, err := reserve.SpaceOf(d.dir)
 	if err != nil {
 		return 0, 0, fmt.Errorf("check free space: %w", err)
 	}
-	return disk.Size, disk.Available - min(mostSpare, disk.Size/32), nil
+	return disk.Size, disk.Available - min(maxHeadroom, disk.Size/32), nil
 }
 
 // checkSpace fails with ENOSPC if the cache may not use n more bytes.
-func (d disk) roomFor(n int64) error {
-	_, free, err := d.room()
+func (d disk) checkSpace(n int64) error {
+	_, free, err := d.available()
 	if err == nil && n > free {
 		err = fmt.Errorf("%w for %d bytes: the cache may use only %d more", unix.ENOSPC, n, free)
 	}

@@ -369,8 +369,8 @@ func testDegradedReads(t *testing.T) {
 	big, bigData := f.store.object("big", 40<<20, 100_000)
 	f.read(big, bigData, 0, big.Size)
 	f.consistent()
-	if f.heldBytes > f.Cache.opts.Buffers/2 {
-		t.Errorf("%d bytes held", f.heldBytes)
+	if f.inMemoryBytes > f.Cache.opts.Buffers/2 {
+		t.Errorf("%d bytes held", f.inMemoryBytes)
 	}
 	f.Drop("big")
 	f.consistent()

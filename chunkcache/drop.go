@@ -106,12 +106,12 @@ func (c *Cache) dropObject(obj *object) (d dropped) {
 	for len(obj.extents) > 0 {
 		e := obj.extents[0]
 		if e.state == queued && e.pins == 0 {
-			c.abort(e, errGivenUp)
+			c.abort(e, errCanceled)
 			continue
 		}
 		d.bytes += e.length()
 		switch e.state {
-		case held:
+		case inMemory:
 			c.release(e)
 		case stored:
 			d.files = append(d.files, e)

@@ -19,11 +19,11 @@ func hashKey(key string) hash {
 type state uint8
 
 const (
-	queued  state = iota // the fetch has not started
-	running              // being fetched, or being written to its file
-	stored               // in a file
-	held                 // complete, but the disk could not take it
-	gone                 // no longer in its object; readers with a pin may finish
+	queued   state = iota // the fetch has not started
+	running               // being fetched, or being written to its file
+	stored                // in a file
+	inMemory              // complete, but the disk could not take it
+	removed               // no longer in its object; readers with a pin may finish
 )
 
 // extent is a range of an object that is cached or being fetched. The extents of an object never
@@ -39,7 +39,7 @@ type extent struct {
 	size      int64 // bytes of the budget that are reserved or used
 	accessed  int64 // in Unix nanoseconds
 	ahead     bool  // read ahead and not yet read
-	foreseen  bool  // prefetched by Foresee and not yet read
+	predicted bool  // prefetched by Foresee and not yet read
 	cold      bool  // read only by cold readers
 	readToEnd bool  // a reader has reached the end
 

@@ -225,14 +225,14 @@ func pwriteDirect(fd int, p []byte, off int64) error {
 	if to <= from {
 		return pwrite(fd, p, off)
 	}
-	_, refused := unix.FcntlInt(uintptr(fd), unix.F_SETFL, unix.O_DIRECT)
-	if refused == nil {
-		refused = pwrite(fd, p[from:to], off+from)
+	_, directErr := unix.FcntlInt(uintptr(fd), unix.F_SETFL, unix.O_DIRECT)
+	if directErr == nil {
+		directErr = pwrite(fd, p[from:to], off+from)
 		if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETFL, 0); err != nil {
 			return err
 		}
 	}
-	if refused != nil { // a failing or full disk returns its error again
+	if directErr != nil { // a failing or full disk returns its error again
 		return pwrite(fd, p, off)
 	}
 	return errors.Join(pwrite(fd, p[:from], off), pwrite(fd, p[to:], off+to))

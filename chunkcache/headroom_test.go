@@ -15,7 +15,7 @@ import (
 func (f *fixture) leaveFree(bytes int64) (undo func()) {
 	f.t.Helper()
 	other := filepath.Join(f.dir, "other")
-	_, free, err := f.disk.room()
+	_, free, err := f.disk.available()
 	if err == nil {
 		err = os.WriteFile(other, make([]byte, free-bytes), 0o600)
 	}
@@ -27,7 +27,7 @@ func (f *fixture) leaveFree(bytes int64) (undo func()) {
 
 func (f *fixture) wantHeadroom() {
 	f.t.Helper()
-	if _, free, err := f.disk.room(); free < 0 || err != nil {
+	if _, free, err := f.disk.available(); free < 0 || err != nil {
 		f.t.Errorf("the cache took %d bytes of the headroom; %v", -free, err)
 	}
 }

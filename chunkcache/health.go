@@ -15,13 +15,13 @@ func (c *Cache) diskUsable() bool {
 
 // diskFailed records a disk failure, which suspends writes for retryInterval. Only the first of
 // consecutive failures is logged.
-func (c *Cache) diskFailed(what string, err error) {
+func (c *Cache) diskFailed(op string, err error) {
 	c.mu.Lock()
 	changed := !c.failing
 	c.failing, c.retryAt = true, time.Now().Add(retryInterval)
 	c.mu.Unlock()
 	if changed {
-		c.log.Error("the cache disk is failing; reads bypass the cache", "operation", what, "err", err)
+		c.log.Error("the cache disk is failing; reads bypass the cache", "operation", op, "err", err)
 	}
 }
 

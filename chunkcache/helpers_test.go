@@ -111,7 +111,7 @@ func (f *fixture) stop() {
 	if err := f.Cache.Close(); err != nil {
 		f.t.Error(err)
 	}
-	if lent := f.buffers.lent.Load(); lent != 0 {
+	if lent := f.buffers.inUse.Load(); lent != 0 {
 		f.t.Errorf("%d bytes of buffers were not given back", lent)
 	}
 	f.Cache = nil
@@ -276,8 +276,8 @@ func (f *fixture) consistent() {
 			}
 		}
 	}
-	if s := f.space; used != s.used || files != s.files || heldBytes != f.heldBytes || aheadBytes != f.aheadBytes || coldAheadBytes != f.coldAheadBytes || coldBytes != f.coldBytes || open != len(f.open) {
-		f.t.Fatalf("used %d %d, files %d %d, held %d %d, ahead %d %d, %d %d, cold %d %d, open %d %d", used, s.used, files, s.files, heldBytes, f.heldBytes,
+	if s := f.space; used != s.used || files != s.files || heldBytes != f.inMemoryBytes || aheadBytes != f.aheadBytes || coldAheadBytes != f.coldAheadBytes || coldBytes != f.coldBytes || open != len(f.open) {
+		f.t.Fatalf("used %d %d, files %d %d, held %d %d, ahead %d %d, %d %d, cold %d %d, open %d %d", used, s.used, files, s.files, heldBytes, f.inMemoryBytes,
 			aheadBytes, f.aheadBytes, coldAheadBytes, f.coldAheadBytes, coldBytes, f.coldBytes, open, len(f.open))
 	}
 }

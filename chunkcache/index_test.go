@@ -187,7 +187,7 @@ func testMisfitInMemory(t *testing.T) {
 	f.memory.Del(tableKey(e.obj.hash)) // its time is over
 	f.memory.Wait()
 	f.mu.Unlock()
-	if e.state != held {
+	if e.state != inMemory {
 		t.Fatalf("state %d", e.state)
 	}
 	end, flips := e.end, 1

@@ -9,7 +9,7 @@ const (
 	lingerTime = 250 * time.Millisecond
 	// minLingerSize is the size in bytes of the smallest extent that lingers. Small writes with
 	// O_DIRECT are slow.
-	leastLingering = 2 << 20
+	minLingerSize = 2 << 20
 	// directWrites is the maximum number of concurrent writes with O_DIRECT. More writes mean that
 	// the disk is not keeping up, so they go through the page cache.
 	directWrites = 2
@@ -21,9 +21,9 @@ const (
 //
 // Lingering reduces the daemon's CPU time for a cold sequential scan from 3.3 to 2.2 s per GiB, at
 // 30 ms of store latency. See docs/benchmarks.md.
-func (c *Cache) keepAfterReader(e *extent, l *load) {
+func (c *Cache) lingerAndPersist(e *extent, l *load) {
 	if !c.beginLinger(e, l) {
-		c.keep(e, l)
+		c.persist(e, l)
 		return
 	}
 	select {
@@ -37,7 +37,7 @@ func (c *Cache) keepAfterReader(e *extent, l *load) {
 	case <-time.After(c.lingerTime):
 	case <-c.ctx.Done():
 	}
-	c.keep(e, l)
+	c.persist(e, l)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lingering -= e.length()
@@ -49,8 +49,8 @@ func (c *Cache) keepAfterReader(e *extent, l *load) {
 func (c *Cache) beginLinger(e *extent, l *load) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	scarce := c.opts.Buffers < defaultBuffers || c.lingering+e.length() > c.opts.Buffers*3/2 || c.buffers.lent.Load() > 2*c.opts.Buffers
-	if !l.forStream || e.length() < leastLingering || scarce {
+	scarce := c.opts.Buffers < defaultBuffers || c.lingering+e.length() > c.opts.Buffers*3/2 || c.buffers.inUse.Load() > 2*c.opts.Buffers
+	if !l.forStream || e.length() < minLingerSize || scarce {
 		return false
 	}
 	c.lingering += e.length()

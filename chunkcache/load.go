@@ -39,8 +39,8 @@ type load struct {
 	urgency     *objstore.Urgency // nil until the GET starts; set with Cache.mu held
 	nowWanted   bool              // a reader arrived after the start; guarded by Cache.mu
 	refs        int               // number of users of buf; guarded by Cache.mu
-	hasRoom     bool              // admitted by Cache.limiter; guarded by Cache.mu
-	inRoomQueue *list.Element     // in a queue of Cache.limiter, or nil; guarded by Cache.mu
+	admitted    bool              // admitted by Cache.limiter; guarded by Cache.mu
+	limiterElem *list.Element     // in a queue of Cache.limiter, or nil; guarded by Cache.mu
 	granted     chan struct{}     // closed when Cache.limiter admits the load
 	// fill is the range that a reader requested, or zero if no further fetch follows this load. The
 	// rest of the range's chunk is fetched after this load: first the part after the range, and
@@ -102,32 +102,32 @@ func (l *load) wait(ctx context.Context, need int64) error {
 		defer l.mu.Unlock()
 		return l.result(need)
 	case <-ctx.Done():
-		l.leave(w)
-		return late(context.Cause(ctx), l.failure.Get())
+		l.removeWaiter(w)
+		return withStoreError(context.Cause(ctx), l.failure.Get())
 	}
 }
 
 // waitError is the error of a wait that ended while requests to the store were failing.
-type lateError struct {
+type waitError struct {
 	error       // why the wait ended
 	store error // why the data has not arrived
 }
 
-func (e lateError) Error() string { return e.error.Error() + "; last failure: " + e.store.Error() }
+func (e waitError) Error() string { return e.error.Error() + "; last failure: " + e.store.Error() }
 
-func (e lateError) Unwrap() error { return e.error }
+func (e waitError) Unwrap() error { return e.error }
 
-func late(cause, store error) error {
+func withStoreError(cause, store error) error {
 	if store == nil {
 		return cause
 	}
-	return lateError{cause, store}
+	return waitError{cause, store}
 }
 
 // StoreError returns the store's last error for a ReadAt that ended because its context was done.
 // It returns nil if the store had not failed.
 func StoreError(err error) error {
-	if e, ok := errors.AsType[lateError](err); ok {
+	if e, ok := errors.AsType[waitError](err); ok {
 		return e.store
 	}
 	return nil
@@ -140,7 +140,7 @@ func (l *load) result(need int64) error {
 	return l.err
 }
 
-func (l *load) leave(w waiter) {
+func (l *load) removeWaiter(w waiter) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.waiters = slices.DeleteFunc(l.waiters, func(o waiter) bool { return o.ch == w.ch })
@@ -210,16 +210,16 @@ func (c *Cache) stream(ctx context.Context, l *load) error {
 	}
 	defer r.Close()
 	if l.buf == nil {
-		if err := c.makeRoom(ctx, l); err != nil {
+		if err := c.acquireBuffer(ctx, l); err != nil {
 			return err
 		}
 	}
 	defer func() { c.opts.Metrics.Fetched(l.object.Label, pos-from) }()
-	for looked := pos; pos < l.end; {
+	for checked := pos; pos < l.end; {
 		n, err := r.Read(l.buf[pos-l.start : min(pos+readSize, l.end)-l.start])
 		pos += int64(n)
-		if pos-looked >= checkStep || pos == l.end {
-			looked = pos
+		if pos-checked >= checkStep || pos == l.end {
+			checked = pos
 			if err := l.verify(pos); err != nil {
 				return err
 			}

@@ -28,7 +28,7 @@ func (c *Cache) SetFirstFetch(fetch, answer int64) {
 // least minFetch long, unless cached data follows sooner or the read is scattered. The caller holds
 // c.mu.
 func (c *Cache) plan(obj *object, o Object, t *table, off, n int64) {
-	c.dropMisfits(obj, t, off, off+n)
+	c.dropMisaligned(obj, t, off, off+n)
 	for pos := off; pos < off+n; {
 		if e := obj.find(pos); e != nil {
 			pos = e.end
@@ -51,29 +51,29 @@ func (c *Cache) plan(obj *object, o Object, t *table, off, n int64) {
 // firstEnd returns the end of a reader's fetch that begins at start. want is the end of the
 // requested range, hi is the next cached position, and minSize is the minimum size of the fetch. A
 // read of more than a chunk is split into several fetches.
-func (c *Cache) firstEnd(t *table, start, want, hi, least int64) int64 {
-	if most := start + max(c.opts.ChunkSize, c.opts.FirstFetch); want > most {
-		if cut := t.floor(most); cut > start {
-			return min(cut, hi)
+func (c *Cache) firstEnd(t *table, start, want, hi, minSize int64) int64 {
+	if limit := start + max(c.opts.ChunkSize, c.opts.FirstFetch); want > limit {
+		if boundary := t.floor(limit); boundary > start {
+			return min(boundary, hi)
 		}
 		want = start + 1
 	}
-	return min(hi, t.ceil(min(t.size, max(want, start+least))))
+	return min(hi, t.ceil(min(t.size, max(want, start+minSize))))
 }
 
 // dropMisaligned drops the extents in and next to [lo, hi) whose borders are not batch boundaries
 // of the current index, because data fetched between them could not be verified. The caller holds
 // c.mu.
-func (c *Cache) dropMisfits(obj *object, t *table, lo, hi int64) {
-	var misfits, drop []*extent
+func (c *Cache) dropMisaligned(obj *object, t *table, lo, hi int64) {
+	var misaligned, drop []*extent
 	for i := max(0, obj.at(lo)-1); i < len(obj.extents) && obj.extents[i].start <= hi; i++ {
 		if e := obj.extents[i]; e.state >= stored && !(t.canBorder(e.start) && t.canBorder(e.end)) {
-			misfits = append(misfits, e)
+			misaligned = append(misaligned, e)
 		}
 	}
 	obj.users++ // the caller still needs obj
-	for _, e := range misfits {
-		if e.state == held {
+	for _, e := range misaligned {
+		if e.state == inMemory {
 			c.release(e)
 			continue
 		}
@@ -96,7 +96,7 @@ func (c *Cache) fillChunk(obj *object, l *load) {
 	t := l.table
 	for k := t.chunkAt(l.fill[0]); k <= t.chunkAt(l.fill[1]-1); k++ {
 		lo, hi := t.chunk(k)
-		c.dropMisfits(obj, t, lo, hi)
+		c.dropMisaligned(obj, t, lo, hi)
 		var after [][2]int64
 		if !l.fillsAfter { // or a cache smaller than the chunk would fetch it endlessly
 			after = obj.gaps(max(lo, l.fill[0]), hi)
@@ -118,16 +118,16 @@ func (c *Cache) fillChunk(obj *object, l *load) {
 // addBackground returns false if the limit is reached, or if the reader is cold and there are too
 // many cold readers. The caller holds c.mu.
 func (c *Cache) addBackground(obj *object, l *load) bool {
-	most, have := c.space.budget/4, c.aheadBytes
+	limit, have := c.space.budget/4, c.aheadBytes
 	if obj.cold {
 		if c.tooManyCold() {
 			return false
 		}
 		if have = c.coldAheadBytes; c.contended() {
-			most = c.coldShare() / 2
+			limit = c.coldShare() / 2
 		}
 	}
-	if l.class.isGuess() && have > 0 && have+l.end-l.start > most {
+	if l.class.isSpeculative() && have > 0 && have+l.end-l.start > limit {
 		return false
 	}
 	c.add(obj, l)

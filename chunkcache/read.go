@@ -35,13 +35,13 @@ func (c *Cache) ReadAt(ctx context.Context, o Object, p []byte, off int64) error
 		if errors.Is(err, errBadChunk) {
 			c.discard(g.extent, err)
 		}
-		behind := c.unpin(&g)
+		background := c.unpin(&g)
 		cold = cold || waited
 		switch {
 		case err == nil:
 			at += n
 		case errors.Is(err, errBadChunk):
-		case behind && !retried && ctx.Err() == nil && c.ctx.Err() == nil:
+		case background && !retried && ctx.Err() == nil && c.ctx.Err() == nil:
 			retried = true // a background fetch failed, so try one for this reader
 		default:
 			c.abandon(o.Key, pos, off+int64(len(p)))
@@ -81,7 +81,7 @@ func (c *Cache) TryReadAt(o Object, p []byte, off int64) bool {
 
 // coldResultTTL is how long TryReadAt may read an extent of cold readers without a new call of
 // Object.Cold.
-const coldAnswerTime = time.Second
+const coldResultTTL = time.Second
 
 // pinReady is like pin for an extent whose requested bytes have already arrived. It returns false
 // if there is no such extent.
@@ -93,7 +93,7 @@ func (c *Cache) pinReady(o Object, off, n int64, first bool) (pinned, bool) {
 		return pinned{}, false
 	}
 	e := obj.find(off)
-	if e == nil || e.cold && time.Now().UnixNano()-e.accessed > int64(coldAnswerTime) {
+	if e == nil || e.cold && time.Now().UnixNano()-e.accessed > int64(coldResultTTL) {
 		return pinned{}, false
 	}
 	if l := e.load; l != nil {
@@ -142,7 +142,7 @@ type pinned struct {
 // off that are neither cached nor being fetched.
 func (c *Cache) pin(ctx context.Context, o Object, off, n int64, first bool) (pinned, error) {
 	var t *table
-	planned, cold := false, coldAnswer{o: o}
+	planned, cold := false, coldCheck{o: o}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for !c.closed {
@@ -156,7 +156,7 @@ func (c *Cache) pin(ctx context.Context, o Object, off, n int64, first bool) (pi
 		e := obj.find(off)
 		if (e == nil || e.cold) && !cold.known {
 			c.mu.Unlock()
-			cold.ask()
+			cold.evaluate()
 			c.mu.Lock()
 			continue
 		}
@@ -191,12 +191,12 @@ func (c *Cache) pin(ctx context.Context, o Object, off, n int64, first bool) (pi
 }
 
 // coldCheck caches the result of Object.Cold, which is called at most once per read.
-type coldAnswer struct {
+type coldCheck struct {
 	o           Object
 	known, cold bool
 }
 
-func (a *coldAnswer) ask() {
+func (a *coldCheck) evaluate() {
 	a.known = true
 	a.cold = a.o.Cold != nil && a.o.Cold()
 }
@@ -205,7 +205,7 @@ func (a *coldAnswer) ask() {
 // for which e is being fetched waits for FirstAnswer bytes, as the package documentation explains.
 // The caller holds c.mu.
 func (c *Cache) needed(e *extent, off, n int64, planned bool) int64 {
-	if (planned || e.foreseen) && n <= headerRead {
+	if (planned || e.predicted) && n <= headerRead {
 		n = max(n, e.start+c.opts.FirstAnswer-off)
 	}
 	return min(off+n, e.end)
@@ -217,13 +217,13 @@ func (c *Cache) pinExtent(o Object, e *extent, off, n int64, planned bool) pinne
 	g := pinned{extent: e, load: e.load, file: e.file, need: c.needed(e, off, n, planned)}
 	if l := e.load; l != nil {
 		l.refs++
-		c.room.readerWaits(l)
+		c.limiter.readerWaits(l)
 		l.urgency.Raise(objstore.Waiting)
 	}
 	e.readToEnd = e.readToEnd || off+n >= e.end
 	c.touch(e)
-	if e.foreseen {
-		c.foreseenRight(e, o, off)
+	if e.predicted {
+		c.predictionHit(e, o, off)
 	}
 	return g
 }
@@ -238,7 +238,7 @@ func (c *Cache) usable(e *extent, off, n int64) bool {
 	}
 	if min(off+n, e.end)-e.start > c.opts.FirstFetch+n {
 		e.obj.users++ // the caller still needs e.obj
-		c.abort(e, errGivenUp)
+		c.abort(e, errCanceled)
 		e.obj.users--
 		return false
 	}
@@ -326,24 +326,24 @@ func (c *Cache) awaitLoad(ctx context.Context, l *load, need int64) (bool, error
 }
 
 // unpin ends the use of an extent, and reports whether it was a background fetch.
-func (c *Cache) unpin(g *pinned) (behind bool) {
+func (c *Cache) unpin(g *pinned) (background bool) {
 	c.mu.Lock()
 	e := g.extent
 	e.pins--
 	if g.load != nil {
-		behind = g.load.background
+		background = g.load.background
 		if e.readToEnd {
 			g.load.endLinger()
 		}
 		c.unref(g.load)
 	}
 	var f *chunkFile
-	if e.state == gone {
-		f = c.closable(e)
+	if e.state == removed {
+		f = c.detachFile(e)
 	}
 	c.mu.Unlock()
 	f.close()
-	return behind
+	return background
 }
 
 // discard drops a chunk whose file is damaged.

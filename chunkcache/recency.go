@@ -5,7 +5,7 @@ import "time"
 // touch makes e the most recently used extent. The caller holds c.mu.
 func (c *Cache) touch(e *extent) {
 	e.referenced = true
-	c.notAhead(e)
+	c.clearAhead(e)
 	e.accessed = time.Now().UnixNano()
 	if l := c.listOf(e); e.state == stored && l.first != e {
 		e.unlist()
@@ -23,7 +23,7 @@ func (c *Cache) aheadOf(e *extent) *int64 {
 }
 
 // clearAhead stops counting e as unread read-ahead. The caller holds c.mu.
-func (c *Cache) notAhead(e *extent) {
+func (c *Cache) clearAhead(e *extent) {
 	if e.ahead {
 		*c.aheadOf(e) -= e.length()
 		e.ahead = false
@@ -44,7 +44,7 @@ func (c *Cache) listOf(e *extent) *lru {
 // unmarkCold makes e an ordinary extent, because a reader that is not cold has read it. The caller
 // holds c.mu.
 func (c *Cache) unmarkCold(e *extent) {
-	c.notAhead(e)
+	c.clearAhead(e)
 	e.cold = false
 	if e.state == stored {
 		c.coldBytes -= e.size

@@ -23,7 +23,7 @@ func TestScatteredReads(t *testing.T) {
 				f.read(o, data, off, block)
 				f.settleDown()
 				gets := f.store.reset()
-				if len(gets) != 1 || gets[0].n > 3*grain {
+				if len(gets) != 1 || gets[0].n > 3*minSpacing {
 					t.Fatalf("a read of %d bytes at %d caused %v", block, off, gets)
 				}
 				end, fetched = gets[0].off+gets[0].n, fetched+gets[0].n
@@ -33,7 +33,7 @@ func TestScatteredReads(t *testing.T) {
 			for _, g := range f.store.reset() {
 				fetched += g.n
 			}
-			if fetched < chunk-grain || fetched > o.Size {
+			if fetched < chunk-minSpacing || fetched > o.Size {
 				t.Errorf("%d of %d bytes were fetched", fetched, o.Size)
 			}
 		})

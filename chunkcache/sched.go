@@ -12,21 +12,21 @@ import (
 type class uint8
 
 const (
-	waiting  class = iota // a reader waits for the data
-	foreseen              // a read that is expected; see Cache.Foresee
-	sending               // the data that a broker sends after a predicted header
-	filling               // the rest of a chunk, after a read
-	ahead                 // read-ahead
-	warming               // see Cache.Warm
+	waiting   class = iota // a reader waits for the data
+	predicted              // a read that is expected; see Cache.Foresee
+	sending                // the data that a broker sends after a predicted header
+	filling                // the rest of a chunk, after a read
+	ahead                  // read-ahead
+	warming                // see Cache.Warm
 	classes
 )
 
 // isForRound reports whether a load is part of a fetch round, in which a broker serves a consumer
 // of many partitions. The class of a running load does not change.
-func (l *load) isForSweep() bool { return l.class == foreseen || l.class == sending }
+func (l *load) isForRound() bool { return l.class == predicted || l.class == sending }
 
 // isSpeculative reports whether no reader has requested the data of such a fetch, or adjacent data.
-func (k class) isGuess() bool { return k == foreseen || k == sending || k == ahead }
+func (k class) isSpeculative() bool { return k == predicted || k == sending || k == ahead }
 
 // backgroundQueue times Options.Concurrency is the number of loads of each background class that
 // may be queued. Beyond that, the oldest loads are canceled.
@@ -34,11 +34,11 @@ const backgroundQueue = 8
 
 // errCanceled ends a load that was canceled before it started, because no reader was waiting for
 // it.
-var errGivenUp = errors.New("fetch canceled before it started")
+var errCanceled = errors.New("fetch canceled before it started")
 
 // add creates an extent and queues its load. The range must be free. The caller holds c.mu.
 func (c *Cache) add(obj *object, l *load) *extent {
-	e := &extent{obj: obj, start: l.start, end: l.end, load: l, ahead: l.class.isGuess(), cold: obj.cold, accessed: time.Now().UnixNano()}
+	e := &extent{obj: obj, start: l.start, end: l.end, load: l, ahead: l.class.isSpeculative(), cold: obj.cold, accessed: time.Now().UnixNano()}
 	c.nonce++
 	e.nonce = c.nonce
 	if !obj.insert(e) {
@@ -52,15 +52,15 @@ func (c *Cache) add(obj *object, l *load) *extent {
 		*c.aheadOf(e) += e.length()
 	}
 	c.enqueue(e)
-	c.forgetOldest(l.class)
+	c.cancelOldest(l.class)
 	return e
 }
 
 // cancelOldest cancels the oldest queued load of a background class if too many are queued. The
 // caller holds c.mu.
-func (c *Cache) forgetOldest(k class) {
+func (c *Cache) cancelOldest(k class) {
 	if k != waiting && c.queues[k].Len() > backgroundQueue*c.opts.Concurrency {
-		c.abort(c.queues[k].Front().Value.(*extent), errGivenUp)
+		c.abort(c.queues[k].Front().Value.(*extent), errCanceled)
 	}
 }
 
@@ -103,7 +103,7 @@ func (c *Cache) abandon(key string, lo, hi int64) {
 		c.dequeue(e)
 		e.load.class = filling
 		c.enqueue(e)
-		c.forgetOldest(filling)
+		c.cancelOldest(filling)
 	}
 	if len(left) > 0 {
 		c.dispatch() // a smaller fetch behind them may be able to start now
@@ -135,7 +135,7 @@ func (c *Cache) dispatch() {
 		}
 		c.bucket.spend(e.length())
 		c.dequeue(e)
-		if e.state != gone { // a removed extent is still fetched if readers wait for it
+		if e.state != removed { // a removed extent is still fetched if readers wait for it
 			e.state = running
 		}
 		l.background = l.class != waiting
@@ -146,9 +146,9 @@ func (c *Cache) dispatch() {
 			c.busyBackground++
 			c.busyBackgroundBytes += e.length()
 		}
-		if l.isForSweep() {
-			c.busySweep++
-			c.lastSweep = time.Now()
+		if l.isForRound() {
+			c.busyRound++
+			c.lastRound = time.Now()
 		}
 		c.wg.Go(func() { c.run(e) })
 	}
@@ -162,7 +162,7 @@ func (c *Cache) nextLoad() *extent {
 	slots := c.opts.Concurrency
 	if front := c.queues[waiting].Front(); front != nil {
 		e := front.Value.(*extent)
-		if c.busy < slots && (c.busy == 0 || c.busyBytes+e.length() <= c.room.inFlight()) {
+		if c.busy < slots && (c.busy == 0 || c.busyBytes+e.length() <= c.limiter.inFlight()) {
 			return e
 		}
 		return nil
@@ -170,13 +170,13 @@ func (c *Cache) nextLoad() *extent {
 	if !c.walked || c.busy >= slots || c.busyBackground > 0 && c.busyBackground >= slots-(slots+3)/4 {
 		return nil
 	}
-	for k := foreseen; k < classes; k++ {
+	for k := predicted; k < classes; k++ {
 		if front := c.queues[k].Front(); front != nil {
-			if k >= filling && c.sweepGoesFirst() {
+			if k >= filling && c.roundGoesFirst() {
 				return nil
 			}
 			e := front.Value.(*extent)
-			if c.busyBackground == 0 || c.busyBackgroundBytes+e.length() <= c.room.inFlight()*3/4 {
+			if c.busyBackground == 0 || c.busyBackgroundBytes+e.length() <= c.limiter.inFlight()*3/4 {
 				return e
 			}
 			return nil
@@ -187,13 +187,13 @@ func (c *Cache) nextLoad() *extent {
 
 // roundPriority is how long other background fetches are delayed after a fetch for a fetch round
 // has started. The limit keeps a hanging request from blocking them too.
-const sweepPriority = time.Second
+const roundPriority = time.Second
 
 // roundGoesFirst reports whether fetches of data that no reader has reached yet must wait for a
 // fetch round. The caller holds c.mu.
-func (c *Cache) sweepGoesFirst() bool {
-	left := sweepPriority - time.Since(c.lastSweep)
-	if c.busySweep == 0 || left <= 0 {
+func (c *Cache) roundGoesFirst() bool {
+	left := roundPriority - time.Since(c.lastRound)
+	if c.busyRound == 0 || left <= 0 {
 		return false
 	}
 	c.dispatchLater(left)
@@ -204,8 +204,8 @@ func (c *Cache) sweepGoesFirst() bool {
 func (c *Cache) run(e *extent) {
 	l := e.load
 	defer close(l.settled)
-	room := c.reserve(e, l.background)
-	if !room && l.background && c.giveUp(e) {
+	reserved := c.reserve(e, l.background)
+	if !reserved && l.background && c.cancelUnpinned(e) {
 		return
 	}
 	err := c.fetch(c.ctx, l)
@@ -224,7 +224,7 @@ func (c *Cache) run(e *extent) {
 	if err != nil {
 		c.bucket.spend(l.ready - l.end) // refund the bytes that did not arrive
 		c.unreserve(e)
-		if e.state != gone {
+		if e.state != removed {
 			c.remove(e)
 		}
 		c.unref(l)
@@ -232,13 +232,13 @@ func (c *Cache) run(e *extent) {
 	c.mu.Unlock()
 	l.finish(err)
 	if err == nil {
-		c.keepAfterReader(e, l)
+		c.lingerAndPersist(e, l)
 	}
 }
 
 // cancelUnpinned ends a background load for which the cache has no space. It returns false if a
 // reader has begun to wait for the load.
-func (c *Cache) giveUp(e *extent) bool {
+func (c *Cache) cancelUnpinned(e *extent) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if e.pins > 0 {
@@ -247,7 +247,7 @@ func (c *Cache) giveUp(e *extent) bool {
 	c.freeSlot(e)
 	l := e.load
 	c.bucket.spend(-e.length())
-	if e.state != gone {
+	if e.state != removed {
 		c.remove(e)
 	}
 	c.unref(l)
@@ -258,14 +258,14 @@ func (c *Cache) giveUp(e *extent) bool {
 // freeSlot stops counting e as a running fetch. The caller holds c.mu.
 func (c *Cache) freeSlot(e *extent) {
 	c.busy--
-	c.room.leave(e.load)
+	c.limiter.release(e.load)
 	c.busyBytes -= e.length()
 	if e.load.background {
 		c.busyBackground--
 		c.busyBackgroundBytes -= e.length()
 	}
-	if e.load.isForSweep() {
-		c.busySweep--
+	if e.load.isForRound() {
+		c.busyRound--
 	}
 	c.loadEnded(e.obj)
 }

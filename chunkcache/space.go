@@ -21,7 +21,7 @@ type space struct {
 	unlinking      int64 // the part of used in files that are being removed
 	unlinkingFiles int
 	undeleted      []*extent // removed extents whose files could not be deleted; part of used
-	givingWay      bool      // the cache has shrunk because the disk is nearly full
+	shrunk         bool      // the cache has shrunk because the disk is nearly full
 }
 
 // refreshBudget computes the budget from the settings, the size of the disk and its free space, and
@@ -29,7 +29,7 @@ type space struct {
 // broker's files may be on the same disk. A broker takes a full disk offline, whereas the cache
 // only has to fetch data again. If the free space cannot be determined, only the settings apply.
 func (c *Cache) refreshBudget() (over bool) {
-	size, free, err := c.disk.room()
+	size, free, err := c.disk.available()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := &c.space
@@ -37,17 +37,17 @@ func (c *Cache) refreshBudget() (over bool) {
 	if err == nil {
 		budget = min(budget, int64(float64(size)*float64(c.opts.SizePercent)/100))
 	}
-	room := s.used + free
-	scarce := err == nil && c.walked && room < budget
+	available := s.used + free
+	scarce := err == nil && c.walked && available < budget
 	if scarce {
-		budget = max(room, 0)
+		budget = max(available, 0)
 	}
 	s.budget = budget
 	over = s.used-s.unlinking > budget
-	if over && scarce && !s.givingWay {
+	if over && scarce && !s.shrunk {
 		c.log.Warn("the cache disk is nearly full; shrinking the cache", "keeps", budget, "of", s.used)
 	}
-	s.givingWay = scarce && (over || s.givingWay)
+	s.shrunk = scarce && (over || s.shrunk)
 	c.requestTrim()
 	return over
 }
@@ -61,7 +61,7 @@ func (c *Cache) reserve(e *extent, mayTrim bool) bool {
 	defer c.mu.Unlock()
 	for {
 		s := &c.space
-		if e.state == gone || !c.walked || c.closed || size > s.budget {
+		if e.state == removed || !c.walked || c.closed || size > s.budget {
 			return false
 		}
 		if s.used+size <= s.budget && s.files < c.opts.MaxObjects {
@@ -125,7 +125,7 @@ func (c *Cache) trim() {
 
 // coldPenalty is added to the age of extents that only cold readers have read, while those extents
 // exceed coldShare.
-const coldHandicap = time.Hour
+const coldPenalty = time.Hour
 
 // victims removes unpinned extents from their objects until at most the given number of bytes and
 // files remain. Extents that were read ahead and not read within aheadGrace go first, followed by
@@ -180,7 +180,7 @@ func (c *Cache) coldGoesFirst(cold, hot *extent) bool {
 	}
 	age := cold.accessed
 	if c.coldBytes > c.coldShare() {
-		age -= int64(coldHandicap)
+		age -= int64(coldPenalty)
 	}
 	return age <= hot.accessed
 }
@@ -190,7 +190,7 @@ func (c *Cache) coldGoesFirst(cold, hot *extent) bool {
 func (c *Cache) remove(e *extent) {
 	e.obj.remove(e)
 	e.unlist()
-	c.notAhead(e)
+	c.clearAhead(e)
 	if e.state == stored {
 		c.space.unlinking += e.size
 		c.space.unlinkingFiles++
@@ -198,7 +198,7 @@ func (c *Cache) remove(e *extent) {
 			c.coldBytes -= e.size
 		}
 	}
-	e.state = gone
+	e.state = removed
 	c.forgetIfUnused(e.obj)
 }
 
@@ -207,7 +207,7 @@ func (c *Cache) dispose(extents []*extent) {
 	for _, e := range extents {
 		err := c.disk.unlink(e.obj.dir, fileName(e))
 		c.mu.Lock()
-		f := c.closable(e)
+		f := c.detachFile(e)
 		c.space.unlinking -= e.size
 		c.space.unlinkingFiles--
 		if err == nil {
@@ -251,16 +251,16 @@ func (c *Cache) forgetIfUnused(obj *object) {
 
 // persist writes a complete load to the disk. If that is not possible, the data stays in memory for
 // a while.
-func (c *Cache) keep(e *extent, l *load) {
+func (c *Cache) persist(e *extent, l *load) {
 	f := c.write(e, l)
 	c.mu.Lock()
 	var drop []*extent
 	switch {
-	case e.state == gone && f != nil: // dropped during the fetch
+	case e.state == removed && f != nil: // dropped during the fetch
 		e.state, e.cold = stored, false
 		c.remove(e)
 		drop = []*extent{e}
-	case e.state == gone:
+	case e.state == removed:
 		c.unreserve(e)
 	case f != nil:
 		e.state, e.load = stored, nil
@@ -278,7 +278,7 @@ func (c *Cache) keep(e *extent, l *load) {
 		f = c.adoptFile(e, f)
 	default:
 		c.unreserve(e)
-		c.hold(e)
+		c.keepInMemory(e)
 		l.refs++
 	}
 	c.unref(l)
@@ -325,7 +325,7 @@ const fileOverhead = 3 * blockSize
 func (c *Cache) withSpace(size int64, write func() error) error {
 	size += fileOverhead
 	defer c.toDisk.Add(-size)
-	if err := c.disk.roomFor(c.toDisk.Add(size)); err != nil {
+	if err := c.disk.checkSpace(c.toDisk.Add(size)); err != nil {
 		return err
 	}
 	return write()
@@ -338,7 +338,7 @@ func (c *Cache) withSpace(size int64, write func() error) error {
 func (c *Cache) mayWrite(e *extent, l *load) bool {
 	n := l.writingBytes()
 	c.mu.Lock()
-	ok := e.state != gone && (n == 0 || l.class == warming || c.writing == 0 || c.writing+n <= c.opts.Buffers*3/4)
+	ok := e.state != removed && (n == 0 || l.class == warming || c.writing == 0 || c.writing+n <= c.opts.Buffers*3/4)
 	if ok {
 		c.writing += n
 	}
@@ -361,18 +361,18 @@ func (c *Cache) mayWrite(e *extent, l *load) bool {
 
 // keepInMemory keeps a complete load in memory, and drops the oldest such loads beyond half of
 // Options.Buffers. The caller holds c.mu.
-func (c *Cache) hold(e *extent) {
-	e.state = held
-	c.heldBytes += e.length()
-	c.held.pushFirst(e)
-	for c.heldBytes > c.opts.Buffers/2 {
-		c.release(c.held.last)
+func (c *Cache) keepInMemory(e *extent) {
+	e.state = inMemory
+	c.inMemoryBytes += e.length()
+	c.inMemory.pushFirst(e)
+	for c.inMemoryBytes > c.opts.Buffers/2 {
+		c.release(c.inMemory.last)
 	}
 }
 
 // release drops an extent that is only in memory. The caller holds c.mu.
 func (c *Cache) release(e *extent) {
-	c.heldBytes -= e.length()
+	c.inMemoryBytes -= e.length()
 	l := e.load
 	c.remove(e)
 	c.unref(l)

@@ -19,7 +19,7 @@ const (
 	maxGap = 64 << 20
 	// minSpacing is the minimum distance between the batch boundaries that are kept from an index.
 	// A fetch may therefore download up to this many unnecessary bytes at each end.
-	grain = 16 << 10
+	minSpacing = 16 << 10
 	// fallbackTime is the time after a failure of Object.Index until it is called again.
 	fallbackTime = 30 * time.Second
 )
@@ -27,12 +27,12 @@ const (
 // table contains the positions at which extents of an object may begin and end. It is derived from
 // the object's index, and is immutable.
 type table struct {
-	hash   hash
-	size   int64
-	plain  bool    // there is no index, so any multiple of plainStep is allowed
-	starts []int64 // known batch starts, ascending from 0
-	chunks []int64 // chunk starts, ascending from 0; batch starts or multiples of plainStep
-	proof  Proof   // the block checksums, if the object has them
+	hash      hash
+	size      int64
+	plain     bool    // there is no index, so any multiple of plainStep is allowed
+	starts    []int64 // known batch starts, ascending from 0
+	chunks    []int64 // chunk starts, ascending from 0; batch starts or multiples of plainStep
+	checksums Proof   // the block checksums, if the object has them
 }
 
 // newTable derives a table from an index, which may be nil. It fails if the positions do not ascend within the object.
@@ -57,12 +57,12 @@ func newTable(h hash, index []int64, size, chunk int64) (*table, error) {
 func (t *table) grid(chunk int64) []int64 {
 	grid := []int64{0}
 	for target := chunk; target < t.size; target += chunk {
-		cut, above := t.floor(target), t.ceil(target)
-		if above-target < target-cut {
-			cut = above
+		boundary, above := t.floor(target), t.ceil(target)
+		if above-target < target-boundary {
+			boundary = above
 		}
-		if cut > grid[len(grid)-1] && cut < t.size {
-			grid = append(grid, cut)
+		if boundary > grid[len(grid)-1] && boundary < t.size {
+			grid = append(grid, boundary)
 		}
 	}
 	return grid
@@ -71,7 +71,7 @@ func (t *table) grid(chunk int64) []int64 {
 // thin drops the batch starts that are less than minSpacing after the previous one. It keeps those
 // at which a chunk starts, and those without which a gap would exceed maxGap.
 func (t *table) thin(index []int64) []int64 {
-	kept := make([]int64, 0, min(int64(len(index)), t.size/grain+1)+int64(len(t.chunks)))
+	kept := make([]int64, 0, min(int64(len(index)), t.size/minSpacing+1)+int64(len(t.chunks)))
 	kept = append(kept, 0)
 	for i := 1; i < len(index); i++ {
 		last := kept[len(kept)-1]
@@ -80,7 +80,7 @@ func (t *table) thin(index []int64) []int64 {
 			next = index[i+1]
 		}
 		_, isChunk := slices.BinarySearch(t.chunks, index[i])
-		if isChunk || index[i]-last >= grain || next-last > maxGap {
+		if isChunk || index[i]-last >= minSpacing || next-last > maxGap {
 			kept = append(kept, index[i])
 		}
 	}
@@ -154,19 +154,19 @@ func (t *table) chunkAt(off int64) int {
 }
 
 // cost returns the memory that t uses, in bytes.
-func (t *table) cost() int64 { return int64(128+8*(cap(t.starts)+cap(t.chunks))) + t.proof.Cost }
+func (t *table) cost() int64 { return int64(128+8*(cap(t.starts)+cap(t.chunks))) + t.checksums.Cost }
 
 // check verifies data, which begins at position at. canCheck must be true.
 func (t *table) check(o Object, at int64, data []byte) (covered int64, err error) {
-	if t.proof.Check != nil {
-		return t.proof.Check(at, data)
+	if t.checksums.Check != nil {
+		return t.checksums.Check(at, data)
 	}
 	return o.Check(data)
 }
 
 // canCheck reports whether data that begins at at can be verified.
 func (t *table) canCheck(o Object, at int64) bool {
-	return t.proof.Check != nil || o.Check != nil && t.isBatchStart(at)
+	return t.checksums.Check != nil || o.Check != nil && t.isBatchStart(at)
 }
 
 // indexCall is one call of Object.Index, shared by all callers that need its result.
@@ -226,7 +226,7 @@ func (c *Cache) loadTable(obj *object, o Object) *indexCall {
 // closed. buildTable fails only for an object with block checksums (Object.Proof).
 func (c *Cache) buildTable(h hash, o Object) (*table, time.Duration, error) {
 	if o.Proof != nil {
-		t, err := c.provedTable(h, o)
+		t, err := c.checksumTable(h, o)
 		return t, 0, err
 	}
 	var index []int64
@@ -253,21 +253,21 @@ func (c *Cache) buildTable(h hash, o Object) (*table, time.Duration, error) {
 
 // checksumTable returns the table of an object with block checksums. It returns nil and no error if
 // the cache is being closed.
-func (c *Cache) provedTable(h hash, o Object) (*table, error) {
-	proof, err := o.Proof(c.ctx)
+func (c *Cache) checksumTable(h hash, o Object) (*table, error) {
+	checksums, err := o.Proof(c.ctx)
 	if c.ctx.Err() != nil {
 		return nil, nil
 	}
-	if err == nil && (len(proof.Starts) == 0 || proof.Check == nil) {
+	if err == nil && (len(checksums.Starts) == 0 || checksums.Check == nil) {
 		err = errors.New("none were found")
 	}
 	var t *table
 	if err == nil {
-		t, err = newTable(h, proof.Starts, o.Size, c.opts.ChunkSize)
+		t, err = newTable(h, checksums.Starts, o.Size, c.opts.ChunkSize)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("load the block checksums of %s: %w", o.Key, err)
 	}
-	t.proof = proof
+	t.checksums = checksums
 	return t, nil
 }

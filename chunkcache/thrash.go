@@ -10,14 +10,14 @@ const (
 	// cover.
 	thrashTime = time.Hour
 	// maxDrops is the number of drops that are remembered. Each takes about 100 bytes.
-	thrashPlaces = 16 << 10
+	maxDrops = 16 << 10
 )
 
 // thrash counts the bytes that are fetched again because the cache was too small to keep them. It
 // is guarded by Cache.mu.
 type thrash struct {
-	dropped map[place]drop
-	order   []place // keys of dropped, as a ring; the oldest is at next
+	dropped map[chunkID]drop
+	order   []chunkID // keys of dropped, as a ring; the oldest is at next
 	next    int
 	total   int64 // all bytes ever dropped
 
@@ -27,10 +27,10 @@ type thrash struct {
 
 // chunkID approximately identifies a dropped extent, by the first 8 bytes of the object's hash and
 // the extent's start divided by ChunkSize.
-type place struct{ object, chunk uint64 }
+type chunkID struct{ object, chunk uint64 }
 
-func (c *Cache) placeOf(e *extent) place {
-	return place{binary.LittleEndian.Uint64(e.obj.hash[:8]), uint64(e.start / c.opts.ChunkSize)}
+func (c *Cache) chunkIDOf(e *extent) chunkID {
+	return chunkID{binary.LittleEndian.Uint64(e.obj.hash[:8]), uint64(e.start / c.opts.ChunkSize)}
 }
 
 // drop records the drops of one chunk: the time of the last drop in Unix nanoseconds, the number of
@@ -45,21 +45,21 @@ func (c *Cache) noteDrop(e *extent) {
 	t := &c.thrash
 	t.total += e.size
 	if t.dropped == nil {
-		t.dropped = map[place]drop{}
+		t.dropped = map[chunkID]drop{}
 	}
-	p := c.placeOf(e)
+	p := c.chunkIDOf(e)
 	now := time.Now().UnixNano()
 	last, known := t.dropped[p]
 	if now-last.at > int64(thrashTime) {
 		last.bytes = 0
 	}
 	if !known {
-		if len(t.order) < thrashPlaces {
+		if len(t.order) < maxDrops {
 			t.order = append(t.order, p)
 		} else {
 			delete(t.dropped, t.order[t.next])
 			t.order[t.next] = p
-			t.next = (t.next + 1) % thrashPlaces
+			t.next = (t.next + 1) % maxDrops
 		}
 	}
 	t.dropped[p] = drop{now, last.bytes + e.length(), t.total}
@@ -68,7 +68,7 @@ func (c *Cache) noteDrop(e *extent) {
 // noteFetch records that an extent was fetched. The caller holds c.mu.
 func (c *Cache) noteFetch(e *extent) {
 	t := &c.thrash
-	p := c.placeOf(e)
+	p := c.chunkIDOf(e)
 	d, known := t.dropped[p]
 	if !known || time.Now().UnixNano()-d.at > int64(thrashTime) {
 		return

@@ -14,7 +14,7 @@ func (c *Cache) Usage(each func(readable string, bytes int64)) {
 	for _, o := range c.objects {
 		bytes := int64(0)
 		for _, e := range o.extents {
-			if e.state == stored || e.state == held {
+			if e.state == stored || e.state == inMemory {
 				bytes += e.length()
 			}
 		}

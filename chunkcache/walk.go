@@ -147,7 +147,7 @@ func (c *Cache) scanObject(obj *object) {
 		}
 		c.space.unlinking += e.size
 		c.space.unlinkingFiles++
-		e.state = gone
+		e.state = removed
 		drop = append(drop, e)
 	}
 	close(obj.scan)

@@ -36,7 +36,7 @@ type WarmResult struct {
 // Warm skips a lost, archived or corrupt object, and returns the first such error at the end. It
 // stops at any other error, and before it would displace its own chunks. The result is always
 // valid. progress gets the number of requested bytes that are done, from one goroutine at a time.
-func (c *Cache) Warm(ctx context.Context, places []Place, progress func(done int64)) (WarmResult, error) {
+func (c *Cache) Warm(ctx context.Context, targets []Place, progress func(done int64)) (WarmResult, error) {
 	if err := c.awaitWalk(ctx); err != nil {
 		return WarmResult{}, err
 	}
@@ -48,10 +48,10 @@ func (c *Cache) Warm(ctx context.Context, places []Place, progress func(done int
 	result := WarmResult{Capacity: w.space}
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(warmChunks)
-	err := w.queue(groupCtx, group, places)
+	err := w.queue(groupCtx, group, targets)
 	err = cmp.Or(group.Wait(), err, w.unreadable)
 	result.Fetched = w.fetched
-	for _, p := range places {
+	for _, p := range targets {
 		result.Cached += c.storedFrom(p)
 	}
 	return result, err
@@ -81,8 +81,8 @@ func (w *warmer) skips(o Object, err error) bool {
 }
 
 // queue starts loading one chunk after another, for as long as the chunks fit.
-func (w *warmer) queue(ctx context.Context, group *errgroup.Group, places []Place) error {
-	for _, p := range places {
+func (w *warmer) queue(ctx context.Context, group *errgroup.Group, targets []Place) error {
+	for _, p := range targets {
 		if p.Off < 0 || p.Off >= p.Object.Size {
 			return fmt.Errorf("%w: position %d of %s, which has %d bytes", ErrRange, p.Off, p.Object.Key, p.Object.Size)
 		}
@@ -161,7 +161,7 @@ func (c *Cache) warmRange(ctx context.Context, o Object, t *table, lo, hi int64)
 				return fetched, err
 			}
 			switch arrived, err := l.poll(l.end); {
-			case err != nil && !errors.Is(err, errGivenUp):
+			case err != nil && !errors.Is(err, errCanceled):
 				failure = err
 			case arrived && err == nil:
 				fetched += l.end - l.start
@@ -180,9 +180,9 @@ func (c *Cache) warmStep(ctx context.Context, o Object, t *table, lo, hi int64, 
 		return nil, false, err
 	}
 	obj.users++ // keeps obj registered while it has no extents
-	c.dropMisfits(obj, t, lo, hi)
+	c.dropMisaligned(obj, t, lo, hi)
 	for _, e := range obj.within(lo, hi) {
-		if e.state == held && fetch { // only a fetch writes a file
+		if e.state == inMemory && fetch { // only a fetch writes a file
 			c.release(e)
 		}
 	}

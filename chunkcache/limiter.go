@@ -10,27 +10,27 @@ import (
 // than fits in memory, which hides the store's latency. Fetches with a waiting reader go first, and
 // background fetches may use at most three quarters. A fetch that exceeds its limit on its own runs
 // when no other fetch of its kind has memory. It is guarded by Cache.mu.
-type room struct {
+type memoryLimiter struct {
 	limit            int64        // Options.Buffers
 	used, background int64        // in bytes: all fetches, and background only
 	queues           [2]list.List // of *load waiting for memory: with a reader, and background
 }
 
 // inFlight returns how many bytes may be requested from the store at once.
-func (r *room) inFlight() int64 { return 2 * r.limit }
+func (r *memoryLimiter) inFlight() int64 { return 2 * r.limit }
 
 // fits reports whether l may acquire its memory now.
-func (r *room) fits(l *load) bool {
+func (r *memoryLimiter) fits(l *load) bool {
 	n := l.end - l.start
 	if l.wanted() {
 		return r.used == 0 || r.used+n <= r.limit
 	}
-	most := r.limit * 3 / 4
-	return r.queues[0].Len() == 0 && (r.used+n <= r.limit && r.background+n <= most || r.background == 0 && n > most)
+	limit := r.limit * 3 / 4
+	return r.queues[0].Len() == 0 && (r.used+n <= r.limit && r.background+n <= limit || r.background == 0 && n > limit)
 }
 
-func (r *room) take(l *load) {
-	l.hasRoom = true
+func (r *memoryLimiter) take(l *load) {
+	l.admitted = true
 	r.used += l.end - l.start
 	if l.background {
 		r.background += l.end - l.start
@@ -38,9 +38,9 @@ func (r *room) take(l *load) {
 }
 
 // release returns the memory of l, if it has any.
-func (r *room) leave(l *load) {
-	if l.hasRoom {
-		l.hasRoom = false
+func (r *memoryLimiter) release(l *load) {
+	if l.admitted {
+		l.admitted = false
 		r.used -= l.end - l.start
 		if l.background {
 			r.background -= l.end - l.start
@@ -50,7 +50,7 @@ func (r *room) leave(l *load) {
 }
 
 // admit grants memory to queued loads while there is enough. Loads with a waiting reader go first.
-func (r *room) admit() {
+func (r *memoryLimiter) admit() {
 	for k := range r.queues {
 		for q := &r.queues[k]; q.Len() > 0; {
 			next := q.Front().Value.(*load)
@@ -64,44 +64,44 @@ func (r *room) admit() {
 	}
 }
 
-func (r *room) unlist(l *load) {
+func (r *memoryLimiter) unlist(l *load) {
 	for k := range r.queues {
-		r.queues[k].Remove(l.inRoomQueue) // does nothing on the other list
+		r.queues[k].Remove(l.limiterElem) // does nothing on the other list
 	}
-	l.inRoomQueue = nil
+	l.limiterElem = nil
 }
 
 // readerWaits raises a load's priority because a reader waits for it, whether or not the load is
 // already queued for memory.
-func (r *room) readerWaits(l *load) {
+func (r *memoryLimiter) readerWaits(l *load) {
 	if l.wanted() {
 		return
 	}
 	l.nowWanted = true
-	if l.inRoomQueue != nil {
+	if l.limiterElem != nil {
 		r.unlist(l)
-		l.inRoomQueue = r.queues[0].PushBack(l)
+		l.limiterElem = r.queues[0].PushBack(l)
 		r.admit()
 	}
 }
 
 // acquireBuffer waits until the limiter admits l, and allocates its buffer.
-func (c *Cache) makeRoom(ctx context.Context, l *load) error {
+func (c *Cache) acquireBuffer(ctx context.Context, l *load) error {
 	c.mu.Lock()
-	if queue := &c.room.queues[l.queue()]; queue.Len() == 0 && c.room.fits(l) {
-		c.room.take(l)
+	if queue := &c.limiter.queues[l.queue()]; queue.Len() == 0 && c.limiter.fits(l) {
+		c.limiter.take(l)
 		c.mu.Unlock()
 	} else {
 		l.granted = make(chan struct{})
-		l.inRoomQueue = queue.PushBack(l)
+		l.limiterElem = queue.PushBack(l)
 		c.mu.Unlock()
 		select {
 		case <-l.granted:
 		case <-ctx.Done():
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			if l.inRoomQueue != nil {
-				c.room.unlist(l)
+			if l.limiterElem != nil {
+				c.limiter.unlist(l)
 			}
 			return context.Cause(ctx)
 		}

@@ -60,7 +60,7 @@ func testRoom(t *testing.T) {
 	}
 	f.settleDown()
 	f.Cache.mu.Lock()
-	if r := &f.Cache.room; r.used != 0 || r.background != 0 || r.queues[0].Len()+r.queues[1].Len() != 0 {
+	if r := &f.Cache.limiter; r.used != 0 || r.background != 0 || r.queues[0].Len()+r.queues[1].Len() != 0 {
 		t.Errorf("left: %d and %d bytes, %d and %d who wait", r.used, r.background, r.queues[0].Len(), r.queues[1].Len())
 	}
 	f.Cache.mu.Unlock()
@@ -71,14 +71,14 @@ func testRoom(t *testing.T) {
 func TestRoomRules(t *testing.T) {
 	const mib = 1 << 20
 	loadOf := func(n int64, background bool) *load { return &load{end: n, background: background} }
-	wait := func(r *room, l *load) *load {
+	wait := func(r *memoryLimiter, l *load) *load {
 		l.granted = make(chan struct{})
-		l.inRoomQueue = r.queues[l.queue()].PushBack(l)
+		l.limiterElem = r.queues[l.queue()].PushBack(l)
 		return l
 	}
-	granted := func(l *load) bool { return l.inRoomQueue == nil }
+	granted := func(l *load) bool { return l.limiterElem == nil }
 
-	r := room{limit: 32 * mib}
+	r := memoryLimiter{limit: 32 * mib}
 	fill := loadOf(8*mib, true)
 	r.take(loadOf(20*mib, false))
 	r.take(fill)
@@ -94,11 +94,11 @@ func TestRoomRules(t *testing.T) {
 	if wait(&r, late); late.queue() != 0 {
 		t.Error("a load that a reader waits for queues with the fills")
 	}
-	r.leave(fill)
+	r.release(fill)
 	if !granted(reader) || granted(late) || granted(behind) {
 		t.Errorf("granted: reader %v, hurried %v, fill %v", granted(reader), granted(late), granted(behind))
 	}
-	r.leave(reader)
+	r.release(reader)
 	if !granted(late) || !granted(behind) {
 		t.Errorf("granted: hurried %v, fill %v", granted(late), granted(behind))
 	}
@@ -107,8 +107,8 @@ func TestRoomRules(t *testing.T) {
 	if r.fits(large) {
 		t.Error("a large fill joins others")
 	}
-	r.leave(late)
-	r.leave(behind)
+	r.release(late)
+	r.release(behind)
 	if !r.fits(large) || r.used != 20*mib || r.background != 0 {
 		t.Errorf("a large fill never fits; %d and %d bytes in use", r.used, r.background)
 	}

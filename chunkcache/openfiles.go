@@ -12,7 +12,7 @@ const maxOpen = 512
 
 // fileChecksums are the block checksums of a chunk file. They stay in memory while the file is
 // closed.
-type sums struct {
+type fileChecksums struct {
 	nonce uint64
 	sums  []uint64
 }
@@ -21,7 +21,7 @@ type sums struct {
 func (c *Cache) openFile(e *extent) (*chunkFile, error) {
 	var known []uint64
 	if v, ok := c.memory.Get(e.nonce); ok {
-		if s, ok := v.(*sums); ok && s.nonce == e.nonce && int64(len(s.sums)) == blocks(e.start, e.length()) {
+		if s, ok := v.(*fileChecksums); ok && s.nonce == e.nonce && int64(len(s.sums)) == blocks(e.start, e.length()) {
 			known = s.sums
 		}
 	}
@@ -34,7 +34,7 @@ func (c *Cache) openFile(e *extent) (*chunkFile, error) {
 		return nil, fmt.Errorf("open chunk: %w", err)
 	}
 	if known == nil {
-		c.memory.Set(e.nonce, &sums{e.nonce, f.sums}, int64(64+8*len(f.sums)))
+		c.memory.Set(e.nonce, &fileChecksums{e.nonce, f.sums}, int64(64+8*len(f.sums)))
 	}
 	c.mu.Lock()
 	surplus := f
@@ -51,7 +51,7 @@ func (c *Cache) openFile(e *extent) (*chunkFile, error) {
 // file, which the caller must close. The caller holds c.mu.
 func (c *Cache) adoptFile(e *extent, f *chunkFile) *chunkFile {
 	e.file, e.referenced = f, true
-	if e.state == gone {
+	if e.state == removed {
 		return nil // its last reader closes it
 	}
 	surplus := c.evictFile()
@@ -71,7 +71,7 @@ func (c *Cache) evictFile() *chunkFile {
 		c.hand = (c.hand + 1) % len(c.open)
 		e := c.open[c.hand]
 		if e.pins == 0 && !e.referenced {
-			return c.closable(e)
+			return c.detachFile(e)
 		}
 		e.referenced = false
 	}
@@ -83,7 +83,7 @@ func (c *Cache) closeIdle() {
 	var idle []*chunkFile
 	c.mu.Lock()
 	for i := len(c.open) - 1; i >= 0; i-- { // detachFile moves the last entry into the gap
-		idle = append(idle, c.closable(c.open[i]))
+		idle = append(idle, c.detachFile(c.open[i]))
 	}
 	c.mu.Unlock()
 	for _, f := range idle {
@@ -93,7 +93,7 @@ func (c *Cache) closeIdle() {
 
 // detachFile removes the open file from e and returns it, or returns nil if a reader is using it.
 // The caller holds c.mu.
-func (c *Cache) closable(e *extent) *chunkFile {
+func (c *Cache) detachFile(e *extent) *chunkFile {
 	if e.pins > 0 || e.file == nil {
 		return nil
 	}

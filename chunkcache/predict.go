@@ -27,14 +27,14 @@ func (c *Cache) Foresee(find func() []Place) {
 	c.wg.Go(func() {
 		for _, p := range find() {
 			if p.Claim == nil || p.Claim() {
-				c.foreseeAt(p)
+				c.prefetchAt(p)
 			}
 		}
 	})
 }
 
 // prefetchAt queues the fetch for one target, unless the data is cached or being fetched.
-func (c *Cache) foreseeAt(p Place) {
+func (c *Cache) prefetchAt(p Place) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var t *table
@@ -57,7 +57,7 @@ func (c *Cache) foreseeAt(p Place) {
 			continue
 		}
 		obj.users++ // keeps obj registered even if nothing is fetched
-		c.dropMisfits(obj, t, p.Off, p.Off+1)
+		c.dropMisaligned(obj, t, p.Off, p.Off+1)
 		if obj.find(p.Off) == nil {
 			lo, hi := obj.gap(p.Off, p.Object.Size)
 			start := max(lo, t.floor(p.Off))
@@ -66,9 +66,9 @@ func (c *Cache) foreseeAt(p Place) {
 				length = min(length, smallFetch)
 			}
 			end := min(hi, t.ceil(min(t.size, start+length)))
-			if c.addBackground(obj, &load{object: p.Object, table: t, start: start, end: end, class: foreseen}) {
+			if c.addBackground(obj, &load{object: p.Object, table: t, start: start, end: end, class: predicted}) {
 				if e := obj.find(start); e != nil {
-					e.foreseen = true
+					e.predicted = true
 					c.opts.Metrics.Foreseen()
 				}
 				c.dispatch()
@@ -83,15 +83,15 @@ func (c *Cache) foreseeAt(p Place) {
 // predictionHit is called when a reader reaches a prefetched extent. The extent contains only the
 // data that a header read waits for, so predictionHit fetches the data that a broker sends after
 // the header. The caller holds c.mu.
-func (c *Cache) foreseenRight(e *extent, o Object, off int64) {
-	e.foreseen = false
+func (c *Cache) predictionHit(e *extent, o Object, off int64) {
+	e.predicted = false
 	c.opts.Metrics.ForeseenRight()
 	t := c.cachedTable(e.obj, o.Size)
 	if t == nil || c.failing {
 		return
 	}
 	until := t.ceil(min(o.Size, off+c.opts.FirstFetch))
-	c.dropMisfits(e.obj, t, e.end, until)
+	c.dropMisaligned(e.obj, t, e.end, until)
 	for _, g := range e.obj.gaps(e.end, until) {
 		c.addBackground(e.obj, &load{object: o, table: t, start: g[0], end: g[1], class: sending})
 	}
