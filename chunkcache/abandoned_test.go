@@ -21,7 +21,7 @@ func outage(f *fixture) (over func()) {
 	return func() { close(gate) }
 }
 
-// leave is a read whose reader gives up as soon as the read is queued.
+// leave starts a read and cancels it as soon as it is queued.
 func (f *fixture) leave(o Object, off, n int64) {
 	f.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -44,8 +44,8 @@ func (f *fixture) queued() (n int) {
 	return n
 }
 
-// Fetches whose readers have left go on for a reader who comes back, but only a few stay
-// queued, and waiting readers go first.
+// Abandoned fetches continue for a reader that retries, but only a few stay queued, and waiting
+// readers go first.
 func TestAbandoned(t *testing.T) {
 	runInBubble(t, "fetches that nobody waits for are not hoarded", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Concurrency = 2 })
@@ -111,7 +111,7 @@ func readerComesFirst(t *testing.T) {
 	over()
 	<-done
 	f.settleDown()
-	if gets := f.store.reset(); gets[1].key != o.Key { // the first one was under way
+	if gets := f.store.reset(); gets[1].key != o.Key { // the first GET was in flight
 		t.Errorf("%v", gets)
 	}
 	f.consistent()

@@ -7,10 +7,11 @@ import (
 
 func always() bool { return true }
 
-// backfill is a full cache of 8 MiB: objects that were read, and one of 12 MiB that a cold reader scans.
+// backfill returns a full cache of 8 MiB, the objects that were read into it, and an object of 12
+// MiB for a cold reader to scan.
 func backfill(t *testing.T) (f *fixture, warm []Object, data [][]byte, old Object, oldData []byte) {
 	f = newFixture(t, func(o *Options) { o.Size, o.ChunkSize = 8<<20, 64<<10 })
-	for i := range 10 { // and the share of cold readers are below the low watermark
+	for i := range 10 { // together with the cold share, below the low watermark
 		o, d := f.store.object(fmt.Sprint("k", i), 512<<10, 3000)
 		f.read(o, d, 0, o.Size)
 		f.settleDown()
@@ -30,8 +31,8 @@ func (f *fixture) scan(o Object, data []byte) {
 	}
 }
 
-// A backfill uses the room that nobody else wants and does not push out what others read,
-// also after a restart.
+// A backfill uses space that no other reader needs and does not displace other readers' data, even
+// after a restart.
 func TestBackfill(t *testing.T) {
 	runInBubble(t, "leaves what others read", func(t *testing.T) {
 		f, warm, data, old, oldData := backfill(t)
@@ -67,13 +68,13 @@ func TestBackfill(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Size, o.ChunkSize = 8<<20, 64<<10 })
 		old, oldData := f.store.object("old", 12<<20, 3000)
 		old.Cold = always
-		f.scan(old, oldData) // has all of the cache
+		f.scan(old, oldData) // uses the whole cache
 		var warm []Object
 		var data [][]byte
 		for i := range 10 {
 			o, d := f.store.object(fmt.Sprint("k", i), 512<<10, 3000)
 			f.scan(o, d)
-			f.read(old, oldData, int64(i)<<20, 300_000) // it goes on
+			f.read(old, oldData, int64(i)<<20, 300_000) // the backfill continues
 			f.settleDown()
 			warm, data = append(warm, o), append(data, d)
 		}
@@ -133,8 +134,9 @@ func TestBackfill(t *testing.T) {
 	})
 }
 
-// Many cold readers in turn: with room for a chunk or two of each nothing is fetched twice, and with too many nothing is fetched behind
-// what they ask for. In either case the others keep three quarters of the cache.
+// Many cold readers take turns. If there is space for a chunk or two for each, nothing is fetched
+// twice. If there are too many, only the requested ranges are fetched. In either case, other
+// readers keep three quarters of the cache.
 func TestManyBackfills(t *testing.T) {
 	for readers, chunk := range map[int]int64{12: 64 << 10, 30: 256 << 10} {
 		runInBubble(t, fmt.Sprint(readers), func(t *testing.T) {
@@ -164,7 +166,7 @@ func TestManyBackfills(t *testing.T) {
 			if most := int64(readers) * (300<<10 + 8*3000); fetched > most {
 				t.Errorf("%d bytes were fetched, at most %d", fetched, most)
 			}
-			for i, o := range warm[5:] { // what was used last
+			for i, o := range warm[5:] { // the most recently used objects
 				f.read(o, data[5+i], 0, o.Size)
 			}
 			if gets := f.store.reset(); len(gets) > 0 {

@@ -16,7 +16,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// flip changes the byte at pos of an object, the first so many times that it is fetched; -1: always.
+// flip corrupts the byte at pos of an object in the given number of fetches, or in all if times is
+// -1.
 func flip(times int, pos int64) func(get, []byte) []byte {
 	return func(g get, b []byte) []byte {
 		if times != 0 && g.off <= pos && pos < g.off+g.n {
@@ -103,7 +104,7 @@ func TestShortObject(t *testing.T) {
 	})
 }
 
-// TestBadObjectLog: a damaged object that a consumer asks for again and again does not fill the log.
+// TestBadObjectLog checks that repeated reads of a corrupt object do not flood the log.
 func TestBadObjectLog(t *testing.T) { bubble(t, testBadObjectLog) }
 
 func testBadObjectLog(t *testing.T) {
@@ -116,13 +117,14 @@ func testBadObjectLog(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	f.stop() // nobody writes to out any more
+	f.stop() // ends all writes to out
 	if n := strings.Count(out.String(), "failed verification"); n != 1 {
 		t.Errorf("%d lines for 30 reads", n)
 	}
 }
 
-// TestLateSaysWhy: a read that ends before the store has given its bytes knows why there are none.
+// TestLateSaysWhy checks that a read that ends before its data has arrived reports the store's
+// error.
 func TestLateSaysWhy(t *testing.T) { bubble(t, testLateSaysWhy) }
 
 func testLateSaysWhy(t *testing.T) {
@@ -134,7 +136,7 @@ func testLateSaysWhy(t *testing.T) {
 	defer cancel()
 	var tries atomic.Int64
 	store.SetHook(func(context.Context, string, string) error {
-		if tries.Add(1) == 3 { // the error of the second is known to whoever waits
+		if tries.Add(1) == 3 { // waiting readers now know the second attempt's error
 			cancel()
 		}
 		return fmt.Errorf("%w: the disk of the store is full", objstore.ErrTransient)

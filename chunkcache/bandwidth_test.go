@@ -19,7 +19,7 @@ func TestBucket(t *testing.T) {
 		at         time.Duration
 		n          int64
 		background bool
-		want       time.Duration // what it has to wait; 0: it is taken
+		want       time.Duration // the wait; 0 if the bytes are granted
 	}{
 		{0, 400, true, 0},
 		{0, 700, true, 101 * time.Millisecond}, // 600 are left
@@ -27,7 +27,7 @@ func TestBucket(t *testing.T) {
 		{0, 1, false, 4402 * time.Millisecond},
 		{4 * time.Second, 1, false, 402 * time.Millisecond},
 		{4401 * time.Millisecond, 1, false, 0},
-		{4401 * time.Millisecond, 3000, true, 3001 * time.Millisecond}, // more than a second brings
+		{4401 * time.Millisecond, 3000, true, 3001 * time.Millisecond}, // more than one second's worth
 		{6401 * time.Millisecond, 10, false, 0},
 		{7500 * time.Millisecond, 3000, true, 0},
 		{7500 * time.Millisecond, 1, false, 2 * time.Millisecond}, // the background leaves nothing, and no debt
@@ -48,7 +48,7 @@ func TestBucket(t *testing.T) {
 	}
 }
 
-// What is fetched keeps to the bandwidth, and readers wait for readers only.
+// Fetches respect the bandwidth limit, and readers wait only for other readers.
 func TestBandwidth(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const rate = 512 << 10 // half a chunk
@@ -72,7 +72,8 @@ func TestBandwidth(t *testing.T) {
 			total += o.Size
 			asked := time.Now()
 			f.read(o, data, 0, 1000)
-			if took := time.Since(asked); took > 100*time.Millisecond { // the 32 KiB of the one before take 63 ms
+			// the previous read's 32 KiB take 63 ms
+			if took := time.Since(asked); took > 100*time.Millisecond {
 				t.Errorf("read %d waits %v behind the fills", i, took)
 			}
 		}
@@ -85,7 +86,7 @@ func TestBandwidth(t *testing.T) {
 				t.Errorf("%d bytes after %v", sum, g.at)
 			}
 		}
-		if sum < total-10*4096 { // what stands behind the first chunk is not filled
+		if sum < total-10*4096 { // data after the first chunk is not filled
 			t.Errorf("%d bytes of %d", sum, total)
 		}
 		if took := all[len(all)-1].at; took < time.Duration(sum-2*rate)*time.Second/rate || took > time.Duration(total)*time.Second/rate {

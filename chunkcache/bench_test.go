@@ -32,7 +32,7 @@ func BenchmarkWarm(b *testing.B) {
 	}
 }
 
-// BenchmarkPlain is what BenchmarkWarm is to be compared with: the same reads from a plain file.
+// BenchmarkPlain is the baseline for BenchmarkWarm. It makes the same reads from a plain file.
 func BenchmarkPlain(b *testing.B) {
 	const size = 32 << 20
 	f, err := os.Create(filepath.Join(b.TempDir(), "plain"))
@@ -61,7 +61,7 @@ func BenchmarkPlain(b *testing.B) {
 	}
 }
 
-// BenchmarkCold scans objects that nobody has read, from a store in memory.
+// BenchmarkCold scans uncached objects from an in-memory store.
 func BenchmarkCold(b *testing.B) {
 	f := newRealTimeFixture(b, "a benchmark measures real time", func(o *Options) { o.ChunkSize, o.FirstFetch, o.Size = 8<<20, 1<<20, 256<<20 })
 	o, data := f.store.object("k", 64<<20, 16<<10)

@@ -5,7 +5,7 @@ import (
 	"unsafe"
 )
 
-// A buffer is lent to one at a time, and kept within a limit.
+// A buffer has one user at a time, and idle buffers are kept within a limit.
 func TestBuffers(t *testing.T) {
 	b := buffers{limit: 32 << 20}
 	const size = bufferGranularity - 1000
@@ -27,7 +27,7 @@ func TestBuffers(t *testing.T) {
 		b.put(other)
 	}
 	b.put(second)
-	if small := b.get(1000); cap(small) != blockSize { // many of them may be held
+	if small := b.get(1000); cap(small) != blockSize { // many of them may stay in memory
 		t.Errorf("1000 bytes take %d", cap(small))
 	} else {
 		b.put(small)
@@ -44,7 +44,7 @@ func TestBuffers(t *testing.T) {
 	if int64(b.size) > b.limit || b.size == 0 || b.inUse.Load() != 0 {
 		t.Errorf("%d bytes are kept, %d are lent", b.size, b.inUse.Load())
 	}
-	b.put(append([]byte(nil), make([]byte, 1000)...)) // of the heap
+	b.put(append([]byte(nil), make([]byte, 1000)...)) // a heap buffer
 	b.drop()
 	if b.size != 0 || len(b.idle) != 0 {
 		t.Errorf("%d bytes are kept", b.size)

@@ -11,7 +11,7 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// proved is an object whose bytes prove nothing: what Index and Check say of it is wrong.
+// proved returns an object that only its block checksums can verify. Its Index and Check are wrong.
 func proved(f *fixture, key string, size int64) (Object, []byte) {
 	o, data := f.store.object(key, int(size), 3000)
 	var s segment.SumsWriter
@@ -29,7 +29,8 @@ func proved(f *fixture, key string, size int64) (Object, []byte) {
 	return o, data
 }
 
-// An object with a Proof is read anywhere, cold and warm, and a byte that is not its own is never served.
+// An object with block checksums can be read anywhere, cached or not, and a wrong byte is never
+// served.
 func TestProof(t *testing.T) { bubble(t, testProof) }
 
 func testProof(t *testing.T) {
@@ -53,7 +54,8 @@ func testProof(t *testing.T) {
 	}
 }
 
-// Without its Proof nothing of an object is served or fetched, and the next read asks for it again.
+// If the block checksums cannot be loaded, nothing of the object is served or fetched, and the next
+// read tries to load them again.
 func TestProofFails(t *testing.T) { bubble(t, testProofFails) }
 
 func testProofFails(t *testing.T) {

@@ -37,7 +37,8 @@ func TestDamage(t *testing.T) {
 	}
 }
 
-// TestMovedFile: the same name in the directory of another object; all but the object in its header is right.
+// TestMovedFile moves a chunk file to another object's directory, so that only the object in its
+// header is wrong.
 func TestMovedFile(t *testing.T) { bubble(t, testMovedFile) }
 
 func testMovedFile(t *testing.T) {
@@ -64,8 +65,8 @@ func testMovedFile(t *testing.T) {
 	f.consistent()
 }
 
-// A start removes partial, overlapping and foreign files from the chunks' directory, and
-// keeps whole chunks and what lies outside it.
+// The startup scan removes partial, overlapping and foreign files from the chunks directory, and
+// keeps complete chunks and everything outside that directory.
 func TestWalk(t *testing.T) { bubble(t, testWalk) }
 
 func testWalk(t *testing.T) {
@@ -124,8 +125,8 @@ func testWalk(t *testing.T) {
 	}
 }
 
-// TestReadBeforeWalk: reads find what is on the disk before the directory has been looked through, and are served from the
-// store and memory where it is not; nothing is written until then.
+// TestReadBeforeWalk checks that reads find cached data before the startup scan has finished, that
+// misses are served from the store and from memory, and that nothing is written until then.
 func TestReadBeforeWalk(t *testing.T) { bubble(t, testReadBeforeWalk) }
 
 func testReadBeforeWalk(t *testing.T) {
@@ -188,7 +189,7 @@ func testLeftovers(t *testing.T) {
 	}
 }
 
-// tmpfs mounts a file system of a few MiB, that of the test.
+// tmpfs mounts a file system of a few MiB for the test.
 func tmpfs(t *testing.T, size string) string {
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size="+size); err != nil {
@@ -202,7 +203,8 @@ func tmpfs(t *testing.T, size string) string {
 	return dir
 }
 
-// Others may need the disk: the cache leaves them some of it, gives back what it has when that is gone, and takes it again later.
+// The cache leaves headroom for other users of the disk, shrinks when they use it up, and grows
+// again later.
 func TestFullDisk(t *testing.T) { bubble(t, testFullDisk) }
 
 func testFullDisk(t *testing.T) {
@@ -279,7 +281,7 @@ func testReadOnlyDisk(t *testing.T) {
 	if err := f.Cache.Close(); !errors.Is(err, unix.EROFS) {
 		t.Errorf("close: %v", err)
 	}
-	f.start() // a start on it works as well
+	f.start() // starting on a read-only disk also works
 	f.settleDown()
 	f.read(o, data, 0, o.Size)
 	if err := f.Cache.Close(); !errors.Is(err, unix.EROFS) {
@@ -288,7 +290,7 @@ func testReadOnlyDisk(t *testing.T) {
 	f.Cache = nil
 }
 
-// What cannot be removed counts until it is gone, and is tried again.
+// A file that cannot be removed counts against the budget until a retry succeeds.
 func TestRemovedLater(t *testing.T) { bubble(t, testRemovedLater) }
 
 func testRemovedLater(t *testing.T) {
@@ -316,7 +318,8 @@ func testRemovedLater(t *testing.T) {
 	f.consistent()
 }
 
-// TestUnreadableDisk: writes are gathered by the kernel, so that a disk which fails them all may show by reads alone.
+// TestUnreadableDisk covers a failing disk that only reads reveal, because the kernel's write-back
+// cache hides the failed writes.
 func TestUnreadableDisk(t *testing.T) { bubble(t, testUnreadableDisk) }
 
 func testUnreadableDisk(t *testing.T) {
@@ -324,7 +327,7 @@ func testUnreadableDisk(t *testing.T) {
 	o, data := f.store.object("k", 1<<20, 3000)
 	f.read(o, data, 0, 100_000)
 	f.settleDown()
-	unreadable, err := os.Open("/proc/self/mem") // as far as nothing is mapped: EIO
+	unreadable, err := os.Open("/proc/self/mem") // reading unmapped addresses returns EIO
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -362,7 +365,8 @@ func testDegradedReads(t *testing.T) {
 	for off := int64(0); off < 96<<10; off += 4096 {
 		f.read(o, data, off, 4096)
 	}
-	// Each first fetch is kept in memory, so that reads of small steps do not cost a GET each; nothing is fetched behind.
+	// Each first fetch is kept in memory, so that small reads do not cost a GET each. The rest of
+	// the chunk is not fetched.
 	if n := f.store.count(); n > 3 {
 		t.Errorf("%d GETs", n)
 	}

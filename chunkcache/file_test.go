@@ -15,8 +15,8 @@ func sampleHeader() header {
 	return header{object: hashKey("key"), start: 5, length: 3*blockSize + 1, nonce: 0xfeedface, sums: []uint64{1, 2, 3, 4}}
 }
 
-// The header of a chunk file keeps its format, and is refused if a bit is flipped or it
-// is cut short.
+// The header of a chunk file keeps its format, and is rejected if a bit is flipped or it is
+// truncated.
 func TestHeader(t *testing.T) {
 	h := sampleHeader()
 	b := h.marshal()
@@ -40,7 +40,7 @@ func TestHeader(t *testing.T) {
 	t.Run("every bit counts", func(t *testing.T) {
 		for i := range len(b) * 8 {
 			if i > 104*8 && i%101 > 0 {
-				continue // of the padding some are enough
+				continue // a sample of the padding is enough
 			}
 			c := slices.Clone(b)
 			c[i/8] ^= 1 << (i % 8)
@@ -76,8 +76,8 @@ func FuzzHeader(f *testing.F) {
 	})
 }
 
-// The name of a chunk file gives start, length and nonce back, and no other spelling of
-// them is accepted.
+// The name of a chunk file encodes start, length and nonce, and no other spelling of them is
+// accepted.
 func TestFileName(t *testing.T) {
 	e := &extent{start: 123, end: 456, nonce: 0xabc}
 	name := fileName(e)
@@ -146,8 +146,8 @@ func FuzzDirName(f *testing.F) {
 	})
 }
 
-// The table of access times is read as it was written, and refused if a bit is flipped or
-// it is cut short.
+// The table of access times is read as it was written, and refused if a bit is flipped or it is
+// truncated.
 func TestAccessTable(t *testing.T) {
 	b := appendAccess(appendAccess([]byte(accessMagic), 7, 100), 8, -5)
 	b = sealAccess(b)

@@ -134,7 +134,7 @@ func (f *fixture) read(o Object, data []byte, off, n int64) {
 func (f *fixture) tryRead(o Object, data []byte, off, n int64) error {
 	f.t.Helper()
 	p := make([]byte, n)
-	if off%2 == 0 && f.TryReadAt(o, p, off) { // the other half goes the other way in any case
+	if off%2 == 0 && f.TryReadAt(o, p, off) { // the other half of the reads always use ReadAt
 		if !bytes.Equal(p, data[off:off+n]) {
 			f.t.Errorf("%s: wrong bytes in [%d, +%d), at once", o.Key, off, n)
 		}
@@ -210,7 +210,8 @@ func (f *fixture) idle() bool {
 			}
 		}
 	}
-	// An extent that was dropped during its fetch is in no object, and keeps its space until a moment after the fetch.
+	// An extent that was dropped during its fetch belongs to no object, and keeps its space until
+	// shortly after the fetch.
 	return f.busy == 0 && f.writing == 0 && f.lingering == 0 && f.space.unlinking == 0 && f.space.files <= files
 }
 
@@ -224,7 +225,7 @@ func (f *fixture) files() []string {
 	return names
 }
 
-// onDisk is what the chunk files take, in bytes, but for what others appended to them.
+// onDisk returns the size of the chunk files in bytes, excluding data that others have appended.
 func (f *fixture) onDisk() (n int64) {
 	f.t.Helper()
 	for _, name := range f.files() {
@@ -236,7 +237,7 @@ func (f *fixture) onDisk() (n int64) {
 	return n
 }
 
-// consistent compares the accounting of an idle cache with what it accounts for.
+// consistent checks the accounting of an idle cache against its actual state.
 func (f *fixture) consistent() {
 	f.t.Helper()
 	f.settleDown()

@@ -35,8 +35,8 @@ func TestIndex(t *testing.T) {
 	})
 }
 
-// Concurrent readers share one read of an object's index, and a reader who leaves does
-// not spoil it.
+// Concurrent readers share one read of an object's index, which a reader that stops waiting does
+// not cancel.
 func TestIndexWait(t *testing.T) {
 	runInBubble(t, "is read once for all who ask at once", func(t *testing.T) {
 		f := newFixture(t, nil)
@@ -49,7 +49,8 @@ func TestIndexWait(t *testing.T) {
 			<-resume
 			return real(ctx)
 		}
-		// When the last fetch has ended, the index has to be in memory, where it arrives in the background.
+		// The memory cache is filled asynchronously, and must contain the index when the last fetch
+		// ends.
 		f.store.before = func(context.Context, get) error { f.memory.Wait(); return nil }
 		done := make(chan error)
 		for i := range 8 {
@@ -83,8 +84,7 @@ func TestIndexWait(t *testing.T) {
 	})
 }
 
-// Reads give the right bytes when the index is missing, damaged, or another one after a
-// restart.
+// Reads return the right bytes when the index is missing, damaged, or different after a restart.
 func TestIndexFallback(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -131,7 +131,8 @@ func TestIndexFallback(t *testing.T) {
 	})
 }
 
-// TestMisfit: what was cut at plain offsets must not keep what borders on it from being checked when there is an index.
+// TestMisfit checks that extents that were split at fixed offsets do not prevent the verification
+// of adjacent data once there is an index.
 func TestMisfit(t *testing.T) { bubble(t, testMisfit) }
 
 func testMisfit(t *testing.T) {
@@ -139,7 +140,7 @@ func testMisfit(t *testing.T) {
 	o, data := f.store.object("k", 200<<10, 3000)
 	plain := o
 	plain.Index = nil
-	f.store.set(func(s *fakeStore) { // nothing is filled behind
+	f.store.set(func(s *fakeStore) { // the rest of the chunk is not filled
 		s.before = func(context.Context, get) error {
 			if s.count() > 1 {
 				return errors.New("no")
@@ -172,7 +173,7 @@ func testMisfit(t *testing.T) {
 	f.consistent()
 }
 
-// TestMisfitInMemory: the same for what could not go to the disk.
+// TestMisfitInMemory is like TestMisfit for extents that could not be written to the disk.
 func TestMisfitInMemory(t *testing.T) { bubble(t, testMisfitInMemory) }
 
 func testMisfitInMemory(t *testing.T) {
@@ -184,7 +185,7 @@ func testMisfitInMemory(t *testing.T) {
 	f.settleDown()
 	f.mu.Lock()
 	e := f.byKey["k"].extents[0]
-	f.memory.Del(tableKey(e.obj.hash)) // its time is over
+	f.memory.Del(tableKey(e.obj.hash)) // as if it had expired
 	f.memory.Wait()
 	f.mu.Unlock()
 	if e.state != inMemory {

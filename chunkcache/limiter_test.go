@@ -7,12 +7,13 @@ import (
 	"testing"
 )
 
-// More is asked for than there is memory for; what the store has answered takes no more than there is, and a reader's fetch finds room.
+// More data is requested than fits in memory. The responses stay within the limit, and a reader's
+// fetch still gets memory.
 func TestRoom(t *testing.T) { bubble(t, testRoom) }
 
 func testRoom(t *testing.T) {
 	f := newFixture(t, func(o *Options) { o.Size, o.ChunkSize, o.FirstFetch = 200<<20, 8<<20, 1<<20 })
-	const fills = 6 // of some 7 MiB
+	const fills = 6 // of about 7 MiB each
 	asked, begun, release := make(chan get, 100), make(chan struct{}, 100), make(chan struct{})
 	var read atomic.Int64
 	f.store.before = func(_ context.Context, g get) error {
@@ -50,7 +51,7 @@ func testRoom(t *testing.T) {
 	}
 	<-begun
 	other, otherData := f.store.object("other", 1<<20, 3000)
-	f.read(other, otherData, 0, other.Size) // while the background has all that it may have
+	f.read(other, otherData, 0, other.Size) // while background fetches use their whole share
 	if n := read.Load(); n > f.Cache.opts.Buffers*3/4 {
 		t.Errorf("%d bytes are being read", n)
 	}
@@ -67,7 +68,7 @@ func testRoom(t *testing.T) {
 	f.consistent()
 }
 
-// Who may take memory next, by what is in use and who waits.
+// The limiter admits the next load according to the memory in use and the loads that wait.
 func TestRoomRules(t *testing.T) {
 	const mib = 1 << 20
 	loadOf := func(n int64, background bool) *load { return &load{end: n, background: background} }
@@ -90,7 +91,7 @@ func TestRoomRules(t *testing.T) {
 		t.Error("a fill overtakes a reader")
 	}
 	late := loadOf(8*mib, true)
-	r.readerWaits(late) // its GET is out, and it has not asked for memory yet
+	r.readerWaits(late) // its GET was sent, but it has not requested memory yet
 	if wait(&r, late); late.queue() != 0 {
 		t.Error("a load that a reader waits for queues with the fills")
 	}

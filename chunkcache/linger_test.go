@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// lingering returns a cache in which the second chunk of an object was read ahead, and waits so long for its reader.
+// lingering returns a cache in which the second chunk of an object was read ahead, and lingers for
+// the given time.
 func lingering(t *testing.T, wait time.Duration) (f *fixture, o Object, data []byte) {
 	t.Helper()
 	f = newFixture(t, func(o *Options) { o.ChunkSize = 4 << 20 })
@@ -34,7 +35,7 @@ func (f *fixture) lingeringBytes() int64 {
 	return f.lingering
 }
 
-// wantOnDisk fails the test unless the next start finds all of an object.
+// wantOnDisk fails the test unless the whole object is cached after a restart.
 func (f *fixture) wantOnDisk(o Object, data []byte) {
 	f.t.Helper()
 	f.consistent()
@@ -45,7 +46,7 @@ func (f *fixture) wantOnDisk(o Object, data []byte) {
 	}
 }
 
-// What is read ahead is written when its reader has had it from memory, and the file is right.
+// Read-ahead is written once its reader has consumed it from memory, and the file is correct.
 func TestLingerUntilRead(t *testing.T) { bubble(t, testLingerUntilRead) }
 
 func testLingerUntilRead(t *testing.T) {
@@ -60,7 +61,7 @@ func testLingerUntilRead(t *testing.T) {
 	f.wantOnDisk(o, data)
 }
 
-// What is read ahead of a reader who does not come is written all the same.
+// Read-ahead is written even if its reader never arrives.
 func TestLingerInVain(t *testing.T) { bubble(t, testLingerInVain) }
 
 func testLingerInVain(t *testing.T) {
@@ -68,8 +69,8 @@ func testLingerInVain(t *testing.T) {
 	f.wantOnDisk(o, data)
 }
 
-// A write past the page cache puts every byte in its place, wherever it begins and ends, also from memory that the disk cannot take directly.
-// The descriptor can be used as before.
+// A write with O_DIRECT writes every byte correctly for any range, even from misaligned memory. The
+// descriptor remains usable as before.
 func TestWriteDirect(t *testing.T) {
 	var pool buffers
 	memory := pool.get(8 * blockSize)

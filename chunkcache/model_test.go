@@ -23,8 +23,8 @@ type model struct {
 	objects []Object
 	data    [][]byte
 	index   [][]int64
-	broken  bool // the directory is away
-	strays  bool // it was away: files may have come back that the cache had given up
+	broken  bool // the directory has been moved away
+	strays  bool // it was, so files that the cache dropped may have reappeared
 	mu      sync.Mutex
 	fail    int  // GETs that still fail
 	mangle  int  // GETs that still give wrong bytes
@@ -68,7 +68,8 @@ func newModel(t *rapid.T) *model {
 	return m
 }
 
-// faultsLeft reports whether GETs will still go wrong. If none will, it waits for the loads that did: a read that joins one gets its error.
+// faultsLeft reports whether any future GET will fail. If none will, it waits for the loads that
+// have failed, because a read that joins such a load gets its error.
 func (m *model) faultsLeft() bool {
 	m.mu.Lock()
 	left, hit := m.fail > 0 || m.mangle > 0, m.hit
@@ -80,7 +81,7 @@ func (m *model) faultsLeft() bool {
 	return left
 }
 
-// reads makes n reads at once; failing are allowed only when the store does.
+// reads makes n concurrent reads, which may fail only if the store does.
 func (m *model) reads(t *rapid.T, n int) {
 	var wg sync.WaitGroup
 	mayFail := m.faultsLeft()
@@ -111,7 +112,7 @@ func (m *model) scan(t *rapid.T) {
 	m.mu.Lock()
 	m.fail, m.mangle = 0, 0
 	m.mu.Unlock()
-	m.faultsLeft() // none, but a load may have got one
+	m.faultsLeft() // none are left, but a load may have hit one
 	o, next := m.objects[k], m.objects[(k+1)%len(m.objects)]
 	o.Next = func() (Object, bool) { return next, true }
 	for off := int64(0); off < o.Size; off += step {
@@ -119,7 +120,7 @@ func (m *model) scan(t *rapid.T) {
 	}
 }
 
-// reindex gives an object another index from the next start on: a sparser one, or none.
+// reindex gives an object a sparser index, or none, from the next restart on.
 func (m *model) reindex(t *rapid.T) {
 	k := rapid.IntRange(0, len(m.objects)-1).Draw(t, "object")
 	keep := rapid.IntRange(0, 3).Draw(t, "keep")
@@ -150,7 +151,7 @@ func (m *model) indexed() bool {
 	return true
 }
 
-// damage does something to one chunk file.
+// damage corrupts one chunk file.
 func (m *model) damage(t *rapid.T) {
 	m.settleDown()
 	files := m.files()
@@ -200,9 +201,9 @@ func damage(t rapid.TB, name, how string, where float64) {
 	}
 }
 
-// breakDisk takes the directory of chunks away, or brings it back.
+// breakDisk moves the chunks directory away, or restores it.
 func (m *model) breakDisk(t *rapid.T) {
-	m.settleDown() // or the cache makes the directory anew in between
+	m.settleDown() // or the cache recreates the directory in between
 	dir := filepath.Join(m.dir, chunksDir)
 	if m.broken {
 		if err := errors.Join(os.Remove(dir), os.Rename(dir+".away", dir)); err != nil {
@@ -241,8 +242,8 @@ func (m *model) check(t *rapid.T) {
 	}
 }
 
-// TestModel holds any interleaving of reads, trims, restarts, failures and damage against byte slices: 40 of them, unless somebody
-// has said how many.
+// TestModel compares random interleavings of reads, trims, restarts, failures and corruption with
+// plain byte slices. It runs 40 of them by default.
 func TestModel(t *testing.T) {
 	rapidtest.Checks(t, "40")
 	rapid.Check(t, func(t *rapid.T) { rapid.SyncTest(t, runModel) })
@@ -274,7 +275,7 @@ func runModel(t *rapid.T) {
 			if !m.indexed() {
 				return
 			}
-			m.settleDown() // what is under way may belong to a time without an index
+			m.settleDown() // fetches in flight may have started without an index
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			m.mangle = rapid.IntRange(1, 3).Draw(t, "times")

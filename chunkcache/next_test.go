@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 )
 
-// A scan goes on from one object to the next without a reader that waits, and fetches no byte twice.
+// A scan continues from one object to the next without waiting, and fetches no byte twice.
 func TestReadAheadIntoTheNext(t *testing.T) { bubble(t, testReadAheadIntoTheNext) }
 
 func testReadAheadIntoTheNext(t *testing.T) {
@@ -51,7 +51,7 @@ func (f *fixture) gets(key string) (n int) {
 	return n
 }
 
-// Nothing follows, or what follows is known already.
+// There is no next object, or the cache already knows it.
 func TestNextObject(t *testing.T) { bubble(t, testNextObject) }
 
 func testNextObject(t *testing.T) {

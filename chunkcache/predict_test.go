@@ -6,7 +6,8 @@ import (
 	"testing/synctest"
 )
 
-// TestForesee: what was foreseen is fetched once, and no more before somebody reads it; then what a broker sends behind the header follows.
+// TestForesee checks that a target is prefetched once, that nothing more is fetched until it is
+// read, and that the data after the header is fetched then.
 func TestForesee(t *testing.T) { bubble(t, testForesee) }
 
 func testForesee(t *testing.T) {
@@ -39,7 +40,7 @@ func testForesee(t *testing.T) {
 	}
 }
 
-// TestForeseeGivesWay: a reader's fetch does not wait for those that were foreseen.
+// TestForeseeGivesWay checks that a reader's fetch does not wait for prefetches.
 func TestForeseeGivesWay(t *testing.T) { bubble(t, testForeseeGivesWay) }
 
 func testForeseeGivesWay(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The file after the one that a reader goes through is read before the reader comes to it.
+// The file after a sequential reader's current file is preloaded before the reader reaches it.
 func TestPreload(t *testing.T) { bubble(t, testPreload) }
 
 func testPreload(t *testing.T) {

@@ -11,14 +11,14 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// A cold read needs one small GET, even across a chunk's border; the rest of the chunk is
-// fetched behind it.
+// A cold read needs one small GET, even across a chunk boundary. The rest of the chunk is fetched
+// afterwards.
 func TestRequests(t *testing.T) {
 	runInBubble(t, "one GET for a cold read, none for a warm one", func(t *testing.T) {
 		f := newFixture(t, nil)
 		o, data := f.store.object("a/b.log", 4<<20, 3000)
 		f.store.before = func(_ context.Context, g get) error {
-			if f.store.count() > 1 { // what is filled behind waits until the read has been answered
+			if f.store.count() > 1 { // the fill waits until the read has returned
 				<-f.ctx.Done()
 			}
 			return nil
@@ -135,7 +135,7 @@ func testRange(t *testing.T) {
 	f.read(o, data, 0, o.Size)
 }
 
-// A reader waits only for its own bytes, and the fetch goes on when the reader leaves.
+// A reader waits only for its own bytes, and the fetch continues if the reader stops waiting.
 func TestWaiting(t *testing.T) {
 	runInBubble(t, "a reader that leaves does not end the fetch", func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.FirstFetch = 256 << 10 })
@@ -178,7 +178,8 @@ func TestWaiting(t *testing.T) {
 	})
 }
 
-// TestFirstFetch: for who may be looking at a header more is fetched than he asks for, and he waits for all of it.
+// TestFirstFetch checks that a read that may be for a batch header fetches more than it requests,
+// and waits for all of it.
 func TestFirstFetch(t *testing.T) {
 	for _, n := range []int64{4096, 16 << 10} {
 		runInBubble(t, fmt.Sprint(n, " bytes"), func(t *testing.T) {
@@ -198,7 +199,7 @@ func TestFirstFetch(t *testing.T) {
 				close(answered)
 			}()
 			<-half
-			f.read(o, data, 0, 64<<10) // whoever begins no fetch waits for his own bytes only
+			f.read(o, data, 0, 64<<10) // a read that starts no fetch waits only for its own bytes
 			f.wantWaiting(1)
 			close(resume)
 			<-answered
@@ -231,7 +232,8 @@ func TestFirstFetch(t *testing.T) {
 	})
 }
 
-// TestFillOrder guards that a chunk is fetched once after a read in its middle, and the part after the read before the other.
+// TestFillOrder checks that a read in the middle of a chunk fetches the chunk once, the part after
+// the read first.
 func TestFillOrder(t *testing.T) { bubble(t, testFillOrder) }
 
 func testFillOrder(t *testing.T) {
@@ -247,8 +249,8 @@ func testFillOrder(t *testing.T) {
 	}
 }
 
-// A failed fetch fails the readers for whom it was made and no later ones; a failed fill
-// fails nobody.
+// A failed fetch fails the readers that waited for it, but no later ones. A failed fill fails no
+// reader.
 func TestFailedFetch(t *testing.T) {
 	runInBubble(t, "a failed fetch fails its readers once", func(t *testing.T) {
 		f := newFixture(t, nil)

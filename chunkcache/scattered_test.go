@@ -2,13 +2,14 @@ package chunkcache
 
 import "testing"
 
-// A reader that jumps about causes one GET of about its own bytes for each read. The rest of a chunk follows only when it has read there several
-// times, begins at the object's start, or goes on behind a read.
+// Each read of a random-access reader causes one GET of roughly the requested range. The rest of a
+// chunk is fetched only after several reads in it, a read at the start of the object, or a
+// sequential read.
 func TestScatteredReads(t *testing.T) {
 	const chunk, block = 8 << 20, 4096
 	for name, c := range map[string]struct {
 		scattered []int64
-		then      func(end int64) int64 // where it reads next, by the end of the last GET
+		then      func(end int64) int64 // the next read's position, given the end of the last GET
 	}{
 		"often in one chunk": {[]int64{7 << 20, 5 << 20, 3 << 20}, func(int64) int64 { return 1 << 20 }},
 		"at the start":       {[]int64{7 << 20}, func(int64) int64 { return 0 }},

@@ -24,7 +24,7 @@ func TestConcurrency(t *testing.T) {
 			most = max(most, now)
 			mu.Unlock()
 			select {
-			case <-full: // as many as may be have come
+			case <-full: // the maximum number has arrived
 			case <-time.After(10 * time.Second):
 			}
 			time.Sleep(time.Millisecond) // the length of a request

@@ -49,7 +49,7 @@ func TestBudget(t *testing.T) {
 			o, data := f.store.object(fmt.Sprint("k", i), 150<<10, 3000)
 			f.read(o, data, 0, o.Size)
 		}
-		f.settleDown() // or what is still being written takes the place of what was read later
+		f.settleDown() // or pending writes displace data that was read later
 		o, data := f.store.object("k29", 150<<10, 3000)
 		f.read(o, data, 0, o.Size)
 		f.consistent()

@@ -23,7 +23,7 @@ type get struct {
 	off, n int64
 }
 
-// fakeStore serves byte slices, remembers what it was asked for, and does what its hooks say.
+// fakeStore serves byte slices, records its requests, and calls the test's hooks.
 type fakeStore struct {
 	objstore.Store // only GetRange is ever called
 
@@ -98,7 +98,7 @@ func (b *body) Read(p []byte) (int, error) {
 
 func (b *body) Close() error { return nil }
 
-// count returns how many GETs there were; bytes how many bytes they asked for; overlap whether any was asked for twice.
+// count returns the number of GETs.
 func (s *fakeStore) count() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -138,7 +138,8 @@ func makeBatch(r *rand.Rand, size int) []byte {
 	b := make([]byte, size)
 	var seed [32]byte
 	binary.LittleEndian.PutUint64(seed[:], r.Uint64())
-	_, _ = rand.NewChaCha8(seed).Read(b[min(batchHeader, size):]) // at once: the race detector looks at each single write
+	// in one call, because the race detector instruments each write
+	_, _ = rand.NewChaCha8(seed).Read(b[min(batchHeader, size):])
 	binary.LittleEndian.PutUint32(b, uint32(size))
 	binary.LittleEndian.PutUint64(b[4:], xxh3.Hash(b[batchHeader:]))
 	return b
@@ -161,13 +162,14 @@ func checkBatches(data []byte) (covered int64, err error) {
 	return covered, nil
 }
 
-// object makes an object of at least size bytes in s. Batches have up to maxBatch bytes; the index names one of every few.
+// object creates an object of at least size bytes in s. Batches have up to maxBatch bytes, and the
+// index lists every few batches.
 func (s *fakeStore) object(key string, size, maxBatch int) (Object, []byte) {
 	o, data, _ := s.indexed(key, size, maxBatch)
 	return o, data
 }
 
-// indexed is object, and returns the index too.
+// indexed is like object, and also returns the index.
 func (s *fakeStore) indexed(key string, size, maxBatch int) (Object, []byte, []int64) {
 	r := rand.New(rand.NewPCG(uint64(size), xxh3.HashString(key)))
 	var data []byte

@@ -35,7 +35,8 @@ type table struct {
 	checksums Proof   // the block checksums, if the object has them
 }
 
-// newTable derives a table from an index, which may be nil. It fails if the positions do not ascend within the object.
+// newTable derives a table from an index, which may be nil. It fails if the positions do not ascend
+// within the object.
 func newTable(h hash, index []int64, size, chunk int64) (*table, error) {
 	t := &table{hash: h, size: size, plain: len(index) == 0}
 	if t.plain || index[0] != 0 {
@@ -87,8 +88,8 @@ func (t *table) thin(index []int64) []int64 {
 	return slices.Clip(kept)
 }
 
-// span returns the batch starts (or the object's end) before and after off. open reports whether extents may also begin at multiples
-// of plainStep between them.
+// span returns the batch starts (or the object's end) before and after off. open reports whether
+// extents may also begin at multiples of plainStep between them.
 func (t *table) span(off int64) (lo, hi int64, open bool) {
 	i := sort.Search(len(t.starts), func(i int) bool { return t.starts[i] > off })
 	lo, hi = t.starts[i-1], t.size

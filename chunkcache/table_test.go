@@ -7,8 +7,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// Chunks begin at the batch nearest to each multiple of the chunk size; an index that is
-// out of order or range is refused.
+// Chunks begin at the batch nearest to each multiple of the chunk size; an index that is out of
+// order or range is rejected.
 func TestTable(t *testing.T) {
 	const chunk = 1 << 20
 	t.Run("a chunk starts at the nearest batch", func(t *testing.T) {
@@ -59,8 +59,8 @@ func TestTable(t *testing.T) {
 	}
 }
 
-// TestTableProperties: whatever the index, chunks cover the object without overlap, start at batches that are as near as can
-// be, and cuts lie where they should.
+// TestTableProperties checks for any index that chunks cover the object without overlap and start
+// at the nearest batches, and that extent boundaries are valid.
 func TestTableProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const chunk = 64 << 10

@@ -37,7 +37,8 @@ func (c *Cache) chunkIDOf(e *extent) chunkID {
 // bytes dropped, and thrash.total after the last drop.
 type drop struct{ at, bytes, total int64 }
 
-// thrashed counts the bytes that were fetched again, and the bytes by which the cache was too small to keep them.
+// thrashed counts the bytes that were fetched again, and the bytes by which the cache was too small
+// to keep them.
 type thrashed struct{ refetched, missing int64 }
 
 // noteDrop records that an extent is dropped because the cache is full. The caller holds c.mu.

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// What is fetched again for want of room is told, with the room that would have been enough, for about an hour.
+// For about an hour, Stats reports the bytes that were fetched again for lack of space, and the
+// budget that would have been enough.
 func TestThrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, func(o *Options) { o.Size, o.ChunkSize, o.ReadaheadMax = 2<<20, 64<<10, 0 })
@@ -32,7 +33,7 @@ func TestThrash(t *testing.T) {
 		if all := int64(8 * 500 << 10); st.Refetched < all*9/10 || st.Refetched > all+8*3000 {
 			t.Errorf("%d bytes were fetched again", st.Refetched)
 		}
-		// 4 MB were read in turn: that, and some for where it is cut.
+		// 4 MB were read in rotation, so Wanted is that plus a margin for extent boundaries.
 		if st.Wanted < 8*500<<10 || st.Wanted > 11*500<<10 {
 			t.Errorf("%d bytes would have been enough", st.Wanted)
 		}
@@ -40,14 +41,14 @@ func TestThrash(t *testing.T) {
 		if st := f.Stats(); st.Refetched != 0 || st.Wanted != 0 {
 			t.Errorf("an hour later: %+v", st)
 		}
-		around(8) // what was dropped long ago is no loss
+		around(8) // data that was dropped long ago does not count
 		if st := f.Stats(); st.Refetched > 3<<20 {
 			t.Errorf("%d bytes were fetched again", st.Refetched)
 		}
 	})
 }
 
-// No more is remembered than is worth it.
+// The number of remembered drops is bounded.
 func TestThrashIsBounded(t *testing.T) { bubble(t, testThrashIsBounded) }
 
 func testThrashIsBounded(t *testing.T) {

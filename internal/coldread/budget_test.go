@@ -12,10 +12,12 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// TestBudget guards that reads of a thread share the short time, and that what it does between them counts for them.
+// TestBudget checks that a thread's reads share the short timeout, and that the budget recovers in
+// the time between them.
 func TestBudget(t *testing.T) {
 	const short = 300 * time.Millisecond
-	type read struct{ after, waits, want time.Duration } // since the last one's end, has left
+	// after the previous read ended; want is the budget left
+	type read struct{ after, waits, want time.Duration }
 	for what, reads := range map[string][]read{
 		"one":                          {{0, 300, 300}, {0, 0, 0}, {299, 0, 0}, {1, 0, 300}},
 		"many":                         {{0, 100, 300}, {0, 100, 200}, {0, 100, 100}, {0, 0, 0}, {300, 0, 300}},
@@ -41,7 +43,8 @@ func TestBudget(t *testing.T) {
 	}
 }
 
-// TestBudgetOfParallelReads guards that what reads of a thread wait at the same time counts once, in whatever order they end.
+// TestBudgetOfParallelReads checks that the time for which a thread's reads wait concurrently
+// counts once, in whatever order they end.
 func TestBudgetOfParallelReads(t *testing.T) {
 	const short = 300 * time.Millisecond
 	for _, ends := range [][]time.Duration{{110, 111}, {111, 110}} {
@@ -56,7 +59,7 @@ func TestBudgetOfParallelReads(t *testing.T) {
 	}
 }
 
-// TestBudgetsAreForgotten guards that memory does not grow with each thread that ever read.
+// TestBudgetsAreForgotten checks that memory use does not grow with each thread that has ever read.
 func TestBudgetsAreForgotten(t *testing.T) {
 	var r budgets
 	now := time.Now()
@@ -69,8 +72,9 @@ func TestBudgetsAreForgotten(t *testing.T) {
 	}
 }
 
-// TestReadsOfOneRequest guards that a broker's thread which has waited for one segment does not wait for the next, that this is fetched all the same,
-// and that nobody is told its error.
+// TestReadsOfOneRequest checks that a broker's thread that has waited for one segment does not wait
+// for the next, that the next segment is still fetched, and that its error is not passed on to
+// other reads.
 func TestReadsOfOneRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const short = 50 * time.Millisecond
@@ -82,7 +86,7 @@ func TestReadsOfOneRequest(t *testing.T) {
 				return hang(ctx, o)
 			}}
 		})
-		p.blocked.Store(1) // no place is free
+		p.blocked.Store(1) // no slot is free
 		ctx := nameThread(t, "request-handler")
 		p.Opened(Caller(ctx), Opening{Segment: new(Segment), Created: true})
 		var first, second Segment
@@ -101,7 +105,7 @@ func TestReadsOfOneRequest(t *testing.T) {
 		if p.budgets.byThread[Caller(ctx)].until.IsZero() {
 			t.Error("its next reads may wait at once")
 		}
-		p.budgets.byThread[Caller(ctx)] = budget{until: time.Now().Add(time.Hour)} // it is as if no time passed
+		p.budgets.byThread[Caller(ctx)] = budget{until: time.Now().Add(time.Hour)} // as if no time had passed
 		waited(ctx, &second, "second", minWait)
 		if err := first.recentError(0, 1); err == nil {
 			t.Error("the error of a read that waited is not remembered")
@@ -109,6 +113,6 @@ func TestReadsOfOneRequest(t *testing.T) {
 		if err := second.recentError(0, 1); err != nil {
 			t.Errorf("others are told %v", err)
 		}
-		waited(WithCaller(t.Context(), 1), &second, "second", short) // it is no broker
+		waited(WithCaller(t.Context(), 1), &second, "second", short) // not a broker
 	})
 }

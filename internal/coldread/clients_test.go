@@ -30,8 +30,8 @@ func headerAt(off int64) call { return call{kind: lookupCall, fd: segmentFD, off
 
 func sendfile(fd int64) call { return call{kind: sendCall, fd: fd, off: -1, size: 1 << 20} }
 
-// fakeKafka is a policy whose broker's threads are in the calls that the test sets. The test's own
-// thread makes the READs; its store hangs.
+// fakeKafka is a policy whose broker threads are in the system calls that the test sets. The test's
+// own thread makes the READs, and the store hangs.
 type fakeKafka struct {
 	*Policy
 	ctx     context.Context
@@ -130,8 +130,8 @@ func TestSendHasASmallBudget(t *testing.T) {
 	}
 }
 
-// A consumer that is faster than a healthy store keeps its connection. One that a slow store feeds
-// in small pieces does not keep the thread.
+// A consumer that is faster than a healthy store keeps its connection. A consumer that a slow store
+// feeds in small pieces does not block the thread.
 func TestSendsEarnTime(t *testing.T) {
 	for size, wantFailure := range map[int]bool{1 << 20: false, page: true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -180,7 +180,7 @@ func TestLookupWaitsForItsSend(t *testing.T) {
 	})
 }
 
-// A lookup waits for long only while no other thread suffers from the pages that it has locked.
+// A lookup keeps waiting only while its locked pages block no other thread.
 func TestLookupGivesWay(t *testing.T) {
 	const long = 20 * time.Second
 	handlers := func(n int, off int64) []call { return slices.Repeat([]call{headerAt(off)}, n) }
@@ -211,7 +211,7 @@ func TestLookupGivesWay(t *testing.T) {
 	}
 }
 
-// The read of another program gives way too, but not that of a thread that an error would harm.
+// Another program's read also yields, but the read of a thread that must not get an error does not.
 func TestOtherReadersGiveWay(t *testing.T) {
 	for name, fails := range map[string]bool{"tar": true, "kafka-log-clean": false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -246,7 +246,7 @@ func TestUnknownCall(t *testing.T) {
 	})
 }
 
-// Consumers that have failed come back at once. Each handler then waits for them only briefly.
+// Consumers that have failed retry immediately. Each handler then waits for them only briefly.
 func TestCrowdedHandlers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newFakeKafka(t)
@@ -283,14 +283,14 @@ func TestWaitHasTheLimitsOfARead(t *testing.T) {
 	})
 }
 
-// The kernel's own description of a sleeping thread is understood.
+// callOf parses the kernel's real description of a sleeping thread.
 func TestCallOfARealThread(t *testing.T) {
 	file, err := os.CreateTemp(t.TempDir(), "segment")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	const size = 64 << 20 // more than a socket takes
+	const size = 64 << 20 // more than a socket buffers
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err = errors.Join(err, file.Truncate(size)); err != nil {
 		t.Fatal(err)

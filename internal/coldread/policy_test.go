@@ -21,7 +21,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// fakeCache has no bytes: fetch answers, or waits.
+// fakeCache caches nothing. Every read calls fetch, which returns or blocks.
 type fakeCache struct {
 	warm  bool
 	fetch func(ctx context.Context, o chunkcache.Object) error
@@ -33,7 +33,7 @@ func (c *fakeCache) ReadAt(ctx context.Context, o chunkcache.Object, _ []byte, _
 	return c.fetch(ctx, o)
 }
 
-// hang is a store that does not answer.
+// hang simulates a store that does not respond.
 func hang(ctx context.Context, _ chunkcache.Object) error {
 	<-ctx.Done()
 	return ctx.Err()
@@ -59,7 +59,8 @@ func newPolicy(t *testing.T, kind layout.Kind, tune func(*Options)) *Policy {
 
 func request(s *Segment) Request { return Request{Segment: s, Buf: make([]byte, 10)} }
 
-// nameThread gives the calling thread a name in /proc until the test ends, and returns a context of a read by it.
+// nameThread sets the calling thread's name in /proc until the test ends, and returns a context for
+// that thread's reads.
 func nameThread(t *testing.T, name string) context.Context {
 	t.Helper()
 	runtime.LockOSThread()
@@ -78,8 +79,8 @@ func nameThread(t *testing.T, name string) context.Context {
 	return WithCaller(t.Context(), uint32(unix.Gettid()))
 }
 
-// TestRememberedError guards that a read which repeats a failed one does not wait again, and that this does not hold for Kafka's log cleaner: the
-// error would take the log directory offline.
+// TestRememberedError checks that a read that repeats a failed read does not wait again. Kafka's
+// log cleaner is the exception, because the error would take the log directory offline.
 func TestRememberedError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		asked := 0
@@ -101,8 +102,8 @@ func TestRememberedError(t *testing.T) {
 	})
 }
 
-// TestDenied guards that a process which is denied gets an error, whatever its thread is called, and that the beginning of a long name is
-// enough: the kernel keeps no more.
+// TestDenied checks that a denied process gets an error regardless of its thread's name, and that
+// the prefix of a long name matches, because the kernel truncates names.
 func TestDenied(t *testing.T) {
 	other := nameThread(t, "a-long-name-for")
 	for what, tc := range map[string]struct {
@@ -123,8 +124,8 @@ func TestDenied(t *testing.T) {
 	}
 }
 
-// TestOnlyReadsThatWaitTakeAPlace guards that a read which is not served soon needs a place among those that block, and fails without one
-// after the short time.
+// TestOnlyReadsThatWaitTakeAPlace checks that a read that is not served quickly needs a slot, and
+// fails after the short timeout if there is none.
 func TestOnlyReadsThatWaitTakeAPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const short = 100 * time.Millisecond
@@ -165,8 +166,8 @@ func TestOnlyReadsThatWaitTakeAPlace(t *testing.T) {
 	})
 }
 
-// TestReadsThatWaitWithoutLimit guards that reads of threads which an error makes give up more than the read wait without a place, and that for
-// ever is for ever.
+// TestReadsThatWaitWithoutLimit checks that threads that never retry wait without a slot, and that
+// an unlimited timeout never expires.
 func TestReadsThatWaitWithoutLimit(t *testing.T) {
 	for what, tune := range map[string]func(*Options){
 		"kafka-log-cleaner-thread-0":  func(o *Options) { o.MaxBlocked, o.Timeout = 1, 20*time.Millisecond },
@@ -197,8 +198,8 @@ func TestReadsThatWaitWithoutLimit(t *testing.T) {
 	}
 }
 
-// TestWhoReadsOnce guards what the cache is told of a reader: brokers that run use what they read, while one that starts, a stranger and a
-// backfill do not.
+// TestWhoReadsOnce checks which readers the cache treats as cold: a starting broker, another
+// program and a backfill, but not a running broker.
 func TestWhoReadsOnce(t *testing.T) {
 	ctx := nameThread(t, "reader")
 	for what, tc := range map[string]struct {
@@ -228,8 +229,9 @@ func TestWhoReadsOnce(t *testing.T) {
 	}
 }
 
-// TestReadersOfASlowStoreAreServed guards that a consumer of Iggy, which takes an error for the end of the data, is served however many there are, as
-// long as the store answers, and that they give way soon when it does not.
+// TestReadersOfASlowStoreAreServed checks that any number of Iggy's consumers, which mistake an
+// error for the end of the data, are served as long as the store responds, and that their reads
+// fail quickly if it does not.
 func TestReadersOfASlowStoreAreServed(t *testing.T) {
 	for _, away := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -267,11 +269,12 @@ func TestReadersOfASlowStoreAreServed(t *testing.T) {
 	}
 }
 
-// slowStore takes 400 ms for each request, and as many requests at once as it has room. A fetch goes on when its reader has given up.
+// slowStore takes 400 ms for each request, and serves a limited number of requests at a time. A
+// fetch continues after its reader has timed out.
 type slowStore struct {
 	room    chan struct{}
 	mu      sync.Mutex
-	fetches map[*byte]chan struct{} // by the buffer that they are for; closed when the bytes are there
+	fetches map[*byte]chan struct{} // by destination buffer; closed when the data has arrived
 }
 
 func (c *slowStore) TryReadAt(chunkcache.Object, []byte, int64) bool { return false }
@@ -298,7 +301,7 @@ func (c *slowStore) ReadAt(ctx context.Context, _ chunkcache.Object, b []byte, _
 	}
 }
 
-// The cache learns that a reader may read anywhere only if that is known to be no broker.
+// A read is marked as random access only if the reader is known not to be a broker.
 func TestWhoReadsAtRandom(t *testing.T) {
 	var random bool
 	p := newPolicy(t, layout.Kafka, func(o *Options) {

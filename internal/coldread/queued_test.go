@@ -12,7 +12,7 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// The reads that one thread has queued all wait for a slow store, and take one place from the broker's.
+// The queued reads of one thread all wait for a slow store, and together take one slot.
 func TestQueuedReadsShareAPlace(t *testing.T) {
 	for _, kind := range []layout.Kind{layout.Kafka, layout.Iggy} {
 		synctest.Test(t, func(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// farStore answers each GET after 30 ms with zeros.
+// farStore responds to each GET after 30 ms with zeros.
 type farStore struct {
 	objstore.Store
 	gets  atomic.Int64
@@ -33,13 +33,14 @@ func (s *farStore) GetRange(_ context.Context, _ string, _, n int64) (io.ReadClo
 	return io.NopCloser(bytes.NewReader(make([]byte, n))), nil
 }
 
-// TestSweepIsFast guards that a broker which looks at 100 partitions in any order waits for a tenth as many answers of the store, and that one
-// which has few partitions causes few fetches. The clock is that of the bubble: it only counts what the store takes.
+// TestSweepIsFast checks that a broker that reads 100 partitions in any order waits for only a
+// tenth as many store responses, and that a consumer of few partitions causes few fetches. The
+// bubble's clock counts only the store's latency.
 func TestSweepIsFast(t *testing.T) {
 	const partitions = 100
 	for _, c := range []struct {
 		read     int           // partitions that the consumer has
-		most     time.Duration // of all its looks
+		most     time.Duration // the limit for all its reads together
 		mostGets int64
 	}{{partitions, 450 * time.Millisecond, 5 * partitions / 2}, {3, 100 * time.Millisecond, partitions + 6}} {
 		dir, err := unix.Open(t.TempDir(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -68,7 +69,7 @@ func TestSweepIsFast(t *testing.T) {
 				}
 			}
 			took := time.Since(began)
-			time.Sleep(time.Second) // what is still fetched counts, too
+			time.Sleep(time.Second) // count the fetches that are still in flight
 			t.Logf("%d partitions: %v, %d GETs of %d KiB", c.read, took, store.gets.Load(), store.bytes.Load()>>10)
 			if gets := store.gets.Load(); took > c.most || gets > c.mostGets {
 				t.Errorf("%d partitions: %v, %d GETs; want at most %v and %d", c.read, took, gets, c.most, c.mostGets)

@@ -10,8 +10,8 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// TestSweep guards that places in other partitions are fetched only for a broker's thread that has come to a second partition of the topic,
-// a few for each that it comes to, and each once.
+// TestSweep checks that targets in other partitions are prefetched only for a broker's thread that
+// has reached a second partition of the topic, a few for each partition, and each target once.
 func TestSweep(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var got, looks int

@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// self is a thread of this process, which plays a broker.
+// self returns a thread of this process, which acts as the broker.
 func self() uint32 { return uint32(os.Getpid()) }
 
 func (s *startups) open(o Opening, now time.Time) {
@@ -36,8 +36,8 @@ func newTable(t *testing.T) *session.Table {
 	return table
 }
 
-// TestStartGoesOnWithProgress guards that a start goes on for as long as it makes progress, however long that is, that it ends without any, and
-// that it goes on with the next segment.
+// TestStartGoesOnWithProgress checks that a startup lasts as long as it makes progress, ends
+// without progress, and resumes when the next segment is opened.
 func TestStartGoesOnWithProgress(t *testing.T) {
 	s, now := newStarts(nil), time.Now()
 	progress := map[string]func(){
@@ -72,7 +72,8 @@ func TestStartGoesOnWithProgress(t *testing.T) {
 	}
 }
 
-// TestReadThatOutlivesAStart guards that a read which waits while a start ends and begins again counts once.
+// TestReadThatOutlivesAStart checks that a read is counted once if it waits while a startup ends
+// and begins again.
 func TestReadThatOutlivesAStart(t *testing.T) {
 	s, now := newStarts(nil), time.Now()
 	s.open(Opening{UsedFirst: true}, now)
@@ -85,8 +86,8 @@ func TestReadThatOutlivesAStart(t *testing.T) {
 	}
 }
 
-// TestStartAfterHoursWithTheMetadata guards that hours without the cluster's controller, in which a broker has only its metadata, do not end the start
-// of its other partitions.
+// TestStartAfterHoursWithTheMetadata checks that hours without the cluster's controller, during
+// which a broker has only its metadata, do not end the startup of its other partitions.
 func TestStartAfterHoursWithTheMetadata(t *testing.T) {
 	s, now := newStarts(nil), time.Now()
 	s.open(Opening{UsedFirst: true}, now)
@@ -103,14 +104,15 @@ func TestStartAfterHoursWithTheMetadata(t *testing.T) {
 	}
 }
 
-// TestReadsOfAStartMustNotFail guards which reads wait on when their time is over. Where no file tells that the broker serves, a read may be a
-// consumer's: it goes on only as long as there is a place. Iggy reads a segment before it opens that, from the first one on: such reads are
-// the start's.
+// TestReadsOfAStartMustNotFail checks which reads keep waiting after their timeout. If the broker
+// has no serving file, a read may be a consumer's, and continues only with a slot. Iggy reads each
+// segment, including the first, before it opens the segment for writing, so such reads belong to
+// the startup.
 func TestReadsOfAStartMustNotFail(t *testing.T) {
 	var opened, other Segment
 	for _, tc := range []struct {
 		kind   layout.Kind
-		start  bool // it has opened a segment
+		start  bool // the process has opened a segment
 		of     *Segment
 		placed bool
 		want   bool
@@ -139,14 +141,15 @@ func TestReadsOfAStartMustNotFail(t *testing.T) {
 		if p.mustNotFail(tc.of, uint32(os.Getppid()), true) && tc.kind == layout.Kafka {
 			t.Errorf("%s: another process waits for the start", tc.kind)
 		}
-		neverOpened := tc.kind == layout.Iggy && tc.of == &other // whatever ended the start, this one goes on
+		neverOpened := tc.kind == layout.Iggy && tc.of == &other // keeps waiting even after the startup
 		if p.Wrote(self()); p.mustNotFail(tc.of, self(), true) != neverOpened {
 			t.Errorf("%s: it waits after its start: %v", tc.kind, !neverOpened)
 		}
 	}
 }
 
-// TestStartEndsWhenItsBrokerServes guards that the file which Kafka replaces when it serves ends a start, but not one that has begun since.
+// TestStartEndsWhenItsBrokerServes checks that the replacement of Kafka's serving file ends a
+// startup, but not a startup that began afterwards.
 func TestStartEndsWhenItsBrokerServes(t *testing.T) {
 	root := t.TempDir()
 	p := newPolicy(t, layout.Kafka, nil)
@@ -177,8 +180,9 @@ func TestStartEndsWhenItsBrokerServes(t *testing.T) {
 	}
 }
 
-// TestStartEndsWithAConsumersRead guards that an idle Iggy of which only the streams are mounted, so that no file tells that it serves, has started when it
-// reads a segment that it opened long ago. What its start may still read as it opens the segments does not count.
+// TestStartEndsWithAConsumersRead covers an idle Iggy that has only its streams directory on the
+// mount, and therefore no serving file. Its startup ends when it reads a segment that it opened
+// long ago. Reads while it is still opening segments do not count.
 func TestStartEndsWithAConsumersRead(t *testing.T) {
 	s, now := newStarts(nil), time.Now()
 	var opened, other Segment
@@ -195,8 +199,8 @@ func TestStartEndsWithAConsumersRead(t *testing.T) {
 	}
 }
 
-// TestNewBrokerIsKnownByItsName guards that the first reads of a server wait without a place, before it has opened anything, and that those of other
-// programs, and of a server from before a takeover, do not.
+// TestNewBrokerIsKnownByItsName checks that a server's first reads, before it has opened anything,
+// wait without a slot. The reads of other programs, and of a server from before a takeover, do not.
 func TestNewBrokerIsKnownByItsName(t *testing.T) {
 	p := newPolicy(t, layout.Iggy, nil)
 	var s Segment
@@ -219,8 +223,8 @@ func TestNewBrokerIsKnownByItsName(t *testing.T) {
 	}
 }
 
-// TestStartsOutliveATakeover guards that a successor knows which brokers start, and since when, also if its predecessor was of the first version,
-// which ended starts by the clock.
+// TestStartsOutliveATakeover checks that the next daemon knows which brokers are starting and since
+// when, even if the previous daemon was an older binary that ended startups after a fixed time.
 func TestStartsOutliveATakeover(t *testing.T) {
 	table, now := newTable(t), time.Now()
 	newStarts(table).open(Opening{Created: true}, now)
@@ -243,7 +247,7 @@ func TestStartsOutliveATakeover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	table.SetStart(session.Start{PID: p.pid, Born: p.started, Until: began}) // as the first version left it
+	table.SetStart(session.Start{PID: p.pid, Born: p.started, Until: began}) // as older binaries left it
 	if first := newStarts(table).list(now); len(first) != 1 || !first[0].Since.Equal(began.Add(-stallTimeout)) {
 		t.Errorf("after the first version: %+v", first)
 	}
@@ -252,8 +256,8 @@ func TestStartsOutliveATakeover(t *testing.T) {
 	}
 }
 
-// TestStartsForAnOlderVersion guards that an older version which takes over, and ends a start by the clock, finds a time that is still to come for as
-// long as there is progress.
+// TestStartsForAnOlderVersion checks that an older binary, which ends a startup at a fixed time,
+// finds that time in the future at a takeover for as long as there is progress.
 func TestStartsForAnOlderVersion(t *testing.T) {
 	table, now := newTable(t), time.Now()
 	s := newStarts(table)
@@ -267,8 +271,8 @@ func TestStartsForAnOlderVersion(t *testing.T) {
 	}
 }
 
-// TestAdmitDecidesOnce guards that a start stays refused, or admitted, whatever changes meanwhile, and that one from before a takeover is known as
-// such.
+// TestAdmitDecidesOnce checks that the decision on a startup never changes, and that a startup from
+// before a takeover is reported as inherited.
 func TestAdmitDecidesOnce(t *testing.T) {
 	table := newTable(t)
 	for _, inherited := range []bool{false, true} {

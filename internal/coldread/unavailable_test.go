@@ -17,7 +17,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// TestUnavailableSaysWhy: the error of a read that ran out of time has what the store said last, for the log.
+// TestUnavailableSaysWhy checks that the error of a timed-out read includes the store's last error,
+// for the log.
 func TestUnavailableSaysWhy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := sim.New(sim.Options{})

@@ -7,9 +7,10 @@ import (
 	"time"
 )
 
-// TestWorkers guards that one of a ring's workers stays free while the store is slow, and that all may wait for a store that is fast.
+// TestWorkers checks that one of a ring's workers stays free while the store is slow, and that all
+// of them may wait for a fast store.
 func TestWorkers(t *testing.T) {
-	const thread, other = 4_194_303, 4_194_302 // the highest numbers that there are, so nobody has them
+	const thread, other = 4_194_303, 4_194_302 // the highest possible IDs, which are not in use
 	nameThread(t, fmt.Sprint(ringWorker, thread))
 	worker := Caller(nameThread(t, fmt.Sprint(ringWorker, thread)))
 	var w workers
