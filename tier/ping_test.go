@@ -12,8 +12,8 @@ import (
 
 // notPinged lists the locks that Ping must not wait for, each with the I/O that runs under it.
 var notPinged = map[string]string{
-	"coldread.starts.deciding":   "reads /proc of a process that may be blocked on the mount",
-	"coldread.starts.mu":         "reads /proc of a process that may be blocked on the mount",
+	"coldread.startups.deciding": "reads /proc of a process that may be blocked on the mount",
+	"coldread.startups.mu":       "reads /proc of a process that may be blocked on the mount",
 	"coldread.threads.sampling":  "reads /proc of threads that may be blocked on the mount",
 	"reserve.Reserve.mu":         "allocates and truncates the ballast file",
 	"reserve.fullness.notifying": "runs the OnFull callback, which calls the kernel",
