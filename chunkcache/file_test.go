@@ -146,7 +146,7 @@ func FuzzDirName(f *testing.F) {
 	})
 }
 
-// The table of access times is read as it was written, and refused if a bit is flipped or it is
+// The table of access times is read as it was written, and rejected if a bit is flipped or it is
 // truncated.
 func TestAccessTable(t *testing.T) {
 	b := appendAccess(appendAccess([]byte(accessMagic), 7, 100), 8, -5)
