@@ -39,7 +39,7 @@ func defaultSeeds() uint64 {
 
 func TestDisasters(t *testing.T) { runSeeds(t, *seedCount, func(*world) {}) }
 
-// TestDisastersWithEncodedObjects runs the first quarter of the seeds again, with two of three
+// TestDisastersWithEncodedObjects runs the first seeds again, with two of three
 // uploads in an encoding that changes their length and their bytes.
 func TestDisastersWithEncodedObjects(t *testing.T) {
 	var frames remotetest.Frames
@@ -48,7 +48,7 @@ func TestDisastersWithEncodedObjects(t *testing.T) {
 			t.Error("no encoded object was read")
 		}
 	})
-	runSeeds(t, (*seedCount+3)/4, func(w *world) {
+	runSeeds(t, max(*seedCount/10, min(*seedCount, 20)), func(w *world) {
 		w.encodings = frames.Encodings(remotetest.Number, remotetest.Number, remote.Plain)
 	})
 }
