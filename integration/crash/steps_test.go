@@ -60,7 +60,7 @@ func sourceSteps(t *testing.T) map[string]bool {
 			case *ast.CallExpr:
 				if called, ok := n.Fun.(*ast.SelectorExpr); ok && len(n.Args) > 0 {
 					switch s := literal(n.Args[0]); {
-					case s == "":
+					case s == "", s == "alive": // "alive" is the liveness probe's hook, not a durable step
 					case called.Sel.Name == "step":
 						found[s] = true
 					case called.Sel.Name == "empty":
