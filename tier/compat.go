@@ -46,7 +46,7 @@ func Holes(rules layout.Rules, path string, names []string) []uint64 {
 }
 
 // Counting lists the names of the entries that can be a segment or an index.
-func Counting(entries []fs.DirEntry) []string { return source.Counting(entries) }
+func Counting(entries []fs.DirEntry) []string { return source.FileNames(entries) }
 
 // IsUpload reports whether an intent or a tombstone can have that name.
 func IsUpload(name string) bool { return source.IsUpload(name) }

@@ -392,7 +392,7 @@ func tracedSwitches() []tracedOperation {
 			if deleted {
 				next.UploadID++ // no upload has this id
 			}
-			if err := w.v.switchCopy(w.t.Context(), copies, s.File, s.Record, next); errors.Is(err, share.ErrUnfit) != deleted {
+			if err := w.v.switchCopy(w.t.Context(), copies, s.File, s.Record, next); errors.Is(err, share.ErrNotAdoptable) != deleted {
 				return errors.Join(err, errors.New("the switch had the wrong result"))
 			}
 			return nil

@@ -101,7 +101,7 @@ func TestFork(t *testing.T) {
 					fork.reopen()
 				}
 				decided := i < 0 || i >= slices.Index(steps, "fork:decide:done")
-				if form, err := source.ReadForm(fork.v.dirs.base); decided && form != source.CloneForm {
+				if form, err := source.ReadFormat(fork.v.dirs.base); decided && form != source.CloneFormat {
 					t.Errorf("form %d, %v", form, err)
 				}
 				if err := fork.v.CheckOwner(t.Context()); (err == nil) != decided {

@@ -23,39 +23,39 @@ type formatVersion struct {
 	current atomic.Int32 // a source.Form
 }
 
-func (f *formatVersion) load() source.Form { return source.Form(f.current.Load()) }
+func (f *formatVersion) load() source.FormatVersion { return source.FormatVersion(f.current.Load()) }
 
 // read loads the version from .tierfs/volume, and raises it if the volume is a clone.
 func (f *formatVersion) read(clone bool) error {
-	version, err := source.ReadForm(f.stateDir)
+	version, err := source.ReadFormat(f.stateDir)
 	if err != nil {
 		return err
 	}
 	f.current.Store(int32(version))
 	f.announce(version)
 	if clone {
-		return f.require(source.CloneForm)
+		return f.require(source.CloneFormat)
 	}
 	return nil
 }
 
 // require durably raises the version to at least need. Versions of tierfs that do not know need
 // then refuse to mount the volume or to take its mount over.
-func (f *formatVersion) require(need source.Form) error {
+func (f *formatVersion) require(need source.FormatVersion) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.load() >= need {
 		return nil
 	}
 	f.announce(need)
-	if err := f.step("volume:form", func() error { return source.RaiseForm(f.stateDir, need) }); err != nil {
+	if err := f.step("volume:form", func() error { return source.RaiseFormat(f.stateDir, need) }); err != nil {
 		return fmt.Errorf("raise the volume's format version: %w", err)
 	}
 	f.current.Store(int32(need))
 	switch need {
-	case source.CloneForm:
+	case source.CloneFormat:
 		f.log.Info("the volume is a clone, which earlier versions of tierfs do not support; they refuse to mount the volume from now on")
-	case source.SharedForm:
+	case source.SharedFormat:
 		f.log.Info("the volume now shares objects with other volumes, which earlier versions of tierfs do not support; " +
 			"they refuse to mount the volume from now on")
 	default:
@@ -66,27 +66,27 @@ func (f *formatVersion) require(need source.Form) error {
 
 // restore is require for a marker that the scan has found, and only logs a failure. The version can
 // be too low if the identity was restored from a backup or recreated from the store.
-func (f *formatVersion) restore(need source.Form) {
+func (f *formatVersion) restore(need source.FormatVersion) {
 	if err := f.require(need); err != nil {
 		f.log.Warn("cannot raise the volume's format version; an earlier version of tierfs would mount this volume and quarantine segments", "err", err)
 	}
 }
 
 // announce tells the supervisor which versions of tierfs must not take the mount over.
-func (f *formatVersion) announce(version source.Form) {
-	if version > source.FirstForm && f.refuseOlder != nil {
+func (f *formatVersion) announce(version source.FormatVersion) {
+	if version > source.BaseFormat && f.refuseOlder != nil {
 		f.refuseOlder()
 	}
-	if version >= source.SharedForm && f.refuseUnshared != nil {
+	if version >= source.SharedFormat && f.refuseUnshared != nil {
 		f.refuseUnshared()
 	}
 }
 
 // formOfUpload returns the format version that a volume needs before it has the marker. old is set
 // if tierfs 0.1.0 cannot read the segment's message format.
-func formOfUpload(rec marker.Record, old bool) source.Form {
+func formOfUpload(rec marker.Record, old bool) source.FormatVersion {
 	if old {
-		return max(source.FormOf(rec), source.FlagsForm)
+		return max(source.RequiredFormat(rec), source.FlagsFormat)
 	}
-	return source.FormOf(rec)
+	return source.RequiredFormat(rec)
 }

@@ -17,7 +17,7 @@ func testHeartbeatAfterUnmount(t *testing.T) {
 	check := func(after string, err error, want bool) {
 		t.Helper()
 		w.do(err)
-		var heartbeat source.Sign
+		var heartbeat source.Heartbeat
 		b, _ := w.store.Bytes(w.v.owner.HeartbeatKey(w.v.Identity().Epoch))
 		w.do(json.Unmarshal(b, &heartbeat))
 		if heartbeat.Unmounted != want {

@@ -87,7 +87,7 @@ func (p *Partition) countingNames() ([]string, error) {
 		entries, err = sys.Entries(dir)
 		return err
 	})
-	return source.Counting(entries), err
+	return source.FileNames(entries), err
 }
 
 // noteHoles takes over which indexes stand alone, tells people of the holes that are
@@ -164,7 +164,7 @@ func (p *Partition) forgetHole(start uint64) {
 // recheckHole is forgetHole for a name in a directory: nothing happens unless it is an index. The caller holds v.mu.
 func (v *Volume) recheckHole(l link) {
 	if p := v.partitions[l.dir]; p != nil && len(p.holes) > 0 {
-		if start, suffix, ok := segment.ParseStem(l.name); ok && suffix == source.IndexOf(v.broker) {
+		if start, suffix, ok := segment.ParseStem(l.name); ok && suffix == source.IndexSuffixOf(v.broker) {
 			p.forgetHole(start)
 		}
 	}
@@ -249,7 +249,7 @@ func (l leftover) beside(d Dir, start uint64) bool {
 func (v *Volume) buryKept(d Dir, name string) {
 	start, suffix, ok := segment.ParseStem(name)
 	v.mu.Lock()
-	if p := v.partitions[d.Handle]; ok && p != nil && suffix == source.IndexOf(v.broker) {
+	if p := v.partitions[d.Handle]; ok && p != nil && suffix == source.IndexSuffixOf(v.broker) {
 		_, holed := p.holes[start]
 		_, ok = p.kept[start]
 		if ok = ok && !holed; ok {

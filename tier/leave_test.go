@@ -24,9 +24,9 @@ func (w *world) closed() {
 	w.v = nil
 }
 
-func (w *world) leave() source.Left {
+func (w *world) leave() source.HandBackResult {
 	w.t.Helper()
-	left, err := source.Leave(w.t.Context(), w.root)
+	left, err := source.HandBack(w.t.Context(), w.root)
 	w.do(err)
 	return left
 }
@@ -82,7 +82,7 @@ func testLeaveUploads(t *testing.T) {
 	changed[len(changed)-1]++
 	w.write("t-0/"+name(w.starts[1]), changed) // natively
 
-	w.do(source.Return(w.root))
+	w.do(source.Unpack(w.root))
 	w.open()
 	if now := w.v.Identity(); now.ID != id.ID || now.Instance != id.Instance || now.Epoch <= id.Epoch {
 		t.Errorf("%+v was %+v", now, id)
@@ -120,7 +120,7 @@ func testLeaveNothing(t *testing.T) {
 	before := w.below(".")
 	w.open()
 	w.closed()
-	if left := w.leave(); left != (source.Left{}) {
+	if left := w.leave(); left != (source.HandBackResult{}) {
 		t.Errorf("got %+v", left)
 	}
 	w.native(0o755)
@@ -151,7 +151,7 @@ func testSavedState(t *testing.T) {
 	command, _, _ = strings.Cut(command, "`")
 	w.shell(command)
 	w.do(source.CheckState(t.Context(), w.root))
-	w.do(source.Return(w.root))
+	w.do(source.Unpack(w.root))
 	w.open()
 	if w.v.Identity().Instance != instance {
 		t.Error("it is another instance")
@@ -179,7 +179,7 @@ func testOwnerChangedWhileParked(t *testing.T) {
 	w.closed()
 	w.leave()
 	w.do(os.Chown(w.path, 777, 777))
-	w.do(source.Return(w.root))
+	w.do(source.Unpack(w.root))
 	w.open()
 	w.do(w.v.CloseSource())
 	if a, err := w.v.RootAttr(); err != nil || a.UID != 777 || a.GID != 777 {
@@ -195,7 +195,7 @@ func TestLeaveNothingHalfWay(t *testing.T) {
 	w.mkdir(".tierfs/held")
 	held := filepath.Join(w.path, ".tierfs/held")
 	w.do(unix.Mount("none", held, "tmpfs", 0, ""))
-	_, err := source.Leave(t.Context(), w.root)
+	_, err := source.HandBack(t.Context(), w.root)
 	disktest.Unmount(t, held)
 	if err == nil {
 		t.Fatal("a mount point was removed")
@@ -217,11 +217,11 @@ func testSavedStateOfEarlierForm(t *testing.T) {
 	w.closed()
 	w.do(source.SaveState(w.root))
 	w.open()
-	w.do(w.v.format.require(source.FlagsForm))
+	w.do(w.v.format.require(source.FlagsFormat))
 	w.closed()
 	w.do(os.RemoveAll(filepath.Join(w.path, ".tierfs")))
 	w.shell("mv *RUN-tierfs*/state/.tierfs* .")
-	w.do(source.Return(w.root))
+	w.do(source.Unpack(w.root))
 	w.open()
 	if w.v.Identity().Instance != instance {
 		t.Error("it is another instance")
@@ -240,7 +240,7 @@ func TestLeaveFullDisk(t *testing.T) {
 	if left := w.leave(); !left.Uploads {
 		t.Errorf("got %+v", left)
 	}
-	w.do(source.Return(w.root))
+	w.do(source.Unpack(w.root))
 	w.open()
 	w.wantState("t-0", w.starts[0], Uploaded)
 }

@@ -73,13 +73,13 @@ func (w *world) claimAsReleased(prefix string) {
 	owner.Instance, owner.Epoch, owner.Nonce = id.Instance, id.Epoch, id.Nonce
 	for key, content := range map[string]any{
 		w.v.owner.OwnerKey():             owner,
-		w.v.owner.HeartbeatKey(id.Epoch): source.Sign{Volume: id.ID, Instance: id.Instance, Epoch: id.Epoch, Nonce: id.Nonce},
+		w.v.owner.HeartbeatKey(id.Epoch): source.Heartbeat{Volume: id.ID, Instance: id.Instance, Epoch: id.Epoch, Nonce: id.Nonce},
 	} {
 		b, err := json.Marshal(content)
 		w.do(err)
 		w.do(w.store.Put(w.t.Context(), key, objstore.BytesBody(b), objstore.PutOptions{}))
 	}
-	epoch := source.Epoch{Epoch: id.Epoch, Nonce: id.Nonce, Claimed: true, Ours: []string{id.Nonce}, Signs: []uint64{id.Epoch}}
+	epoch := source.Epoch{Epoch: id.Epoch, Nonce: id.Nonce, Claimed: true, Ours: []string{id.Nonce}, HeartbeatEpochs: []uint64{id.Epoch}}
 	w.do(source.WriteJSON(w.v.StateDir(), source.EpochFile, epoch))
 	w.reopen()
 }

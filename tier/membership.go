@@ -47,7 +47,7 @@ func (m *membership) staggerDelay(p *Partition, s Segment) time.Duration {
 	if len(m.group.Others()) == 0 {
 		return 0
 	}
-	return m.roster.Turn(m.group, p.currentReplicaPath(), segment.Stem(s.Start))
+	return m.roster.StaggerDelay(m.group, p.currentReplicaPath(), segment.Stem(s.Start))
 }
 
 // currentReplicaPath is replicaPath for a caller that does not hold Volume.mu.

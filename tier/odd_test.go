@@ -130,7 +130,7 @@ func testOddSegmentWaitsForTheCheckpoints(t *testing.T) {
 		}
 	}
 	w.wantRefused(w.upload("t-0", 0), layout.RecoveryPoint)
-	if fsyncs != 0 || len(w.store.Keys()) != 0 || w.v.format.load() > source.FirstForm {
+	if fsyncs != 0 || len(w.store.Keys()) != 0 || w.v.format.load() > source.BaseFormat {
 		t.Errorf("%d looks at it, objects %v", fsyncs, w.store.Keys())
 	}
 	w.write("recovery-point-offset-checkpoint", []byte("0\n1\nt 0 1000000\n"))
@@ -152,7 +152,7 @@ func testEmptySegment(t *testing.T) {
 	if s := w.segment("t-0", w.starts[1]); !s.Empty || !s.Held() || len(p.NotHeld()) != 1 || len(p.NotRemote()) != 1 {
 		t.Errorf("%+v, %d not held, %d not remote", s, len(p.NotHeld()), len(p.NotRemote()))
 	}
-	if w.v.format.load() > source.FirstForm {
+	if w.v.format.load() > source.BaseFormat {
 		t.Error("the released version could not serve the volume any more")
 	}
 	w.do(w.mutate(w.dir("t-0"), name(w.starts[1]), Mutation{Kind: Write}, overwrite(0, w.logs[w.starts[1]])))

@@ -178,15 +178,15 @@ func TestAnotherMachine(t *testing.T) {
 		want error
 	}{
 		{"a fresh sign", func(*world) {}, ErrNotOwner},
-		{"an old sign", func(w *world) { w.ageSign(1, source.LivesFor+time.Minute) }, nil},
+		{"an old sign", func(w *world) { w.ageSign(1, source.HeartbeatTimeout+time.Minute) }, nil},
 		{"no sign", func(w *world) { w.do(w.store.Delete(t.Context(), w.v.owner.HeartbeatKey(1))) }, nil},
 		{"a version without signs", func(w *world) {
-			w.editOwner(func(rec *source.Owner) { rec.Signs, rec.Place = false, source.Place{} })
-			w.ageSign(1, source.LivesFor+time.Minute)
+			w.editOwner(func(rec *source.Owner) { rec.WritesHeartbeats, rec.Fingerprint = false, source.Fingerprint{} })
+			w.ageSign(1, source.HeartbeatTimeout+time.Minute)
 		}, ErrNotOwner},
 		{"the original has claimed it since", func(w *world) {
 			w.editOwner(func(rec *source.Owner) { rec.Nonce = "since" })
-			w.ageSign(1, source.LivesFor+time.Minute)
+			w.ageSign(1, source.HeartbeatTimeout+time.Minute)
 		}, ErrNotOwner},
 	} {
 		runInBubble(t, c.name, func(t *testing.T) {
@@ -326,7 +326,7 @@ func testNameOfAnotherVolume(t *testing.T) {
 			t.Errorf("the other one lives, but: %v", err)
 		}
 	}
-	old.ageSign(1, source.LivesFor+time.Minute)
+	old.ageSign(1, source.HeartbeatTimeout+time.Minute)
 	if err := w.v.CheckOwner(t.Context()); !errors.Is(err, ErrNotOwner) || !strings.Contains(err.Error(), "take-ownership") || !strings.Contains(err.Error(), "4 objects") {
 		t.Errorf("it does not say what is there and what to do: %v", err)
 	}

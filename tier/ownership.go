@@ -38,7 +38,7 @@ func (o ownedVolume) ConfirmsStore(ctx context.Context) bool {
 
 func (o ownedVolume) FirstMissing(ctx context.Context) (string, error) { return o.v.firstMissing(ctx) }
 
-func (o ownedVolume) RequireFormat(need source.Form) error { return o.v.format.require(need) }
+func (o ownedVolume) RequireFormat(need source.FormatVersion) error { return o.v.format.require(need) }
 
 func (o ownedVolume) NoteTakeover(at time.Time) error {
 	return o.requestRenewal(func(h *source.Housekeeping) { h.Taken, h.Renew = at, true })

@@ -99,7 +99,7 @@ func (v *Volume) renewHold(ctx context.Context, f *File) error {
 	}
 	err = v.point("renew:hold", func() error {
 		err := remote.Of(reg, next).Adopt(ctx, v.group)
-		if errors.Is(err, share.ErrUnfit) && !errors.Is(err, objstore.ErrNotFound) {
+		if errors.Is(err, share.ErrNotAdoptable) && !errors.Is(err, objstore.ErrNotFound) {
 			// The segment has no other copy, and the mark of a mount that died stays for good. The new hold ends each deletion that is not decided yet.
 			v.log.Warn("renewed the reference to a shared object, but the object may still be lost; run `tierfs check`", "err", err)
 			return nil

@@ -44,5 +44,5 @@ func (v *Volume) CloseSource() error {
 			return err
 		}
 	}
-	return source.Shut(v.root)
+	return source.RestrictAccess(v.root)
 }

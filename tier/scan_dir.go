@@ -28,9 +28,9 @@ type dirScan struct {
 	err   error         // why it could not, once ready is closed
 	known bool          // guarded by scanner.mu: its segments are known to everybody
 
-	parent bool        // it has directories
-	linked bool        // a remote file in it may have names elsewhere
-	form   source.Form // that its records need
+	parent bool                 // it has directories
+	linked bool                 // a remote file in it may have names elsewhere
+	form   source.FormatVersion // that its records need
 	live   map[uploadKey]bool
 	// linkedFiles are remote ones with several names.
 	linkedFiles []linkedFile
@@ -95,7 +95,7 @@ func (s *dirScan) names(d Dir, path string) error {
 	if err := s.links(d, path, l.others); err != nil {
 		return err
 	}
-	s.holes(d, path, source.Counting(entries))
+	s.holes(d, path, source.FileNames(entries))
 	if err := s.setLeftoversAside(d); err != nil {
 		return err
 	}

@@ -80,7 +80,7 @@ func (s *dirScan) pair(d Dir, name string, f *File) error {
 // name notes that a marker of the directory names an upload.
 func (s *dirScan) name(rec marker.Record) {
 	s.live[keyOf(rec)] = true
-	s.form = max(s.form, source.FormOf(rec))
+	s.form = max(s.form, source.RequiredFormat(rec))
 }
 
 // explained reports whether the registry knows where a record's object is. The

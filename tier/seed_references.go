@@ -42,7 +42,7 @@ func (v *Volume) Hold(ctx context.Context, records []marker.Record) (*Held, erro
 	if len(h.shared()) == 0 {
 		return h, nil
 	}
-	if err := v.format.require(source.SharedForm); err != nil {
+	if err := v.format.require(source.SharedFormat); err != nil {
 		return nil, err
 	}
 	if err := v.step("hold:intents", func() error { return writeMarkers(v.dirs.intents, h.shared()) }); err != nil {
@@ -62,14 +62,14 @@ func (h *Held) shared() []marker.Record {
 // with a [share.Unfit] that names all of them.
 func (h *Held) adopt(ctx context.Context) error {
 	var mu sync.Mutex
-	unfit := share.Unfit{}
+	unfit := share.NotAdoptableError{}
 	g, groupCtx := errgroup.WithContext(ctx)
 	g.SetLimit(maxAdoptions)
 	return h.v.point("hold:adopt", func() error {
 		for _, rec := range h.shared() {
 			g.Go(func() error {
 				err := h.adoptOne(groupCtx, rec)
-				if !errors.Is(err, share.ErrUnfit) {
+				if !errors.Is(err, share.ErrNotAdoptable) {
 					return err
 				}
 				mu.Lock()

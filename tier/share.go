@@ -85,7 +85,7 @@ func (p *Proof) Look(ctx context.Context) error {
 func (u *Upload) look(ctx context.Context) (err error) {
 	return u.v.point("share:look", func() error {
 		folder := share.FolderOf(u.share.key, u.Record.Start, u.Record.LogHash)
-		u.share.found, err = u.v.group.Look(ctx, folder, remote.MayBeCopy(u.v.opt.Store, u.Record), u.share.unfit...)
+		u.share.found, err = u.v.group.FindOrClaim(ctx, folder, remote.MayBeCopy(u.v.opt.Store, u.Record), u.share.unfit...)
 		return err
 	})
 }
@@ -121,7 +121,7 @@ func (u *Upload) Hold(ctx context.Context, prove func(context.Context, UploadObj
 			u.share.held = true
 			return nil
 		}
-		if !errors.Is(err, share.ErrUnfit) {
+		if !errors.Is(err, share.ErrNotAdoptable) {
 			return err
 		}
 		u.v.log.Info("cannot share a segment that another volume uploaded; uploading it again", "segment", u.home.name, "err", err)
@@ -139,7 +139,7 @@ func (u *Upload) hold(ctx context.Context, prove func(context.Context, UploadObj
 	}
 	stem := share.Stem(reg.Stem(u.Record))
 	if u.share.found == 0 {
-		return u.v.group.Hold(ctx, stem, u.Record.Hold)
+		return u.v.group.PutRef(ctx, stem, u.Record.Hold)
 	}
 	var compare func() error
 	if prove != nil {
@@ -148,7 +148,7 @@ func (u *Upload) hold(ctx context.Context, prove func(context.Context, UploadObj
 		compare = func() error { return prove(ctx, log) }
 	}
 	own, err := remote.Of(reg, u.Record).AdoptFound(ctx, u.v.group, u.content.Log, compare)
-	if errors.Is(err, share.ErrUnfit) && errors.Is(err, objstore.ErrChecksum) {
+	if errors.Is(err, share.ErrNotAdoptable) && errors.Is(err, objstore.ErrChecksum) {
 		u.v.repairer.suspect(u.file, own, own, true)
 	}
 	if err != nil {

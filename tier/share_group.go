@@ -27,7 +27,7 @@ type Sharing struct {
 func newGroup(opt Options, id Identity) *share.Group {
 	return &share.Group{
 		Store: opt.Store, Volume: source.JoinKey(opt.Prefix, id.Name), ID: id.ID, NoClaims: opt.Unconditional,
-		Wait: opt.Share.Wait, ClaimFor: opt.Share.ClaimFor,
+		Wait: opt.Share.Wait, ClaimTTL: opt.Share.ClaimFor,
 	}
 }
 

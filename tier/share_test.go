@@ -182,7 +182,7 @@ func testClaimedUpload(t *testing.T) {
 		defer proofs[i].Close()
 	}
 	all[0].do(proofs[0].Look(t.Context()))
-	var claimed *share.Claimed
+	var claimed *share.ClaimedError
 	if err := proofs[1].Look(t.Context()); !errors.As(err, &claimed) || time.Until(claimed.Until) <= 0 {
 		t.Fatalf("%v", err)
 	}
@@ -251,12 +251,12 @@ func testFirstSharedRecord(t *testing.T) {
 	w.tune = func(o *Options) { o.RefuseUnshared = func() { told++ } }
 	w.reopen()
 	w.do(w.uploadPrivately(w.starts[1]))
-	if form, err := source.ReadForm(w.v.dirs.base); err != nil || form != source.FlagsForm || told != 0 {
+	if form, err := source.ReadFormat(w.v.dirs.base); err != nil || form != source.FlagsFormat || told != 0 {
 		t.Fatalf("form %d, told %d times, %v", form, told, err)
 	}
 	w.step = func(s string) {
 		if s == "upload:intent" {
-			if form, err := source.ReadForm(w.v.dirs.base); err != nil || form != source.SharedForm || told != 1 {
+			if form, err := source.ReadFormat(w.v.dirs.base); err != nil || form != source.SharedFormat || told != 1 {
 				t.Errorf("form %d, told %d times, %v", form, told, err)
 			}
 			var reg source.Registration
@@ -347,7 +347,7 @@ func testMarkedObjectIsHeldAgain(t *testing.T) {
 	reg, err := w.v.registry.Lookup(old)
 	w.do(err)
 	last := share.Group{Store: w.store, Volume: w.v.group.Volume}
-	_, err = last.Release(t.Context(), &share.Release{Upload: share.Stem(reg.Stem(old)), Hold: old.Hold})
+	_, err = last.Release(t.Context(), &share.Release{Upload: share.Stem(reg.Stem(old)), RefID: old.Hold})
 	w.do(err)
 	w.do(ownedVolume{w.v}.NoteTakeover(time.Now()))
 	w.reopen()

@@ -334,7 +334,7 @@ func (v *Volume) sweepName(dir int, name string) error {
 		return v.buryLeftover(dir, name)
 	}
 	if name == source.WipeGuard {
-		return source.UnguardWiped(dir)
+		return source.RemoveWipeGuard(dir)
 	}
 	return v.step("rmdir:hidden", func() error { return sys.Unlink(dir, name, 0) })
 }

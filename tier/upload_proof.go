@@ -170,7 +170,7 @@ func (u *Upload) prove(ctx context.Context, fd int, s Segment) error {
 	hasher := remote.NewHasher()
 	index := u.proveIndex(st.Size)
 	r := io.TeeReader(sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, st.Size)), hasher)
-	sum, err := segment.Walk(r, st.Size, s.Start, u.broker.Format(), index.See)
+	sum, err := segment.Walk(r, st.Size, s.Start, u.broker.Format(), index.Visit)
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
@@ -198,7 +198,7 @@ func (u *Upload) prove(ctx context.Context, fd int, s Segment) error {
 }
 
 // proveIndex begins the proof of the index that stands beside the segment. One that cannot be read is left out.
-func (u *Upload) proveIndex(size int64) *source.IndexProof {
+func (u *Upload) proveIndex(size int64) *source.IndexVerifier {
 	var raw []byte
 	if i := u.besideIndex(); i >= 0 {
 		f := u.content.Others[i]
@@ -207,7 +207,7 @@ func (u *Upload) proveIndex(size int64) *source.IndexProof {
 			raw, u.content.Others = nil, slices.Delete(u.content.Others, i, i+1)
 		}
 	}
-	return source.NewIndexProof(raw, size, u.broker.Format())
+	return source.NewIndexVerifier(raw, size, u.broker.Format())
 }
 
 // besideIndex is the place of the segment's index in u.content.Others, -1 if there is none.
@@ -218,7 +218,7 @@ func (u *Upload) besideIndex() int {
 
 // useIndex notes the index in the record if it fits. One that does not is left
 // out: reads then go by plain offsets.
-func (u *Upload) useIndex(p *source.IndexProof) {
+func (u *Upload) useIndex(p *source.IndexVerifier) {
 	i := u.besideIndex()
 	if i < 0 {
 		return

@@ -11,13 +11,13 @@ import (
 // the directory for the broker.
 func (v *Volume) guardWiped(d Dir, name string) {
 	broker := v.Broker()
-	if broker == nil || broker.WipedDir() == "" || name != path.Base(broker.ServingFile()) || v.format.load() == source.FirstForm {
+	if broker == nil || broker.WipedDir() == "" || name != path.Base(broker.ServingFile()) || v.format.load() == source.BaseFormat {
 		return
 	}
 	if at, err := v.pathOf(d.FD); err != nil || at != broker.WipedDir() {
 		return
 	}
-	if err := source.GuardWiped(d.FD); err != nil {
+	if err := source.CreateWipeGuard(d.FD); err != nil {
 		v.log.Warn("the broker could start while tierfs is not mounted and lose the evicted segments; make the broker's unit require the mount", "err", err)
 	}
 }

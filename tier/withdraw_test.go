@@ -46,7 +46,7 @@ func testWithdraw(t *testing.T) {
 		t.Errorf("objects stay: %v", keys)
 	}
 	w.closed()
-	if got := w.leave(); got != (source.Left{}) {
+	if got := w.leave(); got != (source.HandBackResult{}) {
 		t.Errorf("got %+v", got)
 	}
 	w.native(0o750)

@@ -259,7 +259,7 @@ func (u *uploader) keepProof(ctx context.Context, r *result) {
 
 // claimedUntil returns until when another volume may upload the segment; zero: err does not say that one does.
 func claimedUntil(err error) time.Time {
-	if c, ok := errors.AsType[*share.Claimed](err); ok {
+	if c, ok := errors.AsType[*share.ClaimedError](err); ok {
 		return c.Until
 	}
 	return time.Time{}

@@ -64,7 +64,7 @@ func (k *housekeeper) replaceUploads(ctx context.Context, stored *tier.Stored, p
 		}
 	}
 	if repeat {
-		return sweep.Result{At: from, Requests: r.Requests, Objects: r.Objects, Orphans: r.Orphans, Again: r.Again}
+		return sweep.Result{At: from, Requests: r.Requests, Objects: r.Objects, Orphans: r.Orphans, Reuploads: r.Reuploads}
 	}
 	return r
 }

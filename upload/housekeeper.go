@@ -113,7 +113,7 @@ func (k *housekeeper) pass(ctx context.Context, under source.Comparison, orphans
 	if ctx.Err() != nil {
 		return
 	}
-	k.opt.Metrics.Passed(r.Orphans.Uploads, r.Again)
+	k.opt.Metrics.Passed(r.Orphans.Uploads, r.Reuploads)
 	if errors.Is(err, tier.ErrNotOwner) {
 		k.b.learnedNotOwner(err)
 		return
@@ -128,16 +128,16 @@ func (k *housekeeper) pass(ctx context.Context, under source.Comparison, orphans
 	}
 	under.SharedBytes += r.SharedBytes
 	under.SharedPart += r.SharedPart
-	err = v.NoteHousekeeping(func(h *source.Housekeeping) { note(h, under, r.Whole) })
+	err = v.NoteHousekeeping(func(h *source.Housekeeping) { note(h, under, r.Complete) })
 	if err != nil {
 		log.Warn("cannot persist the progress of housekeeping; it starts over at the next mount", "err", err)
 	}
-	if r.Whole && under.Verify {
+	if r.Complete && under.Verify {
 		k.opt.Metrics.Missing(under.Missing)
 	}
-	log.Info("housekeeping", "requests", r.Requests, "objects", r.Objects, "took", time.Since(began).Round(time.Millisecond), "whole", r.Whole,
+	log.Info("housekeeping", "requests", r.Requests, "objects", r.Objects, "took", time.Since(began).Round(time.Millisecond), "whole", r.Complete,
 		"orphans", r.Orphans.Uploads, "orphan_bytes", r.Orphans.Bytes, "held_back", r.Orphans.Held, "not_ours", r.Orphans.Foreign,
-		"missing", r.Missing, "uploaded_again", r.Again)
+		"missing", r.Missing, "uploaded_again", r.Reuploads)
 }
 
 // note keeps how far a comparison is, or what it has found.
@@ -176,7 +176,7 @@ func (k *housekeeper) compare(ctx context.Context, under source.Comparison, orph
 	watch := &damageWatch{Store: k.opt.Store, partitions: map[string]bool{}}
 	r, err := sweep.Run(ctx, sweep.Options{
 		Store: watch, Volume: stored, Prefix: k.opt.Prefix, Dirs: stored.Dirs(), Owner: source.OwnerKey(k.opt.Prefix, v.Identity().Name),
-		Shared: shared, Sweep: under.Sweep, MinAge: k.opt.MinAge, Verify: under.Verify, Quota: k.opt.Requests, Log: k.b.opt.Log,
+		Shared: shared, Sweep: under.Sweep, MinAge: k.opt.MinAge, Verify: under.Verify, RequestBudget: k.opt.Requests, Log: k.b.opt.Log,
 	}, under.At)
 	r.Requests += ownerRequests
 	if err == nil && under.Verify {
@@ -187,16 +187,16 @@ func (k *housekeeper) compare(ctx context.Context, under source.Comparison, orph
 
 // release takes the next steps of deleting orphans that several volumes could use. Each needs minutes. What is not done when the mount ends is found again.
 func (k *housekeeper) release(ctx context.Context, orphans *share.Deletions) {
-	if orphans.Left() == 0 {
+	if orphans.Pending() == 0 {
 		return
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
 	err := k.b.opt.Volume.CheckOwner(ctx)
 	if err == nil {
-		_, _, err = orphans.Go(ctx)
+		_, _, err = orphans.Advance(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
-		k.b.opt.Log.Warn("cannot delete unreferenced shared objects; retrying", "objects", orphans.Left(), "err", err)
+		k.b.opt.Log.Warn("cannot delete unreferenced shared objects; retrying", "objects", orphans.Pending(), "err", err)
 	}
 }
 

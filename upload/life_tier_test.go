@@ -303,7 +303,7 @@ func (m *life) compare() (sweep.Result, error) {
 	stored := m.v.Stored()
 	return sweep.Run(context.Background(), sweep.Options{
 		Store: m.store, Volume: stored, Prefix: "p", Dirs: stored.Dirs(), Owner: "p/" + m.v.Identity().Name + "/owner",
-		Sweep: true, Verify: true, Quota: 1000, Log: m.b.opt.Log,
+		Sweep: true, Verify: true, RequestBudget: 1000, Log: m.b.opt.Log,
 	}, "")
 }
 
@@ -316,7 +316,7 @@ func (m *life) lose(t *rapid.T) {
 	m.must("lose an object", m.store.Delete(context.Background(), m.objectOf(s.Record)))
 	m.background("verify", func() error {
 		r, err := m.compare()
-		if err == nil && r.Again != 1 {
+		if err == nil && r.Reuploads != 1 {
 			return errors.New("the lost object was not found out")
 		}
 		m.seen["uploaded again"]++

@@ -109,7 +109,7 @@ func (u *uploader) waitOf(p *tier.Partition) uploadWait {
 	w.start = l.next.Start
 	claimed := l.rejected[w.start].reason == ReasonElsewhere
 	if claimed { // the other volume's progress is unknown, but its claim expires
-		w.why, w.timeout = ReasonElsewhere, share.DefaultClaimFor+stallTimeout
+		w.why, w.timeout = ReasonElsewhere, share.DefaultClaimTTL+stallTimeout
 	}
 	switch {
 	case l.busy:

@@ -199,7 +199,7 @@ func TestEvictNowVanishedUnderClaim(t *testing.T) {
 		_, notices, err := all[1].evictAll(nil)
 		w.do(err)
 		all[1].want("a-0", "rl")
-		if !strings.Contains(notices, string(ReasonElsewhere)) || time.Since(began) > share.DefaultClaimFor {
+		if !strings.Contains(notices, string(ReasonElsewhere)) || time.Since(began) > share.DefaultClaimTTL {
 			t.Errorf("after %v, the notices are %q", time.Since(began), notices)
 		}
 	})

@@ -100,7 +100,7 @@ func (u *uploader) hurry(p *tier.Partition) {
 
 // hurryLane is hurry for who holds u.mu.
 func (u *uploader) hurryLane(l *lane, now time.Time) {
-	l.hurriesUntil = now.Add(share.Turns) // the turns of what is sealed now are over then
+	l.hurriesUntil = now.Add(share.StaggerWindow) // the turns of what is sealed now are over then
 	maps.DeleteFunc(l.rejected, func(_ uint64, r rejection) bool { return r.reason == ReasonTurn })
 	if l.refused == ReasonTurn {
 		l.refused, l.refusedSince, l.notBefore = "", time.Time{}, time.Time{}

@@ -157,7 +157,7 @@ func TestTurnsFollowPartitions(t *testing.T) {
 		}
 		w.after(2*announceChanges + announceFirst)
 		for _, p := range all[:2] {
-			if turn := longestTurn(p, "new-0"); turn != share.Turns/2 {
+			if turn := longestTurn(p, "new-0"); turn != share.StaggerWindow/2 {
 				t.Errorf("one of two replicas waits for up to %v", turn)
 			}
 		}

@@ -56,7 +56,7 @@ func hasVolume(t *testing.T, store, name string) bool {
 // volume that may be in use only if its name is typed.
 func TestGC(t *testing.T) {
 	const month = 30 * 24 * time.Hour
-	signs, none := source.Owner{Volume: "id", Epoch: 1, Signs: true, Broker: "node.id=7"}, source.Owner{Volume: "id", Epoch: 1}
+	signs, none := source.Owner{Volume: "id", Epoch: 1, WritesHeartbeats: true, Broker: "node.id=7"}, source.Owner{Volume: "id", Epoch: 1}
 	for _, tc := range []struct {
 		name    string
 		owner   source.Owner
@@ -89,7 +89,7 @@ func TestGC(t *testing.T) {
 
 // Without a volume argument, gc lists all volumes and their states.
 func TestGCList(t *testing.T) {
-	out, err := runHere(t, nil, "gc", "--from", storeWithVolume(t, "kafka-1", source.Owner{Volume: "id", Epoch: 1, Signs: true}, time.Hour))
+	out, err := runHere(t, nil, "gc", "--from", storeWithVolume(t, "kafka-1", source.Owner{Volume: "id", Epoch: 1, WritesHeartbeats: true}, time.Hour))
 	if err != nil || !strings.Contains(out, "kafka-1") || !strings.Contains(out, "may be in use") {
 		t.Errorf("%v, %s", err, out)
 	}
@@ -98,7 +98,7 @@ func TestGCList(t *testing.T) {
 // `tierfs gc` removes a lost volume's references to shared objects, and keeps the objects that
 // other volumes need.
 func TestGCShared(t *testing.T) {
-	store := storeWithVolume(t, "kafka-1", source.Owner{Volume: "id", Epoch: 1, Signs: true}, 30*24*time.Hour)
+	store := storeWithVolume(t, "kafka-1", source.Owner{Volume: "id", Epoch: 1, WritesHeartbeats: true}, 30*24*time.Hour)
 	s, err := dirstore.Open(strings.TrimPrefix(store, "fs:"))
 	if err != nil {
 		t.Fatal(err)
@@ -106,7 +106,7 @@ func TestGCShared(t *testing.T) {
 	upload := share.FolderOf(share.GroupDir("tierfs", "cluster")+"/orders-0", 0, marker.Digest{1}).Upload(7)
 	for i, volume := range []string{"tierfs/kafka-1", "tierfs/kafka-2"} {
 		g := &share.Group{Store: s, Volume: volume}
-		if err := g.Hold(t.Context(), upload, marker.HoldID(i+1)); err != nil {
+		if err := g.PutRef(t.Context(), upload, marker.HoldID(i+1)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -128,7 +128,7 @@ func TestGCShared(t *testing.T) {
 
 // A flag that has no effect without a volume is an error.
 func TestGCFlagsNeedVolume(t *testing.T) {
-	store := storeWithVolume(t, "kafka-1", source.Owner{Volume: "id", Epoch: 1, Signs: true}, 30*24*time.Hour)
+	store := storeWithVolume(t, "kafka-1", source.Owner{Volume: "id", Epoch: 1, WritesHeartbeats: true}, 30*24*time.Hour)
 	for _, flag := range []string{"--yes", "--volume-is-gone=kafka-1", "--earlier"} {
 		if out, err := runHere(t, nil, "gc", "--from", store, flag); exitStatus(err) != 2 || !strings.Contains(err.Error(), "need a VOLUME") {
 			t.Errorf("%s: %v, %s", flag, err, out)
@@ -172,7 +172,7 @@ func TestGCAfterUnmount(t *testing.T) {
 
 // A flag that contradicts --from is a usage error, in either order. One that adds to it is accepted.
 func TestFromDisagrees(t *testing.T) {
-	owner := source.Owner{Volume: "id", Epoch: 1, Signs: true}
+	owner := source.Owner{Volume: "id", Epoch: 1, WritesHeartbeats: true}
 	a, b := storeWithVolume(t, "kafka-1", owner, 30*24*time.Hour), storeWithVolume(t, "kafka-1", owner, 30*24*time.Hour)
 	for _, flags := range [][]string{
 		{"--from", a, "--store", b}, {"--store", b, "--from", a}, {"--from", a + "?prefix=other", "--store-prefix", "tierfs"},

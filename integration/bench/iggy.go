@@ -72,7 +72,7 @@ func (s *iggyServer) close() error {
 		return joined(err, openErr)
 	}
 	defer dir.Close()
-	return joined(err, source.UnguardWiped(int(dir.Fd()))) // else nobody could remove the directory
+	return joined(err, source.RemoveWipeGuard(int(dir.Fd()))) // else nobody could remove the directory
 }
 
 // send sends so many times 500 messages to a topic, half a megabyte each.

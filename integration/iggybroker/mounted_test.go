@@ -58,7 +58,7 @@ func newNode(t *testing.T, store *store, config Config, mount string, settings .
 			}
 		}
 		if dir, err := os.Open(filepath.Join(m.config.Dir, "runtime")); err == nil { // nobody could remove the test's directory
-			if err := source.UnguardWiped(int(dir.Fd())); err != nil {
+			if err := source.RemoveWipeGuard(int(dir.Fd())); err != nil {
 				t.Error(err)
 			}
 			_ = dir.Close()

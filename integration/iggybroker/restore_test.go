@@ -22,7 +22,7 @@ func (m *mounted) loseDisk() {
 	m.t.Helper()
 	if dir, err := os.Open(filepath.Join(m.config.Dir, "runtime")); err == nil {
 		defer dir.Close()
-		m.must(source.UnguardWiped(int(dir.Fd())))
+		m.must(source.RemoveWipeGuard(int(dir.Fd())))
 	}
 	m.must(os.RemoveAll(m.config.Dir))
 	m.must(os.Mkdir(m.config.Dir, 0o755))

@@ -24,12 +24,12 @@ func put(t testing.TB, s objstore.Store, key string, content []byte, metadata ma
 
 // A volume in a store: an owner, a sign of life, and partitions with segments of 3 bytes.
 func putVolume(t testing.TB, s objstore.Store, prefix, name string, partitions, segments int) {
-	owner, err := json.Marshal(source.Owner{Volume: "id-" + name, Epoch: 3, Signs: true, Broker: "cluster.id=C node.id=7"})
+	owner, err := json.Marshal(source.Owner{Volume: "id-" + name, Epoch: 3, WritesHeartbeats: true, Broker: "cluster.id=C node.id=7"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	put(t, s, source.OwnerKey(prefix, name), owner, nil)
-	put(t, s, source.SignKey(prefix, name, 3), []byte("{}"), nil)
+	put(t, s, source.HeartbeatKey(prefix, name, 3), []byte("{}"), nil)
 	for i := range partitions {
 		inc := marker.NewIncarnation()
 		r := source.Registration{Prefix: source.PartitionKey(prefix, name, fmt.Sprint("t-", i), inc)}
@@ -49,7 +49,7 @@ func TestVolumes(t *testing.T) {
 	putVolume(t, s, "a", "v0", 3, 1)
 	putVolume(t, s, "a/deeper", "w", 1, 1)
 	put(t, s, "a/probe-x", nil, nil)
-	s.Touch(source.SignKey("a", "v", 3), time.Unix(1000, 0))
+	s.Touch(source.HeartbeatKey("a", "v", 3), time.Unix(1000, 0))
 	c, err := Open(t.Context(), Options{Store: s, Prefix: "a", SharePrefix: "a"})
 	if err != nil {
 		t.Fatal(err)

@@ -137,8 +137,8 @@ func (u *upload) addShared(k share.Key, o objstore.Info) {
 	case share.Side:
 		u.sidecars = []sidecar{{source.SideSuffix, o.Size}}
 	case share.Ref:
-		u.refs = append(u.refs, ref{hold: k.Hold, stored: o.Modified, size: o.Size})
-	case share.Doomed:
+		u.refs = append(u.refs, ref{hold: k.RefID, stored: o.Modified, size: o.Size})
+	case share.DeletionNotice:
 		u.doomed = true
 	case share.Bad:
 		u.bad = true
@@ -162,7 +162,7 @@ func (c *Catalog) identify(ctx context.Context, u *upload, r *ref) error {
 	if r.known {
 		return nil
 	}
-	b, err := readSmall(ctx, c.opt.Store, objstore.Info{Key: share.Stem(u.stem).Ref(r.hold), Size: r.size}, share.MaxSignSize)
+	b, err := readSmall(ctx, c.opt.Store, objstore.Info{Key: share.Stem(u.stem).Ref(r.hold), Size: r.size}, share.MaxControlSize)
 	if err != nil {
 		return err
 	}

@@ -256,7 +256,7 @@ func (l *Log) reject(c *Copy, why error) {
 // the log's preferred copies and of reading its files. It is true also for nil if a copy was
 // damaged and another one was read instead.
 func (l *Log) CanRetry(err error) bool {
-	var unfit share.Unfit
+	var unfit share.NotAdoptableError
 	if err != nil && !errors.As(err, &unfit) && !errors.Is(err, ErrUnusable) {
 		return false
 	}

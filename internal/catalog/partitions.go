@@ -62,7 +62,7 @@ func (c *Catalog) movedTo(v *Volume, name string) *Volume {
 	own := v.dirs[name][0]
 	for _, other := range c.volumes {
 		// A volume that wrote manifests long after this one ended, and has ended too, only replaced it.
-		together := other.Running || other.described.stored.Sub(v.Seen) <= source.LivesFor
+		together := other.Running || other.described.stored.Sub(v.Seen) <= source.HeartbeatTimeout
 		if v.Clone() || other.Clone() || !v.sameNode(other) || v.sameLogDir(other) || !together || len(other.dirs[name]) == 0 {
 			continue
 		}
@@ -190,7 +190,7 @@ func (c *Catalog) newestReferenced(ctx context.Context, v *Volume, uploads []*up
 	var recent []held
 	for _, u := range uploads {
 		for i, r := range u.refs {
-			ended := !v.Heartbeat.IsZero() && !since.stored.IsZero() && r.stored.Sub(v.Seen) > source.LivesFor
+			ended := !v.Heartbeat.IsZero() && !since.stored.IsZero() && r.stored.Sub(v.Seen) > source.HeartbeatTimeout
 			if u.size > 0 && v.later(r.stored, since) && !ended {
 				recent = append(recent, held{u, &u.refs[i]})
 			}

@@ -15,28 +15,28 @@ import (
 // had the name before the current one. A higher epoch is that of a volume that is taking the name just
 // now. until is the latest time at which the earlier volume can have stored an object: a mount writes
 // heartbeats more often than [source.LivesFor], and no other volume can take the name sooner.
-func (v *Volume) Predecessor(heartbeat source.Sign, stored time.Time) (until time.Time, ok bool) {
+func (v *Volume) Predecessor(heartbeat source.Heartbeat, stored time.Time) (until time.Time, ok bool) {
 	if v.Owner.Volume == "" || heartbeat.Volume == "" || heartbeat.Volume == v.Owner.Volume || heartbeat.Epoch > v.Owner.Epoch {
 		return time.Time{}, false
 	}
 	if heartbeat.Unmounted {
 		return stored, true
 	}
-	return stored.Add(source.LivesFor), true
+	return stored.Add(source.HeartbeatTimeout), true
 }
 
 // findPredecessor reads the heartbeats that are not the owner's. A mount deletes only those of its
 // own disk, so an earlier volume's last one stays.
 func (c *Catalog) findPredecessor(ctx context.Context, v *Volume, state map[string]objstore.Info) error {
 	for key, o := range state {
-		if !strings.HasPrefix(key, source.SignPrefix("", v.dir)) || key == source.SignKey("", v.dir, v.Owner.Epoch) {
+		if !strings.HasPrefix(key, source.HeartbeatPrefix("", v.dir)) || key == source.HeartbeatKey("", v.dir, v.Owner.Epoch) {
 			continue
 		}
 		b, err := readSmall(ctx, c.opt.Store, o, source.MaxOwnerSize)
 		if err != nil {
 			return err
 		}
-		var heartbeat source.Sign
+		var heartbeat source.Heartbeat
 		if json.Unmarshal(b, &heartbeat) != nil {
 			continue
 		}

@@ -108,7 +108,7 @@ func (v *Volume) Has(partition string) bool {
 // copied reports whether the store's time of a manifest is that of a copy of the bucket. Times of
 // objects then say nothing about their order.
 func (v *Volume) copied(at stamp) bool {
-	return v.home != "" && v.home != v.dir || !at.written.IsZero() && at.stored.Sub(at.written) > source.LivesFor
+	return v.home != "" && v.home != v.dir || !at.written.IsZero() && at.stored.Sub(at.written) > source.HeartbeatTimeout
 }
 
 // later reports whether an object is known to be no older than a manifest, or there is no manifest.
@@ -120,7 +120,7 @@ func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
 	state := map[string]objstore.Info{}
 	v.manifests, v.dirs = map[marker.Incarnation]objstore.Info{}, map[string][]*directory{}
 	err := list(ctx, c.opt.Store, v.dir+"/"+source.StateDir+"/", func(o objstore.Info) {
-		_, notHeartbeat := strconv.ParseUint(strings.TrimPrefix(o.Key, source.SignPrefix("", v.dir)), 10, 64)
+		_, notHeartbeat := strconv.ParseUint(strings.TrimPrefix(o.Key, source.HeartbeatPrefix("", v.dir)), 10, 64)
 		if inc, err := marker.ParseIncarnation(strings.TrimPrefix(path.Base(o.Key), "manifest-")); err == nil {
 			v.manifests[inc] = o
 		} else if notHeartbeat == nil || o.Key == source.VolumeManifestKey("", v.dir) {
@@ -178,16 +178,16 @@ func (c *Catalog) readOwner(ctx context.Context, v *Volume, state map[string]obj
 		}
 	}
 	v.see(info.Modified)
-	beat := state[source.SignKey("", v.dir, v.Owner.Epoch)]
+	beat := state[source.HeartbeatKey("", v.dir, v.Owner.Epoch)]
 	if v.Heartbeat = beat.Modified; v.Heartbeat.IsZero() {
 		return nil
 	}
 	if b, err = readSmall(ctx, c.opt.Store, beat, source.MaxOwnerSize); err != nil {
 		return err
 	}
-	var sign source.Sign
+	var sign source.Heartbeat
 	v.Unmounted = json.Unmarshal(b, &sign) == nil && sign.Unmounted
-	v.Running = !v.Unmounted && c.opt.Now.Sub(v.Heartbeat) <= source.LivesFor
+	v.Running = !v.Unmounted && c.opt.Now.Sub(v.Heartbeat) <= source.HeartbeatTimeout
 	return nil
 }
 
@@ -283,7 +283,7 @@ func readManifest[M source.Manifest | source.VolumeManifest](ctx context.Context
 		return &m, nil, nil
 	case errors.Is(err, objstore.ErrNotFound):
 		return nil, nil, nil
-	case errors.Is(err, source.ErrLaterManifest):
+	case errors.Is(err, source.ErrNewerManifest):
 		kind = Unsupported
 	case !errors.Is(err, source.ErrManifest) && !unreadable(err):
 		return nil, nil, err

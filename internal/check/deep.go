@@ -115,13 +115,13 @@ func (c *checker) walk(ctx context.Context, r io.Reader, size int64, start uint6
 	sum := xxh3.New()
 	bytes := &endingReader{ctx: ctx, r: r}
 	r = io.TeeReader(bytes, sum)
-	proofs := make([]*source.IndexProof, len(indexes))
+	proofs := make([]*source.IndexVerifier, len(indexes))
 	for i, raw := range indexes {
-		proofs[i] = source.NewIndexProof(raw, size, c.format())
+		proofs[i] = source.NewIndexVerifier(raw, size, c.format())
 	}
 	_, w.err = segment.Walk(r, size, start, c.format(), func(b segment.Batch) error {
 		for _, p := range proofs {
-			_ = p.See(b) // never fails
+			_ = p.Visit(b) // never fails
 		}
 		return nil
 	})

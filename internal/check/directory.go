@@ -108,7 +108,7 @@ func (c *checker) look(fd int, at string) (*look, error) {
 	}
 	c.fenced(l)
 	c.neededIndexes(l, fd)
-	for _, start := range source.Holes(c.Rules, at, source.Counting(entries)) {
+	for _, start := range source.Holes(c.Rules, at, source.FileNames(entries)) {
 		l.found(Hole, path.Join(at, segment.Stem(start)+source.IndexSuffix), "is an index file whose segment is missing",
 			"restore the .log or .remote file from a backup; until then, or until the "+
 				"index is deleted too, no object of the partition is deleted from the store")

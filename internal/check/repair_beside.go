@@ -83,7 +83,7 @@ func (r *repairer) beside(partition source.Registration, rec marker.Record) (map
 	files := map[string][]byte{}
 	for _, o := range page.Objects {
 		suffix := strings.TrimPrefix(o.Key, stem)
-		if kind, _, _ := share.ParseSuffix(suffix); kind == share.Ref || kind == share.Doomed || kind == share.Bad {
+		if kind, _, _ := share.ParseSuffix(suffix); kind == share.Ref || kind == share.DeletionNotice || kind == share.Bad {
 			continue
 		}
 		if suffix == source.LogSuffix || o.Size == 0 || o.Size > remote.MaxSidecarSize {

@@ -193,7 +193,7 @@ func (r *repairer) switchCopy(dir int, name string, copies remote.Copies, rec ma
 		{"switch:start", func() error { return source.RebindStartFile(dir, visible, rec, next) }},
 		{"switch:intent-gone", func() error { return durable.Unlink(r.intents, intent) }},
 	} {
-		if err := r.step(s.name, s.do); errors.Is(err, share.ErrUnfit) {
+		if err := r.step(s.name, s.do); errors.Is(err, share.ErrNotAdoptable) {
 			return "", r.bury(r.intents, intent, next)
 		} else if err != nil {
 			return "", err

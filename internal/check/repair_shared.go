@@ -70,7 +70,7 @@ func (r *repairer) heldUploads(partition source.Registration, inc marker.Incarna
 	err = objstore.EachPage(r.ctx, r.Store, partition.Shared+"/"+segment.Stem(start)+"-", func(page []objstore.Info) error {
 		for _, o := range page {
 			k, ok := share.ParseKey(share.DirOf(partition.Shared), o.Key)
-			if !ok || k.Kind != share.Ref || o.Size <= 0 || o.Size > share.MaxSignSize {
+			if !ok || k.Kind != share.Ref || o.Size <= 0 || o.Size > share.MaxControlSize {
 				continue
 			}
 			by, err := objread.All(r.ctx, r.c.Store, o.Key, o.Size)
@@ -111,7 +111,7 @@ func (r *repairer) heldRecord(partition source.Registration, inc marker.Incarnat
 		return rec, false, nil
 	}
 	rec.Flags |= marker.FlagShared
-	rec.Incarnation, rec.Hold = inc, ref.Hold
+	rec.Incarnation, rec.Hold = inc, ref.RefID
 	var st unix.Stat_t
 	return rec, partition.Key(rec, source.LogSuffix) == key && remote.StoredSize(rec) == info.Size && sys.Stat(r.tombstones, source.UploadFile(rec), &st) != nil, nil
 }
@@ -127,7 +127,7 @@ func (r *repairer) holdAgain(dir int, name string) (string, error) {
 		return "", err
 	}
 	err = r.step("hold", func() error { return r.copies(partition).Adopt(r.ctx, rec) })
-	if errors.Is(err, share.ErrUnfit) { // the next check names the object
+	if errors.Is(err, share.ErrNotAdoptable) { // the next check names the object
 		return "", nil
 	}
 	return "recreated this volume's reference to the shared object", err

@@ -33,7 +33,7 @@ func repairer(c *config.Config, repaired func(admin.Repair)) checkRun {
 			Options: withCallbacks(o, report, progress), Prefix: c.Store.Prefix, SharedDir: sharedDir(c, o.Rules, o.Root),
 			Repaired: func(path, done string) { repaired(admin.Repair{Path: path, Done: done}) },
 		}
-		switch parked, err := source.Parked(o.Root); {
+		switch parked, err := source.IsPacked(o.Root); {
 		case err != nil:
 			return admin.CheckResult{}, err
 		case parked && o.Deep: // the next mount would not notice damaged objects

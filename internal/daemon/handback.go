@@ -27,7 +27,7 @@ func (d *daemon) prepareSource() error {
 		}
 		d.log.Warn("the disk or a quota has no space for the guard directory that stops a broker from starting without tierfs", "source", d.cfg.Mount.Source, "err", err)
 	}
-	if err := source.Return(d.source.FD); err != nil {
+	if err := source.Unpack(d.source.FD); err != nil {
 		return fmt.Errorf("%s: %w", d.cfg.Mount.Source, err)
 	}
 	return nil
@@ -39,7 +39,7 @@ func (d *daemon) restrictSource() error {
 	if err := d.volume.CloseSource(); err != nil {
 		return err
 	}
-	returned, err := source.ReturnRecoveryPoints(d.source.FD)
+	returned, err := source.RestoreRecoveryPoints(d.source.FD)
 	if err != nil {
 		d.log.Warn("Kafka's recovery points could not be restored; Kafka may read every segment at startup", "source", d.cfg.Mount.Source, "err", err)
 	}
@@ -165,7 +165,7 @@ func (d *daemon) unmounted() bool {
 // the broker may run without tierfs.
 func (d *daemon) handBack() {
 	path := d.cfg.Mount.Source
-	left, err := source.Leave(context.Background(), d.source.FD)
+	left, err := source.HandBack(context.Background(), d.source.FD)
 	switch {
 	case err != nil:
 		d.log.Warn("the backing directory may remain inaccessible to the broker; to fix that, mount and unmount again", "source", path, "err", err)

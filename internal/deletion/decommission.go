@@ -75,14 +75,14 @@ func (c *Collector) leaveGroups(ctx context.Context, groups []string) (left Left
 // waits: the long waits protect volumes that adopt the object based on a stale listing. An upload
 // under the volume's own keys has no reference, and always takes the protocol with short waits.
 func (c *Collector) releaseWithoutWaiting(ctx context.Context, r *share.Release) error {
-	if r.Hold != 0 && !c.lastMember.Load() {
-		return c.opt.Store.Delete(ctx, r.Upload.Ref(r.Hold))
+	if r.RefID != 0 && !c.lastMember.Load() {
+		return c.opt.Store.Delete(ctx, r.Upload.Ref(r.RefID))
 	}
 	g := c.opt.Group
 	deletions := &share.Deletions{Group: &share.Group{
-		Store: g.Store, Volume: g.Volume, ID: g.ID, NoClaims: g.NoClaims, ClaimFor: g.ClaimFor, Wait: drainWait,
+		Store: g.Store, Volume: g.Volume, ID: g.ID, NoClaims: g.NoClaims, ClaimTTL: g.ClaimTTL, Wait: drainWait,
 	}}
-	deletions.Add(share.Release{Upload: r.Upload, Hold: r.Hold})
+	deletions.Add(share.Release{Upload: r.Upload, RefID: r.RefID})
 	_, err := deletions.Finish(ctx, func(int, time.Time) {})
 	return err
 }
@@ -111,13 +111,13 @@ func (c *Collector) FinalKeys(ctx context.Context, v Drained) (keys []string, un
 	}
 	slices.Sort(manifests)
 	keys = slices.Clone(manifests)
-	owner, heartbeat := source.OwnerKey(v.Prefix, v.Name), source.SignKey(v.Prefix, v.Name, v.Epoch)
+	owner, heartbeat := source.OwnerKey(v.Prefix, v.Name), source.HeartbeatKey(v.Prefix, v.Name, v.Epoch)
 	errStop := errors.New("stop the listing")
 	err = objstore.EachPage(ctx, c.opt.Store, source.JoinKey(v.Prefix, v.Name)+"/", func(page []objstore.Info) error {
 		for _, o := range page {
 			switch _, isManifest := slices.BinarySearch(manifests, o.Key); {
 			case isManifest, o.Key == owner, o.Key == heartbeat:
-			case strings.HasPrefix(o.Key, source.SignPrefix(v.Prefix, v.Name)): // of an earlier mount or a lost disk
+			case strings.HasPrefix(o.Key, source.HeartbeatPrefix(v.Prefix, v.Name)): // of an earlier mount or a lost disk
 				keys = append(keys, o.Key)
 			default:
 				unknown = o.Key
@@ -141,7 +141,7 @@ func (c *Collector) FinalKeys(ctx context.Context, v Drained) (keys []string, un
 // leftInGroups describes a shared object or reference that no sweep will delete, or returns "".
 func (c *Collector) leftInGroups(ctx context.Context, v Drained) (string, error) {
 	for _, dir := range v.Groups.empty {
-		if left, err := c.opt.Group.Tidy(ctx, dir); left != "" || err != nil {
+		if left, err := c.opt.Group.CleanUp(ctx, dir); left != "" || err != nil {
 			return left, err
 		}
 	}

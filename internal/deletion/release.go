@@ -107,7 +107,7 @@ func (c *Collector) release(ctx context.Context, t Tombstone) (complete bool, er
 	if err != nil {
 		return false, err
 	}
-	r := c.opt.Queue.beginRelease(t.name, share.Release{Upload: share.Stem(reg.Stem(t.Record)), Hold: t.Record.Hold})
+	r := c.opt.Queue.beginRelease(t.name, share.Release{Upload: share.Stem(reg.Stem(t.Record)), RefID: t.Record.Hold})
 	if r == nil {
 		return false, nil
 	}
@@ -121,7 +121,7 @@ func (c *Collector) advance(ctx context.Context, r *share.Release) (next time.Ti
 	switch {
 	case c.opt.Ownership.IsClone():
 		// A clone has created only the reference. The sweeps of the original's group delete the object.
-		return time.Time{}, c.opt.Store.Delete(ctx, r.Upload.Ref(r.Hold))
+		return time.Time{}, c.opt.Store.Delete(ctx, r.Upload.Ref(r.RefID))
 	case c.decommissioning.Load():
 		return time.Time{}, c.releaseWithoutWaiting(ctx, r)
 	}

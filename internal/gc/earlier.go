@@ -32,7 +32,7 @@ type earlier struct {
 func findEarlier(ctx context.Context, s objstore.Store, v *catalog.Volume, own *ownObjects) (*earlier, error) {
 	e := &earlier{}
 	for _, o := range own.heartbeats {
-		if v.Owner.Volume == "" || o.key == source.SignKey("", own.dir, v.Owner.Epoch) {
+		if v.Owner.Volume == "" || o.key == source.HeartbeatKey("", own.dir, v.Owner.Epoch) {
 			continue
 		}
 		_, sign, err := readHeartbeat(ctx, s, o.key)
@@ -54,11 +54,11 @@ func findEarlier(ctx context.Context, s objstore.Store, v *catalog.Volume, own *
 }
 
 // readHeartbeat returns zero values for a heartbeat that is missing, and no content for a damaged one.
-func readHeartbeat(ctx context.Context, s objstore.Store, key string) (objstore.Info, source.Sign, error) {
+func readHeartbeat(ctx context.Context, s objstore.Store, key string) (objstore.Info, source.Heartbeat, error) {
 	info, b, err := objread.Small(ctx, s, key, source.MaxOwnerSize)
-	var sign source.Sign
+	var sign source.Heartbeat
 	if json.Unmarshal(b, &sign) != nil {
-		sign = source.Sign{}
+		sign = source.Heartbeat{}
 	}
 	return info, sign, unlessUnreadable(err)
 }

@@ -85,7 +85,7 @@ func TestFolderMarkers(t *testing.T) {
 // An unreadable reference is removed only if the volume's manifest names it. Any other one keeps its
 // segment, because it may be a damaged reference of another volume.
 func TestUnreadableReferences(t *testing.T) {
-	for _, content := range []string{"", strings.Repeat("x", share.MaxSignSize+1), "[]"} {
+	for _, content := range []string{"", strings.Repeat("x", share.MaxControlSize+1), "[]"} {
 		inWorld(t, func(w *world) {
 			w.lost("a", 2)
 			w.put(w.refs("p/a")[1], content)

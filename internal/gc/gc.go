@@ -84,11 +84,11 @@ const (
 // stateOf judges a volume. seen is when tierfs last wrote an object of it, by the store's clock.
 func stateOf(v *catalog.Volume, seen, now time.Time) State {
 	switch age := now.Sub(seen); {
-	case v.Owner.Signs && age > goneAfter:
+	case v.Owner.WritesHeartbeats && age > goneAfter:
 		return Gone
 	case v.Unmounted && seen.Sub(v.Heartbeat) <= inFlight:
 		return Unmounted
-	case age <= source.LivesFor:
+	case age <= source.HeartbeatTimeout:
 		return InUse
 	}
 	return MayBeInUse

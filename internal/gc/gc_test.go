@@ -239,7 +239,7 @@ func TestHeartbeatStopsRun(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.private(1)
 		p, before := w.plan("v"), w.Keys()
-		w.put(source.SignKey("p", "v", 3), "{}")
+		w.put(source.HeartbeatKey("p", "v", 3), "{}")
 		if err := w.run(p); !errors.Is(err, gc.ErrInUse) {
 			t.Errorf("got %v", err)
 		}

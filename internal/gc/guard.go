@@ -36,8 +36,8 @@ func newGuard(ctx context.Context, s objstore.Store, dir string, v *catalog.Volu
 	if !silent {
 		return g, false, nil
 	}
-	g.heartbeatKey = source.SignKey("", dir, v.Owner.Epoch)
-	var sign source.Sign
+	g.heartbeatKey = source.HeartbeatKey("", dir, v.Owner.Epoch)
+	var sign source.Heartbeat
 	g.heartbeat, sign, err = readHeartbeat(ctx, s, g.heartbeatKey)
 	return g, v.Unmounted && !sign.Unmounted || g.heartbeat.Modified.Sub(v.Heartbeat) > inFlight, err
 }

@@ -113,7 +113,7 @@ func knownSuffix(suffix string) bool {
 	case source.LogSuffix, source.SumsSuffix, source.SideSuffix, share.Stem("").Bad():
 		return true
 	}
-	if kind, _, _ := share.ParseSuffix(suffix); kind == share.Doomed { // a volume that shares deletes all uploads in steps
+	if kind, _, _ := share.ParseSuffix(suffix); kind == share.DeletionNotice { // a volume that shares deletes all uploads in steps
 		return true
 	}
 	return slices.ContainsFunc(layout.Brokers(), func(b *layout.Broker) bool { return slices.Contains(b.SideSuffixes(), suffix) })

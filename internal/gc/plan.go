@@ -148,7 +148,7 @@ func (s *survey) refuseLater(key string) {
 
 func (s *survey) refuseIfInUse(state State) {
 	if state == InUse {
-		s.refuse(fmt.Errorf("%w; unmount it, or if its mount has crashed, run the command again after %.0f minutes", ErrInUse, source.LivesFor.Minutes()))
+		s.refuse(fmt.Errorf("%w; unmount it, or if its mount has crashed, run the command again after %.0f minutes", ErrInUse, source.HeartbeatTimeout.Minutes()))
 	}
 }
 
@@ -218,7 +218,7 @@ func (p *Plan) noteReferences(s *survey, u *upload) {
 func (u *upload) releases() (out []share.Release) {
 	for _, r := range u.refs {
 		if r.ours {
-			out = append(out, share.Release{Upload: u.stem, Hold: r.hold})
+			out = append(out, share.Release{Upload: u.stem, RefID: r.hold})
 		}
 	}
 	if len(u.refs) == 0 {

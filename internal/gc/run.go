@@ -53,7 +53,7 @@ func (p *Plan) Run(ctx context.Context) (sharedDeleted int, err error) {
 func (p *Plan) release(ctx context.Context, deletions *share.Deletions) (int, error) {
 	keys := slices.Clone(p.members)
 	for _, r := range p.drops {
-		keys = append(keys, r.Upload.Ref(r.Hold))
+		keys = append(keys, r.Upload.Ref(r.RefID))
 	}
 	for page := range slices.Chunk(keys, objstore.PageSize) {
 		if err := p.guard.Delete(ctx, page...); err != nil {

@@ -91,10 +91,10 @@ func (s *sharedObjects) add(info objstore.Info, outside bool) *reference {
 		u.later = info.Key
 	case k.Kind == share.Log:
 		u.size = info.Size
-	case k.Kind == share.Doomed:
+	case k.Kind == share.DeletionNotice:
 		u.doomed = true
 	case k.Kind == share.Ref:
-		u.refs = append(u.refs, &reference{object: object{info.Key, info.Size, info.Modified}, hold: k.Hold})
+		u.refs = append(u.refs, &reference{object: object{info.Key, info.Size, info.Modified}, hold: k.RefID})
 		return u.refs[len(u.refs)-1]
 	}
 	return nil
@@ -102,7 +102,7 @@ func (s *sharedObjects) add(info objstore.Info, outside bool) *reference {
 
 // read finds out which volume has written the reference.
 func (r *reference) read(ctx context.Context, s objstore.Store) error {
-	if r.size <= 0 || r.size > share.MaxSignSize {
+	if r.size <= 0 || r.size > share.MaxControlSize {
 		return nil
 	}
 	b, err := objread.All(ctx, s, r.key, r.size)

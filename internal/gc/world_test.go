@@ -116,7 +116,7 @@ func (w *world) copyTo(prefix string) {
 func (w *world) derive(dir, from string, owner source.Owner, references bool) {
 	w.t.Helper()
 	w.putJSON(dir+"/owner", owner)
-	w.putJSON(source.SignKey("", dir, owner.Epoch), source.Sign{Volume: owner.Volume, Epoch: owner.Epoch})
+	w.putJSON(source.HeartbeatKey("", dir, owner.Epoch), source.Heartbeat{Volume: owner.Volume, Epoch: owner.Epoch})
 	group := share.Group{Store: w.Store, Volume: dir, ID: owner.Volume}
 	for _, key := range w.keys(from + "/.tierfs/manifest-") {
 		b, _ := w.Bytes(key)
@@ -129,7 +129,7 @@ func (w *world) derive(dir, from string, owner source.Owner, references bool) {
 		for i, rec := range m.Records {
 			if references && rec.Shared() {
 				m.Records[i].Hold = marker.HoldID(marker.NewUploadID())
-				w.do(group.Hold(w.t.Context(), share.Stem(m.Registry[rec.Incarnation.String()].Stem(rec)), m.Records[i].Hold))
+				w.do(group.PutRef(w.t.Context(), share.Stem(m.Registry[rec.Incarnation.String()].Stem(rec)), m.Records[i].Hold))
 			}
 		}
 		b, err = source.EncodeManifest(m)
@@ -141,7 +141,7 @@ func (w *world) derive(dir, from string, owner source.Owner, references bool) {
 // clone is [world.derive] for a drill or a fork.
 func (w *world) clone(dir, of string, references bool) {
 	w.t.Helper()
-	w.derive(dir, of, source.Owner{Volume: "id of " + dir, Epoch: 1, Signs: true, CloneOf: w.owner(of).Volume}, references)
+	w.derive(dir, of, source.Owner{Volume: "id of " + dir, Epoch: 1, WritesHeartbeats: true, CloneOf: w.owner(of).Volume}, references)
 }
 
 func (w *world) list() map[string]gc.Volume {

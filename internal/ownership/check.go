@@ -87,7 +87,7 @@ func (m *Manager) check(ctx context.Context, f force) error {
 		if m.claimed {
 			return nil
 		}
-		return m.saveClaimed(s.saved.Signs) // the claim succeeded, but its response was lost
+		return m.saveClaimed(s.saved.HeartbeatEpochs) // the claim succeeded, but its response was lost
 	case s.cloneOf != "" && owner.Volume == s.cloneOf && !s.saved.Claimed && slices.Contains(s.saved.Ours, owner.Nonce):
 		return m.claim(ctx, false) // a released version let this disk claim here before the fork
 	case owner.Volume != s.ID:
@@ -138,12 +138,12 @@ func (m *Manager) claimMissing(ctx context.Context, f force) error {
 // this volume unless the other one is running. The other volume's keys are never reused.
 func (m *Manager) claimName(ctx context.Context, owner source.Owner, f force) error {
 	running, last := false, "last claimed by a tierfs version that wrote no heartbeats"
-	if owner.Signs {
+	if owner.WritesHeartbeats {
 		age, none, err := m.heartbeatAge(ctx, owner.Epoch)
 		if err != nil {
 			return err
 		}
-		running, last = !none && age <= source.LivesFor, "its last heartbeat is "+age.Round(time.Second).String()+" old"
+		running, last = !none && age <= source.HeartbeatTimeout, "its last heartbeat is "+age.Round(time.Second).String()+" old"
 		if none {
 			last = "it has no heartbeat"
 		}

@@ -28,14 +28,14 @@ func (m *Manager) claim(ctx context.Context, first bool) error {
 	s := m.snapshot()
 	want := source.Owner{
 		Volume: s.ID, Instance: s.Instance, Epoch: s.Epoch, Nonce: s.Nonce,
-		Broker: m.brokerName(), Signs: true, Place: s.host.Place, CloneOf: s.cloneOf,
+		Broker: m.brokerName(), WritesHeartbeats: true, Fingerprint: s.host.Fingerprint, CloneOf: s.cloneOf,
 	}
 	body, err := json.Marshal(want)
 	if err != nil {
 		return err
 	}
 	// Persist the nonce before the PUT, so that the volume recognizes its own claim after a crash.
-	pending := source.Epoch{Claimed: s.saved.Claimed, Ours: including(s.saved.Ours, s.Nonce), Signs: including(s.saved.Signs, s.Epoch)}
+	pending := source.Epoch{Claimed: s.saved.Claimed, Ours: including(s.saved.Ours, s.Nonce), HeartbeatEpochs: including(s.saved.HeartbeatEpochs, s.Epoch)}
 	if err := m.saveEpoch("epoch:local", pending); err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func (m *Manager) claim(ctx context.Context, first bool) error {
 	if owner != want {
 		return fmt.Errorf("%w: instance %s claimed it at the same time", ErrNotOwner, owner.Instance)
 	}
-	return m.saveClaimed(m.deleteOldHeartbeats(ctx, pending.Signs))
+	return m.saveClaimed(m.deleteOldHeartbeats(ctx, pending.HeartbeatEpochs))
 }
 
 // putOwner writes the owner object. It ignores ifAbsent if the store lacks conditional writes.
@@ -69,7 +69,7 @@ func (m *Manager) putOwner(ctx context.Context, body []byte, ifAbsent bool) erro
 // saveClaimed records that this mount's claim has succeeded, and at which location. heartbeats are
 // the epochs whose heartbeats may still be in the store.
 func (m *Manager) saveClaimed(heartbeats []uint64) error {
-	return m.saveEpoch("epoch:claimed", source.Epoch{Claimed: true, Ours: []string{m.snapshot().Nonce}, Signs: heartbeats, Location: m.location})
+	return m.saveEpoch("epoch:claimed", source.Epoch{Claimed: true, Ours: []string{m.snapshot().Nonce}, HeartbeatEpochs: heartbeats, Location: m.location})
 }
 
 // Disclaim ends the ownership of a decommissioned volume by deleting keys, which must include the

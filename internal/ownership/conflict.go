@@ -29,7 +29,7 @@ func (m *Manager) conflict(ctx context.Context, owner source.Owner) (reason stri
 		return "the directory is a copy, or was moved to another machine or disk; " + howToTake + "; if it was restored from a backup, " + howToMerge, nil
 	case !known:
 		return rolledBack(fmt.Sprintf("epoch %d, the store has seen %d", s.saved.Epoch, owner.Epoch)), nil
-	case owner.Signs:
+	case owner.WritesHeartbeats:
 		return m.heartbeatConflict(ctx, owner, rel)
 	case rel == original:
 		return "", nil
@@ -52,12 +52,12 @@ func (m *Manager) heartbeatConflict(ctx context.Context, owner source.Owner, rel
 	if err != nil {
 		return "", err
 	}
-	if none || age > source.LivesFor {
+	if none || age > source.HeartbeatTimeout {
 		m.opt.Log.Info("the volume has moved here: the previous owner has no recent heartbeat", "from", owner.Instance, "epoch", owner.Epoch)
 		return "", nil
 	}
 	return fmt.Sprintf("the directory is a copy, or has just moved: the original wrote a heartbeat %s ago, "+
-		"on another machine or disk; this mount becomes the owner automatically after %s without a heartbeat; %s", age.Round(time.Second), source.LivesFor, howToTake), nil
+		"on another machine or disk; this mount becomes the owner automatically after %s without a heartbeat; %s", age.Round(time.Second), source.HeartbeatTimeout, howToTake), nil
 }
 
 // rolledBack returns the reason why a rolled-back directory is not the owner.

@@ -39,7 +39,7 @@ func parseInstance(s string) instance {
 // fingerprint identifies the host and the disk of this mount's backing directory.
 type fingerprint struct {
 	instance
-	source.Place
+	source.Fingerprint
 	fsidIsDevice bool // the fsid is only the device number
 	// duplicateUUIDs is set if another file system with the same UUID may be mounted on this host,
 	// which the kernel normally refuses.
@@ -120,7 +120,7 @@ func takeFingerprint(root, stateDir int) (*fingerprint, error) {
 			fsid:    fmt.Sprintf("%08x%08x", uint32(fsys.Fsid.Val[0]), uint32(fsys.Fsid.Val[1])),
 			handle:  id.String(),
 		},
-		Place: source.Place{
+		Fingerprint: source.Fingerprint{
 			Disk:   diskUUID(stateDir),
 			Device: fmt.Sprintf("%d:%d", unix.Major(st.Dev), unix.Minor(st.Dev)),
 			Boot:   firstLine("/proc/sys/kernel/random/boot_id"),

@@ -9,7 +9,7 @@ import (
 // The fingerprint tells a moved or renumbered disk from a file-level or block-level copy.
 func TestRelationTo(t *testing.T) {
 	ext4 := fingerprint{
-		instance: instance{"m1", "aaaaaaaabbbbbbbb", "1:0c"}, Place: source.Place{Disk: "u1", Device: "8:1", Boot: "b1", Hardware: "h1"},
+		instance: instance{"m1", "aaaaaaaabbbbbbbb", "1:0c"}, Fingerprint: source.Fingerprint{Disk: "u1", Device: "8:1", Boot: "b1", Hardware: "h1"},
 		mounted: func(device string) bool { return device == "8:9" },
 	}
 	xfs := ext4
@@ -17,12 +17,12 @@ func TestRelationTo(t *testing.T) {
 	twin := xfs
 	twin.duplicateUUIDs = true
 	// claimed returns the owner object of a claim with this fingerprint, modified by change.
-	claimed := func(h fingerprint, change func(*instance, *source.Place)) source.Owner {
-		i, p := h.instance, h.Place
+	claimed := func(h fingerprint, change func(*instance, *source.Fingerprint)) source.Owner {
+		i, p := h.instance, h.Fingerprint
 		change(&i, &p)
-		return source.Owner{Instance: i.String(), Signs: true, Place: p}
+		return source.Owner{Instance: i.String(), WritesHeartbeats: true, Fingerprint: p}
 	}
-	older := func(h fingerprint, change func(*instance, *source.Place)) source.Owner {
+	older := func(h fingerprint, change func(*instance, *source.Fingerprint)) source.Owner {
 		rec := claimed(h, change)
 		return source.Owner{Instance: rec.Instance}
 	}
@@ -32,24 +32,24 @@ func TestRelationTo(t *testing.T) {
 		have source.Owner
 		want relation
 	}{
-		{"the same", ext4, claimed(ext4, func(*instance, *source.Place) {}), original},
-		{"after a boot", ext4, claimed(ext4, func(_ *instance, p *source.Place) { p.Boot, p.Device = "b0", "8:9" }), original},
-		{"reattached", ext4, claimed(ext4, func(_ *instance, p *source.Place) { p.Device = "8:2" }), original},
-		{"a clone beside the original", ext4, claimed(ext4, func(_ *instance, p *source.Place) { p.Device = "8:9" }), elsewhere},
-		{"another machine", ext4, claimed(ext4, func(i *instance, _ *source.Place) { i.machine = "m0" }), elsewhere},
-		{"another machine of the same image", ext4, claimed(ext4, func(_ *instance, p *source.Place) { p.Boot, p.Hardware = "b0", "h0" }), elsewhere},
-		{"a machine without hardware id", ext4, claimed(ext4, func(_ *instance, p *source.Place) { p.Boot, p.Hardware = "b0", "" }), original},
-		{"copied files", ext4, claimed(ext4, func(i *instance, _ *source.Place) { i.handle = "1:0d" }), copied},
-		{"another disk", ext4, claimed(ext4, func(_ *instance, p *source.Place) { p.Disk = "u0" }), copied},
-		{"an XFS that was renumbered", xfs, claimed(xfs, func(i *instance, p *source.Place) { i.fsid, p.Device = "0000081100000000", "8:17" }), original},
-		{"an XFS beside its twin", twin, claimed(xfs, func(i *instance, p *source.Place) { i.fsid, p.Device = "0000081100000000", "8:17" }), elsewhere},
+		{"the same", ext4, claimed(ext4, func(*instance, *source.Fingerprint) {}), original},
+		{"after a boot", ext4, claimed(ext4, func(_ *instance, p *source.Fingerprint) { p.Boot, p.Device = "b0", "8:9" }), original},
+		{"reattached", ext4, claimed(ext4, func(_ *instance, p *source.Fingerprint) { p.Device = "8:2" }), original},
+		{"a clone beside the original", ext4, claimed(ext4, func(_ *instance, p *source.Fingerprint) { p.Device = "8:9" }), elsewhere},
+		{"another machine", ext4, claimed(ext4, func(i *instance, _ *source.Fingerprint) { i.machine = "m0" }), elsewhere},
+		{"another machine of the same image", ext4, claimed(ext4, func(_ *instance, p *source.Fingerprint) { p.Boot, p.Hardware = "b0", "h0" }), elsewhere},
+		{"a machine without hardware id", ext4, claimed(ext4, func(_ *instance, p *source.Fingerprint) { p.Boot, p.Hardware = "b0", "" }), original},
+		{"copied files", ext4, claimed(ext4, func(i *instance, _ *source.Fingerprint) { i.handle = "1:0d" }), copied},
+		{"another disk", ext4, claimed(ext4, func(_ *instance, p *source.Fingerprint) { p.Disk = "u0" }), copied},
+		{"an XFS that was renumbered", xfs, claimed(xfs, func(i *instance, p *source.Fingerprint) { i.fsid, p.Device = "0000081100000000", "8:17" }), original},
+		{"an XFS beside its twin", twin, claimed(xfs, func(i *instance, p *source.Fingerprint) { i.fsid, p.Device = "0000081100000000", "8:17" }), elsewhere},
 
-		{"an older claim", ext4, older(ext4, func(*instance, *source.Place) {}), original},
-		{"an older claim, another machine", ext4, older(ext4, func(i *instance, _ *source.Place) { i.machine = "" }), elsewhere},
-		{"an older claim, another disk", ext4, older(ext4, func(i *instance, _ *source.Place) { i.fsid = "aaaaaaaa00000000" }), copied},
-		{"an older claim of an XFS that was renumbered", xfs, older(xfs, func(i *instance, _ *source.Place) { i.fsid = "0000081100000000" }), original},
-		{"an older claim of an XFS beside its twin", twin, older(xfs, func(i *instance, _ *source.Place) { i.fsid = "0000081100000000" }), elsewhere},
-		{"an older claim of an ext4, copied to XFS", xfs, older(ext4, func(*instance, *source.Place) {}), copied},
+		{"an older claim", ext4, older(ext4, func(*instance, *source.Fingerprint) {}), original},
+		{"an older claim, another machine", ext4, older(ext4, func(i *instance, _ *source.Fingerprint) { i.machine = "" }), elsewhere},
+		{"an older claim, another disk", ext4, older(ext4, func(i *instance, _ *source.Fingerprint) { i.fsid = "aaaaaaaa00000000" }), copied},
+		{"an older claim of an XFS that was renumbered", xfs, older(xfs, func(i *instance, _ *source.Fingerprint) { i.fsid = "0000081100000000" }), original},
+		{"an older claim of an XFS beside its twin", twin, older(xfs, func(i *instance, _ *source.Fingerprint) { i.fsid = "0000081100000000" }), elsewhere},
+		{"an older claim of an ext4, copied to XFS", xfs, older(ext4, func(*instance, *source.Fingerprint) {}), copied},
 		{"no instance", ext4, source.Owner{Instance: "x"}, copied},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -70,7 +70,7 @@ func (m *Manager) fork(ctx context.Context, expected source.Location, f force) e
 	if owner.Volume == s.ID && owner.Instance == s.Instance {
 		plan.Nonces = []string{owner.Nonce}
 	}
-	if err := m.opt.Volume.RequireFormat(source.CloneForm); err != nil {
+	if err := m.opt.Volume.RequireFormat(source.CloneFormat); err != nil {
 		return err
 	}
 	if err := m.opt.Step("fork:decide", func() error { return source.WriteJSON(m.opt.StateDir, source.ForkFile, plan) }); err != nil {
@@ -96,14 +96,14 @@ func (m *Manager) checkFork(ctx context.Context, expected source.Location, owner
 			return fmt.Errorf("%w; store.take_ownership forks only a copy, and this disk is the original", m.refuseLocation(expected))
 		}
 	}
-	if owner.Signs && owner.Instance != s.Instance {
+	if owner.WritesHeartbeats && owner.Instance != s.Instance {
 		age, none, err := m.heartbeatAge(ctx, owner.Epoch)
 		if err != nil {
 			return err
 		}
-		if !none && age <= source.LivesFor {
+		if !none && age <= source.HeartbeatTimeout {
 			return wrongLocation("the volume is at %s and was not forked: another mount has used %s within the last %s; set a different store.prefix",
-				expected, m.OwnerKey(), source.LivesFor)
+				expected, m.OwnerKey(), source.HeartbeatTimeout)
 		}
 	}
 	return m.verifyStore(ctx, f)
@@ -129,7 +129,7 @@ func (m *Manager) resumeFork(ctx context.Context) error {
 // finishFork runs the steps of a fork. Each step can be repeated, and none writes to the store. The
 // volume is not claimed, and therefore registers nothing, until all steps are done.
 func (m *Manager) finishFork(ctx context.Context, plan source.Fork) error {
-	err := m.opt.Step("fork:identity", func() error { return source.ReplaceIdentity(m.opt.StateDir, plan.Identity, source.CloneForm) })
+	err := m.opt.Step("fork:identity", func() error { return source.ReplaceIdentity(m.opt.StateDir, plan.Identity, source.CloneFormat) })
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ const HeartbeatInterval = 10 * time.Minute
 
 // HeartbeatKey returns the key of an epoch's heartbeat at the configured location.
 func (m *Manager) HeartbeatKey(epoch uint64) string {
-	return source.SignKey(m.opt.Location.Prefix, m.name, epoch)
+	return source.HeartbeatKey(m.opt.Location.Prefix, m.name, epoch)
 }
 
 // Heartbeat runs [Manager.Check], and then writes a heartbeat unless the previous one is younger
@@ -66,7 +66,7 @@ func (m *Manager) raiseSerial(ctx context.Context) error {
 func (m *Manager) putHeartbeat(ctx context.Context, unmounted bool) error {
 	return m.opt.Point("sign:store", func() error {
 		s := m.snapshot()
-		body, err := json.Marshal(source.Sign{
+		body, err := json.Marshal(source.Heartbeat{
 			Volume: s.ID, Instance: s.Instance, Epoch: s.Epoch, Nonce: s.Nonce, Serial: s.saved.Serial, Unmounted: unmounted,
 		})
 		if err != nil {
@@ -110,7 +110,7 @@ func (m *Manager) heartbeatIsAhead(ctx context.Context, owner source.Owner) (boo
 	if ignoreNotFound(err) != nil {
 		return false, err
 	}
-	var heartbeat source.Sign
+	var heartbeat source.Heartbeat
 	return json.Unmarshal(body, &heartbeat) == nil && heartbeat.Nonce == owner.Nonce && heartbeat.Serial > saved.Serial, nil
 }
 

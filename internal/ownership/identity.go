@@ -57,7 +57,7 @@ func (m *Manager) loadIdentity() error {
 	switch {
 	case err != nil:
 		return err
-	case id.Later():
+	case id.HasNewerFormat():
 		return fmt.Errorf("%s/%s was written by a later version of tierfs; mount the volume with that version", source.StateDir, source.VolumeFile)
 	case !id.Valid():
 		return fmt.Errorf("%s/%s: not a valid volume identity; restore the file from a backup", source.StateDir, source.VolumeFile)

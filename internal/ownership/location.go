@@ -178,5 +178,5 @@ func (m *Manager) movedFrom(ctx context.Context, prefix string) (heartbeat strin
 		return "", sample.Found || sample.Checked == 0, err
 	}
 	moved = former.Volume == s.ID && former.Epoch < current.Epoch && s.host.relationTo(former) == original
-	return source.SignKey(prefix, m.name, former.Epoch), moved, err
+	return source.HeartbeatKey(prefix, m.name, former.Epoch), moved, err
 }

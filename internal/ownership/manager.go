@@ -58,7 +58,7 @@ type Volume interface {
 	// to this backing directory.
 	NoteTakeover(at time.Time) error
 	// RequireFormat durably raises the volume's format version to at least the given one.
-	RequireFormat(source.Form) error
+	RequireFormat(source.FormatVersion) error
 	// Disinherit detaches a new clone from the original's objects. It must be repeatable.
 	Disinherit(ctx context.Context, fork source.Fork) error
 }

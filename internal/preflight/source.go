@@ -101,7 +101,7 @@ func (s *Source) lock(path string) (err error) {
 	if err := unix.Flock(s.FD, unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return LockedError(path)
 	}
-	parked, err := source.Parked(s.FD)
+	parked, err := source.IsPacked(s.FD)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}

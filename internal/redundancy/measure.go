@@ -212,7 +212,7 @@ func diagnose(ours map[uint64]upload, misaligned []upload) (cause Cause, other b
 
 // referrer returns the name of the volume that wrote a reference, or "" if it is unreadable.
 func referrer(ctx context.Context, store objstore.Store, ref objstore.Info) (string, error) {
-	if ref.Size <= 0 || ref.Size > share.MaxSignSize {
+	if ref.Size <= 0 || ref.Size > share.MaxControlSize {
 		return "", nil
 	}
 	body, err := objread.All(ctx, store, ref.Key, ref.Size)

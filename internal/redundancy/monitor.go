@@ -28,7 +28,7 @@ const (
 	settledSegments = 16
 	// settleTime is how long the other replicas may need to upload a segment. Younger segments are
 	// measured in addition to the settled ones, up to maxSegments in total.
-	settleTime  = 2 * share.Turns
+	settleTime  = 2 * share.StaggerWindow
 	maxSegments = 128
 )
 

@@ -47,7 +47,7 @@ func (s Segment) AdoptFound(ctx context.Context, group *share.Group, local objst
 		return s.Record, err
 	}
 	if s.Record, err = withUpload(group.Store, s.Record, s.Record.UploadID, held.Log.Metadata); err != nil {
-		return s.Record, fmt.Errorf("%w: %s: %w", share.ErrUnfit, s.Key(), err)
+		return s.Record, fmt.Errorf("%w: %s: %w", share.ErrNotAdoptable, s.Key(), err)
 	}
 	switch {
 	case compare == nil:
@@ -57,10 +57,10 @@ func (s Segment) AdoptFound(ctx context.Context, group *share.Group, local objst
 		err = s.compareDigest(ctx, group.Store)
 	}
 	if errors.Is(err, objstore.ErrChecksum) {
-		return s.Record, fmt.Errorf("%w: %w", share.ErrUnfit, err)
+		return s.Record, fmt.Errorf("%w: %w", share.ErrNotAdoptable, err)
 	}
 	if objects := s.Objects(); err == nil && len(objects) > 1 && !objects[1].Fits(held.Side) {
-		err = fmt.Errorf("%w: %s has %d bytes", share.ErrUnfit, objects[1].Key, held.Side)
+		err = fmt.Errorf("%w: %s has %d bytes", share.ErrNotAdoptable, objects[1].Key, held.Side)
 	}
 	return s.Record, err
 }

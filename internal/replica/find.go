@@ -115,7 +115,7 @@ const nothingStored = "none of its segments is in the store yet; let Kafka repli
 func noReplica() string {
 	return fmt.Sprintf("no broker with a tierfs heartbeat in the last %v shares it in this store. Check the name. "+
 		"A new partition appears after its broker's housekeeping.manifest_upload_interval. "+
-		"If sharing is off on that broker (store.share), let Kafka replicate the partition", source.LivesFor)
+		"If sharing is off on that broker (store.share), let Kafka replicate the partition", source.HeartbeatTimeout)
 }
 
 // judge shortens a log to what can be planted, or says why nothing can. id is the operator's topic id.

@@ -25,7 +25,7 @@ func TestDrill(t *testing.T) {
 	if _, err := Run(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}
-	if refused, err := source.RefusesFirst(open(t, filepath.Join(dir, ".tierfs"))); !refused || err != nil {
+	if refused, err := source.FormatRaised(open(t, filepath.Join(dir, ".tierfs"))); !refused || err != nil {
 		t.Errorf("the first release refuses it: %v, %v", refused, err)
 	}
 	v := whole(t, root, b, 2)

@@ -209,7 +209,7 @@ func (b *iggy) guard() error {
 		return err // the directory that the server wipes is outside the volume
 	}
 	// 587c6bc cannot remove the guard for a starting server.
-	if err := inDir(b.staging, source.StateDir, func(state int) error { return source.RaiseForm(state, source.FlagsForm) }); err != nil {
+	if err := inDir(b.staging, source.StateDir, func(state int) error { return source.RaiseFormat(state, source.FlagsFormat) }); err != nil {
 		return err
 	}
 	dir, err := b.makeDirs(b.Root, broker.WipedDir())
@@ -217,7 +217,7 @@ func (b *iggy) guard() error {
 		return err
 	}
 	defer unix.Close(dir)
-	if err = source.GuardWiped(dir); errors.Is(err, source.ErrMutableGuard) {
+	if err = source.CreateWipeGuard(dir); errors.Is(err, source.ErrMutableGuard) {
 		b.note("mount the directory before the server starts: nothing prevents "+
 			"a startup without tierfs, which deletes the restored indexes (%v)", err)
 		return nil

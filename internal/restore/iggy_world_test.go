@@ -148,7 +148,7 @@ func (n *node) remove(key string) {
 // options are for a restore into dir, whose guard is removed when the test ends.
 func (n *node) options(t *testing.T, dir string) Options {
 	t.Cleanup(func() {
-		if err := inDir(open(t, dir), "runtime", source.UnguardWiped); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := inDir(open(t, dir), "runtime", source.RemoveWipeGuard); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			t.Error(err)
 		}
 	})

@@ -125,7 +125,7 @@ func (r *run) keepRootAttr() error {
 		if err := sys.Stat(r.Root, at, &st); err != nil {
 			return err
 		}
-		return source.KeepRootAttr(r.Root, state, source.RootAttr{Mode: st.Mode & 0o7777, UID: st.Uid, GID: st.Gid})
+		return source.SaveRootAttr(r.Root, state, source.RootAttr{Mode: st.Mode & 0o7777, UID: st.Uid, GID: st.Gid})
 	}
 	return nil
 }

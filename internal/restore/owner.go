@@ -33,13 +33,13 @@ func (r *run) mayTake(now time.Time) error {
 			return fmt.Errorf("volume %s already exists in the store; choose another name with --as", r.As)
 		}
 	case r.TakeOver && r.Typed:
-	case !v.Owner.Signs && !r.Typed:
+	case !v.Owner.WritesHeartbeats && !r.Typed:
 		return fmt.Errorf("tierfs cannot tell whether the mount of volume %s is still running, because its version "+
 			"wrote no heartbeats. If its disk or machine is permanently gone, add --volume %[1]s", r.Volume)
 	case v.Running:
 		return fmt.Errorf("volume %s is in use: its mount wrote a heartbeat %s ago (broker %q). Run this command "+
 			"again after %s without a heartbeat; if you know that the mount has stopped permanently, "+
-			"add --volume %[1]s --take-ownership; to rehearse a restore, add --as NAME", r.Volume, max(now.Sub(v.Heartbeat), 0).Round(time.Second), r.journal.Broker, source.LivesFor)
+			"add --volume %[1]s --take-ownership; to rehearse a restore, add --as NAME", r.Volume, max(now.Sub(v.Heartbeat), 0).Round(time.Second), r.journal.Broker, source.HeartbeatTimeout)
 	}
 	return nil
 }
@@ -145,7 +145,7 @@ func (r *run) identity() source.Identity {
 	if r.volume.Clone() && id.CloneOf == "" {
 		id.CloneOf = "unknown" // a drill of a released version
 	}
-	id.Shares = id.CloneOf == "" && (r.form >= source.SharedForm || r.hasRecord(marker.Record.Shared))
+	id.Shares = id.CloneOf == "" && (r.form >= source.SharedFormat || r.hasRecord(marker.Record.Shared))
 	if !id.Valid() {
 		var b [16]byte
 		_, _ = rand.Read(b[:]) // never fails, see its doc
@@ -159,14 +159,14 @@ func (r *run) identity() source.Identity {
 func (r *run) refuseOlder(state int, id source.Identity) error {
 	form := r.form
 	if id.CloneOf != "" {
-		form = source.CloneForm
+		form = source.CloneFormat
 	} else if r.hasRecord(func(rec marker.Record) bool { return rec.Flags != 0 }) {
-		form = max(form, source.FlagsForm)
+		form = max(form, source.FlagsFormat)
 	}
-	if form == source.FirstForm {
+	if form == source.BaseFormat {
 		return nil
 	}
-	return source.RaiseForm(state, form)
+	return source.RaiseFormat(state, form)
 }
 
 func (r *run) hasRecord(of func(marker.Record) bool) bool {

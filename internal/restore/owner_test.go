@@ -15,7 +15,7 @@ func TestGoesOnSharing(t *testing.T) {
 	if id, _, err := source.IdentityOf(o.Root); err != nil || !id.Shares {
 		t.Errorf("%+v, %v", id, err)
 	}
-	if form, err := source.ReadForm(open(t, fmt.Sprintf("/proc/self/fd/%d/%s", o.Root, source.StateDir))); form != source.SharedForm {
+	if form, err := source.ReadFormat(open(t, fmt.Sprintf("/proc/self/fd/%d/%s", o.Root, source.StateDir))); form != source.SharedFormat {
 		t.Errorf("form %d, %v", form, err)
 	}
 }

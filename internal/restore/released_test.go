@@ -53,8 +53,8 @@ func TestReleasedBucket(t *testing.T) {
 		if got := starts(t, mounted(t, o.Root, b), "t-0"); !slices.Equal(got, want) {
 			t.Errorf("%s: the segments begin at %v, want %v", volume, got, want)
 		}
-		form, err := source.ReadForm(openState(t, o.Root))
-		if id, _, _ := source.IdentityOf(o.Root); err != nil || (id.CloneOf != "") != (volume == "drill") || (form == source.CloneForm) != (volume == "drill") {
+		form, err := source.ReadFormat(openState(t, o.Root))
+		if id, _, _ := source.IdentityOf(o.Root); err != nil || (id.CloneOf != "") != (volume == "drill") || (form == source.CloneFormat) != (volume == "drill") {
 			t.Errorf("%s: the identity is %+v in form %d, %v", volume, id, form, err)
 		}
 	}

@@ -83,7 +83,7 @@ type run struct {
 	// active segment. named are the incarnations that records in the directory name, with one of these.
 	planted, local map[string]uint64
 	named          map[marker.Incarnation]string
-	form           source.Form // that the records in the directory need
+	form           source.FormatVersion // that the records in the directory need
 	owner          unix.Stat_t
 	// completing are the partitions that an earlier restore into the directory has left out.
 	completing []string
@@ -189,7 +189,7 @@ func (r *run) check(ctx context.Context) error {
 
 // prepare makes everything below the staging directory.
 func (r *run) prepare(ctx context.Context) (err error) {
-	if err := source.Return(r.Root); err != nil { // an unmount may have left it to its broker
+	if err := source.Unpack(r.Root); err != nil { // an unmount may have left it to its broker
 		return err
 	}
 	if r.staging, err = source.BeginRestore(r.Root, r.Step); err != nil {

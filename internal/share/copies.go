@@ -23,8 +23,8 @@ type Copy struct {
 // Copies lists, with one request, the uploads in a folder whose segment's object has a size that
 // fits. The upload with the most references comes first, so that replicas converge on one copy.
 func (g *Group) Copies(ctx context.Context, f Folder, fits func(size int64) bool) ([]Copy, error) {
-	there, err := g.list(ctx, string(f)+"/")
-	return there.copies(fits), err
+	listed, err := g.list(ctx, string(f)+"/")
+	return listed.copies(fits), err
 }
 
 // Listing is the content of a partition's folders.
@@ -59,7 +59,7 @@ func (c contents) copies(fits func(size int64) bool) (found []Copy) {
 	slices.SortStableFunc(uploads, func(a, b *upload) int { return cmp.Compare(len(b.refs), len(a.refs)) })
 	for _, u := range uploads {
 		if id, err := marker.ParseUploadID(u.stem.name()); err == nil && u.log >= 0 && fits(u.log) {
-			found = append(found, Copy{ID: id, Log: u.log, Side: u.side, Bad: u.bad, Deleting: len(u.doomed) > 0})
+			found = append(found, Copy{ID: id, Log: u.log, Side: u.side, Bad: u.bad, Deleting: len(u.notices) > 0})
 		}
 	}
 	return found

@@ -21,21 +21,21 @@ type Deletions struct {
 
 type deletionKey struct {
 	upload Stem
-	hold   marker.HoldID
+	refID  marker.HoldID
 }
 
 type pending struct {
-	r     Release
-	again time.Time // by our clock
-	taken bool      // somebody is at it
+	r       Release
+	due     time.Time // by our clock
+	running bool      // somebody is at it
 }
 
-// deleters is how many releases ask the store at once.
-const deleters = 16
+// parallelReleases is how many releases ask the store at once.
+const parallelReleases = 16
 
 // Add begins a release, unless the same one is under way. It does not block.
 func (d *Deletions) Add(r Release) {
-	key := deletionKey{r.Upload, r.Hold}
+	key := deletionKey{r.Upload, r.RefID}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.all == nil {
@@ -46,20 +46,20 @@ func (d *Deletions) Add(r Release) {
 	}
 }
 
-// Left is how many are not done.
-func (d *Deletions) Left() int {
+// Pending is how many are not done.
+func (d *Deletions) Pending() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.all)
 }
 
-// Go takes the next steps of all releases whose time has come. It returns how many uploads it has deleted, and when the next time comes; zero: nothing is left. What failed can be
+// Advance takes the next steps of all releases whose time has come. It returns how many uploads it has deleted, and when the next time comes; zero: nothing is left. What failed can be
 // tried again at once, and err has the first failure.
 //
 // After a failure no further release begins. Those under way are not cancelled: the store could carry out a cancelled DELETE of a ref after [Deletions.Undo].
-func (d *Deletions) Go(ctx context.Context) (deleted int, next time.Time, err error) {
+func (d *Deletions) Advance(ctx context.Context) (deleted int, next time.Time, err error) {
 	steps, untilFailure := errgroup.WithContext(ctx)
-	steps.SetLimit(deleters)
+	steps.SetLimit(parallelReleases)
 	for key, p := range d.take() {
 		steps.Go(func() error {
 			again, err := time.Time{}, untilFailure.Err()
@@ -68,7 +68,7 @@ func (d *Deletions) Go(ctx context.Context) (deleted int, next time.Time, err er
 			}
 			d.mu.Lock()
 			defer d.mu.Unlock()
-			p.again, p.taken = again, false
+			p.due, p.running = again, false
 			if err == nil && again.IsZero() {
 				delete(d.all, key)
 				if p.r.Deleted {
@@ -82,8 +82,8 @@ func (d *Deletions) Go(ctx context.Context) (deleted int, next time.Time, err er
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, p := range d.all {
-		if next.IsZero() || p.again.Before(next) {
-			next = p.again
+		if next.IsZero() || p.due.Before(next) {
+			next = p.due
 		}
 	}
 	return deleted, next, err
@@ -96,8 +96,8 @@ func (d *Deletions) take() map[deletionKey]*pending {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for key, p := range d.all {
-		if !p.taken && !p.again.After(now) {
-			p.taken = true
+		if !p.running && !p.due.After(now) {
+			p.running = true
 			due[key] = p
 		}
 	}
@@ -107,12 +107,12 @@ func (d *Deletions) take() map[deletionKey]*pending {
 // Finish goes on until nothing is left, or a step fails. progress is told after each round how many are left, and when it goes on.
 func (d *Deletions) Finish(ctx context.Context, progress func(left int, next time.Time)) (deleted int, err error) {
 	for {
-		n, next, err := d.Go(ctx)
+		n, next, err := d.Advance(ctx)
 		deleted += n
 		if err != nil {
 			return deleted, err
 		}
-		left := d.Left()
+		left := d.Pending()
 		progress(left, next)
 		if left == 0 {
 			return deleted, nil
@@ -133,16 +133,16 @@ func (d *Deletions) Finish(ctx context.Context, progress func(left int, next tim
 func (d *Deletions) Undo(ctx context.Context, s objstore.Store, releases []Release) error {
 	g := &Group{Store: s, Volume: d.Group.Volume, ID: d.Group.ID}
 	var steps errgroup.Group
-	steps.SetLimit(deleters)
+	steps.SetLimit(parallelReleases)
 	for _, r := range releases {
 		steps.Go(func() error {
-			if r.Hold != 0 {
-				if err := g.Hold(ctx, r.Upload, r.Hold); err != nil {
+			if r.RefID != 0 {
+				if err := g.PutRef(ctx, r.Upload, r.RefID); err != nil {
 					return err
 				}
 			}
-			if p := d.all[deletionKey{r.Upload, r.Hold}]; p != nil && p.r.at < remove {
-				return g.giveUp(ctx, &p.r)
+			if p := d.all[deletionKey{r.Upload, r.RefID}]; p != nil && p.r.at < remove {
+				return g.abort(ctx, &p.r)
 			}
 			return nil
 		})

@@ -19,14 +19,14 @@ func TestFinish(t *testing.T) {
 		for _, key := range []string{stem.Log(), stem.Ref(1), stem.Ref(2)} {
 			put(s, key)
 		}
-		for want, r := range []Release{{Upload: stem, Hold: 1}, {Upload: stem, Hold: 2}} {
+		for want, r := range []Release{{Upload: stem, RefID: 1}, {Upload: stem, RefID: 2}} {
 			gone := &Deletions{Group: &Group{Store: s}}
 			gone.Add(r)
 			gone.Add(r)
 			began := time.Now()
 			deleted, err := gone.Finish(t.Context(), func(int, time.Time) {})
 			if err != nil || deleted != want || time.Since(began) != time.Duration(want)*2*DefaultWait {
-				t.Errorf("reference %v: %d deleted in %v, %v", r.Hold, deleted, time.Since(began), err)
+				t.Errorf("reference %v: %d deleted in %v, %v", r.RefID, deleted, time.Since(began), err)
 			}
 		}
 		if keys := s.Keys(); len(keys) > 0 {
@@ -40,8 +40,8 @@ func TestFailureCancelsNoRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
 		gone := &Deletions{Group: &Group{Store: s}}
-		gone.Add(Release{Upload: folder.Upload(1), Hold: 7})
-		gone.Add(Release{Upload: folder.Upload(2), Hold: 7})
+		gone.Add(Release{Upload: folder.Upload(1), RefID: 7})
+		gone.Add(Release{Upload: folder.Upload(2), RefID: 7})
 		s.SetHook(func(ctx context.Context, _, key string) error {
 			time.Sleep(time.Second)
 			if key == folder.Upload(1).Ref(7) {
@@ -53,8 +53,8 @@ func TestFailureCancelsNoRelease(t *testing.T) {
 			}
 			return nil
 		})
-		if _, _, err := gone.Go(t.Context()); !errors.Is(err, objstore.ErrAuth) || gone.Left() != 1 {
-			t.Errorf("%v, and %d are left", err, gone.Left())
+		if _, _, err := gone.Advance(t.Context()); !errors.Is(err, objstore.ErrAuth) || gone.Pending() != 1 {
+			t.Errorf("%v, and %d are left", err, gone.Pending())
 		}
 	})
 }

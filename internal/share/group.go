@@ -15,7 +15,7 @@ import (
 // Defaults of [Group].
 const (
 	DefaultWait     = 10 * time.Minute
-	DefaultClaimFor = 5 * time.Minute
+	DefaultClaimTTL = 5 * time.Minute
 )
 
 // Group is what a volume needs to share objects with others. Its methods may be called in parallel. The exported fields do not change.
@@ -28,8 +28,8 @@ type Group struct {
 	ID string
 	// Wait is how long a deletion waits before each of its later steps. Listings and HEADs must not be older than that. 0: DefaultWait.
 	Wait time.Duration
-	// ClaimFor is how long others leave an upload to who has claimed it. 0: DefaultClaimFor. It must not be longer than Wait.
-	ClaimFor time.Duration
+	// ClaimTTL is how long others leave an upload to who has claimed it. 0: DefaultClaimTTL. It must not be longer than Wait.
+	ClaimTTL time.Duration
 	// NoClaims: the store has no conditional writes. Volumes that upload at the same time then store several copies.
 	NoClaims bool
 
@@ -46,7 +46,7 @@ type Group struct {
 }
 
 func (g *Group) wait() time.Duration     { return cmp.Or(g.Wait, DefaultWait) }
-func (g *Group) claimFor() time.Duration { return cmp.Or(g.ClaimFor, DefaultClaimFor) }
+func (g *Group) claimTTL() time.Duration { return cmp.Or(g.ClaimTTL, DefaultClaimTTL) }
 
 func (g *Group) time() time.Time {
 	if g.now != nil {
@@ -62,11 +62,11 @@ func (g *Group) random() uint64 {
 	return uint64(marker.NewUploadID())
 }
 
-// MaxSignSize is more than any ref, claim or mark of deletion has, in bytes. A larger one is not read.
-const MaxSignSize = 4 << 10
+// MaxControlSize is more than any ref, claim or mark of deletion has, in bytes. A larger one is not read.
+const MaxControlSize = 4 << 10
 
-// sign is the body of refs, claims and marks of deletion.
-type sign struct {
+// controlBody is the body of refs, claims and marks of deletion.
+type controlBody struct {
 	Volume string `json:"volume"`
 	// ID is the volume's id. The released versions wrote only the name, which a new disk can reuse.
 	ID string `json:"id,omitempty"`
@@ -80,7 +80,7 @@ func (g *Group) put(ctx context.Context, key string) error {
 }
 
 func (g *Group) body(nonce string) objstore.Body {
-	b, _ := json.Marshal(sign{Volume: g.Volume, ID: g.ID, Nonce: nonce}) // strings always can be
+	b, _ := json.Marshal(controlBody{Volume: g.Volume, ID: g.ID, Nonce: nonce}) // strings always can be
 	return objstore.BytesBody(b)
 }
 
@@ -90,8 +90,8 @@ type clock struct {
 	begun      time.Time // by the store's clock, when this process asked for it first
 }
 
-// clockFor is how long the store's clock is believed to go as ours does.
-const clockFor = time.Hour
+// clockSyncInterval is how long the store's clock is believed to go as ours does.
+const clockSyncInterval = time.Hour
 
 // storeTime is the time by the store's clock. prefix is where a small object may be put.
 func (g *Group) storeTime(ctx context.Context, prefix string) (time.Time, error) {
@@ -99,7 +99,7 @@ func (g *Group) storeTime(ctx context.Context, prefix string) (time.Time, error)
 	c := g.clock
 	g.mu.Unlock()
 	now := g.time()
-	if c.store.IsZero() || now.Sub(c.own) > clockFor {
+	if c.store.IsZero() || now.Sub(c.own) > clockSyncInterval {
 		at, err := objstore.Clock(ctx, g.Store, prefix)
 		if err != nil {
 			return at, err

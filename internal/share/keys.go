@@ -18,7 +18,7 @@ const (
 	logSuffix    = ".log"
 	sideSuffix   = ".side"
 	refSuffix    = ".ref"
-	doomedSuffix = ".doomed"
+	noticeSuffix = ".doomed"
 	badSuffix    = ".bad"
 	claimPrefix  = "claim."
 )
@@ -65,7 +65,7 @@ func (s Stem) Log() string { return string(s) + logSuffix }
 func (s Stem) Side() string { return string(s) + sideSuffix }
 
 // Ref is the key that says that the upload is needed.
-func (s Stem) Ref(hold marker.HoldID) string { return string(s) + "." + hold.String() + refSuffix }
+func (s Stem) Ref(refID marker.HoldID) string { return string(s) + "." + refID.String() + refSuffix }
 
 // Bad is the key of the object that marks the upload's segment as damaged.
 func (s Stem) Bad() string { return string(s) + badSuffix }
@@ -73,8 +73,8 @@ func (s Stem) Bad() string { return string(s) + badSuffix }
 // name is the last element of the stem.
 func (s Stem) name() string { return string(s)[strings.LastIndexByte(string(s), '/')+1:] }
 
-func (s Stem) doomed(attempt uint64) string {
-	return string(s) + "." + marker.HoldID(attempt).String() + doomedSuffix
+func (s Stem) notice(attempt uint64) string {
+	return string(s) + "." + marker.HoldID(attempt).String() + noticeSuffix
 }
 
 // scope begins the keys that a deletion looks at: all of a folder, so that claims go with the last upload, or those of a private object.
@@ -94,7 +94,7 @@ const (
 	Log Kind = iota + 1
 	Side
 	Ref
-	Doomed
+	DeletionNotice
 	Claim
 	Bad
 )
@@ -107,7 +107,7 @@ type Key struct {
 	Folder    Folder
 	Kind      Kind
 	Upload    marker.UploadID // zero for a claim
-	Hold      marker.HoldID   // of a ref
+	RefID     marker.HoldID   // of a ref
 	number    uint64          // of a claim
 }
 
@@ -134,13 +134,13 @@ func ParseKey(dir, key string) (k Key, ok bool) {
 		return k, false
 	}
 	k.Upload = upload
-	k.Kind, k.Hold, ok = ParseSuffix("." + suffix)
+	k.Kind, k.RefID, ok = ParseSuffix("." + suffix)
 	return k, ok
 }
 
 // ParseSuffix reads what a key has behind the stem of an upload, be that shared or private. ok is false for what this package has not put there, but for the
 // objects themselves. hold is that of a ref.
-func ParseSuffix(suffix string) (kind Kind, hold marker.HoldID, ok bool) {
+func ParseSuffix(suffix string) (kind Kind, refID marker.HoldID, ok bool) {
 	switch suffix {
 	case logSuffix:
 		return Log, 0, true
@@ -159,8 +159,8 @@ func ParseSuffix(suffix string) (kind Kind, hold marker.HoldID, ok bool) {
 		return 0, 0, false
 	case suffix[dot:] == refSuffix:
 		return Ref, id, true
-	case suffix[dot:] == doomedSuffix:
-		return Doomed, 0, true
+	case suffix[dot:] == noticeSuffix:
+		return DeletionNotice, 0, true
 	}
 	return 0, 0, false
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// listAgainAfter is the pause before a listing that was too old is made again.
-const listAgainAfter = time.Second
+// relistBackoff is the pause before a listing that was too old is made again.
+const relistBackoff = time.Second
 
 // Leave removes the volume from the members of a group, and reports whether it was the last one that is present. Of several that leave at once, at
 // least one finds that it was. dir is that of [GroupDir].
@@ -24,7 +24,7 @@ func (g *Group) Leave(ctx context.Context, dir string) (last bool, err error) {
 		select {
 		case <-ctx.Done():
 			return false, context.Cause(ctx)
-		case <-time.After(listAgainAfter):
+		case <-time.After(relistBackoff):
 		}
 		others, err = g.members(ctx, dir)
 	}
@@ -32,12 +32,12 @@ func (g *Group) Leave(ctx context.Context, dir string) (last bool, err error) {
 		return err == nil, err
 	}
 	now, err := g.storeTime(ctx, dir)
-	return err == nil && !slices.ContainsFunc(others, func(o objstore.Info) bool { return now.Sub(o.Modified) <= presentFor }), err
+	return err == nil && !slices.ContainsFunc(others, func(o objstore.Info) bool { return now.Sub(o.Modified) <= memberTimeout }), err
 }
 
-// Tidy is for the last volume that leaves a group, when it has released everything. It deletes the claims that are left. If there is anything
+// CleanUp is for the last volume that leaves a group, when it has released everything. It deletes the claims that are left. If there is anything
 // else, it returns the first such key instead: no member is left whose sweep would find it.
-func (g *Group) Tidy(ctx context.Context, dir string) (left string, err error) {
+func (g *Group) CleanUp(ctx context.Context, dir string) (left string, err error) {
 	var claims []string
 	errLeft := errors.New("something is left")
 	err = objstore.EachPage(ctx, g.Store, dir+"/", func(page []objstore.Info) error {

@@ -27,7 +27,7 @@ type upload struct {
 	stored  time.Time // when the segment was written
 	objects []string  // keys of all that is neither a ref nor a mark of deletion
 	refs    []string
-	doomed  []objstore.Info
+	notices []objstore.Info
 }
 
 type claim struct {
@@ -70,8 +70,8 @@ func (c *contents) add(dir string, o objstore.Info) {
 	case Ref:
 		u.refs = append(u.refs, o.Key)
 		return
-	case Doomed:
-		u.doomed = append(u.doomed, o)
+	case DeletionNotice:
+		u.notices = append(u.notices, o)
 		return
 	case Log:
 		u.log, u.stored = o.Size, o.Modified

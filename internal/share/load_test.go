@@ -116,7 +116,7 @@ func TestSteadyLoad(t *testing.T) {
 						all.Go(func() {
 							time.Sleep(time.Duration(i) * 30 * time.Second)
 							w := &volume{Group: v.Group, folder: FolderOf(GroupDir("p", "cluster")+"/t-0", uint64(i), digest)}
-							time.Sleep(new(Roster).Turn(v.Group, "t-0", string(w.folder)))
+							time.Sleep(new(Roster).StaggerDelay(v.Group, "t-0", string(w.folder)))
 							if err := w.storeInTime(t.Context()); err != nil {
 								t.Error(err)
 							}
@@ -141,7 +141,7 @@ func TestSteadyLoad(t *testing.T) {
 func (v *volume) storeInTime(ctx context.Context) error {
 	for pause := 15 * time.Second; ; pause *= 2 {
 		err := v.store(ctx)
-		var claimed *Claimed
+		var claimed *ClaimedError
 		if !errors.As(err, &claimed) {
 			return err
 		}
@@ -153,11 +153,11 @@ func (v *volume) storeInTime(ctx context.Context) error {
 func TestDeadClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
-		if _, err := newVolume(s, "dead").Look(t.Context(), folder, fits); err != nil {
+		if _, err := newVolume(s, "dead").FindOrClaim(t.Context(), folder, fits); err != nil {
 			t.Fatal(err)
 		}
 		began := time.Now()
-		if err := newVolume(s, "pressed").storeInTime(t.Context()); err != nil || time.Since(began) > DefaultClaimFor {
+		if err := newVolume(s, "pressed").storeInTime(t.Context()); err != nil || time.Since(began) > DefaultClaimTTL {
 			t.Errorf("%v after %v", err, time.Since(began))
 		}
 	})

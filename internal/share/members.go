@@ -17,16 +17,16 @@ const membersDir = "members"
 const (
 	// AnnounceInterval is how often a volume that shares has to call [Group.Announce].
 	AnnounceInterval = time.Hour
-	// presentFor is how old the object of a member may be that counts as present.
-	presentFor = 5 * AnnounceInterval / 2
-	// forgottenAfter is how old it may be before another member removes it.
-	forgottenAfter = 7 * 24 * time.Hour
+	// memberTimeout is how old the object of a member may be that counts as present.
+	memberTimeout = 5 * AnnounceInterval / 2
+	// memberExpiry is how old it may be before another member removes it.
+	memberExpiry = 7 * 24 * time.Hour
 	// AloneInterval is the same for a volume that knows of no other one: it has to notice soon who joins.
 	AloneInterval = 10 * time.Minute
 	// aloneAfter is how long nobody else must have been there before a volume counts as alone. The volumes of a new cluster come within minutes.
 	aloneAfter = 10 * time.Minute
-	// Turns is the time over which the replicas of a partition spread their uploads of a new segment.
-	Turns = 5 * time.Minute
+	// StaggerWindow is the time over which the replicas of a partition spread their uploads of a new segment.
+	StaggerWindow = 5 * time.Minute
 )
 
 // MemberKey is the key of the object by which a volume says that it shares. dir is that of [GroupDir], volume is as in [Group].
@@ -57,9 +57,9 @@ func (g *Group) Announce(ctx context.Context, dir string, partitions ...string) 
 	for _, o := range all {
 		switch age := now.Sub(o.Modified); {
 		case o.Key == own:
-		case age <= presentFor:
+		case age <= memberTimeout:
 			others = append(others, strings.TrimPrefix(o.Key, below))
-		case age > forgottenAfter:
+		case age > memberExpiry:
 			old = append(old, o.Key)
 		}
 	}

@@ -34,10 +34,10 @@ func TestMembers(t *testing.T) {
 		want()
 		announce(b, c, a)
 		want("p/b", "p/c")
-		time.Sleep(presentFor + time.Minute)
+		time.Sleep(memberTimeout + time.Minute)
 		announce(b, a)
 		want("p/b")
-		time.Sleep(forgottenAfter)
+		time.Sleep(memberExpiry)
 		announce(a)
 		want()
 		if keys := s.Keys(); !slices.Equal(keys, []string{MemberKey(groupDir, "p/a"), MemberKey(groupDir, "p/b")}) { // p/b was there within a week

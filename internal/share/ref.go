@@ -10,7 +10,7 @@ type Referrer struct {
 
 // ReferrerOf parses the content of a reference.
 func ReferrerOf(ref []byte) Referrer {
-	var s sign
+	var s controlBody
 	if json.Unmarshal(ref, &s) != nil {
 		return Referrer{}
 	}

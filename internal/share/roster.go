@@ -154,13 +154,13 @@ func (r *Roster) replicas(g *Group, partition string) []string {
 	})
 }
 
-// Turn returns the stagger delay of a segment: how long after the segment is sealed this volume
+// StaggerDelay returns the stagger delay of a segment: how long after the segment is sealed this volume
 // leaves its upload to the other replicas. The volumes that have the partition are ranked, in
 // another order for each segment, and the first has no delay. stem is the segment's base offset as
 // in its file name.
 //
 // Older versions rank all members by the same hash, so all versions agree on the order.
-func (r *Roster) Turn(g *Group, partition, stem string) time.Duration {
+func (r *Roster) StaggerDelay(g *Group, partition, stem string) time.Duration {
 	replicas := r.replicas(g, partition)
 	rank := func(volume string) uint64 { return xxh3.HashString(volume + "\n" + partition + "/" + stem) }
 	own, before := rank(g.Volume), 0
@@ -169,5 +169,5 @@ func (r *Roster) Turn(g *Group, partition, stem string) time.Duration {
 			before++
 		}
 	}
-	return Turns * time.Duration(before) / time.Duration(len(replicas)+1)
+	return StaggerWindow * time.Duration(before) / time.Duration(len(replicas)+1)
 }

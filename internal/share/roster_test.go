@@ -54,16 +54,16 @@ func TestTurnsAmongReplicas(t *testing.T) {
 	for i := range 300 {
 		var turns []time.Duration
 		for j, b := range all[:3] {
-			turn := b.roster.Turn(b.Group, "t-0", fmt.Sprint(i))
+			turn := b.roster.StaggerDelay(b.Group, "t-0", fmt.Sprint(i))
 			if turns = append(turns, turn); turn == 0 {
 				first[j]++
 			}
 		}
 		slices.Sort(turns)
-		if !slices.Equal(turns, []time.Duration{0, Turns / 3, 2 * Turns / 3}) {
+		if !slices.Equal(turns, []time.Duration{0, StaggerWindow / 3, 2 * StaggerWindow / 3}) {
 			t.Fatalf("segment %d has the delays %v", i, turns)
 		}
-		if turn := all[0].roster.Turn(all[0].Group, "solo-0", fmt.Sprint(i)); turn != 0 {
+		if turn := all[0].roster.StaggerDelay(all[0].Group, "solo-0", fmt.Sprint(i)); turn != 0 {
 			t.Fatalf("the only replica waits for %v", turn)
 		}
 	}

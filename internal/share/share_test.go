@@ -47,27 +47,27 @@ func newVolume(s objstore.Store, name string) *volume {
 
 // store has the volume's segment stored, by whomever.
 func (v *volume) store(ctx context.Context) error {
-	id, err := v.Look(ctx, v.folder, fits, v.unfit...)
+	id, err := v.FindOrClaim(ctx, v.folder, fits, v.unfit...)
 	if err != nil {
 		return err
 	}
-	hold := marker.NewHoldID()
+	refID := marker.NewHoldID()
 	if id != 0 {
-		_, err = v.Adopt(ctx, v.folder.Upload(id), hold, mismatch)
+		_, err = v.Adopt(ctx, v.folder.Upload(id), refID, mismatch)
 	} else {
 		id = marker.NewUploadID()
-		err = v.uploadAs(ctx, v.folder.Upload(id), hold, true)
+		err = v.uploadAs(ctx, v.folder.Upload(id), refID, true)
 	}
 	if err == nil {
-		v.upload, v.hold = id, hold
+		v.upload, v.hold = id, refID
 	} else {
 		v.unfit = append(v.unfit, id)
 	}
 	return err
 }
 
-func (v *volume) uploadAs(ctx context.Context, s Stem, hold marker.HoldID, side bool) error {
-	if err := v.Hold(ctx, s, hold); err != nil {
+func (v *volume) uploadAs(ctx context.Context, s Stem, refID marker.HoldID, side bool) error {
+	if err := v.PutRef(ctx, s, refID); err != nil {
 		return err
 	}
 	if side {
@@ -80,7 +80,7 @@ func (v *volume) uploadAs(ctx context.Context, s Stem, hold marker.HoldID, side 
 
 // release ends the record, and waits until that is done.
 func (v *volume) release(ctx context.Context) error {
-	r := Release{Upload: v.folder.Upload(v.upload), Hold: v.hold}
+	r := Release{Upload: v.folder.Upload(v.upload), RefID: v.hold}
 	v.upload, v.hold = 0, 0
 	for {
 		again, err := v.Release(ctx, &r)
@@ -98,8 +98,8 @@ func TestParseKey(t *testing.T) {
 	for key, want := range map[string]Key{
 		s.Log():                     {Kind: Log, Upload: 0xaa},
 		s.Side():                    {Kind: Side, Upload: 0xaa},
-		s.Ref(0xbb):                 {Kind: Ref, Upload: 0xaa, Hold: 0xbb},
-		s.doomed(0xcc):              {Kind: Doomed, Upload: 0xaa},
+		s.Ref(0xbb):                 {Kind: Ref, Upload: 0xaa, RefID: 0xbb},
+		s.notice(0xcc):              {Kind: DeletionNotice, Upload: 0xaa},
 		string(folder) + "/claim.7": {Kind: Claim, number: 7},
 	} {
 		want.Partition, want.Start, want.Digest, want.Folder = "t-0", 42, digest, folder
@@ -160,7 +160,7 @@ func TestTwoCopiesGoTogether(t *testing.T) {
 			if err := v.store(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			deletions.Add(Release{Upload: folder.Upload(v.upload), Hold: v.hold})
+			deletions.Add(Release{Upload: folder.Upload(v.upload), RefID: v.hold})
 			b.unfit = append(b.unfit, v.upload)
 			time.Sleep(time.Hour)
 		}
@@ -178,23 +178,23 @@ func TestClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
 		a, b := newVolume(s, "a"), newVolume(s, "b")
-		if id, err := a.Look(t.Context(), folder, fits); id != 0 || err != nil {
+		if id, err := a.FindOrClaim(t.Context(), folder, fits); id != 0 || err != nil {
 			t.Fatal(id, err)
 		}
 		time.Sleep(time.Minute)
-		_, err := b.Look(t.Context(), folder, fits)
-		var claimed *Claimed
+		_, err := b.FindOrClaim(t.Context(), folder, fits)
+		var claimed *ClaimedError
 		if !errors.As(err, &claimed) || time.Until(claimed.Until) != 4*time.Minute {
 			t.Fatalf("%v", err)
 		}
-		if id, err := a.Look(t.Context(), folder, fits); id != 0 || err != nil {
+		if id, err := a.FindOrClaim(t.Context(), folder, fits); id != 0 || err != nil {
 			t.Errorf("the claim does not count for who has it: %v, %v", id, err)
 		}
 		time.Sleep(4 * time.Minute)
-		if id, err := b.Look(t.Context(), folder, fits); id != 0 || err != nil {
+		if id, err := b.FindOrClaim(t.Context(), folder, fits); id != 0 || err != nil {
 			t.Errorf("a claim that is over counts: %v, %v", id, err)
 		}
-		if !errors.As(func() error { _, err := a.Look(t.Context(), folder, fits); return err }(), &claimed) {
+		if !errors.As(func() error { _, err := a.FindOrClaim(t.Context(), folder, fits); return err }(), &claimed) {
 			t.Error("two have a claim at once")
 		}
 	})
@@ -204,16 +204,16 @@ func TestClaim(t *testing.T) {
 func TestClaimAfterRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
-		if _, err := newVolume(s, "a").Look(t.Context(), folder, fits); err != nil {
+		if _, err := newVolume(s, "a").FindOrClaim(t.Context(), folder, fits); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		if _, err := newVolume(s, "b").Look(t.Context(), folder, fits); !errors.Is(err, ErrClaimed) {
+		if _, err := newVolume(s, "b").FindOrClaim(t.Context(), folder, fits); !errors.Is(err, ErrClaimed) {
 			t.Errorf("another volume has the claim: %v", err)
 		}
 		a := newVolume(s, "a")
 		for range 2 {
-			if id, err := a.Look(t.Context(), folder, fits); id != 0 || err != nil {
+			if id, err := a.FindOrClaim(t.Context(), folder, fits); id != 0 || err != nil {
 				t.Errorf("%v, %v", id, err)
 			}
 		}

@@ -26,7 +26,7 @@ func (w *world) key() xxh3.Uint128 {
 		}
 		for i := range r.deletions {
 			d := &r.deletions[i]
-			b = append(b, n.of(fromHex(string(d.r.Upload[len(folder)+1:]))), n.of(uint64(d.r.Hold)), n.of(d.attempt))
+			b = append(b, n.of(fromHex(string(d.r.Upload[len(folder)+1:]))), n.of(uint64(d.r.RefID)), n.of(d.attempt))
 		}
 	}
 	keys := w.store.Keys()
@@ -58,11 +58,11 @@ func (d *deletion) shape() []byte {
 }
 
 // forgotten counts the marks that a deletion will remove, or has listed to do so, and whose own attempt nobody goes on with. Others go anyway.
-func (n *names) forgotten(b []byte, d *deletion, there []string) []byte {
+func (n *names) forgotten(b []byte, d *deletion, listed []string) []byte {
 	count := byte(0)
 	see := func(key string) {
 		name := key[len(folder)+1:]
-		if strings.HasSuffix(name, doomedSuffix) && n.known(fromHex(name[17:33])) == 0 && slices.Contains(there, key) {
+		if strings.HasSuffix(name, noticeSuffix) && n.known(fromHex(name[17:33])) == 0 && slices.Contains(listed, key) {
 			count++
 		}
 	}

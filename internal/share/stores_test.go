@@ -34,7 +34,7 @@ func TestStaleListings(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Hour)
-			if _, there := s.Bytes(folder.Upload(b.upload).Log()); !there {
+			if _, listed := s.Bytes(folder.Upload(b.upload).Log()); !listed {
 				t.Fatalf("the adoption that began %v after the deletion has no object", begin)
 			}
 		})
@@ -45,7 +45,7 @@ func TestStaleListings(t *testing.T) {
 func (v *volume) storeAnyhow(ctx context.Context) error {
 	for {
 		err := v.store(ctx)
-		if !errors.Is(err, ErrUnfit) {
+		if !errors.Is(err, ErrNotAdoptable) {
 			return err
 		}
 	}
@@ -56,13 +56,13 @@ func TestClockOfStore(t *testing.T) {
 	for _, skew := range []time.Duration{-3 * time.Hour, 3 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
 			s := sim.Behind(sim.New(sim.Options{}), sim.Weather{Skew: skew})
-			if _, err := newVolume(s, "a").Look(t.Context(), folder, fits); err != nil {
+			if _, err := newVolume(s, "a").FindOrClaim(t.Context(), folder, fits); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Minute)
-			_, err := newVolume(s, "b").Look(t.Context(), folder, fits)
-			var claimed *Claimed
-			if !errors.As(err, &claimed) || time.Until(claimed.Until) != DefaultClaimFor-time.Minute {
+			_, err := newVolume(s, "b").FindOrClaim(t.Context(), folder, fits)
+			var claimed *ClaimedError
+			if !errors.As(err, &claimed) || time.Until(claimed.Until) != DefaultClaimTTL-time.Minute {
 				t.Errorf("skew %v: %v", skew, err)
 			}
 		})
@@ -75,7 +75,7 @@ func TestNoConditionalWrites(t *testing.T) {
 		s := sim.New(sim.Options{NoConditional: true})
 		all := []*volume{newVolume(s, "a"), newVolume(s, "b"), newVolume(s, "c")}
 		for _, v := range all {
-			if id, err := v.Look(t.Context(), folder, fits); id != 0 || err != nil {
+			if id, err := v.FindOrClaim(t.Context(), folder, fits); id != 0 || err != nil {
 				t.Fatal(id, err)
 			}
 		}
@@ -138,7 +138,7 @@ func failOnce(t *testing.T, n int, effect, needed bool) (failed bool) {
 	} else {
 		s.SetHook(fail)
 	}
-	r := Release{Upload: folder.Upload(a.upload), Hold: a.hold}
+	r := Release{Upload: folder.Upload(a.upload), RefID: a.hold}
 	for again := time.Now(); !again.IsZero(); {
 		time.Sleep(time.Until(again))
 		var err error
@@ -147,7 +147,7 @@ func failOnce(t *testing.T, n int, effect, needed bool) (failed bool) {
 		}
 	}
 	keys := strings.Join(s.Keys(), " ")
-	if needed != strings.Contains(keys, ".log") || r.Deleted == needed || strings.Contains(keys, doomedSuffix) || !needed && keys != "" {
+	if needed != strings.Contains(keys, ".log") || r.Deleted == needed || strings.Contains(keys, noticeSuffix) || !needed && keys != "" {
 		t.Errorf("call %d failed (effect %v, needed %v): left %s", n, effect, needed, keys)
 	}
 	return failed
@@ -170,7 +170,7 @@ func TestRefusedDeletions(t *testing.T) {
 		if err := a.release(t.Context()); !errors.Is(err, objstore.ErrAuth) {
 			t.Fatal(err)
 		}
-		if err := b.store(t.Context()); err != nil || count(s, ".log") != 1 || count(s, doomedSuffix) != 0 {
+		if err := b.store(t.Context()); err != nil || count(s, ".log") != 1 || count(s, noticeSuffix) != 0 {
 			t.Errorf("%v; %v", err, s.Keys())
 		}
 	})
@@ -190,15 +190,15 @@ func TestUnfit(t *testing.T) {
 			if err := a.store(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			id, err := b.Look(t.Context(), folder, fits)
+			id, err := b.FindOrClaim(t.Context(), folder, fits)
 			if id != a.upload || err != nil {
 				t.Fatal(id, err)
 			}
 			spoil(s, folder.Upload(id).Log())
-			if _, err := b.Adopt(t.Context(), folder.Upload(id), 1, mismatch); !errors.Is(err, ErrUnfit) {
+			if _, err := b.Adopt(t.Context(), folder.Upload(id), 1, mismatch); !errors.Is(err, ErrNotAdoptable) {
 				t.Errorf("%v", err)
 			}
-			if id, _ := b.Look(t.Context(), folder, fits, id); id != 0 {
+			if id, _ := b.FindOrClaim(t.Context(), folder, fits, id); id != 0 {
 				t.Error("it is found again")
 			}
 		})

@@ -114,7 +114,7 @@ func (w *world) lost() string {
 	for i := range w.all {
 		r := &w.all[i]
 		if r.phase == has {
-			if _, there := w.store.Bytes(folder.Upload(r.use.upload).Log()); !there {
+			if _, listed := w.store.Bytes(folder.Upload(r.use.upload).Log()); !listed {
 				return fmt.Sprintf("volume %d has lost upload %x", i, uint64(r.use.upload))
 			}
 		}
@@ -203,7 +203,7 @@ func (w *world) id(i int) uint64 {
 // bury makes a tombstone of what an intent or a record names.
 func (w *world) bury(i int) {
 	r := &w.all[i]
-	r.deletions = append(r.deletions, w.deletion(i, Release{Upload: folder.Upload(r.use.upload), Hold: r.use.hold}))
+	r.deletions = append(r.deletions, w.deletion(i, Release{Upload: folder.Upload(r.use.upload), RefID: r.use.hold}))
 	r.use = use{}
 }
 
@@ -228,7 +228,7 @@ func (w *world) crash(i int) {
 		r.phase = looks
 	}
 	for n, d := range r.deletions {
-		r.deletions[n] = w.deletion(i, Release{Upload: d.r.Upload, Hold: d.r.Hold})
+		r.deletions[n] = w.deletion(i, Release{Upload: d.r.Upload, RefID: d.r.RefID})
 	}
 }
 
@@ -262,7 +262,7 @@ func (w *world) advance(i int) *turn {
 	s := folder.Upload(r.use.upload)
 	switch r.phase {
 	case looks:
-		found, err = g.Look(context.Background(), folder, fits, r.except...)
+		found, err = g.FindOrClaim(context.Background(), folder, fits, r.except...)
 	case adopts:
 		if w.rules.headFirst {
 			err = adoptLookingFirst(g, s, r.use.hold)
@@ -289,11 +289,11 @@ func (w *world) decide(i int, found marker.UploadID, err error) {
 	case r.phase == looks && found == 0 && w.rules.adopt:
 		r.phase = rests
 	case r.phase == looks:
-		hold := marker.HoldID(w.id(i))
+		refID := marker.HoldID(w.id(i))
 		if w.rules.refPerVolume {
-			hold = marker.HoldID(i + 1)
+			refID = marker.HoldID(i + 1)
 		}
-		r.phase, r.use = adopts, use{found, hold}
+		r.phase, r.use = adopts, use{found, refID}
 		if found == 0 {
 			r.phase, r.use.upload = uploads, marker.UploadID(w.id(i))
 		}
@@ -326,17 +326,17 @@ func (w *world) delete(i, n int) *turn {
 }
 
 // adoptLookingFirst is Group.Adopt in the wrong order.
-func adoptLookingFirst(g *Group, s Stem, hold marker.HoldID) error {
+func adoptLookingFirst(g *Group, s Stem, refID marker.HoldID) error {
 	ctx := context.Background()
-	if err := g.put(ctx, s.Ref(hold)); err != nil {
+	if err := g.put(ctx, s.Ref(refID)); err != nil {
 		return err
 	}
 	if _, err := g.Store.Head(ctx, s.Log()); err != nil {
-		return errors.Join(ErrUnfit, err)
+		return errors.Join(ErrNotAdoptable, err)
 	}
 	c, err := g.list(ctx, string(s)+".")
-	if err == nil && len(c.of(s).doomed) > 0 {
-		err = ErrUnfit
+	if err == nil && len(c.of(s).notices) > 0 {
+		err = ErrNotAdoptable
 	}
 	return err
 }

@@ -20,11 +20,11 @@ func TestEarlierVolumeOfTheName(t *testing.T) {
 		old.Private = true
 		private := old.Log("u-0").Upload(0, 5)
 		old.Describe()
-		heartbeat, err := json.Marshal(source.Sign{Volume: "old"})
+		heartbeat, err := json.Marshal(source.Heartbeat{Volume: "old"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.Object(source.SignKey(catalogtest.Prefix, "self", 0), heartbeat, nil)
+		b.Object(source.HeartbeatKey(catalogtest.Prefix, "self", 0), heartbeat, nil)
 		time.Sleep(time.Hour)
 		current := b.Replica("self", 1, 0)
 		current.Log("t-0").Upload(10, 20, 30)

@@ -110,7 +110,7 @@ func (m *Monitor) Pass(ctx context.Context, o Options) error {
 // storeTime estimates the store's time without a write. It uses this machine's time as far as that
 // agrees with the time of the observing volume's last heartbeat.
 func storeTime(ctx context.Context, o Options) (time.Time, error) {
-	key := source.SignKey(o.Prefix, o.Self, o.Epoch)
+	key := source.HeartbeatKey(o.Prefix, o.Self, o.Epoch)
 	heartbeat, err := o.Store.Head(ctx, key)
 	if err != nil {
 		return time.Time{}, fmt.Errorf("read the time of %s: %w", key, err)
@@ -131,12 +131,12 @@ func find(c *catalog.Catalog, o Options, now time.Time, previous []Volume) (volu
 		if !v.Replaced.IsZero() {
 			add(Volume{Name: v.Name, Since: time.Now().Add(v.Replaced.Sub(now)), Earlier: true})
 		}
-		silence, limit := now.Sub(v.Seen), source.LivesFor
+		silence, limit := now.Sub(v.Seen), source.HeartbeatTimeout
 		if v.Unmounted {
 			limit = min(limit, o.Restart)
 		}
 		// A version that writes no heartbeats may be running.
-		noHeartbeats := v.Owner.Volume != "" && !v.Owner.Signs
+		noHeartbeats := v.Owner.Volume != "" && !v.Owner.WritesHeartbeats
 		if v.Name == o.Self || v.Running || noHeartbeats || silence < limit {
 			continue
 		}

@@ -12,11 +12,11 @@ import (
 )
 
 // putVolume writes the owner object of a volume, and its heartbeat unless that is nil.
-func putVolume(t *testing.T, s objstore.Store, name string, heartbeat *source.Sign) {
+func putVolume(t *testing.T, s objstore.Store, name string, heartbeat *source.Heartbeat) {
 	t.Helper()
-	objects := map[string]any{source.OwnerKey("p", name): source.Owner{Volume: "id-" + name, Epoch: 1, Signs: heartbeat != nil, Broker: "node.id=7"}}
+	objects := map[string]any{source.OwnerKey("p", name): source.Owner{Volume: "id-" + name, Epoch: 1, WritesHeartbeats: heartbeat != nil, Broker: "node.id=7"}}
 	if heartbeat != nil {
-		objects[source.SignKey("p", name, 1)] = heartbeat
+		objects[source.HeartbeatKey("p", name, 1)] = heartbeat
 	}
 	for key, content := range objects {
 		body, err := json.Marshal(content)
@@ -31,14 +31,14 @@ func putVolume(t *testing.T, s objstore.Store, name string, heartbeat *source.Si
 
 func TestWhichVolumesAreSilent(t *testing.T) {
 	for name, c := range map[string]struct {
-		heartbeat *source.Sign
+		heartbeat *source.Heartbeat
 		age       time.Duration
 		silent    bool
 	}{
-		"running":                      {&source.Sign{}, source.LivesFor - time.Minute, false},
-		"crashed":                      {&source.Sign{}, source.LivesFor + time.Minute, true},
-		"restarting":                   {&source.Sign{Unmounted: true}, time.Minute, false},
-		"unmounted":                    {&source.Sign{Unmounted: true}, 6 * time.Minute, true},
+		"running":                      {&source.Heartbeat{}, source.HeartbeatTimeout - time.Minute, false},
+		"crashed":                      {&source.Heartbeat{}, source.HeartbeatTimeout + time.Minute, true},
+		"restarting":                   {&source.Heartbeat{Unmounted: true}, time.Minute, false},
+		"unmounted":                    {&source.Heartbeat{Unmounted: true}, 6 * time.Minute, true},
 		"a version without heartbeats": {nil, 48 * time.Hour, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -46,7 +46,7 @@ func TestWhichVolumesAreSilent(t *testing.T) {
 				s := sim.New(sim.Options{})
 				putVolume(t, s, "other", c.heartbeat)
 				time.Sleep(c.age)
-				putVolume(t, s, "self", &source.Sign{})
+				putVolume(t, s, "self", &source.Heartbeat{})
 				puts := s.Count("put")
 				var m Monitor
 				o := Options{Store: s, Prefix: "p", SharePrefix: "p", Self: "self", Epoch: 1, HeartbeatInterval: 10 * time.Minute, Restart: 5 * time.Minute}

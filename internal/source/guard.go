@@ -54,7 +54,7 @@ func Guard(root int, readme string) error {
 			return err
 		}
 	}
-	return guardWiped(root)
+	return createWipeGuardIfNeeded(root)
 }
 
 // makeGuard picks the name: Kafka says the first that it meets in the order of the
@@ -101,7 +101,7 @@ func Guarded(root int) (bool, error) {
 
 // Unguard removes the guard.
 func Unguard(root int) error {
-	if err := inWipedDir(root, UnguardWiped); err != nil {
+	if err := inWipedDir(root, RemoveWipeGuard); err != nil {
 		return err
 	}
 	name, err := findGuard(root)
@@ -123,15 +123,15 @@ func SaveState(root int) error {
 	if err != nil {
 		return err
 	}
-	data, err := json.Marshal(parked{"A copy of .tierfs, in the form that `tierfs mount` takes.", parkedVersion, files})
+	data, err := json.Marshal(packedState{"A copy of .tierfs, in the form that `tierfs mount` takes.", packedVersion, files})
 	if err != nil {
 		return err
 	}
-	if err := sys.Unlink(to, parkedVolume, 0); err != nil && !errors.Is(err, fs.ErrNotExist) { // it may be another volume's
+	if err := sys.Unlink(to, packedVolume, 0); err != nil && !errors.Is(err, fs.ErrNotExist) { // it may be another volume's
 		return err
 	}
-	if err := unix.Linkat(root, StateDir+"/"+VolumeFile, to, parkedVolume, 0); err != nil {
-		return sys.PathError("link", parkedVolume, err)
+	if err := unix.Linkat(root, StateDir+"/"+VolumeFile, to, packedVolume, 0); err != nil {
+		return sys.PathError("link", packedVolume, err)
 	}
 	return durable.WriteFile(to, StateDir, append(data, '\n'), 0o600)
 }
@@ -144,14 +144,14 @@ func savedState(root int) string {
 	}
 	at := name + "/" + guardCopy
 	var st unix.Stat_t
-	if sys.Stat(root, at+"/"+StateDir, &st) != nil || sys.Stat(root, at+"/"+parkedVolume, &st) != nil {
+	if sys.Stat(root, at+"/"+StateDir, &st) != nil || sys.Stat(root, at+"/"+packedVolume, &st) != nil {
 		return ""
 	}
 	return at
 }
 
-// wayBack says how lost state comes back.
-func wayBack(root int) string {
+// recoveryAdvice says how lost state comes back.
+func recoveryAdvice(root int) string {
 	const otherwise = "run `tierfs restore --from STORE DIR` to rebuild the directory from the store, " +
 		"or restore .tierfs from a backup or a snapshot of this disk"
 	if at := savedState(root); at != "" {

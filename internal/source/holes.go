@@ -25,14 +25,14 @@ func Holes(rules layout.Rules, path string, names []string) []uint64 {
 	}
 	there := map[uint64]bool{}
 	var indexes []uint64
-	for _, below := range names {
-		name, visible := Visible(below)
+	for _, backingName := range names {
+		name, visible := Visible(backingName)
 		start, rest, ok := segment.ParseStem(name)
 		switch {
 		case !visible || !ok:
 		case rest == LogSuffix || strings.HasPrefix(rest, LogSuffix+"."):
 			there[start] = true
-		case rest == suffix && name == below:
+		case rest == suffix && name == backingName:
 			indexes = append(indexes, start)
 		}
 	}
@@ -41,9 +41,9 @@ func Holes(rules layout.Rules, path string, names []string) []uint64 {
 	return out
 }
 
-// Counting lists the names of the entries that can be a segment or an index: regular
+// FileNames lists the names of the entries that can be a segment or an index: regular
 // files, and links to where somebody keeps one. No marker is a link.
-func Counting(entries []fs.DirEntry) (names []string) {
+func FileNames(entries []fs.DirEntry) (names []string) {
 	for _, e := range entries {
 		if e.Type().IsRegular() || e.Type()&fs.ModeSymlink != 0 && !Hidden(e.Name()) {
 			names = append(names, e.Name())
@@ -52,8 +52,8 @@ func Counting(entries []fs.DirEntry) (names []string) {
 	return names
 }
 
-// IndexOf returns the suffix of a broker's indexes. nil: the broker is not known.
-func IndexOf(b *layout.Broker) string {
+// IndexSuffixOf returns the suffix of a broker's indexes. nil: the broker is not known.
+func IndexSuffixOf(b *layout.Broker) string {
 	if b == nil {
 		return IndexSuffix
 	}

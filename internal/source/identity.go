@@ -19,34 +19,34 @@ import (
 // written with other digits. The file is changed in place, because its inode is part of the instance, and digit for digit, so that a
 // crash in the middle of it leaves an id that still says the same.
 
-// Form says which versions can serve a volume: those that know the digits of its id.
-type Form int
+// FormatVersion says which versions can serve a volume: those that know the digits of its id.
+type FormatVersion int
 
 const (
-	// FirstForm is served by every version.
-	FirstForm Form = iota
-	// FlagsForm has records with flags, and message formats that the first release cannot read.
-	FlagsForm
-	// SharedForm has records of objects that belong to several volumes.
-	SharedForm
-	// CloneForm is that of a volume with [Identity.CloneOf]. The released versions would let it
+	// BaseFormat is served by every version.
+	BaseFormat FormatVersion = iota
+	// FlagsFormat has records with flags, and message formats that the first release cannot read.
+	FlagsFormat
+	// SharedFormat has records of objects that belong to several volumes.
+	SharedFormat
+	// CloneFormat is that of a volume with [Identity.CloneOf]. The released versions would let it
 	// upload into the original's group and delete objects there.
-	CloneForm
+	CloneFormat
 )
 
-// digits are those of each form, by their value. Too few letters are left for CloneForm, so it
-// shares half of its digits with SharedForm; one of the others in an id is enough.
+// digits are those of each form, by their value. Too few letters are left for CloneFormat, so it
+// shares half of its digits with SharedFormat; one of the others in an id is enough.
 var digits = [...]string{"0123456789abcdef", "ghijklmnopqrstuv", "GHIJKLMNOPQRSTUV", "wxyzWXYZOPQRSTUV"}
 
-// FormOf returns the first form in which a volume may have the record.
-func FormOf(rec marker.Record) Form {
+// RequiredFormat returns the first form in which a volume may have the record.
+func RequiredFormat(rec marker.Record) FormatVersion {
 	switch {
 	case rec.Shared():
-		return SharedForm
+		return SharedFormat
 	case rec.Flags != 0:
-		return FlagsForm
+		return FlagsFormat
 	}
-	return FirstForm
+	return BaseFormat
 }
 
 var (
@@ -78,8 +78,8 @@ func (id *Identity) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// Later reports whether a later version has written the id, in a form that this one does not know.
-func (id Identity) Later() bool {
+// HasNewerFormat reports whether a later version has written the id, in a form that this one does not know.
+func (id Identity) HasNewerFormat() bool {
 	return volumeID.MatchString(id.ID) && !id.Valid() && ValidName(id.Name)
 }
 
@@ -97,47 +97,47 @@ func ValidName(name string) bool { return volumeName.MatchString(name) }
 func ValidGroup(name string) bool { return groupName.MatchString(name) }
 
 // plainID returns the hex digits of an id, and the latest form of them. What is no id, or has other digits, stays as it is.
-func plainID(id string) (plain string, form Form) {
+func plainID(id string) (plain string, format FormatVersion) {
 	if !volumeID.MatchString(id) {
-		return id, FirstForm
+		return id, BaseFormat
 	}
 	out := []byte(id)
 	for i := range out {
 		known := false
 		for f, of := range digits {
 			if value := strings.IndexByte(of, out[i]); value >= 0 {
-				out[i], form, known = digits[FirstForm][value], max(form, Form(f)), true
+				out[i], format, known = digits[BaseFormat][value], max(format, FormatVersion(f)), true
 				break
 			}
 		}
 		if !known {
-			return id, FirstForm
+			return id, BaseFormat
 		}
 	}
-	return string(out), form
+	return string(out), format
 }
 
 // withDigits writes an id of hex digits in another form.
-func withDigits(id string, form Form) string {
-	return strings.Map(func(r rune) rune { return rune(digits[form][strings.IndexRune(digits[FirstForm], r)]) }, id)
+func withDigits(id string, format FormatVersion) string {
+	return strings.Map(func(r rune) rune { return rune(digits[format][strings.IndexRune(digits[BaseFormat], r)]) }, id)
 }
 
-// ReadForm returns the form of the volume whose .tierfs is open as state.
-func ReadForm(state int) (Form, error) {
+// ReadFormat returns the form of the volume whose .tierfs is open as state.
+func ReadFormat(state int) (FormatVersion, error) {
 	b, err := durable.ReadFile(state, VolumeFile, maxFile)
 	if err != nil {
-		return FirstForm, err
+		return BaseFormat, err
 	}
 	at := idField.FindSubmatch(b)
 	if at == nil {
-		return FirstForm, nil
+		return BaseFormat, nil
 	}
-	_, form := plainID(string(at[1]))
-	return form, nil
+	_, format := plainID(string(at[1]))
+	return format, nil
 }
 
-// RaiseForm gives the volume a form, durably, unless it has a later one. Versions that do not know the form refuse the volume from then on.
-func RaiseForm(state int, form Form) error {
+// RaiseFormat gives the volume a form, durably, unless it has a later one. Versions that do not know the form refuse the volume from then on.
+func RaiseFormat(state int, format FormatVersion) error {
 	b, err := durable.ReadFile(state, VolumeFile, maxFile)
 	if err != nil {
 		return err
@@ -155,7 +155,7 @@ func RaiseForm(state int, form Form) error {
 		return err
 	}
 	defer unix.Close(fd)
-	if _, err := sys.Writer(fd).WriteAt([]byte(withDigits(plain, max(form, now))), int64(at[2])); err != nil {
+	if _, err := sys.Writer(fd).WriteAt([]byte(withDigits(plain, max(format, now))), int64(at[2])); err != nil {
 		return sys.PathError("write", StateDir+"/"+VolumeFile, err)
 	}
 	return sys.PathError("fsync", StateDir+"/"+VolumeFile, unix.Fsync(fd))
@@ -163,13 +163,13 @@ func RaiseForm(state int, form Form) error {
 
 // ReplaceIdentity gives the volume whose .tierfs is open as state another identity, atomically and
 // durably. The file gets a new inode.
-func ReplaceIdentity(state int, id Identity, form Form) error {
-	id.ID = withDigits(strings.ToLower(id.ID), form)
+func ReplaceIdentity(state int, id Identity, format FormatVersion) error {
+	id.ID = withDigits(strings.ToLower(id.ID), format)
 	return WriteJSON(state, VolumeFile, id)
 }
 
-// RefusesFirst reports whether the first released version refuses the volume whose .tierfs is open as state.
-func RefusesFirst(state int) (bool, error) {
-	form, err := ReadForm(state)
-	return form > FirstForm, err
+// FormatRaised reports whether the first released version refuses the volume whose .tierfs is open as state.
+func FormatRaised(state int) (bool, error) {
+	format, err := ReadFormat(state)
+	return format > BaseFormat, err
 }

@@ -18,18 +18,18 @@ func TestForms(t *testing.T) {
 	if err := CreateJSON(state, VolumeFile, id); err != nil {
 		t.Fatal(err)
 	}
-	for _, form := range []Form{FirstForm, FlagsForm, SharedForm, FlagsForm, CloneForm, SharedForm} {
-		before, _ := ReadForm(state)
-		if err := RaiseForm(state, form); err != nil {
+	for _, format := range []FormatVersion{BaseFormat, FlagsFormat, SharedFormat, FlagsFormat, CloneFormat, SharedFormat} {
+		before, _ := ReadFormat(state)
+		if err := RaiseFormat(state, format); err != nil {
 			t.Fatal(err)
 		}
-		now, err := ReadForm(state)
-		if err != nil || now != max(before, form) {
-			t.Errorf("form %d after %d and %d, %v", now, before, form, err)
+		now, err := ReadFormat(state)
+		if err != nil || now != max(before, format) {
+			t.Errorf("form %d after %d and %d, %v", now, before, format, err)
 		}
 		var got Identity
-		if err := ReadJSON(state, VolumeFile, &got); err != nil || got != id || !got.Valid() || got.Later() {
-			t.Errorf("form %d says %+v, %v", form, got, err)
+		if err := ReadJSON(state, VolumeFile, &got); err != nil || got != id || !got.Valid() || got.HasNewerFormat() {
+			t.Errorf("form %d says %+v, %v", format, got, err)
 		}
 	}
 	b, err := os.ReadFile(path)
@@ -40,18 +40,18 @@ func TestForms(t *testing.T) {
 		t.Fatal(err)
 	}
 	var got Identity
-	if err := ReadJSON(state, VolumeFile, &got); err != nil || got.Valid() || !got.Later() {
+	if err := ReadJSON(state, VolumeFile, &got); err != nil || got.Valid() || !got.HasNewerFormat() {
 		t.Errorf("an id of a later version: %+v, %v", got, err)
 	}
-	if err := RaiseForm(state, FlagsForm); err == nil {
+	if err := RaiseFormat(state, FlagsFormat); err == nil {
 		t.Error("the id of a later version was changed")
 	}
 }
 
 // A volume has the form that its latest record needs.
 func TestFormOf(t *testing.T) {
-	for flags, want := range map[uint16]Form{0: FirstForm, marker.FlagSide: FlagsForm, marker.FlagSide | marker.FlagShared: SharedForm} {
-		if got := FormOf(marker.Record{Flags: flags}); got != want {
+	for flags, want := range map[uint16]FormatVersion{0: BaseFormat, marker.FlagSide: FlagsFormat, marker.FlagSide | marker.FlagShared: SharedFormat} {
+		if got := RequiredFormat(marker.Record{Flags: flags}); got != want {
 			t.Errorf("flags %d: form %d, want %d", flags, got, want)
 		}
 	}

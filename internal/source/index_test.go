@@ -26,8 +26,8 @@ func TestIndexProof(t *testing.T) {
 		"that points into a batch": {moved, "no batch starts at"},
 		"that is none":             {[]byte("x"), "index"},
 	} {
-		p := NewIndexProof(c.index, int64(len(log)), segment.Kafka)
-		if _, err := segment.Walk(bytes.NewReader(log), int64(len(log)), 0, segment.Kafka, p.See); err != nil {
+		p := NewIndexVerifier(c.index, int64(len(log)), segment.Kafka)
+		if _, err := segment.Walk(bytes.NewReader(log), int64(len(log)), 0, segment.Kafka, p.Visit); err != nil {
 			t.Fatal(err)
 		}
 		if err := p.Err(); (err == nil) != (c.says == "") || err != nil && !strings.Contains(err.Error(), c.says) {

@@ -16,13 +16,15 @@ const OwnerFile = "owner"
 // OwnerKey is the key of a volume's owner object.
 func OwnerKey(prefix, volume string) string { return JoinKey(prefix, volume, OwnerFile) }
 
-// SignKey is the key of the sign of life that a volume's mount of an epoch gives.
-func SignKey(prefix, volume string, epoch uint64) string {
-	return fmt.Sprint(SignPrefix(prefix, volume), epoch)
+// HeartbeatKey is the key of the sign of life that a volume's mount of an epoch gives.
+func HeartbeatKey(prefix, volume string, epoch uint64) string {
+	return fmt.Sprint(HeartbeatPrefix(prefix, volume), epoch)
 }
 
-// SignPrefix begins the keys of all signs of life of a volume.
-func SignPrefix(prefix, volume string) string { return JoinKey(prefix, volume, StateDir, "alive-") }
+// HeartbeatPrefix begins the keys of all signs of life of a volume.
+func HeartbeatPrefix(prefix, volume string) string {
+	return JoinKey(prefix, volume, StateDir, "alive-")
+}
 
 // PartitionKey begins the keys of a new incarnation of the partition that has the path.
 func PartitionKey(prefix, volume, path string, inc marker.Incarnation) string {

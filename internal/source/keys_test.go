@@ -25,7 +25,7 @@ func TestVolumeKeys(t *testing.T) {
 	if got := OwnerKey("", "v"); got != "v/owner" {
 		t.Errorf("the owner object is %s", got)
 	}
-	if got := SignKey("p", "v", 7); got != "p/v/.tierfs/alive-7" {
+	if got := HeartbeatKey("p", "v", 7); got != "p/v/.tierfs/alive-7" {
 		t.Errorf("the sign of life is %s", got)
 	}
 }

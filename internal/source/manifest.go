@@ -118,8 +118,8 @@ func VolumeManifestKey(prefix, volume string) string {
 // ErrManifest: what was read is no whole manifest.
 var ErrManifest = errors.New("corrupt or truncated manifest")
 
-// ErrLaterManifest: a later version of tierfs wrote the manifest, in a form that this one does not know.
-var ErrLaterManifest = errors.New("the manifest was written by a later version of tierfs")
+// ErrNewerManifest: a later version of tierfs wrote the manifest, in a form that this one does not know.
+var ErrNewerManifest = errors.New("the manifest was written by a later version of tierfs")
 
 const (
 	manifestVersion = 1
@@ -147,7 +147,7 @@ func EncodeManifest[M Manifest | VolumeManifest](m M) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// DecodeManifest undoes EncodeManifest. It fails with ErrManifest or ErrLaterManifest.
+// DecodeManifest undoes EncodeManifest. It fails with ErrManifest or ErrNewerManifest.
 func DecodeManifest[M Manifest | VolumeManifest](b []byte) (m M, err error) {
 	r, err := gzip.NewReader(bytes.NewReader(b))
 	if err != nil {
@@ -165,7 +165,7 @@ func DecodeManifest[M Manifest | VolumeManifest](b []byte) (m M, err error) {
 	case err != nil:
 		return m, fmt.Errorf("%w: %w", ErrManifest, err)
 	case v.Version > manifestVersion:
-		return m, ErrLaterManifest
+		return m, ErrNewerManifest
 	}
 	if err := json.Unmarshal(v.Content, &m); err != nil {
 		return m, fmt.Errorf("%w: %w", ErrManifest, err)

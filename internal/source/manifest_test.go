@@ -59,7 +59,7 @@ func TestLaterManifest(t *testing.T) {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := DecodeManifest[VolumeManifest](b.Bytes()); !errors.Is(err, ErrLaterManifest) {
+	if _, err := DecodeManifest[VolumeManifest](b.Bytes()); !errors.Is(err, ErrNewerManifest) {
 		t.Fatal(err)
 	}
 }

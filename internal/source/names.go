@@ -91,8 +91,8 @@ func HasStem(name string) bool {
 // segment's. While a segment is being evicted or brought back at least one of the two is
 // there; a rename between the two looks could hide both, so the first is looked at again.
 func HasMarker(dir int, name string) bool {
-	return slices.ContainsFunc([]string{name + RemoteSuffix, name + UploadedSuffix, name + RemoteSuffix}, func(below string) bool {
-		_, err := marker.Read(dir, below)
+	return slices.ContainsFunc([]string{name + RemoteSuffix, name + UploadedSuffix, name + RemoteSuffix}, func(backingName string) bool {
+		_, err := marker.Read(dir, backingName)
 		return !slices.ContainsFunc(notMarker, func(is error) bool { return errors.Is(err, is) })
 	})
 }
@@ -142,14 +142,16 @@ func visibleOfBase(base string) string {
 }
 
 // VisibleOfRemote undoes [RemoteName]; false for a name that has not its form.
-func VisibleOfRemote(below string) (string, bool) { return visibleOf(below, RemoteSuffix) }
+func VisibleOfRemote(backingName string) (string, bool) { return visibleOf(backingName, RemoteSuffix) }
 
 // VisibleOfUploaded undoes [UploadedName]; false for a name that has not its form.
-func VisibleOfUploaded(below string) (string, bool) { return visibleOf(below, UploadedSuffix) }
+func VisibleOfUploaded(backingName string) (string, bool) {
+	return visibleOf(backingName, UploadedSuffix)
+}
 
-func visibleOf(below, suffix string) (string, bool) {
-	base, ok := strings.CutSuffix(below, suffix)
-	if !ok || strings.HasPrefix(below, hiddenPrefix) {
+func visibleOf(backingName, suffix string) (string, bool) {
+	base, ok := strings.CutSuffix(backingName, suffix)
+	if !ok || strings.HasPrefix(backingName, hiddenPrefix) {
 		return "", false
 	}
 	return visibleOfBase(base), true
@@ -158,20 +160,20 @@ func visibleOf(below, suffix string) (string, bool) {
 // Visible returns the name under which a directory entry below is seen through
 // the mount; false when it is not seen at all. It goes by the name alone, as [Hidden]
 // does.
-func Visible(below string) (string, bool) {
-	if name, ok := VisibleOfRemote(below); ok {
+func Visible(backingName string) (string, bool) {
+	if name, ok := VisibleOfRemote(backingName); ok {
 		return name, true
 	}
-	return below, !Hidden(below)
+	return backingName, !Hidden(backingName)
 }
 
 // visibleIn is [Visible] for an entry of the directory that is open as dir, by what is
 // [Reserved] there.
-func visibleIn(dir int, root bool, below string) (string, bool) {
-	if !Reserved(dir, root, below) {
-		return below, true
+func visibleIn(dir int, root bool, backingName string) (string, bool) {
+	if !Reserved(dir, root, backingName) {
+		return backingName, true
 	}
-	return VisibleOfRemote(below)
+	return VisibleOfRemote(backingName)
 }
 
 // UploadFile is what the record of an upload is called among intents and tombstones.

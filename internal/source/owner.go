@@ -13,16 +13,16 @@ type Owner struct {
 	Epoch    uint64 `json:"epoch"`
 	Nonce    string `json:"nonce"`
 	Broker   string `json:"broker,omitempty"` // for people: what the broker calls itself
-	// Signs: a mount that made this claim gives signs of life: see [Sign].
-	Signs bool `json:"signs,omitempty"`
+	// WritesHeartbeats: a mount that made this claim gives signs of life: see [Sign].
+	WritesHeartbeats bool `json:"signs,omitempty"`
 	// CloneOf is [Identity.CloneOf].
 	CloneOf string `json:"clone_of,omitempty"`
-	Place
+	Fingerprint
 }
 
-// Place is where a source was when its volume was claimed. Each field is "" where the
+// Fingerprint is where a source was when its volume was claimed. Each field is "" where the
 // machine does not tell it, and in claims of versions that did not note it.
-type Place struct {
+type Fingerprint struct {
 	Disk     string `json:"disk,omitempty"`     // the file system's UUID
 	Device   string `json:"device,omitempty"`   // its disk's number, major:minor, which a boot may change
 	Boot     string `json:"boot,omitempty"`     // of the machine: another one after each boot
@@ -39,12 +39,12 @@ func ParseOwner(b []byte) (Owner, error) {
 // MaxOwnerSize is more than any owner object or sign of life has, in bytes. A larger one is not read.
 const MaxOwnerSize = 64 << 10
 
-// LivesFor is how long the owner of a volume counts as alive after its last sign of life, by the store's clock.
-const LivesFor = 15 * time.Minute
+// HeartbeatTimeout is how long the owner of a volume counts as alive after its last sign of life, by the store's clock.
+const HeartbeatTimeout = 15 * time.Minute
 
-// Sign is the content of a sign of life, whose key is [SignKey]. What counts is when the
+// Heartbeat is the content of a sign of life, whose key is [HeartbeatKey]. What counts is when the
 // object was written, by the store's clock.
-type Sign struct {
+type Heartbeat struct {
 	Volume   string `json:"volume"` // its id
 	Instance string `json:"instance"`
 	Epoch    uint64 `json:"epoch"`

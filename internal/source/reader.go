@@ -23,12 +23,12 @@ type State struct {
 // OpenState opens the state of a source, whose directory is open as root. It fails with fs.ErrNotExist if there is none. The caller
 // closes it.
 func OpenState(root int) (*State, error) {
-	parked, err := Parked(root)
+	packed, err := IsPacked(root)
 	if err != nil {
 		return nil, err
 	}
-	if parked {
-		files, err := parkedFiles(root)
+	if packed {
+		files, err := packedFiles(root)
 		return &State{dir: -1, files: files}, err
 	}
 	dir, err := openDir(root, StateDir)

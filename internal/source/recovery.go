@@ -18,7 +18,7 @@ const MaxCheckpoint = 64 << 20
 // SaveRecoveryPoints copies the files that a broker empties when it is started on the bare
 // source (see [layout.Broker.EmptiedFile]) to the source's guard. Of Kafka these are the
 // recovery points. The broker has stopped, and the source stays closed to it until
-// [ReturnRecoveryPoints].
+// [RestoreRecoveryPoints].
 func SaveRecoveryPoints(root int) error {
 	to, err := openGuardCopy(root)
 	if to < 0 || err != nil {
@@ -44,9 +44,9 @@ func saveFile(root, to int, name, empty string) error {
 	return durable.WriteFile(to, name, b, 0o600)
 }
 
-// ReturnRecoveryPoints puts back what a refused start has emptied, and reports whether there
+// RestoreRecoveryPoints puts back what a refused start has emptied, and reports whether there
 // was any. It removes the copies: what a broker does from now on makes them wrong.
-func ReturnRecoveryPoints(root int) (returned bool, err error) {
+func RestoreRecoveryPoints(root int) (restored bool, err error) {
 	from, err := openGuardCopy(root)
 	if from < 0 || err != nil {
 		return false, err
@@ -54,14 +54,14 @@ func ReturnRecoveryPoints(root int) (returned bool, err error) {
 	defer unix.Close(from)
 	for _, b := range layout.Brokers() {
 		if name, empty := b.EmptiedFile(); name != "" {
-			one, failed := returnFile(from, root, name, empty)
-			returned, err = returned || one, errors.Join(err, failed)
+			one, failed := restoreFile(from, root, name, empty)
+			restored, err = restored || one, errors.Join(err, failed)
 		}
 	}
-	return returned, err
+	return restored, err
 }
 
-// ReadCheckpoint returns a checkpoint file of the root as it will be after [ReturnRecoveryPoints].
+// ReadCheckpoint returns a checkpoint file of the root as it will be after [RestoreRecoveryPoints].
 // The saved copy stays, because the mount may still fail.
 func ReadCheckpoint(root int, name string) ([]byte, error) {
 	now, err := durable.ReadFile(root, name, MaxCheckpoint)
@@ -82,7 +82,7 @@ func ReadCheckpoint(root int, name string) ([]byte, error) {
 	return now, nil
 }
 
-func returnFile(from, root int, name, empty string) (returned bool, err error) {
+func restoreFile(from, root int, name, empty string) (restored bool, err error) {
 	saved, err := durable.ReadFile(from, name, MaxCheckpoint)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil

@@ -30,14 +30,14 @@ func TestRecoveryPoints(t *testing.T) {
 		w.write(recoveryPoints, savedPoints)
 		w.do(SaveRecoveryPoints(w.root))
 		w.write(recoveryPoints, c.now)
-		returned, err := ReturnRecoveryPoints(w.root)
+		restored, err := RestoreRecoveryPoints(w.root)
 		b, readErr := os.ReadFile(filepath.Join(w.path, recoveryPoints))
-		if returned != c.returned || err != nil || readErr != nil || string(b) != c.want {
-			t.Errorf("%q became %q: %v, %v", c.now, b, returned, err)
+		if restored != c.returned || err != nil || readErr != nil || string(b) != c.want {
+			t.Errorf("%q became %q: %v, %v", c.now, b, restored, err)
 		}
 		w.write(recoveryPoints, noRecoveryPoints) // from now on that is the broker's
-		if returned, err := ReturnRecoveryPoints(w.root); returned || err != nil {
-			t.Errorf("again: %v, %v", returned, err)
+		if restored, err := RestoreRecoveryPoints(w.root); restored || err != nil {
+			t.Errorf("again: %v, %v", restored, err)
 		}
 	}
 }
@@ -56,7 +56,7 @@ func TestRecoveryPointsKeepOwner(t *testing.T) {
 		}
 	}
 	putBack := func() error {
-		_, err := ReturnRecoveryPoints(w.root)
+		_, err := RestoreRecoveryPoints(w.root)
 		return err
 	}
 	w.do(Guard(w.root, ""))

@@ -38,8 +38,8 @@ const (
 	startHeader  = 48 // bytes
 	startEntry   = 24 // bytes of a piece in the table
 
-	maxStartPiece = 64 << 10 // bytes; a read verifies whole pieces
-	maxStartTable = 4 << 20  // bytes
+	maxStartExtent = 64 << 10 // bytes; a read verifies whole pieces
+	maxStartTable  = 4 << 20  // bytes
 	// MaxStart is how many bytes of a segment a start file has at most.
 	MaxStart = 64 << 20
 )
@@ -54,8 +54,8 @@ func StartName(name string) (string, bool) {
 }
 
 // SegmentOfStart undoes [StartName].
-func SegmentOfStart(below string) (name string, ok bool) {
-	stem, ok := strings.CutPrefix(below, StartPrefix)
+func SegmentOfStart(backingName string) (name string, ok bool) {
+	stem, ok := strings.CutPrefix(backingName, StartPrefix)
 	if !ok {
 		return "", false
 	}
@@ -65,22 +65,22 @@ func SegmentOfStart(below string) (name string, ok bool) {
 
 // NewStartFile returns the content of a start file with these ranges of the segment log, which was uploaded as rec says.
 func NewStartFile(rec marker.Record, log io.ReaderAt, ranges []layout.Range) ([]byte, error) {
-	var pieces []startPiece
+	var extents []startExtent
 	total := int64(0)
 	for _, r := range ranges {
 		total += r.Length
-		for end := r.Offset + r.Length; r.Offset < end; r.Offset += maxStartPiece {
-			pieces = append(pieces, startPiece{off: r.Offset, size: min(end-r.Offset, maxStartPiece)})
+		for end := r.Offset + r.Length; r.Offset < end; r.Offset += maxStartExtent {
+			extents = append(extents, startExtent{off: r.Offset, size: min(end-r.Offset, maxStartExtent)})
 		}
 	}
-	if total > MaxStart || len(pieces)*startEntry > maxStartTable {
+	if total > MaxStart || len(extents)*startEntry > maxStartTable {
 		return nil, fmt.Errorf("broker startup reads %d bytes of the segment; at most %d can be kept locally", total, int64(MaxStart))
 	}
 	le := binary.LittleEndian
-	head := startHead(rec, len(pieces))
-	body := startHeader + len(pieces)*startEntry
+	head := startHead(rec, len(extents))
+	body := startHeader + len(extents)*startEntry
 	b := make([]byte, body, int64(body)+total)
-	for i, p := range pieces {
+	for i, p := range extents {
 		at := len(b)
 		b = b[:at+int(p.size)]
 		if n, err := log.ReadAt(b[at:], p.off); n < int(p.size) {
@@ -97,11 +97,11 @@ func NewStartFile(rec marker.Record, log io.ReaderAt, ranges []layout.Range) ([]
 }
 
 // startHead returns the first 40 bytes.
-func startHead(rec marker.Record, pieces int) []byte {
+func startHead(rec marker.Record, extents int) []byte {
 	le := binary.LittleEndian
 	b := le.AppendUint16([]byte(startMagic), startVersion)
 	b = le.AppendUint16(b, 0)
-	b = le.AppendUint32(b, uint32(pieces))
+	b = le.AppendUint32(b, uint32(extents))
 	b = append(b, rec.Incarnation[:]...)
 	return le.AppendUint64(b, uint64(rec.UploadID))
 }
@@ -115,9 +115,9 @@ func startSum(b []byte) uint64 {
 }
 
 // A StartFile is the table of a start file. It does not change.
-type StartFile struct{ pieces []startPiece }
+type StartFile struct{ extents []startExtent }
 
-type startPiece struct {
+type startExtent struct {
 	off, size int64 // in the segment
 	at        int64 // in the start file
 	sum       uint64
@@ -138,12 +138,12 @@ func ReadStartFile(file io.ReaderAt, rec marker.Record) (*StartFile, error) {
 	if n, err := file.ReadAt(b, 0); n < len(b) || startSum(b) != le.Uint64(b[40:]) {
 		return nil, fmt.Errorf("%w: its table is damaged (%d of %d bytes, %v)", ErrStartFile, n, len(b), err)
 	}
-	s := &StartFile{make([]startPiece, count)}
+	s := &StartFile{make([]startExtent, count)}
 	at := int64(len(b))
-	for i := range s.pieces {
+	for i := range s.extents {
 		entry := b[startHeader+i*startEntry:]
-		s.pieces[i] = startPiece{int64(le.Uint64(entry)), int64(le.Uint32(entry[8:])), at, le.Uint64(entry[16:])}
-		at += s.pieces[i].size
+		s.extents[i] = startExtent{int64(le.Uint64(entry)), int64(le.Uint32(entry[8:])), at, le.Uint64(entry[16:])}
+		at += s.extents[i].size
 	}
 	return s, nil
 }
@@ -155,9 +155,9 @@ func (s *StartFile) Has(off, size int64) bool {
 }
 
 // find returns the pieces that have the bytes.
-func (s *StartFile) find(off, size int64) ([]startPiece, bool) {
+func (s *StartFile) find(off, size int64) ([]startExtent, bool) {
 	first, next := -1, off
-	for i, p := range s.pieces {
+	for i, p := range s.extents {
 		switch {
 		case p.off+p.size <= next:
 			continue
@@ -167,7 +167,7 @@ func (s *StartFile) find(off, size int64) ([]startPiece, bool) {
 			first = i
 		}
 		if next = p.off + p.size; next >= off+size {
-			return s.pieces[first : i+1], true
+			return s.extents[first : i+1], true
 		}
 	}
 	return nil, false
@@ -176,17 +176,17 @@ func (s *StartFile) find(off, size int64) ([]startPiece, bool) {
 // ReadAt fills b with the segment's bytes at off, which Has has confirmed. file is the start file. It fails with ErrStartFile if they are
 // damaged.
 func (s *StartFile) ReadAt(file io.ReaderAt, b []byte, off int64) error {
-	pieces, ok := s.find(off, int64(len(b)))
+	extents, ok := s.find(off, int64(len(b)))
 	if !ok {
 		return fmt.Errorf("%w: it lacks %d bytes at %d", ErrStartFile, len(b), off)
 	}
-	for _, p := range pieces {
+	for _, p := range extents {
 		whole := p.off >= off && p.off+p.size <= off+int64(len(b))
 		var part []byte
 		if whole {
 			part = b[p.off-off:][:p.size]
 		} else {
-			part = make([]byte, min(p.size, maxStartPiece))
+			part = make([]byte, min(p.size, maxStartExtent))
 		}
 		if n, err := file.ReadAt(part, p.at); n < len(part) || xxh3.Hash(part) != p.sum {
 			return fmt.Errorf("%w: the extent is truncated (%d of %d bytes at %d) or its checksum is wrong: %v", ErrStartFile, n, p.size, p.off, err)

@@ -28,8 +28,8 @@ func RebindStartFile(dir int, name string, old, next marker.Record) error {
 	if err != nil {
 		return nil
 	}
-	ranges := make([]layout.Range, len(table.pieces))
-	for i, p := range table.pieces {
+	ranges := make([]layout.Range, len(table.extents))
+	for i, p := range table.extents {
 		ranges[i] = layout.Range{Offset: p.off, Length: p.size}
 	}
 	if content, err = NewStartFile(next, startContent{table, content}, ranges); err != nil {

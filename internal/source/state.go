@@ -37,8 +37,8 @@ type Epoch struct {
 	// Ours are the nonces that the owner object may have: that of the last claim that
 	// succeeded, and those of the claims tried since.
 	Ours []string `json:"ours,omitempty"`
-	// Signs are the epochs of which the store may have a sign of life by this source.
-	Signs []uint64 `json:"signs,omitempty"`
+	// HeartbeatEpochs are the epochs of which the store may have a sign of life by this source.
+	HeartbeatEpochs []uint64 `json:"signs,omitempty"`
 	// Serial rises before each sign of life but that of a claim. A source with a lower one than its last sign is an older state.
 	Serial uint64 `json:"serial,omitempty"`
 	// Location is where the volume was claimed; nil if that is not recorded. The released versions

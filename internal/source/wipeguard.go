@@ -28,10 +28,10 @@ Run "tierfs mount" first. To remove the file all the same: chattr -i FILE
 // ErrMutableGuard says that the file exists but does not stop the broker.
 var ErrMutableGuard = errors.New("cannot make " + WipeGuard + " immutable: that needs CAP_LINUX_IMMUTABLE and a file system with this attribute")
 
-// GuardWiped puts the file into the directory that is open as dir. A file that is there already is
+// CreateWipeGuard puts the file into the directory that is open as dir. A file that is there already is
 // made immutable again, because copies lose the attribute. It fails with [ErrMutableGuard] if the
 // attribute cannot be set.
-func GuardWiped(dir int) error {
+func CreateWipeGuard(dir int) error {
 	_, err := setImmutable(dir, true)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -56,8 +56,8 @@ func RepairWipeGuard(root int) (repaired bool, err error) {
 	return repaired, err
 }
 
-// UnguardWiped removes the file; one that is not there is no error.
-func UnguardWiped(dir int) error {
+// RemoveWipeGuard removes the file; one that is not there is no error.
+func RemoveWipeGuard(dir int) error {
 	_, err := setImmutable(dir, false)
 	if err == nil || errors.Is(err, ErrMutableGuard) {
 		err = sys.Unlink(dir, WipeGuard, 0)
@@ -110,8 +110,8 @@ func inWipedDir(root int, do func(dir int) error) error {
 	return nil
 }
 
-// guardWiped is GuardWiped for a source, if the first release refuses it: that one could not remove the file for a broker that starts.
-func guardWiped(root int) error {
+// createWipeGuardIfNeeded is CreateWipeGuard for a source, if the first release refuses it: that one could not remove the file for a broker that starts.
+func createWipeGuardIfNeeded(root int) error {
 	state, err := openDir(root, StateDir)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) {
 		return nil
@@ -120,13 +120,13 @@ func guardWiped(root int) error {
 		return err
 	}
 	defer unix.Close(state)
-	if refuses, err := RefusesFirst(state); err != nil || !refuses {
+	if refuses, err := FormatRaised(state); err != nil || !refuses {
 		return nil // a volume that cannot be read is for others to report
 	}
 	if broker, err := BrokerOf(root, "", 0); err != nil || broker == nil || broker.WipedDir() == "" {
 		return err
 	}
-	if err := inWipedDir(root, GuardWiped); !errors.Is(err, ErrMutableGuard) {
+	if err := inWipedDir(root, CreateWipeGuard); !errors.Is(err, ErrMutableGuard) {
 		return err
 	}
 	return nil // the mount works without it, and warns at each startup of the broker

@@ -17,49 +17,49 @@ const maxHeads = 10
 
 // confirm looks again for what the listing lacks of a partition, and counts what is missing.
 func (p *pass) confirm(ctx context.Context) error {
-	lost, of := p.lost, p.of
-	p.again = p.again || len(lost) > 0
-	p.lost, p.of = nil, part{}
+	lost, of := p.lost, p.lostPart
+	p.rechecked = p.rechecked || len(lost) > 0
+	p.lost, p.lostPart = nil, part{}
 	if len(lost) == 0 || !p.Verify {
 		return nil
 	}
-	lost, err := p.listedAgain(ctx, of, lost)
+	lost, err := p.relist(ctx, of, lost)
 	if err != nil {
 		return err
 	}
-	if lost = stillNamed(of.named(p.Volume), lost); len(lost) == 0 {
+	if lost = stillReferenced(of.named(p.Volume), lost); len(lost) == 0 {
 		return nil
 	}
 	exact := len(lost) <= maxHeads
-	asked := map[marker.UploadID]bool{}
+	checked := map[marker.UploadID]bool{}
 	for i := range min(len(lost), maxHeads) {
 		rec := lost[i*len(lost)/min(len(lost), maxHeads)].Record
-		there, err := p.has(ctx, of, rec)
+		exists, err := p.headObjects(ctx, of, rec)
 		switch {
 		case err != nil:
 			return err
-		case there && !exact:
+		case exists && !exact:
 			return fmt.Errorf("%w: the listing lacks %s, which exists", objstore.ErrListing, of.reg.Key(rec, source.LogSuffix))
 		}
-		asked[rec.UploadID] = !there
+		checked[rec.UploadID] = !exists
 	}
 	for _, n := range lost {
-		missing, known := asked[n.UploadID]
+		missing, known := checked[n.UploadID]
 		if known && !missing {
 			continue
 		}
-		if err := p.missing(ctx, of, n, known); err != nil {
+		if err := p.handleMissing(ctx, of, n, known); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// missing has a segment uploaded again, or counts it. asked: a HEAD has not found it.
-func (p *pass) missing(ctx context.Context, of part, n source.Named, asked bool) error {
-	if n.Local && (asked || !p.full()) {
-		if !asked {
-			if there, err := p.has(ctx, of, n.Record); there || err != nil {
+// handleMissing has a segment uploaded again, or counts it. asked: a HEAD has not found it.
+func (p *pass) handleMissing(ctx context.Context, of part, n source.Named, checked bool) error {
+	if n.Local && (checked || !p.exhausted()) {
+		if !checked {
+			if exists, err := p.headObjects(ctx, of, n.Record); exists || err != nil {
 				return err
 			}
 		}
@@ -68,7 +68,7 @@ func (p *pass) missing(ctx context.Context, of part, n source.Named, asked bool)
 			return err
 		}
 		if again {
-			p.Again++
+			p.Reuploads++
 			p.Log.Error("an object is lost; the local segment is intact and will be uploaded again", "object", of.reg.Key(n.Record, source.LogSuffix))
 			return nil
 		}
@@ -83,9 +83,9 @@ func (p *pass) missing(ctx context.Context, of part, n source.Named, asked bool)
 	return nil
 }
 
-// listedAgain leaves out what another listing has: what was uploaded since the first one. That is little; otherwise the first one was
+// relist leaves out what another listing has: what was uploaded since the first one. That is little; otherwise the first one was
 // not whole.
-func (p *pass) listedAgain(ctx context.Context, of part, lost []source.Named) ([]source.Named, error) {
+func (p *pass) relist(ctx context.Context, of part, lost []source.Named) ([]source.Named, error) {
 	first, last := of.reg.Stem(lost[0].Record), of.reg.Stem(lost[len(lost)-1].Record)
 	dir := p.dirOf(of)
 	list := &listing{store: p.Store, dir: dir, after: first}
@@ -101,7 +101,7 @@ func (p *pass) listedAgain(ctx context.Context, of part, lost []source.Named) ([
 		if !ok || u.Stem() > last {
 			break
 		}
-		if rec, ok := want[u.Record.UploadID]; ok && holds(u, remote.Of(of.reg, rec).Objects()) {
+		if rec, ok := want[u.Record.UploadID]; ok && hasObjects(u, remote.Of(of.reg, rec).Objects()) {
 			delete(want, u.Record.UploadID)
 		}
 	}
@@ -117,8 +117,8 @@ func (p *pass) dirOf(of part) directory {
 	return dirs[slices.IndexFunc(dirs, func(dir directory) bool { return dir.shared == of.shared && within(of.key, dir.name) })]
 }
 
-// stillNamed leaves out records that have gone meanwhile.
-func stillNamed(now, lost []source.Named) []source.Named {
+// stillReferenced leaves out records that have gone meanwhile.
+func stillReferenced(now, lost []source.Named) []source.Named {
 	named := make(map[marker.UploadID]bool, len(now))
 	for _, n := range now {
 		named[n.UploadID] = true
@@ -126,8 +126,8 @@ func stillNamed(now, lost []source.Named) []source.Named {
 	return slices.DeleteFunc(lost, func(n source.Named) bool { return !named[n.UploadID] })
 }
 
-// has asks for each object of a record.
-func (p *pass) has(ctx context.Context, of part, rec marker.Record) (bool, error) {
+// headObjects asks for each object of a record.
+func (p *pass) headObjects(ctx context.Context, of part, rec marker.Record) (bool, error) {
 	for _, o := range remote.Of(of.reg, rec).Objects() {
 		info, err := p.Store.Head(ctx, o.Key)
 		if errors.Is(err, objstore.ErrNotFound) {

@@ -15,11 +15,11 @@ import (
 
 // listing reads the uploads below a directory of keys in the order of their stems.
 type listing struct {
-	store objstore.Store
-	dir   directory
-	after string // the last key that was read
-	seen  func(key string)
-	full  func() bool // no further request may be made; nil: any number
+	store     objstore.Store
+	dir       directory
+	after     string // the last key that was read
+	seen      func(key string)
+	exhausted func() bool // no further request may be made; nil: any number
 
 	page  []objstore.Info
 	begun bool
@@ -27,8 +27,8 @@ type listing struct {
 	next  source.Upload // the one that is being read; without a name if there is none
 }
 
-// errFull: the listing has more, and no further request may be made.
-var errFull = errors.New("the request budget is used up")
+// errBudget: the listing has more, and no further request may be made.
+var errBudget = errors.New("the request budget is used up")
 
 // read returns the next upload. ok is false at the end of the listing. An upload whose objects may go on behind the last page that
 // could be read is not returned.
@@ -100,8 +100,8 @@ func (l *listing) add(o objstore.Info, next source.Upload, suffix string) {
 
 // fetch gets the next page.
 func (l *listing) fetch(ctx context.Context) error {
-	if l.full != nil && l.full() {
-		return errFull
+	if l.exhausted != nil && l.exhausted() {
+		return errBudget
 	}
 	page, err := objstore.NextPage(ctx, l.store, l.dir.name+"/", l.after)
 	if err != nil {
@@ -111,8 +111,8 @@ func (l *listing) fetch(ctx context.Context) error {
 	return nil
 }
 
-// holds reports whether an upload has every object of a record.
-func holds(u source.Upload, objects []remote.Object) bool {
+// hasObjects reports whether an upload has every object of a record.
+func hasObjects(u source.Upload, objects []remote.Object) bool {
 	return !slices.ContainsFunc(objects, func(o remote.Object) bool {
 		i := slices.Index(u.Suffixes, o.Suffix)
 		return i < 0 || !o.Fits(u.Sizes[i])

@@ -18,14 +18,14 @@ func TestMillion(t *testing.T) {
 	}
 	w := newWorld(t, 1000, 1000)
 	w.orphan(w.incs[500], 50, old, ".log")
-	w.opt.Quota = 5000
+	w.opt.RequestBudget = 5000
 	m := &measured{catalog: w.catalog, least: live()}
 	w.opt.Volume = m
 	began := time.Now()
 	r := w.run("")
 	took, extra := time.Since(began)-m.took, int64(m.most)-int64(m.least)
 	t.Logf("%d objects, %d requests, %d ms, %d KiB of memory at most", r.Objects, r.Requests, took.Milliseconds(), extra>>10)
-	if r.Missing != 0 || r.Orphans.Uploads != 1 || !r.Whole || r.Requests > 1010 || extra > 64<<20 {
+	if r.Missing != 0 || r.Orphans.Uploads != 1 || !r.Complete || r.Requests > 1010 || extra > 64<<20 {
 		t.Errorf("%+v, %d bytes", r, extra)
 	}
 }

@@ -36,10 +36,10 @@ type Options struct {
 	Owner  string   // a key that is there: the listing must have it
 	Shared *Shared  // nil: the volume shares nothing
 
-	Sweep  bool          // orphans are deleted
-	MinAge time.Duration // of an orphan, by the store's clock
-	Verify bool          // missing objects are counted
-	Quota  int           // about how many requests a pass may make
+	Sweep         bool          // orphans are deleted
+	MinAge        time.Duration // of an orphan, by the store's clock
+	Verify        bool          // missing objects are counted
+	RequestBudget int           // about how many requests a pass may make
 
 	Log *slog.Logger
 }
@@ -47,14 +47,14 @@ type Options struct {
 // Result is what a pass has done.
 type Result struct {
 	At       string // keys up to here are compared
-	Whole    bool   // there are no others
+	Complete bool   // there are no others
 	Requests int    // to the store
 	Objects  int    // listed
 
-	Orphans source.Buried
-	Missing int64  // segments whose bytes are neither in the store nor here
-	First   string // one of them, as a path
-	Again   int    // segments whose object is lost, and which are uploaded again
+	Orphans   source.Buried
+	Missing   int64  // segments whose bytes are neither in the store nor here
+	First     string // one of them, as a path
+	Reuploads int    // segments whose object is lost, and which are uploaded again
 
 	SharedBytes int64 // of the volume's shared segments
 	SharedPart  int64 // the same, divided among all volumes that need each of them
@@ -67,38 +67,38 @@ const maxOrphans = 10_000
 type pass struct {
 	Options
 	Result
-	registry map[marker.Incarnation]source.Registration
-	owner    bool // the listing had Owner
-	orphans  []source.Upload
-	released []source.Upload // that nobody holds, of several volumes or marked by one of them
-	unheld   []unheld
-	names    map[marker.HoldID]bool
-	lost     []source.Named // of the partition that is being compared
-	of       part           // that partition
-	again    bool           // something was looked for again
+	registry     map[marker.Incarnation]source.Registration
+	sawOwner     bool // the listing had Owner
+	orphans      []source.Upload
+	unreferenced []source.Upload // that nobody holds, of several volumes or marked by one of them
+	missingRefs  []missingRef
+	refIDs       map[marker.HoldID]bool
+	lost         []source.Named // lostPart the partition that is being compared
+	lostPart     part           // that partition
+	rechecked    bool           // something was looked for again
 }
 
 // Run compares store and records from behind the key at. After an error nothing that it found counts, and At is what it was.
 func Run(ctx context.Context, o Options, at string) (Result, error) {
 	p := &pass{Options: o, registry: o.Volume.Registry()}
-	p.Store = &counted{o.Store, &p.Requests}
+	p.Store = &countingStore{o.Store, &p.Requests}
 	p.At = at
 	err := p.run(ctx)
 	if err != nil {
-		return Result{At: at, Requests: p.Requests, Objects: p.Objects, Again: p.Again}, err
+		return Result{At: at, Requests: p.Requests, Objects: p.Objects, Reuploads: p.Reuploads}, err
 	}
 	return p.Result, nil
 }
 
 func (p *pass) run(ctx context.Context) error {
 	from := p.At
-	p.Whole = true
+	p.Complete = true
 	for _, dir := range p.directories() {
-		if p.At >= dir.name+behind {
+		if p.At >= dir.name+prefixEnd {
 			continue
 		}
-		if err := p.directory(ctx, dir); errors.Is(err, errFull) {
-			p.Whole = false
+		if err := p.directory(ctx, dir); errors.Is(err, errBudget) {
+			p.Complete = false
 			break
 		} else if err != nil {
 			return err
@@ -107,10 +107,10 @@ func (p *pass) run(ctx context.Context) error {
 	if err := p.confirm(ctx); err != nil {
 		return err
 	}
-	if from < p.Owner && p.Owner < p.At && !p.owner {
+	if from < p.Owner && p.Owner < p.At && !p.sawOwner {
 		return fmt.Errorf("%w: the listing lacks %s", objstore.ErrListing, p.Owner)
 	}
-	return p.bury(ctx)
+	return p.collectGarbage(ctx)
 }
 
 // directory is a directory of keys. What lies in a shared one belongs to several volumes.
@@ -133,101 +133,101 @@ func (p *pass) directories() (all []directory) {
 	return all
 }
 
-// full reports whether no further request may be made.
-func (p *pass) full() bool {
-	return p.Requests >= p.Quota || len(p.orphans)+len(p.released) >= maxOrphans
+// exhausted reports whether no further request may be made.
+func (p *pass) exhausted() bool {
+	return p.Requests >= p.RequestBudget || len(p.orphans)+len(p.unreferenced) >= maxOrphans
 }
 
 // directory compares one directory of keys.
 func (p *pass) directory(ctx context.Context, dir directory) error {
 	p.At = max(p.At, dir.name+"/")
-	list := &listing{store: p.Store, dir: dir, after: p.At, full: p.full, seen: p.see}
-	recs := recordsAfter(p.Volume, p.registry, dir, p.At)
+	list := &listing{store: p.Store, dir: dir, after: p.At, exhausted: p.exhausted, seen: p.countKey}
+	recs := markersAfter(p.Volume, p.registry, dir, p.At)
 	for {
 		u, ok, err := list.read(ctx)
-		if errors.Is(err, errFull) && list.next.Name == "" && list.after > p.At {
+		if errors.Is(err, errBudget) && list.next.Name == "" && list.after > p.At {
 			p.At = list.after // there are no uploads up to here
 		}
 		if err != nil {
 			return err
 		}
-		stem := dir.name + behind
+		stem := dir.name + prefixEnd
 		if ok {
 			stem = u.Stem()
 		}
-		if err := p.recordsBefore(ctx, recs, stem); err != nil {
+		if err := p.markersBefore(ctx, recs, stem); err != nil {
 			return err
 		}
 		if !ok {
-			p.At = dir.name + behind
+			p.At = dir.name + prefixEnd
 			return nil
 		}
 		if err := p.upload(ctx, recs, u, dir.shared); err != nil {
 			return err
 		}
-		p.At = stem + behind
+		p.At = stem + prefixEnd
 	}
 }
 
-func (p *pass) see(key string) {
+func (p *pass) countKey(key string) {
 	p.Objects++
-	p.owner = p.owner || key == p.Owner
+	p.sawOwner = p.sawOwner || key == p.Owner
 }
 
-// recordsBefore notes the records that come before a stem: the listing has nothing of them.
-func (p *pass) recordsBefore(ctx context.Context, recs *records, stem string) error {
+// markersBefore notes the records that come before a stem: the listing has nothing of them.
+func (p *pass) markersBefore(ctx context.Context, recs *markerIter, stem string) error {
 	for {
 		next, ok := recs.stem()
 		if !ok || next >= stem {
 			return nil
 		}
-		if err := p.lacks(ctx, recs); err != nil {
+		if err := p.noteAbsent(ctx, recs); err != nil {
 			return err
 		}
-		recs.pass()
-		p.At = next + behind
+		recs.advance()
+		p.At = next + prefixEnd
 	}
 }
 
 // upload compares an upload with the record that names it.
-func (p *pass) upload(ctx context.Context, recs *records, u source.Upload, shared bool) error {
+func (p *pass) upload(ctx context.Context, recs *markerIter, u source.Upload, shared bool) error {
 	if next, ok := recs.stem(); !ok || next != u.Stem() {
-		p.unnamed(u, shared)
+		p.noteOrphan(u, shared)
 		return nil
 	}
 	if shared {
-		p.checkHold(recs, u)
+		p.checkRef(recs, u)
 	}
-	if !holds(u, remote.Of(recs.now.reg, recs.named[0].Record).Objects()) {
-		if err := p.lacks(ctx, recs); err != nil {
+	if !hasObjects(u, remote.Of(recs.current.reg, recs.named[0].Record).Objects()) {
+		if err := p.noteAbsent(ctx, recs); err != nil {
 			return err
 		}
 	}
-	recs.pass()
+	recs.advance()
 	return nil
 }
 
-// lacks notes that the listing lacks objects of the next record. Those of one partition are looked for together.
-func (p *pass) lacks(ctx context.Context, recs *records) error {
-	if recs.now.key != p.of.key {
+// noteAbsent notes that the listing lacks objects of the next record. Those of one partition are looked for together.
+func (p *pass) noteAbsent(ctx context.Context, recs *markerIter) error {
+	if recs.current.key != p.lostPart.key {
 		if err := p.confirm(ctx); err != nil {
 			return err
 		}
-		if p.full() && p.again { // each pass gets on by a partition at least
-			return errFull
+		if p.exhausted() && p.rechecked { // each pass gets on by a partition at least
+			return errBudget
 		}
-		p.of = recs.now
+		p.lostPart = recs.current
 	}
 	p.lost = append(p.lost, recs.named[0])
 	return nil
 }
 
-// bury has the orphans deleted.
-func (p *pass) bury(ctx context.Context) error {
-	if err := p.holdAgain(ctx); err != nil {
+// collectGarbage has the orphans deleted.
+func (p *pass) collectGarbage(ctx context.Context) error {
+	if err := p.restoreRefs(ctx); err != nil {
 		return err
 	}
-	if len(p.orphans)+len(p.released) == 0 {
+	if len(p.orphans)+len(p.unreferenced) == 0 {
 		return nil
 	}
 	now, err := objstore.Clock(ctx, p.Store, p.Prefix)

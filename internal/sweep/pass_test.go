@@ -74,7 +74,7 @@ func newWorld(t testing.TB, partitions, segments int) *world {
 	}
 	w.opt = Options{
 		Store: w.store, Volume: w.catalog, Prefix: "p", Dirs: []string{"p/v"}, Owner: "p/v/owner",
-		Sweep: true, MinAge: 24 * time.Hour, Verify: true, Quota: 1000, Log: slog.New(slog.DiscardHandler),
+		Sweep: true, MinAge: 24 * time.Hour, Verify: true, RequestBudget: 1000, Log: slog.New(slog.DiscardHandler),
 	}
 	return w
 }
@@ -127,7 +127,7 @@ func TestOrphans(t *testing.T) {
 	for _, u := range w.buried {
 		got = append(got, u.Record)
 	}
-	if !slices.Equal(got, want) || r.Orphans.Uploads != 3 || r.Orphans.Bytes != 4*6 || !r.Whole || r.Missing != 0 {
+	if !slices.Equal(got, want) || r.Orphans.Uploads != 3 || r.Orphans.Bytes != 4*6 || !r.Complete || r.Missing != 0 {
 		t.Errorf("got %v and %+v, want %v", got, r, want)
 	}
 }
@@ -161,7 +161,7 @@ func TestMissing(t *testing.T) {
 	again := gone(1, 2)
 	w.put(w.key(w.named[w.incs[2]][0].Record), []byte("longer"))
 	r := w.run("")
-	if r.Missing != 2 || r.First != "t-00000/00000000000000000400.log" || r.Again != 1 || !slices.Equal(w.again, []marker.Record{again}) {
+	if r.Missing != 2 || r.First != "t-00000/00000000000000000400.log" || r.Reuploads != 1 || !slices.Equal(w.again, []marker.Record{again}) {
 		t.Errorf("%+v, again %v", r, w.again)
 	}
 }
@@ -225,7 +225,7 @@ func TestBrokenListings(t *testing.T) {
 			w.orphan(w.incs[0], 0, old, ".log")
 			w.opt.Store = &broken{Store: w.store, page: page}
 			r, err := Run(t.Context(), w.opt, "")
-			if err == nil || len(w.buried)+len(w.again) > 0 || r.Missing != 0 || r.At != "" || r.Whole {
+			if err == nil || len(w.buried)+len(w.again) > 0 || r.Missing != 0 || r.At != "" || r.Complete {
 				t.Errorf("%+v, %v, buried %v", r, err, w.buried)
 			}
 		})
@@ -241,7 +241,7 @@ func TestUploadedMeanwhile(t *testing.T) {
 		}
 		return p, nil
 	}}
-	if r := w.run(""); r.Missing != 0 || r.Again != 0 || !r.Whole {
+	if r := w.run(""); r.Missing != 0 || r.Reuploads != 0 || !r.Complete {
 		t.Errorf("%+v", r)
 	}
 }
@@ -254,7 +254,7 @@ func TestQuota(t *testing.T) {
 			w.orphan(w.incs[i], 35000, old, ".log", ".index")
 			_ = w.store.Delete(t.Context(), w.key(w.named[w.incs[i]][i*100].Record))
 		}
-		w.opt.Quota = quota
+		w.opt.RequestBudget = quota
 		var missing int64
 		at, passes := "", 0
 		for whole := false; !whole; passes++ {
@@ -262,7 +262,7 @@ func TestQuota(t *testing.T) {
 			if r.At <= at || r.Requests > quota+2+2*3+3 {
 				t.Fatalf("quota %d: no progress, or too many requests: %+v", quota, r)
 			}
-			at, whole = r.At, r.Whole
+			at, whole = r.At, r.Complete
 			missing += r.Missing
 		}
 		if missing != 7 || len(w.buried) != 7 || passes < 2 && quota < 5 {

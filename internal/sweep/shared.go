@@ -22,14 +22,14 @@ type Shared struct {
 	Clone bool
 }
 
-// unheld is a record whose volume has no ref in the listing.
-type unheld struct {
-	of  part
-	rec marker.Record
+// missingRef is a record whose volume has no ref in the listing.
+type missingRef struct {
+	part part
+	rec  marker.Record
 }
 
-// unnamed notes what is to become of an upload that no record of the volume names.
-func (p *pass) unnamed(u source.Upload, shared bool) {
+// noteOrphan notes what is to become of an upload that no record of the volume names.
+func (p *pass) noteOrphan(u source.Upload, shared bool) {
 	member := p.Shared != nil && !p.Shared.Clone
 	if !p.Sweep || shared && !member {
 		return
@@ -39,50 +39,50 @@ func (p *pass) unnamed(u source.Upload, shared bool) {
 		switch kind, _, _ := share.ParseSuffix(suffix); kind {
 		case share.Ref:
 			return // somebody needs it
-		case share.Doomed:
+		case share.DeletionNotice:
 			marked = true
 		}
 	}
 	if shared || marked && member {
-		p.released = append(p.released, u)
+		p.unreferenced = append(p.unreferenced, u)
 	} else {
 		p.orphans = append(p.orphans, u)
 	}
 }
 
-// checkHold counts what is shared, and notes a record whose ref is not there: somebody took the volume for lost, and it came back. Nothing else keeps its object.
-func (p *pass) checkHold(recs *records, u source.Upload) {
+// checkRef counts what is shared, and notes a record whose ref is not there: somebody took the volume for lost, and it came back. Nothing else keeps its object.
+func (p *pass) checkRef(recs *markerIter, u source.Upload) {
 	rec := recs.named[0].Record
-	own, holds := false, int64(0)
+	own, refs := false, int64(0)
 	for _, suffix := range u.Suffixes {
-		if kind, hold, _ := share.ParseSuffix(suffix); kind == share.Ref {
-			own = own || hold == rec.Hold
-			holds++
+		if kind, refID, _ := share.ParseSuffix(suffix); kind == share.Ref {
+			own = own || refID == rec.Hold
+			refs++
 		}
 	}
 	p.SharedBytes += remote.StoredSize(rec)
-	p.SharedPart += remote.StoredSize(rec) / max(holds, 1)
+	p.SharedPart += remote.StoredSize(rec) / max(refs, 1)
 	inherited := p.registry[rec.Incarnation].Apart // the reference is the original's
-	if !own && !inherited && len(p.unheld) < maxOrphans {
-		p.unheld = append(p.unheld, unheld{recs.now, rec})
+	if !own && !inherited && len(p.missingRefs) < maxOrphans {
+		p.missingRefs = append(p.missingRefs, missingRef{recs.current, rec})
 	}
 }
 
-// holdAgain puts refs that are missing, if the records are still there. A record whose object is being deleted is found missing by a later pass.
-func (p *pass) holdAgain(ctx context.Context) error {
-	for i, u := range p.unheld {
-		if i == 0 || u.of.key != p.unheld[i-1].of.key {
-			p.names = map[marker.HoldID]bool{}
-			for _, inc := range u.of.incs {
+// restoreRefs puts refs that are missing, if the records are still there. A record whose object is being deleted is found missing by a later pass.
+func (p *pass) restoreRefs(ctx context.Context) error {
+	for i, u := range p.missingRefs {
+		if i == 0 || u.part.key != p.missingRefs[i-1].part.key {
+			p.refIDs = map[marker.HoldID]bool{}
+			for _, inc := range u.part.incs {
 				for _, n := range p.Volume.Named(inc) {
-					p.names[n.Hold] = true
+					p.refIDs[n.Hold] = true
 				}
 			}
 		}
-		if !p.names[u.rec.Hold] {
+		if !p.refIDs[u.rec.Hold] {
 			continue
 		}
-		stem := share.Stem(u.of.reg.Stem(u.rec))
+		stem := share.Stem(u.part.reg.Stem(u.rec))
 		_, err := p.Store.Head(ctx, stem.Ref(u.rec.Hold))
 		if err == nil { // it was put after the listing
 			continue
@@ -90,9 +90,9 @@ func (p *pass) holdAgain(ctx context.Context) error {
 		if !errors.Is(err, objstore.ErrNotFound) {
 			return err
 		}
-		err = remote.Of(u.of.reg, u.rec).Adopt(ctx, p.Shared.Group)
+		err = remote.Of(u.part.reg, u.rec).Adopt(ctx, p.Shared.Group)
 		switch {
-		case errors.Is(err, share.ErrUnfit):
+		case errors.Is(err, share.ErrNotAdoptable):
 			p.Log.Error("this volume's reference to a shared object was missing, and the "+
 				"object may be deleted; the next comparison with the store will check", "object", stem.Log(), "err", err)
 		case err != nil:
@@ -107,7 +107,7 @@ func (p *pass) holdAgain(ctx context.Context) error {
 // release has those deleted that nobody holds and that are older than before.
 func (p *pass) release(ctx context.Context, before time.Time) error {
 	var claims []string
-	for _, u := range p.released {
+	for _, u := range p.unreferenced {
 		switch {
 		case !u.Newest.Before(before):
 		case u.Record.UploadID == 0:

@@ -63,7 +63,7 @@ func TestSharedOrphans(t *testing.T) {
 		w.store.Touch(key, time.Now().Add(-age))
 	}
 	r := w.run("")
-	if !slices.Equal(*released, []share.Stem{want, doomed}) || r.Orphans.Uploads != 2 || len(w.buried) > 0 || r.Missing != 0 || !r.Whole {
+	if !slices.Equal(*released, []share.Stem{want, doomed}) || r.Orphans.Uploads != 2 || len(w.buried) > 0 || r.Missing != 0 || !r.Complete {
 		t.Errorf("released %v, buried %v, %+v", *released, w.buried, r)
 	}
 	if keys := strings.Join(w.store.Keys(), " "); strings.Contains(keys, "claim.1") || !strings.Contains(keys, "claim.2") {
@@ -84,11 +84,11 @@ func TestSharedRecords(t *testing.T) {
 	w.put(stem.Ref(again.Hold), nil)
 	_, gone := w.shared(4, old)
 	w.hold(w.incs[2], gone)
-	if r := w.run(""); r.Missing != 1 || !strings.HasSuffix(r.First, "00000000000000000004.log") || len(*released) > 0 || len(w.buried) > 0 || !r.Whole {
+	if r := w.run(""); r.Missing != 1 || !strings.HasSuffix(r.First, "00000000000000000004.log") || len(*released) > 0 || len(w.buried) > 0 || !r.Complete {
 		t.Errorf("%+v, released %v", r, *released)
 	}
 	w.opt.Shared = nil
-	if r := w.run(""); r.Missing != 0 || !r.Whole {
+	if r := w.run(""); r.Missing != 0 || !r.Complete {
 		t.Errorf("shared records count where nothing is shared: %+v", r)
 	}
 }

@@ -70,14 +70,14 @@ func (b *Bucket) Later(key string) {
 
 // Claim stores the owner object. The last sign of life is so old; negative: there are no signs.
 func (b *Bucket) Claim(sign time.Duration) {
-	owner, err := json.Marshal(source.Owner{Volume: ID, Epoch: 3, Nonce: "n", Instance: "m/f/h", Signs: sign >= 0, Broker: "cluster.id=C version=1 directory.id=D node.id=7"})
+	owner, err := json.Marshal(source.Owner{Volume: ID, Epoch: 3, Nonce: "n", Instance: "m/f/h", WritesHeartbeats: sign >= 0, Broker: "cluster.id=C version=1 directory.id=D node.id=7"})
 	if err != nil {
 		b.t.Fatal(err)
 	}
 	b.Object(source.OwnerKey(Prefix, Volume), owner, nil)
 	if sign >= 0 {
-		b.Object(source.SignKey(Prefix, Volume, 3), []byte("{}"), nil)
-		b.Touch(source.SignKey(Prefix, Volume, 3), time.Now().Add(-sign))
+		b.Object(source.HeartbeatKey(Prefix, Volume, 3), []byte("{}"), nil)
+		b.Touch(source.HeartbeatKey(Prefix, Volume, 3), time.Now().Add(-sign))
 	}
 }
 

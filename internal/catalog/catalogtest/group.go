@@ -64,7 +64,7 @@ type Log struct {
 func (b *Bucket) Replica(name string, node int, heartbeat time.Duration) *Replica {
 	r := &Replica{Name: name, Topic: TopicID, Logs: map[string]*Log{}, b: b}
 	meta := fmt.Sprintf("cluster.id=%s directory.id=%s node.id=%d", Cluster, name, node)
-	r.Owner = source.Owner{Volume: fmt.Sprintf("%x", xxh3.HashString128(name).Bytes()), Epoch: 1, Nonce: "n", Signs: true, Broker: meta}
+	r.Owner = source.Owner{Volume: fmt.Sprintf("%x", xxh3.HashString128(name).Bytes()), Epoch: 1, Nonce: "n", WritesHeartbeats: true, Broker: meta}
 	r.Files = map[string][]byte{"meta.properties": []byte(strings.ReplaceAll(meta, " ", "\n"))}
 	r.Claim(heartbeat)
 	return r
@@ -72,7 +72,7 @@ func (b *Bucket) Replica(name string, node int, heartbeat time.Duration) *Replic
 
 // Claim stores the owner object and a heartbeat of that age.
 func (r *Replica) Claim(heartbeat time.Duration) {
-	for key, content := range map[string][]byte{source.OwnerKey(Prefix, r.Name): r.b.must(json.Marshal(r.Owner)), source.SignKey(Prefix, r.Name, 1): []byte("{}")} {
+	for key, content := range map[string][]byte{source.OwnerKey(Prefix, r.Name): r.b.must(json.Marshal(r.Owner)), source.HeartbeatKey(Prefix, r.Name, 1): []byte("{}")} {
 		r.b.Object(key, content, nil)
 		r.b.Touch(key, time.Now().Add(-heartbeat))
 	}

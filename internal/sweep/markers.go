@@ -10,13 +10,13 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// records reads what the catalog names, in the order of a listing.
-type records struct {
-	v     Volume
-	parts []part // those not begun yet, in the order of their keys
-	now   part
-	named []source.Named // of now, not read yet
-	first string         // the stem of the first of these; "": not made yet
+// markerIter reads what the catalog names, in the order of a listing.
+type markerIter struct {
+	v       Volume
+	parts   []part // those not begun yet, in the order of their keys
+	current part
+	named   []source.Named // of now, not read yet
+	first   string         // the stem of the first of these; "": not made yet
 }
 
 // part is one incarnation of a partition, or, of what it shares with other volumes, all of them.
@@ -44,16 +44,16 @@ func (p part) named(v Volume) []source.Named {
 	})
 }
 
-// recordsAfter begins behind a key. It has only what lies below dir.
-func recordsAfter(v Volume, registry map[marker.Incarnation]source.Registration, dir directory, after string) *records {
-	r := &records{v: v}
+// markersAfter begins behind a key. It has only what lies below dir.
+func markersAfter(v Volume, registry map[marker.Incarnation]source.Registration, dir directory, after string) *markerIter {
+	r := &markerIter{v: v}
 	sharing := map[string]int{} // where a part is in r.parts, by its key
 	for inc, reg := range registry {
 		key := reg.Prefix
 		if dir.shared {
 			key = reg.Shared
 		}
-		if !within(key, dir.name) || key+behind <= after {
+		if !within(key, dir.name) || key+prefixEnd <= after {
 			continue
 		}
 		if i, known := sharing[key]; known {
@@ -71,31 +71,31 @@ func recordsAfter(v Volume, registry map[marker.Incarnation]source.Registration,
 		if !ok || stem > after {
 			return r
 		}
-		r.pass()
+		r.advance()
 	}
 }
 
-// pass goes on to the next record.
-func (r *records) pass() { r.named, r.first = r.named[1:], "" }
+// advance goes on to the next record.
+func (r *markerIter) advance() { r.named, r.first = r.named[1:], "" }
 
-// behind stands after a directory's name, or an upload's stem, for what follows all that begin with these: in the order of bytes
+// prefixEnd stands after a directory's name, or an upload's stem, for what follows all that begin with these: in the order of bytes
 // "0" comes after "/" and ".".
-const behind = "0"
+const prefixEnd = "0"
 
 // within reports whether a prefix of keys is a directory of keys, or lies below it.
 func within(prefix, dir string) bool { return prefix == dir || strings.HasPrefix(prefix, dir+"/") }
 
 // stem returns that of the next record, false if there is none. The records of a partition are asked for when its turn comes.
-func (r *records) stem() (string, bool) {
+func (r *markerIter) stem() (string, bool) {
 	for len(r.named) == 0 {
 		if len(r.parts) == 0 {
 			return "", false
 		}
-		r.now, r.parts = r.parts[0], r.parts[1:]
-		r.named = r.now.named(r.v)
+		r.current, r.parts = r.parts[0], r.parts[1:]
+		r.named = r.current.named(r.v)
 	}
 	if r.first == "" {
-		r.first = r.now.reg.Stem(r.named[0].Record)
+		r.first = r.current.reg.Stem(r.named[0].Record)
 	}
 	return r.first, true
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// readSign reads which volume has written a small object; see [VolumeOf].
-func readSign(ctx context.Context, s objstore.Store, key string, size int64) (volume string, err error) {
+// readAuthor reads which volume has written a small object; see [VolumeOf].
+func readAuthor(ctx context.Context, s objstore.Store, key string, size int64) (volume string, err error) {
 	b, err := objread.All(ctx, s, key, size)
 	return VolumeOf(b), err
 }

@@ -23,34 +23,34 @@ import (
 // nothing. The directory comes and goes in one exchange of names; what is half done
 // before or after it goes at the next mount, or at its end.
 const (
-	parkedVolume = ".tierfs-volume"
-	// halfWay is .tierfs on its way from one form to the other. A crash may leave it to a
+	packedVolume = ".tierfs-volume"
+	// packingName is .tierfs on its way from one form to the other. A crash may leave it to a
 	// broker, which then names it.
-	halfWay = ".tierfs-half-done--run-tierfs-mount-again"
+	packingName = ".tierfs-half-done--run-tierfs-mount-again"
 
-	maxParked = 1 << 30
+	maxPacked = 1 << 30
 )
 
-// parked is the content of .tierfs as a file.
-type parked struct {
+// packedState is the content of .tierfs as a file.
+type packedState struct {
 	About   string            `json:"about"`
 	Version int               `json:"version"`
 	Files   map[string][]byte `json:"files"` // by path below .tierfs
 }
 
 const (
-	parkedVersion = 1
-	aboutParked   = "tierfs was unmounted here while no segment was evicted, so the broker may run on this directory. " +
+	packedVersion = 1
+	aboutPacked   = "tierfs was unmounted here while no segment was evicted, so the broker may run on this directory. " +
 		"The next `tierfs mount` continues from this file. Without this file and .tierfs-volume, all segments are uploaded again, and the old objects stay in the store."
 )
 
-// keptDirs are the directories below .tierfs that outlive an unmount in a file. The others
+// packedDirs are the directories below .tierfs that outlive an unmount in a file. The others
 // hold room, cached chunks, and names for a successor.
-var keptDirs = []string{PartitionsDir, IntentsDir, TombstonesDir}
+var packedDirs = []string{PartitionsDir, IntentsDir, TombstonesDir}
 
-// Parked reports whether a source was left to its broker and has to be taken up again
+// IsPacked reports whether a source was left to its broker and has to be taken up again
 // before it is opened: see [Return].
-func Parked(root int) (bool, error) {
+func IsPacked(root int) (bool, error) {
 	var st unix.Stat_t
 	err := sys.Stat(root, StateDir, &st)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -59,47 +59,47 @@ func Parked(root int) (bool, error) {
 	return err == nil && st.Mode&unix.S_IFMT == unix.S_IFREG, err
 }
 
-// park makes the directory .tierfs, which has the files, a file.
-func park(root int, files map[string][]byte) error {
-	data, err := json.Marshal(parked{aboutParked, parkedVersion, files})
+// pack makes the directory .tierfs, which has the files, a file.
+func pack(root int, files map[string][]byte) error {
+	data, err := json.Marshal(packedState{aboutPacked, packedVersion, files})
 	if err != nil {
 		return err
 	}
-	if err := tidy(root); err != nil {
+	if err := removeLeftovers(root); err != nil {
 		return err
 	}
-	if err := sys.PathError("link", parkedVolume, unix.Linkat(root, StateDir+"/"+VolumeFile, root, parkedVolume, 0)); err != nil {
+	if err := sys.PathError("link", packedVolume, unix.Linkat(root, StateDir+"/"+VolumeFile, root, packedVolume, 0)); err != nil {
 		return err
 	}
-	if err := durable.WriteFile(root, halfWay, append(data, '\n'), 0o600); err != nil {
-		return errors.Join(err, tidy(root))
+	if err := durable.WriteFile(root, packingName, append(data, '\n'), 0o600); err != nil {
+		return errors.Join(err, removeLeftovers(root))
 	}
 	return exchange(root)
 }
 
 // exchange puts the other form of .tierfs in its place, and removes the one that was there.
 func exchange(root int) error {
-	if err := sys.Rename(root, halfWay, root, StateDir, unix.RENAME_EXCHANGE); err != nil {
-		return errors.Join(err, tidy(root))
+	if err := sys.Rename(root, packingName, root, StateDir, unix.RENAME_EXCHANGE); err != nil {
+		return errors.Join(err, removeLeftovers(root))
 	}
 	if err := durable.SyncDir(root); err != nil {
 		return err
 	}
-	return removeAll(root, halfWay)
+	return removeAll(root, packingName)
 }
 
-// tidy removes what a crash has left beside .tierfs.
-func tidy(root int) error {
-	is, err := Parked(root)
+// removeLeftovers removes what a crash has left beside .tierfs.
+func removeLeftovers(root int) error {
+	is, err := IsPacked(root)
 	if err != nil {
 		return err
 	}
 	if !is {
-		if err := sys.Unlink(root, parkedVolume, 0); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := sys.Unlink(root, packedVolume, 0); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
-	return removeAll(root, halfWay)
+	return removeAll(root, packingName)
 }
 
 func removeAll(root int, name string) error {
@@ -120,7 +120,7 @@ func readFiles(root int) (map[string][]byte, error) {
 	if err := collectFrom(base, "", files); err != nil {
 		return nil, err
 	}
-	for _, name := range keptDirs {
+	for _, name := range packedDirs {
 		fd, err := openDir(base, name)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -158,65 +158,65 @@ func collectFrom(dir int, where string, files map[string][]byte) error {
 	return nil
 }
 
-// Return makes .tierfs a directory again in a source that was left to its broker, and
+// Unpack makes .tierfs a directory again in a source that was left to its broker, and
 // removes what a crash has left of such a change. It needs some room on the disk.
-func Return(root int) error {
-	is, err := Parked(root)
+func Unpack(root int) error {
+	is, err := IsPacked(root)
 	if err != nil {
 		return err
 	}
-	if err := tidy(root); err != nil || !is {
+	if err := removeLeftovers(root); err != nil || !is {
 		return err
 	}
-	files, err := parkedFiles(root)
+	files, err := packedFiles(root)
 	if err != nil {
 		return err
 	}
-	closed, err := isClosed(root)
+	restricted, err := isRestricted(root)
 	if err != nil {
 		return err
 	}
-	if !closed { // somebody may have changed its owner since the unmount
+	if !restricted { // somebody may have changed its owner since the unmount
 		delete(files, RootFile)
 	}
-	if err := unpack(root, files); err != nil {
-		return errors.Join(fmt.Errorf("convert %s back to a directory: %w", StateDir, err), tidy(root))
+	if err := extractFiles(root, files); err != nil {
+		return errors.Join(fmt.Errorf("convert %s back to a directory: %w", StateDir, err), removeLeftovers(root))
 	}
 	if err := exchange(root); err != nil {
 		return err
 	}
-	return tidy(root)
+	return removeLeftovers(root)
 }
 
-// parkedFiles are the files of .tierfs in a source that was left to its broker, by their
+// packedFiles are the files of .tierfs in a source that was left to its broker, by their
 // paths below it.
-func parkedFiles(root int) (map[string][]byte, error) {
+func packedFiles(root int) (map[string][]byte, error) {
 	const remedy = "restore it from a backup, or remove it and .tierfs-volume: no segment is evicted, so everything is then uploaded again"
-	b, err := durable.ReadFile(root, StateDir, maxParked)
+	b, err := durable.ReadFile(root, StateDir, maxPacked)
 	if err != nil {
 		return nil, fmt.Errorf("%s cannot be read: %w", StateDir, err)
 	}
-	var p parked
+	var p packedState
 	switch err := parseJSON(StateDir, b, &p); {
 	case err != nil:
 		return nil, fmt.Errorf("%s cannot be read: %w; %s", StateDir, err, remedy)
-	case p.Version > parkedVersion:
-		return nil, fmt.Errorf("%s was written by a newer tierfs (format version %d; this tierfs supports %d); mount with the newer tierfs", StateDir, p.Version, parkedVersion)
+	case p.Version > packedVersion:
+		return nil, fmt.Errorf("%s was written by a newer tierfs (format version %d; this tierfs supports %d); mount with the newer tierfs", StateDir, p.Version, packedVersion)
 	case p.Version < 1 || p.Files[VolumeFile] == nil:
 		return nil, fmt.Errorf("%s is not a valid tierfs state file; %s", StateDir, remedy)
 	}
 	return p.Files, nil
 }
 
-// unpack writes the files into a new directory, durably.
-func unpack(root int, files map[string][]byte) error {
-	base, err := durable.Mkdir(root, halfWay, 0o700)
+// extractFiles writes the files into a new directory, durably.
+func extractFiles(root int, files map[string][]byte) error {
+	base, err := durable.Mkdir(root, packingName, 0o700)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(base)
 	dirs := map[string]int{".": base}
-	for _, name := range keptDirs {
+	for _, name := range packedDirs {
 		fd, err := durable.Mkdir(base, name, 0o700)
 		if err != nil {
 			return err
@@ -230,7 +230,7 @@ func unpack(root int, files map[string][]byte) error {
 			return fmt.Errorf("%s lists %q, which is not a tierfs state file", StateDir, name)
 		}
 		if name == VolumeFile && sameVolume(root, data) {
-			err = sys.PathError("link", VolumeFile, unix.Linkat(root, parkedVolume, base, VolumeFile, 0))
+			err = sys.PathError("link", VolumeFile, unix.Linkat(root, packedVolume, base, VolumeFile, 0))
 		} else {
 			err = writeUnsynced(dir, path.Base(name), data)
 		}
@@ -242,10 +242,10 @@ func unpack(root int, files map[string][]byte) error {
 }
 
 // sameVolume reports whether the identity that was put aside is there. It may have changed its form since
-// the other files were written, see [RaiseForm]: then it is the newer one.
+// the other files were written, see [RaiseFormat]: then it is the newer one.
 func sameVolume(root int, want []byte) bool {
 	var aside, id Identity
-	return ReadJSON(root, parkedVolume, &aside) == nil && parseJSON(VolumeFile, want, &id) == nil &&
+	return ReadJSON(root, packedVolume, &aside) == nil && parseJSON(VolumeFile, want, &id) == nil &&
 		aside.Valid() && aside.ID == id.ID && aside.Name == id.Name
 }
 

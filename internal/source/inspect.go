@@ -11,8 +11,8 @@ import (
 
 // Incarnations returns those that the records of a source's segments name, with the path of a segment that does, and the form that the records need. It needs nothing of
 // .tierfs. root is a descriptor of the source's directory below.
-func Incarnations(ctx context.Context, root int) (map[marker.Incarnation]string, Form, error) {
-	named, form := map[marker.Incarnation]string{}, FirstForm
+func Incarnations(ctx context.Context, root int) (map[marker.Incarnation]string, FormatVersion, error) {
+	named, format := map[marker.Incarnation]string{}, BaseFormat
 	err := walk(ctx, root, "", func(dir int, at string, entries []os.DirEntry) error {
 		for _, e := range entries {
 			_, remote := VisibleOfRemote(e.Name())
@@ -24,21 +24,21 @@ func Incarnations(ctx context.Context, root int) (map[marker.Incarnation]string,
 			if err != nil {
 				continue
 			}
-			form = max(form, FormOf(rec))
+			format = max(format, RequiredFormat(rec))
 			if named[rec.Incarnation] == "" {
 				named[rec.Incarnation] = path.Join(at, e.Name())
 			}
 		}
 		return nil
 	})
-	return named, form, err
+	return named, format, err
 }
 
-// KeepRootAttr notes for the next mount what owner and mode a broker saw at the root of a closed source of which that is lost. state is a
+// SaveRootAttr notes for the next mount what owner and mode a broker saw at the root of a closed source of which that is lost. state is a
 // descriptor of the volume's .tierfs.
-func KeepRootAttr(root, state int, a RootAttr) error {
-	closed, err := isClosed(root)
-	if err != nil || !closed {
+func SaveRootAttr(root, state int, a RootAttr) error {
+	restricted, err := isRestricted(root)
+	if err != nil || !restricted {
 		return err
 	}
 	return WriteJSON(state, RootFile, a)

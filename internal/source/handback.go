@@ -16,92 +16,92 @@ import (
 	"github.com/tierfs/tierfs/internal/sys"
 )
 
-// Left is what [Leave] has made of a source.
-type Left struct {
+// HandBackResult is what [Leave] has made of a source.
+type HandBackResult struct {
 	Evicted int    // segments whose bytes are only in the store: the source stays closed
 	More    bool   // there may be more of them: not all were counted
 	First   string // path of one of them
 	Uploads bool   // what is known of uploads waits in a file for the next mount
 }
 
-// countEvicted is after how many evicted segments Leave counts no more. A volume may have a million, and a machine that shuts down waits.
-const countEvicted = 10_000
+// maxEvictedCount is after how many evicted segments Leave counts no more. A volume may have a million, and a machine that shuts down waits.
+const maxEvictedCount = 10_000
 
-var errCounted = errors.New("enough evicted segments were counted")
+var errCountLimit = errors.New("enough evicted segments were counted")
 
-// Leave gives a source that nobody serves back to its broker: if no segment is evicted,
+// HandBack gives a source that nobody serves back to its broker: if no segment is evicted,
 // the directory gets owner and mode back as the broker saw them, and .tierfs is no
 // directory any more, because Kafka would not start beside it. The caller holds the
 // source's lock, and no volume of it is open. It can be repeated after an error, which
 // leaves a source on which Kafka does not start, and as good as before. root is a descriptor of its directory below.
-func Leave(ctx context.Context, root int) (Left, error) {
+func HandBack(ctx context.Context, root int) (HandBackResult, error) {
 	own := ownFiles{}
 	// The walk comes first: it needs nothing of .tierfs, which may be damaged.
 	err := walk(ctx, root, "", func(dir int, at string, entries []os.DirEntry) error {
-		if own.segments >= countEvicted {
-			return errCounted
+		if own.segments >= maxEvictedCount {
+			return errCountLimit
 		}
-		return own.look(dir, at, entries)
+		return own.visit(dir, at, entries)
 	})
-	more := errors.Is(err, errCounted)
+	more := errors.Is(err, errCountLimit)
 	if more {
 		err = nil
 	}
 	if err != nil || own.segments > 0 {
-		return Left{Evicted: own.segments, More: more, First: own.first}, err
+		return HandBackResult{Evicted: own.segments, More: more, First: own.first}, err
 	}
 	var st unix.Stat_t
 	err = sys.Stat(root, StateDir, &st)
 	if errors.Is(err, fs.ErrNotExist) {
-		return Left{}, Unguard(root)
+		return HandBackResult{}, Unguard(root)
 	}
 	if err != nil {
-		return Left{}, err
+		return HandBackResult{}, err
 	}
 	if st.Mode&unix.S_IFMT == unix.S_IFREG { // nobody has taken it up
-		return Left{Uploads: true}, errors.Join(tidy(root), Unguard(root))
+		return HandBackResult{Uploads: true}, errors.Join(removeLeftovers(root), Unguard(root))
 	}
 	files, err := readFiles(root)
 	if err != nil {
-		return Left{}, err
+		return HandBackResult{}, err
 	}
-	attr, err := keptRootAttr(files)
+	attr, err := savedRootAttr(files)
 	if err != nil {
-		return Left{}, err
+		return HandBackResult{}, err
 	}
 	uploads, err := hasUploads(files)
 	if err != nil {
-		return Left{}, err
+		return HandBackResult{}, err
 	}
 	if uploads {
-		return Left{Uploads: true}, leaveUploads(root, files, own.dirs, attr)
+		return HandBackResult{Uploads: true}, handBackWithState(root, files, own.dirs, attr)
 	}
 	for _, dir := range own.dirs { // partitions that are never tiered have one of these, too
-		if err := dir.letRead(root); err != nil {
-			return Left{}, err
+		if err := dir.makeReadable(root); err != nil {
+			return HandBackResult{}, err
 		}
 	}
-	if err := letIn(root, attr); err != nil { // before .tierfs goes, which alone knows the attributes
-		return Left{}, err
+	if err := restoreAccess(root, attr); err != nil { // before .tierfs goes, which alone knows the attributes
+		return HandBackResult{}, err
 	}
-	return Left{}, errors.Join(removeAll(root, StateDir), Unguard(root))
+	return HandBackResult{}, errors.Join(removeAll(root, StateDir), Unguard(root))
 }
 
-// leaveUploads is Leave for a source of which the next mount has to know something. files are those of
+// handBackWithState is Leave for a source of which the next mount has to know something. files are those of
 // .tierfs, own the others of tierfs.
-func leaveUploads(root int, files map[string][]byte, own []namesIn, attr *RootAttr) error {
+func handBackWithState(root int, files map[string][]byte, own []dirFiles, attr *RootAttr) error {
 	for _, dir := range own {
-		if err := dir.letRead(root); err != nil {
+		if err := dir.makeReadable(root); err != nil {
 			return err
 		}
 	}
 	if err := unix.Syncfs(root); err != nil { // before the broker is let in
 		return sys.PathError("syncfs", "", err)
 	}
-	err := park(root, files)
+	err := pack(root, files)
 	if reserve.NoSpace(err) { // the reserve goes in any case
 		if err = removeAll(root, StateDir+"/"+reserve.Dir); err == nil {
-			err = park(root, files)
+			err = pack(root, files)
 		}
 	}
 	if err != nil {
@@ -110,11 +110,11 @@ func leaveUploads(root int, files map[string][]byte, own []namesIn, attr *RootAt
 	if err := Unguard(root); err != nil {
 		return err
 	}
-	return letIn(root, attr)
+	return restoreAccess(root, attr)
 }
 
-// keptRootAttr returns the attributes that the broker saw; nil if the source was not closed.
-func keptRootAttr(files map[string][]byte) (*RootAttr, error) {
+// savedRootAttr returns the attributes that the broker saw; nil if the source was not closed.
+func savedRootAttr(files map[string][]byte) (*RootAttr, error) {
 	b, ok := files[RootFile]
 	if !ok {
 		return nil, nil
@@ -140,13 +140,13 @@ func hasUploads(files map[string][]byte) (bool, error) {
 	return files[EpochFile] != nil && id.Name != id.ID, nil
 }
 
-const closedMode = 0o700 // of the root of a closed source
+const restrictedMode = 0o700 // of the root of a closed source
 
-// Shut closes a source's directory to everyone but root.
-func Shut(root int) error { return setRootAttr(root, RootAttr{Mode: closedMode}) }
+// RestrictAccess closes a source's directory to everyone but root.
+func RestrictAccess(root int) error { return setRootAttr(root, RootAttr{Mode: restrictedMode}) }
 
-// letIn gives the source's directory the attributes that the broker saw; nil: it has them.
-func letIn(root int, a *RootAttr) error {
+// restoreAccess gives the source's directory the attributes that the broker saw; nil: it has them.
+func restoreAccess(root int, a *RootAttr) error {
 	if a == nil {
 		return nil
 	}
@@ -163,17 +163,17 @@ func setRootAttr(root int, a RootAttr) error {
 	return durable.SyncDir(root)
 }
 
-// isClosed reports whether the source's directory has the attributes that [Shut] gives it.
-func isClosed(root int) (bool, error) {
+// isRestricted reports whether the source's directory has the attributes that [Shut] gives it.
+func isRestricted(root int) (bool, error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(root, &st); err != nil {
 		return false, fmt.Errorf("stat the backing directory: %w", err)
 	}
-	return st.Uid == 0 && st.Gid == 0 && st.Mode&0o7777 == closedMode, nil
+	return st.Uid == 0 && st.Gid == 0 && st.Mode&0o7777 == restrictedMode, nil
 }
 
-// namesIn are files of tierfs in one directory of a source.
-type namesIn struct {
+// dirFiles are files of tierfs in one directory of a source.
+type dirFiles struct {
 	path  string
 	names []string
 }
@@ -181,16 +181,16 @@ type namesIn struct {
 // ownFiles counts the evicted segments of a source, and lists the files that tierfs keeps beside
 // the broker's for as long as there is none.
 type ownFiles struct {
-	evicted
-	dirs []namesIn
+	evictedCounter
+	dirs []dirFiles
 }
 
-func (o *ownFiles) look(dir int, at string, entries []os.DirEntry) error {
+func (o *ownFiles) visit(dir int, at string, entries []os.DirEntry) error {
 	if err := o.count(dir, at, entries); err != nil || o.segments > 0 {
 		o.dirs = nil
 		return err
 	}
-	in := namesIn{path: at}
+	in := dirFiles{path: at}
 	for _, e := range entries {
 		if e.Type().IsRegular() && Reserved(dir, at == "", e.Name()) {
 			in.names = append(in.names, e.Name())
@@ -202,9 +202,9 @@ func (o *ownFiles) look(dir int, at string, entries []os.DirEntry) error {
 	return nil
 }
 
-// letRead lets everybody read the files, and removes temporary ones: Kafka does not load a
+// makeReadable lets everybody read the files, and removes temporary ones: Kafka does not load a
 // partition in which there is a file that it cannot read.
-func (n namesIn) letRead(root int) error {
+func (n dirFiles) makeReadable(root int) error {
 	dir, err := openDir(root, path.Join(".", n.path))
 	if err != nil {
 		return err

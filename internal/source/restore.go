@@ -152,7 +152,7 @@ func moveInto(from, to, replaced int, at string, step Steps) error {
 			} else if merged {
 				continue
 			}
-			if err := step.Do("finish:aside "+whole, func() error { return durable.Rename(to, name, replaced, flat(whole)) }); err != nil {
+			if err := step.Do("finish:aside "+whole, func() error { return durable.Rename(to, name, replaced, flattenPath(whole)) }); err != nil {
 				return err
 			}
 		}
@@ -186,8 +186,8 @@ func mergeInto(from, to, replaced int, at string, step Steps) (bool, error) {
 	return true, moveInto(prepared, existing, replaced, at, step)
 }
 
-// flat turns a path into one name.
-func flat(at string) string { return strings.ReplaceAll(at, "/", "_") }
+// flattenPath turns a path into one name.
+func flattenPath(at string) string { return strings.ReplaceAll(at, "/", "_") }
 
 // Discard takes a directory of an older state out of the root in one step. The end of the restore
 // removes it. staging is what [BeginRestore] has returned, and has a .tierfs.
@@ -207,7 +207,7 @@ func Discard(root, staging int, at string) error {
 		return err
 	}
 	defer unix.Close(replaced)
-	return durable.Rename(parent, path.Base(at), replaced, flat(at))
+	return durable.Rename(parent, path.Base(at), replaced, flattenPath(at))
 }
 
 // moveState moves the registry, what is to be given back to the store, what is known of the claim, and last the identity, with which the source is whole. Its
@@ -228,14 +228,14 @@ func moveState(from, to int, step Steps) error {
 			return err
 		}
 	}
-	if err := step.Do("finish:drop", func() error { return dropRest(state) }); err != nil {
+	if err := step.Do("finish:drop", func() error { return removeRemaining(state) }); err != nil {
 		return err
 	}
 	return step.Do("finish:identity", func() error { return durable.Rename(state, VolumeFile, to, VolumeFile) })
 }
 
-// dropRest removes from the prepared .tierfs what a mount makes anew, and the directories that were replaced.
-func dropRest(state int) error {
+// removeRemaining removes from the prepared .tierfs what a mount makes anew, and the directories that were replaced.
+func removeRemaining(state int) error {
 	names, err := sys.Names(state)
 	if err != nil {
 		return err

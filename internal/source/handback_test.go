@@ -73,18 +73,18 @@ func (w *tree) park() {
 	w.t.Helper()
 	files, err := readFiles(w.root)
 	w.do(err)
-	w.do(park(w.root, files))
+	w.do(pack(w.root, files))
 }
 
 // TestParkedHalfWay: a crash between any two steps leaves a source that the next mount takes up whole, with the inode of its identity.
 func TestParkedHalfWay(t *testing.T) {
 	aside := func(w *tree) {
-		w.do(os.Link(filepath.Join(w.path, ".tierfs/volume"), filepath.Join(w.path, parkedVolume)))
+		w.do(os.Link(filepath.Join(w.path, ".tierfs/volume"), filepath.Join(w.path, packedVolume)))
 	}
 	for what, crash := range map[string]func(*tree){
-		"before the exchange": func(w *tree) { aside(w); w.write(halfWay, "{") },
-		"after the exchange":  func(w *tree) { w.park(); w.write(halfWay+"/volume", "old") },
-		"after the way back":  func(w *tree) { aside(w); w.write(halfWay, "") },
+		"before the exchange": func(w *tree) { aside(w); w.write(packingName, "{") },
+		"after the exchange":  func(w *tree) { w.park(); w.write(packingName+"/volume", "old") },
+		"after the way back":  func(w *tree) { aside(w); w.write(packingName, "") },
 		"none":                func(w *tree) { w.park() },
 	} {
 		t.Run(what, func(t *testing.T) {
@@ -93,11 +93,11 @@ func TestParkedHalfWay(t *testing.T) {
 			inode, err := handle.At(w.root, ".tierfs/volume")
 			w.do(err)
 			crash(w)
-			w.do(Return(w.root))
+			w.do(Unpack(w.root))
 			if after := w.state(); !maps.Equal(before, after) {
 				t.Errorf("%v was %v", after, before)
 			}
-			for _, n := range []string{halfWay, parkedVolume} {
+			for _, n := range []string{packingName, packedVolume} {
 				if _, err := os.Lstat(filepath.Join(w.path, n)); !errors.Is(err, os.ErrNotExist) {
 					t.Errorf("%s is left: %v", n, err)
 				}
@@ -122,7 +122,7 @@ func TestReturnRefuses(t *testing.T) {
 		w := newTree(t)
 		w.do(os.RemoveAll(filepath.Join(w.path, ".tierfs")))
 		w.write(".tierfs", content)
-		if err := Return(w.root); err == nil || !strings.Contains(err.Error(), says) {
+		if err := Unpack(w.root); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%q: %v", content, err)
 		}
 		if b, err := os.ReadFile(filepath.Join(w.path, ".tierfs")); err != nil || string(b) != content {
@@ -142,7 +142,7 @@ func TestLeaveLetsRead(t *testing.T) {
 		if evicted {
 			w.write("u-0/00000000000000000000.remote", "x")
 		}
-		left, err := Leave(t.Context(), w.root)
+		left, err := HandBack(t.Context(), w.root)
 		w.do(err)
 		if left.Uploads == evicted || left.Evicted > 0 != evicted {
 			t.Errorf("got %+v", left)
@@ -234,12 +234,12 @@ func TestLeaveCountsSome(t *testing.T) {
 	w.write("t-1/00000000000000000000.remote", "x")
 	for _, dir := range []string{"t-1", "t-2"} {
 		w.do(os.MkdirAll(filepath.Join(w.path, dir), 0o755))
-		for i := range countEvicted {
+		for i := range maxEvictedCount {
 			w.do(os.Link(filepath.Join(w.path, "t-1/00000000000000000000.remote"), fmt.Sprintf("%s/%s/%020d.remote", w.path, dir, i+1)))
 		}
 	}
-	left, err := Leave(t.Context(), w.root)
-	if err != nil || !left.More || left.Evicted > countEvicted+1 || left.First == "" {
+	left, err := HandBack(t.Context(), w.root)
+	if err != nil || !left.More || left.Evicted > maxEvictedCount+1 || left.First == "" {
 		t.Errorf("%+v, %v", left, err)
 	}
 }

@@ -27,7 +27,7 @@ var ErrLostState = errors.New("the tierfs state of this directory is lost")
 // and says what is missing and how it comes back. A source that tierfs has never
 // changed passes, one into which a restore is not finished fails with [ErrUnfinished]. root is a descriptor of its directory below.
 func CheckState(ctx context.Context, root int) error {
-	if parked, err := Parked(root); parked || err != nil {
+	if packed, err := IsPacked(root); packed || err != nil {
 		return err // Return says what is wrong with it
 	}
 	if begun, _, err := Restoring(root); begun || err != nil {
@@ -37,7 +37,7 @@ func CheckState(ctx context.Context, root int) error {
 	if missing == "" || err != nil {
 		return err
 	}
-	e := evicted{}
+	e := evictedCounter{}
 	if err := walk(ctx, root, "", e.count); err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func CheckState(ctx context.Context, root int) error {
 	case e.segments > 0:
 		return fmt.Errorf("%w: %s is missing, and the data of %s (first: %s) is only in the store; "+
 			"nothing was changed; do not start a broker here; %s",
-			ErrLostState, missing, english.Plural(e.segments, "evicted segment", ""), e.first, wayBack(root))
+			ErrLostState, missing, english.Plural(e.segments, "evicted segment", ""), e.first, recoveryAdvice(root))
 	case registered:
 		return fmt.Errorf("%w: %s is missing, but %s/partitions is not empty; restore the file from a backup; because no segment is evicted, "+
 			"you can instead remove %[3]s: everything is then uploaded again, and the old objects stay in the store", ErrLostState, missing, StateDir)
@@ -91,13 +91,13 @@ func missingState(root int) (missing string, registered bool, err error) {
 	return "", true, nil
 }
 
-// evicted counts the evicted segments of a source.
-type evicted struct {
+// evictedCounter counts the evicted segments of a source.
+type evictedCounter struct {
 	segments int
 	first    string // path of one of them
 }
 
-func (e *evicted) count(dir int, at string, entries []os.DirEntry) error {
+func (e *evictedCounter) count(dir int, at string, entries []os.DirEntry) error {
 	for _, entry := range entries {
 		if entry.Type().IsRegular() && isMarker(dir, entry.Name()) {
 			if e.segments++; e.segments == 1 {
