@@ -15,73 +15,78 @@ import (
 )
 
 const (
-	// listings is how many directories wait for the store at once, beside the one that is being read from the disk.
+	// concurrentListings is the number of directories that may wait for the store at once, in
+	// addition to the directory that is being read from the disk.
 	listings = 8
-	// progressPause is the time between two calls of Options.Progress.
+	// progressInterval is the minimum time between two calls of Options.Progress.
 	progressPause = 100 * time.Millisecond
 )
 
-// Options say what to check, and whom to tell.
+// Options configure a check.
 type Options struct {
-	Root  int // descriptor of the source, below any mount
+	Root  int // descriptor of the backing directory, not of the mount
 	Store objstore.Store
-	Rules layout.Rules // nil while the layout is not known
-	Deep  bool         // read every byte, of the sealed segments and of the objects
-	// Location is what the settings name. It is compared with the recorded one, unless it is nil.
+	Rules layout.Rules // nil if the layout is unknown
+	Deep  bool         // also read every byte of the sealed segments and the objects
+	// Location is the store location in the settings. If it is not nil, it is compared with the
+	// recorded location.
 	Location *source.Location
-	// Misplaced are brokers' log directories below the source, of which nothing is tiered.
+	// Misplaced lists broker log directories that are nested in the backing directory, and are
+	// therefore not tiered.
 	Misplaced []string
-	// Steady runs list, which lists the directory that is open as dir, while no eviction renames anything there;
-	// nil: nothing is served.
+	// ListStable calls list, which lists the open directory dir, while no eviction can rename a
+	// file in that directory. It is nil if the volume is not mounted.
 	Steady func(dir int, list func() error) error
 
-	// Each is how many findings of one kind are reported at most; 0: all of them. Result.Groups counts the others, too.
+	// MaxPerKind limits the number of reported findings of each kind; 0 means no limit.
+	// Result.Groups also counts the findings that are not reported.
 	Each int64
 	// Report and Progress are called by one goroutine at a time.
 	Report   func(Finding)
 	Progress func(Progress)
 }
 
-// Finding is something that is wrong.
+// A Finding is a problem that a check has found.
 type Finding struct {
-	Path    string // below the source
+	Path    string // relative to the backing directory
 	Problem string // what is wrong
 	Remedy  string // what to do
-	Kind    Kind   // what findings like this one have in common
+	Kind    Kind   // the class of the problem
 }
 
-// Progress counts records of segments whose objects were looked for, and for a deep check also the segments that were read from
-// the disk.
+// Progress counts the markers whose objects have been checked. In a deep check, it also counts the
+// local segments that have been read.
 type Progress struct {
 	Done  int64
 	Total int64
 }
 
-// Result is the end of a check.
+// Result summarizes a check.
 type Result struct {
 	Partitions int64
-	Records    int64 // records of segments that were read
-	Objects    int64 // objects that were looked for in the store
+	Records    int64 // markers that were read
+	Objects    int64 // objects that were looked up in the store
 	Findings   int64
-	Groups     []Group // the findings by their kinds, in the order in which the kinds were found
+	Groups     []Group // the findings by kind, in order of first occurrence
 }
 
-// checker is one check.
+// checker is the state of one check.
 type checker struct {
 	Options
-	registry map[marker.Incarnation]source.Registration // used by one goroutine: the one that reads directories
+	registry map[marker.Incarnation]source.Registration // used only by the goroutine that reads directories
 	catalogs catalogs
 
-	mu         sync.Mutex // guards what follows, and is held while Report or Progress is called
+	mu         sync.Mutex // guards the fields below; held while Report or Progress is called
 	result     Result
 	groups     groups
-	partitions map[marker.Incarnation]bool // those that a record names
+	partitions map[marker.Incarnation]bool // the incarnations that markers refer to
 	progress   Progress
-	shown      time.Time // when Progress was called last
+	shown      time.Time // when Progress was last called
 }
 
-// Run does the whole check. It fails if it could not come to its end; what was found until then has been reported. It keeps no more
-// in memory than the names and records of a few directories.
+// Run checks a volume. It returns an error if it cannot complete the check; the findings up to that
+// point have then been reported. It keeps only the names and markers of a few directories in
+// memory.
 func Run(ctx context.Context, o Options) (Result, error) {
 	c := &checker{Options: o, partitions: make(map[marker.Incarnation]bool)}
 	if err := c.state(); err != nil {
@@ -92,18 +97,19 @@ func Run(ctx context.Context, o Options) (Result, error) {
 		err = c.check(ctx, dirs)
 	}
 	if err == nil {
-		c.advance(int(c.progress.Total - c.progress.Done)) // files that went away meanwhile, and those that nothing was read of
+		// accounts for files that were deleted meanwhile or not read
+		c.advance(int(c.progress.Total - c.progress.Done))
 	}
 	c.result.Partitions = int64(len(c.partitions))
 	c.result.Groups = c.groups.finish(c.result.Objects)
 	return c.result, err
 }
 
-// check looks into one directory after the other. While the store is asked about some of them, the next ones are read. What was
-// found is reported in the order of the directories.
+// checkDirectories checks dirs in a pipeline: it reads the next directories from the disk while the
+// store requests for earlier ones are in flight. Findings are reported in the order of dirs.
 func (c *checker) check(ctx context.Context, dirs []string) error {
 	waiting := make(chan *directory, listings)
-	if c.Deep { // then the bytes of one directory's objects are read at a time
+	if c.Deep { // download the objects of only one directory at a time
 		waiting = make(chan *directory)
 	}
 	g, ctx := errgroup.WithContext(ctx)
@@ -139,7 +145,7 @@ func (c *checker) check(ctx context.Context, dirs []string) error {
 	return g.Wait()
 }
 
-// report tells what was found in a directory.
+// report passes a directory's findings to Report, and adds its counts to the result.
 func (c *checker) report(d *directory) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -157,52 +163,53 @@ func (c *checker) report(d *directory) {
 	c.result.Objects += d.objects
 }
 
-// advance counts n records or segments that are done.
+// advance records that n more markers or segments have been checked.
 func (c *checker) advance(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := &c.progress
 	p.Done += int64(n)
-	p.Total = max(p.Total, p.Done) // some may be new
+	p.Total = max(p.Total, p.Done) // files may have been added since they were counted
 	if now := time.Now(); n > 0 && p.Done == p.Total || now.Sub(c.shown) >= progressPause {
 		c.shown = now
 		c.Progress(*p)
 	}
 }
 
-// directory is what a check knows of one directory.
+// directory is the state of the check of one directory.
 type directory struct {
-	path     string // below the source
+	path     string // relative to the backing directory
 	findings []Finding
-	records  []record // the valid ones whose objects can be named
-	markers  int64    // all that were read
-	objects  int64    // those that were looked for
+	records  []record // the valid markers whose object keys are known
+	markers  int64    // number of markers read
+	objects  int64    // number of objects looked up
 	lost     lost
-	history  *historyQuery // nil: the catalog has no log of it
+	history  *historyQuery // nil if the catalog has no log for the directory
 	done     chan struct{}
 }
 
-// lost says which objects of a directory are not in the store.
+// lossPattern describes which objects of a directory are missing from the store.
 type lost int
 
 const (
-	nothingLost lost = iota // or all
+	nothingLost lost = iota // also used if all objects are missing
 	oldestLost
 	someLost
 )
 
-// record is one beside or in place of a segment.
+// markerFile is the marker of an uploaded or evicted segment, with its file name and registry
+// entry.
 type record struct {
 	marker.Record
-	name      string              // of its file
-	partition source.Registration // of its incarnation
+	name      string              // the file name
+	partition source.Registration // the registry entry of the marker's incarnation
 }
 
 func (d *directory) found(kind Kind, path, problem, remedy string) {
 	d.findings = append(d.findings, Finding{Path: path, Problem: problem, Remedy: remedy, Kind: kind})
 }
 
-// foundf is found with a problem that has to be put together.
+// foundf is like found, but formats the problem with fmt.Sprintf.
 func (d *directory) foundf(kind Kind, path, remedy, problem string, args ...any) {
 	d.found(kind, path, fmt.Sprintf(problem, args...), remedy)
 }

@@ -23,18 +23,18 @@ import (
 )
 
 const (
-	// maxIndexFile is more than any index has, in bytes.
+	// maxIndexFile is an upper bound for the size of an index file, in bytes.
 	maxIndexFile = 64 << 20
-	// objectTime bounds the reading of one object, with all its connections: more than any takes that gets on. The store's
-	// patience ends the reading of one that does not.
+	// objectTimeout limits the download of one object, including all reconnections. It is longer
+	// than any download that makes progress. A stalled download is ended by the store's own
+	// timeout.
 	objectTime = 6 * time.Hour
 
 	repairOdd = "the broker must repair or delete the segment, or fetch it from a healthy replica; until then tierfs keeps it unchanged"
 )
 
-// deepPartition reads the sealed segments of a directory that are local: each has to
-// be what a broker writes, its record has to be of these bytes, and the index beside
-// it has to fit. A segment that changes meanwhile is left out.
+// deepPartition reads the sealed local segments of a directory. Each must be valid in the broker's
+// format, and must match its marker and its index. A segment that changes meanwhile is skipped.
 func (c *checker) deepPartition(ctx context.Context, fd int, d *directory, files map[string]bool) error {
 	if c.Rules == nil {
 		return nil
@@ -43,7 +43,7 @@ func (c *checker) deepPartition(ctx context.Context, fd int, d *directory, files
 		return nil
 	}
 	sorted := segmentStarts(files)
-	for _, start := range sorted[:max(0, len(sorted)-1)] { // the last one is being written
+	for _, start := range sorted[:max(0, len(sorted)-1)] { // the last segment is active
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -62,7 +62,7 @@ func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start ui
 	at := path.Join(d.path, stem)
 	fd, err := unix.Openat(dir, stem+source.LogSuffix, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if errors.Is(err, unix.ENOENT) {
-		return nil // gone meanwhile
+		return nil // deleted or evicted meanwhile
 	}
 	if err != nil {
 		return err
@@ -73,21 +73,24 @@ func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start ui
 	if err := unix.Fstat(fd, &before); err != nil {
 		return err
 	}
-	defer sys.FindCold(fd, before.Size).Drop()                               // a check pushes nothing out of memory that consumers read
-	index, _ := durable.ReadFile(dir, stem+source.IndexSuffix, maxIndexFile) // none is nothing wrong
+	// do not displace pages that consumers read from the page cache
+	defer sys.FindCold(fd, before.Size).Drop()
+	// a missing index is not a finding here
+	index, _ := durable.ReadFile(dir, stem+source.IndexSuffix, maxIndexFile)
 	w := c.walk(ctx, log, before.Size, start, index)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	rec, recErr := marker.Read(dir, stem+source.UploadedSuffix)
-	// The change time, too: what was evicted and brought back has its size and its time again.
+	// Compare the ctime too, because a segment that was evicted and rehydrated has its old size and
+	// mtime.
 	if err := unix.Fstat(fd, &after); err != nil || after.Size != before.Size || after.Mtim != before.Mtim || after.Ctim != before.Ctim {
 		return err
 	}
 	switch {
 	case recErr == nil && rec.Size == before.Size && rec.LogHash != w.hash:
 		d.found(OtherBytes, at+source.LogSuffix, "does not match the checksum in its marker", "the file was changed without tierfs, or the disk is failing; the object in the store has the original content")
-	case errors.Is(w.err, segment.ErrEmpty): // what a broker's cleaner leaves behind
+	case errors.Is(w.err, segment.ErrEmpty): // the broker's log cleaner leaves empty segments
 	case w.err != nil:
 		d.foundf(Odd, at+source.LogSuffix, repairOdd, "fails verification: %v", w.err)
 	case w.index[0] != nil:
@@ -101,15 +104,16 @@ func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start ui
 	return nil
 }
 
-// walked is what one pass over a segment showed.
+// walkResult is the result of one pass over a segment.
 type walked struct {
 	hash  [16]byte
-	read  error   // why its bytes could not be had
-	err   error   // why it is no segment, read included
-	index []error // why each of the indexes is not its own; only if err is nil
+	read  error   // the error from reading the data
+	err   error   // why the segment is invalid; includes read errors
+	index []error // why each index does not match; valid only if err is nil
 }
 
-// walk reads a segment once, to its end, and holds indexes against it; an empty one fits.
+// walk reads a segment once, to its end, and verifies indexes against it. An empty index always
+// matches.
 func (c *checker) walk(ctx context.Context, r io.Reader, size int64, start uint64, indexes ...[]byte) walked {
 	w := walked{index: make([]error, len(indexes))}
 	sum := xxh3.New()
@@ -128,7 +132,7 @@ func (c *checker) walk(ctx context.Context, r io.Reader, size int64, start uint6
 	for i, p := range proofs {
 		w.index[i] = p.Err()
 	}
-	if _, err := io.Copy(io.Discard, r); err != nil { // behind what does not verify
+	if _, err := io.Copy(io.Discard, r); err != nil { // hash the data after a verification error too
 		w.err = errors.Join(w.err, err)
 	}
 	w.hash, w.read = sum.Sum128().Bytes(), bytes.failed
@@ -142,23 +146,24 @@ func (c *checker) format() segment.Format {
 	return c.Rules.Format()
 }
 
-// deepObject reads the objects of one record and holds them against it. For a
-// remote segment the index beside it is held against them, too.
+// deepObject downloads an object and verifies it against its marker. For a remote segment, it also
+// verifies the local index against the downloaded data.
 func (c *checker) deepObject(ctx context.Context, d *directory, o object) error {
 	switch o.Suffix {
 	case source.SideSuffix, source.SumsSuffix:
 		return c.deepSidecar(ctx, d, o)
 	case source.IndexSuffix:
-		return nil // read together with its segment
+		return nil // verified together with its segment
 	}
 	stored := o.record.segment()
-	beside, uploaded := c.besideRemote(d, o), []byte(nil) // a broker that made its index anew may have put in other batches
+	// an index that the broker has rebuilt may list other batches
+	beside, uploaded := c.besideRemote(d, o), []byte(nil)
 	if o.record.IndexSize > 0 {
 		var err error
 		uploaded, err = stored.ReadIndex(ctx, c.Store)
 		if objstore.Retryable(err) || ctx.Err() != nil {
 			return err
-		} // what is wrong with the object itself is found without its content
+		} // other errors are reported by the check of the index object itself
 	}
 	reading, cancel := context.WithTimeout(ctx, objectTime)
 	defer cancel()
@@ -177,7 +182,7 @@ func (c *checker) deepObject(ctx context.Context, d *directory, o object) error 
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case seen.read != nil: // says nothing of the bytes
+	case seen.read != nil: // a read error does not mean that the object is damaged
 		return fmt.Errorf("read %s: %w", o.Key, seen.read)
 	case seen.hash != o.record.LogHash:
 		d.wrongBytes(o)
@@ -195,8 +200,8 @@ func (c *checker) deepObject(ctx context.Context, d *directory, o object) error 
 	return nil
 }
 
-// deepSidecar reads a sidecar object, or the block checksums that are an object of their own. The
-// index in a sidecar object is compared with the segment when that is read.
+// deepSidecar verifies a sidecar object, or a separate object with block checksums. The index in a
+// sidecar object is compared with the segment when the segment is read.
 func (c *checker) deepSidecar(ctx context.Context, d *directory, o object) error {
 	stored := o.record.segment()
 	content, err := stored.ReadSidecar(ctx, c.Store, o.Suffix, o.Size)
@@ -241,21 +246,22 @@ func (d *directory) archived(o object) {
 		"restore the object, and change the lifecycle rule that archives it")
 }
 
-// besideRemote is the index beside a remote segment, if there is one.
+// localIndexOf returns the local index of a remote segment, or nil if there is none.
 func (c *checker) besideRemote(d *directory, o object) (index []byte) {
 	stem, evicted := strings.CutSuffix(o.record.name, source.RemoteSuffix)
 	if !evicted {
 		return nil
 	}
 	_ = below(c.Root, path.Join(".", d.path), func(dir int) error {
-		index, _ = durable.ReadFile(dir, stem+source.IndexSuffix, maxIndexFile) // without one, reads take the object's
+		// without it, reads use the uploaded index
+		index, _ = durable.ReadFile(dir, stem+source.IndexSuffix, maxIndexFile)
 		return nil
 	})
 	return index
 }
 
-// endingReader ends with the context, and keeps what it failed with. Bytes that cannot be decoded
-// are damage, not a failure to read.
+// trackingReader stops reading when its context ends, and records the last read error. It does not
+// record data that cannot be decoded, because that is damage and not a failure to read.
 type endingReader struct {
 	ctx    context.Context
 	r      io.Reader

@@ -19,7 +19,8 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// directories lists the directories of the source, each before those in it, and sets how much there is to do.
+// directories lists the backing directory and all directories in it, parents first. It also
+// computes the total for progress reports.
 func (c *checker) directories(ctx context.Context) (paths []string, err error) {
 	var visit func(fd int, at string) error
 	visit = func(fd int, at string) error {
@@ -46,7 +47,8 @@ func (c *checker) directories(ctx context.Context) (paths []string, err error) {
 	return paths, visit(c.Root, "")
 }
 
-// below runs do with a directory below another one, unless that is gone.
+// inDir opens the directory name in parent and calls do with it. It does nothing if the directory
+// does not exist.
 func below(parent int, name string, do func(dir int) error) error {
 	fd, err := sys.Open(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if errors.Is(err, unix.ENOENT) {
@@ -59,12 +61,12 @@ func below(parent int, name string, do func(dir int) error) error {
 	return do(fd)
 }
 
-// local checks what of a directory is on the disk.
+// checkLocal runs the checks of a directory that need only the disk.
 func (c *checker) local(ctx context.Context, at string) (*directory, error) {
 	d := &directory{path: at}
 	err := below(c.Root, path.Join(".", at), func(fd int) error {
 		look, err := c.look(fd, at)
-		if err == nil && len(look.findings) > 0 { // perhaps a step was under way
+		if err == nil && len(look.findings) > 0 { // an operation in flight can look like damage
 			look, err = c.look(fd, at)
 		}
 		if err != nil {
@@ -81,13 +83,13 @@ func (c *checker) local(ctx context.Context, at string) (*directory, error) {
 	return d, err
 }
 
-// look is what one look at a directory saw.
+// dirScan is the result of one scan of a directory.
 type look struct {
 	directory
-	files map[string]bool // the regular ones
+	files map[string]bool // names of the regular files
 }
 
-// look reads the names of a directory and the records among them.
+// scan checks the file names and the markers of a directory.
 func (c *checker) look(fd int, at string) (*look, error) {
 	entries, err := c.entries(fd)
 	if err != nil {
@@ -116,7 +118,8 @@ func (c *checker) look(fd int, at string) (*look, error) {
 	return l, nil
 }
 
-// entries lists a directory, each segment under one name.
+// entries lists a directory. A concurrent eviction cannot make a segment appear twice or not at
+// all.
 func (c *checker) entries(fd int) (entries []os.DirEntry, err error) {
 	list := func() (err error) {
 		entries, err = sys.Entries(fd)
@@ -130,7 +133,7 @@ func (c *checker) entries(fd int) (entries []os.DirEntry, err error) {
 	return entries, err
 }
 
-// record checks one record of a segment, and keeps it if its objects can be named.
+// checkMarker checks one marker, and adds it to the scan's records if its object keys are known.
 func (c *checker) record(l *look, fd int, name string) {
 	l.markers++
 	at := path.Join(l.path, name)
@@ -161,8 +164,9 @@ func (c *checker) record(l *look, fd int, name string) {
 	l.records = append(l.records, record{rec, name, partition})
 }
 
-// index looks whether a remote segment has the index beside it that it was uploaded with. One that its broker is deleting needs none.
-// neededIndexes does this for a broker that does not start without an index.
+// checkIndex reports a remote segment that was uploaded with an index but has no local index. A
+// segment that the broker is deleting needs no index. For a broker that does not start without an
+// index, checkRequiredIndexes does this check instead.
 func (c *checker) index(l *look, fd int, stem, at string, rec marker.Record) {
 	if _, rest, ok := segment.ParseStem(stem); !ok || rest != "" {
 		return
@@ -177,12 +181,13 @@ func (c *checker) index(l *look, fd int, stem, at string, rec marker.Record) {
 	l.found(MissingIndex, at, "has no index file, so the broker reads the whole segment at startup", "unmount, and run `tierfs check --repair` to download the index from the store")
 }
 
-// unreadable notes a marker that says nothing. uploaded: there is a record beside a remote segment.
+// unreadable reports a marker that cannot be read. remote is set for an N.remote file, and uploaded
+// is set if the segment has an N.uploaded marker.
 func (l *look) unreadable(at string, err error, remote, uploaded bool) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		l.found(Changing, at, "disappeared during the check", "run the check again")
-	case remote && uploaded: // an eviction under way, or one that the next mount finishes
+	case remote && uploaded: // an eviction that is in flight, or that the next mount finishes
 	case errors.Is(err, marker.ErrEncoding), errors.Is(err, marker.ErrVersion):
 		l.foundf(LaterMarker, at, "use that version of tierfs", "is a marker from a newer version of tierfs: %v", err)
 	case remote:
@@ -192,7 +197,7 @@ func (l *look) unreadable(at string, err error, remote, uploaded bool) {
 	}
 }
 
-// size compares that of a local segment with the record beside it.
+// checkSize compares the size of a local segment with its marker.
 func (l *look) size(fd int, name, at string, rec marker.Record) {
 	var st unix.Stat_t
 	err := sys.Stat(fd, name, &st)

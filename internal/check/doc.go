@@ -1,5 +1,7 @@
-// Package check looks at a source and its store for records, segments and objects that are wrong or
-// missing. [Run] changes neither, and may work while the source is served: what looks wrong is looked at a
-// second time, because it may be a step under way. [Repair] puts right what it can without losing anything,
-// while nothing is served.
+// Package check finds damaged or missing markers, segments and objects in a backing directory and
+// its store.
+//
+// [Run] changes nothing, and may run while the volume is mounted. It checks a suspicious directory
+// a second time, because an operation in flight can look like damage. [Repair] fixes the findings
+// that can be fixed without losing data, and requires that the volume is not mounted.
 package check

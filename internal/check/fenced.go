@@ -21,8 +21,8 @@ const unfence = "copy the messages sent since the fence to another topic if you 
 	"`cd %[1]s && mkdir %[4]s && mv %[2]s/*.log %[2]s/*.index %[4]s/ && mv %[3]s/* %[2]s/ && rmdir %[3]s`. " +
 	"Check again before you start the broker. Never replace the directory %[2]s itself: the broker may then purge the partition"
 
-// fenced reports a directory into which the broker has moved the segments of a partition. The
-// records of the directory must have been read.
+// checkFenced reports a directory into which the broker has moved the segments of a partition. The
+// directory's markers must have been read.
 func (c *checker) fenced(l *look) {
 	if c.Rules == nil {
 		return

@@ -2,36 +2,37 @@ package check
 
 import "path"
 
-// Kind says what several findings have in common. Scripts may rely on these names.
+// Kind classifies findings. Its values are stable, because scripts may rely on them.
 type Kind string
 
 // The kinds of findings.
 const (
-	BadState         Kind = "state"             // a file in .tierfs is missing or damaged
-	OtherLocation    Kind = "location"          // the settings name another store or prefix than the volume's
+	BadState Kind = "state" // a file in .tierfs is missing or damaged
+	// the settings name a different store or prefix than the volume's
+	OtherLocation    Kind = "location"
 	BadRegistry      Kind = "registry"          // an entry in .tierfs/partitions is damaged
-	BadIntent        Kind = "intent"            // the record of an upload that did not end is damaged
+	BadIntent        Kind = "intent"            // the intent of an unfinished upload is damaged
 	BadPartition     Kind = "partition-file"    // .tierfs-partition is damaged
-	Stranger         Kind = "stranger"          // something that is not tierfs' own has one of its names
-	Misplaced        Kind = "misplaced"         // a broker's log directory of which nothing is tiered
-	SetAside         Kind = "set-aside"         // a marker that a mount has put aside
-	Twice            Kind = "twice"             // a segment that is local and remote
+	Stranger         Kind = "stranger"          // a file that tierfs did not write has a reserved name
+	Misplaced        Kind = "misplaced"         // a nested log directory, which is not tiered
+	SetAside         Kind = "set-aside"         // a marker that a mount has set aside
+	Twice            Kind = "twice"             // a segment is both local and remote
 	Hole             Kind = "hole"              // an index without its segment
-	Changing         Kind = "changing"          // a marker that went away during the check
+	Changing         Kind = "changing"          // a marker disappeared during the check
 	BadMarker        Kind = "marker"            // the marker of a remote segment is damaged
-	BadUploaded      Kind = "uploaded-marker"   // the marker beside a local segment is damaged
+	BadUploaded      Kind = "uploaded-marker"   // the marker of a local segment is damaged
 	LaterMarker      Kind = "later-marker"      // a marker that this version cannot read
-	WrongMarker      Kind = "wrong-marker"      // a marker of another segment
-	UnknownPartition Kind = "unknown-partition" // a marker whose partition .tierfs/partitions does not have
-	OtherSize        Kind = "other-size"        // a local segment has another size than its marker says
-	MissingIndex     Kind = "missing-index"     // a segment lacks the index that its broker needs, or that the store has
+	WrongMarker      Kind = "wrong-marker"      // a marker belongs to a different segment
+	UnknownPartition Kind = "unknown-partition" // a marker's incarnation is not in .tierfs/partitions
+	OtherSize        Kind = "other-size"        // a local segment's size differs from its marker
+	MissingIndex     Kind = "missing-index"     // an index is missing that the broker needs or the store has
 	FencedPartition  Kind = "fenced"            // the broker has set a partition aside
 
-	RemoteObjectMissing Kind = "object-missing"       // of a segment whose bytes are only in the store
-	LocalObjectMissing  Kind = "local-object-missing" // of a segment that is still local
-	RemoteObjectSize    Kind = "object-size"          // an object has another size than its marker says
+	RemoteObjectMissing Kind = "object-missing"       // the object of an evicted segment is missing
+	LocalObjectMissing  Kind = "local-object-missing" // the object of a local segment is missing
+	RemoteObjectSize    Kind = "object-size"          // an object's size differs from its marker
 	LocalObjectSize     Kind = "local-object-size"
-	HoldMissing         Kind = "hold" // nothing in the store says that the volume needs a shared object
+	HoldMissing         Kind = "hold" // the volume's reference to a shared object is missing
 
 	// The catalog finds these in the log of a Kafka partition.
 
@@ -41,16 +42,17 @@ const (
 
 	// A deep check also finds these.
 
-	RemoteObjectBytes Kind = "object-bytes" // an object has other bytes than its marker says
+	RemoteObjectBytes Kind = "object-bytes" // an object's content differs from its marker
 	LocalObjectBytes  Kind = "local-object-bytes"
-	OtherBytes        Kind = "other-bytes"  // so has a local segment
-	Odd               Kind = "odd"          // a segment is not what its broker writes
-	BadIndex          Kind = "index"        // an index does not fit its segment
-	BadIndexObject    Kind = "index-object" // so does the object of one
-	Archived          Kind = "archived"     // an object cannot be read at once
+	OtherBytes        Kind = "other-bytes"  // a local segment's content differs from its marker
+	Odd               Kind = "odd"          // a segment is not valid in the broker's format
+	BadIndex          Kind = "index"        // a local index does not match its segment
+	BadIndexObject    Kind = "index-object" // an uploaded index does not match its segment
+	Archived          Kind = "archived"     // an object is in an archive storage class
 )
 
-// about has, for each kind, what is wrong with several files, and the likely cause with what to do about it. They make one sentence.
+// summaries has the text for a group of findings of each kind: the problem, and its likely cause
+// and remedy. The two parts form one sentence.
 var about = map[Kind]struct{ problem, cause string }{
 	BadState:         {"are missing or damaged", "restore .tierfs from a backup"},
 	OtherLocation:    {"record a different store location than the settings name", "correct the settings"},
@@ -98,20 +100,21 @@ const (
 	localObjectsMissing = "are still local, and have objects that are not in the store"
 )
 
-// Group is what was found of one kind.
+// A Group summarizes the findings of one kind.
 type Group struct {
 	Kind       Kind
 	Findings   int64
-	Files      int64  // in which something was found
-	Partitions int64  // directories of these files
-	Problem    string // what is wrong with all of them
-	Cause      string // what may have caused it, and what to do
+	Files      int64  // number of files with a finding
+	Partitions int64  // number of directories that contain those files
+	Problem    string // what is wrong with the files
+	Cause      string // the likely cause, and the remedy
 }
 
-// groups puts findings together. They come directory by directory.
+// groups aggregates findings by kind. Findings must be added one directory at a time.
 type groups struct {
 	list []*group
-	// What is missing is in every partition the oldest that it has, or is not in some.
+	// oldest is set if some partition lacks only its oldest objects, and mixed is set if some
+	// partition lacks other objects.
 	oldest, mixed bool
 }
 
@@ -120,7 +123,7 @@ type group struct {
 	file, directory string // of the last finding
 }
 
-// add enters a finding, and returns how many there are now of its kind.
+// add counts a finding, and returns the number of findings of its kind so far.
 func (g *groups) add(f Finding) int64 {
 	var in *group
 	for _, have := range g.list {
@@ -137,7 +140,7 @@ func (g *groups) add(f Finding) int64 {
 		in.Files++
 	}
 	dir := path.Dir(f.Path)
-	if f.Kind == Gap || f.Kind == Conflict { // the path is that of the partition
+	if f.Kind == Gap || f.Kind == Conflict { // the path is the partition directory itself
 		dir = f.Path
 	}
 	if in.Findings == 1 || dir != in.directory {
@@ -148,7 +151,8 @@ func (g *groups) add(f Finding) int64 {
 	return in.Findings
 }
 
-// finish returns the groups with their causes. objects is how many were looked for.
+// finish returns the groups with their causes. objects is the number of objects that were looked
+// up.
 func (g *groups) finish(objects int64) (list []Group) {
 	missing := int64(0)
 	for _, in := range g.list {

@@ -30,10 +30,11 @@ const (
 	maxMetadata = 4 << 20
 )
 
-// place is where a volume's objects are.
+// storePrefixes are the key prefixes of a volume's private and shared objects.
 type place struct{ prefix, sharePrefix string }
 
-// catalogs keeps a catalog for each place that the registry names. The zero value is empty.
+// catalogs caches a catalog for each pair of prefixes in the registry. The zero value is an empty
+// cache.
 type catalogs struct {
 	mu     sync.Mutex
 	open   map[place]openCatalog
@@ -68,8 +69,8 @@ type historyQuery struct {
 	volume, topicID string
 }
 
-// historyOf returns how to ask the catalog about a directory. It returns nil unless that is a Kafka
-// partition with a topic id, of which the volume has uploaded something.
+// historyOf returns the catalog query for a directory. It returns nil unless the directory is a
+// Kafka partition that has a topic id and that the volume has uploaded from.
 func (c *checker) historyOf(fd int, at string) *historyQuery {
 	broker, ok := c.Rules.(*layout.Broker)
 	if !ok || broker.Kind() != layout.Kafka {
@@ -87,7 +88,8 @@ func (c *checker) historyOf(fd int, at string) *historyQuery {
 	if err != nil || reg.Apart {
 		return nil
 	}
-	// The registry's prefix is the store's, the volume's name, the directory and the incarnation.
+	// The registered prefix consists of the store's prefix, the volume name, the directory and the
+	// incarnation.
 	prefix, volume := path.Split(path.Dir(path.Dir(reg.Prefix)))
 	prefix = strings.TrimSuffix(prefix, "/")
 	q := &historyQuery{place{prefix, prefix}, volume, about[layout.TopicIDKey]}
@@ -97,7 +99,8 @@ func (c *checker) historyOf(fd int, at string) *historyQuery {
 	return q
 }
 
-// history compares a partition's directory with its log according to all replicas in the store.
+// checkHistory compares a partition's directory with its log according to all replicas in the
+// store.
 func (c *checker) history(ctx context.Context, d *directory) error {
 	if d.history == nil {
 		return nil
@@ -142,7 +145,7 @@ func (c *checker) readLog(ctx context.Context, d *directory) (*catalog.Log, erro
 	return bucket.Log(ctx, catalog.Query{Name: d.path, TopicID: d.history.topicID, Volume: volume})
 }
 
-// denied notes, once for the whole check, that the credentials do not cover the other replicas.
+// reportDenied reports, once per check, that the credentials do not cover the other replicas.
 func (c *checker) denied(d *directory, err error) {
 	c.catalogs.mu.Lock()
 	defer c.catalogs.mu.Unlock()
@@ -152,7 +155,8 @@ func (c *checker) denied(d *directory, err error) {
 	}
 }
 
-// nameCopies adds to each finding about the upload of an evicted segment what else the store has.
+// nameCopies extends each finding about the upload of an evicted segment, to say whether the store
+// has another copy.
 func (d *directory) nameCopies(log *catalog.Log, findings []catalog.Finding) {
 	records := map[string]record{}
 	for i, f := range d.findings {
@@ -181,7 +185,7 @@ func (d *directory) nameCopies(log *catalog.Log, findings []catalog.Finding) {
 	}
 }
 
-// otherCopy returns another upload of a record's bytes that the log can use, or nil.
+// otherCopy returns another upload with the same content as rec that the log can use, or nil.
 func otherCopy(log *catalog.Log, rec marker.Record) *catalog.Copy {
 	i := sort.Search(len(log.Segments), func(i int) bool { return log.Segments[i].Start >= rec.Start })
 	if i == len(log.Segments) {
@@ -195,8 +199,8 @@ func otherCopy(log *catalog.Log, rec marker.Record) *catalog.Copy {
 	return nil
 }
 
-// gap reports the parts of a gap in the store that no file of the directory accounts for. Manifests
-// lag behind the directory, so it is read after them, and decides about the rest:
+// checkGap reports the parts of a gap in the store that no file of the directory accounts for.
+// Manifests lag behind the directory, so the directory is read after them and takes precedence:
 //
 //   - Offsets before its first segment are deleted.
 //   - A segment without a marker is still going to be uploaded.
@@ -221,7 +225,8 @@ func (c *checker) gap(d *directory, f catalog.Finding, replicated bool) error {
 // offsets is a range, both ends inclusive.
 type offsets struct{ from, to uint64 }
 
-// unaccounted returns the offsets after the directory's first one that none of its sealed segments has.
+// unaccounted returns the offset ranges, after the directory's first offset, that none of its
+// sealed segments covers.
 func unaccounted(dir int, entries []os.DirEntry, withActive bool) (out []offsets) {
 	set, ends := map[uint64]bool{}, map[uint64]uint64{}
 	for _, e := range entries {

@@ -12,7 +12,7 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// names looks at what the entries of a directory are, apart from the records.
+// checkNames checks the names and file types of a directory's entries. It does not read markers.
 func (l *look) names(fd int, at string, entries []os.DirEntry) {
 	for _, e := range entries {
 		name := e.Name()
@@ -36,14 +36,14 @@ func (l *look) names(fd int, at string, entries []os.DirEntry) {
 	}
 }
 
-// fileName says whether tierfs or a broker has a file under that name, and nothing else.
+// isRegularFileName reports whether tierfs and the broker use name only for regular files.
 func fileName(name string) bool {
 	_, suffix, ok := segment.ParseStem(name)
 	files := []string{source.LogSuffix, source.IndexSuffix, source.RemoteSuffix, source.UploadedSuffix}
 	return ok && slices.Contains(files, suffix) || name == source.PartitionFile
 }
 
-// kindOf says what something is that is no regular file.
+// kindOf describes the type of a file that is not a regular file.
 func kindOf(mode fs.FileMode) string {
 	switch {
 	case mode.IsDir():
@@ -58,7 +58,8 @@ func kindOf(mode fs.FileMode) string {
 	return "a device"
 }
 
-// readable notes that a file of tierfs' own could not be read. One that is missing is no finding.
+// checkReadable reports err, the result of reading one of tierfs's own files. A missing file is not
+// a finding.
 func (d *directory) readable(kind Kind, err error, at, remedy string) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		d.foundf(kind, at, remedy, "cannot be read: %v", err)

@@ -30,7 +30,7 @@ func needsIndex(rules layout.Rules) bool {
 	return ok && b.NeedsIndex()
 }
 
-// neededIndexes reports the missing and empty indexes of a broker that needs them.
+// checkRequiredIndexes reports missing and empty indexes if the broker requires indexes.
 func (c *checker) neededIndexes(l *look, fd int) {
 	if !needsIndex(c.Rules) {
 		return
@@ -58,8 +58,8 @@ func (c *checker) neededIndexes(l *look, fd int) {
 	}
 }
 
-// restoreIndex gets the index of the segment name, a backing file or a marker, from the store. If
-// the store has none and the broker needs one, it rebuilds the index from the segment.
+// restoreIndex downloads the index of the segment name, which is a backing file or a marker. If the
+// store has no index and the broker needs one, it rebuilds the index from the segment.
 func (r *repairer) restoreIndex(dir int, name string, replace bool) (string, error) {
 	if strings.HasSuffix(name, source.RemoteSuffix) {
 		if done, err := r.fetchBeside(dir, name, replace); done != "" || err != nil || !needsIndex(r.Rules) {

@@ -16,28 +16,29 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// confirmations is how many of the newest objects that a listing does not have are asked for by name. If the store does not have
-// them either, the listing is believed: one that is old lacks the newest objects.
+// confirmations is the number of HEAD requests that must confirm a listing. The newest objects that
+// the listing lacks are looked up by key, because a stale listing lacks the newest objects. If the
+// store does not have them either, the listing is trusted.
 const confirmations = 3
 
-// object is one that a record names.
+// object is an object that a marker refers to.
 type object struct {
 	remote.Object
 	record record
 }
 
-// objects looks for every object that the records of a directory name. The listing is read beside the records, both in the order of
-// the keys: that costs a request for each 1000 objects.
+// checkObjects looks up every object that the markers of a directory refer to. It merges the
+// store's listing with the markers in key order, which costs one request per 1000 objects.
 func (c *checker) objects(ctx context.Context, d *directory) error {
 	slices.SortFunc(d.records, func(a, b record) int {
 		return cmp.Or(strings.Compare(a.keys(), b.keys()), cmp.Compare(a.Start, b.Start), compareShared(a, b),
 			cmp.Compare(a.UploadID, b.UploadID), cmp.Compare(a.Hold, b.Hold), strings.Compare(a.name, b.name))
 	})
-	// A segment that is being evicted may have two records of its upload.
+	// A segment that is being evicted may have two markers for the same upload.
 	d.records = slices.CompactFunc(d.records, func(a, b record) bool {
 		return a.Incarnation == b.Incarnation && a.Start == b.Start && a.Own() == b.Own()
 	})
-	c.advance(int(d.markers) - len(d.records)) // the others name nothing that could be looked for
+	c.advance(int(d.markers) - len(d.records)) // the other markers have no objects to look up
 	var in *listing
 	var missing []object
 	for i, r := range d.records {
@@ -54,14 +55,15 @@ func (c *checker) objects(ctx context.Context, d *directory) error {
 	return c.missing(ctx, d, missing)
 }
 
-// upload checks the objects of one record that the listing has, and returns the others.
+// checkUpload checks those objects of a marker that are in the listing, and returns the missing
+// objects.
 func (c *checker) upload(ctx context.Context, d *directory, in *listing, r record) (missing []object, err error) {
 	objects := r.segment().Objects()
 	if r.Shared() {
 		stem := share.Stem(r.partition.Stem(r.Record))
 		objects = append(objects,
 			remote.Object{Key: stem.Ref(r.Hold), Suffix: refSuffix, AtLeast: true}, remote.Object{Key: stem.Bad(), Suffix: badSuffix})
-		d.objects-- // no record needs the damage marker
+		d.objects-- // the .bad object is not expected to exist
 	}
 	d.objects += int64(len(objects))
 	slices.SortFunc(objects, func(a, b remote.Object) int { return strings.Compare(a.Key, b.Key) })
@@ -72,7 +74,7 @@ func (c *checker) upload(ctx context.Context, d *directory, in *listing, r recor
 			return nil, fmt.Errorf("list %s: %w", in.prefix, err)
 		case o.Suffix == badSuffix && ok:
 			c.marked(d, object{o, r})
-			return missing, nil // the marker sorts before the objects, which need not be read again
+			return missing, nil // .bad sorts before the upload's objects, which need not be read again
 		case o.Suffix == badSuffix:
 		case !ok:
 			missing = append(missing, object{o, r})
@@ -85,7 +87,7 @@ func (c *checker) upload(ctx context.Context, d *directory, in *listing, r recor
 	return missing, nil
 }
 
-// marked notes an upload that a mount or a repair has marked as damaged.
+// reportMarked reports an upload that a mount or a repair has marked as damaged.
 func (c *checker) marked(d *directory, o object) {
 	if c.still(d, o) {
 		d.foundf(o.record.either(RemoteObjectBytes, LocalObjectBytes), d.at(o), o.record.markedRemedy(),
@@ -93,7 +95,7 @@ func (c *checker) marked(d *directory, o object) {
 	}
 }
 
-// remedy says what to do about a record whose upload is missing or damaged.
+// remedy returns the remedy for a marker whose upload is missing or damaged.
 func (r record) remedy() string {
 	if r.Shared() && strings.HasSuffix(r.name, source.RemoteSuffix) {
 		return "a mount or `tierfs check --repair` switches to another replica's " +
@@ -111,16 +113,17 @@ func (r record) markedRemedy() string {
 	return r.remedy() + ", and then delete " + share.Stem(r.partition.Stem(r.Record)).Bad()
 }
 
-// Suffixes that stand for keys beside a shared upload.
+// These suffixes stand for the auxiliary keys of a shared upload.
 const (
 	refSuffix = ".ref" // this volume's reference
-	badSuffix = ".bad" // the damage marker
+	badSuffix = ".bad" // marks the upload as damaged
 )
 
-// segment returns the upload that the record names.
+// segment returns the upload that the marker refers to.
 func (r record) segment() remote.Segment { return remote.Of(r.partition, r.Record) }
 
-// keys begins those of the record's objects, and of others of its partition.
+// keyPrefix returns the prefix that the marker's objects have in common with other objects of its
+// partition.
 func (r record) keys() string {
 	if r.Shared() {
 		return r.partition.Shared
@@ -128,7 +131,7 @@ func (r record) keys() string {
 	return r.partition.Prefix
 }
 
-// compareShared orders two records of one start offset as their keys are.
+// compareShared orders two markers with the same base offset by their keys.
 func compareShared(a, b record) int {
 	if !a.Shared() || !b.Shared() {
 		return 0
@@ -136,7 +139,7 @@ func compareShared(a, b record) int {
 	return slices.Compare(a.LogHash[:], b.LogHash[:])
 }
 
-// object checks one that is there against what its record says.
+// checkObject checks an existing object against its marker.
 func (c *checker) object(ctx context.Context, d *directory, o object, size int64) error {
 	least := ""
 	if o.AtLeast {
@@ -156,7 +159,7 @@ func (c *checker) object(ctx context.Context, d *directory, o object, size int64
 	return nil
 }
 
-// missing notes the objects that a listing does not have. They are in the order of their keys.
+// checkMissing confirms and reports the objects that a listing lacks. They must be sorted by key.
 func (c *checker) missing(ctx context.Context, d *directory, objects []object) error {
 	for i, confirmed := len(objects)-1, 0; i >= 0 && confirmed < confirmations; i-- {
 		info, err := c.Store.Head(ctx, objects[i].Key)
@@ -180,9 +183,10 @@ func (c *checker) missing(ctx context.Context, d *directory, objects []object) e
 	return nil
 }
 
-// lostOf compares what is missing with what is there. Both are in the order of the keys.
+// lossPatternOf classifies which of a directory's segments have missing objects. Both slices must
+// be sorted by key.
 func lostOf(records []record, missing []object) lost {
-	segments := 0 // of which something is missing
+	segments := 0 // segments with at least one missing object
 	for i, o := range missing {
 		if i == 0 || o.record != missing[i-1].record {
 			segments++
@@ -191,13 +195,13 @@ func lostOf(records []record, missing []object) lost {
 	switch {
 	case segments == 0, segments == len(records):
 		return nothingLost
-	case missing[len(missing)-1].record == records[segments-1]: // the first ones, without a gap
+	case missing[len(missing)-1].record == records[segments-1]: // a contiguous run of the oldest segments
 		return oldestLost
 	}
 	return someLost
 }
 
-// gone notes an object that is not there, if it should be.
+// reportMissing reports a missing object, unless its marker no longer refers to it.
 func (c *checker) gone(d *directory, o object) {
 	if !c.still(d, o) {
 		return
@@ -210,10 +214,10 @@ func (c *checker) gone(d *directory, o object) {
 	d.found(o.record.either(RemoteObjectMissing, LocalObjectMissing), d.at(o), "its object "+o.Key+" is not in the store", o.record.remedy())
 }
 
-// at returns the path of the record that names an object.
+// at returns the path of the marker that refers to o.
 func (d *directory) at(o object) string { return path.Join(d.path, o.record.name) }
 
-// either returns the kind for a segment whose bytes are only in the store, or for one that is still local.
+// either returns evicted if the segment is evicted, and local otherwise.
 func (r record) either(evicted, local Kind) Kind {
 	if strings.HasSuffix(r.name, source.RemoteSuffix) {
 		return evicted
@@ -221,8 +225,8 @@ func (r record) either(evicted, local Kind) Kind {
 	return local
 }
 
-// still says whether the record still names the object: while the check ran the
-// broker may have deleted or changed the segment.
+// stillReferenced reports whether o's marker still refers to o. The broker may have deleted or
+// changed the segment during the check.
 func (c *checker) still(d *directory, o object) bool {
 	found := false
 	err := below(c.Root, path.Join(".", d.path), func(dir int) error {
@@ -233,16 +237,17 @@ func (c *checker) still(d *directory, o object) bool {
 	return err == nil && found
 }
 
-// listing finds keys in the listing of a prefix. It keeps one page.
+// listing looks up keys in the listing of a prefix. It keeps one page in memory.
 type listing struct {
 	store  objstore.Store
 	prefix string
-	page   []objstore.Info // what comes after the last key that was asked for
+	page   []objstore.Info // the entries from the last requested key on
 	last   string          // the last key of the page
-	ended  bool            // there is no other page
+	ended  bool            // there are no more pages
 }
 
-// find returns the size of an object; false: the listing does not have it. No key may be less than the one before.
+// find returns the size of an object, and whether the listing has the object. Keys must be
+// requested in ascending order.
 func (l *listing) find(ctx context.Context, key string) (size int64, ok bool, err error) {
 	for {
 		for len(l.page) > 0 && l.page[0].Key < key {
@@ -254,7 +259,7 @@ func (l *listing) find(ctx context.Context, key string) (size int64, ok bool, er
 		if l.ended {
 			return 0, false, nil
 		}
-		// What is between the page and the key is passed over.
+		// Skip the keys between the previous page and key.
 		page, err := l.store.List(ctx, l.prefix, max(l.last, key[:len(key)-1]))
 		if err != nil {
 			return 0, false, err

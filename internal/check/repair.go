@@ -15,33 +15,37 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// RepairOptions say what to repair, and whom to tell.
+// RepairOptions configure a repair.
 type RepairOptions struct {
 	Options
-	Prefix string // store.prefix: below it is the volume's owner object
-	// SharedDir is the directory of keys of the group with which the volume shares by its settings, see [share.GroupDir]; "": none.
+	Prefix string // store.prefix, under which the volume's owner object is stored
+	// SharedDir is the key directory of the sharing group that the settings name, or empty if there
+	// is none. See [share.GroupDir].
 	SharedDir string
-	// Repaired is told of each repair: the file below the source, and what was done.
+	// Repaired is called for each repair, with a path relative to the backing directory and a
+	// description of the repair.
 	Repaired func(path, done string)
-	// Step is called before and after each durable step, and ends the repair by an error; nil: nothing is called. It is for tests.
+	// Step is a test hook that is called before and after each durable step. An error from Step
+	// aborts the repair. Step may be nil.
 	Step func(name string) error
 }
 
-// repairable are the kinds of which some findings can be repaired.
+// repairable lists the kinds for which at least some findings can be repaired.
 var repairable = []Kind{
 	BadRegistry, UnknownPartition, BadIntent, BadPartition, BadMarker, BadUploaded, OtherSize, Hole, MissingIndex, BadIndex,
 	LocalObjectMissing, LocalObjectSize, LocalObjectBytes, HoldMissing,
 }
 
-// Repairable reports whether [Repair] can put some findings of this kind right.
+// Repairable reports whether [Repair] can fix some findings of this kind.
 func Repairable(kind Kind) bool { return slices.Contains(repairable, kind) }
 
-// Repair puts right what it can without losing a byte, and then does what [Run] does with what is left. The caller holds the source's
-// lock, see [source.Lock]. It can be ended at any time, and run again.
+// Repair fixes the findings that can be fixed without losing data, and reports the remaining
+// findings as [Run] does. The caller must hold the lock of the backing directory; see
+// [source.Lock]. A repair can be interrupted at any point and run again.
 //
-// Each change is one that a start of tierfs would make, too, or derives what is lost from what is there: a marker from its object's
-// metadata, an entry of the registry from the keys in the store, an index from its object. Nothing is made of a copy that could be
-// the only one.
+// Each change is either a step that a mount also takes, or it derives lost information from what
+// remains: a marker from its object's metadata, a registry entry from the keys in the store, or an
+// index from its uploaded copy. Repair never gives up a copy that could be the only one.
 func Repair(ctx context.Context, o RepairOptions) (Result, error) {
 	r := &repairer{RepairOptions: o, ctx: ctx, replaced: map[string]bool{}}
 	defer r.close()
@@ -55,7 +59,8 @@ func Repair(ctx context.Context, o RepairOptions) (Result, error) {
 	return result, errors.Join(r.err, err)
 }
 
-// store does the whole check, and passes each finding to repair. Those that it repairs are not counted.
+// checkAndRepair runs the whole check, and passes each finding to repair. Findings for which repair
+// returns true are neither reported nor counted.
 func (r *repairer) store(repair func(Finding) bool) (Result, error) {
 	r.remedies = map[string]string{}
 	var left groups
@@ -86,25 +91,25 @@ func (r *repairer) store(repair func(Finding) bool) (Result, error) {
 	return result, err
 }
 
-// repairer is one repair.
+// repairer is the state of one repair.
 type repairer struct {
 	RepairOptions
 	ctx context.Context
-	c   *checker // of the disk alone
+	c   *checker // checks only the disk
 	id  source.Identity
 
-	state, intents, tombstones, partitions int // descriptors in .tierfs; 0: not open
+	state, intents, tombstones, partitions int // descriptors of .tierfs and its subdirectories; 0 if not open
 
 	leftovers []leftover
 	replaced  map[string]bool   // paths of the markers whose upload was replaced; they may have further findings
 	remedies  map[string]string // for the markers whose upload this repair has marked, by path
-	owned     *bool             // whether the store is the volume's; nil: not known yet
-	err       error             // which ended the repairs while the check went on
+	owned     *bool             // whether the store has the volume's owner object; nil until known
+	err       error             // the error that stopped the repairs; the check continues
 }
 
-// leftover is a record of an upload that stands beside nothing.
+// leftover is a marker or an intent whose segment no longer exists.
 type leftover struct {
-	dir  string // below the source
+	dir  string // relative to the backing directory
 	name string
 	rec  marker.Record
 }
@@ -124,7 +129,7 @@ func (r *repairer) open() (err error) {
 	}
 	err = source.ReadJSON(r.state, source.VolumeFile, &r.id)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = source.CheckState(r.ctx, r.Root) // says how it comes back
+		err = source.CheckState(r.ctx, r.Root) // its error explains how to recover the file
 	}
 	return err
 }
@@ -132,12 +137,12 @@ func (r *repairer) open() (err error) {
 func (r *repairer) close() {
 	for _, fd := range []int{r.state, r.intents, r.tombstones, r.partitions} {
 		if fd > 0 {
-			_ = unix.Close(fd) // only opened to name what is in it
+			_ = unix.Close(fd) // only opened for reading
 		}
 	}
 }
 
-// step makes one durable change between two points at which a test can end the repair.
+// step runs the durable change do between the test hooks name and name+":done".
 func (r *repairer) step(name string, do func() error) error {
 	if r.Step == nil {
 		return do()
@@ -151,7 +156,7 @@ func (r *repairer) step(name string, do func() error) error {
 	return r.Step(name + ":done")
 }
 
-// disk repairs what a look at the disk finds, one directory after the other.
+// repairDisk repairs the findings that a scan of the disk produces, one directory at a time.
 func (r *repairer) disk() error {
 	o := r.Options
 	var state []Finding
@@ -184,7 +189,8 @@ func (r *repairer) disk() error {
 	return r.buryLeftovers(dirs)
 }
 
-// wipeGuard restores the attribute that the guard against a start without tierfs loses in a copy.
+// repairWipeGuard restores the immutable attribute of the file that guards against a broker startup
+// without tierfs. Copying the directory loses that attribute.
 func (r *repairer) wipeGuard() error {
 	repaired, err := source.RepairWipeGuard(r.Root)
 	if repaired {
@@ -193,7 +199,7 @@ func (r *repairer) wipeGuard() error {
 	return err
 }
 
-// stateFile repairs a file in .tierfs.
+// repairStateFile repairs a file in .tierfs.
 func (r *repairer) stateFile(f Finding) error {
 	name := path.Base(f.Path)
 	switch f.Kind {
@@ -213,7 +219,7 @@ func (r *repairer) stateFile(f Finding) error {
 	return nil
 }
 
-// tries is how often a directory is looked at: what one repair puts right may show something else.
+// maxScans limits how often a directory is scanned. One repair may reveal another finding.
 const tries = 3
 
 func (r *repairer) directory(fd int, at string) error {
@@ -241,7 +247,8 @@ func (r *repairer) directory(fd int, at string) error {
 	return nil
 }
 
-// file repairs what was found of one file, and returns what it did; "": nothing.
+// repairFile repairs a finding about one file. It returns a description of the repair, or "" if it
+// did nothing.
 func (r *repairer) file(fd int, l *look, f Finding) (done string, err error) {
 	name := path.Base(f.Path)
 	switch f.Kind {
@@ -250,11 +257,12 @@ func (r *repairer) file(fd int, l *look, f Finding) (done string, err error) {
 		if err != nil {
 			return "", err
 		}
-		if reg, known := r.c.registry[rec.Incarnation]; known && !lacksShared(reg, rec) { // by the repair of another file
+		// registered by the repair of another file
+		if reg, known := r.c.registry[rec.Incarnation]; known && !lacksShared(reg, rec) {
 			return "", nil
 		}
 		_, err = r.register(rec.Incarnation, l.path, rec.Shared())
-		return "", err // it has said what it did
+		return "", err // register has reported the repair
 	case BadPartition:
 		return r.partitionFile(fd, l)
 	case BadMarker:
@@ -271,7 +279,7 @@ func (r *repairer) file(fd int, l *look, f Finding) (done string, err error) {
 	return "", nil
 }
 
-// sweep removes what writers of files have left, as a start does.
+// removeTempFiles removes the temporary files of interrupted writes, as a mount does.
 func (r *repairer) sweep(fd int, l *look) error {
 	for name := range l.files {
 		if durable.IsTemp(name) {

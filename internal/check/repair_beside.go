@@ -21,8 +21,8 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// fetchBeside gets the files beside a remote segment from the store: those that are missing, and the index also if it is to be replaced.
-// name is that of the segment's marker.
+// fetchSidecars downloads the missing sidecar files of the remote segment whose marker is name. If
+// replace is set, it also overwrites an existing index.
 func (r *repairer) fetchBeside(dir int, name string, replace bool) (string, error) {
 	rec, err := marker.Read(dir, name)
 	if err != nil {
@@ -46,7 +46,7 @@ func (r *repairer) fetchBeside(dir int, name string, replace bool) (string, erro
 	}
 	stem := strings.TrimSuffix(name, source.RemoteSuffix)
 	var done []string
-	// The index comes last: it is what a check misses.
+	// Write the index last, because a check detects only a missing index.
 	for _, suffix := range append(without(r.Rules.SideSuffixes(), index), index) {
 		var st unix.Stat_t
 		there := sys.Stat(dir, stem+suffix, &st) == nil
@@ -73,7 +73,7 @@ func without(list []string, one string) (out []string) {
 	return out
 }
 
-// beside returns the files that were uploaded with a segment, by their suffixes.
+// uploadedSidecars returns the sidecar files that were uploaded with a segment, by suffix.
 func (r *repairer) beside(partition source.Registration, rec marker.Record) (map[string][]byte, error) {
 	stem := partition.Key(rec, "")
 	page, err := r.Store.List(r.ctx, stem+".", "")
@@ -107,7 +107,7 @@ func (r *repairer) beside(partition source.Registration, rec marker.Record) (map
 	return files, nil
 }
 
-// createLike writes a file with the owner and the mode of another one. It appears whole, or not at all.
+// createLike atomically writes a file with the owner and mode of like.
 func createLike(dir int, name string, content []byte, like *unix.Stat_t) error {
 	var id [8]byte
 	rand.Read(id[:])
@@ -130,8 +130,8 @@ func createLike(dir int, name string, content []byte, like *unix.Stat_t) error {
 	return durable.SyncDir(dir)
 }
 
-// badIndex replaces an index that does not fit its segment. That of a local one is removed, unless
-// the broker needs the file.
+// repairIndex replaces an index that does not match its segment. The index of a local segment is
+// removed instead, unless the broker requires the file.
 func (r *repairer) badIndex(dir int, index string) (string, error) {
 	stem := strings.TrimSuffix(index, path.Ext(index))
 	var st unix.Stat_t
@@ -146,8 +146,8 @@ func (r *repairer) badIndex(dir int, index string) (string, error) {
 	return "removed this index, which did not match its segment; the broker rebuilds it", r.step("index", func() error { return durable.Unlink(dir, index) })
 }
 
-// findLeftovers notes the markers in a directory whose segments the broker has deleted. One between two segments is left alone: its
-// segment may have been lost otherwise.
+// findLeftovers collects the markers of a directory whose segments the broker has deleted. It skips
+// a marker between two existing segments, because that segment may have been lost in another way.
 func (r *repairer) findLeftovers(l *look) {
 	starts := segmentStarts(l.files)
 	for _, rec := range l.records {
@@ -162,8 +162,8 @@ func (r *repairer) findLeftovers(l *look) {
 	}
 }
 
-// buryLeftovers makes tombstones of the records that stand beside nothing, as a start does. One whose upload another marker names is
-// only removed.
+// tombstoneLeftovers turns the leftovers into tombstones, as a mount does. If another marker refers
+// to the same upload, the leftover is only removed.
 func (r *repairer) buryLeftovers(dirs []string) error {
 	if len(r.leftovers) == 0 {
 		return nil

@@ -17,7 +17,8 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// Kinds of findings that say that an upload may be unusable: by its content, or without reading it.
+// These kinds of findings mean that an upload may be unusable. contentKinds are found by reading
+// the upload, and uploadKinds concern its existence, size, storage class or reference.
 var (
 	contentKinds = []Kind{RemoteObjectBytes, LocalObjectBytes, BadIndexObject}
 	uploadKinds  = []Kind{RemoteObjectMissing, LocalObjectMissing, RemoteObjectSize, LocalObjectSize, Archived, HoldMissing}
@@ -27,9 +28,9 @@ func (r *repairer) copies(partition source.Registration) remote.Copies {
 	return remote.Copies{Group: &share.Group{Store: r.Store, Volume: r.volumeKey(), ID: r.id.ID}, Partition: partition}
 }
 
-// sharedUpload repairs a finding about a shared upload, and reports whether it did. It marks the
-// upload if its stored bytes are damaged. An evicted segment then switches to another copy, and a
-// local one is left to be uploaded again.
+// repairSharedUpload repairs a finding about a shared upload, and reports whether it did. It marks
+// the upload if its stored bytes are damaged. An evicted segment then switches to another copy, and
+// a local one is left to be uploaded again.
 func (r *repairer) sharedUpload(dir int, f Finding) (done string, repaired bool, err error) {
 	content := slices.Contains(contentKinds, f.Kind)
 	if !content && !slices.Contains(uploadKinds, f.Kind) {
@@ -72,7 +73,8 @@ func (r *repairer) sharedUpload(dir int, f Finding) (done string, repaired bool,
 	return done, true, nil
 }
 
-// verify is [remote.Copies.Verify] that reports it if it marks the upload. at is the marker's path.
+// verify calls [remote.Copies.Verify], and reports a repair if that marks the upload as damaged. at
+// is the marker's path.
 func (r *repairer) verify(at string, copies remote.Copies, rec marker.Record) (remote.Condition, error) {
 	if condition, err := copies.Condition(r.ctx, rec); condition > remote.BadSidecar || err != nil {
 		return condition, err // Verify would not read or mark it
@@ -84,16 +86,16 @@ func (r *repairer) verify(at string, copies remote.Copies, rec marker.Record) (r
 	return condition, err
 }
 
-// marked reports that the repair has written the .bad object of an upload.
+// reportMarked reports that the repair has written the .bad object of an upload.
 func (r *repairer) marked(at string, copies remote.Copies, rec marker.Record) {
 	r.remedies[at] = record{Record: rec, name: path.Base(at), partition: copies.Partition}.markedRemedy()
 	r.Repaired(at, "wrote "+share.Stem(copies.Partition.Stem(rec)).Bad()+", which marks its object as damaged for all replicas")
 }
 
-// MarkDamaged is the part of [Repair] that is possible on a source that was unmounted without an
-// evicted segment, and on which the broker may be running. It marks damaged shared uploads in the
-// store, so that the next mount evicts nothing against them, and changes nothing on the disk. The
-// markers still name those uploads, so their findings remain.
+// MarkDamaged runs the part of [Repair] that is safe on a backing directory that was unmounted
+// without evicted segments, and on which the broker may be running. It marks damaged shared uploads
+// in the store, so that the next mount does not rely on them for an eviction. It changes nothing on
+// the disk. The markers still refer to those uploads, so their findings remain.
 func MarkDamaged(ctx context.Context, o RepairOptions) (Result, error) {
 	r := &repairer{RepairOptions: o, ctx: ctx}
 	r.c = &checker{Options: o.Options, registry: map[marker.Incarnation]source.Registration{}}
@@ -146,8 +148,8 @@ func (r *repairer) markBad(at string, copies remote.Copies, rec marker.Record) e
 	return err
 }
 
-// giveUpShared writes the tombstone of a local segment's unusable upload. content: the fault shows
-// only when the upload is read.
+// tombstoneShared writes the tombstone of a local segment's unusable upload. content is set if the
+// damage shows only when the upload is read.
 func (r *repairer) giveUpShared(dir int, at string, copies remote.Copies, rec marker.Record, condition remote.Condition, content bool) (string, error) {
 	name := path.Base(at)
 	if condition == remote.Archived { // the lifecycle rule would archive the next upload, too
@@ -156,8 +158,8 @@ func (r *repairer) giveUpShared(dir int, at string, copies remote.Copies, rec ma
 	if whole, err := r.hasBytes(dir, name, rec); !whole || err != nil {
 		return "", err
 	}
-	// Without a marker, the next mount would adopt the damaged sidecar object again. Only a replica
-	// that can upload the segment marks it for that, because the segment itself is intact.
+	// Unless the upload is marked, the next mount would adopt the damaged sidecar object again. The
+	// segment itself is intact, so only a replica that can upload it again marks the upload.
 	if condition == remote.BadSidecar && content {
 		if err := r.markBad(at, copies, rec); err != nil {
 			return "", err
@@ -166,8 +168,9 @@ func (r *repairer) giveUpShared(dir int, at string, copies remote.Copies, rec ma
 	return fmt.Sprintf("removed this marker, whose shared upload is %s%s", condition, uploadedAgain), r.bury(dir, name, rec)
 }
 
-// switchCopy makes the marker of an evicted segment name another copy, if there is one. The steps
-// are those of a mount, whose next startup releases the reference that the marker does not name.
+// switchCopy points the marker of an evicted segment to another copy, if there is one. It takes the
+// same steps as a mount. After a crash, the next mount releases the reference that the marker does
+// not use.
 func (r *repairer) switchCopy(dir int, name string, copies remote.Copies, rec marker.Record, condition remote.Condition) (string, error) {
 	if copies.Partition.Apart { // its tombstones release nothing; a mount switches under an incarnation of its own
 		return "", nil

@@ -27,7 +27,8 @@ const (
 	forgotten     = "removed this incorrect marker" + uploadedAgain
 )
 
-// bury makes the marker beside a local segment the tombstone of its upload, as tierfs does before the first change of a segment.
+// tombstone turns the marker of a local segment into the tombstone of its upload, as a mount does
+// before the first change to an uploaded segment.
 func (r *repairer) bury(dir int, name string, rec marker.Record) error {
 	return r.step("bury", func() error {
 		if err := sys.Rename(dir, name, r.tombstones, source.UploadFile(rec), 0); err != nil {
@@ -40,7 +41,7 @@ func (r *repairer) bury(dir int, name string, rec marker.Record) error {
 	})
 }
 
-// dropDamaged removes a marker that cannot be read from beside a local segment.
+// dropDamaged removes the unreadable marker of a local segment.
 func (r *repairer) dropDamaged(dir int, l *look, name string) (string, error) {
 	visible, ok := source.VisibleOfUploaded(name)
 	if !ok || !l.files[visible] || l.files[source.RemoteName(visible)] {
@@ -49,7 +50,8 @@ func (r *repairer) dropDamaged(dir int, l *look, name string) (string, error) {
 	return "removed this damaged marker" + uploadedAgain, r.step("drop", func() error { return durable.Unlink(dir, name) })
 }
 
-// grown buries the marker of a local segment that has got more bytes since, if it still has all that the object has.
+// repairGrown writes the tombstone for a local segment that has grown since its upload, provided
+// that the segment still contains all the uploaded data.
 func (r *repairer) grown(dir int, name string) (string, error) {
 	rec, err := marker.Read(dir, name)
 	if err != nil {
@@ -62,7 +64,8 @@ func (r *repairer) grown(dir int, name string) (string, error) {
 	return forgotten, r.bury(dir, name, rec)
 }
 
-// hasBytes reports whether the segment beside a marker begins with the marker's bytes.
+// hasBytes reports whether the local segment of a marker begins with the data that the marker
+// describes.
 func (r *repairer) hasBytes(dir int, name string, rec marker.Record) (bool, error) {
 	visible, ok := source.VisibleOfUploaded(name)
 	if !ok {
@@ -82,10 +85,12 @@ func (r *repairer) hasBytes(dir int, name string, rec marker.Record) (bool, erro
 	if r.ctx.Err() != nil {
 		return false, r.ctx.Err()
 	}
-	return err == nil && n == rec.Size && sum.Sum128().Bytes() == rec.LogHash, nil // a disk that fails has no whole bytes
+	// a read error counts as a mismatch
+	return err == nil && n == rec.Size && sum.Sum128().Bytes() == rec.LogHash, nil
 }
 
-// object repairs what the check finds in the store, and reports whether it did.
+// repairObject repairs a finding of the full check, which includes the store, and reports whether
+// it did.
 func (r *repairer) object(f Finding) bool {
 	if r.err != nil || r.ctx.Err() != nil {
 		return false
@@ -117,8 +122,8 @@ func (r *repairer) object(f Finding) bool {
 	return repaired || done != ""
 }
 
-// useless buries the marker of a local segment whose object is not there, or is not what it should be. There may be several findings
-// of one marker.
+// dropUnusable writes the tombstone for a local segment whose object is missing or damaged. It may
+// be called for several findings about the same marker.
 func (r *repairer) useless(dir int, name string, kind Kind) (done string, repaired bool, err error) {
 	rec, err := marker.Read(dir, name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -133,7 +138,7 @@ func (r *repairer) useless(dir int, name string, kind Kind) (done string, repair
 		return "", false, nil
 	}
 	if kind == LocalObjectMissing {
-		// In another bucket everything is missing.
+		// If the settings name the wrong bucket, every object is missing.
 		ok, err = r.ownStore()
 	} else {
 		ok, err = r.hasBytes(dir, name, rec)
@@ -160,13 +165,14 @@ func (r *repairer) ownStore() (bool, error) {
 	return owned, nil
 }
 
-// closeHole makes the marker that is left of a lost segment the segment, if the store has it.
+// closeHole turns the remaining marker of a lost local segment into a remote segment, if the store
+// has the segment's object.
 func (r *repairer) closeHole(dir int, l *look, index string) (string, error) {
 	stem := strings.TrimSuffix(index, path.Ext(index))
 	name := stem + source.UploadedSuffix
 	rec, err := marker.Read(dir, name)
 	if err != nil {
-		return "", nil // there is none that says where the segment is
+		return "", nil // without a marker, the object is unknown
 	}
 	partition, ok := r.c.registry[rec.Incarnation]
 	var st unix.Stat_t
@@ -191,7 +197,7 @@ func (r *repairer) closeHole(dir int, l *look, index string) (string, error) {
 	return "recovered the segment from its complete copy in the store", err
 }
 
-// whole reports whether the store has an object, with the right size.
+// objectExists reports whether the store has o with the expected size.
 func (r *repairer) whole(ctx context.Context, o remote.Object) (bool, error) {
 	info, err := r.Store.Head(ctx, o.Key)
 	if errors.Is(err, objstore.ErrNotFound) {
@@ -203,7 +209,7 @@ func (r *repairer) whole(ctx context.Context, o remote.Object) (bool, error) {
 	return o.Fits(info.Size), nil
 }
 
-// likeFile gives a file the owner and the mode of another one, durably.
+// likeFile durably gives a file the owner and mode of like.
 func likeFile(dir int, name string, like *unix.Stat_t) error {
 	fd, err := sys.Open(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {

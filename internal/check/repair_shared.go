@@ -18,15 +18,17 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// volumeKey is how refs name the volume.
+// volumeKey returns the key by which references identify the volume.
 func (r *repairer) volumeKey() string { return source.JoinKey(r.Prefix, r.id.Name) }
 
-// lacksShared reports whether an entry of the registry does not say where the shared object of a record is.
+// lacksShared reports whether rec is shared but the registry entry lacks the location of shared
+// objects.
 func lacksShared(partition source.Registration, rec marker.Record) bool {
 	return rec.Shared() && partition.Shared == ""
 }
 
-// sharedKey returns what begins the keys of the shared objects of the partition in a directory; "": there are none in a group that the volume is known to be in.
+// sharedKey returns the key prefix of the shared objects of the partition in directory at. It
+// returns "" if none of the volume's known sharing groups has such objects.
 func (r *repairer) sharedKey(at string) (string, error) {
 	var groups []string
 	for _, reg := range r.c.registry {
@@ -49,7 +51,8 @@ func (r *repairer) sharedKey(at string) (string, error) {
 	return "", nil
 }
 
-// replicaPath is the path of a partition's directory without what its broker appends while it moves or deletes it.
+// replicaPath returns the path of a partition directory without the suffix that the broker appends
+// while it moves or deletes the directory.
 func (r *repairer) replicaPath(at string) string {
 	if r.Rules == nil {
 		return at
@@ -62,7 +65,8 @@ func (r *repairer) replicaPath(at string) string {
 	return at
 }
 
-// heldUploads returns the records of the shared uploads of a segment that the volume holds and that have no tombstone.
+// referencedUploads returns markers for the shared uploads of a segment that the volume references
+// and that have no tombstone.
 func (r *repairer) heldUploads(partition source.Registration, inc marker.Incarnation, start uint64) (found []marker.Record, err error) {
 	if partition.Shared == "" {
 		return nil, nil
@@ -84,7 +88,8 @@ func (r *repairer) heldUploads(partition source.Registration, inc marker.Incarna
 			if err != nil {
 				return err
 			}
-			// After a restore the volume may still have a hold of its lost disk. Either keeps the same object.
+			// After a restore, the volume may still have a reference of its lost disk. Both
+			// references protect the same object.
 			if ok && !slices.ContainsFunc(found, func(have marker.Record) bool { return have.UploadID == rec.UploadID }) {
 				found = append(found, rec)
 			}
@@ -97,7 +102,8 @@ func (r *repairer) heldUploads(partition source.Registration, inc marker.Incarna
 	return found, nil
 }
 
-// heldRecord makes the record of an upload by the volume's ref. ok is false if the upload is not whole, or has a tombstone.
+// markerFromRef builds the marker of the upload that one of the volume's references belongs to. ok
+// is false if the upload is incomplete or has a tombstone.
 func (r *repairer) heldRecord(partition source.Registration, inc marker.Incarnation, ref share.Key) (rec marker.Record, ok bool, err error) {
 	key := ref.Folder.Upload(ref.Upload).Log()
 	info, err := r.Store.Head(r.ctx, key)
@@ -116,7 +122,7 @@ func (r *repairer) heldRecord(partition source.Registration, inc marker.Incarnat
 	return rec, partition.Key(rec, source.LogSuffix) == key && remote.StoredSize(rec) == info.Size && sys.Stat(r.tombstones, source.UploadFile(rec), &st) != nil, nil
 }
 
-// holdAgain says in the store that the volume needs the shared object of a marker.
+// recreateReference writes the volume's reference to the shared object of a marker again.
 func (r *repairer) holdAgain(dir int, name string) (string, error) {
 	rec, err := marker.Read(dir, name)
 	if err != nil {
@@ -127,7 +133,7 @@ func (r *repairer) holdAgain(dir int, name string) (string, error) {
 		return "", err
 	}
 	err = r.step("hold", func() error { return r.copies(partition).Adopt(r.ctx, rec) })
-	if errors.Is(err, share.ErrNotAdoptable) { // the next check names the object
+	if errors.Is(err, share.ErrNotAdoptable) { // the next check reports the object
 		return "", nil
 	}
 	return "recreated this volume's reference to the shared object", err

@@ -18,8 +18,9 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// register makes the registry's entry of an incarnation from the keys in the store. at is the directory in which it was met; "": that
-// is not known. shared: the entry has to say where shared objects are. It reports whether the store has such keys.
+// register rebuilds the registry entry of an incarnation from the keys in the store, and reports
+// whether the store has such keys. at is the directory in which the incarnation was found, or "" if
+// unknown. If shared is set, the entry must include the location of shared objects.
 func (r *repairer) register(inc marker.Incarnation, at string, shared bool) (bool, error) {
 	dirs, _, err := source.StoreDirs(r.Root, r.Prefix)
 	if err != nil {
@@ -55,9 +56,10 @@ func (r *repairer) register(inc marker.Incarnation, at string, shared bool) (boo
 	return false, nil
 }
 
-// keysOf returns where the keys of an incarnation are below a volume's; without a prefix if there are none.
+// keysOf searches the volume's key directory dir for the keys of an incarnation. The Prefix of the
+// result is empty if there are none.
 func (r *repairer) keysOf(dir string, inc marker.Incarnation, at string) (reg source.Registration, err error) {
-	if at != "" { // most are still called as they were
+	if at != "" { // most directories have not been renamed
 		prefix := source.PartitionKey("", dir, at, inc)
 		page, err := r.Store.List(r.ctx, prefix+"/", "")
 		if err != nil {
@@ -81,7 +83,8 @@ func (r *repairer) keysOf(dir string, inc marker.Incarnation, at string) (reg so
 			if s.Incarnation == inc {
 				return source.Registration{Prefix: s.RegistrationPrefix(dir), Path: s.Path}, nil
 			}
-			after = s.RegistrationPrefix(dir) + "0" // is behind all keys of that incarnation: '0' follows '/'
+			// skips the incarnation's other keys, because '0' follows '/'
+			after = s.RegistrationPrefix(dir) + "0"
 		}
 		if !page.More {
 			return reg, nil
@@ -89,7 +92,8 @@ func (r *repairer) keysOf(dir string, inc marker.Incarnation, at string) (reg so
 	}
 }
 
-// partitionFile makes .tierfs-partition anew if all markers of the directory are of one incarnation.
+// rebuildPartitionFile recreates .tierfs-partition if all markers in the directory have the same
+// incarnation.
 func (r *repairer) partitionFile(dir int, l *look) (string, error) {
 	if len(l.records) == 0 || slices.ContainsFunc(l.records, func(rec record) bool { return rec.Incarnation != l.records[0].Incarnation }) {
 		return "", nil
@@ -99,11 +103,13 @@ func (r *repairer) partitionFile(dir int, l *look) (string, error) {
 		r.step("partition", func() error { return source.WriteJSON(dir, source.PartitionFile, state) })
 }
 
-// remake writes the damaged marker of a remote segment anew from the metadata of its object, if it is clear which one that is.
+// rebuildMarker recreates the damaged marker of a remote segment from the metadata of its object,
+// provided that exactly one upload matches.
 func (r *repairer) remake(dir int, l *look, name string) (string, error) {
 	start, suffix, ok := segment.ParseStem(name)
 	var st unix.Stat_t
-	if err := sys.Stat(dir, name, &st); err != nil || !ok || suffix != source.RemoteSuffix || st.Size > marker.Size { // it may have bytes of the segment
+	// a larger file may contain segment data
+	if err := sys.Stat(dir, name, &st); err != nil || !ok || suffix != source.RemoteSuffix || st.Size > marker.Size {
 		return "", err
 	}
 	incarnations := map[marker.Incarnation]bool{}
@@ -143,7 +149,8 @@ func fits(l *look, rec marker.Record) bool {
 	return true
 }
 
-// uploadsOf returns the records of the whole uploads of a segment that the store has and that have no tombstone.
+// uploadsOf returns markers for the complete uploads of a segment that are in the store and have no
+// tombstone.
 func (r *repairer) uploadsOf(inc marker.Incarnation, start uint64) (found []marker.Record, err error) {
 	partition, ok := r.c.registry[inc]
 	if !ok {
@@ -179,7 +186,7 @@ func (r *repairer) uploadsOf(inc marker.Incarnation, start uint64) (found []mark
 	return found, nil
 }
 
-// overwrite puts a record into the file that is there, which keeps its inode, owner, mode and times.
+// overwrite writes rec into an existing file, which keeps its inode, owner, mode and times.
 func overwrite(dir int, name string, rec marker.Record, was *unix.Stat_t) error {
 	fd, err := sys.Open(dir, name, unix.O_WRONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// state looks at tierfs' own files in .tierfs, and keeps the registry.
+// checkState checks the files in .tierfs, and loads the registry.
 func (c *checker) state() (err error) {
 	s, err := source.OpenState(c.Root)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -50,7 +50,7 @@ func (c *checker) state() (err error) {
 	return nil
 }
 
-// location notes settings with which a mount would not own the volume.
+// checkLocation reports settings with which a mount would not own the volume.
 func (c *checker) location(s *source.State, l *directory) {
 	var epoch source.Epoch
 	if c.Location == nil || s.ReadJSON(source.EpochFile, &epoch) != nil || epoch.Location == nil {
@@ -72,7 +72,7 @@ const restoreVolume = "restore the file from a backup: it identifies the objects
 
 var errNoState = errors.New("the directory has no .tierfs/partitions: tierfs has never mounted it, or its state is lost")
 
-// loadRegistry reads what the incarnations stand for.
+// loadRegistry reads the registry entries of all incarnations.
 func (c *checker) loadRegistry(s *source.State, l *directory) error {
 	c.registry = make(map[marker.Incarnation]source.Registration)
 	const where = source.StateDir + "/" + source.PartitionsDir
@@ -90,7 +90,7 @@ func (c *checker) loadRegistry(s *source.State, l *directory) error {
 		r, err := s.Registration(e.Name)
 		inc, stranger := marker.ParseIncarnation(e.Name)
 		switch {
-		case errors.Is(err, fs.ErrNotExist): // gone meanwhile
+		case errors.Is(err, fs.ErrNotExist): // removed meanwhile
 		case err != nil:
 			l.foundf(BadRegistry, where+"/"+e.Name, "restore the file from a backup", "cannot be read: %v", err)
 		case stranger == nil:
@@ -100,7 +100,8 @@ func (c *checker) loadRegistry(s *source.State, l *directory) error {
 	return nil
 }
 
-// registration returns the registry's entry of an incarnation. Where a broker is at work it may be newer than the check.
+// registration returns the registry entry of an incarnation. It falls back to the disk, because a
+// mounted volume may have added the entry after the check began.
 func (c *checker) registration(inc marker.Incarnation) (source.Registration, error) {
 	if r, ok := c.registry[inc]; ok {
 		return r, nil
@@ -117,8 +118,8 @@ func (c *checker) registration(inc marker.Incarnation) (source.Registration, err
 	return r, err
 }
 
-// uploads looks at the names of intents or tombstones, and at the records in intents:
-// a tombstone may be a file that its broker goes on with.
+// checkUploads checks the file names in the directory of intents or tombstones. It checks the
+// content only of intents, because a tombstone may be a file that the broker still writes to.
 func (l *directory) uploads(s *source.State, dir string) error {
 	entries, err := s.Entries(dir)
 	if errors.Is(err, fs.ErrNotExist) {
