@@ -17,9 +17,9 @@ import (
 const (
 	// concurrentListings is the number of directories that may wait for the store at once, in
 	// addition to the directory that is being read from the disk.
-	listings = 8
+	concurrentListings = 8
 	// progressInterval is the minimum time between two calls of Options.Progress.
-	progressPause = 100 * time.Millisecond
+	progressInterval = 100 * time.Millisecond
 )
 
 // Options configure a check.
@@ -36,11 +36,11 @@ type Options struct {
 	Misplaced []string
 	// ListStable calls list, which lists the open directory dir, while no eviction can rename a
 	// file in that directory. It is nil if the volume is not mounted.
-	Steady func(dir int, list func() error) error
+	ListStable func(dir int, list func() error) error
 
 	// MaxPerKind limits the number of reported findings of each kind; 0 means no limit.
 	// Result.Groups also counts the findings that are not reported.
-	Each int64
+	MaxPerKind int64
 	// Report and Progress are called by one goroutine at a time.
 	Report   func(Finding)
 	Progress func(Progress)
@@ -76,12 +76,12 @@ type checker struct {
 	registry map[marker.Incarnation]source.Registration // used only by the goroutine that reads directories
 	catalogs catalogs
 
-	mu         sync.Mutex // guards the fields below; held while Report or Progress is called
-	result     Result
-	groups     groups
-	partitions map[marker.Incarnation]bool // the incarnations that markers refer to
-	progress   Progress
-	shown      time.Time // when Progress was last called
+	mu           sync.Mutex // guards the fields below; held while Report or Progress is called
+	result       Result
+	groups       groups
+	partitions   map[marker.Incarnation]bool // the incarnations that markers refer to
+	progress     Progress
+	lastProgress time.Time // when Progress was last called
 }
 
 // Run checks a volume. It returns an error if it cannot complete the check; the findings up to that
@@ -89,12 +89,12 @@ type checker struct {
 // memory.
 func Run(ctx context.Context, o Options) (Result, error) {
 	c := &checker{Options: o, partitions: make(map[marker.Incarnation]bool)}
-	if err := c.state(); err != nil {
+	if err := c.checkState(); err != nil {
 		return c.result, err
 	}
 	dirs, err := c.directories(ctx)
 	if err == nil {
-		err = c.check(ctx, dirs)
+		err = c.checkDirectories(ctx, dirs)
 	}
 	if err == nil {
 		// accounts for files that were deleted meanwhile or not read
@@ -107,8 +107,8 @@ func Run(ctx context.Context, o Options) (Result, error) {
 
 // checkDirectories checks dirs in a pipeline: it reads the next directories from the disk while the
 // store requests for earlier ones are in flight. Findings are reported in the order of dirs.
-func (c *checker) check(ctx context.Context, dirs []string) error {
-	waiting := make(chan *directory, listings)
+func (c *checker) checkDirectories(ctx context.Context, dirs []string) error {
+	waiting := make(chan *directory, concurrentListings)
 	if c.Deep { // download the objects of only one directory at a time
 		waiting = make(chan *directory)
 	}
@@ -116,7 +116,7 @@ func (c *checker) check(ctx context.Context, dirs []string) error {
 	g.Go(func() error {
 		defer close(waiting)
 		for _, at := range dirs {
-			d, err := c.local(ctx, at)
+			d, err := c.checkLocal(ctx, at)
 			if err != nil {
 				return err
 			}
@@ -127,10 +127,10 @@ func (c *checker) check(ctx context.Context, dirs []string) error {
 			}
 			g.Go(func() error {
 				defer close(d.done)
-				if err := c.objects(ctx, d); err != nil {
+				if err := c.checkObjects(ctx, d); err != nil {
 					return err
 				}
-				return c.history(ctx, d)
+				return c.checkHistory(ctx, d)
 			})
 		}
 		return nil
@@ -151,7 +151,7 @@ func (c *checker) report(d *directory) {
 	defer c.mu.Unlock()
 	for _, f := range d.findings {
 		c.result.Findings++
-		if n := c.groups.add(f); c.Each == 0 || n <= c.Each {
+		if n := c.groups.add(f); c.MaxPerKind == 0 || n <= c.MaxPerKind {
 			c.Report(f)
 		}
 	}
@@ -170,8 +170,8 @@ func (c *checker) advance(n int) {
 	p := &c.progress
 	p.Done += int64(n)
 	p.Total = max(p.Total, p.Done) // files may have been added since they were counted
-	if now := time.Now(); n > 0 && p.Done == p.Total || now.Sub(c.shown) >= progressPause {
-		c.shown = now
+	if now := time.Now(); n > 0 && p.Done == p.Total || now.Sub(c.lastProgress) >= progressInterval {
+		c.lastProgress = now
 		c.Progress(*p)
 	}
 }
@@ -180,26 +180,26 @@ func (c *checker) advance(n int) {
 type directory struct {
 	path     string // relative to the backing directory
 	findings []Finding
-	records  []record // the valid markers whose object keys are known
-	markers  int64    // number of markers read
-	objects  int64    // number of objects looked up
-	lost     lost
+	records  []markerFile // the valid markers whose object keys are known
+	markers  int64        // number of markers read
+	objects  int64        // number of objects looked up
+	lost     lossPattern
 	history  *historyQuery // nil if the catalog has no log for the directory
 	done     chan struct{}
 }
 
 // lossPattern describes which objects of a directory are missing from the store.
-type lost int
+type lossPattern int
 
 const (
-	nothingLost lost = iota // also used if all objects are missing
+	nothingLost lossPattern = iota // also used if all objects are missing
 	oldestLost
 	someLost
 )
 
 // markerFile is the marker of an uploaded or evicted segment, with its file name and registry
 // entry.
-type record struct {
+type markerFile struct {
 	marker.Record
 	name      string              // the file name
 	partition source.Registration // the registry entry of the marker's incarnation

@@ -339,7 +339,7 @@ func TestCheckOfWhatIsNew(t *testing.T) {
 	later := filepath.Join(c.path, "entry")
 	c.do(os.Rename(entry, later))
 	_, found, err := c.run(func(o *Options) {
-		o.Steady = func(_ int, list func() error) error {
+		o.ListStable = func(_ int, list func() error) error {
 			if err := os.Rename(later, entry); err != nil && !errors.Is(err, os.ErrNotExist) {
 				return err
 			}

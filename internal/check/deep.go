@@ -28,9 +28,9 @@ const (
 	// objectTimeout limits the download of one object, including all reconnections. It is longer
 	// than any download that makes progress. A stalled download is ended by the store's own
 	// timeout.
-	objectTime = 6 * time.Hour
+	objectTimeout = 6 * time.Hour
 
-	repairOdd = "the broker must repair or delete the segment, or fetch it from a healthy replica; until then tierfs keeps it unchanged"
+	unverifiedRemedy = "the broker must repair or delete the segment, or fetch it from a healthy replica; until then tierfs keeps it unchanged"
 )
 
 // deepPartition reads the sealed local segments of a directory. Each must be valid in the broker's
@@ -89,10 +89,10 @@ func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start ui
 	}
 	switch {
 	case recErr == nil && rec.Size == before.Size && rec.LogHash != w.hash:
-		d.found(OtherBytes, at+source.LogSuffix, "does not match the checksum in its marker", "the file was changed without tierfs, or the disk is failing; the object in the store has the original content")
+		d.found(ChecksumMismatch, at+source.LogSuffix, "does not match the checksum in its marker", "the file was changed without tierfs, or the disk is failing; the object in the store has the original content")
 	case errors.Is(w.err, segment.ErrEmpty): // the broker's log cleaner leaves empty segments
 	case w.err != nil:
-		d.foundf(Odd, at+source.LogSuffix, repairOdd, "fails verification: %v", w.err)
+		d.foundf(Unverified, at+source.LogSuffix, unverifiedRemedy, "fails verification: %v", w.err)
 	case w.index[0] != nil:
 		remedy := "stop the broker and delete the index: the broker rebuilds it"
 		if needsIndex(c.Rules) {
@@ -105,7 +105,7 @@ func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start ui
 }
 
 // walkResult is the result of one pass over a segment.
-type walked struct {
+type walkResult struct {
 	hash  [16]byte
 	read  error   // the error from reading the data
 	err   error   // why the segment is invalid; includes read errors
@@ -114,22 +114,22 @@ type walked struct {
 
 // walk reads a segment once, to its end, and verifies indexes against it. An empty index always
 // matches.
-func (c *checker) walk(ctx context.Context, r io.Reader, size int64, start uint64, indexes ...[]byte) walked {
-	w := walked{index: make([]error, len(indexes))}
+func (c *checker) walk(ctx context.Context, r io.Reader, size int64, start uint64, indexes ...[]byte) walkResult {
+	w := walkResult{index: make([]error, len(indexes))}
 	sum := xxh3.New()
-	bytes := &endingReader{ctx: ctx, r: r}
+	bytes := &trackingReader{ctx: ctx, r: r}
 	r = io.TeeReader(bytes, sum)
-	proofs := make([]*source.IndexVerifier, len(indexes))
+	verifiers := make([]*source.IndexVerifier, len(indexes))
 	for i, raw := range indexes {
-		proofs[i] = source.NewIndexVerifier(raw, size, c.format())
+		verifiers[i] = source.NewIndexVerifier(raw, size, c.format())
 	}
 	_, w.err = segment.Walk(r, size, start, c.format(), func(b segment.Batch) error {
-		for _, p := range proofs {
+		for _, p := range verifiers {
 			_ = p.Visit(b) // never fails
 		}
 		return nil
 	})
-	for i, p := range proofs {
+	for i, p := range verifiers {
 		w.index[i] = p.Err()
 	}
 	if _, err := io.Copy(io.Discard, r); err != nil { // hash the data after a verification error too
@@ -157,7 +157,7 @@ func (c *checker) deepObject(ctx context.Context, d *directory, o object) error 
 	}
 	stored := o.record.segment()
 	// an index that the broker has rebuilt may list other batches
-	beside, uploaded := c.besideRemote(d, o), []byte(nil)
+	localIndex, uploaded := c.localIndexOf(d, o), []byte(nil)
 	if o.record.IndexSize > 0 {
 		var err error
 		uploaded, err = stored.ReadIndex(ctx, c.Store)
@@ -165,7 +165,7 @@ func (c *checker) deepObject(ctx context.Context, d *directory, o object) error 
 			return err
 		} // other errors are reported by the check of the index object itself
 	}
-	reading, cancel := context.WithTimeout(ctx, objectTime)
+	reading, cancel := context.WithTimeout(ctx, objectTimeout)
 	defer cancel()
 	body, err := stored.Reader(c.Store).GetRange(reading, 0, o.record.Size)
 	switch {
@@ -178,7 +178,7 @@ func (c *checker) deepObject(ctx context.Context, d *directory, o object) error 
 		return fmt.Errorf("read %s: %w", o.Key, err)
 	}
 	defer body.Close()
-	seen := c.walk(ctx, body, o.record.Size, o.record.Start, uploaded, beside)
+	seen := c.walk(ctx, body, o.record.Size, o.record.Start, uploaded, localIndex)
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
@@ -187,10 +187,10 @@ func (c *checker) deepObject(ctx context.Context, d *directory, o object) error 
 	case seen.hash != o.record.LogHash:
 		d.wrongBytes(o)
 	case seen.err != nil:
-		d.foundf(Odd, d.at(o), repairOdd, "fails verification: %v; its object %s is an exact copy of the segment", seen.err, o.Key)
+		d.foundf(Unverified, d.at(o), unverifiedRemedy, "fails verification: %v; its object %s is an exact copy of the segment", seen.err, o.Key)
 	case seen.index[0] != nil:
 		d.foundf(BadIndexObject, d.at(o), "restore the object", "its object %s does not match the segment: %v", stored.IndexKey(), seen.index[0])
-	case seen.index[1] != nil && c.still(d, o):
+	case seen.index[1] != nil && c.stillReferenced(d, o):
 		remedy := "stop the broker, then restore the index from its object or delete the index"
 		if needsIndex(c.Rules) {
 			remedy = "stop the broker, unmount, and run `tierfs check --repair`"
@@ -228,7 +228,7 @@ func (c *checker) deepSidecar(ctx context.Context, d *directory, o object) error
 func (c *checker) unavailable(d *directory, o object, err error) bool {
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
-		c.gone(d, o)
+		c.reportMissing(d, o)
 	case errors.Is(err, objstore.ErrArchived):
 		d.archived(o)
 	default:
@@ -247,12 +247,12 @@ func (d *directory) archived(o object) {
 }
 
 // localIndexOf returns the local index of a remote segment, or nil if there is none.
-func (c *checker) besideRemote(d *directory, o object) (index []byte) {
+func (c *checker) localIndexOf(d *directory, o object) (index []byte) {
 	stem, evicted := strings.CutSuffix(o.record.name, source.RemoteSuffix)
 	if !evicted {
 		return nil
 	}
-	_ = below(c.Root, path.Join(".", d.path), func(dir int) error {
+	_ = inDir(c.Root, path.Join(".", d.path), func(dir int) error {
 		// without it, reads use the uploaded index
 		index, _ = durable.ReadFile(dir, stem+source.IndexSuffix, maxIndexFile)
 		return nil
@@ -262,13 +262,13 @@ func (c *checker) besideRemote(d *directory, o object) (index []byte) {
 
 // trackingReader stops reading when its context ends, and records the last read error. It does not
 // record data that cannot be decoded, because that is damage and not a failure to read.
-type endingReader struct {
+type trackingReader struct {
 	ctx    context.Context
 	r      io.Reader
 	failed error
 }
 
-func (r *endingReader) Read(p []byte) (n int, err error) {
+func (r *trackingReader) Read(p []byte) (n int, err error) {
 	if err = r.ctx.Err(); err == nil {
 		n, err = r.r.Read(p)
 	}

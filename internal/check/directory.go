@@ -35,7 +35,7 @@ func (c *checker) directories(ctx context.Context) (paths []string, err error) {
 		for _, e := range entries {
 			switch suffix := path.Ext(e.Name()); {
 			case e.IsDir() && !source.Reserved(fd, at == "", e.Name()):
-				if err := below(fd, e.Name(), func(dir int) error { return visit(dir, path.Join(at, e.Name())) }); err != nil {
+				if err := inDir(fd, e.Name(), func(dir int) error { return visit(dir, path.Join(at, e.Name())) }); err != nil {
 					return err
 				}
 			case suffix == source.RemoteSuffix, suffix == source.UploadedSuffix, c.Deep && suffix == source.LogSuffix:
@@ -49,7 +49,7 @@ func (c *checker) directories(ctx context.Context) (paths []string, err error) {
 
 // inDir opens the directory name in parent and calls do with it. It does nothing if the directory
 // does not exist.
-func below(parent int, name string, do func(dir int) error) error {
+func inDir(parent int, name string, do func(dir int) error) error {
 	fd, err := sys.Open(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if errors.Is(err, unix.ENOENT) {
 		return nil
@@ -62,20 +62,20 @@ func below(parent int, name string, do func(dir int) error) error {
 }
 
 // checkLocal runs the checks of a directory that need only the disk.
-func (c *checker) local(ctx context.Context, at string) (*directory, error) {
+func (c *checker) checkLocal(ctx context.Context, at string) (*directory, error) {
 	d := &directory{path: at}
-	err := below(c.Root, path.Join(".", at), func(fd int) error {
-		look, err := c.look(fd, at)
-		if err == nil && len(look.findings) > 0 { // an operation in flight can look like damage
-			look, err = c.look(fd, at)
+	err := inDir(c.Root, path.Join(".", at), func(fd int) error {
+		scanned, err := c.scan(fd, at)
+		if err == nil && len(scanned.findings) > 0 { // an operation in flight can look like damage
+			scanned, err = c.scan(fd, at)
 		}
 		if err != nil {
 			return err
 		}
-		d = &look.directory
+		d = &scanned.directory
 		d.history = c.historyOf(fd, at)
 		if c.Deep {
-			return c.deepPartition(ctx, fd, d, look.files)
+			return c.deepPartition(ctx, fd, d, scanned.files)
 		}
 		return nil
 	})
@@ -84,32 +84,32 @@ func (c *checker) local(ctx context.Context, at string) (*directory, error) {
 }
 
 // dirScan is the result of one scan of a directory.
-type look struct {
+type dirScan struct {
 	directory
 	files map[string]bool // names of the regular files
 }
 
 // scan checks the file names and the markers of a directory.
-func (c *checker) look(fd int, at string) (*look, error) {
+func (c *checker) scan(fd int, at string) (*dirScan, error) {
 	entries, err := c.entries(fd)
 	if err != nil {
 		return nil, fmt.Errorf("%q: %w", at, err)
 	}
-	l := &look{directory{path: at}, make(map[string]bool)}
+	l := &dirScan{directory{path: at}, make(map[string]bool)}
 	for _, e := range entries {
 		if e.Type().IsRegular() {
 			l.files[e.Name()] = true
 		}
 	}
-	l.names(fd, at, entries)
+	l.checkNames(fd, at, entries)
 	for _, name := range slices.Sorted(maps.Keys(l.files)) {
 		marked := strings.HasSuffix(name, source.RemoteSuffix) || strings.HasSuffix(name, source.UploadedSuffix)
 		if marked && source.Reserved(fd, at == "", name) {
-			c.record(l, fd, name)
+			c.checkMarker(l, fd, name)
 		}
 	}
-	c.fenced(l)
-	c.neededIndexes(l, fd)
+	c.checkFenced(l)
+	c.checkRequiredIndexes(l, fd)
 	for _, start := range source.Holes(c.Rules, at, source.FileNames(entries)) {
 		l.found(Hole, path.Join(at, segment.Stem(start)+source.IndexSuffix), "is an index file whose segment is missing",
 			"restore the .log or .remote file from a backup; until then, or until the "+
@@ -125,16 +125,16 @@ func (c *checker) entries(fd int) (entries []os.DirEntry, err error) {
 		entries, err = sys.Entries(fd)
 		return err
 	}
-	if c.Steady == nil {
+	if c.ListStable == nil {
 		err = list()
 	} else {
-		err = c.Steady(fd, list)
+		err = c.ListStable(fd, list)
 	}
 	return entries, err
 }
 
 // checkMarker checks one marker, and adds it to the scan's records if its object keys are known.
-func (c *checker) record(l *look, fd int, name string) {
+func (c *checker) checkMarker(l *dirScan, fd int, name string) {
 	l.markers++
 	at := path.Join(l.path, name)
 	base, remote := strings.CutSuffix(name, source.RemoteSuffix)
@@ -156,18 +156,18 @@ func (c *checker) record(l *look, fd int, name string) {
 		return
 	}
 	if !remote && l.files[base+source.LogSuffix] {
-		l.size(fd, base+source.LogSuffix, at, rec)
+		l.checkSize(fd, base+source.LogSuffix, at, rec)
 	}
 	if remote {
-		c.index(l, fd, base, at, rec)
+		c.checkIndex(l, fd, base, at, rec)
 	}
-	l.records = append(l.records, record{rec, name, partition})
+	l.records = append(l.records, markerFile{rec, name, partition})
 }
 
 // checkIndex reports a remote segment that was uploaded with an index but has no local index. A
 // segment that the broker is deleting needs no index. For a broker that does not start without an
 // index, checkRequiredIndexes does this check instead.
-func (c *checker) index(l *look, fd int, stem, at string, rec marker.Record) {
+func (c *checker) checkIndex(l *dirScan, fd int, stem, at string, rec marker.Record) {
 	if _, rest, ok := segment.ParseStem(stem); !ok || rest != "" {
 		return
 	}
@@ -183,13 +183,13 @@ func (c *checker) index(l *look, fd int, stem, at string, rec marker.Record) {
 
 // unreadable reports a marker that cannot be read. remote is set for an N.remote file, and uploaded
 // is set if the segment has an N.uploaded marker.
-func (l *look) unreadable(at string, err error, remote, uploaded bool) {
+func (l *dirScan) unreadable(at string, err error, remote, uploaded bool) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		l.found(Changing, at, "disappeared during the check", "run the check again")
 	case remote && uploaded: // an eviction that is in flight, or that the next mount finishes
 	case errors.Is(err, marker.ErrEncoding), errors.Is(err, marker.ErrVersion):
-		l.foundf(LaterMarker, at, "use that version of tierfs", "is a marker from a newer version of tierfs: %v", err)
+		l.foundf(NewerMarker, at, "use that version of tierfs", "is a marker from a newer version of tierfs: %v", err)
 	case remote:
 		l.foundf(BadMarker, at, "reads of the segment fail; restore the marker from a backup", "is not a valid marker: %v", err)
 	default:
@@ -198,11 +198,11 @@ func (l *look) unreadable(at string, err error, remote, uploaded bool) {
 }
 
 // checkSize compares the size of a local segment with its marker.
-func (l *look) size(fd int, name, at string, rec marker.Record) {
+func (l *dirScan) checkSize(fd int, name, at string, rec marker.Record) {
 	var st unix.Stat_t
 	err := sys.Stat(fd, name, &st)
 	if err == nil && st.Size != rec.Size {
-		l.foundf(OtherSize, at, "the segment was changed without tierfs; delete the marker, and tierfs uploads the segment again",
+		l.foundf(SizeMismatch, at, "the segment was changed without tierfs; delete the marker, and tierfs uploads the segment again",
 			"records that %s has %d bytes, but the file has %d", name, rec.Size, st.Size)
 	}
 }

@@ -23,7 +23,7 @@ const unfence = "copy the messages sent since the fence to another topic if you 
 
 // checkFenced reports a directory into which the broker has moved the segments of a partition. The
 // directory's markers must have been read.
-func (c *checker) fenced(l *look) {
+func (c *checker) checkFenced(l *dirScan) {
 	if c.Rules == nil {
 		return
 	}
@@ -42,7 +42,7 @@ func (c *checker) fenced(l *look) {
 
 // gap returns the last range of offsets that is missing between an uploaded segment and the next
 // segment of the directory.
-func (l *look) gap() (from, to uint64, ok bool) {
+func (l *dirScan) gap() (from, to uint64, ok bool) {
 	starts := segmentStarts(l.files)
 	for _, rec := range slices.Backward(l.records) {
 		if i, found := slices.BinarySearch(starts, rec.Start); found && i+1 < len(starts) && starts[i+1] > rec.End+1 {

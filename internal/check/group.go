@@ -9,22 +9,22 @@ type Kind string
 const (
 	BadState Kind = "state" // a file in .tierfs is missing or damaged
 	// the settings name a different store or prefix than the volume's
-	OtherLocation    Kind = "location"
+	LocationMismatch Kind = "location"
 	BadRegistry      Kind = "registry"          // an entry in .tierfs/partitions is damaged
 	BadIntent        Kind = "intent"            // the intent of an unfinished upload is damaged
 	BadPartition     Kind = "partition-file"    // .tierfs-partition is damaged
-	Stranger         Kind = "stranger"          // a file that tierfs did not write has a reserved name
+	ForeignFile      Kind = "stranger"          // a file that tierfs did not write has a reserved name
 	Misplaced        Kind = "misplaced"         // a nested log directory, which is not tiered
 	SetAside         Kind = "set-aside"         // a marker that a mount has set aside
-	Twice            Kind = "twice"             // a segment is both local and remote
+	DuplicateSegment Kind = "twice"             // a segment is both local and remote
 	Hole             Kind = "hole"              // an index without its segment
 	Changing         Kind = "changing"          // a marker disappeared during the check
 	BadMarker        Kind = "marker"            // the marker of a remote segment is damaged
 	BadUploaded      Kind = "uploaded-marker"   // the marker of a local segment is damaged
-	LaterMarker      Kind = "later-marker"      // a marker that this version cannot read
+	NewerMarker      Kind = "later-marker"      // a marker that this version cannot read
 	WrongMarker      Kind = "wrong-marker"      // a marker belongs to a different segment
 	UnknownPartition Kind = "unknown-partition" // a marker's incarnation is not in .tierfs/partitions
-	OtherSize        Kind = "other-size"        // a local segment's size differs from its marker
+	SizeMismatch     Kind = "other-size"        // a local segment's size differs from its marker
 	MissingIndex     Kind = "missing-index"     // an index is missing that the broker needs or the store has
 	FencedPartition  Kind = "fenced"            // the broker has set a partition aside
 
@@ -32,7 +32,7 @@ const (
 	LocalObjectMissing  Kind = "local-object-missing" // the object of a local segment is missing
 	RemoteObjectSize    Kind = "object-size"          // an object's size differs from its marker
 	LocalObjectSize     Kind = "local-object-size"
-	HoldMissing         Kind = "hold" // the volume's reference to a shared object is missing
+	ReferenceMissing    Kind = "hold" // the volume's reference to a shared object is missing
 
 	// The catalog finds these in the log of a Kafka partition.
 
@@ -44,8 +44,8 @@ const (
 
 	RemoteObjectBytes Kind = "object-bytes" // an object's content differs from its marker
 	LocalObjectBytes  Kind = "local-object-bytes"
-	OtherBytes        Kind = "other-bytes"  // a local segment's content differs from its marker
-	Odd               Kind = "odd"          // a segment is not valid in the broker's format
+	ChecksumMismatch  Kind = "other-bytes"  // a local segment's content differs from its marker
+	Unverified        Kind = "odd"          // a segment is not valid in the broker's format
 	BadIndex          Kind = "index"        // a local index does not match its segment
 	BadIndexObject    Kind = "index-object" // an uploaded index does not match its segment
 	Archived          Kind = "archived"     // an object is in an archive storage class
@@ -53,24 +53,24 @@ const (
 
 // summaries has the text for a group of findings of each kind: the problem, and its likely cause
 // and remedy. The two parts form one sentence.
-var about = map[Kind]struct{ problem, cause string }{
+var summaries = map[Kind]struct{ problem, cause string }{
 	BadState:         {"are missing or damaged", "restore .tierfs from a backup"},
-	OtherLocation:    {"record a different store location than the settings name", "correct the settings"},
+	LocationMismatch: {"record a different store location than the settings name", "correct the settings"},
 	BadRegistry:      {"are damaged", "check the disk for errors, and restore .tierfs/partitions from a backup"},
 	BadIntent:        {"are damaged", "no action is needed: the file names contain all that tierfs needs"},
 	BadPartition:     {"are damaged", "check the disk for errors, and restore the files from a backup"},
-	Stranger:         {"have names that tierfs reserves, but were not written by tierfs", "they may have been copied there; move them elsewhere"},
+	ForeignFile:      {"have names that tierfs reserves, but were not written by tierfs", "they may have been copied there; move them elsewhere"},
 	Misplaced:        {"are broker log directories inside the backing directory, and are not tiered", "mount each log directory separately"},
 	SetAside:         {"were set aside at a mount, because their segments also existed as local files", "a backup may have been restored over the directory; check which copy is correct"},
-	Twice:            {"mark segments as evicted that also exist locally", "a backup may have been restored over the directory; check which copy is correct, and move the other one elsewhere"},
+	DuplicateSegment: {"mark segments as evicted that also exist locally", "a backup may have been restored over the directory; check which copy is correct, and move the other one elsewhere"},
 	Hole:             {"are index files whose segments are missing", "files may have been deleted while the directory was unmounted; restore the segments from a backup"},
 	Changing:         {"disappeared during the check", "run the check again"},
 	BadMarker:        {"are damaged markers, and reads of their segments fail", "check the disk for errors, and restore the files from a backup"},
 	BadUploaded:      {"are damaged markers of local segments", "check the disk for errors, and delete the markers: tierfs uploads the segments again"},
-	LaterMarker:      {"are markers from a newer version of tierfs", "use that version of tierfs"},
+	NewerMarker:      {"are markers from a newer version of tierfs", "use that version of tierfs"},
 	WrongMarker:      {"are the markers of other segments", "files may have been renamed while the directory was unmounted; restore them from a backup"},
 	UnknownPartition: {"refer to partitions that are missing from .tierfs/partitions", ".tierfs may be older than the segments; restore its newest copy"},
-	OtherSize:        {"record a different size than their local segments have", "the broker may have run without tierfs, or a backup was restored; delete the markers, and tierfs uploads the segments again"},
+	SizeMismatch:     {"record a different size than their local segments have", "the broker may have run without tierfs, or a backup was restored; delete the markers, and tierfs uploads the segments again"},
 
 	MissingIndex: {"have a missing or empty index file", "files may have been deleted, or the broker was started while the directory " +
 		"was unmounted. Kafka reads these segments in full at startup, and Iggy " +
@@ -83,13 +83,13 @@ var about = map[Kind]struct{ problem, cause string }{
 	Unchecked: {"were not compared with their other replicas", "allow this volume to list and read all of store.prefix"},
 
 	RemoteObjectSize: {"have objects of the wrong size", "another program may have written to the bucket; restore the objects from the bucket's earlier versions"},
-	HoldMissing: {"have shared objects without a reference, which other volumes may delete", "this volume may have been garbage-collected as lost, or the references were deleted; " +
+	ReferenceMissing: {"have shared objects without a reference, which other volumes may delete", "this volume may have been garbage-collected as lost, or the references were deleted; " +
 		"a mount recreates them within a day, and `tierfs check --repair` does so immediately"},
 	LocalObjectSize:   {"are still local, and have objects of the wrong size", "another program may have written to the bucket"},
 	RemoteObjectBytes: {"have damaged objects", "another program may have written to the bucket; restore the objects from the bucket's earlier versions"},
 	LocalObjectBytes:  {"are still local, and have damaged objects", "another program may have written to the bucket"},
-	OtherBytes:        {"do not match the checksums in their markers", "the broker may have run without tierfs, or the disk is failing; the objects in the store have the original content"},
-	Odd:               {"fail verification", repairOdd},
+	ChecksumMismatch:  {"do not match the checksums in their markers", "the broker may have run without tierfs, or the disk is failing; the objects in the store have the original content"},
+	Unverified:        {"fail verification", unverifiedRemedy},
 	BadIndex:          {"do not match their segments", "unmount, and run `tierfs check --repair`"},
 	BadIndexObject:    {"have index objects that do not match the segments", "restore the objects"},
 	Archived:          {"have objects in an archive storage class, which cannot be read", "restore the objects, and change the lifecycle rule that archives them"},
@@ -161,7 +161,7 @@ func (g *groups) finish(objects int64) (list []Group) {
 		}
 	}
 	for _, in := range g.list {
-		in.Problem, in.Cause = about[in.Kind].problem, about[in.Kind].cause
+		in.Problem, in.Cause = summaries[in.Kind].problem, summaries[in.Kind].cause
 		switch in.Kind {
 		case RemoteObjectMissing:
 			in.Problem, in.Cause = objectsMissing, g.whyMissing(missing == objects)

@@ -31,13 +31,13 @@ const (
 )
 
 // storePrefixes are the key prefixes of a volume's private and shared objects.
-type place struct{ prefix, sharePrefix string }
+type storePrefixes struct{ prefix, sharePrefix string }
 
 // catalogs caches a catalog for each pair of prefixes in the registry. The zero value is an empty
 // cache.
 type catalogs struct {
 	mu     sync.Mutex
-	open   map[place]openCatalog
+	open   map[storePrefixes]openCatalog
 	denied bool // the store has refused a request, and a finding says so
 }
 
@@ -46,7 +46,7 @@ type openCatalog struct {
 	at time.Time
 }
 
-func (cs *catalogs) get(ctx context.Context, store objstore.Store, p place) (*catalog.Catalog, error) {
+func (cs *catalogs) get(ctx context.Context, store objstore.Store, p storePrefixes) (*catalog.Catalog, error) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	if c, ok := cs.open[p]; ok && time.Since(c.at) < catalogAge {
@@ -57,7 +57,7 @@ func (cs *catalogs) get(ctx context.Context, store objstore.Store, p place) (*ca
 		return nil, err
 	}
 	if cs.open == nil {
-		cs.open = map[place]openCatalog{}
+		cs.open = map[storePrefixes]openCatalog{}
 	}
 	cs.open[p] = openCatalog{c, time.Now()}
 	return c, nil
@@ -65,7 +65,7 @@ func (cs *catalogs) get(ctx context.Context, store objstore.Store, p place) (*ca
 
 // historyQuery identifies the log of a Kafka partition in the store.
 type historyQuery struct {
-	place
+	storePrefixes
 	volume, topicID string
 }
 
@@ -92,7 +92,7 @@ func (c *checker) historyOf(fd int, at string) *historyQuery {
 	// incarnation.
 	prefix, volume := path.Split(path.Dir(path.Dir(reg.Prefix)))
 	prefix = strings.TrimSuffix(prefix, "/")
-	q := &historyQuery{place{prefix, prefix}, volume, about[layout.TopicIDKey]}
+	q := &historyQuery{storePrefixes{prefix, prefix}, volume, about[layout.TopicIDKey]}
 	if group := share.DirOf(reg.Shared); group != "" {
 		q.sharePrefix = strings.TrimSuffix(strings.TrimSuffix(path.Dir(group), share.Dir), "/")
 	}
@@ -101,13 +101,13 @@ func (c *checker) historyOf(fd int, at string) *historyQuery {
 
 // checkHistory compares a partition's directory with its log according to all replicas in the
 // store.
-func (c *checker) history(ctx context.Context, d *directory) error {
+func (c *checker) checkHistory(ctx context.Context, d *directory) error {
 	if d.history == nil {
 		return nil
 	}
 	log, err := c.readLog(ctx, d)
 	if errors.Is(err, objstore.ErrAuth) {
-		c.denied(d, err)
+		c.reportDenied(d, err)
 		return nil
 	}
 	if log == nil || err != nil {
@@ -123,7 +123,7 @@ func (c *checker) history(ctx context.Context, d *directory) error {
 		case catalog.Conflict:
 			d.found(Conflict, d.path, f.Text, "a restore stops at that offset; find out which volume has the cluster's records")
 		case catalog.Gap:
-			if err := c.gap(d, f, len(log.Running) > 0); err != nil {
+			if err := c.checkGap(d, f, len(log.Running) > 0); err != nil {
 				return err
 			}
 		}
@@ -134,7 +134,7 @@ func (c *checker) history(ctx context.Context, d *directory) error {
 // readLog returns the log of a directory, or nil if the store has no key of the volume. Other
 // findings then say that its objects are missing.
 func (c *checker) readLog(ctx context.Context, d *directory) (*catalog.Log, error) {
-	bucket, err := c.catalogs.get(ctx, c.Store, d.history.place)
+	bucket, err := c.catalogs.get(ctx, c.Store, d.history.storePrefixes)
 	if err != nil {
 		return nil, fmt.Errorf("read the volumes in the store: %w", err)
 	}
@@ -146,7 +146,7 @@ func (c *checker) readLog(ctx context.Context, d *directory) (*catalog.Log, erro
 }
 
 // reportDenied reports, once per check, that the credentials do not cover the other replicas.
-func (c *checker) denied(d *directory, err error) {
+func (c *checker) reportDenied(d *directory, err error) {
 	c.catalogs.mu.Lock()
 	defer c.catalogs.mu.Unlock()
 	if !c.catalogs.denied {
@@ -158,7 +158,7 @@ func (c *checker) denied(d *directory, err error) {
 // nameCopies extends each finding about the upload of an evicted segment, to say whether the store
 // has another copy.
 func (d *directory) nameCopies(log *catalog.Log, findings []catalog.Finding) {
-	records := map[string]record{}
+	records := map[string]markerFile{}
 	for i, f := range d.findings {
 		if !slices.Contains([]Kind{RemoteObjectMissing, RemoteObjectSize, RemoteObjectBytes, Archived}, f.Kind) {
 			continue
@@ -206,8 +206,8 @@ func otherCopy(log *catalog.Log, rec marker.Record) *catalog.Copy {
 //   - A segment without a marker is still going to be uploaded.
 //   - The objects of a marker have been checked, and have findings of their own.
 //   - Offsets in its active segment or later count only if another replica is running.
-func (c *checker) gap(d *directory, f catalog.Finding, replicated bool) error {
-	return below(c.Root, d.path, func(fd int) error {
+func (c *checker) checkGap(d *directory, f catalog.Finding, replicated bool) error {
+	return inDir(c.Root, d.path, func(fd int) error {
 		entries, err := c.entries(fd)
 		if err != nil {
 			return fmt.Errorf("%s: %w", d.path, err)

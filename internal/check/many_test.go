@@ -144,7 +144,7 @@ func (m many) check(tb testing.TB, progress func(Progress)) (Result, []Finding) 
 	}
 	var found []Finding
 	r, err := Run(tb.Context(), Options{
-		Root: m.root, Store: m.store, Rules: rules, Each: 3,
+		Root: m.root, Store: m.store, Rules: rules, MaxPerKind: 3,
 		Report: func(f Finding) { found = append(found, f) }, Progress: progress,
 	})
 	if err != nil {
@@ -210,7 +210,7 @@ func TestCheckOfMany(t *testing.T) {
 
 // TestKinds: every kind can be described.
 func TestKinds(t *testing.T) {
-	for kind, a := range about {
+	for kind, a := range summaries {
 		if a.problem == "" || a.cause == "" {
 			t.Errorf("%s: %+v", kind, a)
 		}

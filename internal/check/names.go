@@ -13,14 +13,14 @@ import (
 )
 
 // checkNames checks the names and file types of a directory's entries. It does not read markers.
-func (l *look) names(fd int, at string, entries []os.DirEntry) {
+func (l *dirScan) checkNames(fd int, at string, entries []os.DirEntry) {
 	for _, e := range entries {
 		name := e.Name()
 		where := path.Join(at, name)
 		switch {
 		case !e.Type().IsRegular():
-			if fileName(name) && (at != "" || !source.IsGuard(name)) {
-				l.found(Stranger, where, "is "+kindOf(e.Type())+" where a regular file is expected", "move it elsewhere")
+			if isRegularFileName(name) && (at != "" || !source.IsGuard(name)) {
+				l.found(ForeignFile, where, "is "+kindOf(e.Type())+" where a regular file is expected", "move it elsewhere")
 			}
 		case strings.HasPrefix(name, source.TwinPrefix):
 			l.found(SetAside, where, "was set aside at a mount, because the segment has two copies: a local file and this marker",
@@ -28,16 +28,16 @@ func (l *look) names(fd int, at string, entries []os.DirEntry) {
 					"move this marker elsewhere or put it in the place of the local file")
 		case name == source.PartitionFile:
 			var into map[string]any
-			l.readable(BadPartition, source.ReadJSON(fd, name, &into), where, "restore the file from a backup; without it, the partition is uploaded under a new name")
+			l.checkReadable(BadPartition, source.ReadJSON(fd, name, &into), where, "restore the file from a backup; without it, the partition is uploaded under a new name")
 		}
 		if stem, ok := strings.CutSuffix(name, source.RemoteSuffix); ok && l.files[name] && l.files[stem+source.LogSuffix] {
-			l.found(Twice, where, "marks the segment as evicted, but "+stem+source.LogSuffix+" also exists, so the segment has two copies", "check which copy is correct, and move the other one elsewhere")
+			l.found(DuplicateSegment, where, "marks the segment as evicted, but "+stem+source.LogSuffix+" also exists, so the segment has two copies", "check which copy is correct, and move the other one elsewhere")
 		}
 	}
 }
 
 // isRegularFileName reports whether tierfs and the broker use name only for regular files.
-func fileName(name string) bool {
+func isRegularFileName(name string) bool {
 	_, suffix, ok := segment.ParseStem(name)
 	files := []string{source.LogSuffix, source.IndexSuffix, source.RemoteSuffix, source.UploadedSuffix}
 	return ok && slices.Contains(files, suffix) || name == source.PartitionFile
@@ -60,7 +60,7 @@ func kindOf(mode fs.FileMode) string {
 
 // checkReadable reports err, the result of reading one of tierfs's own files. A missing file is not
 // a finding.
-func (d *directory) readable(kind Kind, err error, at, remedy string) {
+func (d *directory) checkReadable(kind Kind, err error, at, remedy string) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		d.foundf(kind, at, remedy, "cannot be read: %v", err)
 	}

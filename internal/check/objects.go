@@ -24,40 +24,40 @@ const confirmations = 3
 // object is an object that a marker refers to.
 type object struct {
 	remote.Object
-	record record
+	record markerFile
 }
 
 // checkObjects looks up every object that the markers of a directory refer to. It merges the
 // store's listing with the markers in key order, which costs one request per 1000 objects.
-func (c *checker) objects(ctx context.Context, d *directory) error {
-	slices.SortFunc(d.records, func(a, b record) int {
-		return cmp.Or(strings.Compare(a.keys(), b.keys()), cmp.Compare(a.Start, b.Start), compareShared(a, b),
+func (c *checker) checkObjects(ctx context.Context, d *directory) error {
+	slices.SortFunc(d.records, func(a, b markerFile) int {
+		return cmp.Or(strings.Compare(a.keyPrefix(), b.keyPrefix()), cmp.Compare(a.Start, b.Start), compareShared(a, b),
 			cmp.Compare(a.UploadID, b.UploadID), cmp.Compare(a.Hold, b.Hold), strings.Compare(a.name, b.name))
 	})
 	// A segment that is being evicted may have two markers for the same upload.
-	d.records = slices.CompactFunc(d.records, func(a, b record) bool {
+	d.records = slices.CompactFunc(d.records, func(a, b markerFile) bool {
 		return a.Incarnation == b.Incarnation && a.Start == b.Start && a.Own() == b.Own()
 	})
 	c.advance(int(d.markers) - len(d.records)) // the other markers have no objects to look up
 	var in *listing
 	var missing []object
 	for i, r := range d.records {
-		if i == 0 || r.keys() != d.records[i-1].keys() {
-			in = &listing{store: c.Store, prefix: r.keys() + "/"}
+		if i == 0 || r.keyPrefix() != d.records[i-1].keyPrefix() {
+			in = &listing{store: c.Store, prefix: r.keyPrefix() + "/"}
 		}
-		lacking, err := c.upload(ctx, d, in, r)
+		lacking, err := c.checkUpload(ctx, d, in, r)
 		if err != nil {
 			return err
 		}
 		missing = append(missing, lacking...)
 		c.advance(1)
 	}
-	return c.missing(ctx, d, missing)
+	return c.checkMissing(ctx, d, missing)
 }
 
 // checkUpload checks those objects of a marker that are in the listing, and returns the missing
 // objects.
-func (c *checker) upload(ctx context.Context, d *directory, in *listing, r record) (missing []object, err error) {
+func (c *checker) checkUpload(ctx context.Context, d *directory, in *listing, r markerFile) (missing []object, err error) {
 	objects := r.segment().Objects()
 	if r.Shared() {
 		stem := share.Stem(r.partition.Stem(r.Record))
@@ -73,13 +73,13 @@ func (c *checker) upload(ctx context.Context, d *directory, in *listing, r recor
 		case err != nil:
 			return nil, fmt.Errorf("list %s: %w", in.prefix, err)
 		case o.Suffix == badSuffix && ok:
-			c.marked(d, object{o, r})
+			c.reportMarked(d, object{o, r})
 			return missing, nil // .bad sorts before the upload's objects, which need not be read again
 		case o.Suffix == badSuffix:
 		case !ok:
 			missing = append(missing, object{o, r})
 		default:
-			if err := c.object(ctx, d, object{o, r}, size); err != nil {
+			if err := c.checkObject(ctx, d, object{o, r}, size); err != nil {
 				return nil, err
 			}
 		}
@@ -88,15 +88,15 @@ func (c *checker) upload(ctx context.Context, d *directory, in *listing, r recor
 }
 
 // reportMarked reports an upload that a mount or a repair has marked as damaged.
-func (c *checker) marked(d *directory, o object) {
-	if c.still(d, o) {
+func (c *checker) reportMarked(d *directory, o object) {
+	if c.stillReferenced(d, o) {
 		d.foundf(o.record.either(RemoteObjectBytes, LocalObjectBytes), d.at(o), o.record.markedRemedy(),
 			"its object %s is marked as damaged by %s", o.record.partition.Key(o.record.Record, source.LogSuffix), path.Base(o.Key))
 	}
 }
 
 // remedy returns the remedy for a marker whose upload is missing or damaged.
-func (r record) remedy() string {
+func (r markerFile) remedy() string {
 	if r.Shared() && strings.HasSuffix(r.name, source.RemoteSuffix) {
 		return "a mount or `tierfs check --repair` switches to another replica's " +
 			"copy as soon as the store has one; otherwise restore the object"
@@ -106,7 +106,7 @@ func (r record) remedy() string {
 
 // markedRemedy is the remedy for an upload that is marked as damaged. The mark outlasts a repair of
 // the object's bytes.
-func (r record) markedRemedy() string {
+func (r markerFile) markedRemedy() string {
 	if !strings.HasSuffix(r.name, source.RemoteSuffix) {
 		return "mount the volume if it is not mounted: a mount uploads the local segment again before it evicts it"
 	}
@@ -120,11 +120,11 @@ const (
 )
 
 // segment returns the upload that the marker refers to.
-func (r record) segment() remote.Segment { return remote.Of(r.partition, r.Record) }
+func (r markerFile) segment() remote.Segment { return remote.Of(r.partition, r.Record) }
 
 // keyPrefix returns the prefix that the marker's objects have in common with other objects of its
 // partition.
-func (r record) keys() string {
+func (r markerFile) keyPrefix() string {
 	if r.Shared() {
 		return r.partition.Shared
 	}
@@ -132,7 +132,7 @@ func (r record) keys() string {
 }
 
 // compareShared orders two markers with the same base offset by their keys.
-func compareShared(a, b record) int {
+func compareShared(a, b markerFile) int {
 	if !a.Shared() || !b.Shared() {
 		return 0
 	}
@@ -140,7 +140,7 @@ func compareShared(a, b record) int {
 }
 
 // checkObject checks an existing object against its marker.
-func (c *checker) object(ctx context.Context, d *directory, o object, size int64) error {
+func (c *checker) checkObject(ctx context.Context, d *directory, o object, size int64) error {
 	least := ""
 	if o.AtLeast {
 		least = "at least "
@@ -160,7 +160,7 @@ func (c *checker) object(ctx context.Context, d *directory, o object, size int64
 }
 
 // checkMissing confirms and reports the objects that a listing lacks. They must be sorted by key.
-func (c *checker) missing(ctx context.Context, d *directory, objects []object) error {
+func (c *checker) checkMissing(ctx context.Context, d *directory, objects []object) error {
 	for i, confirmed := len(objects)-1, 0; i >= 0 && confirmed < confirmations; i-- {
 		info, err := c.Store.Head(ctx, objects[i].Key)
 		switch {
@@ -171,21 +171,21 @@ func (c *checker) missing(ctx context.Context, d *directory, objects []object) e
 			return fmt.Errorf("look for %s: %w", objects[i].Key, err)
 		}
 		confirmed = 0
-		if err := c.object(ctx, d, objects[i], info.Size); err != nil {
+		if err := c.checkObject(ctx, d, objects[i], info.Size); err != nil {
 			return err
 		}
 		objects = slices.Delete(objects, i, i+1)
 	}
 	for _, o := range objects {
-		c.gone(d, o)
+		c.reportMissing(d, o)
 	}
-	d.lost = lostOf(d.records, slices.DeleteFunc(objects, func(o object) bool { return o.Suffix == refSuffix }))
+	d.lost = lossPatternOf(d.records, slices.DeleteFunc(objects, func(o object) bool { return o.Suffix == refSuffix }))
 	return nil
 }
 
 // lossPatternOf classifies which of a directory's segments have missing objects. Both slices must
 // be sorted by key.
-func lostOf(records []record, missing []object) lost {
+func lossPatternOf(records []markerFile, missing []object) lossPattern {
 	segments := 0 // segments with at least one missing object
 	for i, o := range missing {
 		if i == 0 || o.record != missing[i-1].record {
@@ -202,12 +202,12 @@ func lostOf(records []record, missing []object) lost {
 }
 
 // reportMissing reports a missing object, unless its marker no longer refers to it.
-func (c *checker) gone(d *directory, o object) {
-	if !c.still(d, o) {
+func (c *checker) reportMissing(d *directory, o object) {
+	if !c.stillReferenced(d, o) {
 		return
 	}
 	if o.Suffix == refSuffix {
-		d.found(HoldMissing, d.at(o), "other volumes may delete its shared object, because "+o.Key+" is not in the store",
+		d.found(ReferenceMissing, d.at(o), "other volumes may delete its shared object, because "+o.Key+" is not in the store",
 			"a mount recreates this reference within a day; `tierfs check --repair` does so immediately")
 		return
 	}
@@ -218,7 +218,7 @@ func (c *checker) gone(d *directory, o object) {
 func (d *directory) at(o object) string { return path.Join(d.path, o.record.name) }
 
 // either returns evicted if the segment is evicted, and local otherwise.
-func (r record) either(evicted, local Kind) Kind {
+func (r markerFile) either(evicted, local Kind) Kind {
 	if strings.HasSuffix(r.name, source.RemoteSuffix) {
 		return evicted
 	}
@@ -227,9 +227,9 @@ func (r record) either(evicted, local Kind) Kind {
 
 // stillReferenced reports whether o's marker still refers to o. The broker may have deleted or
 // changed the segment during the check.
-func (c *checker) still(d *directory, o object) bool {
+func (c *checker) stillReferenced(d *directory, o object) bool {
 	found := false
-	err := below(c.Root, path.Join(".", d.path), func(dir int) error {
+	err := inDir(c.Root, path.Join(".", d.path), func(dir int) error {
 		rec, err := marker.Read(dir, o.record.name)
 		found = err == nil && rec.UploadID == o.record.UploadID
 		return nil

@@ -32,8 +32,8 @@ type RepairOptions struct {
 
 // repairable lists the kinds for which at least some findings can be repaired.
 var repairable = []Kind{
-	BadRegistry, UnknownPartition, BadIntent, BadPartition, BadMarker, BadUploaded, OtherSize, Hole, MissingIndex, BadIndex,
-	LocalObjectMissing, LocalObjectSize, LocalObjectBytes, HoldMissing,
+	BadRegistry, UnknownPartition, BadIntent, BadPartition, BadMarker, BadUploaded, SizeMismatch, Hole, MissingIndex, BadIndex,
+	LocalObjectMissing, LocalObjectSize, LocalObjectBytes, ReferenceMissing,
 }
 
 // Repairable reports whether [Repair] can fix some findings of this kind.
@@ -52,21 +52,21 @@ func Repair(ctx context.Context, o RepairOptions) (Result, error) {
 	if err := r.open(); err != nil {
 		return Result{}, err
 	}
-	if err := r.disk(); err != nil {
+	if err := r.repairDisk(); err != nil {
 		return Result{}, err
 	}
-	result, err := r.store(r.object)
+	result, err := r.checkAndRepair(r.repairObject)
 	return result, errors.Join(r.err, err)
 }
 
 // checkAndRepair runs the whole check, and passes each finding to repair. Findings for which repair
 // returns true are neither reported nor counted.
-func (r *repairer) store(repair func(Finding) bool) (Result, error) {
+func (r *repairer) checkAndRepair(repair func(Finding) bool) (Result, error) {
 	r.remedies = map[string]string{}
 	var left groups
 	findings := int64(0)
 	o := r.Options
-	o.Each = 0
+	o.MaxPerKind = 0
 	o.Report = func(f Finding) {
 		if repair(f) {
 			return
@@ -75,7 +75,7 @@ func (r *repairer) store(repair func(Finding) bool) (Result, error) {
 			f.Remedy = remedy
 		}
 		findings++
-		if n := left.add(f); r.Each == 0 || n <= r.Each {
+		if n := left.add(f); r.MaxPerKind == 0 || n <= r.MaxPerKind {
 			r.Report(f)
 		}
 	}
@@ -157,20 +157,20 @@ func (r *repairer) step(name string, do func() error) error {
 }
 
 // repairDisk repairs the findings that a scan of the disk produces, one directory at a time.
-func (r *repairer) disk() error {
+func (r *repairer) repairDisk() error {
 	o := r.Options
 	var state []Finding
-	o.Deep, o.Each, o.Progress, o.Report = false, 0, func(Progress) {}, func(f Finding) { state = append(state, f) }
+	o.Deep, o.MaxPerKind, o.Progress, o.Report = false, 0, func(Progress) {}, func(f Finding) { state = append(state, f) }
 	r.c = &checker{Options: o, partitions: map[marker.Incarnation]bool{}}
-	if err := r.c.state(); err != nil {
+	if err := r.c.checkState(); err != nil {
 		return err
 	}
 	for _, f := range state {
-		if err := r.stateFile(f); err != nil {
+		if err := r.repairStateFile(f); err != nil {
 			return err
 		}
 	}
-	if err := r.wipeGuard(); err != nil {
+	if err := r.repairWipeGuard(); err != nil {
 		return err
 	}
 	dirs, err := r.c.directories(r.ctx)
@@ -181,17 +181,17 @@ func (r *repairer) disk() error {
 		if err := r.ctx.Err(); err != nil {
 			return err
 		}
-		err := below(r.Root, path.Join(".", at), func(fd int) error { return r.directory(fd, at) })
+		err := inDir(r.Root, path.Join(".", at), func(fd int) error { return r.repairDirectory(fd, at) })
 		if err != nil {
 			return err
 		}
 	}
-	return r.buryLeftovers(dirs)
+	return r.tombstoneLeftovers(dirs)
 }
 
 // repairWipeGuard restores the immutable attribute of the file that guards against a broker startup
 // without tierfs. Copying the directory loses that attribute.
-func (r *repairer) wipeGuard() error {
+func (r *repairer) repairWipeGuard() error {
 	repaired, err := source.RepairWipeGuard(r.Root)
 	if repaired {
 		r.Repaired(source.WipeGuard, "restored the file attribute \"immutable\"")
@@ -200,7 +200,7 @@ func (r *repairer) wipeGuard() error {
 }
 
 // repairStateFile repairs a file in .tierfs.
-func (r *repairer) stateFile(f Finding) error {
+func (r *repairer) repairStateFile(f Finding) error {
 	name := path.Base(f.Path)
 	switch f.Kind {
 	case BadRegistry:
@@ -220,17 +220,17 @@ func (r *repairer) stateFile(f Finding) error {
 }
 
 // maxScans limits how often a directory is scanned. One repair may reveal another finding.
-const tries = 3
+const maxScans = 3
 
-func (r *repairer) directory(fd int, at string) error {
-	for range tries {
-		l, err := r.c.look(fd, at)
+func (r *repairer) repairDirectory(fd int, at string) error {
+	for range maxScans {
+		l, err := r.c.scan(fd, at)
 		if err != nil {
 			return err
 		}
 		repaired, known := false, len(r.c.registry)
 		for _, f := range l.findings {
-			done, err := r.file(fd, l, f)
+			done, err := r.repairFile(fd, l, f)
 			if err != nil {
 				return err
 			}
@@ -241,7 +241,7 @@ func (r *repairer) directory(fd int, at string) error {
 		}
 		if !repaired && len(r.c.registry) == known {
 			r.findLeftovers(l)
-			return r.sweep(fd, l)
+			return r.removeTempFiles(fd, l)
 		}
 	}
 	return nil
@@ -249,7 +249,7 @@ func (r *repairer) directory(fd int, at string) error {
 
 // repairFile repairs a finding about one file. It returns a description of the repair, or "" if it
 // did nothing.
-func (r *repairer) file(fd int, l *look, f Finding) (done string, err error) {
+func (r *repairer) repairFile(fd int, l *dirScan, f Finding) (done string, err error) {
 	name := path.Base(f.Path)
 	switch f.Kind {
 	case UnknownPartition:
@@ -264,13 +264,13 @@ func (r *repairer) file(fd int, l *look, f Finding) (done string, err error) {
 		_, err = r.register(rec.Incarnation, l.path, rec.Shared())
 		return "", err // register has reported the repair
 	case BadPartition:
-		return r.partitionFile(fd, l)
+		return r.rebuildPartitionFile(fd, l)
 	case BadMarker:
-		return r.remake(fd, l, name)
+		return r.rebuildMarker(fd, l, name)
 	case BadUploaded:
 		return r.dropDamaged(fd, l, name)
-	case OtherSize:
-		return r.grown(fd, name)
+	case SizeMismatch:
+		return r.repairGrown(fd, name)
 	case Hole:
 		return r.closeHole(fd, l, name)
 	case MissingIndex:
@@ -280,7 +280,7 @@ func (r *repairer) file(fd int, l *look, f Finding) (done string, err error) {
 }
 
 // removeTempFiles removes the temporary files of interrupted writes, as a mount does.
-func (r *repairer) sweep(fd int, l *look) error {
+func (r *repairer) removeTempFiles(fd int, l *dirScan) error {
 	for name := range l.files {
 		if durable.IsTemp(name) {
 			if err := r.step("temporary", func() error { return durable.SweepTemp(fd) }); err != nil {

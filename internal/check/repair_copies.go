@@ -21,7 +21,7 @@ import (
 // the upload, and uploadKinds concern its existence, size, storage class or reference.
 var (
 	contentKinds = []Kind{RemoteObjectBytes, LocalObjectBytes, BadIndexObject}
-	uploadKinds  = []Kind{RemoteObjectMissing, LocalObjectMissing, RemoteObjectSize, LocalObjectSize, Archived, HoldMissing}
+	uploadKinds  = []Kind{RemoteObjectMissing, LocalObjectMissing, RemoteObjectSize, LocalObjectSize, Archived, ReferenceMissing}
 )
 
 func (r *repairer) copies(partition source.Registration) remote.Copies {
@@ -31,7 +31,7 @@ func (r *repairer) copies(partition source.Registration) remote.Copies {
 // repairSharedUpload repairs a finding about a shared upload, and reports whether it did. It marks
 // the upload if its stored bytes are damaged. An evicted segment then switches to another copy, and
 // a local one is left to be uploaded again.
-func (r *repairer) sharedUpload(dir int, f Finding) (done string, repaired bool, err error) {
+func (r *repairer) repairSharedUpload(dir int, f Finding) (done string, repaired bool, err error) {
 	content := slices.Contains(contentKinds, f.Kind)
 	if !content && !slices.Contains(uploadKinds, f.Kind) {
 		return "", false, nil
@@ -64,7 +64,7 @@ func (r *repairer) sharedUpload(dir int, f Finding) (done string, repaired bool,
 	case evicted:
 		done, err = r.switchCopy(dir, name, copies, rec, condition)
 	default:
-		done, err = r.giveUpShared(dir, f.Path, copies, rec, condition, content)
+		done, err = r.tombstoneShared(dir, f.Path, copies, rec, condition, content)
 	}
 	if done == "" || err != nil {
 		return "", false, err
@@ -81,14 +81,14 @@ func (r *repairer) verify(at string, copies remote.Copies, rec marker.Record) (r
 	}
 	condition, err := copies.Verify(r.ctx, rec)
 	if condition == remote.Damaged && err == nil {
-		r.marked(at, copies, rec)
+		r.reportMarked(at, copies, rec)
 	}
 	return condition, err
 }
 
 // reportMarked reports that the repair has written the .bad object of an upload.
-func (r *repairer) marked(at string, copies remote.Copies, rec marker.Record) {
-	r.remedies[at] = record{Record: rec, name: path.Base(at), partition: copies.Partition}.markedRemedy()
+func (r *repairer) reportMarked(at string, copies remote.Copies, rec marker.Record) {
+	r.remedies[at] = markerFile{Record: rec, name: path.Base(at), partition: copies.Partition}.markedRemedy()
 	r.Repaired(at, "wrote "+share.Stem(copies.Partition.Stem(rec)).Bad()+", which marks its object as damaged for all replicas")
 }
 
@@ -103,11 +103,11 @@ func MarkDamaged(ctx context.Context, o RepairOptions) (Result, error) {
 	if r.id, _, err = source.IdentityOf(o.Root); err != nil {
 		return Result{}, err
 	}
-	result, err := r.store(func(f Finding) bool {
+	result, err := r.checkAndRepair(func(f Finding) bool {
 		if r.err != nil || !slices.Contains(contentKinds, f.Kind) {
 			return false
 		}
-		if err := below(r.Root, path.Join(".", path.Dir(f.Path)), func(dir int) error { return r.mark(dir, f.Path) }); err != nil {
+		if err := inDir(r.Root, path.Join(".", path.Dir(f.Path)), func(dir int) error { return r.mark(dir, f.Path) }); err != nil {
 			r.err = fmt.Errorf("repair of %s: %w", f.Path, err)
 		}
 		return false
@@ -143,14 +143,14 @@ func (r *repairer) mark(dir int, at string) error {
 func (r *repairer) markBad(at string, copies remote.Copies, rec marker.Record) error {
 	err := r.step("mark", func() error { return copies.MarkBad(r.ctx, rec) })
 	if err == nil {
-		r.marked(at, copies, rec)
+		r.reportMarked(at, copies, rec)
 	}
 	return err
 }
 
 // tombstoneShared writes the tombstone of a local segment's unusable upload. content is set if the
 // damage shows only when the upload is read.
-func (r *repairer) giveUpShared(dir int, at string, copies remote.Copies, rec marker.Record, condition remote.Condition, content bool) (string, error) {
+func (r *repairer) tombstoneShared(dir int, at string, copies remote.Copies, rec marker.Record, condition remote.Condition, content bool) (string, error) {
 	name := path.Base(at)
 	if condition == remote.Archived { // the lifecycle rule would archive the next upload, too
 		return "", nil
@@ -165,7 +165,7 @@ func (r *repairer) giveUpShared(dir int, at string, copies remote.Copies, rec ma
 			return "", err
 		}
 	}
-	return fmt.Sprintf("removed this marker, whose shared upload is %s%s", condition, uploadedAgain), r.bury(dir, name, rec)
+	return fmt.Sprintf("removed this marker, whose shared upload is %s%s", condition, uploadedAgain), r.tombstone(dir, name, rec)
 }
 
 // switchCopy points the marker of an evicted segment to another copy, if there is one. It takes the
@@ -197,7 +197,7 @@ func (r *repairer) switchCopy(dir int, name string, copies remote.Copies, rec ma
 		{"switch:intent-gone", func() error { return durable.Unlink(r.intents, intent) }},
 	} {
 		if err := r.step(s.name, s.do); errors.Is(err, share.ErrNotAdoptable) {
-			return "", r.bury(r.intents, intent, next)
+			return "", r.tombstone(r.intents, intent, next)
 		} else if err != nil {
 			return "", err
 		}

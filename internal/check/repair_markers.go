@@ -24,12 +24,12 @@ import (
 
 const (
 	uploadedAgain = "; the segment is local and will be uploaded again"
-	forgotten     = "removed this incorrect marker" + uploadedAgain
+	markerRemoved = "removed this incorrect marker" + uploadedAgain
 )
 
 // tombstone turns the marker of a local segment into the tombstone of its upload, as a mount does
 // before the first change to an uploaded segment.
-func (r *repairer) bury(dir int, name string, rec marker.Record) error {
+func (r *repairer) tombstone(dir int, name string, rec marker.Record) error {
 	return r.step("bury", func() error {
 		if err := sys.Rename(dir, name, r.tombstones, source.UploadFile(rec), 0); err != nil {
 			return err
@@ -42,7 +42,7 @@ func (r *repairer) bury(dir int, name string, rec marker.Record) error {
 }
 
 // dropDamaged removes the unreadable marker of a local segment.
-func (r *repairer) dropDamaged(dir int, l *look, name string) (string, error) {
+func (r *repairer) dropDamaged(dir int, l *dirScan, name string) (string, error) {
 	visible, ok := source.VisibleOfUploaded(name)
 	if !ok || !l.files[visible] || l.files[source.RemoteName(visible)] {
 		return "", nil
@@ -52,7 +52,7 @@ func (r *repairer) dropDamaged(dir int, l *look, name string) (string, error) {
 
 // repairGrown writes the tombstone for a local segment that has grown since its upload, provided
 // that the segment still contains all the uploaded data.
-func (r *repairer) grown(dir int, name string) (string, error) {
+func (r *repairer) repairGrown(dir int, name string) (string, error) {
 	rec, err := marker.Read(dir, name)
 	if err != nil {
 		return "", err
@@ -61,7 +61,7 @@ func (r *repairer) grown(dir int, name string) (string, error) {
 	if !whole || err != nil {
 		return "", err
 	}
-	return forgotten, r.bury(dir, name, rec)
+	return markerRemoved, r.tombstone(dir, name, rec)
 }
 
 // hasBytes reports whether the local segment of a marker begins with the data that the marker
@@ -91,24 +91,24 @@ func (r *repairer) hasBytes(dir int, name string, rec marker.Record) (bool, erro
 
 // repairObject repairs a finding of the full check, which includes the store, and reports whether
 // it did.
-func (r *repairer) object(f Finding) bool {
+func (r *repairer) repairObject(f Finding) bool {
 	if r.err != nil || r.ctx.Err() != nil {
 		return false
 	}
 	done, err := "", error(nil)
 	repaired := false
-	err = below(r.Root, path.Join(".", path.Dir(f.Path)), func(dir int) (err error) {
+	err = inDir(r.Root, path.Join(".", path.Dir(f.Path)), func(dir int) (err error) {
 		name := path.Base(f.Path)
-		if done, repaired, err = r.sharedUpload(dir, f); repaired || err != nil {
+		if done, repaired, err = r.repairSharedUpload(dir, f); repaired || err != nil {
 			return err
 		}
 		switch f.Kind {
 		case BadIndex:
-			done, err = r.badIndex(dir, name)
-		case HoldMissing:
-			done, err = r.holdAgain(dir, name)
+			done, err = r.repairIndex(dir, name)
+		case ReferenceMissing:
+			done, err = r.recreateReference(dir, name)
 		case LocalObjectMissing, LocalObjectSize, LocalObjectBytes:
-			done, repaired, err = r.useless(dir, name, f.Kind)
+			done, repaired, err = r.dropUnusable(dir, name, f.Kind)
 		}
 		return err
 	})
@@ -124,7 +124,7 @@ func (r *repairer) object(f Finding) bool {
 
 // dropUnusable writes the tombstone for a local segment whose object is missing or damaged. It may
 // be called for several findings about the same marker.
-func (r *repairer) useless(dir int, name string, kind Kind) (done string, repaired bool, err error) {
+func (r *repairer) dropUnusable(dir int, name string, kind Kind) (done string, repaired bool, err error) {
 	rec, err := marker.Read(dir, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", true, nil
@@ -146,7 +146,7 @@ func (r *repairer) useless(dir int, name string, kind Kind) (done string, repair
 	if !ok || err != nil {
 		return "", false, err
 	}
-	return forgotten, true, r.bury(dir, name, rec)
+	return markerRemoved, true, r.tombstone(dir, name, rec)
 }
 
 // ownStore reports whether the store has the volume's owner object.
@@ -167,7 +167,7 @@ func (r *repairer) ownStore() (bool, error) {
 
 // closeHole turns the remaining marker of a lost local segment into a remote segment, if the store
 // has the segment's object.
-func (r *repairer) closeHole(dir int, l *look, index string) (string, error) {
+func (r *repairer) closeHole(dir int, l *dirScan, index string) (string, error) {
 	stem := strings.TrimSuffix(index, path.Ext(index))
 	name := stem + source.UploadedSuffix
 	rec, err := marker.Read(dir, name)
@@ -179,7 +179,7 @@ func (r *repairer) closeHole(dir int, l *look, index string) (string, error) {
 	if !ok || segment.Stem(rec.Start) != stem || l.files[stem+source.RemoteSuffix] || sys.Stat(r.tombstones, source.UploadFile(rec), &st) == nil {
 		return "", nil
 	}
-	if there, err := r.whole(r.ctx, remote.Of(partition, rec).Log()); !there || err != nil {
+	if exists, err := r.objectExists(r.ctx, remote.Of(partition, rec).Log()); !exists || err != nil {
 		return "", err
 	}
 	if err := sys.Stat(dir, index, &st); err != nil {
@@ -198,7 +198,7 @@ func (r *repairer) closeHole(dir int, l *look, index string) (string, error) {
 }
 
 // objectExists reports whether the store has o with the expected size.
-func (r *repairer) whole(ctx context.Context, o remote.Object) (bool, error) {
+func (r *repairer) objectExists(ctx context.Context, o remote.Object) (bool, error) {
 	info, err := r.Store.Head(ctx, o.Key)
 	if errors.Is(err, objstore.ErrNotFound) {
 		return false, nil

@@ -67,7 +67,7 @@ func (r *repairer) replicaPath(at string) string {
 
 // referencedUploads returns markers for the shared uploads of a segment that the volume references
 // and that have no tombstone.
-func (r *repairer) heldUploads(partition source.Registration, inc marker.Incarnation, start uint64) (found []marker.Record, err error) {
+func (r *repairer) referencedUploads(partition source.Registration, inc marker.Incarnation, start uint64) (found []marker.Record, err error) {
 	if partition.Shared == "" {
 		return nil, nil
 	}
@@ -84,7 +84,7 @@ func (r *repairer) heldUploads(partition source.Registration, inc marker.Incarna
 			if share.VolumeOf(by) != r.volumeKey() {
 				continue
 			}
-			rec, ok, err := r.heldRecord(partition, inc, k)
+			rec, ok, err := r.markerFromRef(partition, inc, k)
 			if err != nil {
 				return err
 			}
@@ -104,7 +104,7 @@ func (r *repairer) heldUploads(partition source.Registration, inc marker.Incarna
 
 // markerFromRef builds the marker of the upload that one of the volume's references belongs to. ok
 // is false if the upload is incomplete or has a tombstone.
-func (r *repairer) heldRecord(partition source.Registration, inc marker.Incarnation, ref share.Key) (rec marker.Record, ok bool, err error) {
+func (r *repairer) markerFromRef(partition source.Registration, inc marker.Incarnation, ref share.Key) (rec marker.Record, ok bool, err error) {
 	key := ref.Folder.Upload(ref.Upload).Log()
 	info, err := r.Store.Head(r.ctx, key)
 	if errors.Is(err, objstore.ErrNotFound) {
@@ -123,7 +123,7 @@ func (r *repairer) heldRecord(partition source.Registration, inc marker.Incarnat
 }
 
 // recreateReference writes the volume's reference to the shared object of a marker again.
-func (r *repairer) holdAgain(dir int, name string) (string, error) {
+func (r *repairer) recreateReference(dir int, name string) (string, error) {
 	rec, err := marker.Read(dir, name)
 	if err != nil {
 		return "", err

@@ -23,8 +23,8 @@ func newShared(t *testing.T) (d *deepChecked, reg source.Registration) {
 	reg = source.Registration{Prefix: d.prefix(), Shared: source.SharedKey("p", "c", "orders-0")}
 	d.write(".tierfs/partitions/"+d.inc.String(), fmt.Sprintf(`{"prefix":%q,"shared":%q}`, reg.Prefix, reg.Shared))
 	for i, suffix := range []string{".remote", ".uploaded"} {
-		for _, beside := range []string{".log", ".index"} {
-			d.delete(d.key(d.records[i]) + beside)
+		for _, localIndex := range []string{".log", ".index"} {
+			d.delete(d.key(d.records[i]) + localIndex)
 		}
 		rec := d.records[i]
 		rec.Flags, rec.Hold = marker.FlagShared, marker.NewHoldID()

@@ -94,8 +94,8 @@ func (r *repairer) keysOf(dir string, inc marker.Incarnation, at string) (reg so
 
 // rebuildPartitionFile recreates .tierfs-partition if all markers in the directory have the same
 // incarnation.
-func (r *repairer) partitionFile(dir int, l *look) (string, error) {
-	if len(l.records) == 0 || slices.ContainsFunc(l.records, func(rec record) bool { return rec.Incarnation != l.records[0].Incarnation }) {
+func (r *repairer) rebuildPartitionFile(dir int, l *dirScan) (string, error) {
+	if len(l.records) == 0 || slices.ContainsFunc(l.records, func(rec markerFile) bool { return rec.Incarnation != l.records[0].Incarnation }) {
 		return "", nil
 	}
 	state := source.PartitionState{Incarnation: l.records[0].Incarnation.String()}
@@ -105,7 +105,7 @@ func (r *repairer) partitionFile(dir int, l *look) (string, error) {
 
 // rebuildMarker recreates the damaged marker of a remote segment from the metadata of its object,
 // provided that exactly one upload matches.
-func (r *repairer) remake(dir int, l *look, name string) (string, error) {
+func (r *repairer) rebuildMarker(dir int, l *dirScan, name string) (string, error) {
 	start, suffix, ok := segment.ParseStem(name)
 	var st unix.Stat_t
 	// a larger file may contain segment data
@@ -125,7 +125,7 @@ func (r *repairer) remake(dir int, l *look, name string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		shared, err := r.heldUploads(r.c.registry[inc], inc, start)
+		shared, err := r.referencedUploads(r.c.registry[inc], inc, start)
 		if err != nil {
 			return "", err
 		}
@@ -139,7 +139,7 @@ func (r *repairer) remake(dir int, l *look, name string) (string, error) {
 }
 
 // fits reports whether a segment ends before the next one in the directory begins.
-func fits(l *look, rec marker.Record) bool {
+func fits(l *dirScan, rec marker.Record) bool {
 	for name := range l.files {
 		start, suffix, ok := segment.ParseStem(name)
 		if ok && (suffix == source.LogSuffix || suffix == source.RemoteSuffix) && start > rec.Start && start <= rec.End {

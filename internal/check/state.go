@@ -12,7 +12,7 @@ import (
 )
 
 // checkState checks the files in .tierfs, and loads the registry.
-func (c *checker) state() (err error) {
+func (c *checker) checkState() (err error) {
 	s, err := source.OpenState(c.Root)
 	if errors.Is(err, fs.ErrNotExist) {
 		return errNoState
@@ -36,11 +36,11 @@ func (c *checker) state() (err error) {
 		if f.name == source.VolumeFile && errors.Is(err, fs.ErrNotExist) {
 			l.found(BadState, source.StateDir+"/"+f.name, "is missing", f.remedy)
 		}
-		l.readable(BadState, err, source.StateDir+"/"+f.name, f.remedy)
+		l.checkReadable(BadState, err, source.StateDir+"/"+f.name, f.remedy)
 	}
-	c.location(s, l)
+	c.checkLocation(s, l)
 	for _, dir := range []string{source.IntentsDir, source.TombstonesDir} {
-		if err := l.uploads(s, dir); err != nil {
+		if err := l.checkUploads(s, dir); err != nil {
 			return err
 		}
 	}
@@ -51,7 +51,7 @@ func (c *checker) state() (err error) {
 }
 
 // checkLocation reports settings with which a mount would not own the volume.
-func (c *checker) location(s *source.State, l *directory) {
+func (c *checker) checkLocation(s *source.State, l *directory) {
 	var epoch source.Epoch
 	if c.Location == nil || s.ReadJSON(source.EpochFile, &epoch) != nil || epoch.Location == nil {
 		return
@@ -62,9 +62,9 @@ func (c *checker) location(s *source.State, l *directory) {
 	remounted := recorded.IsDirectory() && now.IsDirectory() && recorded.Prefix == now.Prefix
 	switch {
 	case !recorded.SameStore(now) && !remounted:
-		l.foundf(OtherLocation, at, remedy, "records that the volume is at %s, not at %s", recorded, now)
+		l.foundf(LocationMismatch, at, remedy, "records that the volume is at %s, not at %s", recorded, now)
 	case !recorded.SameShared(now):
-		l.foundf(OtherLocation, at, remedy, "records that the volume shares objects below %q, not %q", recorded.Shared, now.Shared)
+		l.foundf(LocationMismatch, at, remedy, "records that the volume shares objects below %q, not %q", recorded.Shared, now.Shared)
 	}
 }
 
@@ -88,12 +88,12 @@ func (c *checker) loadRegistry(s *source.State, l *directory) error {
 			continue // an entry that is being written, or that a crash left
 		}
 		r, err := s.Registration(e.Name)
-		inc, stranger := marker.ParseIncarnation(e.Name)
+		inc, nameErr := marker.ParseIncarnation(e.Name)
 		switch {
 		case errors.Is(err, fs.ErrNotExist): // removed meanwhile
 		case err != nil:
 			l.foundf(BadRegistry, where+"/"+e.Name, "restore the file from a backup", "cannot be read: %v", err)
-		case stranger == nil:
+		case nameErr == nil:
 			c.registry[inc] = r
 		}
 	}
@@ -120,7 +120,7 @@ func (c *checker) registration(inc marker.Incarnation) (source.Registration, err
 
 // checkUploads checks the file names in the directory of intents or tombstones. It checks the
 // content only of intents, because a tombstone may be a file that the broker still writes to.
-func (l *directory) uploads(s *source.State, dir string) error {
+func (l *directory) checkUploads(s *source.State, dir string) error {
 	entries, err := s.Entries(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -133,9 +133,9 @@ func (l *directory) uploads(s *source.State, dir string) error {
 		switch {
 		case strings.HasPrefix(e.Name, durable.TempPrefix):
 		case !e.Type.IsRegular():
-			l.found(Stranger, at, "is "+kindOf(e.Type)+" where a regular file is expected", "move it elsewhere")
+			l.found(ForeignFile, at, "is "+kindOf(e.Type)+" where a regular file is expected", "move it elsewhere")
 		case !source.IsUpload(e.Name):
-			l.found(Stranger, at, "was not written by tierfs", "move it elsewhere")
+			l.found(ForeignFile, at, "was not written by tierfs", "move it elsewhere")
 		case dir == source.IntentsDir:
 			if _, err := s.Record(dir + "/" + e.Name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				l.foundf(BadIntent, at, "no action is needed: the file name contains all that tierfs needs", "is not a valid upload intent: %v", err)

@@ -85,7 +85,7 @@ func Offline(
 	if repaired != nil {
 		run = repairer(c, repaired)
 	}
-	o := check.Options{Root: root, Store: storeconn.FailFast(store, nil, nil), Location: locationOf(c), Rules: rules, Deep: what.Deep, Each: what.Each}
+	o := check.Options{Root: root, Store: storeconn.FailFast(store, nil, nil), Location: locationOf(c), Rules: rules, Deep: what.Deep, MaxPerKind: what.Each}
 	result, err = run(ctx, o, report, progress)
 	if err != nil {
 		return result, fmt.Errorf("%s: %w", source, err)

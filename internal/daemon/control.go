@@ -119,7 +119,7 @@ func (d *daemon) WarmCache(ctx context.Context, what admin.CacheRequest, progres
 // Check implements admin.Daemon.
 func (d *daemon) Check(ctx context.Context, what admin.CheckRequest, report func(admin.Finding), progress func(admin.Progress)) (admin.CheckResult, error) {
 	return checkrun.Run(ctx, check.Options{
-		Root: d.source.FD, Store: d.conn.Checks, Rules: d.volume.Layout(), Deep: what.Deep, Each: what.Each, Steady: d.volume.Unswapped,
+		Root: d.source.FD, Store: d.conn.Checks, Rules: d.volume.Layout(), Deep: what.Deep, MaxPerKind: what.Each, ListStable: d.volume.Unswapped,
 	}, report, progress)
 }
 

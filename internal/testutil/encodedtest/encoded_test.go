@@ -160,7 +160,7 @@ func TestMixedPartition(t *testing.T) {
 			t.Fatalf("%d plain and %d encoded segments; %+v", plain, encoded, b.record(2))
 		}
 		b.open()
-		if found := b.deepCheck(); len(found) != 1 || found[0].Kind != check.Odd {
+		if found := b.deepCheck(); len(found) != 1 || found[0].Kind != check.Unverified {
 			t.Errorf("findings: %+v", found)
 		}
 		for i := range sealed {

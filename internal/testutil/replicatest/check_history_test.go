@@ -33,7 +33,7 @@ func (c *checked) lose(base string) {
 // finds insists on findings of one kind, one of which contains text.
 func (c *checked) finds(kind check.Kind, text string) {
 	c.t.Helper()
-	found := slices.DeleteFunc(c.check(), func(f check.Finding) bool { return f.Kind == check.HoldMissing })
+	found := slices.DeleteFunc(c.check(), func(f check.Finding) bool { return f.Kind == check.ReferenceMissing })
 	if !slices.ContainsFunc(found, func(f check.Finding) bool { return strings.Contains(f.Problem, text) }) ||
 		slices.ContainsFunc(found, func(f check.Finding) bool { return f.Kind != kind }) {
 		c.t.Errorf("want %s with %q, found %v", kind, text, found)

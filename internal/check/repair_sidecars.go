@@ -23,7 +23,7 @@ import (
 
 // fetchSidecars downloads the missing sidecar files of the remote segment whose marker is name. If
 // replace is set, it also overwrites an existing index.
-func (r *repairer) fetchBeside(dir int, name string, replace bool) (string, error) {
+func (r *repairer) fetchSidecars(dir int, name string, replace bool) (string, error) {
 	rec, err := marker.Read(dir, name)
 	if err != nil {
 		return "", err
@@ -32,7 +32,7 @@ func (r *repairer) fetchBeside(dir int, name string, replace bool) (string, erro
 	if !ok || r.Rules == nil {
 		return "", nil
 	}
-	files, err := r.beside(partition, rec)
+	files, err := r.uploadedSidecars(partition, rec)
 	index := r.Rules.IndexSuffix()
 	if err != nil || int64(len(files[index])) != rec.IndexSize {
 		return "", err
@@ -49,8 +49,8 @@ func (r *repairer) fetchBeside(dir int, name string, replace bool) (string, erro
 	// Write the index last, because a check detects only a missing index.
 	for _, suffix := range append(without(r.Rules.SideSuffixes(), index), index) {
 		var st unix.Stat_t
-		there := sys.Stat(dir, stem+suffix, &st) == nil
-		if files[suffix] == nil || there && (!replace || suffix != index) {
+		exists := sys.Stat(dir, stem+suffix, &st) == nil
+		if files[suffix] == nil || exists && (!replace || suffix != index) {
 			continue
 		}
 		if err := r.step("beside", func() error { return createLike(dir, stem+suffix, files[suffix], &like) }); err != nil {
@@ -74,7 +74,7 @@ func without(list []string, one string) (out []string) {
 }
 
 // uploadedSidecars returns the sidecar files that were uploaded with a segment, by suffix.
-func (r *repairer) beside(partition source.Registration, rec marker.Record) (map[string][]byte, error) {
+func (r *repairer) uploadedSidecars(partition source.Registration, rec marker.Record) (map[string][]byte, error) {
 	stem := partition.Key(rec, "")
 	page, err := r.Store.List(r.ctx, stem+".", "")
 	if err != nil {
@@ -132,7 +132,7 @@ func createLike(dir int, name string, content []byte, like *unix.Stat_t) error {
 
 // repairIndex replaces an index that does not match its segment. The index of a local segment is
 // removed instead, unless the broker requires the file.
-func (r *repairer) badIndex(dir int, index string) (string, error) {
+func (r *repairer) repairIndex(dir int, index string) (string, error) {
 	stem := strings.TrimSuffix(index, path.Ext(index))
 	var st unix.Stat_t
 	switch {
@@ -148,7 +148,7 @@ func (r *repairer) badIndex(dir int, index string) (string, error) {
 
 // findLeftovers collects the markers of a directory whose segments the broker has deleted. It skips
 // a marker between two existing segments, because that segment may have been lost in another way.
-func (r *repairer) findLeftovers(l *look) {
+func (r *repairer) findLeftovers(l *dirScan) {
 	starts := segmentStarts(l.files)
 	for _, rec := range l.records {
 		visible, ok := source.VisibleOfUploaded(rec.name)
@@ -164,14 +164,14 @@ func (r *repairer) findLeftovers(l *look) {
 
 // tombstoneLeftovers turns the leftovers into tombstones, as a mount does. If another marker refers
 // to the same upload, the leftover is only removed.
-func (r *repairer) buryLeftovers(dirs []string) error {
+func (r *repairer) tombstoneLeftovers(dirs []string) error {
 	if len(r.leftovers) == 0 {
 		return nil
 	}
 	named := map[string]bool{}
 	for _, at := range dirs {
-		err := below(r.Root, path.Join(".", at), func(fd int) error {
-			l, err := r.c.look(fd, at)
+		err := inDir(r.Root, path.Join(".", at), func(fd int) error {
+			l, err := r.c.scan(fd, at)
 			if err != nil {
 				return err
 			}
@@ -187,11 +187,11 @@ func (r *repairer) buryLeftovers(dirs []string) error {
 		}
 	}
 	for _, one := range r.leftovers {
-		err := below(r.Root, path.Join(".", one.dir), func(dir int) error {
+		err := inDir(r.Root, path.Join(".", one.dir), func(dir int) error {
 			if named[source.UploadFile(one.rec)] {
 				return r.step("leftover", func() error { return durable.Unlink(dir, one.name) })
 			}
-			return r.bury(dir, one.name, one.rec)
+			return r.tombstone(dir, one.name, one.rec)
 		})
 		if err != nil {
 			return err

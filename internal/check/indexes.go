@@ -31,7 +31,7 @@ func needsIndex(rules layout.Rules) bool {
 }
 
 // checkRequiredIndexes reports missing and empty indexes if the broker requires indexes.
-func (c *checker) neededIndexes(l *look, fd int) {
+func (c *checker) checkRequiredIndexes(l *dirScan, fd int) {
 	if !needsIndex(c.Rules) {
 		return
 	}
@@ -62,7 +62,7 @@ func (c *checker) neededIndexes(l *look, fd int) {
 // store has no index and the broker needs one, it rebuilds the index from the segment.
 func (r *repairer) restoreIndex(dir int, name string, replace bool) (string, error) {
 	if strings.HasSuffix(name, source.RemoteSuffix) {
-		if done, err := r.fetchBeside(dir, name, replace); done != "" || err != nil || !needsIndex(r.Rules) {
+		if done, err := r.fetchSidecars(dir, name, replace); done != "" || err != nil || !needsIndex(r.Rules) {
 			return done, err
 		}
 	}
@@ -70,7 +70,7 @@ func (r *repairer) restoreIndex(dir int, name string, replace bool) (string, err
 	if err := sys.Stat(dir, name, &like); err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(r.ctx, objectTime)
+	ctx, cancel := context.WithTimeout(r.ctx, objectTimeout)
 	defer cancel()
 	log, size, err := r.openSegment(ctx, dir, name, like.Size)
 	if log == nil {
@@ -78,7 +78,7 @@ func (r *repairer) restoreIndex(dir int, name string, replace bool) (string, err
 	}
 	defer log.Close()
 	start, _, _ := segment.ParseStem(name)
-	reader := &endingReader{ctx: ctx, r: log}
+	reader := &trackingReader{ctx: ctx, r: log}
 	index, _ := iggylog.BuildIndex(reader, size, start) // empty if the segment does not verify
 	if reader.failed != nil {
 		return "", fmt.Errorf("read %s: %w", name, reader.failed)
