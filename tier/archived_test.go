@@ -50,7 +50,7 @@ func testArchivedObjectOfAnEviction(t *testing.T) {
 	w := newWorld(t, 3)
 	leaving(w)
 	w.store.Archive(w.logObjects()[0], true)
-	w.segment("t-0", w.starts[0]).File.transfer().evicting = false
+	w.segment("t-0", w.starts[0]).File.ensureTransfer().evicting = false
 	w.wantRefused(w.evict("t-0", w.starts[0]), ReasonArchived)
 	w.wantState("t-0", w.starts[0], Uploaded)
 	w.wantContent(w.dir("t-0"), first(w), firstLog(w))

@@ -15,8 +15,8 @@ import (
 // unasked could take more room than there is. The cleaner's next pass reads them from the
 // store and leaves what remains of them on the local disk.
 
-// noteCompacted keeps, durably, which partitions the broker says it compacts.
-func (v *Volume) noteCompacted() {
+// loadCompacted keeps, durably, which partitions the broker says it compacts.
+func (v *Volume) loadCompacted() {
 	rules := v.Broker()
 	if rules == nil || rules.CompactedFile() == "" {
 		return
@@ -32,7 +32,7 @@ func (v *Volume) noteCompacted() {
 		v.compacted[name] = struct{}{}
 	}
 	v.mu.Unlock()
-	for _, p := range v.tieredOf(compacted) {
+	for _, p := range v.notYetExcluded(compacted) {
 		if err := p.disqualify(layout.Compaction); err != nil {
 			v.log.Error("cannot persist that a partition is excluded from tiering", "partition", p.Path(), "reason", layout.Compaction, "err", err)
 		}
@@ -49,8 +49,8 @@ func (v *Volume) noteCompacted() {
 	}
 }
 
-// tieredOf gives the partitions of these names that are not known as never tiered.
-func (v *Volume) tieredOf(names []layout.Partition) (out []*Partition) {
+// notYetExcluded gives the partitions of these names that are not known as never tiered.
+func (v *Volume) notYetExcluded(names []layout.Partition) (out []*Partition) {
 	wanted := make(map[layout.Partition]struct{}, len(names))
 	for _, name := range names {
 		wanted[name] = struct{}{}
@@ -65,14 +65,14 @@ func (v *Volume) tieredOf(names []layout.Partition) (out []*Partition) {
 	return out
 }
 
-// replacedFile is told of each name that a rename of the broker's has made.
-func (v *Volume) replacedFile(d Dir, name string) {
+// afterRename is told of each name that a rename of the broker's has made.
+func (v *Volume) afterRename(d Dir, name string) {
 	rules := v.Broker()
 	if rules == nil {
 		return
 	}
 	if name == rules.CompactedFile() && v.isRoot(d) {
-		v.noteCompacted()
+		v.loadCompacted()
 	}
-	v.replacedSmallFile(d, name, rules)
+	v.noteManifestFileReplaced(d, name, rules)
 }

@@ -33,7 +33,7 @@ func (w *world) hasKey(key string) bool { return slices.Contains(w.store.Keys(),
 func (w *world) readsFirst() error {
 	w.t.Helper()
 	f := w.segment("t-0", 0).File
-	f.used().cold.Forget()
+	f.ensureUse().cold.Forget()
 	b, err := coldBytes(w.t, f)
 	if err == nil && !bytes.Equal(b, w.logs[0]) {
 		w.t.Fatal("a read returned wrong bytes")
@@ -324,7 +324,7 @@ func TestLocalIndexOutlivesSidecar(t *testing.T) {
 					t.Errorf("a damaged segment: %v", err)
 				}
 				x.repairCopies(0)
-				x.file.used().cold.Forget()
+				x.file.ensureUse().cold.Forget()
 			}
 			x.store.Corrupt(stem+source.LogSuffix, flipBit)
 			_, err = x.read()

@@ -307,7 +307,7 @@ func check(t *testing.T, w *world, op operation) {
 			t.Errorf("a segment is left twice: %s", n)
 		}
 	}
-	if w.partition("t-0").left() {
+	if w.partition("t-0").isTieringOff() {
 		return
 	}
 	// The volume goes on: what is local can be uploaded and evicted.

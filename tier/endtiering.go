@@ -20,7 +20,7 @@ func (p *Partition) EndTiering() error {
 	if v.broker != nil {
 		_, never = v.broker.Classify(p.path)
 	}
-	path, unread, before := p.path, p.unread, p.state.Never
+	path, unread, before := p.path, p.stateUnreadable, p.state.Never
 	v.mu.RUnlock()
 	switch {
 	case never != "": // by its name: nothing of it was ever tiered, or it is about to go
@@ -39,9 +39,9 @@ func (p *Partition) EndTiering() error {
 	return err
 }
 
-// noteLeft ends tiering for partitions that were added to a topic while an older version served the volume, or before a
+// propagateTieringOff ends tiering for partitions that were added to a topic while an older version served the volume, or before a
 // crash ended EndTiering for all of them. With [source.TieringOffFile] it does so for every topic.
-func (v *Volume) noteLeft() {
+func (v *Volume) propagateTieringOff() {
 	all := source.TieringOff(v.dirs.base)
 	topics := map[string]bool{}
 	var added []*Partition
@@ -62,9 +62,9 @@ func (v *Volume) noteLeft() {
 	}
 }
 
-// inheritsLeft reports whether a partition that the broker has just created is not to be tiered,
+// inheritsTieringOff reports whether a partition that the broker has just created is not to be tiered,
 // because tiering was ended for its topic or for the whole volume. The caller holds no lock.
-func (p *Partition) inheritsLeft() bool {
+func (p *Partition) inheritsTieringOff() bool {
 	all := source.TieringOff(p.v.dirs.base)
 	p.v.mu.RLock()
 	defer p.v.mu.RUnlock()

@@ -34,15 +34,15 @@ const (
 // may go. The catalog's part only: links and changes are looked at by Evict.
 // Asking for each segment of a partition takes one pass over it.
 func (p *Partition) Evictable(start uint64, bounds layout.Bounds) layout.Reason {
-	var room [8]segmentEntry
+	var buf [8]segmentEntry
 	p.v.mu.RLock()
-	reason, name, floor, version := p.reason, p.name, p.prefix(heldPrefix), p.version
+	reason, name, floor, version := p.reason, p.name, p.prefixLen(uploadedPrefix), p.version
 	i, ok := p.find(start)
-	below := room[:0]
+	earlier := buf[:0]
 	var own, next segmentEntry
 	if ok {
 		own = p.segments[i]
-		below = append(below, p.segments[min(floor, i):i]...)
+		earlier = append(earlier, p.segments[min(floor, i):i]...)
 	}
 	active := i+1 >= len(p.segments)
 	if !active {
@@ -58,13 +58,13 @@ func (p *Partition) Evictable(start uint64, bounds layout.Bounds) layout.Reason 
 		return ReasonActive
 	}
 	n := 0
-	for n < len(below) && below[n].held() {
+	for n < len(earlier) && earlier[n].countsAsUploaded() {
 		n++
 	}
 	if n > 0 {
-		p.extendPrefix(heldPrefix, floor+n, version)
+		p.extendPrefix(uploadedPrefix, floor+n, version)
 	}
-	if n < len(below) {
+	if n < len(earlier) {
 		return ReasonFloor
 	}
 	if own.isEmpty() {
@@ -100,7 +100,7 @@ type eviction struct {
 // the broker holds stay valid. What stopped half way, an eviction or a rehydration, is
 // finished. The store is asked just before for the object and its damage marker: what it has
 // lost is local again, to be uploaded anew, and while it does not answer nothing goes. What the
-// kernel holds of the segment is asked for, too: see lastWrites.
+// kernel holds of the segment is asked for, too: see drainDirtyPages.
 func (v *Volume) Evict(ctx context.Context, p *Partition, s Segment) error {
 	f := s.File
 	bounds, err := v.Bounds()
@@ -109,13 +109,13 @@ func (v *Volume) Evict(ctx context.Context, p *Partition, s Segment) error {
 		return refuse(ReasonBounds)
 	}
 	f.mu.RLock()
-	state, halfway := f.state, f.halfway()
+	state, interrupted := f.state, f.isInterrupted()
 	f.mu.RUnlock()
-	if state == Remote || (state == Leaving || state == Filling) && !halfway {
+	if state == Remote || (state == Leaving || state == Filling) && !interrupted {
 		return refuse(ReasonRemote)
 	}
-	if err := v.asked.recall(); err != nil && !halfway {
-		return away(err) // before anything is opened
+	if err := v.storeCheck.backoffErr(); err != nil && !interrupted {
+		return refuseUnavailable(err) // before anything is opened
 	}
 	fd, err := f.open(unix.O_RDWR)
 	if err != nil {
@@ -127,46 +127,46 @@ func (v *Volume) Evict(ctx context.Context, p *Partition, s Segment) error {
 	}
 	defer v.reserve.Refill()
 	e := &eviction{v: v, p: p, s: s, name: s.Name(), fd: fd, bounds: bounds}
-	if halfway {
-		return e.finishHalfway(ctx)
+	if interrupted {
+		return e.resume(ctx)
 	}
 	return e.run(ctx)
 }
 
 // run takes an uploaded segment through all steps of its eviction.
 func (e *eviction) run(ctx context.Context) (err error) {
-	if err := e.mayGo(); err != nil {
+	if err := e.checkPreconditions(); err != nil {
 		return err
 	}
-	if err := e.proveKept(ctx); err != nil {
+	if err := e.verifyStored(ctx); err != nil {
 		return err
 	}
 	if reason := e.p.Evictable(e.s.Start, e.bounds); reason != "" { // time has passed
 		return refuse(reason)
 	}
-	var lateStart []byte // a start file for which the disk has no room yet
+	var pendingStartFile []byte // a start file for which the disk has no room yet
 	if broker := e.v.Broker(); broker.HasBootRanges() {
-		if lateStart, err = e.keepStart(broker); err != nil {
+		if pendingStartFile, err = e.keepStart(broker); err != nil {
 			return err
 		}
 	}
-	if err := e.v.point("evict:leave", e.leave); err != nil {
+	if err := e.v.point("evict:leave", e.renameToRemote); err != nil {
 		return err
 	}
-	if err := e.lastWrites(ctx); err != nil {
-		return cmp.Or(e.v.comeBack(e.s.File), err)
+	if err := e.drainDirtyPages(ctx); err != nil {
+		return cmp.Or(e.v.cancelEviction(e.s.File), err)
 	}
-	if err := e.emptyLeaving(); err != nil {
+	if err := e.freeLocalData(); err != nil {
 		return err
 	}
-	if lateStart != nil {
-		e.keepStartLate(lateStart)
+	if pendingStartFile != nil {
+		e.keepStartLate(pendingStartFile)
 	}
 	return nil
 }
 
-// mayGo says, before the store is asked, why the segment must stay all the same.
-func (e *eviction) mayGo() error {
+// checkPreconditions says, before the store is asked, why the segment must stay all the same.
+func (e *eviction) checkPreconditions() error {
 	v, f := e.v, e.s.File
 	if reason := e.p.Evictable(e.s.Start, e.bounds); reason != "" {
 		return refuse(reason)
@@ -178,7 +178,7 @@ func (e *eviction) mayGo() error {
 	if st.Nlink > 1 {
 		return refuse(ReasonLinked)
 	}
-	if e.s.Record.Shared() && v.renew.Load() {
+	if e.s.Record.Shared() && v.mustRenew.Load() {
 		return refuse(ReasonRenewing)
 	}
 	if v.writeback.mayBeDirty(f) && !v.writeback.canFlush(f) {
@@ -187,34 +187,34 @@ func (e *eviction) mayGo() error {
 	return nil
 }
 
-// proveKept makes sure, just before the local copy goes, that the store has the
+// verifyStored makes sure, just before the local copy goes, that the store has the
 // segment's object: a clean-up or a lifecycle rule may have taken it since its upload.
 // A pair that was found at boot is also compared byte by byte, because nobody knows
 // what happened to the file while no tierfs was there. The store is asked first: it may
 // be away, and the bytes take long to read.
-func (e *eviction) proveKept(ctx context.Context) error {
+func (e *eviction) verifyStored(ctx context.Context) error {
 	v, f := e.v, e.s.File
-	if f.isFound() {
+	if f.needsCompare() {
 		if err := v.writeback.flushSegment(ctx, e.p, e.s, e.fd); err != nil {
 			return err
 		}
 	}
 	f.mu.RLock()
-	state, rec, before, found := f.state, f.rec, f.changes.Load(), f.moving().found
-	same := !found || f.moving().compared == before+1
+	state, rec, before, found := f.state, f.rec, f.changes.Load(), f.transferInfo().needsCompare
+	same := !found || f.transferInfo().compared == before+1
 	f.mu.RUnlock()
 	if state != Uploaded {
 		return refuse(ReasonChanged)
 	}
-	kept, err := v.askStore(ctx, rec)
+	stored, err := v.checkStored(ctx, rec)
 	if errors.Is(err, objstore.ErrArchived) {
 		v.noteArchived(f, rec)
 	}
-	if err != nil || kept && !found {
+	if err != nil || stored && !found {
 		return err // whoever makes it remote looks again at the file
 	}
 	if !same {
-		if same, err = hasBytes(ctx, e.fd, rec); err != nil {
+		if same, err = matchesMarker(ctx, e.fd, rec); err != nil {
 			return err
 		}
 	}
@@ -225,15 +225,15 @@ func (e *eviction) proveKept(ctx context.Context) error {
 	}
 	why := ReasonLost
 	switch {
-	case same && kept:
-		f.transfer().found = false
+	case same && stored:
+		f.ensureTransfer().needsCompare = false
 		return nil
 	case same:
-		f.transfer().compared = before + 1
-		v.log.Error("an object is lost; the local segment is intact and will be uploaded again", "segment", f.moving().home.name, "upload", rec.UploadID)
+		f.ensureTransfer().compared = before + 1
+		v.log.Error("an object is lost; the local segment is intact and will be uploaded again", "segment", f.transferInfo().markerLink.name, "upload", rec.UploadID)
 	default:
 		why = ReasonChanged
-		v.log.Warn("a segment does not match its marker; it will be uploaded again", "segment", f.moving().home.name)
+		v.log.Warn("a segment does not match its marker; it will be uploaded again", "segment", f.transferInfo().markerLink.name)
 	}
 	if err := v.forgetObject("evict:tombstone", f); err != nil {
 		return err
@@ -241,9 +241,9 @@ func (e *eviction) proveKept(ctx context.Context) error {
 	return refuse(why)
 }
 
-// leave renames the segment's file, under its lock and after all conditions were
+// renameToRemote renames the segment's file, under its lock and after all conditions were
 // looked at again. From here on reads go to the store.
-func (e *eviction) leave() error {
+func (e *eviction) renameToRemote() error {
 	v, f := e.v, e.s.File
 	dir, err := v.openDir(e.p.dir)
 	if err != nil {
@@ -263,10 +263,10 @@ func (e *eviction) leave() error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if reason := f.stays(link{e.p.dir, e.name}, e.fd, st.Mtim); reason != "" {
+	if reason := f.evictionBlocker(link{e.p.dir, e.name}, e.fd, st.Mtim); reason != "" {
 		return refuse(reason)
 	}
-	if reason := e.p.sealed(e.s.Start, e.bounds); reason != "" {
+	if reason := e.p.evictionBlocker(e.s.Start, e.bounds); reason != "" {
 		return refuse(reason)
 	}
 	err = v.step("evict:rename", func() error {
@@ -281,13 +281,13 @@ func (e *eviction) leave() error {
 	if err := v.step("evict:dirsync", func() error { return durable.SyncDir(dir) }); err != nil {
 		return err
 	}
-	f.transfer().evicting = true
-	v.touchedLocked(f)
+	f.ensureTransfer().evicting = true
+	v.fileChangedLocked(f)
 	return nil
 }
 
-// stays says why the file itself must stay. The caller holds its lock.
-func (f *File) stays(home link, fd int, mtime unix.Timespec) layout.Reason {
+// evictionBlocker says why the file itself must stay. The caller holds its lock.
+func (f *File) evictionBlocker(home link, fd int, mtime unix.Timespec) layout.Reason {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		return ReasonGone
@@ -297,7 +297,7 @@ func (f *File) stays(home link, fd int, mtime unix.Timespec) layout.Reason {
 		return ReasonChanged
 	case f.state != Uploaded:
 		return ReasonRemote
-	case f.moving().home != home || st.Nlink == 0:
+	case f.transferInfo().markerLink != home || st.Nlink == 0:
 		return ReasonGone
 	case st.Nlink > 1:
 		return ReasonLinked
@@ -307,8 +307,8 @@ func (f *File) stays(home link, fd int, mtime unix.Timespec) layout.Reason {
 	return ""
 }
 
-// sealed is the part of Evictable that other files' locks are not needed for.
-func (p *Partition) sealed(start uint64, bounds layout.Bounds) layout.Reason {
+// evictionBlocker is the part of Evictable that other files' locks are not needed for.
+func (p *Partition) evictionBlocker(start uint64, bounds layout.Bounds) layout.Reason {
 	p.v.mu.RLock()
 	defer p.v.mu.RUnlock()
 	i, ok := p.find(start)
@@ -339,9 +339,9 @@ func (p *Partition) sealed(start uint64, bounds layout.Bounds) layout.Reason {
 // What is left is a thread that was let into write(2) before the first step and does not get
 // as far as the file's lock before the second has ended. Its bytes come to a remote segment.
 
-// lastWrites has the kernel send what it holds of a file that is leaving, and fails with a
+// drainDirtyPages has the kernel send what it holds of a file that is leaving, and fails with a
 // [*Refused] if it may still hold something. The caller holds no lock: what comes takes the file's.
-func (e *eviction) lastWrites(ctx context.Context) error {
+func (e *eviction) drainDirtyPages(ctx context.Context) error {
 	v, f := e.v, e.s.File
 	if !v.writeback.mayBeDirty(f) {
 		return nil
@@ -349,26 +349,26 @@ func (e *eviction) lastWrites(ctx context.Context) error {
 	return v.point("evict:flush", func() error { return v.writeback.drain(ctx, f, e.fd, join(e.p.Path(), e.name)) })
 }
 
-// emptyLeaving frees the bytes of a file that is leaving. Taking the lock waits
+// freeLocalData frees the bytes of a file that is leaving. Taking the lock waits
 // for the last local READ. A write in between has renamed the file back: then
 // there is nothing to do.
-func (e *eviction) emptyLeaving() error {
+func (e *eviction) freeLocalData() error {
 	v, f := e.v, e.s.File
-	defer v.changed(f.handle)
+	defer v.notifyAttrChange(f.handle)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.transfer().evicting = false
+	f.ensureTransfer().evicting = false
 	if f.state != Leaving {
 		return refuse(ReasonChanged)
 	}
 	return v.empty("evict", f, e.fd)
 }
 
-// comeBack undoes leave, unless a write has done so.
-func (v *Volume) comeBack(f *File) error {
+// cancelEviction undoes leave, unless a write has done so.
+func (v *Volume) cancelEviction(f *File) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.transfer().evicting = false
+	f.ensureTransfer().evicting = false
 	if f.state != Leaving {
 		return nil
 	}

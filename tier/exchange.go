@@ -15,12 +15,12 @@ func (v *Volume) exchange(src, dst *locked, flags uint32) error {
 		return unix.ENOENT
 	case src.file != nil && src.file == dst.file:
 		return nil
-	case src.remote() != dst.remote() || src.filling() || dst.filling():
+	case src.staysRemote() != dst.staysRemote() || src.isRehydrating() || dst.isRehydrating():
 		return unix.EINVAL
 	}
 	for _, l := range []*locked{src, dst} {
-		if err := v.unmarked(l); err != nil {
-			return own(err)
+		if err := v.dropMarkerForExchange(l); err != nil {
+			return internalError(err)
 		}
 	}
 	paths := [2]string{}
@@ -32,44 +32,44 @@ func (v *Volume) exchange(src, dst *locked, flags uint32) error {
 		paths[i] = join(dir, l.name)
 	}
 	err := v.step("exchange:name", func() error {
-		return sys.Rename(src.dir.FD, src.below, dst.dir.FD, dst.below, unix.RENAME_EXCHANGE)
+		return sys.Rename(src.dir.FD, src.backingName, dst.dir.FD, dst.backingName, unix.RENAME_EXCHANGE)
 	})
 	if err != nil {
 		return err
 	}
 	const nowhere = "\x00"
-	if dst.entry.dir() {
-		v.moved(paths[1], nowhere)
+	if dst.backingEntry.dir() {
+		v.renamePartitions(paths[1], nowhere)
 	}
-	if src.entry.dir() {
-		v.moved(paths[0], paths[1])
+	if src.backingEntry.dir() {
+		v.renamePartitions(paths[0], paths[1])
 	}
-	if dst.entry.dir() {
-		v.moved(nowhere, paths[0])
+	if dst.backingEntry.dir() {
+		v.renamePartitions(nowhere, paths[0])
 	}
 	for _, l := range []*locked{src, dst} {
 		if l.file != nil {
-			v.unnamed(l.file, l.link())
+			v.removeName(l.file, l.link())
 		}
 	}
 	for _, move := range []struct{ from, to *locked }{{src, dst}, {dst, src}} {
 		if f := move.from.file; f != nil {
-			v.named(f, move.to.dir, move.to.name)
+			v.addName(f, move.to.dir, move.to.name)
 		}
 	}
 	return nil
 }
 
-// remote reports whether the name below is N.remote, and stays so: an eviction that
+// staysRemote reports whether the name below is N.remote, and stays so: an eviction that
 // has yet to empty the file is taken back.
-func (l *locked) remote() bool {
+func (l *locked) staysRemote() bool {
 	return l.file != nil && l.file.state.remoteNamed() && l.file.state != Leaving
 }
 
-func (l *locked) filling() bool { return l.file != nil && l.file.state == Filling }
+func (l *locked) isRehydrating() bool { return l.file != nil && l.file.state == Filling }
 
-// unmarked takes away the record beside a local file.
-func (v *Volume) unmarked(l *locked) error {
+// dropMarkerForExchange takes away the record beside a local file.
+func (v *Volume) dropMarkerForExchange(l *locked) error {
 	f := l.file
 	if f == nil {
 		return nil
@@ -78,9 +78,9 @@ func (v *Volume) unmarked(l *locked) error {
 		if err := v.stay(f); err != nil {
 			return err
 		}
-		l.below = l.name
+		l.backingName = l.name
 	}
-	if f.state == Uploaded && f.moving().home == l.link() {
+	if f.state == Uploaded && f.transferInfo().markerLink == l.link() {
 		return v.forgetObject("exchange:tombstone", f)
 	}
 	return nil

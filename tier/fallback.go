@@ -31,11 +31,11 @@ type waitingRead struct {
 	off int64
 }
 
-// ask runs a request that the read needs after a failure, perhaps more than once. It returns an
+// runRequest runs a request that the read needs after a failure, perhaps more than once. It returns an
 // error if the read could not wait for the request's end.
-func (r waitingRead) ask(ctx context.Context, request func(context.Context)) error {
+func (r waitingRead) runRequest(ctx context.Context, request func(context.Context)) error {
 	do := func(ctx context.Context) error {
-		limited, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Waiting), askTimeout)
+		limited, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Waiting), storeCheckTimeout)
 		defer cancel()
 		request(limited)
 		return context.Cause(ctx)
@@ -43,7 +43,7 @@ func (r waitingRead) ask(ctx context.Context, request func(context.Context)) err
 	if r.f == nil {
 		return do(ctx)
 	}
-	return r.f.v.cold.Wait(ctx, coldread.Request{Segment: &r.f.used().cold, Buf: r.buf, Off: r.off, Inode: r.f.inodeNumber}, do)
+	return r.f.v.cold.Wait(ctx, coldread.Request{Segment: &r.f.ensureUse().cold, Buf: r.buf, Off: r.off, Inode: r.f.inodeNumber}, do)
 }
 
 // withAnyCopy calls read with one upload of rec's segment after the other, until it succeeds or
@@ -61,12 +61,12 @@ func (f *File) withAnyCopy(ctx context.Context, rec marker.Record, reader waitin
 		tried = append(tried, now.from.UploadID)
 		next, ok := f.v.nextCopy(ctx, reader, rec, tried)
 		if !ok {
-			f.used().fallback.Store(&fallback{of: rec, from: now.from, cause: err})
+			f.ensureUse().fallback.Store(&fallback{of: rec, from: now.from, cause: err})
 			return err
 		}
 		now = fallback{of: rec, from: next}
-		f.used().fallback.Store(&fallback{of: rec, from: next})
-		f.used().cold.Forget()
+		f.ensureUse().fallback.Store(&fallback{of: rec, from: next})
+		f.ensureUse().cold.Forget()
 	}
 }
 
@@ -88,7 +88,7 @@ func (v *Volume) nextCopy(ctx context.Context, reader waitingRead, rec marker.Re
 		return next, false
 	}
 	var others []remote.Copy
-	if reader.ask(ctx, func(ctx context.Context) { others, err = copies.Others(ctx, rec, tried...) }) != nil {
+	if reader.runRequest(ctx, func(ctx context.Context) { others, err = copies.Others(ctx, rec, tried...) }) != nil {
 		return next, false // the next read tries again
 	}
 	if err != nil {

@@ -54,10 +54,10 @@ type File struct {
 	state State // changed only by setState; guarded by mu, and so is what follows
 	// mu is held shared by each mutation and each local READ, and exclusively by
 	// the steps that change where the bytes are and by changes of the file's names.
-	mu    sync.RWMutex
-	rec   marker.Record // valid unless state is Local or Quarantined
-	links []link        // known names, in no order
-	moved *fileTransfer // nil: nothing of it is known; see moving and transfer
+	mu            sync.RWMutex
+	rec           marker.Record // valid unless state is Local or Quarantined
+	links         []link        // known names, in no order
+	transferState *fileTransfer // nil: nothing of it is known; see moving and transfer
 }
 
 func newFile(v *Volume, h handle.Handle) *File { return &File{v: v, handle: h} }
@@ -69,9 +69,9 @@ type fileUse struct {
 
 	// reopened: dirty may be what nobody knows better, and the broker syncs no more.
 	reopened atomic.Bool
-	// aside: it has names that are no segment's, and each is that of a marker below; see
+	// hasNonSegmentName: it has names that are no segment's, and each is that of a marker below; see
 	// Volume.hasMarker.
-	aside atomic.Bool
+	hasNonSegmentName atomic.Bool
 
 	// retained is the file's name below .tierfs/unlinked: see retain.
 	retained atomic.Pointer[string]
@@ -79,73 +79,75 @@ type fileUse struct {
 	cold coldread.Segment // what the policy for cold reads knows of it
 	// archived is what an eviction found of the object; nil: that it can be read.
 	archived atomic.Pointer[archivedObject]
-	// recalled is when BringBack was last asked for the file, in Unix nanoseconds; 0: never.
-	recalled atomic.Int64
+	// rehydrateRequested is when BringBack was last asked for the file, in Unix nanoseconds; 0: never.
+	rehydrateRequested atomic.Int64
 	// object is what reads of the remote segment were about last.
 	object atomic.Pointer[remoteObject]
-	// distrusted is the upload whose index is not read from the file beside it any
+	// suspectIndex is the upload whose index is not read from the file beside it any
 	// more; 0: none.
-	distrusted atomic.Uint64
+	suspectIndex atomic.Uint64
 	// unindexed is the upload that is read without any index; 0: none.
 	unindexed atomic.Uint64
 	// fallback is the copy that reads use after the marker's upload failed; nil: none did.
 	fallback atomic.Pointer[fallback]
 
-	filling atomic.Pointer[chan struct{}] // cap 1: held while a rehydration runs; see turn
-	sizes   atomic.Pointer[sizeMemo]      // nil: nobody has asked the size
-	ends    atomic.Pointer[mutationEnds]  // nil: nobody has changed the file; see mutationEnds
+	rehydrationSlot atomic.Pointer[chan struct{}]     // cap 1: held while a rehydration runs; see turn
+	sizes           atomic.Pointer[sizeMemo]          // nil: nobody has asked the size
+	doneFuncs       atomic.Pointer[mutationDoneFuncs] // nil: nobody has changed the file; see mutationDoneFuncs
 }
 
-// used returns what is known of the file's use. The caller may change it.
-func (f *File) used() *fileUse { return once(&f.use, func() *fileUse { return new(fileUse) }) }
+// ensureUse returns what is known of the file's use. The caller may change it.
+func (f *File) ensureUse() *fileUse {
+	return loadOrInit(&f.use, func() *fileUse { return new(fileUse) })
+}
 
 // fileTransfer is what is known of a file that has a record beside it, or that is quarantined. File.mu guards it.
 type fileTransfer struct {
-	home  link // Uploaded, Leaving, Filling: the name that N.uploaded stands beside
-	found bool // the pair was found at boot and not compared yet
+	markerLink   link // Uploaded, Leaving, Filling: the name that N.uploaded stands beside
+	needsCompare bool // the pair was found at boot and not compared yet
 	// compared is the change counter, plus 1, at the last successful comparison of the
 	// file's bytes with its record. 0 means that they were never compared.
-	compared int64
-	why      string // for Quarantined: what is wrong
-	times    times  // for Filling: the file's own, which the fill moves below
-	fill     *fill  // the rehydration that may write into the inode; nil: none may
-	evicting bool   // Leaving, and an eviction is about to empty it
+	compared         int64
+	quarantineReason string // for Quarantined: what is wrong
+	times            times  // for Filling: the file's own, which the fill moves below
+	rehydration      *fill  // the rehydration that may write into the inode; nil: none may
+	evicting         bool   // Leaving, and an eviction is about to empty it
 }
 
-// moving returns what is known of the file's transfer; zeros if there is none. The caller holds mu.
-func (f *File) moving() fileTransfer {
-	if f.moved == nil {
+// transferInfo returns what is known of the file's transfer; zeros if there is none. The caller holds mu.
+func (f *File) transferInfo() fileTransfer {
+	if f.transferState == nil {
 		return fileTransfer{}
 	}
-	return *f.moved
+	return *f.transferState
 }
 
-// transfer returns the same to be changed. The caller holds mu exclusively.
-func (f *File) transfer() *fileTransfer {
-	if f.moved == nil {
-		f.moved = new(fileTransfer)
+// ensureTransfer returns the same to be changed. The caller holds mu exclusively.
+func (f *File) ensureTransfer() *fileTransfer {
+	if f.transferState == nil {
+		f.transferState = new(fileTransfer)
 	}
-	return f.moved
+	return f.transferState
 }
 
 // endTransfer notes that the file is simply local or remote: nothing stands beside it. The caller holds mu exclusively.
-func (f *File) endTransfer() { f.moved = nil }
+func (f *File) endTransfer() { f.transferState = nil }
 
-// halfway reports whether the file stopped between local and remote, with nobody
+// isInterrupted reports whether the file stopped between local and remote, with nobody
 // at work on it. The caller holds mu.
-func (f *File) halfway() bool {
-	return f.state == Leaving && !f.moving().evicting || f.state == Filling && f.moving().fill == nil
+func (f *File) isInterrupted() bool {
+	return f.state == Leaving && !f.transferInfo().evicting || f.state == Filling && f.transferInfo().rehydration == nil
 }
 
-// isFound reports whether the file and its record were found at boot and are not compared yet.
-func (f *File) isFound() bool {
+// needsCompare reports whether the file and its record were found at boot and are not compared yet.
+func (f *File) needsCompare() bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	return f.moving().found
+	return f.transferInfo().needsCompare
 }
 
-// once returns what a pointer points to, which the first caller makes.
-func once[T any](p *atomic.Pointer[T], make func() *T) *T {
+// loadOrInit returns what a pointer points to, which the first caller makes.
+func loadOrInit[T any](p *atomic.Pointer[T], make func() *T) *T {
 	if have := p.Load(); have != nil {
 		return have
 	}
@@ -168,7 +170,7 @@ func (f *File) State() State {
 func (f *File) Record() (marker.Record, bool) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	return f.rec, f.hasRecord()
+	return f.rec, f.hasMarker()
 }
 
 // Changes counts the mutations of the bytes: while it stays the same, so do they.
@@ -181,7 +183,7 @@ func (f *File) changesIfIdle() (changes int64, idle bool) {
 	return changes, f.mutating.Load() == 0
 }
 
-func (f *File) hasRecord() bool { return held(f.state) }
+func (f *File) hasMarker() bool { return hasObject(f.state) }
 
 // Stat reads the attributes of an open descriptor of the file as the broker sees
 // them: a remote segment has the size of its bytes, one that is being filled its
@@ -194,33 +196,33 @@ func (f *File) Stat(fd int, st *unix.Stat_t) error {
 	if err := unix.Fstat(fd, st); err != nil {
 		return err
 	}
-	f.show(st)
+	f.adjustStat(st)
 	return nil
 }
 
-// show turns the attributes below into the broker's. The caller has held mu since
+// adjustStat turns the attributes below into the broker's. The caller has held mu since
 // before it read them.
-func (f *File) show(st *unix.Stat_t) {
+func (f *File) adjustStat(st *unix.Stat_t) {
 	if f.state == Quarantined && st.Size == 0 {
 		st.Size = marker.Size // a read of nothing would succeed, and the kernel does not even ask
 	}
-	defer f.showCtime(st)
+	defer f.adjustCtime(st)
 	if !f.state.readRemotely() {
 		return
 	}
 	st.Size = f.rec.Size
 	if f.state == Filling {
-		st.Atim, st.Mtim = f.moving().times[0], f.moving().times[1]
+		st.Atim, st.Mtim = f.transferInfo().times[0], f.transferInfo().times[1]
 	}
 	if len(f.links) == 0 {
 		st.Nlink = 0 // the one that is left is its tombstone
 	}
 }
 
-// showCtime is show for the ctime alone. An eviction changes the inode, and a backup would read the
+// adjustCtime is show for the ctime alone. An eviction changes the inode, and a backup would read the
 // segment again, from the store. So a segment with a record has the time of its last write.
-func (f *File) showCtime(st *unix.Stat_t) {
-	if f.hasRecord() {
+func (f *File) adjustCtime(st *unix.Stat_t) {
+	if f.hasMarker() {
 		st.Ctim = st.Mtim
 	}
 }
@@ -239,7 +241,7 @@ func (f *File) Reopened(write bool) {
 	f.Opened(write)
 	if write {
 		f.dirty.Store(true)
-		f.used().reopened.Store(true)
+		f.ensureUse().reopened.Store(true)
 	}
 }
 
@@ -247,7 +249,7 @@ func (f *File) Reopened(write bool) {
 // clean: the kernel has flushed what it held.
 func (f *File) Closed(write bool) {
 	if write && f.writers.Add(-1) == 0 {
-		f.cleaned()
+		f.markClean()
 	}
 	if f.opens.Add(-1) == 0 {
 		f.v.unlinked.unretain(f)
@@ -262,11 +264,11 @@ func (f *File) Writable() bool { return f.writers.Load() > 0 }
 // Synced tells that a close through the mount succeeded: the kernel has handed on all
 // that it held of the file at that time. It may have taken more meanwhile, so that a
 // close by one of several who write says less than an fsync: see Syncing.
-func (f *File) Synced() { f.cleaned() }
+func (f *File) Synced() { f.markClean() }
 
-func (f *File) cleaned() {
+func (f *File) markClean() {
 	if f.dirty.Swap(false) {
-		f.v.touched(f)
+		f.v.fileChanged(f)
 	}
 }
 
@@ -284,9 +286,9 @@ func (f *File) open(flags int) (int, error) {
 	return f.handle.Open(f.v.root, flags|unix.O_CLOEXEC|unix.O_NOFOLLOW)
 }
 
-// place is the name that the files beside a segment are looked for at: one that
+// primaryLink is the name that the files beside a segment are looked for at: one that
 // agrees with the record, or else any. The caller holds mu.
-func (f *File) place() (link, bool) {
+func (f *File) primaryLink() (link, bool) {
 	for _, l := range f.links {
 		if start, _, ok := segment.ParseStem(l.name); ok && start == f.rec.Start {
 			return l, true
@@ -312,7 +314,7 @@ func (f *File) removeLink(l link) {
 func (f *File) moveLink(old, new link) {
 	f.removeLink(old)
 	f.addLink(new)
-	if f.moving().home == old {
-		f.transfer().home = new
+	if f.transferInfo().markerLink == old {
+		f.ensureTransfer().markerLink = new
 	}
 }

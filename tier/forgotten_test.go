@@ -110,7 +110,7 @@ func testLinkedSegmentIsNoHole(t *testing.T) {
 	w.do(os.Symlink(aside, path))
 	w.open()
 	p := w.partition("t-0")
-	if got := p.Holes(); len(got) != 0 || p.holed() {
+	if got := p.Holes(); len(got) != 0 || p.scanForHoles() {
 		t.Errorf("holes %v", got)
 	}
 }
@@ -121,11 +121,11 @@ func TestSegmentGoesDuringALook(t *testing.T) { bubble(t, testSegmentGoesDuringA
 func testSegmentGoesDuringALook(t *testing.T) {
 	w := newWorld(t, 4)
 	p := w.partition("t-0")
-	before, err := p.countingNames()
+	before, err := p.fileNames()
 	w.do(err)
 	version := p.version
 	w.do(w.v.Unlink(w.dir("t-0"), name(w.starts[0])))
-	if p.noteHoles(source.Holes(w.v.Layout(), p.Path(), before), time.Now(), version) || p.holed() {
+	if p.updateHoles(source.Holes(w.v.Layout(), p.Path(), before), time.Now(), version) || p.scanForHoles() {
 		t.Error("a hole")
 	}
 }

@@ -82,9 +82,9 @@ func (f *formatVersion) announce(version source.FormatVersion) {
 	}
 }
 
-// formOfUpload returns the format version that a volume needs before it has the marker. old is set
+// formatForUpload returns the format version that a volume needs before it has the marker. old is set
 // if tierfs 0.1.0 cannot read the segment's message format.
-func formOfUpload(rec marker.Record, old bool) source.FormatVersion {
+func formatForUpload(rec marker.Record, old bool) source.FormatVersion {
 	if old {
 		return max(source.RequiredFormat(rec), source.FlagsFormat)
 	}

@@ -25,11 +25,11 @@ const holeAge = time.Second
 
 // hole is one that was seen.
 type hole struct {
-	since time.Time // zero: at boot, when no broker is at work
-	told  bool
+	since  time.Time // zero: at boot, when no broker is at work
+	logged bool
 }
 
-func (h hole) sure(now time.Time) bool { return now.Sub(h.since) >= holeAge }
+func (h hole) confirmed(now time.Time) bool { return now.Sub(h.since) >= holeAge }
 
 // Holes lists the start offsets of the partition's holes, ascending, as they are
 // now. A partition in which none was seen costs nothing.
@@ -40,12 +40,12 @@ func (p *Partition) Holes() []uint64 {
 	if none {
 		return nil
 	}
-	p.holed()
+	p.scanForHoles()
 	p.v.mu.RLock()
 	defer p.v.mu.RUnlock()
 	var out []uint64
 	for start, h := range p.holes {
-		if h.sure(time.Now()) {
+		if h.confirmed(time.Now()) {
 			out = append(out, start)
 		}
 	}
@@ -53,14 +53,14 @@ func (p *Partition) Holes() []uint64 {
 	return out
 }
 
-// holed looks at the partition's directory and reports whether it has a hole; one
+// scanForHoles looks at the partition's directory and reports whether it has a hole; one
 // that cannot be read may have.
-func (p *Partition) holed() bool {
+func (p *Partition) scanForHoles() bool {
 	v := p.v
 	v.mu.RLock()
 	version := p.version
 	v.mu.RUnlock()
-	names, err := p.countingNames()
+	names, err := p.fileNames()
 	if errors.Is(err, unix.ESTALE) {
 		return false // the directory is gone
 	}
@@ -71,11 +71,11 @@ func (p *Partition) holed() bool {
 	v.mu.RLock()
 	rules, path := v.broker, p.path
 	v.mu.RUnlock()
-	return p.noteHoles(source.Holes(rules, path, names), time.Now(), version)
+	return p.updateHoles(source.Holes(rules, path, names), time.Now(), version)
 }
 
-// countingNames lists the names in the directory that matter for finding holes.
-func (p *Partition) countingNames() ([]string, error) {
+// fileNames lists the names in the directory that matter for finding holes.
+func (p *Partition) fileNames() ([]string, error) {
 	v := p.v
 	dir, err := v.openDir(p.dir)
 	if err != nil {
@@ -90,25 +90,25 @@ func (p *Partition) countingNames() ([]string, error) {
 	return source.FileNames(entries), err
 }
 
-// noteHoles takes over which indexes stand alone, tells people of the holes that are
+// updateHoles takes over which indexes stand alone, tells people of the holes that are
 // not there for a moment only, and reports whether there is any. since is the time of
 // the look, zero at boot; version is the partition's when it began.
-func (p *Partition) noteHoles(alone []uint64, since time.Time, version int) bool {
+func (p *Partition) updateHoles(loneIndexes []uint64, since time.Time, version int) bool {
 	v := p.v
 	now := time.Now()
-	var tell []uint64
+	var toLog []uint64
 	v.mu.Lock()
 	before := p.holes
-	found := p.withoutTaken(alone, version)
+	found := p.withoutRemoved(loneIndexes, version)
 	p.holes = make(map[uint64]hole, len(found))
 	for _, start := range found {
 		h, known := before[start]
 		if !known {
 			h.since = since
 		}
-		if h.sure(now) && !h.told {
-			h.told = true
-			tell = append(tell, start)
+		if h.confirmed(now) && !h.logged {
+			h.logged = true
+			toLog = append(toLog, start)
 		}
 		p.holes[start] = h
 	}
@@ -117,7 +117,7 @@ func (p *Partition) noteHoles(alone []uint64, since time.Time, version int) bool
 	}
 	path := p.path
 	v.mu.Unlock()
-	for _, start := range tell {
+	for _, start := range toLog {
 		v.log.Error("a segment is missing and only its index remains; no object of the partition is deleted from the store until "+
 			"the .log or .remote file is restored or the index is removed",
 			"segment", join(path, source.SegmentName(start)))
@@ -125,28 +125,28 @@ func (p *Partition) noteHoles(alone []uint64, since time.Time, version int) bool
 	return len(found) > 0
 }
 
-// withoutTaken leaves out the segments that the broker took away itself. The caller
+// withoutRemoved leaves out the segments that the broker took away itself. The caller
 // holds v.mu.
-func (p *Partition) withoutTaken(alone []uint64, version int) []uint64 {
-	gone := p.gone
+func (p *Partition) withoutRemoved(loneIndexes []uint64, version int) []uint64 {
+	removed := p.removed
 	if version == p.version {
-		p.gone = nil // an index that is gone too needs no explanation any more
+		p.removed = nil // an index that is gone too needs no explanation any more
 	}
-	return slices.DeleteFunc(alone, func(start uint64) bool {
-		_, ok := gone[start]
+	return slices.DeleteFunc(loneIndexes, func(start uint64) bool {
+		_, ok := removed[start]
 		if ok {
-			p.noteTaken(start)
+			p.noteRemoved(start)
 		}
 		return ok
 	})
 }
 
-// noteTaken remembers that the broker took a segment away: its index may stay for a while. The caller holds v.mu.
-func (p *Partition) noteTaken(start uint64) {
-	if p.gone == nil {
-		p.gone = map[uint64]struct{}{}
+// noteRemoved remembers that the broker took a segment away: its index may stay for a while. The caller holds v.mu.
+func (p *Partition) noteRemoved(start uint64) {
+	if p.removed == nil {
+		p.removed = map[uint64]struct{}{}
 	}
-	p.gone[start] = struct{}{}
+	p.removed[start] = struct{}{}
 }
 
 // forgetHole notes that a name of the partition came or went: a hole of that start may
@@ -170,90 +170,90 @@ func (v *Volume) recheckHole(l link) {
 	}
 }
 
-// waitForHoles notes the partitions that have holes, of those in which some are
+// blockDeletionsForHoles notes the partitions that have holes, of those in which some are
 // known or that tombstones name, or may name.
-func (v *Volume) waitForHoles(u *deletion.Usage, candidates []marker.Record) {
-	asked := map[marker.Incarnation]bool{}
+func (v *Volume) blockDeletionsForHoles(u *deletion.Usage, candidates []marker.Record) {
+	wanted := map[marker.Incarnation]bool{}
 	for _, rec := range candidates {
-		asked[rec.Incarnation] = true
+		wanted[rec.Incarnation] = true
 	}
-	look := map[*Partition]marker.Incarnation{}
+	toScan := map[*Partition]marker.Incarnation{}
 	if v.Unread() > 0 { // any of the tombstones may name what is still to be read
 		u.BlockAll()
 	}
 	v.mu.RLock()
 	for _, p := range v.partitions {
 		inc := p.state.ID()
-		if p.unread || !inc.IsZero() && (asked[inc] || len(p.holes) > 0) {
-			look[p] = inc
+		if p.stateUnreadable || !inc.IsZero() && (wanted[inc] || len(p.holes) > 0) {
+			toScan[p] = inc
 		}
 	}
 	v.mu.RUnlock()
-	for p, inc := range look {
-		if p.holed() {
+	for p, inc := range toScan {
+		if p.scanForHoles() {
 			u.Block(inc)
 		}
 	}
 }
 
-// holes enters the holes of one directory into the catalog.
-func (s *dirScan) holes(d Dir, path string, names []string) {
+// findHoles enters the holes of one directory into the catalog.
+func (s *dirScan) findHoles(d Dir, path string, names []string) {
 	if found := source.Holes(s.v.Layout(), path, names); len(found) > 0 {
-		s.holesOf(s.v.partition(d, path), d, found)
+		s.addHoles(s.v.ensurePartition(d, path), d, found)
 	}
 }
 
-// holesOf enters a partition's holes. A tombstone tells that the broker took a
+// addHoles enters a partition's holes. A tombstone tells that the broker took a
 // segment away, unless the record of another upload is there still. The record of one
 // that went otherwise stays beside the index: it is all that says where the bytes are.
-func (s *dirScan) holesOf(p *Partition, d Dir, alone []uint64) {
+func (s *dirScan) addHoles(p *Partition, d Dir, loneIndexes []uint64) {
 	if inc := p.state.ID(); !inc.IsZero() {
-		for _, start := range alone {
-			if s.ended[segmentKey{inc, start}] && !s.recorded(d, start) {
-				p.noteTaken(start)
+		for _, start := range loneIndexes {
+			if s.ended[segmentKey{inc, start}] && !s.hasLiveLeftover(d, start) {
+				p.noteRemoved(start)
 			}
 		}
 	}
-	p.noteHoles(alone, s.since, p.version)
+	p.updateHoles(loneIndexes, s.since, p.version)
 	s.leftovers = slices.DeleteFunc(s.leftovers, func(l leftover) bool {
 		start, _, ok := segment.ParseStem(l.name)
 		_, holed := p.holes[start]
-		if !ok || !holed || !l.beside(d, start) {
+		if !ok || !holed || !l.belongsTo(d, start) {
 			return false
 		}
 		s.name(l.rec)
 		s.mu.Lock()
 		s.kept[keyOf(l.rec)] = true
 		s.mu.Unlock()
-		if p.kept == nil {
-			p.kept = map[uint64]struct{}{}
+		if p.holeMarkers == nil {
+			p.holeMarkers = map[uint64]struct{}{}
 		}
-		p.kept[start] = struct{}{}
+		p.holeMarkers[start] = struct{}{}
 		return true
 	})
 }
 
-// recorded reports whether a record stands where a segment was, of an upload that has
+// hasLiveLeftover reports whether a record stands where a segment was, of an upload that has
 // no tombstone.
-func (s *dirScan) recorded(d Dir, start uint64) bool {
-	return slices.ContainsFunc(s.leftovers, func(l leftover) bool { return l.beside(d, start) && !s.buried[keyOf(l.rec)] })
+func (s *dirScan) hasLiveLeftover(d Dir, start uint64) bool {
+	return slices.ContainsFunc(s.leftovers, func(l leftover) bool { return l.belongsTo(d, start) && !s.buried[keyOf(l.rec)] })
 }
 
-// beside reports whether the record stands where a segment was.
-func (l leftover) beside(d Dir, start uint64) bool {
+// belongsTo reports whether the record stands where a segment was.
+func (l leftover) belongsTo(d Dir, start uint64) bool {
 	return l.dir == d.Handle && l.name == source.UploadedName(source.SegmentName(start))
 }
 
-// buryKept ends the record that was kept beside a hole: the broker took the name
+// tombstoneHoleMarker ends the record that was kept beside a hole: the broker took the name
 // away, and that was the index: it knows of no such segment.
-func (v *Volume) buryKept(d Dir, name string) {
+func (v *Volume) tombstoneHoleMarker(d Dir, name string) {
 	start, suffix, ok := segment.ParseStem(name)
 	v.mu.Lock()
 	if p := v.partitions[d.Handle]; ok && p != nil && suffix == source.IndexSuffixOf(v.broker) {
 		_, holed := p.holes[start]
-		_, ok = p.kept[start]
+		_, ok = p.holeMarkers[start]
 		if ok = ok && !holed; ok {
-			delete(p.kept, start)
+			delete(p.holeMarkers, start)
 		}
 	} else {
 		ok = false

@@ -89,7 +89,7 @@ func TestIndexBesideASegment(t *testing.T) {
 		if _, err := x.read(); err != nil {
 			t.Error(err)
 		}
-		if x.file.used().distrusted.Load() != 0 {
+		if x.file.ensureUse().suspectIndex.Load() != 0 {
 			t.Error("it was used until the object looked bad")
 		}
 	})
@@ -101,7 +101,7 @@ func TestIndexBesideASegment(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if x.file.used().distrusted.Load() == 0 {
+		if x.file.ensureUse().suspectIndex.Load() == 0 {
 			t.Error("it was never used")
 		}
 	})
@@ -150,7 +150,7 @@ func TestIndexBesideASegment(t *testing.T) {
 		if err == nil {
 			t.Fatal("bad bytes were served")
 		}
-		x.file.used().cold.Forget()
+		x.file.ensureUse().cold.Forget()
 		second, err := x.read()
 		if err == nil || second >= first {
 			t.Errorf("%d and %d GETs: it is tried again for ever, %v", first, second, err)

@@ -207,7 +207,7 @@ func testTruncationEndsARehydration(t *testing.T) {
 	go func() { filled <- w.v.Rehydrate(context.Background(), f) }()
 	<-waits
 	f.mu.RLock()
-	fill := f.moving().fill
+	fill := f.transferInfo().rehydration
 	f.mu.RUnlock()
 	fd, err := f.open(unix.O_RDWR)
 	w.do(err)

@@ -23,33 +23,33 @@ func (v *Volume) Link(f *File, nd Dir, newName string) (Entry, error) {
 	defer f.mu.Unlock()
 	if f.state == Leaving {
 		if err := v.stay(f); err != nil {
-			return Entry{}, own(err)
+			return Entry{}, internalError(err)
 		}
 	}
-	below := newName
+	backingName := newName
 	if f.state.remoteNamed() {
-		if err := v.markable(nd.FD, newName); err != nil {
+		if err := v.checkMarkerName(nd.FD, newName); err != nil {
 			return Entry{}, err
 		}
-		below = source.RemoteName(newName)
+		backingName = source.RemoteName(newName)
 	}
 	fd, err := f.open(unix.O_PATH)
 	if err != nil {
 		return Entry{}, err
 	}
 	defer unix.Close(fd)
-	if err := sys.Link(fd, nd.FD, below); err != nil {
+	if err := sys.Link(fd, nd.FD, backingName); err != nil {
 		return Entry{}, err
 	}
 	if f.state.remoteNamed() {
 		v.startFiles.linkOf(f, nameIn{nd, newName})
 	}
 	out := Entry{Handle: f.handle, File: v.FileOf(f.handle)}
-	v.named(f, nd, newName)
+	v.addName(f, nd, newName)
 	if err := unix.Fstat(fd, &out.Stat); err != nil {
 		out.File.Release()
 		return Entry{}, err
 	}
-	f.show(&out.Stat)
+	f.adjustStat(&out.Stat)
 	return out, nil
 }

@@ -25,18 +25,18 @@ func (v *Volume) List(d Dir) ([]ListEntry, error) {
 	remote := map[string]int{}
 	err := v.unswapped(d.Handle, func() error {
 		raw, err := rawList(d.FD)
-		out = seen(raw, remote, func(below string) (string, bool) { return v.visible(d, below) })
+		out = toVisible(raw, remote, func(below string) (string, bool) { return v.visibleName(d, below) })
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	return withoutTwins(out, remote), nil
+	return withoutShadowed(out, remote), nil
 }
 
-// seen gives entries below their visible names, in place, and leaves out what is not
+// toVisible gives entries below their visible names, in place, and leaves out what is not
 // seen. remote gets the places of those that have another name below.
-func seen(raw []ListEntry, remote map[string]int, visible func(below string) (string, bool)) []ListEntry {
+func toVisible(raw []ListEntry, remote map[string]int, visible func(backingName string) (string, bool)) []ListEntry {
 	out := raw[:0]
 	for _, e := range raw {
 		name, ok := visible(e.Name)
@@ -55,23 +55,23 @@ func seen(raw []ListEntry, remote map[string]int, visible func(below string) (st
 	return out
 }
 
-// withoutTwins leaves out remote entries that have a local file of the same name.
-func withoutTwins(entries []ListEntry, remote map[string]int) []ListEntry {
+// withoutShadowed leaves out remote entries that have a local file of the same name.
+func withoutShadowed(entries []ListEntry, remote map[string]int) []ListEntry {
 	if len(remote) == 0 {
 		return entries
 	}
-	twins := map[int]bool{}
+	shadowed := map[int]bool{}
 	for i, e := range entries {
 		if j, ok := remote[e.Name]; ok && j != i {
-			twins[j] = true
+			shadowed[j] = true
 		}
 	}
-	if len(twins) == 0 {
+	if len(shadowed) == 0 {
 		return entries
 	}
 	out := entries[:0]
 	for i, e := range entries {
-		if !twins[i] {
+		if !shadowed[i] {
 			out = append(out, e)
 		}
 	}

@@ -38,45 +38,45 @@ type Entry struct {
 	File *File
 }
 
-// entry is a name resolved below.
-type entry struct {
-	below  string // the name below: N.log or N.remote
-	stat   unix.Stat_t
-	handle handle.Handle
+// backingEntry is a name resolved below.
+type backingEntry struct {
+	backingName string // the name below: N.log or N.remote
+	stat        unix.Stat_t
+	handle      handle.Handle
 }
 
-func (e entry) regular() bool { return e.stat.Mode&unix.S_IFMT == unix.S_IFREG }
-func (e entry) dir() bool     { return e.stat.Mode&unix.S_IFMT == unix.S_IFDIR }
+func (e backingEntry) regular() bool { return e.stat.Mode&unix.S_IFMT == unix.S_IFREG }
+func (e backingEntry) dir() bool     { return e.stat.Mode&unix.S_IFMT == unix.S_IFDIR }
 
 // resolve finds a visible name below. A local file wins over a remote one.
 //
 // It holds no lock. A file that is at neither name when it is looked for there has
 // been swapped in between; it is back at the first then, unless it was swapped
 // twice, which the count tells.
-func (v *Volume) resolve(d Dir, name string) (entry, handle.Handle, error) {
+func (v *Volume) resolve(d Dir, name string) (backingEntry, handle.Handle, error) {
 	for {
 		begun := v.swaps.begun.Load()
-		e, err := v.below(d, name)
+		e, err := v.statBacking(d, name)
 		switch {
 		case err == nil:
-			e.handle, err = handle.At(d.FD, e.below)
+			e.handle, err = handle.At(d.FD, e.backingName)
 			if !errors.Is(err, unix.ENOENT) {
 				return e, e.handle, err
 			}
 		case !errors.Is(err, unix.ENOENT) || v.swaps.begun.Load() == begun:
-			return entry{}, handle.Handle{}, err
+			return backingEntry{}, handle.Handle{}, err
 		}
 	}
 }
 
-// below tries the names that a visible name may have below.
-func (v *Volume) below(d Dir, name string) (e entry, err error) {
-	for _, e.below = range [...]string{name, source.RemoteName(name), name} {
-		err = sys.Stat(d.FD, e.below, &e.stat)
-		if e.below != name && err == nil && (!e.regular() || !source.HasStem(name) && !v.hasMarker(d.FD, name)) {
+// statBacking tries the names that a visible name may have below.
+func (v *Volume) statBacking(d Dir, name string) (e backingEntry, err error) {
+	for _, e.backingName = range [...]string{name, source.RemoteName(name), name} {
+		err = sys.Stat(d.FD, e.backingName, &e.stat)
+		if e.backingName != name && err == nil && (!e.regular() || !source.HasStem(name) && !v.hasMarker(d.FD, name)) {
 			err = unix.ENOENT // no marker
 		}
-		if e.below != name && errors.Is(err, unix.ENAMETOOLONG) {
+		if e.backingName != name && errors.Is(err, unix.ENAMETOOLONG) {
 			err = unix.ENOENT // too long for a marker, not for a name
 		}
 		if !errors.Is(err, unix.ENOENT) {
@@ -105,7 +105,7 @@ func (v *Volume) Lookup(d Dir, name string) (Entry, error) {
 			return out, nil
 		}
 		out.File = v.FileOf(h)
-		v.learn(out.File, d, name)
+		v.learnName(out.File, d, name)
 		ok, err := v.refreshStat(d, name, e, &out)
 		if ok {
 			return out, nil
@@ -120,20 +120,20 @@ func (v *Volume) Lookup(d Dir, name string) (Entry, error) {
 // refreshStat makes sure that the attributes of a file are of the time of its state: those of a
 // file that is not simply local are read again, under its lock. It returns false if the
 // name has to be resolved again.
-func (v *Volume) refreshStat(d Dir, name string, e entry, out *Entry) (bool, error) {
+func (v *Volume) refreshStat(d Dir, name string, e backingEntry, out *Entry) (bool, error) {
 	f := out.File
 	f.mu.RLock()
-	if e.below == name && !f.state.remoteNamed() {
-		f.showCtime(&out.Stat)
+	if e.backingName == name && !f.state.remoteNamed() {
+		f.adjustCtime(&out.Stat)
 		f.mu.RUnlock()
 		return true, nil
 	}
 	now, h, err := v.resolve(d, name)
 	same := err == nil && h == out.Handle
-	stray := same && now.below != name && !f.state.remoteNamed()
+	stray := same && now.backingName != name && !f.state.remoteNamed()
 	if same && !stray {
 		out.Stat = now.stat
-		f.show(&out.Stat)
+		f.adjustStat(&out.Stat)
 	}
 	f.mu.RUnlock()
 	if stray {
@@ -146,9 +146,9 @@ func (v *Volume) refreshStat(d Dir, name string, e entry, out *Entry) (bool, err
 	return same && !stray, nil
 }
 
-// learn notes a name of the file if the name is a segment's or of a file beside
+// learnName notes a name of the file if the name is a segment's or of a file beside
 // one: a change of the file then tells the partition.
-func (v *Volume) learn(f *File, d Dir, name string) {
+func (v *Volume) learnName(f *File, d Dir, name string) {
 	if _, _, ok := segment.ParseStem(name); !ok {
 		return
 	}
@@ -176,7 +176,7 @@ func (v *Volume) Create(d Dir, name string, flags int, mode uint32) (int, Entry,
 	if v.Reserves(d, name) {
 		return -1, Entry{}, unix.EPERM
 	}
-	if e, _, err := v.resolve(d, name); err == nil && e.below != name {
+	if e, _, err := v.resolve(d, name); err == nil && e.backingName != name {
 		return -1, Entry{}, unix.EEXIST
 	}
 	v.seeder.beforeCreate(d, name)
@@ -194,7 +194,7 @@ func (v *Volume) Create(d Dir, name string, flags int, mode uint32) (int, Entry,
 	}
 	out.File = v.FileOf(out.Handle)
 	out.File.mu.Lock()
-	v.named(out.File, d, name)
+	v.addName(out.File, d, name)
 	out.File.mu.Unlock()
 	v.detectLayout(name)
 	v.guardWiped(d, name)
@@ -212,46 +212,46 @@ func (v *Volume) detectLayout(name string) {
 	}
 }
 
-// named enters a new name of a file. The caller holds the file's lock.
-func (v *Volume) named(f *File, d Dir, name string) {
+// addName enters a new name of a file. The caller holds the file's lock.
+func (v *Volume) addName(f *File, d Dir, name string) {
 	l := link{d.Handle, name}
 	start, suffix, ok := segment.ParseStem(name)
 	if !ok && f.state.remoteNamed() {
-		f.used().aside.Store(true)
+		f.ensureUse().hasNonSegmentName.Store(true)
 	}
 	if !ok && f.state == Local {
 		f.removeLink(l)
-		v.look(d, name)
-		v.recount(f)
+		v.disqualifyByName(d, name)
+		v.updateCatalogued(f)
 		return
 	}
 	f.addLink(l)
 	if ok && suffix == source.LogSuffix {
-		v.enter(f, d, start)
+		v.addSegment(f, d, start)
 	}
-	v.look(d, name)
-	v.recount(f)
+	v.disqualifyByName(d, name)
+	v.updateCatalogued(f)
 }
 
-// enter puts a segment into its partition, which is made if it is new.
-func (v *Volume) enter(f *File, d Dir, start uint64) {
-	p := v.partitionAt(d.Handle)
+// addSegment puts a segment into its partition, which is made if it is new.
+func (v *Volume) addSegment(f *File, d Dir, start uint64) {
+	p := v.loadedPartition(d.Handle)
 	if p == nil {
 		path, err := v.pathOf(d.FD)
 		if err != nil {
 			v.log.Error("cannot resolve the path of a directory; its segments are not tiered", "err", err)
 			return
 		}
-		p = v.partition(d, path)
+		p = v.ensurePartition(d, path)
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	p.set(start, f)
+	p.setSegment(start, f)
 	p.forgetHole(start)
 }
 
-// look notices names that mean that a partition is never tiered.
-func (v *Volume) look(d Dir, name string) {
+// disqualifyByName notices names that mean that a partition is never tiered.
+func (v *Volume) disqualifyByName(d Dir, name string) {
 	rules := v.Broker()
 	if rules == nil {
 		return
@@ -262,39 +262,39 @@ func (v *Volume) look(d Dir, name string) {
 	}
 	path, err := v.pathOf(d.FD)
 	if err == nil {
-		err = v.partition(d, path).disqualify(why)
+		err = v.ensurePartition(d, path).disqualify(why)
 	}
 	if err != nil {
 		v.log.Error("cannot persist that a partition is excluded from tiering", "partition", path, "reason", why, "err", err)
 	}
 }
 
-// unnamed takes a name of a file away. The caller holds the file's lock.
-func (v *Volume) unnamed(f *File, l link) {
+// removeName takes a name of a file away. The caller holds the file's lock.
+func (v *Volume) removeName(f *File, l link) {
 	f.removeLink(l)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if start, ok := source.SegmentStart(l.name); ok {
 		if p := v.partitions[l.dir]; p != nil {
-			p.unset(start, f)
+			p.removeSegment(start, f)
 		}
 	}
 	v.recheckHole(l)
 	if f.state == Quarantined {
 		v.deletions.Unblock()
 	}
-	v.recountLocked(f)
+	v.updateCataloguedLocked(f)
 }
 
-// recount keeps a file in the table while the catalog needs it: it is a segment,
+// updateCatalogued keeps a file in the table while the catalog needs it: it is a segment,
 // or a name of it has a marker.
-func (v *Volume) recount(f *File) {
+func (v *Volume) updateCatalogued(f *File) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.recountLocked(f)
+	v.updateCataloguedLocked(f)
 }
 
-func (v *Volume) recountLocked(f *File) {
+func (v *Volume) updateCataloguedLocked(f *File) {
 	f.catalogued = f.state != Local && len(f.links) > 0
 	for _, l := range f.links {
 		if _, ok := source.SegmentStart(l.name); ok {

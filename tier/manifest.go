@@ -40,19 +40,19 @@ func (p *Partition) Manifest() (*source.Manifest, error) {
 		return nil, err
 	}
 	defer unix.Close(dir)
-	m.Files, err = smallFiles(dir, broker.PartitionFiles(m.Next))
+	m.Files, err = readSmallFiles(dir, broker.PartitionFiles(m.Next))
 	return m, err
 }
 
 // addSegments adds a partition's segments, and the registry entries of their objects, to a manifest.
 func addSegments(m *source.Manifest, segments []Segment, registry *source.Registry) error {
-	whole := true // up to here all are in the store
+	contiguous := true // up to here all are in the store
 	for i, s := range segments {
 		if i == 0 {
 			m.Next = s.Start
 		}
 		switch {
-		case held(s.State):
+		case hasObject(s.State):
 			m.Records = append(m.Records, s.Record)
 			if inc := s.Record.Incarnation.String(); m.Registry[inc].Prefix == "" {
 				r, err := registry.Lookup(s.Record)
@@ -64,10 +64,10 @@ func addSegments(m *source.Manifest, segments []Segment, registry *source.Regist
 		case s.Empty:
 			m.Empty = append(m.Empty, s.Start)
 		default:
-			whole = false
+			contiguous = false
 		}
 		switch {
-		case !whole:
+		case !contiguous:
 		case s.Active:
 			m.Next = s.Record.End + 1
 		default:
@@ -95,7 +95,7 @@ func (v *Volume) VolumeManifest() (m *source.VolumeManifest, key string, err err
 	}
 	m.Layout, m.Logs = broker.Kind(), map[string]source.LogState{}
 	for _, p := range v.Partitions() {
-		if err := p.addTo(m, broker); err != nil {
+		if err := p.addToVolumeManifest(m, broker); err != nil {
 			return nil, key, err
 		}
 	}
@@ -103,21 +103,21 @@ func (v *Volume) VolumeManifest() (m *source.VolumeManifest, key string, err err
 	if m.Layout == layout.Iggy {
 		m.Files, err = iggylog.Metadata(v.root)
 	} else {
-		m.Files, err = smallFiles(v.root, broker.RootFiles())
+		m.Files, err = readSmallFiles(v.root, broker.RootFiles())
 	}
 	return m, key, err
 }
 
-// addTo enters the partition into its volume's manifest.
-func (p *Partition) addTo(m *source.VolumeManifest, broker *layout.Broker) error {
+// addToVolumeManifest enters the partition into its volume's manifest.
+func (p *Partition) addToVolumeManifest(m *source.VolumeManifest, broker *layout.Broker) error {
 	p.v.mu.RLock()
 	inc, at, entries, tiered := p.state.ID(), p.path, slices.Clone(p.segments), p.reason == ""
 	p.v.mu.RUnlock()
-	if !inc.IsZero() && slices.ContainsFunc(entries, func(e segmentEntry) bool { return held(e.file.State()) }) {
+	if !inc.IsZero() && slices.ContainsFunc(entries, func(e segmentEntry) bool { return hasObject(e.file.State()) }) {
 		m.Partitions[inc.String()] = at
 	}
 	if m.Layout == layout.Iggy {
-		return p.addIggyTo(m, at, broker)
+		return p.addIggyToVolumeManifest(m, at, broker)
 	}
 	names := slices.DeleteFunc(broker.PartitionFiles(0), func(name string) bool {
 		_, _, perSegment := segment.ParseStem(name)
@@ -134,16 +134,16 @@ func (p *Partition) addTo(m *source.VolumeManifest, broker *layout.Broker) error
 		return err
 	}
 	defer unix.Close(dir)
-	files, err := smallFiles(dir, names)
+	files, err := readSmallFiles(dir, names)
 	m.Logs[at] = source.LogState{Start: entries[0].start, Files: files}
 	return err
 }
 
-// smallFiles reads those of a directory's files that are there, by their paths.
-func smallFiles(dir int, paths []string) (map[string][]byte, error) {
+// readSmallFiles reads those of a directory's files that are there, by their paths.
+func readSmallFiles(dir int, paths []string) (map[string][]byte, error) {
 	out := map[string][]byte{}
 	for _, name := range paths {
-		b, err := readBelow(dir, name)
+		b, err := readSmallFile(dir, name)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
@@ -155,10 +155,10 @@ func smallFiles(dir int, paths []string) (map[string][]byte, error) {
 	return out, nil
 }
 
-func readBelow(dir int, name string) ([]byte, error) {
-	above, base := path.Split(name)
-	if above != "" {
-		fd, err := sys.Open(dir, above, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+func readSmallFile(dir int, name string) ([]byte, error) {
+	parent, base := path.Split(name)
+	if parent != "" {
+		fd, err := sys.Open(dir, parent, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 		if err != nil {
 			return nil, err
 		}
@@ -168,8 +168,8 @@ func readBelow(dir int, name string) ([]byte, error) {
 	return durable.ReadFile(dir, base, maxSmallFile)
 }
 
-// replacedSmallFile tells the watches of a partition whose manifest has a file that the broker has replaced.
-func (v *Volume) replacedSmallFile(d Dir, name string, broker *layout.Broker) {
+// noteManifestFileReplaced tells the watches of a partition whose manifest has a file that the broker has replaced.
+func (v *Volume) noteManifestFileReplaced(d Dir, name string, broker *layout.Broker) {
 	if !slices.Contains(broker.PartitionFiles(0), name) {
 		return
 	}
@@ -180,8 +180,8 @@ func (v *Volume) replacedSmallFile(d Dir, name string, broker *layout.Broker) {
 	}
 }
 
-// dropManifests removes the manifests of incarnations of which nothing is left. One that stays says nothing of a segment that is there.
-func (v *Volume) dropManifests(ctx context.Context, of []marker.Incarnation) {
+// deleteManifests removes the manifests of incarnations of which nothing is left. One that stays says nothing of a segment that is there.
+func (v *Volume) deleteManifests(ctx context.Context, of []marker.Incarnation) {
 	keys := make([]string, len(of))
 	for i, inc := range of {
 		keys[i] = source.ManifestKey(v.opt.Prefix, v.owner.Name(), inc)

@@ -11,9 +11,9 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// addIggyTo enters an Iggy partition into its volume's manifest, even if it is fenced or not tiered:
+// addIggyToVolumeManifest enters an Iggy partition into its volume's manifest, even if it is fenced or not tiered:
 // a restore takes a partition that the manifest lacks for deleted.
-func (p *Partition) addIggyTo(m *source.VolumeManifest, at string, broker *layout.Broker) error {
+func (p *Partition) addIggyToVolumeManifest(m *source.VolumeManifest, at string, broker *layout.Broker) error {
 	if _, why := broker.Classify(at); why == layout.NotPartition {
 		return nil
 	}

@@ -48,33 +48,33 @@ func (f *File) Mutate(ctx context.Context, m Mutation) (done func(), err error) 
 			if m.Kind == Write {
 				f.writtenBy(coldread.Caller(ctx))
 			}
-			return f.endsOfMutations().bytes, nil
+			return f.doneFuncs().bytes, nil
 		case m.Kind == Attr && f.state != Leaving && f.state != Filling:
-			return f.endsOfMutations().attributes, nil
+			return f.doneFuncs().attributes, nil
 		case f.state == Quarantined:
-			why := f.moving().why
+			why := f.transferInfo().quarantineReason
 			f.mu.RUnlock()
 			return nil, quarantined(why)
 		}
 		f.mu.RUnlock()
 		if m.Kind == Attr {
-			return f.mutateTimes()
+			return f.beginAttrMutation()
 		}
 		if err := f.makeMutable(ctx, m); err != nil {
-			return nil, own(err)
+			return nil, internalError(err)
 		}
 	}
 }
 
-// mutationEnds are what Mutate returns, made once for each file: a WRITE must not allocate.
-type mutationEnds struct{ bytes, attributes func() }
+// mutationDoneFuncs are what Mutate returns, made once for each file: a WRITE must not allocate.
+type mutationDoneFuncs struct{ bytes, attributes func() }
 
-func (f *File) endsOfMutations() *mutationEnds {
-	use := f.used()
-	if have := use.ends.Load(); have != nil {
+func (f *File) doneFuncs() *mutationDoneFuncs {
+	use := f.ensureUse()
+	if have := use.doneFuncs.Load(); have != nil {
 		return have
 	}
-	return once(&use.ends, func() *mutationEnds { return &mutationEnds{f.endMutation, f.endRetiming} })
+	return loadOrInit(&use.doneFuncs, func() *mutationDoneFuncs { return &mutationDoneFuncs{f.endMutation, f.endAttrMutation} })
 }
 
 // endMutation ends a mutation of the bytes.
@@ -83,39 +83,39 @@ func (f *File) endMutation() {
 	f.mu.RUnlock()
 }
 
-// endRetiming ends a mutation of the attributes, which Usage must not remember.
-func (f *File) endRetiming() {
+// endAttrMutation ends a mutation of the attributes, which Usage must not remember.
+func (f *File) endAttrMutation() {
 	f.mu.RUnlock()
-	f.used().sizes.Load().forget() // not under the lock: Usage takes the two the other way round
+	f.ensureUse().sizes.Load().forget() // not under the lock: Usage takes the two the other way round
 }
 
-// mutateTimes makes a file that is on the way ready for a change of its attributes:
+// beginAttrMutation makes a file that is on the way ready for a change of its attributes:
 // the times that were kept for it are those that the change finds and leaves. It
 // holds the lock exclusively, so that no step moves the times meanwhile.
-func (f *File) mutateTimes() (done func(), err error) {
+func (f *File) beginAttrMutation() (done func(), err error) {
 	f.mu.Lock()
 	fd, err := f.open(unix.O_RDONLY)
 	if err == nil && f.state == Filling {
-		if err = putBack(fd, f.moving().times); err != nil {
+		if err = putBack(fd, f.transferInfo().times); err != nil {
 			_ = unix.Close(fd)
 		}
 	}
 	if err != nil {
 		f.mu.Unlock()
-		return nil, own(err)
+		return nil, internalError(err)
 	}
 	return func() {
-		if err := f.keepTimes(fd); err != nil {
+		if err := f.saveTimes(fd); err != nil {
 			f.v.log.Warn("cannot persist a timestamp change; a crash would undo it", "err", err)
 		}
 		_ = unix.Close(fd)
 		f.mu.Unlock()
-		f.used().sizes.Load().forget()
+		f.ensureUse().sizes.Load().forget()
 	}, nil
 }
 
-// keepTimes takes the inode's times for the file's own, also beside it.
-func (f *File) keepTimes(fd int) error {
+// saveTimes takes the inode's times for the file's own, also beside it.
+func (f *File) saveTimes(fd int) error {
 	if f.state != Filling && f.state != Leaving {
 		return nil
 	}
@@ -123,16 +123,16 @@ func (f *File) keepTimes(fd int) error {
 	if err := unix.Fstat(fd, &st); err != nil {
 		return err
 	}
-	f.transfer().times = timesOf(&st)
+	f.ensureTransfer().times = timesOf(&st)
 	if len(f.links) == 0 {
 		return nil
 	}
-	dir, err := f.v.openDir(f.moving().home.dir)
+	dir, err := f.v.openDir(f.transferInfo().markerLink.dir)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(dir)
-	return timeRecord(dir, f.moving().home.name, f.moving().times)
+	return timeRecord(dir, f.transferInfo().markerLink.name, f.transferInfo().times)
 }
 
 // makeMutable takes the file one step closer to Local.
@@ -146,7 +146,7 @@ func (f *File) makeMutable(ctx context.Context, m Mutation) error {
 		return f.v.forgetObject("mutate:tombstone", f)
 	case Remote, Filling:
 		if m.Kind == Truncate && m.Size == 0 {
-			return f.v.emptyRemote(f)
+			return f.v.truncateRemote(f)
 		}
 		f.mu.Unlock()
 		defer f.mu.Lock()
@@ -155,11 +155,11 @@ func (f *File) makeMutable(ctx context.Context, m Mutation) error {
 	return nil
 }
 
-// emptyRemote makes a remote file an empty local one. Its bytes are not needed,
+// truncateRemote makes a remote file an empty local one. Its bytes are not needed,
 // so neither is the store, and a rehydration under way ends. Until the file has its
 // own name the record stands beside it: a crash before that leaves the segment as
 // it was. The caller holds the file's lock exclusively.
-func (v *Volume) emptyRemote(f *File) error {
+func (v *Volume) truncateRemote(f *File) error {
 	fd, err := f.open(unix.O_RDWR)
 	if err != nil {
 		return err
@@ -197,32 +197,32 @@ func (v *Volume) rehydrateForWrite(ctx context.Context, f *File) error {
 	ctx = objstore.WithPriority(ctx, objstore.Waiting)
 	name := "(unlinked)"
 	f.mu.RLock()
-	if l, ok := f.place(); ok {
+	if l, ok := f.primaryLink(); ok {
 		name = l.name
 	}
 	f.mu.RUnlock()
 	v.log.Warn("rehydrating a remote segment because of a write to it", "segment", name)
-	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 10*time.Second) {
+	for backoff := 100 * time.Millisecond; ; backoff = min(2*backoff, 10*time.Second) {
 		err := v.Rehydrate(ctx, f)
 		if err == nil {
 			v.opt.Metrics.Rehydrated()
 		}
-		if _, ofStore := errors.AsType[*storeError](err); !ofStore || coldread.IsFinal(err) {
+		if _, isStoreErr := errors.AsType[*storeError](err); !isStoreErr || coldread.IsFinal(err) {
 			return err
 		}
 		v.log.Warn("a write to a remote segment is waiting for the store", "segment", name, "err", err)
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(pause):
+		case <-time.After(backoff):
 		}
 	}
 }
 
-// own is for errors about files that tierfs keeps for itself: what is wrong with
+// internalError is for errors about files that tierfs keeps for itself: what is wrong with
 // them must not look like an answer about a name that the broker gave. A broker
 // takes "no such file" of an unlink for success.
-func own(err error) error {
+func internalError(err error) error {
 	for _, errno := range []unix.Errno{unix.ENOENT, unix.ESTALE, unix.EEXIST, unix.ENOTDIR, unix.EISDIR} {
 		if errors.Is(err, errno) {
 			return fmt.Errorf("%v: %w", err, unix.EIO)

@@ -94,7 +94,7 @@ func (v *Volume) boot(ctx context.Context) (err error) {
 	}
 	v.group = newGroup(v.opt, v.Identity())
 	v.membership = &membership{group: v.group, prefix: v.opt.Share.Prefix, groupName: v.ShareGroup, partitions: v.replicaPaths}
-	v.renew.Store(v.Housekeeping().Renew)
+	v.mustRenew.Store(v.Housekeeping().Renew)
 	v.format = &formatVersion{
 		stateDir: v.dirs.base, step: v.step, log: v.log, refuseOlder: v.opt.RefuseOlder, refuseUnshared: v.opt.RefuseUnshared,
 	}
@@ -149,7 +149,7 @@ func (v *Volume) openState() (err error) {
 // no descriptor.
 func takeLock(base, inherited int) (fd int, err error) {
 	if inherited > 0 {
-		fd, err = sameLock(base, inherited)
+		fd, err = dupInheritedLock(base, inherited)
 	} else {
 		fd, err = unix.Openat(base, source.LockFile, unix.O_CREAT|unix.O_RDWR|unix.O_CLOEXEC|unix.O_NOFOLLOW, 0o600)
 	}
@@ -159,8 +159,8 @@ func takeLock(base, inherited int) (fd int, err error) {
 	return source.TakeLock(fd)
 }
 
-// sameLock duplicates an inherited descriptor, if it is of the volume's lock file.
-func sameLock(base, inherited int) (int, error) {
+// dupInheritedLock duplicates an inherited descriptor, if it is of the volume's lock file.
+func dupInheritedLock(base, inherited int) (int, error) {
 	var own, want unix.Stat_t
 	if err := unix.Fstat(inherited, &own); err != nil {
 		return -1, fmt.Errorf("inherited descriptor %d: %w", inherited, err)

@@ -21,8 +21,8 @@ import (
 // it, for example because its PUT took effect long after the attempt was abandoned. An orphan gets
 // a tombstone, and is then garbage-collected like any other upload.
 
-// maxPending is the default of Options.DeletePending.
-const maxPending = 5000
+// defaultDeletePending is the default of Options.DeletePending.
+const defaultDeletePending = 5000
 
 // BuryOrphans writes tombstones for the given uploads that are orphans and whose objects are all
 // older than before, by the store's clock. It fails unless the store confirms that this mount owns
@@ -94,7 +94,7 @@ func newOrphanPass(v *Volume, all []source.Upload) (*orphanPass, error) {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	for _, partition := range v.partitions {
-		if partition.unread {
+		if partition.stateUnreadable {
 			p.usage.BlockAll()
 		}
 	}
@@ -144,7 +144,7 @@ func (p *orphanPass) classify(u source.Upload) (verdict, error) {
 	reg, registered := v.registry.Get(inc)
 	limit := v.opt.DeletePending
 	if limit <= 0 {
-		limit = maxPending
+		limit = defaultDeletePending
 	}
 	switch {
 	case !u.Newest.After(p.takenOver), registered && (reg.Prefix != u.Prefix || v.owner.Inherited(reg)):
@@ -205,7 +205,7 @@ func (p *orphanPass) register(u source.Upload) (verdict, error) {
 // readMarkers reads every marker file in the directory of an incarnation's partition. That includes
 // markers that were set aside, which the catalog does not know.
 func (p *orphanPass) readMarkers(inc marker.Incarnation) dirMarkers {
-	partition := p.v.partitionOf(inc)
+	partition := p.v.partitionByIncarnation(inc)
 	if partition == nil {
 		return dirMarkers{}
 	}
@@ -240,8 +240,8 @@ func (p *orphanPass) readMarkers(inc marker.Incarnation) dirMarkers {
 	return found
 }
 
-// partitionOf returns the partition that an incarnation is of now; nil if there is none.
-func (v *Volume) partitionOf(inc marker.Incarnation) *Partition {
+// partitionByIncarnation returns the partition that an incarnation is of now; nil if there is none.
+func (v *Volume) partitionByIncarnation(inc marker.Incarnation) *Partition {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	for _, p := range v.partitions {

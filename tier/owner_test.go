@@ -291,7 +291,7 @@ func testWrongStoreIsNotTakenOver(t *testing.T) {
 			t.Errorf("got %v, want a refusal that names --lost", err)
 		}
 	}
-	if n := len(w.store.Keys()); n != 0 || w.store.Count("head")-heads > 2*(1+maxKnown) {
+	if n := len(w.store.Keys()); n != 0 || w.store.Count("head")-heads > 2*(1+objectSampleSize) {
 		t.Errorf("%d objects and %d requests in the wrong store", n, w.store.Count("head")-heads)
 	}
 	wrong := w.store

@@ -27,12 +27,12 @@ func ownershipOptions(v *Volume) ownership.Options {
 type ownedVolume struct{ v *Volume }
 
 func (o ownedVolume) FindSegments(ctx context.Context, evictedOnly bool) (ownership.Sample, error) {
-	found, total, checked, err := o.v.findKnown(ctx, evictedOnly)
+	found, total, checked, err := o.v.sampleObjects(ctx, evictedOnly)
 	return ownership.Sample{Found: found, Checked: checked, Total: total}, err
 }
 
 func (o ownedVolume) ConfirmsStore(ctx context.Context) bool {
-	found, _, checked, _ := o.v.findAmong(ctx, false) // after an error, found is false and checked is not 0
+	found, _, checked, _ := o.v.sampleScannedObjects(ctx, false) // after an error, found is false and checked is not 0
 	return found || checked == 0 && o.v.Unread() == 0
 }
 
@@ -79,6 +79,6 @@ func (o ownedVolume) requestRenewal(change func(*source.Housekeeping)) error {
 	if err := o.v.NoteHousekeeping(change); err != nil {
 		return err
 	}
-	o.v.renew.Store(true)
+	o.v.mustRenew.Store(true)
 	return nil
 }

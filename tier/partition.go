@@ -19,43 +19,43 @@ type Partition struct {
 	dir handle.Handle
 
 	saving sync.Mutex // held while the hidden file is written
-	// foreseen is when a place was foreseen here, in Unix seconds, and negative once somebody has read the partition since; 0: never.
-	foreseen atomic.Int64
+	// lastPrefetch is when a place was foreseen here, in Unix seconds, and negative once somebody has read the partition since; 0: never.
+	lastPrefetch atomic.Int64
 
 	// Guarded by v.mu.
-	path     string // relative to the volume's root
-	name     layout.Partition
-	reason   layout.Reason // why its segments are not tiered; empty: they are
-	state    source.PartitionState
-	unread   bool           // the hidden file cannot be read: state is not known
-	hidden   bool           // its directory is being read: nobody else is to see it yet
-	segments []segmentEntry // ascending
+	path            string // relative to the volume's root
+	name            layout.Partition
+	reason          layout.Reason // why its segments are not tiered; empty: they are
+	state           source.PartitionState
+	stateUnreadable bool           // the hidden file cannot be read: state is not known
+	scanning        bool           // its directory is being read: nobody else is to see it yet
+	segments        []segmentEntry // ascending
 	// prefixes say how many of the oldest segments are all uploaded, and how many all remote: scans start
 	// after them. version counts the changes that may have made them wrong.
-	prefixes [2]int
-	version  int
-	tally    Tally               // of the segments that are remote
-	empties  bool                // one of the segments has counted as empty
-	holes    map[uint64]hole     // by start offset
-	kept     map[uint64]struct{} // holes beside which a record was kept at boot
-	gone     map[uint64]struct{} // start offsets of segments that the broker took away, while their indexes may stay
+	prefixes    [2]int
+	version     int
+	tally       Tally               // of the segments that are remote
+	hasEmpty    bool                // one of the segments has counted as empty
+	holes       map[uint64]hole     // by start offset
+	holeMarkers map[uint64]struct{} // holes beside which a record was kept at boot
+	removed     map[uint64]struct{} // start offsets of segments that the broker took away, while their indexes may stay
 }
 
 type segmentEntry struct {
-	start uint64
-	file  *File
-	known int64 // the tick at which it became known, which sealed the segment before it
+	start     uint64
+	file      *File
+	addedTick int64 // the tick at which it became known, which sealed the segment before it
 	// empty and doubted are the file's change counter, plus 1, when the segment was last seen to be sealed without a
 	// byte, or not to be what its broker writes. 0: never.
-	empty, doubted int64
-	counted        counted
+	empty, unverified int64
+	tallied           tallyEntry
 }
 
-// counted is what the tally of a partition has of one segment.
-type counted struct {
-	size int64  // of the segment in bytes; 0: it is not remote, and not in the tally
-	end  uint64 // the segment's last offset
-	sums bool   // its record has marker.FlagSums
+// tallyEntry is what the tally of a partition has of one segment.
+type tallyEntry struct {
+	size         int64  // of the segment in bytes; 0: it is not remote, and not in the tally
+	end          uint64 // the segment's last offset
+	hasChecksums bool   // its record has marker.FlagSums
 	// shared: its record has marker.FlagShared.
 	shared bool
 }
@@ -63,8 +63,8 @@ type counted struct {
 // isEmpty reports whether there is nothing to upload of a sealed segment.
 func (e segmentEntry) isEmpty() bool { return e.empty != 0 && e.empty == e.file.Changes()+1 }
 
-// held is Segment.Held.
-func (e segmentEntry) held() bool { return held(e.file.State()) || e.isEmpty() }
+// countsAsUploaded is Segment.Held.
+func (e segmentEntry) countsAsUploaded() bool { return hasObject(e.file.State()) || e.isEmpty() }
 
 // Segment is one segment of a partition at the time of a look.
 type Segment struct {
@@ -85,9 +85,9 @@ func (s Segment) Name() string { return source.SegmentName(s.Start) }
 
 // Held reports whether the segment belongs to the uploaded prefix: an object has
 // its bytes, or it has none.
-func (s Segment) Held() bool { return held(s.State) || s.Empty }
+func (s Segment) Held() bool { return hasObject(s.State) || s.Empty }
 
-func held(s State) bool { return s != Local && s != Quarantined }
+func hasObject(s State) bool { return s != Local && s != Quarantined }
 
 // Path is the partition's directory relative to the volume's root.
 func (p *Partition) Path() string {
@@ -110,8 +110,8 @@ func (p *Partition) Reason() layout.Reason {
 	return p.reason
 }
 
-// left reports whether tiering was ended.
-func (p *Partition) left() bool {
+// isTieringOff reports whether tiering was ended.
+func (p *Partition) isTieringOff() bool {
 	p.v.mu.RLock()
 	defer p.v.mu.RUnlock()
 	return p.state.Never == ReasonLeft
@@ -122,31 +122,31 @@ func (p *Partition) Segments() []Segment {
 	p.v.mu.RLock()
 	entries := slices.Clone(p.segments)
 	p.v.mu.RUnlock()
-	return list(entries)
+	return snapshotSegments(entries)
 }
 
-// list looks at the files of the last segments of a partition.
-func list(entries []segmentEntry) []Segment {
+// snapshotSegments looks at the files of the last segments of a partition.
+func snapshotSegments(entries []segmentEntry) []Segment {
 	out := make([]Segment, len(entries))
 	for i, e := range entries {
-		n := neighbors{segmentEntry: e, active: i == len(entries)-1}
+		n := entryWithNext{segmentEntry: e, active: i == len(entries)-1}
 		if !n.active {
 			n.next = entries[i+1].start
 		}
-		out[i] = n.look()
+		out[i] = n.snapshot()
 	}
 	return out
 }
 
-// neighbors is an entry of the catalog together with what is known of it from the next one.
-type neighbors struct {
+// entryWithNext is an entry of the catalog together with what is known of it from the next one.
+type entryWithNext struct {
 	segmentEntry
 	active bool
 	next   uint64 // start offset of the next segment; 0 for the active one
 }
 
-// look looks at the segment's file. The caller holds no lock.
-func (n neighbors) look() Segment {
+// snapshot looks at the segment's file. The caller holds no lock.
+func (n entryWithNext) snapshot() Segment {
 	s := Segment{File: n.file, Start: n.start, Next: n.next, Active: n.active}
 	n.file.mu.RLock()
 	defer n.file.mu.RUnlock()
@@ -168,47 +168,47 @@ func (p *Partition) withEntry(s Segment, use func(e *segmentEntry)) {
 	}
 }
 
-// doubted reports whether a segment was found not to be what its broker writes, at this value of its change counter.
-func (p *Partition) doubted(s Segment, changes int64) (yes bool) {
-	p.withEntry(s, func(e *segmentEntry) { yes = e.doubted == changes+1 })
+// failedVerification reports whether a segment was found not to be what its broker writes, at this value of its change counter.
+func (p *Partition) failedVerification(s Segment, changes int64) (yes bool) {
+	p.withEntry(s, func(e *segmentEntry) { yes = e.unverified == changes+1 })
 	return yes
 }
 
-// set puts a file into the catalog under a start offset. The caller holds v.mu and the file's lock.
-func (p *Partition) set(start uint64, f *File) {
+// setSegment puts a file into the catalog under a start offset. The caller holds v.mu and the file's lock.
+func (p *Partition) setSegment(start uint64, f *File) {
 	i, ok := p.find(start)
 	switch {
 	case !ok:
-		p.add(i-1, -1)
-		p.segments = slices.Insert(p.segments, i, segmentEntry{start: start, file: f, known: p.tick()})
-		p.add(i-1, 1)
+		p.addToTally(i-1, -1)
+		p.segments = slices.Insert(p.segments, i, segmentEntry{start: start, file: f, addedTick: p.nextTick()})
+		p.addToTally(i-1, 1)
 	case p.segments[i].file != f:
-		p.add(i, -1)
-		p.segments[i] = segmentEntry{start: start, file: f, known: p.tick()}
+		p.addToTally(i, -1)
+		p.segments[i] = segmentEntry{start: start, file: f, addedTick: p.nextTick()}
 	}
-	p.count(i)
-	delete(p.gone, start)
-	delete(p.kept, start)
+	p.updateTally(i)
+	delete(p.removed, start)
+	delete(p.holeMarkers, start)
 	p.shortenPrefixes(i, Local)
 	p.markDirty()
 }
 
-// tick is when a segment becomes known: what is found was there before the start. The caller holds v.mu.
-func (p *Partition) tick() int64 {
-	if p.hidden {
+// nextTick is when a segment becomes known: what is found was there before the start. The caller holds v.mu.
+func (p *Partition) nextTick() int64 {
+	if p.scanning {
 		return p.v.writeback.ticks.first
 	}
 	return p.v.writeback.ticks.next()
 }
 
-// unset takes a file out of the catalog if the start offset is its own.
-func (p *Partition) unset(start uint64, f *File) {
+// removeSegment takes a file out of the catalog if the start offset is its own.
+func (p *Partition) removeSegment(start uint64, f *File) {
 	if i, ok := p.find(start); ok && p.segments[i].file == f {
-		p.add(i-1, -1)
-		p.add(i, -1)
+		p.addToTally(i-1, -1)
+		p.addToTally(i, -1)
 		p.segments = slices.Delete(p.segments, i, i+1)
-		p.add(i-1, 1)
-		p.noteTaken(start)
+		p.addToTally(i-1, 1)
+		p.noteRemoved(start)
 		p.version++
 		for which := range p.prefixes {
 			if i < p.prefixes[which] {
@@ -219,15 +219,15 @@ func (p *Partition) unset(start uint64, f *File) {
 	}
 }
 
-// touched updates the tallies and prefixes of the partitions that have a changed file, and tells the watches.
-func (v *Volume) touched(f *File) {
+// fileChanged updates the tallies and prefixes of the partitions that have a changed file, and tells the watches.
+func (v *Volume) fileChanged(f *File) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	v.touchedLocked(f)
+	v.fileChangedLocked(f)
 }
 
-// touchedLocked is touched for callers that hold the file's lock.
-func (v *Volume) touchedLocked(f *File) {
+// fileChangedLocked is touched for callers that hold the file's lock.
+func (v *Volume) fileChangedLocked(f *File) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, l := range f.links {
@@ -238,7 +238,7 @@ func (v *Volume) touchedLocked(f *File) {
 		if start, ok := source.SegmentStart(l.name); ok {
 			if i, ok := p.find(start); ok {
 				if p.segments[i].file == f {
-					p.count(i)
+					p.updateTally(i)
 				}
 				p.shortenPrefixes(i, f.state)
 			}
@@ -247,34 +247,34 @@ func (v *Volume) touchedLocked(f *File) {
 	}
 }
 
-// count takes over into the tally what the file of a segment is now. The caller holds v.mu and the file's lock.
-func (p *Partition) count(i int) {
-	f, now := p.segments[i].file, counted{}
+// updateTally takes over into the tally what the file of a segment is now. The caller holds v.mu and the file's lock.
+func (p *Partition) updateTally(i int) {
+	f, now := p.segments[i].file, tallyEntry{}
 	if f.state == Remote {
-		now = counted{f.rec.Size, f.rec.End, f.rec.Flags&marker.FlagSums != 0, f.rec.Shared()}
+		now = tallyEntry{f.rec.Size, f.rec.End, f.rec.Flags&marker.FlagSums != 0, f.rec.Shared()}
 	}
-	if now == p.segments[i].counted {
+	if now == p.segments[i].tallied {
 		return
 	}
-	p.add(i, -1)
-	p.segments[i].counted = now
-	p.add(i, 1)
+	p.addToTally(i, -1)
+	p.segments[i].tallied = now
+	p.addToTally(i, 1)
 }
 
-// add adds a segment to the tally, or takes it out with sign -1. One that is not counted, or not there, changes nothing. Whoever changes
+// addToTally adds a segment to the tally, or takes it out with sign -1. One that is not counted, or not there, changes nothing. Whoever changes
 // a segment's place or the one behind it takes it out before and adds it again. The caller holds v.mu.
-func (p *Partition) add(i int, sign int64) {
-	if i < 0 || i >= len(p.segments) || p.segments[i].counted.size == 0 {
+func (p *Partition) addToTally(i int, sign int64) {
+	if i < 0 || i >= len(p.segments) || p.segments[i].tallied.size == 0 {
 		return
 	}
-	c := p.segments[i].counted
+	c := p.segments[i].tallied
 	p.tally.Segments += sign
 	p.tally.Bytes += sign * c.size
 	if c.shared {
 		p.tally.Shared += sign
 		p.tally.SharedBytes += sign * c.size
 	}
-	if c.sums || i+1 < len(p.segments) && c.end >= p.segments[i+1].start {
+	if c.hasChecksums || i+1 < len(p.segments) && c.end >= p.segments[i+1].start {
 		p.tally.Odd += sign
 	}
 }
@@ -286,31 +286,31 @@ func (p *Partition) add(i int, sign int64) {
 
 // What all segments of a prefix are.
 const (
-	heldPrefix = iota
+	uploadedPrefix = iota
 	remotePrefix
 )
 
 // NotHeld lists the segments, in ascending order, from the oldest on that is not
 // held. What it costs depends on those, not on how many are held below.
 func (p *Partition) NotHeld() []Segment {
-	return p.from(heldPrefix, Segment.Held)
+	return p.segmentsAfterPrefix(uploadedPrefix, Segment.Held)
 }
 
 // NotRemote lists the segments, in ascending order, from the oldest on that is not
 // remote. What it costs depends on those, not on how many are remote below.
 func (p *Partition) NotRemote() []Segment {
-	segs := p.from(remotePrefix, func(s Segment) bool { return s.State == Remote || s.Empty })
+	segs := p.segmentsAfterPrefix(remotePrefix, func(s Segment) bool { return s.State == Remote || s.Empty })
 	return slices.DeleteFunc(segs, func(s Segment) bool { return s.State == Uploaded && s.File.Archived() })
 }
 
-// from lists the segments after a prefix and after those that are done, by which it extends
+// segmentsAfterPrefix lists the segments after a prefix and after those that are done, by which it extends
 // the prefix.
-func (p *Partition) from(which int, done func(Segment) bool) []Segment {
+func (p *Partition) segmentsAfterPrefix(which int, done func(Segment) bool) []Segment {
 	p.v.mu.RLock()
-	first, version := p.prefix(which), p.version
+	first, version := p.prefixLen(which), p.version
 	entries := slices.Clone(p.segments[first:])
 	p.v.mu.RUnlock()
-	segs := list(entries)
+	segs := snapshotSegments(entries)
 	n := 0
 	for n < len(segs) && done(segs[n]) {
 		n++
@@ -321,9 +321,9 @@ func (p *Partition) from(which int, done func(Segment) bool) []Segment {
 	return segs[n:]
 }
 
-// prefix returns the length of a prefix. It ends before a segment that was empty and has bytes now. The caller holds v.mu.
-func (p *Partition) prefix(which int) int {
-	if p.empties {
+// prefixLen returns the length of a prefix. It ends before a segment that was empty and has bytes now. The caller holds v.mu.
+func (p *Partition) prefixLen(which int) int {
+	if p.hasEmpty {
 		for i, e := range p.segments[:p.prefixes[which]] {
 			if e.empty != 0 && !e.isEmpty() {
 				return i
@@ -353,8 +353,8 @@ func (p *Partition) shortenPrefixes(i int, s State) {
 		return
 	}
 	p.prefixes[remotePrefix] = min(p.prefixes[remotePrefix], i)
-	if !held(s) {
-		p.prefixes[heldPrefix] = min(p.prefixes[heldPrefix], i)
+	if !hasObject(s) {
+		p.prefixes[uploadedPrefix] = min(p.prefixes[uploadedPrefix], i)
 	}
 	p.version++
 }

@@ -28,7 +28,7 @@ func (v *Volume) Partitions() []*Partition {
 	defer v.mu.RUnlock()
 	out := make([]*Partition, 0, len(v.partitions))
 	for _, p := range v.partitions {
-		if !p.hidden {
+		if !p.scanning {
 			out = append(out, p)
 		}
 	}
@@ -44,29 +44,29 @@ func (v *Volume) PartitionOf(path string) (*Partition, bool) {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	for _, p := range v.partitions {
-		if p.path == path && !p.hidden {
+		if p.path == path && !p.scanning {
 			return p, true
 		}
 	}
 	return nil, false
 }
 
-// partitionAt returns the partition of a directory that is known to have one, and of
+// loadedPartition returns the partition of a directory that is known to have one, and of
 // which all is known. The caller holds no lock.
-func (v *Volume) partitionAt(dir handle.Handle) *Partition {
+func (v *Volume) loadedPartition(dir handle.Handle) *Partition {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
-	if p := v.partitions[dir]; p != nil && !p.unread {
+	if p := v.partitions[dir]; p != nil && !p.stateUnreadable {
 		return p
 	}
 	return nil
 }
 
-// partition returns the partition of a directory, made when it is new. If its hidden
+// ensurePartition returns the partition of a directory, made when it is new. If its hidden
 // file cannot be read, it is one that is not tiered; each call reads the file again.
 // The caller holds no lock.
-func (v *Volume) partition(d Dir, path string) *Partition {
-	if p := v.partitionAt(d.Handle); p != nil {
+func (v *Volume) ensurePartition(d Dir, path string) *Partition {
+	if p := v.loadedPartition(d.Handle); p != nil {
 		return p
 	}
 	state, err := source.ReadPartition(d.FD)
@@ -77,19 +77,19 @@ func (v *Volume) partition(d Dir, path string) *Partition {
 	created := false // by the broker, as opposed to found at the start
 	switch {
 	case isNew:
-		p = &Partition{v: v, dir: d.Handle, path: path, state: state, unread: err != nil, hidden: v.scanner.hides(d.Handle)}
+		p = &Partition{v: v, dir: d.Handle, path: path, state: state, stateUnreadable: err != nil, scanning: v.scanner.hides(d.Handle)}
 		v.partitions[d.Handle] = p
 		p.classify()
-		created = !v.writeback.ticks.starts && !p.hidden
-	case p.unread && err == nil:
+		created = !v.writeback.ticks.starts && !p.scanning
+	case p.stateUnreadable && err == nil:
 		never = p.state.Never
-		p.state, p.unread = state, false
+		p.state, p.stateUnreadable = state, false
 		p.classify()
 		v.deletions.Unblock()
 		p.markDirty()
 	}
 	v.mu.Unlock()
-	if created && p.inheritsLeft() {
+	if created && p.inheritsTieringOff() {
 		never = ReasonLeft
 	}
 	if isNew && err != nil {
@@ -117,7 +117,7 @@ func (p *Partition) classify() {
 		p.reason = ReasonHiddenName
 	case p.state.Never != "":
 		p.reason = p.state.Never
-	case p.unread:
+	case p.stateUnreadable:
 		p.reason = ReasonHiddenFile
 	}
 }
@@ -133,7 +133,7 @@ func (p *Partition) saveState(step string, change func(*source.PartitionState)) 
 	p.v.mu.Lock()
 	before := p.state
 	change(&p.state) // what is known counts, written or not
-	state, unread := p.state, p.unread
+	state, unread := p.state, p.stateUnreadable
 	p.classify()
 	p.markDirty()
 	p.v.mu.Unlock()
@@ -153,8 +153,8 @@ func (p *Partition) saveState(step string, change func(*source.PartitionState)) 
 	return err
 }
 
-// moved renames the catalog's paths after a directory was renamed.
-func (v *Volume) moved(oldPath, newPath string) {
+// renamePartitions renames the catalog's paths after a directory was renamed.
+func (v *Volume) renamePartitions(oldPath, newPath string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, p := range v.partitions {

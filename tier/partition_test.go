@@ -124,8 +124,8 @@ func testFloor(t *testing.T) {
 	want(4, ReasonFloor)
 	w.do(w.upload("t-0", w.starts[2]))
 	want(4, "")
-	if p.prefixes[heldPrefix] != 4 {
-		t.Errorf("the floor is at %d", p.prefixes[heldPrefix])
+	if p.prefixes[uploadedPrefix] != 4 {
+		t.Errorf("the floor is at %d", p.prefixes[uploadedPrefix])
 	}
 	change(1)
 	want(0, "")
@@ -150,7 +150,7 @@ func testFloor(t *testing.T) {
 	version := p.version
 	change(3)
 	w.step = nil
-	p.extendPrefix(heldPrefix, 5, version) // of a look that began before the change
+	p.extendPrefix(uploadedPrefix, 5, version) // of a look that began before the change
 	want(4, ReasonFloor)
 }
 
@@ -169,7 +169,7 @@ func testMarks(t *testing.T) {
 				mark int
 				segs []Segment
 				want int
-			}{{"held", heldPrefix, p.NotHeld(), held}, {"remote", remotePrefix, p.NotRemote(), remote}} {
+			}{{"held", uploadedPrefix, p.NotHeld(), held}, {"remote", remotePrefix, p.NotRemote(), remote}} {
 				if p.prefixes[c.mark] != c.want || len(c.segs) != 6-c.want {
 					t.Fatalf("%s: the mark of %s segments is at %d, and %d are listed; want %d", what, c.name, p.prefixes[c.mark], len(c.segs), c.want)
 				}

@@ -10,7 +10,7 @@ import "github.com/tierfs/tierfs/internal/sys"
 // and a restart does not help against a slow disk or an unreachable store. TestPing finds every
 // mutex that is reachable from a Volume, and lists the skipped locks with their reasons.
 func (v *Volume) Ping() {
-	sys.PingLocks(v.mu.RLocker(), &v.asked.mu, &v.repairer.mu, &v.scanner.mu, &v.unlinked.mu)
+	sys.PingLocks(v.mu.RLocker(), &v.storeCheck.mu, &v.repairer.mu, &v.scanner.mu, &v.unlinked.mu)
 	sys.PingLocks(&v.watches.mu, &v.startFiles.mu)
 	v.registry.Ping()
 	v.owner.Ping()

@@ -21,7 +21,7 @@ var notPinged = map[string]string{
 	"source.Registry.changing":   "writes and removes registry entries",
 	"tier.File.mu":               "reads, writes and renames the backing file",
 	"tier.Partition.saving":      "writes the partition's state file",
-	"tier.copyPace.mu":           "calls statfs, and stat on segments",
+	"tier.moveThrottle.mu":       "calls statfs, and stat on segments",
 	"tier.formatVersion.mu":      "writes the format version",
 	"tier.housekeepingFile.mu":   "reads and writes the housekeeping file",
 	"tier.seeder.mu":             "writes notes and renames seeded partitions",

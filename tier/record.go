@@ -80,18 +80,18 @@ func finishMarker(d Dir, name string) error {
 // file is one that is filled by nobody. The caller holds the file's lock
 // exclusively.
 func (v *Volume) empty(op string, f *File, fd int) error {
-	defer v.touchedLocked(f)
+	defer v.fileChangedLocked(f)
 	if err := v.namedRemote(f); err != nil {
 		return err
 	}
 	if f.state == Leaving {
 		var st unix.Stat_t
 		if err := unix.Fstat(fd, &st); err != nil {
-			return sys.PathError("stat", f.moving().home.name, err)
+			return sys.PathError("stat", f.transferInfo().markerLink.name, err)
 		}
-		f.transfer().times = timesOf(&st)
+		f.ensureTransfer().times = timesOf(&st)
 	}
-	emptied, err := v.markRemote(op+":empty", fd, f.rec, f.moving().times)
+	emptied, err := v.markRemote(op+":empty", fd, f.rec, f.transferInfo().times)
 	switch {
 	case err == nil:
 		f.setState(Remote, byOperation)
@@ -148,12 +148,12 @@ func (v *Volume) unlinkRecord(step string, f *File) error {
 	if len(f.links) == 0 {
 		return nil
 	}
-	dir, err := v.openDir(f.moving().home.dir)
+	dir, err := v.openDir(f.transferInfo().markerLink.dir)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(dir)
-	return v.step(step, func() error { return durable.Unlink(dir, source.UploadedName(f.moving().home.name)) })
+	return v.step(step, func() error { return durable.Unlink(dir, source.UploadedName(f.transferInfo().markerLink.name)) })
 }
 
 // A swap is a system call that changes a segment's name below, N.log to N.remote

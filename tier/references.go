@@ -20,7 +20,7 @@ func newCollector(v *Volume) *deletion.Collector {
 		Catalog: deletion.Catalog{
 			Usage: v.inUse, Registration: v.registry.Lookup, Uncache: v.uncache, ForgetInode: v.unlinked.forget,
 			ForgetIncarnations: func(ctx context.Context, of []marker.Incarnation) {
-				v.dropManifests(ctx, v.forgetIncarnations(of))
+				v.deleteManifests(ctx, v.forgetIncarnations(of))
 			},
 		},
 		Ownership: deletion.Ownership{
@@ -41,14 +41,14 @@ func (v *Volume) inUse(candidates []marker.Record) *deletion.Usage {
 	for _, f := range v.allFiles() {
 		f.mu.RLock()
 		switch {
-		case f.hasRecord() && (len(f.links) > 0 || f.opens.Load() > 0):
+		case f.hasMarker() && (len(f.links) > 0 || f.opens.Load() > 0):
 			u.Reference(f.rec)
 		case f.state == Quarantined:
 			f.blockPartitions(u)
 		}
 		f.mu.RUnlock()
 	}
-	v.waitForHoles(u, candidates)
+	v.blockDeletionsForHoles(u, candidates)
 	return u
 }
 
@@ -135,7 +135,7 @@ func (v *Volume) placeless(of []marker.Incarnation) []marker.Incarnation {
 	defer v.mu.RUnlock()
 	used := v.deletions.Incarnations()
 	for _, p := range v.partitions {
-		if p.unread {
+		if p.stateUnreadable {
 			return nil
 		}
 		used[p.state.ID()] = true

@@ -66,7 +66,7 @@ func (w *fill) Write(p []byte) (int, error) {
 func (w *fill) write(p []byte) (int, error) {
 	w.f.mu.RLock()
 	defer w.f.mu.RUnlock()
-	if w.f.moving().fill != w {
+	if w.f.transferInfo().rehydration != w {
 		return 0, errOvertaken
 	}
 	n, err := sys.Writer(w.fd).WriteAt(p, w.off)
@@ -76,9 +76,9 @@ func (w *fill) write(p []byte) (int, error) {
 
 // stopFill takes the fill away. The caller holds the file's lock exclusively.
 func (f *File) stopFill() {
-	if f.moving().fill != nil {
-		f.moving().fill.cancel()
-		f.transfer().fill = nil
+	if f.transferInfo().rehydration != nil {
+		f.transferInfo().rehydration.cancel()
+		f.ensureTransfer().rehydration = nil
 	}
 }
 
@@ -91,7 +91,7 @@ func (v *Volume) Rehydrate(ctx context.Context, f *File) error { return v.rehydr
 
 // rehydrate is Rehydrate at the pace of somebody who is in no hurry; nil: as fast as it can.
 func (v *Volume) rehydrate(ctx context.Context, f *File, pace Pace) error {
-	turn := *once(&f.used().filling, func() *chan struct{} { c := make(chan struct{}, 1); return &c })
+	turn := *loadOrInit(&f.ensureUse().rehydrationSlot, func() *chan struct{} { c := make(chan struct{}, 1); return &c })
 	select {
 	case turn <- struct{}{}:
 	case <-ctx.Done():
@@ -119,7 +119,7 @@ func (v *Volume) rehydrate(ctx context.Context, f *File, pace Pace) error {
 		err = v.point("rehydrate:fsync", func() error { return sys.PathError("fsync", "", unix.Fsync(fd)) })
 	}
 	if err = v.endFilling(w, err); err == nil {
-		v.changed(f.handle)
+		v.notifyAttrChange(f.handle)
 	}
 	return err
 }
@@ -131,7 +131,7 @@ func (v *Volume) beginFilling(f *File, fd int, cancel context.CancelFunc) (*fill
 	resumed := f.state == Filling
 	switch f.state {
 	case Quarantined:
-		return nil, quarantined(f.moving().why)
+		return nil, quarantined(f.transferInfo().quarantineReason)
 	case Filling: // one that failed and could not be undone, or a predecessor's
 	case Remote:
 		if err := reserve.RoomFor(fd, f.rec.Size); err != nil { // before they are fetched
@@ -143,8 +143,8 @@ func (v *Volume) beginFilling(f *File, fd int, cancel context.CancelFunc) (*fill
 	default:
 		return nil, nil
 	}
-	f.transfer().fill = &fill{f: f, fd: fd, rec: f.rec, cancel: cancel, resumed: resumed}
-	return f.moving().fill, nil
+	f.ensureTransfer().rehydration = &fill{f: f, fd: fd, rec: f.rec, cancel: cancel, resumed: resumed}
+	return f.transferInfo().rehydration, nil
 }
 
 // unmark puts the record of a remote file beside it, because its own inode is
@@ -154,7 +154,7 @@ func (v *Volume) unmark(step string, f *File, fd int) error {
 	if err := unix.Fstat(fd, &st); err != nil {
 		return sys.PathError("stat", "", err)
 	}
-	if l, ok := f.place(); ok {
+	if l, ok := f.primaryLink(); ok {
 		dir, err := v.openDir(l.dir)
 		if err != nil {
 			return err
@@ -163,13 +163,13 @@ func (v *Volume) unmark(step string, f *File, fd int) error {
 		if err := v.step(step, func() error { return writeRecord(dir, l.name, f.rec, timesOf(&st)) }); err != nil {
 			return err
 		}
-		f.transfer().home = l
+		f.ensureTransfer().markerLink = l
 	} else if err := v.unlinked.detachTombstone(step, f); err != nil {
 		return err
 	}
 	f.setState(Filling, byOperation)
-	f.transfer().times = timesOf(&st)
-	v.touchedLocked(f)
+	f.ensureTransfer().times = timesOf(&st)
+	v.fileChangedLocked(f)
 	return nil
 }
 
@@ -177,7 +177,7 @@ func (v *Volume) unmark(step string, f *File, fd int) error {
 // if they are there.
 func (v *Volume) download(ctx context.Context, w *fill) error {
 	if w.resumed {
-		if whole, err := hasBytes(ctx, w.fd, w.rec); err == nil && whole {
+		if whole, err := matchesMarker(ctx, w.fd, w.rec); err == nil && whole {
 			return w.cut()
 		}
 	}
@@ -244,7 +244,7 @@ func (w *fill) copyRest(ctx context.Context, key string, from *remote.Reader, to
 	body, err := from.GetRange(ctx, w.off, rest)
 	if err == nil {
 		defer body.Close()
-		_, err = io.CopyBuffer(to, storeReader{paced(ctx, body, w.pace)}, buf)
+		_, err = io.CopyBuffer(to, storeReader{newPacedReader(ctx, body, w.pace)}, buf)
 	} else {
 		err = &storeError{err}
 	}
@@ -259,13 +259,13 @@ func (w *fill) copyRest(ctx context.Context, key string, from *remote.Reader, to
 func (w *fill) cut() error {
 	w.f.mu.RLock()
 	defer w.f.mu.RUnlock()
-	if w.f.moving().fill != w {
+	if w.f.transferInfo().rehydration != w {
 		return errOvertaken
 	}
 	if err := unix.Ftruncate(w.fd, w.rec.Size); err != nil {
 		return sys.PathError("truncate", "", err)
 	}
-	return putBack(w.fd, w.f.moving().times)
+	return putBack(w.fd, w.f.transferInfo().times)
 }
 
 // endFilling makes the filled inode the segment's local file again, or a marker if
@@ -274,10 +274,10 @@ func (v *Volume) endFilling(w *fill, failed error) error {
 	f := w.f
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.moving().fill != w { // overtaken by who needs no bytes
+	if f.transferInfo().rehydration != w { // overtaken by who needs no bytes
 		return nil
 	}
-	f.transfer().fill = nil
+	f.ensureTransfer().rehydration = nil
 	if failed != nil {
 		if errors.Is(failed, objstore.ErrNotFound) && len(f.links) == 0 && f.opens.Load() == 0 {
 			failed = refuse(ReasonGone) // the object went with its segment

@@ -31,9 +31,9 @@ func (v *Volume) Rename(od Dir, oldName string, nd Dir, newName string, flags ui
 	}
 	err := v.rename(nameIn{od, oldName}, nameIn{nd, newName}, flags)
 	if err == nil {
-		v.buryKept(od, oldName)
+		v.tombstoneHoleMarker(od, oldName)
 		v.detectLayout(newName)
-		v.replacedFile(nd, newName)
+		v.afterRename(nd, newName)
 	}
 	return err
 }
@@ -67,11 +67,11 @@ func (v *Volume) rename(from, to nameIn, flags uint32) error {
 		return v.exchange(src, dst, flags)
 	case dst != nil && flags&unix.RENAME_NOREPLACE != 0:
 		return unix.EEXIST
-	case src.entry.dir() && dst != nil && !dst.entry.dir():
+	case src.backingEntry.dir() && dst != nil && !dst.backingEntry.dir():
 		return unix.ENOTDIR
-	case src.entry.dir():
+	case src.backingEntry.dir():
 		return v.renameDir(src, dst, to, flags)
-	case dst != nil && dst.entry.dir():
+	case dst != nil && dst.backingEntry.dir():
 		return unix.EISDIR
 	case dst != nil && src.file != nil && dst.file == src.file:
 		return nil // two names of one inode: POSIX has nothing to do
@@ -137,7 +137,7 @@ func (v *Volume) lockSame(from, to nameIn) (src, dst *locked, err error) {
 		src.unlock()
 		return nil, nil, err
 	}
-	return src, &locked{dir: to.dir, name: to.name, entry: e, file: src.file}, nil
+	return src, &locked{dir: to.dir, name: to.name, backingEntry: e, file: src.file}, nil
 }
 
 // same reports whether a lock is of the inode; anything but a regular file has no
@@ -165,7 +165,7 @@ func (v *Volume) renameDir(src, dst *locked, to nameIn, flags uint32) error {
 			return err
 		}
 	}
-	if source.HiddenPath(join(newPath, to.name)) && v.tieredBelow(join(oldPath, src.name)) { // needTree has read all of it
+	if source.HiddenPath(join(newPath, to.name)) && v.hasUploadsUnder(join(oldPath, src.name)) { // needTree has read all of it
 		return unix.EXDEV
 	}
 	err = v.step("rename:dir", func() error { return sys.Rename(src.dir.FD, src.name, to.dir.FD, to.name, uint(flags)) })
@@ -175,7 +175,7 @@ func (v *Volume) renameDir(src, dst *locked, to nameIn, flags uint32) error {
 	if dst != nil {
 		v.forgetPartition(dst.handle)
 	}
-	v.moved(join(oldPath, src.name), join(newPath, to.name))
+	v.renamePartitions(join(oldPath, src.name), join(newPath, to.name))
 	return nil
 }
 
@@ -193,13 +193,13 @@ func (v *Volume) renameFile(src, dst *locked, to nameIn, flags uint32) error {
 	f := src.file
 	if f.state == Leaving {
 		if err := v.stay(f); err != nil {
-			return own(err)
+			return internalError(err)
 		}
-		src.below = src.name
+		src.backingName = src.name
 	}
 	newBelow := to.name
 	if f.state != Local {
-		if err := v.markable(to.dir.FD, to.name); err != nil {
+		if err := v.checkMarkerName(to.dir.FD, to.name); err != nil {
 			return err
 		}
 	}
@@ -207,17 +207,17 @@ func (v *Volume) renameFile(src, dst *locked, to nameIn, flags uint32) error {
 		newBelow = source.RemoteName(to.name)
 	}
 	if err := v.beginReplace(dst, newBelow); err != nil {
-		return own(err)
+		return internalError(err)
 	}
-	record := f.state == Filling && f.moving().home == src.link()
+	record := f.state == Filling && f.transferInfo().markerLink == src.link()
 	if record {
-		if err := v.copyRecord(to, f.rec, f.moving().times); err != nil {
+		if err := v.copyRecord(to, f.rec, f.transferInfo().times); err != nil {
 			v.cancelReplace(dst)
-			return own(err)
+			return internalError(err)
 		}
 	}
 	linked := f.state.remoteNamed() && v.startFiles.link(src.dir.FD, src.name, to)
-	err := v.step("rename:name", func() error { return sys.Rename(src.dir.FD, src.below, to.dir.FD, newBelow, uint(flags)) })
+	err := v.step("rename:name", func() error { return sys.Rename(src.dir.FD, src.backingName, to.dir.FD, newBelow, uint(flags)) })
 	if err != nil {
 		v.cancelReplace(dst)
 		return err
@@ -226,7 +226,7 @@ func (v *Volume) renameFile(src, dst *locked, to nameIn, flags uint32) error {
 		v.startFiles.remove(src.dir.FD, src.name)
 	}
 	v.endReplace(dst, newBelow, record)
-	if f.moving().home == src.link() && (f.state == Uploaded || f.state == Filling) {
+	if f.transferInfo().markerLink == src.link() && (f.state == Uploaded || f.state == Filling) {
 		v.moveRecord(src, to)
 	}
 	v.renameInCatalog(f, src.link(), to)
@@ -236,7 +236,7 @@ func (v *Volume) renameFile(src, dst *locked, to nameIn, flags uint32) error {
 // renamePlain renames what is no regular file; the target may be one.
 func (v *Volume) renamePlain(src, dst *locked, to nameIn, flags uint32) error {
 	if err := v.beginReplace(dst, to.name); err != nil {
-		return own(err)
+		return internalError(err)
 	}
 	if err := sys.Rename(src.dir.FD, src.name, to.dir.FD, to.name, uint(flags)); err != nil {
 		v.cancelReplace(dst)
@@ -287,11 +287,11 @@ func (v *Volume) renameInCatalog(f *File, old link, to nameIn) {
 	v.mu.Lock()
 	if start, ok := source.SegmentStart(old.name); ok {
 		if p := v.partitions[old.dir]; p != nil {
-			p.unset(start, f)
+			p.removeSegment(start, f)
 		}
 	}
 	v.recheckHole(old)
 	v.mu.Unlock()
 	f.moveLink(old, to.link())
-	v.named(f, to.dir, to.name)
+	v.addName(f, to.dir, to.name)
 }

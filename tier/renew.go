@@ -31,7 +31,7 @@ const parallelRenewals = 8
 // RenewHolds gives every shared object of the volume a new hold, if the volume was taken over. A segment that is local as well is uploaded again, which
 // finds its object. It can be called again after an error, and goes on where it was as far as the new holds are in the records.
 func (v *Volume) RenewHolds(ctx context.Context) error {
-	if !v.renew.Load() {
+	if !v.mustRenew.Load() {
 		return nil
 	}
 	if err := v.Complete(ctx); err != nil {
@@ -63,7 +63,7 @@ func (v *Volume) RenewHolds(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	v.renew.Store(v.Housekeeping().Renew)
+	v.mustRenew.Store(v.Housekeeping().Renew)
 	v.log.Info("renewed the volume's references to shared objects", "objects", kept.Load(), "lost", lost.Load())
 	return nil
 }
@@ -133,7 +133,7 @@ func (v *Volume) replaceHold(f *File, rec, next marker.Record) error {
 	defer unix.Close(fd)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	at, ok := f.place()
+	at, ok := f.primaryLink()
 	if f.state != Remote || f.rec != rec || !ok {
 		return refuse(ReasonChanged)
 	}
@@ -156,10 +156,10 @@ func (v *Volume) replaceHold(f *File, rec, next marker.Record) error {
 	if err != nil && !emptied {
 		return err
 	}
-	f.rec, f.transfer().home = next, at
+	f.rec, f.ensureTransfer().markerLink = next, at
 	if err != nil { // as after an eviction that the disk has failed
 		f.setState(Filling, byOperation)
-		f.transfer().times = timesOf(&st)
+		f.ensureTransfer().times = timesOf(&st)
 		v.log.Error("cannot write a segment's marker; using the marker in its .uploaded file", "segment", at.name, "err", err)
 		return nil
 	}

@@ -200,8 +200,8 @@ func (r *repairer) examinePrivate(ctx context.Context, f *File, rec marker.Recor
 // dropIndexes makes reads of an upload use no index. Its segment has the right digest, so the index
 // that the failed read used is wrong, and the uploaded one is not usable either.
 func (r *repairer) dropIndexes(f *File, from marker.Record) {
-	f.used().unindexed.Store(uint64(from.UploadID))
-	f.used().object.Store(nil)
+	f.ensureUse().unindexed.Store(uint64(from.UploadID))
+	f.ensureUse().object.Store(nil)
 	r.volume.uncache(from)
-	f.used().cold.Forget()
+	f.ensureUse().cold.Forget()
 }

@@ -18,24 +18,24 @@ func (v *Volume) beginReplace(dst *locked, newBelow string) error {
 	}
 	f := dst.file
 	if f == nil {
-		if dst.below == newBelow {
+		if dst.backingName == newBelow {
 			return nil
 		}
 		// A symlink and the like, and the new file will be N.remote.
-		return v.step("rename:replaced", func() error { return sys.Unlink(dst.dir.FD, dst.below, 0) })
+		return v.step("rename:replaced", func() error { return sys.Unlink(dst.dir.FD, dst.backingName, 0) })
 	}
 	if f.state == Leaving {
 		if err := v.stay(f); err != nil {
 			return err
 		}
-		dst.below = dst.name
+		dst.backingName = dst.name
 	}
 	switch {
-	case f.state == Uploaded && f.moving().home == dst.link():
+	case f.state == Uploaded && f.transferInfo().markerLink == dst.link():
 		if err := v.forgetObject("rename:tombstone", f); err != nil {
 			return err
 		}
-	case f.state == Filling && f.moving().home == dst.link() && len(f.links) > 1:
+	case f.state == Filling && f.transferInfo().markerLink == dst.link() && len(f.links) > 1:
 		if err := v.handRecordOn(dst); err != nil {
 			return err
 		}
@@ -45,12 +45,12 @@ func (v *Volume) beginReplace(dst *locked, newBelow string) error {
 		}
 		v.unlinked.retain(f)
 	}
-	if dst.below != newBelow && !f.state.remoteNamed() {
+	if dst.backingName != newBelow && !f.state.remoteNamed() {
 		// The old file is N.log and the new one will be N.remote. Both at once would
 		// be two segments of one name, so the old one goes first.
-		err := v.step("rename:replaced", func() error { return sys.Unlink(dst.dir.FD, dst.below, 0) })
+		err := v.step("rename:replaced", func() error { return sys.Unlink(dst.dir.FD, dst.backingName, 0) })
 		if err == nil {
-			v.unnamed(f, dst.link())
+			v.removeName(f, dst.link())
 		}
 		return err
 	}
@@ -72,14 +72,14 @@ func (v *Volume) endReplace(dst *locked, newBelow string, record bool) {
 	}
 	f := dst.file
 	if f.state.remoteNamed() && v.syncDirOrWarn(dst.dir) {
-		if dst.below != newBelow {
-			v.discard(dst.dir.FD, dst.below)
+		if dst.backingName != newBelow {
+			v.discard(dst.dir.FD, dst.backingName)
 		}
 		if f.state == Filling && !record {
 			v.discard(dst.dir.FD, source.UploadedName(dst.name))
 		}
 	}
-	v.unnamed(f, dst.link())
+	v.removeName(f, dst.link())
 }
 
 // syncDirOrWarn makes a rename durable before what stood by the old names is discarded. If

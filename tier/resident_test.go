@@ -85,7 +85,7 @@ func TestComparisonLeavesNoPages(t *testing.T) {
 	f, err := os.Open(path)
 	w.do(err)
 	defer f.Close()
-	if same, err := hasBytes(t.Context(), int(f.Fd()), rec); !same || err != nil {
+	if same, err := matchesMarker(t.Context(), int(f.Fd()), rec); !same || err != nil {
 		t.Errorf("the bytes are the record's: %v, %v", same, err)
 	}
 	w.wantResident(path, before)

@@ -157,7 +157,7 @@ func (s *scanner) begin() {
 		return
 	}
 	s.work.Go(s.behind)
-	if s.v.opt.hold != nil {
+	if s.v.opt.scanGate != nil {
 		return
 	}
 	select {
@@ -176,9 +176,9 @@ func (s *scanner) close() {
 
 // behind reads all directories while the volume is used.
 func (s *scanner) behind() {
-	if s.v.opt.hold != nil {
+	if s.v.opt.scanGate != nil {
 		select {
-		case <-s.v.opt.hold:
+		case <-s.v.opt.scanGate:
 		case <-s.ctx.Done():
 		}
 	}
@@ -203,7 +203,7 @@ func (s *scanner) behind() {
 			return
 		}
 	}
-	s.v.noteLeft()
+	s.v.propagateTieringOff()
 	s.v.log.Info("scanned all directories", "partitions", len(s.v.Partitions()), "took", time.Since(began).Round(time.Millisecond))
 }
 

@@ -23,7 +23,7 @@ func (w *world) held() (resumeScan func()) {
 	hold := make(chan struct{})
 	w.close()
 	before := w.tune
-	w.tune = func(o *Options) { o.Behind, o.hold = true, hold }
+	w.tune = func(o *Options) { o.Behind, o.scanGate = true, hold }
 	w.open()
 	w.tune = before
 	return func() {
@@ -69,7 +69,7 @@ func dirOf(t *testing.T, root int, name string) Dir {
 // A mount is ready without a look at any segment, and a name is looked up with a look at its own partition only.
 func TestOpenBehindReadsNoSegment(t *testing.T) {
 	hold := make(chan struct{})
-	root, v := planted(t, tiertest.Plan{Prefix: "p", Partitions: 5, Segments: 20}, Options{Behind: true, hold: hold})
+	root, v := planted(t, tiertest.Plan{Prefix: "p", Partitions: 5, Segments: 20}, Options{Behind: true, scanGate: hold})
 	if n, m := len(v.files), len(v.Partitions()); n != 0 || m != 0 || v.Unread() != 5 {
 		t.Errorf("when it is ready, %d files and %d partitions are known, and %d directories are not read", n, m, v.Unread())
 	}

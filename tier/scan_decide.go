@@ -60,7 +60,7 @@ func (s *dirScan) decide(d Dir, u unmarked) error {
 	if err != nil {
 		return err
 	}
-	v.named(f, d, u.name)
+	v.addName(f, d, u.name)
 	return nil
 }
 

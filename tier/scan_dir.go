@@ -95,7 +95,7 @@ func (s *dirScan) names(d Dir, path string) error {
 	if err := s.links(d, path, l.others); err != nil {
 		return err
 	}
-	s.holes(d, path, source.FileNames(entries))
+	s.findHoles(d, path, source.FileNames(entries))
 	if err := s.setLeftoversAside(d); err != nil {
 		return err
 	}

@@ -66,7 +66,7 @@ func (s *scanner) endIntents() error {
 	named := map[uploadKey]bool{}
 	for _, f := range v.allFiles() {
 		f.mu.RLock()
-		if f.hasRecord() && len(f.links) > 0 {
+		if f.hasMarker() && len(f.links) > 0 {
 			named[keyOf(f.rec)] = true
 		}
 		f.mu.RUnlock()

@@ -20,7 +20,7 @@ func (s *scanner) need(d Dir) error {
 	r := s.read(d.Handle, true)
 	select {
 	case <-r.ready:
-		return own(r.err)
+		return internalError(r.err)
 	case <-s.ctx.Done():
 		return s.ctx.Err()
 	}
@@ -180,7 +180,7 @@ func (r *dirScan) publish() {
 	r.known = true
 	r.mu.Unlock()
 	if p != nil {
-		p.hidden = false
+		p.scanning = false
 		p.segments = slices.Clip(slices.Clone(p.segments)) // most partitions get few more
 		p.markDirty()
 	}

@@ -34,7 +34,7 @@ func (s *dirScan) file(d Dir, path, name string, n names) error {
 			return err
 		}
 	}
-	v.named(f, d, name)
+	v.addName(f, d, name)
 	return nil
 }
 
@@ -72,7 +72,7 @@ func (s *dirScan) pair(d Dir, name string, f *File) error {
 	}
 	f.setState(Uploaded, byRecovery)
 	f.rec = rec
-	*f.transfer() = fileTransfer{home: link{d.Handle, name}, found: true}
+	*f.ensureTransfer() = fileTransfer{markerLink: link{d.Handle, name}, needsCompare: true}
 	s.name(rec)
 	return nil
 }
@@ -125,7 +125,7 @@ func (s *dirScan) remote(d Dir, path, name string, n names) error {
 	if err != nil {
 		return err
 	}
-	v.named(f, d, name)
+	v.addName(f, d, name)
 	return nil
 }
 
@@ -190,15 +190,15 @@ func (s *dirScan) unfinished(d Dir, path, name string, f *File) error {
 	if err != nil {
 		return err
 	}
-	f.rec, f.transfer().home = rec, link{d.Handle, name}
-	f.addLink(f.moving().home)
+	f.rec, f.ensureTransfer().markerLink = rec, link{d.Handle, name}
+	f.addLink(f.transferInfo().markerLink)
 	s.name(rec)
-	if v.opt.Takeover && rec.Size > cmp.Or(v.opt.quick, quickSize) {
+	if v.opt.Takeover && rec.Size > cmp.Or(v.opt.takeoverCompareLimit, quickSize) {
 		f.setState(Filling, byRecovery)
-		f.transfer().times = kept
+		f.ensureTransfer().times = kept
 		return s.unbury(rec)
 	}
-	whole, err := hasBytes(s.ctx, fd, rec)
+	whole, err := matchesMarker(s.ctx, fd, rec)
 	if err == nil && whole {
 		// Who was killed may not have come to its fsync.
 		if err = putBack(fd, kept); err == nil {
@@ -220,7 +220,7 @@ func (s *dirScan) unfinished(d Dir, path, name string, f *File) error {
 		return err
 	}
 	f.setState(Filling, byRecovery)
-	f.transfer().times = kept
+	f.ensureTransfer().times = kept
 	err = v.empty("boot", f, fd)
 	if errors.Is(err, unix.ENOSPC) {
 		v.log.Warn("cannot complete an interrupted eviction: the disk is full", "segment", join(path, name), "err", err)
@@ -256,6 +256,6 @@ func (s *dirScan) twins(d Dir, path, name string, n names) error {
 
 func (s *dirScan) quarantine(f *File, path, name, why string) {
 	f.setState(Quarantined, byRecovery)
-	f.transfer().why = why
+	f.ensureTransfer().quarantineReason = why
 	s.v.log.Error("a segment is quarantined: reads of it fail", "segment", join(path, name), "reason", why)
 }

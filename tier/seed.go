@@ -38,7 +38,7 @@ type seedCatalog interface {
 	List(d Dir) ([]ListEntry, error)
 	Unlink(d Dir, name string) error
 	Rmdir(d Dir, name string) error
-	moved(oldPath, newPath string)
+	renamePartitions(oldPath, newPath string)
 	isRoot(d Dir) bool
 }
 

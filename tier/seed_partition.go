@@ -59,7 +59,7 @@ func (v *Volume) brokerRuns() bool {
 	if err != nil {
 		return false
 	}
-	f := v.known(h)
+	f := v.knownFile(h)
 	return f != nil && f.Writable()
 }
 
@@ -151,7 +151,7 @@ func (s *seeding) scan(ctx context.Context) error {
 	sc.ctx, sc.stop = context.WithCancel(ctx)
 	defer sc.stop()
 	sc.changed = sync.NewCond(&sc.mu)
-	s.v.partition(s.dir, s.Name)
+	s.v.ensurePartition(s.dir, s.Name)
 	r := &dirScan{scanner: sc, dir: s.dir.Handle, ready: make(chan struct{}), live: map[uploadKey]bool{}}
 	return r.names(s.dir, s.Name)
 }

@@ -52,7 +52,7 @@ func (s *seeder) rollBack(name string) error {
 		return err
 	}
 	s.log.Info("removed a seeded partition: the broker is starting and had not opened it", "partition", name)
-	s.catalog.moved(name, source.StateDir+"/"+stagingDir+"/"+hidden)
+	s.catalog.renamePartitions(name, source.StateDir+"/"+stagingDir+"/"+hidden)
 	s.deleting.Go(func() { s.deleteHidden(hidden) })
 	return nil
 }

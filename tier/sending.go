@@ -7,8 +7,8 @@ import "github.com/tierfs/tierfs/internal/source"
 func (f *File) OnlySentBy(tid uint32) bool {
 	f.mu.RLock()
 	sole := f.state == Remote && len(f.links) == 1 && f.writers.Load() == 1
-	name, _ := f.place()
+	name, _ := f.primaryLink()
 	f.mu.RUnlock()
 	start, isSegment := source.SegmentStart(name.name)
-	return sole && isSegment && len(f.v.partitionIn(name.dir).filesAfter(start, 1)) > 0 && f.v.cold.ServesClients(tid)
+	return sole && isSegment && len(f.v.partitionByDir(name.dir).filesAfter(start, 1)) > 0 && f.v.cold.ServesClients(tid)
 }

@@ -44,7 +44,7 @@ func (v *Volume) ShareGroup() string {
 	if broker == nil || !s.Asked && !v.owner.SharesByDefault() {
 		return ""
 	}
-	cluster := broker.Cluster(func(name string) ([]byte, error) { return readBelow(v.root, name) })
+	cluster := broker.Cluster(func(name string) ([]byte, error) { return readSmallFile(v.root, name) })
 	if !source.ValidGroup(cluster) {
 		return ""
 	}

@@ -13,7 +13,7 @@ import (
 
 // ObjectKey returns the key of a segment's object in the store. It is "" for a segment without one.
 func (v *Volume) ObjectKey(s Segment) string {
-	if !held(s.State) {
+	if !hasObject(s.State) {
 		return ""
 	}
 	key, err := v.registry.Key(s.Record, source.LogSuffix)
@@ -25,7 +25,7 @@ func (v *Volume) ObjectKey(s Segment) string {
 
 // recordTimes implements [Volume.RecordTimes].
 func (s Segment) recordTimes() (first, last time.Time) {
-	if held(s.State) {
+	if hasObject(s.State) {
 		return recordTime(s.Record.FirstTimestamp), recordTime(s.Record.MaxTimestamp)
 	}
 	use, err := s.File.Usage()

@@ -46,7 +46,7 @@ func (b beside) agrees(rec marker.Record) bool {
 // believes reports whether what stands beside a name of the file is to be used for its
 // record.
 func (f *File) believes(b beside, rec marker.Record) bool {
-	return b.agrees(rec) && f.used().distrusted.Load() != uint64(rec.UploadID)
+	return b.agrees(rec) && f.ensureUse().suspectIndex.Load() != uint64(rec.UploadID)
 }
 
 // Source gives the source for one READ. Release it.
@@ -56,9 +56,9 @@ func (f *File) Source() Source {
 		return Source{f: f, local: true}
 	}
 	s := Source{f: f, rec: f.rec}
-	s.place, s.ok = f.place()
+	s.place, s.ok = f.primaryLink()
 	if f.state == Quarantined {
-		s.err = quarantined(f.moving().why)
+		s.err = quarantined(f.transferInfo().quarantineReason)
 	}
 	f.mu.RUnlock()
 	return s
@@ -120,10 +120,10 @@ func (s *Source) read(ctx context.Context, p []byte, off int64) error {
 		return err
 	}
 	if r.partition != nil {
-		r.partition.wasRead()
+		r.partition.noteRemoteRead()
 	}
 	return s.f.v.cold.Read(ctx, coldread.Request{
-		Segment: &s.f.used().cold, Object: r.Object, Buf: p, Off: off, Backfill: r.backfill, ReadLocal: r.kept, Predict: r.foresee, Inode: r.inode,
+		Segment: &s.f.ensureUse().cold, Object: r.Object, Buf: p, Off: off, Backfill: r.backfill, ReadLocal: r.kept, Predict: r.foresee, Inode: r.inode,
 	})
 }
 
@@ -142,7 +142,7 @@ type remoteObject struct {
 
 // remote returns the file's remoteObject.
 func (s *Source) remote() (*remoteObject, error) {
-	if r := s.f.used().object.Load(); r != nil && r.rec == s.from && r.beside == s.beside {
+	if r := s.f.ensureUse().object.Load(); r != nil && r.rec == s.from && r.beside == s.beside {
 		return r, nil
 	}
 	r := &remoteObject{f: s.f, rec: s.from, beside: s.beside}
@@ -150,20 +150,20 @@ func (s *Source) remote() (*remoteObject, error) {
 	if r.Object, err = s.f.v.object(r.rec, r.beside); err != nil {
 		return nil, err
 	}
-	if s.f.used().unindexed.Load() == uint64(r.rec.UploadID) {
+	if s.f.ensureUse().unindexed.Load() == uint64(r.rec.UploadID) {
 		r.Index = nil
 	}
-	r.Next, r.backfill, r.inode = r.next, r.isBackfill, s.f.inodeNumber
+	r.Next, r.backfill, r.inode = r.nextObject, r.isBackfill, s.f.inodeNumber
 	if start := s.f.v.startFiles.pagesOf(s.rec, r.beside); start != nil {
 		r.kept = start.readAt
 	}
 	if rules := s.f.v.Broker(); rules != nil && rules.ReadsOneByOne() {
-		if r.partition = s.f.v.partitionIn(r.place.dir); r.partition != nil {
-			r.foresee = r.alike
+		if r.partition = s.f.v.partitionByDir(r.place.dir); r.partition != nil {
+			r.foresee = r.prefetchTargets
 		}
 	}
 	if s.f.v.Broker() != nil { // else its bytes could be checked later
-		s.f.used().object.Store(r)
+		s.f.ensureUse().object.Store(r)
 	}
 	return r, nil
 }
@@ -189,15 +189,15 @@ func (s *Source) distrust(ctx context.Context, reader waitingRead, why error) bo
 		return false
 	}
 	intact, from := false, s.from // a copy keeps s on the stack of every read
-	_ = reader.ask(ctx, func(ctx context.Context) { intact, _ = remote.Of(partition, from).VerifyIndex(ctx, v.opt.Store) })
+	_ = reader.runRequest(ctx, func(ctx context.Context) { intact, _ = remote.Of(partition, from).VerifyIndex(ctx, v.opt.Store) })
 	if !intact { // after an error, the next read tries again
 		return false
 	}
-	if s.f.used().distrusted.Swap(uint64(s.from.UploadID)) != uint64(s.from.UploadID) {
+	if s.f.ensureUse().suspectIndex.Swap(uint64(s.from.UploadID)) != uint64(s.from.UploadID) {
 		v.log.Warn("an object failed verification; the segment's local index may be corrupt and is no longer used", "segment", s.place.name, "err", why)
 	}
 	v.opt.Cache.Drop(partition.Key(s.from, source.LogSuffix))
-	s.f.used().cold.Forget()
+	s.f.ensureUse().cold.Forget()
 	s.ok = false
 	return true
 }

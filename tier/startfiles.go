@@ -69,7 +69,7 @@ func (e *eviction) keepStart(broker *layout.Broker) (full []byte, err error) {
 	if err != nil {
 		return nil, e.staysForStart(err)
 	}
-	f.used().object.Store(nil) // it may say that there is no start file
+	f.ensureUse().object.Store(nil) // it may say that there is no start file
 	err = v.step("evict:start", func() error { return durable.WriteFile(dir, name, content, 0o644) })
 	if reserve.NoSpace(err) {
 		return content, nil
@@ -110,7 +110,7 @@ func (e *eviction) keepStartLate(content []byte) {
 		defer unix.Close(dir)
 		name, _ := source.StartName(e.name)
 		err = v.step("evict:start", func() error { return durable.WriteFile(dir, name, content, 0o644) })
-		f.used().object.Store(nil)
+		f.ensureUse().object.Store(nil)
 	}
 	if err != nil {
 		v.log.Warn("the next broker startup will need the store for a segment", "segment", join(e.p.Path(), e.name), "err", err)
@@ -153,7 +153,7 @@ func (s *startFiles) link(fromDir int, fromName string, to nameIn) bool {
 
 // linkOf is link for a new hard link to f, whose lock the caller holds.
 func (s *startFiles) linkOf(f *File, to nameIn) {
-	from, ok := f.place()
+	from, ok := f.primaryLink()
 	if !ok {
 		return
 	}

@@ -43,7 +43,7 @@ func (f *File) OpenedBy(tid uint32, made bool) {
 	case besideSegment:
 		f.v.cold.OpenedSidecar(tid)
 	default:
-		f.v.cold.Opened(tid, coldread.Opening{Segment: &f.used().cold, Created: made, UsedFirst: what == firstSegment})
+		f.v.cold.Opened(tid, coldread.Opening{Segment: &f.ensureUse().cold, Created: made, UsedFirst: what == firstSegment})
 	}
 }
 

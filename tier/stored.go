@@ -64,7 +64,7 @@ func (s *Stored) Named(inc marker.Incarnation) []source.Named {
 
 func named(p *Partition) (out []source.Named) {
 	for _, seg := range p.Segments() {
-		if held(seg.State) {
+		if hasObject(seg.State) {
 			out = append(out, source.Named{Record: seg.Record, Local: seg.State == Uploaded})
 		}
 	}

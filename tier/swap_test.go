@@ -72,7 +72,7 @@ func namesDuringSwaps(t *testing.T) {
 	})
 	all.Go(func() {
 		for ; ctx.Err() == nil; holes++ {
-			names, err := p.countingNames()
+			names, err := p.fileNames()
 			if found := source.Holes(w.v.Layout(), "t-0", names); err != nil || len(found) != 0 {
 				t.Errorf("holes %v, %v", found, err)
 				return

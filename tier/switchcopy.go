@@ -63,7 +63,7 @@ func (v *Volume) switchCopy(ctx context.Context, copies remote.Copies, f *File, 
 	if now, _ := f.Record(); now != next {
 		return errors.Join(err, v.deletions.MoveMarker("switch:abort", v.dirs.intents, intent, next))
 	}
-	v.touched(f) // the manifest names the upload
+	v.fileChanged(f) // the manifest names the upload
 	return errors.Join(err, v.rebindStart(f, rec, next),
 		v.step("switch:intent-gone", func() error { return durable.Unlink(v.dirs.intents, intent) }))
 }
@@ -72,7 +72,7 @@ func (v *Volume) switchCopy(ctx context.Context, copies remote.Copies, f *File, 
 func (v *Volume) rebindStart(f *File, rec, next marker.Record) error {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	at, ok := f.place()
+	at, ok := f.primaryLink()
 	if !ok || f.rec != next {
 		return nil
 	}
@@ -81,7 +81,7 @@ func (v *Volume) rebindStart(f *File, rec, next marker.Record) error {
 		return err
 	}
 	defer unix.Close(dir)
-	defer f.used().object.Store(nil) // it may say that there is no start file
+	defer f.ensureUse().object.Store(nil) // it may say that there is no start file
 	return source.RebindStartFile(dir, at.name, rec, next)
 }
 

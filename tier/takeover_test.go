@@ -216,7 +216,7 @@ func (op resent) takenOver(t *testing.T, step int, quick int64) {
 		now = op.held(w)
 	}
 	w.crashAt(step, func() { _ = op.run(w) })
-	w.takeOver(func(o *Options) { o.quick = quick })
+	w.takeOver(func(o *Options) { o.takeoverCompareLimit = quick })
 	o.rebuilt()
 	o.want(was, now)
 	op.repeat(w)
@@ -277,7 +277,7 @@ func TestTakeoverOfANamelessFill(t *testing.T) {
 					if !runToCrash(func() { _, _ = o.f.Mutate(t.Context(), Mutation{Kind: Write}) }) {
 						t.Fatal("no fill")
 					}
-					w.takeOver(func(o *Options) { o.quick = 1 })
+					w.takeOver(func(o *Options) { o.takeoverCompareLimit = 1 })
 					o.rebuilt()
 					o.want(firstLog(w))
 				}
@@ -331,7 +331,7 @@ func testTakeoverNeedsNoStoreForWholeBytes(t *testing.T) {
 	w.do(w.upload("t-0", w.starts[0]))
 	o := w.openHandle(first(w))
 	w.crashIn("evict:empty", func() { _ = w.evict("t-0", w.starts[0]) })
-	w.takeOver(func(o *Options) { o.quick, o.Store = 1, nil })
+	w.takeOver(func(o *Options) { o.takeoverCompareLimit, o.Store = 1, nil })
 	o.rebuilt()
 	if o.f.State() != Filling {
 		t.Fatalf("it is %v", o.f.State())
@@ -354,7 +354,7 @@ func testTakeoverDuringADeletion(t *testing.T) {
 		t.Errorf("holes at once: %v", got)
 	}
 	w.do(w.v.Unlink(d, segment.Stem(w.starts[0])+".index"))
-	if p.holed() {
+	if p.scanForHoles() {
 		t.Error("a hole")
 	}
 }
@@ -387,7 +387,7 @@ func testTakeoverOfALinkedFill(t *testing.T) {
 	w.remote(w.starts[0])
 	w.do(w.link(first(w), "backup"))
 	w.crashIn("rehydrate:fsync", func() { w.do(w.v.Rehydrate(t.Context(), w.segment("t-0", w.starts[0]).File)) })
-	w.takeOver(func(o *Options) { o.quick = 1 })
+	w.takeOver(func(o *Options) { o.takeoverCompareLimit = 1 })
 	d := w.dir("t-0")
 	w.wantContent(d, first(w), firstLog(w))
 	w.wantContent(d, "backup", firstLog(w))

@@ -24,25 +24,25 @@ func (p *Partition) Survey() (Tally, []Segment) {
 	v.mu.RLock()
 	t := p.tally
 	first := p.prefixes[remotePrefix]
-	if p.empties { // they are in the prefix, and not in the tally
+	if p.hasEmpty { // they are in the prefix, and not in the tally
 		first = 0
 	}
-	var others []neighbors
+	var others []entryWithNext
 	for i := first; i < len(p.segments); i++ {
-		if p.segments[i].counted.size > 0 {
+		if p.segments[i].tallied.size > 0 {
 			continue
 		}
-		n := neighbors{segmentEntry: p.segments[i], active: i == len(p.segments)-1}
+		n := entryWithNext{segmentEntry: p.segments[i], active: i == len(p.segments)-1}
 		if !n.active {
 			n.next = p.segments[i+1].start
 		}
 		others = append(others, n)
 	}
 	v.mu.RUnlock()
-	t.Local = t.Segments * v.block
+	t.Local = t.Segments * v.blockSize
 	out := make([]Segment, len(others))
 	for i, n := range others {
-		out[i] = n.look()
+		out[i] = n.snapshot()
 	}
 	return t, out
 }
@@ -53,6 +53,6 @@ func (v *Volume) findBlock() error {
 	if err := sys.Retry(func() error { return unix.Fstatfs(v.root, &st) }); err != nil {
 		return sys.PathError("statfs", "", err)
 	}
-	v.block = st.Bsize
+	v.blockSize = st.Bsize
 	return nil
 }

@@ -18,7 +18,7 @@ func wrongTally(v *Volume) string {
 			}
 			want.Segments++
 			want.Bytes += s.Record.Size
-			want.Local += v.block
+			want.Local += v.blockSize
 			if s.Odd() != "" {
 				want.Odd++
 			}

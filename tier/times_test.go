@@ -40,7 +40,7 @@ func (w *world) wantModified(want time.Time) {
 	if got := time.Unix(st.Mtim.Unix()); !got.Equal(want) || st.Size != e.Stat.Size {
 		w.t.Errorf("stat gives mtime %v, want %v", got, want)
 	}
-	if e.File.hasRecord() && (st.Ctim != st.Mtim || e.Stat.Ctim != st.Mtim) { // else a backup reads what was evicted
+	if e.File.hasMarker() && (st.Ctim != st.Mtim || e.Stat.Ctim != st.Mtim) { // else a backup reads what was evicted
 		w.t.Errorf("ctime is %v, %v, want mtime %v", st.Ctim, e.Stat.Ctim, st.Mtim)
 	}
 }

@@ -17,7 +17,7 @@ import (
 type locked struct {
 	dir  Dir
 	name string
-	entry
+	backingEntry
 	file *File // nil for names that are not regular files
 }
 
@@ -41,7 +41,7 @@ func (v *Volume) lock(d Dir, name string) (*locked, error) {
 		if err != nil {
 			return nil, err
 		}
-		l := &locked{dir: d, name: name, entry: e}
+		l := &locked{dir: d, name: name, backingEntry: e}
 		if !e.regular() {
 			return l, nil
 		}
@@ -49,7 +49,7 @@ func (v *Volume) lock(d Dir, name string) (*locked, error) {
 		l.file.mu.Lock()
 		now, nowHandle, err := v.resolve(d, name)
 		if err == nil && nowHandle == h {
-			l.entry = now
+			l.backingEntry = now
 			v.notLocal(l)
 			return l, nil
 		}
@@ -64,13 +64,13 @@ func (v *Volume) lock(d Dir, name string) (*locked, error) {
 // local: its bytes are a record's or nobody's, and not for the broker.
 func (v *Volume) notLocal(l *locked) {
 	f := l.file
-	if f.state != Local || l.below == l.name {
+	if f.state != Local || l.backingName == l.name {
 		return
 	}
 	f.setState(Quarantined, byRecovery)
-	f.transfer().why = "its .remote file appeared unexpectedly and matches no known segment"
-	v.log.Error("a segment is quarantined: reads of it fail", "segment", l.name, "reason", f.moving().why)
-	v.named(f, l.dir, l.name)
+	f.ensureTransfer().quarantineReason = "its .remote file appeared unexpectedly and matches no known segment"
+	v.log.Error("a segment is quarantined: reads of it fail", "segment", l.name, "reason", f.transferInfo().quarantineReason)
+	v.addName(f, l.dir, l.name)
 }
 
 // Unlink removes a name of a file that is no directory. The object of an uploaded
@@ -85,7 +85,7 @@ func (v *Volume) Unlink(d Dir, name string) error {
 		return err
 	}
 	defer l.unlock()
-	if l.entry.dir() {
+	if l.backingEntry.dir() {
 		return unix.EISDIR
 	}
 	if l.file == nil {
@@ -93,17 +93,17 @@ func (v *Volume) Unlink(d Dir, name string) error {
 	}
 	remote := l.file.state.remoteNamed()
 	st, was := l.stat, l.file.state
-	l.file.show(&st)
+	l.file.adjustStat(&st)
 	if err := v.drop(l); err != nil {
-		return own(err)
+		return internalError(err)
 	}
 	if l.stat.Nlink == 1 {
-		v.brokerDeleted(d, name, st.Size, was)
+		v.logBrokerDeletion(d, name, st.Size, was)
 	}
 	if remote {
 		v.startFiles.remove(d.FD, name)
 	}
-	v.buryKept(d, name)
+	v.tombstoneHoleMarker(d, name)
 	return nil
 }
 
@@ -114,28 +114,28 @@ func (v *Volume) drop(l *locked) error {
 		if err := v.stay(f); err != nil {
 			return err
 		}
-		l.below = l.name
+		l.backingName = l.name
 	}
 	gone := false
 	switch {
-	case f.state == Uploaded && f.moving().home == l.link():
+	case f.state == Uploaded && f.transferInfo().markerLink == l.link():
 		if err := v.forgetObject("unlink:tombstone", f); err != nil {
 			return err
 		}
 	case f.state == Remote && l.stat.Nlink == 1:
-		if err := v.deletions.MoveMarker("unlink:remote", l.dir.FD, l.below, f.rec); err != nil {
+		if err := v.deletions.MoveMarker("unlink:remote", l.dir.FD, l.backingName, f.rec); err != nil {
 			return err
 		}
 		gone = true
-	case f.state == Filling && f.moving().home == l.link():
+	case f.state == Filling && f.transferInfo().markerLink == l.link():
 		return v.dropFilling(l)
 	}
 	if !gone {
-		if err := v.step("unlink:name", func() error { return sys.Unlink(l.dir.FD, l.below, 0) }); err != nil {
+		if err := v.step("unlink:name", func() error { return sys.Unlink(l.dir.FD, l.backingName, 0) }); err != nil {
 			return err
 		}
 	}
-	v.unnamed(f, l.link())
+	v.removeName(f, l.link())
 	return nil
 }
 
@@ -151,11 +151,11 @@ func (v *Volume) dropFilling(l *locked) error {
 	} else {
 		v.unlinked.retain(f)
 	}
-	if err := v.step("unlink:name", func() error { return sys.Unlink(l.dir.FD, l.below, 0) }); err != nil {
+	if err := v.step("unlink:name", func() error { return sys.Unlink(l.dir.FD, l.backingName, 0) }); err != nil {
 		v.unlinked.unretain(f)
 		return err
 	}
-	v.unnamed(f, l.link())
+	v.removeName(f, l.link())
 	if len(f.links) > 0 {
 		return nil
 	}
@@ -173,7 +173,7 @@ func (v *Volume) dropFilling(l *locked) error {
 // to lose the name it stands beside, to another name.
 func (v *Volume) handRecordOn(l *locked) error {
 	f := l.file
-	i := slices.IndexFunc(f.links, func(other link) bool { return other != f.moving().home })
+	i := slices.IndexFunc(f.links, func(other link) bool { return other != f.transferInfo().markerLink })
 	next := f.links[i]
 	dir, err := v.openDir(next.dir)
 	if err != nil {
@@ -184,7 +184,7 @@ func (v *Volume) handRecordOn(l *locked) error {
 		return durable.Rename(l.dir.FD, source.UploadedName(l.name), dir, source.UploadedName(next.name))
 	})
 	if err == nil {
-		f.transfer().home = next
+		f.ensureTransfer().markerLink = next
 	}
 	return err
 }
@@ -193,18 +193,18 @@ func (v *Volume) handRecordOn(l *locked) error {
 // which the file is local: the object is not of its bytes any more, or will not
 // be. The caller holds the file's lock exclusively.
 func (v *Volume) forgetObject(step string, f *File) error {
-	dir, err := v.openDir(f.moving().home.dir)
+	dir, err := v.openDir(f.transferInfo().markerLink.dir)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(dir)
-	if err := v.deletions.MoveMarker(step, dir, source.UploadedName(f.moving().home.name), f.rec); err != nil {
+	if err := v.deletions.MoveMarker(step, dir, source.UploadedName(f.transferInfo().markerLink.name), f.rec); err != nil {
 		return err
 	}
 	f.setState(Local, byOperation)
 	f.rec = marker.Record{}
 	f.endTransfer()
-	v.touchedLocked(f)
+	v.fileChangedLocked(f)
 	return nil
 }
 
@@ -216,7 +216,7 @@ func (v *Volume) stay(f *File) error { return v.localName("evict:back", f, Uploa
 // place where it has one. The name that the record stands beside comes first: as
 // long as it is N.remote, a start may make the inode a marker under all names.
 func (v *Volume) localName(step string, f *File, state State, by stateCause) error {
-	if i := slices.Index(f.links, f.moving().home); i > 0 {
+	if i := slices.Index(f.links, f.transferInfo().markerLink); i > 0 {
 		f.links[0], f.links[i] = f.links[i], f.links[0]
 	}
 	for _, l := range f.links {
@@ -227,9 +227,9 @@ func (v *Volume) localName(step string, f *File, state State, by stateCause) err
 	// Whatever becomes of the fsyncs: the names are these now.
 	f.setState(state, by)
 	if use := f.use.Load(); use != nil {
-		use.aside.Store(false)
+		use.hasNonSegmentName.Store(false)
 	}
-	v.touchedLocked(f)
+	v.fileChangedLocked(f)
 	for _, l := range f.links {
 		if err := v.syncDir(l.dir); err != nil {
 			return err
@@ -316,14 +316,14 @@ func (v *Volume) sweepHidden(d Dir, name string) error {
 		return err
 	}
 	for _, n := range names {
-		if _, ok := v.visible(Dir{FD: fd}, n); ok {
+		if _, ok := v.visibleName(Dir{FD: fd}, n); ok {
 			return unix.ENOTEMPTY
 		}
 	}
 	for _, n := range names {
 		err := v.sweepName(fd, n)
 		if err != nil && !errors.Is(err, unix.ENOENT) { // a temporary file goes by itself
-			return own(err)
+			return internalError(err)
 		}
 	}
 	return nil

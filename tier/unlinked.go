@@ -100,9 +100,9 @@ func (u *unlinkedFiles) restore(f *File) {
 	}
 	f.setState(n.state, byRecovery)
 	f.rec = n.rec
-	f.transfer().times, f.transfer().why = n.times, n.why
+	f.ensureTransfer().times, f.ensureTransfer().quarantineReason = n.times, n.why
 	if link := n.link; link != "" {
-		f.used().retained.Store(&link)
+		f.ensureUse().retained.Store(&link)
 	}
 }
 
@@ -121,7 +121,7 @@ func (u *unlinkedFiles) makeLocal(f *File) {
 // retain links a file into .tierfs/unlinked if it is open. The file has a marker and is about to
 // lose its last name. The caller holds the file's lock exclusively.
 func (u *unlinkedFiles) retain(f *File) {
-	if f.opens.Load() == 0 || f.used().retained.Load() != nil {
+	if f.opens.Load() == 0 || f.ensureUse().retained.Load() != nil {
 		return
 	}
 	name := source.UploadFile(f.rec)
@@ -129,7 +129,7 @@ func (u *unlinkedFiles) retain(f *File) {
 		u.log.Warn("cannot retain an open but unlinked segment; it would become unreadable if the daemon died", "upload", name, "err", err)
 		return
 	}
-	f.used().retained.Store(&name)
+	f.ensureUse().retained.Store(&name)
 	if f.opens.Load() == 0 { // the broker has closed the file in the meantime
 		u.unretain(f)
 	}
@@ -274,6 +274,6 @@ func (u *unlinkedFiles) describe(dir int, name string, leftovers map[string]mark
 // mayBeOpenUnlinked reports whether the broker may have a retained inode open without a name. If
 // the inode still has a name, the predecessor died before the unlink, and the kernel replays it.
 func (s *scanner) mayBeOpenUnlinked(h handle.Handle) bool {
-	f := s.v.known(h)
+	f := s.v.knownFile(h)
 	return s.v.opt.Takeover && (f == nil || len(f.links) == 0)
 }

@@ -141,7 +141,7 @@ func (u *Upload) intend() error {
 	} else if err := u.mintShared(); err != nil {
 		return err
 	}
-	if err := u.v.format.require(formOfUpload(u.Record, u.old)); err != nil {
+	if err := u.v.format.require(formatForUpload(u.Record, u.old)); err != nil {
 		return err
 	}
 	if err := u.name(); err != nil {
@@ -200,14 +200,14 @@ func (u *Upload) commit() error {
 	if f.state != Local || f.changes.Load() != u.changes {
 		return refuse(ReasonChanged)
 	}
-	if u.p.left() {
+	if u.p.isTieringOff() {
 		return refuse(ReasonLeft)
 	}
 	if !slices.Contains(f.links, u.home) {
 		return refuse(ReasonGone)
 	}
 	name := source.UploadedName(u.home.name)
-	if old, err := marker.Read(dir, name); err == nil { // of a segment that was there before: see holesOf
+	if old, err := marker.Read(dir, name); err == nil { // of a segment that was there before: see addHoles
 		if err := u.v.deletions.MoveMarker("upload:tombstone", dir, name, old); err != nil {
 			return err
 		}
@@ -221,8 +221,8 @@ func (u *Upload) commit() error {
 	}
 	f.setState(Uploaded, byOperation)
 	f.rec = u.Record
-	*f.transfer() = fileTransfer{home: u.home}
-	u.v.touchedLocked(f)
+	*f.ensureTransfer() = fileTransfer{markerLink: u.home}
+	u.v.fileChangedLocked(f)
 	return nil
 }
 

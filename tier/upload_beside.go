@@ -42,7 +42,7 @@ func (v *Volume) lookBesideFile(dir int, stem, suffix string) (f besideFile, the
 	if err != nil {
 		return f, false, err
 	}
-	dirty, err := v.dirty(dir, stem+suffix)
+	dirty, err := v.isDirty(dir, stem+suffix)
 	if err != nil {
 		return f, false, err
 	}

@@ -43,7 +43,7 @@ func (u *Upload) takeAsItIs(ctx context.Context, fd int, size int64, s Segment, 
 // Odd says in what way a segment is not what its broker writes, though an object has it as it is; empty: in none.
 func (s Segment) Odd() layout.Reason {
 	switch {
-	case !held(s.State):
+	case !hasObject(s.State):
 	case s.Record.Flags&marker.FlagSums != 0:
 		return ReasonNotWhole
 	case !s.Active && s.Record.End >= s.Next:
@@ -56,7 +56,7 @@ func (s Segment) Odd() layout.Reason {
 func (u *Upload) noteEmpty(s Segment) error {
 	u.p.withEntry(s, func(e *segmentEntry) {
 		e.empty = u.changes + 1
-		u.p.empties = true
+		u.p.hasEmpty = true
 		u.p.markDirty()
 	})
 	return refuse(ReasonEmpty)
@@ -64,7 +64,7 @@ func (u *Upload) noteEmpty(s Segment) error {
 
 // doubt notes that the segment is not what its broker writes, and refuses it while the broker may yet repair it.
 func (u *Upload) doubt(s Segment) error {
-	u.p.withEntry(s, func(e *segmentEntry) { e.doubted = u.changes + 1 })
+	u.p.withEntry(s, func(e *segmentEntry) { e.unverified = u.changes + 1 })
 	return u.undecided(s)
 }
 

@@ -54,7 +54,7 @@ func (v *Volume) Prove(ctx context.Context, p *Partition, s Segment) (_ *Proof, 
 	if u.changes, idle = s.File.changesIfIdle(); !idle {
 		return nil, refuse(ReasonWriting)
 	}
-	if p.doubted(s, u.changes) {
+	if p.failedVerification(s, u.changes) {
 		if err := u.undecided(s); err != nil { // before it is read again for nothing
 			return nil, err
 		}

@@ -31,7 +31,7 @@ type sizeMemo struct {
 func (f *File) Usage() (Usage, error) {
 	changes, idle := f.changesIfIdle()
 	state := f.State()
-	m := once(&f.used().sizes, func() *sizeMemo { return &sizeMemo{} })
+	m := loadOrInit(&f.ensureUse().sizes, func() *sizeMemo { return &sizeMemo{} })
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.valid && m.changes == changes && m.state == state {

@@ -31,8 +31,8 @@ type Volume struct {
 	owner    *ownership.Manager
 	format   *formatVersion
 
-	cold  *coldread.Policy
-	asked asked
+	cold       *coldread.Policy
+	storeCheck storeCheckState
 
 	deletions    *deletion.Queue
 	collector    *deletion.Collector
@@ -40,18 +40,18 @@ type Volume struct {
 	housekeeping *housekeepingFile
 	membership   *membership
 
-	swaps      swaps
-	reserve    *reserve.Reserve
-	writeback  *writeback
-	startFiles *startFiles
-	watches    watchSet
-	copies     copyPace
-	group      *share.Group
-	renew      atomic.Bool // the holds in the records are in doubt: see RenewHolds
-	block      int64       // bytes of the disk that a small file takes
-	scanner    *scanner
-	seeder     *seeder
-	repairer   *repairer
+	swaps        swaps
+	reserve      *reserve.Reserve
+	writeback    *writeback
+	startFiles   *startFiles
+	watches      watchSet
+	moveThrottle moveThrottle
+	group        *share.Group
+	mustRenew    atomic.Bool // the holds in the records are in doubt: see RenewHolds
+	blockSize    int64       // bytes of the disk that a small file takes
+	scanner      *scanner
+	seeder       *seeder
+	repairer     *repairer
 
 	mu         sync.RWMutex   // guards what follows
 	broker     *layout.Broker // nil while the layout is undecided
@@ -79,7 +79,7 @@ func (v *Volume) OnChange(f func(handle.Handle)) {
 	v.onChange = f
 }
 
-func (v *Volume) changed(h handle.Handle) {
+func (v *Volume) notifyAttrChange(h handle.Handle) {
 	v.mu.RLock()
 	f := v.onChange
 	v.mu.RUnlock()
@@ -136,21 +136,21 @@ func (v *Volume) fileLocked(h handle.Handle) *File {
 	return f
 }
 
-// known returns the file of an inode if there is one, without a reference.
-func (v *Volume) known(h handle.Handle) *File {
+// knownFile returns the file of an inode if there is one, without a reference.
+func (v *Volume) knownFile(h handle.Handle) *File {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	return v.files[h]
 }
 
-// dirty reports whether a file was written through the mount since its last fsync
+// isDirty reports whether a file was written through the mount since its last fsync
 // or close, or is being written now.
-func (v *Volume) dirty(dir int, name string) (bool, error) {
+func (v *Volume) isDirty(dir int, name string) (bool, error) {
 	h, err := handle.At(dir, name)
 	if err != nil {
 		return false, err
 	}
-	f := v.known(h)
+	f := v.knownFile(h)
 	return f != nil && (f.dirty.Load() || f.mutating.Load() > 0), nil
 }
 

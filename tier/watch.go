@@ -25,13 +25,13 @@ type watchSet struct {
 // Watch starts a watch in which every partition counts as changed. A caller that uploads or evicts
 // starts a watch first.
 func (v *Volume) Watch() *Watch {
-	v.noteCompacted()
-	v.noteLeft()
+	v.loadCompacted()
+	v.propagateTieringOff()
 	v.mu.RLock() // until the watch is in the set, so that it misses no new partition
 	defer v.mu.RUnlock()
 	dirty := map[*Partition]struct{}{}
 	for _, p := range v.partitions {
-		if !p.hidden {
+		if !p.scanning {
 			dirty[p] = struct{}{}
 		}
 	}
@@ -40,7 +40,7 @@ func (v *Volume) Watch() *Watch {
 
 // markDirty reports the partition to every watch. The caller holds Volume.mu exclusively.
 func (p *Partition) markDirty() {
-	if !p.hidden { // the scan marks a hidden partition when it publishes it
+	if !p.scanning { // the scan marks a hidden partition when it publishes it
 		p.v.watches.notify(p)
 	}
 }

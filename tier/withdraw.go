@@ -71,7 +71,7 @@ func (v *Volume) allLeft() bool {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	for _, p := range v.partitions {
-		if p.unread || p.reason == "" {
+		if p.stateUnreadable || p.reason == "" {
 			return false
 		}
 		ended = ended || p.reason == ReasonLeft

@@ -20,7 +20,7 @@ import (
 // everything: nobody has it open for writing (the kernel flushes at the last close), or
 // an fsync of it has come after it was sealed. Its broker writes no more to it then;
 // if one does all the same, that WRITE comes later and changes an uploaded segment as any
-// other, and an eviction waits for it: see lastWrites.
+// other, and an eviction waits for it: see drainDirtyPages.
 //
 // An fsync counts from when its request came in: by then the kernel had sent what was
 // written before the call, and it lets no write(2) of that file in while it lasts. A
@@ -91,17 +91,17 @@ func (s Sync) Done(ok bool) {
 		return
 	}
 	f := s.f
-	for synced, have := &f.used().synced, int64(0); have < s.tick && !synced.CompareAndSwap(have, s.tick); have = synced.Load() {
+	for synced, have := &f.ensureUse().synced, int64(0); have < s.tick && !synced.CompareAndSwap(have, s.tick); have = synced.Load() {
 	}
 	if f.dirty.Swap(false) || f.v.writeback.enabled { // somebody may wait for it
-		f.v.touched(f)
+		f.v.fileChanged(f)
 	}
 }
 
 // unsent reports whether the kernel may hold something of the file that was written
 // before a tick.
 func (f *File) unsent(before int64) bool {
-	return f.v.writeback.enabled && f.writers.Load() > 0 && f.used().synced.Load() < before
+	return f.v.writeback.enabled && f.writers.Load() > 0 && f.ensureUse().synced.Load() < before
 }
 
 // sealedAt is the tick at which the segment was sealed.
@@ -115,7 +115,7 @@ func (p *Partition) sealedAt(start uint64) (int64, layout.Reason) {
 	case i+1 >= len(p.segments):
 		return 0, ReasonActive
 	}
-	return p.segments[i+1].known, ""
+	return p.segments[i+1].addedTick, ""
 }
 
 // flushSegment makes the kernel write back its dirty pages of a sealed segment, or fails with a
@@ -147,7 +147,7 @@ func (w *writeback) flushSidecar(ctx context.Context, p *Partition, s Segment, d
 	if err != nil {
 		return err
 	}
-	f := p.v.known(h)
+	f := p.v.knownFile(h)
 	if f == nil { // the file is not open
 		return nil
 	}
@@ -156,7 +156,7 @@ func (w *writeback) flushSidecar(ctx context.Context, p *Partition, s Segment, d
 		return refuse(reason)
 	}
 	return w.flush(ctx, f, fd, join(p.Path(), name), func() bool {
-		return f.unsent(sealed) || f.dirty.Load() && f.used().reopened.Load()
+		return f.unsent(sealed) || f.dirty.Load() && f.ensureUse().reopened.Load()
 	})
 }
 
@@ -177,12 +177,12 @@ func (w *writeback) flush(ctx context.Context, f *File, fd int, path string, mus
 	cancel()
 	switch {
 	case !must():
-		f.used().flush.worked()
+		f.ensureUse().flush.worked()
 		return nil
 	case ctx.Err() != nil:
 		return ctx.Err()
 	}
-	pause := f.used().flush.failed(time.Now())
+	pause := f.ensureUse().flush.failed(time.Now())
 	w.log.Warn("the kernel failed to write back a file's dirty pages; retrying", "file", path, "in", pause, "err", err)
 	return refuse(ReasonUnsent)
 }
@@ -220,7 +220,7 @@ func (p *flushPause) worked() { p.last.Store(nil) }
 
 // canFlush reports whether the kernel can be asked now to write back a file.
 func (w *writeback) canFlush(f *File) bool {
-	return w.fsync != nil && !f.used().flush.pauses(time.Now())
+	return w.fsync != nil && !f.ensureUse().flush.pauses(time.Now())
 }
 
 // mayBeDirty reports whether the kernel may have dirty pages of a file that is sealed and synced.

@@ -110,7 +110,7 @@ func testTailThatTheKernelHolds(t *testing.T) {
 		}
 		return b.send(true)
 	}
-	b.o.f.used().flush.worked() // the pause is over
+	b.o.f.ensureUse().flush.worked() // the pause is over
 	b.do(b.upload("t-0", 0))
 	b.wantWhole()
 	b.flush = func(context.Context, string, uint64) error { b.o.f.Syncing().Done(true); return nil }
@@ -131,7 +131,7 @@ func testFlushThatComesToNothing(t *testing.T) {
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	b.o.f.used().flush.worked()
+	b.o.f.ensureUse().flush.worked()
 	_, err := b.v.Prepare(ctx, b.partition("t-0"), b.segment("t-0", 0))
 	if !errors.Is(err, context.Canceled) {
 		t.Errorf("an upload that was given up: %v", err)
@@ -296,7 +296,7 @@ func TestLateTimes(t *testing.T) {
 				t.Errorf("it is %v, was %v", now.State, s.State)
 			}
 			w.wantContent(w.dir("t-0"), first(w), firstLog(w))
-			w.takeOver(func(o *Options) { o.quick = 1 })
+			w.takeOver(func(o *Options) { o.takeoverCompareLimit = 1 })
 			w.wantModified(want)
 			w.do(w.v.CheckOwner(t.Context()))
 			if now := w.segment("t-0", w.starts[0]); now.State == Local {

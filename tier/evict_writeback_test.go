@@ -90,7 +90,7 @@ func testEvictionWithoutFlush(t *testing.T) {
 	if below := w.below("t-0"); asked != 1 || !slices.Contains(below, first(w)) || slices.Contains(below, source.RemoteName(first(w))) {
 		t.Errorf("asked %d times; below: %v", asked, below)
 	}
-	o.f.used().flush.worked()
+	o.f.ensureUse().flush.worked()
 	w.v.OnLeave(func(handle.Handle) bool { return false })
 	w.wantRefused(w.evict("t-0", w.starts[0]), ReasonUnsent)
 	w.wantState("t-0", w.starts[0], Uploaded)
@@ -111,7 +111,7 @@ func testWriteBeforeKilledEviction(t *testing.T) {
 	h := w.segment("t-0", w.starts[0]).File.handle
 	var o *opened
 	w.takeOver(func(opt *Options) {
-		opt.quick, opt.Writeback = 1, true
+		opt.takeoverCompareLimit, opt.Writeback = 1, true
 		opt.Flush = func(context.Context, string, uint64) error {
 			done, err := o.f.Mutate(t.Context(), Mutation{Kind: Write})
 			if err != nil {

@@ -16,29 +16,29 @@ import (
 // when there is no room.
 //
 // So writes of such a copy are delayed once it has taken as much of the disk as is left.
-// The rest then lasts for movePace and more, however large it is. Each write waits for
-// moveDelay at most: the broker holds locks of the partition meanwhile, which it needs to
+// The rest then lasts for moveHeadroomTime and more, however large it is. Each write waits for
+// maxMoveDelay at most: the broker holds locks of the partition meanwhile, which it needs to
 // sync the copy and to raise its recovery point. Writes of other partitions never wait.
 const (
-	movePace  = 2 * time.Minute
-	moveDelay = 2 * time.Second
-	// moveWrite is how many bytes one write brings: Kafka's replica.fetch.max.bytes.
-	moveWrite = 1 << 20
-	// moveLook is how long the sum of what the copies take counts. In between, all that
+	moveHeadroomTime = 2 * time.Minute
+	maxMoveDelay     = 2 * time.Second
+	// moveWriteSize is how many bytes one write brings: Kafka's replica.fetch.max.bytes.
+	moveWriteSize = 1 << 20
+	// moveMeasureInterval is how long the sum of what the copies take counts. In between, all that
 	// the disk loses counts as theirs.
-	moveLook = time.Second
-	// moveSay is how often the log is told that writes are delayed.
-	moveSay = time.Minute
+	moveMeasureInterval = time.Second
+	// moveLogInterval is how often the log is told that writes are delayed.
+	moveLogInterval = time.Minute
 )
 
-// copyPace delays the writes of all copies of a volume together. Its lock comes before all
+// moveThrottle delays the writes of all copies of a volume together. Its lock comes before all
 // others.
-type copyPace struct {
+type moveThrottle struct {
 	mu          sync.Mutex
-	looked      time.Time
+	measured    time.Time
 	local, free int64     // bytes of the copies on the disk and bytes for more, at that time
 	next        time.Time // when the last write that came may go on
-	said        time.Time // when the log was told last
+	logged      time.Time // when the log was told last
 }
 
 // Moving reports whether the partition is a copy that the broker makes on the way from
@@ -46,11 +46,11 @@ type copyPace struct {
 func (p *Partition) Moving() bool {
 	p.v.mu.RLock()
 	defer p.v.mu.RUnlock()
-	return p.moving()
+	return p.isMovingLocked()
 }
 
-// moving is Moving for callers that hold v.mu.
-func (p *Partition) moving() bool {
+// isMovingLocked is Moving for callers that hold v.mu.
+func (p *Partition) isMovingLocked() bool {
 	return p.v.broker != nil && p.reason == "" && p.v.broker.Moving(p.path)
 }
 
@@ -61,7 +61,7 @@ func (f *File) Moving() bool {
 	f.v.mu.RLock()
 	defer f.v.mu.RUnlock()
 	for _, l := range f.links {
-		if p := f.v.partitions[l.dir]; p != nil && p.moving() {
+		if p := f.v.partitions[l.dir]; p != nil && p.isMovingLocked() {
 			if _, ok := source.SegmentStart(l.name); ok {
 				return true
 			}
@@ -76,7 +76,7 @@ func (v *Volume) MovingBytes() int64 {
 	v.mu.RLock()
 	var copies []*Partition
 	for _, p := range v.partitions {
-		if p.moving() {
+		if p.isMovingLocked() {
 			copies = append(copies, p)
 		}
 	}
@@ -98,7 +98,7 @@ func (f *File) Pace(ctx context.Context) {
 	if !f.Moving() {
 		return
 	}
-	delay := f.v.copies.admit(f.v.reserve.UntilFull(), f.v.MovingBytes, f.v.log)
+	delay := f.v.moveThrottle.admit(f.v.reserve.UntilFull(), f.v.MovingBytes, f.v.log)
 	if delay <= 0 {
 		return
 	}
@@ -112,42 +112,42 @@ func (f *File) Pace(ctx context.Context) {
 
 // admit returns how long a write that arrives now has to wait. free is the disk's free space, and
 // measure returns the disk usage of all copies, both in bytes.
-func (m *copyPace) admit(free int64, measure func() int64, log *slog.Logger) time.Duration {
+func (m *moveThrottle) admit(free int64, measure func() int64, log *slog.Logger) time.Duration {
 	now := time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if now.Sub(m.looked) >= moveLook {
-		m.looked, m.local, m.free = now, measure(), free
+	if now.Sub(m.measured) >= moveMeasureInterval {
+		m.measured, m.local, m.free = now, measure(), free
 	}
 	local := m.local + max(m.free-free, 0)
 	delay := m.delay(now, local, free)
-	if delay > 0 && now.Sub(m.said) >= moveSay {
-		m.said = now
+	if delay > 0 && now.Sub(m.logged) >= moveLogInterval {
+		m.logged = now
 		log.Info("a partition is moving here faster than it can be uploaded and evicted; throttling the copy", "local", local, "free", free)
 	}
 	return delay
 }
 
 // delay puts a write behind those that wait already. The caller holds mu.
-func (m *copyPace) delay(now time.Time, local, free int64) time.Duration {
+func (m *moveThrottle) delay(now time.Time, local, free int64) time.Duration {
 	if m.next.Before(now) {
 		m.next = now
 	}
-	m.next = m.next.Add(paceOf(local, free))
-	if latest := now.Add(moveDelay); m.next.After(latest) {
+	m.next = m.next.Add(moveWriteInterval(local, free))
+	if latest := now.Add(maxMoveDelay); m.next.After(latest) {
 		m.next = latest
 	}
 	return m.next.Sub(now)
 }
 
-// paceOf is how long one write takes of movePace when the copies have so many bytes on the disk
+// moveWriteInterval is how long one write takes of moveHeadroomTime when the copies have so many bytes on the disk
 // and so many are free.
-func paceOf(local, free int64) time.Duration {
+func moveWriteInterval(local, free int64) time.Duration {
 	switch {
 	case local < free:
 		return 0
-	case free <= moveWrite:
-		return moveDelay
+	case free <= moveWriteSize:
+		return maxMoveDelay
 	}
-	return min(movePace/time.Duration(free/moveWrite), moveDelay)
+	return min(moveHeadroomTime/time.Duration(free/moveWriteSize), maxMoveDelay)
 }

@@ -13,42 +13,42 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// maxKnown is how many objects are looked for to tell whether a store is the right one.
-const maxKnown = 5
+// objectSampleSize is how many objects are looked for to tell whether a store is the right one.
+const objectSampleSize = 5
 
-// findKnown looks for some of the objects that the records name, until one is found.
+// sampleObjects looks for some of the objects that the records name, until one is found.
 // evicted: only of segments that are nowhere else. all is how many there are, asked how
 // many were looked for.
-func (v *Volume) findKnown(ctx context.Context, evicted bool) (found bool, all, asked int, err error) {
+func (v *Volume) sampleObjects(ctx context.Context, evicted bool) (found bool, total, checked int, err error) {
 	if v.Unread() > 0 { // one that is found says enough, none does not
-		if found, all, asked, err = v.findAmong(ctx, evicted); found || err != nil {
-			return found, all, asked, err
+		if found, total, checked, err = v.sampleScannedObjects(ctx, evicted); found || err != nil {
+			return found, total, checked, err
 		}
 		if err := v.Complete(ctx); err != nil {
 			return false, 0, 0, fmt.Errorf("the scan of the backing directory is not complete yet: %w", err)
 		}
 	}
-	return v.findAmong(ctx, evicted)
+	return v.sampleScannedObjects(ctx, evicted)
 }
 
-// findAmong is findKnown for the segments that are in the catalog now.
-func (v *Volume) findAmong(ctx context.Context, evicted bool) (found bool, all, asked int, err error) {
-	records := v.records(evicted)
-	for _, rec := range spread(records, maxKnown) {
+// sampleScannedObjects is sampleObjects for the segments that are in the catalog now.
+func (v *Volume) sampleScannedObjects(ctx context.Context, evicted bool) (found bool, total, checked int, err error) {
+	records := v.sortedMarkers(evicted)
+	for _, rec := range sampleEvenly(records, objectSampleSize) {
 		key, err := v.registry.Key(rec, source.LogSuffix)
 		if err != nil {
 			continue // its incarnation is unknown: it is quarantined
 		}
-		asked++
+		checked++
 		info, err := v.opt.Store.Head(ctx, key)
 		switch {
 		case err == nil && info.Size == remote.StoredSize(rec):
-			return true, len(records), asked, nil
+			return true, len(records), checked, nil
 		case err != nil && !errors.Is(err, objstore.ErrNotFound):
-			return false, len(records), asked, err
+			return false, len(records), checked, err
 		}
 	}
-	return false, len(records), asked, nil
+	return false, len(records), checked, nil
 }
 
 // firstMissing returns the key of an evicted segment that the store lacks, or "". It checks a
@@ -57,7 +57,7 @@ func (v *Volume) firstMissing(ctx context.Context) (string, error) {
 	if err := v.Complete(ctx); err != nil {
 		return "", fmt.Errorf("the scan of the backing directory is not complete yet: %w", err)
 	}
-	for _, rec := range spread(v.records(true), maxKnown) {
+	for _, rec := range sampleEvenly(v.sortedMarkers(true), objectSampleSize) {
 		key, err := v.registry.Key(rec, source.LogSuffix)
 		if err != nil {
 			continue // its incarnation is unknown: it is quarantined
@@ -72,12 +72,12 @@ func (v *Volume) firstMissing(ctx context.Context) (string, error) {
 	return "", nil
 }
 
-// records are those of the segments whose objects should be there, in a fixed order.
-func (v *Volume) records(evicted bool) []marker.Record {
+// sortedMarkers are those of the segments whose objects should be there, in a fixed order.
+func (v *Volume) sortedMarkers(evicted bool) []marker.Record {
 	var all []marker.Record
 	for _, f := range v.allFiles() {
 		f.mu.RLock()
-		if f.hasRecord() && len(f.links) > 0 && (f.state.readRemotely() || !evicted) {
+		if f.hasMarker() && len(f.links) > 0 && (f.state.readRemotely() || !evicted) {
 			all = append(all, f.rec)
 		}
 		f.mu.RUnlock()
@@ -88,10 +88,10 @@ func (v *Volume) records(evicted bool) []marker.Record {
 	return all
 }
 
-// spread picks up to most of all: the last one, which a clean-up takes last, and others
+// sampleEvenly picks up to most of all: the last one, which a clean-up takes last, and others
 // at equal distances before it.
-func spread(all []marker.Record, most int) []marker.Record {
-	n := min(len(all), most)
+func sampleEvenly(all []marker.Record, limit int) []marker.Record {
+	n := min(len(all), limit)
 	out := make([]marker.Record, n)
 	for i := range n {
 		out[i] = all[len(all)-1-i*len(all)/n]

@@ -21,93 +21,93 @@ import (
 )
 
 const (
-	// askTimeout is how long an eviction waits for the store: others wait behind it.
-	askTimeout = 5 * time.Second
-	// askPauseMin and askPauseMax are how long no further eviction asks a store that did
+	// storeCheckTimeout is how long an eviction waits for the store: others wait behind it.
+	storeCheckTimeout = 5 * time.Second
+	// storeCheckBackoffMin and storeCheckBackoffMax are how long no further eviction asks a store that did
 	// not answer one: the pause doubles with each failure.
-	askPauseMin = 5 * time.Second
-	askPauseMax = 30 * time.Second
+	storeCheckBackoffMin = 5 * time.Second
+	storeCheckBackoffMax = 30 * time.Second
 )
 
-// asked remembers that the store did not answer an eviction.
-type asked struct {
-	mu       sync.Mutex
-	fail     error // nil: it answered last
-	until    time.Time
-	failures int
-	archived time.Time // when the log last spoke of objects in an archive class
+// storeCheckState remembers that the store did not answer an eviction.
+type storeCheckState struct {
+	mu             sync.Mutex
+	lastErr        error // nil: it answered last
+	until          time.Time
+	failures       int
+	archivedLogged time.Time // when the log last spoke of objects in an archive class
 
-	turn atomic.Int64 // counts the calls of AskAgain
+	generation atomic.Int64 // counts the calls of AskAgain
 }
 
-// recall returns the error of a question that failed just now.
-func (a *asked) recall() error {
+// backoffErr returns the error of a question that failed just now.
+func (a *storeCheckState) backoffErr() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.fail == nil || !time.Now().Before(a.until) {
+	if a.lastErr == nil || !time.Now().Before(a.until) {
 		return nil
 	}
-	return fmt.Errorf("backing off after a store failure: %w", a.fail)
+	return fmt.Errorf("backing off after a store failure: %w", a.lastErr)
 }
 
-// note keeps the outcome of a question.
-func (a *asked) note(err error) {
+// recordResult keeps the outcome of a question.
+func (a *storeCheckState) recordResult(err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.fail = err; err == nil {
+	if a.lastErr = err; err == nil {
 		a.failures = 0
 		return
 	}
-	a.until = time.Now().Add(min(askPauseMin<<min(a.failures, 10), askPauseMax))
+	a.until = time.Now().Add(min(storeCheckBackoffMin<<min(a.failures, 10), storeCheckBackoffMax))
 	a.failures++
 }
 
 // StoreAway returns why no local copy may go now: the store did not answer the last
 // eviction that asked it. nil: it did, or none has asked lately.
 func (v *Volume) StoreAway() error {
-	v.asked.mu.Lock()
-	defer v.asked.mu.Unlock()
-	if time.Since(v.asked.until) > askPauseMax { // what is due is tried again sooner
+	v.storeCheck.mu.Lock()
+	defer v.storeCheck.mu.Unlock()
+	if time.Since(v.storeCheck.until) > storeCheckBackoffMax { // what is due is tried again sooner
 		return nil
 	}
-	return v.asked.fail
+	return v.storeCheck.lastErr
 }
 
 // AskAgain has the next eviction ask the store, though it did not answer just now.
 func (v *Volume) AskAgain() {
-	v.asked.mu.Lock()
-	defer v.asked.mu.Unlock()
-	v.asked.until = time.Now()
-	v.asked.turn.Add(1)
+	v.storeCheck.mu.Lock()
+	defer v.storeCheck.mu.Unlock()
+	v.storeCheck.until = time.Now()
+	v.storeCheck.generation.Add(1)
 }
 
-// askStore is hasObject for as long as an eviction may wait, and not soon again
+// checkStored is headObject for as long as an eviction may wait, and not soon again
 // after it failed. A store that does not answer is a [*Refused] with its error; one that
 // answers, but not about this object, is any other error.
-func (v *Volume) askStore(ctx context.Context, rec marker.Record) (bool, error) {
+func (v *Volume) checkStored(ctx context.Context, rec marker.Record) (bool, error) {
 	stored, err := v.uploadOf(rec)
 	if err != nil {
 		return false, err
 	}
 	if v.opt.Store == nil {
-		return false, away(errors.New("no store is configured"))
+		return false, refuseUnavailable(errors.New("no store is configured"))
 	}
 	required, err := stored.Required(v.opt.Store)
 	if err != nil {
 		return false, err
 	}
-	if err := v.asked.recall(); err != nil {
-		return false, away(err)
+	if err := v.storeCheck.backoffErr(); err != nil {
+		return false, refuseUnavailable(err)
 	}
 	// As a reader: it is one small request at a time, and may pass uploads that take minutes.
-	wait, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Waiting), askTimeout)
+	wait, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Waiting), storeCheckTimeout)
 	defer cancel()
-	kept := true
-	for i := 0; i < len(required) && kept && err == nil; i++ {
-		kept, err = v.hasObject(wait, required[i])
+	present := true
+	for i := 0; i < len(required) && present && err == nil; i++ {
+		present, err = v.headObject(wait, required[i])
 	}
-	if kept && err == nil && rec.Shared() {
-		kept, err = v.isUnmarked(wait, rec)
+	if present && err == nil && rec.Shared() {
+		present, err = v.isUndamaged(wait, rec)
 	}
 	switch {
 	case err != nil && ctx.Err() != nil:
@@ -115,34 +115,34 @@ func (v *Volume) askStore(ctx context.Context, rec marker.Record) (bool, error) 
 	case errors.Is(err, ErrNotOwner):
 		return false, err
 	case errors.Is(err, objstore.ErrArchived):
-		v.asked.note(nil)
+		v.storeCheck.recordResult(nil)
 		return false, fmt.Errorf("%w: %w", refuse(ReasonArchived), err)
-	case err != nil && v.answersElse(ctx):
-		v.asked.note(nil)
+	case err != nil && v.storeReachable(ctx):
+		v.storeCheck.recordResult(nil)
 		return false, fmt.Errorf("cannot confirm that the store still has the segment's object: %w", err)
 	case err != nil:
-		v.asked.note(err)
-		return false, away(err)
+		v.storeCheck.recordResult(err)
+		return false, refuseUnavailable(err)
 	}
-	v.asked.note(nil)
-	return kept, nil
+	v.storeCheck.recordResult(nil)
+	return present, nil
 }
 
-// answersElse reports whether the store answers for the volume's owner object. One object that
+// storeReachable reports whether the store answers for the volume's owner object. One object that
 // nobody may see, or that the store cannot look at, is to keep no others local.
-func (v *Volume) answersElse(ctx context.Context) bool {
-	wait, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Waiting), askTimeout)
+func (v *Volume) storeReachable(ctx context.Context) bool {
+	wait, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Waiting), storeCheckTimeout)
 	defer cancel()
 	_, err := v.opt.Store.Head(wait, v.owner.OwnerKey())
 	return err == nil
 }
 
-func away(err error) error { return fmt.Errorf("%w: %w", refuse(ReasonAway), err) }
+func refuseUnavailable(err error) error { return fmt.Errorf("%w: %w", refuse(ReasonAway), err) }
 
-// hasObject reports whether the store has an object of a record, of its size. One that
+// headObject reports whether the store has an object of a record, of its size. One that
 // is missing is a loss, if the store is the right one. One that cannot be read where it is fails
 // with objstore.ErrArchived.
-func (v *Volume) hasObject(ctx context.Context, o remote.Object) (bool, error) {
+func (v *Volume) headObject(ctx context.Context, o remote.Object) (bool, error) {
 	info, err := v.opt.Store.Head(ctx, o.Key)
 	if err == nil && o.Fits(info.Size) {
 		if info.Archived {
@@ -160,8 +160,8 @@ func (v *Volume) hasObject(ctx context.Context, o remote.Object) (bool, error) {
 	return false, nil
 }
 
-// hasBytes reports whether a file holds exactly the bytes of a record.
-func hasBytes(ctx context.Context, fd int, rec marker.Record) (bool, error) {
+// matchesMarker reports whether a file holds exactly the bytes of a record.
+func matchesMarker(ctx context.Context, fd int, rec marker.Record) (bool, error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		return false, err
@@ -177,8 +177,8 @@ func hasBytes(ctx context.Context, fd int, rec marker.Record) (bool, error) {
 	return h.Sum128().Bytes() == rec.LogHash, nil
 }
 
-// isUnmarked reports whether the upload of a shared record is free of a damage marker.
-func (v *Volume) isUnmarked(ctx context.Context, rec marker.Record) (bool, error) {
+// isUndamaged reports whether the upload of a shared record is free of a damage marker.
+func (v *Volume) isUndamaged(ctx context.Context, rec marker.Record) (bool, error) {
 	partition, err := v.registry.Lookup(rec)
 	if err != nil {
 		return false, err
@@ -195,15 +195,15 @@ func (v *Volume) isUnmarked(ctx context.Context, rec marker.Record) (bool, error
 // has it restored. Its segment stays local, and is not uploaded again: the rule would move that
 // object, too.
 
-// archivedPause is how long no eviction asks again about such an object, and how long the log
+// archivedBackoff is how long no eviction asks again about such an object, and how long the log
 // says nothing of further ones.
-const archivedPause = time.Hour
+const archivedBackoff = time.Hour
 
 // archivedObject is what an eviction found.
 type archivedObject struct {
-	rec   marker.Record // of the object
-	turn  int64         // of Volume.asked
-	until time.Time
+	rec        marker.Record // of the object
+	generation int64         // of Volume.asked
+	until      time.Time
 }
 
 // Archived reports whether the last eviction that asked found the file's object in an archive
@@ -214,7 +214,7 @@ func (f *File) Archived() bool {
 		return false
 	}
 	a := use.archived.Load()
-	if a == nil || a.turn != f.v.asked.turn.Load() || time.Now().After(a.until) {
+	if a == nil || a.generation != f.v.storeCheck.generation.Load() || time.Now().After(a.until) {
 		return false
 	}
 	rec, ok := f.Record()
@@ -223,14 +223,14 @@ func (f *File) Archived() bool {
 
 func (v *Volume) noteArchived(f *File, rec marker.Record) {
 	now := time.Now()
-	f.used().archived.Store(&archivedObject{rec, v.asked.turn.Load(), now.Add(archivedPause)})
-	v.asked.mu.Lock()
-	say := now.Sub(v.asked.archived) >= archivedPause
-	if say {
-		v.asked.archived = now
+	f.ensureUse().archived.Store(&archivedObject{rec, v.storeCheck.generation.Load(), now.Add(archivedBackoff)})
+	v.storeCheck.mu.Lock()
+	shouldLog := now.Sub(v.storeCheck.archivedLogged) >= archivedBackoff
+	if shouldLog {
+		v.storeCheck.archivedLogged = now
 	}
-	v.asked.mu.Unlock()
-	if !say {
+	v.storeCheck.mu.Unlock()
+	if !shouldLog {
 		return
 	}
 	key, err := v.registry.Key(rec, source.LogSuffix)

@@ -9,28 +9,28 @@ import (
 // changes little of what the cache keeps for others ([chunkcache.Object].Cold).
 func (r *remoteObject) isBackfill() bool {
 	v := r.f.v
-	return v.partitionIn(r.place.dir).hasRemoteAfter(r.rec.Start, v.opt.Cache.Stats().Budget)
+	return v.partitionByDir(r.place.dir).hasRemoteAfter(r.rec.Start, v.opt.Cache.Stats().Budget)
 }
 
-// next returns the object of the segment after this one; false: that is not remote, or a step works on it just now.
-func (r *remoteObject) next() (chunkcache.Object, bool) {
-	files := r.f.v.partitionIn(r.place.dir).filesAfter(r.rec.Start, 1)
+// nextObject returns the object of the segment after this one; false: that is not remote, or a step works on it just now.
+func (r *remoteObject) nextObject() (chunkcache.Object, bool) {
+	files := r.f.v.partitionByDir(r.place.dir).filesAfter(r.rec.Start, 1)
 	if len(files) == 0 {
 		return chunkcache.Object{}, false
 	}
-	next, ok := files[0].remote()
+	next, ok := files[0].tryRemoteObject()
 	return next.Object, ok
 }
 
-// remote returns what a read of a remote segment is about, for others than its readers; false: the segment is not remote, or a step works
+// tryRemoteObject returns what a read of a remote segment is about, for others than its readers; false: the segment is not remote, or a step works
 // on it just now.
-func (f *File) remote() (remoteObject, bool) {
+func (f *File) tryRemoteObject() (remoteObject, bool) {
 	if !f.mu.TryRLock() {
 		return remoteObject{}, false
 	}
 	remote := f.state.readRemotely()
 	r := remoteObject{f: f, rec: f.rec}
-	r.place, r.ok = f.place()
+	r.place, r.ok = f.primaryLink()
 	f.mu.RUnlock()
 	if !remote || r.rec.Size == 0 {
 		return remoteObject{}, false
@@ -44,7 +44,7 @@ func (f *File) remote() (remoteObject, bool) {
 // hasRemoteAfter reports whether the remote segments after a base offset have more than the given
 // number of bytes. It skips segments that are locked by a step. p may be nil.
 func (p *Partition) hasRemoteAfter(start uint64, bytes int64) bool {
-	for _, f := range p.filesAfter(start, maxAfter) {
+	for _, f := range p.filesAfter(start, maxBackfillScan) {
 		if !f.mu.TryRLock() {
 			continue
 		}
@@ -59,18 +59,18 @@ func (p *Partition) hasRemoteAfter(start uint64, bytes int64) bool {
 	return false
 }
 
-// partitionIn returns the partition in a directory, nil if there is none.
-func (v *Volume) partitionIn(dir handle.Handle) *Partition {
+// partitionByDir returns the partition in a directory, nil if there is none.
+func (v *Volume) partitionByDir(dir handle.Handle) *Partition {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	return v.partitions[dir]
 }
 
-// maxAfter is how many segments hasRemoteAfter examines.
-const maxAfter = 1000
+// maxBackfillScan is how many segments hasRemoteAfter examines.
+const maxBackfillScan = 1000
 
 // filesAfter returns up to most segments after a base offset, the nearest first. p may be nil.
-func (p *Partition) filesAfter(start uint64, most int) []*File {
+func (p *Partition) filesAfter(start uint64, limit int) []*File {
 	if p == nil {
 		return nil
 	}
@@ -81,7 +81,7 @@ func (p *Partition) filesAfter(start uint64, most int) []*File {
 		at++
 	}
 	rest := p.segments[at:]
-	rest = rest[:min(len(rest), most)]
+	rest = rest[:min(len(rest), limit)]
 	files := make([]*File, len(rest))
 	for i, e := range rest {
 		files[i] = e.file

@@ -16,7 +16,7 @@ import (
 // CacheKeys returns the keys under which the chunk cache may have the segment's data, index and
 // block checksums. A segment that is not uploaded has none.
 func (s Segment) CacheKeys() ([]string, error) {
-	if !held(s.State) {
+	if !hasObject(s.State) {
 		return nil, nil
 	}
 	var keys []string
@@ -49,7 +49,7 @@ func (s Segment) CachePlace(since time.Time) (place chunkcache.Place, ok bool, e
 	if since.IsZero() || !r.ok || s.File.v.Broker() == nil {
 		return place, true, nil
 	}
-	_ = r.times(func(k segment.KafkaTimes) error { // without usable indexes, the position stays 0
+	_ = r.withTimeIndex(func(k segment.KafkaTimes) error { // without usable indexes, the position stays 0
 		if off, err := k.PositionAt(since.UnixMilli()); err == nil && off < r.Size {
 			place.Off = off
 		}

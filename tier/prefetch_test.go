@@ -38,21 +38,21 @@ func testAlike(t *testing.T) {
 		segment int
 		off     int64
 	}{{0, 0}, {1, 0}, {1, 4096}} {
-		r, ok := w.segment("t-0", w.starts[tc.segment]).File.remote()
+		r, ok := w.segment("t-0", w.starts[tc.segment]).File.tryRemoteObject()
 		r.partition = w.partition("t-0")
-		want, _ := w.segment("t-1", w.starts[tc.segment]).File.remote()
-		other.foreseen.Store(0)
-		places := r.alike(tc.off)
+		want, _ := w.segment("t-1", w.starts[tc.segment]).File.tryRemoteObject()
+		other.lastPrefetch.Store(0)
+		places := r.prefetchTargets(tc.off)
 		if !ok || len(places) != 1 || places[0].Object.Key != want.Key {
 			t.Fatalf("segment %d at %d: %+v, want %s", tc.segment, tc.off, places, want.Key)
 		}
-		if again := r.alike(tc.off); len(again) != 1 {
+		if again := r.prefetchTargets(tc.off); len(again) != 1 {
 			t.Errorf("nothing was fetched, and the partition is left out")
 		}
 		if !places[0].Claim() || places[0].Claim() {
 			t.Error("a place must be fetched once")
 		}
-		if again := r.alike(tc.off); len(again) > 0 {
+		if again := r.prefetchTargets(tc.off); len(again) > 0 {
 			t.Errorf("a place was foreseen again: %+v", again)
 		}
 	}
@@ -61,11 +61,11 @@ func testAlike(t *testing.T) {
 		after time.Duration
 		read  bool
 		want  bool
-	}{{foreseenInVain / 2, false, false}, {2 * foreseenInVain, false, true}, {time.Second, true, true}} {
-		if other.foreseen.Store(now.Unix()); c.read {
-			other.wasRead()
+	}{{unusedPrefetchBackoff / 2, false, false}, {2 * unusedPrefetchBackoff, false, true}, {time.Second, true, true}} {
+		if other.lastPrefetch.Store(now.Unix()); c.read {
+			other.noteRemoteRead()
 		}
-		if got := other.mayForesee(now.Add(c.after)); got != c.want {
+		if got := other.claimPrefetch(now.Add(c.after)); got != c.want {
 			t.Errorf("%v after the last time, read since: %v: %v", c.after, c.read, got)
 		}
 	}

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// What a copy leaves of the disk lasts for movePace, however large the disk is and however
-// fast the copy would be, and no write waits longer than moveDelay.
+// What a copy leaves of the disk lasts for moveHeadroomTime, however large the disk is and however
+// fast the copy would be, and no write waits longer than maxMoveDelay.
 func TestPaceOfMoves(t *testing.T) {
 	const mib, gib = 1 << 20, 1 << 30
 	for _, c := range []struct {
@@ -17,25 +17,25 @@ func TestPaceOfMoves(t *testing.T) {
 		{100*mib - 1, 100 * mib, 0},
 		{600 * mib, 600 * mib, 200 * time.Millisecond},
 		{2000 * gib, 120 * gib, time.Millisecond},
-		{100 * mib, 10 * mib, moveDelay},
-		{100 * mib, 0, moveDelay},
-		{100 * mib, -mib, moveDelay},
+		{100 * mib, 10 * mib, maxMoveDelay},
+		{100 * mib, 0, maxMoveDelay},
+		{100 * mib, -mib, maxMoveDelay},
 	} {
-		if got := paceOf(c.local, c.free); got.Round(time.Millisecond) != c.want {
+		if got := moveWriteInterval(c.local, c.free); got.Round(time.Millisecond) != c.want {
 			t.Errorf("%d local and %d free: %v, want %v", c.local, c.free, got, c.want)
 		}
 	}
 
-	// Two copies at once wait for each other, but not for longer than moveDelay.
-	m, now := copyPace{}, time.Now()
+	// Two copies at once wait for each other, but not for longer than maxMoveDelay.
+	m, now := moveThrottle{}, time.Now()
 	for _, want := range []time.Duration{200, 400, 600} {
 		if got := m.delay(now, 600*mib, 600*mib); got != want*time.Millisecond {
 			t.Errorf("a write waits %v, want %v", got, want*time.Millisecond)
 		}
 	}
 	m.delay(now, mib, 0)
-	if got := m.delay(now, mib, 0); got != moveDelay {
-		t.Errorf("a write waits %v, want %v", got, moveDelay)
+	if got := m.delay(now, mib, 0); got != maxMoveDelay {
+		t.Errorf("a write waits %v, want %v", got, maxMoveDelay)
 	}
 }
 
@@ -52,12 +52,12 @@ func testOnlyMovingWritesWait(t *testing.T) {
 	copies := w.partition("m-0.0123456789abcdef0123456789abcdef-future").Segments()
 	others := w.segment("t-0", 0)
 	waits := func(f *File) time.Duration {
-		w.v.copies = copyPace{looked: time.Now().Add(time.Hour), local: 1 << 60}
+		w.v.moveThrottle = moveThrottle{measured: time.Now().Add(time.Hour), local: 1 << 60}
 		began := time.Now()
 		f.Pace(t.Context())
 		return time.Since(began)
 	}
-	if got := waits(copies[0].File); got <= 0 || got > moveDelay {
+	if got := waits(copies[0].File); got <= 0 || got > maxMoveDelay {
 		t.Errorf("a write of the copy waits %v", got)
 	}
 	if got := waits(others.File); got != 0 {

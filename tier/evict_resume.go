@@ -10,10 +10,10 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// finishHalfway takes a file that stopped half way on to its end. Its inode may have all bytes,
+// resume takes a file that stopped half way on to its end. Its inode may have all bytes,
 // and the kernel, which outlives a daemon, more of them.
-func (e *eviction) finishHalfway(ctx context.Context) error {
-	if err := e.keepWhole(ctx); err != nil {
+func (e *eviction) resume(ctx context.Context) error {
+	if err := e.keepIfLastCopy(ctx); err != nil {
 		return err
 	}
 	var st unix.Stat_t
@@ -21,17 +21,17 @@ func (e *eviction) finishHalfway(ctx context.Context) error {
 		return sys.PathError("stat", e.name, err)
 	}
 	if st.Size == e.s.Record.Size {
-		if err := e.lastWrites(ctx); err != nil {
+		if err := e.drainDirtyPages(ctx); err != nil {
 			return err
 		}
 	}
 	return e.finish()
 }
 
-// keepWhole asks the store for the object of a file that stopped half way, if the inode
+// keepIfLastCopy asks the store for the object of a file that stopped half way, if the inode
 // may still have all bytes. It fails with a [*Refused] if they are the last copy: then
 // they are the segment's local file again, and the next eviction sees what is lost.
-func (e *eviction) keepWhole(ctx context.Context) error {
+func (e *eviction) keepIfLastCopy(ctx context.Context) error {
 	v, f := e.v, e.s.File
 	f.mu.RLock()
 	rec, state := f.rec, f.state
@@ -43,16 +43,16 @@ func (e *eviction) keepWhole(ctx context.Context) error {
 	if st.Size != rec.Size {
 		return nil
 	}
-	kept, err := v.askStore(ctx, rec)
+	stored, err := v.checkStored(ctx, rec)
 	why := ReasonLost
 	if errors.Is(err, objstore.ErrArchived) {
 		why, err = ReasonArchived, nil
 	}
-	if kept || err != nil {
+	if stored || err != nil {
 		return err
 	}
 	if state == Filling {
-		if whole, err := hasBytes(ctx, e.fd, rec); !whole || err != nil {
+		if complete, err := matchesMarker(ctx, e.fd, rec); !complete || err != nil {
 			return err // nothing is left that an object could be made of
 		}
 		if err := v.Rehydrate(ctx, f); err != nil {
@@ -62,7 +62,7 @@ func (e *eviction) keepWhole(ctx context.Context) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.state != Leaving || f.moving().evicting {
+	if f.state != Leaving || f.transferInfo().evicting {
 		return refuse(ReasonChanged)
 	}
 	if err := v.stay(f); err != nil {
@@ -74,10 +74,10 @@ func (e *eviction) keepWhole(ctx context.Context) error {
 // finish takes a file that stopped half way on to its end: it is remote.
 func (e *eviction) finish() error {
 	v, f := e.v, e.s.File
-	defer v.changed(f.handle)
+	defer v.notifyAttrChange(f.handle)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.halfway() {
+	if !f.isInterrupted() {
 		return refuse(ReasonChanged)
 	}
 	for _, l := range f.links {

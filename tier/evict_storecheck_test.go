@@ -25,7 +25,7 @@ func testEvictionAsksTheStoreFirst(t *testing.T) {
 	w.write("t-0/"+name(0), differs)
 	w.open()
 	w.store.SetHook(func(ctx context.Context, op, _ string) error {
-		if end, ok := ctx.Deadline(); op == "head" && (!ok || time.Until(end) > askTimeout) {
+		if end, ok := ctx.Deadline(); op == "head" && (!ok || time.Until(end) > storeCheckTimeout) {
 			t.Error("the store has longer than the others can wait")
 		}
 		return objstore.ErrTransient
@@ -61,7 +61,7 @@ func testFoundPairIsReadOnce(t *testing.T) {
 	w.reopen()
 	f := w.segment("t-0", 0).File
 	f.rec.LogHash[0]++ // whoever reads them finds that they differ
-	f.transfer().compared = f.changes.Load() + 1
+	f.ensureTransfer().compared = f.changes.Load() + 1
 	w.do(w.evict("t-0", 0))
 }
 
@@ -100,7 +100,7 @@ func TestEvictionKeepsTheLastCopy(t *testing.T) {
 		"leaving":  leaving,
 		"filling": func(w *world) {
 			leaving(w)
-			w.takeOver(func(o *Options) { o.quick = 1 })
+			w.takeOver(func(o *Options) { o.takeoverCompareLimit = 1 })
 			if s := w.segment("t-0", 0).State; s != Filling {
 				t.Fatalf("it is %v", s)
 			}
@@ -112,7 +112,7 @@ func TestEvictionKeepsTheLastCopy(t *testing.T) {
 				claimed(w)
 				prepare(w)
 				if f := w.segment("t-0", 0).File; f.State() == Leaving {
-					f.transfer().evicting = false // whoever was at work on it has failed
+					f.ensureTransfer().evicting = false // whoever was at work on it has failed
 				}
 				lose(w, w.logObjects()[0])
 				w.wantRefused(w.evict("t-0", 0), ReasonLost)

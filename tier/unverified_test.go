@@ -106,7 +106,7 @@ func testOddSegmentDamagedInTheStore(t *testing.T) {
 			t.Errorf("%s: %v", key, err)
 		}
 		w.store.Corrupt(key, flip)
-		f.used().cold.Forget()
+		f.ensureUse().cold.Forget()
 		if b, err := coldBytes(t, f); err != nil || !bytes.Equal(b, w.logs[0]) {
 			t.Errorf("%s is whole again: %v", key, err)
 		}

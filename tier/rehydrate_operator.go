@@ -21,8 +21,8 @@ type pacedReader struct {
 	pace Pace
 }
 
-// paced reads r at a pace; nil: as fast as it comes.
-func paced(ctx context.Context, r io.Reader, pace Pace) io.Reader {
+// newPacedReader reads r at a pace; nil: as fast as it comes.
+func newPacedReader(ctx context.Context, r io.Reader, pace Pace) io.Reader {
 	if pace == nil {
 		return r
 	}
@@ -32,30 +32,30 @@ func paced(ctx context.Context, r io.Reader, pace Pace) io.Reader {
 func (p *pacedReader) Read(b []byte) (int, error) {
 	n, err := p.r.Read(b)
 	if n > 0 {
-		if late := p.pace(p.ctx, n); late != nil {
-			return n, late
+		if paceErr := p.pace(p.ctx, n); paceErr != nil {
+			return n, paceErr
 		}
 	}
 	return n, err
 }
 
-// flushPiece is how many bytes of a segment are handed to the disk at once.
-const flushPiece = 8 << 20
+// flushChunkSize is how many bytes of a segment are handed to the disk at once.
+const flushChunkSize = 8 << 20
 
 // flushBehind keeps no more than two pieces of a segment in memory that is for what brokers write and read. Its failure is
 // that of the fill: an fsync by the same descriptor would not report it again.
 func (w *fill) flushBehind() error {
-	for w.off-w.flushed >= 2*flushPiece {
+	for w.off-w.flushed >= 2*flushChunkSize {
 		const whole = unix.SYNC_FILE_RANGE_WAIT_BEFORE | unix.SYNC_FILE_RANGE_WRITE | unix.SYNC_FILE_RANGE_WAIT_AFTER
-		err := unix.SyncFileRange(w.fd, w.flushed, flushPiece, whole)
+		err := unix.SyncFileRange(w.fd, w.flushed, flushChunkSize, whole)
 		if err == nil {
-			err = unix.SyncFileRange(w.fd, w.flushed+flushPiece, flushPiece, unix.SYNC_FILE_RANGE_WRITE)
+			err = unix.SyncFileRange(w.fd, w.flushed+flushChunkSize, flushChunkSize, unix.SYNC_FILE_RANGE_WRITE)
 		}
 		if err != nil {
 			return sys.PathError("sync_file_range", "", err)
 		}
-		_ = unix.Fadvise(w.fd, w.flushed, flushPiece, unix.FADV_DONTNEED) // advice
-		w.flushed += flushPiece
+		_ = unix.Fadvise(w.fd, w.flushed, flushChunkSize, unix.FADV_DONTNEED) // advice
+		w.flushed += flushChunkSize
 	}
 	return nil
 }
@@ -63,8 +63,8 @@ func (w *fill) flushBehind() error {
 // BringBack makes a segment a local file again on an operator's behalf, at a pace; nil: as fast as it can. Reads and
 // changes go on meanwhile. An eviction under way is taken back. A quarantined segment is refused.
 func (v *Volume) BringBack(ctx context.Context, f *File, pace Pace) error {
-	f.used().recalled.Store(time.Now().UnixNano()) // before it is local: an eviction must not be faster
-	pace = behindReaders(v.opt.Cache, pace)
+	f.ensureUse().rehydrateRequested.Store(time.Now().UnixNano()) // before it is local: an eviction must not be faster
+	pace = yieldToReaders(v.opt.Cache, pace)
 	for {
 		switch f.State() {
 		case Local, Uploaded:
@@ -72,7 +72,7 @@ func (v *Volume) BringBack(ctx context.Context, f *File, pace Pace) error {
 		case Quarantined:
 			return refuse(ReasonQuarantine)
 		case Leaving:
-			if err := v.comeBack(f); err != nil {
+			if err := v.cancelEviction(f); err != nil {
 				return err
 			}
 		case Remote, Filling:
@@ -83,9 +83,9 @@ func (v *Volume) BringBack(ctx context.Context, f *File, pace Pace) error {
 	}
 }
 
-// behindReaders limits a transfer to the part of the download bandwidth that readers leave unused.
+// yieldToReaders limits a transfer to the part of the download bandwidth that readers leave unused.
 // cache may be nil.
-func behindReaders(cache *chunkcache.Cache, pace Pace) Pace {
+func yieldToReaders(cache *chunkcache.Cache, pace Pace) Pace {
 	return func(ctx context.Context, n int) error {
 		if pace != nil {
 			if err := pace(ctx, n); err != nil {
@@ -102,7 +102,7 @@ func behindReaders(cache *chunkcache.Cache, pace Pace) Pace {
 // Recalled is when BringBack was last asked for the file by this mount; zero: never.
 func (f *File) Recalled() time.Time {
 	if use := f.use.Load(); use != nil {
-		if at := use.recalled.Load(); at != 0 {
+		if at := use.rehydrateRequested.Load(); at != 0 {
 			return time.Unix(0, at)
 		}
 	}
@@ -126,7 +126,7 @@ func (v *Volume) GiveUpObject(f *File) error {
 		return nil
 	}
 	// The name may be back only in memory: its fsync may have failed.
-	if err := v.point("leave:dirsync", func() error { return v.syncDir(f.moving().home.dir) }); err != nil {
+	if err := v.point("leave:dirsync", func() error { return v.syncDir(f.transferInfo().markerLink.dir) }); err != nil {
 		return err
 	}
 	return v.forgetObject("leave:tombstone", f)

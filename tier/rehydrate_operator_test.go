@@ -20,10 +20,10 @@ func TestFlushBehind(t *testing.T) {
 	}
 	defer file.Close()
 	f := newFile(nil, handle.Handle{})
-	f.transfer().fill = &fill{f: f, fd: int(file.Fd()), pace: func(context.Context, int) error { return nil }}
+	f.ensureTransfer().rehydration = &fill{f: f, fd: int(file.Fd()), pace: func(context.Context, int) error { return nil }}
 	piece, most := bytes.Repeat([]byte("x"), 1<<20), uint64(0)
 	for range 40 {
-		if _, err := f.moving().fill.Write(piece); err != nil {
+		if _, err := f.transferInfo().rehydration.Write(piece); err != nil {
 			t.Fatal(err)
 		}
 		var st unix.Cachestat_t
@@ -32,7 +32,7 @@ func TestFlushBehind(t *testing.T) {
 		}
 		most = max(most, (st.Dirty+st.Writeback)*uint64(os.Getpagesize()))
 	}
-	if most > 2*flushPiece {
+	if most > 2*flushChunkSize {
 		t.Errorf("%d bytes waited for the disk", most)
 	}
 }

@@ -31,48 +31,48 @@ func (v *Volume) hasMarker(dir int, name string) bool {
 	if err != nil {
 		return false
 	}
-	f := v.known(h)
+	f := v.knownFile(h)
 	if f == nil {
 		return false
 	}
 	use := f.use.Load()
-	return use != nil && use.aside.Load()
+	return use != nil && use.hasNonSegmentName.Load()
 }
 
-// visible returns the name under which an entry below is seen in a directory of the volume;
+// visibleName returns the name under which an entry below is seen in a directory of the volume;
 // false when it is not seen.
-func (v *Volume) visible(d Dir, below string) (string, bool) {
-	if !v.Reserves(d, below) {
-		return below, true
+func (v *Volume) visibleName(d Dir, backingName string) (string, bool) {
+	if !v.Reserves(d, backingName) {
+		return backingName, true
 	}
-	return source.VisibleOfRemote(below)
+	return source.VisibleOfRemote(backingName)
 }
 
-// markable fails with EXDEV if no marker can stand in a directory for a visible name:
+// checkMarkerName fails with EXDEV if no marker can stand in a directory for a visible name:
 // older versions would not know it for one, or somebody else has a file of its name.
-func (v *Volume) markable(dir int, name string) error {
+func (v *Volume) checkMarkerName(dir int, name string) error {
 	if source.Hidden(name) {
 		return unix.EXDEV
 	}
 	if source.HasStem(name) || v.hasMarker(dir, name) {
 		return nil
 	}
-	for _, below := range []string{source.RemoteName(name), source.UploadedName(name)} {
+	for _, backingName := range []string{source.RemoteName(name), source.UploadedName(name)} {
 		var st unix.Stat_t
-		if err := sys.Stat(dir, below, &st); err == nil {
+		if err := sys.Stat(dir, backingName, &st); err == nil {
 			return unix.EXDEV
 		}
 	}
 	return nil
 }
 
-// tieredBelow reports whether objects may have been made of segments in the directory of
+// hasUploadsUnder reports whether objects may have been made of segments in the directory of
 // a path, or below it.
-func (v *Volume) tieredBelow(path string) bool {
+func (v *Volume) hasUploadsUnder(path string) bool {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	for _, p := range v.partitions {
-		if rest, ok := strings.CutPrefix(p.path, path); ok && (rest == "" || rest[0] == '/') && (p.unread || p.state.Incarnation != "") {
+		if rest, ok := strings.CutPrefix(p.path, path); ok && (rest == "" || rest[0] == '/') && (p.stateUnreadable || p.state.Incarnation != "") {
 			return true
 		}
 	}

@@ -11,8 +11,8 @@ import (
 // deletedSuffix is what Kafka appends to the name of a segment that it deletes a minute later.
 const deletedSuffix = ".deleted"
 
-// brokerDeleted counts and logs that the broker has deleted a segment of so many bytes. Other files are not mentioned.
-func (v *Volume) brokerDeleted(d Dir, name string, bytes int64, was State) {
+// logBrokerDeletion counts and logs that the broker has deleted a segment of so many bytes. Other files are not mentioned.
+func (v *Volume) logBrokerDeletion(d Dir, name string, bytes int64, was State) {
 	_, suffix, ok := segment.ParseStem(name)
 	if !ok || suffix != source.LogSuffix && suffix != source.LogSuffix+deletedSuffix {
 		return

@@ -31,17 +31,17 @@ func testBehind(t *testing.T) {
 		{w.starts[4], 0, false},
 		{w.starts[4] + 1000, 0, false},
 	} {
-		if got := w.v.partitionIn(dir).hasRemoteAfter(tc.start, tc.bytes); got != tc.want {
+		if got := w.v.partitionByDir(dir).hasRemoteAfter(tc.start, tc.bytes); got != tc.want {
 			t.Errorf("%d bytes behind %d: %v", tc.bytes, tc.start, got)
 		}
 	}
 	f := w.segment("t-0", w.starts[2]).File
 	f.mu.Lock()
-	if w.v.partitionIn(dir).hasRemoteAfter(w.starts[0], second) {
+	if w.v.partitionByDir(dir).hasRemoteAfter(w.starts[0], second) {
 		t.Error("a segment that somebody changes was waited for, or counts")
 	}
 	f.mu.Unlock()
-	if w.v.partitionIn(w.dir(".").Handle).hasRemoteAfter(0, 0) {
+	if w.v.partitionByDir(w.dir(".").Handle).hasRemoteAfter(0, 0) {
 		t.Error("a directory without segments")
 	}
 }
@@ -58,8 +58,8 @@ func testNextSegment(t *testing.T) {
 	next := func(i int) (string, int64) {
 		r := remoteObject{f: w.segment("t-0", w.starts[i]).File}
 		r.rec.Start = w.starts[i]
-		r.place, _ = r.f.place()
-		o, ok := r.next()
+		r.place, _ = r.f.primaryLink()
+		o, ok := r.nextObject()
 		if ok != (o.Key != "") {
 			t.Errorf("%+v, %v", o, ok)
 		}
