@@ -9,12 +9,12 @@ import (
 // changes little of what the cache keeps for others ([chunkcache.Object].Cold).
 func (r *remoteObject) isBackfill() bool {
 	v := r.f.v
-	return v.partitionByDir(r.place.dir).hasRemoteAfter(r.rec.Start, v.opt.Cache.Stats().Budget)
+	return v.partitionByDir(r.link.dir).hasRemoteAfter(r.rec.Start, v.opt.Cache.Stats().Budget)
 }
 
 // nextObject returns the object of the segment after this one; false: that is not remote, or a step works on it just now.
 func (r *remoteObject) nextObject() (chunkcache.Object, bool) {
-	files := r.f.v.partitionByDir(r.place.dir).filesAfter(r.rec.Start, 1)
+	files := r.f.v.partitionByDir(r.link.dir).filesAfter(r.rec.Start, 1)
 	if len(files) == 0 {
 		return chunkcache.Object{}, false
 	}
@@ -30,14 +30,14 @@ func (f *File) tryRemoteObject() (remoteObject, bool) {
 	}
 	remote := f.state.readRemotely()
 	r := remoteObject{f: f, rec: f.rec}
-	r.place, r.ok = f.primaryLink()
+	r.link, r.ok = f.primaryLink()
 	f.mu.RUnlock()
 	if !remote || r.rec.Size == 0 {
 		return remoteObject{}, false
 	}
-	r.ok = f.believes(r.beside, r.rec)
+	r.ok = f.trustsSidecars(r.sidecarLocation, r.rec)
 	var err error
-	r.Object, err = f.v.object(r.rec, r.beside)
+	r.Object, err = f.v.cacheObject(r.rec, r.sidecarLocation)
 	return r, err == nil
 }
 

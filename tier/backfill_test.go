@@ -58,7 +58,7 @@ func testNextSegment(t *testing.T) {
 	next := func(i int) (string, int64) {
 		r := remoteObject{f: w.segment("t-0", w.starts[i]).File}
 		r.rec.Start = w.starts[i]
-		r.place, _ = r.f.primaryLink()
+		r.link, _ = r.f.primaryLink()
 		o, ok := r.nextObject()
 		if ok != (o.Key != "") {
 			t.Errorf("%+v, %v", o, ok)

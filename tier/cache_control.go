@@ -40,8 +40,8 @@ func (s Segment) CachePlace(since time.Time) (place chunkcache.Place, ok bool, e
 		return place, false, src.err
 	}
 	src.from = s.File.currentCopy(src.rec).from
-	src.ok = s.File.believes(src.beside, src.from)
-	r, err := src.remote()
+	src.ok = s.File.trustsSidecars(src.sidecarLocation, src.from)
+	r, err := src.remoteObject()
 	if err != nil {
 		return place, false, err
 	}

@@ -146,7 +146,7 @@ func (e *eviction) run(ctx context.Context) (err error) {
 	}
 	var pendingStartFile []byte // a start file for which the disk has no room yet
 	if broker := e.v.Broker(); broker.HasBootRanges() {
-		if pendingStartFile, err = e.keepStart(broker); err != nil {
+		if pendingStartFile, err = e.writeStartFile(broker); err != nil {
 			return err
 		}
 	}
@@ -160,7 +160,7 @@ func (e *eviction) run(ctx context.Context) (err error) {
 		return err
 	}
 	if pendingStartFile != nil {
-		e.keepStartLate(pendingStartFile)
+		e.writePendingStartFile(pendingStartFile)
 	}
 	return nil
 }
@@ -235,7 +235,7 @@ func (e *eviction) verifyStored(ctx context.Context) error {
 		why = ReasonChanged
 		v.log.Warn("a segment does not match its marker; it will be uploaded again", "segment", f.transferInfo().markerLink.name)
 	}
-	if err := v.forgetObject("evict:tombstone", f); err != nil {
+	if err := v.tombstoneUpload("evict:tombstone", f); err != nil {
 		return err
 	}
 	return refuse(why)
@@ -254,7 +254,7 @@ func (e *eviction) renameToRemote() error {
 	if err := unix.Fstat(e.fd, &st); err != nil {
 		return sys.PathError("stat", e.name, err)
 	}
-	err = v.step("evict:times", func() error { return timeRecord(dir, e.name, timesOf(&st)) })
+	err = v.step("evict:times", func() error { return setMarkerTimes(dir, e.name, timesOf(&st)) })
 	if errors.Is(err, unix.ENOENT) {
 		return refuse(ReasonChanged) // a mutation was faster
 	}
@@ -361,7 +361,7 @@ func (e *eviction) freeLocalData() error {
 	if f.state != Leaving {
 		return refuse(ReasonChanged)
 	}
-	return v.empty("evict", f, e.fd)
+	return v.convertToMarker("evict", f, e.fd)
 }
 
 // cancelEviction undoes leave, unless a write has done so.
@@ -372,5 +372,5 @@ func (v *Volume) cancelEviction(f *File) error {
 	if f.state != Leaving {
 		return nil
 	}
-	return v.stay(f)
+	return v.undoEviction(f)
 }

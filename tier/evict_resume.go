@@ -65,7 +65,7 @@ func (e *eviction) keepIfLastCopy(ctx context.Context) error {
 	if f.state != Leaving || f.transferInfo().evicting {
 		return refuse(ReasonChanged)
 	}
-	if err := v.stay(f); err != nil {
+	if err := v.undoEviction(f); err != nil {
 		return err
 	}
 	return refuse(why)
@@ -85,5 +85,5 @@ func (e *eviction) finish() error {
 			return err
 		}
 	}
-	return v.empty("evict", f, e.fd)
+	return v.convertToMarker("evict", f, e.fd)
 }

@@ -90,7 +90,7 @@ func testEvictionWithoutFlush(t *testing.T) {
 	if below := w.below("t-0"); asked != 1 || !slices.Contains(below, first(w)) || slices.Contains(below, source.RemoteName(first(w))) {
 		t.Errorf("asked %d times; below: %v", asked, below)
 	}
-	o.f.ensureUse().flush.worked()
+	o.f.ensureUse().flush.reset()
 	w.v.OnLeave(func(handle.Handle) bool { return false })
 	w.wantRefused(w.evict("t-0", w.starts[0]), ReasonUnsent)
 	w.wantState("t-0", w.starts[0], Uploaded)

@@ -7,7 +7,7 @@ import (
 
 // exchange lets two names change places, in one system call. An uploaded file is
 // local afterwards: its record could not change places with it in the same step.
-func (v *Volume) exchange(src, dst *locked, flags uint32) error {
+func (v *Volume) exchange(src, dst *lockedName, flags uint32) error {
 	switch {
 	case flags&unix.RENAME_NOREPLACE != 0:
 		return unix.EINVAL
@@ -18,13 +18,13 @@ func (v *Volume) exchange(src, dst *locked, flags uint32) error {
 	case src.staysRemote() != dst.staysRemote() || src.isRehydrating() || dst.isRehydrating():
 		return unix.EINVAL
 	}
-	for _, l := range []*locked{src, dst} {
+	for _, l := range []*lockedName{src, dst} {
 		if err := v.dropMarkerForExchange(l); err != nil {
 			return internalError(err)
 		}
 	}
 	paths := [2]string{}
-	for i, l := range []*locked{src, dst} {
+	for i, l := range []*lockedName{src, dst} {
 		dir, err := v.pathOf(l.dir.FD)
 		if err != nil {
 			return err
@@ -47,12 +47,12 @@ func (v *Volume) exchange(src, dst *locked, flags uint32) error {
 	if dst.backingEntry.dir() {
 		v.renamePartitions(nowhere, paths[0])
 	}
-	for _, l := range []*locked{src, dst} {
+	for _, l := range []*lockedName{src, dst} {
 		if l.file != nil {
 			v.removeName(l.file, l.link())
 		}
 	}
-	for _, move := range []struct{ from, to *locked }{{src, dst}, {dst, src}} {
+	for _, move := range []struct{ from, to *lockedName }{{src, dst}, {dst, src}} {
 		if f := move.from.file; f != nil {
 			v.addName(f, move.to.dir, move.to.name)
 		}
@@ -62,26 +62,26 @@ func (v *Volume) exchange(src, dst *locked, flags uint32) error {
 
 // staysRemote reports whether the name below is N.remote, and stays so: an eviction that
 // has yet to empty the file is taken back.
-func (l *locked) staysRemote() bool {
+func (l *lockedName) staysRemote() bool {
 	return l.file != nil && l.file.state.remoteNamed() && l.file.state != Leaving
 }
 
-func (l *locked) isRehydrating() bool { return l.file != nil && l.file.state == Filling }
+func (l *lockedName) isRehydrating() bool { return l.file != nil && l.file.state == Filling }
 
 // dropMarkerForExchange takes away the record beside a local file.
-func (v *Volume) dropMarkerForExchange(l *locked) error {
+func (v *Volume) dropMarkerForExchange(l *lockedName) error {
 	f := l.file
 	if f == nil {
 		return nil
 	}
 	if f.state == Leaving {
-		if err := v.stay(f); err != nil {
+		if err := v.undoEviction(f); err != nil {
 			return err
 		}
 		l.backingName = l.name
 	}
 	if f.state == Uploaded && f.transferInfo().markerLink == l.link() {
-		return v.forgetObject("exchange:tombstone", f)
+		return v.tombstoneUpload("exchange:tombstone", f)
 	}
 	return nil
 }

@@ -65,7 +65,7 @@ func newFile(v *Volume, h handle.Handle) *File { return &File{v: v, handle: h} }
 // fileUse is what is known of a file that somebody has read, changed, synced or measured.
 type fileUse struct {
 	synced atomic.Int64 // the tick of the last fsync that succeeded
-	flush  flushPause
+	flush  flushBackoff
 
 	// reopened: dirty may be what nobody knows better, and the broker syncs no more.
 	reopened atomic.Bool
@@ -92,7 +92,7 @@ type fileUse struct {
 	fallback atomic.Pointer[fallback]
 
 	rehydrationSlot atomic.Pointer[chan struct{}]     // cap 1: held while a rehydration runs; see turn
-	sizes           atomic.Pointer[sizeMemo]          // nil: nobody has asked the size
+	sizes           atomic.Pointer[usageCache]        // nil: nobody has asked the size
 	doneFuncs       atomic.Pointer[mutationDoneFuncs] // nil: nobody has changed the file; see mutationDoneFuncs
 }
 
@@ -108,10 +108,10 @@ type fileTransfer struct {
 	// compared is the change counter, plus 1, at the last successful comparison of the
 	// file's bytes with its record. 0 means that they were never compared.
 	compared         int64
-	quarantineReason string // for Quarantined: what is wrong
-	times            times  // for Filling: the file's own, which the fill moves below
-	rehydration      *fill  // the rehydration that may write into the inode; nil: none may
-	evicting         bool   // Leaving, and an eviction is about to empty it
+	quarantineReason string       // for Quarantined: what is wrong
+	times            fileTimes    // for Filling: the file's own, which the fill moves below
+	rehydration      *rehydration // the rehydration that may write into the inode; nil: none may
+	evicting         bool         // Leaving, and an eviction is about to empty it
 }
 
 // transferInfo returns what is known of the file's transfer; zeros if there is none. The caller holds mu.

@@ -83,7 +83,7 @@ func (p *Partition) fileNames() ([]string, error) {
 	}
 	defer unix.Close(dir)
 	var entries []fs.DirEntry
-	err = v.unswapped(p.dir, func() (err error) {
+	err = v.withoutSwaps(p.dir, func() (err error) {
 		entries, err = sys.Entries(dir)
 		return err
 	})
@@ -209,21 +209,21 @@ func (s *dirScan) findHoles(d Dir, path string, names []string) {
 func (s *dirScan) addHoles(p *Partition, d Dir, loneIndexes []uint64) {
 	if inc := p.state.ID(); !inc.IsZero() {
 		for _, start := range loneIndexes {
-			if s.ended[segmentKey{inc, start}] && !s.hasLiveLeftover(d, start) {
+			if s.deletedSegments[segmentKey{inc, start}] && !s.hasLiveLeftover(d, start) {
 				p.noteRemoved(start)
 			}
 		}
 	}
-	p.updateHoles(loneIndexes, s.since, p.version)
+	p.updateHoles(loneIndexes, s.holesSince, p.version)
 	s.leftovers = slices.DeleteFunc(s.leftovers, func(l leftover) bool {
 		start, _, ok := segment.ParseStem(l.name)
 		_, holed := p.holes[start]
 		if !ok || !holed || !l.belongsTo(d, start) {
 			return false
 		}
-		s.name(l.rec)
+		s.addReference(l.rec)
 		s.mu.Lock()
-		s.kept[keyOf(l.rec)] = true
+		s.holeUploads[keyOf(l.rec)] = true
 		s.mu.Unlock()
 		if p.holeMarkers == nil {
 			p.holeMarkers = map[uint64]struct{}{}
@@ -236,7 +236,7 @@ func (s *dirScan) addHoles(p *Partition, d Dir, loneIndexes []uint64) {
 // hasLiveLeftover reports whether a record stands where a segment was, of an upload that has
 // no tombstone.
 func (s *dirScan) hasLiveLeftover(d Dir, start uint64) bool {
-	return slices.ContainsFunc(s.leftovers, func(l leftover) bool { return l.belongsTo(d, start) && !s.buried[keyOf(l.rec)] })
+	return slices.ContainsFunc(s.leftovers, func(l leftover) bool { return l.belongsTo(d, start) && !s.tombstoned[keyOf(l.rec)] })
 }
 
 // belongsTo reports whether the record stands where a segment was.
@@ -262,7 +262,7 @@ func (v *Volume) tombstoneHoleMarker(d Dir, name string) {
 	if !ok {
 		return
 	}
-	if err := v.buryLeftover(d.FD, source.UploadedName(source.SegmentName(start))); err != nil && !errors.Is(err, unix.ENOENT) {
+	if err := v.tombstoneLeftover(d.FD, source.UploadedName(source.SegmentName(start))); err != nil && !errors.Is(err, unix.ENOENT) {
 		v.log.Error("cannot remove the marker of a deleted segment; it remains until the next mount", "segment", source.SegmentName(start), "err", err)
 	}
 }

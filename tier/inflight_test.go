@@ -215,7 +215,7 @@ func testTruncationEndsARehydration(t *testing.T) {
 	w.do(w.mutate(d, name(start), Mutation{Kind: Truncate}, truncate(0)))
 	w.do(<-filled)
 	fill.fd = fd // a store that is slow to notice must not write either
-	if _, err := fill.Write([]byte("late")); err != errOvertaken {
+	if _, err := fill.Write([]byte("late")); err != errSuperseded {
 		t.Errorf("a late write: %v", err)
 	}
 	w.wantState("t-0", start, Local)
@@ -244,7 +244,7 @@ func testHalfEmptiedIsFinished(t *testing.T) {
 		defer unix.Close(fd)
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		if err := w.v.unmark("rehydrate:record", f, fd); err != nil {
+		if err := w.v.copyMarkerOut("rehydrate:record", f, fd); err != nil {
 			return err
 		}
 		return unix.Ftruncate(fd, 0)

@@ -10,7 +10,7 @@ import (
 // Link gives a file another name. A remote segment's new name is one of its
 // marker. EPERM for reserved names.
 func (v *Volume) Link(f *File, nd Dir, newName string) (Entry, error) {
-	if err := v.scanner.need(nd); err != nil {
+	if err := v.scanner.ensureDir(nd); err != nil {
 		return Entry{}, err
 	}
 	if v.Reserves(nd, newName) {
@@ -22,7 +22,7 @@ func (v *Volume) Link(f *File, nd Dir, newName string) (Entry, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.state == Leaving {
-		if err := v.stay(f); err != nil {
+		if err := v.undoEviction(f); err != nil {
 			return Entry{}, internalError(err)
 		}
 	}

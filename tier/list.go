@@ -18,12 +18,12 @@ type ListEntry struct {
 // renames a file below; the listing is taken between two of those, so that no
 // segment is seen twice or not at all.
 func (v *Volume) List(d Dir) ([]ListEntry, error) {
-	if err := v.scanner.need(d); err != nil {
+	if err := v.scanner.ensureDir(d); err != nil {
 		return nil, err
 	}
 	var out []ListEntry
 	remote := map[string]int{}
-	err := v.unswapped(d.Handle, func() error {
+	err := v.withoutSwaps(d.Handle, func() error {
 		raw, err := rawList(d.FD)
 		out = toVisible(raw, remote, func(below string) (string, bool) { return v.visibleName(d, below) })
 		return err

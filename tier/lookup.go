@@ -89,7 +89,7 @@ func (v *Volume) statBacking(d Dir, name string) (e backingEntry, err error) {
 // Lookup resolves a name. It fails with ENOENT for names that are hidden or
 // missing; it never waits for the store.
 func (v *Volume) Lookup(d Dir, name string) (Entry, error) {
-	if err := v.scanner.need(d); err != nil {
+	if err := v.scanner.ensureDir(d); err != nil {
 		return Entry{}, err
 	}
 	if v.Reserves(d, name) {
@@ -137,7 +137,7 @@ func (v *Volume) refreshStat(d Dir, name string, e backingEntry, out *Entry) (bo
 	}
 	f.mu.RUnlock()
 	if stray {
-		l, err := v.lock(d, name) // which sees to it
+		l, err := v.lockName(d, name) // which sees to it
 		if err != nil {
 			return false, err
 		}
@@ -170,7 +170,7 @@ func (v *Volume) learnName(f *File, d Dir, name string) {
 // Create makes a regular file that must not exist yet, opened with flags, and
 // enters it into the catalog if it is a segment. EPERM for reserved names.
 func (v *Volume) Create(d Dir, name string, flags int, mode uint32) (int, Entry, error) {
-	if err := v.scanner.need(d); err != nil {
+	if err := v.scanner.ensureDir(d); err != nil {
 		return -1, Entry{}, err
 	}
 	if v.Reserves(d, name) {
@@ -197,7 +197,7 @@ func (v *Volume) Create(d Dir, name string, flags int, mode uint32) (int, Entry,
 	v.addName(out.File, d, name)
 	out.File.mu.Unlock()
 	v.detectLayout(name)
-	v.guardWiped(d, name)
+	v.restoreWipeGuard(d, name)
 	return fd, out, nil
 }
 

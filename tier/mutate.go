@@ -46,7 +46,7 @@ func (f *File) Mutate(ctx context.Context, m Mutation) (done func(), err error) 
 			f.changes.Add(1)
 			f.dirty.Store(true)
 			if m.Kind == Write {
-				f.writtenBy(coldread.Caller(ctx))
+				f.noteWriter(coldread.Caller(ctx))
 			}
 			return f.doneFuncs().bytes, nil
 		case m.Kind == Attr && f.state != Leaving && f.state != Filling:
@@ -86,7 +86,7 @@ func (f *File) endMutation() {
 // endAttrMutation ends a mutation of the attributes, which Usage must not remember.
 func (f *File) endAttrMutation() {
 	f.mu.RUnlock()
-	f.ensureUse().sizes.Load().forget() // not under the lock: Usage takes the two the other way round
+	f.ensureUse().sizes.Load().invalidate() // not under the lock: Usage takes the two the other way round
 }
 
 // beginAttrMutation makes a file that is on the way ready for a change of its attributes:
@@ -96,7 +96,7 @@ func (f *File) beginAttrMutation() (done func(), err error) {
 	f.mu.Lock()
 	fd, err := f.open(unix.O_RDONLY)
 	if err == nil && f.state == Filling {
-		if err = putBack(fd, f.transferInfo().times); err != nil {
+		if err = restoreTimes(fd, f.transferInfo().times); err != nil {
 			_ = unix.Close(fd)
 		}
 	}
@@ -110,7 +110,7 @@ func (f *File) beginAttrMutation() (done func(), err error) {
 		}
 		_ = unix.Close(fd)
 		f.mu.Unlock()
-		f.ensureUse().sizes.Load().forget()
+		f.ensureUse().sizes.Load().invalidate()
 	}, nil
 }
 
@@ -132,7 +132,7 @@ func (f *File) saveTimes(fd int) error {
 		return err
 	}
 	defer unix.Close(dir)
-	return timeRecord(dir, f.transferInfo().markerLink.name, f.transferInfo().times)
+	return setMarkerTimes(dir, f.transferInfo().markerLink.name, f.transferInfo().times)
 }
 
 // makeMutable takes the file one step closer to Local.
@@ -141,9 +141,9 @@ func (f *File) makeMutable(ctx context.Context, m Mutation) error {
 	defer f.mu.Unlock()
 	switch f.state {
 	case Leaving:
-		return f.v.stay(f)
+		return f.v.undoEviction(f)
 	case Uploaded:
-		return f.v.forgetObject("mutate:tombstone", f)
+		return f.v.tombstoneUpload("mutate:tombstone", f)
 	case Remote, Filling:
 		if m.Kind == Truncate && m.Size == 0 {
 			return f.v.truncateRemote(f)
@@ -166,11 +166,11 @@ func (v *Volume) truncateRemote(f *File) error {
 	}
 	defer unix.Close(fd)
 	if f.state == Remote {
-		if err := v.unmark("truncate:record", f, fd); err != nil {
+		if err := v.copyMarkerOut("truncate:record", f, fd); err != nil {
 			return err
 		}
 	}
-	f.stopFill()
+	f.cancelRehydration()
 	err = v.step("truncate:empty", func() error {
 		if err := unix.Ftruncate(fd, 0); err != nil {
 			return sys.PathError("truncate", "", err)
@@ -184,10 +184,10 @@ func (v *Volume) truncateRemote(f *File) error {
 		v.unlinked.makeLocal(f)
 		return nil
 	}
-	if err := v.localName("truncate:name", f, Uploaded, byOperation); err != nil {
+	if err := v.restoreLocalNames("truncate:name", f, Uploaded, byOperation); err != nil {
 		return err
 	}
-	return v.forgetObject("truncate:tombstone", f)
+	return v.tombstoneUpload("truncate:tombstone", f)
 }
 
 // rehydrateForWrite brings a remote file back because a write needs it. It waits

@@ -71,19 +71,19 @@ func Open(ctx context.Context, opt Options) (*Volume, error) {
 	v.unlinked = newUnlinkedFiles(v.dirs, v.deletions, v.reserve, v.log)
 	v.housekeeping = &housekeepingFile{stateDir: v.dirs.base, step: v.step, log: v.log}
 	v.seeder = newSeeder(v.root, v.dirs.base, v, v.step, v.log)
-	v.writeback.ticks.begin(opt.Takeover)
+	v.writeback.clock.begin(opt.Takeover)
 	if err := v.boot(ctx); err != nil {
 		_ = v.Close()
 		return nil, err
 	}
-	v.writeback.ticks.booted()
+	v.writeback.clock.opened()
 	v.reserve.Begin(opt.DirtyCap)
-	v.scanner.begin()
+	v.scanner.startBackground()
 	return v, nil
 }
 
 func (v *Volume) boot(ctx context.Context) (err error) {
-	if err := v.findBlock(); err != nil {
+	if err := v.loadBlockSize(); err != nil {
 		return err
 	}
 	if v.registry, err = source.LoadRegistry(v.dirs.partitions, v.step, v.log); err != nil {

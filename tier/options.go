@@ -101,6 +101,6 @@ type Options struct {
 	// ("evict:rename", then "evict:rename:done"). Tests stop or kill there.
 	Step func(name string)
 
-	takeoverCompareLimit int64           // quickSize, of tests; 0: that
+	takeoverCompareLimit int64           // maxTakeoverRead, of tests; 0: that
 	scanGate             <-chan struct{} // of tests: with Behind, nothing is read in the background before this is closed; nil: at once
 }

@@ -196,9 +196,9 @@ func (p *Partition) setSegment(start uint64, f *File) {
 // nextTick is when a segment becomes known: what is found was there before the start. The caller holds v.mu.
 func (p *Partition) nextTick() int64 {
 	if p.scanning {
-		return p.v.writeback.ticks.first
+		return p.v.writeback.clock.first
 	}
-	return p.v.writeback.ticks.next()
+	return p.v.writeback.clock.next()
 }
 
 // removeSegment takes a file out of the catalog if the start offset is its own.

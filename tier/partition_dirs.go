@@ -38,7 +38,7 @@ func (v *Volume) Partitions() []*Partition {
 
 // PartitionOf returns the partition whose directory has the path.
 func (v *Volume) PartitionOf(path string) (*Partition, bool) {
-	if err := v.scanner.needBelow(Dir{FD: v.root}, path); err != nil {
+	if err := v.scanner.ensureSubdir(Dir{FD: v.root}, path); err != nil {
 		return nil, false
 	}
 	v.mu.RLock()
@@ -77,10 +77,10 @@ func (v *Volume) ensurePartition(d Dir, path string) *Partition {
 	created := false // by the broker, as opposed to found at the start
 	switch {
 	case isNew:
-		p = &Partition{v: v, dir: d.Handle, path: path, state: state, stateUnreadable: err != nil, scanning: v.scanner.hides(d.Handle)}
+		p = &Partition{v: v, dir: d.Handle, path: path, state: state, stateUnreadable: err != nil, scanning: v.scanner.isUnpublished(d.Handle)}
 		v.partitions[d.Handle] = p
 		p.classify()
-		created = !v.writeback.ticks.starts && !p.scanning
+		created = !v.writeback.clock.opening && !p.scanning
 	case p.stateUnreadable && err == nil:
 		never = p.state.Never
 		p.state, p.stateUnreadable = state, false

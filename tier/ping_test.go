@@ -25,8 +25,8 @@ var notPinged = map[string]string{
 	"tier.formatVersion.mu":      "writes the format version",
 	"tier.housekeepingFile.mu":   "reads and writes the housekeeping file",
 	"tier.seeder.mu":             "writes notes and renames seeded partitions",
-	"tier.sizeMemo.mu":           "calls stat on the backing file",
-	"tier.swaps.listed":          "lists a directory or renames a segment",
+	"tier.usageCache.mu":         "calls stat on the backing file",
+	"tier.swaps.listing":         "lists a directory or renames a segment",
 	"tier.unlinkedFiles.dirMu":   "creates and opens .tierfs/unlinked",
 }
 

@@ -123,7 +123,7 @@ func (r *remoteObject) timeAt(off int64) (at int64, err error) {
 
 // withTimeIndex opens the indexes beside a segment.
 func (r *remoteObject) withTimeIndex(use func(segment.KafkaTimes) error) error {
-	dir, err := r.f.v.openDir(r.place.dir)
+	dir, err := r.f.v.openDir(r.link.dir)
 	if err != nil {
 		return err
 	}

@@ -85,20 +85,20 @@ func (v *Volume) uncache(rec marker.Record) {
 func (v *Volume) forgetIncarnations(of []marker.Incarnation) (gone []marker.Incarnation) {
 	v.registry.Lock()
 	defer v.registry.Unlock()
-	if of = v.placeless(of); len(of) == 0 {
+	if of = v.unusedIncarnations(of); len(of) == 0 {
 		return nil
 	}
 	// In this order no record is missed on its way: an intent becomes a record or a
 	// tombstone, a record a tombstone.
 	used := map[marker.Incarnation]bool{}
-	if err := addUploads(used, v.dirs.intents); err != nil {
+	if err := addIncarnations(used, v.dirs.intents); err != nil {
 		return nil
 	}
 	u := v.inUse(nil)
 	if u.AnyBlocked() {
 		return nil
 	}
-	if err := addUploads(used, v.dirs.tombstones); err != nil {
+	if err := addIncarnations(used, v.dirs.tombstones); err != nil {
 		return nil
 	}
 	for _, inc := range of {
@@ -115,8 +115,8 @@ func (v *Volume) forgetIncarnations(of []marker.Incarnation) (gone []marker.Inca
 	return gone
 }
 
-// addUploads adds the incarnations of the intents or tombstones of a directory.
-func addUploads(to map[marker.Incarnation]bool, dir int) error {
+// addIncarnations adds the incarnations of the intents or tombstones of a directory.
+func addIncarnations(to map[marker.Incarnation]bool, dir int) error {
 	names, err := sys.Names(dir)
 	for _, name := range names {
 		if rec, err := source.ParseUpload(name); err == nil {
@@ -126,9 +126,9 @@ func addUploads(to map[marker.Incarnation]bool, dir int) error {
 	return err
 }
 
-// placeless leaves out the incarnations that a partition or a tombstone has, or may
+// unusedIncarnations leaves out the incarnations that a partition or a tombstone has, or may
 // have.
-func (v *Volume) placeless(of []marker.Incarnation) []marker.Incarnation {
+func (v *Volume) unusedIncarnations(of []marker.Incarnation) []marker.Incarnation {
 	// The queue is read under v.mu. Otherwise a partition could turn its last marker into a
 	// tombstone and be removed between the two reads.
 	v.mu.RLock()

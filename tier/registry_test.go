@@ -91,10 +91,10 @@ func testScanReadsRegistryConcurrently(t *testing.T) {
 	inc := marker.NewIncarnation()
 	scan := &dirScan{scanner: w.v.scanner}
 	var lookup sync.WaitGroup
-	lookup.Go(func() { scan.explained(marker.Record{Incarnation: inc}) })
+	lookup.Go(func() { scan.isRegistered(marker.Record{Incarnation: inc}) })
 	err := w.v.Register(inc, source.Registration{Prefix: "p/" + inc.String()})
 	lookup.Wait()
-	if err != nil || !scan.explained(marker.Record{Incarnation: inc}) {
+	if err != nil || !scan.isRegistered(marker.Record{Incarnation: inc}) {
 		t.Errorf("the scan does not find a registered incarnation: %v", err)
 	}
 }

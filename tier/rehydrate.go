@@ -37,7 +37,7 @@ func (s storeReader) Read(p []byte) (int, error) {
 
 // A fill is one rehydration at work. Whoever takes a file's fill away may change
 // the inode at once: its writes have ended.
-type fill struct {
+type rehydration struct {
 	f      *File
 	fd     int
 	rec    marker.Record
@@ -50,12 +50,12 @@ type fill struct {
 	resumed bool
 }
 
-// errOvertaken ends a fill whose bytes nobody needs any more. It does not leave
+// errSuperseded ends a fill whose bytes nobody needs any more. It does not leave
 // the package.
-var errOvertaken = errors.New("the rehydration is no longer needed")
+var errSuperseded = errors.New("the rehydration is no longer needed")
 
 // Write appends to what the fill has written into the inode.
-func (w *fill) Write(p []byte) (int, error) {
+func (w *rehydration) Write(p []byte) (int, error) {
 	n, err := w.write(p)
 	if err == nil && w.pace != nil {
 		err = w.flushBehind()
@@ -63,19 +63,19 @@ func (w *fill) Write(p []byte) (int, error) {
 	return n, err
 }
 
-func (w *fill) write(p []byte) (int, error) {
+func (w *rehydration) write(p []byte) (int, error) {
 	w.f.mu.RLock()
 	defer w.f.mu.RUnlock()
 	if w.f.transferInfo().rehydration != w {
-		return 0, errOvertaken
+		return 0, errSuperseded
 	}
 	n, err := sys.Writer(w.fd).WriteAt(p, w.off)
 	w.off += int64(n)
 	return n, err
 }
 
-// stopFill takes the fill away. The caller holds the file's lock exclusively.
-func (f *File) stopFill() {
+// cancelRehydration takes the fill away. The caller holds the file's lock exclusively.
+func (f *File) cancelRehydration() {
 	if f.transferInfo().rehydration != nil {
 		f.transferInfo().rehydration.cancel()
 		f.ensureTransfer().rehydration = nil
@@ -91,13 +91,13 @@ func (v *Volume) Rehydrate(ctx context.Context, f *File) error { return v.rehydr
 
 // rehydrate is Rehydrate at the pace of somebody who is in no hurry; nil: as fast as it can.
 func (v *Volume) rehydrate(ctx context.Context, f *File, pace Pace) error {
-	turn := *loadOrInit(&f.ensureUse().rehydrationSlot, func() *chan struct{} { c := make(chan struct{}, 1); return &c })
+	sem := *loadOrInit(&f.ensureUse().rehydrationSlot, func() *chan struct{} { c := make(chan struct{}, 1); return &c })
 	select {
-	case turn <- struct{}{}:
+	case sem <- struct{}{}:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	defer func() { <-turn }()
+	defer func() { <-sem }()
 
 	fd, err := f.open(unix.O_RDWR)
 	if err != nil {
@@ -106,7 +106,7 @@ func (v *Volume) rehydrate(ctx context.Context, f *File, pace Pace) error {
 	defer unix.Close(fd)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	w, err := v.beginFilling(f, fd, cancel)
+	w, err := v.beginRehydration(f, fd, cancel)
 	if w == nil || err != nil {
 		return err
 	}
@@ -118,14 +118,14 @@ func (v *Volume) rehydrate(ctx context.Context, f *File, pace Pace) error {
 	if err == nil {
 		err = v.point("rehydrate:fsync", func() error { return sys.PathError("fsync", "", unix.Fsync(fd)) })
 	}
-	if err = v.endFilling(w, err); err == nil {
+	if err = v.endRehydration(w, err); err == nil {
 		v.notifyAttrChange(f.handle)
 	}
 	return err
 }
 
-// beginFilling starts a fill; nil: there is nothing to fill.
-func (v *Volume) beginFilling(f *File, fd int, cancel context.CancelFunc) (*fill, error) {
+// beginRehydration starts a fill; nil: there is nothing to fill.
+func (v *Volume) beginRehydration(f *File, fd int, cancel context.CancelFunc) (*rehydration, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	resumed := f.state == Filling
@@ -137,19 +137,19 @@ func (v *Volume) beginFilling(f *File, fd int, cancel context.CancelFunc) (*fill
 		if err := reserve.RoomFor(fd, f.rec.Size); err != nil { // before they are fetched
 			return nil, fmt.Errorf("rehydrate a segment: %w", err)
 		}
-		if err := v.unmark("rehydrate:record", f, fd); err != nil {
+		if err := v.copyMarkerOut("rehydrate:record", f, fd); err != nil {
 			return nil, err
 		}
 	default:
 		return nil, nil
 	}
-	f.ensureTransfer().rehydration = &fill{f: f, fd: fd, rec: f.rec, cancel: cancel, resumed: resumed}
+	f.ensureTransfer().rehydration = &rehydration{f: f, fd: fd, rec: f.rec, cancel: cancel, resumed: resumed}
 	return f.transferInfo().rehydration, nil
 }
 
-// unmark puts the record of a remote file beside it, because its own inode is
+// copyMarkerOut puts the record of a remote file beside it, because its own inode is
 // about to be overwritten. The caller holds the file's lock exclusively.
-func (v *Volume) unmark(step string, f *File, fd int) error {
+func (v *Volume) copyMarkerOut(step string, f *File, fd int) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		return sys.PathError("stat", "", err)
@@ -160,7 +160,7 @@ func (v *Volume) unmark(step string, f *File, fd int) error {
 			return err
 		}
 		defer unix.Close(dir)
-		if err := v.step(step, func() error { return writeRecord(dir, l.name, f.rec, timesOf(&st)) }); err != nil {
+		if err := v.step(step, func() error { return writeUploadedMarker(dir, l.name, f.rec, timesOf(&st)) }); err != nil {
 			return err
 		}
 		f.ensureTransfer().markerLink = l
@@ -175,10 +175,10 @@ func (v *Volume) unmark(step string, f *File, fd int) error {
 
 // download writes the object's bytes into the file and proves them. It needs no store
 // if they are there.
-func (v *Volume) download(ctx context.Context, w *fill) error {
+func (v *Volume) download(ctx context.Context, w *rehydration) error {
 	if w.resumed {
 		if whole, err := matchesMarker(ctx, w.fd, w.rec); err == nil && whole {
-			return w.cut()
+			return w.trimAndRestoreTimes()
 		}
 	}
 	if v.opt.Store == nil {
@@ -193,25 +193,25 @@ func (v *Volume) download(ctx context.Context, w *fill) error {
 var errDigest = errors.New("does not match the digest in its marker")
 
 // downloadUpload fills the file from one upload of its segment.
-func (v *Volume) downloadUpload(ctx context.Context, w *fill, from marker.Record) error {
+func (v *Volume) downloadUpload(ctx context.Context, w *rehydration, from marker.Record) error {
 	stored, err := v.uploadOf(from)
 	if err != nil {
 		return err
 	}
 	w.off, w.flushed = 0, 0
 	hash := xxh3.New()
-	if err := v.transfer(ctx, w, stored, io.MultiWriter(w, hash)); err != nil {
+	if err := v.copyObject(ctx, w, stored, io.MultiWriter(w, hash)); err != nil {
 		return err
 	}
 	if hash.Sum128().Bytes() != w.rec.LogHash {
 		return fmt.Errorf("object %s %w", stored.Key(), errDigest)
 	}
-	return w.cut()
+	return w.trimAndRestoreTimes()
 }
 
-// transfer copies the object. Where it breaks off it goes on from there, as often
+// copyObject copies the object. Where it breaks off it goes on from there, as often
 // as it must, unless a try brings nothing at all.
-func (v *Volume) transfer(ctx context.Context, w *fill, stored remote.Segment, to io.Writer) error {
+func (v *Volume) copyObject(ctx context.Context, w *rehydration, stored remote.Segment, to io.Writer) error {
 	key, from, buf := stored.Key(), stored.Reader(v.opt.Store), make([]byte, 1<<20)
 	for {
 		before := w.off
@@ -224,23 +224,23 @@ func (v *Volume) transfer(ctx context.Context, w *fill, stored remote.Segment, t
 	}
 }
 
-// fillTime is how long a try of a transfer may take beside what its bytes need at
-// fillRate bytes a second.
+// downloadBaseTimeout is how long a try of a transfer may take beside what its bytes need at
+// minDownloadRate bytes a second.
 const (
-	fillTime = 90 * time.Second
-	fillRate = 1 << 20
+	downloadBaseTimeout = 90 * time.Second
+	minDownloadRate     = 1 << 20
 )
 
 // copyRest copies what of the object is missing. Its limit is no deadline of the
 // context: a store that does not get on gives up by a limit of its own, which is
 // shorter.
-func (w *fill) copyRest(ctx context.Context, key string, from *remote.Reader, to io.Writer, buf []byte) error {
+func (w *rehydration) copyRest(ctx context.Context, key string, from *remote.Reader, to io.Writer, buf []byte) error {
 	rest := w.rec.Size - w.off
-	limit := fillTime + time.Duration(float64(rest)/fillRate*float64(time.Second))
+	limit := downloadBaseTimeout + time.Duration(float64(rest)/minDownloadRate*float64(time.Second))
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	late := time.AfterFunc(limit, func() { cancel(fmt.Errorf("%w: %d bytes of %s within %v", context.DeadlineExceeded, rest, key, limit)) })
-	defer late.Stop()
+	timer := time.AfterFunc(limit, func() { cancel(fmt.Errorf("%w: %d bytes of %s within %v", context.DeadlineExceeded, rest, key, limit)) })
+	defer timer.Stop()
 	body, err := from.GetRange(ctx, w.off, rest)
 	if err == nil {
 		defer body.Close()
@@ -254,23 +254,23 @@ func (w *fill) copyRest(ctx context.Context, key string, from *remote.Reader, to
 	return err
 }
 
-// cut ends the inode where the segment does: a marker may be longer. It puts the
+// trimAndRestoreTimes ends the inode where the segment does: a marker may be longer. It puts the
 // file's times back.
-func (w *fill) cut() error {
+func (w *rehydration) trimAndRestoreTimes() error {
 	w.f.mu.RLock()
 	defer w.f.mu.RUnlock()
 	if w.f.transferInfo().rehydration != w {
-		return errOvertaken
+		return errSuperseded
 	}
 	if err := unix.Ftruncate(w.fd, w.rec.Size); err != nil {
 		return sys.PathError("truncate", "", err)
 	}
-	return putBack(w.fd, w.f.transferInfo().times)
+	return restoreTimes(w.fd, w.f.transferInfo().times)
 }
 
-// endFilling makes the filled inode the segment's local file again, or a marker if
+// endRehydration makes the filled inode the segment's local file again, or a marker if
 // the fill failed.
-func (v *Volume) endFilling(w *fill, failed error) error {
+func (v *Volume) endRehydration(w *rehydration, failed error) error {
 	f := w.f
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -282,9 +282,9 @@ func (v *Volume) endFilling(w *fill, failed error) error {
 		if errors.Is(failed, objstore.ErrNotFound) && len(f.links) == 0 && f.opens.Load() == 0 {
 			failed = refuse(ReasonGone) // the object went with its segment
 		}
-		return errors.Join(failed, v.empty("rehydrate", f, w.fd))
+		return errors.Join(failed, v.convertToMarker("rehydrate", f, w.fd))
 	}
-	err := v.localName("rehydrate:name", f, Uploaded, byOperation)
+	err := v.restoreLocalNames("rehydrate:name", f, Uploaded, byOperation)
 	if err == nil && len(f.links) == 0 { // its tombstone is there
 		v.unlinked.makeLocal(f)
 	}

@@ -44,7 +44,7 @@ const flushChunkSize = 8 << 20
 
 // flushBehind keeps no more than two pieces of a segment in memory that is for what brokers write and read. Its failure is
 // that of the fill: an fsync by the same descriptor would not report it again.
-func (w *fill) flushBehind() error {
+func (w *rehydration) flushBehind() error {
 	for w.off-w.flushed >= 2*flushChunkSize {
 		const whole = unix.SYNC_FILE_RANGE_WAIT_BEFORE | unix.SYNC_FILE_RANGE_WRITE | unix.SYNC_FILE_RANGE_WAIT_AFTER
 		err := unix.SyncFileRange(w.fd, w.flushed, flushChunkSize, whole)
@@ -129,5 +129,5 @@ func (v *Volume) GiveUpObject(f *File) error {
 	if err := v.point("leave:dirsync", func() error { return v.syncDir(f.transferInfo().markerLink.dir) }); err != nil {
 		return err
 	}
-	return v.forgetObject("leave:tombstone", f)
+	return v.tombstoneUpload("leave:tombstone", f)
 }

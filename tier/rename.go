@@ -26,7 +26,7 @@ func (v *Volume) Rename(od Dir, oldName string, nd Dir, newName string, flags ui
 	if v.Reserves(od, oldName) {
 		return unix.ENOENT
 	}
-	if err := v.needForRename(nameIn{od, oldName}, nameIn{nd, newName}); err != nil {
+	if err := v.scanForRename(nameIn{od, oldName}, nameIn{nd, newName}); err != nil {
 		return err
 	}
 	err := v.rename(nameIn{od, oldName}, nameIn{nd, newName}, flags)
@@ -38,13 +38,13 @@ func (v *Volume) Rename(od Dir, oldName string, nd Dir, newName string, flags ui
 	return err
 }
 
-// needForRename makes sure that both directories are read, and what is below the names if these are directories.
-func (v *Volume) needForRename(from, to nameIn) error {
+// scanForRename makes sure that both directories are read, and what is below the names if these are directories.
+func (v *Volume) scanForRename(from, to nameIn) error {
 	for _, n := range []nameIn{from, to} {
-		if err := v.scanner.need(n.dir); err != nil {
+		if err := v.scanner.ensureDir(n.dir); err != nil {
 			return err
 		}
-		if err := v.scanner.needTree(n.dir, n.name); err != nil {
+		if err := v.scanner.ensureTree(n.dir, n.name); err != nil {
 			return err
 		}
 	}
@@ -81,7 +81,7 @@ func (v *Volume) rename(from, to nameIn, flags uint32) error {
 
 // lockPair locks the files of both names, in the order of their handles. dst is
 // nil when the new name is free.
-func (v *Volume) lockPair(from, to nameIn) (src, dst *locked, err error) {
+func (v *Volume) lockPair(from, to nameIn) (src, dst *lockedName, err error) {
 	for {
 		_, oldHandle, err := v.resolve(from.dir, from.name)
 		if err != nil {
@@ -89,7 +89,7 @@ func (v *Volume) lockPair(from, to nameIn) (src, dst *locked, err error) {
 		}
 		_, newHandle, err := v.resolve(to.dir, to.name)
 		if errors.Is(err, unix.ENOENT) {
-			src, err = v.lock(from.dir, from.name)
+			src, err = v.lockName(from.dir, from.name)
 			return src, nil, err
 		}
 		if err != nil {
@@ -98,25 +98,25 @@ func (v *Volume) lockPair(from, to nameIn) (src, dst *locked, err error) {
 		if newHandle == oldHandle {
 			return v.lockSame(from, to)
 		}
-		dstFirst := less(newHandle, oldHandle)
+		dstFirst := handleLess(newHandle, oldHandle)
 		if dstFirst {
-			dst, err = v.lock(to.dir, to.name)
+			dst, err = v.lockName(to.dir, to.name)
 		} else {
-			src, err = v.lock(from.dir, from.name)
+			src, err = v.lockName(from.dir, from.name)
 		}
 		if err != nil {
 			return nil, nil, err
 		}
 		if dstFirst {
-			src, err = v.lock(from.dir, from.name)
+			src, err = v.lockName(from.dir, from.name)
 		} else {
-			dst, err = v.lock(to.dir, to.name)
+			dst, err = v.lockName(to.dir, to.name)
 		}
-		if err == nil && src.same(oldHandle) && dst.same(newHandle) {
+		if err == nil && src.isInode(oldHandle) && dst.isInode(newHandle) {
 			return src, dst, nil
 		}
 		// A name changed in between: the order may be wrong now.
-		for _, l := range []*locked{src, dst} {
+		for _, l := range []*lockedName{src, dst} {
 			if l != nil {
 				l.unlock()
 			}
@@ -128,8 +128,8 @@ func (v *Volume) lockPair(from, to nameIn) (src, dst *locked, err error) {
 	}
 }
 
-func (v *Volume) lockSame(from, to nameIn) (src, dst *locked, err error) {
-	if src, err = v.lock(from.dir, from.name); err != nil {
+func (v *Volume) lockSame(from, to nameIn) (src, dst *lockedName, err error) {
+	if src, err = v.lockName(from.dir, from.name); err != nil {
 		return nil, nil, err
 	}
 	e, _, err := v.resolve(to.dir, to.name)
@@ -137,21 +137,21 @@ func (v *Volume) lockSame(from, to nameIn) (src, dst *locked, err error) {
 		src.unlock()
 		return nil, nil, err
 	}
-	return src, &locked{dir: to.dir, name: to.name, backingEntry: e, file: src.file}, nil
+	return src, &lockedName{dir: to.dir, name: to.name, backingEntry: e, file: src.file}, nil
 }
 
-// same reports whether a lock is of the inode; anything but a regular file has no
+// isInode reports whether a lock is of the inode; anything but a regular file has no
 // lock, and so is what it was.
-func (l *locked) same(h handle.Handle) bool { return l.file == nil || l.file.handle == h }
+func (l *lockedName) isInode(h handle.Handle) bool { return l.file == nil || l.file.handle == h }
 
-func less(a, b handle.Handle) bool {
+func handleLess(a, b handle.Handle) bool {
 	if a.Type != b.Type {
 		return a.Type < b.Type
 	}
 	return strings.Compare(a.Bytes, b.Bytes) < 0
 }
 
-func (v *Volume) renameDir(src, dst *locked, to nameIn, flags uint32) error {
+func (v *Volume) renameDir(src, dst *lockedName, to nameIn, flags uint32) error {
 	oldPath, err := v.pathOf(src.dir.FD)
 	if err != nil {
 		return err
@@ -161,11 +161,11 @@ func (v *Volume) renameDir(src, dst *locked, to nameIn, flags uint32) error {
 		return err
 	}
 	if dst != nil {
-		if err := v.sweepHidden(to.dir, to.name); err != nil {
+		if err := v.removeHiddenFiles(to.dir, to.name); err != nil {
 			return err
 		}
 	}
-	if source.HiddenPath(join(newPath, to.name)) && v.hasUploadsUnder(join(oldPath, src.name)) { // needTree has read all of it
+	if source.HiddenPath(join(newPath, to.name)) && v.hasUploadsUnder(join(oldPath, src.name)) { // ensureTree has read all of it
 		return unix.EXDEV
 	}
 	err = v.step("rename:dir", func() error { return sys.Rename(src.dir.FD, src.name, to.dir.FD, to.name, uint(flags)) })
@@ -186,38 +186,38 @@ func join(dir, name string) string {
 	return dir + "/" + name
 }
 
-func (v *Volume) renameFile(src, dst *locked, to nameIn, flags uint32) error {
+func (v *Volume) renameFile(src, dst *lockedName, to nameIn, flags uint32) error {
 	if src.file == nil {
-		return v.renamePlain(src, dst, to, flags)
+		return v.renameSpecial(src, dst, to, flags)
 	}
 	f := src.file
 	if f.state == Leaving {
-		if err := v.stay(f); err != nil {
+		if err := v.undoEviction(f); err != nil {
 			return internalError(err)
 		}
 		src.backingName = src.name
 	}
-	newBelow := to.name
+	newBacking := to.name
 	if f.state != Local {
 		if err := v.checkMarkerName(to.dir.FD, to.name); err != nil {
 			return err
 		}
 	}
 	if f.state.remoteNamed() {
-		newBelow = source.RemoteName(to.name)
+		newBacking = source.RemoteName(to.name)
 	}
-	if err := v.beginReplace(dst, newBelow); err != nil {
+	if err := v.beginReplace(dst, newBacking); err != nil {
 		return internalError(err)
 	}
-	record := f.state == Filling && f.transferInfo().markerLink == src.link()
-	if record {
-		if err := v.copyRecord(to, f.rec, f.transferInfo().times); err != nil {
+	markerCopied := f.state == Filling && f.transferInfo().markerLink == src.link()
+	if markerCopied {
+		if err := v.copyUploadedMarker(to, f.rec, f.transferInfo().times); err != nil {
 			v.cancelReplace(dst)
 			return internalError(err)
 		}
 	}
 	linked := f.state.remoteNamed() && v.startFiles.link(src.dir.FD, src.name, to)
-	err := v.step("rename:name", func() error { return sys.Rename(src.dir.FD, src.backingName, to.dir.FD, newBelow, uint(flags)) })
+	err := v.step("rename:name", func() error { return sys.Rename(src.dir.FD, src.backingName, to.dir.FD, newBacking, uint(flags)) })
 	if err != nil {
 		v.cancelReplace(dst)
 		return err
@@ -225,16 +225,16 @@ func (v *Volume) renameFile(src, dst *locked, to nameIn, flags uint32) error {
 	if linked {
 		v.startFiles.remove(src.dir.FD, src.name)
 	}
-	v.endReplace(dst, newBelow, record)
+	v.endReplace(dst, newBacking, markerCopied)
 	if f.transferInfo().markerLink == src.link() && (f.state == Uploaded || f.state == Filling) {
-		v.moveRecord(src, to)
+		v.moveUploadedMarker(src, to)
 	}
 	v.renameInCatalog(f, src.link(), to)
 	return nil
 }
 
-// renamePlain renames what is no regular file; the target may be one.
-func (v *Volume) renamePlain(src, dst *locked, to nameIn, flags uint32) error {
+// renameSpecial renames what is no regular file; the target may be one.
+func (v *Volume) renameSpecial(src, dst *lockedName, to nameIn, flags uint32) error {
 	if err := v.beginReplace(dst, to.name); err != nil {
 		return internalError(err)
 	}
@@ -246,14 +246,14 @@ func (v *Volume) renamePlain(src, dst *locked, to nameIn, flags uint32) error {
 	return nil
 }
 
-// moveRecord lets the record follow its file. If it cannot, the segment counts as
+// moveUploadedMarker lets the record follow its file. If it cannot, the segment counts as
 // not uploaded, and the record left behind becomes a tombstone.
-func (v *Volume) moveRecord(src *locked, to nameIn) {
+func (v *Volume) moveUploadedMarker(src *lockedName, to nameIn) {
 	f := src.file
 	old := source.UploadedName(src.name)
 	if f.state == Filling {
 		if v.syncDirOrWarn(to.dir) && (to.dir.Handle == src.dir.Handle || v.syncDirOrWarn(src.dir)) {
-			v.discard(src.dir.FD, old) // its copy stands at the new place already
+			v.removeLeftover(src.dir.FD, old) // its copy stands at the new place already
 		}
 		return
 	}
@@ -272,14 +272,14 @@ func (v *Volume) moveRecord(src *locked, to nameIn) {
 	f.endTransfer()
 }
 
-// copyRecord puts a record beside the place where its file is about to go.
-func (v *Volume) copyRecord(to nameIn, rec marker.Record, t times) error {
+// copyUploadedMarker puts a record beside the place where its file is about to go.
+func (v *Volume) copyUploadedMarker(to nameIn, rec marker.Record, t fileTimes) error {
 	fd, err := sys.Open(to.dir.FD, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(fd)
-	return v.step("rename:copy", func() error { return writeRecord(fd, to.name, rec, t) })
+	return v.step("rename:copy", func() error { return writeUploadedMarker(fd, to.name, rec, t) })
 }
 
 // renameInCatalog gives a file its new name in the catalog. The caller holds the file's lock.

@@ -42,8 +42,8 @@ type repairer struct {
 	mu    sync.Mutex // guards files; a leaf
 	files map[*File]*suspicion
 
-	// noSums has, by the key of a damaged segment, when its block checksums could not be rebuilt.
-	noSums sync.Map
+	// rebuildFailed has, by the key of a damaged segment, when its block checksums could not be rebuilt.
+	rebuildFailed sync.Map
 }
 
 // suspicion is what readers have reported about one segment.

@@ -12,31 +12,31 @@ import (
 
 // beginReplace prepares the file that a rename is about to replace: its object gets a
 // tombstone first. End it with cancelReplace or endReplace. newBelow is the name below that the rename will take.
-func (v *Volume) beginReplace(dst *locked, newBelow string) error {
+func (v *Volume) beginReplace(dst *lockedName, newBacking string) error {
 	if dst == nil {
 		return nil
 	}
 	f := dst.file
 	if f == nil {
-		if dst.backingName == newBelow {
+		if dst.backingName == newBacking {
 			return nil
 		}
 		// A symlink and the like, and the new file will be N.remote.
 		return v.step("rename:replaced", func() error { return sys.Unlink(dst.dir.FD, dst.backingName, 0) })
 	}
 	if f.state == Leaving {
-		if err := v.stay(f); err != nil {
+		if err := v.undoEviction(f); err != nil {
 			return err
 		}
 		dst.backingName = dst.name
 	}
 	switch {
 	case f.state == Uploaded && f.transferInfo().markerLink == dst.link():
-		if err := v.forgetObject("rename:tombstone", f); err != nil {
+		if err := v.tombstoneUpload("rename:tombstone", f); err != nil {
 			return err
 		}
 	case f.state == Filling && f.transferInfo().markerLink == dst.link() && len(f.links) > 1:
-		if err := v.handRecordOn(dst); err != nil {
+		if err := v.moveMarkerToOtherLink(dst); err != nil {
 			return err
 		}
 	case (f.state == Remote || f.state == Filling) && dst.stat.Nlink == 1:
@@ -45,7 +45,7 @@ func (v *Volume) beginReplace(dst *locked, newBelow string) error {
 		}
 		v.unlinked.retain(f)
 	}
-	if dst.backingName != newBelow && !f.state.remoteNamed() {
+	if dst.backingName != newBacking && !f.state.remoteNamed() {
 		// The old file is N.log and the new one will be N.remote. Both at once would
 		// be two segments of one name, so the old one goes first.
 		err := v.step("rename:replaced", func() error { return sys.Unlink(dst.dir.FD, dst.backingName, 0) })
@@ -58,7 +58,7 @@ func (v *Volume) beginReplace(dst *locked, newBelow string) error {
 }
 
 // cancelReplace ends what beginReplace prepared for a file that keeps its name after all.
-func (v *Volume) cancelReplace(dst *locked) {
+func (v *Volume) cancelReplace(dst *lockedName) {
 	if dst != nil && dst.file != nil && len(dst.file.links) > 0 {
 		v.unlinked.unretain(dst.file)
 	}
@@ -66,17 +66,17 @@ func (v *Volume) cancelReplace(dst *locked) {
 
 // endReplace removes what is left below of a file that a rename has replaced. record says
 // that the record beside the name is the new file's already.
-func (v *Volume) endReplace(dst *locked, newBelow string, record bool) {
+func (v *Volume) endReplace(dst *lockedName, newBacking string, markerCopied bool) {
 	if dst == nil || dst.file == nil {
 		return
 	}
 	f := dst.file
 	if f.state.remoteNamed() && v.syncDirOrWarn(dst.dir) {
-		if dst.backingName != newBelow {
-			v.discard(dst.dir.FD, dst.backingName)
+		if dst.backingName != newBacking {
+			v.removeLeftover(dst.dir.FD, dst.backingName)
 		}
-		if f.state == Filling && !record {
-			v.discard(dst.dir.FD, source.UploadedName(dst.name))
+		if f.state == Filling && !markerCopied {
+			v.removeLeftover(dst.dir.FD, source.UploadedName(dst.name))
 		}
 	}
 	v.removeName(f, dst.link())
@@ -92,9 +92,9 @@ func (v *Volume) syncDirOrWarn(d Dir) bool {
 	return err == nil
 }
 
-// discard removes a name that means nothing any more; one that stays is found and
+// removeLeftover removes a name that means nothing any more; one that stays is found and
 // removed at the next start.
-func (v *Volume) discard(dir int, name string) {
+func (v *Volume) removeLeftover(dir int, name string) {
 	err := v.step("rename:discard", func() error { return sys.Unlink(dir, name, 0) })
 	if err != nil && !errors.Is(err, unix.ENOENT) {
 		v.log.Warn("cannot remove a leftover file", "file", name, "err", err)

@@ -32,53 +32,53 @@ type scanner struct {
 	dev  uint64
 
 	// What there was when the volume was opened. These do not change.
-	buried     map[uploadKey]bool  // uploads that had a tombstone
-	ended      map[segmentKey]bool // segments of which an upload had a tombstone
-	registered []marker.Incarnation
-	since      time.Time // of the holes: zero when no broker is at work
+	tombstoned      map[uploadKey]bool  // uploads that had a tombstone
+	deletedSegments map[segmentKey]bool // segments of which an upload had a tombstone
+	registered      []marker.Incarnation
+	holesSince      time.Time // of the holes: zero when no broker is at work
 
-	over atomic.Bool    // all directories are read
-	done chan struct{}  // closed then
-	work sync.WaitGroup // the goroutine that reads them with Options.Behind
+	complete atomic.Bool    // all directories are read
+	done     chan struct{}  // closed then
+	work     sync.WaitGroup // the goroutine that reads them with Options.Behind
 
-	mu      sync.Mutex // guards what follows; a leaf
-	changed *sync.Cond // of queue, reading and urgent
-	queue   []unread
-	dirs    map[handle.Handle]*dirScan // those that are read, or being read
-	reading int
-	urgent  int // somebody waits for so many of them
-	left    int // taken from the queue and not begun
-	failed  []failedRead
-	tied    []*dirScan                  // read, and known when all are
-	minted  map[marker.Incarnation]bool // those of partitions
-	kept    map[uploadKey]bool          // of the records that stand beside holes
-	intents []string                    // uploads that a predecessor began, and records that stood beside nothing
-	alone   map[string]marker.Record    // the latter, by upload
-	blind   bool                        // something that may hold a record was not read
+	mu              sync.Mutex // guards what follows; a leaf
+	changed         *sync.Cond // of queue, reading and urgent
+	queue           []queuedDir
+	dirs            map[handle.Handle]*dirScan // those that are read, or being read
+	reading         int
+	urgent          int // somebody waits for so many of them
+	unstarted       int // taken from the queue and not begun
+	failed          []failedRead
+	deferred        []*dirScan                  // read, and known when all are
+	inUse           map[marker.Incarnation]bool // those of partitions
+	holeUploads     map[uploadKey]bool          // of the records that stand beside holes
+	intents         []string                    // uploads that a predecessor began, and records that stood beside nothing
+	leftoverMarkers map[string]marker.Record    // the latter, by upload
+	missedMarkers   bool                        // something that may hold a record was not read
 }
 
-// unread is a directory that was found and is not read yet.
-type unread struct {
+// queuedDir is a directory that was found and is not read yet.
+type queuedDir struct {
 	parent handle.Handle
 	name   string
 }
 
 // failedRead is a directory that could not be read, or not even opened: then it is still an unread one.
 type failedRead struct {
-	unread
+	queuedDir
 	dir handle.Handle
 	err error
 }
 
 const (
-	// scanDirs is how many directories are read at once, and scanReaders how many records of each: a disk that has to be asked answers
+	// scanParallelDirs is how many directories are read at once, and scanReaders how many records of each: a disk that has to be asked answers
 	// many as fast as one.
-	scanDirs    = 4
-	scanReaders = 16
-	scanMany    = 32              // fewer directories are read one after the other
-	scanSoon    = 2 * time.Second // how long Open waits for all of them
-	// scanPause is after how long a directory that cannot be read is tried again.
-	scanPause = 10 * time.Second
+	scanParallelDirs = 4
+	scanReaders      = 16
+	scanParallelMin  = 32              // fewer directories are read one after the other
+	scanWait         = 2 * time.Second // how long Open waits for all of them
+	// scanBackoff is after how long a directory that cannot be read is tried again.
+	scanBackoff = 10 * time.Second
 )
 
 // scan fills the catalog, or begins to.
@@ -90,7 +90,7 @@ func (v *Volume) scan(ctx context.Context) error {
 	v.scanner = s
 	if !v.opt.Behind || v.opt.Takeover {
 		defer context.AfterFunc(ctx, s.stop)()
-		if err := s.all(); err != nil {
+		if err := s.readAll(); err != nil {
 			return err
 		}
 		return s.finish()
@@ -103,8 +103,8 @@ func (v *Volume) scan(ctx context.Context) error {
 
 func newScanner(v *Volume) (*scanner, error) {
 	s := &scanner{
-		v: v, done: make(chan struct{}), buried: map[uploadKey]bool{}, ended: map[segmentKey]bool{}, dirs: map[handle.Handle]*dirScan{},
-		minted: map[marker.Incarnation]bool{}, kept: map[uploadKey]bool{}, alone: map[string]marker.Record{},
+		v: v, done: make(chan struct{}), tombstoned: map[uploadKey]bool{}, deletedSegments: map[segmentKey]bool{}, dirs: map[handle.Handle]*dirScan{},
+		inUse: map[marker.Incarnation]bool{}, holeUploads: map[uploadKey]bool{}, leftoverMarkers: map[string]marker.Record{},
 	}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	s.changed = sync.NewCond(&s.mu)
@@ -114,7 +114,7 @@ func newScanner(v *Volume) (*scanner, error) {
 		s.changed.Broadcast()
 	})
 	if v.opt.Takeover {
-		s.since = time.Now()
+		s.holesSince = time.Now()
 	}
 	var st unix.Stat_t
 	if err := unix.Fstat(v.root, &st); err != nil {
@@ -128,14 +128,14 @@ func newScanner(v *Volume) (*scanner, error) {
 	if s.intents, err = sys.Names(v.dirs.intents); err != nil {
 		return nil, err
 	}
-	buried, err := sys.Names(v.dirs.tombstones)
+	tombstones, err := sys.Names(v.dirs.tombstones)
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range buried {
+	for _, name := range tombstones {
 		if rec, err := source.ParseUpload(name); err == nil {
-			s.buried[keyOf(rec)] = true
-			s.ended[segmentKey{rec.Incarnation, rec.Start}] = true
+			s.tombstoned[keyOf(rec)] = true
+			s.deletedSegments[segmentKey{rec.Incarnation, rec.Start}] = true
 		}
 	}
 	return s, nil
@@ -150,19 +150,19 @@ func (s *scanner) readRoot() error {
 	return s.read(h, false).err
 }
 
-// begin reads the rest of the directories in the background, if the volume is used before. It returns when all are read or scanSoon is
+// startBackground reads the rest of the directories in the background, if the volume is used before. It returns when all are read or scanWait is
 // over: most volumes are complete from the beginning.
-func (s *scanner) begin() {
-	if s.over.Load() {
+func (s *scanner) startBackground() {
+	if s.complete.Load() {
 		return
 	}
-	s.work.Go(s.behind)
+	s.work.Go(s.runBackground)
 	if s.v.opt.scanGate != nil {
 		return
 	}
 	select {
 	case <-s.done:
-	case <-time.After(scanSoon):
+	case <-time.After(scanWait):
 	}
 }
 
@@ -174,8 +174,8 @@ func (s *scanner) close() {
 	}
 }
 
-// behind reads all directories while the volume is used.
-func (s *scanner) behind() {
+// runBackground reads all directories while the volume is used.
+func (s *scanner) runBackground() {
 	if s.v.opt.scanGate != nil {
 		select {
 		case <-s.v.opt.scanGate:
@@ -186,9 +186,9 @@ func (s *scanner) behind() {
 		s.v.opt.Step("directories")
 	}
 	began := time.Now()
-	for try := s.all; ; try = s.finish {
+	for try := s.readAll; ; try = s.finish {
 		err := try()
-		if s.over.Load() {
+		if s.complete.Load() {
 			break
 		}
 		if err != nil {
@@ -196,7 +196,7 @@ func (s *scanner) behind() {
 			select {
 			case <-s.ctx.Done():
 				return
-			case <-time.After(scanPause):
+			case <-time.After(scanBackoff):
 			}
 		}
 		if s.ctx.Err() != nil {
@@ -207,9 +207,9 @@ func (s *scanner) behind() {
 	s.v.log.Info("scanned all directories", "partitions", len(s.v.Partitions()), "took", time.Since(began).Round(time.Millisecond))
 }
 
-// all reads the root and what is in the queue until nothing is left. What cannot be read ends it, or is tried until it can be if the volume
+// readAll reads the root and what is in the queue until nothing is left. What cannot be read ends it, or is tried until it can be if the volume
 // is used meanwhile.
-func (s *scanner) all() error {
+func (s *scanner) readAll() error {
 	if err := s.readRoot(); err != nil {
 		return err
 	}
@@ -225,13 +225,13 @@ func (s *scanner) all() error {
 		case !s.v.opt.Behind || s.v.opt.Takeover:
 			return failed[0].err
 		default:
-			s.again(failed)
+			s.retryFailed(failed)
 		}
 	}
 }
 
 // take waits until there is something to do, and takes it.
-func (s *scanner) take() (batch []unread, failed []failedRead) {
+func (s *scanner) take() (batch []queuedDir, failed []failedRead) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for len(s.queue) == 0 && s.reading > 0 {
@@ -243,16 +243,16 @@ func (s *scanner) take() (batch []unread, failed []failedRead) {
 	return batch, failed
 }
 
-// again reads directories that could not be read, after a pause.
-func (s *scanner) again(failed []failedRead) {
+// retryFailed reads directories that could not be read, after a pause.
+func (s *scanner) retryFailed(failed []failedRead) {
 	s.v.log.Error("cannot read some directories, and requests for them fail; retrying", "directories", len(failed), "err", failed[0].err)
 	select {
 	case <-s.ctx.Done():
-	case <-time.After(scanPause):
+	case <-time.After(scanBackoff):
 	}
 	for _, f := range failed {
 		if f.dir.IsZero() {
-			s.visit(f.unread)
+			s.visit(f.queuedDir)
 		} else {
 			s.read(f.dir, false)
 		}
@@ -260,15 +260,15 @@ func (s *scanner) again(failed []failedRead) {
 }
 
 // visitAll reads the directories, several at once where there are many.
-func (s *scanner) visitAll(batch []unread) {
+func (s *scanner) visitAll(batch []queuedDir) {
 	var g errgroup.Group
-	g.SetLimit(scanDirs)
+	g.SetLimit(scanParallelDirs)
 	for i, u := range batch {
-		s.giveWay(len(batch) - i)
+		s.yieldToUrgent(len(batch) - i)
 		if s.ctx.Err() != nil {
 			break
 		}
-		if len(batch) < scanMany {
+		if len(batch) < scanParallelMin {
 			s.visit(u)
 			continue
 		}
@@ -277,27 +277,27 @@ func (s *scanner) visitAll(batch []unread) {
 	_ = g.Wait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.left = 0
+	s.unstarted = 0
 }
 
-// giveWay waits while somebody else waits for a directory. left is how many are still to be read of what was taken.
-func (s *scanner) giveWay(left int) {
+// yieldToUrgent waits while somebody else waits for a directory. left is how many are still to be read of what was taken.
+func (s *scanner) yieldToUrgent(unstarted int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.left = left
+	s.unstarted = unstarted
 	for s.urgent > 0 && s.ctx.Err() == nil {
 		s.changed.Wait()
 	}
 }
 
 // visit reads a directory that was found. One that is gone, or that has another name by now, was read by whoever did that.
-func (s *scanner) visit(u unread) {
+func (s *scanner) visit(u queuedDir) {
 	parent, err := s.v.openDir(u.parent)
 	if errors.Is(err, unix.ESTALE) {
 		return
 	}
 	if err != nil {
-		s.fail(failedRead{unread: u, err: err})
+		s.fail(failedRead{queuedDir: u, err: err})
 		return
 	}
 	defer unix.Close(parent)
@@ -316,11 +316,11 @@ func (s *scanner) visit(u unread) {
 	}
 	switch {
 	case err != nil:
-		s.fail(failedRead{unread: u, err: fmt.Errorf("scan of %q: %w", u.name, err)})
+		s.fail(failedRead{queuedDir: u, err: fmt.Errorf("scan of %q: %w", u.name, err)})
 	case h.IsZero(): // another file system: not ours
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.blind = true
+		s.missedMarkers = true
 	default:
 		s.read(h, false)
 	}

@@ -23,15 +23,15 @@ import (
 // dirScan reads one directory.
 type dirScan struct {
 	*scanner
-	dir   handle.Handle
-	ready chan struct{} // closed when its names may be used, or it could not be read
-	err   error         // why it could not, once ready is closed
-	known bool          // guarded by scanner.mu: its segments are known to everybody
+	dir       handle.Handle
+	ready     chan struct{} // closed when its names may be used, or it could not be read
+	err       error         // why it could not, once ready is closed
+	published bool          // guarded by scanner.mu: its segments are known to everybody
 
-	parent bool                 // it has directories
-	linked bool                 // a remote file in it may have names elsewhere
-	form   source.FormatVersion // that its records need
-	live   map[uploadKey]bool
+	hasSubdirs      bool                 // it has directories
+	hasOutsideLinks bool                 // a remote file in it may have names elsewhere
+	format          source.FormatVersion // that its records need
+	referenced      map[uploadKey]bool
 	// linkedFiles are remote ones with several names.
 	linkedFiles []linkedFile
 	unmarked    []unmarked
@@ -50,26 +50,26 @@ type unmarked struct {
 	cause      error
 }
 
-// names of one visible file below.
-type names struct {
+// backingNames of one visible file below.
+type backingNames struct {
 	local, remote, uploaded bool
-	found                   *foundRecord // of the remote one, if it was read and is valid
+	found                   *foundMarker // of the remote one, if it was read and is valid
 }
 
 type linkedFile struct {
 	*File
-	all uint64 // names
+	nlink uint64 // names
 }
 
-// foundRecord is a marker with what is known of its inode.
-type foundRecord struct {
+// foundMarker is a marker with what is known of its inode.
+type foundMarker struct {
 	rec    marker.Record
 	handle handle.Handle
 	links  uint64
 }
 
-// names reads the directory's names and records.
-func (s *dirScan) names(d Dir, path string) error {
+// scanEntries reads the directory's names and records.
+func (s *dirScan) scanEntries(d Dir, path string) error {
 	if err := s.ctx.Err(); err != nil {
 		return err
 	}
@@ -89,49 +89,49 @@ func (s *dirScan) names(d Dir, path string) error {
 	if err != nil {
 		return err
 	}
-	if err := s.files(d, path, l.files); err != nil {
+	if err := s.recoverFiles(d, path, l.files); err != nil {
 		return err
 	}
-	if err := s.links(d, path, l.others); err != nil {
+	if err := s.addPossibleLinks(d, path, l.others); err != nil {
 		return err
 	}
 	s.findHoles(d, path, source.FileNames(entries))
-	if err := s.setLeftoversAside(d); err != nil {
+	if err := s.moveLeftoversToIntents(d); err != nil {
 		return err
 	}
-	s.dropStarts(d, l)
-	if s.linked {
+	s.removeStaleStartFiles(d, l)
+	if s.hasOutsideLinks {
 		return nil
 	}
-	return s.decideUnmarked()
+	return s.recoverUnmarked()
 }
 
-// classified are the names of a directory by what they mean.
-type classified struct {
-	files  map[string]*names // by their visible names
-	others []string          // that end as a marker's does, and may be anybody's
-	starts []string          // segments that have a start file
+// dirListing are the names of a directory by what they mean.
+type dirListing struct {
+	files  map[string]*backingNames // by their visible names
+	others []string                 // that end as a marker's does, and may be anybody's
+	starts []string                 // segments that have a start file
 	// hidden: there are names of tierfs' own. temporary: one of a file that was being written.
 	hidden, temporary bool
 }
 
 // classify sorts the names, and puts the directories among them into the queue.
-func (s *dirScan) classify(d Dir, path string, entries []fs.DirEntry) classified {
-	l := classified{files: map[string]*names{}}
-	of := func(name string) *names {
+func (s *dirScan) classify(d Dir, path string, entries []fs.DirEntry) dirListing {
+	l := dirListing{files: map[string]*backingNames{}}
+	of := func(name string) *backingNames {
 		if l.files[name] == nil {
-			l.files[name] = &names{}
+			l.files[name] = &backingNames{}
 		}
 		return l.files[name]
 	}
-	var dirs []unread
+	var dirs []queuedDir
 	for _, e := range entries {
 		name := e.Name()
 		l.temporary = l.temporary || durable.IsTemp(name)
 		switch {
 		case e.IsDir():
 			if !source.Reserved(d.FD, path == "", name) {
-				dirs = append(dirs, unread{d.Handle, name})
+				dirs = append(dirs, queuedDir{d.Handle, name})
 			}
 		case !e.Type().IsRegular():
 		case source.Reserved(d.FD, path == "", name):
@@ -144,7 +144,7 @@ func (s *dirScan) classify(d Dir, path string, entries []fs.DirEntry) classified
 				l.starts = append(l.starts, segment)
 			}
 			l.hidden = true
-			s.hidden(d.FD, name)
+			s.inspectHidden(d.FD, name)
 		case strings.HasSuffix(name, source.RemoteSuffix):
 			l.others = append(l.others, name)
 		default:
@@ -153,48 +153,48 @@ func (s *dirScan) classify(d Dir, path string, entries []fs.DirEntry) classified
 			}
 		}
 	}
-	s.found(dirs)
+	s.enqueue(dirs)
 	return l
 }
 
-// found puts the directories of this one into the queue.
-func (s *dirScan) found(dirs []unread) {
-	s.parent = len(dirs) > 0
+// enqueue puts the directories of this one into the queue.
+func (s *dirScan) enqueue(dirs []queuedDir) {
+	s.hasSubdirs = len(dirs) > 0
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.queue = append(s.queue, dirs...)
 }
 
-// links notes those of the files that may be further names of a segment which was being
+// addPossibleLinks notes those of the files that may be further names of a segment which was being
 // brought back: the record of that stands beside one of its names only.
-func (s *dirScan) links(d Dir, path string, files []string) error {
-	for _, below := range files {
-		name := strings.TrimSuffix(below, source.RemoteSuffix)
+func (s *dirScan) addPossibleLinks(d Dir, path string, files []string) error {
+	for _, backing := range files {
+		name := strings.TrimSuffix(backing, source.RemoteSuffix)
 		var st, own unix.Stat_t
-		if sys.Stat(d.FD, below, &st) != nil || st.Nlink < 2 || sys.Stat(d.FD, name, &own) == nil {
+		if sys.Stat(d.FD, backing, &st) != nil || st.Nlink < 2 || sys.Stat(d.FD, name, &own) == nil {
 			continue
 		}
-		s.linked = true
+		s.hasOutsideLinks = true
 		s.unmarked = append(s.unmarked, unmarked{d.Handle, path, name, errors.New("not a marker")})
 	}
 	return nil
 }
 
-// hidden looks at a file that tierfs keeps beside the broker's.
-func (s *dirScan) hidden(dir int, name string) {
-	blind, inc := strings.HasPrefix(name, source.TwinPrefix), marker.Incarnation{}
+// inspectHidden looks at a file that tierfs keeps beside the broker's.
+func (s *dirScan) inspectHidden(dir int, name string) {
+	missed, inc := strings.HasPrefix(name, source.TwinPrefix), marker.Incarnation{}
 	if name == source.PartitionFile {
 		state, err := source.ReadPartition(dir)
-		blind, inc = err != nil, state.ID()
+		missed, inc = err != nil, state.ID()
 	}
-	if !blind && inc.IsZero() {
+	if !missed && inc.IsZero() {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.blind = s.blind || blind
+	s.missedMarkers = s.missedMarkers || missed
 	if !inc.IsZero() {
-		s.minted[inc] = true
+		s.inUse[inc] = true
 	}
 }
 
@@ -203,32 +203,32 @@ func (s *dirScan) disqualifies(name string) bool {
 	return rules != nil && rules.Disqualifies(name) != ""
 }
 
-// files enters the directory's files into the catalog, in order: that is how the catalog keeps segments.
-func (s *dirScan) files(d Dir, path string, files map[string]*names) error {
-	s.readRecords(d, files)
+// recoverFiles enters the directory's files into the catalog, in order: that is how the catalog keeps segments.
+func (s *dirScan) recoverFiles(d Dir, path string, files map[string]*backingNames) error {
+	s.readMarkers(d, files)
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		n := *files[name]
 		if err := s.ctx.Err(); err != nil {
 			return err
 		}
-		if s.plain(name, n) {
+		if s.isSidecar(name, n) {
 			continue
 		}
-		if err := s.file(d, path, name, n); err != nil {
+		if err := s.recoverFile(d, path, name, n); err != nil {
 			return fmt.Errorf("%s: %w", join(path, name), err)
 		}
 	}
 	for _, f := range s.linkedFiles {
 		f.mu.RLock()
-		s.linked = s.linked || uint64(len(f.links)) < f.all
+		s.hasOutsideLinks = s.hasOutsideLinks || uint64(len(f.links)) < f.nlink
 		f.mu.RUnlock()
 	}
 	return nil
 }
 
-// plain reports whether a name is that of a file beside a segment, such as its
+// isSidecar reports whether a name is that of a file beside a segment, such as its
 // index, of which nothing is known before the broker looks it up.
-func (s *dirScan) plain(name string, n names) bool {
+func (s *dirScan) isSidecar(name string, n backingNames) bool {
 	rules := s.v.Broker()
 	if rules == nil || !n.local || n.remote || n.uploaded {
 		return false
@@ -237,9 +237,9 @@ func (s *dirScan) plain(name string, n names) bool {
 	return ok && slices.Contains(rules.SideSuffixes(), suffix)
 }
 
-// readRecords reads the records of a directory's remote segments. What cannot be
+// readMarkers reads the records of a directory's remote segments. What cannot be
 // read is looked at again, when it is that file's turn.
-func (s *dirScan) readRecords(d Dir, files map[string]*names) {
+func (s *dirScan) readMarkers(d Dir, files map[string]*backingNames) {
 	var of []string
 	for name, n := range files {
 		if n.remote {
@@ -252,15 +252,15 @@ func (s *dirScan) readRecords(d Dir, files map[string]*names) {
 	for range min(scanReaders, len(of)) {
 		readers.Go(func() {
 			for i := next.Add(1) - 1; int(i) < len(of) && s.ctx.Err() == nil; i = next.Add(1) - 1 {
-				files[of[i]].found = findRecord(d.FD, source.RemoteName(of[i]))
+				files[of[i]].found = readInodeMarker(d.FD, source.RemoteName(of[i]))
 			}
 		})
 	}
 	readers.Wait()
 }
 
-// findRecord reads a marker; nil if it is none.
-func findRecord(dir int, name string) *foundRecord {
+// readInodeMarker reads a marker; nil if it is none.
+func readInodeMarker(dir int, name string) *foundMarker {
 	fd, err := sys.Open(dir, name, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil
@@ -282,5 +282,5 @@ func findRecord(dir int, name string) *foundRecord {
 	if err != nil {
 		return nil
 	}
-	return &foundRecord{rec, h, uint64(st.Nlink)}
+	return &foundMarker{rec, h, uint64(st.Nlink)}
 }

@@ -134,7 +134,7 @@ func (s *seeder) forget(dir handle.Handle) error {
 	return nil
 }
 
-func (s *seeder) removeNote(name string) error { return unlinked(durable.Unlink(s.notes, name)) }
+func (s *seeder) removeNote(name string) error { return ignoreENOENT(durable.Unlink(s.notes, name)) }
 
 // isUnopened implements [Volume.Unopened].
 func (s *seeder) isUnopened(dir handle.Handle) bool {

@@ -125,7 +125,7 @@ func (s *seeding) install(ctx context.Context) error {
 		return err
 	}
 	defer unix.Close(s.dir.FD)
-	err = s.keepOpenTransactions(ctx)
+	err = s.saveOpenTransactions(ctx)
 	if err == nil {
 		err = s.scan(ctx)
 	}
@@ -147,11 +147,11 @@ func (s *seeding) install(ctx context.Context) error {
 
 // scan reads the directory into the catalog, under the path that it will have in the root.
 func (s *seeding) scan(ctx context.Context) error {
-	sc := &scanner{v: s.v, dirs: map[handle.Handle]*dirScan{}, minted: map[marker.Incarnation]bool{}, kept: map[uploadKey]bool{}, alone: map[string]marker.Record{}}
+	sc := &scanner{v: s.v, dirs: map[handle.Handle]*dirScan{}, inUse: map[marker.Incarnation]bool{}, holeUploads: map[uploadKey]bool{}, leftoverMarkers: map[string]marker.Record{}}
 	sc.ctx, sc.stop = context.WithCancel(ctx)
 	defer sc.stop()
 	sc.changed = sync.NewCond(&sc.mu)
 	s.v.ensurePartition(s.dir, s.Name)
-	r := &dirScan{scanner: sc, dir: s.dir.Handle, ready: make(chan struct{}), live: map[uploadKey]bool{}}
-	return r.names(s.dir, s.Name)
+	r := &dirScan{scanner: sc, dir: s.dir.Handle, ready: make(chan struct{}), referenced: map[uploadKey]bool{}}
+	return r.scanEntries(s.dir, s.Name)
 }

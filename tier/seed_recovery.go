@@ -44,7 +44,7 @@ func (s *seeder) addRecoveryPoints() error {
 		})
 		return errors.Join(failed, s.step("plant:fresh-gone", func() (err error) {
 			for _, name := range names {
-				err = errors.Join(err, unlinked(sys.Unlink(dir, name, 0)))
+				err = errors.Join(err, ignoreENOENT(sys.Unlink(dir, name, 0)))
 			}
 			return errors.Join(err, durable.SyncDir(dir))
 		}))

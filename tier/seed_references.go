@@ -62,7 +62,7 @@ func (h *Held) shared() []marker.Record {
 // with a [share.Unfit] that names all of them.
 func (h *Held) adopt(ctx context.Context) error {
 	var mu sync.Mutex
-	unfit := share.NotAdoptableError{}
+	rejected := share.NotAdoptableError{}
 	g, groupCtx := errgroup.WithContext(ctx)
 	g.SetLimit(maxAdoptions)
 	return h.v.point("hold:adopt", func() error {
@@ -74,14 +74,14 @@ func (h *Held) adopt(ctx context.Context) error {
 				}
 				mu.Lock()
 				defer mu.Unlock()
-				unfit[rec.UploadID] = err
+				rejected[rec.UploadID] = err
 				return nil
 			})
 		}
-		if err := g.Wait(); err != nil || len(unfit) == 0 {
+		if err := g.Wait(); err != nil || len(rejected) == 0 {
 			return err
 		}
-		return unfit
+		return rejected
 	})
 }
 
@@ -101,7 +101,7 @@ func (h *Held) Named() error {
 	}
 	return h.v.step("hold:intents-gone", func() error {
 		for _, rec := range shared {
-			if err := unlinked(sys.Unlink(h.v.dirs.intents, source.UploadFile(rec), 0)); err != nil {
+			if err := ignoreENOENT(sys.Unlink(h.v.dirs.intents, source.UploadFile(rec), 0)); err != nil {
 				return err
 			}
 		}

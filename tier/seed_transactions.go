@@ -16,10 +16,10 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// keepOpenTransactions writes start files for the segments of a seeded partition in which open
+// saveOpenTransactions writes start files for the segments of a seeded partition in which open
 // transactions begin. Kafka looks up such a transaction's first offset when it opens the log. For a
 // new replica it does so on its only metadata thread, which must not wait for the store.
-func (s *seeding) keepOpenTransactions(ctx context.Context) error {
+func (s *seeding) saveOpenTransactions(ctx context.Context) error {
 	m := &s.manifest
 	snapshot, err := durable.ReadFile(s.dir.FD, segment.Stem(m.Next)+".snapshot", maxIndex)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -40,22 +40,22 @@ func (s *seeding) keepOpenTransactions(ctx context.Context) error {
 		}
 	}
 	for i, in := range offsets {
-		if err := s.keepLookups(ctx, m.Records[i], in); err != nil {
+		if err := s.saveLookupRanges(ctx, m.Records[i], in); err != nil {
 			return fmt.Errorf("%s: fetch the beginning of the open transaction at offset %d: %w", m.Path, in[0], err)
 		}
 	}
 	return nil
 }
 
-// keepLookups writes a start file with the ranges that Kafka reads to find these offsets in a
+// saveLookupRanges writes a start file with the ranges that Kafka reads to find these offsets in a
 // remote segment.
-func (s *seeding) keepLookups(ctx context.Context, rec marker.Record, offsets []uint64) error {
+func (s *seeding) saveLookupRanges(ctx context.Context, rec marker.Record, offsets []uint64) error {
 	v, dir := s.v, s.dir.FD
 	index, err := durable.ReadFile(dir, segment.Stem(rec.Start)+source.IndexSuffix, maxIndex)
 	if err != nil {
 		return err
 	}
-	object, err := v.object(rec, beside{})
+	object, err := v.cacheObject(rec, sidecarLocation{})
 	if err != nil {
 		return err
 	}

@@ -15,9 +15,9 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// sharedKey begins the keys under which the partition's segments are shared. "": they are not shared. A partition stays in the group in which it
+// sharedKeyPrefix begins the keys under which the partition's segments are shared. "": they are not shared. A partition stays in the group in which it
 // began, because its records name their objects by that.
-func (p *Partition) sharedKey() string {
+func (p *Partition) sharedKeyPrefix() string {
 	v := p.v
 	group := v.ShareGroup()
 	if group == "" {
@@ -60,12 +60,12 @@ func (v *Volume) joinGroup(inc marker.Incarnation, key string) error {
 
 // sharedUpload is what an upload has to know of the other volumes.
 type sharedUpload struct {
-	key    string            // begins the keys of the partition's shared objects; "": the upload is private
-	found  marker.UploadID   // the upload of the same bytes that the store has; 0: none
-	unfit  []marker.UploadID // of the same bytes, which cannot be adopted
-	held   bool              // the store knows that this volume needs the upload
-	ended  bool              // the intent has become a tombstone
-	rested bool              // the descriptors are given back
+	key        string            // begins the keys of the partition's shared objects; "": the upload is private
+	found      marker.UploadID   // the upload of the same bytes that the store has; 0: none
+	rejected   []marker.UploadID // of the same bytes, which cannot be adopted
+	referenced bool              // the store knows that this volume needs the upload
+	aborted    bool              // the intent has become a tombstone
+	closed     bool              // the descriptors are given back
 }
 
 // Look asks the store whether another volume has uploaded the same bytes. If one is doing so, it fails with a [*share.Claimed], which says when
@@ -76,16 +76,16 @@ func (p *Proof) Look(ctx context.Context) error {
 	if u.Record.Flags&marker.FlagSums != 0 { // nobody else may see it in the same way
 		return nil
 	}
-	if u.share.key = u.p.sharedKey(); u.share.key == "" {
+	if u.share.key = u.p.sharedKeyPrefix(); u.share.key == "" {
 		return nil
 	}
-	return u.look(ctx)
+	return u.findOrClaim(ctx)
 }
 
-func (u *Upload) look(ctx context.Context) (err error) {
+func (u *Upload) findOrClaim(ctx context.Context) (err error) {
 	return u.v.point("share:look", func() error {
 		folder := share.FolderOf(u.share.key, u.Record.Start, u.Record.LogHash)
-		u.share.found, err = u.v.group.FindOrClaim(ctx, folder, remote.MayBeCopy(u.v.opt.Store, u.Record), u.share.unfit...)
+		u.share.found, err = u.v.group.FindOrClaim(ctx, folder, remote.MayBeCopy(u.v.opt.Store, u.Record), u.share.rejected...)
 		return err
 	})
 }
@@ -93,12 +93,12 @@ func (u *Upload) look(ctx context.Context) (err error) {
 // Rest gives the descriptors of a proof back while another volume uploads the segment. Begin then refuses to upload it anew.
 func (p *Proof) Rest() {
 	p.u.Close()
-	p.u.share.rested = true
+	p.u.share.closed = true
 }
 
-// mintShared names a shared upload and the hold that keeps it.
-func (u *Upload) mintShared() error {
-	if u.share.found == 0 && u.share.rested {
+// assignSharedIDs names a shared upload and the hold that keeps it.
+func (u *Upload) assignSharedIDs() error {
+	if u.share.found == 0 && u.share.closed {
 		return refuse(ReasonChanged)
 	}
 	if err := u.v.joinGroup(u.Record.Incarnation, u.share.key); err != nil {
@@ -107,32 +107,32 @@ func (u *Upload) mintShared() error {
 	u.Record.Flags |= marker.FlagShared
 	u.Record.Hold = marker.NewHoldID()
 	u.Record.UploadID = cmp.Or(u.share.found, marker.NewUploadID())
-	u.share.ended = false
+	u.share.aborted = false
 	return nil
 }
 
 // Hold keeps others from deleting what the upload is about to put. If another volume has put the same bytes, it holds these and leaves nothing in Objects.
 // prove, if not nil, proves that the store has the bytes of an object which is not to be put. After an error Hold can be called again, unless that is a
 // [*Refused]. It does nothing if the volume shares nothing.
-func (u *Upload) Hold(ctx context.Context, prove func(context.Context, UploadObject) error) error {
-	for u.Record.Shared() && !u.share.held {
-		err := u.v.point("share:hold", func() error { return u.hold(ctx, prove) })
+func (u *Upload) Hold(ctx context.Context, verify func(context.Context, UploadObject) error) error {
+	for u.Record.Shared() && !u.share.referenced {
+		err := u.v.point("share:hold", func() error { return u.takeReference(ctx, verify) })
 		if err == nil {
-			u.share.held = true
+			u.share.referenced = true
 			return nil
 		}
 		if !errors.Is(err, share.ErrNotAdoptable) {
 			return err
 		}
 		u.v.log.Info("cannot share a segment that another volume uploaded; uploading it again", "segment", u.home.name, "err", err)
-		if err := u.renew(ctx); err != nil {
+		if err := u.restart(ctx); err != nil {
 			return fmt.Errorf("%w: %w", refuse(ReasonChanged), err)
 		}
 	}
 	return nil
 }
 
-func (u *Upload) hold(ctx context.Context, prove func(context.Context, UploadObject) error) error {
+func (u *Upload) takeReference(ctx context.Context, verify func(context.Context, UploadObject) error) error {
 	reg, err := u.v.registry.Lookup(u.Record)
 	if err != nil {
 		return err
@@ -142,10 +142,10 @@ func (u *Upload) hold(ctx context.Context, prove func(context.Context, UploadObj
 		return u.v.group.PutRef(ctx, stem, u.Record.Hold)
 	}
 	var compare func() error
-	if prove != nil {
+	if verify != nil {
 		log := u.Objects[len(u.Objects)-1]
 		log.Body = u.content.Log
-		compare = func() error { return prove(ctx, log) }
+		compare = func() error { return verify(ctx, log) }
 	}
 	own, err := remote.Of(reg, u.Record).AdoptFound(ctx, u.v.group, u.content.Log, compare)
 	if errors.Is(err, share.ErrNotAdoptable) && errors.Is(err, objstore.ErrChecksum) {
@@ -158,14 +158,14 @@ func (u *Upload) hold(ctx context.Context, prove func(context.Context, UploadObj
 	return nil
 }
 
-// renew begins the upload again under new names, because the one that was found is no good. What was put for that is released.
-func (u *Upload) renew(ctx context.Context) error {
+// restart begins the upload again under new names, because the one that was found is no good. What was put for that is released.
+func (u *Upload) restart(ctx context.Context) error {
 	if err := u.Abort(); err != nil {
 		return err
 	}
-	u.share.unfit = append(u.share.unfit, u.share.found)
-	if err := u.look(ctx); err != nil {
+	u.share.rejected = append(u.share.rejected, u.share.found)
+	if err := u.findOrClaim(ctx); err != nil {
 		return err
 	}
-	return u.intend()
+	return u.writeIntent()
 }

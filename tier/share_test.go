@@ -42,7 +42,9 @@ func sharing(w *world) {
 
 func uploadFirst(w *world) error { return w.upload("t-0", w.starts[0]) }
 
-func renew(w *world) error { return w.v.renewHold(w.t.Context(), w.segment("t-0", w.starts[0]).File) }
+func renew(w *world) error {
+	return w.v.renewReference(w.t.Context(), w.segment("t-0", w.starts[0]).File)
+}
 
 // uploadedElsewhere has another volume of the group upload the first segment.
 func uploadedElsewhere(w *world) {
@@ -404,7 +406,7 @@ func testOwnIndexOfAdopted(t *testing.T) {
 		t.Fatalf("the object has an index of %d bytes", rec.IndexSize)
 	}
 	before := w.store.Count("get")
-	starts, err := w.v.boundaries(t.Context(), rec, beside{place: link{w.dir("t-0").Handle, name(0)}, ok: true}, segment.Kafka)
+	starts, err := w.v.boundaries(t.Context(), rec, sidecarLocation{link: link{w.dir("t-0").Handle, name(0)}, ok: true}, segment.Kafka)
 	if err != nil || len(starts) == 0 || w.store.Count("get") != before {
 		t.Errorf("%d boundaries, %d requests, %v", len(starts), w.store.Count("get")-before, err)
 	}

@@ -24,7 +24,7 @@ import (
 
 // Some brokers read a part of each sealed segment when they start, and take what they cannot read for lost. Those parts stay on the disk
 // when the segment is evicted, in a file beside it (see [source.NewStartFile]): a start then needs no store.
-// A seeded Kafka partition has such files for its open transactions; see keepOpenTransactions.
+// A seeded Kafka partition has such files for its open transactions; see saveOpenTransactions.
 
 // ReasonStart stands while it cannot be told what a start of the broker reads of a segment, or while that is too much to be kept.
 const ReasonStart layout.Reason = "its index does not fit"
@@ -39,9 +39,9 @@ type startFiles struct {
 	warned time.Time  // when warnNoIndex last logged
 }
 
-// keepStart writes the start file of a segment that is about to be evicted. full: the disk has no room for these bytes
+// writeStartFile writes the start file of a segment that is about to be evicted. full: the disk has no room for these bytes
 // before the segment has gone.
-func (e *eviction) keepStart(broker *layout.Broker) (full []byte, err error) {
+func (e *eviction) writeStartFile(broker *layout.Broker) (pending []byte, err error) {
 	v, f := e.v, e.s.File
 	name, ok := source.StartName(e.name)
 	rec, uploaded := f.Record()
@@ -53,13 +53,13 @@ func (e *eviction) keepStart(broker *layout.Broker) (full []byte, err error) {
 		return nil, err
 	}
 	defer unix.Close(dir)
-	if have, err := openStart(dir, name, rec); err == nil {
+	if have, err := openStartFile(dir, name, rec); err == nil {
 		have.close()
 		return nil, nil
 	}
 	index, err := durable.ReadFile(dir, segment.Stem(e.s.Start)+broker.IndexSuffix(), maxIndex)
 	if err != nil {
-		return nil, e.staysForStart(err)
+		return nil, e.refuseWithoutIndex(err)
 	}
 	ranges, err := broker.BootRanges(index, sys.Reader(e.fd), rec.Size)
 	var content []byte
@@ -67,7 +67,7 @@ func (e *eviction) keepStart(broker *layout.Broker) (full []byte, err error) {
 		content, err = source.NewStartFile(rec, sys.Reader(e.fd), ranges)
 	}
 	if err != nil {
-		return nil, e.staysForStart(err)
+		return nil, e.refuseWithoutIndex(err)
 	}
 	f.ensureUse().object.Store(nil) // it may say that there is no start file
 	err = v.step("evict:start", func() error { return durable.WriteFile(dir, name, content, 0o644) })
@@ -77,8 +77,8 @@ func (e *eviction) keepStart(broker *layout.Broker) (full []byte, err error) {
 	return nil, err
 }
 
-// staysForStart refuses the eviction of a segment whose startup reads cannot be determined.
-func (e *eviction) staysForStart(err error) error {
+// refuseWithoutIndex refuses the eviction of a segment whose startup reads cannot be determined.
+func (e *eviction) refuseWithoutIndex(err error) error {
 	e.v.startFiles.warnNoIndex(join(e.p.Path(), e.name), err)
 	return refuse(ReasonStart)
 }
@@ -101,9 +101,9 @@ func (s *startFiles) warnNoIndex(path string, err error) {
 	}
 }
 
-// keepStartLate writes a start file for which there was no room before the segment was emptied. If it fails, a start of the broker gets
+// writePendingStartFile writes a start file for which there was no room before the segment was emptied. If it fails, a start of the broker gets
 // those bytes from the store.
-func (e *eviction) keepStartLate(content []byte) {
+func (e *eviction) writePendingStartFile(content []byte) {
 	v, f := e.v, e.s.File
 	dir, err := v.openDir(e.p.dir)
 	if err == nil {
@@ -120,12 +120,12 @@ func (e *eviction) keepStartLate(content []byte) {
 // remove deletes the start file of a segment that is no longer remote. If that fails, the next scan
 // deletes the file, or the next eviction replaces it.
 func (s *startFiles) remove(dir int, name string) {
-	below, ok := source.StartName(name)
+	backing, ok := source.StartName(name)
 	if !ok {
 		return
 	}
-	if err := sys.Unlink(dir, below, 0); err != nil && !errors.Is(err, unix.ENOENT) {
-		s.log.Warn("cannot remove a segment's unused startup file", "file", below, "err", err)
+	if err := sys.Unlink(dir, backing, 0); err != nil && !errors.Is(err, unix.ENOENT) {
+		s.log.Warn("cannot remove a segment's unused startup file", "file", backing, "err", err)
 	}
 }
 
@@ -163,27 +163,27 @@ func (s *startFiles) linkOf(f *File, to nameIn) {
 	}
 }
 
-// openedStart is an open start file.
-type openedStart struct {
+// openedStartFile is an open start file.
+type openedStartFile struct {
 	*source.StartFile
-	content *[]byte // all of it; nil: it is larger than smallStart
+	content *[]byte // all of it; nil: it is larger than smallStartFile
 	fd      int
 }
 
-// smallStart is how many bytes a start file has at most that is read whole when it is opened. Most have two to five pages.
-const smallStart = 64 << 10
+// smallStartFile is how many bytes a start file has at most that is read whole when it is opened. Most have two to five pages.
+const smallStartFile = 64 << 10
 
-func (f openedStart) close() { _ = unix.Close(f.fd) }
+func (f openedStartFile) close() { _ = unix.Close(f.fd) }
 
-func openStart(dir int, name string, rec marker.Record) (openedStart, error) {
+func openStartFile(dir int, name string, rec marker.Record) (openedStartFile, error) {
 	fd, err := sys.Open(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return openedStart{}, err
+		return openedStartFile{}, err
 	}
-	f := openedStart{fd: fd}
+	f := openedStartFile{fd: fd}
 	var file io.ReaderAt = sys.Reader(fd)
 	var st unix.Stat_t
-	if unix.Fstat(fd, &st) == nil && st.Size <= smallStart {
+	if unix.Fstat(fd, &st) == nil && st.Size <= smallStartFile {
 		content := make([]byte, st.Size)
 		if n, _ := file.ReadAt(content, 0); n == len(content) { // an error comes again below
 			f.content, file = &content, bytes.NewReader(content)
@@ -206,25 +206,25 @@ type startPages struct {
 }
 
 // pagesOf returns the ranges of a remote segment that its start file has, or nil.
-func (s *startFiles) pagesOf(rec marker.Record, b beside) *startPages {
-	name, ok := source.StartName(b.place.name)
+func (s *startFiles) pagesOf(rec marker.Record, b sidecarLocation) *startPages {
+	name, ok := source.StartName(b.link.name)
 	if !ok {
 		return nil
 	}
-	dir, err := s.openDir(b.place.dir)
+	dir, err := s.openDir(b.link.dir)
 	if err != nil {
 		return nil
 	}
 	defer unix.Close(dir)
-	f, err := openStart(dir, name, rec)
+	f, err := openStartFile(dir, name, rec)
 	if err != nil {
 		if !errors.Is(err, unix.ENOENT) {
-			s.log.Warn("broker startup is reading a segment from the store", "segment", b.place.name, "err", err)
+			s.log.Warn("broker startup is reading a segment from the store", "segment", b.link.name, "err", err)
 		}
 		return nil
 	}
 	defer f.close()
-	return &startPages{s, f.StartFile, b.place.dir, name, weak.Make(f.content)}
+	return &startPages{s, f.StartFile, b.link.dir, name, weak.Make(f.content)}
 }
 
 // readAt fills p if all its bytes are there.
@@ -256,9 +256,9 @@ func (s *startPages) read(p []byte, off int64) error {
 	return s.table.ReadAt(sys.Reader(fd), p, off)
 }
 
-// dropStarts removes the start files of a directory that belong to no remote segment: an eviction did not come to its end, or the segment
+// removeStaleStartFiles removes the start files of a directory that belong to no remote segment: an eviction did not come to its end, or the segment
 // went without them.
-func (s *dirScan) dropStarts(d Dir, l classified) {
+func (s *dirScan) removeStaleStartFiles(d Dir, l dirListing) {
 	for _, name := range l.starts {
 		if n := l.files[name]; n == nil || !n.remote {
 			s.v.startFiles.remove(d.FD, name)

@@ -79,7 +79,7 @@ func TestIllegalTransitionIsLoggedInProduction(t *testing.T) {
 // TestOnlySetStateAssignsState works without type information. It therefore lists the writes to
 // every field named state, and tells other types by their variable names.
 func TestOnlySetStateAssignsState(t *testing.T) {
-	otherTypes := regexp.MustCompile(`: (p|n|m)\.state$`) // a partition, an unlinked inode, a size memo
+	otherTypes := regexp.MustCompile(`: (p|n|m)\.state$`) // a partition, an unlinked inode, a usage cache
 	paths, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)

@@ -196,7 +196,7 @@ func (s *stress) linkAndWrite(m *model) error {
 
 func (s *stress) touch(m *model) error {
 	want := unix.Timespec{Sec: int64(1e9 + m.turn)}
-	err := s.w.mutate(s.d, m.name, Mutation{Kind: Attr}, func(fd int) error { return putBack(fd, times{want, want}) })
+	err := s.w.mutate(s.d, m.name, Mutation{Kind: Attr}, func(fd int) error { return restoreTimes(fd, fileTimes{want, want}) })
 	if err != nil {
 		return err
 	}

@@ -58,18 +58,18 @@ func (v *Volume) switchCopy(ctx context.Context, copies remote.Copies, f *File, 
 	}
 	err := v.point("switch:adopt", func() error { return copies.Adopt(ctx, next) })
 	if err == nil {
-		err = v.replaceHold(f, rec, next)
+		err = v.replaceMarker(f, rec, next)
 	}
 	if now, _ := f.Record(); now != next {
 		return errors.Join(err, v.deletions.MoveMarker("switch:abort", v.dirs.intents, intent, next))
 	}
 	v.fileChanged(f) // the manifest names the upload
-	return errors.Join(err, v.rebindStart(f, rec, next),
+	return errors.Join(err, v.rebindStartFile(f, rec, next),
 		v.step("switch:intent-gone", func() error { return durable.Unlink(v.dirs.intents, intent) }))
 }
 
-// rebindStart keeps the start file of a segment valid after a switch to another copy.
-func (v *Volume) rebindStart(f *File, rec, next marker.Record) error {
+// rebindStartFile keeps the start file of a segment valid after a switch to another copy.
+func (v *Volume) rebindStartFile(f *File, rec, next marker.Record) error {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	at, ok := f.primaryLink()

@@ -47,8 +47,8 @@ func (p *Partition) Survey() (Tally, []Segment) {
 	return t, out
 }
 
-// findBlock notes how much of the disk a small file takes.
-func (v *Volume) findBlock() error {
+// loadBlockSize notes how much of the disk a small file takes.
+func (v *Volume) loadBlockSize() error {
 	var st unix.Statfs_t
 	if err := sys.Retry(func() error { return unix.Fstatfs(v.root, &st) }); err != nil {
 		return sys.PathError("statfs", "", err)

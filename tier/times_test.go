@@ -93,7 +93,7 @@ func TestTimesOverACrash(t *testing.T) {
 	}
 }
 
-// A crash in the middle of markRemote: the inode is empty, and its times are those
+// A crash in the middle of writeInodeMarker: the inode is empty, and its times are those
 // of the crash.
 func TestTimesOfAHalfEmptiedSegment(t *testing.T) { bubble(t, testTimesOfAHalfEmptiedSegment) }
 
@@ -134,7 +134,7 @@ func TestTimesSetOnTheWay(t *testing.T) {
 	want := time.Unix(1500000000, 0)
 	set := func(w *world) {
 		w.do(w.mutate(w.dir("t-0"), name(w.starts[0]), Mutation{Kind: Attr}, func(fd int) error {
-			return putBack(fd, times{{Sec: want.Unix()}, {Sec: want.Unix()}})
+			return restoreTimes(fd, fileTimes{{Sec: want.Unix()}, {Sec: want.Unix()}})
 		}))
 	}
 	chmod := func(w *world) { // moves no times
@@ -194,7 +194,7 @@ func testTimesOverAKillBehindTheRecord(t *testing.T) {
 		w, f := aged(t)
 		rec, _ := f.Record()
 		d := w.dir("t-0")
-		w.do(writeRecord(d.FD, first(w), rec, times{unix.NsecToTimespec(longAgo.UnixNano()), unix.NsecToTimespec(longAgo.UnixNano())}))
+		w.do(writeUploadedMarker(d.FD, first(w), rec, fileTimes{unix.NsecToTimespec(longAgo.UnixNano()), unix.NsecToTimespec(longAgo.UnixNano())}))
 		w.do(os.Chtimes(filepath.Join(w.path, "t-0", source.RemoteName(first(w))), longAgo.Add(time.Hour), longAgo.Add(time.Hour)))
 		w.reopen()
 		w.wantModified(longAgo)

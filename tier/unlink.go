@@ -13,26 +13,26 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// locked is a name together with its file, whose lock is held exclusively.
-type locked struct {
+// lockedName is a name together with its file, whose lock is held exclusively.
+type lockedName struct {
 	dir  Dir
 	name string
 	backingEntry
 	file *File // nil for names that are not regular files
 }
 
-func (l *locked) link() link { return link{l.dir.Handle, l.name} }
+func (l *lockedName) link() link { return link{l.dir.Handle, l.name} }
 
-func (l *locked) unlock() {
+func (l *lockedName) unlock() {
 	if l.file != nil {
 		l.file.mu.Unlock()
 		l.file.Release()
 	}
 }
 
-// lock resolves a name and takes its file's lock. The name may change below until
+// lockName resolves a name and takes its file's lock. The name may change below until
 // the lock is there, so it is looked at again.
-func (v *Volume) lock(d Dir, name string) (*locked, error) {
+func (v *Volume) lockName(d Dir, name string) (*lockedName, error) {
 	if v.Reserves(d, name) {
 		return nil, unix.ENOENT
 	}
@@ -41,7 +41,7 @@ func (v *Volume) lock(d Dir, name string) (*locked, error) {
 		if err != nil {
 			return nil, err
 		}
-		l := &locked{dir: d, name: name, backingEntry: e}
+		l := &lockedName{dir: d, name: name, backingEntry: e}
 		if !e.regular() {
 			return l, nil
 		}
@@ -50,7 +50,7 @@ func (v *Volume) lock(d Dir, name string) (*locked, error) {
 		now, nowHandle, err := v.resolve(d, name)
 		if err == nil && nowHandle == h {
 			l.backingEntry = now
-			v.notLocal(l)
+			v.quarantineIfUnexpected(l)
 			return l, nil
 		}
 		l.unlock()
@@ -60,9 +60,9 @@ func (v *Volume) lock(d Dir, name string) (*locked, error) {
 	}
 }
 
-// notLocal quarantines a file that has the name of a marker and is known as
+// quarantineIfUnexpected quarantines a file that has the name of a marker and is known as
 // local: its bytes are a record's or nobody's, and not for the broker.
-func (v *Volume) notLocal(l *locked) {
+func (v *Volume) quarantineIfUnexpected(l *lockedName) {
 	f := l.file
 	if f.state != Local || l.backingName == l.name {
 		return
@@ -77,10 +77,10 @@ func (v *Volume) notLocal(l *locked) {
 // or remote segment goes after the grace, and not before the last open handle. It
 // never waits for the store.
 func (v *Volume) Unlink(d Dir, name string) error {
-	if err := v.scanner.need(d); err != nil {
+	if err := v.scanner.ensureDir(d); err != nil {
 		return err
 	}
-	l, err := v.lock(d, name)
+	l, err := v.lockName(d, name)
 	if err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (v *Volume) Unlink(d Dir, name string) error {
 	remote := l.file.state.remoteNamed()
 	st, was := l.stat, l.file.state
 	l.file.adjustStat(&st)
-	if err := v.drop(l); err != nil {
+	if err := v.unlinkLocked(l); err != nil {
 		return internalError(err)
 	}
 	if l.stat.Nlink == 1 {
@@ -107,11 +107,11 @@ func (v *Volume) Unlink(d Dir, name string) error {
 	return nil
 }
 
-// drop removes one name of a locked file, with what stands beside it.
-func (v *Volume) drop(l *locked) error {
+// unlinkLocked removes one name of a locked file, with what stands beside it.
+func (v *Volume) unlinkLocked(l *lockedName) error {
 	f := l.file
 	if f.state == Leaving {
-		if err := v.stay(f); err != nil {
+		if err := v.undoEviction(f); err != nil {
 			return err
 		}
 		l.backingName = l.name
@@ -119,7 +119,7 @@ func (v *Volume) drop(l *locked) error {
 	gone := false
 	switch {
 	case f.state == Uploaded && f.transferInfo().markerLink == l.link():
-		if err := v.forgetObject("unlink:tombstone", f); err != nil {
+		if err := v.tombstoneUpload("unlink:tombstone", f); err != nil {
 			return err
 		}
 	case f.state == Remote && l.stat.Nlink == 1:
@@ -128,7 +128,7 @@ func (v *Volume) drop(l *locked) error {
 		}
 		gone = true
 	case f.state == Filling && f.transferInfo().markerLink == l.link():
-		return v.dropFilling(l)
+		return v.unlinkRehydrating(l)
 	}
 	if !gone {
 		if err := v.step("unlink:name", func() error { return sys.Unlink(l.dir.FD, l.backingName, 0) }); err != nil {
@@ -139,13 +139,13 @@ func (v *Volume) drop(l *locked) error {
 	return nil
 }
 
-// dropFilling removes the name that the record of a file stands beside which is
+// unlinkRehydrating removes the name that the record of a file stands beside which is
 // being brought back. The inode is no marker now, so the name goes first: a record
 // beside nothing becomes a tombstone at the next start.
-func (v *Volume) dropFilling(l *locked) error {
+func (v *Volume) unlinkRehydrating(l *lockedName) error {
 	f := l.file
 	if len(f.links) > 1 {
-		if err := v.handRecordOn(l); err != nil {
+		if err := v.moveMarkerToOtherLink(l); err != nil {
 			return err
 		}
 	} else {
@@ -169,9 +169,9 @@ func (v *Volume) dropFilling(l *locked) error {
 	return nil
 }
 
-// handRecordOn gives the record of a file that is being filled, and that is about
+// moveMarkerToOtherLink gives the record of a file that is being filled, and that is about
 // to lose the name it stands beside, to another name.
-func (v *Volume) handRecordOn(l *locked) error {
+func (v *Volume) moveMarkerToOtherLink(l *lockedName) error {
 	f := l.file
 	i := slices.IndexFunc(f.links, func(other link) bool { return other != f.transferInfo().markerLink })
 	next := f.links[i]
@@ -189,10 +189,10 @@ func (v *Volume) handRecordOn(l *locked) error {
 	return err
 }
 
-// forgetObject turns the record beside an uploaded file into a tombstone, after
+// tombstoneUpload turns the record beside an uploaded file into a tombstone, after
 // which the file is local: the object is not of its bytes any more, or will not
 // be. The caller holds the file's lock exclusively.
-func (v *Volume) forgetObject(step string, f *File) error {
+func (v *Volume) tombstoneUpload(step string, f *File) error {
 	dir, err := v.openDir(f.transferInfo().markerLink.dir)
 	if err != nil {
 		return err
@@ -208,19 +208,21 @@ func (v *Volume) forgetObject(step string, f *File) error {
 	return nil
 }
 
-// stay takes an eviction back before the inode was emptied: N.remote is N.log
+// undoEviction takes an eviction back before the inode was emptied: N.remote is N.log
 // again, and uploaded. The caller holds the file's lock exclusively.
-func (v *Volume) stay(f *File) error { return v.localName("evict:back", f, Uploaded, byOperation) }
+func (v *Volume) undoEviction(f *File) error {
+	return v.restoreLocalNames("evict:back", f, Uploaded, byOperation)
+}
 
-// localName gives a file whose inode has its bytes its own name back, in every
+// restoreLocalNames gives a file whose inode has its bytes its own name back, in every
 // place where it has one. The name that the record stands beside comes first: as
 // long as it is N.remote, a start may make the inode a marker under all names.
-func (v *Volume) localName(step string, f *File, state State, by stateCause) error {
+func (v *Volume) restoreLocalNames(step string, f *File, state State, by stateCause) error {
 	if i := slices.Index(f.links, f.transferInfo().markerLink); i > 0 {
 		f.links[0], f.links[i] = f.links[i], f.links[0]
 	}
 	for _, l := range f.links {
-		if err := v.step(step, func() error { return v.renameBack(f, l) }); err != nil {
+		if err := v.step(step, func() error { return v.restoreLocalName(f, l) }); err != nil {
 			return err
 		}
 	}
@@ -238,8 +240,8 @@ func (v *Volume) localName(step string, f *File, state State, by stateCause) err
 	return nil
 }
 
-// renameBack gives one name back; one that is back already is no error.
-func (v *Volume) renameBack(f *File, l link) error {
+// restoreLocalName gives one name back; one that is back already is no error.
+func (v *Volume) restoreLocalName(f *File, l link) error {
 	dir, err := v.openDir(l.dir)
 	if err != nil {
 		return err
@@ -274,7 +276,7 @@ func (v *Volume) Rmdir(d Dir, name string) error {
 	if v.Reserves(d, name) {
 		return unix.ENOENT
 	}
-	if err := v.scanner.needBelow(d, name); err != nil {
+	if err := v.scanner.ensureSubdir(d, name); err != nil {
 		return err
 	}
 	h, err := handle.At(d.FD, name)
@@ -284,7 +286,7 @@ func (v *Volume) Rmdir(d Dir, name string) error {
 	err = sys.Unlink(d.FD, name, unix.AT_REMOVEDIR)
 	// An upload may be writing the partition's hidden file.
 	for try := 0; try < rmdirTries && notEmpty(err); try++ {
-		if err = v.sweepHidden(d, name); err != nil {
+		if err = v.removeHiddenFiles(d, name); err != nil {
 			break
 		}
 		err = v.step("rmdir", func() error { return sys.Unlink(d.FD, name, unix.AT_REMOVEDIR) })
@@ -299,9 +301,9 @@ const rmdirTries = 10
 
 func notEmpty(err error) bool { return errors.Is(err, unix.ENOTEMPTY) || errors.Is(err, unix.EEXIST) }
 
-// sweepHidden empties a directory in which the broker sees nothing of what tierfs
+// removeHiddenFiles empties a directory in which the broker sees nothing of what tierfs
 // keeps there; ENOTEMPTY if the broker sees something.
-func (v *Volume) sweepHidden(d Dir, name string) error {
+func (v *Volume) removeHiddenFiles(d Dir, name string) error {
 	fd, err := sys.Open(d.FD, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
@@ -321,7 +323,7 @@ func (v *Volume) sweepHidden(d Dir, name string) error {
 		}
 	}
 	for _, n := range names {
-		err := v.sweepName(fd, n)
+		err := v.removeHiddenFile(fd, n)
 		if err != nil && !errors.Is(err, unix.ENOENT) { // a temporary file goes by itself
 			return internalError(err)
 		}
@@ -329,9 +331,9 @@ func (v *Volume) sweepHidden(d Dir, name string) error {
 	return nil
 }
 
-func (v *Volume) sweepName(dir int, name string) error {
+func (v *Volume) removeHiddenFile(dir int, name string) error {
 	if _, ok := source.VisibleOfUploaded(name); ok {
-		return v.buryLeftover(dir, name)
+		return v.tombstoneLeftover(dir, name)
 	}
 	if name == source.WipeGuard {
 		return source.RemoveWipeGuard(dir)
@@ -339,9 +341,9 @@ func (v *Volume) sweepName(dir int, name string) error {
 	return v.step("rmdir:hidden", func() error { return sys.Unlink(dir, name, 0) })
 }
 
-// buryLeftover makes a record that stands beside no file a tombstone. One that
+// tombstoneLeftover makes a record that stands beside no file a tombstone. One that
 // cannot be read names no object, and goes.
-func (v *Volume) buryLeftover(dir int, name string) error {
+func (v *Volume) tombstoneLeftover(dir int, name string) error {
 	rec, err := marker.Read(dir, name)
 	if err != nil {
 		v.log.Warn("removing an unreadable marker that has no segment file", "record", name, "err", err)

@@ -48,9 +48,9 @@ type unlinkedFiles struct {
 type unlinkedInode struct {
 	state State // Remote, Filling or Quarantined
 	rec   marker.Record
-	times times  // for Filling
-	why   string // for Quarantined
-	link  string // the name in .tierfs/unlinked, if there is one
+	times fileTimes // for Filling
+	why   string    // for Quarantined
+	link  string    // the name in .tierfs/unlinked, if there is one
 }
 
 func newUnlinkedFiles(dirs stateDirs, q *deletion.Queue, r *reserve.Reserve, log *slog.Logger) *unlinkedFiles {

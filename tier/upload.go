@@ -29,9 +29,9 @@ const (
 )
 
 const (
-	maxObject    = 5 << 30 // bytes in one PUT, by S3's limit
-	maxSideFile  = 64 << 20
-	maxSmallFile = 4 << 20 // bytes of a broker's own files about a partition
+	maxObject      = 5 << 30 // bytes in one PUT, by S3's limit
+	maxSidecarSize = 64 << 20
+	maxSmallFile   = 4 << 20 // bytes of a broker's own files about a partition
 )
 
 // UploadObject is one object of an upload.
@@ -52,18 +52,18 @@ type Upload struct {
 	// Odd says what is wrong with the segment, which is uploaded as it is; nil: it is what its broker writes.
 	Odd *NotWhole
 
-	v        *Volume
-	p        *Partition
-	broker   *layout.Broker
-	file     *File
-	home     link
-	changes  int64
-	anchored bool // the next segment's start has an anchor beside it
-	old      bool // the first released version cannot read the object
-	content  remote.Content
-	share    sharedUpload
-	fds      []int
-	cold     sys.ColdPages // of the segment, before anything read it for this upload
+	v                *Volume
+	p                *Partition
+	broker           *layout.Broker
+	file             *File
+	home             link
+	changes          int64
+	anchored         bool // the next segment's start has an anchor beside it
+	oldMessageFormat bool // the first released version cannot read the object
+	content          remote.Content
+	share            sharedUpload
+	fds              []int
+	cold             sys.ColdPages // of the segment, before anything read it for this upload
 }
 
 // Prepare is Prove and Begin: it proves a sealed segment whole and writes the
@@ -86,7 +86,7 @@ func (p *Proof) Begin() (_ *Upload, err error) {
 			u.Close()
 		}
 	}()
-	if reason := u.barred(); reason != "" {
+	if reason := u.refusalReason(); reason != "" {
 		return nil, refuse(reason)
 	}
 	if changes, idle := u.file.changesIfIdle(); !idle || changes != u.changes {
@@ -97,16 +97,16 @@ func (p *Proof) Begin() (_ *Upload, err error) {
 		return nil, err
 	}
 	defer unix.Close(dir)
-	switch beside, err := u.lookBeside(dir, u.Record.Start); {
+	switch sidecars, err := u.statSidecars(dir, u.Record.Start); {
 	case err != nil:
 		return nil, err
-	case !slices.Equal(beside, p.beside):
+	case !slices.Equal(sidecars, p.sidecars):
 		return nil, refuse(ReasonChanged)
 	}
 	if u.Record.Incarnation, err = u.p.ensureIncarnation(); err != nil {
 		return nil, err
 	}
-	return u, u.intend()
+	return u, u.writeIntent()
 }
 
 // ensureIncarnation mints the partition's incarnation: the registry's entry first,
@@ -134,17 +134,17 @@ func (p *Partition) ensureIncarnation() (marker.Incarnation, error) {
 	return inc, p.saveState("mint:partition", func(s *source.PartitionState) { s.Incarnation = inc.String() })
 }
 
-// intend names the upload and writes its intent.
-func (u *Upload) intend() error {
+// writeIntent names the upload and writes its intent.
+func (u *Upload) writeIntent() error {
 	if u.share.key == "" {
 		u.Record.UploadID = marker.NewUploadID()
-	} else if err := u.mintShared(); err != nil {
+	} else if err := u.assignSharedIDs(); err != nil {
 		return err
 	}
-	if err := u.v.format.require(formatForUpload(u.Record, u.old)); err != nil {
+	if err := u.v.format.require(formatForUpload(u.Record, u.oldMessageFormat)); err != nil {
 		return err
 	}
-	if err := u.name(); err != nil {
+	if err := u.assignKeys(); err != nil {
 		return err
 	}
 	return u.v.step("upload:intent", func() error {
@@ -152,8 +152,8 @@ func (u *Upload) intend() error {
 	})
 }
 
-// name gives each object its key, and the segment's own its metadata.
-func (u *Upload) name() (err error) {
+// assignKeys gives each object its key, and the segment's own its metadata.
+func (u *Upload) assignKeys() (err error) {
 	dir, err := u.v.openDir(u.p.dir)
 	if err != nil {
 		return err
@@ -228,11 +228,11 @@ func (u *Upload) commit() error {
 
 // Abort turns the intent into a tombstone: whatever was put is deleted later.
 func (u *Upload) Abort() error {
-	if u.share.ended {
+	if u.share.aborted {
 		return nil
 	}
 	err := u.v.deletions.MoveMarker("upload:abort", u.v.dirs.intents, source.UploadFile(u.Record), u.Record)
-	u.share.ended = err == nil
+	u.share.aborted = err == nil
 	return err
 }
 

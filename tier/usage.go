@@ -16,9 +16,9 @@ type Usage struct {
 	Created time.Time
 }
 
-// sizeMemo keeps the attributes of a file that does not change, so that a pass
+// usageCache keeps the attributes of a file that does not change, so that a pass
 // over many sealed segments costs no system call for most.
-type sizeMemo struct {
+type usageCache struct {
 	mu      sync.Mutex
 	changes int64
 	state   State
@@ -31,7 +31,7 @@ type sizeMemo struct {
 func (f *File) Usage() (Usage, error) {
 	changes, idle := f.changesIfIdle()
 	state := f.State()
-	m := loadOrInit(&f.ensureUse().sizes, func() *sizeMemo { return &sizeMemo{} })
+	m := loadOrInit(&f.ensureUse().sizes, func() *usageCache { return &usageCache{} })
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.valid && m.changes == changes && m.state == state {
@@ -47,13 +47,13 @@ func (f *File) Usage() (Usage, error) {
 		return Usage{}, err
 	}
 	m.usage = Usage{Size: st.Size, Allocated: st.Blocks * 512, Modified: time.Unix(st.Mtim.Unix())}
-	m.usage.Created = created(fd, m.usage.Modified)
+	m.usage.Created = creationTime(fd, m.usage.Modified)
 	m.changes, m.state, m.valid = changes, state, idle
 	return m.usage, nil
 }
 
-// created returns when an inode was made, or modified if that is earlier, as for a copy of an older file, or if nobody knows.
-func created(fd int, modified time.Time) time.Time {
+// creationTime returns when an inode was made, or modified if that is earlier, as for a copy of an older file, or if nobody knows.
+func creationTime(fd int, modified time.Time) time.Time {
 	var st unix.Statx_t
 	if err := unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_BTIME, &st); err != nil || st.Mask&unix.STATX_BTIME == 0 {
 		return modified
@@ -64,8 +64,8 @@ func created(fd int, modified time.Time) time.Time {
 	return modified
 }
 
-// forget has the next Usage ask the inode. m may be nil.
-func (m *sizeMemo) forget() {
+// invalidate has the next Usage ask the inode. m may be nil.
+func (m *usageCache) invalidate() {
 	if m == nil {
 		return
 	}

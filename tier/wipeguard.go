@@ -6,10 +6,10 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-// guardWiped puts the file that keeps a broker from starting without tierfs back into the directory that the broker has just made anew: it does so
+// restoreWipeGuard puts the file that keeps a broker from starting without tierfs back into the directory that the broker has just made anew: it does so
 // when the broker makes the file there which says that it serves. Volumes that the first release takes have no such file: it could not remove
 // the directory for the broker.
-func (v *Volume) guardWiped(d Dir, name string) {
+func (v *Volume) restoreWipeGuard(d Dir, name string) {
 	broker := v.Broker()
 	if broker == nil || broker.WipedDir() == "" || name != path.Base(broker.ServingFile()) || v.format.load() == source.BaseFormat {
 		return

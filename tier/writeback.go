@@ -33,8 +33,8 @@ const (
 	// flushTimeout is how long Options.Flush may take.
 	flushTimeout = 30 * time.Second
 	// After a failure of it, the same file is not tried again for so long.
-	flushPauseMin = time.Second
-	flushPauseMax = time.Minute
+	flushBackoffMin = time.Second
+	flushBackoffMax = time.Minute
 )
 
 // writeback makes the kernel write back its dirty pages of a file before tierfs relies on the
@@ -44,32 +44,32 @@ type writeback struct {
 	fsync   func(ctx context.Context, path string, ino uint64) error // Options.Flush; may be nil
 	log     *slog.Logger
 
-	ticks   ticks
-	onLeave atomic.Pointer[func(handle.Handle) bool] // see Volume.OnLeave
+	clock           logicalClock
+	invalidateAttrs atomic.Pointer[func(handle.Handle) bool] // see Volume.OnLeave
 }
 
-// ticks number what happens in a volume: fsyncs that come in and segments that become
+// logicalClock number what happens in a volume: fsyncs that come in and segments that become
 // known. What a plain start finds is of tick 0, at which everything had been sent. A
 // successor knows of no fsync before it: what it finds is of tick 1.
-type ticks struct {
-	n      atomic.Int64
-	first  int64
-	starts bool // while Open runs, which is alone
+type logicalClock struct {
+	n       atomic.Int64
+	first   int64
+	opening bool // while Open runs, which is alone
 }
 
-func (t *ticks) begin(takeover bool) {
+func (t *logicalClock) begin(takeover bool) {
 	t.n.Store(1)
-	t.starts = true
+	t.opening = true
 	if takeover {
 		t.first = 1
 	}
 }
 
-func (t *ticks) booted() { t.starts = false }
+func (t *logicalClock) opened() { t.opening = false }
 
 // next is the tick of what happens now.
-func (t *ticks) next() int64 {
-	if t.starts {
+func (t *logicalClock) next() int64 {
+	if t.opening {
 		return t.first
 	}
 	return t.n.Add(1)
@@ -83,7 +83,7 @@ type Sync struct {
 
 // Syncing tells that an fsync of the file through the mount has come in. Call it before
 // anything is done for it, and Done of what it returns before it is answered.
-func (f *File) Syncing() Sync { return Sync{f, f.v.writeback.ticks.next()} }
+func (f *File) Syncing() Sync { return Sync{f, f.v.writeback.clock.next()} }
 
 // Done tells how the fsync ended; ok: it succeeded.
 func (s Sync) Done(ok bool) {
@@ -98,9 +98,9 @@ func (s Sync) Done(ok bool) {
 	}
 }
 
-// unsent reports whether the kernel may hold something of the file that was written
+// mayHaveDirtyPages reports whether the kernel may hold something of the file that was written
 // before a tick.
-func (f *File) unsent(before int64) bool {
+func (f *File) mayHaveDirtyPages(before int64) bool {
 	return f.v.writeback.enabled && f.writers.Load() > 0 && f.ensureUse().synced.Load() < before
 }
 
@@ -128,7 +128,7 @@ func (w *writeback) flushSegment(ctx context.Context, p *Partition, s Segment, f
 	if reason != "" {
 		return refuse(reason)
 	}
-	return w.flush(ctx, s.File, fd, join(p.Path(), s.Name()), func() bool { return s.File.unsent(sealed) })
+	return w.flush(ctx, s.File, fd, join(p.Path(), s.Name()), func() bool { return s.File.mayHaveDirtyPages(sealed) })
 }
 
 // flushSidecar is flushSegment for a sidecar file. The broker may map such a file, so the kernel
@@ -156,13 +156,13 @@ func (w *writeback) flushSidecar(ctx context.Context, p *Partition, s Segment, d
 		return refuse(reason)
 	}
 	return w.flush(ctx, f, fd, join(p.Path(), name), func() bool {
-		return f.unsent(sealed) || f.dirty.Load() && f.ensureUse().reopened.Load()
+		return f.mayHaveDirtyPages(sealed) || f.dirty.Load() && f.ensureUse().reopened.Load()
 	})
 }
 
 // flush makes the kernel write back its dirty pages of a file, if must reports that there may be any.
-func (w *writeback) flush(ctx context.Context, f *File, fd int, path string, must func() bool) error {
-	if !must() {
+func (w *writeback) flush(ctx context.Context, f *File, fd int, path string, needed func() bool) error {
+	if !needed() {
 		return nil
 	}
 	if !w.canFlush(f) {
@@ -176,51 +176,51 @@ func (w *writeback) flush(ctx context.Context, f *File, fd int, path string, mus
 	err := w.fsync(limited, path, st.Ino)
 	cancel()
 	switch {
-	case !must():
-		f.ensureUse().flush.worked()
+	case !needed():
+		f.ensureUse().flush.reset()
 		return nil
 	case ctx.Err() != nil:
 		return ctx.Err()
 	}
-	pause := f.ensureUse().flush.failed(time.Now())
-	w.log.Warn("the kernel failed to write back a file's dirty pages; retrying", "file", path, "in", pause, "err", err)
+	backoff := f.ensureUse().flush.failed(time.Now())
+	w.log.Warn("the kernel failed to write back a file's dirty pages; retrying", "file", path, "in", backoff, "err", err)
 	return refuse(ReasonUnsent)
 }
 
-// flushPause is when a file is flushed again after a failure.
-type flushPause struct {
+// flushBackoff is when a file is flushed again after a failure.
+type flushBackoff struct {
 	last atomic.Pointer[flushFailure] // nil: it worked, or nobody has tried
 }
 
 // flushFailure never changes.
 type flushFailure struct {
-	pause time.Duration
-	until time.Time
+	backoff time.Duration
+	until   time.Time
 }
 
-func (p *flushPause) pauses(now time.Time) bool {
+func (p *flushBackoff) active(now time.Time) bool {
 	last := p.last.Load()
 	return last != nil && now.Before(last.until)
 }
 
-func (p *flushPause) failed(now time.Time) time.Duration {
+func (p *flushBackoff) failed(now time.Time) time.Duration {
 	for {
-		last, next := p.last.Load(), &flushFailure{pause: flushPauseMin}
+		last, next := p.last.Load(), &flushFailure{backoff: flushBackoffMin}
 		if last != nil {
-			next.pause = min(2*last.pause, flushPauseMax)
+			next.backoff = min(2*last.backoff, flushBackoffMax)
 		}
-		next.until = now.Add(next.pause)
+		next.until = now.Add(next.backoff)
 		if p.last.CompareAndSwap(last, next) {
-			return next.pause
+			return next.backoff
 		}
 	}
 }
 
-func (p *flushPause) worked() { p.last.Store(nil) }
+func (p *flushBackoff) reset() { p.last.Store(nil) }
 
 // canFlush reports whether the kernel can be asked now to write back a file.
 func (w *writeback) canFlush(f *File) bool {
-	return w.fsync != nil && !f.ensureUse().flush.pauses(time.Now())
+	return w.fsync != nil && !f.ensureUse().flush.active(time.Now())
 }
 
 // mayBeDirty reports whether the kernel may have dirty pages of a file that is sealed and synced.
@@ -229,9 +229,9 @@ func (w *writeback) mayBeDirty(f *File) bool { return w.enabled && f.Writable() 
 // drain makes the kernel forget the attributes of a file that is being evicted, and then write back
 // all that was written until now. It fails with a [*Refused] if dirty pages may remain.
 func (w *writeback) drain(ctx context.Context, f *File, fd int, path string) error {
-	if forget := w.onLeave.Load(); forget != nil && *forget != nil && !(*forget)(f.handle) {
+	if invalidate := w.invalidateAttrs.Load(); invalidate != nil && *invalidate != nil && !(*invalidate)(f.handle) {
 		return refuse(ReasonUnsent)
 	}
-	now := w.ticks.next()
-	return w.flush(ctx, f, fd, path, func() bool { return f.unsent(now) })
+	now := w.clock.next()
+	return w.flush(ctx, f, fd, path, func() bool { return f.mayHaveDirtyPages(now) })
 }

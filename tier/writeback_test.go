@@ -110,7 +110,7 @@ func testTailThatTheKernelHolds(t *testing.T) {
 		}
 		return b.send(true)
 	}
-	b.o.f.ensureUse().flush.worked() // the pause is over
+	b.o.f.ensureUse().flush.reset() // the pause is over
 	b.do(b.upload("t-0", 0))
 	b.wantWhole()
 	b.flush = func(context.Context, string, uint64) error { b.o.f.Syncing().Done(true); return nil }
@@ -131,7 +131,7 @@ func testFlushThatComesToNothing(t *testing.T) {
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	b.o.f.ensureUse().flush.worked()
+	b.o.f.ensureUse().flush.reset()
 	_, err := b.v.Prepare(ctx, b.partition("t-0"), b.segment("t-0", 0))
 	if !errors.Is(err, context.Canceled) {
 		t.Errorf("an upload that was given up: %v", err)
@@ -144,21 +144,21 @@ func testFlushThatComesToNothing(t *testing.T) {
 
 // The pause after a failed flush doubles from its minimum to its maximum.
 func TestFlushPauses(t *testing.T) {
-	var p flushPause
+	var p flushBackoff
 	now := time.Now()
 	var got []time.Duration
 	for range 8 {
-		if p.pauses(now) {
+		if p.active(now) {
 			t.Fatal("a pause that is over")
 		}
 		d := p.failed(now)
 		got = append(got, d)
-		if !p.pauses(now.Add(d-1)) || p.pauses(now.Add(d)) {
+		if !p.active(now.Add(d-1)) || p.active(now.Add(d)) {
 			t.Fatalf("it does not pause for %v", d)
 		}
 		now = now.Add(d)
 	}
-	if got[0] != flushPauseMin || got[1] != 2*flushPauseMin || got[7] != flushPauseMax {
+	if got[0] != flushBackoffMin || got[1] != 2*flushBackoffMin || got[7] != flushBackoffMax {
 		t.Errorf("pauses %v", got)
 	}
 }
@@ -288,7 +288,7 @@ func TestLateTimes(t *testing.T) {
 			at.prepare(w)
 			s := w.segment("t-0", w.starts[0])
 			w.do(w.mutate(w.dir("t-0"), first(w), Mutation{Kind: Attr}, func(fd int) error {
-				return putBack(fd, times{{Sec: want.Unix()}, {Sec: want.Unix()}})
+				return restoreTimes(fd, fileTimes{{Sec: want.Unix()}, {Sec: want.Unix()}})
 			}))
 			w.wantModified(want)
 			now := w.segment("t-0", w.starts[0])

@@ -13,38 +13,38 @@ import (
 func (s *scanner) finish() error {
 	v := s.v
 	s.mu.Lock()
-	tied := s.tied
+	deferred := s.deferred
 	s.mu.Unlock()
-	for _, r := range tied {
-		if err := r.decideUnmarked(); err != nil {
+	for _, r := range deferred {
+		if err := r.recoverUnmarked(); err != nil {
 			return err
 		}
 	}
-	for _, r := range tied {
+	for _, r := range deferred {
 		r.publish()
 	}
 	s.mu.Lock()
-	s.tied = nil
+	s.deferred = nil
 	s.mu.Unlock()
 	if err := v.seeder.cleanStaging(v.dirs.tombstones); err != nil {
 		return err
 	}
-	if err := s.endIntents(); err != nil {
+	if err := s.resolveIntents(); err != nil {
 		return err
 	}
 	if err := v.deletions.Load(v.unlinked.addTombstone); err != nil {
 		return err
 	}
 	if !v.opt.Behind || v.opt.Takeover {
-		if err := v.unlinked.load(s.mayBeOpenUnlinked, s.alone); err != nil {
+		if err := v.unlinked.load(s.mayBeOpenUnlinked, s.leftoverMarkers); err != nil {
 			return err
 		}
 	}
-	s.over.Store(true)
+	s.complete.Store(true)
 	close(s.done)
-	s.sweepRegistry()
+	s.pruneRegistry()
 	s.mu.Lock()
-	s.dirs, s.tied, s.alone, s.kept = nil, nil, nil, nil
+	s.dirs, s.deferred, s.leftoverMarkers, s.holeUploads = nil, nil, nil, nil
 	s.mu.Unlock()
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -52,9 +52,9 @@ func (s *scanner) finish() error {
 	return nil
 }
 
-// endIntents turns uploads that never ended into tombstones; one that a marker
+// resolveIntents turns uploads that never ended into tombstones; one that a marker
 // names had ended.
-func (s *scanner) endIntents() error {
+func (s *scanner) resolveIntents() error {
 	v := s.v
 	s.mu.Lock()
 	slices.Sort(s.intents)
@@ -77,8 +77,8 @@ func (s *scanner) endIntents() error {
 			v.log.Warn("unexpected file among the upload intents", "file", source.StateDir+"/intents/"+name)
 			continue
 		}
-		if named[keyOf(rec)] || s.kept[keyOf(rec)] {
-			err = v.step("boot:intent", func() error { return unlinked(durable.Unlink(v.dirs.intents, name)) })
+		if named[keyOf(rec)] || s.holeUploads[keyOf(rec)] {
+			err = v.step("boot:intent", func() error { return ignoreENOENT(durable.Unlink(v.dirs.intents, name)) })
 		} else {
 			err = v.deletions.MoveMarker("boot:tombstone", v.dirs.intents, name, rec)
 		}
@@ -89,16 +89,16 @@ func (s *scanner) endIntents() error {
 	return nil
 }
 
-// sweepRegistry drops the entries of partitions that are gone and that no record
+// pruneRegistry drops the entries of partitions that are gone and that no record
 // names, unless there is something that cannot be read. Entries that were made since the volume was opened may be about to get a record.
-func (s *scanner) sweepRegistry() {
+func (s *scanner) pruneRegistry() {
 	s.mu.Lock()
-	blind, minted := s.blind, s.minted
+	missedMarkers, inUse := s.missedMarkers, s.inUse
 	s.mu.Unlock()
-	if blind {
+	if missedMarkers {
 		return
 	}
-	s.v.forgetIncarnations(slices.DeleteFunc(s.registered, func(inc marker.Incarnation) bool { return minted[inc] }))
+	s.v.forgetIncarnations(slices.DeleteFunc(s.registered, func(inc marker.Incarnation) bool { return inUse[inc] }))
 }
 
 // allFiles lists the files that the kernel knows or the catalog needs.

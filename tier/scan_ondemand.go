@@ -12,9 +12,9 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// need makes sure that a directory is read, before a name in it is used. It costs one atomic load when all are.
-func (s *scanner) need(d Dir) error {
-	if s == nil || s.over.Load() {
+// ensureDir makes sure that a directory is read, before a name in it is used. It costs one atomic load when all are.
+func (s *scanner) ensureDir(d Dir) error {
+	if s == nil || s.complete.Load() {
 		return nil
 	}
 	r := s.read(d.Handle, true)
@@ -26,54 +26,54 @@ func (s *scanner) need(d Dir) error {
 	}
 }
 
-// needBelow is need for a directory by its name in another one. What is no directory needs nothing.
-func (s *scanner) needBelow(d Dir, name string) error {
-	if s == nil || s.over.Load() {
+// ensureSubdir is need for a directory by its name in another one. What is no directory needs nothing.
+func (s *scanner) ensureSubdir(d Dir, name string) error {
+	if s == nil || s.complete.Load() {
 		return nil
 	}
-	below, found, err := dirAt(d, name)
+	sub, found, err := dirAt(d, name)
 	if !found || err != nil {
 		return err
 	}
-	return s.need(below)
+	return s.ensureDir(sub)
 }
 
-// needTree is needBelow for a directory that gets another name, and with it all that is below.
-func (s *scanner) needTree(d Dir, name string) error {
-	if s == nil || s.over.Load() {
+// ensureTree is ensureSubdir for a directory that gets another name, and with it all that is below.
+func (s *scanner) ensureTree(d Dir, name string) error {
+	if s == nil || s.complete.Load() {
 		return nil
 	}
-	below, found, err := dirAt(d, name)
+	sub, found, err := dirAt(d, name)
 	if !found || err != nil {
 		return err
 	}
-	if err := s.need(below); err != nil {
+	if err := s.ensureDir(sub); err != nil {
 		return err
 	}
 	s.mu.Lock()
-	r := s.dirs[below.Handle]
+	r := s.dirs[sub.Handle]
 	s.mu.Unlock()
-	if r == nil || !r.parent {
+	if r == nil || !r.hasSubdirs {
 		return nil
 	}
 	return s.wait(s.ctx)
 }
 
 // dirAt finds a directory by its name in another one. Its descriptor is closed already: need works by the handle.
-func dirAt(d Dir, name string) (below Dir, found bool, err error) {
+func dirAt(d Dir, name string) (sub Dir, found bool, err error) {
 	fd, err := sys.Open(d.FD, name, unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return Dir{}, false, nil // who needs it meets the same error
 	}
 	defer unix.Close(fd)
-	below.FD = -1
-	below.Handle, err = handle.At(fd, "")
-	return below, err == nil, err
+	sub.FD = -1
+	sub.Handle, err = handle.At(fd, "")
+	return sub, err == nil, err
 }
 
 // wait waits until all directories are read.
 func (s *scanner) wait(ctx context.Context) error {
-	if s.over.Load() {
+	if s.complete.Load() {
 		return nil
 	}
 	select {
@@ -88,23 +88,23 @@ func (s *scanner) wait(ctx context.Context) error {
 
 // remaining implements [Volume.Unread].
 func (s *scanner) remaining() int {
-	if s == nil || s.over.Load() {
+	if s == nil || s.complete.Load() {
 		return 0
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return max(len(s.queue)+s.left+s.reading+len(s.failed)+len(s.tied), 1)
+	return max(len(s.queue)+s.unstarted+s.reading+len(s.failed)+len(s.deferred), 1)
 }
 
-// hides reports whether a directory is being read: its partition is not to be seen yet.
-func (s *scanner) hides(dir handle.Handle) bool {
-	if s == nil || s.over.Load() {
+// isUnpublished reports whether a directory is being read: its partition is not to be seen yet.
+func (s *scanner) isUnpublished(dir handle.Handle) bool {
+	if s == nil || s.complete.Load() {
 		return false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.dirs[dir]
-	return r != nil && !r.known
+	return r != nil && !r.published
 }
 
 // read reads a directory, unless somebody does or did: then it only returns that.
@@ -114,7 +114,7 @@ func (s *scanner) read(dir handle.Handle, urgent bool) *dirScan {
 		s.mu.Unlock()
 		return r
 	}
-	r := &dirScan{scanner: s, dir: dir, ready: make(chan struct{}), live: map[uploadKey]bool{}}
+	r := &dirScan{scanner: s, dir: dir, ready: make(chan struct{}), referenced: map[uploadKey]bool{}}
 	s.dirs[dir] = r
 	s.reading++
 	if urgent {
@@ -122,7 +122,7 @@ func (s *scanner) read(dir handle.Handle, urgent bool) *dirScan {
 	}
 	s.mu.Unlock()
 	r.err = r.run()
-	if r.err == nil && !r.linked {
+	if r.err == nil && !r.hasOutsideLinks {
 		r.publish()
 	}
 	s.mu.Lock()
@@ -132,8 +132,8 @@ func (s *scanner) read(dir handle.Handle, urgent bool) *dirScan {
 		delete(s.dirs, dir) // the next one tries again
 		s.failed = append(s.failed, failedRead{dir: dir, err: r.err})
 		close(r.ready)
-	case r.linked:
-		s.tied = append(s.tied, r)
+	case r.hasOutsideLinks:
+		s.deferred = append(s.deferred, r)
 	}
 	s.reading--
 	if urgent {
@@ -156,7 +156,7 @@ func (r *dirScan) run() error {
 	if err != nil {
 		return err
 	}
-	return r.names(Dir{fd, r.dir}, path)
+	return r.scanEntries(Dir{fd, r.dir}, path)
 }
 
 // publish lets everybody use a directory that was read.
@@ -174,10 +174,10 @@ func (r *dirScan) publish() {
 			v.log.Error("cannot persist that a partition is excluded from tiering", "partition", p.Path(), "reason", layout.Compaction, "err", err)
 		}
 	}
-	v.format.restore(r.form)
+	v.format.restore(r.format)
 	v.mu.Lock()
 	r.mu.Lock()
-	r.known = true
+	r.published = true
 	r.mu.Unlock()
 	if p != nil {
 		p.scanning = false
@@ -185,6 +185,6 @@ func (r *dirScan) publish() {
 		p.markDirty()
 	}
 	v.mu.Unlock()
-	r.unmarked, r.leftovers, r.live = nil, nil, nil
+	r.unmarked, r.leftovers, r.referenced = nil, nil, nil
 	close(r.ready)
 }

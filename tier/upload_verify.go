@@ -22,8 +22,8 @@ import (
 // upload needs to know of its bytes. It holds descriptors and has left nothing on
 // the disk. End it with Begin or Close.
 type Proof struct {
-	u      *Upload
-	beside []besideFile
+	u        *Upload
+	sidecars []sidecarStat
 }
 
 // Prove makes sure that the kernel holds nothing of a sealed segment, makes it durable
@@ -40,14 +40,14 @@ func (v *Volume) Prove(ctx context.Context, p *Partition, s Segment) (_ *Proof, 
 	if s.Active {
 		return nil, refuse(ReasonActive)
 	}
-	if reason := u.barred(); reason != "" {
+	if reason := u.refusalReason(); reason != "" {
 		return nil, refuse(reason)
 	}
 	u.broker = v.Broker()
 	if err := v.reserve.RoomForStep(); err != nil {
 		return nil, sys.PathError("write", source.StateDir+"/intents", err)
 	}
-	if err := u.flushed(ctx, s); err != nil {
+	if err := u.flushDirtyPages(ctx, s); err != nil {
 		return nil, err
 	}
 	var idle bool
@@ -55,7 +55,7 @@ func (v *Volume) Prove(ctx context.Context, p *Partition, s Segment) (_ *Proof, 
 		return nil, refuse(ReasonWriting)
 	}
 	if p.failedVerification(s, u.changes) {
-		if err := u.undecided(s); err != nil { // before it is read again for nothing
+		if err := u.refuseIfRepairable(s); err != nil { // before it is read again for nothing
 			return nil, err
 		}
 	}
@@ -64,31 +64,31 @@ func (v *Volume) Prove(ctx context.Context, p *Partition, s Segment) (_ *Proof, 
 		return nil, err
 	}
 	defer unix.Close(dir)
-	if err := u.placeForRecord(dir); err != nil {
+	if err := u.checkMarkerPath(dir); err != nil {
 		return nil, err
 	}
 	log, err := u.openLog()
 	if err != nil {
 		return nil, err
 	}
-	beside, err := u.lookBeside(dir, s.Start)
+	sidecars, err := u.statSidecars(dir, s.Start)
 	if err != nil {
 		return nil, err
 	}
-	if err := u.openBeside(dir, s); err != nil {
+	if err := u.openSidecars(dir, s); err != nil {
 		return nil, err
 	}
-	if err := u.prove(ctx, log, s); err != nil {
+	if err := u.verify(ctx, log, s); err != nil {
 		return nil, err
 	}
-	return &Proof{u, beside}, nil
+	return &Proof{u, sidecars}, nil
 }
 
 // Close gives the descriptors of a proof back that Begin was not called for.
 func (p *Proof) Close() { p.u.Close() }
 
-// barred says why the partition or the segment's state rules an upload out.
-func (u *Upload) barred() layout.Reason {
+// refusalReason says why the partition or the segment's state rules an upload out.
+func (u *Upload) refusalReason() layout.Reason {
 	if reason := u.p.Reason(); reason != "" {
 		return reason
 	}
@@ -98,9 +98,9 @@ func (u *Upload) barred() layout.Reason {
 	return ""
 }
 
-// flushed makes sure that the kernel holds nothing of the segment and of the files
+// flushDirtyPages makes sure that the kernel holds nothing of the segment and of the files
 // beside it, or fails with a [*Refused].
-func (u *Upload) flushed(ctx context.Context, s Segment) error {
+func (u *Upload) flushDirtyPages(ctx context.Context, s Segment) error {
 	v := u.v
 	if !v.opt.Writeback && v.opt.Flush == nil {
 		return nil
@@ -126,9 +126,9 @@ func (u *Upload) flushed(ctx context.Context, s Segment) error {
 	return nil
 }
 
-// placeForRecord fails with a [*Refused] if the record could not be written where it
+// checkMarkerPath fails with a [*Refused] if the record could not be written where it
 // belongs: then the segment would be put again and again.
-func (u *Upload) placeForRecord(dir int) error {
+func (u *Upload) checkMarkerPath(dir int) error {
 	var st unix.Stat_t
 	err := sys.Stat(dir, source.UploadedName(u.home.name), &st)
 	switch {
@@ -150,8 +150,8 @@ func (u *Upload) openLog() (int, error) {
 	return fd, u.v.point("upload:fsync", func() error { return sys.PathError("fsync", u.home.name, unix.Fsync(fd)) })
 }
 
-// prove walks the segment once and computes all that is known of its bytes.
-func (u *Upload) prove(ctx context.Context, fd int, s Segment) error {
+// verify walks the segment once and computes all that is known of its bytes.
+func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		return sys.PathError("stat", u.home.name, err)
@@ -168,7 +168,7 @@ func (u *Upload) prove(ctx context.Context, fd int, s Segment) error {
 	}
 	u.cold = sys.FindCold(fd, st.Size)
 	hasher := remote.NewHasher()
-	index := u.proveIndex(st.Size)
+	index := u.newIndexVerifier(st.Size)
 	r := io.TeeReader(sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, st.Size)), hasher)
 	sum, err := segment.Walk(r, st.Size, s.Start, u.broker.Format(), index.Visit)
 	switch {
@@ -179,15 +179,15 @@ func (u *Upload) prove(ctx context.Context, fd int, s Segment) error {
 	case u.file.changes.Load() != u.changes:
 		return refuse(ReasonWriting)
 	case err != nil:
-		return u.takeAsItIs(ctx, fd, st.Size, s, err)
+		return u.prepareUnverified(ctx, fd, st.Size, s, err)
 	}
 	if why := u.broker.Follows(sum.End, s.Next, u.anchored); why != "" {
-		if err := u.doubt(s); err != nil {
+		if err := u.markSuspect(s); err != nil {
 			return err
 		}
 		u.Odd = &NotWhole{fmt.Errorf("%s: it ends at offset %d, the next segment starts at %d", why, sum.End, s.Next)}
 	}
-	u.old = sum.Old
+	u.oldMessageFormat = sum.Old
 	u.Record = marker.Record{
 		Start: s.Start, End: sum.End, Size: st.Size,
 		FirstTimestamp: sum.FirstTimestamp, MaxTimestamp: sum.MaxTimestamp,
@@ -197,10 +197,10 @@ func (u *Upload) prove(ctx context.Context, fd int, s Segment) error {
 	return u.addObjects(ctx, fd, hasher)
 }
 
-// proveIndex begins the proof of the index that stands beside the segment. One that cannot be read is left out.
-func (u *Upload) proveIndex(size int64) *source.IndexVerifier {
+// newIndexVerifier begins the proof of the index that stands beside the segment. One that cannot be read is left out.
+func (u *Upload) newIndexVerifier(size int64) *source.IndexVerifier {
 	var raw []byte
-	if i := u.besideIndex(); i >= 0 {
+	if i := u.indexPosition(); i >= 0 {
 		f := u.content.Others[i]
 		raw = make([]byte, f.Size)
 		if n, _ := f.R.ReadAt(raw, 0); n < len(raw) {
@@ -210,8 +210,8 @@ func (u *Upload) proveIndex(size int64) *source.IndexVerifier {
 	return source.NewIndexVerifier(raw, size, u.broker.Format())
 }
 
-// besideIndex is the place of the segment's index in u.content.Others, -1 if there is none.
-func (u *Upload) besideIndex() int {
+// indexPosition is the place of the segment's index in u.content.Others, -1 if there is none.
+func (u *Upload) indexPosition() int {
 	suffix := u.broker.IndexSuffix()
 	return slices.IndexFunc(u.content.Others, func(f remote.SidecarFile) bool { return f.Suffix == suffix })
 }
@@ -219,7 +219,7 @@ func (u *Upload) besideIndex() int {
 // useIndex notes the index in the record if it fits. One that does not is left
 // out: reads then go by plain offsets.
 func (u *Upload) useIndex(p *source.IndexVerifier) {
-	i := u.besideIndex()
+	i := u.indexPosition()
 	if i < 0 {
 		return
 	}

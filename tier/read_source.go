@@ -26,27 +26,27 @@ type Source struct {
 	local bool
 	rec   marker.Record
 	from  marker.Record // the upload that is read: that of rec, or another copy
-	beside
+	sidecarLocation
 	err error
 }
 
-// beside is the name that the files beside a remote segment go by.
-type beside struct {
-	place link
-	ok    bool // there is one, and what stands beside it is to be believed
+// sidecarLocation is the name that the files beside a remote segment go by.
+type sidecarLocation struct {
+	link link
+	ok   bool // there is one, and what stands beside it is to be believed
 }
 
-// agrees reports whether the files beside the name are those of the record: a
+// matches reports whether the files beside the name are those of the record: a
 // segment that was given another start has another's index beside it, or none.
-func (b beside) agrees(rec marker.Record) bool {
-	start, _, ok := segment.ParseStem(b.place.name)
+func (b sidecarLocation) matches(rec marker.Record) bool {
+	start, _, ok := segment.ParseStem(b.link.name)
 	return b.ok && ok && start == rec.Start
 }
 
-// believes reports whether what stands beside a name of the file is to be used for its
+// trustsSidecars reports whether what stands beside a name of the file is to be used for its
 // record.
-func (f *File) believes(b beside, rec marker.Record) bool {
-	return b.agrees(rec) && f.ensureUse().suspectIndex.Load() != uint64(rec.UploadID)
+func (f *File) trustsSidecars(b sidecarLocation, rec marker.Record) bool {
+	return b.matches(rec) && f.ensureUse().suspectIndex.Load() != uint64(rec.UploadID)
 }
 
 // Source gives the source for one READ. Release it.
@@ -56,7 +56,7 @@ func (f *File) Source() Source {
 		return Source{f: f, local: true}
 	}
 	s := Source{f: f, rec: f.rec}
-	s.place, s.ok = f.primaryLink()
+	s.link, s.ok = f.primaryLink()
 	if f.state == Quarantined {
 		s.err = quarantined(f.transferInfo().quarantineReason)
 	}
@@ -106,16 +106,16 @@ func (s Source) ReadAt(ctx context.Context, p []byte, off int64) (int, error) {
 
 // readUpload reads from one upload: with the local index, and then with the uploaded one.
 func (s Source) readUpload(ctx context.Context, from marker.Record, p []byte, off int64) error {
-	s.from, s.ok = from, s.f.believes(s.beside, from)
+	s.from, s.ok = from, s.f.trustsSidecars(s.sidecarLocation, from)
 	err := s.read(ctx, p, off)
-	if s.ok && errors.Is(err, chunkcache.ErrBadObject) && s.distrust(ctx, waitingRead{s.f, p, off}, err) {
+	if s.ok && errors.Is(err, chunkcache.ErrBadObject) && s.useUploadedIndex(ctx, waitingRead{s.f, p, off}, err) {
 		err = s.read(ctx, p, off)
 	}
 	return err
 }
 
 func (s *Source) read(ctx context.Context, p []byte, off int64) error {
-	r, err := s.remote()
+	r, err := s.remoteObject()
 	if err != nil {
 		return err
 	}
@@ -123,7 +123,7 @@ func (s *Source) read(ctx context.Context, p []byte, off int64) error {
 		r.partition.noteRemoteRead()
 	}
 	return s.f.v.cold.Read(ctx, coldread.Request{
-		Segment: &s.f.ensureUse().cold, Object: r.Object, Buf: p, Off: off, Backfill: r.backfill, ReadLocal: r.kept, Predict: r.foresee, Inode: r.inode,
+		Segment: &s.f.ensureUse().cold, Object: r.Object, Buf: p, Off: off, Backfill: r.backfill, ReadLocal: r.readLocal, Predict: r.predict, Inode: r.inode,
 	})
 }
 
@@ -132,34 +132,34 @@ type remoteObject struct {
 	chunkcache.Object
 	f   *File
 	rec marker.Record
-	beside
+	sidecarLocation
 	partition *Partition                         // nil: places in others are not foreseen
-	foresee   func(off int64) []chunkcache.Place // alike; nil as partition
+	predict   func(off int64) []chunkcache.Place // alike; nil as partition
 	backfill  func() bool                        // isBackfill, as a value that no read has to make
 	inode     func() uint64                      // inodeNumber, likewise
-	kept      func(b []byte, off int64) bool     // fills b from what is still on the disk, if all of it is; nil: nothing is
+	readLocal func(b []byte, off int64) bool     // fills b from what is still on the disk, if all of it is; nil: nothing is
 }
 
-// remote returns the file's remoteObject.
-func (s *Source) remote() (*remoteObject, error) {
-	if r := s.f.ensureUse().object.Load(); r != nil && r.rec == s.from && r.beside == s.beside {
+// remoteObject returns the file's remoteObject.
+func (s *Source) remoteObject() (*remoteObject, error) {
+	if r := s.f.ensureUse().object.Load(); r != nil && r.rec == s.from && r.sidecarLocation == s.sidecarLocation {
 		return r, nil
 	}
-	r := &remoteObject{f: s.f, rec: s.from, beside: s.beside}
+	r := &remoteObject{f: s.f, rec: s.from, sidecarLocation: s.sidecarLocation}
 	var err error
-	if r.Object, err = s.f.v.object(r.rec, r.beside); err != nil {
+	if r.Object, err = s.f.v.cacheObject(r.rec, r.sidecarLocation); err != nil {
 		return nil, err
 	}
 	if s.f.ensureUse().unindexed.Load() == uint64(r.rec.UploadID) {
 		r.Index = nil
 	}
 	r.Next, r.backfill, r.inode = r.nextObject, r.isBackfill, s.f.inodeNumber
-	if start := s.f.v.startFiles.pagesOf(s.rec, r.beside); start != nil {
-		r.kept = start.readAt
+	if start := s.f.v.startFiles.pagesOf(s.rec, r.sidecarLocation); start != nil {
+		r.readLocal = start.readAt
 	}
 	if rules := s.f.v.Broker(); rules != nil && rules.ReadsOneByOne() {
-		if r.partition = s.f.v.partitionByDir(r.place.dir); r.partition != nil {
-			r.foresee = r.prefetchTargets
+		if r.partition = s.f.v.partitionByDir(r.link.dir); r.partition != nil {
+			r.predict = r.prefetchTargets
 		}
 	}
 	if s.f.v.Broker() != nil { // else its bytes could be checked later
@@ -180,9 +180,9 @@ func (f *File) inodeNumber() uint64 {
 	return st.Ino
 }
 
-// distrust falls back from the local index to the uploaded one, if that is intact. A corrupt index
+// useUploadedIndex falls back from the local index to the uploaded one, if that is intact. A corrupt index
 // gives wrong batch boundaries, and intact data then fails its checksums.
-func (s *Source) distrust(ctx context.Context, reader waitingRead, why error) bool {
+func (s *Source) useUploadedIndex(ctx context.Context, reader waitingRead, why error) bool {
 	v := s.f.v
 	partition, err := v.registry.Lookup(s.from)
 	if err != nil || s.from.IndexSize == 0 {
@@ -194,7 +194,7 @@ func (s *Source) distrust(ctx context.Context, reader waitingRead, why error) bo
 		return false
 	}
 	if s.f.ensureUse().suspectIndex.Swap(uint64(s.from.UploadID)) != uint64(s.from.UploadID) {
-		v.log.Warn("an object failed verification; the segment's local index may be corrupt and is no longer used", "segment", s.place.name, "err", why)
+		v.log.Warn("an object failed verification; the segment's local index may be corrupt and is no longer used", "segment", s.link.name, "err", why)
 	}
 	v.opt.Cache.Drop(partition.Key(s.from, source.LogSuffix))
 	s.f.ensureUse().cold.Forget()
@@ -216,15 +216,15 @@ func (v *Volume) remoteCache(label string) remote.Cache {
 	return remote.Cache{Chunks: v.opt.Cache, Store: v.opt.Store, Label: label}
 }
 
-// object describes a record's object for the cache.
-func (v *Volume) object(rec marker.Record, b beside) (chunkcache.Object, error) {
+// cacheObject describes a record's object for the cache.
+func (v *Volume) cacheObject(rec marker.Record, b sidecarLocation) (chunkcache.Object, error) {
 	stored, err := v.uploadOf(rec)
 	if err != nil {
 		return chunkcache.Object{}, err
 	}
-	o := v.remoteCache(v.topicOf(b.place.dir)).Object(stored)
+	o := v.remoteCache(v.topicOf(b.link.dir)).Object(stored)
 	if rec.Flags&marker.FlagSums != 0 {
-		return v.provedBySums(o, rec), nil
+		return v.withBlockChecksums(o, rec), nil
 	}
 	rules := v.Broker()
 	if rules == nil || rules.Format() == segment.Generic {
@@ -250,14 +250,14 @@ func (v *Volume) topicOf(dir handle.Handle) string {
 // it, or from the index object when that is missing, damaged, or not the one that
 // was uploaded. The cache keeps that object like any other, so that a restart asks
 // the store for nothing.
-func (v *Volume) boundaries(ctx context.Context, rec marker.Record, b beside, format segment.Format) ([]int64, error) {
+func (v *Volume) boundaries(ctx context.Context, rec marker.Record, b sidecarLocation, format segment.Format) ([]int64, error) {
 	if rec.IndexSize == 0 {
 		return nil, nil // there was none that fits
 	}
 	suffix := v.Broker().IndexSuffix()
 	var local error = unix.ENOENT
-	if b.agrees(rec) {
-		dir, err := v.openDir(b.place.dir)
+	if b.matches(rec) {
+		dir, err := v.openDir(b.link.dir)
 		if err != nil {
 			return nil, err
 		}
@@ -280,7 +280,7 @@ func (v *Volume) boundaries(ctx context.Context, rec marker.Record, b beside, fo
 	if rec.IndexSize > maxIndex {
 		return nil, fmt.Errorf("object %s: %d bytes is too large for an index", stored.IndexKey(), rec.IndexSize)
 	}
-	raw, err := v.remoteCache(v.topicOf(b.place.dir)).Index(ctx, stored)
+	raw, err := v.remoteCache(v.topicOf(b.link.dir)).Index(ctx, stored)
 	if err != nil {
 		return nil, errors.Join(local, err)
 	}

@@ -13,16 +13,16 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// decideUnmarked decides about each N.remote that is no marker and has no record
+// recoverUnmarked decides about each N.remote that is no marker and has no record
 // beside it. The record may stand beside another name of its inode: then it is as
 // that one is. Anything else is a quarantine.
-func (s *dirScan) decideUnmarked() error {
+func (s *dirScan) recoverUnmarked() error {
 	for _, u := range s.unmarked {
 		fd, err := s.v.openDir(u.dir)
 		if err != nil {
 			return err
 		}
-		err = s.decide(Dir{fd, u.dir}, u)
+		err = s.recoverUnmarkedFile(Dir{fd, u.dir}, u)
 		_ = unix.Close(fd)
 		if err != nil {
 			return fmt.Errorf("%s: %w", join(u.path, u.name), err)
@@ -31,7 +31,7 @@ func (s *dirScan) decideUnmarked() error {
 	return nil
 }
 
-func (s *dirScan) decide(d Dir, u unmarked) error {
+func (s *dirScan) recoverUnmarkedFile(d Dir, u unmarked) error {
 	v := s.v
 	var st unix.Stat_t
 	if err := sys.Stat(d.FD, source.RemoteName(u.name), &st); err != nil {
@@ -50,7 +50,7 @@ func (s *dirScan) decide(d Dir, u unmarked) error {
 	switch {
 	case f.state == Remote, f.state == Filling:
 	case ofSegment && (f.state == Uploaded || f.state == Local && len(f.links) > 1): // the other name is its own already
-		err = v.localName("boot:back", f, f.state, byRecovery)
+		err = v.restoreLocalNames("boot:back", f, f.state, byRecovery)
 	case !ofSegment && !source.HasMarker(d.FD, u.name):
 		f.removeLink(link{d.Handle, u.name}) // somebody else's file
 		return nil
@@ -64,26 +64,26 @@ func (s *dirScan) decide(d Dir, u unmarked) error {
 	return nil
 }
 
-// leftover notes a record that stands beside nothing.
-func (s *dirScan) leftover(d Dir, name string) error {
+// addLeftover notes a record that stands beside nothing.
+func (s *dirScan) addLeftover(d Dir, name string) error {
 	rec, err := marker.Read(d.FD, source.UploadedName(name))
 	if err != nil {
 		s.mu.Lock()
-		s.blind = true
+		s.missedMarkers = true
 		s.mu.Unlock()
 		s.v.log.Warn("cannot read a marker that has no segment file; leaving it in place", "record", source.UploadedName(name), "err", err)
 		return nil
 	}
 	s.mu.Lock()
-	s.alone[source.UploadFile(rec)] = rec
+	s.leftoverMarkers[source.UploadFile(rec)] = rec
 	s.mu.Unlock()
 	s.leftovers = append(s.leftovers, leftover{d.Handle, source.UploadedName(name), rec})
 	return nil
 }
 
-// setLeftoversAside makes the records beside nothing intents: whether a marker names the same upload, as after a rename that a crash
+// moveLeftoversToIntents makes the records beside nothing intents: whether a marker names the same upload, as after a rename that a crash
 // interrupted, is known when all directories are read, and their names may be used before.
-func (s *dirScan) setLeftoversAside(d Dir) error {
+func (s *dirScan) moveLeftoversToIntents(d Dir) error {
 	for _, l := range s.leftovers {
 		name := source.UploadFile(l.rec)
 		if err := s.v.step("boot:aside", func() error { return durable.Rename(d.FD, l.name, s.v.dirs.intents, name) }); err != nil {

@@ -20,39 +20,39 @@ import (
 // as a step is about to move those of the file: a crash in between does not make
 // an old segment a new one, which retention would keep.
 
-// writeRecord puts a record beside the visible name, with the times of its file.
-func writeRecord(dir int, name string, rec marker.Record, t times) error {
+// writeUploadedMarker puts a record beside the visible name, with the times of its file.
+func writeUploadedMarker(dir int, name string, rec marker.Record, t fileTimes) error {
 	if err := marker.Write(dir, source.UploadedName(name), rec); err != nil {
 		return err
 	}
-	return timeRecord(dir, name, t)
+	return setMarkerTimes(dir, name, t)
 }
 
-// timeRecord gives the record beside the visible name the times of its file,
+// setMarkerTimes gives the record beside the visible name the times of its file,
 // durably.
-func timeRecord(dir int, name string, t times) error {
+func setMarkerTimes(dir int, name string, t fileTimes) error {
 	fd, err := sys.Open(dir, source.UploadedName(name), unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(fd)
-	if err := putBack(fd, t); err != nil {
+	if err := restoreTimes(fd, t); err != nil {
 		return err
 	}
 	return durable.SyncFile(fd)
 }
 
-// recordTimes returns the times that the record beside the visible name keeps.
-func recordTimes(dir int, name string) (times, error) {
+// markerTimes returns the times that the record beside the visible name keeps.
+func markerTimes(dir int, name string) (fileTimes, error) {
 	var st unix.Stat_t
 	err := sys.Stat(dir, source.UploadedName(name), &st)
 	return timesOf(&st), err
 }
 
-// finishMarker ends what a predecessor began that was killed when it had written the
+// finishInodeMarker ends what a predecessor began that was killed when it had written the
 // record into the inode: the file gets its times back, and is durable. Until then
 // the record beside it is needed.
-func finishMarker(d Dir, name string) error {
+func finishInodeMarker(d Dir, name string) error {
 	fd, err := sys.Open(d.FD, source.RemoteName(name), unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
@@ -62,26 +62,26 @@ func finishMarker(d Dir, name string) error {
 	if err := unix.Fstat(fd, &st); err != nil {
 		return sys.PathError("stat", source.RemoteName(name), err)
 	}
-	kept, err := recordTimes(d.FD, name)
+	saved, err := markerTimes(d.FD, name)
 	if err != nil {
 		return err
 	}
 	// The record may be the one that has yet to get them: then it is the newer one.
-	if own := timesOf(&st); kept[1].Nano() < own[1].Nano() {
-		if err := putBack(fd, kept); err != nil {
+	if own := timesOf(&st); saved[1].Nano() < own[1].Nano() {
+		if err := restoreTimes(fd, saved); err != nil {
 			return err
 		}
 	}
 	return durable.SyncFile(fd)
 }
 
-// empty makes the inode of a file that is leaving, or was being filled, its
+// convertToMarker makes the inode of a file that is leaving, or was being filled, its
 // marker, and removes the record beside it. If the disk fails it in between, the
 // file is one that is filled by nobody. The caller holds the file's lock
 // exclusively.
-func (v *Volume) empty(op string, f *File, fd int) error {
+func (v *Volume) convertToMarker(op string, f *File, fd int) error {
 	defer v.fileChangedLocked(f)
-	if err := v.namedRemote(f); err != nil {
+	if err := v.checkRemoteNames(f); err != nil {
 		return err
 	}
 	if f.state == Leaving {
@@ -91,11 +91,11 @@ func (v *Volume) empty(op string, f *File, fd int) error {
 		}
 		f.ensureTransfer().times = timesOf(&st)
 	}
-	emptied, err := v.markRemote(op+":empty", fd, f.rec, f.transferInfo().times)
+	emptied, err := v.writeInodeMarker(op+":empty", fd, f.rec, f.transferInfo().times)
 	switch {
 	case err == nil:
 		f.setState(Remote, byOperation)
-		err = v.unlinkRecord(op+":record", f)
+		err = v.removeUploadedMarker(op+":record", f)
 		f.endTransfer()
 		return err
 	case emptied:
@@ -104,10 +104,10 @@ func (v *Volume) empty(op string, f *File, fd int) error {
 	return err
 }
 
-// namedRemote makes sure that no name of the file below is the broker's own: a
+// checkRemoteNames makes sure that no name of the file below is the broker's own: a
 // file that can be opened as N.log must never become a marker. After a failure the
 // catalog may know less than the disk.
-func (v *Volume) namedRemote(f *File) error {
+func (v *Volume) checkRemoteNames(f *File) error {
 	for _, l := range f.links {
 		dir, err := v.openDir(l.dir)
 		if err != nil {
@@ -122,10 +122,10 @@ func (v *Volume) namedRemote(f *File) error {
 	return nil
 }
 
-// markRemote writes the record into the file's own inode, which loses its bytes
+// writeInodeMarker writes the record into the file's own inode, which loses its bytes
 // and has the given times afterwards. It tells whether the bytes are gone, also
 // when it fails. The caller holds the file's lock exclusively.
-func (v *Volume) markRemote(step string, fd int, rec marker.Record, t times) (emptied bool, err error) {
+func (v *Volume) writeInodeMarker(step string, fd int, rec marker.Record, t fileTimes) (emptied bool, err error) {
 	err = v.step(step, func() error {
 		if err := unix.Ftruncate(fd, 0); err != nil {
 			return sys.PathError("truncate", "", err)
@@ -135,7 +135,7 @@ func (v *Volume) markRemote(step string, fd int, rec marker.Record, t times) (em
 		if n, err := unix.Pwrite(fd, b[:], 0); err != nil || n != len(b) {
 			return sys.PathError("write", "", cmp.Or(err, error(unix.EIO)))
 		}
-		if err := putBack(fd, t); err != nil {
+		if err := restoreTimes(fd, t); err != nil {
 			return err
 		}
 		return sys.PathError("fsync", "", unix.Fsync(fd))
@@ -143,8 +143,8 @@ func (v *Volume) markRemote(step string, fd int, rec marker.Record, t times) (em
 	return emptied, err
 }
 
-// unlinkRecord removes the record beside a file. The caller holds its lock.
-func (v *Volume) unlinkRecord(step string, f *File) error {
+// removeUploadedMarker removes the record beside a file. The caller holds its lock.
+func (v *Volume) removeUploadedMarker(step string, f *File) error {
 	if len(f.links) == 0 {
 		return nil
 	}
@@ -164,16 +164,16 @@ func (v *Volume) unlinkRecord(step string, f *File) error {
 type swaps struct {
 	begun atomic.Int64 // counted before the system call
 
-	// listed is held shared by each listing and exclusively by each swap, one lock
+	// listing is held shared by each listing and exclusively by each swap, one lock
 	// for many directories: they meet only where they share it.
-	listed [64]sync.RWMutex
-	seed   maphash.Seed
+	listing [64]sync.RWMutex
+	seed    maphash.Seed
 }
 
 func (s *swaps) init() { s.seed = maphash.MakeSeed() }
 
 func (s *swaps) lock(dir handle.Handle) *sync.RWMutex {
-	return &s.listed[maphash.String(s.seed, dir.Bytes)%uint64(len(s.listed))]
+	return &s.listing[maphash.String(s.seed, dir.Bytes)%uint64(len(s.listing))]
 }
 
 // swap runs the system call that swaps a name of the directory. The caller holds
@@ -195,23 +195,23 @@ func (v *Volume) Unswapped(dir int, read func() error) error {
 	if err != nil {
 		return err
 	}
-	return v.unswapped(h, read)
+	return v.withoutSwaps(h, read)
 }
 
-func (v *Volume) unswapped(dir handle.Handle, read func() error) error {
+func (v *Volume) withoutSwaps(dir handle.Handle, read func() error) error {
 	mu := v.swaps.lock(dir)
 	mu.RLock()
 	defer mu.RUnlock()
 	return read()
 }
 
-// times are a file's times of access and modification.
-type times [2]unix.Timespec
+// fileTimes are a file's times of access and modification.
+type fileTimes [2]unix.Timespec
 
-func timesOf(st *unix.Stat_t) times { return times{st.Atim, st.Mtim} }
+func timesOf(st *unix.Stat_t) fileTimes { return fileTimes{st.Atim, st.Mtim} }
 
-// putBack restores the times of an open file.
-func putBack(fd int, t times) error {
+// restoreTimes restores the times of an open file.
+func restoreTimes(fd int, t fileTimes) error {
 	return sys.PathError("utimes", "", sys.Retry(func() error {
 		return unix.UtimesNanoAt(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", fd), t[:], 0)
 	}))

@@ -36,14 +36,14 @@ func WithCaller(ctx context.Context, tid uint32) context.Context {
 
 // OpenedBy tells that a thread has opened the file for writing. Its process is a broker if that is a segment; one that starts, unless it
 // has made this file and all before.
-func (f *File) OpenedBy(tid uint32, made bool) {
-	made = made || f.v.seeder.isFresh(f)
-	switch what := f.startFile(); what {
-	case notOfStart:
-	case besideSegment:
+func (f *File) OpenedBy(tid uint32, created bool) {
+	created = created || f.v.seeder.isFresh(f)
+	switch role := f.startupRole(); role {
+	case noStartupRole:
+	case partitionSidecar:
 		f.v.cold.OpenedSidecar(tid)
 	default:
-		f.v.cold.Opened(tid, coldread.Opening{Segment: &f.ensureUse().cold, Created: made, UsedFirst: what == firstSegment})
+		f.v.cold.Opened(tid, coldread.Opening{Segment: &f.ensureUse().cold, Created: created, UsedFirst: role == firstSegment})
 	}
 }
 
@@ -56,7 +56,7 @@ func (f *File) AdmitStart(tid uint32) error {
 	if err := v.seeder.beforeOpen(f); err != nil {
 		return err
 	}
-	if kind := f.startFile(); kind != firstSegment && kind != laterSegment || !v.cold.Starting(tid) {
+	if kind := f.startupRole(); kind != firstSegment && kind != laterSegment || !v.cold.Starting(tid) {
 		return nil
 	}
 	admitted := v.cold.Admit(tid, func(pid uint32, inherited bool) bool {
@@ -75,46 +75,46 @@ func (f *File) AdmitStart(tid uint32) error {
 
 // TakesRecords reports whether writes to the file are records of a topic: the file is a segment, and
 // not part of the cluster's own metadata.
-func (f *File) TakesRecords() bool { return f.startFile() == laterSegment }
+func (f *File) TakesRecords() bool { return f.startupRole() == laterSegment }
 
-// writtenBy tells that a thread is about to write into the file, whose lock the caller holds shared; 0: it is not known which.
-func (f *File) writtenBy(tid uint32) {
-	if f.v.cold.AnyStarting() && f.startFileLocked() == laterSegment {
+// noteWriter tells that a thread is about to write into the file, whose lock the caller holds shared; 0: it is not known which.
+func (f *File) noteWriter(tid uint32) {
+	if f.v.cold.AnyStarting() && f.startupRoleLocked() == laterSegment {
 		f.v.cold.Wrote(tid)
 	}
 }
 
-// startFile is what a file is to a start.
-type startFile uint8
+// startupRole is what a file is to a start.
+type startupRole uint8
 
 const (
-	notOfStart    startFile = iota
-	besideSegment           // an index or snapshot of a partition that is loaded
-	firstSegment            // a segment of a partition that the broker uses before it loads the others
-	laterSegment            // every other segment
+	noStartupRole    startupRole = iota
+	partitionSidecar             // an index or snapshot of a partition that is loaded
+	firstSegment                 // a segment of a partition that the broker uses before it loads the others
+	laterSegment                 // every other segment
 )
 
-func (f *File) startFile() startFile {
+func (f *File) startupRole() startupRole {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
-	return f.startFileLocked()
+	return f.startupRoleLocked()
 }
 
-// startFileLocked is startFile for a caller who holds the file's lock.
-func (f *File) startFileLocked() startFile {
-	what := notOfStart
+// startupRoleLocked is startupRole for a caller who holds the file's lock.
+func (f *File) startupRoleLocked() startupRole {
+	role := noStartupRole
 	for _, l := range f.links {
 		_, segment := source.SegmentStart(l.name)
 		switch first := f.v.usedFirst(l.dir); {
 		case segment && first:
-			what = max(what, firstSegment)
+			role = max(role, firstSegment)
 		case segment:
 			return laterSegment
 		case !first:
-			what = max(what, besideSegment)
+			role = max(role, partitionSidecar)
 		}
 	}
-	return what
+	return role
 }
 
 // usedFirst reports whether a directory is that of a partition that the broker uses before it loads the others.

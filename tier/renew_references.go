@@ -38,7 +38,7 @@ func (v *Volume) RenewHolds(ctx context.Context) error {
 		return err
 	}
 	began := v.Housekeeping().Taken
-	var kept, lost atomic.Int64
+	var renewed, lost atomic.Int64
 	g, renewing := errgroup.WithContext(objstore.WithPriority(ctx, objstore.Pressed))
 	g.SetLimit(parallelRenewals)
 	for _, f := range v.allFiles() {
@@ -46,13 +46,13 @@ func (v *Volume) RenewHolds(ctx context.Context) error {
 			continue
 		}
 		g.Go(func() error {
-			err := v.renewHold(renewing, f)
+			err := v.renewReference(renewing, f)
 			if errors.Is(err, objstore.ErrNotFound) {
 				lost.Add(1)
 				v.log.Error("a shared object was deleted before this mount took ownership of the volume", "err", err)
 				return nil
 			}
-			kept.Add(1)
+			renewed.Add(1)
 			return err
 		})
 	}
@@ -64,7 +64,7 @@ func (v *Volume) RenewHolds(ctx context.Context) error {
 		return err
 	}
 	v.mustRenew.Store(v.Housekeeping().Renew)
-	v.log.Info("renewed the volume's references to shared objects", "objects", kept.Load(), "lost", lost.Load())
+	v.log.Info("renewed the volume's references to shared objects", "objects", renewed.Load(), "lost", lost.Load())
 	return nil
 }
 
@@ -75,8 +75,8 @@ func (v *Volume) isRenewed(rec marker.Record) bool {
 	return v.renewed[rec.Hold]
 }
 
-// renewHold gives a segment's object a new hold, and the old one a tombstone.
-func (v *Volume) renewHold(ctx context.Context, f *File) error {
+// renewReference gives a segment's object a new hold, and the old one a tombstone.
+func (v *Volume) renewReference(ctx context.Context, f *File) error {
 	rec, ok := f.Record()
 	if !ok {
 		return nil
@@ -107,7 +107,7 @@ func (v *Volume) renewHold(ctx context.Context, f *File) error {
 		return err
 	})
 	if err == nil {
-		err = v.replaceHold(f, rec, next)
+		err = v.replaceMarker(f, rec, next)
 	}
 	if err != nil {
 		return errors.Join(err, v.deletions.MoveMarker("renew:abort", v.dirs.intents, intent, next))
@@ -116,16 +116,16 @@ func (v *Volume) renewHold(ctx context.Context, f *File) error {
 	v.renewed[next.Hold] = true
 	v.mu.Unlock()
 	if next.Incarnation != rec.Incarnation { // a start file names the incarnation
-		if err := v.rebindStart(f, rec, next); err != nil {
+		if err := v.rebindStartFile(f, rec, next); err != nil {
 			v.log.Warn("a startup of the broker will read this segment from the store", "object", reg.Key(next, source.LogSuffix), "err", err)
 		}
 	}
 	return v.step("renew:intent-gone", func() error { return durable.Unlink(v.dirs.intents, intent) })
 }
 
-// replaceHold writes the new record of a remote segment. It stands beside the segment until the segment's own inode has it. The tombstone of the old
+// replaceMarker writes the new record of a remote segment. It stands beside the segment until the segment's own inode has it. The tombstone of the old
 // one comes first: a start removes it if the inode still has that record.
-func (v *Volume) replaceHold(f *File, rec, next marker.Record) error {
+func (v *Volume) replaceMarker(f *File, rec, next marker.Record) error {
 	fd, err := f.open(unix.O_RDWR)
 	if err != nil {
 		return err
@@ -149,10 +149,10 @@ func (v *Volume) replaceHold(f *File, rec, next marker.Record) error {
 		return err
 	}
 	defer unix.Close(dir)
-	if err := v.step("renew:record", func() error { return writeRecord(dir, at.name, next, timesOf(&st)) }); err != nil {
+	if err := v.step("renew:record", func() error { return writeUploadedMarker(dir, at.name, next, timesOf(&st)) }); err != nil {
 		return err
 	}
-	emptied, err := v.markRemote("renew:mark", fd, next, timesOf(&st))
+	emptied, err := v.writeInodeMarker("renew:mark", fd, next, timesOf(&st))
 	if err != nil && !emptied {
 		return err
 	}
@@ -163,7 +163,7 @@ func (v *Volume) replaceHold(f *File, rec, next marker.Record) error {
 		v.log.Error("cannot write a segment's marker; using the marker in its .uploaded file", "segment", at.name, "err", err)
 		return nil
 	}
-	err = v.unlinkRecord("renew:beside", f)
+	err = v.removeUploadedMarker("renew:beside", f)
 	f.endTransfer()
 	return err
 }

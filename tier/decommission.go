@@ -23,7 +23,7 @@ import (
 // for `tierfs gc`.
 func (v *Volume) Withdraw(ctx context.Context) (bool, error) {
 	tiered := func(p *Partition) bool { return p.Reason() == "" }
-	if v.opt.Store == nil || slices.ContainsFunc(v.Partitions(), tiered) || v.Complete(ctx) != nil || !v.allLeft() {
+	if v.opt.Store == nil || slices.ContainsFunc(v.Partitions(), tiered) || v.Complete(ctx) != nil || !v.tieringEnded() {
 		return false, nil
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
@@ -59,8 +59,8 @@ func (v *Volume) Withdraw(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-// allLeft reports whether nothing of the volume is tiered any more, and something was.
-func (v *Volume) allLeft() bool {
+// tieringEnded reports whether nothing of the volume is tiered any more, and something was.
+func (v *Volume) tieringEnded() bool {
 	if intents, err := sys.Names(v.dirs.intents); err != nil || len(intents) > 0 {
 		return false
 	}
@@ -79,8 +79,8 @@ func (v *Volume) allLeft() bool {
 	return ended
 }
 
-// unlinked takes a name that is gone already for removed: a step may run twice.
-func unlinked(err error) error {
+// ignoreENOENT takes a name that is gone already for removed: a step may run twice.
+func ignoreENOENT(err error) error {
 	if errors.Is(err, unix.ENOENT) {
 		return nil
 	}

@@ -20,9 +20,9 @@ type NotWhole struct{ Err error }
 func (e *NotWhole) Error() string { return "segment failed verification: " + e.Err.Error() }
 func (e *NotWhole) Unwrap() error { return e.Err }
 
-// takeAsItIs prepares the upload of a segment whose bytes do not prove themselves.
-func (u *Upload) takeAsItIs(ctx context.Context, fd int, size int64, s Segment, why error) error {
-	if err := u.doubt(s); err != nil {
+// prepareUnverified prepares the upload of a segment whose bytes do not prove themselves.
+func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, s Segment, why error) error {
+	if err := u.markSuspect(s); err != nil {
 		return err
 	}
 	hasher, blocks := remote.NewHasher(), new(segment.SumsWriter)
@@ -62,15 +62,15 @@ func (u *Upload) noteEmpty(s Segment) error {
 	return refuse(ReasonEmpty)
 }
 
-// doubt notes that the segment is not what its broker writes, and refuses it while the broker may yet repair it.
-func (u *Upload) doubt(s Segment) error {
+// markSuspect notes that the segment is not what its broker writes, and refuses it while the broker may yet repair it.
+func (u *Upload) markSuspect(s Segment) error {
 	u.p.withEntry(s, func(e *segmentEntry) { e.unverified = u.changes + 1 })
-	return u.undecided(s)
+	return u.refuseIfRepairable(s)
 }
 
-// undecided refuses a segment for as long as the broker's checkpoints keep it local: until then a start may cut or repair it, and
+// refuseIfRepairable refuses a segment for as long as the broker's checkpoints keep it local: until then a start may cut or repair it, and
 // nothing would be won by an upload.
-func (u *Upload) undecided(s Segment) error {
+func (u *Upload) refuseIfRepairable(s Segment) error {
 	bounds, err := u.v.Bounds()
 	if err != nil {
 		return refuse(ReasonBounds)

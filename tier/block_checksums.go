@@ -9,9 +9,9 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// sums returns the block checksums that verify the object of a record with marker.FlagSums. If the
+// blockChecksums returns the block checksums that verify the object of a record with marker.FlagSums. If the
 // uploaded ones are missing or damaged, it rebuilds them from the segment.
-func (v *Volume) sums(ctx context.Context, rec marker.Record, label string) (*segment.Sums, error) {
+func (v *Volume) blockChecksums(ctx context.Context, rec marker.Record, label string) (*segment.Sums, error) {
 	stored, err := v.uploadOf(rec)
 	if err != nil {
 		return nil, err
@@ -21,22 +21,22 @@ func (v *Volume) sums(ctx context.Context, rec marker.Record, label string) (*se
 		return sums, err
 	}
 	key := stored.Key()
-	if at, failed := v.repairer.noSums.Load(key); failed && time.Since(at.(time.Time)) < verifiedBackoff {
+	if at, failed := v.repairer.rebuildFailed.Load(key); failed && time.Since(at.(time.Time)) < verifiedBackoff {
 		return nil, err
 	}
 	v.log.Warn("the block checksums of a segment are missing or damaged; rebuilding them from the whole object", "object", key, "err", err)
 	rebuilt, readErr := stored.RebuildSums(ctx, v.opt.Store)
 	if rebuilt == nil && readErr == nil {
-		v.repairer.noSums.Store(key, time.Now())
+		v.repairer.rebuildFailed.Store(key, time.Now())
 		return nil, err
 	}
 	return rebuilt, readErr
 }
 
-// provedBySums describes the object of a record with marker.FlagSums.
-func (v *Volume) provedBySums(o chunkcache.Object, rec marker.Record) chunkcache.Object {
+// withBlockChecksums describes the object of a record with marker.FlagSums.
+func (v *Volume) withBlockChecksums(o chunkcache.Object, rec marker.Record) chunkcache.Object {
 	o.Proof = func(ctx context.Context) (chunkcache.Proof, error) {
-		sums, err := v.sums(ctx, rec, o.Label)
+		sums, err := v.blockChecksums(ctx, rec, o.Label)
 		if err != nil {
 			return chunkcache.Proof{}, err
 		}

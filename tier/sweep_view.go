@@ -58,11 +58,11 @@ func (s *Stored) Named(inc marker.Incarnation) []source.Named {
 		s.findMoved()
 		return s.moved[inc]
 	}
-	out := named(p)
+	out := namedUploads(p)
 	return slices.DeleteFunc(out, func(n source.Named) bool { return n.Incarnation != inc })
 }
 
-func named(p *Partition) (out []source.Named) {
+func namedUploads(p *Partition) (out []source.Named) {
 	for _, seg := range p.Segments() {
 		if hasObject(seg.State) {
 			out = append(out, source.Named{Record: seg.Record, Local: seg.State == Uploaded})
@@ -78,7 +78,7 @@ func (s *Stored) findMoved() {
 	}
 	s.moved = map[marker.Incarnation][]source.Named{}
 	for _, p := range s.v.Partitions() {
-		for _, n := range named(p) {
+		for _, n := range namedUploads(p) {
 			if s.partitions[n.Incarnation] == nil {
 				s.moved[n.Incarnation] = append(s.moved[n.Incarnation], n)
 			}

@@ -10,30 +10,30 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// besideFile tells whether a file beside a segment is still the one that was read.
-type besideFile struct {
+// sidecarStat tells whether a file beside a segment is still the one that was read.
+type sidecarStat struct {
 	suffix       string
 	inode        uint64
 	size         int64
 	mtime, ctime unix.Timespec
 }
 
-// lookBeside notes which files are beside the segment, and fails with a [*Refused]
+// statSidecars notes which files are beside the segment, and fails with a [*Refused]
 // while one is being written.
-func (u *Upload) lookBeside(dir int, start uint64) (found []besideFile, err error) {
+func (u *Upload) statSidecars(dir int, start uint64) (found []sidecarStat, err error) {
 	for _, suffix := range u.broker.SideSuffixes() {
-		f, there, err := u.v.lookBesideFile(dir, segment.Stem(start), suffix)
+		f, exists, err := u.v.statSidecar(dir, segment.Stem(start), suffix)
 		if err != nil {
 			return nil, err
 		}
-		if there {
+		if exists {
 			found = append(found, f)
 		}
 	}
 	return found, nil
 }
 
-func (v *Volume) lookBesideFile(dir int, stem, suffix string) (f besideFile, there bool, err error) {
+func (v *Volume) statSidecar(dir int, stem, suffix string) (f sidecarStat, exists bool, err error) {
 	var st unix.Stat_t
 	err = sys.Stat(dir, stem+suffix, &st)
 	if errors.Is(err, unix.ENOENT) {
@@ -49,13 +49,13 @@ func (v *Volume) lookBesideFile(dir int, stem, suffix string) (f besideFile, the
 	if dirty {
 		return f, false, refuse(ReasonSideFile)
 	}
-	return besideFile{suffix, st.Ino, st.Size, st.Mtim, st.Ctim}, true, nil
+	return sidecarStat{suffix, st.Ino, st.Size, st.Mtim, st.Ctim}, true, nil
 }
 
-// openBeside opens the files beside the segment.
-func (u *Upload) openBeside(dir int, s Segment) error {
+// openSidecars opens the files beside the segment.
+func (u *Upload) openSidecars(dir int, s Segment) error {
 	for _, suffix := range u.broker.SideSuffixes() {
-		if err := u.openSideFile(dir, segment.Stem(s.Start), suffix); err != nil {
+		if err := u.openSidecar(dir, segment.Stem(s.Start), suffix); err != nil {
 			return err
 		}
 	}
@@ -70,9 +70,9 @@ func (u *Upload) openBeside(dir int, s Segment) error {
 	return nil
 }
 
-// openSideFile opens one of them. What is no regular file is none of the broker's: it
+// openSidecar opens one of them. What is no regular file is none of the broker's: it
 // is left out, and never waited for.
-func (u *Upload) openSideFile(dir int, stem, suffix string) error {
+func (u *Upload) openSidecar(dir int, stem, suffix string) error {
 	name := stem + suffix
 	fd, err := sys.Open(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	switch {
@@ -93,7 +93,7 @@ func (u *Upload) openSideFile(dir int, stem, suffix string) error {
 		u.v.log.Warn("a segment's sidecar file is not a regular file and is not uploaded", "file", name)
 		return nil
 	}
-	if st.Size <= maxSideFile {
+	if st.Size <= maxSidecarSize {
 		u.content.Others = append(u.content.Others, remote.SidecarFile{Suffix: suffix, Size: st.Size, R: sys.Reader(fd)})
 	}
 	return nil

@@ -23,7 +23,7 @@ func (v *Volume) ObjectKey(s Segment) string {
 	return key
 }
 
-// recordTimes implements [Volume.RecordTimes].
+// markerTimes implements [Volume.RecordTimes].
 func (s Segment) recordTimes() (first, last time.Time) {
 	if hasObject(s.State) {
 		return recordTime(s.Record.FirstTimestamp), recordTime(s.Record.MaxTimestamp)
