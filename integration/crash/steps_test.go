@@ -19,7 +19,7 @@ var (
 	stepSuffix = regexp.MustCompile(`^:[a-z-]+$`)
 
 	// withoutDaemon matches the sources of repairs and restores. They have no daemon: their own tests end them at each step.
-	withoutDaemon = regexp.MustCompile(`/check/(indexes|repair)|/restore/|/source/unfinished\.go$`)
+	withoutDaemon = regexp.MustCompile(`/check/(indexes|repair)|/restore/|/source/restore\.go$`)
 )
 
 // sourceSteps are the names of all durable steps in the sources of package tier and of those below internal: each string that looks like one, what is given
