@@ -23,7 +23,7 @@ var (
 )
 
 // sourceSteps are the names of all durable steps in the sources of package tier and of those below internal: each string that looks like one, what is given
-// to step itself, and what empty puts together of the operation that it is a part of.
+// to step itself, and what convertToMarker puts together of the operation that it is a part of.
 func sourceSteps(t *testing.T) map[string]bool {
 	t.Helper()
 	var files []string
@@ -63,7 +63,7 @@ func sourceSteps(t *testing.T) map[string]bool {
 					case s == "", s == "alive": // "alive" is the liveness probe's hook, not a durable step
 					case called.Sel.Name == "step":
 						found[s] = true
-					case called.Sel.Name == "empty":
+					case called.Sel.Name == "convertToMarker":
 						operations = append(operations, s)
 					}
 				}
