@@ -9,8 +9,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// activity records when one try of an upload last transferred bytes. It tells a slow upload from
-// one that hangs.
+// activity records when one try of an upload last transferred bytes. It distinguishes a slow upload
+// from a hung upload.
 type activity struct {
 	began time.Time
 	at    atomic.Pointer[time.Time]

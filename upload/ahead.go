@@ -7,25 +7,25 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// nextProof is the proof of a lane's next segment, made while the segment before it is
-// sent: the disk and the store then work at the same time. It only reads; the upload
-// itself begins in the lane's turn. Methods may be called on nil, which is no proof.
+// nextVerification is the verification of a queue's next segment. It runs while the previous
+// segment is sent, so that the disk and the store work in parallel. It only reads; the upload
+// itself begins when the queue is dispatched. isOf and drop may be called on nil.
 type nextProof struct {
 	s       tier.Segment
-	changes int64 // of the file when the proof began
+	changes int64 // the file's change count when verification began
 	cancel  context.CancelFunc
-	ended   <-chan struct{}  // closed when the proof is canceled
-	result  chan proofResult // gets one
+	ended   <-chan struct{}  // closed when the verification is canceled
+	result  chan proofResult // delivers a single result
 }
 
-// proofResult has a proof or an error.
+// verifyResult is the outcome of a verification: a [tier.Proof] or an error.
 type proofResult struct {
 	proof *tier.Proof
 	err   error
 }
 
-// proveNext begins to prove s, the segment behind one that is being sent. It returns nil
-// if no upload may begin now, or if s is left to other volumes.
+// verifyNext starts to verify s, the successor of a segment that is being sent. It returns nil if
+// no upload may begin now, or if the stagger delay of s has not ended.
 func (u *uploader) proveNext(ctx context.Context, p *tier.Partition, s tier.Segment) *nextProof {
 	if ctx.Err() != nil || !u.b.mayAct() || u.turnOf(p, s).After(time.Now()) {
 		return nil
@@ -50,7 +50,7 @@ func (h *nextProof) isOf(s tier.Segment) bool {
 	return h != nil && h.s.File == s.File && h.s.Start == s.Start && h.s.Next == s.Next && h.changes == s.File.Changes()
 }
 
-// wait returns the proof when it is ready.
+// wait waits for the verification and returns its result.
 func (h *nextProof) wait() (*tier.Proof, error) {
 	select {
 	case r := <-h.result:
@@ -60,14 +60,15 @@ func (h *nextProof) wait() (*tier.Proof, error) {
 	}
 }
 
-// drop cancels the proof and closes what it has open.
+// drop cancels the verification and closes its files.
 func (h *nextProof) drop() {
 	if h != nil {
 		h.cancel()
 	}
 }
 
-// takeProof returns the proof that was made earlier, when it is ready.
+// takeVerified returns the result of the verification that was started earlier, and waits for it if
+// necessary.
 func (a *attempt) takeProof() (*tier.Proof, error) {
 	proof, next := a.proved, a.proof
 	a.proved, a.proof = nil, nil

@@ -14,27 +14,27 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// attempt is the upload of one segment. When the store fails, the same keys and bytes
-// are tried again: so an outage costs neither a second reading of the segment nor a
+// attempt is the upload of one segment. When the store fails, the attempt is retried with the same
+// keys and bytes. An outage therefore costs neither a second verification of the segment nor a
 // tombstone for each try.
 type attempt struct {
 	p        *tier.Partition
 	s        tier.Segment
-	changes  int64        // of the file when the attempt began
-	proof    *nextProof   // made while the previous segment was sent; may be nil
-	proved   *tier.Proof  // the proof of an upload that the store has yet to allow; may be nil
+	changes  int64        // the file's change count when the attempt began
+	proof    *nextProof   // started while the previous segment was sent; may be nil
+	proved   *tier.Proof  // set while the upload waits for the store's permission to begin
 	upload   *tier.Upload // nil until prepared
-	sent     []bool       // for each object of it: put and proved
+	sent     []bool       // whether each of the upload's objects was put and verified
 	activity activity     // of the current try
-	hurries  bool         // it does not wait for its turn among the volumes that have the segment
+	hurries  bool         // upload without waiting for the stagger delay
 }
 
-// isOf reports whether the attempt is of a segment's present bytes.
+// isOf reports whether the attempt uploads the current content of s.
 func (a *attempt) isOf(s tier.Segment) bool {
 	return a.s.File == s.File && a.s.Start == s.Start && a.changes == s.File.Changes()
 }
 
-// abort gives the upload up. The retirer deletes the objects that were put.
+// abort abandons the upload. The garbage collector deletes the objects that were already put.
 func (a *attempt) abort() error {
 	if a.proved != nil {
 		a.proved.Close()
@@ -52,20 +52,20 @@ func (a *attempt) close() {
 	a.upload = nil
 }
 
-// result is how an attempt ended.
+// result is the outcome of an attempt.
 type result struct {
 	l        *lane
 	a        *attempt
 	err      error
 	took     time.Duration
-	store    bool           // the store failed; the attempt can go on where it was
-	claimed  time.Time      // another volume is uploading the same bytes, and has until then; zero: none is
-	early    time.Time      // the upload did not begin, because the segment is left to other volumes until then; zero: it did
+	store    bool           // the store failed; the attempt can be resumed
+	claimed  time.Time      // expiry of another volume's claim on the same bytes, or zero
+	early    time.Time      // end of the stagger delay that postponed the upload, or zero
 	prepared bool           // the upload had begun
-	record   marker.Record  // of the upload
+	record   marker.Record  // the upload's marker
 	adopted  bool           // another volume had uploaded the same bytes
-	odd      *tier.NotWhole // what is wrong with the segment; nil if it verifies
-	next     *nextProof     // proof of the segment behind; may be nil
+	odd      *tier.NotWhole // why the segment failed verification; nil if it passed
+	next     *nextProof     // verification of the next segment; may be nil
 }
 
 // runAttempt prepares, sends and commits an upload. After a failure the attempt keeps its
@@ -106,7 +106,8 @@ func (u *uploader) runAttempt(ctx context.Context, l *lane, a *attempt) (r resul
 	return r
 }
 
-// isEarly reports until when a new segment is left to the other volumes that have it; zero: its upload can begin.
+// staggeredUntil returns the time until which a new attempt must leave its segment to the other
+// volumes that have it. It returns the zero time if the upload can begin.
 func (u *uploader) isEarly(a *attempt) (until time.Time) {
 	if a.hurries || a.upload != nil || a.proved != nil || a.proof != nil {
 		return time.Time{}
@@ -117,7 +118,8 @@ func (u *uploader) isEarly(a *attempt) (until time.Time) {
 	return until
 }
 
-// turnOf is when the turn comes of this volume to upload a segment that other volumes have, too. It is in the past if there are none.
+// staggerEnd returns the end of this volume's stagger delay for a segment that other volumes also
+// have. The time is in the past if there are no such volumes.
 func (u *uploader) turnOf(p *tier.Partition, s tier.Segment) time.Time {
 	turn := u.b.opt.Volume.Turn(p, s)
 	if turn == 0 {
@@ -130,8 +132,8 @@ func (u *uploader) turnOf(p *tier.Partition, s tier.Segment) time.Time {
 	return use.Modified.Add(turn)
 }
 
-// prepare begins the upload, with the proof that was made earlier if there is one. If
-// that was refused, the segment is proved again, because the reason may be gone.
+// prepare begins the upload, and uses an earlier verification if there is one. If that leads to a
+// refusal, prepare verifies the segment again, because the reason may no longer apply.
 func (u *uploader) prepare(ctx context.Context, a *attempt) (*tier.Upload, error) {
 	if a.proved != nil || a.proof != nil {
 		proof, err := a.takeProof()
@@ -144,8 +146,9 @@ func (u *uploader) prepare(ctx context.Context, a *attempt) (*tier.Upload, error
 	return u.begin(ctx, a, proof, err)
 }
 
-// begin begins the upload of a proved segment, if the store does not say that another volume is uploading it. While the store has not
-// allowed it the attempt keeps the proof. err is that of the proof.
+// begin begins the upload of a verified segment, unless the store shows that another volume is
+// uploading it. The attempt keeps proof until the store allows the upload. err is the error of the
+// verification.
 func (u *uploader) begin(ctx context.Context, a *attempt, proof *tier.Proof, err error) (*tier.Upload, error) {
 	if err != nil {
 		return nil, err
@@ -160,8 +163,8 @@ func (u *uploader) begin(ctx context.Context, a *attempt, proof *tier.Proof, err
 	return proof.Begin()
 }
 
-// provable returns the segment that may be proved while the attempt is sent. There is none
-// while uploads fail or another lane waits for its turn.
+// nextToVerify returns the segment that may be verified while the attempt is sent. There is no such
+// segment while uploads are failing or another queue is waiting to be dispatched.
 func (u *uploader) provable(l *lane, a *attempt) (s tier.Segment, ok bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -177,8 +180,8 @@ func (u *uploader) provable(l *lane, a *attempt) (s tier.Segment, ok bool) {
 	return l.behind[0], true
 }
 
-// send puts each object and verifies it in the store. The files beside the segment go
-// first, so that no listing shows a segment without them.
+// send puts each object and verifies it in the store. The sidecar object is sent first, so that no
+// listing shows a segment without its sidecar files.
 func (u *uploader) send(ctx context.Context, a *attempt) error {
 	opt := u.b.options()
 	features := opt.Features()
@@ -198,7 +201,7 @@ func (u *uploader) send(ctx context.Context, a *attempt) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, opt.deadline(bytes, opt.VerifyAlways || !features.EnforcesChecksum))
 	defer cancel()
-	for i := range a.upload.Objects { // the segment is the last one
+	for i := range a.upload.Objects { // the segment is the last object
 		if a.sent[i] {
 			continue
 		}
@@ -209,7 +212,8 @@ func (u *uploader) send(ctx context.Context, a *attempt) error {
 	return nil
 }
 
-// hold keeps other volumes from deleting what is put, or what one of them has put.
+// addReference writes this volume's reference, which keeps other volumes from deleting the shared
+// object, regardless of which volume uploads it.
 func (u *uploader) hold(ctx context.Context, a *attempt, features objstore.Features) error {
 	opt := &u.b.opt
 	if !opt.VerifyAlways {
@@ -233,7 +237,7 @@ func (u *uploader) sendObject(ctx context.Context, a *attempt, i int, features o
 	body := o.Body
 	body.R, body.Unlimited = throttle(ctx, u.limiter, body.R), body.R
 	if err := objstore.PutVerified(ctx, a.activity.observe(opt.Store), o.Key, body, put, features, opt.VerifyAlways); err != nil {
-		if errors.Is(err, objstore.ErrTooLarge) { // the probe's object was too small to find that out
+		if errors.Is(err, objstore.ErrTooLarge) { // the probe's object was too small to detect this limit
 			return fmt.Errorf("%w (it has %d bytes)", err, o.Body.Size)
 		}
 		return err
@@ -242,7 +246,8 @@ func (u *uploader) sendObject(ctx context.Context, a *attempt, i int, features o
 	return nil
 }
 
-// keepProof decides whether an attempt that could not begin goes on with its proof.
+// keepVerified decides whether an attempt that could not begin keeps its verification result for
+// the next try.
 func (u *uploader) keepProof(ctx context.Context, r *result) {
 	if r.a.proved == nil {
 		return
@@ -253,11 +258,12 @@ func (u *uploader) keepProof(ctx context.Context, r *result) {
 	case !r.claimed.IsZero():
 		r.a.proved.Rest()
 	case !r.store:
-		_ = r.a.abort() // it has no upload, so nothing can fail
+		_ = r.a.abort() // cannot fail, because there is no upload
 	}
 }
 
-// claimedUntil returns until when another volume may upload the segment; zero: err does not say that one does.
+// claimedUntil returns when another volume's claim on the segment expires. It returns the zero time
+// if err does not report such a claim.
 func claimedUntil(err error) time.Time {
 	if c, ok := errors.AsType[*share.ClaimedError](err); ok {
 		return c.Until

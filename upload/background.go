@@ -20,50 +20,52 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Unlimited as a size is no limit.
+// Unlimited is the size or rate that means no limit.
 const Unlimited int64 = math.MaxInt64
 
-// Errors of EvictNow.
+// EvictNow returns these errors.
 var (
-	// ErrPaused: uploads, evictions and deletions are paused.
+	// ErrPaused means that uploads, evictions and deletions are paused.
 	ErrPaused = errors.New("uploads and evictions are paused; run `tierfs resume`")
-	// ErrStopped: the background has ended.
+	// ErrStopped means that [Background.Run] has returned.
 	ErrStopped = errors.New("uploads and evictions have stopped")
 )
 
-// Options configure the background of one volume. Comments give the meaning of a zero field where it is special.
+// Options configure the background work of one volume. A field's comment gives the meaning of its
+// zero value where that is special.
 type Options struct {
 	Volume *tier.Volume
-	// Store has its decorators: deadlines (with [FloorRate] as their rate) and
-	// retries (with [Patience] as theirs). It is used for uploads only; evictions and
-	// deletions use the volume's.
+	// Store must be decorated with deadlines (at the rate [FloorRate]) and retries (for at most
+	// [Patience]). It is used only for uploads; evictions and deletions use the volume's store.
 	Store objstore.Store
-	// Features returns what the store is known to do by now. With nil or the zero value
-	// every object is read back after its upload.
+	// Features returns the store's features that are known so far. If Features is nil or returns
+	// the zero value, every object is read back after its upload.
 	Features func() objstore.Features
-	// Away reports whether the store counts as away, because its breaker is open, and since when. nil: it never does.
+	// Away reports whether the store is unreachable, meaning that its circuit breaker is open, and
+	// since when. If Away is nil, the store always counts as reachable.
 	Away func() (since time.Time, away bool)
-	// VerifyAlways reads every object back, whatever the store enforces.
+	// VerifyAlways causes every object to be read back, even if the store enforces checksums.
 	VerifyAlways bool
-	// ConditionalWrites lets a PUT say that the key must be free, where the store
-	// can do it. Keys are never used twice either way.
+	// ConditionalWrites makes each PUT conditional on the key not existing, if the store supports
+	// that. Keys are never reused in either case.
 	ConditionalWrites bool
-	// StorageClass is that of the segments' own objects; "" is the bucket's.
+	// StorageClass is the storage class of segment objects. "" selects the bucket's default.
 	StorageClass string
 
-	Concurrency int           // uploads at once at most; 0: 4
-	BackoffMax  time.Duration // longest pause between two tries of a partition; 0: 10 s
-	// SegmentTimeout limits the upload of one segment. The time that its size needs at
-	// [FloorRate] is added. 0: 90 s.
+	Concurrency int           // maximum concurrent uploads; 0 means 4
+	BackoffMax  time.Duration // maximum backoff of a partition; 0 means 10 s
+	// SegmentTimeout is the timeout for the upload of one segment. The time needed to transfer the
+	// segment at [FloorRate] is added to it. 0 means 90 s.
 	SegmentTimeout time.Duration
-	Bandwidth      int64 // bytes per second of all uploads together; 0, Unlimited: no limit
+	Bandwidth      int64 // total for all uploads, in bytes per second; 0 or Unlimited for no limit
 
 	Retention   Retention
-	DeleteBatch int // uploads whose objects are deleted in one batch; 0: 300
+	DeleteBatch int // uploads whose objects are deleted in one batch; 0 means 300
 
 	Housekeeping Housekeeping
 
-	// Disk returns how full the local disk is. nil: the disk of the volume's root is asked.
+	// Disk returns the usage of the local disk. If Disk is nil, the file system of the backing
+	// directory is queried.
 	Disk func() (Disk, error)
 
 	Log     *slog.Logger
@@ -97,9 +99,9 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Background runs the loops of a volume. All methods may be called in parallel.
+// Background runs the background loops of a volume. Its methods are safe for concurrent use.
 type Background struct {
-	opt      Options                 // see Tune for those that change
+	opt      Options                 // the initial options; see Tune for the fields that can change
 	tuned    atomic.Pointer[Options] // nil before the first Tune
 	paused   atomic.Bool
 	uploader *uploader
@@ -110,20 +112,20 @@ type Background struct {
 	losses      losses
 	redundancy  redundancy.Monitor
 	silent      silent.Monitor
-	evicting    sync.Map // by *tier.File, a channel that is closed when its eviction has ended
+	evicting    sync.Map // maps a *tier.File to a channel that is closed when its eviction ends
 
 	stopped  chan struct{} // closed when Run has returned
 	changed  signal        // fires when Paused or the owner changes, and when Run returns
 	disowned wakeup        // wakes keepOwnership when another loop learns that this mount is not the owner
 
-	mu           sync.Mutex // guards what follows
-	unknownSince time.Time  // since when the store cannot say who the owner is; zero while it can
+	mu           sync.Mutex // guards the fields below
+	unknownSince time.Time  // when the ownership check began to fail; zero while it works
 	ownerErr     error
 	wasOwner     bool // this mount has been the owner
-	refused      bool // the store has said that it is not the owner
+	refused      bool // the store has shown that this mount is not the owner
 }
 
-// New prepares the background; nothing runs before Run.
+// New returns a Background. Nothing runs until Run is called.
 func New(opt Options) *Background {
 	b := &Background{opt: opt.withDefaults(), stopped: make(chan struct{}), disowned: newWakeup()}
 	b.uploader = newUploader(b)
@@ -133,9 +135,8 @@ func New(opt Options) *Background {
 	return b
 }
 
-// Run runs every loop until ctx ends, and returns nil when all have stopped. Running
-// uploads are aborted then, and their intents have become tombstones. It may be called
-// once.
+// Run runs all loops until ctx ends, and returns nil when they have stopped. By then, uploads in
+// flight have been aborted and their intents have become tombstones. Run may be called only once.
 func (b *Background) Run(ctx context.Context) error {
 	defer b.changed.fire()
 	defer close(b.stopped)
@@ -151,8 +152,8 @@ func (b *Background) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// checkRoom keeps up the reserve for late writes. It has a loop of its own, so that writers that wait for room do not wait for an
-// eviction or upload that hangs.
+// maintainReserve maintains the disk space that is reserved for write-back. It runs in its own
+// loop, so that a hung eviction or upload does not delay writers that wait for free space.
 func (b *Background) checkRoom(ctx context.Context) {
 	tick := time.NewTicker(evictTick)
 	defer tick.Stop()
@@ -166,7 +167,7 @@ func (b *Background) checkRoom(ctx context.Context) {
 	}
 }
 
-// Pause lets no more uploads, evictions and deletions start. Running ones may finish.
+// Pause prevents new uploads, evictions and deletions. Operations in flight may finish.
 func (b *Background) Pause() {
 	b.paused.Store(true)
 	b.changed.fire()
@@ -194,17 +195,19 @@ func (b *Background) wakeAll() {
 
 const (
 	claimTimeout = 30 * time.Second
-	// A mount that is not the owner asks again after disownedMin, then after twice as long
-	// each time, up to disownedMax. The answer may change: a store is mounted late, or the
-	// original volume is found to be gone.
+	// A mount that is not the owner checks again after disownedMin, and then doubles the interval
+	// up to disownedMax. The result can change, for example if the store is mounted late or the
+	// original volume turns out to be gone.
 	disownedMin = 5 * time.Second
 	disownedMax = time.Minute
 )
 
-// keepOwnership claims the volume, gives signs of life while this mount owns it, and claims it again while it does not.
+// keepOwnership claims the volume, writes heartbeats while this mount owns it, and retries the
+// claim while this mount does not.
 func (b *Background) keepOwnership(ctx context.Context) {
 	for n := 0; ; n++ {
-		try, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Pressed), claimTimeout) // uploads wait for it
+		// uploads wait for the claim
+		try, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Pressed), claimTimeout)
 		err := b.opt.Volume.GiveSign(try)
 		cancel()
 		if ctx.Err() != nil {
@@ -231,7 +234,7 @@ func (b *Background) keepOwnership(ctx context.Context) {
 	}
 }
 
-// becameOwner lets uploads, evictions and deletions begin or go on.
+// becameOwner lets uploads, evictions and deletions start or resume.
 func (b *Background) becameOwner() {
 	b.mu.Lock()
 	news := b.refused || !b.wasOwner
@@ -246,7 +249,7 @@ func (b *Background) becameOwner() {
 	}
 }
 
-// ownerUnknown notes that the store cannot say who owns the volume, and logs the first time.
+// ownerUnknown records that the ownership check has failed, and logs the first failure.
 func (b *Background) ownerUnknown(err error) {
 	b.mu.Lock()
 	first := b.unknownSince.IsZero()
@@ -261,7 +264,7 @@ func (b *Background) ownerUnknown(err error) {
 	}
 }
 
-// notTheOwner notes that this mount does not own the volume, and logs the first time.
+// notTheOwner records that this mount does not own the volume, and logs that the first time.
 func (b *Background) notTheOwner(err error) {
 	b.mu.Lock()
 	first := !b.refused
@@ -273,7 +276,7 @@ func (b *Background) notTheOwner(err error) {
 	b.changed.fire()
 }
 
-// learnedNotOwner is notTheOwner for the other loops. It makes keepOwnership ask again soon.
+// learnedNotOwner is notTheOwner for the other loops. It also makes keepOwnership check again soon.
 func (b *Background) learnedNotOwner(err error) {
 	b.notTheOwner(err)
 	b.disowned.wake()
@@ -290,17 +293,17 @@ func (b *Background) TakeOwnership(ctx context.Context, lost bool) error {
 	return err
 }
 
-// Patience is how long the store's own retries of a failing upload may go on. After that
-// the uploader tries again: only then the failure shows as a stall, and only one upload at
-// a time asks whether the store is back.
+// Patience is the timeout for the store's own retries of a failing upload. After that time the
+// uploader takes over the retries. Only then does the failure show as a stall, and only one upload
+// at a time tests whether the store has recovered.
 const Patience = 10 * time.Second
 
-// backoff returns the pause after the n-th failure in a row, counted from 0.
+// backoff returns the delay after the n-th consecutive failure, counted from 0.
 func backoff(n int, most time.Duration) time.Duration {
 	return min(100*time.Millisecond<<min(n, 30), most)
 }
 
-// waitForOwner waits until the store has said whether this mount owns the volume, or has failed to.
+// waitForOwner waits until the ownership check has produced a result or has failed.
 func (b *Background) waitForOwner(ctx context.Context) error {
 	for {
 		changed := b.changed.wait()
@@ -322,7 +325,8 @@ func (b *Background) waitForOwner(ctx context.Context) error {
 	}
 }
 
-// blocked returns why nothing may be uploaded, evicted or deleted now; nil if it may.
+// blocked returns the reason why uploads, evictions and deletions are not allowed now, or nil if
+// they are allowed.
 func (b *Background) blocked() error {
 	select {
 	case <-b.stopped:

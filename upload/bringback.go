@@ -17,37 +17,40 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// ReasonUnreadable is why a segment stays remote whose object, or whose disk, fails in a way that does not pass.
+// ReasonUnreadable is the reason why a segment stays remote after a permanent error from its object
+// or from the local disk.
 const ReasonUnreadable layout.Reason = "cannot be brought back, see the log"
 
-// ErrNoTopic: there is no topic that was asked for.
+// ErrNoTopic means that no topic matches the selection.
 var ErrNoTopic = errors.New("no topic matches")
 
-// BringBackOptions say what BringBack does.
+// BringBackOptions are the options of a rehydration. See [Background.BringBack].
 type BringBackOptions struct {
-	Topics func(topic string) bool // nil: all
+	Topics func(topic string) bool // nil selects all topics
 	// Off ends tiering for these topics: see [tier.Partition.EndTiering]. If Topics is nil, it also
 	// applies to topics that are created later.
 	Off       bool
-	Bandwidth int64 // bytes per second; 0, Unlimited: no limit
-	// Progress is called with the bytes that have come and those of all segments, by one goroutine at a time. It may be nil.
+	Bandwidth int64 // in bytes per second; 0 or Unlimited for no limit
+	// Progress is called with the number of bytes downloaded so far and the total, by one goroutine
+	// at a time. It may be nil.
 	Progress func(done, total int64)
 }
 
-// BroughtBack says what BringBack did.
+// BroughtBack is the result of a rehydration.
 type BroughtBack struct {
-	Back   Amount // segments that were remote and are local
-	Before Amount // of the same topics, local when the call began
-	// With Off: partitions that are not tiered any more, and segments whose objects are deleted after the grace.
+	Back   Amount // segments that were rehydrated
+	Before Amount // uploaded segments of the same topics that were already local
+	// Partitions and GivenUp are set only with Off. They count the partitions that are no longer
+	// tiered, and the segments whose objects will be deleted after the grace period.
 	Partitions int64
 	GivenUp    Amount
-	Stayed     map[layout.Reason]Amount // still remote
+	Stayed     map[layout.Reason]Amount // segments that are still remote
 }
 
-// NoRoomError says that a disk cannot take what is to come back.
+// NoRoomError reports that the disk has too little free space for a rehydration.
 type NoRoomError struct {
-	Segments, Need, Room int64 // Need and Room in bytes
-	Percent              int   // of the disk that may be in use
+	Segments, Need, Room int64 // Need and Room (the free space) are in bytes
+	Percent              int   // maximum disk usage
 }
 
 func (e *NoRoomError) Error() string {
@@ -57,18 +60,19 @@ func (e *NoRoomError) Error() string {
 
 const (
 	bringBackAtOnce = 4
-	// bringBackPatience is how long a store may fail before BringBack gives up.
+	// rehydrateTimeout is how long the store may keep failing before BringBack gives up.
 	bringBackPatience = 2 * time.Minute
 	// downloadStallTimeout ends a BringBack whose requests hang instead of failing. It leaves time
 	// for a failing store to be reported with its own error.
 	downloadStallTimeout = 2 * bringBackPatience
 )
 
-// BringBack makes remote segments local files again, the oldest of each topic first, while reads and writes go on. They
-// stay local for a day at least, unless the disk gets too full. If not all have room on the disk it fails with a
-// [*NoRoomError] and changes nothing.
+// BringBack rehydrates remote segments, the oldest of each topic first, while reads and writes
+// continue. The segments then stay local for at least a day, unless the disk gets too full. If they
+// do not all fit on the disk, BringBack fails with a [*NoRoomError] and changes nothing.
 //
-// When it fails or ctx ends, what came back stays, and another call goes on from there.
+// If BringBack fails or ctx ends, the rehydrated segments stay local, and another call continues
+// with the rest.
 func (b *Background) BringBack(ctx context.Context, o BringBackOptions) (BroughtBack, error) {
 	r := &recall{b: b, o: o, limiter: newLimiter(cmp.Or(max(o.Bandwidth, 0), Unlimited))}
 	r.result.Stayed = map[layout.Reason]Amount{}
@@ -88,7 +92,7 @@ func (b *Background) BringBack(ctx context.Context, o BringBackOptions) (Brought
 			return r.result, err
 		}
 	}
-	segs := r.collect(parts) // again: an upload may have ended before its partition's tiering did
+	segs := r.collect(parts) // list again, because an upload may have finished before tiering ended
 	for _, s := range segs {
 		if s.remote() {
 			r.total += s.Record.Size
@@ -116,7 +120,7 @@ func (r *recall) endTiering() ([]*tier.Partition, error) {
 		if err := p.EndTiering(); err != nil {
 			return nil, fmt.Errorf("end tiering of %s: %w", p.Path(), err)
 		}
-		if p.Reason() == tier.ReasonLeft { // not one that never was tiered
+		if p.Reason() == tier.ReasonLeft { // excludes partitions that were never tiered
 			r.result.Partitions++
 		}
 	}
@@ -125,7 +129,8 @@ func (r *recall) endTiering() ([]*tier.Partition, error) {
 	return parts, nil
 }
 
-// countQuarantined counts the segments that stay remote because nothing says which object is theirs.
+// countQuarantined counts the segments that stay remote because no valid marker identifies their
+// objects.
 func (r *recall) countQuarantined(parts []*tier.Partition) {
 	for _, p := range parts {
 		for _, s := range p.Segments() {
@@ -136,7 +141,7 @@ func (r *recall) countQuarantined(parts []*tier.Partition) {
 	}
 }
 
-// all brings the segments back, a few at once.
+// rehydrateAll rehydrates the segments, a few at a time.
 func (r *recall) all(ctx context.Context, segs []recalledSegment) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -158,14 +163,15 @@ func (r *recall) all(ctx context.Context, segs []recalledSegment) error {
 	return cmp.Or(context.Cause(ctx), err)
 }
 
-// partitions are those of the topics asked for, but not those that the broker is deleting.
+// partitions returns the partitions of the selected topics, except those that the broker is
+// deleting.
 func (r *recall) partitions() []*tier.Partition {
 	return slices.DeleteFunc(r.b.opt.Volume.Partitions(), func(p *tier.Partition) bool {
 		return p.Reason() == layout.Deleted || r.o.Topics != nil && !r.o.Topics(p.Name().Topic)
 	})
 }
 
-// recalledSegment is a segment with an object.
+// storedSegment is a segment that has an object in the store.
 type recalledSegment struct {
 	tier.Segment
 	p *tier.Partition
@@ -175,13 +181,13 @@ func (s recalledSegment) remote() bool { return !local(s.Segment) }
 
 func (s recalledSegment) String() string { return s.p.Path() + "/" + s.Name() }
 
-// gone reports whether the broker has taken the segment away.
+// gone reports whether the broker has deleted or replaced the segment.
 func (s recalledSegment) gone() bool {
 	segs := s.p.Segments()
 	return !slices.ContainsFunc(segs, func(now tier.Segment) bool { return now.Start == s.Start && now.File == s.File })
 }
 
-// collect lists the segments that have an object, by topic and age.
+// collect lists the segments that have an object, sorted by topic and age.
 func (r *recall) collect(parts []*tier.Partition) (out []recalledSegment) {
 	for _, p := range parts {
 		for _, s := range p.Segments() {

@@ -17,7 +17,7 @@ import (
 // upload is marked as damaged or an object may be missing.
 type damageWatch struct {
 	objstore.Store
-	partitions map[string]bool // by what their keys begin with
+	partitions map[string]bool // a set of key prefixes
 }
 
 func (w *damageWatch) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
@@ -42,9 +42,10 @@ func (w *damageWatch) note(dir, key string, kind share.Kind) {
 	}
 }
 
-// replaceUploads repairs segments of the given partitions from other copies, after a sweep that
-// began behind the key from has returned r. It returns r with the segments that stay damaged
-// counted as missing. After a repair the sweep's count is stale, so the next pass repeats its keys.
+// replaceUploads repairs segments of the given partitions from other copies. r is the result of a
+// sweep that began after the key from. replaceUploads returns r with the segments that stay damaged
+// counted as missing. After a repair the sweep's count is stale, so the next pass repeats the same
+// keys.
 func (k *housekeeper) replaceUploads(ctx context.Context, stored *tier.Stored, partitions map[string]bool, from string, r sweep.Result) sweep.Result {
 	repeat := false
 	for _, key := range slices.Sorted(maps.Keys(partitions)) {

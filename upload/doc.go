@@ -1,31 +1,28 @@
-// Package upload is the background of a volume: it takes sealed segments to the
-// object store, drops local copies that retention does not keep, and deletes the
-// objects of segments that are gone.
+// Package upload runs the background work of a volume. It uploads sealed segments to the object
+// store, evicts local copies that local retention no longer keeps, and deletes the objects of
+// deleted segments.
 //
-// Three loops share nothing but the volume:
+// The three main loops share only the volume:
 //
-//   - The uploader (uploader.go) has a lane for each partition with work. A lane
-//     uploads its oldest segment first and one at a time (attempt.go), and reads and
-//     proves the one behind it meanwhile (ahead.go); how many lanes run at once grows
-//     with the backlog.
-//   - The evictor (evictor.go) drops local copies by age, by size, and when the
-//     disk fills up, the oldest of a partition first.
-//   - The retirer (retirer.go) deletes what has a tombstone whose grace is over.
+//   - The uploader (uploader.go) has a queue for each partition with segments to upload. A queue
+//     uploads one segment at a time, oldest first (attempt.go), and verifies the next segment
+//     meanwhile (verifynext.go). The number of concurrent uploads grows with the backlog.
+//   - The evictor (evictor.go) evicts segments by age, by size, and when the disk fills up. It
+//     begins with the oldest segment of a partition.
+//   - The garbage collector (gc.go) deletes objects whose tombstones are past their grace period.
 //
-// # What it promises
+// # Guarantees
 //
-//   - It decides when, never whether: each step is package tier's, which looks at
-//     every condition itself. No local copy goes because of a mistake made here.
-//   - A segment's record is committed only after each of its objects was put and
-//     proved to be what was sent.
-//   - A failure is retried for ever, with a pause that grows; it blocks its own
-//     partition and no other. While the whole store fails, one upload at a time
-//     tries whether it is back.
-//   - Nothing is put, evicted or deleted before the store has confirmed that this
-//     mount owns the volume, or after it has said that it does not.
-//   - The file system is never waited for and never made to wait: the loops hold
-//     no lock of tier, have no queue that grows, and cost nothing while nothing
-//     changes but one statfs and a look at what is due every few seconds.
+//   - This package decides only when an operation runs. Package tier executes each step and checks
+//     every condition itself, so a bug here cannot lose a local copy.
+//   - A segment's marker is committed only after each of its objects has been put and verified.
+//   - A failed upload is retried indefinitely, with exponential backoff, and blocks only its own
+//     partition. During an outage of the store, one upload at a time tests for recovery.
+//   - Nothing is put, evicted or deleted before the store has confirmed that this mount owns the
+//     volume, or after the store has shown that it does not.
+//   - The loops neither wait for the file system nor block it. They hold no lock of tier and have
+//     no unbounded queue. While nothing changes, they cost only one statfs and one check for due
+//     work every few seconds.
 //
-// It keeps nothing on disk.
+// The package keeps no state on disk.
 package upload

@@ -26,45 +26,46 @@ func (a *Amount) add(bytes int64) {
 // that EvictNow is waiting for a segment.
 type Step struct {
 	Action  string // upload, evict or wait
-	Segment string // path relative to the volume's root
+	Segment string // path relative to the backing directory
 	Bytes   int64
-	// Done and Total count bytes of all that is to be evicted.
+	// Done and Total are the bytes evicted so far and the total bytes to evict.
 	Done, Total int64
-	Why         string // what a wait is for
+	Why         string // the reason for a wait
 }
 
-// Result counts what was uploaded and evicted during EvictNow, by it or by the background, and what stays local. The
-// fields with Before count what was done already when the call began.
+// Result counts the segments that were uploaded and evicted during EvictNow, by the call itself or
+// by the background loops, and the segments that stay local. The fields that end in Before count
+// the work that was already done when the call began.
 type Result struct {
 	Uploaded, Evicted             Amount
-	UploadedBefore, EvictedBefore Amount // of what was to be evicted; of the topics asked for
+	UploadedBefore, EvictedBefore Amount // among the segments to evict, and among the selected topics
 	Stayed                        map[layout.Reason]Amount
-	// NotDue counts the local segments that were not to be evicted. It is empty with all.
+	// NotDue counts the local segments that were not due for eviction. It is empty if all is set.
 	NotDue map[layout.Reason]Amount
 	// Cause is the first error of an upload or an eviction that kept a segment local, or nil.
 	Cause error
 
-	looks int // at a segment
+	looks int // number of times that a segment was checked
 }
 
 const (
-	// refusedLong is how long EvictNow waits for a segment whose upload is refused.
+	// refusalTimeout is how long EvictNow waits for a segment whose upload is refused.
 	refusedLong = 10 * time.Second
-	// evictNowPace is the time between two looks without an event: a reason against an
-	// upload can end without one.
+	// evictNowInterval is the time between two checks if there is no event. Polling is needed
+	// because the reason for refusing an upload can end without an event.
 	evictNowPace = time.Second
 )
 
-// EvictNow uploads and evicts, of the topics that the function picks (nil: all),
-// what retention says is due, or with all everything that may go. Segments sealed
-// later do not count. It returns when each of them is remote or is known to stay,
-// and says why those stay: the broker's checkpoints, an upload that failed since
-// the call, and so on. progress, if not nil, is called for each step by this
-// goroutine.
+// EvictNow uploads and evicts segments of the selected topics, or of all topics if topics is nil.
+// It evicts the segments that are due under local retention or, if all is set, every evictable
+// segment. Segments that are sealed after the call are ignored. EvictNow returns when each segment
+// is remote or is known to stay local. The Result gives the reasons for staying, such as the
+// broker's checkpoints or an upload that failed during the call. If progress is not nil, the
+// calling goroutine calls it for each step.
 //
-// It fails with [ErrPaused] or [ErrStopped], with the volume's error while this
-// mount does not own it, or with ctx's; the Result then says what was done. It also fails, after
-// it has finished the other partitions, if one makes no progress: see stallTimeout.
+// EvictNow fails with [ErrPaused] or [ErrStopped], with the volume's error if this mount is not the
+// owner, or with the error of ctx. The Result then describes the work done so far. If a partition
+// makes no progress (see stallTimeout), EvictNow finishes the other partitions and then fails.
 func (b *Background) EvictNow(ctx context.Context, topics func(string) bool, all bool, progress func(Step)) (Result, error) {
 	r, err := b.newRequest(ctx, topics, all)
 	if err != nil {
@@ -104,7 +105,7 @@ func (b *Background) EvictNow(ctx context.Context, topics func(string) bool, all
 	}
 }
 
-// request is one EvictNow.
+// request is the state of one EvictNow call.
 type request struct {
 	b           *Background
 	began       time.Time
@@ -116,7 +117,8 @@ type request struct {
 	stalls      []error   // one for each partition that was abandoned
 }
 
-// newRequest lists the segments that are to be evicted. It returns a request with an error too.
+// newRequest lists the segments that are to be evicted. The request is not nil even if there is an
+// error.
 func (b *Background) newRequest(ctx context.Context, topics func(string) bool, all bool) (*request, error) {
 	r := &request{b: b, began: time.Now(), result: Result{Stayed: map[layout.Reason]Amount{}, NotDue: map[layout.Reason]Amount{}}}
 	if err := b.waitForOwner(ctx); err != nil {
@@ -129,23 +131,24 @@ func (b *Background) newRequest(ctx context.Context, topics func(string) bool, a
 	return r, nil
 }
 
-// target is a partition with the segments that are to go.
+// target is a partition with its segments that are to be evicted.
 type target struct {
 	p          *tier.Partition
-	rest       []wanted      // what is not evicted yet, oldest first
-	stuck      layout.Reason // why the first of rest stays; "" while that is not known
+	rest       []wanted      // segments not yet evicted, oldest first
+	stuck      layout.Reason // why rest[0] stays local; "" while that is unknown
 	progressed time.Time     // when it last made progress
 }
 
-// wanted is a segment that is to be evicted.
+// pendingSegment is a segment that is to be evicted.
 type wanted struct {
 	start    uint64
 	file     *tier.File
 	bytes    int64
-	uploaded bool // at the last look
+	uploaded bool // as of the last check
 }
 
-// collect lists the segments that are to be evicted. With all, it also counts those that can never be evicted.
+// collect lists the segments that are to be evicted. If all is set, it also counts the segments
+// that can never be evicted.
 func (r *request) collect(topics func(string) bool, all bool) {
 	opt := &r.b.opt
 	now := time.Now()
@@ -181,8 +184,8 @@ func (r *request) countRemote(segs []tier.Segment) {
 	}
 }
 
-// add puts a segment on the target's list, or counts it if it cannot be evicted. never is the reason why nothing of the
-// partition can be; "" if there is none.
+// add appends a segment to the target's list, or counts the segment if it cannot be evicted.
+// untiered is the reason why the whole partition is not tiered, or "".
 func (r *request) add(t *target, s tier.Segment, never layout.Reason) {
 	switch bytes := localSize(s); {
 	case s.State == tier.Quarantined:
@@ -234,7 +237,8 @@ func (r *request) report(s Step) {
 	}
 }
 
-// advance evicts what can be evicted of a target now. It returns true when nothing is left to wait for.
+// advance evicts the target's segments that can be evicted now. It reports whether the target is
+// finished.
 func (r *request) advance(ctx context.Context, t *target, pass *pass) bool {
 	segs := t.p.Segments()
 	pass.looked += len(segs)
@@ -265,7 +269,7 @@ func (r *request) advance(ctx context.Context, t *target, pass *pass) bool {
 				continue
 			}
 		}
-		t.rest = t.rest[1:] // evicted, deleted by the broker, or without a byte
+		t.rest = t.rest[1:] // evicted, deleted by the broker, or empty
 	}
 	if t.stuck != "" {
 		if r.b.never(t.p) == "" && r.uploading(t, segs) {
@@ -277,7 +281,8 @@ func (r *request) advance(ctx context.Context, t *target, pass *pass) bool {
 	return len(t.rest) == 0
 }
 
-// find returns the wanted segment from the present ones, which are in order. It is not there if the broker has deleted or replaced it.
+// find looks the segment up in segs, which must be sorted. It returns false if the broker has
+// deleted or replaced the segment.
 func (w wanted) find(segs []tier.Segment) (tier.Segment, bool) {
 	i := sort.Search(len(segs), func(i int) bool { return segs[i].Start >= w.start })
 	if i == len(segs) || segs[i].Start != w.start || segs[i].File != w.file {
@@ -286,7 +291,8 @@ func (w wanted) find(segs []tier.Segment) (tier.Segment, bool) {
 	return segs[i], true
 }
 
-// uploading reports whether the upload of any segment of the target is still worth waiting for, although the first one stays local.
+// uploading reports whether the upload of any segment of the target is still worth waiting for,
+// although the first segment stays local.
 func (r *request) uploading(t *target, segs []tier.Segment) bool {
 	for _, w := range t.rest {
 		s, ok := w.find(segs)
@@ -298,13 +304,14 @@ func (r *request) uploading(t *target, segs []tier.Segment) bool {
 		case !final:
 			return true
 		case why != tier.ReasonTooLarge && !awaitsCheckpoint(why):
-			return false // those behind wait for this one
+			return false // later segments wait for this segment
 		}
 	}
 	return false
 }
 
-// evict evicts one segment, or returns why it stays. With wait it is not decided yet: the caller must try again.
+// evict evicts one segment, or returns why it stays local. If wait is true, the outcome is not
+// known yet and the caller must try again.
 func (r *request) evict(ctx context.Context, t *target, s tier.Segment, pass *pass) (why layout.Reason, wait bool) {
 	switch s.State {
 	case tier.Remote, tier.Filling:
@@ -329,13 +336,14 @@ func (r *request) evict(ctx context.Context, t *target, s tier.Segment, pass *pa
 		r.noteCause(t.p, err)
 		return ReasonEvictionFailed, false
 	}
-	// What was refused because it changed, or its object is lost, is uploaded anew. That may be done already: then it has another record.
+	// A segment that was refused because it changed, or because its object is lost, is uploaded
+	// again. If that has already happened, the segment has a different marker.
 	now, held := s.File.Record()
 	return why, why != "" && (!held || now != s.Record)
 }
 
-// countRest counts the segments of a target that stay local: the first for the reason in stuck, each other one for its own
-// reason, or because it is behind the first.
+// countRest counts the segments of a target that stay local. The first segment is counted under
+// t.stuck, and each later segment under its own reason or else under ReasonBehind.
 func (r *request) countRest(t *target, segs []tier.Segment) {
 	r.countStayed(t.stuck, t.rest[0].bytes)
 	r.noteCause(t.p, r.b.uploader.lastError(t.p))

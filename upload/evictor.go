@@ -10,31 +10,31 @@ import (
 )
 
 const (
-	// evictTick is the time between two looks at the disk and at what retention has made due.
+	// evictTick is the interval between checks of the disk usage and of local retention.
 	evictTick = 5 * time.Second
-	// evictPace is the shortest time between two looks at changes of the catalog.
+	// evictMinInterval is the minimum interval between two scans of changed partitions.
 	evictPace = time.Second
-	// evictPause is the longest pause after an eviction that failed.
+	// evictBackoffMax is the maximum backoff after a failed eviction.
 	evictPause = time.Minute
 )
 
-// evictor drops local copies, one at a time. Only its own goroutine uses its fields.
+// evictor evicts segments, one at a time. Only its own goroutine uses its fields.
 type evictor struct {
 	b       *Background
 	wakeup  wakeup
 	retuned wakeup // the retention rules may have changed
 
 	partitions map[*tier.Partition]*evictionState
-	shares     map[string]int // partitions by topic
+	shares     map[string]int // number of partitions of each topic
 	relieving  bool           // the disk was above DiskHigh and is not below DiskLow yet
 	diskFails  bool           // the last statfs failed
-	away       time.Time      // when it was last logged that the store does not answer; zero while it answers
+	away       time.Time      // when the unreachable store was last logged; zero while it is reachable
 }
 
-// evictionState is what the evictor knows of a partition with segments to evict, now or later.
+// evictionState is the evictor's state for a partition with segments to evict, now or later.
 type evictionState struct {
 	due       time.Time // when age makes the next segment due; zero if it never does
-	bySize    bool      // retention has a size: growth of the active segment can make others due
+	bySize    bool      // retention has a size limit, so growth of the active segment can make others due
 	failures  int
 	notBefore time.Time // no eviction before this time, after a failure
 }
@@ -67,7 +67,8 @@ func (e *evictor) run(ctx context.Context) {
 	}
 }
 
-// changed evicts what is due in partitions that have changed, and returns how many segments it has looked at.
+// changed evicts the due segments of partitions that have changed, and returns the number of
+// segments that it has scanned.
 func (e *evictor) changed(ctx context.Context, ps []*tier.Partition) (looked int) {
 	e.shares = shares(e.b.opt.Volume)
 	pass := e.pass()
@@ -77,7 +78,7 @@ func (e *evictor) changed(ctx context.Context, ps []*tier.Partition) (looked int
 	return pass.looked
 }
 
-// tick evicts what time, size or a full disk has made due.
+// tick evicts the segments that are due because of their age, a size limit or a full disk.
 func (e *evictor) tick(ctx context.Context) {
 	now := time.Now()
 	pass := e.pass()
@@ -90,8 +91,8 @@ func (e *evictor) tick(ctx context.Context) {
 	e.relieve(ctx, pass)
 }
 
-// evictDue evicts the segments of a partition that retention does not keep, and finishes evictions and recalls that
-// have stopped half way.
+// evictDue evicts the segments of a partition that local retention does not keep, and finishes
+// interrupted evictions and rehydrations.
 func (e *evictor) evictDue(ctx context.Context, p *tier.Partition, pass *pass) {
 	rule := e.b.opt.Retention.For(p.Name().Topic)
 	segs := p.NotRemote()
@@ -127,7 +128,8 @@ func (e *evictor) evictDue(ctx context.Context, p *tier.Partition, pass *pass) {
 	}
 }
 
-// evict drops one local copy. It returns false if that one, and so those behind it, must stay.
+// evict evicts one segment. It returns false if this segment, and therefore all later segments,
+// must stay local.
 func (e *evictor) evict(ctx context.Context, l *evictionState, p *tier.Partition, s tier.Segment, pass *pass) bool {
 	if ctx.Err() != nil || !e.b.mayAct() {
 		return false
@@ -147,13 +149,14 @@ func (e *evictor) evict(ctx context.Context, l *evictionState, p *tier.Partition
 	return false
 }
 
-// staysAlone reports whether later segments may be evicted although one stays local for this reason.
+// staysAlone reports whether later segments may be evicted although a segment stays local for this
+// reason.
 func staysAlone(reason layout.Reason) bool {
 	return reason == tier.ReasonArchived || reason == tier.ReasonStart
 }
 
-// noteAnswer logs that the store does not answer, once a minute for all partitions together, and once that it answers
-// again.
+// logReachability logs that the store is unreachable, once a minute for all partitions together,
+// and logs once when the store is reachable again.
 func (e *evictor) noteAnswer(yes bool) {
 	switch log := e.b.opt.Log; {
 	case yes && !e.away.IsZero() && e.b.opt.Volume.StoreAway() == nil:
@@ -165,13 +168,14 @@ func (e *evictor) noteAnswer(yes bool) {
 	}
 }
 
-// pass reads the broker's checkpoints when they are first needed, and once for all partitions that are looked at together.
+// pass is one scan over several partitions. It reads the broker's checkpoints at most once, when
+// they are first needed.
 type pass struct {
 	v      *tier.Volume
 	read   bool
 	bounds layout.Bounds
 	err    error
-	looked int // segments
+	looked int // number of segments
 }
 
 func (e *evictor) pass() *pass { return &pass{v: e.b.opt.Volume} }
@@ -184,7 +188,7 @@ func (p *pass) readBounds() bool {
 	return p.err == nil
 }
 
-// reasonLocal returns why a segment may not be evicted, from the catalog alone; "" if it may.
+// reasonLocal returns why a segment may not be evicted, or "" if it may. It uses only the catalog.
 func (p *pass) reasonLocal(part *tier.Partition, s tier.Segment) layout.Reason {
 	if !p.readBounds() {
 		return tier.ReasonBounds
@@ -192,7 +196,8 @@ func (p *pass) reasonLocal(part *tier.Partition, s tier.Segment) layout.Reason {
 	return part.Evictable(s.Start, p.bounds)
 }
 
-// heldByBroker returns the checkpoint of the broker that forbids the eviction; "" if none does.
+// blockedByCheckpoint returns the broker's checkpoint that forbids the eviction, or "" if there is
+// none.
 func (p *pass) heldByBroker(part *tier.Partition, s tier.Segment) layout.Reason {
 	if !p.readBounds() {
 		return tier.ReasonBounds
@@ -200,7 +205,8 @@ func (p *pass) heldByBroker(part *tier.Partition, s tier.Segment) layout.Reason 
 	return p.bounds.Evictable(part.Name(), s.Next)
 }
 
-// lockEviction waits until nobody else evicts a file. The evictor and each EvictNow go through the same segments, and the slower one would take the
+// lockEviction waits until no other goroutine is evicting f, and locks f. The evictor and each
+// EvictNow call process the same segments, and without the lock the slower caller would mistake the
 // other's work for a change of the segment.
 func (b *Background) lockEviction(ctx context.Context, f *tier.File) (unlock func(), err error) {
 	ended := make(chan struct{})
@@ -220,19 +226,19 @@ func (b *Background) lockEviction(ctx context.Context, f *tier.File) (unlock fun
 	}
 }
 
-// evict drops the local copy of a segment, or returns why it stays. The catalog is asked
-// first, so that nothing is opened or flushed for a segment that must stay.
+// evict evicts a segment, or returns why it stays local. It checks the catalog first, so that
+// nothing is opened or flushed for a segment that must stay.
 func (b *Background) evict(ctx context.Context, p *tier.Partition, s tier.Segment, pass *pass) (layout.Reason, error) {
 	unlock, err := b.lockEviction(ctx, s.File)
 	if err != nil {
 		return "", err
 	}
 	defer unlock()
-	if s.State != tier.Leaving && s.State != tier.Filling { // those may have stopped half way
+	if s.State != tier.Leaving && s.State != tier.Filling { // these transitions may have been interrupted
 		switch reason := pass.reasonLocal(p, s); reason {
 		case "":
 		case tier.ReasonRemote:
-			return "", nil // somebody else was faster
+			return "", nil // another goroutine has evicted it
 		default:
 			return reason, nil
 		}

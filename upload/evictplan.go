@@ -14,7 +14,7 @@ import (
 const ReasonRetention layout.Reason = "local retention"
 
 // due returns the segments of a partition that retention no longer keeps, and counts the other
-// local ones. never is why the partition is not tiered, or "".
+// local segments. untiered is the reason why the partition is not tiered, or "".
 func (r *request) due(segs []tier.Segment, rule Rule, partitions int, never layout.Reason, now time.Time) []tier.Segment {
 	var due []tier.Segment
 	if never == "" {

@@ -13,26 +13,29 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Housekeeping says how the store is compared with the volume's records. With the zero value it never is.
+// Housekeeping configures the comparison of the store with the volume's markers. The zero value
+// disables it.
 type Housekeeping struct {
-	Store  objstore.Store // for listings; nil: no housekeeping
-	Prefix string         // of all keys
+	Store  objstore.Store // used for listings; nil disables housekeeping
+	Prefix string         // common prefix of all keys
 
 	Interval       time.Duration // between two passes
-	Requests       int           // to the store in one pass, about
-	SweepInterval  time.Duration // between two looks for objects that nothing names
-	MinAge         time.Duration // of such an object before it is deleted, by the store's clock
-	VerifyInterval time.Duration // between two looks for objects that are missing
+	Requests       int           // approximate number of store requests in one pass
+	SweepInterval  time.Duration // between two scans for orphans
+	MinAge         time.Duration // of an orphan before it is deleted, by the store's clock
+	VerifyInterval time.Duration // between two scans for missing objects
 
-	// A pass begins when the mount has answered at most IdleRate requests a second for the time IdleTimeout.
+	// A pass begins when the mount has served at most IdleRate requests per second for the duration
+	// IdleTimeout.
 	IdleTimeout time.Duration
 	IdleRate    int
-	Answered    func() int64 // requests of the kernel so far; nil: the mount counts as quiet
+	Answered    func() int64 // counts the kernel's requests so far; if nil, the mount counts as idle
 
 	Metrics *metrics.Housekeeping // may be nil
 }
 
-// housekeeper compares the store with the volume's records now and then. Only its own goroutine uses it.
+// housekeeper periodically compares the store with the volume's markers. Only its own goroutine
+// uses it.
 type housekeeper struct {
 	b   *Background
 	opt Housekeeping
@@ -43,7 +46,7 @@ func (k *housekeeper) run(ctx context.Context) {
 		return
 	}
 	k.opt.Metrics.Missing(k.b.opt.Volume.Housekeeping().Missing)
-	orphans := &share.Deletions{} // shared objects that no volume needs, on their way out
+	orphans := &share.Deletions{} // shared objects that no volume needs, pending deletion
 	for pause(ctx, k.opt.Interval) {
 		if !k.b.mayAct() {
 			continue
@@ -57,7 +60,7 @@ func (k *housekeeper) run(ctx context.Context) {
 	}
 }
 
-// pause waits, and returns false if ctx has ended.
+// sleep waits for d, and returns false if ctx has ended.
 func pause(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():
@@ -67,8 +70,8 @@ func pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// due returns the comparison that is to go on or to begin; nil if there is none. That it is due is kept durably, so that it counts for
-// how long it has waited, whoever serves the volume.
+// due returns the comparison to continue or to begin, or nil if there is none. A comparison is
+// persisted when it becomes due, so that its waiting time carries over to later daemons and mounts.
 func (k *housekeeper) due(now time.Time) *source.Comparison {
 	h := k.b.opt.Volume.Housekeeping()
 	if h.Under != nil {
@@ -77,7 +80,7 @@ func (k *housekeeper) due(now time.Time) *source.Comparison {
 	if !passed(now, h.Swept, k.opt.SweepInterval) && !passed(now, h.Verified, k.opt.VerifyInterval) {
 		return nil
 	}
-	// One listing does for both where the other one is due soon.
+	// If the other kind of scan is due soon, one listing serves both.
 	under := &source.Comparison{
 		Began: now, Sweep: passed(now, h.Swept, k.opt.SweepInterval/2), Verify: passed(now, h.Verified, k.opt.VerifyInterval/2),
 	}
@@ -88,10 +91,12 @@ func (k *housekeeper) due(now time.Time) *source.Comparison {
 	return under
 }
 
-// passed reports whether so much time has passed since then. A time in the future was written before the clock was set back.
+// elapsed reports whether d has elapsed since then. It also returns true if then is in the future,
+// which means that the clock was set back.
 func passed(now, then time.Time, d time.Duration) bool { return now.Sub(then) >= d || then.After(now) }
 
-// waitForQuiet waits until the mount has little to do. A comparison that has waited for longer than its interval does not wait any more.
+// waitForIdle waits until the mount is nearly idle. It stops waiting once the comparison has been
+// due for longer than its interval. It returns false if ctx has ended.
 func (k *housekeeper) waitForQuiet(ctx context.Context, under *source.Comparison) bool {
 	for k.opt.Answered != nil && k.opt.IdleTimeout > 0 && !passed(time.Now(), under.Began, max(k.opt.SweepInterval, k.opt.VerifyInterval)) {
 		before := k.opt.Answered()
@@ -105,7 +110,7 @@ func (k *housekeeper) waitForQuiet(ctx context.Context, under *source.Comparison
 	return ctx.Err() == nil
 }
 
-// pass does as much of a comparison as may be done at once, and logs what that was and what it cost.
+// pass runs as much of a comparison as the request quota allows, and logs the results and the cost.
 func (k *housekeeper) pass(ctx context.Context, under source.Comparison, orphans *share.Deletions) {
 	v, log := k.b.opt.Volume, k.b.opt.Log
 	began := time.Now()
@@ -140,7 +145,7 @@ func (k *housekeeper) pass(ctx context.Context, under source.Comparison, orphans
 		"missing", r.Missing, "uploaded_again", r.Reuploads)
 }
 
-// note keeps how far a comparison is, or what it has found.
+// recordProgress stores in h the progress of a comparison, or its results if it is complete.
 func note(h *source.Housekeeping, under source.Comparison, whole bool) {
 	h.Under = &under
 	if !whole {
@@ -164,7 +169,7 @@ func (k *housekeeper) compare(ctx context.Context, under source.Comparison, orph
 	if err := v.CheckOwner(ctx); err != nil {
 		return sweep.Result{At: under.At, Requests: ownerRequests}, err
 	}
-	if err := v.Complete(ctx); err != nil { // a record that is not read yet would look missing
+	if err := v.Complete(ctx); err != nil { // an unread marker would appear to be missing
 		return sweep.Result{At: under.At, Requests: ownerRequests}, err
 	}
 	stored := v.Stored()
@@ -185,7 +190,8 @@ func (k *housekeeper) compare(ctx context.Context, under source.Comparison, orph
 	return r, err
 }
 
-// release takes the next steps of deleting orphans that several volumes could use. Each needs minutes. What is not done when the mount ends is found again.
+// release runs the next steps of deleting shared orphans. Each deletion takes minutes. If the mount
+// ends first, a later sweep finds the orphan again.
 func (k *housekeeper) release(ctx context.Context, orphans *share.Deletions) {
 	if orphans.Pending() == 0 {
 		return
@@ -200,16 +206,17 @@ func (k *housekeeper) release(ctx context.Context, orphans *share.Deletions) {
 	}
 }
 
-// Housekept is what the last comparisons with the store have found.
+// Housekept contains the results of the last comparisons with the store.
 type Housekept struct {
-	Swept, Verified time.Time // when the last whole ones began; zero: there was none
-	Missing         int64     // segments whose objects are missing, or have another size than their record
-	First           string    // the path of one of these
-	// SharedBytes are those of all shared segments. SharedPart is the same, divided among all volumes that needed each of them.
+	Swept, Verified time.Time // start of the last complete scans; zero if there was none
+	Missing         int64     // segments whose objects are missing, or differ in size from their markers
+	First           string    // the path of one such segment
+	// SharedBytes is the size of all shared segments. SharedPart is the same sum, with each
+	// segment's size divided by the number of volumes that referenced it.
 	SharedBytes, SharedPart int64
 }
 
-// Housekept returns what the last comparisons with the store have found. It reads a small file.
+// Housekept returns the results of the last comparisons with the store. It reads a small file.
 func (b *Background) Housekept() Housekept {
 	h := b.opt.Volume.Housekeeping()
 	return Housekept{h.Swept, h.Verified, h.Missing, h.First, h.SharedBytes, h.SharedPart}

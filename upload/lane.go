@@ -11,61 +11,64 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// lane is the queue of one partition: its oldest segment to upload, and when that may
-// be tried. Its fields are guarded by the uploader's mu.
+// partitionQueue is the upload queue of one partition. It tracks the oldest segment to upload and
+// when that upload may be tried. The uploader's mu guards its fields.
 type lane struct {
 	p           *tier.Partition
-	waiting     int            // sealed segments to be uploaded
-	next        tier.Segment   // the oldest of these; valid while waiting > 0
-	behind      []tier.Segment // the first few of those that follow; at least one while waiting > 1
-	queuedSince time.Time      // the lane that is queued longest goes first
+	waiting     int            // number of sealed segments to upload
+	next        tier.Segment   // the oldest of these segments; valid while waiting > 0
+	behind      []tier.Segment // the first few segments after next; not empty while waiting > 1
+	queuedSince time.Time      // the queue that has waited longest is served first
 	busy        bool           // an upload is running
 	activity    *activity      // of the running or the last upload; may be nil
 	notBefore   time.Time      // no upload starts before this time
-	urgentUntil time.Time      // the lane goes before others until this time
-	// hurriesUntil is the time until which the lane does not wait for its turn among the volumes that share.
+	urgentUntil time.Time      // the queue has priority until this time
+	// skipStaggerUntil is the time until which the queue's uploads ignore the stagger delay.
 	hurriesUntil time.Time
 	urgency      *objstore.Urgency // of the running or the last upload; may be nil
 
-	failures     int       // in a row
+	failures     int       // consecutive failures
 	failingSince time.Time // time of the first of these failures
-	lastFailure  time.Time // time of the last one
-	lastTry      time.Time // when the try began that failed last
+	lastFailure  time.Time // time of the last failure
+	lastTry      time.Time // when the last failed try began
 	lastErr      error     // of the last failure
 	logged       time.Time
 
 	refused      layout.Reason // why next cannot be uploaded now, though nothing failed; "" if it can
 	refusedSince time.Time
 
-	rejected    map[uint64]rejection // by start offset: segments that are not tried until they change
-	interrupted *attempt             // an upload that the store failed; the next try goes on with it
+	rejected    map[uint64]rejection // skipped or postponed segments, by base offset
+	interrupted *attempt             // an upload that the store failed; the next try resumes it
 }
 
-// rejection is a segment that cannot be uploaded as it is. It is tried again when its
-// bytes or the segment behind it change.
+// rejection describes a segment that cannot be uploaded in its current state. The segment is tried
+// again when its content or its successor changes.
 type rejection struct {
-	postponed bool // also tried again unchanged, after all others of the lane
+	postponed bool // also retried if unchanged, after all other segments of the queue
 	file      *tier.File
 	changes   int64
 	next      uint64
 	reason    layout.Reason
 
-	// The next fields are for a segment that another volume is uploading.
-	until time.Time     // when the store is asked again; zero for all others
-	pause time.Duration // how long the lane waits for that
-	proof *tier.Proof   // serves for an adoption, and has no descriptors; may be nil
+	// The following fields are for a segment that is left to another volume.
+	until time.Time     // when to try again; zero for other rejections
+	pause time.Duration // the current backoff
+	proof *tier.Proof   // kept for an adoption, without open descriptors; may be nil
 }
 
 func (r rejection) stands(s tier.Segment) bool {
 	return r.file == s.File && r.changes == s.File.Changes() && r.next == s.Next
 }
 
-// keptPart is the part of its backlog that a lane keeps in memory: one segment in so many. The catalog is listed again when these are done, so
-// each costs about that many looks at a segment. Changes of the catalog have it listed, too, at most once in watchPace.
+// backlogDivisor determines the fraction of its backlog that a queue keeps in memory: one segment
+// in backlogDivisor. The catalog is listed again when those segments are done, so each upload costs
+// about backlogDivisor segment checks. A change of the catalog also causes a listing, at most once
+// per watchMinInterval.
 const keptPart = 16
 
-// advance goes on to the segment behind one that was uploaded or postponed. It returns false if the catalog has to be listed for that. A segment
-// that has changed meanwhile is found by the next update.
+// advance moves on to the successor of a segment that was uploaded or postponed. It returns false
+// if that requires a listing of the catalog. The next update finds any segment that has changed
+// meanwhile.
 func (l *lane) advance(r result, now time.Time) bool {
 	postponed := !r.early.IsZero() || !r.claimed.IsZero()
 	if r.err != nil && !postponed {
@@ -83,9 +86,9 @@ func (l *lane) advance(r result, now time.Time) bool {
 	return true
 }
 
-// update takes the partition's segments from the catalog. event means that something
-// changed there since the last call. The caller must abort the attempt that is returned:
-// its segment has changed or is gone.
+// update rebuilds the queue from the partition's segments in the catalog. event means that the
+// catalog has changed since the last call. The caller must abort the returned attempt, because its
+// segment has changed or is gone.
 func (l *lane) update(segs []tier.Segment, now time.Time, event bool) (drop *attempt) {
 	waiting := l.toUpload(segs)
 	same := len(waiting) > 0 && l.waiting > 0 && waiting[0].File == l.next.File && waiting[0].Start == l.next.Start
@@ -109,8 +112,8 @@ func (l *lane) update(segs []tier.Segment, now time.Time, event bool) (drop *att
 	return drop
 }
 
-// toUpload lists the sealed segments without an object, oldest first and postponed ones
-// last. Rejected ones are left out.
+// toUpload lists the sealed segments without an object, oldest first, with postponed segments last.
+// It omits the other rejected segments.
 func (l *lane) toUpload(segs []tier.Segment) []tier.Segment {
 	var late []tier.Segment
 	out := make([]tier.Segment, 0, len(segs))
@@ -164,7 +167,7 @@ func (l *lane) refuse(why layout.Reason, now, again time.Time) {
 	l.refused, l.notBefore = why, again
 }
 
-// fail schedules another try after one that began at the given time.
+// fail records the failure of a try that started at began, and schedules the next try.
 func (l *lane) fail(err error, began, now time.Time, most time.Duration) {
 	if l.failures == 0 {
 		l.failingSince = now
@@ -182,10 +185,12 @@ func (l *lane) reject(s tier.Segment, changes int64, why layout.Reason, late boo
 	l.rejected[s.Start] = rejection{postponed: late, file: s.File, changes: changes, next: s.Next, reason: why}
 }
 
-// claimPause is how long a lane waits at first for another volume that uploads a segment. Each further time it is twice as long.
+// claimBackoff is how long a queue initially waits for another volume that is uploading a segment.
+// Each further wait is twice as long.
 const claimPause = 15 * time.Second
 
-// leave puts a segment behind all others until another volume has uploaded it, which has the time until then.
+// deferToClaim moves a segment to the end of the queue while another volume uploads it. until is
+// the expiry of that volume's claim.
 func (l *lane) leave(a *attempt, until, now time.Time) {
 	pause := max(claimPause, 2*l.rejected[a.s.Start].pause)
 	l.reject(a.s, a.changes, ReasonElsewhere, true)
@@ -195,7 +200,8 @@ func (l *lane) leave(a *attempt, until, now time.Time) {
 	l.rejected[a.s.Start] = r
 }
 
-// takeProof returns what is known of the next segment from an attempt that another volume was faster than; nil: nothing.
+// takeVerified returns the verification result of the next segment that was saved when another
+// volume claimed the segment first. It returns nil if there is none.
 func (l *lane) takeProof() *tier.Proof {
 	r := l.rejected[l.next.Start]
 	if r.proof == nil || !r.stands(l.next) {
@@ -207,10 +213,10 @@ func (l *lane) takeProof() *tier.Proof {
 	return proof
 }
 
-// ready reports whether the lane can start an upload now.
+// ready reports whether the queue can start an upload now.
 func (l *lane) ready(now time.Time) bool { return l.waiting > 0 && !l.busy && !l.notBefore.After(now) }
 
-// before reports whether the lane is served before another one.
+// before reports whether the queue is served before o.
 func (l *lane) before(o *lane, now time.Time) bool {
 	if a, b := l.urgentUntil.After(now), o.urgentUntil.After(now); a != b {
 		return a
@@ -221,12 +227,13 @@ func (l *lane) before(o *lane, now time.Time) bool {
 	return l.next.Start < o.next.Start
 }
 
-// idle reports whether the uploader may forget the lane.
+// idle reports whether the uploader may discard the queue.
 func (l *lane) idle() bool {
 	return l.waiting == 0 && !l.busy && l.interrupted == nil && len(l.rejected) == 0
 }
 
-// oddity returns why a segment does not verify, as one of a few phrases: it is the value of a metric's label.
+// verifyFailure returns why a segment failed verification. The result is one of a few fixed
+// phrases, because it is used as a metric label.
 func oddity(err error) layout.Reason {
 	for _, known := range []error{
 		segment.ErrTorn, segment.ErrChecksum, segment.ErrNotBatch, segment.ErrOrder, segment.ErrEmpty,

@@ -10,15 +10,16 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// Tuning are the options that may change while the background runs. They have the same meaning as in [Options] and [Retention].
+// Tuning contains the options that may change while the loops run. The fields have the same meaning
+// as in [Options] and [Retention].
 type Tuning struct {
 	Concurrency       int
 	Bandwidth         int64
 	DiskHigh, DiskLow int
 }
 
-// Tune replaces these options, and applies what [Retention.For] returns now to every partition.
-// Running uploads continue at the new rate.
+// Tune replaces these options, and applies the current results of [Retention.For] to every
+// partition. Running uploads continue at the new rate.
 func (b *Background) Tune(t Tuning) {
 	o := *b.options()
 	o.Concurrency, o.Bandwidth = cmp.Or(max(t.Concurrency, 0), o.Concurrency), cmp.Or(max(t.Bandwidth, 0), Unlimited)
@@ -30,7 +31,7 @@ func (b *Background) Tune(t Tuning) {
 	b.wakeAll()
 }
 
-// options returns the options as they are now.
+// options returns the current options.
 func (b *Background) options() *Options {
 	if o := b.tuned.Load(); o != nil {
 		return o
@@ -38,8 +39,8 @@ func (b *Background) options() *Options {
 	return &b.opt
 }
 
-// Pieces in which bytes are let through, so that a slow rate flows evenly and a
-// fast one costs few waits.
+// minPiece and maxPiece bound the limiter's burst size, so that a slow rate flows evenly and a fast
+// rate needs few waits.
 const (
 	minPiece = 16 << 10
 	maxPiece = 1 << 20
@@ -52,7 +53,7 @@ func newLimiter(bytesPerSecond int64) *rate.Limiter {
 	return l
 }
 
-// setRate changes the rate of a limiter, also for those who use it already.
+// setRate changes the rate of a limiter, including for its current users.
 func setRate(l *rate.Limiter, bytesPerSecond int64) {
 	limit := rate.Limit(bytesPerSecond)
 	if bytesPerSecond == Unlimited {
@@ -62,7 +63,7 @@ func setRate(l *rate.Limiter, bytesPerSecond int64) {
 	l.SetLimit(limit)
 }
 
-// throttled reads r no faster than its limiter lets it.
+// throttled reads from r no faster than its limiter allows.
 type throttled struct {
 	ctx context.Context
 	l   *rate.Limiter
@@ -82,7 +83,7 @@ func (t *throttled) ReadAt(p []byte, off int64) (int, error) {
 			if len(piece) > t.l.Burst() { // the rate was lowered just now
 				continue
 			}
-			if t.ctx.Err() == nil { // the limiter sees that the wait would end too late
+			if t.ctx.Err() == nil { // the wait would exceed the deadline
 				err = fmt.Errorf("%w: upload bandwidth: %v", context.DeadlineExceeded, err)
 			}
 			return done, err
@@ -96,8 +97,8 @@ func (t *throttled) ReadAt(p []byte, off int64) (int, error) {
 	return done, nil
 }
 
-// FloorRate returns the rate in bytes per second below which one upload counts as hanging.
-// It is 1 MiB/s, or less if the bandwidth of all uploads does not allow each that much.
+// FloorRate returns the rate in bytes per second below which an upload counts as hung. It is 1
+// MiB/s, or less if the total bandwidth does not allow each upload that rate.
 func FloorRate(bandwidth int64, concurrency int) int64 {
 	const floor = 1 << 20
 	if bandwidth <= 0 || bandwidth == Unlimited {
@@ -106,8 +107,8 @@ func FloorRate(bandwidth int64, concurrency int) int64 {
 	return max(1, min(floor, bandwidth/int64(2*max(concurrency, 1))))
 }
 
-// deadline returns how long the upload of so many bytes may take. Each request has a
-// deadline of its own besides, set by a decorator of the store.
+// deadline returns the timeout for uploading the given number of bytes. In addition, a decorator of
+// the store sets a deadline for each request.
 func (o *Options) deadline(bytes int64, readBack bool) time.Duration {
 	d := o.SegmentTimeout + transfer(bytes, FloorRate(o.Bandwidth, o.Concurrency))
 	if readBack {

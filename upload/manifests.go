@@ -18,39 +18,40 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Manifests writes what the store has of a volume into the store, so that a lost source can be made anew. Nothing else waits for it, and
-// what fails is tried again.
+// Manifests writes a volume's manifests to the store, so that a lost backing directory can be
+// rebuilt. No other operation waits for it, and failed writes are retried.
 type Manifests struct {
 	b     *Background
 	every time.Duration
 	watch *tier.Watch
 
 	due     map[*tier.Partition]struct{}
-	summary uint64 // summaryOf the volume's own as it was last written
-	stored  bool   // the volume's own was written with an uploaded partition in it
-	owed    bool   // a partition's has changed since
+	summary uint64 // summaryOf the volume manifest that was last written
+	stored  bool   // a volume manifest with an uploaded partition has been written
+	owed    bool   // a partition manifest has changed since the volume manifest was written
 	failing bool
 
-	logs map[string]source.LogState // of the volume's own as it was last read
+	logs map[string]source.LogState // from the volume manifest that was last built
 
-	mu      sync.Mutex                  // guards what follows
-	written map[*tier.Partition]written // what the store has
+	mu      sync.Mutex                  // guards the fields below
+	written map[*tier.Partition]written // the manifests in the store
 }
 
-// written is what the store has of a manifest.
+// written identifies the version of a manifest that is in the store.
 type written struct {
 	key    string
-	digest uint64 // of all but its time
+	digest uint64 // of all fields except the timestamp
 }
 
-// firstManifests is how long after the first upload of a mount its manifests are written at the latest: before that a restore of a new volume
-// does not know the broker's files.
+// firstManifestDelay is the maximum time from a mount's first upload until its manifests are
+// written. Before that, a restore of a new volume cannot recover the broker's other files.
 const firstManifests = time.Minute
 
-// manifestsAtOnce is how many are written at the same time.
+// manifestConcurrency is how many manifests are written concurrently.
 const manifestsAtOnce = 8
 
-// Manifests returns what writes the manifests of the volume, each at most once in an interval.
+// Manifests returns a writer for the volume's manifests, which writes each manifest at most once
+// per interval.
 func (b *Background) Manifests(every time.Duration) *Manifests {
 	return &Manifests{
 		b: b, every: every, watch: b.opt.Volume.Watch(),
@@ -58,8 +59,8 @@ func (b *Background) Manifests(every time.Duration) *Manifests {
 	}
 }
 
-// Run writes the manifests of what changes, until ctx ends. It compares the volume's own in every
-// interval, because a broker moves a log start offset without touching the partition.
+// Run writes the manifests that change, until ctx ends. It checks the volume manifest in every
+// interval, because a broker advances a log start offset without touching the partition.
 func (m *Manifests) Run(ctx context.Context) {
 	for {
 		pause := m.every
@@ -75,8 +76,9 @@ func (m *Manifests) Run(ctx context.Context) {
 	}
 }
 
-// Finish gives a last sign of life after Run has returned. Unless the background is paused it also writes what is not written yet: then the manifests
-// say what the source has.
+// Finish writes the final heartbeat, and must be called after Run has returned. Unless background
+// work is paused, it also writes the pending manifests, so that they match the backing directory.
+// It writes nothing if the store is unreachable.
 func (m *Manifests) Finish(ctx context.Context) {
 	if _, away := m.b.opt.Away(); !away {
 		m.giveLastSign(ctx)
@@ -85,7 +87,8 @@ func (m *Manifests) Finish(ctx context.Context) {
 	m.watch.Close()
 }
 
-// giveLastSign tells the store how far the mount has come, so that a snapshot from its time is known as an older state.
+// writeFinalHeartbeat records the mount's final state in the store, so that a rollback to a
+// snapshot taken during this mount can be detected.
 func (m *Manifests) giveLastSign(ctx context.Context) {
 	if m.b.opt.Volume.Owner() != nil {
 		return
@@ -95,13 +98,13 @@ func (m *Manifests) giveLastSign(ctx context.Context) {
 	}
 }
 
-// round writes the manifests that are due. The volume's own follows when all others are written: who finds a partition neither in it nor
-// beside it takes the partition for removed.
+// round writes the manifests that are due. The volume manifest is written after all partition
+// manifests, because a restore treats a partition that it does not list as removed.
 func (m *Manifests) round(ctx context.Context, last bool) {
 	for _, p := range m.watch.Take() {
 		m.due[p] = struct{}{}
 	}
-	if !m.b.mayAct() || m.b.opt.Volume.Unread() > 0 { // the volume's own needs to know all partitions
+	if !m.b.mayAct() || m.b.opt.Volume.Unread() > 0 { // the volume manifest must list all partitions
 		return
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
@@ -114,7 +117,8 @@ func (m *Manifests) round(ctx context.Context, last bool) {
 	m.report(ctx, err)
 }
 
-// partitions writes the manifests that are due, and reports whether any was not what the store has.
+// partitions writes the partition manifests that are due, and reports whether any of them differed
+// from the version in the store.
 func (m *Manifests) partitions(ctx context.Context, confirmed func() error) (changed bool, err error) {
 	var g errgroup.Group
 	g.SetLimit(manifestsAtOnce)
@@ -164,7 +168,7 @@ func (m *Manifests) partition(ctx context.Context, p *tier.Partition, confirmed 
 	return true, err
 }
 
-// volume writes the volume's own manifest if it has changed, or if this is the last round.
+// volume writes the volume manifest if it has changed, or if this is the last round.
 func (m *Manifests) volume(ctx context.Context, confirmed func() error, last bool) error {
 	there := map[*tier.Partition]bool{}
 	for _, p := range m.b.opt.Volume.Partitions() {
@@ -208,8 +212,8 @@ func (m *Manifests) fillTruncated(manifest *source.VolumeManifest) {
 	m.logs = manifest.Logs
 }
 
-// summaryOf is a digest of what must reach the store within an interval. It leaves out the high
-// watermarks and recovery points, which change with every record.
+// summaryOf returns a digest of the fields that must reach the store within an interval. It omits
+// the high watermarks and recovery points, which change with every record.
 func summaryOf(m *source.VolumeManifest) uint64 {
 	if m.Layout == layout.Iggy {
 		return digestOf([]any{m.Partitions, m.Logs, m.Files})
@@ -225,9 +229,9 @@ func put[M source.Manifest | source.VolumeManifest](ctx context.Context, s objst
 	return s.Put(ctx, key, objstore.BytesBody(b), objstore.PutOptions{})
 }
 
-// digestOf tells manifests without a time apart, and from none.
+// digestOf returns a hash of m, which may be nil. The timestamp of a manifest must not be set yet.
 func digestOf(m any) uint64 {
-	b, _ := json.Marshal(m) // what can be encoded for the store can be encoded here
+	b, _ := json.Marshal(m) // cannot fail for a value that can be encoded for the store
 	return xxh3.Hash(b)
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// firstObservation is the longest time from the start to the first pass of an observer.
+// firstObservation is the maximum time from startup to the first pass of an observer.
 const firstObservation = time.Minute
 
 // observe calls pass once per housekeeping interval, while this mount is the owner and the store is

@@ -12,7 +12,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Reasons for which a segment stays local, beside those of tier and layout.
+// These are the reasons for which a segment stays local, in addition to the reasons of tier and
+// layout.
 const (
 	ReasonFailing        layout.Reason = "upload fails"
 	ReasonEvictionFailed layout.Reason = "eviction fails"
@@ -45,7 +46,7 @@ func (u *uploader) finish(ctx context.Context, r result) {
 	u.changed.fire()
 }
 
-// applyResult updates the lane and the state of the outage after an upload has ended.
+// applyResult updates the queue and the outage state after an upload has ended.
 func (u *uploader) applyResult(ctx context.Context, r result) {
 	var refused *tier.Refused
 	switch {
@@ -126,8 +127,9 @@ func awaitsCheckpoint(why layout.Reason) bool {
 	return why == layout.RecoveryPoint || why == layout.HighWatermark || why == tier.ReasonBounds
 }
 
-// tooLargePause is the longest pause before a segment is sent again that the store, or a proxy before it, finds too large: somebody has
-// to change a setting there, and each try may cost the segment's bytes.
+// tooLargeBackoffMax is the maximum backoff for a segment that the store, or a proxy in front of
+// it, rejects as too large. It is long because an operator has to change a setting there, and each
+// try may transfer the whole segment.
 const tooLargePause = 5 * time.Minute
 
 // failed schedules another try. If the store itself is at fault, all partitions wait for it.
@@ -164,7 +166,7 @@ func (u *uploader) failed(r result) {
 	}
 }
 
-// makeUrgent moves a partition to the head of the queue for urgentTime.
+// makeUrgent gives a partition priority over the others for urgentTime.
 func (u *uploader) makeUrgent(p *tier.Partition) {
 	now := time.Now()
 	u.mu.Lock()
@@ -203,9 +205,10 @@ func (u *uploader) reasonLocal(p *tier.Partition, s tier.Segment) layout.Reason 
 	return tier.ReasonNotYet
 }
 
-// gaveUp reports whether a caller that has waited since the given time for the upload of s
-// should stop waiting: s is rejected, a try that began since then has failed, or it has been refused for the duration long. A try that
-// began before says little: it may have failed because of an outage that is over.
+// gaveUp reports whether a caller that has waited for the upload of s since the given time should
+// stop waiting. That is the case if s is rejected, if a try that began during the wait has failed,
+// or if s has been refused for the duration timeout. The failure of an earlier try counts only
+// after timeout, because its cause may be an outage that is over.
 func (u *uploader) gaveUp(p *tier.Partition, s tier.Segment, since time.Time, long time.Duration) (layout.Reason, bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -214,7 +217,7 @@ func (u *uploader) gaveUp(p *tier.Partition, s tier.Segment, since time.Time, lo
 		return "", false
 	}
 	if r, ok := l.rejected[s.Start]; ok && r.stands(s) {
-		return r.reason, r.until.IsZero() // another volume either uploads it soon, or leaves it to this one
+		return r.reason, r.until.IsZero() // the other volume will soon upload it or leave it to this volume
 	}
 	switch {
 	case l.waiting == 0 || l.next.Start != s.Start:
@@ -231,8 +234,8 @@ func (u *uploader) gaveUp(p *tier.Partition, s tier.Segment, since time.Time, lo
 	return "", false
 }
 
-// stall returns how long uploads have failed, and the error, of the partition that has failed longest. It returns 0 if
-// none fails.
+// stall returns the duration and the error of the partition whose uploads have been failing
+// longest. It returns 0 if no partition is failing.
 func (u *uploader) stall(now time.Time) (time.Duration, string) {
 	u.mu.Lock()
 	var worst lane
@@ -248,7 +251,8 @@ func (u *uploader) stall(now time.Time) (time.Duration, string) {
 	return now.Sub(worst.failingSince), worst.p.Path() + ": " + worst.lastErr.Error()
 }
 
-// counts returns the number of running uploads, and of segments to upload, those included.
+// counts returns the number of running uploads and the number of segments to upload, which includes
+// the running uploads.
 func (u *uploader) counts() (running, queued int) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

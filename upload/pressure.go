@@ -9,8 +9,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// relieve evicts the oldest segments of all partitions while the disk is too full.
-// Partitions whose next segment is not uploaded yet go to the head of the uploader's queue.
+// relieve evicts the oldest segments of all partitions while the disk is too full. Partitions whose
+// next segment is not uploaded yet become urgent.
 func (e *evictor) relieve(ctx context.Context, pass *pass) {
 	r := e.b.options().Retention
 	if r.DiskHigh <= 0 || r.DiskHigh > 99 || !e.b.mayAct() {
@@ -40,8 +40,9 @@ func (e *evictor) relieve(ctx context.Context, pass *pass) {
 	}
 }
 
-// relieveMoves evicts what may go of partitions that move here from another log directory, whatever retention says, once
-// they have taken half as much of the disk as is left: the broker copies all of them, also to a disk that is smaller.
+// relieveMoves evicts the evictable segments of partitions that are moving here from another log
+// directory, regardless of retention. It does so once they occupy half as much space as is free,
+// because the broker copies a whole partition even to a smaller disk.
 func (e *evictor) relieveMoves(ctx context.Context, pass *pass) {
 	bytes := e.b.opt.Volume.MovingBytes()
 	if bytes == 0 || !e.b.mayAct() {
@@ -53,14 +54,15 @@ func (e *evictor) relieveMoves(ctx context.Context, pass *pass) {
 	}
 }
 
-// candidate is a segment that can be evicted after the older ones of its partition.
+// candidate is a segment that can be evicted after the older segments of its partition.
 type candidate struct {
 	p   *tier.Partition
 	s   tier.Segment
 	age time.Time
 }
 
-// free evicts segments of the partitions that the function picks, oldest first, until so many bytes are freed.
+// free evicts segments of the selected partitions, oldest first, until the given number of bytes is
+// freed.
 func (e *evictor) free(ctx context.Context, bytes int64, pass *pass, of func(*tier.Partition) bool) {
 	stuck := map[*tier.Partition]bool{}
 	for _, c := range e.candidates(of) {
@@ -80,8 +82,8 @@ func (e *evictor) free(ctx context.Context, bytes int64, pass *pass, of func(*ti
 	}
 }
 
-// candidates lists the uploaded segments by age, and by offset within a partition. It makes
-// the upload of partitions urgent whose next segment is not uploaded.
+// candidates lists the uploaded segments by age, and by offset within a partition. It marks a
+// partition as urgent if its next segment is not uploaded.
 func (e *evictor) candidates(of func(*tier.Partition) bool) []candidate {
 	var out []candidate
 	now := time.Now()

@@ -15,23 +15,24 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// recall is one BringBack.
+// rehydration is the state of one BringBack call.
 type recall struct {
 	b        *Background
 	o        BringBackOptions
 	limiter  *rate.Limiter
-	watchdog *time.Timer // ends the call unless alive keeps resetting it
+	watchdog *time.Timer // ends the call unless resetWatchdog keeps resetting it
 
-	mu          sync.Mutex // guards what follows
+	mu          sync.Mutex // guards the fields below
 	done, total int64      // bytes
-	said        time.Time  // the last call of Progress
+	said        time.Time  // when Progress was last called
 	result      BroughtBack
 }
 
-// progressPace is the shortest time between two calls of Progress before the end.
+// progressInterval is the minimum time between two calls of Progress, except for the final call.
 const progressPace = 200 * time.Millisecond
 
-// room fails with a [*NoRoomError] if the disk would get fuller by the segments than it may be.
+// checkSpace returns a [*NoRoomError] if rehydrating the segments would exceed the disk usage
+// limit.
 func (r *recall) room(segs []recalledSegment) error {
 	percent := r.b.options().Retention.DiskHigh
 	if percent <= 0 || percent > 99 {
@@ -54,7 +55,7 @@ func (r *recall) room(segs []recalledSegment) error {
 	return e
 }
 
-// progress counts bytes that have come.
+// progress counts downloaded bytes and reports them to the caller.
 func (r *recall) progress(bytes int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -65,8 +66,8 @@ func (r *recall) progress(bytes int64) {
 	}
 }
 
-// segment brings one segment back, and gives its object up if its topic is not tiered any more. An error ends the whole
-// call: a segment that only is not readable counts as one that stayed.
+// segment rehydrates one segment, and releases its object if its topic is no longer tiered. An
+// error ends the whole call, so a segment that is merely unreadable is counted in Stayed instead.
 func (r *recall) segment(ctx context.Context, s recalledSegment) error {
 	defer r.alive()
 	if s.remote() {
@@ -90,7 +91,7 @@ func (r *recall) segment(ctx context.Context, s recalledSegment) error {
 	return nil
 }
 
-// alive postpones the watchdog.
+// resetWatchdog postpones the watchdog.
 func (r *recall) alive() { r.watchdog.Reset(downloadStallTimeout) }
 
 func (r *recall) count(a *Amount, s recalledSegment) {
@@ -110,7 +111,8 @@ func (r *recall) stayed(s recalledSegment, why layout.Reason) {
 	r.result.Stayed[why] = a
 }
 
-// fetch brings a segment's bytes back, or says why it stays remote. It waits for a store that fails.
+// fetch downloads a segment, or returns why it stays remote. It retries while the store is failing,
+// for up to rehydrateTimeout without progress.
 func (r *recall) fetch(ctx context.Context, s recalledSegment) (layout.Reason, error) {
 	came, most, since := int64(0), int64(0), time.Now()
 	pace := func(ctx context.Context, n int) error {
@@ -156,7 +158,7 @@ func (r *recall) fetch(ctx context.Context, s recalledSegment) (layout.Reason, e
 	}
 }
 
-// pace keeps to the call's own limit.
+// pace waits until the call's bandwidth limit allows n more bytes.
 func (r *recall) pace(ctx context.Context, n int) error {
 	for n > 0 {
 		piece := min(n, r.limiter.Burst())

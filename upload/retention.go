@@ -10,38 +10,41 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Retention says what stays local.
+// Retention configures which segments stay local.
 type Retention struct {
-	// For returns the rule of a topic, as its broker names it. Called often, from
-	// several goroutines. nil: nothing is tiered.
+	// For returns the rule for a topic, given the broker's name of the topic. It is called often
+	// and from several goroutines. If For is nil, nothing is tiered.
 	For func(topic string) Rule
-	// When more than DiskHigh percent of the local disk are in use, the oldest
-	// segments of all go until no more than DiskLow percent are. DiskHigh 0 or
-	// above 99: never.
+	// When more than DiskHigh percent of the local disk is in use, the oldest segments of all
+	// topics are evicted until at most DiskLow percent is in use. A DiskHigh of 0 or above 99
+	// disables this.
 	DiskHigh, DiskLow int
 }
 
 // Rule is the local retention of one topic.
 type Rule struct {
-	// Tiered: its segments are uploaded and evicted. What is remote already stays.
+	// Tiered is set if the topic's segments are uploaded and evicted. Clearing it does not affect
+	// segments that are already remote.
 	Tiered bool
-	// Age of a segment's last record beyond which it need not be local.
+	// Age is how old a segment's last record must be before the segment is evicted.
 	Age time.Duration
-	// Size in bytes that the topic's segments may take locally, each partition an
-	// equal share; Unlimited: any. The active segment counts, but never goes.
+	// Size is the limit for the topic's local segments in bytes, or Unlimited. Each partition gets
+	// an equal share. The active segment counts towards the limit, but is never evicted.
 	Size int64
 	// PerPartition makes Size the limit of each partition instead of the whole topic.
 	PerPartition bool
 }
 
-// limit returns how many bytes one partition may keep local, of a topic with so many partitions.
+// limit returns how many bytes one partition may keep local, given the number of partitions of its
+// topic.
 func (r Rule) limit(partitions int) int64 { return retention.Rule(r).Limit(partitions) }
 
-// recalledTime is how long what BringBack brought back stays local, whatever retention says.
+// rehydratedRetention is how long rehydrated segments stay local, regardless of local retention.
 const recalledTime = 24 * time.Hour
 
-// withoutRecalled leaves out the segments that retention must not evict yet because somebody has just brought them back.
-// until is when the first of them may go; zero: there is none. It changes segs.
+// withoutRehydrated removes from segs the segments that retention must not evict yet because they
+// were recently rehydrated. until is when the first of them may be evicted, or zero if there are
+// none. The function modifies segs.
 func withoutRecalled(segs []tier.Segment, now time.Time) (rest []tier.Segment, until time.Time) {
 	rest = slices.DeleteFunc(segs, func(s tier.Segment) bool {
 		at := s.File.Recalled()
@@ -54,9 +57,8 @@ func withoutRecalled(segs []tier.Segment, now time.Time) (rest []tier.Segment, u
 	return rest, until
 }
 
-// surplus returns how many of a partition's segments, from the oldest, retention
-// does not keep local, and when age adds the next one (zero: never). share is the
-// number of partitions of its topic.
+// surplus returns how many of a partition's oldest segments retention does not keep local, and when
+// the next segment expires by age (zero if never). share is the number of partitions of the topic.
 func (r Rule) surplus(segs []tier.Segment, share int, now time.Time) (n int, next time.Time) {
 	total := int64(0)
 	if r.Size != Unlimited {
@@ -92,13 +94,13 @@ func localSize(s tier.Segment) int64 {
 	}
 	use, err := s.File.Usage()
 	if err != nil {
-		return 0 // it is gone; the next look knows
+		return 0 // the file is gone; the next scan will notice
 	}
 	return use.Size
 }
 
-// lastRecord is when a segment's last record was made: its largest timestamp, or
-// the time of its last write where there is none that can be true.
+// lastRecord returns when a segment's last record was produced. That is the segment's largest
+// timestamp, or its modification time if it has no plausible timestamp.
 func lastRecord(s tier.Segment, now time.Time) time.Time {
 	if last, ok := retention.LastRecord(s.Record.MaxTimestamp, now); ok && s.Held() {
 		return last
@@ -110,7 +112,7 @@ func lastRecord(s tier.Segment, now time.Time) time.Time {
 	return use.Modified
 }
 
-// shares counts the partitions of each topic.
+// partitionCounts counts the partitions of each topic.
 func shares(v *tier.Volume) map[string]int {
 	out := map[string]int{}
 	for _, p := range v.Partitions() {
@@ -119,11 +121,11 @@ func shares(v *tier.Volume) map[string]int {
 	return out
 }
 
-// Disk is how full a disk is, in bytes, as df sees it: Total leaves out what is
-// kept for root.
+// Disk is the usage of a disk in bytes, as df computes it. Total excludes the space that is
+// reserved for root.
 type Disk struct{ Used, Total int64 }
 
-// over returns how many bytes lie above percent of the disk.
+// over returns by how many bytes the usage exceeds percent of the disk.
 func (d Disk) over(percent int) int64 { return d.Used - d.Total/100*int64(percent) }
 
 func diskOf(fd int) (Disk, error) {

@@ -8,7 +8,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// retirer deletes the objects of tombstones whose grace is over, in batches.
+// collector is the garbage collector. It deletes, in batches, the objects of tombstones whose grace
+// period has ended.
 type retirer struct {
 	b      *Background
 	wakeup wakeup
@@ -17,7 +18,7 @@ type retirer struct {
 	logged   time.Time
 }
 
-// retirePace is the shortest time between two looks that are caused by closed files.
+// gcMinInterval is the minimum interval between two passes that are triggered by closed files.
 const retirePace = 500 * time.Millisecond
 
 func (r *retirer) run(ctx context.Context) {
@@ -43,7 +44,7 @@ func (r *retirer) run(ctx context.Context) {
 }
 
 // repairCopies repairs the segments whose upload a reader found unusable, and returns when to
-// continue; zero: not known. It runs in this loop because it releases references, too.
+// continue, or zero if that is unknown. It runs in this loop because it also releases references.
 func (r *retirer) repairCopies(ctx context.Context) time.Time {
 	if r.b.opt.Volume.Unread() > 0 || !r.b.mayAct() {
 		return time.Time{}
@@ -51,9 +52,10 @@ func (r *retirer) repairCopies(ctx context.Context) time.Time {
 	return r.b.opt.Volume.RepairCopies(ctx, time.Now())
 }
 
-// pass deletes all that is due, and returns when the next deletion is due; zero: not known.
+// pass deletes all objects that are due, and returns when the next deletion is due, or zero if that
+// is unknown.
 func (r *retirer) pass(ctx context.Context) time.Time {
-	if r.b.opt.Volume.Unread() > 0 { // the volume wakes the loop when it knows all that may need an object
+	if r.b.opt.Volume.Unread() > 0 { // the volume wakes the loop once it has read all markers
 		return time.Time{}
 	}
 	if r.b.mayAct() {

@@ -66,7 +66,8 @@ type pacer struct {
 	until time.Time
 }
 
-// events returns c if the pause is over, else nil and the end of the pause.
+// events returns c if the minimum interval has passed. Otherwise it returns nil and the end of the
+// interval.
 func (p *pacer) events(c <-chan struct{}) (<-chan struct{}, time.Time) {
 	if time.Now().Before(p.until) {
 		return nil, p.until
@@ -74,16 +75,18 @@ func (p *pacer) events(c <-chan struct{}) (<-chan struct{}, time.Time) {
 	return c, time.Time{}
 }
 
-// handled begins the next pause. Call it after events were handled, with the number of segments that were looked at for that.
+// handled starts the next interval. Call it after handling events, with the number of segments that
+// were scanned.
 func (p *pacer) handled(looked int) { p.until = time.Now().Add(max(p.every, restAfter(looked))) }
 
 const (
-	// restPerLook is how long nobody looks again for each segment that was looked at. It is some ten times what the look takes: each upload is an
-	// event, and looking at a large backlog after each would leave no time for uploads.
+	// delayPerSegment is how long the next scan is delayed for each segment that was scanned. It is
+	// about ten times the cost of scanning a segment. Each upload is an event, and scanning a large
+	// backlog after every upload would leave no time for uploads.
 	restPerLook = 25 * time.Microsecond
-	// longestRest keeps what is due from waiting for more than seconds.
+	// maxScanDelay keeps due work from waiting for more than a few seconds.
 	longestRest = 5 * time.Second
 )
 
-// restAfter returns the pause after a look at so many segments.
+// scanDelay returns the delay after a scan of the given number of segments.
 func restAfter(looked int) time.Duration { return min(time.Duration(looked)*restPerLook, longestRest) }

@@ -16,11 +16,11 @@ import (
 )
 
 const (
-	// stallTimeout is how long EvictNow waits for a partition that makes no progress. Progress is an
-	// upload, an eviction, or bytes on their way to the store, however few.
+	// stallTimeout is how long EvictNow waits for a partition that makes no progress. Progress is
+	// an upload, an eviction, or the transfer of any bytes to the store.
 	stallTimeout = 2 * time.Minute
-	// noticeInterval is how long EvictNow waits without progress before it says what it waits for,
-	// and the time between two such notices.
+	// noticeInterval is how long EvictNow waits without progress before it reports the reason for
+	// the wait, and the time between two such notices.
 	noticeInterval = 15 * time.Second
 )
 
@@ -47,8 +47,8 @@ func (b *Background) awaitCatalog(ctx context.Context) error {
 	}
 }
 
-// abandonStalled gives a target up if it makes no progress, and returns true then. Before that it
-// tells the caller of EvictNow what the target is waiting for.
+// abandonStalled abandons a target that makes no progress, and reports whether it did so. Until
+// then, it tells the caller of EvictNow what the target is waiting for.
 func (r *request) abandonStalled(t *target) bool {
 	lost := r.b.losses.repeatedSince(t.p, r.began)
 	if !lost && time.Since(t.progressed) < noticeInterval {
@@ -125,8 +125,9 @@ func (u *uploader) waitOf(p *tier.Partition) uploadWait {
 	return w
 }
 
-// queueProgressed returns when the uploads ahead of a queued lane last made progress. During an
-// outage, a try counts only once it has outlasted those that fail. The caller holds u.mu.
+// queueProgressed returns when the uploads ahead of a waiting queue last made progress. During an
+// outage, a try counts only once it has lasted longer than a failing try would. The caller holds
+// u.mu.
 func (u *uploader) queueProgressed() time.Time {
 	last := u.succeededAt
 	for _, l := range u.lanes {
@@ -137,8 +138,8 @@ func (u *uploader) queueProgressed() time.Time {
 	return last
 }
 
-// progressed returns when a busy lane last made progress. Verifying the segment counts as progress,
-// because that only reads the local disk.
+// progressed returns when a busy queue last made progress. Verifying the segment counts as
+// progress, because that only reads the local disk.
 func (l *lane) progressed() time.Time {
 	if at, sending := l.activity.last(); sending {
 		return at
@@ -154,8 +155,9 @@ func later(a, b time.Time) time.Time {
 }
 
 // losses records the segments whose object was missing when they were about to be evicted. Such a
-// segment is uploaded again, so a store that loses every upload keeps it in an endless cycle.
-// Evictions go oldest first, so one segment for each partition is enough. The zero value is ready.
+// segment is uploaded again, so a store that loses every upload causes an endless cycle. Segments
+// are evicted oldest first, so one segment for each partition is enough. The zero value is ready
+// for use.
 type losses struct {
 	mu sync.Mutex
 	of map[*tier.Partition]loss

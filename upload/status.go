@@ -13,42 +13,43 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Status says where the segments are and what the background has to do. The keys of Segments are
-// those of [metrics.States], the keys of Bytes those of [metrics.Places] without cache.
+// Status describes where the segments are and which background work is pending. The keys of
+// Segments are [metrics.States], and the keys of Bytes are [metrics.Places] except for the cache.
 type Status struct {
 	Paused     bool
-	Owner      error // nil: this mount owns the volume
+	Owner      error // nil if this mount owns the volume
 	Stalled    bool
 	StalledWhy string
 
-	Running, Queued int           // running uploads; segments to upload, those included
+	Running, Queued int           // running uploads, and segments to upload including the running ones
 	LagBytes        int64         // of sealed segments that are to be uploaded
-	Oldest          time.Duration // time since the last write to the oldest of these
+	Oldest          time.Duration // time since the last write to the oldest such segment
 
 	Segments     map[string]int64
 	Bytes        map[string]int64
-	NotEvictable map[layout.Reason]Amount // local segments that may not go now; allocated bytes
-	// WaitingSince is when the first of the sealed segments among them was sealed.
+	NotEvictable map[layout.Reason]Amount // local segments that cannot be evicted now, in allocated bytes
+	// WaitingSince gives, for each reason in NotEvictable, when its oldest sealed segment was
+	// sealed.
 	WaitingSince map[layout.Reason]time.Time
-	Odd          int64 // segments that are not what their broker writes, kept as they are
+	Odd          int64 // segments that failed verification and were uploaded as they are
 	Quarantined  int64 // segments whose bytes cannot be found: invalid markers and holes
 	Tombstones   int64
-	Unread       int // directories that the start has still to read: what is in them is missing above. 0: nothing is missing
+	Unread       int // directories not yet scanned after startup, and therefore not counted above
 	Unstored     Unstored
 	Shared       Shared
-	Fenced       []string // directories of partitions that their broker has set aside, sorted
-	// Strays has the remote bytes of each stray partition directory, by its path.
+	Fenced       []string // sorted directories of partitions that the broker has fenced
+	// Strays maps the path of each stray partition directory to its remote bytes.
 	Strays     map[string]int64
 	Redundancy redundancy.Report // as of the last measurement
 	Silent     []silent.Volume   // other volumes of the store that no mount serves, as of the last scan
 
-	Topics []Topic // by name
+	Topics []Topic // sorted by name
 }
 
-// Shared says what a volume has in the store together with others.
+// Shared describes the objects that a volume shares with other volumes.
 type Shared struct {
-	Group  string   // of volumes with which it shares what it uploads; "": none
-	Others []string // names of these volumes, as far as they were there within hours
+	Group  string   // the volume's sharing group; "" if none
+	Others []string // the group's other volumes that were seen in the last few hours
 	Amount
 }
 
@@ -58,10 +59,10 @@ type Topic struct {
 	Partitions int64
 	Segments   map[string]int64
 	Local      int64         // allocated bytes
-	Uploaded   int64         // those of Local that the store has, too
+	Uploaded   int64         // the part of Local that is also in the store
 	Remote     int64         // bytes
 	LagBytes   int64         // of sealed segments that are to be uploaded
-	Oldest     time.Time     // when the oldest record was made of which the bytes are local; zero: not known
+	Oldest     time.Time     // time of the oldest local record; zero if unknown
 	Why        layout.Reason // why it is not tiered
 }
 
@@ -69,14 +70,16 @@ type Topic struct {
 type Segment struct {
 	tier.Segment
 	Usage tier.Usage
-	Why   layout.Reason // "" for segments that may be evicted or are
+	Why   layout.Reason // "" if the segment is evictable or already evicted
 }
 
-// Status looks at every segment of the volume that is not remote, mostly in memory: a file that
-// changed since the last look costs one fstat. Remote ones are counted all the time. It never waits for the store.
+// Status scans every segment of the volume that is not remote. The scan is mostly in memory, but a
+// file that has changed since the last scan costs one fstat. Remote segments are covered by running
+// totals. Status never waits for the store.
 func (b *Background) Status() Status {
 	s := newSurvey(b, &pass{v: b.opt.Volume})
-	s.Unread = b.opt.Volume.Unread() // before: what is read meanwhile may be there or not
+	// read first, because the scan may miss directories that are loaded meanwhile
+	s.Unread = b.opt.Volume.Unread()
 	for _, p := range b.opt.Volume.Partitions() {
 		s.partition(p)
 	}
@@ -100,7 +103,8 @@ func (b *Background) Snapshot() metrics.Snapshot {
 	return s.Snapshot()
 }
 
-// Snapshot returns a status for the metrics, without what the background does not know.
+// Snapshot converts the status for the metrics. It omits the values that this package does not
+// know.
 func (s *Status) Snapshot() metrics.Snapshot {
 	out := metrics.Snapshot{
 		Segments: s.Segments, Bytes: s.Bytes, NotEvictable: map[string]int64{},
@@ -122,8 +126,9 @@ func (b *Background) Segments(p *tier.Partition) []Segment {
 	return b.explain(p, p.Segments(), &pass{v: b.opt.Volume})
 }
 
-// stalled reports whether uploads make no progress, and why. They never count as stalled while none is due: nobody may
-// have asked the store since, so a failure may be over.
+// stalled reports whether uploads are stalled, and why. Uploads never count as stalled while none
+// is due, because there may have been no request since the last failure, and the store may have
+// recovered.
 func (b *Background) stalled(s *Status, now time.Time) (bool, string) {
 	if s.LagBytes == 0 {
 		return false, ""
@@ -145,7 +150,7 @@ func (b *Background) stalled(s *Status, now time.Time) (bool, string) {
 	return false, ""
 }
 
-// survey gathers a Status.
+// survey accumulates a Status.
 type survey struct {
 	Status
 	b      *Background
@@ -248,7 +253,7 @@ func stateOf(s tier.Segment) string {
 	return "remote"
 }
 
-// never returns why a partition is not tiered at all; "" if it is.
+// untieredReason returns why a partition is not tiered at all, or "" if it is tiered.
 func (b *Background) never(p *tier.Partition) layout.Reason {
 	if why := p.Reason(); why != "" {
 		return why
@@ -259,7 +264,8 @@ func (b *Background) never(p *tier.Partition) layout.Reason {
 	return ""
 }
 
-// explain adds to segments of a partition the reason why each may not be evicted now. Remote ones may be left out.
+// explain annotates segments of a partition with the reason why each may not be evicted now. segs
+// may omit remote segments.
 func (b *Background) explain(p *tier.Partition, segs []tier.Segment, pass *pass) []Segment {
 	out := make([]Segment, len(segs))
 	never := b.never(p)
@@ -298,7 +304,8 @@ func archived(s tier.Segment) layout.Reason {
 	return ""
 }
 
-// away returns ReasonAway while the store does not answer, else "": before an eviction it must say that it still has the object.
+// unreachableReason returns ReasonAway while the store is unreachable, and "" otherwise. An
+// eviction needs the store to confirm that it still has the object.
 func (b *Background) away() layout.Reason {
 	if _, away := b.opt.Away(); away || b.opt.Volume.StoreAway() != nil {
 		return tier.ReasonAway
@@ -306,7 +313,7 @@ func (b *Background) away() layout.Reason {
 	return ""
 }
 
-// reasons returns the reasons of explain by start offset.
+// reasons returns the reasons from explain by base offset.
 func (b *Background) reasons(p *tier.Partition) map[uint64]layout.Reason {
 	out := map[uint64]layout.Reason{}
 	for _, s := range b.Segments(p) {

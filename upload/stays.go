@@ -6,23 +6,24 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Stay says until when retention keeps a segment local that could be evicted.
+// Stay describes how long retention keeps an evictable segment local.
 type Stay struct {
-	Until time.Time // zero: no time ends it
-	// Size in bytes that the partition's local segments may take before that; Unlimited: any.
+	Until time.Time // zero if there is no time limit
+	// Size is the limit for the partition's local segments in bytes, or Unlimited. If they exceed
+	// it, the segment may be evicted before Until.
 	Size int64
-	// Recalled: it was brought back by an operator, and stays for that.
+	// Recalled is set if the segment stays local because an operator has rehydrated it.
 	Recalled bool
 }
 
-// Stays returns for each of a partition's segments until when retention keeps it; nil for those that are not local, and those that may
-// not be evicted anyway.
+// Stays returns, for each of a partition's segments, how long retention keeps it local. An entry is
+// nil if the segment is not local, or may not be evicted for another reason.
 func (b *Background) Stays(p *tier.Partition, all []Segment) []*Stay {
 	now := time.Now()
 	rule := b.opt.Retention.For(p.Name().Topic)
 	limit := rule.limit(shares(b.opt.Volume)[p.Name().Topic])
 	out := make([]*Stay, len(all))
-	var before time.Time // a segment goes after those before it
+	var before time.Time // a segment is evicted only after its predecessors
 	for i, s := range all {
 		if s.Why != "" || s.State != tier.Uploaded {
 			continue
@@ -46,7 +47,7 @@ func (b *Background) Stays(p *tier.Partition, all []Segment) []*Stay {
 
 // PartitionStatus is the status of one partition.
 type PartitionStatus struct {
-	Path string // its directory, below the volume's root
+	Path string // its directory, relative to the backing directory
 	Topic
 }
 
@@ -76,7 +77,7 @@ func (b *Background) partitions(selected func(topic string) bool) []PartitionSta
 	return out
 }
 
-// see adds what is known of a segment with local bytes, beside their number.
+// include adds a segment's uploaded bytes and the time of its first record to the topic's status.
 func (t *Topic) see(s Segment, state string) {
 	if state == "uploaded" {
 		t.Uploaded += s.Usage.Allocated

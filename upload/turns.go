@@ -10,8 +10,9 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// announceFirst is the time between the first two announcements to the other volumes of the group. Each further time is twice as long: a cluster starts its
-// brokers at about the same time.
+// announceFirst is the interval between the first two announcements to the other volumes of the
+// group. The interval starts short because a cluster starts its brokers at about the same time, and
+// then doubles.
 const announceFirst = time.Minute
 
 // announceChanges is the shortest time between two announcements that changed partitions cause. It
@@ -80,7 +81,7 @@ func (b *Background) tieredPaths() (paths []string) {
 	return paths
 }
 
-// awaitTurn puts a segment behind all others of its partition until this volume's turn comes to upload it.
+// stagger moves a segment to the end of the queue until this volume's stagger delay has ended.
 func (l *lane) awaitTurn(a *attempt, until time.Time) {
 	l.reject(a.s, a.changes, ReasonTurn, true)
 	r := l.rejected[a.s.Start]
@@ -88,7 +89,8 @@ func (l *lane) awaitTurn(a *attempt, until time.Time) {
 	l.rejected[a.s.Start] = r
 }
 
-// hurry lets the segments of a partition that are sealed by now be uploaded without waiting for turns.
+// skipStagger lets the partition's segments that are already sealed be uploaded without a stagger
+// delay.
 func (u *uploader) hurry(p *tier.Partition) {
 	now := time.Now()
 	u.mu.Lock()
@@ -98,9 +100,9 @@ func (u *uploader) hurry(p *tier.Partition) {
 	}
 }
 
-// hurryLane is hurry for who holds u.mu.
+// skipStaggerLocked is skipStagger for a caller that holds u.mu.
 func (u *uploader) hurryLane(l *lane, now time.Time) {
-	l.hurriesUntil = now.Add(share.StaggerWindow) // the turns of what is sealed now are over then
+	l.hurriesUntil = now.Add(share.StaggerWindow) // covers the stagger delay of every segment sealed so far
 	maps.DeleteFunc(l.rejected, func(_ uint64, r rejection) bool { return r.reason == ReasonTurn })
 	if l.refused == ReasonTurn {
 		l.refused, l.refusedSince, l.notBefore = "", time.Time{}, time.Time{}

@@ -6,16 +6,18 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Unstored is the oldest segment of which no store has a byte: what a lost disk would take along. The zero value means that there is
-// none. Topics that are not tiered do not count.
+// Unstored describes the oldest segment that has not been uploaded, and that would therefore be
+// lost with the disk. The zero value means that there is none. Topics that are not tiered do not
+// count.
 type Unstored struct {
-	Since     time.Time // when the segment was begun
-	Partition string    // its directory, below the volume's root
-	// Active: the broker still writes to it. Only the broker can seal it, so that it is uploaded.
+	Since     time.Time // when the segment was created
+	Partition string    // its directory, relative to the backing directory
+	// Active is set if the broker still writes to the segment. The segment cannot be uploaded until
+	// the broker seals it.
 	Active bool
 }
 
-// Age is 0 if there is none.
+// Age returns the age of the segment, or 0 if there is none.
 func (u Unstored) Age(now time.Time) time.Duration {
 	if u.Since.IsZero() {
 		return 0
@@ -23,7 +25,7 @@ func (u Unstored) Age(now time.Time) time.Duration {
 	return max(now.Sub(u.Since), 0)
 }
 
-// see takes a segment that may be older.
+// include replaces u with s if s is an older segment that has not been uploaded.
 func (u *Unstored) see(p *tier.Partition, s Segment) {
 	if s.State != tier.Local || s.Usage.Size == 0 || !u.Since.IsZero() && !s.Usage.Created.Before(u.Since) {
 		return

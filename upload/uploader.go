@@ -12,27 +12,27 @@ import (
 )
 
 const (
-	// watchPace is the shortest time between two looks at changes of the catalog.
+	// watchMinInterval is the minimum interval between two scans of changed partitions.
 	watchPace = 250 * time.Millisecond
-	// refusalPause is the time until a refused segment is tried again.
+	// refusalBackoff is the time until a refused segment is tried again.
 	refusalPause = time.Second
-	// checkpointPause is the same for a segment that waits for its broker's checkpoints.
+	// checkpointBackoff is the backoff for a segment that waits for the broker's checkpoints.
 	checkpointPause = 5 * time.Second
-	// patience is how long a segment may wait before all of Options.Concurrency are used.
+	// rampUpAfter is how long a segment may wait before the full Options.Concurrency is used.
 	patience = 5 * time.Second
-	// urgentTime is how long makeUrgent keeps a partition at the head of the queue.
+	// urgentTime is how long makeUrgent gives a partition priority.
 	urgentTime = 15 * time.Second
 	// stalledAfter is how long uploads must have failed to be reported as stalled.
 	stalledAfter = time.Minute
-	// logEvery is the time between two log lines about a failure that goes on.
+	// logEvery is the time between two log lines about a continuing failure.
 	logEvery = time.Minute
-	// maxInterrupted limits the prepared uploads that wait for the store to come back:
-	// each keeps files open.
+	// maxInterrupted limits the number of prepared uploads that wait for the store to recover,
+	// because each of them keeps files open.
 	maxInterrupted = 64
 )
 
-// uploader has a lane for each partition with segments to upload. One goroutine decides
-// which lane starts an upload; each upload runs in a goroutine of its own.
+// uploader has a queue for each partition with segments to upload. One goroutine decides which
+// queue starts an upload, and each upload runs in its own goroutine.
 type uploader struct {
 	b         *Background
 	wakeup    wakeup
@@ -43,22 +43,23 @@ type uploader struct {
 	nextProof *nextProof // from the last result; dispatch uses or drops it
 	proofs    sync.WaitGroup
 
-	mu          sync.Mutex // guards what follows and the lanes' fields; held for no call of tier
+	mu          sync.Mutex // guards the fields below and the queues; never held across a call into tier
 	lanes       map[*tier.Partition]*lane
 	running     int
 	backlog     int // segments to upload
-	looks       int // at a segment by refresh, for tests
-	interrupted int // lanes with an interrupted upload
+	looks       int // number of segments scanned by refresh, for tests
+	interrupted int // queues with an interrupted upload
 	outage      outage
 	succeededAt time.Time // when the last upload of any partition succeeded
 	logged      time.Time // time of the last log line about an outage
 }
 
-// outage is the state of a store that fails: uploads then run one at a time, with pauses.
+// outage is the state of a failing store. During an outage, uploads run one at a time, with
+// backoff.
 type outage struct {
-	failures int       // in a row, over all lanes
-	until    time.Time // no upload starts before
-	logged   bool      // the log has a line about it
+	failures int       // consecutive failures across all queues
+	until    time.Time // no upload starts before this time
+	logged   bool      // the outage has been logged
 }
 
 func newUploader(b *Background) *uploader {
@@ -91,8 +92,8 @@ func (u *uploader) run(ctx context.Context) {
 	}
 }
 
-// stop waits for the running uploads, which end with the context, and aborts the
-// interrupted ones.
+// stop waits for the running uploads, which end with the context, and aborts the interrupted
+// uploads.
 func (u *uploader) stop() {
 	for u.active() > 0 {
 		r := <-u.results
@@ -137,8 +138,9 @@ func (u *uploader) refreshAll(ps []*tier.Partition) (looked int) {
 	return looked
 }
 
-// refresh updates the lane of a partition. event means that something changed there:
-// refused segments are then tried at once. It returns how many segments it has looked at.
+// refresh updates the queue of a partition. event means that the partition has changed, in which
+// case refused segments are retried immediately. refresh returns the number of segments that it has
+// scanned.
 func (u *uploader) refresh(p *tier.Partition, event bool) (looked int) {
 	var segs []tier.Segment
 	if u.b.never(p) == "" {
@@ -172,7 +174,8 @@ func (u *uploader) refresh(p *tier.Partition, event bool) (looked int) {
 	return len(segs)
 }
 
-// advance is refresh after an attempt, from what the lane keeps. It returns false if that is not enough.
+// advance is a cheaper refresh after an attempt, which uses only the segments that the queue keeps
+// in memory. It returns false if a full refresh is needed.
 func (u *uploader) advance(r result) bool {
 	l := r.l
 	if u.b.never(l.p) != "" {
@@ -199,7 +202,7 @@ func (u *uploader) waitForQuiet(l *lane, s tier.Segment) {
 	}
 	use, err := s.File.Usage()
 	if err != nil {
-		return // Prepare says what is wrong
+		return // the attempt will report the error
 	}
 	now := time.Now()
 	if until := use.Modified.Add(rules.QuietTime()); until.After(now) && !use.Modified.After(now) {
@@ -210,14 +213,14 @@ func (u *uploader) waitForQuiet(l *lane, s tier.Segment) {
 }
 
 // dispatch starts the uploads that may start, and returns when to call it again. It drops
-// nextProof unless the proved segment's upload starts now.
+// u.nextVerification unless the upload of that segment starts now.
 func (u *uploader) dispatch(ctx context.Context) (next time.Time) {
 	defer func() {
 		u.nextProof.drop()
 		u.nextProof = nil
 	}()
 	if ctx.Err() != nil || !u.b.mayAct() {
-		return time.Time{} // wakeup is sent when that changes
+		return time.Time{} // a wakeup is sent when that changes
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -231,15 +234,15 @@ func (u *uploader) dispatch(ctx context.Context) (next time.Time) {
 	}
 }
 
-// queue returns the lane to start next, since when the oldest lane waits, and the time at
-// which the answer may change without an event. The caller holds u.mu.
+// nextQueue returns the queue to start next, the time since which the oldest queue has waited, and
+// the time at which the result may change without an event. The caller holds u.mu.
 func (u *uploader) queue(now time.Time) (first *lane, oldest, next time.Time) {
 	if u.outage.until.After(now) {
 		next = u.outage.until
 	}
-	// With maxInterrupted reached, the interrupted uploads are the ones that try whether the
-	// store is back: another would be read for nothing. But one in maxInterrupted tries is
-	// another lane's, because the store may refuse just the interrupted ones.
+	// Once maxInterrupted is reached, only interrupted uploads test whether the store has
+	// recovered, because verifying another segment would be wasted work. One in maxInterrupted
+	// tries may still go to another queue, in case the store rejects only the interrupted uploads.
 	onlyInterrupted := u.interrupted >= maxInterrupted && u.outage.failures%maxInterrupted > 0
 	for _, l := range u.lanes {
 		switch {
@@ -259,8 +262,8 @@ func (u *uploader) queue(now time.Time) (first *lane, oldest, next time.Time) {
 	return first, oldest, next
 }
 
-// allowedUploads returns how many uploads may run at once: one for every two segments that
-// wait, and Options.Concurrency when one has waited for patience. The caller holds u.mu.
+// allowedUploads returns how many uploads may run concurrently: one for every two waiting segments,
+// or Options.Concurrency once a segment has waited for rampUpAfter. The caller holds u.mu.
 func (u *uploader) allowedUploads(waited time.Duration, now time.Time) int {
 	switch most := u.b.options().Concurrency; {
 	case u.outage.until.After(now):
@@ -274,7 +277,7 @@ func (u *uploader) allowedUploads(waited time.Duration, now time.Time) int {
 	}
 }
 
-// start runs the lane's next upload. The caller holds u.mu.
+// start runs the queue's next upload. The caller holds u.mu.
 func (u *uploader) start(ctx context.Context, l *lane) {
 	a, stale := l.interrupted, (*attempt)(nil)
 	if a != nil {

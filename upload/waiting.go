@@ -1,7 +1,7 @@
 package upload
 
-// waits notes since when the i-th of a partition's segments has been sealed and kept local, by the reason. A segment is sealed when its
-// successor is begun.
+// noteWaiting updates WaitingSince for the i-th of a partition's segments, if that segment is
+// sealed and must stay local. A segment is sealed when its successor is created.
 func (s *survey) waits(all []Segment, i int) {
 	why := all[i].Why
 	if why == "" || all[i].Active || i+1 == len(all) {
