@@ -18,15 +18,15 @@ import (
 // keys and bytes. An outage therefore costs neither a second verification of the segment nor a
 // tombstone for each try.
 type attempt struct {
-	p        *tier.Partition
-	s        tier.Segment
-	changes  int64        // the file's change count when the attempt began
-	proof    *nextProof   // started while the previous segment was sent; may be nil
-	proved   *tier.Proof  // set while the upload waits for the store's permission to begin
-	upload   *tier.Upload // nil until prepared
-	sent     []bool       // whether each of the upload's objects was put and verified
-	activity activity     // of the current try
-	hurries  bool         // upload without waiting for the stagger delay
+	p           *tier.Partition
+	s           tier.Segment
+	changes     int64             // the file's change count when the attempt began
+	verifying   *nextVerification // started while the previous segment was sent; may be nil
+	verified    *tier.Proof       // set while the upload waits for the store's permission to begin
+	upload      *tier.Upload      // nil until prepared
+	sent        []bool            // whether each of the upload's objects was put and verified
+	activity    activity          // of the current try
+	skipStagger bool              // upload without waiting for the stagger delay
 }
 
 // isOf reports whether the attempt uploads the current content of s.
@@ -36,9 +36,9 @@ func (a *attempt) isOf(s tier.Segment) bool {
 
 // abort abandons the upload. The garbage collector deletes the objects that were already put.
 func (a *attempt) abort() error {
-	if a.proved != nil {
-		a.proved.Close()
-		a.proved = nil
+	if a.verified != nil {
+		a.verified.Close()
+		a.verified = nil
 	}
 	if a.upload == nil {
 		return nil
@@ -54,41 +54,41 @@ func (a *attempt) close() {
 
 // result is the outcome of an attempt.
 type result struct {
-	l        *lane
-	a        *attempt
-	err      error
-	took     time.Duration
-	store    bool           // the store failed; the attempt can be resumed
-	claimed  time.Time      // expiry of another volume's claim on the same bytes, or zero
-	early    time.Time      // end of the stagger delay that postponed the upload, or zero
-	prepared bool           // the upload had begun
-	record   marker.Record  // the upload's marker
-	adopted  bool           // another volume had uploaded the same bytes
-	odd      *tier.NotWhole // why the segment failed verification; nil if it passed
-	next     *nextProof     // verification of the next segment; may be nil
+	q              *partitionQueue
+	a              *attempt
+	err            error
+	took           time.Duration
+	store          bool              // the store failed; the attempt can be resumed
+	claimed        time.Time         // expiry of another volume's claim on the same bytes, or zero
+	staggeredUntil time.Time         // end of the stagger delay that postponed the upload, or zero
+	prepared       bool              // the upload had begun
+	marker         marker.Record     // the upload's marker
+	adopted        bool              // another volume had uploaded the same bytes
+	unverified     *tier.NotWhole    // why the segment failed verification; nil if it passed
+	next           *nextVerification // verification of the next segment; may be nil
 }
 
 // runAttempt prepares, sends and commits an upload. After a failure the attempt keeps its
 // upload only if result.store is set; otherwise it has been aborted.
-func (u *uploader) runAttempt(ctx context.Context, l *lane, a *attempt) (r result) {
+func (u *uploader) runAttempt(ctx context.Context, q *partitionQueue, a *attempt) (r result) {
 	began := time.Now()
-	r = result{l: l, a: a}
+	r = result{q: q, a: a}
 	defer func() { r.took = time.Since(began) }()
-	if r.early = u.isEarly(a); !r.early.IsZero() {
+	if r.staggeredUntil = u.staggeredUntil(a); !r.staggeredUntil.IsZero() {
 		return r
 	}
 	if a.upload == nil {
 		up, err := u.prepare(ctx, a)
 		if err != nil {
 			r.err = err
-			u.keepProof(ctx, &r)
+			u.keepVerified(ctx, &r)
 			return r
 		}
 		a.upload, a.sent = up, nil
 	}
-	r.prepared, r.record, r.odd = true, a.upload.Record, a.upload.Odd
-	if s, ok := u.provable(l, a); ok {
-		r.next = u.proveNext(ctx, a.p, s)
+	r.prepared, r.marker, r.unverified = true, a.upload.Record, a.upload.Odd
+	if s, ok := u.nextToVerify(q, a); ok {
+		r.next = u.verifyNext(ctx, a.p, s)
 	}
 	a.activity.touch()
 	if r.err = u.send(ctx, a); r.err == nil {
@@ -108,11 +108,11 @@ func (u *uploader) runAttempt(ctx context.Context, l *lane, a *attempt) (r resul
 
 // staggeredUntil returns the time until which a new attempt must leave its segment to the other
 // volumes that have it. It returns the zero time if the upload can begin.
-func (u *uploader) isEarly(a *attempt) (until time.Time) {
-	if a.hurries || a.upload != nil || a.proved != nil || a.proof != nil {
+func (u *uploader) staggeredUntil(a *attempt) (until time.Time) {
+	if a.skipStagger || a.upload != nil || a.verified != nil || a.verifying != nil {
 		return time.Time{}
 	}
-	if until = u.turnOf(a.p, a.s); !until.After(time.Now()) {
+	if until = u.staggerEnd(a.p, a.s); !until.After(time.Now()) {
 		return time.Time{}
 	}
 	return until
@@ -120,23 +120,23 @@ func (u *uploader) isEarly(a *attempt) (until time.Time) {
 
 // staggerEnd returns the end of this volume's stagger delay for a segment that other volumes also
 // have. The time is in the past if there are no such volumes.
-func (u *uploader) turnOf(p *tier.Partition, s tier.Segment) time.Time {
-	turn := u.b.opt.Volume.Turn(p, s)
-	if turn == 0 {
+func (u *uploader) staggerEnd(p *tier.Partition, s tier.Segment) time.Time {
+	delay := u.b.opt.Volume.Turn(p, s)
+	if delay == 0 {
 		return time.Time{}
 	}
 	use, err := s.File.Usage()
 	if err != nil || use.Modified.After(time.Now()) {
 		return time.Time{}
 	}
-	return use.Modified.Add(turn)
+	return use.Modified.Add(delay)
 }
 
 // prepare begins the upload, and uses an earlier verification if there is one. If that leads to a
 // refusal, prepare verifies the segment again, because the reason may no longer apply.
 func (u *uploader) prepare(ctx context.Context, a *attempt) (*tier.Upload, error) {
-	if a.proved != nil || a.proof != nil {
-		proof, err := a.takeProof()
+	if a.verified != nil || a.verifying != nil {
+		proof, err := a.takeVerified()
 		up, err := u.begin(ctx, a, proof, err)
 		if _, refused := errors.AsType[*tier.Refused](err); !refused {
 			return up, err
@@ -154,10 +154,10 @@ func (u *uploader) begin(ctx context.Context, a *attempt, proof *tier.Proof, err
 		return nil, err
 	}
 	a.activity.touch() // the try waits for the store from here on
-	asking, cancel := context.WithTimeout(ctx, u.b.opt.SegmentTimeout)
+	checkCtx, cancel := context.WithTimeout(ctx, u.b.opt.SegmentTimeout)
 	defer cancel()
-	if err := proof.Look(asking); err != nil {
-		a.proved = proof
+	if err := proof.Look(checkCtx); err != nil {
+		a.verified = proof
 		return nil, err
 	}
 	return proof.Begin()
@@ -165,19 +165,19 @@ func (u *uploader) begin(ctx context.Context, a *attempt, proof *tier.Proof, err
 
 // nextToVerify returns the segment that may be verified while the attempt is sent. There is no such
 // segment while uploads are failing or another queue is waiting to be dispatched.
-func (u *uploader) provable(l *lane, a *attempt) (s tier.Segment, ok bool) {
+func (u *uploader) nextToVerify(q *partitionQueue, a *attempt) (s tier.Segment, ok bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	now := time.Now()
-	if u.outage.failures > 0 || l.failures > 0 || l.waiting < 2 || !a.isOf(l.next) {
+	if u.outage.failures > 0 || q.failures > 0 || q.waiting < 2 || !a.isOf(q.next) {
 		return s, false
 	}
-	for _, other := range u.lanes {
+	for _, other := range u.queues {
 		if other.ready(now) {
 			return s, false
 		}
 	}
-	return l.behind[0], true
+	return q.following[0], true
 }
 
 // send puts each object and verifies it in the store. The sidecar object is sent first, so that no
@@ -186,7 +186,7 @@ func (u *uploader) send(ctx context.Context, a *attempt) error {
 	opt := u.b.options()
 	features := opt.Features()
 	if a.upload.Record.Shared() {
-		if err := u.hold(ctx, a, features); err != nil {
+		if err := u.addReference(ctx, a, features); err != nil {
 			return err
 		}
 	}
@@ -214,7 +214,7 @@ func (u *uploader) send(ctx context.Context, a *attempt) error {
 
 // addReference writes this volume's reference, which keeps other volumes from deleting the shared
 // object, regardless of which volume uploads it.
-func (u *uploader) hold(ctx context.Context, a *attempt, features objstore.Features) error {
+func (u *uploader) addReference(ctx context.Context, a *attempt, features objstore.Features) error {
 	opt := &u.b.opt
 	if !opt.VerifyAlways {
 		ctx, cancel := context.WithTimeout(ctx, opt.SegmentTimeout)
@@ -248,15 +248,15 @@ func (u *uploader) sendObject(ctx context.Context, a *attempt, i int, features o
 
 // keepVerified decides whether an attempt that could not begin keeps its verification result for
 // the next try.
-func (u *uploader) keepProof(ctx context.Context, r *result) {
-	if r.a.proved == nil {
+func (u *uploader) keepVerified(ctx context.Context, r *result) {
+	if r.a.verified == nil {
 		return
 	}
 	r.claimed = claimedUntil(r.err)
 	r.store = ctx.Err() == nil && r.claimed.IsZero() && !permanent(r.err)
 	switch {
 	case !r.claimed.IsZero():
-		r.a.proved.Rest()
+		r.a.verified.Rest()
 	case !r.store:
 		_ = r.a.abort() // cannot fail, because there is no upload
 	}

@@ -43,7 +43,7 @@ type Options struct {
 	Features func() objstore.Features
 	// Away reports whether the store is unreachable, meaning that its circuit breaker is open, and
 	// since when. If Away is nil, the store always counts as reachable.
-	Away func() (since time.Time, away bool)
+	Away func() (since time.Time, unreachable bool)
 	// VerifyAlways causes every object to be read back, even if the store enforces checksums.
 	VerifyAlways bool
 	// ConditionalWrites makes each PUT conditional on the key not existing, if the store supports
@@ -74,7 +74,7 @@ type Options struct {
 
 func (o Options) withDefaults() Options {
 	if o.Away == nil {
-		o.Away = func() (since time.Time, away bool) { return time.Time{}, false }
+		o.Away = func() (since time.Time, unreachable bool) { return time.Time{}, false }
 	}
 	o.Concurrency = cmp.Or(max(o.Concurrency, 0), 4)
 	o.BackoffMax = cmp.Or(max(o.BackoffMax, 0), 10*time.Second)
@@ -101,12 +101,12 @@ func (o Options) withDefaults() Options {
 
 // Background runs the background loops of a volume. Its methods are safe for concurrent use.
 type Background struct {
-	opt      Options                 // the initial options; see Tune for the fields that can change
-	tuned    atomic.Pointer[Options] // nil before the first Tune
-	paused   atomic.Bool
-	uploader *uploader
-	evictor  *evictor
-	retirer  *retirer
+	opt       Options                 // the initial options; see Tune for the fields that can change
+	tuned     atomic.Pointer[Options] // nil before the first Tune
+	paused    atomic.Bool
+	uploader  *uploader
+	evictor   *evictor
+	collector *collector
 
 	housekeeper *housekeeper
 	losses      losses
@@ -130,7 +130,7 @@ func New(opt Options) *Background {
 	b := &Background{opt: opt.withDefaults(), stopped: make(chan struct{}), disowned: newWakeup()}
 	b.uploader = newUploader(b)
 	b.evictor = newEvictor(b)
-	b.retirer = &retirer{b: b, wakeup: newWakeup()}
+	b.collector = &collector{b: b, wakeup: newWakeup()}
 	b.housekeeper = &housekeeper{b, b.opt.Housekeeping}
 	return b
 }
@@ -142,7 +142,7 @@ func (b *Background) Run(ctx context.Context) error {
 	defer close(b.stopped)
 	var g errgroup.Group
 	for _, loop := range []func(context.Context){
-		b.keepOwnership, b.uploader.run, b.evictor.run, b.retirer.run, b.checkRoom, b.housekeeper.run, b.announce, b.observeSharing, b.observeVolumes,
+		b.keepOwnership, b.uploader.run, b.evictor.run, b.collector.run, b.maintainReserve, b.housekeeper.run, b.announce, b.observeSharing, b.observeVolumes,
 	} {
 		g.Go(func() error {
 			loop(ctx)
@@ -154,7 +154,7 @@ func (b *Background) Run(ctx context.Context) error {
 
 // maintainReserve maintains the disk space that is reserved for write-back. It runs in its own
 // loop, so that a hung eviction or upload does not delay writers that wait for free space.
-func (b *Background) checkRoom(ctx context.Context) {
+func (b *Background) maintainReserve(ctx context.Context) {
 	tick := time.NewTicker(evictTick)
 	defer tick.Stop()
 	for {
@@ -189,7 +189,7 @@ func (b *Background) mayAct() bool { return !b.paused.Load() && b.opt.Volume.Own
 func (b *Background) wakeAll() {
 	b.uploader.wakeup.wake()
 	b.evictor.wakeup.wake()
-	b.retirer.wakeup.wake()
+	b.collector.wakeup.wake()
 	b.changed.fire()
 }
 
@@ -213,21 +213,21 @@ func (b *Background) keepOwnership(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		pause := backoff(n, b.opt.BackoffMax)
+		delay := backoff(n, b.opt.BackoffMax)
 		switch {
 		case err == nil:
 			b.becameOwner()
-			n, pause = -1, tier.SignInterval
+			n, delay = -1, tier.SignInterval
 		case errors.Is(err, tier.ErrNotOwner):
 			b.notTheOwner(err)
-			pause = min(disownedMin<<min(n, 10), disownedMax)
+			delay = min(disownedMin<<min(n, 10), disownedMax)
 		case b.opt.Volume.Owner() != nil:
 			b.ownerUnknown(err)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(pause):
+		case <-time.After(delay):
 		case <-b.disowned:
 			n = -1
 		}
@@ -237,14 +237,14 @@ func (b *Background) keepOwnership(ctx context.Context) {
 // becameOwner lets uploads, evictions and deletions start or resume.
 func (b *Background) becameOwner() {
 	b.mu.Lock()
-	news := b.refused || !b.wasOwner
-	back := b.refused
+	changed := b.refused || !b.wasOwner
+	regained := b.refused
 	b.unknownSince, b.ownerErr, b.refused, b.wasOwner = time.Time{}, nil, false, true
 	b.mu.Unlock()
-	if back {
+	if regained {
 		b.opt.Log.Info("this mount now owns the volume; uploads, evictions and deletions resume")
 	}
-	if news {
+	if changed {
 		b.wakeAll()
 	}
 }
@@ -299,8 +299,8 @@ func (b *Background) TakeOwnership(ctx context.Context, lost bool) error {
 const Patience = 10 * time.Second
 
 // backoff returns the delay after the n-th consecutive failure, counted from 0.
-func backoff(n int, most time.Duration) time.Duration {
-	return min(100*time.Millisecond<<min(n, 30), most)
+func backoff(n int, limit time.Duration) time.Duration {
+	return min(100*time.Millisecond<<min(n, 30), limit)
 }
 
 // waitForOwner waits until the ownership check has produced a result or has failed.

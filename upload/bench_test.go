@@ -185,7 +185,7 @@ func BenchmarkBringBack(b *testing.B) {
 // benchGets gets the partition's objects as many at once as BringBack, writes them into files, and syncs these.
 func benchGets(b *testing.B, v *tier.Volume, s *dirstore.Store, dir string) {
 	var g errgroup.Group
-	g.SetLimit(bringBackAtOnce)
+	g.SetLimit(rehydrateConcurrency)
 	page, err := s.List(b.Context(), "p/"+v.Identity().Name+"/a-0/", "")
 	check(b, err)
 	for _, o := range page.Objects {

@@ -45,15 +45,15 @@ type Result struct {
 	// Cause is the first error of an upload or an eviction that kept a segment local, or nil.
 	Cause error
 
-	looks int // number of times that a segment was checked
+	scanned int // number of times that a segment was checked
 }
 
 const (
 	// refusalTimeout is how long EvictNow waits for a segment whose upload is refused.
-	refusedLong = 10 * time.Second
+	refusalTimeout = 10 * time.Second
 	// evictNowInterval is the time between two checks if there is no event. Polling is needed
 	// because the reason for refusing an upload can end without an event.
-	evictNowPace = time.Second
+	evictNowInterval = time.Second
 )
 
 // EvictNow uploads and evicts segments of the selected topics, or of all topics if topics is nil.
@@ -96,11 +96,11 @@ func (b *Background) EvictNow(ctx context.Context, topics func(string) bool, all
 		case <-ctx.Done():
 		case <-uploaded:
 		case <-changed:
-		case <-time.After(evictNowPace):
+		case <-time.After(evictNowInterval):
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(restAfter(pass.looked)):
+		case <-time.After(scanDelay(pass.scanned)):
 		}
 	}
 }
@@ -134,13 +134,13 @@ func (b *Background) newRequest(ctx context.Context, topics func(string) bool, a
 // target is a partition with its segments that are to be evicted.
 type target struct {
 	p          *tier.Partition
-	rest       []wanted      // segments not yet evicted, oldest first
-	stuck      layout.Reason // why rest[0] stays local; "" while that is unknown
-	progressed time.Time     // when it last made progress
+	rest       []pendingSegment // segments not yet evicted, oldest first
+	stuck      layout.Reason    // why rest[0] stays local; "" while that is unknown
+	progressed time.Time        // when it last made progress
 }
 
 // pendingSegment is a segment that is to be evicted.
-type wanted struct {
+type pendingSegment struct {
 	start    uint64
 	file     *tier.File
 	bytes    int64
@@ -152,7 +152,7 @@ type wanted struct {
 func (r *request) collect(topics func(string) bool, all bool) {
 	opt := &r.b.opt
 	now := time.Now()
-	parts := shares(opt.Volume)
+	parts := partitionCounts(opt.Volume)
 	for _, p := range opt.Volume.Partitions() {
 		topic := p.Name().Topic
 		if topics != nil && !topics(topic) {
@@ -161,13 +161,13 @@ func (r *request) collect(topics func(string) bool, all bool) {
 		rule := opt.Retention.For(topic)
 		segs := p.Segments()
 		r.countRemote(segs)
-		never := r.b.never(p)
+		untiered := r.b.untieredReason(p)
 		if !all {
-			segs = r.due(segs, rule, parts[topic], never, now)
+			segs = r.due(segs, rule, parts[topic], untiered, now)
 		}
 		t := &target{p: p, progressed: now}
 		for _, s := range segs {
-			r.add(t, s, never)
+			r.add(t, s, untiered)
 		}
 		if len(t.rest) > 0 {
 			r.targets = append(r.targets, t)
@@ -186,17 +186,17 @@ func (r *request) countRemote(segs []tier.Segment) {
 
 // add appends a segment to the target's list, or counts the segment if it cannot be evicted.
 // untiered is the reason why the whole partition is not tiered, or "".
-func (r *request) add(t *target, s tier.Segment, never layout.Reason) {
+func (r *request) add(t *target, s tier.Segment, untiered layout.Reason) {
 	switch bytes := localSize(s); {
 	case s.State == tier.Quarantined:
 		r.countStayed(tier.ReasonQuarantine, bytes)
 	case s.State == tier.Remote || s.State == tier.Filling || s.Empty:
-	case never != "":
-		r.countStayed(never, bytes)
+	case untiered != "":
+		r.countStayed(untiered, bytes)
 	case s.Active:
 		r.countStayed(tier.ReasonActive, bytes)
 	default:
-		t.rest = append(t.rest, wanted{s.Start, s.File, bytes, s.Held()})
+		t.rest = append(t.rest, pendingSegment{s.Start, s.File, bytes, s.Held()})
 		if s.Held() {
 			r.result.UploadedBefore.add(bytes)
 		}
@@ -241,8 +241,8 @@ func (r *request) report(s Step) {
 // finished.
 func (r *request) advance(ctx context.Context, t *target, pass *pass) bool {
 	segs := t.p.Segments()
-	pass.looked += len(segs)
-	r.result.looks += len(segs)
+	pass.scanned += len(segs)
+	r.result.scanned += len(segs)
 	for i := range t.rest {
 		w := &t.rest[i]
 		if s, ok := w.find(segs); ok && s.Held() && !s.Empty && !w.uploaded {
@@ -272,7 +272,7 @@ func (r *request) advance(ctx context.Context, t *target, pass *pass) bool {
 		t.rest = t.rest[1:] // evicted, deleted by the broker, or empty
 	}
 	if t.stuck != "" {
-		if r.b.never(t.p) == "" && r.uploading(t, segs) {
+		if r.b.untieredReason(t.p) == "" && r.uploading(t, segs) {
 			return false
 		}
 		r.countRest(t, segs)
@@ -283,7 +283,7 @@ func (r *request) advance(ctx context.Context, t *target, pass *pass) bool {
 
 // find looks the segment up in segs, which must be sorted. It returns false if the broker has
 // deleted or replaced the segment.
-func (w wanted) find(segs []tier.Segment) (tier.Segment, bool) {
+func (w pendingSegment) find(segs []tier.Segment) (tier.Segment, bool) {
 	i := sort.Search(len(segs), func(i int) bool { return segs[i].Start >= w.start })
 	if i == len(segs) || segs[i].Start != w.start || segs[i].File != w.file {
 		return tier.Segment{}, false
@@ -299,7 +299,7 @@ func (r *request) uploading(t *target, segs []tier.Segment) bool {
 		if !ok || s.State != tier.Local || s.Empty {
 			continue
 		}
-		why, final := r.b.uploader.gaveUp(t.p, s, r.began, refusedLong)
+		why, final := r.b.uploader.gaveUp(t.p, s, r.began, refusalTimeout)
 		switch {
 		case !final:
 			return true
@@ -319,12 +319,12 @@ func (r *request) evict(ctx context.Context, t *target, s tier.Segment, pass *pa
 	case tier.Quarantined:
 		return tier.ReasonQuarantine, false
 	}
-	if never := r.b.never(t.p); never != "" { // tiering was turned off during the call
-		return never, false
+	if untiered := r.b.untieredReason(t.p); untiered != "" { // tiering was turned off during the call
+		return untiered, false
 	}
 	if s.State == tier.Local {
 		r.b.uploader.makeUrgent(t.p)
-		why, final := r.b.uploader.gaveUp(t.p, s, r.began, refusedLong)
+		why, final := r.b.uploader.gaveUp(t.p, s, r.began, refusalTimeout)
 		return why, !final
 	}
 	why, err := r.b.evict(ctx, t.p, s, pass)

@@ -172,7 +172,7 @@ func TestEvictNowAfterAnOutage(t *testing.T) {
 	})
 }
 
-// EvictNow waits only for refusedLong for a side file that is being written, and then
+// EvictNow waits only for refusalTimeout for a side file that is being written, and then
 // reports it.
 func TestEvictNowFileBeingWritten(t *testing.T) {
 	bubble(t, func(w *world) {
@@ -185,7 +185,7 @@ func TestEvictNowFileBeingWritten(t *testing.T) {
 		began := time.Now()
 		r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
 		w.do(err)
-		if d := time.Since(began); r.Stayed[tier.ReasonSideFile].Segments != 1 || d < refusedLong || d > refusedLong+5*time.Second {
+		if d := time.Since(began); r.Stayed[tier.ReasonSideFile].Segments != 1 || d < refusalTimeout || d > refusalTimeout+5*time.Second {
 			t.Errorf("after %v: %+v", d, r)
 		}
 	})
@@ -311,11 +311,11 @@ func TestEvictNowIsLinear(t *testing.T) {
 			w.open()
 			r, err := w.b.EvictNow(w.t.Context(), nil, true, nil)
 			w.do(err)
-			if r.Evicted.Segments != int64(segments) || r.looks > 4*segments {
-				t.Errorf("%d of %d segments went after %d looks", r.Evicted.Segments, segments, r.looks)
+			if r.Evicted.Segments != int64(segments) || r.scanned > 4*segments {
+				t.Errorf("%d of %d segments went after %d looks", r.Evicted.Segments, segments, r.scanned)
 			}
 			w.halt()
-			if looks := w.b.uploader.looks; looks > 30*segments {
+			if looks := w.b.uploader.scanned; looks > 30*segments {
 				t.Errorf("%d segments were uploaded after %d looks", segments, looks)
 			}
 		})

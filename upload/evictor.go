@@ -13,9 +13,9 @@ const (
 	// evictTick is the interval between checks of the disk usage and of local retention.
 	evictTick = 5 * time.Second
 	// evictMinInterval is the minimum interval between two scans of changed partitions.
-	evictPace = time.Second
+	evictMinInterval = time.Second
 	// evictBackoffMax is the maximum backoff after a failed eviction.
-	evictPause = time.Minute
+	evictBackoffMax = time.Minute
 )
 
 // evictor evicts segments, one at a time. Only its own goroutine uses its fields.
@@ -24,11 +24,11 @@ type evictor struct {
 	wakeup  wakeup
 	retuned wakeup // the retention rules may have changed
 
-	partitions map[*tier.Partition]*evictionState
-	shares     map[string]int // number of partitions of each topic
-	relieving  bool           // the disk was above DiskHigh and is not below DiskLow yet
-	diskFails  bool           // the last statfs failed
-	away       time.Time      // when the unreachable store was last logged; zero while it is reachable
+	partitions        map[*tier.Partition]*evictionState
+	partitionCounts   map[string]int // number of partitions of each topic
+	relieving         bool           // the disk was above DiskHigh and is not below DiskLow yet
+	diskFails         bool           // the last statfs failed
+	unreachableLogged time.Time      // when the unreachable store was last logged; zero while it is reachable
 }
 
 // evictionState is the evictor's state for a partition with segments to evict, now or later.
@@ -46,7 +46,7 @@ func newEvictor(b *Background) *evictor {
 func (e *evictor) run(ctx context.Context) {
 	watch := e.b.opt.Volume.Watch()
 	defer watch.Close()
-	pace := pacer{every: evictPace}
+	pace := pacer{every: evictMinInterval}
 	tick := time.NewTicker(evictTick)
 	defer tick.Stop()
 	for {
@@ -69,21 +69,21 @@ func (e *evictor) run(ctx context.Context) {
 
 // changed evicts the due segments of partitions that have changed, and returns the number of
 // segments that it has scanned.
-func (e *evictor) changed(ctx context.Context, ps []*tier.Partition) (looked int) {
-	e.shares = shares(e.b.opt.Volume)
+func (e *evictor) changed(ctx context.Context, ps []*tier.Partition) (scanned int) {
+	e.partitionCounts = partitionCounts(e.b.opt.Volume)
 	pass := e.pass()
 	for _, p := range ps {
 		e.evictDue(ctx, p, pass)
 	}
-	return pass.looked
+	return pass.scanned
 }
 
 // tick evicts the segments that are due because of their age, a size limit or a full disk.
 func (e *evictor) tick(ctx context.Context) {
 	now := time.Now()
 	pass := e.pass()
-	for p, l := range e.partitions {
-		if l.bySize || !l.due.IsZero() && !l.due.After(now) {
+	for p, state := range e.partitions {
+		if state.bySize || !state.due.IsZero() && !state.due.After(now) {
 			e.evictDue(ctx, p, pass)
 		}
 	}
@@ -96,22 +96,22 @@ func (e *evictor) tick(ctx context.Context) {
 func (e *evictor) evictDue(ctx context.Context, p *tier.Partition, pass *pass) {
 	rule := e.b.opt.Retention.For(p.Name().Topic)
 	segs := p.NotRemote()
-	pass.looked += len(segs)
+	pass.scanned += len(segs)
 	if p.Reason() != "" || !rule.Tiered || len(segs) == 0 {
 		delete(e.partitions, p)
 		return
 	}
-	l := e.partitions[p]
-	if l == nil {
-		l = &evictionState{}
-		e.partitions[p] = l
+	state := e.partitions[p]
+	if state == nil {
+		state = &evictionState{}
+		e.partitions[p] = state
 	}
 	now := time.Now()
-	segs, until := withoutRecalled(segs, now)
-	n, next := rule.surplus(segs, e.shares[p.Name().Topic], now)
-	l.due, l.bySize = earlier(next, until), rule.Size != Unlimited
-	if l.notBefore.After(now) || !e.b.mayAct() {
-		l.due = now // the next tick tries again
+	segs, until := withoutRehydrated(segs, now)
+	n, next := rule.surplus(segs, e.partitionCounts[p.Name().Topic], now)
+	state.due, state.bySize = earlier(next, until), rule.Size != Unlimited
+	if state.notBefore.After(now) || !e.b.mayAct() {
+		state.due = now // the next tick tries again
 		return
 	}
 	for i, s := range segs {
@@ -119,10 +119,10 @@ func (e *evictor) evictDue(ctx context.Context, p *tier.Partition, pass *pass) {
 			continue
 		}
 		if s.State == tier.Local {
-			e.b.uploader.hurry(p)
+			e.b.uploader.skipStagger(p)
 		}
-		if !e.evict(ctx, l, p, s, pass) {
-			l.due = now
+		if !e.evict(ctx, state, p, s, pass) {
+			state.due = now
 			return
 		}
 	}
@@ -130,22 +130,22 @@ func (e *evictor) evictDue(ctx context.Context, p *tier.Partition, pass *pass) {
 
 // evict evicts one segment. It returns false if this segment, and therefore all later segments,
 // must stay local.
-func (e *evictor) evict(ctx context.Context, l *evictionState, p *tier.Partition, s tier.Segment, pass *pass) bool {
+func (e *evictor) evict(ctx context.Context, state *evictionState, p *tier.Partition, s tier.Segment, pass *pass) bool {
 	if ctx.Err() != nil || !e.b.mayAct() {
 		return false
 	}
 	reason, err := e.b.evict(ctx, p, s, pass)
 	switch {
 	case err == nil:
-		l.failures = 0
-		e.noteAnswer(reason != tier.ReasonAway)
+		state.failures = 0
+		e.logReachability(reason != tier.ReasonAway)
 		return reason == "" || staysAlone(reason)
 	case ctx.Err() != nil:
 		return false
 	}
-	l.notBefore = time.Now().Add(min(evictTick<<min(l.failures, 10), evictPause))
-	l.failures++
-	e.b.opt.Log.Warn("eviction failed; retrying", "partition", p.Path(), "segment", s.Name(), "failures", l.failures, "err", err)
+	state.notBefore = time.Now().Add(min(evictTick<<min(state.failures, 10), evictBackoffMax))
+	state.failures++
+	e.b.opt.Log.Warn("eviction failed; retrying", "partition", p.Path(), "segment", s.Name(), "failures", state.failures, "err", err)
 	return false
 }
 
@@ -157,25 +157,25 @@ func staysAlone(reason layout.Reason) bool {
 
 // logReachability logs that the store is unreachable, once a minute for all partitions together,
 // and logs once when the store is reachable again.
-func (e *evictor) noteAnswer(yes bool) {
+func (e *evictor) logReachability(reachable bool) {
 	switch log := e.b.opt.Log; {
-	case yes && !e.away.IsZero() && e.b.opt.Volume.StoreAway() == nil:
+	case reachable && !e.unreachableLogged.IsZero() && e.b.opt.Volume.StoreAway() == nil:
 		log.Info("the store is reachable again; evictions resume")
-		e.away = time.Time{}
-	case !yes && time.Since(e.away) >= evictPause:
+		e.unreachableLogged = time.Time{}
+	case !reachable && time.Since(e.unreachableLogged) >= evictBackoffMax:
 		log.Warn("eviction failed; retrying when the store is reachable", "err", e.b.opt.Volume.StoreAway())
-		e.away = time.Now()
+		e.unreachableLogged = time.Now()
 	}
 }
 
 // pass is one scan over several partitions. It reads the broker's checkpoints at most once, when
 // they are first needed.
 type pass struct {
-	v      *tier.Volume
-	read   bool
-	bounds layout.Bounds
-	err    error
-	looked int // number of segments
+	v       *tier.Volume
+	read    bool
+	bounds  layout.Bounds
+	err     error
+	scanned int // number of segments
 }
 
 func (e *evictor) pass() *pass { return &pass{v: e.b.opt.Volume} }
@@ -198,7 +198,7 @@ func (p *pass) reasonLocal(part *tier.Partition, s tier.Segment) layout.Reason {
 
 // blockedByCheckpoint returns the broker's checkpoint that forbids the eviction, or "" if there is
 // none.
-func (p *pass) heldByBroker(part *tier.Partition, s tier.Segment) layout.Reason {
+func (p *pass) blockedByCheckpoint(part *tier.Partition, s tier.Segment) layout.Reason {
 	if !p.readBounds() {
 		return tier.ReasonBounds
 	}

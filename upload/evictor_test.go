@@ -161,7 +161,7 @@ func TestEvictionFailureIsTriedAgain(t *testing.T) {
 			t.Errorf("%d tries in ten minutes", n)
 		}
 		back.Store(true)
-		w.after(evictPause + evictTick)
+		w.after(evictBackoffMax + evictTick)
 		w.want("a-0", "rrl")
 	})
 }

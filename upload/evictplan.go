@@ -15,10 +15,10 @@ const ReasonRetention layout.Reason = "local retention"
 
 // due returns the segments of a partition that retention no longer keeps, and counts the other
 // local segments. untiered is the reason why the partition is not tiered, or "".
-func (r *request) due(segs []tier.Segment, rule Rule, partitions int, never layout.Reason, now time.Time) []tier.Segment {
+func (r *request) due(segs []tier.Segment, rule Rule, partitions int, untiered layout.Reason, now time.Time) []tier.Segment {
 	var due []tier.Segment
-	if never == "" {
-		candidates, _ := withoutRecalled(slices.Clone(segs), now)
+	if untiered == "" {
+		candidates, _ := withoutRehydrated(slices.Clone(segs), now)
 		n, _ := rule.surplus(candidates, partitions, now)
 		due = candidates[:n]
 	}
@@ -29,9 +29,9 @@ func (r *request) due(segs []tier.Segment, rule Rule, partitions int, never layo
 			rest = rest[1:]
 		case !local(s) || s.Empty:
 		case s.Active:
-			count(r.result.NotDue, cmp.Or(never, tier.ReasonActive), localSize(s))
+			count(r.result.NotDue, cmp.Or(untiered, tier.ReasonActive), localSize(s))
 		default:
-			count(r.result.NotDue, cmp.Or(never, ReasonRetention), localSize(s))
+			count(r.result.NotDue, cmp.Or(untiered, ReasonRetention), localSize(s))
 		}
 	}
 	return due
@@ -68,12 +68,12 @@ func (r *request) predict(t *target, pass *pass) {
 			switch why = r.b.uploader.reasonLocal(t.p, s); {
 			case !slices.Contains([]layout.Reason{tier.ReasonNotYet, ReasonTurn, ReasonElsewhere}, why):
 				floor, failing = tier.ReasonFloor, failing || why == ReasonFailing
-			case !failing && r.b.away() == "":
+			case !failing && r.b.unreachableReason() == "":
 				why = ""
 				r.result.Uploaded.add(w.bytes)
 			}
 		}
-		if why = cmp.Or(why, floor, pass.heldByBroker(t.p, s), archived(s), r.b.away(), behind); why == "" {
+		if why = cmp.Or(why, floor, pass.blockedByCheckpoint(t.p, s), archived(s), r.b.unreachableReason(), behind); why == "" {
 			r.result.Evicted.add(w.bytes)
 			continue
 		}
@@ -88,8 +88,8 @@ func (r *request) predict(t *target, pass *pass) {
 func (u *uploader) lastError(p *tier.Partition) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if l := u.lanes[p]; l != nil && l.failures > 0 {
-		return l.lastErr
+	if q := u.queues[p]; q != nil && q.failures > 0 {
+		return q.lastErr
 	}
 	return nil
 }

@@ -272,7 +272,7 @@ func TestSideFileBeingWritten(t *testing.T) {
 			t.Errorf("status %+v", s)
 		}
 		f.sync()
-		w.after(watchPace + time.Millisecond)
+		w.after(watchMinInterval + time.Millisecond)
 		w.want("a-0", "ul")
 		if files := w.beside("a-0"); files[".timeindex"] == nil || files[".index"] == nil {
 			t.Errorf("beside the segment the store has %v", files)

@@ -47,21 +47,21 @@ func (k *housekeeper) run(ctx context.Context) {
 	}
 	k.opt.Metrics.Missing(k.b.opt.Volume.Housekeeping().Missing)
 	orphans := &share.Deletions{} // shared objects that no volume needs, pending deletion
-	for pause(ctx, k.opt.Interval) {
+	for sleep(ctx, k.opt.Interval) {
 		if !k.b.mayAct() {
 			continue
 		}
 		k.release(ctx, orphans)
-		under := k.due(time.Now())
-		if under == nil || !k.waitForQuiet(ctx, under) || !k.b.mayAct() {
+		comparison := k.due(time.Now())
+		if comparison == nil || !k.waitForIdle(ctx, comparison) || !k.b.mayAct() {
 			continue
 		}
-		k.pass(ctx, *under, orphans)
+		k.pass(ctx, *comparison, orphans)
 	}
 }
 
 // sleep waits for d, and returns false if ctx has ended.
-func pause(ctx context.Context, d time.Duration) bool {
+func sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():
 		return false
@@ -77,30 +77,30 @@ func (k *housekeeper) due(now time.Time) *source.Comparison {
 	if h.Under != nil {
 		return h.Under
 	}
-	if !passed(now, h.Swept, k.opt.SweepInterval) && !passed(now, h.Verified, k.opt.VerifyInterval) {
+	if !elapsed(now, h.Swept, k.opt.SweepInterval) && !elapsed(now, h.Verified, k.opt.VerifyInterval) {
 		return nil
 	}
 	// If the other kind of scan is due soon, one listing serves both.
-	under := &source.Comparison{
-		Began: now, Sweep: passed(now, h.Swept, k.opt.SweepInterval/2), Verify: passed(now, h.Verified, k.opt.VerifyInterval/2),
+	comparison := &source.Comparison{
+		Began: now, Sweep: elapsed(now, h.Swept, k.opt.SweepInterval/2), Verify: elapsed(now, h.Verified, k.opt.VerifyInterval/2),
 	}
-	if err := k.b.opt.Volume.NoteHousekeeping(func(h *source.Housekeeping) { h.Under = under }); err != nil {
+	if err := k.b.opt.Volume.NoteHousekeeping(func(h *source.Housekeeping) { h.Under = comparison }); err != nil {
 		k.b.opt.Log.Warn("skipping housekeeping: cannot persist its state", "err", err)
 		return nil
 	}
-	return under
+	return comparison
 }
 
 // elapsed reports whether d has elapsed since then. It also returns true if then is in the future,
 // which means that the clock was set back.
-func passed(now, then time.Time, d time.Duration) bool { return now.Sub(then) >= d || then.After(now) }
+func elapsed(now, then time.Time, d time.Duration) bool { return now.Sub(then) >= d || then.After(now) }
 
 // waitForIdle waits until the mount is nearly idle. It stops waiting once the comparison has been
 // due for longer than its interval. It returns false if ctx has ended.
-func (k *housekeeper) waitForQuiet(ctx context.Context, under *source.Comparison) bool {
-	for k.opt.Answered != nil && k.opt.IdleTimeout > 0 && !passed(time.Now(), under.Began, max(k.opt.SweepInterval, k.opt.VerifyInterval)) {
+func (k *housekeeper) waitForIdle(ctx context.Context, comparison *source.Comparison) bool {
+	for k.opt.Answered != nil && k.opt.IdleTimeout > 0 && !elapsed(time.Now(), comparison.Began, max(k.opt.SweepInterval, k.opt.VerifyInterval)) {
 		before := k.opt.Answered()
-		if !pause(ctx, k.opt.IdleTimeout) {
+		if !sleep(ctx, k.opt.IdleTimeout) {
 			return false
 		}
 		if float64(k.opt.Answered()-before) <= float64(k.opt.IdleRate)*k.opt.IdleTimeout.Seconds() {
@@ -111,10 +111,10 @@ func (k *housekeeper) waitForQuiet(ctx context.Context, under *source.Comparison
 }
 
 // pass runs as much of a comparison as the request quota allows, and logs the results and the cost.
-func (k *housekeeper) pass(ctx context.Context, under source.Comparison, orphans *share.Deletions) {
+func (k *housekeeper) pass(ctx context.Context, comparison source.Comparison, orphans *share.Deletions) {
 	v, log := k.b.opt.Volume, k.b.opt.Log
 	began := time.Now()
-	r, err := k.compare(objstore.WithPriority(ctx, objstore.Housekeeping), under, orphans)
+	r, err := k.compare(objstore.WithPriority(ctx, objstore.Housekeeping), comparison, orphans)
 	if ctx.Err() != nil {
 		return
 	}
@@ -127,18 +127,18 @@ func (k *housekeeper) pass(ctx context.Context, under source.Comparison, orphans
 		log.Warn("housekeeping failed and deleted nothing; retrying", "requests", r.Requests, "objects", r.Objects, "err", err)
 		return
 	}
-	under.At = r.At
-	if under.Missing += r.Missing; under.First == "" {
-		under.First = r.First
+	comparison.At = r.At
+	if comparison.Missing += r.Missing; comparison.First == "" {
+		comparison.First = r.First
 	}
-	under.SharedBytes += r.SharedBytes
-	under.SharedPart += r.SharedPart
-	err = v.NoteHousekeeping(func(h *source.Housekeeping) { note(h, under, r.Complete) })
+	comparison.SharedBytes += r.SharedBytes
+	comparison.SharedPart += r.SharedPart
+	err = v.NoteHousekeeping(func(h *source.Housekeeping) { recordProgress(h, comparison, r.Complete) })
 	if err != nil {
 		log.Warn("cannot persist the progress of housekeeping; it starts over at the next mount", "err", err)
 	}
-	if r.Complete && under.Verify {
-		k.opt.Metrics.Missing(under.Missing)
+	if r.Complete && comparison.Verify {
+		k.opt.Metrics.Missing(comparison.Missing)
 	}
 	log.Info("housekeeping", "requests", r.Requests, "objects", r.Objects, "took", time.Since(began).Round(time.Millisecond), "whole", r.Complete,
 		"orphans", r.Orphans.Uploads, "orphan_bytes", r.Orphans.Bytes, "held_back", r.Orphans.Held, "not_ours", r.Orphans.Foreign,
@@ -146,31 +146,31 @@ func (k *housekeeper) pass(ctx context.Context, under source.Comparison, orphans
 }
 
 // recordProgress stores in h the progress of a comparison, or its results if it is complete.
-func note(h *source.Housekeeping, under source.Comparison, whole bool) {
-	h.Under = &under
+func recordProgress(h *source.Housekeeping, comparison source.Comparison, whole bool) {
+	h.Under = &comparison
 	if !whole {
 		return
 	}
 	h.Under = nil
-	h.SharedBytes, h.SharedPart = under.SharedBytes, under.SharedPart
-	if under.Sweep {
-		h.Swept = under.Began
+	h.SharedBytes, h.SharedPart = comparison.SharedBytes, comparison.SharedPart
+	if comparison.Sweep {
+		h.Swept = comparison.Began
 	}
-	if under.Verify {
-		h.Verified, h.Missing, h.First = under.Began, under.Missing, under.First
+	if comparison.Verify {
+		h.Verified, h.Missing, h.First = comparison.Began, comparison.Missing, comparison.First
 	}
 }
 
 // ownerRequests is how many requests tier.Volume.CheckOwner takes.
 const ownerRequests = 2
 
-func (k *housekeeper) compare(ctx context.Context, under source.Comparison, orphans *share.Deletions) (sweep.Result, error) {
+func (k *housekeeper) compare(ctx context.Context, comparison source.Comparison, orphans *share.Deletions) (sweep.Result, error) {
 	v := k.b.opt.Volume
 	if err := v.CheckOwner(ctx); err != nil {
-		return sweep.Result{At: under.At, Requests: ownerRequests}, err
+		return sweep.Result{At: comparison.At, Requests: ownerRequests}, err
 	}
 	if err := v.Complete(ctx); err != nil { // an unread marker would appear to be missing
-		return sweep.Result{At: under.At, Requests: ownerRequests}, err
+		return sweep.Result{At: comparison.At, Requests: ownerRequests}, err
 	}
 	stored := v.Stored()
 	shared := stored.Shared()
@@ -181,11 +181,11 @@ func (k *housekeeper) compare(ctx context.Context, under source.Comparison, orph
 	watch := &damageWatch{Store: k.opt.Store, partitions: map[string]bool{}}
 	r, err := sweep.Run(ctx, sweep.Options{
 		Store: watch, Volume: stored, Prefix: k.opt.Prefix, Dirs: stored.Dirs(), Owner: source.OwnerKey(k.opt.Prefix, v.Identity().Name),
-		Shared: shared, Sweep: under.Sweep, MinAge: k.opt.MinAge, Verify: under.Verify, RequestBudget: k.opt.Requests, Log: k.b.opt.Log,
-	}, under.At)
+		Shared: shared, Sweep: comparison.Sweep, MinAge: k.opt.MinAge, Verify: comparison.Verify, RequestBudget: k.opt.Requests, Log: k.b.opt.Log,
+	}, comparison.At)
 	r.Requests += ownerRequests
-	if err == nil && under.Verify {
-		r = k.replaceUploads(ctx, stored, watch.partitions, under.At, r)
+	if err == nil && comparison.Verify {
+		r = k.replaceUploads(ctx, stored, watch.partitions, comparison.At, r)
 	}
 	return r, err
 }

@@ -46,10 +46,10 @@ func TestLife(t *testing.T) {
 		})
 		// A busy machine may need longer until everything has been met.
 		took := time.Since(began)
-		if never := unseen(seen); took >= lifeTime() && (len(never) == 0 || took >= 5*lifeTime()) {
-			t.Log(lives, seen, never)
-			if len(never) > 0 && lives >= enoughLives {
-				t.Errorf("never: %q", never)
+		if untiered := unseen(seen); took >= lifeTime() && (len(untiered) == 0 || took >= 5*lifeTime()) {
+			t.Log(lives, seen, untiered)
+			if len(untiered) > 0 && lives >= enoughLives {
+				t.Errorf("never: %q", untiered)
 			}
 			return
 		}
@@ -57,13 +57,13 @@ func TestLife(t *testing.T) {
 }
 
 // unseen is what has to happen in some life and did not.
-func unseen(seen map[string]int) (never []string) {
+func unseen(seen map[string]int) (missing []string) {
 	for _, what := range []string{"evicted", "object deleted", "write into a remote segment", "unlinked while open and remote", "killed", "orphan swept", "restored"} {
 		if seen[what] == 0 {
-			never = append(never, what)
+			missing = append(missing, what)
 		}
 	}
-	return never
+	return missing
 }
 
 // actions are all that can happen. What happens more often has several names.

@@ -92,7 +92,7 @@ func (m *life) uploadNext(p *tier.Partition) bool {
 		return false
 	}
 	m.background("look", func() error { u.refresh(p, true); return nil })
-	l := u.lanes[p]
+	l := u.queues[p]
 	if l == nil || !l.ready(time.Now()) {
 		return false
 	}
@@ -138,7 +138,7 @@ func (m *life) uploadAll() {
 // lookAtGone has the uploader look once more at the partitions that were deleted: the watch names those, too.
 func (m *life) lookAtGone() {
 	u := m.b.uploader
-	gone := slices.SortedFunc(maps.Keys(u.lanes), func(a, b *tier.Partition) int { return strings.Compare(a.Path(), b.Path()) })
+	gone := slices.SortedFunc(maps.Keys(u.queues), func(a, b *tier.Partition) int { return strings.Compare(a.Path(), b.Path()) })
 	gone = slices.DeleteFunc(gone, func(p *tier.Partition) bool { return slices.Contains(m.v.Partitions(), p) })
 	for _, p := range gone {
 		m.background("look", func() error { u.refresh(p, true); return nil })
@@ -246,7 +246,7 @@ func (m *life) rehydrate(t *rapid.T) {
 func (m *life) retire(wait time.Duration) {
 	time.Sleep(wait)
 	m.background("retire", func() error {
-		m.b.retirer.pass(context.Background())
+		m.b.collector.pass(context.Background())
 		return nil
 	})
 }

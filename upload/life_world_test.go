@@ -237,9 +237,9 @@ func (m *life) stop() {
 		u.close()
 	}
 	if m.b != nil {
-		for _, l := range m.b.uploader.lanes {
-			if l.interrupted != nil && l.interrupted.upload != nil {
-				l.interrupted.close()
+		for _, q := range m.b.uploader.queues {
+			if q.interrupted != nil && q.interrupted.upload != nil {
+				q.interrupted.close()
 			}
 		}
 	}

@@ -25,11 +25,11 @@ type Manifests struct {
 	every time.Duration
 	watch *tier.Watch
 
-	due     map[*tier.Partition]struct{}
-	summary uint64 // summaryOf the volume manifest that was last written
-	stored  bool   // a volume manifest with an uploaded partition has been written
-	owed    bool   // a partition manifest has changed since the volume manifest was written
-	failing bool
+	due         map[*tier.Partition]struct{}
+	summary     uint64 // summaryOf the volume manifest that was last written
+	stored      bool   // a volume manifest with an uploaded partition has been written
+	volumeStale bool   // a partition manifest has changed since the volume manifest was written
+	failing     bool
 
 	logs map[string]source.LogState // from the volume manifest that was last built
 
@@ -45,10 +45,10 @@ type written struct {
 
 // firstManifestDelay is the maximum time from a mount's first upload until its manifests are
 // written. Before that, a restore of a new volume cannot recover the broker's other files.
-const firstManifests = time.Minute
+const firstManifestDelay = time.Minute
 
 // manifestConcurrency is how many manifests are written concurrently.
-const manifestsAtOnce = 8
+const manifestConcurrency = 8
 
 // Manifests returns a writer for the volume's manifests, which writes each manifest at most once
 // per interval.
@@ -65,7 +65,7 @@ func (m *Manifests) Run(ctx context.Context) {
 	for {
 		pause := m.every
 		if !m.stored {
-			pause = min(pause, firstManifests)
+			pause = min(pause, firstManifestDelay)
 		}
 		select {
 		case <-ctx.Done():
@@ -80,8 +80,8 @@ func (m *Manifests) Run(ctx context.Context) {
 // work is paused, it also writes the pending manifests, so that they match the backing directory.
 // It writes nothing if the store is unreachable.
 func (m *Manifests) Finish(ctx context.Context) {
-	if _, away := m.b.opt.Away(); !away {
-		m.giveLastSign(ctx)
+	if _, unreachable := m.b.opt.Away(); !unreachable {
+		m.writeFinalHeartbeat(ctx)
 		m.round(ctx, true)
 	}
 	m.watch.Close()
@@ -89,7 +89,7 @@ func (m *Manifests) Finish(ctx context.Context) {
 
 // writeFinalHeartbeat records the mount's final state in the store, so that a rollback to a
 // snapshot taken during this mount can be detected.
-func (m *Manifests) giveLastSign(ctx context.Context) {
+func (m *Manifests) writeFinalHeartbeat(ctx context.Context) {
 	if m.b.opt.Volume.Owner() != nil {
 		return
 	}
@@ -110,7 +110,7 @@ func (m *Manifests) round(ctx context.Context, last bool) {
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
 	confirmed := sync.OnceValue(func() error { return m.b.opt.Volume.CheckOwner(ctx) })
 	changed, err := m.partitions(ctx, confirmed)
-	m.owed = m.owed || changed
+	m.volumeStale = m.volumeStale || changed
 	if err == nil {
 		err = m.volume(ctx, confirmed, last)
 	}
@@ -121,7 +121,7 @@ func (m *Manifests) round(ctx context.Context, last bool) {
 // from the version in the store.
 func (m *Manifests) partitions(ctx context.Context, confirmed func() error) (changed bool, err error) {
 	var g errgroup.Group
-	g.SetLimit(manifestsAtOnce)
+	g.SetLimit(manifestConcurrency)
 	for _, p := range slices.Collect(maps.Keys(m.due)) {
 		g.Go(func() error {
 			news, err := m.partition(ctx, p, confirmed)
@@ -182,7 +182,7 @@ func (m *Manifests) volume(ctx context.Context, confirmed func() error, last boo
 	m.fillTruncated(manifest)
 	summary := summaryOf(manifest)
 	empty := m.summary == 0 && len(manifest.Partitions)+len(manifest.Logs) == 0
-	if !m.owed && !last && (empty || summary == m.summary) {
+	if !m.volumeStale && !last && (empty || summary == m.summary) {
 		return nil
 	}
 	if err := confirmed(); err != nil {
@@ -192,7 +192,7 @@ func (m *Manifests) volume(ctx context.Context, confirmed func() error, last boo
 	if err := put(ctx, m.b.opt.Store, key, *manifest); err != nil {
 		return err
 	}
-	m.stored, m.owed, m.summary = m.stored || len(manifest.Partitions) > 0, false, summary
+	m.stored, m.volumeStale, m.summary = m.stored || len(manifest.Partitions) > 0, false, summary
 	return nil
 }
 

@@ -21,8 +21,8 @@ func (b *Background) observe(ctx context.Context, subject string, timeout time.D
 		return
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
-	for wait := min(opt.Interval, firstObservation); pause(ctx, wait); wait = opt.Interval {
-		if _, away := b.opt.Away(); away || b.opt.Volume.Owner() != nil {
+	for wait := min(opt.Interval, firstObservation); sleep(ctx, wait); wait = opt.Interval {
+		if _, unreachable := b.opt.Away(); unreachable || b.opt.Volume.Owner() != nil {
 			continue
 		}
 		try, cancel := context.WithTimeout(ctx, timeout)

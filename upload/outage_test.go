@@ -52,7 +52,7 @@ func TestNotStalledForNothing(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)
 		began := time.Now()
-		w.opt.Away = func() (since time.Time, away bool) { return began, true }
+		w.opt.Away = func() (since time.Time, unreachable bool) { return began, true }
 		w.store.SetHook(func(context.Context, string, string) error { return objstore.ErrTransient })
 		w.open()
 		w.after(time.Second)

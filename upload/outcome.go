@@ -28,20 +28,20 @@ func (u *uploader) finish(ctx context.Context, r result) {
 	u.b.opt.Metrics.Running(-1)
 	u.mu.Lock()
 	u.running--
-	r.l.busy = false
+	r.q.busy = false
 	keep := r.store && ctx.Err() == nil && u.interrupted < maxInterrupted
 	if keep {
-		r.l.interrupted = r.a
+		r.q.interrupted = r.a
 		u.interrupted++
 	}
 	u.mu.Unlock()
-	u.nextProof = r.next
+	u.nextVerification = r.next
 	if r.store && !keep {
 		u.abort(r.a)
 	}
 	u.applyResult(ctx, r)
 	if !u.advance(r) {
-		u.refresh(r.l.p, false)
+		u.refresh(r.q.p, false)
 	}
 	u.changed.fire()
 }
@@ -50,10 +50,10 @@ func (u *uploader) finish(ctx context.Context, r result) {
 func (u *uploader) applyResult(ctx context.Context, r result) {
 	var refused *tier.Refused
 	switch {
-	case !r.early.IsZero():
+	case !r.staggeredUntil.IsZero():
 		u.mu.Lock()
 		defer u.mu.Unlock()
-		r.l.awaitTurn(r.a, r.early)
+		r.q.stagger(r.a, r.staggeredUntil)
 	case r.err == nil:
 		u.succeeded(r)
 	case ctx.Err() != nil:
@@ -61,7 +61,7 @@ func (u *uploader) applyResult(ctx context.Context, r result) {
 	case !r.claimed.IsZero():
 		u.mu.Lock()
 		defer u.mu.Unlock()
-		r.l.leave(r.a, r.claimed, time.Now())
+		r.q.deferToClaim(r.a, r.claimed, time.Now())
 	case errors.As(r.err, &refused) && refused.Reason == tier.ReasonTooLarge:
 		u.rejected(r, tier.ReasonTooLarge)
 	case errors.As(r.err, &refused):
@@ -75,7 +75,7 @@ func (u *uploader) applyResult(ctx context.Context, r result) {
 
 func (u *uploader) succeeded(r result) {
 	opt := &u.b.opt
-	size := r.record.Size
+	size := r.marker.Size
 	if r.adopted {
 		opt.Metrics.Adopted(size)
 	} else {
@@ -83,16 +83,16 @@ func (u *uploader) succeeded(r result) {
 	}
 	u.mu.Lock()
 	over := u.outage
-	r.l.recovered()
+	r.q.recovered()
 	u.outage, u.succeededAt = outage{}, time.Now()
 	u.mu.Unlock()
 	if over.logged {
 		opt.Log.Info("uploads have recovered", "failed", over.failures)
 	}
-	if r.odd != nil {
-		opt.Metrics.Rejected(string(oddity(r.odd)))
+	if r.unverified != nil {
+		opt.Metrics.Rejected(string(verifyFailure(r.unverified)))
 		opt.Log.Warn("a sealed segment failed verification; uploading it as it is",
-			"partition", r.a.p.Path(), "segment", r.a.s.Name(), "err", r.odd.Err)
+			"partition", r.a.p.Path(), "segment", r.a.s.Name(), "err", r.unverified.Err)
 	}
 	opt.Log.Debug("uploaded", "partition", r.a.p.Path(), "segment", r.a.s.Name(), "bytes", size, "took", r.took, "by_another_volume", r.adopted)
 }
@@ -100,7 +100,7 @@ func (u *uploader) succeeded(r result) {
 // rejected marks a segment as not to be tried again until it changes.
 func (u *uploader) rejected(r result, why layout.Reason) {
 	u.mu.Lock()
-	r.l.reject(r.a.s, r.a.changes, why, false)
+	r.q.reject(r.a.s, r.a.changes, why, false)
 	u.mu.Unlock()
 	u.b.opt.Metrics.Rejected(string(why))
 	u.b.opt.Log.Warn("skipping the upload of a sealed segment", "partition", r.a.p.Path(), "segment", r.a.s.Name(), "reason", why, "err", r.err)
@@ -115,11 +115,11 @@ func (u *uploader) refused(r result, why layout.Reason) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if awaitsCheckpoint(why) {
-		r.l.reject(r.a.s, r.a.changes, why, true)
-		r.l.refuse(why, now, now.Add(checkpointPause))
+		r.q.reject(r.a.s, r.a.changes, why, true)
+		r.q.refuse(why, now, now.Add(checkpointBackoff))
 		return
 	}
-	r.l.refuse(why, now, now.Add(refusalPause))
+	r.q.refuse(why, now, now.Add(refusalBackoff))
 }
 
 // awaitsCheckpoint reports whether a segment is refused because its broker may still truncate or repair it.
@@ -130,38 +130,38 @@ func awaitsCheckpoint(why layout.Reason) bool {
 // tooLargeBackoffMax is the maximum backoff for a segment that the store, or a proxy in front of
 // it, rejects as too large. It is long because an operator has to change a setting there, and each
 // try may transfer the whole segment.
-const tooLargePause = 5 * time.Minute
+const tooLargeBackoffMax = 5 * time.Minute
 
 // failed schedules another try. If the store itself is at fault, all partitions wait for it.
 func (u *uploader) failed(r result) {
 	opt := &u.b.opt
 	outage, longest := r.store, opt.BackoffMax
 	if errors.Is(r.err, objstore.ErrTooLarge) {
-		outage, longest = false, max(longest, tooLargePause)
+		outage, longest = false, max(longest, tooLargeBackoffMax)
 	}
 	opt.Metrics.Failed(objstore.Class(r.err))
 	now := time.Now()
 	u.mu.Lock()
-	l := r.l
-	l.fail(r.err, now.Add(-r.took), now, longest)
+	q := r.q
+	q.fail(r.err, now.Add(-r.took), now, longest)
 	if outage {
 		u.outage.until = now.Add(backoff(u.outage.failures, opt.BackoffMax))
 		u.outage.failures++
 	}
-	failures := l.failures
-	say := failures == 1 || now.Sub(l.logged) >= logEvery
+	failures := q.failures
+	shouldLog := failures == 1 || now.Sub(q.logged) >= logEvery
 	if outage && u.outage.failures > 1 { // one line in the log for all partitions
-		say = now.Sub(u.logged) >= logEvery
+		shouldLog = now.Sub(u.logged) >= logEvery
 	}
-	if say {
-		l.logged = now
+	if shouldLog {
+		q.logged = now
 		if outage {
 			u.logged, u.outage.logged = now, true
 		}
 	}
 	all := u.outage.failures
 	u.mu.Unlock()
-	if say {
+	if shouldLog {
 		opt.Log.Warn("upload failed; retrying", "partition", r.a.p.Path(), "segment", r.a.s.Name(), "failures", failures, "of_all", all, "err", r.err)
 	}
 }
@@ -171,36 +171,36 @@ func (u *uploader) makeUrgent(p *tier.Partition) {
 	now := time.Now()
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	l := u.lanes[p]
-	if l == nil {
+	q := u.queues[p]
+	if q == nil {
 		return
 	}
-	if !l.urgentUntil.After(now) {
+	if !q.urgentUntil.After(now) {
 		u.wakeup.wake()
 	}
-	l.urgentUntil = now.Add(urgentTime)
-	u.hurryLane(l, now)
-	l.urgency.Raise(objstore.Pressed)
+	q.urgentUntil = now.Add(urgentTime)
+	u.skipStaggerLocked(q, now)
+	q.urgency.Raise(objstore.Pressed)
 }
 
 // reasonLocal returns why a sealed segment is not uploaded yet.
 func (u *uploader) reasonLocal(p *tier.Partition, s tier.Segment) layout.Reason {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	l := u.lanes[p]
-	if l == nil {
+	q := u.queues[p]
+	if q == nil {
 		return tier.ReasonNotYet
 	}
-	if r, ok := l.rejected[s.Start]; ok && r.stands(s) {
+	if r, ok := q.rejected[s.Start]; ok && r.appliesTo(s) {
 		return r.reason
 	}
 	switch {
-	case l.waiting == 0 || l.next.Start != s.Start || l.busy && l.failures == 0:
+	case q.waiting == 0 || q.next.Start != s.Start || q.busy && q.failures == 0:
 		return tier.ReasonNotYet
-	case l.failures > 0:
+	case q.failures > 0:
 		return ReasonFailing
-	case l.refused != "":
-		return l.refused
+	case q.refused != "":
+		return q.refused
 	}
 	return tier.ReasonNotYet
 }
@@ -209,27 +209,27 @@ func (u *uploader) reasonLocal(p *tier.Partition, s tier.Segment) layout.Reason 
 // stop waiting. That is the case if s is rejected, if a try that began during the wait has failed,
 // or if s has been refused for the duration timeout. The failure of an earlier try counts only
 // after timeout, because its cause may be an outage that is over.
-func (u *uploader) gaveUp(p *tier.Partition, s tier.Segment, since time.Time, long time.Duration) (layout.Reason, bool) {
+func (u *uploader) gaveUp(p *tier.Partition, s tier.Segment, since time.Time, timeout time.Duration) (layout.Reason, bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	l := u.lanes[p]
-	if l == nil {
+	q := u.queues[p]
+	if q == nil {
 		return "", false
 	}
-	if r, ok := l.rejected[s.Start]; ok && r.stands(s) {
+	if r, ok := q.rejected[s.Start]; ok && r.appliesTo(s) {
 		return r.reason, r.until.IsZero() // the other volume will soon upload it or leave it to this volume
 	}
 	switch {
-	case l.waiting == 0 || l.next.Start != s.Start:
+	case q.waiting == 0 || q.next.Start != s.Start:
 		return "", false
-	case l.lastFailure.After(since):
-		return ReasonFailing, l.lastTry.After(since) || time.Since(l.lastFailure) >= long
-	case l.refused != "":
-		from := l.refusedSince
+	case q.lastFailure.After(since):
+		return ReasonFailing, q.lastTry.After(since) || time.Since(q.lastFailure) >= timeout
+	case q.refused != "":
+		from := q.refusedSince
 		if from.Before(since) {
 			from = since
 		}
-		return l.refused, time.Since(from) >= long
+		return q.refused, time.Since(from) >= timeout
 	}
 	return "", false
 }
@@ -238,10 +238,10 @@ func (u *uploader) gaveUp(p *tier.Partition, s tier.Segment, since time.Time, lo
 // longest. It returns 0 if no partition is failing.
 func (u *uploader) stall(now time.Time) (time.Duration, string) {
 	u.mu.Lock()
-	var worst lane
-	for _, l := range u.lanes {
-		if l.failures > 0 && (worst.p == nil || l.failingSince.Before(worst.failingSince)) {
-			worst = *l
+	var worst partitionQueue
+	for _, q := range u.queues {
+		if q.failures > 0 && (worst.p == nil || q.failingSince.Before(worst.failingSince)) {
+			worst = *q
 		}
 	}
 	u.mu.Unlock()

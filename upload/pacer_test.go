@@ -9,11 +9,11 @@ import (
 // A loop that has looked at a large backlog takes no event for longer, but only for seconds.
 func TestPacerRests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for looked, want := range map[int]time.Duration{0: watchPace, 1000: watchPace, 100_000: 2500 * time.Millisecond, 10_000_000: longestRest} {
-			p := pacer{every: watchPace}
-			p.handled(looked)
+		for scanned, want := range map[int]time.Duration{0: watchMinInterval, 1000: watchMinInterval, 100_000: 2500 * time.Millisecond, 10_000_000: maxScanDelay} {
+			p := pacer{every: watchMinInterval}
+			p.handled(scanned)
 			if events, until := p.events(make(chan struct{})); events != nil || time.Until(until) != want {
-				t.Errorf("after %d looks it rests for %v, want %v", looked, time.Until(until), want)
+				t.Errorf("after %d looks it rests for %v, want %v", scanned, time.Until(until), want)
 			}
 		}
 	})

@@ -63,18 +63,18 @@ type candidate struct {
 
 // free evicts segments of the selected partitions, oldest first, until the given number of bytes is
 // freed.
-func (e *evictor) free(ctx context.Context, bytes int64, pass *pass, of func(*tier.Partition) bool) {
+func (e *evictor) free(ctx context.Context, bytes int64, pass *pass, selected func(*tier.Partition) bool) {
 	stuck := map[*tier.Partition]bool{}
-	for _, c := range e.candidates(of) {
+	for _, c := range e.candidates(selected) {
 		if bytes <= 0 || ctx.Err() != nil || !e.b.mayAct() {
 			return
 		}
-		l := e.partitions[c.p]
-		if stuck[c.p] || l.notBefore.After(time.Now()) {
+		state := e.partitions[c.p]
+		if stuck[c.p] || state.notBefore.After(time.Now()) {
 			continue
 		}
 		use, err := c.s.File.Usage()
-		if err != nil || !e.evict(ctx, l, c.p, c.s, pass) {
+		if err != nil || !e.evict(ctx, state, c.p, c.s, pass) {
 			stuck[c.p] = true
 			continue
 		}
@@ -84,11 +84,11 @@ func (e *evictor) free(ctx context.Context, bytes int64, pass *pass, of func(*ti
 
 // candidates lists the uploaded segments by age, and by offset within a partition. It marks a
 // partition as urgent if its next segment is not uploaded.
-func (e *evictor) candidates(of func(*tier.Partition) bool) []candidate {
+func (e *evictor) candidates(selected func(*tier.Partition) bool) []candidate {
 	var out []candidate
 	now := time.Now()
 	for p := range e.partitions {
-		if !of(p) {
+		if !selected(p) {
 			continue
 		}
 		var after time.Time

@@ -57,7 +57,7 @@ func TestPressurePressesUploads(t *testing.T) {
 		w.open()
 		w.after(evictTick + time.Second)
 		w.b.uploader.mu.Lock()
-		for p, l := range w.b.uploader.lanes {
+		for p, l := range w.b.uploader.queues {
 			if !l.urgentUntil.After(time.Now()) {
 				t.Errorf("%s is not at the head", p.Path())
 			}

@@ -40,18 +40,18 @@ type Rule struct {
 func (r Rule) limit(partitions int) int64 { return retention.Rule(r).Limit(partitions) }
 
 // rehydratedRetention is how long rehydrated segments stay local, regardless of local retention.
-const recalledTime = 24 * time.Hour
+const rehydratedRetention = 24 * time.Hour
 
 // withoutRehydrated removes from segs the segments that retention must not evict yet because they
 // were recently rehydrated. until is when the first of them may be evicted, or zero if there are
 // none. The function modifies segs.
-func withoutRecalled(segs []tier.Segment, now time.Time) (rest []tier.Segment, until time.Time) {
+func withoutRehydrated(segs []tier.Segment, now time.Time) (rest []tier.Segment, until time.Time) {
 	rest = slices.DeleteFunc(segs, func(s tier.Segment) bool {
 		at := s.File.Recalled()
-		if at.IsZero() || !now.Before(at.Add(recalledTime)) {
+		if at.IsZero() || !now.Before(at.Add(rehydratedRetention)) {
 			return false
 		}
-		until = earlier(until, at.Add(recalledTime))
+		until = earlier(until, at.Add(rehydratedRetention))
 		return true
 	})
 	return rest, until
@@ -113,7 +113,7 @@ func lastRecord(s tier.Segment, now time.Time) time.Time {
 }
 
 // partitionCounts counts the partitions of each topic.
-func shares(v *tier.Volume) map[string]int {
+func partitionCounts(v *tier.Volume) map[string]int {
 	out := map[string]int{}
 	for _, p := range v.Partitions() {
 		out[p.Name().Topic]++

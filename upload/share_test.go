@@ -176,8 +176,8 @@ func TestDeletedWhileOneIsAway(t *testing.T) {
 		}
 		w.after(20 * time.Minute)
 		w.wantShared("uploaded", "a-0", 4, 12)
-		away := all[2]
-		away.close()
+		offline := all[2]
+		offline.close()
 		for _, p := range all[:2] {
 			p.deleteFirst("a-0", 3)
 			p.deleteFirst("b-0", 3)
@@ -185,12 +185,12 @@ func TestDeletedWhileOneIsAway(t *testing.T) {
 		w.after(2 * day)
 		w.wantShared("while one is away", "a-0", 4, 6)
 		w.wantShared("while one is away", "b-0", 2, 2)
-		away.open()
+		offline.open()
 		w.after(time.Minute)
-		away.want("a-0", "uuuul")
-		away.want("b-0", "uul")
-		away.deleteFirst("a-0", 3)
-		away.deleteFirst("b-0", 3)
+		offline.want("a-0", "uuuul")
+		offline.want("b-0", "uul")
+		offline.deleteFirst("a-0", 3)
+		offline.deleteFirst("b-0", 3)
 		w.after(2 * time.Hour)
 		w.wantShared("at the end", "a-0", 1, 3)
 		w.wantShared("at the end", "b-0", 0, 0)

@@ -77,16 +77,18 @@ func (p *pacer) events(c <-chan struct{}) (<-chan struct{}, time.Time) {
 
 // handled starts the next interval. Call it after handling events, with the number of segments that
 // were scanned.
-func (p *pacer) handled(looked int) { p.until = time.Now().Add(max(p.every, restAfter(looked))) }
+func (p *pacer) handled(scanned int) { p.until = time.Now().Add(max(p.every, scanDelay(scanned))) }
 
 const (
 	// delayPerSegment is how long the next scan is delayed for each segment that was scanned. It is
 	// about ten times the cost of scanning a segment. Each upload is an event, and scanning a large
 	// backlog after every upload would leave no time for uploads.
-	restPerLook = 25 * time.Microsecond
+	delayPerSegment = 25 * time.Microsecond
 	// maxScanDelay keeps due work from waiting for more than a few seconds.
-	longestRest = 5 * time.Second
+	maxScanDelay = 5 * time.Second
 )
 
 // scanDelay returns the delay after a scan of the given number of segments.
-func restAfter(looked int) time.Duration { return min(time.Duration(looked)*restPerLook, longestRest) }
+func scanDelay(scanned int) time.Duration {
+	return min(time.Duration(scanned)*delayPerSegment, maxScanDelay)
+}

@@ -102,19 +102,19 @@ func (u *uploader) waitOf(p *tier.Partition) uploadWait {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	w := uploadWait{why: tier.ReasonNotYet, timeout: stallTimeout}
-	l := u.lanes[p]
-	if l == nil || l.waiting == 0 {
+	q := u.queues[p]
+	if q == nil || q.waiting == 0 {
 		return w
 	}
-	w.start = l.next.Start
-	claimed := l.rejected[w.start].reason == ReasonElsewhere
+	w.start = q.next.Start
+	claimed := q.rejected[w.start].reason == ReasonElsewhere
 	if claimed { // the other volume's progress is unknown, but its claim expires
 		w.why, w.timeout = ReasonElsewhere, share.DefaultClaimTTL+stallTimeout
 	}
 	switch {
-	case l.busy:
-		if _, sending := l.activity.last(); sending || !claimed {
-			w.why, w.progressed = reasonHangs, l.progressed()
+	case q.busy:
+		if _, sending := q.activity.last(); sending || !claimed {
+			w.why, w.progressed = reasonHangs, q.progressed()
 		}
 	case !claimed:
 		w.progressed = u.queueProgressed()
@@ -130,9 +130,9 @@ func (u *uploader) waitOf(p *tier.Partition) uploadWait {
 // u.mu.
 func (u *uploader) queueProgressed() time.Time {
 	last := u.succeededAt
-	for _, l := range u.lanes {
-		if l.busy && (u.outage.failures == 0 || l.progressed().Sub(l.activity.began) > 2*Patience) {
-			last = later(last, l.progressed())
+	for _, q := range u.queues {
+		if q.busy && (u.outage.failures == 0 || q.progressed().Sub(q.activity.began) > 2*Patience) {
+			last = later(last, q.progressed())
 		}
 	}
 	return last
@@ -140,8 +140,8 @@ func (u *uploader) queueProgressed() time.Time {
 
 // progressed returns when a busy queue last made progress. Verifying the segment counts as
 // progress, because that only reads the local disk.
-func (l *lane) progressed() time.Time {
-	if at, sending := l.activity.last(); sending {
+func (q *partitionQueue) progressed() time.Time {
+	if at, sending := q.activity.last(); sending {
 		return at
 	}
 	return time.Now()

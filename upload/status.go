@@ -136,13 +136,13 @@ func (b *Background) stalled(s *Status, now time.Time) (bool, string) {
 	b.mu.Lock()
 	unknownSince, ownerErr := b.unknownSince, b.ownerErr
 	b.mu.Unlock()
-	since, away := b.opt.Away()
+	since, unreachable := b.opt.Away()
 	switch long, why := b.uploader.stall(now); {
 	case errors.Is(s.Owner, tier.ErrNotOwner):
 		return true, s.Owner.Error()
 	case ownerErr != nil && now.Sub(unknownSince) >= stalledAfter:
 		return true, ownerErr.Error()
-	case away:
+	case unreachable:
 		return true, "the store has been unreachable since " + since.UTC().Format(time.RFC3339)
 	case long >= stalledAfter:
 		return true, why
@@ -170,7 +170,7 @@ func (s *survey) partition(p *tier.Partition) {
 	name := p.Name().Topic
 	t := s.topics[name]
 	if t == nil {
-		t = &Topic{Name: name, Segments: map[string]int64{}, Why: s.b.never(p)}
+		t = &Topic{Name: name, Segments: map[string]int64{}, Why: s.b.untieredReason(p)}
 		s.topics[name] = t
 	}
 	t.Partitions++
@@ -178,13 +178,13 @@ func (s *survey) partition(p *tier.Partition) {
 		s.Fenced = append(s.Fenced, p.Path())
 	}
 	s.Quarantined += int64(len(p.Holes()))
-	tiered := s.b.never(p) == ""
+	tiered := s.b.untieredReason(p) == ""
 	remote, others := p.Survey()
 	remoteBefore := t.Remote
 	s.remote(t, remote)
 	segments := s.b.explain(p, others, s.pass)
 	for i, seg := range segments {
-		s.waits(segments, i)
+		s.noteWaiting(segments, i)
 		if seg.State == tier.Quarantined {
 			s.Quarantined++
 			continue
@@ -204,14 +204,14 @@ func (s *survey) partition(p *tier.Partition) {
 		}
 		s.Bytes["local"] += seg.Usage.Allocated
 		t.Local += seg.Usage.Allocated
-		t.see(seg, state)
+		t.include(seg, state)
 		if seg.Why != "" {
 			a := s.NotEvictable[seg.Why]
 			a.add(seg.Usage.Allocated)
 			s.NotEvictable[seg.Why] = a
 		}
 		if tiered {
-			s.Unstored.see(p, seg)
+			s.Unstored.include(p, seg)
 		}
 		if tiered && state == "sealed" {
 			s.LagBytes += seg.Usage.Size
@@ -254,7 +254,7 @@ func stateOf(s tier.Segment) string {
 }
 
 // untieredReason returns why a partition is not tiered at all, or "" if it is tiered.
-func (b *Background) never(p *tier.Partition) layout.Reason {
+func (b *Background) untieredReason(p *tier.Partition) layout.Reason {
 	if why := p.Reason(); why != "" {
 		return why
 	}
@@ -268,7 +268,7 @@ func (b *Background) never(p *tier.Partition) layout.Reason {
 // may omit remote segments.
 func (b *Background) explain(p *tier.Partition, segs []tier.Segment, pass *pass) []Segment {
 	out := make([]Segment, len(segs))
-	never := b.never(p)
+	untiered := b.untieredReason(p)
 	prefix := true
 	for i, s := range segs {
 		out[i].Segment = s
@@ -280,8 +280,8 @@ func (b *Background) explain(p *tier.Partition, segs []tier.Segment, pass *pass)
 			out[i].Why = tier.ReasonQuarantine
 		case !local(s), s.Empty:
 			continue
-		case never != "":
-			out[i].Why = never
+		case untiered != "":
+			out[i].Why = untiered
 		case s.Active:
 			out[i].Why = tier.ReasonActive
 		case s.State == tier.Local:
@@ -289,7 +289,7 @@ func (b *Background) explain(p *tier.Partition, segs []tier.Segment, pass *pass)
 		case !prefix:
 			out[i].Why = tier.ReasonFloor
 		default:
-			out[i].Why = cmp.Or(pass.heldByBroker(p, s), archived(s), b.away())
+			out[i].Why = cmp.Or(pass.blockedByCheckpoint(p, s), archived(s), b.unreachableReason())
 		}
 		prefix = prefix && s.Held()
 	}
@@ -306,8 +306,8 @@ func archived(s tier.Segment) layout.Reason {
 
 // unreachableReason returns ReasonAway while the store is unreachable, and "" otherwise. An
 // eviction needs the store to confirm that it still has the object.
-func (b *Background) away() layout.Reason {
-	if _, away := b.opt.Away(); away || b.opt.Volume.StoreAway() != nil {
+func (b *Background) unreachableReason() layout.Reason {
+	if _, unreachable := b.opt.Away(); unreachable || b.opt.Volume.StoreAway() != nil {
 		return tier.ReasonAway
 	}
 	return ""

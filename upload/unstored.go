@@ -26,7 +26,7 @@ func (u Unstored) Age(now time.Time) time.Duration {
 }
 
 // include replaces u with s if s is an older segment that has not been uploaded.
-func (u *Unstored) see(p *tier.Partition, s Segment) {
+func (u *Unstored) include(p *tier.Partition, s Segment) {
 	if s.State != tier.Local || s.Usage.Size == 0 || !u.Since.IsZero() && !s.Usage.Created.Before(u.Since) {
 		return
 	}

@@ -13,13 +13,13 @@ import (
 
 const (
 	// watchMinInterval is the minimum interval between two scans of changed partitions.
-	watchPace = 250 * time.Millisecond
+	watchMinInterval = 250 * time.Millisecond
 	// refusalBackoff is the time until a refused segment is tried again.
-	refusalPause = time.Second
+	refusalBackoff = time.Second
 	// checkpointBackoff is the backoff for a segment that waits for the broker's checkpoints.
-	checkpointPause = 5 * time.Second
+	checkpointBackoff = 5 * time.Second
 	// rampUpAfter is how long a segment may wait before the full Options.Concurrency is used.
-	patience = 5 * time.Second
+	rampUpAfter = 5 * time.Second
 	// urgentTime is how long makeUrgent gives a partition priority.
 	urgentTime = 15 * time.Second
 	// stalledAfter is how long uploads must have failed to be reported as stalled.
@@ -34,20 +34,20 @@ const (
 // uploader has a queue for each partition with segments to upload. One goroutine decides which
 // queue starts an upload, and each upload runs in its own goroutine.
 type uploader struct {
-	b         *Background
-	wakeup    wakeup
-	retuned   wakeup // the retention rules may have changed
-	results   chan result
-	limiter   *rate.Limiter
-	changed   signal     // fires after each result
-	nextProof *nextProof // from the last result; dispatch uses or drops it
-	proofs    sync.WaitGroup
+	b                *Background
+	wakeup           wakeup
+	retuned          wakeup // the retention rules may have changed
+	results          chan result
+	limiter          *rate.Limiter
+	changed          signal            // fires after each result
+	nextVerification *nextVerification // from the last result; dispatch uses or drops it
+	verifiers        sync.WaitGroup
 
 	mu          sync.Mutex // guards the fields below and the queues; never held across a call into tier
-	lanes       map[*tier.Partition]*lane
+	queues      map[*tier.Partition]*partitionQueue
 	running     int
 	backlog     int // segments to upload
-	looks       int // number of segments scanned by refresh, for tests
+	scanned     int // number of segments scanned by refresh, for tests
 	interrupted int // queues with an interrupted upload
 	outage      outage
 	succeededAt time.Time // when the last upload of any partition succeeded
@@ -65,7 +65,7 @@ type outage struct {
 func newUploader(b *Background) *uploader {
 	return &uploader{
 		b: b, wakeup: newWakeup(), retuned: newWakeup(), results: make(chan result),
-		limiter: newLimiter(b.opt.Bandwidth), lanes: map[*tier.Partition]*lane{},
+		limiter: newLimiter(b.opt.Bandwidth), queues: map[*tier.Partition]*partitionQueue{},
 	}
 }
 
@@ -73,7 +73,7 @@ func (u *uploader) run(ctx context.Context) {
 	watch := u.b.opt.Volume.Watch()
 	defer watch.Close()
 	defer u.stop()
-	pace := pacer{every: watchPace}
+	pace := pacer{every: watchMinInterval}
 	for {
 		next := u.dispatch(ctx)
 		events, later := pace.events(watch.C())
@@ -106,14 +106,14 @@ func (u *uploader) stop() {
 			u.abort(r.a)
 		}
 	}
-	u.proofs.Wait()
+	u.verifiers.Wait()
 	u.mu.Lock()
-	lanes := u.lanes
-	u.lanes = map[*tier.Partition]*lane{}
+	queues := u.queues
+	u.queues = map[*tier.Partition]*partitionQueue{}
 	u.mu.Unlock()
-	for _, l := range lanes {
-		if l.interrupted != nil {
-			u.abort(l.interrupted)
+	for _, q := range queues {
+		if q.interrupted != nil {
+			u.abort(q.interrupted)
 		}
 	}
 }
@@ -131,45 +131,45 @@ func (u *uploader) abort(a *attempt) {
 }
 
 // refreshAll refreshes partitions that have changed, and returns how many segments it has checked.
-func (u *uploader) refreshAll(ps []*tier.Partition) (looked int) {
+func (u *uploader) refreshAll(ps []*tier.Partition) (scanned int) {
 	for _, p := range ps {
-		looked += u.refresh(p, true)
+		scanned += u.refresh(p, true)
 	}
-	return looked
+	return scanned
 }
 
 // refresh updates the queue of a partition. event means that the partition has changed, in which
 // case refused segments are retried immediately. refresh returns the number of segments that it has
 // scanned.
-func (u *uploader) refresh(p *tier.Partition, event bool) (looked int) {
+func (u *uploader) refresh(p *tier.Partition, event bool) (scanned int) {
 	var segs []tier.Segment
-	if u.b.never(p) == "" {
+	if u.b.untieredReason(p) == "" {
 		segs = p.NotHeld()
 	}
 	u.mu.Lock()
-	l := u.lanes[p]
-	if l == nil {
-		l = &lane{p: p}
-		u.lanes[p] = l
+	q := u.queues[p]
+	if q == nil {
+		q = &partitionQueue{p: p}
+		u.queues[p] = q
 	}
-	u.looks += len(segs)
-	u.backlog -= l.waiting
-	drop := l.update(segs, time.Now(), event)
-	u.backlog += l.waiting
+	u.scanned += len(segs)
+	u.backlog -= q.waiting
+	drop := q.update(segs, time.Now(), event)
+	u.backlog += q.waiting
 	if drop != nil {
 		u.interrupted--
 	}
-	if l.idle() {
-		delete(u.lanes, p)
+	if q.idle() {
+		delete(u.queues, p)
 	}
 	u.b.opt.Metrics.Queue(u.backlog)
-	waits, next := l.waiting > 0 && !l.busy, l.next
+	waits, next := q.waiting > 0 && !q.busy, q.next
 	u.mu.Unlock()
 	if drop != nil {
 		u.abort(drop)
 	}
 	if waits {
-		u.waitForQuiet(l, next)
+		u.waitForQuiet(q, next)
 	}
 	return len(segs)
 }
@@ -177,25 +177,25 @@ func (u *uploader) refresh(p *tier.Partition, event bool) (looked int) {
 // advance is a cheaper refresh after an attempt, which uses only the segments that the queue keeps
 // in memory. It returns false if a full refresh is needed.
 func (u *uploader) advance(r result) bool {
-	l := r.l
-	if u.b.never(l.p) != "" {
+	q := r.q
+	if u.b.untieredReason(q.p) != "" {
 		return false
 	}
 	u.mu.Lock()
-	u.backlog -= l.waiting
-	ok := l.advance(r, time.Now())
-	u.backlog += l.waiting
+	u.backlog -= q.waiting
+	ok := q.advance(r, time.Now())
+	u.backlog += q.waiting
 	u.b.opt.Metrics.Queue(u.backlog)
-	next := l.next
+	next := q.next
 	u.mu.Unlock()
 	if ok {
-		u.waitForQuiet(l, next)
+		u.waitForQuiet(q, next)
 	}
 	return ok
 }
 
-// waitForQuiet postpones the upload of a segment until its layout's quiet time is over.
-func (u *uploader) waitForQuiet(l *lane, s tier.Segment) {
+// waitForIdle postpones the upload of a segment until its layout's quiet time is over.
+func (u *uploader) waitForQuiet(q *partitionQueue, s tier.Segment) {
 	rules := u.b.opt.Volume.Broker()
 	if rules == nil || rules.QuietTime() <= 0 {
 		return
@@ -208,7 +208,7 @@ func (u *uploader) waitForQuiet(l *lane, s tier.Segment) {
 	if until := use.Modified.Add(rules.QuietTime()); until.After(now) && !use.Modified.After(now) {
 		u.mu.Lock()
 		defer u.mu.Unlock()
-		l.refuse(tier.ReasonWriting, now, until)
+		q.refuse(tier.ReasonWriting, now, until)
 	}
 }
 
@@ -216,8 +216,8 @@ func (u *uploader) waitForQuiet(l *lane, s tier.Segment) {
 // u.nextVerification unless the upload of that segment starts now.
 func (u *uploader) dispatch(ctx context.Context) (next time.Time) {
 	defer func() {
-		u.nextProof.drop()
-		u.nextProof = nil
+		u.nextVerification.drop()
+		u.nextVerification = nil
 	}()
 	if ctx.Err() != nil || !u.b.mayAct() {
 		return time.Time{} // a wakeup is sent when that changes
@@ -226,7 +226,7 @@ func (u *uploader) dispatch(ctx context.Context) (next time.Time) {
 	defer u.mu.Unlock()
 	now := time.Now()
 	for {
-		first, oldest, next := u.queue(now)
+		first, oldest, next := u.nextQueue(now)
 		if first == nil || u.running >= u.allowedUploads(now.Sub(oldest), now) {
 			return next
 		}
@@ -236,7 +236,7 @@ func (u *uploader) dispatch(ctx context.Context) (next time.Time) {
 
 // nextQueue returns the queue to start next, the time since which the oldest queue has waited, and
 // the time at which the result may change without an event. The caller holds u.mu.
-func (u *uploader) queue(now time.Time) (first *lane, oldest, next time.Time) {
+func (u *uploader) nextQueue(now time.Time) (first *partitionQueue, oldest, next time.Time) {
 	if u.outage.until.After(now) {
 		next = u.outage.until
 	}
@@ -244,19 +244,19 @@ func (u *uploader) queue(now time.Time) (first *lane, oldest, next time.Time) {
 	// recovered, because verifying another segment would be wasted work. One in maxInterrupted
 	// tries may still go to another queue, in case the store rejects only the interrupted uploads.
 	onlyInterrupted := u.interrupted >= maxInterrupted && u.outage.failures%maxInterrupted > 0
-	for _, l := range u.lanes {
+	for _, q := range u.queues {
 		switch {
-		case onlyInterrupted && l.interrupted == nil:
-		case l.ready(now):
-			if first == nil || l.before(first, now) {
-				first = l
+		case onlyInterrupted && q.interrupted == nil:
+		case q.ready(now):
+			if first == nil || q.before(first, now) {
+				first = q
 			}
-			oldest = earlier(oldest, l.queuedSince)
-			if full := l.queuedSince.Add(patience); full.After(now) {
+			oldest = earlier(oldest, q.queuedSince)
+			if full := q.queuedSince.Add(rampUpAfter); full.After(now) {
 				next = earlier(next, full)
 			}
-		case l.waiting > 0 && !l.busy:
-			next = earlier(next, l.notBefore)
+		case q.waiting > 0 && !q.busy:
+			next = earlier(next, q.notBefore)
 		}
 	}
 	return first, oldest, next
@@ -270,7 +270,7 @@ func (u *uploader) allowedUploads(waited time.Duration, now time.Time) int {
 		return 0
 	case u.outage.failures > 0:
 		return 1
-	case waited >= patience:
+	case waited >= rampUpAfter:
 		return most
 	default:
 		return min(max((u.backlog+1)/2, 1), most)
@@ -278,34 +278,34 @@ func (u *uploader) allowedUploads(waited time.Duration, now time.Time) int {
 }
 
 // start runs the queue's next upload. The caller holds u.mu.
-func (u *uploader) start(ctx context.Context, l *lane) {
-	a, stale := l.interrupted, (*attempt)(nil)
+func (u *uploader) start(ctx context.Context, q *partitionQueue) {
+	a, stale := q.interrupted, (*attempt)(nil)
 	if a != nil {
-		l.interrupted = nil
+		q.interrupted = nil
 		u.interrupted--
-		if !a.isOf(l.next) {
+		if !a.isOf(q.next) {
 			a, stale = nil, a
 		}
 	}
 	if a == nil {
-		a = &attempt{p: l.p, s: l.next, changes: l.next.File.Changes(), proved: l.takeProof()}
-		if u.nextProof.isOf(l.next) {
-			a.proof, u.nextProof = u.nextProof, nil
+		a = &attempt{p: q.p, s: q.next, changes: q.next.File.Changes(), verified: q.takeVerified()}
+		if u.nextVerification.isOf(q.next) {
+			a.verifying, u.nextVerification = u.nextVerification, nil
 		}
 	}
-	a.hurries = l.hurriesUntil.After(time.Now())
-	a.activity, l.activity = activity{began: time.Now()}, &a.activity
-	l.busy, l.urgency = true, objstore.NewUrgency(objstore.Ordinary)
-	if l.urgentUntil.After(time.Now()) {
-		l.urgency.Raise(objstore.Pressed)
+	a.skipStagger = q.skipStaggerUntil.After(time.Now())
+	a.activity, q.activity = activity{began: time.Now()}, &a.activity
+	q.busy, q.urgency = true, objstore.NewUrgency(objstore.Ordinary)
+	if q.urgentUntil.After(time.Now()) {
+		q.urgency.Raise(objstore.Pressed)
 	}
-	ctx = objstore.WithUrgency(ctx, l.urgency)
+	ctx = objstore.WithUrgency(ctx, q.urgency)
 	u.running++
 	u.b.opt.Metrics.Running(1)
 	go func() {
 		if stale != nil {
 			u.abort(stale)
 		}
-		u.results <- u.runAttempt(ctx, l, a)
+		u.results <- u.runAttempt(ctx, q, a)
 	}()
 }

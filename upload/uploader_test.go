@@ -157,7 +157,7 @@ func TestConcurrencyGrows(t *testing.T) {
 				if n := g.total(); n != c.now {
 					t.Errorf("%d uploads run at first, want %d", n, c.now)
 				}
-				w.after(patience)
+				w.after(rampUpAfter)
 				if n := g.total(); n != c.patient {
 					t.Errorf("%d uploads run after a while, want %d", n, c.patient)
 				}

@@ -16,7 +16,7 @@ import (
 )
 
 // rehydration is the state of one BringBack call.
-type recall struct {
+type rehydration struct {
 	b        *Background
 	o        BringBackOptions
 	limiter  *rate.Limiter
@@ -24,16 +24,16 @@ type recall struct {
 
 	mu          sync.Mutex // guards the fields below
 	done, total int64      // bytes
-	said        time.Time  // when Progress was last called
+	reported    time.Time  // when Progress was last called
 	result      BroughtBack
 }
 
 // progressInterval is the minimum time between two calls of Progress, except for the final call.
-const progressPace = 200 * time.Millisecond
+const progressInterval = 200 * time.Millisecond
 
 // checkSpace returns a [*NoRoomError] if rehydrating the segments would exceed the disk usage
 // limit.
-func (r *recall) room(segs []recalledSegment) error {
+func (r *rehydration) checkSpace(segs []storedSegment) error {
 	percent := r.b.options().Retention.DiskHigh
 	if percent <= 0 || percent > 99 {
 		percent = 99
@@ -56,22 +56,22 @@ func (r *recall) room(segs []recalledSegment) error {
 }
 
 // progress counts downloaded bytes and reports them to the caller.
-func (r *recall) progress(bytes int64) {
+func (r *rehydration) progress(bytes int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.done += bytes
-	if now := time.Now(); r.o.Progress != nil && (r.done == r.total || now.Sub(r.said) >= progressPace) {
-		r.said = now
+	if now := time.Now(); r.o.Progress != nil && (r.done == r.total || now.Sub(r.reported) >= progressInterval) {
+		r.reported = now
 		r.o.Progress(r.done, r.total)
 	}
 }
 
 // segment rehydrates one segment, and releases its object if its topic is no longer tiered. An
 // error ends the whole call, so a segment that is merely unreadable is counted in Stayed instead.
-func (r *recall) segment(ctx context.Context, s recalledSegment) error {
-	defer r.alive()
+func (r *rehydration) segment(ctx context.Context, s storedSegment) error {
+	defer r.resetWatchdog()
 	if s.remote() {
-		if err := r.room([]recalledSegment{s}); err != nil {
+		if err := r.checkSpace([]storedSegment{s}); err != nil {
 			return fmt.Errorf("the disk filled up during rehydration: %w", err)
 		}
 		why, err := r.fetch(ctx, s)
@@ -92,15 +92,15 @@ func (r *recall) segment(ctx context.Context, s recalledSegment) error {
 }
 
 // resetWatchdog postpones the watchdog.
-func (r *recall) alive() { r.watchdog.Reset(downloadStallTimeout) }
+func (r *rehydration) resetWatchdog() { r.watchdog.Reset(downloadStallTimeout) }
 
-func (r *recall) count(a *Amount, s recalledSegment) {
+func (r *rehydration) count(a *Amount, s storedSegment) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	a.add(s.Record.Size)
 }
 
-func (r *recall) stayed(s recalledSegment, why layout.Reason) {
+func (r *rehydration) stayed(s storedSegment, why layout.Reason) {
 	if why == "" || why == tier.ReasonGone {
 		return
 	}
@@ -113,11 +113,11 @@ func (r *recall) stayed(s recalledSegment, why layout.Reason) {
 
 // fetch downloads a segment, or returns why it stays remote. It retries while the store is failing,
 // for up to rehydrateTimeout without progress.
-func (r *recall) fetch(ctx context.Context, s recalledSegment) (layout.Reason, error) {
-	came, most, since := int64(0), int64(0), time.Now()
+func (r *rehydration) fetch(ctx context.Context, s storedSegment) (layout.Reason, error) {
+	received, furthest, since := int64(0), int64(0), time.Now()
 	pace := func(ctx context.Context, n int) error {
-		if came += int64(n); came > most { // a retry that fails at the same offset is no progress
-			most, since = came, time.Now()
+		if received += int64(n); received > furthest { // a retry that fails at the same offset is no progress
+			furthest, since = received, time.Now()
 		}
 		r.progress(int64(n))
 		return r.pace(ctx, n)
@@ -125,12 +125,12 @@ func (r *recall) fetch(ctx context.Context, s recalledSegment) (layout.Reason, e
 	for try := 0; ; try++ {
 		err := r.b.opt.Volume.BringBack(ctx, s.File, pace)
 		if err == nil {
-			r.progress(s.Record.Size - came)
+			r.progress(s.Record.Size - received)
 			r.b.opt.Log.Debug("rehydrated a segment", "segment", s.String(), "bytes", s.Record.Size)
 			return "", nil
 		}
-		r.progress(-came)
-		came = 0
+		r.progress(-received)
+		received = 0
 		var refused *tier.Refused
 		switch {
 		case ctx.Err() != nil:
@@ -148,8 +148,8 @@ func (r *recall) fetch(ctx context.Context, s recalledSegment) (layout.Reason, e
 		case !objstore.Retryable(err):
 			r.b.opt.Log.Error("cannot rehydrate a segment", "segment", s.String(), "err", err)
 			return ReasonUnreadable, nil
-		case time.Since(since) >= bringBackPatience:
-			return "", fmt.Errorf("%s: the store has been failing for %v: %w", s, bringBackPatience, err)
+		case time.Since(since) >= rehydrateTimeout:
+			return "", fmt.Errorf("%s: the store has been failing for %v: %w", s, rehydrateTimeout, err)
 		}
 		select {
 		case <-ctx.Done():
@@ -159,13 +159,13 @@ func (r *recall) fetch(ctx context.Context, s recalledSegment) (layout.Reason, e
 }
 
 // pace waits until the call's bandwidth limit allows n more bytes.
-func (r *recall) pace(ctx context.Context, n int) error {
+func (r *rehydration) pace(ctx context.Context, n int) error {
 	for n > 0 {
 		piece := min(n, r.limiter.Burst())
 		if err := r.limiter.WaitN(ctx, piece); err != nil {
 			return err
 		}
-		r.alive()
+		r.resetWatchdog()
 		n -= piece
 	}
 	return nil

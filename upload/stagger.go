@@ -60,7 +60,7 @@ func (b *Background) announce(ctx context.Context) {
 // volume's partitions differ from the announced ones. It returns false if ctx has ended.
 func (b *Background) awaitAnnouncement(ctx context.Context, wait time.Duration, announced []string) bool {
 	for step := announceChanges; wait > step; step = announceFirst {
-		if !pause(ctx, step) {
+		if !sleep(ctx, step) {
 			return false
 		}
 		if !slices.Equal(b.tieredPaths(), announced) {
@@ -68,7 +68,7 @@ func (b *Background) awaitAnnouncement(ctx context.Context, wait time.Duration, 
 		}
 		wait -= step
 	}
-	return pause(ctx, wait)
+	return sleep(ctx, wait)
 }
 
 // tieredPaths returns the sorted paths of the partitions that the volume may upload.
@@ -82,30 +82,30 @@ func (b *Background) tieredPaths() (paths []string) {
 }
 
 // stagger moves a segment to the end of the queue until this volume's stagger delay has ended.
-func (l *lane) awaitTurn(a *attempt, until time.Time) {
-	l.reject(a.s, a.changes, ReasonTurn, true)
-	r := l.rejected[a.s.Start]
+func (q *partitionQueue) stagger(a *attempt, until time.Time) {
+	q.reject(a.s, a.changes, ReasonTurn, true)
+	r := q.rejected[a.s.Start]
 	r.until = until
-	l.rejected[a.s.Start] = r
+	q.rejected[a.s.Start] = r
 }
 
 // skipStagger lets the partition's segments that are already sealed be uploaded without a stagger
 // delay.
-func (u *uploader) hurry(p *tier.Partition) {
+func (u *uploader) skipStagger(p *tier.Partition) {
 	now := time.Now()
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if l := u.lanes[p]; l != nil {
-		u.hurryLane(l, now)
+	if q := u.queues[p]; q != nil {
+		u.skipStaggerLocked(q, now)
 	}
 }
 
 // skipStaggerLocked is skipStagger for a caller that holds u.mu.
-func (u *uploader) hurryLane(l *lane, now time.Time) {
-	l.hurriesUntil = now.Add(share.StaggerWindow) // covers the stagger delay of every segment sealed so far
-	maps.DeleteFunc(l.rejected, func(_ uint64, r rejection) bool { return r.reason == ReasonTurn })
-	if l.refused == ReasonTurn {
-		l.refused, l.refusedSince, l.notBefore = "", time.Time{}, time.Time{}
+func (u *uploader) skipStaggerLocked(q *partitionQueue, now time.Time) {
+	q.skipStaggerUntil = now.Add(share.StaggerWindow) // covers the stagger delay of every segment sealed so far
+	maps.DeleteFunc(q.rejected, func(_ uint64, r rejection) bool { return r.reason == ReasonTurn })
+	if q.refused == ReasonTurn {
+		q.refused, q.refusedSince, q.notBefore = "", time.Time{}, time.Time{}
 		u.wakeup.wake()
 	}
 }

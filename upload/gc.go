@@ -10,7 +10,7 @@ import (
 
 // collector is the garbage collector. It deletes, in batches, the objects of tombstones whose grace
 // period has ended.
-type retirer struct {
+type collector struct {
 	b      *Background
 	wakeup wakeup
 
@@ -19,11 +19,11 @@ type retirer struct {
 }
 
 // gcMinInterval is the minimum interval between two passes that are triggered by closed files.
-const retirePace = 500 * time.Millisecond
+const gcMinInterval = 500 * time.Millisecond
 
-func (r *retirer) run(ctx context.Context) {
+func (r *collector) run(ctx context.Context) {
 	v := r.b.opt.Volume
-	pace := pacer{every: retirePace}
+	pace := pacer{every: gcMinInterval}
 	for {
 		next := earlier(r.pass(ctx), r.repairCopies(ctx))
 		pace.handled(0)
@@ -45,7 +45,7 @@ func (r *retirer) run(ctx context.Context) {
 
 // repairCopies repairs the segments whose upload a reader found unusable, and returns when to
 // continue, or zero if that is unknown. It runs in this loop because it also releases references.
-func (r *retirer) repairCopies(ctx context.Context) time.Time {
+func (r *collector) repairCopies(ctx context.Context) time.Time {
 	if r.b.opt.Volume.Unread() > 0 || !r.b.mayAct() {
 		return time.Time{}
 	}
@@ -54,7 +54,7 @@ func (r *retirer) repairCopies(ctx context.Context) time.Time {
 
 // pass deletes all objects that are due, and returns when the next deletion is due, or zero if that
 // is unknown.
-func (r *retirer) pass(ctx context.Context) time.Time {
+func (r *collector) pass(ctx context.Context) time.Time {
 	if r.b.opt.Volume.Unread() > 0 { // the volume wakes the loop once it has read all markers
 		return time.Time{}
 	}
@@ -78,7 +78,7 @@ func (r *retirer) pass(ctx context.Context) time.Time {
 	return time.Time{} // Resume and a change of the owner wake the loop
 }
 
-func (r *retirer) failed(ctx context.Context, err error) time.Time {
+func (r *collector) failed(ctx context.Context, err error) time.Time {
 	if ctx.Err() != nil {
 		return time.Time{}
 	}

@@ -118,8 +118,8 @@ func TestTurnsOverLongBacklog(t *testing.T) {
 			p.want("a-0", strings.Repeat("u", segments)+"l")
 			uploaded += p.opt.Metrics.Moved().UploadedBytes
 			p.halt()
-			if u := p.b.uploader; u.backlog != 0 || u.looks > 100*segments {
-				t.Errorf("%d segments are left after %d looks", u.backlog, u.looks)
+			if u := p.b.uploader; u.backlog != 0 || u.scanned > 100*segments {
+				t.Errorf("%d segments are left after %d looks", u.backlog, u.scanned)
 			}
 		}
 		if uploaded != segments*segmentSize {

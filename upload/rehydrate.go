@@ -59,12 +59,12 @@ func (e *NoRoomError) Error() string {
 }
 
 const (
-	bringBackAtOnce = 4
+	rehydrateConcurrency = 4
 	// rehydrateTimeout is how long the store may keep failing before BringBack gives up.
-	bringBackPatience = 2 * time.Minute
+	rehydrateTimeout = 2 * time.Minute
 	// downloadStallTimeout ends a BringBack whose requests hang instead of failing. It leaves time
 	// for a failing store to be reported with its own error.
-	downloadStallTimeout = 2 * bringBackPatience
+	downloadStallTimeout = 2 * rehydrateTimeout
 )
 
 // BringBack rehydrates remote segments, the oldest of each topic first, while reads and writes
@@ -74,7 +74,7 @@ const (
 // If BringBack fails or ctx ends, the rehydrated segments stay local, and another call continues
 // with the rest.
 func (b *Background) BringBack(ctx context.Context, o BringBackOptions) (BroughtBack, error) {
-	r := &recall{b: b, o: o, limiter: newLimiter(cmp.Or(max(o.Bandwidth, 0), Unlimited))}
+	r := &rehydration{b: b, o: o, limiter: newLimiter(cmp.Or(max(o.Bandwidth, 0), Unlimited))}
 	r.result.Stayed = map[layout.Reason]Amount{}
 	if err := b.awaitCatalog(ctx); err != nil {
 		return r.result, err
@@ -83,7 +83,7 @@ func (b *Background) BringBack(ctx context.Context, o BringBackOptions) (Brought
 	if o.Topics != nil && len(parts) == 0 {
 		return r.result, ErrNoTopic
 	}
-	if err := r.room(r.collect(parts)); err != nil {
+	if err := r.checkSpace(r.collect(parts)); err != nil {
 		return r.result, err
 	}
 	if o.Off {
@@ -102,14 +102,14 @@ func (b *Background) BringBack(ctx context.Context, o BringBackOptions) (Brought
 	}
 	r.countQuarantined(parts)
 	r.progress(0)
-	err := r.all(ctx, segs)
+	err := r.rehydrateAll(ctx, segs)
 	b.opt.Log.Info("rehydrated segments", "segments", r.result.Back.Segments, "bytes", r.result.Back.Bytes, "left_tiering", r.result.GivenUp.Segments, "err", err)
 	return r.result, err
 }
 
 // endTiering turns tiering off for the selected topics, and returns their partitions. Without a
 // selection it marks the volume first, so that no partition that is created meanwhile is missed.
-func (r *recall) endTiering() ([]*tier.Partition, error) {
+func (r *rehydration) endTiering() ([]*tier.Partition, error) {
 	if r.o.Topics == nil {
 		if err := source.SetTieringOff(r.b.opt.Volume.StateDir()); err != nil {
 			return nil, fmt.Errorf("end tiering of the volume: %w", err)
@@ -131,18 +131,18 @@ func (r *recall) endTiering() ([]*tier.Partition, error) {
 
 // countQuarantined counts the segments that stay remote because no valid marker identifies their
 // objects.
-func (r *recall) countQuarantined(parts []*tier.Partition) {
+func (r *rehydration) countQuarantined(parts []*tier.Partition) {
 	for _, p := range parts {
 		for _, s := range p.Segments() {
 			if s.State == tier.Quarantined {
-				r.stayed(recalledSegment{s, p}, tier.ReasonQuarantine)
+				r.stayed(storedSegment{s, p}, tier.ReasonQuarantine)
 			}
 		}
 	}
 }
 
 // rehydrateAll rehydrates the segments, a few at a time.
-func (r *recall) all(ctx context.Context, segs []recalledSegment) error {
+func (r *rehydration) rehydrateAll(ctx context.Context, segs []storedSegment) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	r.watchdog = time.AfterFunc(downloadStallTimeout, func() {
@@ -150,7 +150,7 @@ func (r *recall) all(ctx context.Context, segs []recalledSegment) error {
 	})
 	defer r.watchdog.Stop()
 	g, each := errgroup.WithContext(objstore.WithPriority(ctx, objstore.Housekeeping))
-	g.SetLimit(bringBackAtOnce)
+	g.SetLimit(rehydrateConcurrency)
 	for _, s := range segs {
 		if each.Err() != nil {
 			break
@@ -165,38 +165,38 @@ func (r *recall) all(ctx context.Context, segs []recalledSegment) error {
 
 // partitions returns the partitions of the selected topics, except those that the broker is
 // deleting.
-func (r *recall) partitions() []*tier.Partition {
+func (r *rehydration) partitions() []*tier.Partition {
 	return slices.DeleteFunc(r.b.opt.Volume.Partitions(), func(p *tier.Partition) bool {
 		return p.Reason() == layout.Deleted || r.o.Topics != nil && !r.o.Topics(p.Name().Topic)
 	})
 }
 
 // storedSegment is a segment that has an object in the store.
-type recalledSegment struct {
+type storedSegment struct {
 	tier.Segment
 	p *tier.Partition
 }
 
-func (s recalledSegment) remote() bool { return !local(s.Segment) }
+func (s storedSegment) remote() bool { return !local(s.Segment) }
 
-func (s recalledSegment) String() string { return s.p.Path() + "/" + s.Name() }
+func (s storedSegment) String() string { return s.p.Path() + "/" + s.Name() }
 
 // gone reports whether the broker has deleted or replaced the segment.
-func (s recalledSegment) gone() bool {
+func (s storedSegment) gone() bool {
 	segs := s.p.Segments()
 	return !slices.ContainsFunc(segs, func(now tier.Segment) bool { return now.Start == s.Start && now.File == s.File })
 }
 
 // collect lists the segments that have an object, sorted by topic and age.
-func (r *recall) collect(parts []*tier.Partition) (out []recalledSegment) {
+func (r *rehydration) collect(parts []*tier.Partition) (out []storedSegment) {
 	for _, p := range parts {
 		for _, s := range p.Segments() {
 			if s.State != tier.Local && s.State != tier.Quarantined {
-				out = append(out, recalledSegment{s, p})
+				out = append(out, storedSegment{s, p})
 			}
 		}
 	}
-	slices.SortStableFunc(out, func(a, b recalledSegment) int {
+	slices.SortStableFunc(out, func(a, b storedSegment) int {
 		return cmp.Or(cmp.Compare(a.p.Name().Topic, b.p.Name().Topic), cmp.Compare(a.Record.MaxTimestamp, b.Record.MaxTimestamp), cmp.Compare(a.Start, b.Start))
 	})
 	return out

@@ -21,7 +21,7 @@ type Stay struct {
 func (b *Background) Stays(p *tier.Partition, all []Segment) []*Stay {
 	now := time.Now()
 	rule := b.opt.Retention.For(p.Name().Topic)
-	limit := rule.limit(shares(b.opt.Volume)[p.Name().Topic])
+	limit := rule.limit(partitionCounts(b.opt.Volume)[p.Name().Topic])
 	out := make([]*Stay, len(all))
 	var before time.Time // a segment is evicted only after its predecessors
 	for i, s := range all {
@@ -32,8 +32,8 @@ func (b *Background) Stays(p *tier.Partition, all []Segment) []*Stay {
 		if int64(rule.Age) != Unlimited {
 			stay.Until = lastRecord(s.Segment, now).Add(rule.Age)
 		}
-		if at := s.File.Recalled(); !at.IsZero() && now.Before(at.Add(recalledTime)) {
-			stay.Until, stay.Recalled = at.Add(recalledTime), true
+		if at := s.File.Recalled(); !at.IsZero() && now.Before(at.Add(rehydratedRetention)) {
+			stay.Until, stay.Recalled = at.Add(rehydratedRetention), true
 		} else if !stay.Until.IsZero() {
 			if stay.Until.Before(before) {
 				stay.Until = before
@@ -78,7 +78,7 @@ func (b *Background) partitions(selected func(topic string) bool) []PartitionSta
 }
 
 // include adds a segment's uploaded bytes and the time of its first record to the topic's status.
-func (t *Topic) see(s Segment, state string) {
+func (t *Topic) include(s Segment, state string) {
 	if state == "uploaded" {
 		t.Uploaded += s.Usage.Allocated
 	}
