@@ -11,7 +11,8 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// backlog is what a broker has on its own disk before anyone thought of tierfs. The oldest segments of the topic "old" have an old message format.
+// backlog is what a broker has on its own disk before anyone thought of tierfs. The oldest segments
+// of the topic "old" have an old message format.
 var backlog = []topic{
 	{name: "orders", create: []string{"partitions=2", "min=1000", "max=9000", "config.segment.bytes=1048576"}, produce: []string{"batch=65536"}, records: 3000},
 	{
@@ -21,8 +22,10 @@ var backlog = []topic{
 	{name: "old", create: []string{"partitions=1", "min=1000", "max=9000", "config.segment.bytes=1048576"}, records: 1500},
 }
 
-// TestAdoption guards every record of a broker that has run without tierfs, is put on it, goes back while nothing is evicted, and is put on it for good: a mount is
-// refused while the broker runs, no segment changes, what was uploaded is not uploaded again, and what is evicted is read from the store, old formats too.
+// TestAdoption guards every record of a broker that has run without tierfs, is put on it, goes back
+// while nothing is evicted, and is put on it for good: a mount is refused while the broker runs, no
+// segment changes, what was uploaded is not uploaded again, and what is evicted is read from the
+// store, old formats too.
 func TestAdoption(t *testing.T) {
 	t.Parallel()
 	tested := stores[:1]
@@ -74,7 +77,8 @@ func adoption(f *fixture) {
 	}
 }
 
-// refusesWhileUsed insists that no mount is made over the directory of a running broker, and that the attempt changes nothing.
+// refusesWhileUsed insists that no mount is made over the directory of a running broker, and that
+// the attempt changes nothing.
 func (f *fixture) refusesWhileUsed() {
 	f.t.Helper()
 	before, rest := f.picture(f.Source), sealed(f.segments())
@@ -87,7 +91,8 @@ func (f *fixture) refusesWhileUsed() {
 	}
 }
 
-// withoutTierfs takes tierfs away while nothing is evicted and lets the broker run on the plain directory for a while. Returned are the objects that were uploaded.
+// withoutTierfs takes tierfs away while nothing is evicted and lets the broker run on the plain
+// directory for a while. Returned are the objects that were uploaded.
 func (f *fixture) withoutTierfs() map[string]int64 {
 	f.t.Helper()
 	f.must(f.Broker.Stop())
@@ -102,8 +107,9 @@ func (f *fixture) withoutTierfs() map[string]int64 {
 	return uploaded
 }
 
-// picture is everything about a directory that a refused mount could have touched, but for sizes and times: the running broker goes
-// on writing, to its own topics and the end of a transaction to others.
+// picture is everything about a directory that a refused mount could have touched, but for sizes
+// and times: the running broker goes on writing, to its own topics and the end of a transaction to
+// others.
 func (f *fixture) picture(dir string) map[string]string {
 	f.t.Helper()
 	all := map[string]string{}
@@ -113,7 +119,8 @@ func (f *fixture) picture(dir string) map[string]string {
 			return
 		}
 		f.must(err)
-		if segment.MatchString(e.Name()) || e.IsDir() && filepath.Dir(path) == "." { // the rest changes under a running broker
+		// the rest changes under a running broker
+		if segment.MatchString(e.Name()) || e.IsDir() && filepath.Dir(path) == "." {
 			all[path] = info.Mode().String()
 		}
 		if strings.HasPrefix(e.Name(), ".tierfs") {

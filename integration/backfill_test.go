@@ -13,8 +13,9 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// backfills are consumers that read evicted topics from a broker, more of them than it has threads. What is produced to the topic
-// "hot" is acknowledged when a follower has it, and that needs the same threads as the producer and the consumers.
+// backfills are consumers that read evicted topics from a broker, more of them than it has threads.
+// What is produced to the topic "hot" is acknowledged when a follower has it, and that needs the
+// same threads as the producer and the consumers.
 type backfills struct {
 	*cluster
 	leader     *fixture
@@ -32,8 +33,9 @@ const (
 	coldLimit = 20 * time.Second
 )
 
-// TestBackfills lets many consumers of many evicted partitions each read from a store that hangs, and from one with a latency. No record that is produced
-// meanwhile waits for as long as a cold read may, none is lost, no replica falls behind, and the consumers get all that is theirs.
+// TestBackfills lets many consumers of many evicted partitions each read from a store that hangs,
+// and from one with a latency. No record that is produced meanwhile waits for as long as a cold
+// read may, none is lost, no replica falls behind, and the consumers get all that is theirs.
 func TestBackfills(t *testing.T) {
 	t.Parallel()
 	store, p := faultyStore(t)

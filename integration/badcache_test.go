@@ -47,7 +47,8 @@ func overwriteAt(path string, off int64, with string) error {
 	return errors.Join(err, f.Close())
 }
 
-// TestDamagedCache damages the files of the cache in every way, under readers and while nothing is mounted: each read gives the segment's bytes.
+// TestDamagedCache damages the files of the cache in every way, under readers and while nothing is
+// mounted: each read gives the segment's bytes.
 func TestDamagedCache(t *testing.T) {
 	t.Parallel()
 	p := newPlain(t, fsStore(t), "", "a", "b", "c")
@@ -96,7 +97,8 @@ func (p *plain) chunksOf(name string) []string {
 	return chunks
 }
 
-// damageChunks damages the cache's files of segments, and returns how many there were. One that goes meanwhile is left out.
+// damageChunks damages the cache's files of segments, and returns how many there were. One that
+// goes meanwhile is left out.
 func (p *plain) damageChunks(damaged map[string]string) (files int) {
 	p.t.Helper()
 	for name, how := range damaged {
@@ -132,8 +134,8 @@ func (p *plain) underReaders(names map[string]string, do func()) {
 	all.Wait()
 }
 
-// TestStrangeAnswers has the very first read of evicted data meet a store that answers as it should not. It waits, and gives what is right when
-// the store does.
+// TestStrangeAnswers has the very first read of evicted data meet a store that answers as it should
+// not. It waits, and gives what is right when the store does.
 func TestStrangeAnswers(t *testing.T) {
 	t.Parallel()
 	store, faults := faultyStore(t)

@@ -17,8 +17,9 @@ import (
 
 func stem(start uint64) string { return fmt.Sprintf("/%020d", start) }
 
-// TestDamages plants every damage in a partition of its own, all in one source, beside partitions to which nothing happened. A
-// check finds each, and changes nothing; a mount says what it found, serves what there is, and goes on with the rest.
+// TestDamages plants every damage in a partition of its own, all in one source, beside partitions
+// to which nothing happened. A check finds each, and changes nothing; a mount says what it found,
+// serves what there is, and goes on with the rest.
 func TestDamages(t *testing.T) {
 	t.Parallel()
 	damages := slices.Concat(damagedRecords(), damagedObjects(), damagedFiles())
@@ -170,8 +171,9 @@ func (d damage) found(t *testing.T, shallow, deep []string) {
 	}
 }
 
-// continues is what a broker and an operator do with the partition that nothing happened to: a new segment is made, the one before
-// is uploaded and evicted, and what went before is read, of chunks that are damaged.
+// continues is what a broker and an operator do with the partition that nothing happened to: a new
+// segment is made, the one before is uploaded and evicted, and what went before is read, of chunks
+// that are damaged.
 func (p *plain) continues() {
 	p.t.Helper()
 	last := p.starts[len(p.starts)-1]

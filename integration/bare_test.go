@@ -15,9 +15,10 @@ var few = []topic{{name: "orders", create: []string{"partitions=2", "min=1000", 
 // guard is what a bare source says to whoever looks at it.
 const guard = "RUN-tierfs-mount-FIRST"
 
-// TestObviousRepair does to a source with evicted segments what people do who do not know why Kafka refuses it: the directory is given
-// to the broker, and .tierfs removed. Kafka still refuses, by a name that says what to do; so does a mount, with the command that
-// brings everything back; then all records are there.
+// TestObviousRepair does to a source with evicted segments what people do who do not know why Kafka
+// refuses it: the directory is given to the broker, and .tierfs removed. Kafka still refuses, by a
+// name that says what to do; so does a mount, with the command that brings everything back; then
+// all records are there.
 func TestObviousRepair(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, fsStore(t), rig.Options{})
@@ -51,8 +52,8 @@ func TestObviousRepair(t *testing.T) {
 	f.consume(few, 10)
 }
 
-// refusedBare starts the broker on the source while nothing is mounted. It names the first directory that is not its own, and the
-// disk decides which that is.
+// refusedBare starts the broker on the source while nothing is mounted. It names the first
+// directory that is not its own, and the disk decides which that is.
 func (f *fixture) refusedBare() {
 	f.t.Helper()
 	before := f.Broker.Log().Len()

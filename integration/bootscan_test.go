@@ -7,10 +7,12 @@ import (
 	"testing"
 )
 
-// bootOf makes the test binary a broker that starts: its arguments are segments, each followed by a copy.
+// bootOf makes the test binary a broker that starts: its arguments are segments, each followed by a
+// copy.
 const bootOf = "TIERFS_TEST_BOOT"
 
-// runBoot opens all segments for writing, as brokers do that go on with what they find, and then reads each from its beginning to its end.
+// runBoot opens all segments for writing, as brokers do that go on with what they find, and then
+// reads each from its beginning to its end.
 func runBoot(args []string) {
 	var open []*os.File // for as long as it lives
 	for i := 0; i < len(args); i += 2 {
@@ -25,8 +27,8 @@ func runBoot(args []string) {
 	runReader(args)
 }
 
-// TestBootScan has a broker start that reads all of its segments, more than the cache can hold. What a running one reads again and again
-// is still in the cache.
+// TestBootScan has a broker start that reads all of its segments, more than the cache can hold.
+// What a running one reads again and again is still in the cache.
 func TestBootScan(t *testing.T) {
 	t.Parallel()
 	p := newPlain(t, fsStore(t), "[cache]\nchunk_size = \"1 MiB\"\nsize = \"24 MiB\"\n", "large-hot", "large-a", "large-b", "held")

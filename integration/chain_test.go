@@ -31,8 +31,9 @@ func faultyStore(t *testing.T) (rig.Store, *proxy.Proxy) {
 	return store, p
 }
 
-// held says how far each partition of a topic is in the store: the number of its segments, from the first one on, that have a record.
-// A segment with a record above one without is a hole, and fails the test. Nothing may be evicted or deleted meanwhile.
+// held says how far each partition of a topic is in the store: the number of its segments, from the
+// first one on, that have a record. A segment with a record above one without is a hole, and fails
+// the test. Nothing may be evicted or deleted meanwhile.
 func (f *fixture) held(topic string) map[string]int {
 	f.t.Helper()
 	records, all, newest := map[string]bool{}, map[string][]string{}, map[string]string{}
@@ -55,7 +56,8 @@ func (f *fixture) held(topic string) map[string]int {
 		slices.Sort(stems)
 		hole := false
 		for _, stem := range slices.Compact(stems) {
-			switch has := records[dir+stem] || stem < newest[dir] && f.hasRecord(dir+stem); { // a listing may miss what is made meanwhile
+			// a listing may miss what is made meanwhile
+			switch has := records[dir+stem] || stem < newest[dir] && f.hasRecord(dir+stem); {
 			case has && hole:
 				f.t.Errorf("%s%s has a record, and one below it has none", dir, stem)
 			case has:
@@ -99,15 +101,16 @@ func reaches(have, want map[string]int) bool {
 // uploadKey matches the key of an object without its suffix: what one upload put.
 var uploadKey = regexp.MustCompile(`^(.*/([^/]+)/[0-9a-f]+/(\d{20})-[0-9a-f]+)(\.[a-z]+)$`)
 
-// exact waits until the store holds what the records below name, and nothing else; no intent and no tombstone is left. Then nothing is
-// missing for `tierfs check` either.
+// exact waits until the store holds what the records below name, and nothing else; no intent and no
+// tombstone is left. Then nothing is missing for `tierfs check` either.
 func (f *fixture) exact() {
 	f.t.Helper()
 	f.eventually("the store holds exactly what is live", func() (bool, error) { return exactly(f.store, f.Below()) })
 	f.t.Logf("check: %s", strings.TrimSpace(f.tierfs("check", f.Source)))
 }
 
-// exactly reports whether the store holds one upload for each record below a source, and nothing waits to be deleted or decided.
+// exactly reports whether the store holds one upload for each record below a source, and nothing
+// waits to be deleted or decided.
 func exactly(store rig.Store, below string) (bool, error) {
 	records, waiting := 0, 0
 	err := filepath.WalkDir(below, func(path string, e fs.DirEntry, err error) error {
@@ -143,13 +146,15 @@ func exactly(store rig.Store, below string) (bool, error) {
 	return waiting == 0 && len(uploads) == records && logs == records, err
 }
 
-// inOrder insists that the segments of each partition of a topic reached the store from the oldest to the newest.
+// inOrder insists that the segments of each partition of a topic reached the store from the oldest
+// to the newest.
 func inOrder(t *testing.T, p *proxy.Proxy, topic string) {
 	t.Helper()
 	last := map[string]string{}
 	for _, r := range p.Requests() {
 		m := uploadKey.FindStringSubmatch(r.Path)
-		stored := r.Method == "PUT" && (r.Status == 200 || r.Status == 412) // 412: it was there already, its first answer was lost
+		// 412: it was there already, its first answer was lost
+		stored := r.Method == "PUT" && (r.Status == 200 || r.Status == 412)
 		if m == nil || !stored || m[4] != ".log" || !strings.HasPrefix(m[2], topic+"-") {
 			continue
 		}
@@ -163,11 +168,13 @@ func inOrder(t *testing.T, p *proxy.Proxy, topic string) {
 	}
 }
 
-// unwell matches what a broker says when something about its logs went wrong. That an evicted record could not be read in time is not
-// among it, nor is a controller that finds the machine slow.
+// unwell matches what a broker says when something about its logs went wrong. That an evicted
+// record could not be read in time is not among it, nor is a controller that finds the machine
+// slow.
 var unwell = regexp.MustCompile(`KafkaStorageException|LogDirFailureChannel|[Oo]ffline|Error while|Uncaught|FATAL|Error processing append|UncleanShutdown`)
 
-// online insists that the broker has no log directory offline, and has not complained about anything but reads of the store.
+// online insists that the broker has no log directory offline, and has not complained about
+// anything but reads of the store.
 func (f *fixture) online() {
 	f.t.Helper()
 	if dirs := f.do("logdirs"); dirs.Int("offline") != 0 {
@@ -176,7 +183,8 @@ func (f *fixture) online() {
 	lines := strings.Split(f.Broker.Log().Text(), "\n")
 	for i, line := range lines {
 		if entry := logEntry.FindStringSubmatch(line); entry != nil && entry[1] != "INFO" && unwell.MatchString(line) {
-			f.t.Errorf("the broker says %s", strings.Join(lines[i:min(len(lines), i+12)], "\n")) // with the beginning of its stack
+			// with the beginning of its stack
+			f.t.Errorf("the broker says %s", strings.Join(lines[i:min(len(lines), i+12)], "\n"))
 		}
 	}
 }

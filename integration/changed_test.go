@@ -8,15 +8,16 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// change is something that is done to an evicted segment through a handle that is older than its eviction. It returns what the segment
-// holds then.
+// change is something that is done to an evicted segment through a handle that is older than its
+// eviction. It returns what the segment holds then.
 type change struct {
 	topic string
 	make  func(p *plain, file *os.File, data []byte) []byte
 }
 
 var changes = []change{
-	{"cut", func(p *plain, file *os.File, data []byte) []byte { // as a follower does: the later segments go, the rest is written anew
+	// as a follower does: the later segments go, the rest is written anew
+	{"cut", func(p *plain, file *os.File, data []byte) []byte {
 		for _, start := range p.starts[1:] {
 			for _, suffix := range []string{".log", ".index"} {
 				p.must(os.Remove(p.view(fmt.Sprintf("cut-0/%020d%s", start, suffix))))
@@ -53,8 +54,8 @@ var changes = []change{
 	}},
 }
 
-// TestChangedWhileEvicted changes evicted segments as a broker might, and insists on the bytes at once and after a restart, and of the
-// store on exactly what is live.
+// TestChangedWhileEvicted changes evicted segments as a broker might, and insists on the bytes at
+// once and after a restart, and of the store on exactly what is live.
 func TestChangedWhileEvicted(t *testing.T) {
 	t.Parallel()
 	var topics []string

@@ -19,14 +19,17 @@ import (
 // described has a mount write its manifests at once, as they are what a new replica is made from.
 const described = "[housekeeping]\nmanifest_upload_interval = \"1 s\"\n"
 
-// TestPlantedReplicas moves partitions to a broker that has got them from the store before. It is in sync without that anybody reads a remote segment, has every record, and
-// keeps all that when it is killed right after. So it is when they go away and come back while what was deleted before waits for its grace.
+// TestPlantedReplicas moves partitions to a broker that has got them from the store before. It is
+// in sync without that anybody reads a remote segment, has every record, and keeps all that when it
+// is killed right after. So it is when they go away and come back while what was deleted before
+// waits for its grace.
 func TestPlantedReplicas(t *testing.T) {
 	t.Parallel()
 	settings := strings.ReplaceAll(clusterSettings, shortGrace, longGrace) + described
 	c := newCluster(t, 3, rig.Options{Store: fsStore(t), Settings: settings, Broker: clusterBroker})
 	first, target := c.nodes[0], c.nodes[2]
-	// In its first life the target is killed before its next checkpoint, as within a minute under Kafka's defaults.
+	// In its first life the target is killed before its next checkpoint, as within a minute under
+	// Kafka's defaults.
 	late := maps.Clone(clusterBroker)
 	late["log.flush.offset.checkpoint.interval.ms"], late["replica.high.watermark.checkpoint.interval.ms"] = "3600000", "3600000"
 	target.must(target.Broker.Configure(late))
@@ -74,7 +77,8 @@ func TestPlantedReplicas(t *testing.T) {
 	c.verify(c.nodes[:1], "main")
 }
 
-// plantInVain plants partitions that the broker is not assigned, and restarts it cleanly. It must not find them, or it would keep them as strays.
+// plantInVain plants partitions that the broker is not assigned, and restarts it cleanly. It must
+// not find them, or it would keep them as strays.
 func (c *cluster) plantInVain(f *fixture, topic string, partitions int) {
 	c.t.Helper()
 	c.plant(f, topic, partitions)
@@ -92,7 +96,8 @@ func (c *cluster) plantInVain(f *fixture, topic string, partitions int) {
 // plantedRow matches what `tierfs plant` says of a partition, up to the number of its segments.
 var plantedRow = regexp.MustCompile(`(?m)^\S+-\d+ +(\d+) `)
 
-// plant gives a broker the partitions of a topic, by the plan that moves them to it and the first one. Returned are its remote segments.
+// plant gives a broker the partitions of a topic, by the plan that moves them to it and the first
+// one. Returned are its remote segments.
 func (c *cluster) plant(f *fixture, topic string, partitions int) map[string]int64 {
 	c.t.Helper()
 	var moves []string
@@ -122,8 +127,9 @@ func (c *cluster) plant(f *fixture, topic string, partitions int) map[string]int
 	return planted
 }
 
-// TestPlantedReplicaTruncates: a planted replica has the leader epochs of its records. So when a broker with a shorter log comes to lead, it finds
-// where the two logs part, and cuts its own there, in the middle of a planted segment.
+// TestPlantedReplicaTruncates: a planted replica has the leader epochs of its records. So when a
+// broker with a shorter log comes to lead, it finds where the two logs part, and cuts its own
+// there, in the middle of a planted segment.
 func TestPlantedReplicaTruncates(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, rig.Options{Store: fsStore(t), Settings: clusterSettings + described, Broker: clusterBroker})

@@ -8,8 +8,10 @@ import (
 	"github.com/tierfs/tierfs/integration/kafka"
 )
 
-// restored takes a broker, its tierfs and its disk away at once, while records are produced, and restores the broker from the store into an empty directory. It
-// copies only what had not been uploaded from the other replicas. Killed again as soon as it is in sync, it starts without a byte from the store.
+// restored takes a broker, its tierfs and its disk away at once, while records are produced, and
+// restores the broker from the store into an empty directory. It copies only what had not been
+// uploaded from the other replicas. Killed again as soon as it is in sync, it starts without a byte
+// from the store.
 func (c *cluster) restored(f *fixture, load *kafka.Call) {
 	c.evict()
 	volume, evicted := f.status().Volume, f.remote()
@@ -21,7 +23,8 @@ func (c *cluster) restored(f *fixture, load *kafka.Call) {
 	f.must(unix.Unmount(f.View(), unix.MNT_DETACH))
 	f.must(load.More(c.ctx, 300))
 	f.wipe()
-	// Under load the volume may have uploaded a segment while it waited for another replica to upload the one before.
+	// Under load the volume may have uploaded a segment while it waited for another replica to
+	// upload the one before.
 	said := f.tierfs("restore", "--config", f.Daemon.Config(), "--volume", volume, "--take-ownership", "--gaps", "cut", f.Source)
 	c.t.Log(said)
 	if before, _, _ := strings.Cut(said, "restored volume"); !strings.Contains(before, "only in-sync replica") {

@@ -24,7 +24,8 @@ type cluster struct {
 	ctx   context.Context
 	store rig.Store
 	nodes []*fixture
-	lost  map[string]map[string]int64 // the objects of volumes whose disks are gone, by the part of their keys that names the volume
+	// the objects of volumes whose disks are gone, by the part of their keys that names the volume
+	lost map[string]map[string]int64
 }
 
 // What decides how long objects that nobody needs stay.
@@ -33,7 +34,8 @@ const (
 	shortGrace = `delete_grace = "1 s"`
 )
 
-// clusterSettings make everything that may go go at once, and the cache too small to keep what was read.
+// clusterSettings make everything that may go go at once, and the cache too small to keep what was
+// read.
 const clusterSettings = "[retention]\ndefault_local_retention_size = \"0\"\n" + shortGrace + "\n" +
 	"[cache]\nsize = \"16 MiB\"\nchunk_size = \"1 MiB\"\n"
 
@@ -43,7 +45,8 @@ var clusterBroker = map[string]string{
 	"replica.lag.time.max.ms":      "5000",
 }
 
-// newCluster sets up so many brokers. Of the options only the store, the settings and the server properties are looked at.
+// newCluster sets up so many brokers. Of the options only the store, the settings and the server
+// properties are looked at.
 func newCluster(t *testing.T, brokers int, o rig.Options) *cluster {
 	t.Helper()
 	limit := 4 * wait.Timeout() // what a busy machine may take; alone it is a minute and a half
@@ -113,7 +116,8 @@ func (c *cluster) inSync() {
 	})
 }
 
-// each does something on all nodes in parallel. What it calls returns its error instead of failing the test.
+// each does something on all nodes in parallel. What it calls returns its error instead of failing
+// the test.
 func (c *cluster) each(f func(*rig.Rig) error) {
 	c.t.Helper()
 	if err := c.Each(f); err != nil {
@@ -121,7 +125,8 @@ func (c *cluster) each(f func(*rig.Rig) error) {
 	}
 }
 
-// evict waits for the checkpoints of all brokers that have partitions, the others write none, then uploads and evicts what may go.
+// evict waits for the checkpoints of all brokers that have partitions, the others write none, then
+// uploads and evicts what may go.
 func (c *cluster) evict() {
 	c.t.Helper()
 	c.each(func(r *rig.Rig) error {
@@ -137,7 +142,8 @@ func (c *cluster) evict() {
 	})
 }
 
-// verify reads each topic whole from the own copies of some brokers, most of it from evicted segments, and has `tierfs check` look at their volumes.
+// verify reads each topic whole from the own copies of some brokers, most of it from evicted
+// segments, and has `tierfs check` look at their volumes.
 func (c *cluster) verify(nodes []*fixture, topics ...string) {
 	c.t.Helper()
 	c.inSync()
@@ -195,7 +201,8 @@ func (f *fixture) uploads(part string) map[string]bool {
 	return all
 }
 
-// exact insists that the bucket holds what the volumes name, what volumes without a disk left, and nothing else.
+// exact insists that the bucket holds what the volumes name, what volumes without a disk left, and
+// nothing else.
 func (c *cluster) exact() {
 	c.t.Helper()
 	owned := map[string]bool{}

@@ -20,8 +20,8 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// readerOf makes the test binary a process that reads files in one way and compares them with what they should be: its arguments are
-// the way, a seed, and then pairs of a file and a copy of it.
+// readerOf makes the test binary a process that reads files in one way and compares them with what
+// they should be: its arguments are the way, a seed, and then pairs of a file and a copy of it.
 const readerOf = "TIERFS_TEST_READER"
 
 // ways of reading a whole file. Each returns what it read.
@@ -233,7 +233,8 @@ func copyRange(f *os.File, size int, r *rand.Rand) ([]byte, error) {
 // unhurried lets reads wait for a busy machine, also when many others wait.
 const unhurried = "[fetch]\ntimeout = \"5 m\"\nbusy_timeout = \"5 m\"\n"
 
-// largePlain is an evicted partition of large segments, and for each of them its path and that of a copy.
+// largePlain is an evicted partition of large segments, and for each of them its path and that of a
+// copy.
 func largePlain(t *testing.T, settings string) (p *plain, files []string) {
 	p = newPlain(t, fsStore(t), unhurried+settings, "large")
 	files = p.copies("large")
@@ -262,8 +263,8 @@ func (p *plain) forget(files []string) {
 	}
 }
 
-// TestColdReaders has many processes read evicted segments at once, in all ways, across the borders of chunks and segments: each sees
-// every byte, and none is fetched twice.
+// TestColdReaders has many processes read evicted segments at once, in all ways, across the borders
+// of chunks and segments: each sees every byte, and none is fetched twice.
 func TestColdReaders(t *testing.T) {
 	t.Parallel()
 	p, files := largePlain(t, "[cache]\nchunk_size = \"1 MiB\"\n")
@@ -281,8 +282,8 @@ func TestColdReaders(t *testing.T) {
 	p.stop()
 }
 
-// TestKilledFills kills the daemon while chunks are fetched and written, with a cache in which only some of what is read has room: no
-// reader meets an error or a wrong byte.
+// TestKilledFills kills the daemon while chunks are fetched and written, with a cache in which only
+// some of what is read has room: no reader meets an error or a wrong byte.
 func TestKilledFills(t *testing.T) {
 	t.Parallel()
 	p, files := largePlain(t, "[cache]\nchunk_size = \"1 MiB\"\nsize = \"8 MiB\"\n")

@@ -6,7 +6,8 @@ import (
 	"github.com/tierfs/tierfs/integration/daemon"
 )
 
-// consistent fails a test for each finding of `tierfs check` that contains none of the announced texts. Every test ends with it.
+// consistent fails a test for each finding of `tierfs check` that contains none of the announced
+// texts. Every test ends with it.
 func consistent(t *testing.T, d *daemon.Daemon, source string, announced []string) {
 	t.Helper()
 	if t.Failed() || t.Skipped() {

@@ -13,8 +13,9 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// TestContainers has tierfs and a broker in containers of their own, with mounts as Docker and Kubernetes pass them on: a killed daemon, a restart of either
-// container, and the end of a pod. The host, too, can mount for a container. docs/containers.md promises what is seen here.
+// TestContainers has tierfs and a broker in containers of their own, with mounts as Docker and
+// Kubernetes pass them on: a killed daemon, a restart of either container, and the end of a pod.
+// The host, too, can mount for a container. docs/containers.md promises what is seen here.
 func TestContainers(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*wait.Timeout())

@@ -21,8 +21,8 @@ import (
 // soon is a grace that a test can wait for.
 const soon = "[retention]\ndelete_grace = \"1 s\"\n"
 
-// TestCopiedSource mounts a copy of a source beside the original. It is read like the original, but what it names belongs to the
-// original: it uploads and deletes nothing, and says so.
+// TestCopiedSource mounts a copy of a source beside the original. It is read like the original, but
+// what it names belongs to the original: it uploads and deletes nothing, and says so.
 func TestCopiedSource(t *testing.T) {
 	t.Parallel()
 	p := newPlain(t, fsStore(t), soon, "a", "b")
@@ -71,8 +71,9 @@ func TestCopiedSource(t *testing.T) {
 	c.putsNothing(1)
 }
 
-// TestRolledBackSource puts an older state of a source back in its place, on the same inodes, as a restored snapshot of the disk
-// does. It is no owner: what it does not know of was uploaded after it.
+// TestRolledBackSource puts an older state of a source back in its place, on the same inodes, as a
+// restored snapshot of the disk does. It is no owner: what it does not know of was uploaded after
+// it.
 func TestRolledBackSource(t *testing.T) {
 	t.Parallel()
 	p := newPlain(t, fsStore(t), soon, "a", "b")
@@ -116,8 +117,9 @@ func TestRolledBackSource(t *testing.T) {
 	}
 }
 
-// TestSnapshotOfMount sets the source's knowledge of claims back to what it was during the last mount, as a snapshot of that time does. That is an
-// older state, too, also if the mount was paused at its end.
+// TestSnapshotOfMount sets the source's knowledge of claims back to what it was during the last
+// mount, as a snapshot of that time does. That is an older state, too, also if the mount was paused
+// at its end.
 func TestSnapshotOfMount(t *testing.T) {
 	t.Parallel()
 	p := newPlain(t, fsStore(t), soon, "a")
@@ -275,7 +277,8 @@ func (p *plain) live() map[string]string {
 	return n.Live
 }
 
-// uploaded waits until so many segments are uploaded, and insists that the store has exactly those of the volume.
+// uploaded waits until so many segments are uploaded, and insists that the store has exactly those
+// of the volume.
 func (p *plain) uploaded(n int) {
 	p.t.Helper()
 	p.eventually("the sealed segment is uploaded", func() bool { return len(p.live()) == n })
@@ -307,8 +310,8 @@ func (p *plain) putsNothing(segments int64) {
 	}
 }
 
-// deletesNothing removes a segment that is in the store and lets the grace pass, which is over when an owner has deleted what was
-// removed after it.
+// deletesNothing removes a segment that is in the store and lets the grace pass, which is over when
+// an owner has deleted what was removed after it.
 func (p *plain) deletesNothing(owner *plain) {
 	p.t.Helper()
 	waiting := p.metric("tierfs_tombstones")

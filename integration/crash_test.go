@@ -8,7 +8,8 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// durableTopic is a topic whose acknowledged records are on disk: the broker flushes every batch before it answers.
+// durableTopic is a topic whose acknowledged records are on disk: the broker flushes every batch
+// before it answers.
 var durableTopic = []string{"topic=durable", "partitions=3", "min=1000", "max=5000", "config.flush.messages=1", "config.segment.bytes=1048576"}
 
 // load starts a producer, waits until segments have been evicted behind it, and leaves it running.
@@ -25,13 +26,15 @@ func (f *fixture) load() *kafka.Call {
 	return run
 }
 
-// produceDurable produces until it is stopped, some 60 batches a second. No record fails because the machine is slow.
+// produceDurable produces until it is stopped, some 60 batches a second. No record fails because
+// the machine is slow.
 func (f *fixture) produceDurable() *kafka.Call {
-	return f.Go("produce", "topic=durable", "rate=300", "linger=50", "timeout=1200000", "buffer=4194304") // a slow disk has little to catch up with
+	// a slow disk has little to catch up with
+	return f.Go("produce", "topic=durable", "rate=300", "linger=50", "timeout=1200000", "buffer=4194304")
 }
 
-// finish stops the producer, evicts again, and reads everything that was acknowledged. refused is how many records at most the
-// broker may have refused.
+// finish stops the producer, evicts again, and reads everything that was acknowledged. refused is
+// how many records at most the broker may have refused.
 func (f *fixture) finish(run *kafka.Call, evicted map[string]int64, sizes map[string]attributes, refused int64) {
 	f.t.Helper()
 	unchanged(f.t, evicted, restrict(f.remote(), evicted))
@@ -63,11 +66,14 @@ func restrict[V, W any](m map[string]V, by map[string]W) map[string]V {
 	return kept
 }
 
-// inFlight is more than the records that a producer has sent and not got an answer for: 5 batches of 16 KiB.
+// inFlight is more than the records that a producer has sent and not got an answer for: 5 batches
+// of 16 KiB.
 const inFlight = 5 * 16384 / 1000
 
-// TestKilled guards every acknowledged record, and what is evicted, when first the broker and then tierfs is ended by SIGKILL under load. A broker halts when its tierfs
-// is gone, as it does on a failed disk, and may answer what is in flight with an error that a producer does not retry; both are started again.
+// TestKilled guards every acknowledged record, and what is evicted, when first the broker and then
+// tierfs is ended by SIGKILL under load. A broker halts when its tierfs is gone, as it does on a
+// failed disk, and may answer what is in flight with an error that a producer does not retry; both
+// are started again.
 func TestKilled(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, fsStore(t), rig.Options{Binary: checked})
@@ -92,7 +98,8 @@ func TestKilled(t *testing.T) {
 	f.finish(run, evicted, sizes, inFlight)
 }
 
-// TestDeletedTopic shows that the broker's delete reaches the store, after the grace and for this topic only. Other tests delete from a directory (TestBrokersOwnWork).
+// TestDeletedTopic shows that the broker's delete reaches the store, after the grace and for this
+// topic only. Other tests delete from a directory (TestBrokersOwnWork).
 func TestDeletedTopic(t *testing.T) {
 	t.Parallel()
 	tested := stores[1:]

@@ -16,7 +16,8 @@ import (
 
 const (
 	placeSize = 1 << 30
-	// littleRoom is what a disk that is nearly full, or a quota, has left for the broker: more than it writes until the end.
+	// littleRoom is what a disk that is nearly full, or a quota, has left for the broker: more than
+	// it writes until the end.
 	littleRoom = 24 << 20
 )
 
@@ -103,7 +104,8 @@ func (p *place) take(t *testing.T, room string) {
 		if err := leave(fill, 0); err != nil {
 			t.Fatal(err)
 		}
-		if err := tiertest.Eat(fill + "-rest"); err != nil && !errors.Is(err, unix.ENOSPC) { // XFS may have no room for another file already
+		// XFS may have no room for another file already
+		if err := tiertest.Eat(fill + "-rest"); err != nil && !errors.Is(err, unix.ENOSPC) {
 			t.Fatal(err)
 		}
 	case underQuota:
@@ -115,7 +117,8 @@ func (p *place) take(t *testing.T, room string) {
 	}
 }
 
-// leaveOnly takes what is free but so many bytes, 0 for not a block. It takes more each time, until giveBack.
+// leaveOnly takes what is free but so many bytes, 0 for not a block. It takes more each time, until
+// giveBack.
 func (p *place) leaveOnly(t *testing.T, free int64) {
 	t.Helper()
 	if err := syncDisk(p.disk); err != nil {

@@ -29,7 +29,8 @@ const (
 	tierfsKilled   = "tierfs killed"
 )
 
-// combination is one broker's life: on which disk, with how much room, how tierfs does the writes, and what ends.
+// combination is one broker's life: on which disk, with how much room, how tierfs does the writes,
+// and what ends.
 type combination struct {
 	kind   disktest.Kind
 	room   string
@@ -67,8 +68,10 @@ func combinations(all bool) []combination {
 	return list
 }
 
-// TestDisks: whatever disk a broker has, however little room is on it, however tierfs does the writes and whatever is killed, every record that was acknowledged and synced
-// is there afterwards, so is every topic, and the broker gives up no log directory that it would have kept without tierfs.
+// TestDisks: whatever disk a broker has, however little room is on it, however tierfs does the
+// writes and whatever is killed, every record that was acknowledged and synced is there afterwards,
+// so is every topic, and the broker gives up no log directory that it would have kept without
+// tierfs.
 func TestDisks(t *testing.T) {
 	t.Parallel()
 	natively := &natives{}
@@ -138,7 +141,8 @@ func (l *life) begin() {
 	}
 }
 
-// endSomething ends what the combination says, under load where the disk has room for that, and reports whether the broker still serves its log directory.
+// endSomething ends what the combination says, under load where the disk has room for that, and
+// reports whether the broker still serves its log directory.
 func (l *life) endSomething() bool {
 	l.t.Helper()
 	if l.room != full {
@@ -177,7 +181,8 @@ func (l *life) end() {
 	}
 }
 
-// serves reports whether the broker runs and writes its checkpoints: it gives a log directory up over the first that fails.
+// serves reports whether the broker runs and writes its checkpoints: it gives a log directory up
+// over the first that fails.
 func (l *life) serves() bool {
 	l.t.Helper()
 	ctx, cancel := context.WithTimeout(l.ctx, wait.Timeout())
@@ -197,7 +202,8 @@ func (l *life) serves() bool {
 	return err == nil && dirs.Int("offline") == 0
 }
 
-// afterwards gives the disk its room back, as an operator does, starts a broker that gave up, and reads everything.
+// afterwards gives the disk its room back, as an operator does, starts a broker that gave up, and
+// reads everything.
 func (l *life) afterwards(kept bool) {
 	l.t.Helper()
 	l.place.giveBack(l.t)
@@ -222,8 +228,9 @@ func (l *life) afterwards(kept bool) {
 	}
 }
 
-// natives runs brokers without tierfs, two for each combination that is the same for them, and remembers whether both kept their log directories: on a disk that is
-// full to the last block, a few blocks that are left for some files and not for others decide.
+// natives runs brokers without tierfs, two for each combination that is the same for them, and
+// remembers whether both kept their log directories: on a disk that is full to the last block, a
+// few blocks that are left for some files and not for others decide.
 type natives struct{ runs sync.Map }
 
 func (n *natives) keeps(t *testing.T, c combination) bool {

@@ -22,17 +22,20 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// Set once by TestMain: Kafka's jars, clients for all tests, and the tierfs under test. checked has the race detector in it if TIERFS_RACE is set.
+// Set once by TestMain: Kafka's jars, clients for all tests, and the tierfs under test. checked has
+// the race detector in it if TIERFS_RACE is set.
 var (
 	install         kafka.Install
 	clients         *kafka.Pool
 	binary, checked string
 )
 
-// collects is Go's setting of how much garbage there may be. Only a test of memory leaves it to tierfs: it sets it to nothing.
+// collects is Go's setting of how much garbage there may be. Only a test of memory leaves it to
+// tierfs: it sets it to nothing.
 const collects = "GOGC"
 
-// withOrders is the build tag with which a test can make tierfs wait at a step. Without orders it does what it does without the tag.
+// withOrders is the build tag with which a test can make tierfs wait at a step. Without orders it
+// does what it does without the tag.
 const withOrders = "crashpoints"
 
 func TestMain(m *testing.M) {
@@ -55,7 +58,9 @@ func TestMain(m *testing.M) {
 }
 
 func buildAndRun(m *testing.M) int {
-	if signal.Ignored(unix.SIGINT) { // as in a background job of a shell: what the tests start would ignore it, too, and TestKilledReaders interrupts it
+	// as in a background job of a shell: what the tests start would ignore it, too, and
+	// TestKilledReaders interrupts it
+	if signal.Ignored(unix.SIGINT) {
 		signal.Notify(make(chan os.Signal, 1), unix.SIGINT)
 	}
 	var err error
@@ -71,7 +76,8 @@ func buildAndRun(m *testing.M) int {
 	defer os.RemoveAll(dir)
 	binary = filepath.Join(dir, "tierfs")
 	checked = binary
-	// tierfs itself collects garbage four times as often as other programs. Under the race detector that takes more processor time than all else.
+	// tierfs itself collects garbage four times as often as other programs. Under the race detector
+	// that takes more processor time than all else.
 	if err := os.Setenv(collects, "400"); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
@@ -98,7 +104,8 @@ func buildAndRun(m *testing.M) int {
 	return status
 }
 
-// checkedFor is the tierfs with the race detector, if it can reach a store: but for the long form of the tests it knows directories only.
+// checkedFor is the tierfs with the race detector, if it can reach a store: but for the long form
+// of the tests it knows directories only.
 func checkedFor(store rig.Store) string {
 	if store.Name == "fs" || soak() {
 		return checked
@@ -119,7 +126,8 @@ type fixture struct {
 	announced []string // texts of what a check may find at the end
 }
 
-// newFixture sets a rig up with a time limit for all of the test. Nothing is mounted and no broker runs yet.
+// newFixture sets a rig up with a time limit for all of the test. Nothing is mounted and no broker
+// runs yet.
 func newFixture(t *testing.T, store rig.Store, o rig.Options) *fixture {
 	t.Helper()
 	limit := 3 * wait.Timeout() // far more than any needs on a machine that has nothing else to do
@@ -165,7 +173,8 @@ func (f *fixture) afterwards() {
 	}
 }
 
-// logEntry matches the first line of an entry of a broker's log; what follows until the next one belongs to it.
+// logEntry matches the first line of an entry of a broker's log; what follows until the next one
+// belongs to it.
 var logEntry = regexp.MustCompile(`^[\d:.]+ ([A-Z]+) `)
 
 // alarming are the first and the last lines of a broker's log that are more than information.
@@ -241,13 +250,15 @@ func (f *fixture) gets() float64 {
 	return f.metric("tierfs_store_requests_total", "op", "get")
 }
 
-// fetched is how many bytes of segments were read from the store. GETs are also made for other things, whenever their time comes.
+// fetched is how many bytes of segments were read from the store. GETs are also made for other
+// things, whenever their time comes.
 func (f *fixture) fetched() float64 {
 	f.t.Helper()
 	return f.metric("tierfs_fetched_bytes_total")
 }
 
-// coldReads is the number of chunks of evicted segments that were asked for. The cache answers those of a shared object also for a partition that went away and came back.
+// coldReads is the number of chunks of evicted segments that were asked for. The cache answers
+// those of a shared object also for a partition that went away and came back.
 func (f *fixture) coldReads() float64 {
 	f.t.Helper()
 	return f.metric("tierfs_cache_hits_total") + f.metric("tierfs_cache_misses_total")

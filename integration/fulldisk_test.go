@@ -10,7 +10,8 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// TestFullDisk guards that a mount starts on a disk that is full to the last block, root's included, and frees it.
+// TestFullDisk guards that a mount starts on a disk that is full to the last block, root's
+// included, and frees it.
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	p := newPlainIn(t, tiertest.SmallDisk(t, 5), rig.FS(t.TempDir()), "", "orders")

@@ -12,7 +12,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
-// fullStart is a broker, all that it has on one disk, and how often it is restarted there with how little room.
+// fullStart is a broker, all that it has on one disk, and how often it is restarted there with how
+// little room.
 type fullStart struct {
 	kind   disktest.Kind
 	writes string
@@ -32,11 +33,13 @@ func fullStarts(all bool) (list []fullStart) {
 	return list
 }
 
-// fullStartDisk is the size in bytes of a disk on which the reserve for late writes is as large as on any larger one.
+// fullStartDisk is the size in bytes of a disk on which the reserve for late writes is as large as
+// on any larger one.
 const fullStartDisk = 5 << 30
 
-// TestStartOnFullDisk guards that a broker which is restarted on a nearly full disk, its cluster's metadata on the same mount, loses no topic and no record: it starts, or it ends before
-// it has changed anything, and the next start with room has all.
+// TestStartOnFullDisk guards that a broker which is restarted on a nearly full disk, its cluster's
+// metadata on the same mount, loses no topic and no record: it starts, or it ends before it has
+// changed anything, and the next start with room has all.
 func TestStartOnFullDisk(t *testing.T) {
 	t.Parallel()
 	for _, c := range fullStarts(soak()) {
@@ -60,7 +63,8 @@ func TestStartOnFullDisk(t *testing.T) {
 	}
 }
 
-// restartWith makes a topic, leaves so many bytes of the disk free, restarts the broker, gives the room back, starts the broker again and reads every topic.
+// restartWith makes a topic, leaves so many bytes of the disk free, restarts the broker, gives the
+// room back, starts the broker again and reads every topic.
 func (l *life) restartWith(free int64) {
 	l.t.Helper()
 	topic := fmt.Sprintf("%s-%d", strings.ReplaceAll(l.ends, " ", "-"), free)

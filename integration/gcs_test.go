@@ -8,8 +8,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
 )
 
-// TestGoogleCloudStorage: segments leave for a bucket there, are read back from it, and are found whole by a check, before and
-// after a restart.
+// TestGoogleCloudStorage: segments leave for a bucket there, are read back from it, and are found
+// whole by a check, before and after a restart.
 func TestGoogleCloudStorage(t *testing.T) {
 	t.Parallel()
 	srv := gcstest.Start(t)

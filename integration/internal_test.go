@@ -15,15 +15,17 @@ import (
 // ordinary is a topic that is tiered: beside it the others show that they are not.
 const ordinary = "ordinary"
 
-// TestNeverTiered lets everything grow sealed segments that the broker reads, rewrites or moves by itself: its own topics, the cluster's
-// metadata, a compacted topic, and directories that are on their way to somewhere else. Nothing of them is uploaded or evicted.
+// TestNeverTiered lets everything grow sealed segments that the broker reads, rewrites or moves by
+// itself: its own topics, the cluster's metadata, a compacted topic, and directories that are on
+// their way to somewhere else. Nothing of them is uploaded or evicted.
 func TestNeverTiered(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	f := newFixture(t, fsStore(t), rig.Options{
 		Root: root, Binary: checked, Settings: "[retention]\ndelete_grace = \"1 s\"\n",
 		Broker: map[string]string{
-			"metadata.log.dir":              filepath.Join(root, "data"), // on the mount, as it is where nobody says anything else
+			// on the mount, as it is where nobody says anything else
+			"metadata.log.dir":              filepath.Join(root, "data"),
 			"metadata.log.segment.ms":       "1000",
 			"metadata.max.idle.interval.ms": "200",
 			"log.cleaner.backoff.ms":        "200",
@@ -48,8 +50,8 @@ func TestNeverTiered(t *testing.T) {
 	f.do("consume", "topic=kv")
 }
 
-// never evicts all that may go, and insists that directories whose names match have sealed segments that are neither marked nor in the
-// store. The ordinary topic shows that others are.
+// never evicts all that may go, and insists that directories whose names match have sealed segments
+// that are neither marked nor in the store. The ordinary topic shows that others are.
 func (f *fixture) never(pattern string) {
 	f.t.Helper()
 	f.evict()
@@ -93,7 +95,8 @@ func (f *fixture) never(pattern string) {
 	}
 }
 
-// internalTopics makes the broker's own topics roll, by commits and transactions, and the metadata by itself.
+// internalTopics makes the broker's own topics roll, by commits and transactions, and the metadata
+// by itself.
 func (f *fixture) internalTopics() {
 	work := func() {
 		f.do("commit", "group=g", "topic="+ordinary, "offset=5")
@@ -115,7 +118,8 @@ func (f *fixture) internalTopics() {
 	f.never("^__")
 }
 
-// compactedTopic waits for the cleaner: what it left behind before may have been uploaded, what it has rewritten is not.
+// compactedTopic waits for the cleaner: what it left behind before may have been uploaded, what it
+// has rewritten is not.
 func (f *fixture) compactedTopic() {
 	cleaned := func() (bool, error) {
 		text, err := os.ReadFile(filepath.Join(f.View(), "cleaner-offset-checkpoint"))
@@ -160,7 +164,8 @@ func (f *fixture) strayDirectory() {
 	f.never(`^ghost-0`)
 }
 
-// copyReplica makes a replica that looks like that of the compacted topic, through the mount; its topic is another.
+// copyReplica makes a replica that looks like that of the compacted topic, through the mount; its
+// topic is another.
 func (f *fixture) copyReplica(name string) {
 	f.t.Helper()
 	from, to := filepath.Join(f.View(), "kv-0"), filepath.Join(f.View(), name)

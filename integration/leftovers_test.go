@@ -32,8 +32,9 @@ func manyInodes(t *testing.T, files int) string {
 	return point
 }
 
-// TestLeftovers mounts with a cache in which an earlier life has left very many files. The mount is there, and is read, before any of
-// them has been looked at: the disk stands still, so that none can go. Then what is no chunk goes, and chunks as far as the cache is too small for them.
+// TestLeftovers mounts with a cache in which an earlier life has left very many files. The mount is
+// there, and is read, before any of them has been looked at: the disk stands still, so that none
+// can go. Then what is no chunk goes, and chunks as far as the cache is too small for them.
 func TestLeftovers(t *testing.T) {
 	t.Parallel()
 	count := 20_000

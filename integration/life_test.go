@@ -15,7 +15,8 @@ import (
 // lifeTopics are named after what the broker does to them once they are evicted.
 var lifeTopics = []string{"shortened", "compacted", "reindexed", "trimmed", "aged"}
 
-// TestBrokersOwnWork guards what the broker does to evicted segments as to any: delete the oldest, compact, delete under a reader, rebuild an index. The store follows.
+// TestBrokersOwnWork guards what the broker does to evicted segments as to any: delete the oldest,
+// compact, delete under a reader, rebuild an index. The store follows.
 func TestBrokersOwnWork(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, fsStore(t), rig.Options{
@@ -55,7 +56,8 @@ func (f *fixture) evicted(topic string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(f.remote())), func(path string) bool { return !strings.HasPrefix(path, topic+"-") })
 }
 
-// retention lets the broker delete all but the last few segments. Their objects go; what is left is read as before.
+// retention lets the broker delete all but the last few segments. Their objects go; what is left is
+// read as before.
 func (f *fixture) retention() {
 	before := f.evicted("shortened")
 	f.do("alter", "topic=shortened", "config.retention.bytes=3145728")
@@ -71,8 +73,9 @@ func (f *fixture) retention() {
 	}
 }
 
-// compaction switches a topic to cleanup.policy=compact. Each key is there once, so that the cleaner reads and rewrites every
-// evicted segment and all records stay. What it has rewritten is no longer tiered, and the objects go.
+// compaction switches a topic to cleanup.policy=compact. Each key is there once, so that the
+// cleaner reads and rewrites every evicted segment and all records stay. What it has rewritten is
+// no longer tiered, and the objects go.
 func (f *fixture) compaction() {
 	before := f.evicted("compacted")
 	f.do("alter", "topic=compacted", "config.cleanup.policy=compact", "config.min.cleanable.dirty.ratio=0.001")
@@ -89,7 +92,8 @@ func (f *fixture) compaction() {
 	}
 }
 
-// lostIndex takes the indexes of evicted segments away while the broker is stopped: it rebuilds them from the segments' bytes.
+// lostIndex takes the indexes of evicted segments away while the broker is stopped: it rebuilds
+// them from the segments' bytes.
 func (f *fixture) lostIndex() {
 	evicted := f.evicted("reindexed")
 	f.must(f.Broker.Stop())

@@ -19,8 +19,9 @@ import (
 // manyReaders is how many read at once.
 const manyReaders = 256
 
-// TestManyReaders has many readers wait for a slow store at once. Each gets its bytes, and the daemon takes no more memory than what waits
-// needs: a buffer as large as the READ for each, and what the cache's documentation says.
+// TestManyReaders has many readers wait for a slow store at once. Each gets its bytes, and the
+// daemon takes no more memory than what waits needs: a buffer as large as the READ for each, and
+// what the cache's documentation says.
 func TestManyReaders(t *testing.T) {
 	t.Parallel()
 	store, faults := faultyStore(t)

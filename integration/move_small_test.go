@@ -11,9 +11,10 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
-// TestMoveToASmallDisk has Kafka move a partition to a log directory whose disk is smaller than the partition. Kafka copies it
-// there whole, and gives the directory up when that is full. So the copy is uploaded and evicted while it grows, and is no
-// faster than that; a partition that is there already goes on taking records.
+// TestMoveToASmallDisk has Kafka move a partition to a log directory whose disk is smaller than the
+// partition. Kafka copies it there whole, and gives the directory up when that is full. So the copy
+// is uploaded and evicted while it grows, and is no faster than that; a partition that is there
+// already goes on taking records.
 func TestMoveToASmallDisk(t *testing.T) {
 	t.Parallel()
 	root, store := t.TempDir(), rig.FS(t.TempDir())
@@ -56,5 +57,6 @@ func TestMoveToASmallDisk(t *testing.T) {
 	f.online()
 }
 
-// moveCheckpoints is how often the broker writes its checkpoints, in ms: rarely enough for a copy at full speed to fill the disk.
+// moveCheckpoints is how often the broker writes its checkpoints, in ms: rarely enough for a copy
+// at full speed to fill the disk.
 const moveCheckpoints = "5000"

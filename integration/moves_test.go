@@ -16,8 +16,9 @@ const (
 	impatient = "[fetch]\ntimeout = \"1 s\"\nbusy_timeout = \"100 ms\"\n"
 )
 
-// TestNoReadFails guards two of Kafka's own reads of evicted segments of which one error is final: it gives a move to another log directory up for good, and a start cuts the
-// log there. The store is away for much longer than a read may wait, so both have to wait, and go on when it is back.
+// TestNoReadFails guards two of Kafka's own reads of evicted segments of which one error is final:
+// it gives a move to another log directory up for good, and a start cuts the log there. The store
+// is away for much longer than a read may wait, so both have to wait, and go on when it is back.
 func TestNoReadFails(t *testing.T) {
 	t.Parallel()
 	store, p := faultyStore(t)

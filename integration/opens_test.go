@@ -24,8 +24,9 @@ const (
 	openChunks = 512
 )
 
-// TestOpens opens evicted segments very often and reads from them. When they are closed the daemon has no more open than before, but for
-// chunk files, and of these no more than the cache's documentation says.
+// TestOpens opens evicted segments very often and reads from them. When they are closed the daemon
+// has no more open than before, but for chunk files, and of these no more than the cache's
+// documentation says.
 func TestOpens(t *testing.T) {
 	t.Parallel()
 	cache := t.TempDir()

@@ -21,25 +21,29 @@ type fault struct {
 	reads bool // evicted data can be read all the same
 }
 
-// faults in this order make one outage. A body that is cut is gone on with, so that reads get through in the end.
+// faults in this order make one outage. A body that is cut is gone on with, so that reads get
+// through in the end.
 var faults = []fault{{mode: proxy.Refuse}, {mode: proxy.Hang}, {mode: proxy.SlowDown}, {mode: proxy.LostAnswer}, {proxy.Cut, true}}
 
 // stallAfter is how long uploads fail before that is called a stall.
 const stallAfter = 60 * time.Second
 
-// outage is a broker that is written to all the time, on a store that fails. Its topic "hot" stays local.
+// outage is a broker that is written to all the time, on a store that fails. Its topic "hot" stays
+// local.
 type outage struct {
 	*fixture
 	proxy *proxy.Proxy
 	hot   *kafka.Call
 }
 
-// hotRate is how many records are produced per second, of 1 KiB on average: each of two partitions gets a new segment every 4 s.
+// hotRate is how many records are produced per second, of 1 KiB on average: each of two partitions
+// gets a new segment every 4 s.
 const hotRate = 500
 
-// TestStoreOutage lets the store fail in every way while records are produced, local ones are read and evicted ones are asked for:
-// by consumers, whose deadline is so short that they meet errors and have to retry, and by the broker's log cleaner, which must not
-// meet any. When the store is back everything goes on by itself.
+// TestStoreOutage lets the store fail in every way while records are produced, local ones are read
+// and evicted ones are asked for: by consumers, whose deadline is so short that they meet errors
+// and have to retry, and by the broker's log cleaner, which must not meet any. When the store is
+// back everything goes on by itself.
 func TestStoreOutage(t *testing.T) {
 	t.Parallel()
 	store, p := faultyStore(t)
@@ -49,7 +53,8 @@ func TestStoreOutage(t *testing.T) {
 	})
 	f.up()
 	f.do("create", "topic=hot", "partitions=2", "config.segment.bytes=1048576")
-	o := &outage{fixture: f, proxy: p, hot: f.Go("produce", "topic=hot", fmt.Sprint("rate=", hotRate), "linger=100", "timeout=60000")} // much less than the store is away
+	// much less than the store is away
+	o := &outage{fixture: f, proxy: p, hot: f.Go("produce", "topic=hot", fmt.Sprint("rate=", hotRate), "linger=100", "timeout=60000")}
 	if soak() {
 		for i, fault := range faults {
 			t.Run("alone: "+fault.mode.String(), func(t *testing.T) { o.in(t).away(fmt.Sprint("alone", i), fault) })
@@ -102,7 +107,8 @@ func (o *outage) cold(topic string) {
 	}
 }
 
-// away is one outage in which the store fails in one way after the other, for longer than it takes to be a stall.
+// away is one outage in which the store fails in one way after the other, for longer than it takes
+// to be a stall.
 func (o *outage) away(prefix string, faults ...fault) {
 	topic := func(f fault) string { return prefix + "-" + strings.ReplaceAll(f.mode.String(), " ", "-") }
 	compacted := prefix + "-compacted"
@@ -144,8 +150,9 @@ func (o *outage) away(prefix string, faults ...fault) {
 	o.said(o.Daemon.Log().Text()[from:], slices.ContainsFunc(faults, func(f fault) bool { return !f.reads }))
 }
 
-// recorded waits until each segment of the topic "hot" that is in the store has its record. One whose answer was lost gets none: then it
-// waits until the log, behind a position, tells of an upload that has failed, which takes many seconds.
+// recorded waits until each segment of the topic "hot" that is in the store has its record. One
+// whose answer was lost gets none: then it waits until the log, behind a position, tells of an
+// upload that has failed, which takes many seconds.
 func (o *outage) recorded(from int) {
 	o.t.Helper()
 	o.eventually("what was put is on record", func() (bool, error) {
@@ -158,8 +165,9 @@ func (o *outage) recorded(from int) {
 	})
 }
 
-// unmoved insists that local data are read, that the broker is well, and that no further segment counts as uploaded. The exception is a PUT that
-// has arrived and lost its answer: a HEAD settles it where short answers get through.
+// unmoved insists that local data are read, that the broker is well, and that no further segment
+// counts as uploaded. The exception is a PUT that has arrived and lost its answer: a HEAD settles
+// it where short answers get through.
 func (o *outage) unmoved(base map[string]int, f fault) {
 	o.t.Helper()
 	now := o.held("hot")
@@ -188,9 +196,11 @@ func (o *outage) waits(c *kafka.Call) {
 // stalled insists that tierfs says so, and that segments were sealed meanwhile.
 func (o *outage) stalled(base map[string]int, last fault) {
 	o.t.Helper()
-	// What tierfs says is read before the records, so that an upload which has ended the stall is among them.
+	// What tierfs says is read before the records, so that an upload which has ended the stall is
+	// among them.
 	s, metric := o.status(), o.metric("tierfs_upload_stalled")
-	for before := base; !maps.Equal(o.held("hot"), before); { // an upload was settled, see unmoved: the minute begins again
+	// an upload was settled, see unmoved: the minute begins again
+	for before := base; !maps.Equal(o.held("hot"), before); {
 		before = o.held("hot")
 		o.more(int(stallAfter/time.Second) + 15)
 		o.unmoved(base, last)
@@ -227,7 +237,8 @@ func (o *outage) back(sealed map[string]int, waiting map[string]*kafka.Call, com
 	o.online()
 }
 
-// said insists on a log that tells of the outage and is not buried under it; reads: those of evicted data have failed, too.
+// said insists on a log that tells of the outage and is not buried under it; reads: those of
+// evicted data have failed, too.
 func (o *outage) said(log string, reads bool) {
 	o.t.Helper()
 	o.t.Logf("tierfs said:\n%s", log)
@@ -268,8 +279,8 @@ func (o *outage) slow() {
 	o.back(o.sealedOf("hot"), map[string]*kafka.Call{"slow": consumer}, "")
 }
 
-// start mounts and starts the broker while the store refuses connections: the broker finds all its segments and asks for none of
-// them, and goes on.
+// start mounts and starts the broker while the store refuses connections: the broker finds all its
+// segments and asks for none of them, and goes on.
 func (o *outage) start() {
 	o.must(o.Broker.Stop())
 	o.must(o.Forget())

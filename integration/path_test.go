@@ -32,7 +32,8 @@ var wideAll = []topic{
 	{name: "txn", create: []string{"partitions=2", "min=1000", "max=9000"}, produce: []string{"mode=txn", "txn=400", "abort=5", "batch=65536"}, records: 32000, short: 3200, txn: true},
 }
 
-// wide is wideAll in the long form. The short one has fewer records, in segments of a quarter of the size, so that each partition still has sealed ones.
+// wide is wideAll in the long form. The short one has fewer records, in segments of a quarter of
+// the size, so that each partition still has sealed ones.
 func wide() []topic {
 	if soak() {
 		return wideAll
@@ -58,7 +59,8 @@ func (f *fixture) produce(topics []topic) {
 	}
 }
 
-// consume reads everything from the beginning, as each kind of reader sees it, then by timestamp and at random offsets.
+// consume reads everything from the beginning, as each kind of reader sees it, then by timestamp
+// and at random offsets.
 func (f *fixture) consume(topics []topic, random int) {
 	f.t.Helper()
 	for _, topic := range topics {
@@ -80,8 +82,9 @@ func (f *fixture) consume(topics []topic, random int) {
 	}
 }
 
-// TestWholePath is the promise of the project: a broker's segments leave the disk while it holds them open, and every byte is there. The short form is on S3:
-// most other tests with a broker have their store in a directory.
+// TestWholePath is the promise of the project: a broker's segments leave the disk while it holds
+// them open, and every byte is there. The short form is on S3: most other tests with a broker have
+// their store in a directory.
 func TestWholePath(t *testing.T) {
 	t.Parallel()
 	tested := stores[1:]
@@ -138,7 +141,8 @@ func wholePath(f *fixture) {
 	f.checkHidden()
 }
 
-// sameBroker insists that the broker is the process that it was, with the descriptors of segments that it had.
+// sameBroker insists that the broker is the process that it was, with the descriptors of segments
+// that it had.
 func (f *fixture) sameBroker(pid int, open []string) {
 	f.t.Helper()
 	if !f.Broker.Process().Running() || f.Broker.PID() != pid {
@@ -162,7 +166,8 @@ func restartBroker(f *fixture) {
 	f.consume(wide()[1:2], 5)
 }
 
-// ownerSize is more than the owner object, which a mount reads from the store to claim the volume, and to see that it still has it.
+// ownerSize is more than the owner object, which a mount reads from the store to claim the volume,
+// and to see that it still has it.
 const ownerSize = 2048
 
 // restartDaemon shows that a clean restart changes nothing, what was cached included.

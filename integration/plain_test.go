@@ -22,8 +22,9 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// plain is a directory as Kafka leaves it when it is stopped, and a daemon over it; no broker runs. Every partition has the same
-// segments. Those of a topic that is held back are uploaded, but the broker's checkpoints keep them from being evicted.
+// plain is a directory as Kafka leaves it when it is stopped, and a daemon over it; no broker runs.
+// Every partition has the same segments. Those of a topic that is held back are uploaded, but the
+// broker's checkpoints keep them from being evicted.
 type plain struct {
 	t      *testing.T
 	ctx    context.Context
@@ -40,7 +41,8 @@ type plain struct {
 // segmentsOf is how many segments each partition of a plain source has.
 const segmentsOf = 4
 
-// newPlain makes partition 0 of each topic; a topic that begins with "held" is held back, one that begins with "large" has segments of 5 MB.
+// newPlain makes partition 0 of each topic; a topic that begins with "held" is held back, one that
+// begins with "large" has segments of 5 MB.
 func newPlain(t *testing.T, store rig.Store, settings string, topics ...string) *plain {
 	t.Helper()
 	return newPlainIn(t, t.TempDir(), store, settings, topics...)
@@ -188,8 +190,8 @@ func (p *plain) cold(name string) ([]byte, error) {
 	return os.ReadFile(p.view(name))
 }
 
-// check runs `tierfs check` with these flags, on whatever is there, and returns what it printed. It insists on an exit status of 1
-// when there are findings, and of 0 otherwise.
+// check runs `tierfs check` with these flags, on whatever is there, and returns what it printed. It
+// insists on an exit status of 1 when there are findings, and of 0 otherwise.
 func (p *plain) check(flags ...string) []string {
 	p.t.Helper()
 	args := append([]string{"check", "--all", "--config", p.daemon.Config()}, flags...)
@@ -203,7 +205,8 @@ func (p *plain) check(flags ...string) []string {
 	return findings
 }
 
-// picture is all there is to a tree: types, modes, times, and the contents but for those of the reserve.
+// picture is all there is to a tree: types, modes, times, and the contents but for those of the
+// reserve.
 func picture(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}

@@ -17,8 +17,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// probeAt makes the test binary a process that does everything a broker does to files, in the directory that is its value, until
-// SIGTERM: see probe. It is another process, because whoever waits for a mount cannot be killed by what kills the mount.
+// probeAt makes the test binary a process that does everything a broker does to files, in the
+// directory that is its value, until SIGTERM: see probe. It is another process, because whoever
+// waits for a mount cannot be killed by what kills the mount.
 const probeAt = "TIERFS_TEST_PROBE"
 
 // probed is what a probe has seen.
@@ -105,7 +106,8 @@ func (p *probe) timed(what string, call func() error) error {
 	return nil
 }
 
-// round does each operation that changes names, and appends; every one of them has to succeed, and to have been done once.
+// round does each operation that changes names, and appends; every one of them has to succeed, and
+// to have been done once.
 func (p *probe) round() error {
 	p.seen.Rounds++
 	name := filepath.Join(p.dir, fmt.Sprint("file-", p.seen.Rounds))
@@ -196,7 +198,8 @@ func holds(f *os.File, want []byte) error {
 	return nil
 }
 
-// append writes to a file that stays open for as long as the probe runs, and looks at all of it now and then.
+// append writes to a file that stays open for as long as the probe runs, and looks at all of it now
+// and then.
 func (p *probe) append() (err error) {
 	if p.opened == nil {
 		p.opened, err = os.OpenFile(filepath.Join(p.dir, "long"), os.O_RDWR|os.O_CREATE|os.O_EXCL|unix.O_APPEND, 0o644)

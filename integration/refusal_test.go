@@ -15,7 +15,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
-// TestRefusedMounts shows that a mount that cannot work says why in one line, and leaves source and store as they were.
+// TestRefusedMounts shows that a mount that cannot work says why in one line, and leaves source and
+// store as they were.
 func TestRefusedMounts(t *testing.T) {
 	t.Parallel()
 	good, endpoint := s3Store(t)
@@ -59,7 +60,8 @@ func TestRefusedMounts(t *testing.T) {
 	}
 }
 
-// TestRefusedSource shows the same for a source that somebody uses, and for one that is mounted already.
+// TestRefusedSource shows the same for a source that somebody uses, and for one that is mounted
+// already.
 func TestRefusedSource(t *testing.T) {
 	d, root := bareDaemon(t, fsStore(t))
 	source := filepath.Join(root, "data")

@@ -13,7 +13,8 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// TestRefusedPaths shows that settings whose values cannot be right are refused, and that nothing is touched.
+// TestRefusedPaths shows that settings whose values cannot be right are refused, and that nothing
+// is touched.
 func TestRefusedPaths(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -49,8 +50,8 @@ func TestRefusedPaths(t *testing.T) {
 	})
 }
 
-// refused insists on a mount that fails, with these words in the last line that it prints, and that changes nothing but the time of
-// the source itself, and the cache. It returns that line.
+// refused insists on a mount that fails, with these words in the last line that it prints, and that
+// changes nothing but the time of the source itself, and the cache. It returns that line.
 func (p *plain) refused(flags []string, says ...string) string {
 	p.t.Helper()
 	before := picture(p.t, p.path(""))
@@ -73,7 +74,8 @@ func (p *plain) refused(flags []string, says ...string) string {
 	return last
 }
 
-// TestRefusedState damages what a volume cannot be mounted without. The error says which file it is; when that is back, so is all.
+// TestRefusedState damages what a volume cannot be mounted without. The error says which file it
+// is; when that is back, so is all.
 func TestRefusedState(t *testing.T) {
 	t.Parallel()
 	p := newPlain(t, fsStore(t), "", "t")
@@ -141,8 +143,8 @@ func TestReadOnlySource(t *testing.T) {
 	p.stop()
 }
 
-// TestFullSource mounts a known source on a disk on which nothing fits any more: all is read, and when there is room again it goes on.
-// A new source is refused there.
+// TestFullSource mounts a known source on a disk on which nothing fits any more: all is read, and
+// when there is room again it goes on. A new source is refused there.
 func TestFullSource(t *testing.T) {
 	t.Parallel()
 	disk := t.TempDir()

@@ -12,8 +12,9 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// TestRestore loses the disk of a broker. What had been uploaded comes back from the store alone, a real Kafka starts on it, reads every record of it back
-// as it was, and goes on. A kill right after the start costs nothing and reads nothing cold.
+// TestRestore loses the disk of a broker. What had been uploaded comes back from the store alone, a
+// real Kafka starts on it, reads every record of it back as it was, and goes on. A kill right after
+// the start costs nothing and reads nothing cold.
 func TestRestore(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, fsStore(t), rig.Options{})

@@ -16,7 +16,8 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// trimmed has the broker delete the records below an offset (`kafka-delete-records`): the segments below it go, with their objects.
+// trimmed has the broker delete the records below an offset (`kafka-delete-records`): the segments
+// below it go, with their objects.
 func (f *fixture) trimmed() {
 	const offset = 1500 // of 2500 in each partition
 	before := len(f.evicted("trimmed"))
@@ -57,8 +58,8 @@ func (f *fixture) objectsFollow(topic string) {
 	})
 }
 
-// TestIngestBeatsUpload produces faster than the store takes it, and lets the broker keep so little that most segments are deleted
-// before they were put.
+// TestIngestBeatsUpload produces faster than the store takes it, and lets the broker keep so little
+// that most segments are deleted before they were put.
 func TestIngestBeatsUpload(t *testing.T) {
 	t.Parallel()
 	store, p := faultyStore(t)
@@ -98,8 +99,9 @@ func TestIngestBeatsUpload(t *testing.T) {
 	f.online()
 }
 
-// heldOpen has somebody keep two segments open, an evicted and a local one, while the broker deletes their topics. The bytes stay
-// readable until the end, and go with the last handle: the object from the store, the blocks from the disk, without any restart.
+// heldOpen has somebody keep two segments open, an evicted and a local one, while the broker
+// deletes their topics. The bytes stay readable until the end, and go with the last handle: the
+// object from the store, the blocks from the disk, without any restart.
 func (f *fixture) heldOpen() {
 	const name = "00000000000000000000.log"
 	want := map[string][]byte{}

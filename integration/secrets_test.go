@@ -39,7 +39,8 @@ type secretive struct {
 	refuse  func(on bool)                            // every request, with 403
 }
 
-// TestSecretsNeverAppear: whatever is done with a mount and whatever goes wrong, no secret is in what tierfs prints, logs, answers, or keeps.
+// TestSecretsNeverAppear: whatever is done with a mount and whatever goes wrong, no secret is in
+// what tierfs prints, logs, answers, or keeps.
 func TestSecretsNeverAppear(t *testing.T) {
 	t.Parallel()
 	for name, open := range map[string]func(*testing.T) secretive{"s3": secretS3, "azure": secretAzure, "gcs": secretGCS} {
@@ -228,7 +229,8 @@ func secretAzure(t *testing.T) secretive {
 		}, refuse}
 }
 
-// secretGCS is a store that wants tokens, over TLS, and a server that gives them to whoever has signed with the key of an account.
+// secretGCS is a store that wants tokens, over TLS, and a server that gives them to whoever has
+// signed with the key of an account.
 func secretGCS(t *testing.T) secretive {
 	const token, stale = "ya29.Secret-Token_of-the-test", "ya29.Stale-Token_of-the-test"
 	store, dir := gcstest.Start(t), t.TempDir()

@@ -14,8 +14,10 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// TestSharingBrokers runs a cluster whose volumes share, as new ones do. The bucket has each segment once. One broker loses its disk and is restored, one dies while it uploads
-// and while it deletes, and one is away while the others delete what it has, for longer than the grace: every replica stays whole.
+// TestSharingBrokers runs a cluster whose volumes share, as new ones do. The bucket has each
+// segment once. One broker loses its disk and is restored, one dies while it uploads and while it
+// deletes, and one is away while the others delete what it has, for longer than the grace: every
+// replica stays whole.
 func TestSharingBrokers(t *testing.T) {
 	t.Parallel()
 	store, orders := rig.FS(t.TempDir()), filepath.Join(t.TempDir(), "orders")
@@ -96,7 +98,8 @@ func (c *cluster) storedOnce() {
 	}
 }
 
-// diesAt ends a broker's tierfs by SIGKILL at a step that comes by itself under load, and with it the broker. Both go on.
+// diesAt ends a broker's tierfs by SIGKILL at a step that comes by itself under load, and with it
+// the broker. Both go on.
 func (c *cluster) diesAt(f *fixture, orders, point string, load *kafka.Call) {
 	c.t.Helper()
 	f.must(os.WriteFile(orders, []byte("crash "+point+"@1\n"), 0o600))
@@ -123,8 +126,9 @@ func (f *fixture) awaitCrash(orders, point string) {
 	f.awaitHalt()
 }
 
-// deletedWithout deletes a topic, and the beginning of another one, while a broker is away. Another one dies in the middle of it. What the one that is away has stays in the
-// store until it has deleted that, too.
+// deletedWithout deletes a topic, and the beginning of another one, while a broker is away. Another
+// one dies in the middle of it. What the one that is away has stays in the store until it has
+// deleted that, too.
 func (c *cluster) deletedWithout(away, dying *fixture, orders string) {
 	c.t.Helper()
 	f := c.nodes[0]
@@ -144,7 +148,8 @@ func (c *cluster) deletedWithout(away, dying *fixture, orders string) {
 	dying.awaitCrash(orders, "a deletion")
 	dying.must(dying.Daemon.Start(c.ctx))
 	dying.must(dying.Broker.Start(c.ctx))
-	f.eventually("the beginning of the topic is deleted", func() (bool, error) { // Kafka gives up if a broker that has just started is late
+	// Kafka gives up if a broker that has just started is late
+	f.eventually("the beginning of the topic is deleted", func() (bool, error) {
 		_, err := f.Do(c.ctx, "trim", "topic=main", "offset=1500")
 		return err == nil, nil
 	})

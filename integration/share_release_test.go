@@ -15,7 +15,8 @@ import (
 // release is the commit of the first release, which knows no shared objects.
 const release = "587c6bc"
 
-// firstRelease builds the first release from the project's history. That takes a minute, so only the long form of the tests does it.
+// firstRelease builds the first release from the project's history. That takes a minute, so only
+// the long form of the tests does it.
 func firstRelease(t *testing.T) string {
 	t.Helper()
 	if !soak() {
@@ -43,7 +44,8 @@ func binaryOfCommit(t *testing.T, commit string) string {
 	return tierfs
 }
 
-// TestFirstReleaseRefusesShared: the first release says that it cannot serve a volume with shared objects, and touches neither the source nor the store.
+// TestFirstReleaseRefusesShared: the first release says that it cannot serve a volume with shared
+// objects, and touches neither the source nor the store.
 func TestFirstReleaseRefusesShared(t *testing.T) {
 	old, store := firstRelease(t), rig.FS(t.TempDir())
 	p := newPlain(t, store, "", "orders")
@@ -65,7 +67,8 @@ func TestFirstReleaseRefusesShared(t *testing.T) {
 	}
 }
 
-// TestMixedCluster has one broker on the first release and two on this version. Each replica is right, before and after the old one is upgraded: its volume goes on by itself.
+// TestMixedCluster has one broker on the first release and two on this version. Each replica is
+// right, before and after the old one is upgraded: its volume goes on by itself.
 func TestMixedCluster(t *testing.T) {
 	old, store := firstRelease(t), rig.FS(t.TempDir())
 	c := newCluster(t, 3, rig.Options{Store: store, Settings: clusterSettings, Broker: clusterBroker})

@@ -8,8 +8,9 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// TestReplicasShareSegments: three mounts with the same segments have each of them once in the store. Each evicts it and reads it back; one deletes a partition and one
-// goes away for good, and the others lose nothing.
+// TestReplicasShareSegments: three mounts with the same segments have each of them once in the
+// store. Each evicts it and reads it back; one deletes a partition and one goes away for good, and
+// the others lose nothing.
 func TestReplicasShareSegments(t *testing.T) {
 	store := rig.FS(t.TempDir())
 	settings := "[retention]\ndelete_grace = \"0 s\"\n"

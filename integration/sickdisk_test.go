@@ -17,10 +17,12 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// sickAt makes the test binary the process of a disk that falls sick: its argument is the disk's directory.
+// sickAt makes the test binary the process of a disk that falls sick: its argument is the disk's
+// directory.
 const sickAt = "TIERFS_TEST_SICK_DISK"
 
-// runSick serves the image of a disk. A line on stdin makes it sick, so that every request fails, or well.
+// runSick serves the image of a disk. A line on stdin makes it sick, so that every request fails,
+// or well.
 func runSick(dir string) {
 	var sick atomic.Bool
 	do := func(_ loopdisk.Request, work func() error) error {
@@ -51,7 +53,8 @@ func runSick(dir string) {
 	os.Exit(0)
 }
 
-// sickDisk is a disk that can fall sick, mounted until the test ends. Without a journal, ext4 goes on when it is well again.
+// sickDisk is a disk that can fall sick, mounted until the test ends. Without a journal, ext4 goes
+// on when it is well again.
 func sickDisk(t *testing.T) *loopdisk.Disk {
 	t.Helper()
 	dir := t.TempDir()
@@ -85,8 +88,8 @@ func cachedOn(t *testing.T, disk string) (p *plain, known, fresh []string) {
 	return p, p.segmentsIn("large"), p.segmentsIn("larger")
 }
 
-// TestFullCacheDisk fills the disk of a cache to the last block: the cache gives back what it has, and reads go past it, also by a
-// mount that begins so. When there is room again it is used again.
+// TestFullCacheDisk fills the disk of a cache to the last block: the cache gives back what it has,
+// and reads go past it, also by a mount that begins so. When there is room again it is used again.
 func TestFullCacheDisk(t *testing.T) {
 	t.Parallel()
 	disk := tiertest.Disk(t, 64<<20, 5)
@@ -118,7 +121,8 @@ func TestFullCacheDisk(t *testing.T) {
 	p.stop()
 }
 
-// TestSickCacheDisk has the disk of a cache fail every request. Writes still seem to succeed, because the kernel gathers them.
+// TestSickCacheDisk has the disk of a cache fail every request. Writes still seem to succeed,
+// because the kernel gathers them.
 func TestSickCacheDisk(t *testing.T) {
 	t.Parallel()
 	disk := sickDisk(t)
@@ -183,7 +187,8 @@ func (p *plain) warm(name string) {
 	})
 }
 
-// degrades reads a segment past a cache whose disk fails, and insists that it is told once. logged is the length of the log before the disk failed.
+// degrades reads a segment past a cache whose disk fails, and insists that it is told once. logged
+// is the length of the log before the disk failed.
 func (p *plain) degrades(name string, logged int) {
 	p.t.Helper()
 	bypassed := p.metric("tierfs_cache_bypassed_reads_total")
@@ -200,7 +205,8 @@ func (p *plain) degrades(name string, logged int) {
 	}
 }
 
-// TestCachePath has caches where no directory is yet, where none can be made, and where nothing can be written.
+// TestCachePath has caches where no directory is yet, where none can be made, and where nothing can
+// be written.
 func TestCachePath(t *testing.T) {
 	t.Parallel()
 	disk := t.TempDir()

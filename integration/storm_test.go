@@ -20,8 +20,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// stormAt makes the test binary a client that is interrupted all the time: see storm. Its value is the directory to work in, and
-// behind a colon the one with the right bytes of what is there already.
+// stormAt makes the test binary a client that is interrupted all the time: see storm. Its value is
+// the directory to work in, and behind a colon the one with the right bytes of what is there
+// already.
 const stormAt = "TIERFS_TEST_STORM"
 
 // stormRounds is how often each worker of a storm does everything.
@@ -32,8 +33,9 @@ func stormRounds() int {
 	return 15
 }
 
-// TestSignalStorm compares a Go program that is interrupted a thousand times a second, and preempted all the time, on a mount with
-// the same on a directory of its own: it sees the right bytes, and no error that it would not see there.
+// TestSignalStorm compares a Go program that is interrupted a thousand times a second, and
+// preempted all the time, on a mount with the same on a directory of its own: it sees the right
+// bytes, and no error that it would not see there.
 func TestSignalStorm(t *testing.T) {
 	p := newPlain(t, fsStore(t), "[cache]\nsize = \"16 MiB\"\n", "cold", "held")
 	native := t.TempDir()

@@ -21,8 +21,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// manager does for one service what systemd does for one with FileDescriptorStoreMax: it keeps the descriptors that the main process
-// sends, and hands them to the next one.
+// manager does for one service what systemd does for one with FileDescriptorStoreMax: it keeps the
+// descriptors that the main process sends, and hands them to the next one.
 type manager struct {
 	t      *testing.T
 	socket *net.UnixConn
@@ -128,7 +128,8 @@ func (m *manager) await(line string, times int, p *child.Process) {
 	}
 }
 
-// catchUp waits until all that was sent so far is handled: a process can end before its last messages are read.
+// catchUp waits until all that was sent so far is handled: a process can end before its last
+// messages are read.
 func (m *manager) catchUp() {
 	m.t.Helper()
 	closed, barrier, err := os.Pipe()
@@ -162,8 +163,8 @@ func (m *manager) command(env []string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// TestSystemd has the service manager keep the mount: the daemon is the main process, its death is a pause, and its clean end leaves
-// nothing.
+// TestSystemd has the service manager keep the mount: the daemon is the main process, its death is
+// a pause, and its clean end leaves nothing.
 func TestSystemd(t *testing.T) {
 	t.Parallel()
 	p := newPlain(t, fsStore(t), "", "cold", "held")

@@ -20,7 +20,8 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// roomyDisk is a disk of its own with room for a reserve of what the kernel may gather, mounted until the test ends.
+// roomyDisk is a disk of its own with room for a reserve of what the kernel may gather, mounted
+// until the test ends.
 func roomyDisk(t *testing.T) string {
 	t.Helper()
 	return disktest.Mount(t, disktest.Ext4, 320<<20, "")
@@ -45,17 +46,20 @@ func TestTakeoverOnFullDisk(t *testing.T) {
 		for round := range 3 {
 			p.must(os.Remove(p.view(fmt.Sprint("fill-", round))))
 		}
-		p.eventually("there is room", func() bool { return os.WriteFile(p.view("two"), make([]byte, 4096), 0o600) == nil }) // once the kernel has forgotten them
+		// once the kernel has forgotten them
+		p.eventually("there is room", func() bool { return os.WriteFile(p.view("two"), make([]byte, 4096), 0o600) == nil })
 		p.must(open.Close())
 		p.stop()
 	})
 }
 
-// freezeMost is how long a disk may stand still: whatever waits for it waits in the kernel, and holds up whoever looks at it.
+// freezeMost is how long a disk may stand still: whatever waits for it waits in the kernel, and
+// holds up whoever looks at it.
 const freezeMost = "60"
 
-// freeze lets the disk at a path stand still until thaw: who changes something on it waits in the kernel, where no signal reaches him.
-// Another process does it, and undoes it when this one is gone, or when it takes too long.
+// freeze lets the disk at a path stand still until thaw: who changes something on it waits in the
+// kernel, where no signal reaches him. Another process does it, and undoes it when this one is
+// gone, or when it takes too long.
 func (p *plain) freeze(path string) (thaw func()) {
 	p.t.Helper()
 	cmd := exec.Command("sh", "-c", `trap '' TERM INT HUP; fsfreeze -f "$0" && echo still && { timeout "$1" head -c 1; fsfreeze -u "$0"; }`, path, freezeMost)
@@ -76,8 +80,9 @@ func (p *plain) freeze(path string) (thaw func()) {
 	return thaw
 }
 
-// TestHungDisk ends a daemon by SIGKILL that waits for its disk: it cannot die before the disk goes on, no other one is started
-// before it is dead, and nothing is lost. This process has nothing open on the mount: a child that it forks would wait for it, too.
+// TestHungDisk ends a daemon by SIGKILL that waits for its disk: it cannot die before the disk goes
+// on, no other one is started before it is dead, and nothing is lost. This process has nothing open
+// on the mount: a child that it forks would wait for it, too.
 func TestHungDisk(t *testing.T) {
 	eachWrites(t, func(t *testing.T, mode string) {
 		disk := roomyDisk(t)

@@ -34,8 +34,8 @@ func (p *plain) letsGo(before []string) {
 	p.eventually("the holder lets go of what is closed", func() bool { return len(p.kept()) <= len(before) })
 }
 
-// TestTakeoverOfEvicted has segments evicted, renamed or deleted while they are open, just before their daemon dies. What is open can be
-// read until it is closed, and then its objects go.
+// TestTakeoverOfEvicted has segments evicted, renamed or deleted while they are open, just before
+// their daemon dies. What is open can be read until it is closed, and then its objects go.
 func TestTakeoverOfEvicted(t *testing.T) {
 	t.Parallel()
 	eachWrites(t, func(t *testing.T, mode string) {
@@ -74,7 +74,8 @@ func TestTakeoverOfEvicted(t *testing.T) {
 			p.must(os.Remove(p.view(name + ".deleted")))
 		}
 		p.die()
-		last := p.removeFirst("spare-0") // when this one is deleted, the grace is over for whoever forgot that the others are open
+		// when this one is deleted, the grace is over for whoever forgot that the others are open
+		last := p.removeFirst("spare-0")
 		p.eventually("the grace is over", func() bool { return !p.has(last) })
 		p.die()
 		p.stillReads(open)

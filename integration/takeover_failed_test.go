@@ -13,8 +13,9 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// TestTakeoverThatFails has no successor be able to serve: the holder gives up and says why, whoever waits for the mount gets an error,
-// and `tierfs mount` makes a new one of what is dead. Nothing is lost.
+// TestTakeoverThatFails has no successor be able to serve: the holder gives up and says why,
+// whoever waits for the mount gets an error, and `tierfs mount` makes a new one of what is dead.
+// Nothing is lost.
 func TestTakeoverThatFails(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -38,7 +39,8 @@ func TestTakeoverThatFails(t *testing.T) {
 	}
 }
 
-// failsForGood ends the daemon while its holder is stopped, damages what the successor needs, and looks at what becomes of it.
+// failsForGood ends the daemon while its holder is stopped, damages what the successor needs, and
+// looks at what becomes of it.
 func (p *plain) failsForGood(says string, damage func(holder int)) {
 	p.t.Helper()
 	f, err := os.Create(p.view("synced"))
@@ -126,7 +128,8 @@ func (p *plain) breakBinary() {
 	text := p.daemon.Log().Text()
 	_, rest, _ := strings.Cut(text[strings.LastIndex(text, "handing the mount over"):], "binary=")
 	path, _, _ := strings.Cut(rest, "\n")
-	p.eventually("nobody runs the binary", func() bool { // who looks at a process that has ended keeps its memory for a moment
+	// who looks at a process that has ended keeps its memory for a moment
+	p.eventually("nobody runs the binary", func() bool {
 		err := os.Truncate(path, 0)
 		if !errors.Is(err, unix.ETXTBSY) {
 			p.must(err)

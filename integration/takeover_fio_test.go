@@ -56,8 +56,8 @@ size=4m
 fsync=128
 `
 
-// TestTakeoverUnderFio ends daemons at any moment, and upgrades, while fio writes and checks what it wrote: it sees no error and no
-// byte that is wrong.
+// TestTakeoverUnderFio ends daemons at any moment, and upgrades, while fio writes and checks what
+// it wrote: it sees no error and no byte that is wrong.
 func TestTakeoverUnderFio(t *testing.T) {
 	t.Parallel()
 	eachWrites(t, func(t *testing.T, mode string) {

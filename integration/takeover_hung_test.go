@@ -30,7 +30,8 @@ func TestHungDaemon(t *testing.T) {
 		began := time.Now()
 		p.must(unix.Kill(pid, unix.SIGSTOP))
 		name := p.segmentsIn("cold")[0]
-		// Another process waits: a child that this one forks would wait for what this one has open there.
+		// Another process waits: a child that this one forks would wait for what this one has open
+		// there.
 		reader := exec.Command("cat", p.view(name))
 		var got strings.Builder
 		reader.Stdout = &got
@@ -60,7 +61,8 @@ func TestHungDaemon(t *testing.T) {
 	})
 }
 
-// TestHungStore lets reads and uploads wait for a store for longer than a daemon may hang: that is another thing.
+// TestHungStore lets reads and uploads wait for a store for longer than a daemon may hang: that is
+// another thing.
 func TestHungStore(t *testing.T) {
 	t.Parallel()
 	eachWrites(t, func(t *testing.T, mode string) {

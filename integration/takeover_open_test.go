@@ -23,8 +23,8 @@ const (
 
 func procOf(pid int, name string) string { return fmt.Sprintf("/proc/%d/%s", pid, name) }
 
-// TestTakeoverOfMany takes over a mount of which the kernel knows many inodes and a broker has thousands of files open, locked and
-// mapped: all of that stays.
+// TestTakeoverOfMany takes over a mount of which the kernel knows many inodes and a broker has
+// thousands of files open, locked and mapped: all of that stays.
 func TestTakeoverOfMany(t *testing.T) {
 	eachWrites(t, func(t *testing.T, mode string) {
 		p := newPlain(t, writing(fsStore(t), mode), "", "cold", "held")
@@ -199,7 +199,8 @@ func openContent(name string, rounds int) []byte {
 	return b
 }
 
-// useMapping looks at what was written before, and writes: some of it is synced, the rest is the kernel's.
+// useMapping looks at what was written before, and writes: some of it is synced, the rest is the
+// kernel's.
 func (m *manyOpen) useMapping(i int, b []byte, round int) error {
 	if !bytes.Equal(b, mappedContent(i, round)) {
 		return errors.New("other bytes than those that were written")

@@ -21,7 +21,8 @@ import (
 // writesModes are the ways to treat what is written, under each of which a mount is taken over.
 var writesModes = []string{"through", "writeback"}
 
-// eachWrites runs a test in each of these modes, which it has to hand to writing: the long way, in the default one only the short way.
+// eachWrites runs a test in each of these modes, which it has to hand to writing: the long way, in
+// the default one only the short way.
 func eachWrites(t *testing.T, test func(t *testing.T, mode string)) {
 	modes := writesModes
 	if !soak() {
@@ -58,7 +59,8 @@ func (p *plain) die() time.Duration {
 	return time.Since(began)
 }
 
-// within fails the test if a call that waits for the mount does not return in time. The call then ends when the mount is taken down.
+// within fails the test if a call that waits for the mount does not return in time. The call then
+// ends when the mount is taken down.
 func (p *plain) within(what string, call func() error) {
 	p.t.Helper()
 	if err := p.returns(wait.Timeout(), what, call); err != nil {
@@ -82,7 +84,8 @@ func (p *plain) returns(limit time.Duration, what string, call func() error) err
 	return nil
 }
 
-// reads starts another process that reads a file, past the page cache, and waits until it hangs in the read.
+// reads starts another process that reads a file, past the page cache, and waits until it hangs in
+// the read.
 func (p *plain) reads(name string) *reading {
 	p.t.Helper()
 	p.must(rig.DropFile(p.view(name)))

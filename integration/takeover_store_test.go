@@ -13,8 +13,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// TestTakeoverWithoutStore takes a mount over while the store is away, and while reads wait for it: what is local goes on, and each
-// read ends as it would have without a takeover.
+// TestTakeoverWithoutStore takes a mount over while the store is away, and while reads wait for it:
+// what is local goes on, and each read ends as it would have without a takeover.
 func TestTakeoverWithoutStore(t *testing.T) {
 	t.Parallel()
 	eachWrites(t, func(t *testing.T, mode string) {

@@ -16,7 +16,8 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// takeovers is how often tierfs is killed, and upgraded, under a broker. With the race detector a takeover takes seconds.
+// takeovers is how often tierfs is killed, and upgraded, under a broker. With the race detector a
+// takeover takes seconds.
 func takeovers() (kills, upgrades int) {
 	if soak() && checked == binary {
 		return 1000, 50
@@ -24,8 +25,9 @@ func takeovers() (kills, upgrades int) {
 	return 20, 5
 }
 
-// TestTakeover ends tierfs by SIGKILL at any moment, and hands the mount over to other binaries, while a broker is written to and
-// read from, hot and cold, and while another process does all else to files. Nobody notices but by a pause.
+// TestTakeover ends tierfs by SIGKILL at any moment, and hands the mount over to other binaries,
+// while a broker is written to and read from, hot and cold, and while another process does all else
+// to files. Nobody notices but by a pause.
 func TestTakeover(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, fsStore(t), rig.Options{Binary: checked, Settings: "[retention]\ndelete_grace = \"1 s\"\n"})
@@ -118,7 +120,8 @@ func copyOf(t *testing.T, binary string) string {
 	return path
 }
 
-// TestKilledHolder ends the holder by SIGKILL: the mount lives on, gets another one, and that one does what the first one did.
+// TestKilledHolder ends the holder by SIGKILL: the mount lives on, gets another one, and that one
+// does what the first one did.
 func TestKilledHolder(t *testing.T) {
 	t.Parallel()
 	p := newPlain(t, fsStore(t), "", "cold", "held")

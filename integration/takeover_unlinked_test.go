@@ -24,8 +24,9 @@ const (
 	deaths        = 8
 )
 
-// TestTakeoverOfUnlinked has files lose their names while they are open, some before each of many takeovers: they are what they were
-// until they are closed, and then nothing of them is left, with the holder, on the disk, or in tierfs' state.
+// TestTakeoverOfUnlinked has files lose their names while they are open, some before each of many
+// takeovers: they are what they were until they are closed, and then nothing of them is left, with
+// the holder, on the disk, or in tierfs' state.
 func TestTakeoverOfUnlinked(t *testing.T) {
 	t.Parallel()
 	eachWrites(t, func(t *testing.T, mode string) {
@@ -56,7 +57,8 @@ func TestTakeoverOfUnlinked(t *testing.T) {
 	})
 }
 
-// freeBytes is what a disk has free, with what the reserve has of it: that moves with the memory that the machine's programs use.
+// freeBytes is what a disk has free, with what the reserve has of it: that moves with the memory
+// that the machine's programs use.
 func (p *plain) freeBytes(disk string) int64 {
 	p.t.Helper()
 	var fs unix.Statfs_t
@@ -86,7 +88,8 @@ func (p *plain) leavesNothing(disk string, kept []string, free int64) {
 	})
 	pid, err := p.daemon.PID(daemon.Serves)
 	p.must(err)
-	p.eventually("the daemon has nothing open that has no name", func() bool { // the kernel tells it of a close a little later
+	// the kernel tells it of a close a little later
+	p.eventually("the daemon has nothing open that has no name", func() bool {
 		open, err := child.OpenFiles(pid, disk)
 		p.must(err)
 		return !slices.ContainsFunc(open, func(name string) bool { return strings.HasSuffix(name, "(deleted)") })

@@ -1,5 +1,5 @@
-// The longest test of all is in a file whose name comes late: Go starts parallel tests in about the reverse order, and what starts last has the
-// machine for itself in the end.
+// The longest test of all is in a file whose name comes late: Go starts parallel tests in about the
+// reverse order, and what starts last has the machine for itself in the end.
 
 package integration
 
@@ -16,12 +16,14 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// TestThreeBrokers runs a cluster, each broker on its own mount and volume, all in one bucket. Brokers, disks and daemons go and come
-// back while records are produced. After each, every record is read from the own copy of the broker that it befell, at the end from every broker's.
+// TestThreeBrokers runs a cluster, each broker on its own mount and volume, all in one bucket.
+// Brokers, disks and daemons go and come back while records are produced. After each, every record
+// is read from the own copy of the broker that it befell, at the end from every broker's.
 func TestThreeBrokers(t *testing.T) {
 	t.Parallel()
 	store := fsStore(t)
-	store.Env = append(store.Env, "TIERFS_STORE_SHARE=off") // as volumes go on that an earlier version has made; TestSharingBrokers has the others
+	// as volumes go on that an earlier version has made; TestSharingBrokers has the others
+	store.Env = append(store.Env, "TIERFS_STORE_SHARE=off")
 	c := newCluster(t, 3, rig.Options{Store: store, Settings: clusterSettings, Broker: clusterBroker})
 	c.nodes[0].must(c.Up(c.ctx))
 	for topic, partitions := range map[string]int{"main": 2, "small": 1} {
@@ -91,7 +93,8 @@ func (c *cluster) killed(f *fixture, load *kafka.Call) {
 	unchanged(c.t, restrict(sizes, evicted), restrict(f.segments(), evicted))
 }
 
-// wiped gives a broker a new disk: its volume is a new one, and its replicas come from the others, who have most of it in the store.
+// wiped gives a broker a new disk: its volume is a new one, and its replicas come from the others,
+// who have most of it in the store.
 func (c *cluster) wiped(f *fixture) {
 	c.evict()
 	old := f.volume()
@@ -128,8 +131,8 @@ func (c *cluster) wiped(f *fixture) {
 	}
 }
 
-// away moves the replicas of a topic off a broker and back, while its deleted objects wait for their grace. Returned are the uploads
-// that wait.
+// away moves the replicas of a topic off a broker and back, while its deleted objects wait for
+// their grace. Returned are the uploads that wait.
 func (c *cluster) away(f *fixture) map[string]bool {
 	c.evict()
 	topic := f.volume() + "main-"
@@ -183,8 +186,8 @@ type stray struct {
 	uploads map[string]bool // of the replica
 }
 
-// diskGone ends a broker's tierfs by SIGKILL. The others go on. While it is down, a topic is moved away from it, and comes back
-// when it does. With the new tierfs, the grace of what waited is over.
+// diskGone ends a broker's tierfs by SIGKILL. The others go on. While it is down, a topic is moved
+// away from it, and comes back when it does. With the new tierfs, the grace of what waited is over.
 func (c *cluster) diskGone(f *fixture, load *kafka.Call, old map[string]bool) stray {
 	c.evict()
 	evicted, left := f.remote(), stray{c.id(f) - 1, f.uploads(f.volume() + "small-")}
@@ -215,8 +218,10 @@ func (c *cluster) diskGone(f *fixture, load *kafka.Call, old map[string]bool) st
 	return left
 }
 
-// betweenRolls waits until no partition of a topic has begun a segment of 1 MiB lately, or is about to. When holder and daemon die together, what the kernel
-// had gathered is lost, as in a power cut. If that is the end of a segment behind which the next one has begun, Kafka does not notice that it is missing.
+// betweenRolls waits until no partition of a topic has begun a segment of 1 MiB lately, or is about
+// to. When holder and daemon die together, what the kernel had gathered is lost, as in a power cut.
+// If that is the end of a segment behind which the next one has begun, Kafka does not notice that
+// it is missing.
 func (f *fixture) betweenRolls(topic string) {
 	f.t.Helper()
 	f.eventually("no segment is new or nearly full", func() (bool, error) {
@@ -257,8 +262,8 @@ func (f *fixture) awaitHalt() {
 	}
 }
 
-// deleted deletes a topic: every volume deletes its own objects of it, and nothing else. What strays is no part of the topic, and
-// its objects go when somebody removes it.
+// deleted deletes a topic: every volume deletes its own objects of it, and nothing else. What
+// strays is no part of the topic, and its objects go when somebody removes it.
 func (c *cluster) deleted(strays []stray) {
 	f := c.nodes[0]
 	before := f.objects("/main-")

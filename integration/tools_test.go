@@ -28,7 +28,8 @@ func (p *plain) sh(script string) string {
 	return string(out)
 }
 
-// TestTools lets loose on a mount what people and their cron jobs use. Nothing is fetched that nobody reads.
+// TestTools lets loose on a mount what people and their cron jobs use. Nothing is fetched that
+// nobody reads.
 func TestTools(t *testing.T) {
 	t.Parallel()
 	p := newPlain(t, fsStore(t), "[fetch]\ndeny = [\"head\"]\n", "cold", "held")
@@ -86,8 +87,9 @@ func (p *plain) truth(t *testing.T) {
 	}
 }
 
-// free compares what a statfs says with what it says below. Others write to the same disk, so it is asked until nobody has. Two looks below
-// that agree do not show that: a file may have come and gone between them.
+// free compares what a statfs says with what it says below. Others write to the same disk, so it is
+// asked until nobody has. Two looks below that agree do not show that: a file may have come and
+// gone between them.
 func (p *plain) free(t *testing.T) {
 	var before, seen, after unix.Statfs_t
 	err := wait.Until(p.ctx, func() (bool, error) {
@@ -107,9 +109,9 @@ const (
 	buffered  = `exec dd if="$0" of=/dev/null bs=17 count=1 skip=3 status=none`
 )
 
-// TestKilledReaders hangs readers on a store that does not answer, and ends them by signals. One that a signal kills is gone at once,
-// also from a read that waits for ever; one that catches it, as dd does an interrupt, at the deadline of its read. Neither the mount
-// nor the others suffer.
+// TestKilledReaders hangs readers on a store that does not answer, and ends them by signals. One
+// that a signal kills is gone at once, also from a read that waits for ever; one that catches it,
+// as dd does an interrupt, at the deadline of its read. Neither the mount nor the others suffer.
 func TestKilledReaders(t *testing.T) {
 	t.Parallel()
 	type killed struct {
@@ -124,7 +126,8 @@ func TestKilledReaders(t *testing.T) {
 			{readAhead, syscall.SIGKILL}, {readAhead, syscall.SIGTERM}, {readAhead, syscall.SIGINT},
 			{direct, syscall.SIGKILL}, {direct, syscall.SIGTERM}, {buffered, syscall.SIGKILL}, {buffered, syscall.SIGTERM},
 		}},
-		{"6 s", []killed{{direct, syscall.SIGINT}, {buffered, syscall.SIGINT}}}, // a reader has to be seen in its read before that
+		// a reader has to be seen in its read before that
+		{"6 s", []killed{{direct, syscall.SIGINT}, {buffered, syscall.SIGINT}}},
 	} {
 		t.Run(c.timeout, func(t *testing.T) {
 			t.Parallel()
@@ -149,7 +152,8 @@ func TestKilledReaders(t *testing.T) {
 	}
 }
 
-// comesBack reads a segment until it is there: a fetch that hangs goes on hanging, and whoever reads the same meets his deadline.
+// comesBack reads a segment until it is there: a fetch that hangs goes on hanging, and whoever
+// reads the same meets his deadline.
 func (p *plain) comesBack(name string) {
 	p.t.Helper()
 	p.eventually(name+" is readable again", func() bool {

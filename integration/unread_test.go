@@ -9,8 +9,9 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// TestStartBeforeAllIsRead has a broker start on a mount that has read no directory yet, as on a volume with a million segments. It finds all of its
-// records, asks the store for nothing at its start, and can do everything, and nothing is wrong when all directories are read.
+// TestStartBeforeAllIsRead has a broker start on a mount that has read no directory yet, as on a
+// volume with a million segments. It finds all of its records, asks the store for nothing at its
+// start, and can do everything, and nothing is wrong when all directories are read.
 func TestStartBeforeAllIsRead(t *testing.T) {
 	t.Parallel()
 	orders := filepath.Join(t.TempDir(), "orders")
@@ -56,11 +57,13 @@ func TestStartBeforeAllIsRead(t *testing.T) {
 	}
 }
 
-// TestTopicMadeAnew deletes a topic and makes it again under its name, many times, while its segments are uploaded. Consumers get what was written
-// last, and no object stays of what was before.
+// TestTopicMadeAnew deletes a topic and makes it again under its name, many times, while its
+// segments are uploaded. Consumers get what was written last, and no object stays of what was
+// before.
 func TestTopicMadeAnew(t *testing.T) {
 	t.Parallel()
-	const settings = "[retention]\ndelete_grace = \"1 s\"\n[upload]\nbandwidth = \"2 MiB/s\"\n" // slow, so that uploads are under way
+	// slow, so that uploads are under way
+	const settings = "[retention]\ndelete_grace = \"1 s\"\n[upload]\nbandwidth = \"2 MiB/s\"\n"
 	f := newFixture(t, fsStore(t), rig.Options{Binary: checked, Settings: settings, Broker: map[string]string{"file.delete.delay.ms": "100"}})
 	f.up()
 	during := 0 // deletions of the topic while an upload was under way

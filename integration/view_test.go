@@ -69,7 +69,8 @@ func sealed(all map[string]attributes) map[string]attributes {
 	return kept
 }
 
-// remote are the segments of which only the marker is left, as the broker names them, with the marker's size.
+// remote are the segments of which only the marker is left, as the broker names them, with the
+// marker's size.
 func (f *fixture) remote() map[string]int64 {
 	f.t.Helper()
 	all := map[string]int64{}

@@ -38,7 +38,8 @@ func (t appendTarget) appends(bs string, mib int, more ...string) side {
 	}}
 }
 
-// removeAndSync removes the file that was written, and waits until the disk below has nothing left to do.
+// removeAndSync removes the file that was written, and waits until the disk below has nothing left
+// to do.
 func removeAndSync(path, disk string) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -50,10 +51,12 @@ func removeAndSync(path, disk string) error {
 	return joined(unix.Syncfs(int(dir.Fd())), dir.Close())
 }
 
-// appendRows compares buffered appends to mounts of both ways of writing with those to a plain directory on the same disk.
+// appendRows compares buffered appends to mounts of both ways of writing with those to a plain
+// directory on the same disk.
 //
-// The rows that count append as much as long says: see there. Another row has an fsync at the end of the same, inside the time that
-// is measured, and so it is of the disk for the most part. The rows of a burst append so little that it stays in memory natively.
+// The rows that count append as much as long says: see there. Another row has an fsync at the end
+// of the same, inside the time that is measured, and so it is of the disk for the most part. The
+// rows of a burst append so little that it stays in memory natively.
 func appendRows(ctx context.Context, b bench) (rows []row, err error) {
 	root := filepath.Join(b.root, "appends")
 	native := appendTarget{name: "native", dir: filepath.Join(root, "native", "append-0"), disk: root}
@@ -107,7 +110,8 @@ func appendsTo(ctx context.Context, b bench, back, thru, native appendTarget) (r
 	return rows, nil
 }
 
-// appendMount mounts a directory with one partition. The daemon has to be closed, also after an error, if there is one.
+// appendMount mounts a directory with one partition. The daemon has to be closed, also after an
+// error, if there is one.
 func (b bench) appendMount(ctx context.Context, root, writes string) (*daemon.Daemon, error) {
 	source := filepath.Join(root, "data")
 	if err := os.MkdirAll(filepath.Join(source, "append-0"), 0o755); err != nil {
@@ -129,9 +133,10 @@ func (b bench) appendMount(ctx context.Context, root, writes string) (*daemon.Da
 	return d, writesAs(ctx, d, writes)
 }
 
-// long is how many MiB have to be appended so that neither side only fills memory and neither is only as fast as the disk: a quarter
-// more than what may be dirty before the kernel begins to write it (it makes writers wait at one and a half of that), and at least
-// four times what the mount at dir may have dirty, so that most of it has gone through the daemon at the end.
+// long is how many MiB have to be appended so that neither side only fills memory and neither is
+// only as fast as the disk: a quarter more than what may be dirty before the kernel begins to write
+// it (it makes writers wait at one and a half of that), and at least four times what the mount at
+// dir may have dirty, so that most of it has gone through the daemon at the end.
 func long(dir string) (mib int, err error) {
 	stats, err := os.ReadFile("/proc/vmstat")
 	if err != nil {

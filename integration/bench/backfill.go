@@ -22,14 +22,16 @@ const (
 	hotSegmentName  = "local-hot-0/00000000000000000000.log"
 )
 
-// backfillRun is a broker of which one consumer reads evicted topics as fast as fetch.bandwidth lets it, while others use what is local.
+// backfillRun is a broker of which one consumer reads evicted topics as fast as fetch.bandwidth
+// lets it, while others use what is local.
 type backfillRun struct {
 	r      *rig.Rig
 	reads  []hotReads
 	topics int // that were produced to beside it
 }
 
-// backfillRows compares what hot reads and records at a fixed rate take at most (p99) beside such a backfill with what they take alone.
+// backfillRows compares what hot reads and records at a fixed rate take at most (p99) beside such a
+// backfill with what they take alone.
 func backfillRows(ctx context.Context, b bench) (rows []row, err error) {
 	server, slow, stop, err := b.behindProxy(ctx)
 	if err != nil {
@@ -96,7 +98,8 @@ func (f *backfillRun) rows(ctx context.Context, rounds int) ([]row, error) {
 	return rows, err
 }
 
-// beside measures while a topic is read, from when its first bytes, which come at once, are behind until before its end.
+// beside measures while a topic is read, from when its first bytes, which come at once, are behind
+// until before its end.
 func (f *backfillRun) beside(ctx context.Context, topic string) (p99s []float64, err error) {
 	fetched := func() (float64, error) { return f.r.Daemon.Metric(ctx, "tierfs_fetched_bytes_total") }
 	before, err := fetched()
@@ -132,7 +135,8 @@ func (f *backfillRun) measure(ctx context.Context) (p99s []float64, err error) {
 	return append(p99s, p99), err
 }
 
-// paced99 has the client produce to a topic of its own at a fixed rate. The client measures in microseconds, which Kafka's own tool does not.
+// paced99 has the client produce to a topic of its own at a fixed rate. The client measures in
+// microseconds, which Kafka's own tool does not.
 func paced99(ctx context.Context, r *rig.Rig, topic string) (float64, error) {
 	if _, err := r.Do(ctx, "create", "topic="+topic, "min=1024", "max=1024"); err != nil {
 		return 0, err
@@ -144,7 +148,8 @@ func paced99(ctx context.Context, r *rig.Rig, topic string) (float64, error) {
 	return float64(reply.Int("p99_us")), keptPace(reply)
 }
 
-// keptPace fails where the times are of the client's own queue. The last acknowledgement counts, so a run this short is never quite at its rate.
+// keptPace fails where the times are of the client's own queue. The last acknowledgement counts, so
+// a run this short is never quite at its rate.
 func keptPace(reply kafka.Reply) error {
 	if rate := float64(besideRecords) / reply.Duration("ms").Seconds(); reply.Int("acked") != besideRecords || rate < 0.8*besidePace {
 		return fmt.Errorf("%.0f records/s instead of %d: %v", rate, besidePace, reply)

@@ -13,7 +13,8 @@ import (
 // brokerPartitions is how many partitions the broker has whose starts are measured.
 const brokerPartitions = 2000
 
-// brokerStartRows compares how long a real Kafka needs until all its partitions answer: on a mount, and on a plain directory of the same disk.
+// brokerStartRows compares how long a real Kafka needs until all its partitions answer: on a mount,
+// and on a plain directory of the same disk.
 func brokerStartRows(ctx context.Context, b bench) ([]row, error) {
 	var rows []row
 	for _, what := range []string{"makes them", "starts after a clean stop", "starts after it was killed"} {
@@ -38,7 +39,8 @@ func brokerStartRows(ctx context.Context, b bench) ([]row, error) {
 	return rows, nil
 }
 
-// brokerStarts returns the seconds that a new broker takes for each row. Without a binary it has a plain directory. It keeps its mount between starts.
+// brokerStarts returns the seconds that a new broker takes for each row. Without a binary it has a
+// plain directory. It keeps its mount between starts.
 func (b bench) brokerStarts(ctx context.Context, binary string) (seconds []float64, err error) {
 	bucket, err := b.bucket()
 	if err != nil {

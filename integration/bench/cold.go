@@ -26,7 +26,8 @@ const (
 	scanLatency = 30 * time.Millisecond
 )
 
-// coldRun reads a volume of which nothing is local, each segment once, and the same objects by GETs of the same client.
+// coldRun reads a volume of which nothing is local, each segment once, and the same objects by GETs
+// of the same client.
 type coldRun struct {
 	b     bench
 	v     *volume
@@ -134,7 +135,8 @@ func (c *coldRun) random(ctx context.Context, latency time.Duration) (row, error
 	return compare(ctx, c.b.rounds, fmt.Sprintf("cold random reads of 64 KiB, store at %v", latency), "ms", "at most 1.3, and 2 ms", mount, get)
 }
 
-// inChunks reads in each chunk of a segment, in random order, and returns the median time in milliseconds.
+// inChunks reads in each chunk of a segment, in random order, and returns the median time in
+// milliseconds.
 func inChunks(read func(off int64) error, after func() error) (float64, error) {
 	chunks := rand.Perm(piece * 16 << 10 / coldChunk)
 	return timed(len(chunks), func(n int) error { return read(inChunk(chunks[n])) }, func(int) error { return after() })
@@ -145,7 +147,8 @@ func inChunk(k int) int64 {
 	return int64(k)*coldChunk + coldChunk/2 + rand.Int64N(coldChunk/4)/4096*4096
 }
 
-// timed does something n times, and returns the median time in milliseconds. What after does each time is not counted.
+// timed does something n times, and returns the median time in milliseconds. What after does each
+// time is not counted.
 func timed(n int, do, after func(n int) error) (float64, error) {
 	var took []float64
 	for i := range n {
@@ -171,8 +174,9 @@ func (c *coldRun) get(ctx context.Context, key string, off int64, p []byte) erro
 	return joined(err, r.Close())
 }
 
-// scan reads segments from their first byte to their last one, which tierfs writes to its cache; by hand the objects are fetched by as
-// many GETs at once as tierfs may have, of a chunk each, and written to files.
+// scan reads segments from their first byte to their last one, which tierfs writes to its cache; by
+// hand the objects are fetched by as many GETs at once as tierfs may have, of a chunk each, and
+// written to files.
 func (c *coldRun) scan(ctx context.Context) (row, error) {
 	c.link.Latency(scanLatency)
 	mount := side{name: "mount", run: func(ctx context.Context) (float64, error) {

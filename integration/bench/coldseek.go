@@ -100,7 +100,8 @@ func (s *seekRun) seek(ctx context.Context, count int) (float64, error) {
 	return median(took), nil
 }
 
-// many returns the time of the first record of a consumer that begins with the oldest record of all partitions.
+// many returns the time of the first record of a consumer that begins with the oldest record of all
+// partitions.
 func (s *seekRun) many(ctx context.Context) (float64, error) {
 	if err := makeCold(ctx, s.r); err != nil {
 		return 0, err

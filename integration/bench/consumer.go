@@ -27,8 +27,8 @@ func consumerRows(ctx context.Context, b bench) ([]row, error) {
 	})
 }
 
-// coldConsumerRows reads them from a store with several latencies. A consumer of local data beside raw GETs shows what the store's server and the
-// link alone take of the same processors.
+// coldConsumerRows reads them from a store with several latencies. A consumer of local data beside
+// raw GETs shows what the store's server and the link alone take of the same processors.
 func coldConsumerRows(ctx context.Context, b bench) (_ []row, err error) {
 	server, link, stop, err := b.behindLink(ctx)
 	if err != nil {
@@ -59,8 +59,9 @@ func coldConsumerRows(ctx context.Context, b bench) (_ []row, err error) {
 	})
 }
 
-// withConsumers returns the rows that are measured with a warm client that reads a topic from its beginning: an evicted one of which the
-// chunk cache has nothing, or a local one. Neither has a page in the mount's page cache.
+// withConsumers returns the rows that are measured with a warm client that reads a topic from its
+// beginning: an evicted one of which the chunk cache has nothing, or a local one. Neither has a
+// page in the mount's page cache.
 func (b bench) withConsumers(ctx context.Context, store rig.Store, rows func(consumers) ([]row, error)) (_ []row, err error) {
 	r, err := brokerRig(ctx, b.install, filepath.Join(b.root, "consumer-"+store.Name), b.binary, store, "", localTopics)
 	if err != nil {
@@ -102,7 +103,8 @@ func (c consumers) of(topic string, beside func(context.Context) error) side {
 	}}
 }
 
-// discardAll fetches objects, whose sizes it gets by key, by a GET for each chunk, and does nothing with their bytes.
+// discardAll fetches objects, whose sizes it gets by key, by a GET for each chunk, and does nothing
+// with their bytes.
 func discardAll(ctx context.Context, store objstore.Store, objects map[string]int64) error {
 	var gets errgroup.Group
 	gets.SetLimit(scanWorkers)

@@ -40,7 +40,8 @@ func coldCostRows(ctx context.Context, b bench) ([]row, error) {
 	})
 }
 
-// costRows measures a daemon's processor time for work, which moves costMiB and removes what it has left on the disk.
+// costRows measures a daemon's processor time for work, which moves costMiB and removes what it has
+// left on the disk.
 func (b bench) costRows(ctx context.Context, d *daemon.Daemon, what, goal string, work func() error) ([]row, error) {
 	what = "daemon's CPU time per GiB " + what
 	values, err := measure(ctx, b.rounds, what, []side{{run: func(ctx context.Context) (float64, error) {

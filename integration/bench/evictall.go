@@ -14,7 +14,8 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// evictAllRows shows how time and memory of `tierfs evict --all` grow with the number of local segments.
+// evictAllRows shows how time and memory of `tierfs evict --all` grow with the number of local
+// segments.
 func evictAllRows(ctx context.Context, b bench) ([]row, error) {
 	return evictBacklogs(ctx, b, b.scaled(4_000), b.scaled(40_000))
 }

@@ -62,9 +62,9 @@ func warmRead(path, rw, bs string) side {
 	}}
 }
 
-// fioRows compares reads of the mount with those of a plain directory on the same disk. The files are named and placed as a broker's
-// segments are. FUSE keeps its page cache in pages of 4 KiB, as tmpfs does, and ext4 and XFS in larger folios: tmpfs shows what that
-// alone costs.
+// fioRows compares reads of the mount with those of a plain directory on the same disk. The files
+// are named and placed as a broker's segments are. FUSE keeps its page cache in pages of 4 KiB, as
+// tmpfs does, and ext4 and XFS in larger folios: tmpfs shows what that alone costs.
 func fioRows(ctx context.Context, b bench) (rows []row, err error) {
 	root := filepath.Join(b.root, "fio")
 	native, source := filepath.Join(root, "native"), filepath.Join(root, "data")

@@ -18,9 +18,9 @@ const (
 	coldLatency = 2 * time.Second // of each GET
 )
 
-// hotRows compares what a read of local data takes at most (p99) while 64 readers wait for a slow store with what it takes alone.
-// First so that all of them may wait long, then with the settings as they are: then 4 of them wait, and the others are turned away
-// and come again.
+// hotRows compares what a read of local data takes at most (p99) while 64 readers wait for a slow
+// store with what it takes alone. First so that all of them may wait long, then with the settings
+// as they are: then 4 of them wait, and the others are turned away and come again.
 func hotRows(ctx context.Context, b bench) (rows []row, err error) {
 	server, slow, stop, err := b.behindProxy(ctx)
 	if err != nil {
@@ -133,8 +133,8 @@ func (h hotRun) rows(ctx context.Context, what string) (rows []row, err error) {
 	return rows, err
 }
 
-// hang starts the cold readers and returns when nearly as many wait as should. stop ends them, and waits until the daemon fetches nothing
-// more for them.
+// hang starts the cold readers and returns when nearly as many wait as should. stop ends them, and
+// waits until the daemon fetches nothing more for them.
 func (h hotRun) hang(ctx context.Context) (stop func() error, err error) {
 	if err := h.slow.Set(ctx, proxy.Slow); err != nil {
 		return nil, err

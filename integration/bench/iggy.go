@@ -40,7 +40,8 @@ func (b bench) newIggy(ctx context.Context, name, writes string, store rig.Store
 	if writes != "" {
 		d, err := daemon.New(daemon.Options{
 			Binary: b.binary, Dir: filepath.Join(s.root, "tierfs"), Source: s.config.Dir, Env: store.Env,
-			Mount: fmt.Sprintf("layout = \"iggy\"\nwrites = %q", writes), Settings: store.Settings + keepLocal + "[cache]\nsize = \"64 MiB\"\n", // less than what is read in a round
+			// less than what is read in a round
+			Mount: fmt.Sprintf("layout = \"iggy\"\nwrites = %q", writes), Settings: store.Settings + keepLocal + "[cache]\nsize = \"64 MiB\"\n",
 		})
 		if err != nil {
 			return nil, err
@@ -99,7 +100,8 @@ func iggyRows(ctx context.Context, b bench) ([]row, error) {
 	return rows, nil
 }
 
-// iggyStartRows is how long a start takes over evicted segments, and over local ones, both on a mount and out of the page cache.
+// iggyStartRows is how long a start takes over evicted segments, and over local ones, both on a
+// mount and out of the page cache.
 func iggyStartRows(ctx context.Context, b bench) (_ []row, err error) {
 	bucket, err := b.bucket()
 	if err != nil {

@@ -18,7 +18,8 @@ const (
 	iggyPolls   = 8                     // cold polls of a round, each of another segment
 	iggyDelay   = 30 * time.Millisecond // of a store that is near
 	iggyHanging = 2 * time.Second       // of one for which consumers wait
-	// iggySharing is a topic that shares a thread of the server with topic 0, where there are two or four.
+	// iggySharing is a topic that shares a thread of the server with topic 0, where there are two
+	// or four.
 	iggySharing = 4
 	// iggyPollPause is how long a consumer waits after a poll that gave nothing.
 	iggyPollPause = 100 * time.Millisecond
@@ -128,7 +129,8 @@ func timedBy(n int, do func(n int) (time.Duration, error)) (float64, error) {
 	return median(took), nil
 }
 
-// iggyWaitingRows is how long the slowest hundredth of the sends takes while many consumers wait for evicted data, and while nobody does.
+// iggyWaitingRows is how long the slowest hundredth of the sends takes while many consumers wait
+// for evicted data, and while nobody does.
 func iggyWaitingRows(ctx context.Context, b bench) (_ []row, err error) {
 	const each = 4 // segments for each consumer in a round: enough for longer than the sends take
 	c, stop, err := b.newColdIggy(ctx, "waiting", each*iggyReaders*(b.rounds+1), iggyHanging)
@@ -164,7 +166,8 @@ func iggyWaitingRows(ctx context.Context, b bench) (_ []row, err error) {
 		side{name: "waiting", goal: "at most 1.5", run: busy}, side{name: "idle", run: slowest})
 }
 
-// consume polls a message of every iggyReaders-th segment from one on, until it has so many or ctx ends. A consumer that gets nothing comes again.
+// consume polls a message of every iggyReaders-th segment from one on, until it has so many or ctx
+// ends. A consumer that gets nothing comes again.
 func (c *coldIggy) consume(ctx context.Context, segment, count int) {
 	for n := 0; n < count && ctx.Err() == nil; {
 		got, err := c.Do(ctx, iggybroker.Request{Do: "poll", Topic: 0, Offset: uint64(segment+n*iggyReaders) * 1000, Count: 1})

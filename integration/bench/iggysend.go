@@ -13,7 +13,8 @@ import (
 type iggySender struct {
 	*iggyServer
 	b bench
-	// Of each segment that was closed: how many MiB of it the kernel had not written then, and how many milliseconds the close took.
+	// Of each segment that was closed: how many MiB of it the kernel had not written then, and how
+	// many milliseconds the close took.
 	dirty, closing []float64
 }
 
@@ -45,7 +46,8 @@ func (s *iggySender) poll(ctx context.Context) (float64, error) {
 	return float64(got.Count) / 1000 / got.Took.Seconds(), err
 }
 
-// iggySendRows compares what producers send and consumers read, first while uploads are paused, and says what the end of a segment costs.
+// iggySendRows compares what producers send and consumers read, first while uploads are paused, and
+// says what the end of a segment costs.
 func iggySendRows(ctx context.Context, b bench) (rows []row, err error) {
 	bucket, err := b.bucket()
 	if err != nil {

@@ -22,13 +22,15 @@ const (
 	pacedWarmup = 60_000 // of those, at the start: the tool's own code is compiled meanwhile
 )
 
-// latency is what Kafka's tool says of the time from a record's send to its acknowledgement, in milliseconds.
+// latency is what Kafka's tool says of the time from a record's send to its acknowledgement, in
+// milliseconds.
 type latency struct {
 	mean float64
 	p99  float64 // the tool has whole milliseconds
 }
 
-// latencyRows compares how long records of 1 KiB take to be acknowledged at a pace that all sides keep up with, while uploads are paused.
+// latencyRows compares how long records of 1 KiB take to be acknowledged at a pace that all sides
+// keep up with, while uploads are paused.
 func latencyRows(ctx context.Context, b bench) (_ []row, err error) {
 	var all brokers
 	defer func() { err = joined(err, all.close()) }()
@@ -77,7 +79,8 @@ func (b bench) latency(ctx context.Context, r *rig.Rig, topic string) (latency, 
 // steadyLine is what ProducerPerformance prints at its end of all records but those of the warm-up.
 var steadyLine = regexp.MustCompile(`steady state records sent, ([0-9.]+) records/sec \([0-9.]+ MB/sec\), ([0-9.]+) ms avg latency, .* ([0-9]+) ms 99th,`)
 
-// pacedProducer is a run of Kafka's own tool, in a JVM of its own. A broker that does not keep the pace is an error.
+// pacedProducer is a run of Kafka's own tool, in a JVM of its own. A broker that does not keep the
+// pace is an error.
 func pacedProducer(ctx context.Context, broker *kafka.Broker, topic string, records, warmup int) (latency, error) {
 	root, err := testserver.ModuleRoot()
 	if err != nil {

@@ -18,9 +18,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A load is a process that uses a mount as a broker does while tierfs is taken over: this program again, with "load" as its first
-// argument. It looks up every file, keeps some open, and then one thread reads what no cache of the kernel has, and another one appends.
-// A call that fails, or reads something wrong, ends the process.
+// A load is a process that uses a mount as a broker does while tierfs is taken over: this program
+// again, with "load" as its first argument. It looks up every file, keeps some open, and then one
+// thread reads what no cache of the kernel has, and another one appends. A call that fails, or
+// reads something wrong, ends the process.
 
 const (
 	loadPause  = time.Millisecond // of each thread, after each call
@@ -73,7 +74,8 @@ func (w *watch) call(gate *sync.RWMutex, do func() error) {
 	w.ended.Broadcast()
 }
 
-// take waits until a call has ended that began after now, and returns the longest one, and how many there were, since the last take.
+// take waits until a call has ended that began after now, and returns the longest one, and how many
+// there were, since the last take.
 func (w *watch) take() (longest time.Duration, calls int) {
 	now := time.Now()
 	w.mu.Lock()
@@ -109,7 +111,8 @@ func runLoad(args []string) error {
 	return l.answer(os.Stdin, os.Stdout)
 }
 
-// prepare looks up everything below the mount, and opens what is to be open. Segments are open for writing, too, as a broker has them.
+// prepare looks up everything below the mount, and opens what is to be open. Segments are open for
+// writing, too, as a broker has them.
 func (l *load) prepare(dir, segments string, open int, appendTo string) (err error) {
 	var others []string
 	err = filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {

@@ -16,8 +16,10 @@ import (
 
 // Requests to a load, one a line; each gets one loadReply as a line of JSON.
 const (
-	askReady  = "ready"  // the first one: everything is looked up and open
-	askPauses = "pauses" // the longest calls since the last one; replied when all threads have done a call that began after it
+	askReady = "ready" // the first one: everything is looked up and open
+	// the longest calls since the last one; replied when all threads have done a call that began
+	// after it
+	askPauses = "pauses"
 	askRest   = "rest"   // both threads stop, no call lasts
 	askWork   = "work"   // they go on
 	askVerify = "verify" // at rest: read back what was appended

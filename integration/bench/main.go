@@ -1,6 +1,6 @@
-// Bench measures what docs/benchmarks.md reports: what the mount costs a broker against the same disk without it, and what tierfs makes
-// of its store. It prints a Markdown table of absolute figures and ratios, each the median of
-// alternating rounds in one run.
+// Bench measures what docs/benchmarks.md reports: what the mount costs a broker against the same
+// disk without it, and what tierfs makes of its store. It prints a Markdown table of absolute
+// figures and ratios, each the median of alternating rounds in one run.
 //
 // It works in a temporary directory and leaves nothing behind, also when it is interrupted.
 package main
@@ -30,7 +30,8 @@ type bench struct {
 	binary  string // tierfs; "" = it is built
 	rounds  int
 	quick   bool // fewer rounds, and an eighth of everything else that can be smaller: to see that it runs
-	// segments are those of the group "scale", and disk is a file in which they stay; "": they are made anew.
+	// segments are those of the group "scale", and disk is a file in which they stay; "": they are
+	// made anew.
 	segments int
 	disk     string
 }

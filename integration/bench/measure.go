@@ -7,15 +7,17 @@ import (
 	"time"
 )
 
-// side is one of the things that a row compares. Its function does the work once and returns how fast it was.
+// side is one of the things that a row compares. Its function does the work once and returns how
+// fast it was.
 type side struct {
 	name string
 	goal string // what its ratio has to reach where it is the left one of a row, as text; "" = reported only
 	run  func(ctx context.Context) (float64, error)
 }
 
-// row is one line of the table: what, in which unit, and the numbers of the rounds. It is of two sides and its result is the
-// median of the rounds' ratios, or it is of one (no right name), whose median counts.
+// row is one line of the table: what, in which unit, and the numbers of the rounds. It is of two
+// sides and its result is the median of the rounds' ratios, or it is of one (no right name), whose
+// median counts.
 type row struct {
 	what, unit  string
 	goal        string // what the result has to reach, as text; "" = reported only
@@ -85,8 +87,9 @@ func against(what, unit string, sides []side, values [][]float64) (rows []row) {
 	return rows
 }
 
-// alternate has each of the sides run once a round, and the rounds go through all orders: whatever drifts on the machine, or is left
-// by the side before, meets all alike. One round before the first one is not counted.
+// alternate has each of the sides run once a round, and the rounds go through all orders: whatever
+// drifts on the machine, or is left by the side before, meets all alike. One round before the first
+// one is not counted.
 func alternate(rounds int, runs ...func(counted bool) error) error {
 	all := orders(len(runs))
 	for round := -1; round < rounds; round++ {

@@ -12,14 +12,17 @@ import (
 const (
 	// perRound is how many records of 1 KiB a topic has that is consumed in one round.
 	perRound = 1 << 20
-	// producedBytes and producedBatches are the most that a producer sends in one round, in records of which eight make a batch.
+	// producedBytes and producedBatches are the most that a producer sends in one round, in records
+	// of which eight make a batch.
 	producedBytes   = 512 << 20
 	producedBatches = 4096
-	// warmUps is how many such rounds a broker and its client need until their code is compiled. Until then they are the bottleneck.
+	// warmUps is how many such rounds a broker and its client need until their code is compiled.
+	// Until then they are the bottleneck.
 	warmUps = 6
 )
 
-// segmentBytes makes segments small enough that a round seals some, and large enough that sealing is rare.
+// segmentBytes makes segments small enough that a round seals some, and large enough that sealing
+// is rare.
 const segmentBytes = 64 << 20
 
 // brokerSettings are those of the measured brokers: the defaults of Kafka, but for the segments' size.
@@ -28,8 +31,8 @@ var brokerSettings = map[string]string{
 	"log.flush.offset.checkpoint.interval.ms": "1000",
 }
 
-// brokerRig is a running broker, on the mount or (without a binary) on a plain directory. mount are lines of [mount], settings further
-// tables, of which [retention] must not be one.
+// brokerRig is a running broker, on the mount or (without a binary) on a plain directory. mount are
+// lines of [mount], settings further tables, of which [retention] must not be one.
 func brokerRig(ctx context.Context, install kafka.Install, root, binary string, store rig.Store, mount, settings string) (*rig.Rig, error) {
 	r, err := rig.New(rig.Options{
 		Install: install, Root: root, Binary: binary, Store: store, Mount: mount, Broker: brokerSettings, Measured: true, Heap: "1g",
@@ -70,7 +73,8 @@ func rate(reply kafka.Reply) float64 {
 // brokers are running ones that are compared.
 type brokers struct{ writeback, through, native *rig.Rig }
 
-// each calls f for every broker, the native one last, and stops at the first error. mount is false for the native one.
+// each calls f for every broker, the native one last, and stops at the first error. mount is false
+// for the native one.
 func (all *brokers) each(f func(r **rig.Rig, name string, mount bool) error) error {
 	for _, one := range []struct {
 		r     **rig.Rig
@@ -126,7 +130,8 @@ func (all *brokers) tell(ctx context.Context, command string) error {
 	})
 }
 
-// producerRows compares brokers on mounts of both ways of writing with one on a plain directory, first while uploads are paused.
+// producerRows compares brokers on mounts of both ways of writing with one on a plain directory,
+// first while uploads are paused.
 func producerRows(ctx context.Context, b bench) (rows []row, err error) {
 	var all brokers
 	defer func() { err = joined(err, all.close()) }()

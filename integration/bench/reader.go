@@ -22,7 +22,8 @@ import (
 // retryPause is how long a cold reader waits after an error, as a consumer does.
 const retryPause = 50 * time.Millisecond
 
-// Readers are processes of their own, as a broker is: this program again, with "reader" as its first argument.
+// Readers are processes of their own, as a broker is: this program again, with "reader" as its
+// first argument.
 
 // hotReads is a reader of one file, at random places.
 type hotReads struct {
@@ -32,7 +33,8 @@ type hotReads struct {
 	warm  bool // the file is in the page cache; else no read finds anything there
 }
 
-// run has a process of its own do the reads, and returns the 99th percentile of their times in microseconds.
+// run has a process of its own do the reads, and returns the 99th percentile of their times in
+// microseconds.
 func (h hotReads) run(ctx context.Context) (float64, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -48,8 +50,8 @@ func (h hotReads) run(ctx context.Context) (float64, error) {
 	return report.P99, json.Unmarshal(out, &report)
 }
 
-// coldReaders starts a process with so many threads that read segments until it is killed: sequentially, each one segment after
-// the other, or at random places.
+// coldReaders starts a process with so many threads that read segments until it is killed:
+// sequentially, each one segment after the other, or at random places.
 func coldReaders(threads int, sequential bool, paths []string) (*child.Process, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -114,7 +116,8 @@ func coldRead(path string, sequential bool) error {
 	return err
 }
 
-// timeReads reads each block of the file once, in random order, and again from the start until there are enough.
+// timeReads reads each block of the file once, in random order, and again from the start until
+// there are enough.
 func timeReads(h hotReads) error {
 	f, err := os.Open(h.path)
 	if err != nil {

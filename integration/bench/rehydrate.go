@@ -14,7 +14,8 @@ import (
 // recalled is how many segments of 64 MiB are brought back at once.
 const recalled = 8
 
-// rehydrateRows brings evicted segments back by `tierfs rehydrate`, and by GETs of the same objects that are written to durable files.
+// rehydrateRows brings evicted segments back by `tierfs rehydrate`, and by GETs of the same objects
+// that are written to durable files.
 func rehydrateRows(ctx context.Context, b bench) ([]row, error) {
 	return b.withColdRun(ctx, "rehydrate", b.scaled(recalled), func(c *coldRun) ([]row, error) { return c.rehydrate(ctx) })
 }

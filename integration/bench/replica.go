@@ -23,8 +23,8 @@ type replicaRun struct {
 	plan   string // path; "": Kafka copies all
 }
 
-// replicaRows compares how long it takes until a second broker has a partition of 2 GiB in sync: planted from the store, and copied by Kafka, on native
-// directories and from evicted segments.
+// replicaRows compares how long it takes until a second broker has a partition of 2 GiB in sync:
+// planted from the store, and copied by Kafka, on native directories and from evicted segments.
 func replicaRows(ctx context.Context, b bench) (rows []row, err error) {
 	planted, err := newReplicaRun(ctx, b, "seeded")
 	if err != nil {
@@ -112,7 +112,8 @@ func (r *replicaRun) fill(ctx context.Context, b bench) error {
 	})
 }
 
-// run gives the second broker the partition and returns after how many seconds it is in sync. Then the broker loses it again.
+// run gives the second broker the partition and returns after how many seconds it is in sync. Then
+// the broker loses it again.
 func (r *replicaRun) run(ctx context.Context) (float64, error) {
 	first, second := r.c.Nodes[0], r.c.Nodes[1]
 	began := time.Now()

@@ -12,8 +12,9 @@ const (
 	restQuiet = 10 * time.Second // then nobody calls
 )
 
-// atRest is what holder and daemon have in memory a while after some load: what is their own (anonymous and shared memory) and with the
-// pages of files that they map, which is their own binary for the most part.
+// atRest is what holder and daemon have in memory a while after some load: what is their own
+// (anonymous and shared memory) and with the pages of files that they map, which is their own
+// binary for the most part.
 func (t *takeoverRun) atRest(ctx context.Context) ([]row, error) {
 	// Both processes map the same pages of the executable, so only the daemon's goal includes them.
 	roles := []struct {

@@ -45,8 +45,9 @@ type shown struct {
 	quiet func() error // returns when nothing is fetched any more
 }
 
-// rivalRows compares cold scans and cold random reads through tierfs with those of the same objects through rclone and s3fs.
-// Each mount lives for one side of one round, and begins with nothing in any cache but the names and attributes of the files.
+// rivalRows compares cold scans and cold random reads through tierfs with those of the same objects
+// through rclone and s3fs. Each mount lives for one side of one round, and begins with nothing in
+// any cache but the names and attributes of the files.
 func rivalRows(ctx context.Context, b bench) (rows []row, err error) {
 	r := &rivalRun{b: b}
 	var stop func() error
@@ -124,7 +125,8 @@ func sidesOf(all []rival, goal string, read func(shown) (float64, error)) (sides
 	return sides
 }
 
-// readEach times one read in each segment, all of which are open, and returns the median in milliseconds.
+// readEach times one read in each segment, all of which are open, and returns the median in
+// milliseconds.
 func readEach(m shown) (float64, error) {
 	var files []*os.File
 	for _, path := range m.paths {
@@ -172,7 +174,8 @@ func (r *rivalRun) tierfs(ctx context.Context) (m shown, stop func() error, err 
 	return m, stop, m.quiet()
 }
 
-// other shows the bucket by another program. command is given where to mount, and a directory for all else.
+// other shows the bucket by another program. command is given where to mount, and a directory for
+// all else.
 func (r *rivalRun) other(ctx context.Context, command func(dir, state string) (*exec.Cmd, error)) (m shown, stop func() error, err error) {
 	state, err := os.MkdirTemp(r.b.root, "rival-")
 	if err != nil {
@@ -186,7 +189,8 @@ func (r *rivalRun) other(ctx context.Context, command func(dir, state string) (*
 	if err != nil {
 		return m, nil, err
 	}
-	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + state}, cmd.Env...) // no settings of the user's own
+	// no settings of the user's own
+	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + state}, cmd.Env...)
 	output, err := child.NewOutput(filepath.Join(state, "output"))
 	if err != nil {
 		return m, nil, err
@@ -225,7 +229,8 @@ func takeDown(process *child.Process, dir string) error {
 	return joined(err, process.Stop(rivalGrace))
 }
 
-// rclone has the cache for which its users who want speed choose it; everything else is as it is by default.
+// rclone has the cache for which its users who want speed choose it; everything else is as it is by
+// default.
 func (r *rivalRun) rclone(dir, state string) (*exec.Cmd, error) {
 	cmd := exec.Command("rclone", "mount", ":s3:"+r.server.bucket, dir, "--read-only",
 		"--vfs-cache-mode", "full", "--cache-dir", filepath.Join(state, "cache"), "--config", filepath.Join(state, "none"))

@@ -12,7 +12,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
-// stackRun moves a file to an S3 server and back, through all that tierfs has between itself and a store, and by calls of the SDK.
+// stackRun moves a file to an S3 server and back, through all that tierfs has between itself and a
+// store, and by calls of the SDK.
 type stackRun struct {
 	store  objstore.Store
 	raw    *s3test.Raw
@@ -23,7 +24,8 @@ type stackRun struct {
 	buf    []byte
 }
 
-// stackRows compares PUTs and GETs of three sizes. On tierfs' side the checksum is computed first, as for an upload.
+// stackRows compares PUTs and GETs of three sizes. On tierfs' side the checksum is computed first,
+// as for an upload.
 func stackRows(ctx context.Context, b bench) (rows []row, err error) {
 	server, err := b.s3Server(ctx)
 	if err != nil {
@@ -88,7 +90,8 @@ func (r *stackRun) rows(ctx context.Context, b bench, what string) (rows []row, 
 	return []row{puts, gets}, joined(err, r.store.Delete(ctx, key))
 }
 
-// side does something so many times, each with a key of its own, and removes the objects when the time has been taken.
+// side does something so many times, each with a key of its own, and removes the objects when the
+// time has been taken.
 func (r *stackRun) side(name string, times int, do func(key string) error) side {
 	return side{name: name, run: func(ctx context.Context) (float64, error) {
 		var keys []string

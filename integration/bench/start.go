@@ -16,8 +16,9 @@ import (
 // startPartitions is how many partitions the broker has whose file system calls are measured.
 const startPartitions = 1000
 
-// startRows compares how long the file system calls take that Kafka makes for many partitions: on a mount and on a plain directory of the same disk. The
-// broker's own work is left out, so these ratios are larger than those of its starts.
+// startRows compares how long the file system calls take that Kafka makes for many partitions: on a
+// mount and on a plain directory of the same disk. The broker's own work is left out, so these
+// ratios are larger than those of its starts.
 func startRows(ctx context.Context, b bench) (rows []row, err error) {
 	root := filepath.Join(b.root, "start")
 	native := filepath.Join(root, "native")
@@ -56,8 +57,8 @@ func startRows(ctx context.Context, b bench) (rows []row, err error) {
 
 var startPhases = []kafkacalls.Phase{kafkacalls.Makes, kafkacalls.Stops, kafkacalls.StartsClean, kafkacalls.StartsKilled}
 
-// partitionCalls has a process of its own make the calls of each phase, as a broker is one, and tells how many seconds each took. At the end the partitions
-// are removed.
+// partitionCalls has a process of its own make the calls of each phase, as a broker is one, and
+// tells how many seconds each took. At the end the partitions are removed.
 func partitionCalls(ctx context.Context, dir string, count int, took func(phase int, seconds float64)) (err error) {
 	self, err := os.Executable()
 	if err != nil {

@@ -30,9 +30,9 @@ const (
 // keepLocal has retention evict nothing by itself.
 const keepLocal = "[retention]\ndefault_local_retention_age = \"unlimited\"\n"
 
-// takeoverRows is how long one that reads and one that appends wait when the daemon is killed, and when another binary takes over: in
-// both ways of writing, on a mount of which the kernel knows 10,000 inodes, 1,000 of them open. And what holder and daemon take at
-// rest after that.
+// takeoverRows is how long one that reads and one that appends wait when the daemon is killed, and
+// when another binary takes over: in both ways of writing, on a mount of which the kernel knows
+// 10,000 inodes, 1,000 of them open. And what holder and daemon take at rest after that.
 func takeoverRows(ctx context.Context, b bench) (rows []row, err error) {
 	for _, writes := range []string{writeback, through} {
 		more, err := b.takeoversOf(ctx, writes)
@@ -92,7 +92,8 @@ func (b bench) takeoversOf(ctx context.Context, writes string) (rows []row, err 
 	return rows, t.verify(ctx)
 }
 
-// takeoverVolume makes a log directory with some hundred small segments, an active one that is appended to, and many other files.
+// takeoverVolume makes a log directory with some hundred small segments, an active one that is
+// appended to, and many other files.
 func (b bench) takeoverVolume(writes string) (*volume, error) {
 	v, err := newVolume(filepath.Join(b.root, "takeover-"+writes))
 	if err != nil {
@@ -142,7 +143,8 @@ func (t *takeoverRun) mount(ctx context.Context) error {
 	return err
 }
 
-// ready waits until the load has begun, and insists on what it should be: enough files, and reads that do reach the daemon.
+// ready waits until the load has begun, and insists on what it should be: enough files, and reads
+// that do reach the daemon.
 func (t *takeoverRun) ready(ctx context.Context) (err error) {
 	if t.size, err = t.load.ask(ctx, askReady); err != nil {
 		return err
@@ -211,8 +213,9 @@ func (t *takeoverRun) once(ctx context.Context, act func(ctx context.Context) er
 	return before, during, writesAs(ctx, t.v.d, t.writes)
 }
 
-// kill ends the daemon, and waits for its end and no more: what the load asks from then on, the successor answers. Whoever waited for
-// the successor by asking it would take the processor away from it.
+// kill ends the daemon, and waits for its end and no more: what the load asks from then on, the
+// successor answers. Whoever waited for the successor by asking it would take the processor away
+// from it.
 func (t *takeoverRun) kill(ctx context.Context) (err error) {
 	pid, err := t.v.d.PID(daemon.Serves)
 	if err != nil {

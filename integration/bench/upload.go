@@ -18,7 +18,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
-// uploaded is how many sealed segments a round uploads, one after the other: they belong to one partition.
+// uploaded is how many sealed segments a round uploads, one after the other: they belong to one
+// partition.
 const uploaded = 8
 
 // target is one store: for tierfs, and for PUTs by hand of the same files through the same client code.
@@ -27,8 +28,8 @@ type target struct {
 	raw   objstore.Store
 }
 
-// uploadRows compares how fast tierfs brings a backlog of segments into a store, from the mount until all are verified and marked,
-// with bare PUTs of the same files.
+// uploadRows compares how fast tierfs brings a backlog of segments into a store, from the mount
+// until all are verified and marked, with bare PUTs of the same files.
 func uploadRows(ctx context.Context, b bench) (rows []row, err error) {
 	source, err := backlog(ctx, b)
 	if err != nil {
@@ -154,7 +155,8 @@ func put(ctx context.Context, store objstore.Store, path string) error {
 	return store.Put(ctx, filepath.Base(path), body, objstore.PutOptions{IfAbsent: true})
 }
 
-// uploadOnce mounts over the backlog with an empty store and waits until tierfs counts all of it as uploaded.
+// uploadOnce mounts over the backlog with an empty store and waits until tierfs counts all of it as
+// uploaded.
 func uploadOnce(ctx context.Context, b bench, source string, fresh func(context.Context) (target, error)) (rate float64, err error) {
 	t, err := fresh(ctx)
 	if err != nil {

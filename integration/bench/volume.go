@@ -28,7 +28,8 @@ func writesSetting(writes string) string {
 	return fmt.Sprintf("layout = \"kafka\"\nwrites = %q", writes)
 }
 
-// writesAs fails if a mount writes in another way than it should: it must not be measured under a wrong name.
+// writesAs fails if a mount writes in another way than it should: it must not be measured under a
+// wrong name.
 func writesAs(ctx context.Context, d *daemon.Daemon, writes string) error {
 	s, err := d.Status(ctx)
 	if err == nil && s.Writes != writes {
@@ -69,7 +70,8 @@ func newVolume(root string) (*volume, error) {
 	return v, nil
 }
 
-// coldVolume is a volume with a partition of segments of one piece each, for reading cold. It returns their paths, too.
+// coldVolume is a volume with a partition of segments of one piece each, for reading cold. It
+// returns their paths, too.
 func (b bench) coldVolume(name string) (v *volume, cold []string, err error) {
 	if v, err = newVolume(filepath.Join(b.root, name)); err != nil {
 		return nil, nil, err
@@ -81,8 +83,8 @@ func (b bench) coldVolume(name string) (v *volume, cold []string, err error) {
 	return v, cold, err
 }
 
-// fill gives a partition sealed segments of so many pieces, each of so many batches, and an empty active one. It returns the names of
-// the sealed ones.
+// fill gives a partition sealed segments of so many pieces, each of so many batches, and an empty
+// active one. It returns the names of the sealed ones.
 func (v *volume) fill(partition string, segments, pieces, batches int) (names []string, err error) {
 	if err := os.MkdirAll(filepath.Join(v.source, partition), 0o755); err != nil {
 		return nil, err
@@ -177,7 +179,8 @@ func (b bench) s3Server(ctx context.Context) (*s3Server, error) {
 	return s, nil
 }
 
-// behindProxy is an s3Server and a proxy before it, which lets as many bytes through as there are. stop ends both.
+// behindProxy is an s3Server and a proxy before it, which lets as many bytes through as there are.
+// stop ends both.
 func (b bench) behindProxy(ctx context.Context) (server *s3Server, slow *proxy.Proxy, stop func() error, err error) {
 	if server, err = b.s3Server(ctx); err != nil {
 		return nil, nil, nil, err

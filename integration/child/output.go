@@ -10,8 +10,8 @@ import (
 	"sync"
 )
 
-// Output collects what a child prints: it is the child's stdout or stderr. Every line goes to a file, and whoever waits for one
-// is woken by it. Safe for use by several goroutines.
+// Output collects what a child prints: it is the child's stdout or stderr. Every line goes to a
+// file, and whoever waits for one is woken by it. Safe for use by several goroutines.
 type Output struct {
 	mu      sync.Mutex
 	file    *os.File

@@ -13,7 +13,8 @@ import (
 	"syscall"
 )
 
-// OpenFiles lists the descriptors of a process that point below dir, as "fd path". A descriptor that is closed meanwhile is left out.
+// OpenFiles lists the descriptors of a process that point below dir, as "fd path". A descriptor
+// that is closed meanwhile is left out.
 func OpenFiles(pid int, dir string) ([]string, error) {
 	fds := fmt.Sprintf("/proc/%d/fd", pid)
 	entries, err := os.ReadDir(fds)
@@ -50,7 +51,8 @@ func Status(pid int, line string) (int64, error) {
 	return 0, fmt.Errorf("process %d has no %s: it has ended", pid, line)
 }
 
-// portsGiven is how many ports this process has asked for. They are given once: a server that is down keeps its port.
+// portsGiven is how many ports this process has asked for. They are given once: a server that is
+// down keeps its port.
 var portsGiven atomic.Int64
 
 // Ports that are given lie below those that the kernel gives to outgoing connections.
@@ -59,7 +61,8 @@ const (
 	lastPort  = 32_000
 )
 
-// FreePorts returns n loopback TCP ports that nobody listens on at this moment, and that no living process was given before.
+// FreePorts returns n loopback TCP ports that nobody listens on at this moment, and that no living
+// process was given before.
 func FreePorts(n int) ([]int, error) {
 	var ports []int
 	for tried := 0; len(ports) < n; tried++ {
@@ -79,8 +82,9 @@ func FreePorts(n int) ([]int, error) {
 	return ports, nil
 }
 
-// claim fails with EADDRINUSE unless a TCP port is free and nobody has claimed it. The claim is a socket on the UDP port of that number, which stays
-// open until this process ends: the tests of other packages run beside it, and nobody listens on a port while its server starts or is down.
+// claim fails with EADDRINUSE unless a TCP port is free and nobody has claimed it. The claim is a
+// socket on the UDP port of that number, which stays open until this process ends: the tests of
+// other packages run beside it, and nobody listens on a port while its server starts or is down.
 func claim(port int) error {
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_DGRAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {

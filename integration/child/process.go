@@ -1,8 +1,9 @@
-// Package child runs the programs that the tests, the demo and the benchmarks are about: a broker, a client, a daemon.
+// Package child runs the programs that the tests, the demo and the benchmarks are about: a broker,
+// a client, a daemon.
 //
-// It promises that a child never outlives its parent, however the parent ends (the kernel kills it), that a child does not see
-// the terminal's Ctrl-C (the parent decides the order in which things stop), and that a wait for what a child prints is woken by
-// the line itself.
+// It promises that a child never outlives its parent, however the parent ends (the kernel kills
+// it), that a child does not see the terminal's Ctrl-C (the parent decides the order in which
+// things stop), and that a wait for what a child prints is woken by the line itself.
 package child
 
 import (
@@ -35,7 +36,8 @@ func Start(cmd *exec.Cmd) (*Process, error) {
 	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
 	started := make(chan error)
 	go func() {
-		// The death signal is tied to the thread that forked: this one stays for as long as the child runs.
+		// The death signal is tied to the thread that forked: this one stays for as long as the
+		// child runs.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()

@@ -112,7 +112,8 @@ func minting(t *testing.T, p point) {
 	v.forgotten()
 }
 
-// damaging kills a volume that is about to upload its first segment that does not verify, which the first release could not read.
+// damaging kills a volume that is about to upload its first segment that does not verify, which the
+// first release could not read.
 func damaging(t *testing.T, at point) {
 	v := newVolume(t, "", crash, through)
 	v.must(v.restart())
@@ -151,7 +152,8 @@ func (v *volume) restart() error {
 	return v.daemon.Start(ctx)
 }
 
-// round kills once at each point of a group, then waits for the graces and holds the store against what is left.
+// round kills once at each point of a group, then waits for the graces and holds the store against
+// what is left.
 func (v *volume) round(g group, round int, count *tally) {
 	v.t.Helper()
 	var kills []kill

@@ -38,9 +38,9 @@ func (v *volume) crashing() *death {
 	return &death{came: v.daemon.Process().Done()}
 }
 
-// dying expects the end of the daemon at each of the points, one daemon after the other. Then nothing is ordered any more: who
-// comes next has to get through. The orders of the later points stand from now on, because nobody could be quick enough; they
-// are of the start.
+// dying expects the end of the daemon at each of the points, one daemon after the other. Then
+// nothing is ordered any more: who comes next has to get through. The orders of the later points
+// stand from now on, because nobody could be quick enough; they are of the start.
 func (v *volume) dying(points ...point) *death {
 	v.orderMu.Lock()
 	v.spent, v.standing = false, nil
@@ -131,7 +131,8 @@ func (v *volume) takeover(k kill, p *partition, round int) {
 	v.check(fmt.Sprintf("%v, round %d:", k, round))
 }
 
-// complaints are the errors that the daemons have logged, but for those that have to be, and for what the holder says of their deaths.
+// complaints are the errors that the daemons have logged, but for those that have to be, and for
+// what the holder says of their deaths.
 func (v *volume) complaints(from int, right string) error {
 	for line := range strings.Lines(v.daemon.Log().Text()[from:]) {
 		if strings.Contains(line, "level=ERROR") && !strings.Contains(line, "the daemon died") && (right == "" || !strings.Contains(line, right)) {

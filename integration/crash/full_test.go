@@ -10,8 +10,8 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// withoutRoom fills the disk up while an upload is about to write its intent, and kills where the reserve has to give way. The
-// recovery finds a full disk.
+// withoutRoom fills the disk up while an upload is about to write its intent, and kills where the
+// reserve has to give way. The recovery finds a full disk.
 func withoutRoom(t *testing.T, at point) {
 	disk := tiertest.SmallDisk(t, 0)
 	v := newVolume(t, disk, crash, through)

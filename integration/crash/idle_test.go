@@ -138,8 +138,8 @@ func (b *below) stem(rec marker.Record) string {
 	return fmt.Sprintf("%s/%020d-%s", b.prefixes[rec.Incarnation.String()], rec.Start, rec.UploadID)
 }
 
-// pending says what tierfs has still to do; empty: nothing. Everything sealed has to be uploaded, nothing may be in between, and
-// the store has what is named and nothing else.
+// pending says what tierfs has still to do; empty: nothing. Everything sealed has to be uploaded,
+// nothing may be in between, and the store has what is named and nothing else.
 func (v *volume) pending(b *below) string {
 	if len(b.between) > 0 {
 		return "in between: " + strings.Join(b.between, " ")
@@ -163,7 +163,8 @@ func (v *volume) pending(b *below) string {
 	}
 	for key := range objects {
 		at := strings.TrimSuffix(key, path.Ext(key))
-		scratch := strings.HasPrefix(key, "tierfs/probe-") // of a probe that was killed: the next one in an hour removes it
+		// of a probe that was killed: the next one in an hour removes it
+		scratch := strings.HasPrefix(key, "tierfs/probe-")
 		if !live[at] && path.Base(key) != "owner" && !strings.Contains(key, "/.tierfs/") && !scratch {
 			return "leaked: " + key
 		}
@@ -200,7 +201,8 @@ func (v *volume) waits(b *below, name string) bool {
 	return false
 }
 
-// awaitIdle waits until tierfs has done all that there is to do and the graces are over. Then every object has its segment's bytes.
+// awaitIdle waits until tierfs has done all that there is to do and the graces are over. Then every
+// object has its segment's bytes.
 func (v *volume) awaitIdle(when string) {
 	v.t.Helper()
 	var why string

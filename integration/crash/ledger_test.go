@@ -27,11 +27,13 @@ func (w want) allows(b []byte, there bool) bool {
 	return bytes.HasPrefix(b, w.least) && bytes.HasPrefix(w.most, b)
 }
 
-// outcome is what an operation leaves under the names that it touches. Directories are names that end in a slash.
+// outcome is what an operation leaves under the names that it touches. Directories are names that
+// end in a slash.
 type outcome map[string]want
 
-// ledger is what the volume has to hold: all that was acknowledged, and for what a kill met each way in which it may have ended.
-// The operations of several goroutines must not touch the same names.
+// ledger is what the volume has to hold: all that was acknowledged, and for what a kill met each
+// way in which it may have ended. The operations of several goroutines must not touch the same
+// names.
 type ledger struct {
 	mu     sync.Mutex
 	files  map[string][]byte
@@ -45,8 +47,9 @@ type doubt struct {
 
 func newLedger() *ledger { return &ledger{files: map[string][]byte{}} }
 
-// do runs an operation. When it succeeds, the last of the outcomes holds; when it fails, each of them may, and so may what was
-// before. An operation that failed is the last one on its names until resolve: others come too late, as after the end of the mount.
+// do runs an operation. When it succeeds, the last of the outcomes holds; when it fails, each of
+// them may, and so may what was before. An operation that failed is the last one on its names until
+// resolve: others come too late, as after the end of the mount.
 func (l *ledger) do(what string, run func() error, outcomes ...outcome) error {
 	d := &doubt{what: what}
 	l.mu.Lock()
@@ -121,7 +124,8 @@ func (l *ledger) doubtful() error {
 	return errors.Join(errs...)
 }
 
-// resolve compares the files found at the wanted paths with the ledger. Of each operation that a kill met it records the outcome that it finds.
+// resolve compares the files found at the wanted paths with the ledger. Of each operation that a
+// kill met it records the outcome that it finds.
 func (l *ledger) resolve(found map[string][]byte, of func(path string) bool) (wrong []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

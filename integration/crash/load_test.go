@@ -18,10 +18,11 @@ import (
 
 const (
 	loadPartitions = 3
-	loadBatches    = 5                     // of a segment
-	loadKept       = 4                     // segments
-	mostDeaths     = 2                     // of daemons, by one kill
-	pause          = 20 * time.Millisecond // between a broker's turns: it is at work, and leaves the processor to the daemon
+	loadBatches    = 5 // of a segment
+	loadKept       = 4 // segments
+	mostDeaths     = 2 // of daemons, by one kill
+	// between a broker's turns: it is at work, and leaves the processor to the daemon
+	pause = 20 * time.Millisecond
 )
 
 // load is a broker at work on partitions of its own until the mount dies.
@@ -112,7 +113,8 @@ func (l *load) takeUp(p *partition) error {
 	return nil
 }
 
-// roll fills the active segment and begins the next one. What a crash left of the active one is cut to whole batches.
+// roll fills the active segment and begins the next one. What a crash left of the active one is cut
+// to whole batches.
 func (l *load) roll(p *partition, done *atomic.Int64) error {
 	if len(p.starts) == 0 {
 		p.starts = []uint64{0}
@@ -244,7 +246,8 @@ func (l *load) rest(ctx context.Context, p *partition, done *atomic.Int64) error
 	return nil
 }
 
-// behind waits until all but the last two segments have been uploaded: a broker that outruns its uploads would only fill the disk.
+// behind waits until all but the last two segments have been uploaded: a broker that outruns its
+// uploads would only fill the disk.
 func (l *load) behind(ctx context.Context, p *partition) {
 	for i := range max(len(p.starts)-2, 0) {
 		// This only slows the load down, so a timeout is no failure.

@@ -71,8 +71,8 @@ func tiering() []*scenario {
 	}}
 }
 
-// changingUpload writes into segments between the intents and the records of their uploads. Other uploads may be held up first:
-// they go on, and it is tried again.
+// changingUpload writes into segments between the intents and the records of their uploads. Other
+// uploads may be held up first: they go on, and it is tried again.
 func changingUpload(v *volume, p *partition, armed point, round int) error {
 	if err := p.fill(); err != nil {
 		return err

@@ -12,7 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The operations of a broker on the mount. Paths are relative to it; each operation stands in the ledger before it is begun.
+// The operations of a broker on the mount. Paths are relative to it; each operation stands in the
+// ledger before it is begun.
 
 func (v *volume) at(path string) string { return v.daemon.Mountpoint() + "/" + path }
 
@@ -93,8 +94,8 @@ func (v *volume) link(path, other string) error {
 	return v.ledger.do("link "+other, func() error { return os.Link(v.at(path), v.at(other)) }, outcome{other: exactly(b)})
 }
 
-// rename moves a file, over another one if there is one. A remote file over a local one takes two steps below, and the old one
-// goes first.
+// rename moves a file, over another one if there is one. A remote file over a local one takes two
+// steps below, and the old one goes first.
 func (v *volume) rename(from, to string) error {
 	b, _ := v.ledger.of(from)
 	outcomes := []outcome{{from: {gone: true}, to: exactly(b)}}
@@ -122,8 +123,9 @@ func (v *volume) renameDir(from, to string) error {
 	return v.ledger.do("rename "+from+" to "+to, func() error { return os.Rename(v.at(from), v.at(to)) }, o)
 }
 
-// dirty makes the kernel write a file back behind everybody's back, as it does for a mapping: no lock of the inode is held for
-// as long as that takes. The bytes stay the same. done takes the mapping down, which waits for the write.
+// dirty makes the kernel write a file back behind everybody's back, as it does for a mapping: no
+// lock of the inode is held for as long as that takes. The bytes stay the same. done takes the
+// mapping down, which waits for the write.
 func (v *volume) dirty(path string) (done func(), err error) {
 	f, err := os.OpenFile(v.at(path), os.O_RDWR, 0)
 	if err != nil {

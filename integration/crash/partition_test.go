@@ -18,7 +18,8 @@ const (
 	payload         = 1100
 )
 
-// content is a segment of a number of batches, its index, the start of the next one, and where each batch ends.
+// content is a segment of a number of batches, its index, the start of the next one, and where each
+// batch ends.
 func content(start uint64, batches int) (log, index []byte, next uint64, ends []int) {
 	log, index, next = segmenttest.Kafka(start, batches, recordsPerBatch, payload)
 	for end := 0; end < len(log); {
@@ -120,7 +121,8 @@ func (p *partition) awaitUploaded() error {
 	return nil
 }
 
-// recover does what Kafka does when it loads a partition: what was being deleted goes, and so does an index without its log.
+// recover does what Kafka does when it loads a partition: what was being deleted goes, and so does
+// an index without its log.
 func (p *partition) recover() error {
 	for _, path := range p.v.ledger.below(p.dir + "/") {
 		base, _ := strings.CutSuffix(path, ".index")

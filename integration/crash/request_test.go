@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestRequestThatCrashes panics on one write, in each daemon. The write gets EIO after the second one, the log says what it was, and nobody else notices.
+// TestRequestThatCrashes panics on one write, in each daemon. The write gets EIO after the second
+// one, the log says what it was, and nobody else notices.
 func TestRequestThatCrashes(t *testing.T) { refusedWrite(t, "panic") }
 
 // TestRequestThatHangs is the same for a write that makes each daemon hang.

@@ -64,11 +64,13 @@ type scenario struct {
 	name  string
 	finds state
 	steps []string
-	// boot: by the point at which the operation is ended, the steps that the recovery reaches; it is killed there, too.
+	// boot: by the point at which the operation is ended, the steps that the recovery reaches; it
+	// is killed there, too.
 	boot map[point][]string
 	// quiet: the load must not reach the same steps.
 	quiet bool
-	// before, if set, prepares while nothing is armed; it may leave the daemon stopped and armed start it anew.
+	// before, if set, prepares while nothing is armed; it may leave the daemon stopped and armed
+	// start it anew.
 	before func(v *volume, p *partition) error
 	// after, if set, ends what the crash left open, with nothing armed.
 	after func(v *volume, p *partition) error
@@ -76,7 +78,8 @@ type scenario struct {
 	says string
 	// closed: what it waits for does not come while the broker has the first segment open.
 	closed bool
-	// run is the operation, with the orders that kill; round counts the kills of a point, for variants. nil: the start alone.
+	// run is the operation, with the orders that kill; round counts the kills of a point, for
+	// variants. nil: the start alone.
 	run func(v *volume, p *partition, armed point, round int) error
 }
 
@@ -133,7 +136,8 @@ func simple(run func(v *volume, p *partition, round int) error) func(*volume, *p
 	}
 }
 
-// held holds the daemon at a point that begin leads to, and cuts in there. cutIn ends the daemon, or lets it go to its end.
+// held holds the daemon at a point that begin leads to, and cuts in there. cutIn ends the daemon,
+// or lets it go to its end.
 func held(at string, begin func(v *volume, p *partition) (done func(), err error), cutIn func(v *volume, p *partition, round int) error) func(*volume, *partition, point, int) error {
 	return func(v *volume, p *partition, armed point, round int) error {
 		from := v.daemon.Log().Len()
@@ -242,8 +246,8 @@ func setAside(v *volume, p *partition) error {
 	return v.put(p.log(0), b)
 }
 
-// withoutObject runs an operation while the store does not have the first segment's object, until what was made of it is about to
-// be taken back. Who tries again finds it.
+// withoutObject runs an operation while the store does not have the first segment's object, until
+// what was made of it is about to be taken back. Who tries again finds it.
 func withoutObject(run func(*volume, *partition, int) error) func(*volume, *partition, point, int) error {
 	const taken = "rehydrate:empty"
 	return func(v *volume, p *partition, armed point, round int) error {

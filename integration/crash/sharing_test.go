@@ -29,8 +29,9 @@ func newTogether(t *testing.T) together {
 	return all
 }
 
-// TestKilledSharing kills a volume at each step of sharing: while it uploads, while it uses what another one has uploaded, and while it gives that back. It goes on at
-// once, the volumes hold one upload of each segment, and neither loses a byte.
+// TestKilledSharing kills a volume at each step of sharing: while it uploads, while it uses what
+// another one has uploaded, and while it gives that back. It goes on at once, the volumes hold one
+// upload of each segment, and neither loses a byte.
 func TestKilledSharing(t *testing.T) {
 	t.Parallel()
 	all := newTogether(t)
@@ -100,8 +101,9 @@ func (a together) deleting(at point) {
 	a.whole(dies)
 }
 
-// whole reads everything that both volumes have, most of it from the store. They hold one upload of each segment. Beside it there may be one on its way out: a volume that
-// died behind an upload, without a record of it, gives that back.
+// whole reads everything that both volumes have, most of it from the store. They hold one upload of
+// each segment. Beside it there may be one on its way out: a volume that died behind an upload,
+// without a record of it, gives that back.
 func (a together) whole(p *partition) {
 	a.dies.t.Helper()
 	a.dies.must(a.dies.eventually("one upload of each segment", func() (bool, error) {

@@ -18,12 +18,14 @@ var (
 	stepName   = regexp.MustCompile(`^[a-z]+:[a-z-]+$`)
 	stepSuffix = regexp.MustCompile(`^:[a-z-]+$`)
 
-	// withoutDaemon matches the sources of repairs and restores. They have no daemon: their own tests end them at each step.
+	// withoutDaemon matches the sources of repairs and restores. They have no daemon: their own
+	// tests end them at each step.
 	withoutDaemon = regexp.MustCompile(`/check/(indexes|repair)|/restore/|/source/restore\.go$`)
 )
 
-// sourceSteps are the names of all durable steps in the sources of package tier and of those below internal: each string that looks like one, what is given
-// to step itself, and what convertToMarker puts together of the operation that it is a part of.
+// sourceSteps are the names of all durable steps in the sources of package tier and of those below
+// internal: each string that looks like one, what is given to step itself, and what convertToMarker
+// puts together of the operation that it is a part of.
 func sourceSteps(t *testing.T) map[string]bool {
 	t.Helper()
 	var files []string
@@ -102,9 +104,12 @@ func TestReleaseHasNoCrashPoints(t *testing.T) {
 	}
 }
 
-// notHere are steps that no scenario reaches, and operations with all of theirs, by their names up to the colon; the crash tests of package tier end there.
-// evict:flush comes only where writes are gathered and the broker has the segment open for writing. What sweeps needs a day, and a serial ten minutes. No volume here
-// is taken over or takes in partitions of others, and its broker is no Iggy. The others end the tiering of a topic and of the volume, with which nothing more could be tried.
+// notHere are steps that no scenario reaches, and operations with all of theirs, by their names up
+// to the colon; the crash tests of package tier end there. evict:flush comes only where writes are
+// gathered and the broker has the segment open for writing. What sweeps needs a day, and a serial
+// ten minutes. No volume here is taken over or takes in partitions of others, and its broker is no
+// Iggy. The others end the tiering of a topic and of the volume, with which nothing more could be
+// tried.
 var notHere = []string{
 	"evict:flush", "leave:fsync", "leave:dirsync", "leave:tombstone", "withdraw:epoch", "withdraw:owner", "withdraw:forget", "withdraw:registry",
 	"sign:serial", "housekeeping:note", "sweep:registry", "sweep:tombstone", "hold:", "renew:", "plant:", "boot:planting", "evict:start",
@@ -116,7 +121,8 @@ func isNotHere(step string) bool {
 	return slices.Contains(notHere, step) || slices.Contains(notHere, operation+":")
 }
 
-// TestMatrixComplete holds the matrix against the sources: each step has its place, and each place a step.
+// TestMatrixComplete holds the matrix against the sources: each step has its place, and each place
+// a step.
 func TestMatrixComplete(t *testing.T) {
 	sources, matrix := sourceSteps(t), map[string]bool{}
 	for _, p := range allPoints() {

@@ -18,8 +18,9 @@ const (
 	writeback = "writeback"
 )
 
-// TestTakenOver is the matrix once more: the daemon alone dies at each point that a running mount or a successor reaches, and
-// who uses the mount does not notice. The short run is of mounts for which the kernel gathers writes: [TestKilled] is of the others.
+// TestTakenOver is the matrix once more: the daemon alone dies at each point that a running mount
+// or a successor reaches, and who uses the mount does not notice. The short run is of mounts for
+// which the kernel gathers writes: [TestKilled] is of the others.
 func TestTakenOver(t *testing.T) {
 	modes := []string{writeback}
 	if rounds() > 1 {
@@ -86,7 +87,8 @@ func (v *volume) counted() {
 	}
 }
 
-// takenOverWithoutRoom is a takeover on a full disk, in the middle of an upload to which the reserve has to give way.
+// takenOverWithoutRoom is a takeover on a full disk, in the middle of an upload to which the
+// reserve has to give way.
 func takenOverWithoutRoom(t *testing.T, at point, writes string) {
 	size := int64(24 << 20)
 	if writes == writeback {

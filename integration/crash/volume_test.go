@@ -27,8 +27,8 @@ import (
 // grace is how long an object outlives its segment.
 const grace = "100 ms"
 
-// volume is one source with its store, its daemon, its broker's load and the ledger of what it has to hold. It lives through many
-// kills.
+// volume is one source with its store, its daemon, its broker's load and the ledger of what it has
+// to hold. It lives through many kills.
 type volume struct {
 	t      *testing.T
 	ctx    context.Context
@@ -51,7 +51,8 @@ type volume struct {
 	offsets    map[string]uint64
 }
 
-// newVolume makes a volume; nothing is mounted yet. Its source is in disk, or with the rest where that is "".
+// newVolume makes a volume; nothing is mounted yet. Its source is in disk, or with the rest where
+// that is "".
 func newVolume(t *testing.T, disk, verb, writes string) *volume {
 	t.Helper()
 	dir := t.TempDir()
@@ -212,7 +213,8 @@ func (v *volume) check(when string) {
 	}
 }
 
-// checkLeft runs `tierfs check` on what an unmount has left of tierfs in the source: nothing where nothing was uploaded.
+// checkLeft runs `tierfs check` on what an unmount has left of tierfs in the source: nothing where
+// nothing was uploaded.
 func (v *volume) checkLeft(when string) {
 	v.t.Helper()
 	if exists(v.below(".tierfs")) {
@@ -220,8 +222,9 @@ func (v *volume) checkLeft(when string) {
 	}
 }
 
-// byDeath tells an error that the end of the mount makes from others. What the kernel was half through with when the mount ended
-// is EIO: then the daemon has to be dead. A daemon that is replaced explains nothing.
+// byDeath tells an error that the end of the mount makes from others. What the kernel was half
+// through with when the mount ended is EIO: then the daemon has to be dead. A daemon that is
+// replaced explains nothing.
 func (v *volume) byDeath(err error) bool {
 	switch {
 	case v.verb == die:

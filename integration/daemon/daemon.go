@@ -1,5 +1,5 @@
-// Package daemon builds and runs tierfs as an operator does: the real binary, a settings file, the command line and the metrics
-// page. It knows nothing of the daemon's inside.
+// Package daemon builds and runs tierfs as an operator does: the real binary, a settings file, the
+// command line and the metrics page. It knows nothing of the daemon's inside.
 package daemon
 
 import (
@@ -26,8 +26,8 @@ import (
 // another test has forked has the descriptors of this process until it calls execve.
 const busyGrace = 10 * time.Second
 
-// Build compiles tierfs from the module that the current directory belongs to into the file at path, with the race detector if wanted, and
-// with build tags.
+// Build compiles tierfs from the module that the current directory belongs to into the file at
+// path, with the race detector if wanted, and with build tags.
 func Build(ctx context.Context, path string, race bool, tags ...string) error {
 	args := []string{"-tags", strings.Join(tags, ",")}
 	if race {
@@ -36,7 +36,8 @@ func Build(ctx context.Context, path string, race bool, tags ...string) error {
 	return build(ctx, path, args...)
 }
 
-// BuildRaced is Build with the race detector and crash points, and with no store but a directory: the providers' SDKs would take minutes to compile once more for it.
+// BuildRaced is Build with the race detector and crash points, and with no store but a directory:
+// the providers' SDKs would take minutes to compile once more for it.
 func BuildRaced(ctx context.Context, path string) error {
 	root, err := testserver.ModuleRoot()
 	if err != nil {
@@ -56,7 +57,8 @@ func BuildRaced(ctx context.Context, path string) error {
 }
 
 func build(ctx context.Context, path string, args ...string) error {
-	args = append([]string{"build", "-ldflags=-w", "-o", path}, args...) // nobody debugs it: without that data it is linked in two thirds of the time
+	// nobody debugs it: without that data it is linked in two thirds of the time
+	args = append([]string{"build", "-ldflags=-w", "-o", path}, args...)
 	cmd := exec.CommandContext(ctx, "go", append(args, "github.com/tierfs/tierfs/cmd/tierfs")...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build tierfs: %w: %s", err, out)
@@ -75,8 +77,9 @@ type Options struct {
 	Env        []string // on top of the parent's
 }
 
-// Daemon is one `tierfs mount`, that is a holder and the daemon that it runs, and its commands. It keeps its settings and its metrics port over restarts. Start, Stop and Kill
-// must not run in parallel; the commands may.
+// Daemon is one `tierfs mount`, that is a holder and the daemon that it runs, and its commands. It
+// keeps its settings and its metrics port over restarts. Start, Stop and Kill must not run in
+// parallel; the commands may.
 type Daemon struct {
 	options Options
 	config  string // path of the settings
@@ -131,7 +134,8 @@ func (d *Daemon) SetBinary(path string) { d.options.Binary = path }
 // Log is what the daemon has printed.
 func (d *Daemon) Log() *child.Output { return d.output }
 
-// Process is the `tierfs mount` of the last start: it counts as running until the daemon, which has its output, has ended, too.
+// Process is the `tierfs mount` of the last start: it counts as running until the daemon, which has
+// its output, has ended, too.
 func (d *Daemon) Process() *child.Process { return d.process }
 
 // Start mounts, and returns when the daemon says that reads work.
@@ -164,7 +168,8 @@ func (d *Daemon) Launch() (*child.Process, error) {
 	return process, nil
 }
 
-// Stop unmounts by SIGTERM, waits for the daemon's end, and insists on exit status 0 and on no mount being left.
+// Stop unmounts by SIGTERM, waits for the daemon's end, and insists on exit status 0 and on no
+// mount being left.
 func (d *Daemon) Stop() error {
 	if d.process == nil || !d.process.Running() {
 		return nil
@@ -197,7 +202,8 @@ func (d *Daemon) stop() error {
 	return nil
 }
 
-// hangs has a daemon that should have ended say what it waits for, and kills it: also what has lost its parent holds the output that Done waits for.
+// hangs has a daemon that should have ended say what it waits for, and kills it: also what has lost
+// its parent holds the output that Done waits for.
 func (d *Daemon) hangs() error {
 	from := d.output.Len()
 	if pid, err := d.PID(Serves); err == nil && unix.Kill(pid, unix.SIGQUIT) == nil {
@@ -208,7 +214,8 @@ func (d *Daemon) hangs() error {
 	return errors.Join(fmt.Errorf("tierfs mount did not end within %v of SIGTERM; it was killed in this state:\n%s", wait.Timeout(), d.output.Text()[from:]), err)
 }
 
-// Close takes everything down, whatever state it is in: the process, the mount, the log. Errors of a clean stop are returned.
+// Close takes everything down, whatever state it is in: the process, the mount, the log. Errors of
+// a clean stop are returned.
 func (d *Daemon) Close() error {
 	err := d.Stop()
 	if d.process != nil {
@@ -231,7 +238,8 @@ type Result struct {
 	Code           int
 }
 
-// Run runs a tierfs command with these settings. That it ends with another status than 0 is no error here.
+// Run runs a tierfs command with these settings. That it ends with another status than 0 is no
+// error here.
 func (d *Daemon) Run(ctx context.Context, args ...string) (Result, error) {
 	return d.runWith(ctx, d.options.Binary, args...)
 }

@@ -62,8 +62,8 @@ func (d *Daemon) Processes() map[int]string {
 	return found
 }
 
-// mayBeOurs leaves other programs out: a look at the environment of one that is stuck in the kernel waits for as long. A daemon is
-// executed by a descriptor, whose number is its name then.
+// mayBeOurs leaves other programs out: a look at the environment of one that is stuck in the kernel
+// waits for as long. A daemon is executed by a descriptor, whose number is its name then.
 func mayBeOurs(dir string) bool {
 	comm, err := os.ReadFile(dir + "/comm")
 	name := strings.TrimSpace(string(comm))
@@ -71,7 +71,8 @@ func mayBeOurs(dir string) bool {
 	return err == nil && (number == nil || strings.HasPrefix(name, "tierfs"))
 }
 
-// Kill ends every process of the mount by SIGKILL, the holder first, and waits for their end. The dead mount stays.
+// Kill ends every process of the mount by SIGKILL, the holder first, and waits for their end. The
+// dead mount stays.
 func (d *Daemon) Kill() error {
 	err := wait.Until(context.Background(), func() (bool, error) {
 		all := d.Processes()

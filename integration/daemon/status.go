@@ -55,7 +55,8 @@ func (d *Daemon) Status(ctx context.Context) (Status, error) {
 	return s, nil
 }
 
-// Metric is the sum of a metric over all its series that carry these labels, given as key, value, key, value. No series is 0.
+// Metric is the sum of a metric over all its series that carry these labels, given as key, value,
+// key, value. No series is 0.
 func (d *Daemon) Metric(ctx context.Context, name string, labels ...string) (float64, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+d.admin+"/metrics", nil)
 	if err != nil {

@@ -1,7 +1,8 @@
-// Demo tells the story of tierfs on this machine, with a real Kafka broker and the embedded store, in about a minute.
+// Demo tells the story of tierfs on this machine, with a real Kafka broker and the embedded store,
+// in about a minute.
 //
-// It works in a temporary directory and leaves nothing behind, no mount, no process, no file, also when it fails or is
-// interrupted. Exit status 0 means that every step showed what it says.
+// It works in a temporary directory and leaves nothing behind, no mount, no process, no file, also
+// when it fails or is interrupted. Exit status 0 means that every step showed what it says.
 package main
 
 import (
@@ -45,7 +46,8 @@ func run(ctx context.Context) (err error) {
 		return err
 	}
 	limit := 2 * wait.Timeout()
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("not done within %v", limit)) // without the time to compile, which is minutes the first time
+	// without the time to compile, which is minutes the first time
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("not done within %v", limit))
 	defer cancel()
 	r, err := rig.New(rig.Options{
 		Install: install, Root: home, Binary: binary, Store: rig.FS(bucket),

@@ -29,7 +29,8 @@ var topics = []struct{ name, create, produce string }{
 	{"payments", "partitions=1", "mode=txn txn=500 abort=5"},
 }
 
-// story is the demo's steps in order. Each says what it is about to do and fails when it does not come true.
+// story is the demo's steps in order. Each says what it is about to do and fails when it does not
+// come true.
 type story struct {
 	rig     *rig.Rig
 	store   rig.Store
@@ -269,7 +270,8 @@ func (s *story) deleteTopic(ctx context.Context) error {
 	return nil
 }
 
-// gone waits until no object's key contains part. Only the store's own files tell, which announce nothing.
+// gone waits until no object's key contains part. Only the store's own files tell, which announce
+// nothing.
 func (s *story) gone(ctx context.Context, part string) error {
 	err := wait.Until(ctx, func() (bool, error) {
 		left, err := s.store.Objects(part, "")

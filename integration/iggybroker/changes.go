@@ -71,7 +71,8 @@ func (p *partition) remove() error {
 	return err
 }
 
-// transfer writes all segments again beside the old ones, deletes these, and renames: the indexes first.
+// transfer writes all segments again beside the old ones, deletes these, and renames: the indexes
+// first.
 func (p *partition) transfer() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -115,7 +116,8 @@ const (
 	walDir    = "prepares-1"
 )
 
-// backup gives every file of the partition a second name below .install-backup, and the last segment a third one as the WAL does.
+// backup gives every file of the partition a second name below .install-backup, and the last
+// segment a third one as the WAL does.
 func (p *partition) backup() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -24,16 +24,19 @@ type Config struct {
 	Dir         string // system.path
 	SegmentSize int64  // bytes; 0: 1 MiB
 	MessageSize int    // bytes; 0: 1000
-	// Persisted is the durability of the same name: the server syncs each flush, and each file when it begins a new one.
+	// Persisted is the durability of the same name: the server syncs each flush, and each file when
+	// it begins a new one.
 	Persisted bool
-	// ReadsAll lets a start read every segment from its first byte, as releases after 0.9 do with the other durability.
+	// ReadsAll lets a start read every segment from its first byte, as releases after 0.9 do with
+	// the other durability.
 	ReadsAll bool
 	// Idempotent makes each batch one of an idempotent producer, which releases from 0.11.1 on record
 	// in the batch header.
 	Idempotent bool
 }
 
-// Request is one that a server answers. Those that change a topic must not run in parallel with others that do.
+// Request is one that a server answers. Those that change a topic must not run in parallel with
+// others that do.
 type Request struct {
 	ID int
 	// Do is what to do with partition 0 of the topic:
@@ -51,8 +54,10 @@ type Request struct {
 	Count  int
 	Batch  int
 	Offset uint64
-	// Flush is how many messages of a send are written at once, a multiple of Batch; 0: all. Time is the one in their batches, in microseconds; 0: now.
-	// Two servers that get the same sends with the same times write the same logs, as replicas do. Their indexes have an entry for each flush.
+	// Flush is how many messages of a send are written at once, a multiple of Batch; 0: all. Time
+	// is the one in their batches, in microseconds; 0: now. Two servers that get the same sends
+	// with the same times write the same logs, as replicas do. Their indexes have an entry for each
+	// flush.
 	Flush int
 	Time  uint64
 	// Batches has the message count of each batch of a send. It replaces Count, Batch and Flush.
@@ -68,8 +73,9 @@ type Reply struct {
 	Error string
 	// Reading is the part of Took in which a poll read from files.
 	Reading time.Duration
-	// Rolled says that a send has filled a segment. Closing is the part of Took in which its files were closed, and Dirty how many bytes of its log the kernel
-	// had not written then: to the file system, or to tierfs.
+	// Rolled says that a send has filled a segment. Closing is the part of Took in which its files
+	// were closed, and Dirty how many bytes of its log the kernel had not written then: to the file
+	// system, or to tierfs.
 	Rolled  bool
 	Closing time.Duration
 	Dirty   int64

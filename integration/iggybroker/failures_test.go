@@ -13,7 +13,8 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// The proposal for tiered storage in Iggy itself has a table of what may fail, and what must come of it. Each row has a test of tierfs:
+// The proposal for tiered storage in Iggy itself has a table of what may fail, and what must come
+// of it. Each row has a test of tierfs:
 //
 //	the store is away during an upload, or during a cold poll     TestFailures
 //	an object is missing                                          TestFailures
@@ -32,7 +33,8 @@ type failures struct {
 	disk  string // of the cache
 }
 
-// TestFailures guards that nothing is lost, and nobody gets wrong data, when a store, an object or the cache's disk fails under a server.
+// TestFailures guards that nothing is lost, and nobody gets wrong data, when a store, an object or
+// the cache's disk fails under a server.
 func TestFailures(t *testing.T) {
 	for _, persisted := range []bool{false, true} {
 		t.Run(fmt.Sprint("persisted ", persisted), func(t *testing.T) {
@@ -64,7 +66,8 @@ func TestFailures(t *testing.T) {
 	}
 }
 
-// noUpload: producers and consumers go on, nothing is evicted, the status says that uploads are stalled, and they go on by themselves.
+// noUpload: producers and consumers go on, nothing is evicted, the status says that uploads are
+// stalled, and they go on by themselves.
 func (f *failures) noUpload() {
 	f.store.refuses.Store(true)
 	f.send(f.topic, 4000)
@@ -81,7 +84,8 @@ func (f *failures) noUpload() {
 	f.allEvicted(4000)
 }
 
-// noPoll: a poll of an evicted segment gives no messages, and all of them when the store is back. Local data can be read and written all the time.
+// noPoll: a poll of an evicted segment gives no messages, and all of them when the store is back.
+// Local data can be read and written all the time.
 func (f *failures) noPoll() {
 	f.send(f.topic, 3500)
 	f.evict()
@@ -96,7 +100,8 @@ func (f *failures) noPoll() {
 	f.complete(3600)
 }
 
-// noObject: a segment without its object gives no messages, a check names it, and all others can be read. When it is there again, so are the messages.
+// noObject: a segment without its object gives no messages, a check names it, and all others can be
+// read. When it is there again, so are the messages.
 func (f *failures) noObject() {
 	f.send(f.topic, 3500)
 	f.evict()
@@ -114,7 +119,8 @@ func (f *failures) noObject() {
 	f.complete(3500)
 }
 
-// purged: the upload of a segment that is gone leaves nothing in the store, and is no part of the topic's next life.
+// purged: the upload of a segment that is gone leaves nothing in the store, and is no part of the
+// topic's next life.
 func (f *failures) purged() {
 	begun, back := f.store.holdUpload("")
 	defer back()

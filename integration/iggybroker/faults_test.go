@@ -27,8 +27,9 @@ func newEvicted(t *testing.T, config Config) *mounted {
 	return m
 }
 
-// TestStartWaitsForTheStore guards that a start which needs the store loses nothing while that is away: one over segments that an older version
-// has evicted, and one that reads all bytes, as later releases of Iggy do.
+// TestStartWaitsForTheStore guards that a start which needs the store loses nothing while that is
+// away: one over segments that an older version has evicted, and one that reads all bytes, as later
+// releases of Iggy do.
 func TestStartWaitsForTheStore(t *testing.T) { bothInSoak(t, testStartWaitsForTheStore) }
 
 func testStartWaitsForTheStore(t *testing.T, persisted bool) {
@@ -66,8 +67,9 @@ func testStartWaitsForTheStore(t *testing.T, persisted bool) {
 	}
 }
 
-// TestBareDirectory guards that a server which runs as root does not start while nothing is mounted, and changes nothing. If it has started all the
-// same, a check finds what it has deleted, and its repair brings that back.
+// TestBareDirectory guards that a server which runs as root does not start while nothing is
+// mounted, and changes nothing. If it has started all the same, a check finds what it has deleted,
+// and its repair brings that back.
 func TestBareDirectory(t *testing.T) { bothDurabilities(t, testBareDirectory) }
 
 func testBareDirectory(t *testing.T, persisted bool) {
@@ -130,8 +132,9 @@ func (m *mounted) names() map[string]int64 {
 	return all
 }
 
-// TestDamagedIndexes guards that a deep check never advises to delete an index, without which Iggy does not start, be its segment evicted or local, and
-// that the repair which it advises brings all messages back.
+// TestDamagedIndexes guards that a deep check never advises to delete an index, without which Iggy
+// does not start, be its segment evicted or local, and that the repair which it advises brings all
+// messages back.
 func TestDamagedIndexes(t *testing.T) {
 	m := newEvicted(t, Config{})
 	m.send(1, 3000)
@@ -161,8 +164,8 @@ func TestDamagedIndexes(t *testing.T) {
 	m.stop()
 }
 
-// TestLinkedSegmentsStay guards that a segment to which the server's write-ahead log or a backup has a link stays on the disk, and those behind it,
-// and that it can go when the links have gone.
+// TestLinkedSegmentsStay guards that a segment to which the server's write-ahead log or a backup
+// has a link stays on the disk, and those behind it, and that it can go when the links have gone.
 func TestLinkedSegmentsStay(t *testing.T) { bothDurabilities(t, testLinkedSegmentsStay) }
 
 func testLinkedSegmentsStay(t *testing.T, persisted bool) {

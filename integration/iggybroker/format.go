@@ -32,7 +32,8 @@ func message(n uint64, size int) []byte {
 	return b[:size]
 }
 
-// newBatch makes a batch of count messages, the first of which has the offset base, in the given life of a partition. now is in microseconds.
+// newBatch makes a batch of count messages, the first of which has the offset base, in the given
+// life of a partition. now is in microseconds.
 func (c Config) newBatch(life, base uint64, count int, now uint64) []byte {
 	le, size := binary.LittleEndian, c.MessageSize
 	b := make([]byte, batchHeader, batchHeader+count*(frameHeader+size+66))
@@ -71,8 +72,9 @@ func entry(index []byte, i int) (offset uint64, position int64) {
 	return binary.LittleEndian.Uint64(index[i*indexEntry:]), int64(binary.LittleEndian.Uint64(index[i*indexEntry+16:]))
 }
 
-// verify checks the whole batches at the beginning of data and each message in them. It returns how many bytes these have, the offset that
-// follows them, and how many messages there are from the offset from on.
+// verify checks the whole batches at the beginning of data and each message in them. It returns how
+// many bytes these have, the offset that follows them, and how many messages there are from the
+// offset from on.
 func verify(data []byte, life, from uint64, size int) (covered int64, next uint64, count int, err error) {
 	covered, err = segment.Check(data, segment.Iggy, 0, lifeLength)
 	if err != nil {

@@ -29,7 +29,8 @@ func newMounted(t *testing.T, config Config, mount string, settings ...string) *
 	return newNode(t, startStore(t), config, mount, settings...)
 }
 
-// newNode is newMounted on a store that others may use, too. The test ends with a `tierfs check` that must find nothing.
+// newNode is newMounted on a store that others may use, too. The test ends with a `tierfs check`
+// that must find nothing.
 func newNode(t *testing.T, store *store, config Config, mount string, settings ...string) *mounted {
 	t.Helper()
 	program, err := buildTierfs()
@@ -57,7 +58,8 @@ func newNode(t *testing.T, store *store, config Config, mount string, settings .
 				t.Error(err)
 			}
 		}
-		if dir, err := os.Open(filepath.Join(m.config.Dir, "runtime")); err == nil { // nobody could remove the test's directory
+		// nobody could remove the test's directory
+		if dir, err := os.Open(filepath.Join(m.config.Dir, "runtime")); err == nil {
 			if err := source.RemoveWipeGuard(int(dir.Fd())); err != nil {
 				t.Error(err)
 			}
@@ -103,8 +105,8 @@ func (m *mounted) remount() {
 	m.must(m.daemon.Start(m.ctx))
 }
 
-// shapes are how many messages there are in each batch of a topic, by its number. They decide which pages a start reads, and what the kernel
-// reads ahead.
+// shapes are how many messages there are in each batch of a topic, by its number. They decide which
+// pages a start reads, and what the kernel reads ahead.
 var shapes = []int{1, 2, 3, 4, 5, 7, 12, 30}
 
 // fill sends so many segments of 64 KiB to each topic, in three flushes each.
@@ -125,8 +127,8 @@ func (m *mounted) fill(segments int) {
 	all.Wait()
 }
 
-// TestStartWithoutStore guards that a start over evicted segments asks the store for nothing: it is away meanwhile. Then all messages are
-// there. The long form of the tests has a thousand segments.
+// TestStartWithoutStore guards that a start over evicted segments asks the store for nothing: it is
+// away meanwhile. Then all messages are there. The long form of the tests has a thousand segments.
 func TestStartWithoutStore(t *testing.T) { bothDurabilities(t, testStartWithoutStore) }
 
 func testStartWithoutStore(t *testing.T, persisted bool) {
@@ -161,7 +163,8 @@ func testStartWithoutStore(t *testing.T, persisted bool) {
 	m.stop()
 }
 
-// TestLivesOnTierfs guards that all that the server does with a topic works on evicted segments as on local ones.
+// TestLivesOnTierfs guards that all that the server does with a topic works on evicted segments as
+// on local ones.
 func TestLivesOnTierfs(t *testing.T) { bothDurabilities(t, testLivesOnTierfs) }
 
 func testLivesOnTierfs(t *testing.T, persisted bool) {
@@ -179,8 +182,9 @@ func testLivesOnTierfs(t *testing.T, persisted bool) {
 	}
 }
 
-// TestSendsWhileTheStoreIsAway guards that producers go on after a restart while many consumers of evicted segments wait for a store that does
-// not answer, and that these get everything when it does.
+// TestSendsWhileTheStoreIsAway guards that producers go on after a restart while many consumers of
+// evicted segments wait for a store that does not answer, and that these get everything when it
+// does.
 func TestSendsWhileTheStoreIsAway(t *testing.T) { bothInSoak(t, testSendsWhileTheStoreIsAway) }
 
 func testSendsWhileTheStoreIsAway(t *testing.T, persisted bool) {
@@ -218,8 +222,9 @@ func testSendsWhileTheStoreIsAway(t *testing.T, persisted bool) {
 	m.stop()
 }
 
-// TestSlowStore guards that consumers get their messages from a store that takes its time, as long as they leave a worker of their thread's ring to
-// others, and that producers go on when there are more consumers. Iggy answers a read that fails as if there were nothing, and they come again.
+// TestSlowStore guards that consumers get their messages from a store that takes its time, as long
+// as they leave a worker of their thread's ring to others, and that producers go on when there are
+// more consumers. Iggy answers a read that fails as if there were nothing, and they come again.
 func TestSlowStore(t *testing.T) { bothInSoak(t, testSlowStore) }
 
 func testSlowStore(t *testing.T, persisted bool) {

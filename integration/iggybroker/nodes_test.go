@@ -62,8 +62,9 @@ const (
 	nodeSealed   = 5 // segments that these make, besides the last one
 )
 
-// TestThreeNodes guards that replicas on one bucket do not get into each other's way: one whose uploads hang only evicts nothing, and when it is killed during an
-// upload, it makes that anew. Each has all messages at the end, and deletes its own objects only.
+// TestThreeNodes guards that replicas on one bucket do not get into each other's way: one whose
+// uploads hang only evicts nothing, and when it is killed during an upload, it makes that anew.
+// Each has all messages at the end, and deletes its own objects only.
 func TestThreeNodes(t *testing.T) {
 	t.Parallel()
 	store := startStore(t)
@@ -103,7 +104,8 @@ func TestThreeNodes(t *testing.T) {
 	}
 }
 
-// TestNodesShareSegments guards that the store has each segment once for all replicas, whose logs are the same bytes, and that none loses it when another one deletes it.
+// TestNodesShareSegments guards that the store has each segment once for all replicas, whose logs
+// are the same bytes, and that none loses it when another one deletes it.
 func TestNodesShareSegments(t *testing.T) {
 	t.Parallel()
 	store := startStore(t)

@@ -38,7 +38,8 @@ type segmentFiles struct {
 	start, next uint64 // next: the offset after its last message
 	size        int64
 	index       []byte
-	// writers are the files that are open for writing: two each of the log and the index while it is the last segment, and after a start one each.
+	// writers are the files that are open for writing: two each of the log and the index while it
+	// is the last segment, and after a start one each.
 	writers []*os.File
 	reader  *os.File // nil: not open for polls
 }
@@ -188,8 +189,8 @@ func (p *partition) poll(r Request, reply *Reply) error {
 	return nil
 }
 
-// pollOnce reads from the segment that has the offset. A read that fails gives no messages: that is what a client of Iggy sees. What was
-// read and is wrong is an error.
+// pollOnce reads from the segment that has the offset. A read that fails gives no messages: that is
+// what a client of Iggy sees. What was read and is wrong is an error.
 func (p *partition) pollOnce(from uint64, reading *time.Duration) (count int, next uint64, err error) {
 	p.mu.Lock()
 	life := p.life

@@ -28,7 +28,8 @@ func (m *mounted) loseDisk() {
 	m.must(os.Mkdir(m.config.Dir, 0o755))
 }
 
-// restoreAndServe restores the data directory, and checks that the server starts without reading from the store.
+// restoreAndServe restores the data directory, and checks that the server starts without reading
+// from the store.
 func (m *mounted) restoreAndServe(args ...string) string {
 	m.t.Helper()
 	out := m.tierfs(append([]string{"restore", "--config", m.daemon.Config(), m.config.Dir}, args...)...)

@@ -16,8 +16,9 @@ import (
 
 // ring is the io_uring by which a shard reads, writes and syncs files.
 //
-// The kernel gives each thread that submits requests its own workers, 4 for each processor, and files of a FUSE mount always need one. So all requests
-// of a ring are submitted by one thread, as in the real server: then reads that hang keep writes from getting a worker.
+// The kernel gives each thread that submits requests its own workers, 4 for each processor, and
+// files of a FUSE mount always need one. So all requests of a ring are submitted by one thread, as
+// in the real server: then reads that hang keep writes from getting a worker.
 type ring struct {
 	requests chan *ringRequest
 	workers  chan struct{} // where the kernel lets nobody have an io_uring: a place for each worker that it would have
@@ -30,7 +31,8 @@ type ring struct {
 	pending map[uint64]*ringRequest
 }
 
-// ringRequest is one request to the kernel. buf is in memory that the garbage collector does not move, because pending refers to it.
+// ringRequest is one request to the kernel. buf is in memory that the garbage collector does not
+// move, because pending refers to it.
 type ringRequest struct {
 	opcode byte
 	fd     int

@@ -81,7 +81,8 @@ func (s *store) hold(which func(*http.Request) bool) (back func()) {
 	})
 }
 
-// holdUpload lets PUTs of segments to a part of the store wait until back is called. The first one closes begun.
+// holdUpload lets PUTs of segments to a part of the store wait until back is called. The first one
+// closes begun.
 func (s *store) holdUpload(part string) (begun <-chan struct{}, back func()) {
 	came := make(chan struct{})
 	tell := sync.OnceFunc(func() { close(came) })

@@ -37,7 +37,8 @@ const (
 	Member                 // a broker that follows a controller of another process
 )
 
-// Broker is one Kafka process. It keeps its ports and its cluster id over restarts. Start, Stop and Kill must not run in parallel.
+// Broker is one Kafka process. It keeps its ports and its cluster id over restarts. Start, Stop and
+// Kill must not run in parallel.
 type Broker struct {
 	install    Install
 	config     Config
@@ -96,30 +97,32 @@ func (b *Broker) Configure(properties map[string]string) error {
 // serverProperties are settings under which a whole life of a segment passes in seconds.
 func (b *Broker) serverProperties() map[string]string {
 	p := map[string]string{
-		"controller.listener.names":                                  "CONTROLLER",
-		"log.dirs":                                                   b.config.DataDir,
-		"metadata.log.dir":                                           filepath.Join(b.config.Dir, "metadata"),
-		"broker.session.timeout.ms":                                  "4000", // a killed broker comes back when its old session is over
-		"broker.heartbeat.interval.ms":                               "500",
-		"auto.create.topics.enable":                                  "false",
-		"offsets.topic.replication.factor":                           "1",
-		"offsets.topic.num.partitions":                               "1",
-		"transaction.state.log.replication.factor":                   "1",
-		"transaction.state.log.min.isr":                              "1",
-		"transaction.state.log.num.partitions":                       "1",
-		"share.coordinator.state.topic.replication.factor":           "1",
-		"share.coordinator.state.topic.min.isr":                      "1",
-		"share.coordinator.state.topic.num.partitions":               "1",
-		"group.initial.rebalance.delay.ms":                           "0",
-		"log.segment.bytes":                                          "4194304",
-		"log.retention.ms":                                           "-1",
-		"log.retention.check.interval.ms":                            "1000",
-		"log.segment.delete.delay.ms":                                "1000",
-		"log.initial.task.delay.ms":                                  "500",
-		"log.flush.offset.checkpoint.interval.ms":                    "500",
-		"log.flush.start.offset.checkpoint.interval.ms":              "1000",
-		"replica.high.watermark.checkpoint.interval.ms":              "500",
-		"metadata.max.idle.interval.ms":                              "0", // no records of a cluster in which nothing happens
+		"controller.listener.names": "CONTROLLER",
+		"log.dirs":                  b.config.DataDir,
+		"metadata.log.dir":          filepath.Join(b.config.Dir, "metadata"),
+		// a killed broker comes back when its old session is over
+		"broker.session.timeout.ms":                        "4000",
+		"broker.heartbeat.interval.ms":                     "500",
+		"auto.create.topics.enable":                        "false",
+		"offsets.topic.replication.factor":                 "1",
+		"offsets.topic.num.partitions":                     "1",
+		"transaction.state.log.replication.factor":         "1",
+		"transaction.state.log.min.isr":                    "1",
+		"transaction.state.log.num.partitions":             "1",
+		"share.coordinator.state.topic.replication.factor": "1",
+		"share.coordinator.state.topic.min.isr":            "1",
+		"share.coordinator.state.topic.num.partitions":     "1",
+		"group.initial.rebalance.delay.ms":                 "0",
+		"log.segment.bytes":                                "4194304",
+		"log.retention.ms":                                 "-1",
+		"log.retention.check.interval.ms":                  "1000",
+		"log.segment.delete.delay.ms":                      "1000",
+		"log.initial.task.delay.ms":                        "500",
+		"log.flush.offset.checkpoint.interval.ms":          "500",
+		"log.flush.start.offset.checkpoint.interval.ms":    "1000",
+		"replica.high.watermark.checkpoint.interval.ms":    "500",
+		// no records of a cluster in which nothing happens
+		"metadata.max.idle.interval.ms":                              "0",
 		"log.cleaner.dedupe.buffer.size":                             "10485760",
 		"transaction.remove.expired.transaction.cleanup.interval.ms": "3600000",
 	}

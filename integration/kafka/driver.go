@@ -21,11 +21,12 @@ import (
 // clusterID is any id in the form that StorageTool wants: 16 bytes in URL-safe base64.
 const clusterID = "dGllcmZzLXRpZXJmcy0wMQ"
 
-// ErrClient is what a request to the client failed with: a record that is not what was produced, a time-out, an unknown topic.
+// ErrClient is what a request to the client failed with: a record that is not what was produced, a
+// time-out, an unknown topic.
 var ErrClient = errors.New("kafka client")
 
-// Driver is a Kafka client in a JVM of its own, for one test at a time. It knows every record that it produced. Its
-// methods may be called in parallel.
+// Driver is a Kafka client in a JVM of its own, for one test at a time. It knows every record that
+// it produced. Its methods may be called in parallel.
 type Driver struct {
 	process *child.Process
 	log     *child.Output
@@ -64,7 +65,8 @@ func (r Reply) Duration(key string) time.Duration {
 	return time.Duration(r.Int(key)) * time.Millisecond
 }
 
-// StartDriver starts a client whose log goes to dir/driver.log. measured chooses a full JVM instead of a quickly started one.
+// StartDriver starts a client whose log goes to dir/driver.log. measured chooses a full JVM instead
+// of a quickly started one.
 func StartDriver(install Install, dir string, measured bool) (*Driver, error) {
 	log, err := child.NewOutput(filepath.Join(dir, "driver.log"))
 	if err != nil {

@@ -13,8 +13,9 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// host is a JVM that runs brokers one after the other, each by Kafka's own main: driver/Host.java. All but the first start with a seventh of the work.
-// A broker never gets the same host twice, so that each of its starts is another process for whoever watches it.
+// host is a JVM that runs brokers one after the other, each by Kafka's own main: driver/Host.java.
+// All but the first start with a seventh of the work. A broker never gets the same host twice, so
+// that each of its starts is another process for whoever watches it.
 type host struct {
 	process *child.Process
 	in      io.Writer
@@ -64,7 +65,8 @@ func (h *host) run(b *Broker) error {
 	return err
 }
 
-// stop shuts the broker down, and reports whether another one can have the host: not if the process has ended, or still has a file of this one open.
+// stop shuts the broker down, and reports whether another one can have the host: not if the process
+// has ended, or still has a file of this one open.
 func (h *host) stop(b *Broker) (free bool, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout())
 	defer cancel()

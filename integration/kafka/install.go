@@ -1,8 +1,9 @@
-// Package kafka runs an unmodified Apache Kafka for tests, demo and benchmarks: a broker that is its own controller (KRaft, one
-// process), or brokers that follow a controller of their own, and a client that produces records with known contents and compares
-// every byte that it reads back.
+// Package kafka runs an unmodified Apache Kafka for tests, demo and benchmarks: a broker that is
+// its own controller (KRaft, one process), or brokers that follow a controller of their own, and a
+// client that produces records with known contents and compares every byte that it reads back.
 //
-// The jars, the compiled client (driver/*.java) and an archive of their loaded classes are put under build/kafka by `make setup`. Everything listens on loopback only.
+// The jars, the compiled client (driver/*.java) and an archive of their loaded classes are put
+// under build/kafka by `make setup`. Everything listens on loopback only.
 package kafka
 
 import (
@@ -30,7 +31,8 @@ func Locate() (Install, error) {
 		return Install{}, err
 	}
 	built := filepath.Join(root, "build/kafka")
-	if real, err := filepath.EvalSymlinks(built); err == nil { // an archive is good for one class path, letter by letter
+	// an archive is good for one class path, letter by letter
+	if real, err := filepath.EvalSymlinks(built); err == nil {
 		built = real
 	}
 	jars, err := filepath.Glob(filepath.Join(built, "libs", "*.jar")) // sorted, as scripts/kafka-archive.sh has them
@@ -68,8 +70,9 @@ func (i Install) Tool(ctx context.Context, main string, args ...string) (string,
 	return string(out), nil
 }
 
-// quick are JVM flags for processes that live for seconds to minutes on few cores: no second compiler, the smallest collector, classes from the archive.
-// An archive that does not fit, because the JVM was upgraded, is left out without a word.
+// quick are JVM flags for processes that live for seconds to minutes on few cores: no second
+// compiler, the smallest collector, classes from the archive. An archive that does not fit, because
+// the JVM was upgraded, is left out without a word.
 func (i Install) quick(heap string) []string {
 	flags := []string{
 		"-Xms64m", "-Xmx" + heap, "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-Xlog:cds=off", "-Xlog:cds+dynamic=off",

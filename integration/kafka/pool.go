@@ -12,8 +12,9 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// Pool lends clients to tests, and JVMs to their brokers, one to one at a time. What comes back idle is lent again: it has started already, and its code is compiled.
-// Its methods may be called in parallel.
+// Pool lends clients to tests, and JVMs to their brokers, one to one at a time. What comes back
+// idle is lent again: it has started already, and its code is compiled. Its methods may be called
+// in parallel.
 type Pool struct {
 	install Install
 	dir     string
@@ -89,7 +90,8 @@ func (p *Pool) takeBack(h *host) error {
 	return last.end()
 }
 
-// Put takes a client back. One that still has a request under way is ended instead, so that none of its records can reach the next test's broker.
+// Put takes a client back. One that still has a request under way is ended instead, so that none of
+// its records can reach the next test's broker.
 func (p *Pool) Put(d *Driver) error {
 	if !d.idle() {
 		return d.Close()

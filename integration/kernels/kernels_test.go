@@ -16,7 +16,8 @@ import (
 	"time"
 )
 
-// kernelsVar is the directory with the kernels to test on, as scripts/kernels.sh makes it. Without it TestKernels is skipped.
+// kernelsVar is the directory with the kernels to test on, as scripts/kernels.sh makes it. Without
+// it TestKernels is skipped.
 const kernelsVar = "TIERFS_KERNELS"
 
 // onlyVar names the parts of the plan to run, with "," between them. Without it all run.
@@ -25,7 +26,8 @@ const onlyVar = "TIERFS_KERNELS_ONLY"
 // bootLimit is the time in which a virtual machine must have run everything.
 const bootLimit = 150 * time.Minute
 
-// A command is a part of what a virtual machine runs. Its first process, integration/kernels/guest, reads the same fields.
+// A command is a part of what a virtual machine runs. Its first process, integration/kernels/guest,
+// reads the same fields.
 type command struct {
 	Name    string
 	Args    []string
@@ -33,7 +35,8 @@ type command struct {
 	Seconds int // after which the command is killed
 }
 
-// plan is what runs on each kernel. The time limits are for an emulated machine, on which there is less of everything that is only repeated.
+// plan is what runs on each kernel. The time limits are for an emulated machine, on which there is
+// less of everything that is only repeated.
 func plan(accelerator string) []command {
 	kills, slow := "200", []string(nil)
 	own := []string{binaryVar + "=/bin/tierfs"}
@@ -73,7 +76,8 @@ func TestKernels(t *testing.T) {
 	}
 }
 
-// newRoot makes the directory that becomes the machine's initial file system: the programs of the plan, and what they call.
+// newRoot makes the directory that becomes the machine's initial file system: the programs of the
+// plan, and what they call.
 func newRoot(t *testing.T) string {
 	t.Helper()
 	root := t.TempDir()
@@ -174,8 +178,8 @@ func qemu(ctx context.Context, accelerator, image string, more ...string) *exec.
 	}, more...)...)
 }
 
-// acceleratorFor returns KVM if a kernel gets as far as its missing root file system with it. Inside some virtual machines /dev/kvm is there, and no
-// ordinary kernel boots.
+// acceleratorFor returns KVM if a kernel gets as far as its missing root file system with it.
+// Inside some virtual machines /dev/kvm is there, and no ordinary kernel boots.
 func acceleratorFor(ctx context.Context, image string) string {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
@@ -188,7 +192,8 @@ func acceleratorFor(ctx context.Context, image string) string {
 // emulated is the accelerator of a machine without KVM.
 const emulated = "tcg,thread=multi"
 
-// follow logs what the guest says, and reports each command as a subtest. It returns whether the guest came to the end of the plan.
+// follow logs what the guest says, and reports each command as a subtest. It returns whether the
+// guest came to the end of the plan.
 func follow(t *testing.T, out io.Reader, plan []command) (ended bool) {
 	done := 0
 	lines := bufio.NewScanner(out)

@@ -16,7 +16,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// TestWriterUnderKills kills the daemon again and again while somebody writes and reads, in both modes of writing: no call fails, and no byte is wrong.
+// TestWriterUnderKills kills the daemon again and again while somebody writes and reads, in both
+// modes of writing: no call fails, and no byte is wrong.
 func TestWriterUnderKills(t *testing.T) {
 	for _, writes := range []string{"through", "writeback"} {
 		t.Run(writes, func(t *testing.T) {
@@ -52,7 +53,8 @@ func TestWriterUnderKills(t *testing.T) {
 	}
 }
 
-// A writer appends to a file, and now and then overwrites, syncs, reads past the page cache, and replaces another file.
+// A writer appends to a file, and now and then overwrites, syncs, reads past the page cache, and
+// replaces another file.
 type writer struct {
 	dir     string
 	want    []byte // what the file must hold

@@ -17,8 +17,8 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// TestMemoryLimit reads evicted segments with many processes, beside writers that are faster than the disk, all below one memory limit with tierfs. All of
-// them end, and the kernel kills nobody.
+// TestMemoryLimit reads evicted segments with many processes, beside writers that are faster than
+// the disk, all below one memory limit with tierfs. All of them end, and the kernel kills nobody.
 func TestMemoryLimit(t *testing.T) {
 	if os.Getenv(kernelsVar) == "" && os.Getenv(killsVar) == "" {
 		t.Skip("it takes half a minute of a processor; use `make test-kernels`")

@@ -16,7 +16,8 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// patience is the time limit of a test. An emulated machine is 10 to 50 times slower than the one that emulates it.
+// patience is the time limit of a test. An emulated machine is 10 to 50 times slower than the one
+// that emulates it.
 const patience = 50 * time.Minute
 
 // patientReads are settings with which no read of evicted data gives up on a slow machine.
@@ -87,8 +88,8 @@ func (m *mount) produce(partition string, segments int) map[string][]byte {
 	return m.produceBatches(partition, segments, 8, 2000)
 }
 
-// produceBatches writes segments of Kafka through the mount, as a broker does: each is appended to batch by batch, and then the next one is begun. A batch
-// has 5 records of payload bytes.
+// produceBatches writes segments of Kafka through the mount, as a broker does: each is appended to
+// batch by batch, and then the next one is begun. A batch has 5 records of payload bytes.
 func (m *mount) produceBatches(partition string, segments, batches, payload int) map[string][]byte {
 	m.t.Helper()
 	check(m.t, os.Mkdir(m.path(partition), 0o755))

@@ -5,8 +5,9 @@ import (
 	"testing"
 )
 
-// TestMainPath guards what tierfs is for: segments that are written through the mount are uploaded and evicted, and read back from the store.
-// With the default settings the kernel gathers these writes.
+// TestMainPath guards what tierfs is for: segments that are written through the mount are uploaded
+// and evicted, and read back from the store. With the default settings the kernel gathers these
+// writes.
 func TestMainPath(t *testing.T) {
 	t.Parallel()
 	m := newMount(t, "auto")

@@ -54,14 +54,16 @@ func TestUnitsVerified(t *testing.T) {
 	unit := filepath.Join(units, "tierfs@.service")
 	text, err := os.ReadFile(unit)
 	check(t, err)
-	check(t, os.WriteFile(unit, bytes.ReplaceAll(text, []byte("/usr/local/bin/tierfs"), []byte(binary)), 0o644)) // it looks for the program
+	// it looks for the program
+	check(t, os.WriteFile(unit, bytes.ReplaceAll(text, []byte("/usr/local/bin/tierfs"), []byte(binary)), 0o644))
 	out, err := exec.Command("systemd-analyze", "verify", "--man=no", unit, filepath.Join(units, "kafka.service")).CombinedOutput()
 	if err != nil || strings.Contains(string(out), units) {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
 
-// A real systemd starts tierfs and a broker, and keeps the broker running when tierfs is killed or hangs. A restart and a reboot lose nothing.
+// A real systemd starts tierfs and a broker, and keeps the broker running when tierfs is killed or
+// hangs. A restart and a reboot lose nothing.
 func TestUnderSystemd(t *testing.T) {
 	onEachSystemd(t, "trial.sh", func(string) {})
 }
@@ -80,7 +82,8 @@ func TestUpgradeUnderSystemd(t *testing.T) {
 // fstabVar has the trials of mounts in /etc/fstab run: they take half a minute for each systemd.
 const fstabVar = "TIERFS_SYSTEMD_FSTAB"
 
-// The same for a disk that comes late, and for a tierfs in /etc/fstab. With a shell in a mount its stop waits until that has gone, and a reboot does not.
+// The same for a disk that comes late, and for a tierfs in /etc/fstab. With a shell in a mount its
+// stop waits until that has gone, and a reboot does not.
 func TestFstabUnderSystemd(t *testing.T) {
 	if os.Getenv(rootVar) == "" && os.Getenv(fstabVar) == "" {
 		t.Skip("part of `make test-systemd`")
@@ -97,8 +100,9 @@ func TestFstabUnderSystemd(t *testing.T) {
 	})
 }
 
-// onEachSystemd runs a script of testdata under this machine's systemd, and under those of rootVar. Its first boot ends with a reboot, the second
-// one with switching off. prepare adds what the script needs to its directory, which is /trial there.
+// onEachSystemd runs a script of testdata under this machine's systemd, and under those of rootVar.
+// Its first boot ends with a reboot, the second one with switching off. prepare adds what the
+// script needs to its directory, which is /trial there.
 func onEachSystemd(t *testing.T, script string, prepare func(work string)) {
 	roots := []string{"/"}
 	if other := os.Getenv(rootVar); other != "" {
@@ -152,8 +156,9 @@ func version(t *testing.T, root string) int {
 	return v
 }
 
-// copyUnits returns a directory with the units for a version of systemd, and what stands in place of the rest of the machine. The only changes are
-// where the log goes, and a shorter time after which tierfs counts as hanging.
+// copyUnits returns a directory with the units for a version of systemd, and what stands in place
+// of the rest of the machine. The only changes are where the log goes, and a shorter time after
+// which tierfs counts as hanging.
 func copyUnits(t *testing.T, version int) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -190,7 +195,8 @@ func bootSystemd(t *testing.T, root, work, units string, timeout time.Duration) 
 	limit := time.AfterFunc(timeout, func() { _ = cmd.Process.Kill() })
 	defer limit.Stop()
 	err := cmd.Wait()
-	// A reboot ends the first process of a namespace by SIGHUP, switching off by SIGINT. unshare then ends itself by the same signal.
+	// A reboot ends the first process of a namespace by SIGHUP, switching off by SIGINT. unshare
+	// then ends itself by the same signal.
 	if status, _ := cmd.ProcessState.Sys().(syscall.WaitStatus); status.Signal() != unix.SIGHUP && status.Signal() != unix.SIGINT {
 		t.Errorf("systemd ended with %v\n%s", err, out.Bytes())
 	}

@@ -29,7 +29,8 @@ type Disk struct {
 	lines  *bufio.Reader
 }
 
-// Format makes an image of so many bytes at path, with an ext4 in it. options are further ones of mkfs.ext4.
+// Format makes an image of so many bytes at path, with an ext4 in it. options are further ones of
+// mkfs.ext4.
 func Format(ctx context.Context, path string, size int64, options ...string) error {
 	if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, size)); err != nil {
 		return err
@@ -41,8 +42,8 @@ func Format(ctx context.Context, path string, size int64, options ...string) err
 	return nil
 }
 
-// Start starts a process that has to call Serve with the empty directory view and to print "ready" then, and mounts what it serves
-// at point, with these options of ext4. Close the disk.
+// Start starts a process that has to call Serve with the empty directory view and to print "ready"
+// then, and mounts what it serves at point, with these options of ext4. Close the disk.
 func Start(ctx context.Context, cmd *exec.Cmd, view, point, options string) (_ *Disk, err error) {
 	d := &Disk{Point: point, view: view}
 	defer func() {
@@ -94,7 +95,8 @@ func (d *Disk) Expect(ctx context.Context, format string, into ...any) error {
 	return nil
 }
 
-// Close takes everything down, whatever state it is in: the process last, since the loop device cannot let go of a file that nobody serves.
+// Close takes everything down, whatever state it is in: the process last, since the loop device
+// cannot let go of a file that nobody serves.
 func (d *Disk) Close() error {
 	var errs []error
 	errs = append(errs, Unmount(d.Point))
@@ -118,8 +120,8 @@ func (d *Disk) Close() error {
 	return errors.Join(errs...)
 }
 
-// Mount mounts the ext4 in the file at path by a loop device that goes when the mount does. With direct, the device must hand each request
-// to the file, past the page cache.
+// Mount mounts the ext4 in the file at path by a loop device that goes when the mount does. With
+// direct, the device must hand each request to the file, past the page cache.
 func Mount(path, point, options string, direct bool) error {
 	image, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -177,7 +179,8 @@ func configureFree(config *unix.LoopConfig) (*os.File, error) {
 	return device, passes(n, config.Info.Flags&unix.LO_FLAGS_DIRECT_IO != 0, device)
 }
 
-// passes fails unless the device does direct I/O where that was wanted, which the kernel may refuse without a word.
+// passes fails unless the device does direct I/O where that was wanted, which the kernel may refuse
+// without a word.
 func passes(n int, direct bool, device *os.File) error {
 	is, err := os.ReadFile(fmt.Sprintf("/sys/block/loop%d/loop/dio", n))
 	if err == nil && direct && string(is) != "1\n" {
@@ -189,7 +192,8 @@ func passes(n int, direct bool, device *os.File) error {
 	return nil
 }
 
-// Unmount takes down what is mounted at a point, if anything is. The kernel may hold it a moment longer than what used it lived.
+// Unmount takes down what is mounted at a point, if anything is. The kernel may hold it a moment
+// longer than what used it lived.
 func Unmount(point string) error {
 	var err error
 	timeout := wait.Until(context.Background(), func() (bool, error) {

@@ -31,7 +31,8 @@ type Request struct {
 	Data           []byte // of a Write; not after the request has been answered
 }
 
-// Hook answers a request: it calls work, which does to the image what was asked, or fails. Requests come in parallel.
+// Hook answers a request: it calls work, which does to the image what was asked, or fails. Requests
+// come in parallel.
 type Hook func(r Request, work func() error) error
 
 const (
@@ -40,7 +41,8 @@ const (
 	blockSize = 4096 // of the image's attributes
 )
 
-// Serve serves an image as the one file of a file system at view, calls ready when that is mounted, and returns when it is unmounted.
+// Serve serves an image as the one file of a file system at view, calls ready when that is mounted,
+// and returns when it is unmounted.
 func Serve(image *os.File, view string, do Hook, ready func()) error {
 	info, err := image.Stat()
 	if err != nil {

@@ -35,7 +35,8 @@ type pace struct {
 	rest       time.Duration // at most, after each change of an old segment
 }
 
-// A busy broker has a flush for one or the other reason all the time; a quiet one shows what tierfs itself flushes.
+// A busy broker has a flush for one or the other reason all the time; a quiet one shows what tierfs
+// itself flushes.
 var (
 	busy  = pace{partitions: 3}
 	quiet = pace{1, 400 * time.Millisecond}
@@ -91,7 +92,8 @@ func (b *broker) evict(ctx context.Context) error {
 	}
 }
 
-// flushedTo raises the recovery point and the high watermark of a partition, as Kafka does; with 0 it forgets the partition.
+// flushedTo raises the recovery point and the high watermark of a partition, as Kafka does; with 0
+// it forgets the partition.
 func (b *broker) flushedTo(dir string, offset uint64) error {
 	b.root.Lock()
 	defer b.root.Unlock()
@@ -128,7 +130,8 @@ func (p *partition) name(start uint64, suffix string) string {
 	return p.dir + "/" + segment.Stem(start) + suffix
 }
 
-// content is a segment of five batches, its index, the start of the next one, and where each batch ends.
+// content is a segment of five batches, its index, the start of the next one, and where each batch
+// ends.
 func content(start uint64) (log, index []byte, next uint64, ends []int) {
 	log, index, next = segmenttest.Kafka(start, batches, recordsPerBatch, payload)
 	for end := 0; end < len(log); {
@@ -299,8 +302,8 @@ func (p *partition) remote(ctx context.Context) error {
 	return err
 }
 
-// replace puts another segment of the same batches in the place of one. (By the names that Kafka's cleaner uses for it the topic would be
-// compacted, and not tiered.)
+// replace puts another segment of the same batches in the place of one. (By the names that Kafka's
+// cleaner uses for it the topic would be compacted, and not tiered.)
 func (p *partition) replace(start uint64) error {
 	err := p.replaceBy(start)
 	if err == nil && p.perhaps() {

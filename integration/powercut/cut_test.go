@@ -37,7 +37,8 @@ func (w *world) take(entries int, l *ledger, store string) error {
 	return linkAll(store, to)
 }
 
-// linkAll copies a store: objects never change, so a second name for each is enough. Those that are on their way are left out.
+// linkAll copies a store: objects never change, so a second name for each is enough. Those that are
+// on their way are left out.
 func linkAll(from, to string) error {
 	return filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
 		rel, _ := filepath.Rel(from, path)
@@ -71,13 +72,15 @@ func newDaemon(binary, dir, point, store, writes string) (*daemon.Daemon, error)
 	})
 }
 
-// after mounts what a cut has left, starts tierfs on it, and says all that is wrong. An error is what is no tierfs' fault.
+// after mounts what a cut has left, starts tierfs on it, and says all that is wrong. An error is
+// what is no tierfs' fault.
 func (w *world) after(ctx context.Context, image string, c cut) (wrong []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, wait.Timeout())
 	defer cancel()
 	dir := filepath.Dir(image)
 	point, store := filepath.Join(dir, "disk"), filepath.Join(dir, "store")
-	if err := errors.Join(os.Mkdir(point, 0o755), linkAll(c.store, store)); err != nil { // another image may need it, too
+	// another image may need it, too
+	if err := errors.Join(os.Mkdir(point, 0o755), linkAll(c.store, store)); err != nil {
 		return nil, err
 	}
 	if err := loopdisk.Mount(image, point, mountOptions, false); err != nil {
@@ -144,7 +147,8 @@ func below(source string) (names []string) {
 	return names
 }
 
-// look holds what a fresh mount shows against the ledger, then evicts what it may, and expects to read the same again.
+// look holds what a fresh mount shows against the ledger, then evicts what it may, and expects to
+// read the same again.
 func look(ctx context.Context, d *daemon.Daemon, l *ledger) ([]string, error) {
 	found, err := read(d.Mountpoint())
 	if err != nil {
@@ -178,7 +182,8 @@ func look(ctx context.Context, d *daemon.Daemon, l *ledger) ([]string, error) {
 	return append(wrong, findings...), err
 }
 
-// owns waits until the mount owns its volume: it asks the store for that, which a mount does not wait for.
+// owns waits until the mount owns its volume: it asks the store for that, which a mount does not
+// wait for.
 func owns(ctx context.Context, d *daemon.Daemon) error {
 	// The promise: the first claim succeeds. A mount that waits for an old heartbeat takes minutes.
 	err := wait.Within(ctx, 30*time.Second, func() (bool, error) {
@@ -215,7 +220,8 @@ func read(root string) (map[string][]byte, error) {
 	return found, errors.Join(append(failed, err)...)
 }
 
-// check is `tierfs check --deep`. A segment whose last changes were not promised to anybody may be no whole batches.
+// check is `tierfs check --deep`. A segment whose last changes were not promised to anybody may be
+// no whole batches.
 func check(ctx context.Context, d *daemon.Daemon, l *ledger) (wrong []string, err error) {
 	r, err := d.Run(ctx, "check", "--deep", "--config", d.Config(), d.Mountpoint())
 	if err != nil || r.Code == 0 {
@@ -225,7 +231,8 @@ func check(ctx context.Context, d *daemon.Daemon, l *ledger) (wrong []string, er
 	for line := range strings.Lines(r.Stdout) {
 		name, problem, ok := strings.Cut(strings.TrimSpace(line), ": ")
 		unsure := strings.HasPrefix(problem, "fails verification") || strings.HasPrefix(problem, "does not match its segment")
-		base := strings.TrimSuffix(name, filepath.Ext(name)) // .log or .index, or .uploaded or .remote where it was uploaded as it is
+		// .log or .index, or .uploaded or .remote where it was uploaded as it is
+		base := strings.TrimSuffix(name, filepath.Ext(name))
 		switch {
 		case ok && unsure && (l.open(base+".log") || l.open(base+".index")):
 			legal++

@@ -14,7 +14,8 @@ import (
 
 const diskSize = 96 << 20
 
-// ext4 would by itself write a file's bytes before it renames the file over another: a help that tierfs must not need.
+// ext4 would by itself write a file's bytes before it renames the file over another: a help that
+// tierfs must not need.
 const mountOptions = "noauto_da_alloc,errors=remount-ro"
 
 // disk is a disk that can stand still, and of which everything is written down.
@@ -40,7 +41,8 @@ func newDisk(ctx context.Context, dir, point string) (*disk, error) {
 	return &disk{d, dir}, err
 }
 
-// still lets the disk stand still, and calls f meanwhile with the number of entries of the log. It gives up when ctx ends.
+// still lets the disk stand still, and calls f meanwhile with the number of entries of the log. It
+// gives up when ctx ends.
 func (d *disk) still(ctx context.Context, order string, after int, f func(entries int) error) error {
 	if err := d.Order("%s %d", order, after); err != nil {
 		return err

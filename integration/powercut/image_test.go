@@ -18,8 +18,8 @@ import (
 // blockSize is what a disk writes whole or not at all.
 const blockSize = 4096
 
-// entry is one change of the image, or a flush. In the log it is its three numbers, 8 bytes each, little-endian, and the bytes
-// of a write behind them.
+// entry is one change of the image, or a flush. In the log it is its three numbers, 8 bytes each,
+// little-endian, and the bytes of a write behind them.
 type entry struct {
 	kind           loopdisk.Kind
 	offset, length int64 // of the image, in bytes
@@ -144,8 +144,8 @@ func (h *history) goTo(entries int) error {
 	return nil
 }
 
-// image writes what a cut here leaves to path: all that was flushed, and of the rest each block with this probability. What
-// is kept depends on the seed alone.
+// image writes what a cut here leaves to path: all that was flushed, and of the rest each block
+// with this probability. What is kept depends on the seed alone.
 func (h *history) image(path string, seed uint64, kept float64) error {
 	if err := clone(h.safe.Name(), path); err != nil {
 		return err

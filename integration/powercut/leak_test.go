@@ -12,8 +12,8 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// leaked says which uploads of a store nothing on the disk names, neither a record nor an intent nor a tombstone: nobody would delete them.
-// Nothing is mounted over the source.
+// leaked says which uploads of a store nothing on the disk names, neither a record nor an intent
+// nor a tombstone: nobody would delete them. Nothing is mounted over the source.
 func leaked(source string, store rig.Store) (wrong []string, err error) {
 	all, err := uploadsNamed(source)
 	if err != nil {
@@ -31,8 +31,8 @@ func leaked(source string, store rig.Store) (wrong []string, err error) {
 	return wrong, nil
 }
 
-// uploadsNamed are the uploads that a source names, each by its incarnation, start and id. A record that is not whole names nothing: there
-// is another one then.
+// uploadsNamed are the uploads that a source names, each by its incarnation, start and id. A record
+// that is not whole names nothing: there is another one then.
 func uploadsNamed(source string) (map[string]bool, error) {
 	names := map[string]bool{}
 	err := filepath.WalkDir(source, func(path string, e fs.DirEntry, err error) error {

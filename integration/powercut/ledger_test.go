@@ -11,13 +11,14 @@ import (
 	"sync"
 )
 
-// file is an inode: its bytes as the last fsync promised them, and as each change since then made them. Directories have no bytes.
+// file is an inode: its bytes as the last fsync promised them, and as each change since then made
+// them. Directories have no bytes.
 type file struct{ states [][]byte }
 
 func (f *file) latest() []byte { return f.states[len(f.states)-1] }
 
-// allows says whether a power cut may leave these bytes: each is as in one of the states; where the file may have been
-// shorter for a while, it may also be zero.
+// allows says whether a power cut may leave these bytes: each is as in one of the states; where the
+// file may have been shorter for a while, it may also be zero.
 func (f *file) allows(b []byte) bool {
 	least, most := len(f.states[0]), 0
 	for _, s := range f.states {
@@ -68,9 +69,10 @@ func (n *named) values() []*file {
 	return all
 }
 
-// ledger is what a volume has to hold after a power cut. Names are relative to it; those of directories end in a slash. Changes stand here
-// before they are begun, promises when they were given. One name, and one file, must not be changed by two goroutines at
-// once, nor one directory be synced by two.
+// ledger is what a volume has to hold after a power cut. Names are relative to it; those of
+// directories end in a slash. Changes stand here before they are begun, promises when they were
+// given. One name, and one file, must not be changed by two goroutines at once, nor one directory
+// be synced by two.
 type ledger struct {
 	mu    sync.Mutex
 	names map[string]*named
@@ -104,7 +106,8 @@ func (l *ledger) setBy(name string, f *file, by string) {
 	n.pending = append(n.pending, renamed{f, by})
 }
 
-// move notes a rename that is about to happen; a directory takes what is in it along, which must have been synced before.
+// move notes a rename that is about to happen; a directory takes what is in it along, which must
+// have been synced before.
 func (l *ledger) move(from, to string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

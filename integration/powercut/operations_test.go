@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// view is a mounted volume as a broker uses it. Each operation stands in the ledger before it is begun. Names are the ledger's.
+// view is a mounted volume as a broker uses it. Each operation stands in the ledger before it is
+// begun. Names are the ledger's.
 type view struct {
 	point  string
 	ledger *ledger
@@ -62,7 +63,8 @@ func (o *opened) put(b []byte, at int) error {
 	return write()
 }
 
-// mapped writes a file from its beginning through a mapping, as Kafka writes its indexes, and syncs the mapping.
+// mapped writes a file from its beginning through a mapping, as Kafka writes its indexes, and syncs
+// the mapping.
 func (o *opened) mapped(b []byte) error {
 	zeros := make([]byte, len(b))
 	o.view.ledger.change(o.file, zeros)

@@ -14,9 +14,10 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// TestDiskBeforeStore cuts behind a change of the store, right before the disk is flushed for the next time, and nothing survives that
-// was not flushed: what the store was changed for has to be on the disk by then. Without the intent an object would be there that
-// nobody knows, without the tombstone a segment would be back whose object is gone.
+// TestDiskBeforeStore cuts behind a change of the store, right before the disk is flushed for the
+// next time, and nothing survives that was not flushed: what the store was changed for has to be on
+// the disk by then. Without the intent an object would be there that nobody knows, without the
+// tombstone a segment would be back whose object is gone.
 func TestDiskBeforeStore(t *testing.T) {
 	w := record(t, tierfs, "through", idle, func(w *world) cutter {
 		return func(ctx context.Context, disk *disk, b *broker, store string) error {
@@ -52,7 +53,8 @@ func (w *world) put(ctx context.Context, disk *disk, p *partition, store string)
 	})
 }
 
-// deleted cuts behind the deletion of the objects of remote segments, of which one is removed and one replaced.
+// deleted cuts behind the deletion of the objects of remote segments, of which one is removed and
+// one replaced.
 func (w *world) deleted(ctx context.Context, disk *disk, p *partition, store string) error {
 	remove := func(start uint64) error {
 		return errors.Join(p.remove(p.name(start, ".index")), p.syncDir(p.dir), p.remove(p.name(start, ".log")))

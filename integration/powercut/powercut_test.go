@@ -25,7 +25,8 @@ type world struct {
 // cutter makes cuts while a broker works.
 type cutter func(ctx context.Context, d *disk, b *broker, store string) error
 
-// record lets a broker work on a mount until the cuts were made, and takes all down. It fails the test when the broker does.
+// record lets a broker work on a mount until the cuts were made, and takes all down. It fails the
+// test when the broker does.
 func record(t *testing.T, binary, writes string, pace pace, cut func(*world) cutter) *world {
 	t.Helper()
 	w := newWorld(t, writes)
@@ -96,7 +97,8 @@ func (w *world) work(t *testing.T, disk *disk, binary, store string, pace pace, 
 	return errors.Join(err, <-ended)
 }
 
-// spread makes so many cuts, in turn by these orders. About spacing entries of the disk's log lie between two of them.
+// spread makes so many cuts, in turn by these orders. About spacing entries of the disk's log lie
+// between two of them.
 func spread(cuts, spacing int, orders ...string) func(*world) cutter {
 	return func(w *world) cutter {
 		return func(ctx context.Context, disk *disk, b *broker, store string) error {
@@ -123,7 +125,8 @@ func (w *world) cut(ctx context.Context, disk *disk, l *ledger, store, order str
 // shares are how much of what was not flushed survives.
 var shares = []float64{0.5, 0, 1, 0.9, 0.1}
 
-// replay makes the images of all cuts, one after the other, and calls f with what was wrong in each. f says whether to go on.
+// replay makes the images of all cuts, one after the other, and calls f with what was wrong in
+// each. f says whether to go on.
 func (w *world) replay(t *testing.T, images int, deaf bool, f func(name string, wrong []string) bool) {
 	t.Helper()
 	h, err := newHistory(w.path("disk"))
@@ -184,7 +187,8 @@ func TestPowerCut(t *testing.T) {
 				w := record(t, tierfs, writes, busy, spread(cuts, 450, withFlush, atEntry, atOnce))
 				w.holds(t, images)
 				for sort := range sorts {
-					if w.met[sort] == 0 && sort != "unwritten" && sort != "intent" && sort != "renamed" { // those live for a moment
+					// those live for a moment
+					if w.met[sort] == 0 && sort != "unwritten" && sort != "intent" && sort != "renamed" {
 						t.Errorf("no cut has left a file of the sort %s", sort)
 					}
 				}
@@ -225,8 +229,8 @@ func (w *world) found(t *testing.T, deaf bool) (first string) {
 	return first
 }
 
-// TestSeesLies holds the test itself to its purpose: a disk that forgets what was flushed has to be noticed, and a tierfs
-// that answers fsync without one.
+// TestSeesLies holds the test itself to its purpose: a disk that forgets what was flushed has to be
+// noticed, and a tierfs that answers fsync without one.
 func TestSeesLies(t *testing.T) {
 	t.Run("disk", func(t *testing.T) {
 		w := record(t, tierfs, "through", busy, spread(3, 300, withFlush))

@@ -15,8 +15,8 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// TestRestore cuts before the flushes of `tierfs restore`, and right after it has ended. Run again, it makes the same directory as without a cut. After its
-// end it need not run again.
+// TestRestore cuts before the flushes of `tierfs restore`, and right after it has ended. Run again,
+// it makes the same directory as without a cut. After its end it need not run again.
 func TestRestore(t *testing.T) {
 	w := newWorld(t, "through")
 	err := w.onDisk(t.Context(), func(disk *disk, store string) error {
@@ -37,7 +37,8 @@ func TestRestore(t *testing.T) {
 	w.holds(t, 1)
 }
 
-// lostVolume leaves a volume of two partitions in the store, and returns its sealed segments by their paths.
+// lostVolume leaves a volume of two partitions in the store, and returns its sealed segments by
+// their paths.
 func (w *world) lostVolume(ctx context.Context, store string) (logs map[string][]byte, err error) {
 	logs = map[string][]byte{}
 	checkpoint := []byte("0\n2\nload 0 1000000\nload 1 1000000\n")
@@ -80,7 +81,8 @@ func (w *world) lostVolume(ctx context.Context, store string) (logs map[string][
 	return logs, errors.Join(err, d.Stop())
 }
 
-// restore restores the lost volume onto the disk, and makes the cuts. Their ledger is what a mount shows afterwards.
+// restore restores the lost volume onto the disk, and makes the cuts. Their ledger is what a mount
+// shows afterwards.
 func (w *world) restore(ctx context.Context, disk *disk, store string, logs map[string][]byte) (err error) {
 	d, err := w.onEmptySource(disk, store)
 	if err != nil {
@@ -121,7 +123,8 @@ func (w *world) runRestore(ctx context.Context, d *daemon.Daemon) error {
 	return err
 }
 
-// resumeRestore runs the restore again. One that was cut in its last step is refused: the directory is whole.
+// resumeRestore runs the restore again. One that was cut in its last step is refused: the directory
+// is whole.
 func (w *world) resumeRestore(ctx context.Context, d *daemon.Daemon) error {
 	err := w.runRestore(ctx, d)
 	if err != nil && strings.Contains(err.Error(), "is not empty") {

@@ -38,9 +38,10 @@ type served struct {
 	thaw    chan struct{}
 }
 
-// serveDisk serves the image of the disk in dir, says "ready" on stdout, and goes on until it is unmounted. Orders come on stdin: one
-// of those above with a number N makes the disk stand still after N more entries of its log, and is answered by "still" and the
-// number of its entries; "thaw" lets it go on.
+// serveDisk serves the image of the disk in dir, says "ready" on stdout, and goes on until it is
+// unmounted. Orders come on stdin: one of those above with a number N makes the disk stand still
+// after N more entries of its log, and is answered by "still" and the number of its entries; "thaw"
+// lets it go on.
 func serveDisk(dir string) error {
 	state, err := os.OpenFile(filepath.Join(dir, stateFile), os.O_RDWR, 0)
 	if err != nil {

@@ -159,7 +159,8 @@ func TestHistory(t *testing.T) {
 	}
 }
 
-// TestSomeBlocks keeps about half of what was written, by whole blocks, and the same ones for the same seed.
+// TestSomeBlocks keeps about half of what was written, by whole blocks, and the same ones for the
+// same seed.
 func TestSomeBlocks(t *testing.T) {
 	dir := t.TempDir()
 	const blocks = 100

@@ -13,8 +13,9 @@ import (
 	"time"
 )
 
-// Link is a way to an HTTP server that takes time and costs next to no processor time: the kernel moves the answers. So it leaves the processors to
-// what is measured. Unlike [Proxy] it can do nothing else. Its methods may be called in parallel.
+// Link is a way to an HTTP server that takes time and costs next to no processor time: the kernel
+// moves the answers. So it leaves the processors to what is measured. Unlike [Proxy] it can do
+// nothing else. Its methods may be called in parallel.
 type Link struct {
 	Endpoint string // http://127.0.0.1:port
 
@@ -26,7 +27,8 @@ type Link struct {
 	conns    sync.WaitGroup
 }
 
-// StartLink starts a link without latency to the server at a URL such as http://127.0.0.1:9000. Close it.
+// StartLink starts a link without latency to the server at a URL such as http://127.0.0.1:9000.
+// Close it.
 func StartLink(upstream string) (*Link, error) {
 	u, err := url.Parse(upstream)
 	if err != nil {
@@ -81,7 +83,8 @@ func (l *Link) serve(client net.Conn) {
 	answers.Wait()
 }
 
-// methods are those of the requests that tests and benchmarks send. A client writes a request's head first, and waits for an answer before the next one.
+// methods are those of the requests that tests and benchmarks send. A client writes a request's
+// head first, and waits for an answer before the next one.
 var methods = [][]byte{[]byte("GET "), []byte("HEAD "), []byte("PUT "), []byte("POST "), []byte("DELETE ")}
 
 func (l *Link) passRequests(server io.Writer, client io.Reader) {

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// port is a loopback port that stays the proxy's also while nobody listens: a socket is bound to it that never listens, so that
-// connections are refused and nobody else gets it.
+// port is a loopback port that stays the proxy's also while nobody listens: a socket is bound to it
+// that never listens, so that connections are refused and nobody else gets it.
 type port struct {
 	fd   int
 	addr string

@@ -1,8 +1,9 @@
-// Package proxy stands between tierfs and an S3 server and fails as stores do: it refuses, hangs, asks to slow down, is slow, cuts
-// bodies, loses answers, and gives others than were asked for.
+// Package proxy stands between tierfs and an S3 server and fails as stores do: it refuses, hangs,
+// asks to slow down, is slow, cuts bodies, loses answers, and gives others than were asked for.
 //
-// What it does is switched at run time. It keeps its port while it refuses connections, forwards a request as it was signed, and
-// counts every request by what became of it. Close leaves no goroutine and no connection.
+// What it does is switched at run time. It keeps its port while it refuses connections, forwards a
+// request as it was signed, and counts every request by what became of it. Close leaves no
+// goroutine and no connection.
 package proxy
 
 import (
@@ -32,20 +33,24 @@ const (
 	Pass Mode = iota
 	// Refuse refuses connections, and ends those that are there.
 	Refuse
-	// Hang takes whole requests and answers none of them, not even when the mode changes: a connection that hangs stays so.
+	// Hang takes whole requests and answers none of them, not even when the mode changes: a
+	// connection that hangs stays so.
 	Hang
 	// SlowDown answers 503 SlowDown.
 	SlowDown
 	// Slow forwards with a latency, and all bodies together, of both directions, share a bandwidth.
 	Slow
-	// Cut ends the connection in the middle of a request's body, or of an answer's where the request has none. What is short passes
-	// whole, so that who goes on where he was gets everything in the end.
+	// Cut ends the connection in the middle of a request's body, or of an answer's where the
+	// request has none. What is short passes whole, so that who goes on where he was gets
+	// everything in the end.
 	Cut
 	// LostAnswer forwards and ends the connection instead of answering.
 	LostAnswer
-	// OtherRange forwards and says that the bytes of an answer are those from one byte further on in the object.
+	// OtherRange forwards and says that the bytes of an answer are those from one byte further on
+	// in the object.
 	OtherRange
-	// ShortAnswer forwards and answers with the first half of what was asked for, as if that were all. What is short passes whole.
+	// ShortAnswer forwards and answers with the first half of what was asked for, as if that were
+	// all. What is short passes whole.
 	ShortAnswer
 )
 
@@ -96,7 +101,8 @@ type Proxy struct {
 	old     []*era // of which requests may still be under way
 }
 
-// Start starts a proxy before the server at a URL such as http://127.0.0.1:9000, in mode Pass. Close it.
+// Start starts a proxy before the server at a URL such as http://127.0.0.1:9000, in mode Pass.
+// Close it.
 func Start(upstream string) (*Proxy, error) {
 	u, err := url.Parse(upstream)
 	if err != nil {
@@ -146,7 +152,8 @@ func (e *era) left() {
 	}
 }
 
-// Bandwidth changes how many bytes per second go through in mode Slow: 256 KiB at first, and 0 for as many as there are.
+// Bandwidth changes how many bytes per second go through in mode Slow: 256 KiB at first, and 0 for
+// as many as there are.
 func (p *Proxy) Bandwidth(bytes int) {
 	limit := rate.Limit(bytes)
 	if bytes == 0 {
@@ -155,7 +162,8 @@ func (p *Proxy) Bandwidth(bytes int) {
 	p.limiter.SetLimit(limit)
 }
 
-// Latency changes how long each request waits in mode Slow before it is forwarded: 200 ms at first. It holds for requests that wait already, too.
+// Latency changes how long each request waits in mode Slow before it is forwarded: 200 ms at first.
+// It holds for requests that wait already, too.
 func (p *Proxy) Latency(d time.Duration) { p.change(&p.latency, d) }
 
 // Pace changes how long each connection waits in mode Slow for every 16 KiB of a body: not at all at
@@ -194,8 +202,8 @@ func (p *Proxy) wait(ctx context.Context, delay *time.Duration, part float64) bo
 // done reports whether all of the era is over.
 func (e *era) done() bool { return e.over && e.busy == 0 }
 
-// Set changes what is done with requests from now on, and returns when those that came before have ended, but for what hangs: the
-// server then sees no more of them.
+// Set changes what is done with requests from now on, and returns when those that came before have
+// ended, but for what hangs: the server then sees no more of them.
 func (p *Proxy) Set(ctx context.Context, m Mode) error {
 	p.mu.Lock()
 	last := p.server
@@ -312,7 +320,8 @@ func (p *Proxy) handle(w *recorder, r *http.Request, m Mode) {
 	case SlowDown:
 		w.Header().Set("Content-Type", "application/xml")
 		w.WriteHeader(http.StatusServiceUnavailable)
-		_, _ = io.WriteString(w, "<Error><Code>SlowDown</Code><Message>Reduce your request rate.</Message></Error>") // or the client is gone
+		// or the client is gone
+		_, _ = io.WriteString(w, "<Error><Code>SlowDown</Code><Message>Reduce your request rate.</Message></Error>")
 	case Slow:
 		if !p.wait(r.Context(), &p.latency, 1) {
 			panic(http.ErrAbortHandler)

@@ -22,7 +22,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const body = 100 << 10
 
-// world is a server that keeps what is put to it, a proxy before it, and a client with connections of its own.
+// world is a server that keeps what is put to it, a proxy before it, and a client with connections
+// of its own.
 type world struct {
 	t      *testing.T
 	p      *Proxy
@@ -107,7 +108,8 @@ func (w *world) send(ctx context.Context, method, path string) (int, int64, erro
 	return answer.StatusCode, n, err
 }
 
-// TestModes sends a PUT and a GET in every mode, and each time finds the proxy working again afterwards.
+// TestModes sends a PUT and a GET in every mode, and each time finds the proxy working again
+// afterwards.
 func TestModes(t *testing.T) {
 	for _, c := range []struct {
 		mode   Mode
@@ -250,7 +252,8 @@ func TestSetWaits(t *testing.T) {
 	}
 }
 
-// TestBandwidth shows that it bounds both directions together: what fits at once goes at once, and the rest takes its time.
+// TestBandwidth shows that it bounds both directions together: what fits at once goes at once, and
+// the rest takes its time.
 func TestBandwidth(t *testing.T) {
 	w := newWorld(t)
 	w.p.Bandwidth(1)

@@ -12,8 +12,9 @@ import (
 	"github.com/tierfs/tierfs/integration/kafka"
 )
 
-// Cluster is several brokers, each with a directory, a mount, a daemon and a volume of its own, over one store. Their controller is
-// a process apart, so that whatever happens to a broker happens to a broker only.
+// Cluster is several brokers, each with a directory, a mount, a daemon and a volume of its own,
+// over one store. Their controller is a process apart, so that whatever happens to a broker happens
+// to a broker only.
 type Cluster struct {
 	Nodes  []*Rig // in the order of their broker ids, which begin with 1
 	Client *kafka.Driver
@@ -25,8 +26,8 @@ type Cluster struct {
 // controllerNode is the controller's node id.
 const controllerNode = 100
 
-// NewCluster makes the directories of so many brokers and starts the client; nothing is mounted and no broker runs yet. All rigs
-// are of the same options.
+// NewCluster makes the directories of so many brokers and starts the client; nothing is mounted and
+// no broker runs yet. All rigs are of the same options.
 func NewCluster(brokers int, o Options) (_ *Cluster, err error) {
 	c := &Cluster{clients: o.Clients}
 	defer func() {
@@ -82,7 +83,8 @@ func (c *Cluster) Each(f func(*Rig) error) error {
 	return errors.Join(errs...)
 }
 
-// Close stops everything: the client, the nodes, and the controller last, since a broker that stops asks it.
+// Close stops everything: the client, the nodes, and the controller last, since a broker that stops
+// asks it.
 func (c *Cluster) Close() error {
 	var errs []error
 	if c.Client != nil {

@@ -18,7 +18,8 @@ type Named struct {
 	Dead map[string]bool   // the same keys of tombstones and intents
 }
 
-// ReadNamed reads every record of a source as it is below the mount; the path may be a link. A name is enough for an upload that is to be deleted.
+// ReadNamed reads every record of a source as it is below the mount; the path may be a link. A name
+// is enough for an upload that is to be deleted.
 func ReadNamed(source string) (Named, error) {
 	n := Named{map[string]string{}, map[string]bool{}}
 	prefixes, err := prefixes(source)

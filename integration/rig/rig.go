@@ -1,8 +1,8 @@
-// Package rig puts the pieces together that every test, the demo and the benchmarks need: a directory, a store, tierfs over it, a
-// broker on it, and a client.
+// Package rig puts the pieces together that every test, the demo and the benchmarks need: a
+// directory, a store, tierfs over it, a broker on it, and a client.
 //
-// It promises that Close leaves nothing behind, in whatever state things are: no process, no mount. The directory itself belongs
-// to the caller.
+// It promises that Close leaves nothing behind, in whatever state things are: no process, no mount.
+// The directory itself belongs to the caller.
 package rig
 
 import (
@@ -83,7 +83,8 @@ func newRig(o Options, m member) (_ *Rig, err error) {
 			Binary: o.Binary, Dir: filepath.Join(o.Root, "tierfs"), Source: r.Source,
 			Settings: o.Store.Settings + o.Settings, Mount: o.Mount, Env: o.Store.Env,
 		}
-		if m.controller == nil { // a broker that is alone has nobody to share with, and shared objects need 20 minutes to go
+		// a broker that is alone has nobody to share with, and shared objects need 20 minutes to go
+		if m.controller == nil {
 			options.Env = append([]string{"TIERFS_STORE_SHARE=off"}, options.Env...)
 		}
 		if o.Apart {
@@ -150,7 +151,8 @@ func (r *Rig) Close() error {
 // Below is a path to the source's own contents, also while the mount covers it.
 func (r *Rig) Below() string { return fmt.Sprintf("/proc/self/fd/%d/.", r.below.Fd()) }
 
-// Used is what the source takes on its disk, tierfs' own state included, but not its reserve, which no segment is in.
+// Used is what the source takes on its disk, tierfs' own state included, but not its reserve, which
+// no segment is in.
 func (r *Rig) Used() (int64, error) {
 	used, err := daemon.DiskUsage(r.Below())
 	if err != nil {
@@ -193,8 +195,9 @@ func (r *Rig) words(args []string) []string {
 	return append([]string{"bootstrap=" + r.bootstrap}, args...)
 }
 
-// Checkpointed waits until the broker's checkpoints on disk have followed its logs: what was produced before is then below the
-// recovery point and the high watermark, as far as its segments are sealed. The broker writes them twice a second.
+// Checkpointed waits until the broker's checkpoints on disk have followed its logs: what was
+// produced before is then below the recovery point and the high watermark, as far as its segments
+// are sealed. The broker writes them twice a second.
 func (r *Rig) Checkpointed(ctx context.Context) error {
 	names := []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"}
 	errs := make([]error, len(names))

@@ -25,8 +25,8 @@ func FS(dir string) Store {
 	}
 }
 
-// Objects returns the size of every object whose key contains part and ends in suffix, by key. It looks at the store's own files,
-// not through any client.
+// Objects returns the size of every object whose key contains part and ends in suffix, by key. It
+// looks at the store's own files, not through any client.
 func (s Store) Objects(part, suffix string) (map[string]int64, error) {
 	found := map[string]int64{}
 	err := filepath.WalkDir(s.Root, func(path string, e fs.DirEntry, err error) error {

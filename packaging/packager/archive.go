@@ -26,7 +26,8 @@ func (r release) archive(version string) ([]byte, error) {
 	return zipped(plain)
 }
 
-// tarOf writes files with the directories above them. A path that ends in / is an empty directory. All belong to root.
+// tarOf writes files with the directories above them. A path that ends in / is an empty directory.
+// All belong to root.
 func tarOf(list []file, made time.Time) ([]byte, error) {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)

@@ -90,7 +90,8 @@ func sortFiles(list []file) {
 	slices.SortFunc(list, func(a, b file) int { return strings.Compare(a.path, b.path) })
 }
 
-// eachFile reads the regular files below a directory; name is relative to it. A directory that is not there has none.
+// eachFile reads the regular files below a directory; name is relative to it. A directory that is
+// not there has none.
 func eachFile(dir string, f func(name string, data []byte)) error {
 	if _, err := os.Stat(dir); os.IsNotExist(err) {
 		return nil

@@ -55,8 +55,8 @@ func digestOf(data []byte) string {
 	return "sha256:" + hex.EncodeToString(sum[:])
 }
 
-// image makes a container image with the program, certificates and nothing else. The archive is an OCI layout that `docker load`
-// of older versions reads as well.
+// image makes a container image with the program, certificates and nothing else. The archive is an
+// OCI layout that `docker load` of older versions reads as well.
 func (r release) image(version string) ([]byte, error) {
 	layer, err := r.layer()
 	if err != nil {
@@ -129,8 +129,8 @@ func (r release) layer() ([]byte, error) {
 	return tarOf(list, r.made)
 }
 
-// authorities returns the certificates of Mozilla's list, as PEM. Those that are trusted for some names only are left out: PEM
-// cannot say that.
+// authorities returns the certificates of Mozilla's list, as PEM. Those that are trusted for some
+// names only are left out: PEM cannot say that.
 func authorities() []byte {
 	var b bytes.Buffer
 	for root := range bundle.Roots() {

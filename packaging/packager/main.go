@@ -1,7 +1,8 @@
-// Command packager makes the packages of tierfs for one architecture: a deb, an rpm, a tar.gz and a container image.
+// Command packager makes the packages of tierfs for one architecture: a deb, an rpm, a tar.gz and a
+// container image.
 //
-// It is a module of its own, so that tierfs does not depend on what makes packages. packaging/build.sh runs it.
-// The same files give the same packages, byte for byte.
+// It is a module of its own, so that tierfs does not depend on what makes packages.
+// packaging/build.sh runs it. The same files give the same packages, byte for byte.
 package main
 
 import (

@@ -1,4 +1,5 @@
-// Package backend stands in place of objstore/backend in the tierfs that BuildRaced compiles. It opens directories only.
+// Package backend stands in place of objstore/backend in the tierfs that BuildRaced compiles. It
+// opens directories only.
 package backend
 
 import (

@@ -1,7 +1,9 @@
-// Command guest is the first process of a virtual machine that runs tests on another kernel. It loads the kernel's modules, mounts what the tests
-// need, runs the commands of its plan, and switches the machine off.
+// Command guest is the first process of a virtual machine that runs tests on another kernel. It
+// loads the kernel's modules, mounts what the tests need, runs the commands of its plan, and
+// switches the machine off.
 //
-// What the commands print goes to the second serial port. The kernel's own messages go to the first one.
+// What the commands print goes to the second serial port. The kernel's own messages go to the first
+// one.
 package main
 
 import (
@@ -54,11 +56,13 @@ func main() {
 	}
 	fmt.Fprintln(out, "guest: end")
 	unix.Sync()
-	_ = unix.Reboot(unix.LINUX_REBOOT_CMD_POWER_OFF) // returns only if it fails; the machine then ends by the test's time limit
+	// returns only if it fails; the machine then ends by the test's time limit
+	_ = unix.Reboot(unix.LINUX_REBOOT_CMD_POWER_OFF)
 	select {}
 }
 
-// runChild runs the plan in another process, so that this one can wait for every process that has lost its parent.
+// runChild runs the plan in another process, so that this one can wait for every process that has
+// lost its parent.
 func runChild(out *os.File) error {
 	child, err := os.StartProcess("/init", []string{"/init"}, &os.ProcAttr{Dir: "/", Env: os.Environ(), Files: []*os.File{nil, out, out}})
 	if err != nil {
@@ -116,7 +120,8 @@ func mount(source, point, kind string) error {
 	return nil
 }
 
-// loadModules loads all modules. Those that need another one fail until that is loaded, so it tries the rest again while one more succeeds.
+// loadModules loads all modules. Those that need another one fail until that is loaded, so it tries
+// the rest again while one more succeeds.
 func loadModules() error {
 	left, err := filepath.Glob(modulesDir + "/*.ko")
 	if err != nil {
