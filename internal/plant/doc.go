@@ -1,18 +1,20 @@
-// Package plant makes a partition's directory from a description of what the store has of it, without any segment's data. A broker that
-// finds it takes it for its own.
+// Package seed builds a partition directory from a description of the partition's uploaded
+// segments, without downloading them. A broker treats the directory as its own.
 //
-// What it makes of a Kafka partition:
+// For a Kafka partition, the directory contains:
 //
-//	N.remote                                 the record of each segment, which tierfs shows as N.log with its real size
-//	N.index, N.timeindex, …                  the files beside it, as the broker wrote them
-//	{next}.log, .index, .timeindex           the empty active segment at the offset that follows
-//	{next}.snapshot, partition.metadata,
-//	leader-epoch-checkpoint                  Kafka's small files, from the description
-//	.tierfs-partition                        the incarnation under which tierfs goes on to upload
+//	N.remote                        each segment's marker, shown as N.log with its real size
+//	N.index, N.timeindex, …         the sidecar files, as the broker wrote them
+//	{next}.log, .index, .timeindex  the empty active segment at the next offset
+//	{next}.snapshot,
+//	partition.metadata,
+//	leader-epoch-checkpoint         Kafka's small files, from the description
+//	.tierfs-partition               the incarnation for future uploads
 //
-// The directory is made whole under a hidden name, is synced, and then gets its own: a crash leaves nothing that a broker
-// could see. [Sweep] removes what it leaves otherwise.
+// The directory is built under a hidden name, synced and then renamed, so a crash leaves nothing
+// that a broker could see. [RemovePartial] removes the hidden leftovers.
 //
-// A start of Kafka reads nothing of the planted segments if the recovery point of the partition is the start of its active segment, see
-// [Checkpoint] and [AddRecoveryPoints], and {next}.snapshot is there. Without that file it reads the last segment once.
+// At startup, Kafka reads none of the seeded segments if the partition's recovery point is the base
+// offset of its active segment (see [Checkpoint] and [AddRecoveryPoints]) and {next}.snapshot
+// exists. Without that file, Kafka reads the last segment once.
 package plant

@@ -10,7 +10,8 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// Checkpoint returns the content of one of Kafka's offset checkpoints in the root: see [layout.ParseCheckpoint].
+// Checkpoint formats offsets as one of Kafka's checkpoint files. It is the inverse of
+// [layout.ParseCheckpoint].
 func Checkpoint(offsets map[layout.Partition]uint64) []byte {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "0\n%d\n", len(offsets))

@@ -23,35 +23,37 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// Options say where a directory is made, and whose it is.
+// Options configure where and how a partition directory is built.
 type Options struct {
-	Parent int // descriptor of the directory in which it is made
-	// UID and GID own everything that a broker sees.
+	Parent int // descriptor of the parent directory
+	// UID and GID are the owner of all files that the broker sees.
 	UID, GID int
-	// Beside returns the files beside the segment of a record, by their suffixes.
+	// Sidecars returns the sidecar files, by suffix, of the segment with the given index in the
+	// manifest's Records.
 	Beside func(ctx context.Context, record int) (map[string][]byte, error)
-	// Local has the segments that become local files instead of markers, by the index of their
-	// record. Each function writes its segment's bytes.
+	// Local has the segments that become local files instead of markers, keyed by their index in
+	// the manifest's Records. Each function writes its segment's data.
 	Local map[int]func(ctx context.Context, to *os.File) error
-	// Planted is told of each segment. It may be nil, and is called in parallel.
+	// OnSegment is called after each segment, concurrently. It may be nil.
 	Planted func()
 	// Finish adds further files to the directory before it is synced. It may be nil.
 	Finish func(dir int) error
 }
 
 const (
-	fetchers = 16 // segments whose files are fetched at once
+	fetchers = 16 // segments whose sidecar files are fetched concurrently
 	dirMode  = 0o755
 	fileMode = 0o644
 
 	timeIndexSuffix = ".timeindex"
 )
 
-// ErrExists: there is a directory of that name.
+// ErrExists is returned if the partition directory already exists.
 var ErrExists = errors.New("the directory already exists")
 
-// Partition makes the directory that m describes, durably. Its name is the last one of m.Path. It fails with ErrExists if
-// something has that name. After any other error nothing has it.
+// Partition durably creates the directory that m describes. Its name is the last element of m.Path.
+// Partition returns ErrExists if that name exists. A failure while the directory is being built
+// leaves nothing under that name.
 func Partition(ctx context.Context, m *source.Manifest, o Options) error {
 	name := path.Base(m.Path)
 	var st unix.Stat_t
@@ -75,14 +77,14 @@ func Partition(ctx context.Context, m *source.Manifest, o Options) error {
 	return durable.SyncDir(o.Parent)
 }
 
-// hiddenName is one that neither a broker nor a mount of tierfs shows.
+// hiddenName returns a random name that a tierfs mount hides from the broker.
 func hiddenName() string {
 	var b [8]byte
-	_, _ = rand.Read(b[:]) // never fails, see its doc
+	_, _ = rand.Read(b[:]) // never fails
 	return durable.TempPrefix + hex.EncodeToString(b[:])
 }
 
-// Sweep removes what a crash has left of directories that were being made below a parent.
+// RemovePartial removes the partially built directories that a crash has left in parent.
 func Sweep(parent int) error {
 	names, err := sys.Names(parent)
 	if err != nil {
@@ -102,7 +104,7 @@ func remove(parent int, name string) error {
 	return os.RemoveAll(fmt.Sprintf("/proc/self/fd/%d/%s", parent, name))
 }
 
-// fill writes everything and makes it durable.
+// populate writes all files of the directory, and makes them durable.
 func (o Options) fill(ctx context.Context, m *source.Manifest, name string) error {
 	dir, err := sys.Open(o.Parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -133,11 +135,11 @@ func (o Options) fill(ctx context.Context, m *source.Manifest, name string) erro
 	if err := o.own(dir, name, dirMode); err != nil {
 		return err
 	}
-	return sys.PathError("syncfs", name, unix.Syncfs(dir)) // one wait instead of one for each file
+	return sys.PathError("syncfs", name, unix.Syncfs(dir)) // one syncfs instead of an fsync per file
 }
 
-// segments writes all segments. It tries the rest after an unusable one, so that the caller learns
-// of all of them in one pass.
+// writeSegments writes all segments. It continues after an unusable segment, so that the caller
+// learns of all unusable segments in one pass.
 func (o Options) segments(ctx context.Context, dir int, m *source.Manifest) error {
 	var unusable atomic.Pointer[error]
 	g, each := errgroup.WithContext(ctx)
@@ -161,7 +163,7 @@ func (o Options) segments(ctx context.Context, dir int, m *source.Manifest) erro
 	return *unusable.Load()
 }
 
-// segment writes the record of a segment and the files beside it.
+// writeSegment writes a segment's sidecar files, and its marker or its local data.
 func (o Options) segment(ctx context.Context, dir int, m *source.Manifest, i int) error {
 	rec := m.Records[i]
 	modified, stem := modifiedAt(rec.MaxTimestamp), segment.Stem(rec.Start)
@@ -204,7 +206,7 @@ func indexSuffixes(kind layout.Kind) []string {
 	return []string{source.IndexSuffix, timeIndexSuffix}
 }
 
-// empty writes a segment without a byte.
+// writeEmpty writes an empty segment and its indexes.
 func (o Options) empty(dir int, start uint64, kind layout.Kind) error {
 	for _, suffix := range append(indexSuffixes(kind), source.LogSuffix) {
 		if err := o.file(dir, segment.Stem(start)+suffix, nil, time.Now()); err != nil {
@@ -214,7 +216,8 @@ func (o Options) empty(dir int, start uint64, kind layout.Kind) error {
 	return nil
 }
 
-// modifiedAt is when a segment was written last, by the largest timestamp in it, in µs. Brokers go by it where records have none.
+// modifiedAt derives a segment's mtime from its largest timestamp, in µs. Brokers use the mtime if
+// records have no timestamps.
 func modifiedAt(maxTimestamp int64) time.Time {
 	now := time.Now()
 	if t := time.UnixMicro(maxTimestamp); maxTimestamp > 0 && t.Before(now) {
@@ -223,7 +226,7 @@ func modifiedAt(maxTimestamp int64) time.Time {
 	return now
 }
 
-// file writes a file that is not durable yet, in place of what was there.
+// writeFile creates or overwrites a file, without syncing it.
 func (o Options) file(dir int, name string, content []byte, modified time.Time) error {
 	return o.create(dir, name, modified, func(f *os.File) error {
 		_, err := f.WriteAt(content, 0)
@@ -247,7 +250,7 @@ func (o Options) create(dir int, name string, modified time.Time, write func(*os
 	return errors.Join(err, f.Close())
 }
 
-// own gives an open file its owner and mode.
+// setOwner sets the owner and mode of an open file.
 func (o Options) own(fd int, name string, mode uint32) error {
 	if o.UID != os.Geteuid() || o.GID != os.Getegid() {
 		if err := sys.PathError("chown", name, unix.Fchown(fd, o.UID, o.GID)); err != nil {

@@ -14,21 +14,27 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// RecoveryFile is Kafka's checkpoint of recovery points, in the root. After a crash Kafka reads each partition from that offset on, and one that the
-// file lacks from its first byte.
+// RecoveryFile is Kafka's checkpoint of recovery points, in the root of the log directory. After a
+// crash, Kafka reads each partition from its recovery point on. It reads a partition without an
+// entry from the first byte.
 const RecoveryFile = "recovery-point-offset-checkpoint"
 
-// AddRecoveryPoints adds those of the named directories to [RecoveryFile] that it lacks, and returns how many. Each gets the start of its first local
-// segment: all before it are remote, and so were verified. No broker may run meanwhile.
+// AddRecoveryPoints adds an entry to [RecoveryFile] for each of the named directories that has
+// none, and returns the number of new entries. The recovery point is the base offset of the first
+// local segment, because all earlier segments are remote and have therefore been verified. The
+// broker must not be running.
 //
-// The new file is made in scratch, a directory of the same file system that the broker does not see.
+// The new file is written in scratch, a directory on the same file system that the broker does not
+// see.
 func AddRecoveryPoints(root, scratch int, names []string) (added int, err error) {
 	kafka, err := layout.Find(layout.Kafka, 0)
 	if err != nil {
 		return 0, err
 	}
 	points, err := readRecoveryPoints(root)
-	if errors.Is(err, fs.ErrNotExist) { // Kafka makes it at each start, so somebody has removed it to have everything read
+	// Kafka creates the file at each startup, so the operator has removed it to force a full log
+	// recovery.
+	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
 	}
 	if err != nil {
@@ -54,7 +60,8 @@ func AddRecoveryPoints(root, scratch int, names []string) (added int, err error)
 	return added, source.ReplaceCheckpoint(root, scratch, RecoveryFile, Checkpoint(points))
 }
 
-// readRecoveryPoints also takes the empty file that Kafka has until its first checkpoint.
+// readRecoveryPoints parses [RecoveryFile]. It accepts the empty file that Kafka has until its
+// first checkpoint.
 func readRecoveryPoints(root int) (map[layout.Partition]uint64, error) {
 	content, err := durable.ReadFile(root, RecoveryFile, source.MaxCheckpoint)
 	if err != nil || len(content) == 0 {
@@ -63,7 +70,7 @@ func readRecoveryPoints(root int) (map[layout.Partition]uint64, error) {
 	return layout.ParseCheckpoint(content)
 }
 
-// LocalStarts returns the starts of the segments in a directory that are not remote.
+// LocalStarts returns the base offsets of the local segments in a directory.
 func LocalStarts(root int, name string) (starts []uint64, err error) {
 	dir, err := sys.Open(root, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {

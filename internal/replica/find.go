@@ -15,37 +15,40 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Options say where partitions come from, and into which volume.
+// Options identify the store to search, and the volume to seed.
 type Options struct {
 	Volume *tier.Volume
 	Store  objstore.Store
-	Prefix string // of all keys
-	// SharePrefix begins the keys of what volumes share.
+	Prefix string // prefix of all keys
+	// SharePrefix is the key prefix of shared objects.
 	SharePrefix string
-	// TopicIDs are Kafka's ids of topics, by their names, where the volumes do not agree on one. It may be nil.
+	// TopicIDs maps topic names to Kafka's topic ids, for topics on whose id the volumes disagree.
+	// It may be nil.
 	TopicIDs map[string]string
 }
 
-// Found is what the store has of a partition.
+// Found describes the part of a partition that can be seeded from the store.
 type Found struct {
-	Name string // of its directory
-	// Volume names the running volumes whose logs it is, with commas between them.
+	Name string // name of the partition directory
+	// Volume is a comma-separated list of the running volumes that have this log.
 	Volume string
-	// Refused says why it cannot be planted, and what to do; "": it can.
+	// Refused explains why the partition cannot be seeded, and what to do. It is empty if the
+	// partition can be seeded.
 	Refused  string
 	Segments int
-	Bytes    int64  // of the segments
-	Next     uint64 // the offset from which the broker copies it
-	// Findings are the catalog's. A gap loses nothing here: the log ends before it.
+	Bytes    int64  // total size of the segments
+	Next     uint64 // the offset from which the broker will replicate
+	// Findings are the catalog's findings. A gap loses no records here, because the seeded log ends
+	// before it.
 	Findings []catalog.Finding
 
 	log *catalog.Log
 }
 
-// readers is how many partitions are read at once.
+// readers is the number of partitions that are read concurrently.
 const readers = 16
 
-// Find looks for partitions, by the names of their directories, and changes nothing.
+// Find looks up partitions by their directory names. It changes nothing.
 func Find(ctx context.Context, o Options, names []string) ([]Found, error) {
 	c, err := o.open(ctx)
 	if err != nil {
@@ -54,8 +57,9 @@ func Find(ctx context.Context, o Options, names []string) ([]Found, error) {
 	return o.find(ctx, c, names)
 }
 
-// FindMatching is Find for the wanted ones among the partitions of running volumes. present names
-// those that the volume has already. The volume must be one that [tier.Volume.CanPlant].
+// FindMatching is like [Find] for those partitions of running volumes that wanted selects. present
+// lists the selected partitions that the volume already has. The volume must support seeding; see
+// [tier.Volume.CanPlant].
 func FindMatching(ctx context.Context, o Options, wanted func(layout.Partition) bool) (found []Found, present []string, err error) {
 	c, err := o.open(ctx)
 	if err != nil {
@@ -73,7 +77,7 @@ func FindMatching(ctx context.Context, o Options, wanted func(layout.Partition) 
 		}
 	}
 	found, err = o.find(ctx, c, missing)
-	// A partition of which nothing is in the store yet does not match.
+	// A partition that has nothing in the store yet does not match.
 	return slices.DeleteFunc(found, func(f Found) bool { return f.Refused == nothingStored || f.Refused == noReplica() }), present, err
 }
 
@@ -118,7 +122,8 @@ func noReplica() string {
 		"If sharing is off on that broker (store.share), let Kafka replicate the partition", source.HeartbeatTimeout)
 }
 
-// judge shortens a log to what can be planted, or says why nothing can. id is the operator's topic id.
+// evaluate shortens a log to the part that can be seeded, or explains why no part can be. id is the
+// topic id that the operator gave, if any.
 func judge(ctx context.Context, l *catalog.Log, id string) (Found, error) {
 	f := Found{Name: l.Name, Findings: l.Findings(), log: l}
 	fatal := slices.IndexFunc(f.Findings, func(f catalog.Finding) bool { return f.Kind.Severity() == catalog.Loss && f.Kind != catalog.Gap })

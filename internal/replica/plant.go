@@ -9,9 +9,9 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// Plant makes the partition a replica of the volume's broker, which loads it when it is assigned to
-// it. planted is told of each segment, in parallel. If copies turn out to be unusable, Plant uses
-// others or ends the log before them, and updates f.
+// Seed creates the partition in the volume. The broker loads it when the partition is assigned to
+// the broker. onSegment is called for each segment, concurrently. If copies turn out to be
+// unusable, Seed uses other copies or ends the log before them, and updates f.
 func (f *Found) Plant(ctx context.Context, v *tier.Volume, planted func()) error {
 	for f.Refused == "" {
 		l := f.log

@@ -10,18 +10,19 @@ import (
 	"github.com/tierfs/tierfs/internal/catalog"
 )
 
-// quorum is what the lost directory's quorum-state says of the cluster's controllers.
+// quorum describes the cluster's controllers, according to the lost directory's quorum-state file.
 type quorum struct {
-	// known: the store says whether the directory had the metadata log of a voter.
+	// known is set if the store shows whether the directory had the metadata log of a voter, and
+	// voter is set if it had.
 	known, voter bool
-	sole         bool // it was the only voter
+	sole         bool // the node was the only voter
 	dynamic      bool // the file lists no voters
 }
 
 func quorumOf(files map[string][]byte, node string) quorum {
 	raw, ok := files[quorumFile]
 	if !ok {
-		return quorum{known: files != nil} // the manifest would have it
+		return quorum{known: files != nil} // the manifest would include the file if it existed
 	}
 	var state struct {
 		CurrentVoters []struct {
@@ -39,12 +40,13 @@ func quorumOf(files map[string][]byte, node string) quorum {
 	return q
 }
 
-// strays is what becomes of restored partitions in a cluster that has lost its metadata.
+// strayWarning explains what happens to restored partitions in a cluster that has lost its
+// metadata.
 const strays = "a newly formatted cluster does not know the topics, and its broker renames every restored partition to -stray. " +
 	"The records stay in the store and can be read through the mount, for example with kafka-dump-log.sh"
 
-// metaProperties returns the content of meta.properties, or nil if it must not come back or is not
-// known. It notes what the operator has to do then.
+// metaProperties returns the content of meta.properties, or nil if the file must not be restored or
+// its content is unknown. In that case it adds a note that tells the operator what to do.
 func (r *run) metaProperties() []byte {
 	lines := slices.DeleteFunc(strings.Fields(r.journal.Broker), func(word string) bool { return !strings.Contains(word, "=") || strings.HasPrefix(word, "#") })
 	value := func(key string) (value string) {

@@ -13,7 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/sys"
 )
 
-// inDir calls do with a directory below parent.
+// inDir opens the directory name in parent and calls do with it.
 func inDir(parent int, name string, do func(dir int) error) error {
 	dir, err := sys.Open(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -34,7 +34,8 @@ func iggyDirs(root int, pattern string) (paths []string) {
 	return paths
 }
 
-// makeDirs creates the directories of a path for the broker, and returns a descriptor of the last.
+// makeDirs creates the directories of a path, owned by the broker, and returns a descriptor of the
+// last directory.
 func (r *run) makeDirs(parent int, at string) (int, error) {
 	name, rest, nested := strings.Cut(at, "/")
 	dir, err := durable.Mkdir(parent, name, 0o755)
@@ -71,7 +72,8 @@ func (r *run) writeFiles(parent int, dirs []string, files map[string][]byte) err
 	return nil
 }
 
-// chown gives a file to the owner of the root. Only root is expected to be allowed to.
+// chown gives a file to the owner of the target directory. It ignores errors unless the process
+// runs as root.
 func (r *run) chown(dir int, name string) error {
 	if err := unix.Fchownat(dir, name, int(r.owner.Uid), int(r.owner.Gid), unix.AT_SYMLINK_NOFOLLOW); err != nil && os.Geteuid() == 0 {
 		return sys.PathError("chown", name, err)

@@ -22,17 +22,17 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// iggy has the rules of Apache Iggy.
+// iggy implements rules for Apache Iggy.
 type iggy struct {
 	*run
-	metadata map[string][]byte // the server's, from the volume's manifest
-	// hasMetadata: the directory has metadata of its own. order compares that with the store's, as
-	// [iggylog.CompareMetadata] does.
+	metadata map[string][]byte // the server's metadata files, from the volume's manifest
+	// hasMetadata is set if the directory has metadata of its own. order is the result of
+	// [iggylog.CompareMetadata] for that metadata and the store's.
 	hasMetadata bool
 	order       int
 }
 
-// startFetchers is how many start files of one partition are made at once.
+// startFetchers is the number of start files of one partition that are built concurrently.
 const startFetchers = 16
 
 func newIggy(r *run) (rules, error) {
@@ -46,20 +46,21 @@ func newIggy(r *run) (rules, error) {
 	return b, err
 }
 
-// writesMetadata reports whether the store's metadata goes into the directory.
+// writesMetadata reports whether the store's metadata is written to the directory.
 func (b *iggy) writesMetadata() bool {
 	return len(b.metadata) > 0 && b.order < 0 && (b.Older || !b.inUse())
 }
 
-// keepsLaterMetadata reports whether the directory's metadata stays because it is the later one.
+// keepsNewerMetadata reports whether the directory's metadata is kept because it is newer than the
+// store's.
 func (b *iggy) keepsLaterMetadata() bool { return b.Older && len(b.metadata) > 0 && b.order > 0 }
 
-// accepts lets either value of --gaps accept a conflict: the log is then the later history.
+// accepts lets either value of --gaps accept a conflict. The log then follows the later history.
 func (b *iggy) accepts(kind catalog.Kind) bool {
 	return b.Gaps != RefuseGaps && (kind == catalog.Gap || kind == catalog.Conflict)
 }
 
-// settle plants an empty partition too: it needs its purge.gen and its consumer offsets.
+// finalize also keeps an empty partition, which needs its purge.gen and its consumer offsets.
 func (b *iggy) settle(_ context.Context, l *catalog.Log) (bool, error) {
 	l.StartAfterGaps()
 	if _, local := b.local[l.Name]; !local && b.keepsLaterMetadata() { // deleted after the manifest
@@ -141,7 +142,8 @@ func (b *iggy) partitionFiles(l *catalog.Log) (files map[string][]byte, err erro
 	return files, err
 }
 
-// writeStartFiles keeps the pages that the server reads at startup, so that it starts without the store.
+// writeStartFiles saves the pages that the server reads at startup, so that the server can start
+// while the store is unreachable.
 func writeStartFiles(ctx context.Context, dir int, l *catalog.Log, p *partition) error {
 	var g errgroup.Group // no cancellation: the caller learns of all unusable copies in one pass
 	g.SetLimit(startFetchers)
@@ -183,13 +185,13 @@ func (b *iggy) writeRoot() error {
 	if err := b.Step.Do("root:guard", b.guard); err != nil || !b.inUse() {
 		return err
 	}
-	if err := b.keepRootAttr(); err != nil { // first: it looks at any of the local partitions
+	if err := b.keepRootAttr(); err != nil { // must come first, because it stats an arbitrary local partition
 		return err
 	}
 	return b.Step.Do("root:deleted", b.removeDeleted)
 }
 
-// notUploaded reports where each planted log ends.
+// reportNotUploaded reports where each restored log ends.
 func (b *iggy) notUploaded() {
 	for name, planned := range b.journal.Planned {
 		f := catalog.Finding{Kind: catalog.NotUploaded, Partition: name, From: planned.Stored, To: catalog.Unbounded}
@@ -202,13 +204,14 @@ func (b *iggy) notUploaded() {
 	slices.Sort(b.result.Lost)
 }
 
-// guard keeps the server from starting before the mount, which would delete the restored indexes.
+// guard prevents the server from starting before the mount, because such a startup would delete the
+// restored indexes.
 func (b *iggy) guard() error {
 	broker, err := layout.Find(layout.Iggy, 0)
 	if err != nil || !slices.ContainsFunc(slices.Collect(maps.Keys(b.journal.Planned)), func(name string) bool { return strings.HasPrefix(name, "streams/") }) {
 		return err // the directory that the server wipes is outside the volume
 	}
-	// 587c6bc cannot remove the guard for a starting server.
+	// Versions that support only the first format cannot remove the guard when the server starts.
 	if err := inDir(b.staging, source.StateDir, func(state int) error { return source.RaiseFormat(state, source.FlagsFormat) }); err != nil {
 		return err
 	}

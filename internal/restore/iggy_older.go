@@ -14,17 +14,17 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// span is the extent of a local Iggy log.
+// span is the range of offsets and timestamps of a local Iggy log.
 type span struct {
 	first uint64 // base offset of the first segment that is not evicted
-	end   uint64 // follows the last message
-	// since is the timestamp of the first message, and until one in the last segment that has messages.
-	// Both are 0 for an empty log.
+	end   uint64 // the offset after the last message
+	// since is the timestamp of the first message, and until is a timestamp from the last segment
+	// that has messages. Both are 0 for an empty log.
 	since, until int64
 }
 
-// compareLocal treats a log that ends before the store's begins as absent: it was purged, its topic
-// was recreated, or retention has deleted all of it.
+// compareLocal treats a local log as absent if it ends before the store's log begins. Such a log
+// was purged, its topic was recreated, or retention has deleted all of it.
 func (b *iggy) compareLocal(l *catalog.Log) (*localLog, error) {
 	active, ok := b.local[l.Name]
 	if !ok {
@@ -78,15 +78,15 @@ func (b *iggy) spanOf(name string, active uint64) (s span, err error) {
 	return s, err
 }
 
-// deleted reports whether a local partition is one that the store's newer metadata no longer has.
+// deleted reports whether a local partition no longer exists in the store's newer metadata.
 func (b *iggy) deleted(name string) bool {
 	_, planned := b.journal.Planned[name]
 	return b.writesMetadata() && !b.volume.Lists(name) && !planned && !slices.Contains(b.journal.Stopped, name)
 }
 
-// removeDeleted removes from an older state what the server has deleted since: the first segments
-// of the partitions that stay, and deleted partitions, which a new topic with the same number would
-// inherit.
+// removeDeleted removes the data that the server has deleted since the directory's snapshot was
+// taken: the first segments of the partitions that are kept, and deleted partitions. A new topic
+// with the same number would otherwise inherit such a partition.
 func (b *iggy) removeDeleted() error {
 	for name, active := range b.local {
 		var err error

@@ -12,10 +12,11 @@ import (
 	"github.com/tierfs/tierfs/internal/sys"
 )
 
-// Incomplete is what a restore that left partitions out has noted for the run that adds them. A mount
-// between the two replaces the lost volume's manifest, so the store may no longer say it.
+// Incomplete is the state that a restore saves when it leaves partitions out, for the later run
+// that adds them. A mount between the two runs replaces the lost volume's manifest, so the store
+// may no longer have this information.
 type Incomplete struct {
-	// Volume and As are those of the earlier run's [Options].
+	// Volume and As are copied from the earlier run's [Options].
 	Volume     string             `json:"volume"`
 	As         string             `json:"as,omitempty"`
 	NoMetadata bool               `json:"no_metadata,omitempty"`
@@ -28,8 +29,8 @@ type stopped struct {
 	Listed  *catalog.Listed `json:"listed,omitempty"`
 }
 
-// ReadIncomplete returns what a restore into the directory has left out, without the partitions that
-// the broker has created since.
+// ReadIncomplete returns the partitions that a restore into the directory has left out, except for
+// those that the broker has created since.
 func ReadIncomplete(root int) (in Incomplete, err error) {
 	err = source.ReadStopped(root, &in)
 	maps.DeleteFunc(in.Partitions, func(name string, _ stopped) bool {
@@ -39,7 +40,7 @@ func ReadIncomplete(root int) (in Incomplete, err error) {
 	return in, err
 }
 
-// readEarlier finds out whether this run completes an earlier one.
+// readEarlier determines whether this run completes an earlier restore.
 func (r *run) readEarlier() (err error) {
 	if r.earlier, err = ReadIncomplete(r.Root); err != nil || len(r.earlier.Partitions) == 0 {
 		return err
@@ -54,7 +55,7 @@ func (r *run) readEarlier() (err error) {
 func (r *run) incomplete() Incomplete {
 	in := Incomplete{Volume: r.Volume, As: r.As, NoMetadata: r.result.NoMetadata, Partitions: map[string]stopped{}}
 	for _, name := range r.journal.Stopped {
-		if _, local := r.local[name]; !local { // --older is the way to try that one again
+		if _, local := r.local[name]; !local { // a local partition is retried with --older instead
 			in.Partitions[name] = r.journal.Known[name]
 		}
 	}

@@ -11,45 +11,47 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-// Result says what was restored, by this run and the interrupted ones that it continues.
+// Result describes what was restored, by this run and by the interrupted runs that it continues.
 type Result struct {
-	Volume     string `json:"volume"` // its name
+	Volume     string `json:"volume"` // name of the restored volume
 	Partitions int    `json:"partitions"`
 	Segments   int64  `json:"segments"`
-	Bytes      int64  `json:"bytes"` // of the segments
-	// Stopped are the partitions that are left out because of a finding.
+	Bytes      int64  `json:"bytes"` // total size of the segments
+	// Stopped lists the partitions that were left out because of a finding.
 	Stopped []string `json:"stopped,omitempty"`
-	// NoMetadata: the lost disk had the only copy of the cluster's metadata.
+	// NoMetadata is set if the lost disk had the only copy of the cluster's metadata.
 	NoMetadata bool `json:"no_metadata,omitempty"`
-	// Findings are all ways in which the directory may differ from the lost one.
+	// Findings lists all ways in which the directory may differ from the lost directory.
 	Findings []catalog.Finding `json:"findings,omitempty"`
-	// Lost says, a line for each partition, which offsets were not in the store.
+	// Lost has one line per partition that names the offsets that were not in the store.
 	Lost []string `json:"lost,omitempty"`
-	// Notes are the other findings, and what an operator has to do before the broker starts. The first
-	// ones are those that Options.Begin was called with.
+	// Notes has the other findings, and instructions that the operator must follow before the
+	// broker starts. It begins with the notes that were passed to Options.Begin.
 	Notes []string `json:"notes,omitempty"`
 }
 
-// journal is what a restore has found out, for the run that continues it after a crash: that run
-// does not ask about planted partitions again.
+// journal is the persistent state of a restore. A run that resumes after a crash reads it, and does
+// not query the catalog again for partitions that have already been seeded.
 type journal struct {
-	// Older: the restore brings an older state up to date. The next run does so too, whatever it is told.
+	// Older is set if the restore updates an older state. A resumed run then does so too,
+	// regardless of its options.
 	Older bool `json:"older,omitempty"`
-	// Partial: something in the store is left out that the broker may have needed.
+	// Partial is set if the restore leaves out data in the store that the broker may have needed.
 	Partial bool `json:"partial,omitempty"`
-	// Broker is what the owner object said of the broker before the restore claimed the volume.
+	// Broker is the broker's identity, as the owner object recorded it before the restore claimed
+	// the volume.
 	Broker string `json:"broker,omitempty"`
-	// Planned has the partitions that are planted, or about to be, and Starts the log start offsets
-	// that are not 0, both by the partitions' names.
+	// Planned has the partitions that have been or will be seeded, and Starts has the log start
+	// offsets that are not 0. Both are keyed by partition name.
 	Planned  map[string]planned `json:"planned,omitempty"`
 	Starts   map[string]uint64  `json:"starts,omitempty"`
 	Stopped  []string           `json:"stopped,omitempty"`
 	Findings []catalog.Finding  `json:"findings,omitempty"`
-	// Known is what a later run needs to know of the stopped partitions.
+	// Known has the information about the stopped partitions that a later run needs.
 	Known map[string]stopped `json:"known,omitempty"`
-	// Found are the findings of a run by a released version, as text.
+	// Found has findings as plain text. Only journals in the old format have it.
 	Found []string `json:"found,omitempty"`
-	// Result is there when all is prepared.
+	// Result is set once the staging directory is complete.
 	Result Result `json:"result,omitzero"`
 }
 
@@ -57,7 +59,8 @@ type planned struct {
 	Segments  int64  `json:"segments"`
 	Bytes     int64  `json:"bytes"`
 	Watermark uint64 `json:"watermark,omitempty"`
-	Stored    uint64 `json:"stored,omitempty"` // follows the last offset in the store, which a cut leaves out
+	// the offset after the last one in the store, even with --gaps cut
+	Stored uint64 `json:"stored,omitempty"`
 }
 
 // readJournal is the inverse of [run.writeJournal].
@@ -76,8 +79,9 @@ func readJournal(root int, j *journal) error {
 	return nil
 }
 
-// writeJournal puts the journal of an Iggy volume into an array, so that 1cef9b6 refuses it. That
-// version would finish the restore by replacing all of streams/, with the partitions that stay.
+// writeJournal writes the journal to the staging directory. The journal of an Iggy volume is
+// wrapped in an array, so that versions without support for Iggy restores refuse it. They would
+// finish the restore by replacing all of streams/, including the partitions that must be kept.
 func (r *run) writeJournal() error {
 	if _, nested := r.rules.(*iggy); nested {
 		return source.WriteJournal(r.staging, []journal{r.journal})
@@ -85,7 +89,7 @@ func (r *run) writeJournal() error {
 	return source.WriteJournal(r.staging, r.journal)
 }
 
-// forget removes what the journal says of a partition.
+// forget removes a partition's entries from the journal.
 func (j *journal) forget(name string) {
 	delete(j.Planned, name)
 	delete(j.Starts, name)
@@ -93,7 +97,7 @@ func (j *journal) forget(name string) {
 	j.Findings = slices.DeleteFunc(j.Findings, func(f catalog.Finding) bool { return f.Partition == name })
 }
 
-// stop leaves a partition out.
+// stop records that a partition is left out.
 func (j *journal) stop(l *catalog.Log) {
 	known := stopped{TopicID: l.TopicID, Listed: l.Listed}
 	if l.StartKnown {
@@ -105,7 +109,7 @@ func (j *journal) stop(l *catalog.Log) {
 	j.Stopped, j.Known[l.Name] = append(j.Stopped, l.Name), known
 }
 
-// leftOut reports whether a finding has already said that a partition is not restored.
+// leftOut reports whether a finding already states that a partition is not restored.
 func (j *journal) leftOut(name string) bool {
 	return slices.Contains(j.Stopped, name) || j.moved(name)
 }
@@ -114,7 +118,8 @@ func (j *journal) moved(name string) bool {
 	return slices.ContainsFunc(j.Findings, func(f catalog.Finding) bool { return f.Partition == name && f.Kind == catalog.Moved })
 }
 
-// broker returns what the lost broker said of itself. The owner object has none of it once a restore has claimed the volume.
+// broker returns the lost broker's identity. The owner object no longer has it once a restore has
+// claimed the volume.
 func (r *run) broker() string {
 	return cmp.Or(r.volume.Owner.Broker, r.journal.Broker, strings.Join(strings.Fields(string(r.volume.Files[metaFile])), " "))
 }
@@ -123,7 +128,7 @@ func (r *run) note(format string, args ...any) {
 	r.result.Notes = append(r.result.Notes, fmt.Sprintf(format, args...))
 }
 
-// noteFindings adds the findings that the notes do not have yet.
+// noteFindings adds the findings that are not among the notes yet.
 func (r *run) noteFindings() {
 	lines := slices.Clone(r.journal.Found)
 	for _, f := range r.journal.Findings {
@@ -138,13 +143,13 @@ func (r *run) noteFindings() {
 	}
 }
 
-// keepPlan writes the journal before anything that it plans is planted.
+// savePlan writes the journal. It must be called before a planned partition is seeded.
 func (r *run) keepPlan() error {
 	r.journal.Older = r.Older
 	return r.writeJournal()
 }
 
-// keepResult adds the result to the journal, when all that was planned is planted.
+// saveResult adds the result to the journal, after all planned partitions have been seeded.
 func (r *run) keepResult() error {
 	for _, p := range r.journal.Planned {
 		r.result.Partitions++

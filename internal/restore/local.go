@@ -16,7 +16,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// look finds out what is in the directory, and what an interrupted run has made.
+// scanLocal reads the contents of the target directory, and the partitions that an interrupted run
+// has created.
 func (r *run) look(ctx context.Context) (err error) {
 	if r.local, err = activeSegments(r.Root); err != nil {
 		return err
@@ -39,14 +40,16 @@ func (r *run) look(ctx context.Context) (err error) {
 	return err
 }
 
-// inUse reports whether the directory had a broker's partitions before: then only what is lost or older is made anew.
+// inUse reports whether the directory already has a broker's partitions. If so, the restore
+// recreates only lost or outdated parts.
 func (r *run) inUse() bool { return len(r.local)+len(r.named)+len(r.completing) > 0 }
 
-// restoresPartitions is false if only .tierfs is recreated.
+// restoresPartitions reports whether the run restores partitions. Otherwise it recreates only
+// .tierfs.
 func (r *run) restoresPartitions() bool { return !r.inUse() || r.Older || len(r.completing) > 0 }
 
-// sameVolume fails if the directory is known to be another volume's. Replicas have the same shared
-// objects, so its markers would not show that.
+// checkSameVolume returns an error if the directory is known to belong to another volume. The
+// markers would not reveal that, because replicas use the same shared objects.
 func (r *run) sameVolume() error {
 	if !r.inUse() || len(r.completing) > 0 {
 		return nil
@@ -60,15 +63,17 @@ func (r *run) sameVolume() error {
 	case whole || r.claimed():
 		return nil
 	}
-	meta, _ := durable.ReadFile(r.Root, metaFile, source.MaxCheckpoint) // without it nothing differs
+	// without the file, no difference is found
+	meta, _ := durable.ReadFile(r.Root, metaFile, source.MaxCheckpoint)
 	if own, other := r.volume.Differs(meta); own != "" {
 		return fmt.Errorf("volume %s has %s, but the directory's %s has %s; `tierfs restore` without a directory lists the volumes; nothing was changed", r.Volume, own, metaFile, other)
 	}
 	return nil
 }
 
-// explain finds the registry entries for the markers in the directory. It fails if the volume in the
-// store has none of the objects that some name: then it is another volume.
+// recoverRegistry finds the registry entries for the markers in the directory. It returns an error
+// if the volume has no objects for one of their incarnations, because the directory then belongs to
+// another volume.
 func (r *run) explain(ctx context.Context) error {
 	r.registry = map[marker.Incarnation]source.Registration{}
 	if len(r.completing) > 0 && !r.Older { // the earlier restore has written the registry
@@ -87,7 +92,8 @@ func (r *run) explain(ctx context.Context) error {
 		switch {
 		case ok:
 			r.registry[inc] = reg
-		case !r.Older || !identified || reg.Layout != layout.Iggy: // else its topic was deleted or purged since
+		case !r.Older || !identified || reg.Layout != layout.Iggy:
+			// otherwise the topic has since been deleted or purged
 			missing, one = missing+1, at
 		}
 	}
@@ -99,7 +105,8 @@ func (r *run) explain(ctx context.Context) error {
 		r.Volume, missing, len(r.named), one)
 }
 
-// checkpoint returns the offsets in a checkpoint of the directory, or none.
+// checkpoint returns the offsets in one of the directory's checkpoint files. The map is empty if
+// the file cannot be read or the directory has no partitions.
 func (r *run) checkpoint(name string) map[layout.Partition]uint64 {
 	if b, err := durable.ReadFile(r.Root, name, source.MaxCheckpoint); err == nil && len(r.local) > 0 {
 		if kept, err := layout.ParseCheckpoint(b); err == nil {
@@ -109,7 +116,8 @@ func (r *run) checkpoint(name string) map[layout.Partition]uint64 {
 	return map[layout.Partition]uint64{}
 }
 
-// keepRootAttr notes what the broker saw at the root, if the directory is closed and nothing says it any more: the owner of its partitions.
+// saveRootAttr records the owner and mode that the broker saw on the root directory, if the root is
+// closed to the broker and the record of them is lost. It takes them from one of the partitions.
 func (r *run) keepRootAttr() error {
 	state, err := sys.Open(r.staging, source.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -130,8 +138,10 @@ func (r *run) keepRootAttr() error {
 	return nil
 }
 
-// writeHousekeeping keeps the next mount from taking for orphans what this restore has left out, or what an older state does not know. Where all that the
-// store has was merged, there is nothing to hold back. Only planted segments have new holds on shared objects: the mount renews those of the others.
+// writeHousekeeping keeps the next mount from deleting as orphans the objects that this restore has
+// left out, or that an older state does not know. If everything in the store was merged, no objects
+// need that protection. Only seeded segments have new references to shared objects, so the mount
+// must renew the references of the other segments.
 func (r *run) writeHousekeeping(ctx context.Context) error {
 	state, err := sys.Open(r.staging, source.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {

@@ -17,21 +17,22 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// localLog is a partition of an older state, compared with the log in the store. A nil one stands for
-// a partition that the directory does not have.
+// localLog is a partition of an older state, compared with the log in the store. A nil *localLog
+// stands for a partition that the directory does not have.
 type localLog struct {
 	topicID string
 	first   uint64 // base offset of the first segment that is not evicted
-	end     uint64 // follows the last record that is on the store's history
-	// truncated: an election has since removed the records from end on.
+	end     uint64 // the offset after the last record that agrees with the store's history
+	// truncated is set if a leader election has since removed the records from end on.
 	truncated bool
-	// newer says why it is no older state at all; empty: it may be one.
+	// newer explains why the local log is not older than the store's log. It is empty if the local
+	// log may be older.
 	newer string
-	// ahead: it has every record that the store's log has.
+	// ahead is set if the local log has every record of the store's log.
 	ahead bool
-	// unnamed: the store does not say the topic's id.
+	// unknownTopicID is set if the store does not have the topic's id.
 	unnamed bool
-	// sealed follows the last offset that Iggy is known to have had in a sealed segment.
+	// sealed is the offset after the last one that Iggy is known to have had in a sealed segment.
 	sealed uint64
 }
 
@@ -72,7 +73,7 @@ func (r kafka) compareLocal(l *catalog.Log) (*localLog, error) {
 	return local, nil
 }
 
-// endOf returns the offset that follows the last whole batch of a segment, and the batch's timestamp.
+// endOf returns the offset after the last complete batch of a segment, and that batch's timestamp.
 func endOf(dir int, start uint64, format segment.Format) (end uint64, last int64, err error) {
 	fd, err := sys.Open(dir, source.SegmentName(start), unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -99,7 +100,8 @@ func (local *localLog) otherTopic(l *catalog.Log) bool {
 	return local.topicID != "" && l.TopicID != "" && local.topicID != l.TopicID
 }
 
-// makesUpFor reports whether a loss does not matter, because the directory stays and is not affected.
+// covers reports whether a loss in the store is harmless, because the local directory is kept and
+// is not affected by it.
 func (local *localLog) makesUpFor(f catalog.Finding) bool {
 	if local == nil || !local.ahead {
 		return false
@@ -107,8 +109,8 @@ func (local *localLog) makesUpFor(f catalog.Finding) bool {
 	return f.Kind == catalog.Gap && f.To < local.end || f.Kind == catalog.WrongTopic && local.unnamed
 }
 
-// hasMissing reports whether the directory has records locally that are a gap in the store. Replacing
-// it would lose their only copy.
+// hasMissing reports whether the local directory has records that fall into a gap in the store.
+// Replacing the directory would lose their only copy.
 func (local *localLog) hasMissing(l *catalog.Log) bool {
 	return local != nil && !local.otherTopic(l) && slices.ContainsFunc(l.Findings(), func(f catalog.Finding) bool {
 		return f.Kind == catalog.Gap && f.From < local.end && f.To >= local.first
@@ -120,7 +122,8 @@ func (local *localLog) stays(l *catalog.Log) bool {
 	return local != nil && (local.newer != "" || l.Next <= local.end)
 }
 
-// keep enters a partition that stays into the journal. Records that were deleted since stay deleted.
+// keep records in the journal that the local partition is kept. Records that have since been
+// deleted stay deleted.
 func (local *localLog) keep(j *journal, l *catalog.Log) {
 	j.Findings = slices.DeleteFunc(j.Findings, func(f catalog.Finding) bool {
 		return f.Partition == l.Name && (f.Kind == catalog.UnknownStart || f.Kind == catalog.WrongTopic)

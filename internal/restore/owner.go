@@ -22,12 +22,13 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// mayTake returns an error if the volume must not be taken over yet. now is by the store's clock.
+// checkClaim returns an error if the volume must not be claimed yet. now is the time on the store's
+// clock.
 func (r *run) mayTake(now time.Time) error {
 	v := r.volume
 	switch {
 	case r.claimed() || r.ownsAlready():
-		return nil // the store says whether the claim still applies
+		return nil // whileOwner checks in the store that the claim is still valid
 	case r.As != "":
 		if r.catalog.Volume(r.As) != nil {
 			return fmt.Errorf("volume %s already exists in the store; choose another name with --as", r.As)
@@ -44,8 +45,8 @@ func (r *run) mayTake(now time.Time) error {
 	return nil
 }
 
-// ownsAlready reports whether the last claim in the store is by the restore that this run completes,
-// or by a mount of its directory.
+// ownsAlready reports whether the last claim in the store was made by the restore that this run
+// completes, or by a mount of its directory.
 func (r *run) ownsAlready() bool {
 	v := r.catalog.Volume(r.result.Volume)
 	if len(r.completing) == 0 || v == nil {
@@ -66,15 +67,15 @@ func (r *run) claimed() bool {
 	return unix.Fstatat(r.Root, source.StateDir+"/restore/"+source.StateDir+"/"+source.EpochFile, &st, unix.AT_SYMLINK_NOFOLLOW) == nil
 }
 
-// whileOwner claims the volume for the directory, and calls f. It gives signs of life until f returns, and fails if somebody else has
-// taken the volume meanwhile.
+// whileOwner claims the volume for the directory, and calls f. It writes heartbeats until f
+// returns, and fails if another mount or restore has claimed the volume meanwhile.
 func (r *run) whileOwner(ctx context.Context, f func(context.Context, *tier.Volume) error) error {
 	before := r.claimed()
 	v, err := tier.Open(ctx, tier.Options{Root: r.staging, Store: r.Store, Prefix: r.Prefix, Location: r.Location, Share: tier.Sharing{Prefix: r.SharePrefix}, Log: r.Log})
 	if err != nil {
 		return err
 	}
-	defer v.Close() // it has nothing that could be lost
+	defer v.Close() // the volume has no unsaved state
 	if err = v.CheckOwner(ctx); errors.Is(err, tier.ErrNotOwner) && (r.As == "" || len(r.completing) > 0) && (!before || r.TakeOver && r.Typed) {
 		err = v.TakeOwnership(ctx, false)
 	}
@@ -101,15 +102,15 @@ func (r *run) whileOwner(ctx context.Context, f func(context.Context, *tier.Volu
 	if err != nil {
 		return err
 	}
-	// The last heartbeat says that no mount runs, so that the restore of another broker does not
-	// count on this one for missing records.
+	// The final heartbeat states that no mount is running, so that the restore of another broker
+	// does not rely on this volume for missing records.
 	if err := v.GiveLastSign(ctx); err != nil {
 		return fmt.Errorf("confirm that this restore still owns volume %s: %w", r.result.Volume, err)
 	}
 	return nil
 }
 
-// identify writes who the volume is, if an earlier run has not done so.
+// writeIdentity writes the volume's identity, unless an earlier run has done so.
 func (r *run) identify() error {
 	state, err := durable.Mkdir(r.staging, source.StateDir, 0o700)
 	if err != nil {
@@ -132,7 +133,8 @@ func (r *run) identify() error {
 	return r.refuseOlder(state, id)
 }
 
-// identity returns who the restored volume is: the lost one, or a new clone of it.
+// identity returns the identity of the restored volume, which is either the lost volume or a new
+// clone of it.
 func (r *run) identity() source.Identity {
 	owner := r.volume.Owner
 	id := source.Identity{ID: owner.Volume, Name: r.result.Volume, CloneOf: owner.CloneOf}
@@ -143,19 +145,19 @@ func (r *run) identity() source.Identity {
 		}
 	}
 	if r.volume.Clone() && id.CloneOf == "" {
-		id.CloneOf = "unknown" // a drill of a released version
+		id.CloneOf = "unknown" // a drill that did not record its original
 	}
 	id.Shares = id.CloneOf == "" && (r.form >= source.SharedFormat || r.hasRecord(marker.Record.Shared))
 	if !id.Valid() {
 		var b [16]byte
-		_, _ = rand.Read(b[:]) // never fails, see its doc
+		_, _ = rand.Read(b[:]) // never fails
 		id.ID = hex.EncodeToString(b[:])
 	}
 	return id
 }
 
-// refuseOlder keeps the versions that cannot serve the volume from it: they do not know the format of
-// its markers, or would delete objects of another volume.
+// requireFormat raises the volume's format version to lock out the versions of tierfs that cannot
+// serve it. They do not know the format of its markers, or would delete another volume's objects.
 func (r *run) refuseOlder(state int, id source.Identity) error {
 	form := r.form
 	if id.CloneOf != "" {

@@ -70,7 +70,8 @@ func (r *run) plan(ctx context.Context) error {
 	return nil
 }
 
-// query asks for a partition, with what an earlier restore into the directory knew of it.
+// query returns the catalog query for a partition, including what an earlier restore into the
+// directory recorded about it.
 func (r *run) query(name string) catalog.Query {
 	q := catalog.Query{Name: name, Volume: r.volume, TopicID: r.TopicIDs[catalog.TopicOf(name)], Alone: r.Alone, Download: true}
 	q.Listed = r.earlier.Partitions[name].Listed
@@ -80,8 +81,8 @@ func (r *run) query(name string) catalog.Query {
 	return q
 }
 
-// resume keeps what the journal says of the partitions that an interrupted run has planted, adds
-// the volume's findings, and returns the partitions that are still to be decided.
+// resume keeps the journal's entries for the partitions that an interrupted run has seeded, and
+// adds the volume's findings. It returns the partitions that remain to be planned.
 func (r *run) resume(names []string, findings []catalog.Finding) []string {
 	j := &r.journal
 	unplanted := func(name string) bool { _, ok := r.planted[name]; return !ok }
@@ -112,8 +113,8 @@ func (r *run) resume(names []string, findings []catalog.Finding) []string {
 	return names
 }
 
-// decide applies the operator's choices to a log, and enters the outcome into the journal. It
-// returns the log that is to be planted, or nil.
+// decide applies the operator's options to a log, and records the outcome in the journal. It
+// returns the log to seed, or nil.
 func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) {
 	local, err := r.rules.compareLocal(l)
 	if err != nil {
@@ -162,7 +163,7 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 	return l, nil
 }
 
-// retry decides again about a log in which some copies have turned out to be unusable.
+// retry plans a log again after some of its copies have turned out to be unusable.
 func (r *run) retry(ctx context.Context, l *catalog.Log) (*catalog.Log, error) {
 	l, err := l.Retry(ctx)
 	if err != nil {
@@ -175,7 +176,7 @@ func (g Gaps) accepts(kind catalog.Kind) bool {
 	return kind == catalog.Gap && g != RefuseGaps || kind == catalog.Conflict && g == CutAtGaps
 }
 
-// record replaces what the journal says of a partition.
+// record replaces a partition's entries in the journal.
 func (r *run) record(l *catalog.Log, outcome func(*journal)) {
 	findings := l.Findings()
 	r.mu.Lock()
@@ -189,7 +190,8 @@ func (r *run) record(l *catalog.Log, outcome func(*journal)) {
 	outcome(j)
 }
 
-// checkSpace says how much has to be downloaded, and fails if the disk cannot take it.
+// checkSpace adds a note on how much must be downloaded, and returns an error if the disk has too
+// little free space.
 func (r *run) checkSpace() error {
 	var needed uint64
 	for _, l := range r.logs {
@@ -211,14 +213,14 @@ func (r *run) checkSpace() error {
 	return nil
 }
 
-// noteUnusedFlags says which options could have no effect on this directory.
+// noteUnusedFlags adds a note if some options have no effect on this directory.
 func (r *run) noteUnusedFlags() {
 	if !r.restoresPartitions() && (r.Gaps != RefuseGaps || r.Alone || len(r.TopicIDs) > 0) {
 		r.note("--gaps, --alone and --topic-id have no effect: only .tierfs is recreated. Add --older to restore partitions too")
 	}
 }
 
-// whyStopped says why partitions are left out, and what restores them.
+// whyStopped explains why partitions were left out, and which options would restore them.
 func whyStopped(stopped []string, findings []catalog.Finding) string {
 	losses := slices.DeleteFunc(catalog.Losses(findings), func(f catalog.Finding) bool { return !slices.Contains(stopped, f.Partition) })
 	slices.SortStableFunc(losses, func(a, b catalog.Finding) int { return cmp.Compare(a.Partition, b.Partition) })
@@ -241,7 +243,7 @@ func whyStopped(stopped []string, findings []catalog.Finding) string {
 	return text
 }
 
-// list writes some of many findings, to follow a sentence.
+// formatFindings formats the first few findings as a parenthesis that can follow a sentence.
 func list(all []catalog.Finding) string {
 	const few = 5
 	var lines []string

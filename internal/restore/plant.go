@@ -18,7 +18,7 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// plant creates the partitions.
+// seed creates the planned partitions in the staging directory.
 func (r *run) plant(ctx context.Context, v *tier.Volume) error {
 	if err := plant.Sweep(r.staging); err != nil {
 		return err
@@ -52,7 +52,7 @@ func (r *run) plant(ctx context.Context, v *tier.Volume) error {
 	return g.Wait()
 }
 
-// plantUsable creates a partition, and decides about it again whenever copies turn out unusable.
+// seedWithRetry creates a partition, and plans it again whenever copies turn out to be unusable.
 func (r *run) plantUsable(ctx context.Context, v *tier.Volume, l *catalog.Log, planted func()) error {
 	for l != nil {
 		err := r.plantPartition(ctx, v, l, planted)
@@ -78,11 +78,12 @@ func (r *run) plantUsable(ctx context.Context, v *tier.Volume, l *catalog.Log, p
 	return nil
 }
 
-// plantPartition creates a partition's directory, with new references on its shared objects: a
-// mount of the lost volume that still runs somewhere may release the old ones at any time.
+// seedPartition creates a partition's directory, with new references to its shared objects. The
+// references must be new because a mount of the lost volume may still be running somewhere, and may
+// release the old references at any time.
 func (r *run) plantPartition(ctx context.Context, v *tier.Volume, l *catalog.Log, planted func()) error {
 	p := r.layOut(l)
-	for inc, registration := range p.registry { // first: no marker may name an unknown incarnation
+	for inc, registration := range p.registry { // first, so that no marker has an unknown incarnation
 		if err := v.Register(inc, registration); err != nil {
 			return err
 		}
@@ -98,8 +99,8 @@ func (r *run) plantPartition(ctx context.Context, v *tier.Volume, l *catalog.Log
 	if err != nil {
 		return errors.Join(err, held.Abort())
 	}
-	// Only now, because a partition that is stopped must keep its old references. A crash before this
-	// leaves them in the store until the volume is removed.
+	// Release the old references last, because a partition that is left out must keep them. A crash
+	// before this point leaves them in the store until the volume is removed.
 	return cmp.Or(v.GiveBack(p.released), held.Named())
 }
 
@@ -107,8 +108,8 @@ func (r *run) plantPartition(ctx context.Context, v *tier.Volume, l *catalog.Log
 type partition struct {
 	source.Manifest
 	registry map[marker.Incarnation]source.Registration
-	// local are the segments whose objects the volume cannot keep in the store. They are downloaded,
-	// and the mount uploads them again.
+	// local has a download function for each segment whose object the volume cannot reference. The
+	// mount uploads these segments again.
 	local    map[int]func(context.Context, *os.File) error
 	released []marker.Record // the lost volume's references
 
@@ -116,7 +117,7 @@ type partition struct {
 	prefix func(marker.Incarnation) string
 }
 
-// layOut assigns a log's segments to incarnations of the restored volume.
+// newPartition assigns a log's segments to incarnations of the restored volume.
 func (r *run) layOut(l *catalog.Log) *partition {
 	p := &partition{
 		registry: map[marker.Incarnation]source.Registration{}, local: map[int]func(context.Context, *os.File) error{}, own: l.Incarnation,
@@ -166,8 +167,8 @@ func (p *partition) register(inc marker.Incarnation, shared string) {
 	p.registry[inc] = source.Registration{Prefix: p.prefix(inc), Path: p.Path, Layout: p.Layout, Shared: shared}
 }
 
-// sharing returns an incarnation whose shared objects are below a key. That is the directory's own
-// unless the log has shared objects in several places.
+// incarnationFor returns an incarnation whose shared objects are under key. That is the directory's
+// own incarnation, unless the log has shared objects under several keys.
 func (p *partition) sharing(key string) marker.Incarnation {
 	if reg := p.registry[p.own]; reg.Shared == "" {
 		reg.Shared = key

@@ -6,9 +6,10 @@ import (
 	"strings"
 )
 
-// noteOnlyReplicas says for which partitions the broker must not lead again. Only the cluster knows them.
+// noteOnlyReplicas adds a note on the partitions of which the broker must not become leader again.
+// Only the cluster knows which partitions those are.
 func (r *run) noteOnlyReplicas() {
-	if r.As != "" { // it leads nothing
+	if r.As != "" { // a drill never becomes leader
 		return
 	}
 	own := slices.Concat(slices.Collect(maps.Keys(r.journal.Planned)), r.journal.Stopped)

@@ -17,86 +17,97 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Options describe a restore.
+// Options configure a restore.
 type Options struct {
-	Root   int // descriptor of the directory
+	Root   int // descriptor of the target directory
 	Store  objstore.Store
-	Prefix string // of all keys
-	// SharePrefix begins the keys of what volumes share.
+	Prefix string // prefix of all keys
+	// SharePrefix is the key prefix of shared objects.
 	SharePrefix string
 	Location    string // as in [tier.Options]
 	Volume      string // the name of the volume in the store
-	// As is the name of another volume, which has the same records and takes nothing over. Empty: the volume itself is taken over.
+	// As is the name of a new volume for a drill. The drill has the same records, and does not
+	// claim the original volume. If As is empty, the restore claims Volume itself.
 	As string
-	// Typed: the operator has given the volume's name, which is asked for where nothing says whether its mount lives.
+	// Explicit is set if the operator has given the volume's name. That is required if the store
+	// does not show whether the volume's mount is running.
 	Typed bool
-	// TakeOver takes the volume also from a mount that lives.
+	// TakeOver claims the volume even if its mount is running.
 	TakeOver bool
-	// TopicIDs are Kafka's ids of topics, by their names. They choose among topics of one name, and
-	// supply the id where the store has none. The volume must have the topics in NamedTopics.
+	// TopicIDs maps topic names to Kafka's topic ids. The ids choose among topics with the same
+	// name, and supply the id if the store has none. The volume must have the topics in
+	// NamedTopics.
 	TopicIDs    map[string]string
 	NamedTopics []string
-	// Alone uses only the volume's own objects and references, and nothing of other replicas.
+	// Alone restricts the restore to the volume's own objects and references, ignoring other
+	// replicas.
 	Alone bool
-	// Gaps says what becomes of a partition of which segments are missing in the store.
+	// Gaps selects how to handle a partition whose log has a gap in the store.
 	Gaps Gaps
-	// Older: the directory has an older state of the volume, from a snapshot or a backup. What was uploaded since replaces what it has. Without this
-	// only .tierfs is made anew in a directory that is not empty.
+	// Older is set if the directory has an older state of the volume, from a snapshot or a backup.
+	// Newer uploads then replace the directory's data. Without Older, only .tierfs is recreated in
+	// a directory that is not empty.
 	Older bool
-	// BrokerOnly: the lost directory had no metadata log of a controller.
+	// BrokerOnly is set if the lost directory did not have a controller's metadata log.
 	BrokerOnly bool
-	// OnlyInSync has the node that was the only in-sync replica of a partition, for partitions that have others, by their names. What is not known is left out.
+	// OnlyInSync maps the name of a replicated partition to the node that was its only in-sync
+	// replica. Partitions for which that is unknown are omitted.
 	OnlyInSync map[string]string
-	// Begin is called when nothing stands against the restore, and before anything is changed, with what an operator has to know or do before the broker
-	// starts. It may be nil.
+	// Begin is called after all checks have passed and before anything is changed. notes are what
+	// the operator must know or do before the broker starts. Begin may be nil.
 	Begin func(notes []string)
-	// Prepared is called with the result before the directory can be mounted, so that no crash keeps it from the operator. It may be nil.
+	// Prepared is called with the result before the directory becomes mountable, so that a crash
+	// cannot hide the result from the operator. It may be nil.
 	Prepared func(Result)
 
 	Log      *slog.Logger
-	Progress func(done, total int64) // segments; may be nil
+	Progress func(done, total int64) // counts segments; may be nil
 	Step     source.Steps            // for tests
 }
 
-// Gaps says what becomes of a partition of which segments are missing before others.
+// Gaps is the policy for a partition whose log has a gap, that is, missing segments before existing
+// ones.
 type Gaps int
 
-// The ways to go on after a gap.
+// The policies for gaps.
 const (
 	RefuseGaps Gaps = iota // the partition is left out
-	CutAtGaps              // the partition ends before its first gap, and its other replicas give the rest
-	KeepGaps               // consumers go over what is missing
+	CutAtGaps              // the log ends before its first gap; other replicas supply the rest
+	KeepGaps               // consumers skip the missing offsets
 )
 
 // ErrIncomplete is returned together with a result: the directory can be mounted, but the broker
 // would not get all of its partitions back.
 var ErrIncomplete = errors.New("the restore is incomplete")
 
-// How many partitions are planned and planted at once.
+// planners and seeders are the numbers of partitions that are planned and seeded concurrently.
 const planners, planters = 16, 8
 
-// run is one restore.
+// run is the state of one restore.
 type run struct {
 	Options
-	staging int // descriptor of the source that is being made
-	// planted has the partitions that an interrupted run has made, local those of a directory that was not empty, both with the start of the
-	// active segment. named are the incarnations that records in the directory name, with one of these.
+	staging int // descriptor of the backing directory under construction
+	// seeded has the partitions that an interrupted run has created, and local has the partitions
+	// that the target directory already had. Both map to the base offset of the active segment.
+	// named maps each incarnation that the directory's markers refer to, to the path of one such
+	// marker.
 	planted, local map[string]uint64
 	named          map[marker.Incarnation]string
-	form           source.FormatVersion // that the records in the directory need
+	form           source.FormatVersion // the format version that the directory's markers require
 	owner          unix.Stat_t
-	// completing are the partitions that an earlier restore into the directory has left out.
+	// completing lists the partitions that an earlier restore into the directory has left out.
 	completing []string
 	earlier    Incomplete
 
 	rules    rules
 	catalog  *catalog.Catalog
 	volume   *catalog.Volume
-	registry map[marker.Incarnation]source.Registration // of named
-	logs     []*catalog.Log                             // to be planted
-	meta     []byte                                     // content of meta.properties; nil: it is not written
+	registry map[marker.Incarnation]source.Registration // entries for the incarnations in named
+	logs     []*catalog.Log                             // the logs to seed
+	// content of meta.properties; nil if the file is not written
+	meta []byte
 
-	mu      sync.Mutex // guards journal and empty while partitions are planned or planted
+	mu      sync.Mutex // guards journal and empty while partitions are planned or seeded
 	journal journal
 	empty   map[string]uint64 // the high watermarks of the partitions that have nothing to restore
 	result  Result
@@ -137,7 +148,7 @@ func Run(ctx context.Context, o Options) (result Result, err error) {
 	return r.finish()
 }
 
-// finish moves what is prepared to its place.
+// finish moves the contents of the staging directory into place.
 func (r *run) finish() (Result, error) {
 	result := r.journal.Result
 	if r.Prepared != nil {
@@ -156,8 +167,7 @@ func (r *run) finish() (Result, error) {
 	return result, nil
 }
 
-// check reads the store and looks for everything that stands against the restore, before anything
-// is changed.
+// check reads the store, plans the restore and checks all its preconditions. It changes nothing.
 func (r *run) check(ctx context.Context) error {
 	now, err := objstore.Clock(ctx, r.Store, r.Prefix)
 	if err != nil {
@@ -187,9 +197,10 @@ func (r *run) check(ctx context.Context) error {
 	return nil
 }
 
-// prepare makes everything below the staging directory.
+// prepare builds the complete data directory in the staging directory.
 func (r *run) prepare(ctx context.Context) (err error) {
-	if err := source.Unpack(r.Root); err != nil { // an unmount may have left it to its broker
+	// an unmount may have handed the directory back to the broker
+	if err := source.Unpack(r.Root); err != nil {
 		return err
 	}
 	if r.staging, err = source.BeginRestore(r.Root, r.Step); err != nil {

@@ -17,13 +17,14 @@ import (
 
 // Kafka's files in the root of a log directory.
 const (
-	// cleanFile says that the last stop was clean, and so that no record is lost. It never comes back, and an older state loses it.
+	// cleanFile marks a clean shutdown, which tells Kafka that no record was lost. A restore never
+	// writes it, and removes it from an older state.
 	cleanFile     = ".kafka_cleanshutdown"
 	metaFile      = source.MetaFile
 	recoveryFile  = plant.RecoveryFile
 	watermarkFile = source.WatermarkFile
 	logStartFile  = source.LogStartFile
-	// quorumFile has the voters of the metadata log, if that was in the directory.
+	// quorumFile lists the voters of the metadata log, if that log was in the directory.
 	quorumFile = "__cluster_metadata-0/quorum-state"
 )
 
@@ -72,15 +73,16 @@ func (r kafka) writeRoot() error {
 	return nil
 }
 
-// merged returns a checkpoint of the directory in which the planted partitions have new offsets.
+// merged returns one of the directory's checkpoints, updated with the offsets of the seeded
+// partitions.
 func (r *run) merged(name string, ends map[layout.Partition]uint64) []byte {
 	all := r.checkpoint(name)
 	maps.Copy(all, ends)
 	return plant.Checkpoint(all)
 }
 
-// logStarts returns the checkpoint of log start offsets; nil if it has no entry and there is none in
-// the directory. Kafka empties a log that ends below its entry.
+// logStarts returns the checkpoint of log start offsets. It returns nil if neither the new nor the
+// existing checkpoint has an entry. Kafka empties a log that ends below its entry.
 func (r *run) logStarts(ends map[layout.Partition]uint64) []byte {
 	all := r.checkpoint(logStartFile)
 	had := len(all)
@@ -98,8 +100,8 @@ func (r *run) logStarts(ends map[layout.Partition]uint64) []byte {
 	return plant.Checkpoint(all)
 }
 
-// notUploaded reports the records that are not in the store. The last high watermarks are the least
-// that is known of them.
+// reportNotUploaded reports the records that are not in the store. The last known high watermarks
+// give a lower bound for them.
 func (r kafka) notUploaded(ends map[layout.Partition]uint64) {
 	marks, err := layout.ParseCheckpoint(r.volume.Files[watermarkFile])
 	if err != nil {
@@ -141,7 +143,7 @@ func (r kafka) notUploaded(ends map[layout.Partition]uint64) {
 	slices.Sort(r.result.Lost)
 }
 
-// activeSegments returns, by the names of the partitions in a directory, the start of the last segment of each.
+// activeSegments maps each partition in a directory to the base offset of its last segment.
 func activeSegments(root int) (map[string]uint64, error) {
 	names, err := sys.Names(root)
 	if err != nil {
@@ -163,7 +165,8 @@ func activeSegments(root int) (map[string]uint64, error) {
 	return out, nil
 }
 
-// partitionOf splits the name of a partition's directory. It returns nothing for another name.
+// partitionOf parses the name of a Kafka partition directory. It returns the zero value for any
+// other name.
 func partitionOf(name string) layout.Partition {
 	kafka, err := layout.Find(layout.Kafka, 0)
 	if err != nil {

@@ -12,22 +12,23 @@ import (
 
 // rules are the steps of a restore that depend on the broker.
 type rules interface {
-	// compareLocal reads the directory's own copy of a partition. It returns nil if there is none that
-	// could stay.
+	// compareLocal reads the directory's own copy of a partition. It returns nil if there is no
+	// copy that could be kept.
 	compareLocal(l *catalog.Log) (*localLog, error)
 	// accepts reports whether [Options.Gaps] accepts a loss.
 	accepts(kind catalog.Kind) bool
-	// settle makes the last changes to a log, and reports whether it has anything to plant.
+	// finalize makes the last changes to a log, and reports whether there is anything to seed.
 	settle(ctx context.Context, l *catalog.Log) (bool, error)
-	// advise notes what the operator has to know. It runs after the plan, before anything is changed.
+	// advise adds notes for the operator. It runs after planning, before anything is changed.
 	advise()
-	// plant creates a partition in the staging directory.
+	// seed creates a partition in the staging directory.
 	plant(ctx context.Context, l *catalog.Log, p *partition, o plant.Options) error
-	// writeRoot writes the broker's files outside the planted partitions.
+	// writeRoot writes the broker's files outside the seeded partitions.
 	writeRoot() error
 }
 
-// chooseRules decides by the volume's manifest, or by the names of its partitions if there is none.
+// chooseRules selects the rules by the volume's manifest, or by the names of its partitions if it
+// has no manifest.
 func (r *run) chooseRules(names []string) (rules, error) {
 	isIggy := func(name string) bool { return catalog.LayoutOf(name) == layout.Iggy }
 	switch kind := r.volume.Layout; {
@@ -41,7 +42,7 @@ func (r *run) chooseRules(names []string) (rules, error) {
 	return kafka{r}, nil
 }
 
-// kafka has the rules of Apache Kafka.
+// kafka implements rules for Apache Kafka.
 type kafka struct{ *run }
 
 func (k kafka) accepts(kind catalog.Kind) bool { return k.Gaps.accepts(kind) }
@@ -50,7 +51,7 @@ func (k kafka) settle(ctx context.Context, l *catalog.Log) (bool, error) {
 	if l.Next == 0 && len(catalog.Losses(l.Findings())) == 0 {
 		return false, nil
 	}
-	if k.As != "" { // the original's replicas give a drill nothing
+	if k.As != "" { // a drill cannot fetch from the original's replicas
 		l.Running = nil
 	}
 	return true, l.FindOpenTransactions(ctx)
