@@ -72,7 +72,7 @@ func reborn(w *world) {
 // has the segment open from before, and reads it all the while. By default it takes
 // a third of the ways in which all that can be.
 func TestInterleavings(t *testing.T) {
-	random := rand.New(rand.NewPCG(seed(t), 0))
+	random := rand.New(rand.NewPCG(randomSeed(t), 0))
 	for _, a := range []actor{uploader(local), evictor(uploaded), rehydrator(remoteOnly), retirer(outlived)} {
 		a.points = []string{""} // nobody else is there
 		for i, p := range pointsOf(t, a) {
@@ -95,7 +95,7 @@ func TestInterleavings(t *testing.T) {
 // another one of the same segment go on to a point of its own, and lets the broker
 // cut in there. By default it takes some of the many ways in which that can be.
 func TestInterleavingsOfTwo(t *testing.T) {
-	random := rand.New(rand.NewPCG(seed(t), 0))
+	random := rand.New(rand.NewPCG(randomSeed(t), 0))
 	for _, pair := range [][2]actor{
 		{uploader(local), evictor(uploaded)}, {evictor(uploaded), rehydrator(remoteOnly)}, {rehydrator(remoteOnly), evictor(uploaded)},
 		{evictor(uploaded), evictor(uploaded)}, {uploader(local), uploader(local)},

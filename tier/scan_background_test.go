@@ -106,7 +106,7 @@ func TestUseWhileDirectoriesAreRead(t *testing.T) {
 	for i := range partitions {
 		dirs = append(dirs, dirOf(t, root, fmt.Sprint("t-", i)))
 	}
-	number := seed(t)
+	number := randomSeed(t)
 	var all sync.WaitGroup
 	for hand := range 4 {
 		all.Go(func() {

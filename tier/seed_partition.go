@@ -11,7 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/handle"
-	"github.com/tierfs/tierfs/internal/plant"
+	"github.com/tierfs/tierfs/internal/seed"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/layout"
@@ -78,7 +78,7 @@ func (s *seeding) run(ctx context.Context) error {
 	v := s.v
 	var st unix.Stat_t
 	if err := sys.Stat(v.root, s.Name, &st); err == nil {
-		return fmt.Errorf("%s: %w", s.Name, plant.ErrExists)
+		return fmt.Errorf("%s: %w", s.Name, seed.ErrExists)
 	}
 	inc := marker.NewIncarnation()
 	err := v.Register(inc, source.Registration{
@@ -116,7 +116,7 @@ func (s *seeding) install(ctx context.Context) error {
 		return err
 	}
 	err = v.point("plant:make", func() error {
-		return plant.Partition(ctx, &s.manifest, plant.Options{Parent: staging, UID: int(attr.UID), GID: int(attr.GID), Beside: s.Beside, Planted: s.Planted})
+		return seed.Partition(ctx, &s.manifest, seed.Options{Parent: staging, UID: int(attr.UID), GID: int(attr.GID), Sidecars: s.Beside, OnSegment: s.Planted})
 	})
 	if err != nil {
 		return err
@@ -133,7 +133,7 @@ func (s *seeding) install(ctx context.Context) error {
 		err = v.seeder.publish(staging, s.dir.Handle, s.Name)
 	}
 	if errors.Is(err, unix.EEXIST) {
-		err = fmt.Errorf("%s: %w", s.Name, plant.ErrExists)
+		err = fmt.Errorf("%s: %w", s.Name, seed.ErrExists)
 	}
 	if err != nil {
 		return errors.Join(err, v.seeder.forget(s.dir.Handle), v.seeder.remove(staging, s.Name))

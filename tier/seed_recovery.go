@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
-	"github.com/tierfs/tierfs/internal/plant"
+	"github.com/tierfs/tierfs/internal/seed"
 	"github.com/tierfs/tierfs/internal/sys"
 )
 
@@ -36,7 +36,7 @@ func (s *seeder) noteFresh(name string) error {
 func (s *seeder) addRecoveryPoints() error {
 	return s.withNames(freshDir, func(dir int, names []string) error {
 		failed := s.step("plant:recovery-points", func() error {
-			added, err := plant.AddRecoveryPoints(s.root, dir, names)
+			added, err := seed.AddRecoveryPoints(s.root, dir, names)
 			if added > 0 && err == nil {
 				s.log.Info("the broker stopped before it checkpointed the recovery points of seeded partitions; tierfs added them", "partitions", added)
 			}

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/plant"
+	"github.com/tierfs/tierfs/internal/seed"
 )
 
 // newTakenUp is a planter whose broker has opened the planted u-1, and has these recovery points.
@@ -17,7 +17,7 @@ func newTakenUp(t *testing.T, points string) *planter {
 	p := newPlanter(t)
 	p.do(p.v.Plant(t.Context(), p.planting("u-1")))
 	p.takeUp("u-1")
-	p.write(plant.RecoveryFile, []byte(points))
+	p.write(seed.RecoveryFile, []byte(points))
 	return p
 }
 
@@ -25,7 +25,7 @@ func newTakenUp(t *testing.T, points string) *planter {
 func (p *planter) wantRecoveryPoints(want string) {
 	p.t.Helper()
 	want = strings.ReplaceAll(want, "END", strconv.FormatUint(p.starts[2], 10))
-	if got, err := os.ReadFile(filepath.Join(p.path, plant.RecoveryFile)); err != nil || string(got) != want {
+	if got, err := os.ReadFile(filepath.Join(p.path, seed.RecoveryFile)); err != nil || string(got) != want {
 		p.t.Errorf("recovery points %q, %v; want %q", got, err, want)
 	}
 }
@@ -65,7 +65,7 @@ func TestPlantedRecoveryPoint(t *testing.T) {
 			p.startBroker()
 			p.wantRecoveryPoints(c.after)
 
-			p.write(plant.RecoveryFile, []byte(without))
+			p.write(seed.RecoveryFile, []byte(without))
 			p.reopen()
 			p.startBroker()
 			p.wantRecoveryPoints(without)
@@ -78,7 +78,7 @@ func TestPlantedRecoveryPointKeepsOwner(t *testing.T) { bubble(t, testPlantedRec
 
 func testPlantedRecoveryPointKeepsOwner(t *testing.T) {
 	p := newTakenUp(t, "0\n0\n")
-	path := filepath.Join(p.path, plant.RecoveryFile)
+	path := filepath.Join(p.path, seed.RecoveryFile)
 	p.do(os.Chown(path, 1001, 1002))
 	p.do(os.Chmod(path, 0o640))
 	p.startBroker()

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/tierfs/tierfs/internal/plant"
+	"github.com/tierfs/tierfs/internal/seed"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -95,7 +95,7 @@ func testPlant(t *testing.T) {
 	if left := p.left("intents", "planting"); len(left) > 0 {
 		t.Errorf("left: %v", left)
 	}
-	if err := p.v.Plant(t.Context(), p.planting("u-1")); !errors.Is(err, plant.ErrExists) {
+	if err := p.v.Plant(t.Context(), p.planting("u-1")); !errors.Is(err, seed.ErrExists) {
 		t.Errorf("again: %v", err)
 	}
 	dir := p.dir("u-1")

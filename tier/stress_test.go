@@ -25,8 +25,8 @@ const stressFiles = 4 // segments that change; one more is the active one
 
 var seedFlag = flag.Uint64("seed", 0, "of the random tests; 0: another one each time")
 
-// seed is what random tests begin with. It is printed, for -seed.
-func seed(t *testing.T) uint64 {
+// randomSeed returns the seed for a random test, and logs it for use with -seed.
+func randomSeed(t *testing.T) uint64 {
 	n := *seedFlag
 	if n == 0 {
 		n = rand.Uint64()
@@ -41,7 +41,7 @@ func seed(t *testing.T) uint64 {
 // What the broker did is held against a model of each segment and of each inode, and
 // the store's objects against the bytes that they stand for.
 func TestStress(t *testing.T) {
-	s, seed := newStress(t), seed(t)
+	s, seed := newStress(t), randomSeed(t)
 	length := 2 * time.Second
 	if soak() {
 		length = time.Minute

@@ -36,7 +36,7 @@ func TestTally(t *testing.T) { bubble(t, testTally) }
 func testTally(t *testing.T) {
 	w := newWorld(t, 7)
 	d := w.dir("t-0")
-	random := rand.New(rand.NewPCG(seed(t), 0))
+	random := rand.New(rand.NewPCG(randomSeed(t), 0))
 	uploadAll := func() { // what is local among the first keeps all behind it
 		for _, s := range w.partition("t-0").Segments() {
 			if s.State == Local && !s.Active {

@@ -40,7 +40,7 @@ func (m *life) loseDisk() bool {
 	m.must("open an empty directory", err)
 	const id = "A" // as in partition.metadata
 	_, err = restore.Run(context.Background(), restore.Options{
-		Root: root, Store: m.store, Prefix: "p", Volume: volume, Typed: true, TakeOver: true, Gaps: restore.KeepGaps,
+		Root: root, Store: m.store, Prefix: "p", Volume: volume, Explicit: true, TakeOver: true, Gaps: restore.KeepGaps,
 		TopicIDs: map[string]string{"a": id, "b": id},
 	})
 	m.must("restore", errors.Join(err, unix.Close(root)))

@@ -86,7 +86,7 @@ func (p *program) restoreCommand() *cobra.Command {
 		if err := parseRestoreFlags(cmd, len(args) > 0, &o, topicIDs, gaps); err != nil {
 			return err
 		}
-		o.Typed, o.TakeOver, o.Prefix, o.SharePrefix = o.Volume != "", c.Store.TakeOwnership, c.Store.Prefix, settings.SharePrefix(c)
+		o.Explicit, o.TakeOver, o.Prefix, o.SharePrefix = o.Volume != "", c.Store.TakeOwnership, c.Store.Prefix, settings.SharePrefix(c)
 		return interruptible(cmd.Context(), func(ctx context.Context) error {
 			return p.withStore(ctx, c, func(s objstore.Store, location string) error {
 				if o.Store, o.Location = s, location; len(args) == 0 {

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 
 	"github.com/tierfs/tierfs/admin"
-	"github.com/tierfs/tierfs/internal/plant"
 	"github.com/tierfs/tierfs/internal/replica"
+	"github.com/tierfs/tierfs/internal/seed"
 	"github.com/tierfs/tierfs/internal/settings"
 	"github.com/tierfs/tierfs/layout"
 )
@@ -35,9 +35,9 @@ func (d *daemon) Plant(ctx context.Context, what admin.PlantRequest, progress fu
 	}
 	for _, f := range found {
 		if f.Refused == "" && !what.DryRun {
-			if err := f.Plant(ctx, d.volume, func() { done.Add(1) }); ctx.Err() != nil {
+			if err := f.Seed(ctx, d.volume, func() { done.Add(1) }); ctx.Err() != nil {
 				return result, ctx.Err()
-			} else if what.Topic != "" && errors.Is(err, plant.ErrExists) {
+			} else if what.Topic != "" && errors.Is(err, seed.ErrExists) {
 				// the broker has created it meanwhile
 				result.Present = append(result.Present, f.Name)
 				continue

@@ -106,7 +106,7 @@ func (o Options) find(ctx context.Context, c *catalog.Catalog, names []string) (
 			q.Name, q.TopicID = name, o.TopicIDs[catalog.TopicOf(name)]
 			l, err := c.Log(ctx, q)
 			if err == nil {
-				out[i], err = judge(ctx, l, q.TopicID)
+				out[i], err = evaluate(ctx, l, q.TopicID)
 			}
 			return err
 		})
@@ -124,7 +124,7 @@ func noReplica() string {
 
 // evaluate shortens a log to the part that can be seeded, or explains why no part can be. id is the
 // topic id that the operator gave, if any.
-func judge(ctx context.Context, l *catalog.Log, id string) (Found, error) {
+func evaluate(ctx context.Context, l *catalog.Log, id string) (Found, error) {
 	f := Found{Name: l.Name, Findings: l.Findings(), log: l}
 	fatal := slices.IndexFunc(f.Findings, func(f catalog.Finding) bool { return f.Kind.Severity() == catalog.Loss && f.Kind != catalog.Gap })
 	l.Cut()

@@ -46,7 +46,7 @@ func TestPlant(t *testing.T) {
 	if f.Refused != "" || f.Volume != "a" || f.Segments != 3 || f.Next != 3*replicatest.PerSegment {
 		t.Fatalf("%+v", f)
 	}
-	if err := f.Plant(t.Context(), b.Volume, nil); err != nil {
+	if err := f.Seed(t.Context(), b.Volume, nil); err != nil {
 		t.Fatal(err)
 	}
 	p, ok := b.PartitionOf(replicatest.Partition)

@@ -46,7 +46,7 @@ func benchRestore(b *testing.B, store *catalogtest.Bucket) {
 	for b.Loop() {
 		before := requests(store.Store)
 		o := options(open(b, b.TempDir()), store)
-		o.Store, o.SharePrefix, o.Typed, o.TakeOver = sim.Behind(store, sim.Weather{Latency: 10 * time.Millisecond}), catalogtest.Prefix, true, true
+		o.Store, o.SharePrefix, o.Explicit, o.TakeOver = sim.Behind(store, sim.Weather{Latency: 10 * time.Millisecond}), catalogtest.Prefix, true, true
 		if _, err := Run(b.Context(), o); err != nil {
 			b.Fatal(err)
 		}

@@ -42,7 +42,7 @@ func quorumOf(files map[string][]byte, node string) quorum {
 
 // strayWarning explains what happens to restored partitions in a cluster that has lost its
 // metadata.
-const strays = "a newly formatted cluster does not know the topics, and its broker renames every restored partition to -stray. " +
+const strayWarning = "a newly formatted cluster does not know the topics, and its broker renames every restored partition to -stray. " +
 	"The records stay in the store and can be read through the mount, for example with kafka-dump-log.sh"
 
 // metaProperties returns the content of meta.properties, or nil if the file must not be restored or
@@ -71,10 +71,10 @@ func (r *run) metaProperties() []byte {
 		r.result.NoMetadata = true
 		r.warnFirst("the lost directory had the metadata log of the cluster's only controller, which tierfs never "+
 			"uploads. Do not format the directory and start the broker: %s. The broker can be recovered "+
-			"only with a backup of __cluster_metadata-0: copy the backup into the mount, and then run %s", strays, format)
+			"only with a backup of __cluster_metadata-0: copy the backup into the mount, and then run %s", strayWarning, format)
 		return nil
 	case !r.othersRunning():
-		r.warnFirst("no other broker of this cluster is running on this store. If all controllers have lost their metadata log too, do not start the broker: %s", strays)
+		r.warnFirst("no other broker of this cluster is running on this store. If all controllers have lost their metadata log too, do not start the broker: %s", strayWarning)
 	}
 	switch {
 	case content == nil:

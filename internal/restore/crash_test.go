@@ -43,7 +43,7 @@ func scene(t *testing.T, older bool) func(*testing.T) (Options, *catalogtest.Buc
 			t.Fatal(err)
 		}
 		o := options(open(t, dir), own)
-		o.Typed, o.TakeOver, o.Older, o.OnlyInSync = older, older, older, map[string]string{"a-0": "7"}
+		o.Explicit, o.TakeOver, o.Older, o.OnlyInSync = older, older, older, map[string]string{"a-0": "7"}
 		return o, own, dir
 	}
 }

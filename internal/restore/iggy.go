@@ -15,8 +15,8 @@ import (
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/iggylog"
-	"github.com/tierfs/tierfs/internal/plant"
 	"github.com/tierfs/tierfs/internal/remote"
+	"github.com/tierfs/tierfs/internal/seed"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/segment"
@@ -53,7 +53,7 @@ func (b *iggy) writesMetadata() bool {
 
 // keepsNewerMetadata reports whether the directory's metadata is kept because it is newer than the
 // store's.
-func (b *iggy) keepsLaterMetadata() bool { return b.Older && len(b.metadata) > 0 && b.order > 0 }
+func (b *iggy) keepsNewerMetadata() bool { return b.Older && len(b.metadata) > 0 && b.order > 0 }
 
 // accepts lets either value of --gaps accept a conflict. The log then follows the later history.
 func (b *iggy) accepts(kind catalog.Kind) bool {
@@ -61,9 +61,9 @@ func (b *iggy) accepts(kind catalog.Kind) bool {
 }
 
 // finalize also keeps an empty partition, which needs its purge.gen and its consumer offsets.
-func (b *iggy) settle(_ context.Context, l *catalog.Log) (bool, error) {
+func (b *iggy) finalize(_ context.Context, l *catalog.Log) (bool, error) {
 	l.StartAfterGaps()
-	if _, local := b.local[l.Name]; !local && b.keepsLaterMetadata() { // deleted after the manifest
+	if _, local := b.local[l.Name]; !local && b.keepsNewerMetadata() { // deleted after the manifest
 		return false, nil
 	}
 	return l.Listed != nil || l.Next > 0 || len(catalog.Losses(l.Findings())) > 0, nil
@@ -75,7 +75,7 @@ func (b *iggy) advise() {
 	}
 	const purges = "Copy each partition's purge.gen too, or the server purges every previously purged topic again"
 	switch {
-	case b.keepsLaterMetadata():
+	case b.keepsNewerMetadata():
 		b.note("the directory's metadata is newer than the copy in the store, so it is kept, and no partition is added or removed")
 	case len(b.metadata) > 0 && len(b.local) > 0:
 		b.note("the streams, topics, users and the consumer offsets of restored partitions come from " +
@@ -103,7 +103,7 @@ func (b *iggy) advise() {
 	}
 }
 
-func (b *iggy) plant(ctx context.Context, l *catalog.Log, p *partition, o plant.Options) (err error) {
+func (b *iggy) seed(ctx context.Context, l *catalog.Log, p *partition, o seed.Options) (err error) {
 	files, err := b.partitionFiles(l)
 	if err != nil {
 		return err
@@ -118,7 +118,7 @@ func (b *iggy) plant(ctx context.Context, l *catalog.Log, p *partition, o plant.
 		}
 		return writeStartFiles(ctx, dir, l, p)
 	}
-	return plant.Partition(ctx, &p.Manifest, o)
+	return seed.Partition(ctx, &p.Manifest, o)
 }
 
 // partitionFiles returns the small files that match the metadata: the manifest's, or else those of
@@ -126,7 +126,7 @@ func (b *iggy) plant(ctx context.Context, l *catalog.Log, p *partition, o plant.
 func (b *iggy) partitionFiles(l *catalog.Log) (files map[string][]byte, err error) {
 	_, local := b.local[l.Name]
 	switch {
-	case local && (l.Listed == nil || b.keepsLaterMetadata()):
+	case local && (l.Listed == nil || b.keepsNewerMetadata()):
 		err = inDir(b.Root, l.Name, func(dir int) (err error) {
 			files, err = iggylog.PartitionFiles(dir)
 			return err
@@ -136,8 +136,8 @@ func (b *iggy) partitionFiles(l *catalog.Log) (files map[string][]byte, err erro
 	}
 	maps.DeleteFunc(files, func(name string, content []byte) bool {
 		start, anchor := iggylog.AnchorOf(name)
-		planted := start == l.Next || slices.ContainsFunc(l.Segments, func(s *catalog.Segment) bool { return anchor && s.Start == start })
-		return !iggylog.IsPartitionFile(name) || len(content) == 0 || anchor && !planted
+		seeded := start == l.Next || slices.ContainsFunc(l.Segments, func(s *catalog.Segment) bool { return anchor && s.Start == start })
+		return !iggylog.IsPartitionFile(name) || len(content) == 0 || anchor && !seeded
 	})
 	return files, err
 }
@@ -169,14 +169,14 @@ func writeStartFiles(ctx context.Context, dir int, l *catalog.Log, p *partition)
 
 func (b *iggy) writeRoot() error {
 	if !b.restoresPartitions() {
-		return b.keepRootAttr()
+		return b.saveRootAttr()
 	}
 	for _, at := range iggyDirs(b.staging, "") {
-		if err := inDir(b.staging, at, plant.Sweep); err != nil {
+		if err := inDir(b.staging, at, seed.RemovePartial); err != nil {
 			return err
 		}
 	}
-	b.notUploaded()
+	b.reportNotUploaded()
 	if b.writesMetadata() {
 		if err := b.Step.Do("root:metadata", func() error { return b.writeFiles(b.staging, []string{iggylog.MetadataDir}, b.metadata) }); err != nil {
 			return err
@@ -185,14 +185,14 @@ func (b *iggy) writeRoot() error {
 	if err := b.Step.Do("root:guard", b.guard); err != nil || !b.inUse() {
 		return err
 	}
-	if err := b.keepRootAttr(); err != nil { // must come first, because it stats an arbitrary local partition
+	if err := b.saveRootAttr(); err != nil { // must come first, because it stats an arbitrary local partition
 		return err
 	}
 	return b.Step.Do("root:deleted", b.removeDeleted)
 }
 
 // reportNotUploaded reports where each restored log ends.
-func (b *iggy) notUploaded() {
+func (b *iggy) reportNotUploaded() {
 	for name, planned := range b.journal.Planned {
 		f := catalog.Finding{Kind: catalog.NotUploaded, Partition: name, From: planned.Stored, To: catalog.Unbounded}
 		if f.Text = fmt.Sprintf("messages from offset %d on, if there were any, were not uploaded", f.From); f.From < planned.Watermark {

@@ -38,7 +38,7 @@ func (b *iggy) compareLocal(l *catalog.Log) (*localLog, error) {
 	// A log that looked empty may have had messages in the page cache. A purge would have changed the metadata.
 	unflushed := b.order == 0 && l.Listed != nil && l.Listed.FirstTimestamp == 0 && l.Next <= active
 	switch {
-	case (s.until == 0 || s.until < l.Since) && !b.keepsLaterMetadata() && !unflushed:
+	case (s.until == 0 || s.until < l.Since) && !b.keepsNewerMetadata() && !unflushed:
 		return nil, nil
 	case s.since > max(l.Since, l.Until()) || s.until == 0 && !local.ahead:
 		local.newer, local.ahead = "its log began after the last message in the store", true

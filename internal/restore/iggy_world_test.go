@@ -152,7 +152,7 @@ func (n *node) options(t *testing.T, dir string) Options {
 			t.Error(err)
 		}
 	})
-	return Options{Root: open(t, dir), Store: n.Bucket, Prefix: catalogtest.Prefix, Volume: catalogtest.Volume, Typed: true, TakeOver: true}
+	return Options{Root: open(t, dir), Store: n.Bucket, Prefix: catalogtest.Prefix, Volume: catalogtest.Volume, Explicit: true, TakeOver: true}
 }
 
 // want checks that a partition in dir has exactly these segments, each with its index and, if it is

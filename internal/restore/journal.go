@@ -135,22 +135,22 @@ func (r *run) noteFindings() {
 		lines = append(lines, f.String())
 	}
 	slices.Sort(lines)
-	said := slices.Sorted(slices.Values(r.result.Notes))
+	noted := slices.Sorted(slices.Values(r.result.Notes))
 	for _, line := range slices.Compact(lines) {
-		if _, found := slices.BinarySearch(said, line); !found {
+		if _, found := slices.BinarySearch(noted, line); !found {
 			r.result.Notes = append(r.result.Notes, line)
 		}
 	}
 }
 
 // savePlan writes the journal. It must be called before a planned partition is seeded.
-func (r *run) keepPlan() error {
+func (r *run) savePlan() error {
 	r.journal.Older = r.Older
 	return r.writeJournal()
 }
 
 // saveResult adds the result to the journal, after all planned partitions have been seeded.
-func (r *run) keepResult() error {
+func (r *run) saveResult() error {
 	for _, p := range r.journal.Planned {
 		r.result.Partitions++
 		r.result.Segments += p.Segments

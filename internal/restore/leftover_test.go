@@ -12,7 +12,7 @@ func TestLeftover(t *testing.T) {
 	crashAt(t, o, "finish:tidy")
 	b.Next("a-0")
 	b.Next("b-3")
-	o.Typed, o.TakeOver, o.Older = true, true, true
+	o.Explicit, o.TakeOver, o.Older = true, true, true
 	crashAt(t, o, "plant")
 	mustRun(t, o)
 	whole(t, o.Root, b, 2)

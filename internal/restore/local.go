@@ -18,11 +18,11 @@ import (
 
 // scanLocal reads the contents of the target directory, and the partitions that an interrupted run
 // has created.
-func (r *run) look(ctx context.Context) (err error) {
+func (r *run) scanLocal(ctx context.Context) (err error) {
 	if r.local, err = activeSegments(r.Root); err != nil {
 		return err
 	}
-	if r.named, r.form, err = source.Incarnations(ctx, r.Root); err != nil {
+	if r.named, r.formatVersion, err = source.Incarnations(ctx, r.Root); err != nil {
 		return err
 	}
 	if err := r.readEarlier(); err != nil {
@@ -36,7 +36,7 @@ func (r *run) look(ctx context.Context) (err error) {
 		return err
 	}
 	defer unix.Close(staging)
-	r.planted, err = activeSegments(staging)
+	r.seeded, err = activeSegments(staging)
 	return err
 }
 
@@ -50,17 +50,17 @@ func (r *run) restoresPartitions() bool { return !r.inUse() || r.Older || len(r.
 
 // checkSameVolume returns an error if the directory is known to belong to another volume. The
 // markers would not reveal that, because replicas use the same shared objects.
-func (r *run) sameVolume() error {
+func (r *run) checkSameVolume() error {
 	if !r.inUse() || len(r.completing) > 0 {
 		return nil
 	}
-	id, whole, err := source.IdentityOf(r.Root)
+	id, identified, err := source.IdentityOf(r.Root)
 	switch {
 	case err != nil:
 		return err
-	case whole && id.Name != r.Volume:
+	case identified && id.Name != r.Volume:
 		return fmt.Errorf("the directory is volume %s, not %s; omit --volume, or use an empty directory; nothing was changed", id.Name, r.Volume)
-	case whole || r.claimed():
+	case identified || r.claimed():
 		return nil
 	}
 	// without the file, no difference is found
@@ -74,7 +74,7 @@ func (r *run) sameVolume() error {
 // recoverRegistry finds the registry entries for the markers in the directory. It returns an error
 // if the volume has no objects for one of their incarnations, because the directory then belongs to
 // another volume.
-func (r *run) explain(ctx context.Context) error {
+func (r *run) recoverRegistry(ctx context.Context) error {
 	r.registry = map[marker.Incarnation]source.Registration{}
 	if len(r.completing) > 0 && !r.Older { // the earlier restore has written the registry
 		return nil
@@ -118,7 +118,7 @@ func (r *run) checkpoint(name string) map[layout.Partition]uint64 {
 
 // saveRootAttr records the owner and mode that the broker saw on the root directory, if the root is
 // closed to the broker and the record of them is lost. It takes them from one of the partitions.
-func (r *run) keepRootAttr() error {
+func (r *run) saveRootAttr() error {
 	state, err := sys.Open(r.staging, source.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err

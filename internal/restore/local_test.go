@@ -51,7 +51,7 @@ func TestLostState(t *testing.T) {
 			t.Errorf("from an empty store: %v", err)
 		}
 		o := options(root, b)
-		o.Typed, o.TakeOver = true, true
+		o.Explicit, o.TakeOver = true, true
 		if _, err := Run(t.Context(), o); err != nil {
 			t.Fatal(err)
 		}
@@ -103,7 +103,7 @@ func TestOlderState(t *testing.T) {
 		b.Segment("b-3", b3, start, catalogtest.First)
 	}
 	o := options(root, b)
-	o.Typed, o.TakeOver, o.Older = true, true, true
+	o.Explicit, o.TakeOver, o.Older = true, true, true
 	result, err := Run(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
@@ -137,7 +137,7 @@ func TestOlderStateBeforeGap(t *testing.T) {
 	}
 	b.Segment("a-0", state.ID(), 120, catalogtest.First)
 	o := options(root, b)
-	o.Typed, o.TakeOver, o.Older, o.Gaps = true, true, true, CutAtGaps
+	o.Explicit, o.TakeOver, o.Older, o.Gaps = true, true, true, CutAtGaps
 	if _, err := Run(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}

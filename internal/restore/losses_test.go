@@ -74,7 +74,7 @@ func TestOlderStateKeeps(t *testing.T) {
 			}
 			b.Describe(map[string][]byte{watermarkFile: checkpointOf("a 0 80", tc.mark), logStartFile: checkpointOf("a 0 50", "b 3 10")})
 			o := options(root, b)
-			o.Typed, o.TakeOver, o.Older = true, true, true
+			o.Explicit, o.TakeOver, o.Older = true, true, true
 			if got := mustRun(t, o).Lost; !slices.Equal(got, tc.lost) {
 				t.Errorf("lost %q, want %q", got, tc.lost)
 			}

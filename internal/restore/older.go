@@ -11,7 +11,7 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/plant"
+	"github.com/tierfs/tierfs/internal/seed"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/segment"
@@ -31,7 +31,7 @@ type localLog struct {
 	// ahead is set if the local log has every record of the store's log.
 	ahead bool
 	// unknownTopicID is set if the store does not have the topic's id.
-	unnamed bool
+	unknownTopicID bool
 	// sealed is the offset after the last one that Iggy is known to have had in a sealed segment.
 	sealed uint64
 }
@@ -41,7 +41,7 @@ func (r kafka) compareLocal(l *catalog.Log) (*localLog, error) {
 	if !ok {
 		return nil, nil
 	}
-	starts, err := plant.LocalStarts(r.Root, l.Name)
+	starts, err := seed.LocalStarts(r.Root, l.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (r kafka) compareLocal(l *catalog.Log) (*localLog, error) {
 	// Without these files the topic and the epochs are unknown.
 	metadata, _ := durable.ReadFile(dir, source.TopicFile, source.MaxCheckpoint)
 	epochs, _ := durable.ReadFile(dir, source.LeaderEpochFile, source.MaxCheckpoint)
-	local := &localLog{topicID: catalog.TopicID(metadata), first: slices.Min(append(starts, active)), end: active, unnamed: l.TopicID == ""}
+	local := &localLog{topicID: catalog.TopicID(metadata), first: slices.Min(append(starts, active)), end: active, unknownTopicID: l.TopicID == ""}
 	if local.otherTopic(l) {
 		local.ahead = l.Next <= active
 		return local, nil
@@ -102,11 +102,11 @@ func (local *localLog) otherTopic(l *catalog.Log) bool {
 
 // covers reports whether a loss in the store is harmless, because the local directory is kept and
 // is not affected by it.
-func (local *localLog) makesUpFor(f catalog.Finding) bool {
+func (local *localLog) covers(f catalog.Finding) bool {
 	if local == nil || !local.ahead {
 		return false
 	}
-	return f.Kind == catalog.Gap && f.To < local.end || f.Kind == catalog.WrongTopic && local.unnamed
+	return f.Kind == catalog.Gap && f.To < local.end || f.Kind == catalog.WrongTopic && local.unknownTopicID
 }
 
 // hasMissing reports whether the local directory has records that fall into a gap in the store.

@@ -24,7 +24,7 @@ import (
 
 // checkClaim returns an error if the volume must not be claimed yet. now is the time on the store's
 // clock.
-func (r *run) mayTake(now time.Time) error {
+func (r *run) checkClaim(now time.Time) error {
 	v := r.volume
 	switch {
 	case r.claimed() || r.ownsAlready():
@@ -33,8 +33,8 @@ func (r *run) mayTake(now time.Time) error {
 		if r.catalog.Volume(r.As) != nil {
 			return fmt.Errorf("volume %s already exists in the store; choose another name with --as", r.As)
 		}
-	case r.TakeOver && r.Typed:
-	case !v.Owner.WritesHeartbeats && !r.Typed:
+	case r.TakeOver && r.Explicit:
+	case !v.Owner.WritesHeartbeats && !r.Explicit:
 		return fmt.Errorf("tierfs cannot tell whether the mount of volume %s is still running, because its version "+
 			"wrote no heartbeats. If its disk or machine is permanently gone, add --volume %[1]s", r.Volume)
 	case v.Running:
@@ -76,15 +76,15 @@ func (r *run) whileOwner(ctx context.Context, f func(context.Context, *tier.Volu
 		return err
 	}
 	defer v.Close() // the volume has no unsaved state
-	if err = v.CheckOwner(ctx); errors.Is(err, tier.ErrNotOwner) && (r.As == "" || len(r.completing) > 0) && (!before || r.TakeOver && r.Typed) {
+	if err = v.CheckOwner(ctx); errors.Is(err, tier.ErrNotOwner) && (r.As == "" || len(r.completing) > 0) && (!before || r.TakeOver && r.Explicit) {
 		err = v.TakeOwnership(ctx, false)
 	}
 	if err != nil {
 		return fmt.Errorf("claim volume %s: %w", r.result.Volume, err)
 	}
 	stop := make(chan struct{})
-	var signs sync.WaitGroup
-	signs.Go(func() {
+	var heartbeats sync.WaitGroup
+	heartbeats.Go(func() {
 		for tick := time.Tick(tier.SignInterval / 2); ; {
 			select {
 			case <-tick:
@@ -98,7 +98,7 @@ func (r *run) whileOwner(ctx context.Context, f func(context.Context, *tier.Volu
 	})
 	err = f(ctx, v)
 	close(stop)
-	signs.Wait()
+	heartbeats.Wait()
 	if err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (r *run) whileOwner(ctx context.Context, f func(context.Context, *tier.Volu
 }
 
 // writeIdentity writes the volume's identity, unless an earlier run has done so.
-func (r *run) identify() error {
+func (r *run) writeIdentity() error {
 	state, err := durable.Mkdir(r.staging, source.StateDir, 0o700)
 	if err != nil {
 		return err
@@ -123,14 +123,14 @@ func (r *run) identify() error {
 	case err == nil && have.Name != id.Name:
 		return fmt.Errorf("a restore of volume %s into this directory is not finished; run that restore again, or empty the directory", have.Name)
 	case err == nil:
-		return r.refuseOlder(state, id)
+		return r.requireFormat(state, id)
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
 	if err := source.CreateJSON(state, source.VolumeFile, id); err != nil {
 		return err
 	}
-	return r.refuseOlder(state, id)
+	return r.requireFormat(state, id)
 }
 
 // identity returns the identity of the restored volume, which is either the lost volume or a new
@@ -147,7 +147,7 @@ func (r *run) identity() source.Identity {
 	if r.volume.Clone() && id.CloneOf == "" {
 		id.CloneOf = "unknown" // a drill that did not record its original
 	}
-	id.Shares = id.CloneOf == "" && (r.form >= source.SharedFormat || r.hasRecord(marker.Record.Shared))
+	id.Shares = id.CloneOf == "" && (r.formatVersion >= source.SharedFormat || r.hasRecord(marker.Record.Shared))
 	if !id.Valid() {
 		var b [16]byte
 		_, _ = rand.Read(b[:]) // never fails
@@ -158,17 +158,17 @@ func (r *run) identity() source.Identity {
 
 // requireFormat raises the volume's format version to lock out the versions of tierfs that cannot
 // serve it. They do not know the format of its markers, or would delete another volume's objects.
-func (r *run) refuseOlder(state int, id source.Identity) error {
-	form := r.form
+func (r *run) requireFormat(state int, id source.Identity) error {
+	version := r.formatVersion
 	if id.CloneOf != "" {
-		form = source.CloneFormat
+		version = source.CloneFormat
 	} else if r.hasRecord(func(rec marker.Record) bool { return rec.Flags != 0 }) {
-		form = max(form, source.FlagsFormat)
+		version = max(version, source.FlagsFormat)
 	}
-	if form == source.BaseFormat {
+	if version == source.BaseFormat {
 		return nil
 	}
-	return source.RaiseFormat(state, form)
+	return source.RaiseFormat(state, version)
 }
 
 func (r *run) hasRecord(of func(marker.Record) bool) bool {

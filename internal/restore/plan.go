@@ -28,7 +28,7 @@ func (r *run) plan(ctx context.Context) error {
 	if r.rules, err = r.chooseRules(names); err != nil {
 		return err
 	}
-	if err := r.explain(ctx); err != nil || !r.restoresPartitions() {
+	if err := r.recoverRegistry(ctx); err != nil || !r.restoresPartitions() {
 		return err
 	}
 	if len(r.completing) > 0 && !r.Older {
@@ -65,7 +65,7 @@ func (r *run) plan(ctx context.Context) error {
 	case len(j.Stopped) > 0 && !r.Older:
 		return fmt.Errorf("%s; nothing was changed", whyStopped(j.Stopped, j.Findings))
 	case !r.inUse():
-		return fmt.Errorf("the store has no partition of volume %s that can be restored%s", r.Volume, list(j.Findings))
+		return fmt.Errorf("the store has no partition of volume %s that can be restored%s", r.Volume, formatFindings(j.Findings))
 	}
 	return nil
 }
@@ -85,12 +85,12 @@ func (r *run) query(name string) catalog.Query {
 // adds the volume's findings. It returns the partitions that remain to be planned.
 func (r *run) resume(names []string, findings []catalog.Finding) []string {
 	j := &r.journal
-	unplanted := func(name string) bool { _, ok := r.planted[name]; return !ok }
-	names = slices.DeleteFunc(names, func(name string) bool { return !unplanted(name) || j.moved(name) })
-	j.Findings = slices.DeleteFunc(j.Findings, func(f catalog.Finding) bool { return unplanted(f.Partition) && f.Kind != catalog.Moved })
+	unseeded := func(name string) bool { _, ok := r.seeded[name]; return !ok }
+	names = slices.DeleteFunc(names, func(name string) bool { return !unseeded(name) || j.moved(name) })
+	j.Findings = slices.DeleteFunc(j.Findings, func(f catalog.Finding) bool { return unseeded(f.Partition) && f.Kind != catalog.Moved })
 	earlier, starts := j.Planned, j.Starts
 	j.Planned, j.Starts, j.Stopped = map[string]planned{}, map[string]uint64{}, nil
-	for name := range r.planted {
+	for name := range r.seeded {
 		j.Planned[name] = earlier[name]
 		if starts[name] > 0 {
 			j.Starts[name] = starts[name]
@@ -101,7 +101,7 @@ func (r *run) resume(names []string, findings []catalog.Finding) []string {
 		if local && f.Kind == catalog.Moved {
 			f = catalog.About(catalog.Duplicate, f.Partition, "%s, and also in this older state. Remove this copy through the mount: Kafka does not start with both",
 				strings.TrimPrefix(f.Text, "not restored: "))
-		} else if local || !unplanted(f.Partition) {
+		} else if local || !unseeded(f.Partition) {
 			continue
 		}
 		j.Findings = append(j.Findings, f)
@@ -120,7 +120,7 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", l.Name, err)
 	}
-	losses := slices.DeleteFunc(catalog.Losses(l.Findings()), local.makesUpFor)
+	losses := slices.DeleteFunc(catalog.Losses(l.Findings()), local.covers)
 	if slices.ContainsFunc(losses, func(f catalog.Finding) bool { return !r.rules.accepts(f.Kind) }) {
 		r.record(l, func(j *journal) { j.stop(l) })
 		return nil, nil
@@ -133,12 +133,12 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 		r.record(l, func(j *journal) { local.keep(j, l) })
 		return nil, nil
 	}
-	switch plant, err := r.rules.settle(ctx, l); {
+	switch wanted, err := r.rules.finalize(ctx, l); {
 	case l.CanRetry(err):
 		return r.retry(ctx, l)
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", l.Name, err)
-	case !plant:
+	case !wanted:
 		r.record(l, func(j *journal) {
 			if slices.Contains(r.completing, l.Name) {
 				j.Findings = append(j.Findings, catalog.About(catalog.Gap, l.Name, "the store no longer has any of its segments"))
@@ -228,7 +228,7 @@ func whyStopped(stopped []string, findings []catalog.Finding) string {
 	if len(stopped) == 1 {
 		text = "1 partition cannot be restored"
 	}
-	text += list(losses)
+	text += formatFindings(losses)
 	if len(stopped) > 0 && catalog.LayoutOf(stopped[0]) == layout.Iggy {
 		return text + "; run the command again with `--gaps cut` to end each log before a gap or a conflict, or with `--gaps keep` to begin it after the last one"
 	}
@@ -244,7 +244,7 @@ func whyStopped(stopped []string, findings []catalog.Finding) string {
 }
 
 // formatFindings formats the first few findings as a parenthesis that can follow a sentence.
-func list(all []catalog.Finding) string {
+func formatFindings(all []catalog.Finding) string {
 	const few = 5
 	var lines []string
 	for _, f := range all[:min(few, len(all))] {

@@ -17,7 +17,7 @@ func sharedRestored(t *testing.T) Options {
 	lost.Upload()
 	lost.Describe()
 	lost.Close()
-	o := Options{Root: open(t, t.TempDir()), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", Typed: true, TakeOver: true}
+	o := Options{Root: open(t, t.TempDir()), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", Explicit: true, TakeOver: true}
 	mustRun(t, o)
 	return o
 }

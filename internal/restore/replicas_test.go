@@ -10,7 +10,7 @@ import (
 func TestOnlyReplicasAreSaidFirst(t *testing.T) {
 	dir := t.TempDir()
 	o := options(open(t, dir), uploaded(t, 1, 1, true))
-	o.Typed, o.TakeOver = true, true
+	o.Explicit, o.TakeOver = true, true
 	said := ""
 	o.Begin = func(notes []string) {
 		said = strings.Join(notes, " ")

@@ -31,7 +31,7 @@ type Options struct {
 	As string
 	// Explicit is set if the operator has given the volume's name. That is required if the store
 	// does not show whether the volume's mount is running.
-	Typed bool
+	Explicit bool
 	// TakeOver claims the volume even if its mount is running.
 	TakeOver bool
 	// TopicIDs maps topic names to Kafka's topic ids. The ids choose among topics with the same
@@ -81,7 +81,7 @@ const (
 var ErrIncomplete = errors.New("the restore is incomplete")
 
 // planners and seeders are the numbers of partitions that are planned and seeded concurrently.
-const planners, planters = 16, 8
+const planners, seeders = 16, 8
 
 // run is the state of one restore.
 type run struct {
@@ -91,10 +91,10 @@ type run struct {
 	// that the target directory already had. Both map to the base offset of the active segment.
 	// named maps each incarnation that the directory's markers refer to, to the path of one such
 	// marker.
-	planted, local map[string]uint64
-	named          map[marker.Incarnation]string
-	form           source.FormatVersion // the format version that the directory's markers require
-	owner          unix.Stat_t
+	seeded, local map[string]uint64
+	named         map[marker.Incarnation]string
+	formatVersion source.FormatVersion // the format version that the directory's markers require
+	owner         unix.Stat_t
 	// completing lists the partitions that an earlier restore into the directory has left out.
 	completing []string
 	earlier    Incomplete
@@ -128,7 +128,7 @@ func Run(ctx context.Context, o Options) (result Result, err error) {
 	} else if complete {
 		return r.finish()
 	}
-	if err := cmp.Or(unix.Fstat(o.Root, &r.owner), r.look(ctx)); err != nil {
+	if err := cmp.Or(unix.Fstat(o.Root, &r.owner), r.scanLocal(ctx)); err != nil {
 		return r.result, err
 	}
 	if o.As != "" && r.inUse() && len(r.completing) == 0 {
@@ -180,7 +180,7 @@ func (r *run) check(ctx context.Context) error {
 		return fmt.Errorf("%s has no volume %s; check the volume name, the store and the prefix; nothing was changed", cmp.Or(r.Location, "the store"), r.Volume)
 	}
 	r.journal.Broker = r.broker()
-	if err := cmp.Or(r.sameVolume(), r.mayTake(now)); err != nil {
+	if err := cmp.Or(r.checkSameVolume(), r.checkClaim(now)); err != nil {
 		return err
 	}
 	if err := r.plan(ctx); err != nil {
@@ -207,13 +207,13 @@ func (r *run) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	defer unix.Close(r.staging)
-	if err := r.Step.Do("identify", r.identify); err != nil {
+	if err := r.Step.Do("identify", r.writeIdentity); err != nil {
 		return err
 	}
-	if err := r.Step.Do("journal:plan", r.keepPlan); err != nil {
+	if err := r.Step.Do("journal:plan", r.savePlan); err != nil {
 		return err
 	}
-	if err := r.Step.Do("plant", func() error { return r.whileOwner(ctx, r.plant) }); err != nil {
+	if err := r.Step.Do("plant", func() error { return r.whileOwner(ctx, r.seed) }); err != nil {
 		return err
 	}
 	if err := r.rules.writeRoot(); err != nil {
@@ -222,5 +222,5 @@ func (r *run) prepare(ctx context.Context) (err error) {
 	if err := r.Step.Do("housekeeping", func() error { return r.writeHousekeeping(ctx) }); err != nil {
 		return err
 	}
-	return r.Step.Do("journal:result", r.keepResult)
+	return r.Step.Do("journal:result", r.saveResult)
 }

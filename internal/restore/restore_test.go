@@ -193,7 +193,7 @@ func TestRestoreWhoLives(t *testing.T) {
 			before, _ := b.Bytes(source.OwnerKey(catalogtest.Prefix, catalogtest.Volume))
 			dir := t.TempDir()
 			o := options(open(t, dir), b)
-			o.Typed, o.TakeOver = tc.typed, tc.takeOver
+			o.Explicit, o.TakeOver = tc.typed, tc.takeOver
 			_, err := Run(t.Context(), o)
 			if tc.want == "" && err != nil || tc.want != "" && (err == nil || !strings.Contains(err.Error(), tc.want)) {
 				t.Fatalf("got %v, want %q", err, tc.want)
@@ -238,7 +238,7 @@ func TestRestoreTwice(t *testing.T) {
 	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "in use") {
 		t.Errorf("the second one: %v", err)
 	}
-	o.Typed, o.TakeOver = true, true
+	o.Explicit, o.TakeOver = true, true
 	if _, err := Run(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}

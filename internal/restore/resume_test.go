@@ -64,7 +64,7 @@ func TestBrokerAfterClaim(t *testing.T) {
 		crashAt(t, o, "plant:done")
 		if tc.elsewhere {
 			dir = t.TempDir()
-			o.Root, o.Typed, o.TakeOver = open(t, dir), true, true
+			o.Root, o.Explicit, o.TakeOver = open(t, dir), true, true
 		}
 		mustRun(t, o)
 		if _, err := os.Stat(filepath.Join(dir, metaFile)); os.IsNotExist(err) != tc.voter {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/plant"
+	"github.com/tierfs/tierfs/internal/seed"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/layout"
@@ -21,7 +21,7 @@ const (
 	// writes it, and removes it from an older state.
 	cleanFile     = ".kafka_cleanshutdown"
 	metaFile      = source.MetaFile
-	recoveryFile  = plant.RecoveryFile
+	recoveryFile  = seed.RecoveryFile
 	watermarkFile = source.WatermarkFile
 	logStartFile  = source.LogStartFile
 	// quorumFile lists the voters of the metadata log, if that log was in the directory.
@@ -44,9 +44,9 @@ func (r kafka) writeRoot() error {
 		}
 	}
 	if !r.restoresPartitions() {
-		return r.keepRootAttr()
+		return r.saveRootAttr()
 	}
-	r.notUploaded(ends)
+	r.reportNotUploaded(ends)
 	files := map[string][]byte{}
 	if len(ends) > 0 {
 		files[recoveryFile], files[watermarkFile] = r.merged(recoveryFile, ends), r.merged(watermarkFile, ends)
@@ -55,7 +55,7 @@ func (r kafka) writeRoot() error {
 		files[logStartFile] = starts
 	}
 	if r.inUse() {
-		err = r.keepRootAttr()
+		err = r.saveRootAttr()
 	} else if r.meta != nil {
 		files[metaFile] = r.meta
 	}
@@ -78,7 +78,7 @@ func (r kafka) writeRoot() error {
 func (r *run) merged(name string, ends map[layout.Partition]uint64) []byte {
 	all := r.checkpoint(name)
 	maps.Copy(all, ends)
-	return plant.Checkpoint(all)
+	return seed.Checkpoint(all)
 }
 
 // logStarts returns the checkpoint of log start offsets. It returns nil if neither the new nor the
@@ -97,12 +97,12 @@ func (r *run) logStarts(ends map[layout.Partition]uint64) []byte {
 	if had+len(all) == 0 {
 		return nil
 	}
-	return plant.Checkpoint(all)
+	return seed.Checkpoint(all)
 }
 
 // reportNotUploaded reports the records that are not in the store. The last known high watermarks
 // give a lower bound for them.
-func (r kafka) notUploaded(ends map[layout.Partition]uint64) {
+func (r kafka) reportNotUploaded(ends map[layout.Partition]uint64) {
 	marks, err := layout.ParseCheckpoint(r.volume.Files[watermarkFile])
 	if err != nil {
 		r.note("tierfs cannot tell which records were written after the last uploads")
@@ -120,16 +120,16 @@ func (r kafka) notUploaded(ends map[layout.Partition]uint64) {
 	for p, mark := range marks {
 		name := p.Topic + "-" + p.Number
 		active, local := r.local[name]
-		end, planted := ends[p]
+		end, seeded := ends[p]
 		end = max(end, r.journal.Planned[name].Stored)
 		_, empty := r.empty[name]
 		f := catalog.Finding{Kind: catalog.NotUploaded, Partition: name, From: end, To: catalog.Unbounded}
 		switch has := max(active, own[p]); {
-		case (planted || empty) && end >= mark:
+		case (seeded || empty) && end >= mark:
 			f.Text = fmt.Sprintf("records from offset %d on, if there were any, were not uploaded", end)
 			r.result.Findings = append(r.result.Findings, f)
 			continue
-		case planted:
+		case seeded:
 			f.Text = fmt.Sprintf("offsets %d to %d at least were not uploaded", end, mark-1)
 		case local && has < mark && r.Older:
 			f.From, f.Text = has, fmt.Sprintf("offsets %d to %d at least were not uploaded, and are beyond the high watermark of this older state", has, mark-1)
@@ -154,7 +154,7 @@ func activeSegments(root int) (map[string]uint64, error) {
 		if partitionOf(name).Topic == "" && catalog.LayoutOf(name) != layout.Iggy {
 			continue
 		}
-		starts, err := plant.LocalStarts(root, name)
+		starts, err := seed.LocalStarts(root, name)
 		if err != nil {
 			return nil, err
 		}

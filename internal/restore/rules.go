@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/plant"
+	"github.com/tierfs/tierfs/internal/seed"
 	"github.com/tierfs/tierfs/layout"
 )
 
@@ -18,11 +18,11 @@ type rules interface {
 	// accepts reports whether [Options.Gaps] accepts a loss.
 	accepts(kind catalog.Kind) bool
 	// finalize makes the last changes to a log, and reports whether there is anything to seed.
-	settle(ctx context.Context, l *catalog.Log) (bool, error)
+	finalize(ctx context.Context, l *catalog.Log) (bool, error)
 	// advise adds notes for the operator. It runs after planning, before anything is changed.
 	advise()
 	// seed creates a partition in the staging directory.
-	plant(ctx context.Context, l *catalog.Log, p *partition, o plant.Options) error
+	seed(ctx context.Context, l *catalog.Log, p *partition, o seed.Options) error
 	// writeRoot writes the broker's files outside the seeded partitions.
 	writeRoot() error
 }
@@ -47,7 +47,7 @@ type kafka struct{ *run }
 
 func (k kafka) accepts(kind catalog.Kind) bool { return k.Gaps.accepts(kind) }
 
-func (k kafka) settle(ctx context.Context, l *catalog.Log) (bool, error) {
+func (k kafka) finalize(ctx context.Context, l *catalog.Log) (bool, error) {
 	if l.Next == 0 && len(catalog.Losses(l.Findings())) == 0 {
 		return false, nil
 	}
@@ -69,7 +69,7 @@ func (k kafka) advise() {
 	}
 }
 
-func (k kafka) plant(ctx context.Context, l *catalog.Log, p *partition, o plant.Options) error {
+func (k kafka) seed(ctx context.Context, l *catalog.Log, p *partition, o seed.Options) error {
 	p.Files, o.Parent = l.Files(), k.staging
-	return plant.Partition(ctx, &p.Manifest, o)
+	return seed.Partition(ctx, &p.Manifest, o)
 }

@@ -53,7 +53,7 @@ func TestRestoreShared(t *testing.T) {
 				t.Errorf("the volumes are %+v, %v", usage, err)
 			}
 			dir := t.TempDir()
-			o := Options{Root: open(t, dir), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", As: tc.as, Typed: true, TakeOver: true}
+			o := Options{Root: open(t, dir), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", As: tc.as, Explicit: true, TakeOver: true}
 			result, err := Run(t.Context(), o)
 			if err != nil || result.Segments != 4 {
 				t.Fatalf("%+v, %v", result, err)
@@ -102,7 +102,7 @@ func TestRestoreWithoutFirstSegment(t *testing.T) {
 	lost.Describe()
 	lost.Close()
 	dir := t.TempDir()
-	o := Options{Root: open(t, dir), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", Typed: true, TakeOver: true}
+	o := Options{Root: open(t, dir), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", Explicit: true, TakeOver: true}
 	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "t-0: offsets 0 to") {
 		t.Fatalf("the gap is not named: %v", err)
 	}
@@ -121,7 +121,7 @@ func TestRestoreOfUnknownBeginning(t *testing.T) {
 	lost := replicatest.New(t, s, "lost", 3)
 	lost.UploadFrom(replicatest.PerSegment)
 	lost.Close()
-	o := Options{Root: open(t, t.TempDir()), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", Typed: true, TakeOver: true}
+	o := Options{Root: open(t, t.TempDir()), Store: s, Prefix: replicatest.Prefix, SharePrefix: replicatest.Prefix, Volume: "lost", Explicit: true, TakeOver: true}
 	if result, err := Run(t.Context(), o); err != nil || !strings.Contains(strings.Join(result.Notes, "\n"), "t-0: the log begins at offset 40") {
 		t.Errorf("%+v, %v", result, err)
 	}

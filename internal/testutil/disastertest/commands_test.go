@@ -45,7 +45,7 @@ func (w *world) restore(from, into *broker, policy gapPolicy) outcome {
 	defer unix.Close(root)
 	options := restore.Options{
 		Root: root, Store: into.store(), Prefix: w.prefix, SharePrefix: w.prefix, Location: location(w.prefix),
-		Volume: from.name, Typed: true, BrokerOnly: true, TakeOver: from.name == into.name, Log: w.logger("restore"),
+		Volume: from.name, Explicit: true, BrokerOnly: true, TakeOver: from.name == into.name, Log: w.logger("restore"),
 		Gaps: map[gapPolicy]restore.Gaps{refuseGaps: restore.RefuseGaps, cutAtGaps: restore.CutAtGaps, keepGaps: restore.KeepGaps}[policy],
 	}
 	if from.name != into.name {
@@ -61,7 +61,7 @@ func (w *world) plant(b *broker, name string, topicIDs map[string]string) outcom
 	options := replicas.Options{Volume: b.volume, Store: b.store(), Prefix: w.prefix, SharePrefix: w.prefix, TopicIDs: topicIDs}
 	found, err := replicas.Find(ctx, options, []string{name})
 	w.must(err)
-	err = found[0].Plant(ctx, b.volume, func() {})
+	err = found[0].Seed(ctx, b.volume, func() {})
 	return outcome{failed: err != nil, err: err, reports: reportsOf(found[0].Findings)}
 }
 

@@ -30,7 +30,7 @@ var layers = [][]string{
 	{"internal/remote"},
 	{"internal/catalog/catalogtest", "internal/remote/remotetest"},
 	{"tier/tiertest", "internal/catalog"},
-	{"internal/loggap", "internal/plant"},
+	{"internal/loggap", "internal/seed"},
 	{"internal/coldread", "internal/deletion", "internal/sweep"},
 	{"internal/ownership"},
 	{"tier", "internal/check"},

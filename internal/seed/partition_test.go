@@ -1,4 +1,4 @@
-package plant
+package seed
 
 import (
 	"context"
@@ -43,7 +43,7 @@ func index(context.Context, int) (map[string][]byte, error) {
 func TestPartition(t *testing.T) {
 	disktest.Each(t, disktest.Smallest, func(t *testing.T, _ disktest.Kind, dir string) {
 		parent, m := open(t, dir), described()
-		o := Options{Parent: parent, UID: 12, GID: 34, Beside: index}
+		o := Options{Parent: parent, UID: 12, GID: 34, Sidecars: index}
 		if err := Partition(t.Context(), m, o); err != nil {
 			t.Fatal(err)
 		}
@@ -70,7 +70,7 @@ func TestPartitionFails(t *testing.T) {
 	dir := t.TempDir()
 	parent := open(t, dir)
 	failure := errors.New("no such object")
-	o := Options{Parent: parent, UID: os.Geteuid(), GID: os.Getegid(), Beside: func(_ context.Context, i int) (map[string][]byte, error) {
+	o := Options{Parent: parent, UID: os.Geteuid(), GID: os.Getegid(), Sidecars: func(_ context.Context, i int) (map[string][]byte, error) {
 		if i == 1 {
 			return nil, failure
 		}
@@ -85,7 +85,7 @@ func TestPartitionFails(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(dir, hiddenName(), "deeper"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := Sweep(parent); err != nil {
+	if err := RemovePartial(parent); err != nil {
 		t.Fatal(err)
 	}
 	if left, _ := os.ReadDir(dir); len(left) > 0 {

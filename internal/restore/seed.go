@@ -12,15 +12,15 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/catalog"
-	"github.com/tierfs/tierfs/internal/plant"
+	"github.com/tierfs/tierfs/internal/seed"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/tier"
 )
 
 // seed creates the planned partitions in the staging directory.
-func (r *run) plant(ctx context.Context, v *tier.Volume) error {
-	if err := plant.Sweep(r.staging); err != nil {
+func (r *run) seed(ctx context.Context, v *tier.Volume) error {
+	if err := seed.RemovePartial(r.staging); err != nil {
 		return err
 	}
 	broker, err := source.BrokerOf(r.Root, "", 0)
@@ -39,23 +39,23 @@ func (r *run) plant(ctx context.Context, v *tier.Volume) error {
 	for _, l := range r.logs {
 		total += int64(len(l.Segments))
 	}
-	planted := func() {
+	onSegment := func() {
 		if n := done.Add(1); r.Progress != nil {
 			r.Progress(min(n, total), total) // a retry counts its segments again
 		}
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(planters)
+	g.SetLimit(seeders)
 	for _, l := range r.logs {
-		g.Go(func() error { return r.plantUsable(ctx, v, l, planted) })
+		g.Go(func() error { return r.seedWithRetry(ctx, v, l, onSegment) })
 	}
 	return g.Wait()
 }
 
 // seedWithRetry creates a partition, and plans it again whenever copies turn out to be unusable.
-func (r *run) plantUsable(ctx context.Context, v *tier.Volume, l *catalog.Log, planted func()) error {
+func (r *run) seedWithRetry(ctx context.Context, v *tier.Volume, l *catalog.Log, onSegment func()) error {
 	for l != nil {
-		err := r.plantPartition(ctx, v, l, planted)
+		err := r.seedPartition(ctx, v, l, onSegment)
 		if err == nil {
 			r.mu.Lock()
 			defer r.mu.Unlock()
@@ -69,7 +69,7 @@ func (r *run) plantUsable(ctx context.Context, v *tier.Volume, l *catalog.Log, p
 			return err
 		}
 		r.mu.Lock()
-		err = r.keepPlan()
+		err = r.savePlan()
 		r.mu.Unlock()
 		if err != nil {
 			return err
@@ -81,27 +81,27 @@ func (r *run) plantUsable(ctx context.Context, v *tier.Volume, l *catalog.Log, p
 // seedPartition creates a partition's directory, with new references to its shared objects. The
 // references must be new because a mount of the lost volume may still be running somewhere, and may
 // release the old references at any time.
-func (r *run) plantPartition(ctx context.Context, v *tier.Volume, l *catalog.Log, planted func()) error {
-	p := r.layOut(l)
+func (r *run) seedPartition(ctx context.Context, v *tier.Volume, l *catalog.Log, onSegment func()) error {
+	p := r.newPartition(l)
 	for inc, registration := range p.registry { // first, so that no marker has an unknown incarnation
 		if err := v.Register(inc, registration); err != nil {
 			return err
 		}
 	}
-	held, err := v.Hold(ctx, p.Records)
+	refs, err := v.Hold(ctx, p.Records)
 	if err != nil {
 		return err
 	}
-	p.Records = held.Records
-	err = r.rules.plant(ctx, l, p, plant.Options{
-		UID: int(r.owner.Uid), GID: int(r.owner.Gid), Beside: l.Sidecars, Local: p.local, Planted: planted,
+	p.Records = refs.Records
+	err = r.rules.seed(ctx, l, p, seed.Options{
+		UID: int(r.owner.Uid), GID: int(r.owner.Gid), Sidecars: l.Sidecars, Local: p.local, OnSegment: onSegment,
 	})
 	if err != nil {
-		return errors.Join(err, held.Abort())
+		return errors.Join(err, refs.Abort())
 	}
 	// Release the old references last, because a partition that is left out must keep them. A crash
 	// before this point leaves them in the store until the volume is removed.
-	return cmp.Or(v.GiveBack(p.released), held.Named())
+	return cmp.Or(v.GiveBack(p.released), refs.Named())
 }
 
 // partition is a log as the restored volume will have it.
@@ -118,7 +118,7 @@ type partition struct {
 }
 
 // newPartition assigns a log's segments to incarnations of the restored volume.
-func (r *run) layOut(l *catalog.Log) *partition {
+func (r *run) newPartition(l *catalog.Log) *partition {
 	p := &partition{
 		registry: map[marker.Incarnation]source.Registration{}, local: map[int]func(context.Context, *os.File) error{}, own: l.Incarnation,
 		prefix: func(inc marker.Incarnation) string {
@@ -151,12 +151,12 @@ func (r *run) layOut(l *catalog.Log) *partition {
 	p.Incarnation = p.own.String()
 	for i, s := range l.Segments {
 		if p.Records[i].Shared() {
-			p.Records[i].Incarnation = p.sharing(s.Copies[0].Registration.Shared)
+			p.Records[i].Incarnation = p.incarnationFor(s.Copies[0].Registration.Shared)
 		}
 	}
 	if r.As == "" {
 		for _, ref := range l.Releasable() {
-			ref.Record.Incarnation = p.sharing(ref.Shared)
+			ref.Record.Incarnation = p.incarnationFor(ref.Shared)
 			p.released = append(p.released, ref.Record)
 		}
 	}
@@ -169,7 +169,7 @@ func (p *partition) register(inc marker.Incarnation, shared string) {
 
 // incarnationFor returns an incarnation whose shared objects are under key. That is the directory's
 // own incarnation, unless the log has shared objects under several keys.
-func (p *partition) sharing(key string) marker.Incarnation {
+func (p *partition) incarnationFor(key string) marker.Incarnation {
 	if reg := p.registry[p.own]; reg.Shared == "" {
 		reg.Shared = key
 		p.registry[p.own] = reg

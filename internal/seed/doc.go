@@ -17,4 +17,4 @@
 // At startup, Kafka reads none of the seeded segments if the partition's recovery point is the base
 // offset of its active segment (see [Checkpoint] and [AddRecoveryPoints]) and {next}.snapshot
 // exists. Without that file, Kafka reads the last segment once.
-package plant
+package seed

@@ -1,4 +1,4 @@
-package plant
+package seed
 
 import (
 	"cmp"
@@ -30,12 +30,12 @@ type Options struct {
 	UID, GID int
 	// Sidecars returns the sidecar files, by suffix, of the segment with the given index in the
 	// manifest's Records.
-	Beside func(ctx context.Context, record int) (map[string][]byte, error)
+	Sidecars func(ctx context.Context, record int) (map[string][]byte, error)
 	// Local has the segments that become local files instead of markers, keyed by their index in
 	// the manifest's Records. Each function writes its segment's data.
 	Local map[int]func(ctx context.Context, to *os.File) error
 	// OnSegment is called after each segment, concurrently. It may be nil.
-	Planted func()
+	OnSegment func()
 	// Finish adds further files to the directory before it is synced. It may be nil.
 	Finish func(dir int) error
 }
@@ -67,7 +67,7 @@ func Partition(ctx context.Context, m *source.Manifest, o Options) error {
 	if err := sys.PathError("mkdir", hidden, unix.Mkdirat(o.Parent, hidden, dirMode)); err != nil {
 		return err
 	}
-	err := o.fill(ctx, m, hidden)
+	err := o.populate(ctx, m, hidden)
 	if err == nil {
 		err = sys.Rename(o.Parent, hidden, o.Parent, name, unix.RENAME_NOREPLACE)
 	}
@@ -85,7 +85,7 @@ func hiddenName() string {
 }
 
 // RemovePartial removes the partially built directories that a crash has left in parent.
-func Sweep(parent int) error {
+func RemovePartial(parent int) error {
 	names, err := sys.Names(parent)
 	if err != nil {
 		return err
@@ -105,22 +105,22 @@ func remove(parent int, name string) error {
 }
 
 // populate writes all files of the directory, and makes them durable.
-func (o Options) fill(ctx context.Context, m *source.Manifest, name string) error {
+func (o Options) populate(ctx context.Context, m *source.Manifest, name string) error {
 	dir, err := sys.Open(o.Parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(dir)
-	if err := o.segments(ctx, dir, m); err != nil {
+	if err := o.writeSegments(ctx, dir, m); err != nil {
 		return err
 	}
 	for _, start := range append([]uint64{m.Next}, m.Empty...) {
-		if err := o.empty(dir, start, m.Layout); err != nil {
+		if err := o.writeEmpty(dir, start, m.Layout); err != nil {
 			return err
 		}
 	}
 	for name, content := range m.Files {
-		if err := o.file(dir, name, content, time.Now()); err != nil {
+		if err := o.writeFile(dir, name, content, time.Now()); err != nil {
 			return err
 		}
 	}
@@ -132,7 +132,7 @@ func (o Options) fill(ctx context.Context, m *source.Manifest, name string) erro
 	if err := source.WriteJSON(dir, source.PartitionFile, source.PartitionState{Incarnation: m.Incarnation}); err != nil {
 		return err
 	}
-	if err := o.own(dir, name, dirMode); err != nil {
+	if err := o.setOwner(dir, name, dirMode); err != nil {
 		return err
 	}
 	return sys.PathError("syncfs", name, unix.Syncfs(dir)) // one syncfs instead of an fsync per file
@@ -140,7 +140,7 @@ func (o Options) fill(ctx context.Context, m *source.Manifest, name string) erro
 
 // writeSegments writes all segments. It continues after an unusable segment, so that the caller
 // learns of all unusable segments in one pass.
-func (o Options) segments(ctx context.Context, dir int, m *source.Manifest) error {
+func (o Options) writeSegments(ctx context.Context, dir int, m *source.Manifest) error {
 	var unusable atomic.Pointer[error]
 	g, each := errgroup.WithContext(ctx)
 	g.SetLimit(fetchers)
@@ -149,7 +149,7 @@ func (o Options) segments(ctx context.Context, dir int, m *source.Manifest) erro
 			break
 		}
 		g.Go(func() error {
-			err := o.segment(each, dir, m, i)
+			err := o.writeSegment(each, dir, m, i)
 			if errors.Is(err, catalog.ErrUnusable) {
 				unusable.Store(&err)
 				return nil
@@ -164,22 +164,22 @@ func (o Options) segments(ctx context.Context, dir int, m *source.Manifest) erro
 }
 
 // writeSegment writes a segment's sidecar files, and its marker or its local data.
-func (o Options) segment(ctx context.Context, dir int, m *source.Manifest, i int) error {
+func (o Options) writeSegment(ctx context.Context, dir int, m *source.Manifest, i int) error {
 	rec := m.Records[i]
 	modified, stem := modifiedAt(rec.MaxTimestamp), segment.Stem(rec.Start)
-	files, err := o.Beside(ctx, i)
+	files, err := o.Sidecars(ctx, i)
 	if err != nil {
 		return err
 	}
 	for _, suffix := range indexSuffixes(m.Layout) { // if one is missing, Kafka reads the whole segment
 		if _, ok := files[suffix]; !ok {
-			if err := o.file(dir, stem+suffix, nil, modified); err != nil {
+			if err := o.writeFile(dir, stem+suffix, nil, modified); err != nil {
 				return err
 			}
 		}
 	}
 	for suffix, content := range files {
-		if err := o.file(dir, stem+suffix, content, modified); err != nil {
+		if err := o.writeFile(dir, stem+suffix, content, modified); err != nil {
 			return err
 		}
 	}
@@ -187,13 +187,13 @@ func (o Options) segment(ctx context.Context, dir int, m *source.Manifest, i int
 		err = o.create(dir, source.SegmentName(rec.Start), modified, func(f *os.File) error { return write(ctx, f) })
 	} else {
 		content := rec.Marshal()
-		err = o.file(dir, source.RemoteName(source.SegmentName(rec.Start)), content[:], modified)
+		err = o.writeFile(dir, source.RemoteName(source.SegmentName(rec.Start)), content[:], modified)
 	}
 	if err != nil {
 		return err
 	}
-	if o.Planted != nil {
-		o.Planted()
+	if o.OnSegment != nil {
+		o.OnSegment()
 	}
 	return nil
 }
@@ -207,9 +207,9 @@ func indexSuffixes(kind layout.Kind) []string {
 }
 
 // writeEmpty writes an empty segment and its indexes.
-func (o Options) empty(dir int, start uint64, kind layout.Kind) error {
+func (o Options) writeEmpty(dir int, start uint64, kind layout.Kind) error {
 	for _, suffix := range append(indexSuffixes(kind), source.LogSuffix) {
-		if err := o.file(dir, segment.Stem(start)+suffix, nil, time.Now()); err != nil {
+		if err := o.writeFile(dir, segment.Stem(start)+suffix, nil, time.Now()); err != nil {
 			return err
 		}
 	}
@@ -227,7 +227,7 @@ func modifiedAt(maxTimestamp int64) time.Time {
 }
 
 // writeFile creates or overwrites a file, without syncing it.
-func (o Options) file(dir int, name string, content []byte, modified time.Time) error {
+func (o Options) writeFile(dir int, name string, content []byte, modified time.Time) error {
 	return o.create(dir, name, modified, func(f *os.File) error {
 		_, err := f.WriteAt(content, 0)
 		return err
@@ -241,7 +241,7 @@ func (o Options) create(dir int, name string, modified time.Time, write func(*os
 	}
 	f := os.NewFile(uintptr(fd), name)
 	if err = write(f); err == nil {
-		err = o.own(fd, name, fileMode)
+		err = o.setOwner(fd, name, fileMode)
 	}
 	if err == nil {
 		at := unix.NsecToTimeval(modified.UnixNano())
@@ -251,7 +251,7 @@ func (o Options) create(dir int, name string, modified time.Time, write func(*os
 }
 
 // setOwner sets the owner and mode of an open file.
-func (o Options) own(fd int, name string, mode uint32) error {
+func (o Options) setOwner(fd int, name string, mode uint32) error {
 	if o.UID != os.Geteuid() || o.GID != os.Getegid() {
 		if err := sys.PathError("chown", name, unix.Fchown(fd, o.UID, o.GID)); err != nil {
 			return err
