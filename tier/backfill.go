@@ -5,14 +5,16 @@ import (
 	"github.com/tierfs/tierfs/handle"
 )
 
-// isBackfill reports whether a reader of the segment has more remote bytes of the same partition before it than the cache could hold. It
-// changes little of what the cache keeps for others ([chunkcache.Object].Cold).
+// isBackfill reports whether the partition's remote segments after this one are larger than the
+// cache. A reader that is so far behind displaces little of the data that is cached for other
+// readers (see [chunkcache.Object].Cold).
 func (r *remoteObject) isBackfill() bool {
 	v := r.f.v
 	return v.partitionByDir(r.link.dir).hasRemoteAfter(r.rec.Start, v.opt.Cache.Stats().Budget)
 }
 
-// nextObject returns the object of the segment after this one; false: that is not remote, or a step works on it just now.
+// nextObject returns the object of the following segment. It returns false if that segment is not
+// remote, or if its lock is held exclusively.
 func (r *remoteObject) nextObject() (chunkcache.Object, bool) {
 	files := r.f.v.partitionByDir(r.link.dir).filesAfter(r.rec.Start, 1)
 	if len(files) == 0 {
@@ -22,8 +24,8 @@ func (r *remoteObject) nextObject() (chunkcache.Object, bool) {
 	return next.Object, ok
 }
 
-// tryRemoteObject returns what a read of a remote segment is about, for others than its readers; false: the segment is not remote, or a step works
-// on it just now.
+// tryRemoteObject describes the object of a remote segment for prefetching, without waiting for the
+// file's lock. It returns false if the segment is not remote, or if the lock is held exclusively.
 func (f *File) tryRemoteObject() (remoteObject, bool) {
 	if !f.mu.TryRLock() {
 		return remoteObject{}, false
@@ -59,17 +61,17 @@ func (p *Partition) hasRemoteAfter(start uint64, bytes int64) bool {
 	return false
 }
 
-// partitionByDir returns the partition in a directory, nil if there is none.
+// partitionByDir returns the partition of a directory, or nil if there is none.
 func (v *Volume) partitionByDir(dir handle.Handle) *Partition {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	return v.partitions[dir]
 }
 
-// maxBackfillScan is how many segments hasRemoteAfter examines.
+// maxBackfillScan is the number of segments that hasRemoteAfter examines at most.
 const maxBackfillScan = 1000
 
-// filesAfter returns up to most segments after a base offset, the nearest first. p may be nil.
+// filesAfter returns up to limit segments after a base offset, in ascending order. p may be nil.
 func (p *Partition) filesAfter(start uint64, limit int) []*File {
 	if p == nil {
 		return nil

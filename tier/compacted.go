@@ -4,18 +4,19 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// A compacted partition is never tiered: the broker's log cleaner reads all its segments
-// again and again, one partition after the other, and with the store away all compaction
-// would wait for one of them. Some brokers say in a file which partitions these are (see
-// [layout.Broker.CompactedFile]). It is read before anything is uploaded or evicted, and whenever the
-// broker replaces it. What was seen there once counts for as long as the partition lives:
-// brokers forget it when somebody deletes that file.
+// A compacted partition is never tiered. The broker's log cleaner reads all its segments
+// repeatedly, one partition at a time, so during a store outage one such partition would block all
+// compaction. Some brokers list their compacted partitions in a file (see
+// [layout.Broker.CompactedFile]). tierfs reads that file before it uploads or evicts anything, and
+// whenever the broker replaces the file. A partition that was listed once stays excluded for its
+// lifetime, because the broker loses the list if an operator deletes the file.
 //
-// Segments that were evicted before stay where they are, and readable: to fill them
-// unasked could take more room than there is. The cleaner's next pass reads them from the
-// store and leaves what remains of them on the local disk.
+// Segments that were evicted earlier stay remote and readable, because rehydrating them
+// automatically could fill the disk. The cleaner's next pass reads them from the store and writes
+// the surviving records to the local disk.
 
-// loadCompacted keeps, durably, which partitions the broker says it compacts.
+// loadCompacted reads the broker's list of compacted partitions, and durably excludes them from
+// tiering.
 func (v *Volume) loadCompacted() {
 	rules := v.Broker()
 	if rules == nil || rules.CompactedFile() == "" {
@@ -27,7 +28,8 @@ func (v *Volume) loadCompacted() {
 		return
 	}
 	v.mu.Lock()
-	v.compacted = make(map[layout.Partition]struct{}, len(compacted)) // for partitions that are still to be read
+	// for partitions that are not scanned yet
+	v.compacted = make(map[layout.Partition]struct{}, len(compacted))
 	for _, name := range compacted {
 		v.compacted[name] = struct{}{}
 	}
@@ -49,7 +51,8 @@ func (v *Volume) loadCompacted() {
 	}
 }
 
-// notYetExcluded gives the partitions of these names that are not known as never tiered.
+// notYetExcluded returns the partitions with these names that are not permanently excluded from
+// tiering yet.
 func (v *Volume) notYetExcluded(names []layout.Partition) (out []*Partition) {
 	wanted := make(map[layout.Partition]struct{}, len(names))
 	for _, name := range names {
@@ -65,7 +68,7 @@ func (v *Volume) notYetExcluded(names []layout.Partition) (out []*Partition) {
 	return out
 }
 
-// afterRename is told of each name that a rename of the broker's has made.
+// afterRename is called with the new name after each rename by the broker.
 func (v *Volume) afterRename(d Dir, name string) {
 	rules := v.Broker()
 	if rules == nil {

@@ -36,8 +36,9 @@ func (v *Volume) CheckRoom() { v.reserve.Resize() }
 // Wrote reports a write-back that succeeded outside of [Volume.Late].
 func (v *Volume) Wrote() { v.reserve.Wrote() }
 
-// Late runs a write-back, with space from the reserve if necessary: see Reserve.Writeback of package
-// reserve. do calls [File.Mutate] itself, because no file lock may be held between two attempts.
+// Late runs a write-back of dirty pages, with space from the reserve if necessary (see
+// Reserve.Writeback of package reserve). do must call [File.Mutate] itself, because no file lock
+// may be held between two attempts.
 func (v *Volume) Late(ctx context.Context, do func() error) error {
 	return v.reserve.Writeback(ctx, do)
 }

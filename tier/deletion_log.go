@@ -11,7 +11,8 @@ import (
 // deletedSuffix is what Kafka appends to the name of a segment that it deletes a minute later.
 const deletedSuffix = ".deleted"
 
-// logBrokerDeletion counts and logs that the broker has deleted a segment of so many bytes. Other files are not mentioned.
+// logBrokerDeletion counts and logs the broker's deletion of a segment of the given size. It
+// ignores other files.
 func (v *Volume) logBrokerDeletion(d Dir, name string, bytes int64, was State) {
 	_, suffix, ok := segment.ParseStem(name)
 	if !ok || suffix != source.LogSuffix && suffix != source.LogSuffix+deletedSuffix {

@@ -1,26 +1,30 @@
-// Package tier is the sole owner of the answer to one question: where are a
-// segment's bytes? It keeps the catalog of a volume's segments, takes each of
-// them through its durable steps, and gives every READ its source.
+// Package tier tracks where the data of each segment is: on the local disk, in the store, or both.
+// No other package decides that. It keeps the in-memory catalog of a volume's segments, runs the
+// durable steps that change a segment's [State], and selects the [Source] of every READ.
 //
-// # What it promises
+// A [Volume] is one log directory. It has a [Partition] for each directory with segments, and a
+// [File] for each inode that the kernel or the catalog uses. A marker ([marker.Record]) identifies
+// the object that has a segment's data.
 //
-//   - No local copy goes before a verified object of exactly these bytes exists
-//     and a durable record names it.
-//   - A key is used once. Whatever changes a segment's bytes first turns the
-//     record of its object into a tombstone, durably. A start takes one back only
-//     below the valid marker of a remote segment: nothing was changed then, and the
-//     object is the only copy.
-//   - A read of a remote segment gives exactly the segment's bytes, or fails.
-//   - No lock is held across the store, a checksum of a file, or a flush of data.
+// # Guarantees
+//
+//   - A local copy is removed only after a verified object with exactly the same bytes exists, and
+//     a durable marker refers to that object.
+//   - A key is never reused. Before a segment's data changes, its marker durably becomes a
+//     tombstone. Crash recovery removes a tombstone only if a remote segment still has a valid
+//     marker for the upload. In that case the data never changed, and the object is its only copy.
+//   - A read of a remote segment returns exactly the segment's bytes, or fails.
+//   - No lock of a file or of the catalog is held across a store request, the checksumming of a
+//     file, or a flush of segment data.
 //   - A crash between any two steps leaves a state that [Open] finishes or undoes.
 //
-// # On disk
+// # Files on disk
 //
-// Package internal/source has the names and forms of what lies on a volume's disk and in its
-// store, and internal/reserve those of the room that is kept. Beside them there is
+// Package internal/source defines the names and formats on a volume's disk and in its store, and
+// package internal/reserve defines the files that reserve disk space. This package adds:
 //
-//	.tierfs/unlinked/{upload}  the inode of a segment that lost its names while it was open, if no
-//	                           tombstone is that; for a successor, gone with the last handle
+//	.tierfs/unlinked/{upload}  a hard link to a segment that is open but unlinked, unless its inode
+//	                           is the tombstone; kept for a takeover, removed at the last close
 //
 // # Locks
 //
@@ -34,7 +38,7 @@
 //  6. the leaves that guard the registry's entries, the ownership state, the watches, the start
 //     files and the repair queue
 //
-// Lookups take no lock. [Volume.Ping] takes every lock that is not held across I/O.
+// Resolving a name takes no lock. [Volume.Ping] takes every lock that is not held across I/O.
 //
 // The locks of the deletion queue and of unlinkedFiles are leaves, and may be taken under any of
 // these. Package internal/deletion explains why no lock covers both the queue and the catalog.

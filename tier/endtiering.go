@@ -7,12 +7,13 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// ReasonLeft: an operator has ended tiering for the partition's topic. It stands in the partition's hidden file, whose
-// field the first release honours, too.
+// ReasonLeft means that an operator has turned tiering off for the partition's topic. It is stored
+// in the partition's state file, in a field that every version of tierfs honors.
 const ReasonLeft layout.Reason = "tiering was ended"
 
-// EndTiering keeps durably that nothing of the partition is uploaded or evicted again, nor of partitions that its broker
-// adds to the topic. What is remote stays so, and readable. An upload under way is given up.
+// EndTiering durably turns off uploads and evictions for the partition, and for partitions that the
+// broker later adds to the topic. Remote segments stay remote and readable. An upload in flight is
+// abandoned.
 func (p *Partition) EndTiering() error {
 	v := p.v
 	v.mu.RLock()
@@ -23,13 +24,13 @@ func (p *Partition) EndTiering() error {
 	path, unread, before := p.path, p.stateUnreadable, p.state.Never
 	v.mu.RUnlock()
 	switch {
-	case never != "": // by its name: nothing of it was ever tiered, or it is about to go
+	case never != "": // Its name excludes the partition, so it was never tiered or is about to be deleted.
 		return nil
 	case unread:
 		return fmt.Errorf("%s/%s cannot be read; restore it from a backup, or remove it while tierfs is not mounted", path, source.PartitionFile)
 	}
 	err := p.saveState("partition:never", func(s *source.PartitionState) { s.Never = ReasonLeft })
-	if err != nil { // not for this mount only: whoever asked must learn that it did not work, and ask again
+	if err != nil { // Undo the change in memory, so that the caller's retry writes the state file.
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		p.state.Never = before
@@ -39,8 +40,10 @@ func (p *Partition) EndTiering() error {
 	return err
 }
 
-// propagateTieringOff ends tiering for partitions that were added to a topic while an older version served the volume, or before a
-// crash ended EndTiering for all of them. With [source.TieringOffFile] it does so for every topic.
+// propagateTieringOff turns tiering off for all partitions of a topic in which one partition has it
+// off. The others may have been added while an older version served the volume, or a crash may have
+// interrupted the calls of EndTiering. If [source.TieringOffFile] exists, it turns tiering off for
+// every topic.
 func (v *Volume) propagateTieringOff() {
 	all := source.TieringOff(v.dirs.base)
 	topics := map[string]bool{}
@@ -62,8 +65,8 @@ func (v *Volume) propagateTieringOff() {
 	}
 }
 
-// inheritsTieringOff reports whether a partition that the broker has just created is not to be tiered,
-// because tiering was ended for its topic or for the whole volume. The caller holds no lock.
+// inheritsTieringOff reports whether a partition that the broker has just created must not be
+// tiered, because tiering is off for its topic or for the whole volume. The caller holds no lock.
 func (p *Partition) inheritsTieringOff() bool {
 	all := source.TieringOff(p.v.dirs.base)
 	p.v.mu.RLock()

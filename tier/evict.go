@@ -14,7 +14,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Why a segment stays local.
+// These are the reasons for which a segment is not evicted.
 const (
 	ReasonActive     layout.Reason = "active"
 	ReasonFloor      layout.Reason = "above the uploaded prefix"
@@ -30,9 +30,9 @@ const (
 	ReasonArchived   layout.Reason = "its object is in an archive class"
 )
 
-// Evictable says why a segment of the partition must stay local now; empty: it
-// may go. The catalog's part only: links and changes are looked at by Evict.
-// Asking for each segment of a partition takes one pass over it.
+// Evictable returns why a segment of the partition must stay local now, or "" if it may be evicted.
+// It consults only the catalog, and [Volume.Evict] also checks for hard links and changes. Calling
+// it for every segment of a partition takes linear time in total.
 func (p *Partition) Evictable(start uint64, bounds layout.Bounds) layout.Reason {
 	var buf [8]segmentEntry
 	p.v.mu.RLock()
@@ -89,18 +89,20 @@ type eviction struct {
 	v      *Volume
 	p      *Partition
 	s      Segment
-	name   string        // of the segment, as the broker sees it
+	name   string        // the segment's name as the broker sees it
 	fd     int           // the segment's file, open for reading and writing
 	bounds layout.Bounds // the broker's checkpoints when the eviction began
 }
 
-// Evict drops the local copy of an uploaded segment, if every condition holds: it
-// fails with a [*Refused] that says which does not. It returns when the disk space
-// is free; reads under way are waited for, new ones go to the store. Handles that
-// the broker holds stay valid. What stopped half way, an eviction or a rehydration, is
-// finished. The store is asked just before for the object and its damage marker: what it has
-// lost is local again, to be uploaded anew, and while it does not answer nothing goes. What the
-// kernel holds of the segment is asked for, too: see drainDirtyPages.
+// Evict removes the local copy of an uploaded segment. If a condition for that is not met, it fails
+// with a [*Refused] that names the condition. It returns when the disk space is free. It waits for
+// local reads in flight, while new reads go to the store. The broker's open descriptors stay valid.
+// If an earlier eviction or rehydration was interrupted, Evict finishes evicting the segment.
+//
+// Evict first confirms that the store has the object, and that the object is not marked as damaged.
+// A segment whose object is lost becomes Local and is uploaded again. Nothing is evicted while the
+// store is unreachable. Evict also makes the kernel write back its dirty pages of the segment (see
+// drainDirtyPages).
 func (v *Volume) Evict(ctx context.Context, p *Partition, s Segment) error {
 	f := s.File
 	bounds, err := v.Bounds()
@@ -115,7 +117,7 @@ func (v *Volume) Evict(ctx context.Context, p *Partition, s Segment) error {
 		return refuse(ReasonRemote)
 	}
 	if err := v.storeCheck.backoffErr(); err != nil && !interrupted {
-		return refuseUnavailable(err) // before anything is opened
+		return refuseUnavailable(err) // fail before anything is opened
 	}
 	fd, err := f.open(unix.O_RDWR)
 	if err != nil {
@@ -141,10 +143,11 @@ func (e *eviction) run(ctx context.Context) (err error) {
 	if err := e.verifyStored(ctx); err != nil {
 		return err
 	}
-	if reason := e.p.Evictable(e.s.Start, e.bounds); reason != "" { // time has passed
+	// Check again, because verifyStored can take long.
+	if reason := e.p.Evictable(e.s.Start, e.bounds); reason != "" {
 		return refuse(reason)
 	}
-	var pendingStartFile []byte // a start file for which the disk has no room yet
+	var pendingStartFile []byte // the content of a start file that does not fit on the disk yet
 	if broker := e.v.Broker(); broker.HasBootRanges() {
 		if pendingStartFile, err = e.writeStartFile(broker); err != nil {
 			return err
@@ -165,7 +168,7 @@ func (e *eviction) run(ctx context.Context) (err error) {
 	return nil
 }
 
-// checkPreconditions says, before the store is asked, why the segment must stay all the same.
+// checkPreconditions checks the conditions of an eviction that need no store request.
 func (e *eviction) checkPreconditions() error {
 	v, f := e.v, e.s.File
 	if reason := e.p.Evictable(e.s.Start, e.bounds); reason != "" {
@@ -187,11 +190,11 @@ func (e *eviction) checkPreconditions() error {
 	return nil
 }
 
-// verifyStored makes sure, just before the local copy goes, that the store has the
-// segment's object: a clean-up or a lifecycle rule may have taken it since its upload.
-// A pair that was found at boot is also compared byte by byte, because nobody knows
-// what happened to the file while no tierfs was there. The store is asked first: it may
-// be away, and the bytes take long to read.
+// verifyStored confirms that the store still has the segment's object, which a cleanup job or a
+// lifecycle rule may have deleted since the upload. If the scan found the file with its marker,
+// verifyStored also compares the file with the marker's checksum, because the file may have changed
+// while tierfs was not mounted. The store request comes first, because the store may be unreachable
+// and reading the file takes long.
 func (e *eviction) verifyStored(ctx context.Context) error {
 	v, f := e.v, e.s.File
 	if f.needsCompare() {
@@ -211,7 +214,7 @@ func (e *eviction) verifyStored(ctx context.Context) error {
 		v.noteArchived(f, rec)
 	}
 	if err != nil || stored && !found {
-		return err // whoever makes it remote looks again at the file
+		return err // renameToRemote checks the file again
 	}
 	if !same {
 		if same, err = matchesMarker(ctx, e.fd, rec); err != nil {
@@ -241,8 +244,8 @@ func (e *eviction) verifyStored(ctx context.Context) error {
 	return refuse(why)
 }
 
-// renameToRemote renames the segment's file, under its lock and after all conditions were
-// looked at again. From here on reads go to the store.
+// renameToRemote takes the file's lock, checks all conditions again, and renames N.log to N.remote.
+// From then on, reads go to the store.
 func (e *eviction) renameToRemote() error {
 	v, f := e.v, e.s.File
 	dir, err := v.openDir(e.p.dir)
@@ -256,7 +259,7 @@ func (e *eviction) renameToRemote() error {
 	}
 	err = v.step("evict:times", func() error { return setMarkerTimes(dir, e.name, timesOf(&st)) })
 	if errors.Is(err, unix.ENOENT) {
-		return refuse(ReasonChanged) // a mutation was faster
+		return refuse(ReasonChanged) // a mutation has removed the marker
 	}
 	if err != nil {
 		return err
@@ -286,7 +289,7 @@ func (e *eviction) renameToRemote() error {
 	return nil
 }
 
-// evictionBlocker says why the file itself must stay. The caller holds its lock.
+// evictionBlocker returns why the file itself cannot be evicted, or "". The caller holds f.mu.
 func (f *File) evictionBlocker(home link, fd int, mtime unix.Timespec) layout.Reason {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
@@ -307,7 +310,7 @@ func (f *File) evictionBlocker(home link, fd int, mtime unix.Timespec) layout.Re
 	return ""
 }
 
-// evictionBlocker is the part of Evictable that other files' locks are not needed for.
+// evictionBlocker is the part of Evictable that does not need the locks of other files.
 func (p *Partition) evictionBlocker(start uint64, bounds layout.Bounds) layout.Reason {
 	p.v.mu.RLock()
 	defer p.v.mu.RUnlock()
@@ -323,24 +326,26 @@ func (p *Partition) evictionBlocker(start uint64, bounds layout.Bounds) layout.R
 	return bounds.Evictable(p.name, p.segments[i+1].start)
 }
 
-// Where the kernel writes back, it may hold what write(2) put into an uploaded segment just
-// before that is evicted. Once the inode is empty, such bytes could be put nowhere without the
-// store, and would be lost if that is away. So an eviction asks for them while the segment is
-// leaving: its name is the remote one, its bytes are still there.
+// With the write-back cache, the kernel may have dirty pages from a write(2) into an uploaded
+// segment just before its eviction. Once the inode is truncated, writing these pages needs the
+// store, and they would be lost during an outage. An eviction therefore drains them in the state
+// Leaving, in which the file is named N.remote but still has its data:
 //
-//  1. The kernel forgets the file's attributes. From here on it asks before each write(2), and
-//     that question brings a leaving file back, as it does a remote one.
-//  2. The kernel sends what it has taken until then, by an fsync through the mount. A WRITE
-//     that comes brings the file back, too, and the eviction finds it changed.
+//  1. tierfs invalidates the kernel's cached attributes of the file. From then on, the kernel sends
+//     a GETATTR before each write(2). That request makes an evicting file local again, as it does a
+//     remote file.
+//  2. An fsync through the mount makes the kernel send the dirty pages that it has. A WRITE also
+//     makes the file local again, and the eviction then finds that the file has changed.
 //
-// Only a file that nobody has open for writing needs none of this: the kernel sent all of it
-// at the last close. Brokers hold all of their segments open for writing.
+// A file that is not open for writing needs neither step, because the kernel sent all its dirty
+// pages at the last close. However, brokers keep all their segments open for writing.
 //
-// What is left is a thread that was let into write(2) before the first step and does not get
-// as far as the file's lock before the second has ended. Its bytes come to a remote segment.
+// One race remains. A thread can enter write(2) before the first step, and not reach the file's
+// lock until the second step has ended. Its data is then written to a remote segment.
 
-// drainDirtyPages has the kernel send what it holds of a file that is leaving, and fails with a
-// [*Refused] if it may still hold something. The caller holds no lock: what comes takes the file's.
+// drainDirtyPages makes the kernel write back its dirty pages of a file that is being evicted. It
+// fails with a [*Refused] if dirty pages may remain. The caller holds no lock, because the
+// resulting WRITE requests take the file's lock.
 func (e *eviction) drainDirtyPages(ctx context.Context) error {
 	v, f := e.v, e.s.File
 	if !v.writeback.mayBeDirty(f) {
@@ -349,9 +354,9 @@ func (e *eviction) drainDirtyPages(ctx context.Context) error {
 	return v.point("evict:flush", func() error { return v.writeback.drain(ctx, f, e.fd, join(e.p.Path(), e.name)) })
 }
 
-// freeLocalData frees the bytes of a file that is leaving. Taking the lock waits
-// for the last local READ. A write in between has renamed the file back: then
-// there is nothing to do.
+// freeLocalData truncates a file that is being evicted, and writes the marker into it. Taking the
+// lock waits for the last local READ. If a write has renamed the file back in the meantime,
+// freeLocalData fails with a [*Refused].
 func (e *eviction) freeLocalData() error {
 	v, f := e.v, e.s.File
 	defer v.notifyAttrChange(f.handle)
@@ -364,7 +369,7 @@ func (e *eviction) freeLocalData() error {
 	return v.convertToMarker("evict", f, e.fd)
 }
 
-// cancelEviction undoes leave, unless a write has done so.
+// cancelEviction undoes renameToRemote, unless a write has already done so.
 func (v *Volume) cancelEviction(f *File) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -10,8 +10,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// resume takes a file that stopped half way on to its end. Its inode may have all bytes,
-// and the kernel, which outlives a daemon, more of them.
+// resume evicts a file whose eviction or rehydration was interrupted. The inode may still have all
+// the data. The kernel, which outlives a daemon, may also have dirty pages of it.
 func (e *eviction) resume(ctx context.Context) error {
 	if err := e.keepIfLastCopy(ctx); err != nil {
 		return err
@@ -28,9 +28,9 @@ func (e *eviction) resume(ctx context.Context) error {
 	return e.finish()
 }
 
-// keepIfLastCopy asks the store for the object of a file that stopped half way, if the inode
-// may still have all bytes. It fails with a [*Refused] if they are the last copy: then
-// they are the segment's local file again, and the next eviction sees what is lost.
+// keepIfLastCopy checks that the store has the object of an interrupted file whose inode may still
+// have all the data. If the inode is the last readable copy, keepIfLastCopy makes it the segment's
+// local file again and fails with a [*Refused]. The next eviction then handles the lost object.
 func (e *eviction) keepIfLastCopy(ctx context.Context) error {
 	v, f := e.v, e.s.File
 	f.mu.RLock()
@@ -53,7 +53,7 @@ func (e *eviction) keepIfLastCopy(ctx context.Context) error {
 	}
 	if state == Filling {
 		if complete, err := matchesMarker(ctx, e.fd, rec); !complete || err != nil {
-			return err // nothing is left that an object could be made of
+			return err // the inode has no intact data to upload again
 		}
 		if err := v.Rehydrate(ctx, f); err != nil {
 			return err
@@ -71,7 +71,7 @@ func (e *eviction) keepIfLastCopy(ctx context.Context) error {
 	return refuse(why)
 }
 
-// finish takes a file that stopped half way on to its end: it is remote.
+// finish takes an interrupted file to the state Remote.
 func (e *eviction) finish() error {
 	v, f := e.v, e.s.File
 	defer v.notifyAttrChange(f.handle)

@@ -21,26 +21,27 @@ import (
 )
 
 const (
-	// storeCheckTimeout is how long an eviction waits for the store: others wait behind it.
+	// storeCheckTimeout limits how long an eviction waits for the store, because other evictions
+	// queue behind it.
 	storeCheckTimeout = 5 * time.Second
-	// storeCheckBackoffMin and storeCheckBackoffMax are how long no further eviction asks a store that did
-	// not answer one: the pause doubles with each failure.
+	// storeCheckBackoffMin and storeCheckBackoffMax bound the time for which evictions send no
+	// request after the store has failed to respond. The backoff doubles with each failure.
 	storeCheckBackoffMin = 5 * time.Second
 	storeCheckBackoffMax = 30 * time.Second
 )
 
-// storeCheckState remembers that the store did not answer an eviction.
+// storeCheckState is the backoff state of the store requests that evictions send.
 type storeCheckState struct {
 	mu             sync.Mutex
-	lastErr        error // nil: it answered last
+	lastErr        error // nil if the last request got a response
 	until          time.Time
 	failures       int
-	archivedLogged time.Time // when the log last spoke of objects in an archive class
+	archivedLogged time.Time // when archived objects were last logged
 
-	generation atomic.Int64 // counts the calls of AskAgain
+	generation atomic.Int64 // the number of calls of AskAgain
 }
 
-// backoffErr returns the error of a question that failed just now.
+// backoffErr returns the last error while the backoff lasts, and otherwise nil.
 func (a *storeCheckState) backoffErr() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -50,7 +51,7 @@ func (a *storeCheckState) backoffErr() error {
 	return fmt.Errorf("backing off after a store failure: %w", a.lastErr)
 }
 
-// recordResult keeps the outcome of a question.
+// recordResult records the result of a request, and starts or ends the backoff.
 func (a *storeCheckState) recordResult(err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -62,18 +63,20 @@ func (a *storeCheckState) recordResult(err error) {
 	a.failures++
 }
 
-// StoreAway returns why no local copy may go now: the store did not answer the last
-// eviction that asked it. nil: it did, or none has asked lately.
+// StoreAway returns the error of the last eviction that could not reach the store. Nothing can be
+// evicted in that case. It returns nil if the store responded, or if no eviction has tried
+// recently.
 func (v *Volume) StoreAway() error {
 	v.storeCheck.mu.Lock()
 	defer v.storeCheck.mu.Unlock()
-	if time.Since(v.storeCheck.until) > storeCheckBackoffMax { // what is due is tried again sooner
+	if time.Since(v.storeCheck.until) > storeCheckBackoffMax { // a due eviction would have retried by now
 		return nil
 	}
 	return v.storeCheck.lastErr
 }
 
-// AskAgain has the next eviction ask the store, though it did not answer just now.
+// AskAgain ends the backoff, so that the next eviction sends a request even if the store has just
+// failed. It also forgets which objects were archived.
 func (v *Volume) AskAgain() {
 	v.storeCheck.mu.Lock()
 	defer v.storeCheck.mu.Unlock()
@@ -81,9 +84,10 @@ func (v *Volume) AskAgain() {
 	v.storeCheck.generation.Add(1)
 }
 
-// checkStored is headObject for as long as an eviction may wait, and not soon again
-// after it failed. A store that does not answer is a [*Refused] with its error; one that
-// answers, but not about this object, is any other error.
+// checkStored reports whether the store has all required objects of an upload, and has not marked
+// it as damaged. It applies storeCheckTimeout and the backoff. If the store is unreachable, the
+// error wraps a [*Refused] and the store's error. An archived object is refused too. Any other
+// failure that concerns only this upload is a plain error.
 func (v *Volume) checkStored(ctx context.Context, rec marker.Record) (bool, error) {
 	stored, err := v.uploadOf(rec)
 	if err != nil {
@@ -99,7 +103,8 @@ func (v *Volume) checkStored(ctx context.Context, rec marker.Record) (bool, erro
 	if err := v.storeCheck.backoffErr(); err != nil {
 		return false, refuseUnavailable(err)
 	}
-	// As a reader: it is one small request at a time, and may pass uploads that take minutes.
+	// Use a reader's priority. These are small sequential requests, which may overtake uploads that
+	// take minutes.
 	wait, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Waiting), storeCheckTimeout)
 	defer cancel()
 	present := true
@@ -128,8 +133,8 @@ func (v *Volume) checkStored(ctx context.Context, rec marker.Record) (bool, erro
 	return present, nil
 }
 
-// storeReachable reports whether the store answers for the volume's owner object. One object that
-// nobody may see, or that the store cannot look at, is to keep no others local.
+// storeReachable reports whether a request for the volume's owner object succeeds. This tells an
+// outage from an error on a single object, which must not block the eviction of others.
 func (v *Volume) storeReachable(ctx context.Context) bool {
 	wait, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Waiting), storeCheckTimeout)
 	defer cancel()
@@ -139,9 +144,9 @@ func (v *Volume) storeReachable(ctx context.Context) bool {
 
 func refuseUnavailable(err error) error { return fmt.Errorf("%w: %w", refuse(ReasonAway), err) }
 
-// headObject reports whether the store has an object of a record, of its size. One that
-// is missing is a loss, if the store is the right one. One that cannot be read where it is fails
-// with objstore.ErrArchived.
+// headObject reports whether the store has an object with the expected size. It reports an object
+// as lost only after an ownership check has confirmed that this is the right store. It fails with
+// objstore.ErrArchived if the object is in an archive storage class.
 func (v *Volume) headObject(ctx context.Context, o remote.Object) (bool, error) {
 	info, err := v.opt.Store.Head(ctx, o.Key)
 	if err == nil && o.Fits(info.Size) {
@@ -160,7 +165,7 @@ func (v *Volume) headObject(ctx context.Context, o remote.Object) (bool, error) 
 	return false, nil
 }
 
-// matchesMarker reports whether a file holds exactly the bytes of a record.
+// matchesMarker reports whether a file has the size and the checksum that a marker records.
 func matchesMarker(ctx context.Context, fd int, rec marker.Record) (bool, error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
@@ -177,7 +182,7 @@ func matchesMarker(ctx context.Context, fd int, rec marker.Record) (bool, error)
 	return h.Sum128().Bytes() == rec.LogHash, nil
 }
 
-// isUndamaged reports whether the upload of a shared record is free of a damage marker.
+// isUndamaged reports whether a shared upload is not marked as damaged.
 func (v *Volume) isUndamaged(ctx context.Context, rec marker.Record) (bool, error) {
 	partition, err := v.registry.Lookup(rec)
 	if err != nil {
@@ -191,23 +196,23 @@ func (v *Volume) isUndamaged(ctx context.Context, rec marker.Record) (bool, erro
 	return !bad, err
 }
 
-// A lifecycle rule may move an object to a class from which nothing can be read before somebody
-// has it restored. Its segment stays local, and is not uploaded again: the rule would move that
-// object, too.
+// A lifecycle rule may move an object to an archive storage class, in which it cannot be read until
+// an operator restores it. The segment then stays local. It is not uploaded again, because the rule
+// would archive the new object too.
 
-// archivedBackoff is how long no eviction asks again about such an object, and how long the log
-// says nothing of further ones.
+// archivedBackoff is how long evictions skip a segment whose object is archived. It is also the
+// minimum time between two log messages about archived objects.
 const archivedBackoff = time.Hour
 
-// archivedObject is what an eviction found.
+// archivedObject records that an eviction found an object in an archive storage class.
 type archivedObject struct {
-	rec        marker.Record // of the object
-	generation int64         // of Volume.asked
+	rec        marker.Record // the object's marker
+	generation int64         // Volume.storeCheck.generation at that time
 	until      time.Time
 }
 
-// Archived reports whether the last eviction that asked found the file's object in an archive
-// class. After an hour, or [Volume.AskAgain], nobody knows.
+// Archived reports whether the last eviction attempt found the file's object in an archive storage
+// class. That result expires after an hour, or at a call of [Volume.AskAgain].
 func (f *File) Archived() bool {
 	use := f.use.Load()
 	if use == nil {

@@ -5,8 +5,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// exchange lets two names change places, in one system call. An uploaded file is
-// local afterwards: its record could not change places with it in the same step.
+// exchange swaps two names in one system call. An uploaded file becomes Local, because its marker
+// cannot move in the same system call.
 func (v *Volume) exchange(src, dst *lockedName, flags uint32) error {
 	switch {
 	case flags&unix.RENAME_NOREPLACE != 0:
@@ -60,15 +60,16 @@ func (v *Volume) exchange(src, dst *lockedName, flags uint32) error {
 	return nil
 }
 
-// staysRemote reports whether the name below is N.remote, and stays so: an eviction that
-// has yet to empty the file is taken back.
+// staysRemote reports whether the backing file is named N.remote and keeps that name. An eviction
+// that has not truncated the file yet is undone instead.
 func (l *lockedName) staysRemote() bool {
 	return l.file != nil && l.file.state.remoteNamed() && l.file.state != Leaving
 }
 
 func (l *lockedName) isRehydrating() bool { return l.file != nil && l.file.state == Filling }
 
-// dropMarkerForExchange takes away the record beside a local file.
+// dropMarkerForExchange turns the marker next to a local file into a tombstone. It first undoes an
+// eviction that has not truncated the file yet.
 func (v *Volume) dropMarkerForExchange(l *lockedName) error {
 	f := l.file
 	if f == nil {

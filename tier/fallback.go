@@ -18,7 +18,7 @@ import (
 
 // fallback is the upload that reads of a segment use. It is immutable.
 type fallback struct {
-	of    marker.Record // the file's record; the fallback applies only as long as that is the same
+	of    marker.Record // the file's marker; the fallback applies only while that is unchanged
 	from  marker.Record
 	cause error // the last failure for which no other copy was found
 }
@@ -31,8 +31,8 @@ type waitingRead struct {
 	off int64
 }
 
-// runRequest runs a request that the read needs after a failure, perhaps more than once. It returns an
-// error if the read could not wait for the request's end.
+// runRequest runs a store request that the read needs after a failure, possibly more than once. It
+// returns an error if the read could not wait for the request to finish.
 func (r waitingRead) runRequest(ctx context.Context, request func(context.Context)) error {
 	do := func(ctx context.Context) error {
 		limited, cancel := context.WithTimeout(objstore.WithPriority(ctx, objstore.Waiting), storeCheckTimeout)
@@ -53,7 +53,8 @@ func (f *File) withAnyCopy(ctx context.Context, rec marker.Record, reader waitin
 	var tried []marker.UploadID
 	for {
 		err := read(now.from)
-		// The read policy repeats a recent failure without a request. That is no news.
+		// The read policy repeats a recent failure without a request, so the same error is not a
+		// new fault.
 		if err == nil || !isUploadFault(err) || now.cause != nil && errors.Is(err, now.cause) {
 			return err
 		}
@@ -80,8 +81,9 @@ func isUploadFault(err error) bool {
 	return hasBadBytes(err) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrArchived) || errors.Is(err, objstore.ErrRange)
 }
 
-// nextCopy returns the best upload of a segment that is not in tried. One that is marked as
-// damaged is the last resort: each batch is verified, and the damage may be elsewhere.
+// nextCopy returns the best upload of a segment that is not in tried. An upload that is marked as
+// damaged is the last resort. It can still be useful, because each batch is verified and the damage
+// may be in other batches.
 func (v *Volume) nextCopy(ctx context.Context, reader waitingRead, rec marker.Record, tried []marker.UploadID) (next marker.Record, ok bool) {
 	copies, err := v.copiesOf(rec)
 	if err != nil || !rec.Shared() {

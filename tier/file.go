@@ -14,107 +14,116 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// Sentinels of reads and mutations.
+// These are the errors of reads and mutations.
 var (
-	// ErrQuarantined: the record that says where the bytes are is missing or invalid.
+	// ErrQuarantined reports that the marker that locates a segment's data is missing or invalid.
 	ErrQuarantined = source.ErrQuarantined
 )
 
-// link is one name of a file: the directory and the name as the broker sees it.
+// A link is one name of a file. It consists of the directory and the name that the broker sees.
 type link struct {
 	dir  handle.Handle
 	name string
 }
 
-// A File is the bytes of one inode of the source. There is one for each regular
-// file that the kernel knows or the catalog needs, whatever its names; all methods
-// may be called in parallel.
+// A File represents one inode of the backing directory. Each regular file that the kernel knows or
+// the catalog needs has one File, however many names it has. All methods may be called in parallel.
 type File struct {
 	v      *Volume
 	handle handle.Handle
 
-	// There may be millions of files, most of them remote segments that nobody uses. What few of them need is in fileUse and fileTransfer:
-	// TestFileSize holds the size.
+	// There may be millions of files, and most are remote segments that are not in use. Fields that
+	// few files need are therefore in fileUse and fileTransfer. TestFileSize limits the size of
+	// this struct.
 
-	refs int32 // references of fs. Guarded by v.mu
-	// mutating counts mutations whose change of the bytes may still be to come.
+	refs int32 // references held by package fs; guarded by v.mu
+	// mutating counts the mutations in flight, which may not have changed the data yet.
 	mutating atomic.Int32
-	opens    atomic.Int32 // open handles of the broker
-	writers  atomic.Int32 // those of them that may write
-	// changes counts the mutations of the bytes; an upload is of one value of it.
+	opens    atomic.Int32 // the broker's open handles
+	writers  atomic.Int32 // the open handles that may write
+	// changes counts the mutations of the data. An upload is valid for one value of the counter.
 	changes atomic.Int64
-	use     atomic.Pointer[fileUse] // nil: nothing of it is known; see used
+	use     atomic.Pointer[fileUse] // nil until first needed; see ensureUse
 
-	// dirty: written through the mount since the last fsync, close or last release for
-	// writing.
+	// dirty is set if the file was written through the mount since the last fsync or close, or
+	// since the release of its last writable handle.
 	dirty atomic.Bool
 
-	catalogued bool // the catalog needs the file: a segment, or a name of it has a marker. Guarded by v.mu
+	// catalogued is set if the catalog needs the file, because it is a segment or has a marker. It
+	// is guarded by v.mu.
+	catalogued bool
 
-	state State // changed only by setState; guarded by mu, and so is what follows
-	// mu is held shared by each mutation and each local READ, and exclusively by
-	// the steps that change where the bytes are and by changes of the file's names.
+	// state is changed only by setState. mu guards it and the fields after mu.
+	state State
+	// mu is held shared by each mutation and each local READ. It is held exclusively by the steps
+	// that change where the data is, and by changes of the file's names.
 	mu            sync.RWMutex
-	rec           marker.Record // valid unless state is Local or Quarantined
-	links         []link        // known names, in no order
-	transferState *fileTransfer // nil: nothing of it is known; see moving and transfer
+	rec           marker.Record // the marker; valid unless state is Local or Quarantined
+	links         []link        // the known names, in no order
+	transferState *fileTransfer // may be nil; see transferInfo and ensureTransfer
 }
 
 func newFile(v *Volume, h handle.Handle) *File { return &File{v: v, handle: h} }
 
-// fileUse is what is known of a file that somebody has read, changed, synced or measured.
+// fileUse is the state of a file that has been read, changed, synced or measured.
 type fileUse struct {
-	synced atomic.Int64 // the tick of the last fsync that succeeded
+	synced atomic.Int64 // the tick of the last successful fsync
 	flush  flushBackoff
 
-	// reopened: dirty may be what nobody knows better, and the broker syncs no more.
+	// reopened is set for a file that was open for writing at a takeover. File.dirty is then only
+	// an assumption, and the broker may never fsync the file again, so tierfs flushes it.
 	reopened atomic.Bool
-	// hasNonSegmentName: it has names that are no segment's, and each is that of a marker below; see
-	// Volume.hasMarker.
+	// hasNonSegmentName is set if the backing file is named *.remote under a name that is not a
+	// segment's. See Volume.hasMarker.
 	hasNonSegmentName atomic.Bool
 
-	// retained is the file's name below .tierfs/unlinked: see retain.
+	// retained is the name of the file's link in .tierfs/unlinked. See unlinkedFiles.retain.
 	retained atomic.Pointer[string]
 
-	cold coldread.Segment // what the policy for cold reads knows of it
-	// archived is what an eviction found of the object; nil: that it can be read.
+	cold coldread.Segment // the cold read policy's state for this file
+	// archived is set if an eviction found the object in an archive storage class.
 	archived atomic.Pointer[archivedObject]
-	// rehydrateRequested is when BringBack was last asked for the file, in Unix nanoseconds; 0: never.
+	// rehydrateRequested is when BringBack was last called for the file, in Unix nanoseconds, or 0.
 	rehydrateRequested atomic.Int64
-	// object is what reads of the remote segment were about last.
+	// object caches the description of the object that the last remote read used.
 	object atomic.Pointer[remoteObject]
-	// suspectIndex is the upload whose index is not read from the file beside it any
-	// more; 0: none.
+	// suspectIndex is the id of the upload for which the local index is no longer used, or 0.
 	suspectIndex atomic.Uint64
-	// unindexed is the upload that is read without any index; 0: none.
+	// unindexed is the id of the upload that is read without any index, or 0.
 	unindexed atomic.Uint64
-	// fallback is the copy that reads use after the marker's upload failed; nil: none did.
+	// fallback is the copy that reads use after the marker's upload has failed, or nil.
 	fallback atomic.Pointer[fallback]
 
-	rehydrationSlot atomic.Pointer[chan struct{}]     // cap 1: held while a rehydration runs; see turn
-	sizes           atomic.Pointer[usageCache]        // nil: nobody has asked the size
-	doneFuncs       atomic.Pointer[mutationDoneFuncs] // nil: nobody has changed the file; see mutationDoneFuncs
+	rehydrationSlot atomic.Pointer[chan struct{}]     // a semaphore of capacity 1, held during a rehydration
+	sizes           atomic.Pointer[usageCache]        // nil until the first call of Usage
+	doneFuncs       atomic.Pointer[mutationDoneFuncs] // nil until the first mutation
 }
 
-// ensureUse returns what is known of the file's use. The caller may change it.
+// ensureUse returns the file's fileUse, which it allocates on first use. The caller may change it.
 func (f *File) ensureUse() *fileUse {
 	return loadOrInit(&f.use, func() *fileUse { return new(fileUse) })
 }
 
-// fileTransfer is what is known of a file that has a record beside it, or that is quarantined. File.mu guards it.
+// fileTransfer is the state of a file that has an N.uploaded marker, or that is quarantined.
+// File.mu guards it.
 type fileTransfer struct {
-	markerLink   link // Uploaded, Leaving, Filling: the name that N.uploaded stands beside
-	needsCompare bool // the pair was found at boot and not compared yet
-	// compared is the change counter, plus 1, at the last successful comparison of the
-	// file's bytes with its record. 0 means that they were never compared.
+	// markerLink is the name next to which N.uploaded is, in the states Uploaded, Leaving and
+	// Filling.
+	markerLink link
+	// needsCompare is set if the scan found the file with its marker, and the two have not been
+	// compared yet.
+	needsCompare bool
+	// compared is the change counter, plus 1, at the last successful comparison of the file's data
+	// with its marker. It is 0 if they were never compared.
 	compared         int64
-	quarantineReason string       // for Quarantined: what is wrong
-	times            fileTimes    // for Filling: the file's own, which the fill moves below
-	rehydration      *rehydration // the rehydration that may write into the inode; nil: none may
-	evicting         bool         // Leaving, and an eviction is about to empty it
+	quarantineReason string       // for Quarantined
+	times            fileTimes    // for Filling: the original timestamps, which the download changes
+	rehydration      *rehydration // the only rehydration that may write into the inode, or nil
+	evicting         bool         // for Leaving: an eviction is about to truncate the file
 }
 
-// transferInfo returns what is known of the file's transfer; zeros if there is none. The caller holds mu.
+// transferInfo returns a copy of the file's transfer state, or the zero value if there is none. The
+// caller holds mu.
 func (f *File) transferInfo() fileTransfer {
 	if f.transferState == nil {
 		return fileTransfer{}
@@ -122,7 +131,8 @@ func (f *File) transferInfo() fileTransfer {
 	return *f.transferState
 }
 
-// ensureTransfer returns the same to be changed. The caller holds mu exclusively.
+// ensureTransfer returns the file's transfer state for modification, and allocates it if necessary.
+// The caller holds mu exclusively.
 func (f *File) ensureTransfer() *fileTransfer {
 	if f.transferState == nil {
 		f.transferState = new(fileTransfer)
@@ -130,23 +140,26 @@ func (f *File) ensureTransfer() *fileTransfer {
 	return f.transferState
 }
 
-// endTransfer notes that the file is simply local or remote: nothing stands beside it. The caller holds mu exclusively.
+// endTransfer discards the transfer state of a file that is now Local or Remote, and has no
+// N.uploaded. The caller holds mu exclusively.
 func (f *File) endTransfer() { f.transferState = nil }
 
-// isInterrupted reports whether the file stopped between local and remote, with nobody
-// at work on it. The caller holds mu.
+// isInterrupted reports whether the file is between local and remote although no eviction or
+// rehydration is in flight. The caller holds mu.
 func (f *File) isInterrupted() bool {
 	return f.state == Leaving && !f.transferInfo().evicting || f.state == Filling && f.transferInfo().rehydration == nil
 }
 
-// needsCompare reports whether the file and its record were found at boot and are not compared yet.
+// needsCompare reports whether the scan found the file with its marker, and the two have not been
+// compared yet.
 func (f *File) needsCompare() bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.transferInfo().needsCompare
 }
 
-// loadOrInit returns what a pointer points to, which the first caller makes.
+// loadOrInit returns the value of p. If p is nil, it first stores the result of make. Concurrent
+// callers all get the same value.
 func loadOrInit[T any](p *atomic.Pointer[T], make func() *T) *T {
 	if have := p.Load(); have != nil {
 		return have
@@ -155,29 +168,29 @@ func loadOrInit[T any](p *atomic.Pointer[T], make func() *T) *T {
 	return p.Load()
 }
 
-// Handle identifies the file's inode.
+// Handle returns the file handle that identifies the file's inode.
 func (f *File) Handle() handle.Handle { return f.handle }
 
-// State is where the bytes are now; it may have changed when the caller looks.
+// State returns where the file's data is. The result may be outdated as soon as State returns.
 func (f *File) State() State {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.state
 }
 
-// Record returns the record of the file's object; false when no object has the
-// file's bytes.
+// Record returns the file's marker. It returns false if no object has the file's data.
 func (f *File) Record() (marker.Record, bool) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	return f.rec, f.hasMarker()
 }
 
-// Changes counts the mutations of the bytes: while it stays the same, so do they.
+// Changes returns the number of mutations of the data. The data is unchanged as long as the number
+// is.
 func (f *File) Changes() int64 { return f.changes.Load() }
 
-// changesIfIdle returns the change counter, and whether no mutation is under way. Only
-// then do the bytes that are read from now on include all of these changes.
+// changesIfIdle returns the change counter, and whether no mutation is in flight. Only in that case
+// does a later read see all the counted changes.
 func (f *File) changesIfIdle() (changes int64, idle bool) {
 	changes = f.changes.Load()
 	return changes, f.mutating.Load() == 0
@@ -185,11 +198,11 @@ func (f *File) changesIfIdle() (changes int64, idle bool) {
 
 func (f *File) hasMarker() bool { return hasObject(f.state) }
 
-// Stat reads the attributes of an open descriptor of the file as the broker sees
-// them: a remote segment has the size of its bytes, one that is being filled its
-// own times. From its upload on a segment has the time of its last write as ctime, as it
-// had after that write. Blocks are those below: they tell the truth. The look at the inode
-// and the look at where the bytes are are one; no step comes between.
+// Stat returns the attributes of an open descriptor of the file as the broker sees them. A remote
+// segment has its full size, and a segment that is being rehydrated has its original timestamps.
+// Once a segment is uploaded, its ctime is the time of its last write, as it was right after that
+// write. The block count is that of the backing file, so it shows the real disk usage. No step can
+// run between the fstat and the check of the file's state.
 func (f *File) Stat(fd int, st *unix.Stat_t) error {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -200,11 +213,11 @@ func (f *File) Stat(fd int, st *unix.Stat_t) error {
 	return nil
 }
 
-// adjustStat turns the attributes below into the broker's. The caller has held mu since
-// before it read them.
+// adjustStat turns the attributes of the backing file into those that the broker sees. The caller
+// has held mu since before it read the attributes.
 func (f *File) adjustStat(st *unix.Stat_t) {
 	if f.state == Quarantined && st.Size == 0 {
-		st.Size = marker.Size // a read of nothing would succeed, and the kernel does not even ask
+		st.Size = marker.Size // With a size of 0, reads would succeed without the kernel sending any request.
 	}
 	defer f.adjustCtime(st)
 	if !f.state.readRemotely() {
@@ -215,19 +228,20 @@ func (f *File) adjustStat(st *unix.Stat_t) {
 		st.Atim, st.Mtim = f.transferInfo().times[0], f.transferInfo().times[1]
 	}
 	if len(f.links) == 0 {
-		st.Nlink = 0 // the one that is left is its tombstone
+		st.Nlink = 0 // the remaining link is the tombstone
 	}
 }
 
-// adjustCtime is show for the ctime alone. An eviction changes the inode, and a backup would read the
-// segment again, from the store. So a segment with a record has the time of its last write.
+// adjustCtime is the part of adjustStat that sets the ctime. A segment with a marker reports the
+// time of its last write. Otherwise an eviction would change the ctime, and a backup tool would
+// read the segment again from the store.
 func (f *File) adjustCtime(st *unix.Stat_t) {
 	if f.hasMarker() {
 		st.Ctim = st.Mtim
 	}
 }
 
-// Opened counts a handle of the broker; write: one that may write.
+// Opened counts a handle that the broker has opened. write is set if the handle may write.
 func (f *File) Opened(write bool) {
 	f.opens.Add(1)
 	if write {
@@ -235,8 +249,8 @@ func (f *File) Opened(write bool) {
 	}
 }
 
-// Reopened is Opened for a handle from before a takeover. If it may write, nobody knows
-// what the kernel holds of the file since then, or since the last fsync.
+// Reopened is Opened for a handle from before a takeover. If the handle may write, the file counts
+// as dirty, because the kernel may have dirty pages of it that this daemon does not know about.
 func (f *File) Reopened(write bool) {
 	f.Opened(write)
 	if write {
@@ -245,8 +259,8 @@ func (f *File) Reopened(write bool) {
 	}
 }
 
-// Closed undoes Opened. After the last close for writing the file counts as
-// clean: the kernel has flushed what it held.
+// Closed undoes Opened. After the last writable handle is closed, the file counts as clean, because
+// the kernel has written back its dirty pages.
 func (f *File) Closed(write bool) {
 	if write && f.writers.Add(-1) == 0 {
 		f.markClean()
@@ -257,13 +271,12 @@ func (f *File) Closed(write bool) {
 	}
 }
 
-// Writable reports whether the broker has a handle that may write, or a mapping made
-// with one.
+// Writable reports whether the broker has a writable handle, or a mapping that was made from one.
 func (f *File) Writable() bool { return f.writers.Load() > 0 }
 
-// Synced tells that a close through the mount succeeded: the kernel has handed on all
-// that it held of the file at that time. It may have taken more meanwhile, so that a
-// close by one of several who write says less than an fsync: see Syncing.
+// Synced reports a successful close through the mount, before which the kernel wrote back the
+// file's dirty pages. The kernel may have accepted more writes in the meantime, so with several
+// writers a close guarantees less than an fsync. See [File.Syncing].
 func (f *File) Synced() { f.markClean() }
 
 func (f *File) markClean() {
@@ -272,7 +285,7 @@ func (f *File) markClean() {
 	}
 }
 
-// Release gives back the reference that Lookup, Create, Link or FileOf took.
+// Release releases the reference that Lookup, Create, Link or FileOf took.
 func (f *File) Release() {
 	v := f.v
 	v.mu.Lock()
@@ -281,13 +294,14 @@ func (f *File) Release() {
 	v.dropIfUnused(f)
 }
 
-// open opens the inode below.
+// open opens the backing file.
 func (f *File) open(flags int) (int, error) {
 	return f.handle.Open(f.v.root, flags|unix.O_CLOEXEC|unix.O_NOFOLLOW)
 }
 
-// primaryLink is the name that the files beside a segment are looked for at: one that
-// agrees with the record, or else any. The caller holds mu.
+// primaryLink returns the name next to which the segment's sidecar files are expected. It prefers a
+// name with the marker's base offset, and returns false if the file has no name. The caller holds
+// mu.
 func (f *File) primaryLink() (link, bool) {
 	for _, l := range f.links {
 		if start, _, ok := segment.ParseStem(l.name); ok && start == f.rec.Start {
@@ -310,7 +324,7 @@ func (f *File) removeLink(l link) {
 	f.links = slices.DeleteFunc(f.links, func(have link) bool { return have == l })
 }
 
-// moveLink gives a name another place; the record is moved by the caller.
+// moveLink replaces one of the file's names. The caller renames the marker file.
 func (f *File) moveLink(old, new link) {
 	f.removeLink(old)
 	f.addLink(new)

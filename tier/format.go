@@ -11,7 +11,7 @@ import (
 )
 
 // formatVersion is the volume's format version, which makes earlier versions of tierfs refuse a
-// volume that has segments they cannot read. It only rises. See [source.Form].
+// volume that has segments they cannot read. It never decreases. See [source.FormatVersion].
 type formatVersion struct {
 	stateDir int
 	step     source.StepFunc
@@ -20,7 +20,7 @@ type formatVersion struct {
 	refuseOlder, refuseUnshared func()
 
 	mu      sync.Mutex   // held while the file is changed
-	current atomic.Int32 // a source.Form
+	current atomic.Int32 // a source.FormatVersion
 }
 
 func (f *formatVersion) load() source.FormatVersion { return source.FormatVersion(f.current.Load()) }
@@ -82,8 +82,8 @@ func (f *formatVersion) announce(version source.FormatVersion) {
 	}
 }
 
-// formatForUpload returns the format version that a volume needs before it has the marker. old is set
-// if tierfs 0.1.0 cannot read the segment's message format.
+// formatForUpload returns the format version that a volume needs before it may have the marker. old
+// is set if the segment has a message format that tierfs 0.1.0 cannot read.
 func formatForUpload(rec marker.Record, old bool) source.FormatVersion {
 	if old {
 		return max(source.RequiredFormat(rec), source.FlagsFormat)

@@ -15,24 +15,24 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// A hole is a segment that went without its broker: its index is there, and
-// neither the segment nor a marker of it. While a partition has one, its tombstones
-// wait: what they name may be the only copy of what is missing.
+// A hole is a segment that disappeared without the broker deleting it. Its index exists, but
+// neither N.log nor N.remote does. The deletions of a partition with a hole are suspended, because
+// a tombstone may refer to the only copy of the missing data.
 
-// holeAge is how old a hole is before it is one that people are told of. Brokers
-// rename a segment and then its index: for a moment every deletion looks like a hole.
+// holeAge is how long a hole must exist before it is reported. A broker renames a segment before
+// its index, so every deletion briefly looks like a hole.
 const holeAge = time.Second
 
-// hole is one that was seen.
+// hole is the state of a detected hole.
 type hole struct {
-	since  time.Time // zero: at boot, when no broker is at work
+	since  time.Time // when it was first seen; zero if that was at mount, with no broker running
 	logged bool
 }
 
 func (h hole) confirmed(now time.Time) bool { return now.Sub(h.since) >= holeAge }
 
-// Holes lists the start offsets of the partition's holes, ascending, as they are
-// now. A partition in which none was seen costs nothing.
+// Holes returns the base offsets of the partition's missing segments in ascending order. It reads
+// the directory again, unless the partition has no known hole.
 func (p *Partition) Holes() []uint64 {
 	p.v.mu.RLock()
 	none := len(p.holes) == 0
@@ -53,8 +53,8 @@ func (p *Partition) Holes() []uint64 {
 	return out
 }
 
-// scanForHoles looks at the partition's directory and reports whether it has a hole; one
-// that cannot be read may have.
+// scanForHoles reads the partition's directory, and reports whether the partition has a hole. It
+// returns true if the directory cannot be read.
 func (p *Partition) scanForHoles() bool {
 	v := p.v
 	v.mu.RLock()
@@ -62,7 +62,7 @@ func (p *Partition) scanForHoles() bool {
 	v.mu.RUnlock()
 	names, err := p.fileNames()
 	if errors.Is(err, unix.ESTALE) {
-		return false // the directory is gone
+		return false // the directory was removed
 	}
 	if err != nil {
 		v.log.Warn("cannot check for missing segments; no object of the partition is deleted", "partition", p.Path(), "err", err)
@@ -74,7 +74,7 @@ func (p *Partition) scanForHoles() bool {
 	return p.updateHoles(source.Holes(rules, path, names), time.Now(), version)
 }
 
-// fileNames lists the names in the directory that matter for finding holes.
+// fileNames returns the names in the directory that can be a segment or an index.
 func (p *Partition) fileNames() ([]string, error) {
 	v := p.v
 	dir, err := v.openDir(p.dir)
@@ -90,9 +90,9 @@ func (p *Partition) fileNames() ([]string, error) {
 	return source.FileNames(entries), err
 }
 
-// updateHoles takes over which indexes stand alone, tells people of the holes that are
-// not there for a moment only, and reports whether there is any. since is the time of
-// the look, zero at boot; version is the partition's when it began.
+// updateHoles records the base offsets of the indexes that have no segment, logs the holes that are
+// older than holeAge, and reports whether there is any hole. since is the time of the scan, or zero
+// at mount. version is the partition's version when the scan began.
 func (p *Partition) updateHoles(loneIndexes []uint64, since time.Time, version int) bool {
 	v := p.v
 	now := time.Now()
@@ -125,12 +125,12 @@ func (p *Partition) updateHoles(loneIndexes []uint64, since time.Time, version i
 	return len(found) > 0
 }
 
-// withoutRemoved leaves out the segments that the broker took away itself. The caller
-// holds v.mu.
+// withoutRemoved filters out the segments that the broker itself has removed. The caller holds
+// v.mu.
 func (p *Partition) withoutRemoved(loneIndexes []uint64, version int) []uint64 {
 	removed := p.removed
 	if version == p.version {
-		p.removed = nil // an index that is gone too needs no explanation any more
+		p.removed = nil // keep only the entries whose index still exists
 	}
 	return slices.DeleteFunc(loneIndexes, func(start uint64) bool {
 		_, ok := removed[start]
@@ -141,7 +141,8 @@ func (p *Partition) withoutRemoved(loneIndexes []uint64, version int) []uint64 {
 	})
 }
 
-// noteRemoved remembers that the broker took a segment away: its index may stay for a while. The caller holds v.mu.
+// noteRemoved records that the broker has removed a segment, whose index may remain for a while.
+// The caller holds v.mu.
 func (p *Partition) noteRemoved(start uint64) {
 	if p.removed == nil {
 		p.removed = map[uint64]struct{}{}
@@ -149,8 +150,8 @@ func (p *Partition) noteRemoved(start uint64) {
 	p.removed[start] = struct{}{}
 }
 
-// forgetHole notes that a name of the partition came or went: a hole of that start may
-// be none any more. The caller holds v.mu.
+// forgetHole forgets the hole at a base offset, because its segment has appeared or its index has
+// been removed. The caller holds v.mu.
 func (p *Partition) forgetHole(start uint64) {
 	if _, ok := p.holes[start]; !ok {
 		return
@@ -161,7 +162,7 @@ func (p *Partition) forgetHole(start uint64) {
 	}
 }
 
-// recheckHole is forgetHole for a name in a directory: nothing happens unless it is an index. The caller holds v.mu.
+// recheckHole calls forgetHole if a removed name is that of an index. The caller holds v.mu.
 func (v *Volume) recheckHole(l link) {
 	if p := v.partitions[l.dir]; p != nil && len(p.holes) > 0 {
 		if start, suffix, ok := segment.ParseStem(l.name); ok && suffix == source.IndexSuffixOf(v.broker) {
@@ -170,15 +171,15 @@ func (v *Volume) recheckHole(l link) {
 	}
 }
 
-// blockDeletionsForHoles notes the partitions that have holes, of those in which some are
-// known or that tombstones name, or may name.
+// blockDeletionsForHoles blocks the deletions of partitions that have holes. It scans the
+// partitions that have known holes, that a candidate belongs to, or whose incarnation is unknown.
 func (v *Volume) blockDeletionsForHoles(u *deletion.Usage, candidates []marker.Record) {
 	wanted := map[marker.Incarnation]bool{}
 	for _, rec := range candidates {
 		wanted[rec.Incarnation] = true
 	}
 	toScan := map[*Partition]marker.Incarnation{}
-	if v.Unread() > 0 { // any of the tombstones may name what is still to be read
+	if v.Unread() > 0 { // Any tombstone may belong to a directory that is not scanned yet.
 		u.BlockAll()
 	}
 	v.mu.RLock()
@@ -196,16 +197,16 @@ func (v *Volume) blockDeletionsForHoles(u *deletion.Usage, candidates []marker.R
 	}
 }
 
-// findHoles enters the holes of one directory into the catalog.
+// findHoles adds the holes of one directory to the catalog.
 func (s *dirScan) findHoles(d Dir, path string, names []string) {
 	if found := source.Holes(s.v.Layout(), path, names); len(found) > 0 {
 		s.addHoles(s.v.ensurePartition(d, path), d, found)
 	}
 }
 
-// addHoles enters a partition's holes. A tombstone tells that the broker took a
-// segment away, unless the record of another upload is there still. The record of one
-// that went otherwise stays beside the index: it is all that says where the bytes are.
+// addHoles records the holes of a partition. A tombstone shows that the broker deleted the segment,
+// unless the marker of another upload is still there. The marker of a hole stays next to the index,
+// because nothing else locates the segment's data.
 func (s *dirScan) addHoles(p *Partition, d Dir, loneIndexes []uint64) {
 	if inc := p.state.ID(); !inc.IsZero() {
 		for _, start := range loneIndexes {
@@ -233,19 +234,20 @@ func (s *dirScan) addHoles(p *Partition, d Dir, loneIndexes []uint64) {
 	})
 }
 
-// hasLiveLeftover reports whether a record stands where a segment was, of an upload that has
-// no tombstone.
+// hasLiveLeftover reports whether a missing segment has left a marker whose upload has no
+// tombstone.
 func (s *dirScan) hasLiveLeftover(d Dir, start uint64) bool {
 	return slices.ContainsFunc(s.leftovers, func(l leftover) bool { return l.belongsTo(d, start) && !s.tombstoned[keyOf(l.rec)] })
 }
 
-// belongsTo reports whether the record stands where a segment was.
+// belongsTo reports whether the leftover is the N.uploaded of the segment with this base offset.
 func (l leftover) belongsTo(d Dir, start uint64) bool {
 	return l.dir == d.Handle && l.name == source.UploadedName(source.SegmentName(start))
 }
 
-// tombstoneHoleMarker ends the record that was kept beside a hole: the broker took the name
-// away, and that was the index: it knows of no such segment.
+// tombstoneHoleMarker is called after the broker has removed a name. If that was the index of a
+// hole, the broker no longer knows the segment, and the marker that was kept for the hole becomes a
+// tombstone.
 func (v *Volume) tombstoneHoleMarker(d Dir, name string) {
 	start, suffix, ok := segment.ParseStem(name)
 	v.mu.Lock()
@@ -267,7 +269,7 @@ func (v *Volume) tombstoneHoleMarker(d Dir, name string) {
 	}
 }
 
-// segmentKey is a segment in one life of its partition.
+// segmentKey identifies a segment within one incarnation of its partition.
 type segmentKey struct {
 	inc   marker.Incarnation
 	start uint64

@@ -7,8 +7,8 @@ import (
 	"github.com/tierfs/tierfs/internal/sys"
 )
 
-// Link gives a file another name. A remote segment's new name is one of its
-// marker. EPERM for reserved names.
+// Link creates a hard link to a file. For a remote segment, the new backing name ends in .remote
+// too. Link fails with EPERM if the name is reserved.
 func (v *Volume) Link(f *File, nd Dir, newName string) (Entry, error) {
 	if err := v.scanner.ensureDir(nd); err != nil {
 		return Entry{}, err

@@ -10,13 +10,12 @@ import (
 // ListEntry is one entry of a directory as the broker sees it.
 type ListEntry struct {
 	Name string
-	Type uint32 // S_IFREG and so on
+	Type uint32 // S_IFREG, S_IFDIR and so on
 	Ino  uint64
 }
 
-// List reads a whole directory as the broker sees it, in no order. An eviction
-// renames a file below; the listing is taken between two of those, so that no
-// segment is seen twice or not at all.
+// List returns all entries of a directory as the broker sees them, in no order. It excludes
+// concurrent renames by evictions, so that every segment appears exactly once.
 func (v *Volume) List(d Dir) ([]ListEntry, error) {
 	if err := v.scanner.ensureDir(d); err != nil {
 		return nil, err
@@ -34,8 +33,8 @@ func (v *Volume) List(d Dir) ([]ListEntry, error) {
 	return withoutShadowed(out, remote), nil
 }
 
-// toVisible gives entries below their visible names, in place, and leaves out what is not
-// seen. remote gets the places of those that have another name below.
+// toVisible replaces the backing names with visible names in place, and drops the hidden entries.
+// It stores the indexes of the entries whose backing name differs in remote.
 func toVisible(raw []ListEntry, remote map[string]int, visible func(backingName string) (string, bool)) []ListEntry {
 	out := raw[:0]
 	for _, e := range raw {
@@ -45,7 +44,7 @@ func toVisible(raw []ListEntry, remote map[string]int, visible func(backingName 
 		}
 		if name != e.Name {
 			if e.Type == unix.S_IFDIR {
-				continue // no marker, and a name that the broker cannot use
+				continue // a directory is not a marker, and the name is reserved
 			}
 			remote[name] = len(out)
 			e.Name = name
@@ -55,7 +54,7 @@ func toVisible(raw []ListEntry, remote map[string]int, visible func(backingName 
 	return out
 }
 
-// withoutShadowed leaves out remote entries that have a local file of the same name.
+// withoutShadowed drops the remote entries for which a local file of the same name exists.
 func withoutShadowed(entries []ListEntry, remote map[string]int) []ListEntry {
 	if len(remote) == 0 {
 		return entries
@@ -78,13 +77,13 @@ func withoutShadowed(entries []ListEntry, remote map[string]int) []ListEntry {
 	return out
 }
 
-// A listBuffer takes what one getdents64(2) gives: a partition of 500 segments.
+// A listBuffer receives the result of one getdents64(2). It fits a partition of 500 segments.
 type listBuffer [128 << 10]byte
 
-// listBuffers keeps buffers between listings: a broker that starts lists thousands of directories.
+// listBuffers reuses buffers, because a starting broker lists thousands of directories.
 var listBuffers = sync.Pool{New: func() any { return new(listBuffer) }}
 
-// rawList reads the directory's entries, by a descriptor of its own.
+// rawList reads the entries of a backing directory through a new descriptor.
 func rawList(dir int) ([]ListEntry, error) {
 	fd, err := sys.Open(dir, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {

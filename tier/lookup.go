@@ -15,8 +15,8 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// Dir is an open directory of the source: a descriptor for *at calls (O_PATH is
-// enough) and the handle that identifies it.
+// Dir is an open directory in the backing directory's tree. It has a descriptor for the *at system
+// calls, for which O_PATH is enough, and the file handle that identifies the directory.
 type Dir struct {
 	FD     int
 	Handle handle.Handle
@@ -30,17 +30,17 @@ type nameIn struct {
 
 func (n nameIn) link() link { return link{n.dir.Handle, n.name} }
 
-// Entry is what a name leads to.
+// Entry is the result of resolving a name.
 type Entry struct {
 	Stat   unix.Stat_t // as the broker sees it
 	Handle handle.Handle
-	// File is set for regular files and carries a reference: Release it.
+	// File is set for regular files. It carries a reference, which the caller must release.
 	File *File
 }
 
-// backingEntry is a name resolved below.
+// backingEntry is the entry in the backing directory that a visible name resolves to.
 type backingEntry struct {
-	backingName string // the name below: N.log or N.remote
+	backingName string // N.log or N.remote
 	stat        unix.Stat_t
 	handle      handle.Handle
 }
@@ -48,11 +48,12 @@ type backingEntry struct {
 func (e backingEntry) regular() bool { return e.stat.Mode&unix.S_IFMT == unix.S_IFREG }
 func (e backingEntry) dir() bool     { return e.stat.Mode&unix.S_IFMT == unix.S_IFDIR }
 
-// resolve finds a visible name below. A local file wins over a remote one.
+// resolve finds the backing file of a visible name. A local file takes precedence over a remote
+// one.
 //
-// It holds no lock. A file that is at neither name when it is looked for there has
-// been swapped in between; it is back at the first then, unless it was swapped
-// twice, which the count tells.
+// resolve takes no lock, so an eviction can rename the file between the attempts. statBacking
+// covers a single rename by trying the first name again. If the rename counter shows that more
+// renames were possible, resolve starts over.
 func (v *Volume) resolve(d Dir, name string) (backingEntry, handle.Handle, error) {
 	for {
 		begun := v.swaps.begun.Load()
@@ -69,15 +70,16 @@ func (v *Volume) resolve(d Dir, name string) (backingEntry, handle.Handle, error
 	}
 }
 
-// statBacking tries the names that a visible name may have below.
+// statBacking tries the backing names that a visible name can have: N.log, N.remote, and N.log
+// again.
 func (v *Volume) statBacking(d Dir, name string) (e backingEntry, err error) {
 	for _, e.backingName = range [...]string{name, source.RemoteName(name), name} {
 		err = sys.Stat(d.FD, e.backingName, &e.stat)
 		if e.backingName != name && err == nil && (!e.regular() || !source.HasStem(name) && !v.hasMarker(d.FD, name)) {
-			err = unix.ENOENT // no marker
+			err = unix.ENOENT // not a marker
 		}
 		if e.backingName != name && errors.Is(err, unix.ENAMETOOLONG) {
-			err = unix.ENOENT // too long for a marker, not for a name
+			err = unix.ENOENT // the name itself is valid, and only too long with the suffix
 		}
 		if !errors.Is(err, unix.ENOENT) {
 			break
@@ -86,8 +88,8 @@ func (v *Volume) statBacking(d Dir, name string) (e backingEntry, err error) {
 	return e, err
 }
 
-// Lookup resolves a name. It fails with ENOENT for names that are hidden or
-// missing; it never waits for the store.
+// Lookup resolves a name. It fails with ENOENT if the name is hidden or missing. It never waits for
+// the store.
 func (v *Volume) Lookup(d Dir, name string) (Entry, error) {
 	if err := v.scanner.ensureDir(d); err != nil {
 		return Entry{}, err
@@ -117,9 +119,9 @@ func (v *Volume) Lookup(d Dir, name string) (Entry, error) {
 	}
 }
 
-// refreshStat makes sure that the attributes of a file are of the time of its state: those of a
-// file that is not simply local are read again, under its lock. It returns false if the
-// name has to be resolved again.
+// refreshStat makes a file's attributes consistent with its state. Unless the file is local, it
+// reads the attributes again under the file's lock. It returns false if the name must be resolved
+// again.
 func (v *Volume) refreshStat(d Dir, name string, e backingEntry, out *Entry) (bool, error) {
 	f := out.File
 	f.mu.RLock()
@@ -137,7 +139,7 @@ func (v *Volume) refreshStat(d Dir, name string, e backingEntry, out *Entry) (bo
 	}
 	f.mu.RUnlock()
 	if stray {
-		l, err := v.lockName(d, name) // which sees to it
+		l, err := v.lockName(d, name) // this quarantines the file
 		if err != nil {
 			return false, err
 		}
@@ -146,8 +148,8 @@ func (v *Volume) refreshStat(d Dir, name string, e backingEntry, out *Entry) (bo
 	return same && !stray, nil
 }
 
-// learnName notes a name of the file if the name is a segment's or of a file beside
-// one: a change of the file then tells the partition.
+// learnName records a name of the file if it is the name of a segment or a sidecar file, so that
+// changes of the file are reported to its partition.
 func (v *Volume) learnName(f *File, d Dir, name string) {
 	if _, _, ok := segment.ParseStem(name); !ok {
 		return
@@ -161,14 +163,14 @@ func (v *Volume) learnName(f *File, d Dir, name string) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	// A rename or an unlink may have overtaken the lookup.
+	// The name may have been renamed or unlinked since the lookup.
 	if _, h, err := v.resolve(d, name); err == nil && h == f.handle {
 		f.addLink(l)
 	}
 }
 
-// Create makes a regular file that must not exist yet, opened with flags, and
-// enters it into the catalog if it is a segment. EPERM for reserved names.
+// Create creates a regular file that must not exist yet, opens it with flags, and adds it to the
+// catalog if it is a segment. It fails with EPERM if the name is reserved.
 func (v *Volume) Create(d Dir, name string, flags int, mode uint32) (int, Entry, error) {
 	if err := v.scanner.ensureDir(d); err != nil {
 		return -1, Entry{}, err
@@ -201,8 +203,8 @@ func (v *Volume) Create(d Dir, name string, flags int, mode uint32) (int, Entry,
 	return fd, out, nil
 }
 
-// detectLayout decides the layout if it is undecided and a new name may be a sign of it.
-// It reads directories: the caller holds no lock.
+// detectLayout tries to detect the layout if that is still unknown and the new name is a segment's.
+// It reads directories, so the caller must hold no lock.
 func (v *Volume) detectLayout(name string) {
 	if _, ok := source.SegmentStart(name); !ok || v.Broker() != nil {
 		return
@@ -212,7 +214,7 @@ func (v *Volume) detectLayout(name string) {
 	}
 }
 
-// addName enters a new name of a file. The caller holds the file's lock.
+// addName adds a new name of a file to the catalog. The caller holds the file's lock.
 func (v *Volume) addName(f *File, d Dir, name string) {
 	l := link{d.Handle, name}
 	start, suffix, ok := segment.ParseStem(name)
@@ -233,7 +235,7 @@ func (v *Volume) addName(f *File, d Dir, name string) {
 	v.updateCatalogued(f)
 }
 
-// addSegment puts a segment into its partition, which is made if it is new.
+// addSegment adds a segment to its partition, and creates the partition if necessary.
 func (v *Volume) addSegment(f *File, d Dir, start uint64) {
 	p := v.loadedPartition(d.Handle)
 	if p == nil {
@@ -250,7 +252,8 @@ func (v *Volume) addSegment(f *File, d Dir, start uint64) {
 	p.forgetHole(start)
 }
 
-// disqualifyByName notices names that mean that a partition is never tiered.
+// disqualifyByName permanently excludes a partition from tiering if the layout rules say that a
+// file of this name requires it.
 func (v *Volume) disqualifyByName(d Dir, name string) {
 	rules := v.Broker()
 	if rules == nil {
@@ -269,7 +272,7 @@ func (v *Volume) disqualifyByName(d Dir, name string) {
 	}
 }
 
-// removeName takes a name of a file away. The caller holds the file's lock.
+// removeName removes a name of a file from the catalog. The caller holds the file's lock.
 func (v *Volume) removeName(f *File, l link) {
 	f.removeLink(l)
 	v.mu.Lock()
@@ -286,8 +289,8 @@ func (v *Volume) removeName(f *File, l link) {
 	v.updateCataloguedLocked(f)
 }
 
-// updateCatalogued keeps a file in the table while the catalog needs it: it is a segment,
-// or a name of it has a marker.
+// updateCatalogued keeps a file in Volume.files as long as the catalog needs it, which is the case
+// if the file is a segment or has a marker.
 func (v *Volume) updateCatalogued(f *File) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -18,7 +18,8 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// Manifest returns what the store has of the partition, without a time; nil: it has nothing.
+// Manifest returns the manifest of the partition's uploaded segments, without a timestamp. It
+// returns nil if no segment is uploaded.
 func (p *Partition) Manifest() (*source.Manifest, error) {
 	v := p.v
 	v.mu.RLock()
@@ -33,7 +34,7 @@ func (p *Partition) Manifest() (*source.Manifest, error) {
 		return nil, err
 	}
 	dir, err := v.openDir(p.dir)
-	if errors.Is(err, unix.ESTALE) { // it was removed just now
+	if errors.Is(err, unix.ESTALE) { // the broker has just removed the directory
 		return nil, nil
 	}
 	if err != nil {
@@ -46,7 +47,7 @@ func (p *Partition) Manifest() (*source.Manifest, error) {
 
 // addSegments adds a partition's segments, and the registry entries of their objects, to a manifest.
 func addSegments(m *source.Manifest, segments []Segment, registry *source.Registry) error {
-	contiguous := true // up to here all are in the store
+	contiguous := true // all segments so far are uploaded or empty
 	for i, s := range segments {
 		if i == 0 {
 			m.Next = s.Start
@@ -77,7 +78,8 @@ func addSegments(m *source.Manifest, segments []Segment, registry *source.Regist
 	return nil
 }
 
-// ManifestKey is the key of the partition's manifest; false: it has never uploaded anything.
+// ManifestKey returns the key of the partition's manifest. It returns false if the partition has
+// never begun an upload.
 func (p *Partition) ManifestKey() (string, bool) {
 	p.v.mu.RLock()
 	defer p.v.mu.RUnlock()
@@ -85,7 +87,7 @@ func (p *Partition) ManifestKey() (string, bool) {
 	return source.ManifestKey(p.v.opt.Prefix, p.v.owner.Name(), inc), !inc.IsZero()
 }
 
-// VolumeManifest returns what the store has of the volume beside its partitions, without a time, and the key for it.
+// VolumeManifest returns the volume's manifest, without a timestamp, and its key.
 func (v *Volume) VolumeManifest() (m *source.VolumeManifest, key string, err error) {
 	id := v.Identity()
 	m = &source.VolumeManifest{Volume: id.ID, Home: source.JoinKey(v.opt.Prefix, id.Name), Partitions: map[string]string{}}
@@ -108,7 +110,7 @@ func (v *Volume) VolumeManifest() (m *source.VolumeManifest, key string, err err
 	return m, key, err
 }
 
-// addToVolumeManifest enters the partition into its volume's manifest.
+// addToVolumeManifest adds the partition to its volume's manifest.
 func (p *Partition) addToVolumeManifest(m *source.VolumeManifest, broker *layout.Broker) error {
 	p.v.mu.RLock()
 	inc, at, entries, tiered := p.state.ID(), p.path, slices.Clone(p.segments), p.reason == ""
@@ -139,7 +141,8 @@ func (p *Partition) addToVolumeManifest(m *source.VolumeManifest, broker *layout
 	return err
 }
 
-// readSmallFiles reads those of a directory's files that are there, by their paths.
+// readSmallFiles returns the contents of the files at these paths relative to dir. It skips missing
+// files.
 func readSmallFiles(dir int, paths []string) (map[string][]byte, error) {
 	out := map[string][]byte{}
 	for _, name := range paths {
@@ -168,7 +171,8 @@ func readSmallFile(dir int, name string) ([]byte, error) {
 	return durable.ReadFile(dir, base, maxSmallFile)
 }
 
-// noteManifestFileReplaced tells the watches of a partition whose manifest has a file that the broker has replaced.
+// noteManifestFileReplaced notifies the watches if the broker has replaced a file that is part of a
+// partition's manifest.
 func (v *Volume) noteManifestFileReplaced(d Dir, name string, broker *layout.Broker) {
 	if !slices.Contains(broker.PartitionFiles(0), name) {
 		return
@@ -180,7 +184,8 @@ func (v *Volume) noteManifestFileReplaced(d Dir, name string, broker *layout.Bro
 	}
 }
 
-// deleteManifests removes the manifests of incarnations of which nothing is left. One that stays says nothing of a segment that is there.
+// deleteManifests deletes the manifests of incarnations that have no segments left. It only logs a
+// failure, because a leftover manifest describes no existing segment.
 func (v *Volume) deleteManifests(ctx context.Context, of []marker.Incarnation) {
 	keys := make([]string, len(of))
 	for i, inc := range of {

@@ -11,8 +11,8 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// addIggyToVolumeManifest enters an Iggy partition into its volume's manifest, even if it is fenced or not tiered:
-// a restore takes a partition that the manifest lacks for deleted.
+// addIggyToVolumeManifest adds an Iggy partition to its volume's manifest, even if the partition is
+// fenced or not tiered. A restore treats a partition that is not in the manifest as deleted.
 func (p *Partition) addIggyToVolumeManifest(m *source.VolumeManifest, at string, broker *layout.Broker) error {
 	if _, why := broker.Classify(at); why == layout.NotPartition {
 		return nil
@@ -25,8 +25,8 @@ func (p *Partition) addIggyToVolumeManifest(m *source.VolumeManifest, at string,
 		return err
 	}
 	defer unix.Close(dir)
-	// Read purge.gen before the segments. The purged messages with the new purge.gen would come back
-	// in a restore; the other mix only makes the server purge again.
+	// Read purge.gen before the segments. With a new purge.gen and old segments, a restore would
+	// bring the purged messages back. The opposite combination only makes the server purge again.
 	var state source.LogState
 	if state.Files, err = iggylog.PartitionFiles(dir); err != nil {
 		return err

@@ -17,7 +17,7 @@ const AnnounceInterval = share.AnnounceInterval
 // have. Its methods may be called in parallel.
 type membership struct {
 	group      *share.Group
-	prefix     string          // of the keys of shared objects
+	prefix     string          // the key prefix of shared objects
 	groupName  func() string   // returns "" while the volume shares nothing
 	partitions func() []string // returns the paths to announce
 	roster     share.Roster

@@ -9,40 +9,41 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-// A broker moves a partition to another log directory by copying all its records there, as
-// fast as the disks go. What has come can be evicted only when it is uploaded and the
-// broker's checkpoints cover it, which Kafka writes once a minute. On a disk that is smaller
-// than the partition the copy would be faster, and the broker gives the whole directory up
-// when there is no room.
+// A broker moves a partition to another log directory by copying all its records as fast as the
+// disks allow. A copied segment can be evicted only when it is uploaded and the broker's
+// checkpoints cover it, and Kafka writes checkpoints once a minute. The copy would therefore fill a
+// disk that is smaller than the partition, and the broker would take the whole log directory
+// offline.
 //
-// So writes of such a copy are delayed once it has taken as much of the disk as is left.
-// The rest then lasts for moveHeadroomTime and more, however large it is. Each write waits for
-// maxMoveDelay at most: the broker holds locks of the partition meanwhile, which it needs to
-// sync the copy and to raise its recovery point. Writes of other partitions never wait.
+// tierfs throttles the copy's writes once the copy uses as much disk space as remains free. The
+// free space then lasts for at least moveHeadroomTime, whatever its size. A write waits for at most
+// maxMoveDelay, because the broker holds locks of the partition during the write, and needs them to
+// sync the copy and advance its recovery point. Writes to other partitions never wait.
 const (
 	moveHeadroomTime = 2 * time.Minute
 	maxMoveDelay     = 2 * time.Second
-	// moveWriteSize is how many bytes one write brings: Kafka's replica.fetch.max.bytes.
+	// moveWriteSize is the assumed size of one write, which is Kafka's default
+	// replica.fetch.max.bytes.
 	moveWriteSize = 1 << 20
-	// moveMeasureInterval is how long the sum of what the copies take counts. In between, all that
-	// the disk loses counts as theirs.
+	// moveMeasureInterval is how often the disk usage of the copies is measured. Between two
+	// measurements, any decrease of the free space is attributed to the copies.
 	moveMeasureInterval = time.Second
-	// moveLogInterval is how often the log is told that writes are delayed.
+	// moveLogInterval is the minimum time between two log messages about throttling.
 	moveLogInterval = time.Minute
 )
 
-// moveThrottle delays the writes of all copies of a volume together. Its lock comes before all
-// others.
+// moveThrottle throttles the writes of all partitions that are moving into a volume together. Its
+// lock is taken before all others.
 type moveThrottle struct {
 	mu          sync.Mutex
 	measured    time.Time
-	local, free int64     // bytes of the copies on the disk and bytes for more, at that time
-	next        time.Time // when the last write that came may go on
-	logged      time.Time // when the log was told last
+	local, free int64     // disk usage of the copies and free space at that time, in bytes
+	next        time.Time // when the last admitted write may proceed
+	logged      time.Time // when throttling was last logged
 }
 
-// Moving reports whether the partition is a copy that the broker makes on the way from
-// another log directory, and which is tiered.
+// Moving reports whether the partition is tiered, and is a copy that the broker is moving here from
+// another log directory.
 func (p *Partition) Moving() bool {
 	p.v.mu.RLock()
 	defer p.v.mu.RUnlock()
@@ -54,7 +55,8 @@ func (p *Partition) isMovingLocked() bool {
 	return p.v.broker != nil && p.reason == "" && p.v.broker.Moving(p.path)
 }
 
-// Moving reports whether the file is a segment of such a partition.
+// Moving reports whether the file is a segment of a partition that is moving here. See
+// [Partition.Moving].
 func (f *File) Moving() bool {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -70,8 +72,8 @@ func (f *File) Moving() bool {
 	return false
 }
 
-// MovingBytes is how much of the disk the copies take that the broker makes on the way from
-// other log directories.
+// MovingBytes returns the disk usage of the partitions that the broker is moving here from other
+// log directories.
 func (v *Volume) MovingBytes() int64 {
 	v.mu.RLock()
 	var copies []*Partition
@@ -84,7 +86,7 @@ func (v *Volume) MovingBytes() int64 {
 	sum := int64(0)
 	for _, p := range copies {
 		for _, s := range p.NotRemote() {
-			if use, err := s.File.Usage(); err == nil { // else it is gone
+			if use, err := s.File.Usage(); err == nil { // after an error, the file has been deleted
 				sum += use.Allocated
 			}
 		}
@@ -92,8 +94,8 @@ func (v *Volume) MovingBytes() int64 {
 	return sum
 }
 
-// Pace delays a write into a segment of a partition that moves here, as long as the disk asks
-// for it, or until ctx ends. For all other files it returns at once.
+// Pace delays a write into a segment of a partition that is moving here, for as long as the free
+// space requires or until ctx ends. It returns immediately for all other files.
 func (f *File) Pace(ctx context.Context) {
 	if !f.Moving() {
 		return
@@ -128,7 +130,8 @@ func (m *moveThrottle) admit(free int64, measure func() int64, log *slog.Logger)
 	return delay
 }
 
-// delay puts a write behind those that wait already. The caller holds mu.
+// delay queues a write behind the writes that are already waiting, and returns its delay. The
+// caller holds mu.
 func (m *moveThrottle) delay(now time.Time, local, free int64) time.Duration {
 	if m.next.Before(now) {
 		m.next = now
@@ -140,8 +143,9 @@ func (m *moveThrottle) delay(now time.Time, local, free int64) time.Duration {
 	return m.next.Sub(now)
 }
 
-// moveWriteInterval is how long one write takes of moveHeadroomTime when the copies have so many bytes on the disk
-// and so many are free.
+// moveWriteInterval returns the time between two writes that makes the free space last for
+// moveHeadroomTime. local is the disk usage of the copies, and free is the free space, both in
+// bytes.
 func moveWriteInterval(local, free int64) time.Duration {
 	switch {
 	case local < free:

@@ -13,10 +13,11 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Kind is what a mutation does.
+// Kind is the type of a mutation.
 type Kind uint8
 
-// The kinds of mutation. Attr leaves the bytes alone: mode, owner, times, xattrs.
+// These are the kinds of mutation. Attr changes the mode, owner, timestamps or extended attributes,
+// and not the data.
 const (
 	Write Kind = iota
 	Truncate
@@ -24,25 +25,25 @@ const (
 	Attr
 )
 
-// Mutation is a change of a file that is about to be made.
+// Mutation describes a change that is about to be made to a file.
 type Mutation struct {
 	Kind Kind
-	Size int64 // of Truncate: the size to come
+	Size int64 // the new size, for Truncate
 }
 
-// Mutate makes a file ready for a change of its bytes or attributes: the caller
-// makes the change right after, on its own descriptor, and then calls done. In
-// between the file's lock is held shared.
+// Mutate prepares a file for a change of its data or attributes. The caller then immediately makes
+// the change on its own descriptor, and calls done. The file's lock is held until then, usually
+// shared.
 //
-// A file whose object exists loses it first, durably. A remote file is brought
-// back whole, which waits for the store until ctx ends; only a truncation to 0
-// does not need its bytes.
+// Before the data of an uploaded file changes, its marker durably becomes a tombstone. A remote
+// file is first rehydrated completely, which waits for the store until ctx ends. Only a truncation
+// to 0 needs no rehydration.
 func (f *File) Mutate(ctx context.Context, m Mutation) (done func(), err error) {
 	for {
 		f.mu.RLock()
 		switch {
 		case f.state == Local && m.Kind != Attr:
-			f.mutating.Add(1) // before changes: see changesIfIdle
+			f.mutating.Add(1) // must precede changes; see changesIfIdle
 			f.changes.Add(1)
 			f.dirty.Store(true)
 			if m.Kind == Write {
@@ -66,7 +67,8 @@ func (f *File) Mutate(ctx context.Context, m Mutation) (done func(), err error) 
 	}
 }
 
-// mutationDoneFuncs are what Mutate returns, made once for each file: a WRITE must not allocate.
+// mutationDoneFuncs has the functions that Mutate returns. They are created once for each file,
+// because a WRITE must not allocate.
 type mutationDoneFuncs struct{ bytes, attributes func() }
 
 func (f *File) doneFuncs() *mutationDoneFuncs {
@@ -77,21 +79,22 @@ func (f *File) doneFuncs() *mutationDoneFuncs {
 	return loadOrInit(&use.doneFuncs, func() *mutationDoneFuncs { return &mutationDoneFuncs{f.endMutation, f.endAttrMutation} })
 }
 
-// endMutation ends a mutation of the bytes.
+// endMutation ends a mutation of the data.
 func (f *File) endMutation() {
 	f.mutating.Add(-1)
 	f.mu.RUnlock()
 }
 
-// endAttrMutation ends a mutation of the attributes, which Usage must not remember.
+// endAttrMutation ends a mutation of the attributes, and invalidates the cached result of Usage.
 func (f *File) endAttrMutation() {
 	f.mu.RUnlock()
-	f.ensureUse().sizes.Load().invalidate() // not under the lock: Usage takes the two the other way round
+	// after the unlock, because Usage takes the two locks in the opposite order
+	f.ensureUse().sizes.Load().invalidate()
 }
 
-// beginAttrMutation makes a file that is on the way ready for a change of its attributes:
-// the times that were kept for it are those that the change finds and leaves. It
-// holds the lock exclusively, so that no step moves the times meanwhile.
+// beginAttrMutation prepares a file that is being evicted or rehydrated for a change of its
+// attributes. It restores the saved timestamps before the change, and done saves the resulting
+// ones. It holds the lock exclusively, so that no step changes the timestamps in between.
 func (f *File) beginAttrMutation() (done func(), err error) {
 	f.mu.Lock()
 	fd, err := f.open(unix.O_RDONLY)
@@ -114,7 +117,8 @@ func (f *File) beginAttrMutation() (done func(), err error) {
 	}, nil
 }
 
-// saveTimes takes the inode's times for the file's own, also beside it.
+// saveTimes saves the inode's current timestamps as the file's original ones, in memory and on
+// N.uploaded.
 func (f *File) saveTimes(fd int) error {
 	if f.state != Filling && f.state != Leaving {
 		return nil
@@ -135,7 +139,7 @@ func (f *File) saveTimes(fd int) error {
 	return setMarkerTimes(dir, f.transferInfo().markerLink.name, f.transferInfo().times)
 }
 
-// makeMutable takes the file one step closer to Local.
+// makeMutable takes the file one step closer to the state Local.
 func (f *File) makeMutable(ctx context.Context, m Mutation) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -155,10 +159,10 @@ func (f *File) makeMutable(ctx context.Context, m Mutation) error {
 	return nil
 }
 
-// truncateRemote makes a remote file an empty local one. Its bytes are not needed,
-// so neither is the store, and a rehydration under way ends. Until the file has its
-// own name the record stands beside it: a crash before that leaves the segment as
-// it was. The caller holds the file's lock exclusively.
+// truncateRemote turns a remote file into an empty local file. It needs neither the data nor the
+// store, and cancels a rehydration in flight. The marker stays in N.uploaded until the file is
+// named N.log again, so a crash before that leaves the segment unchanged. The caller holds the
+// file's lock exclusively.
 func (v *Volume) truncateRemote(f *File) error {
 	fd, err := f.open(unix.O_RDWR)
 	if err != nil {
@@ -180,7 +184,7 @@ func (v *Volume) truncateRemote(f *File) error {
 	if err != nil {
 		return err
 	}
-	if len(f.links) == 0 { // its tombstone is there
+	if len(f.links) == 0 { // an unlinked file already has a tombstone
 		v.unlinked.makeLocal(f)
 		return nil
 	}
@@ -190,9 +194,9 @@ func (v *Volume) truncateRemote(f *File) error {
 	return v.tombstoneUpload("truncate:tombstone", f)
 }
 
-// rehydrateForWrite brings a remote file back because a write needs it. It waits
-// for the store without limit: the broker would halt on an error. What the disk
-// below fails is not waited for, nor what is final.
+// rehydrateForWrite rehydrates a remote file before a write. It retries store errors until ctx
+// ends, because the broker would halt on an error. It does not retry errors of the local disk or
+// permanent errors of the store.
 func (v *Volume) rehydrateForWrite(ctx context.Context, f *File) error {
 	ctx = objstore.WithPriority(ctx, objstore.Waiting)
 	name := "(unlinked)"
@@ -219,9 +223,9 @@ func (v *Volume) rehydrateForWrite(ctx context.Context, f *File) error {
 	}
 }
 
-// internalError is for errors about files that tierfs keeps for itself: what is wrong with
-// them must not look like an answer about a name that the broker gave. A broker
-// takes "no such file" of an unlink for success.
+// internalError converts an error about one of tierfs' own files to EIO if the broker could mistake
+// it for an error about the name in its request. For example, a broker treats ENOENT from an unlink
+// as success.
 func internalError(err error) error {
 	for _, errno := range []unix.Errno{unix.ENOENT, unix.ESTALE, unix.EEXIST, unix.ENOTDIR, unix.EISDIR} {
 		if errors.Is(err, errno) {

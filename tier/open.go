@@ -19,16 +19,16 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// stateDirs are descriptors of the directories below .tierfs.
+// stateDirs has the descriptors of .tierfs, its subdirectories and its lock file.
 type stateDirs struct {
 	base, partitions, intents, tombstones int
 	lock                                  int
 }
 
-// ErrLocked: another process serves the volume.
+// ErrLocked reports that another process is serving the volume.
 var ErrLocked = source.ErrServed
 
-// Known reports whether the source has been mounted by tierfs before.
+// Known reports whether tierfs has mounted the backing directory before.
 func Known(root int) (bool, error) {
 	var st unix.Stat_t
 	err := unix.Fstatat(root, source.StateDir+"/"+source.VolumeFile, &st, unix.AT_SYMLINK_NOFOLLOW)
@@ -38,10 +38,10 @@ func Known(root int) (bool, error) {
 	return err == nil, err
 }
 
-// Open takes the volume's lock, mints its identity at the first mount, raises its
-// epoch, reads the catalog (names and records, no segment data), and finishes or
-// undoes what a crash left half done; with Options.Behind it only begins to. Nothing of it needs the store. It fails
-// with [ErrLocked] when another process serves the volume.
+// Open opens a volume. It takes the volume's lock, generates an identity at the first mount, raises
+// the epoch, scans the names and markers into the catalog, and finishes or undoes the operations
+// that a crash has interrupted. With Options.Behind, the scan may continue after Open returns. Open
+// never needs the store. It fails with [ErrLocked] if another process is serving the volume.
 func Open(ctx context.Context, opt Options) (*Volume, error) {
 	v := &Volume{
 		opt: opt, root: opt.Root, log: opt.Log,
@@ -145,8 +145,8 @@ func (v *Volume) openState() (err error) {
 	return nil
 }
 
-// takeLock locks .tierfs/lock, or makes sure that inherited is that file, locked: 0 is
-// no descriptor.
+// takeLock locks .tierfs/lock. If inherited is not 0, it verifies that this descriptor refers to
+// the lock file, and locks a duplicate of it.
 func takeLock(base, inherited int) (fd int, err error) {
 	if inherited > 0 {
 		fd, err = dupInheritedLock(base, inherited)
@@ -159,7 +159,8 @@ func takeLock(base, inherited int) (fd int, err error) {
 	return source.TakeLock(fd)
 }
 
-// dupInheritedLock duplicates an inherited descriptor, if it is of the volume's lock file.
+// dupInheritedLock duplicates an inherited descriptor after verifying that it refers to the
+// volume's lock file.
 func dupInheritedLock(base, inherited int) (int, error) {
 	var own, want unix.Stat_t
 	if err := unix.Fstat(inherited, &own); err != nil {
@@ -182,13 +183,13 @@ func (d *stateDirs) close() {
 	}
 }
 
-// LockFD is a descriptor of .tierfs/lock, locked. It stays the volume's; whoever keeps
-// a duplicate of it keeps the lock, also when this process dies, and can hand it to a
-// successor (Options.Lock).
+// LockFD returns the locked descriptor of .tierfs/lock, which belongs to the volume. A process that
+// has a duplicate of it keeps the lock even if this process dies, and can pass the lock to a
+// successor (see Options.Lock).
 func (v *Volume) LockFD() int { return v.dirs.lock }
 
-// Close gives the volume's lock back, unless somebody has a duplicate of LockFD. The
-// caller has stopped everything that uses the volume.
+// Close releases the volume's lock, unless a duplicate of LockFD is still open. The caller must
+// have stopped all users of the volume.
 func (v *Volume) Close() error {
 	v.scanner.close()
 	v.seeder.close()
@@ -198,7 +199,7 @@ func (v *Volume) Close() error {
 	return nil
 }
 
-// decideLayout takes the configured layout, or looks for signs of a broker.
+// decideLayout applies the configured layout, or detects the broker from its files.
 func (v *Volume) decideLayout() error {
 	broker, err := source.BrokerOf(v.root, v.opt.Layout, v.opt.QuietTime)
 	if broker == nil || err != nil {

@@ -13,94 +13,108 @@ import (
 
 // Options configure a volume.
 type Options struct {
-	// Root is a descriptor of the source directory, opened before a mount covers
-	// it. It stays the caller's and must outlive the volume.
+	// Root is a descriptor of the backing directory, opened before a mount covers the directory. It
+	// belongs to the caller, and must stay open as long as the volume is.
 	Root int
-	// Layout is a fixed layout, or empty to decide it when its signs appear.
+	// Layout is a fixed layout. If it is empty, the layout is detected when the broker's files
+	// appear.
 	Layout layout.Kind
-	// QuietTime is how long a generic file must rest before it counts as sealed.
+	// QuietTime is how long a file of the generic layout must be unmodified before it counts as
+	// sealed.
 	QuietTime time.Duration
 
-	Store  objstore.Store    // nil: nothing is tiered, remote segments cannot be read
-	Cache  *chunkcache.Cache // nil together with Store
-	Prefix string            // of all keys
+	Store  objstore.Store    // if nil, nothing is tiered and remote segments cannot be read
+	Cache  *chunkcache.Cache // nil if and only if Store is nil
+	Prefix string            // the prefix of the volume's keys
 	// Location is the URL of Store with Prefix, such as s3://bucket/prefix. The volume records it
 	// and claims itself nowhere else. If it is empty, only a change of the prefixes is detected.
 	Location string
-	// Name is a readable name for the volume, used in keys when it is minted.
+	// Name is a readable name for the volume's keys. It applies when the volume's identity is
+	// generated.
 	Name string
-	// Share says with whom the volume shares its objects. The zero value: with nobody.
+	// Share selects the volumes with which this volume shares objects. The zero value disables
+	// sharing.
 	Share Sharing
 	// TakeOwnership lets this mount take the volume over from another instance.
 	TakeOwnership bool
-	// Unconditional says that the store is not to be asked for conditional writes. One that
-	// cannot do them need not be known as such.
+	// Unconditional disables conditional writes to the store. It need not be set for a store that
+	// does not support them.
 	Unconditional bool
 
-	// FetchTimeout is how long a cold read waits; 0: the layout's; negative: for ever.
+	// FetchTimeout is the timeout of a cold read. 0 selects the layout's default, and a negative
+	// value means no timeout.
 	FetchTimeout time.Duration
-	// MaxBlocked is how many cold reads may wait longer than BusyTimeout at once; 0:
-	// the layout's.
+	// MaxBlocked is the number of cold reads that may wait longer than BusyTimeout at the same
+	// time. 0 selects the layout's default.
 	MaxBlocked int
-	// BusyTimeout is what each read may wait, and what the others wait at most; under
-	// Kafka those of one thread together.
+	// BusyTimeout is how long every cold read may wait, and is the timeout of the reads beyond
+	// MaxBlocked. Under Kafka, it applies to the reads of one thread together.
 	BusyTimeout time.Duration
-	// Deny names processes that get no bytes of remote segments. Only the first 15 bytes
-	// of a name count, which is what the kernel keeps of it.
+	// Deny names the processes that may not read remote segments. Only the first 15 bytes of a name
+	// count, because the kernel keeps no more.
 	Deny []string
 
-	// Behind lets Open return before the catalog is read, if that takes more than two seconds. Each directory is read before its names are first used, and all of them in the
-	// background: see [Volume.Complete]. A takeover reads all at once, because the kernel knows files then, and not by their directories.
+	// Behind lets Open return before the scan is complete, if the scan takes more than two seconds.
+	// The scan continues in the background, and a directory is always scanned before its names are
+	// first used. See [Volume.Complete]. A takeover always scans everything first, because the
+	// kernel then refers to files without looking them up in their directories.
 	Behind bool
 
-	// Lock is a descriptor of .tierfs/lock that somebody holds locked for this process
-	// (see LockFD): the volume works under that lock, which outlives it. It stays the
-	// caller's. 0: Open takes the lock itself.
+	// Lock is a descriptor of .tierfs/lock that another process has locked for this one (see
+	// [Volume.LockFD]). The volume works under that lock, which outlives it. The descriptor belongs
+	// to the caller. If Lock is 0, Open takes the lock itself.
 	Lock int
-	// Takeover says that the broker lives and has files open: this process succeeds one
-	// that served the volume until just now, and requests that were not answered come
-	// again. The caller enters every handle ([Volume.FileOf], [File.Opened]) before it
-	// starts to upload, evict or retire. Open is then quick: what takes long to decide
-	// (see scanner.unfinished) is decided later.
+	// Takeover is set if this process succeeds a daemon that served the volume until just now. The
+	// broker is running and has files open, and unanswered requests are replayed. The caller must
+	// register every open handle ([Volume.FileOf], [File.Opened]) before it starts to upload, evict
+	// or delete. To return quickly, Open postpones the recovery of large segments whose eviction or
+	// rehydration was interrupted.
 	Takeover bool
-	// Starts keeps for a successor which brokers start (see [File.OpenedBy]); nil: a
-	// takeover forgets it.
+	// Starts records the broker startups in progress for a successor (see [File.OpenedBy]). If it
+	// is nil, a takeover forgets them.
 	Starts StartKeeper
-	// RefuseOlder is called when the volume has, or is about to get, segments that the first released version cannot
-	// read: such a binary must not take the mount over. nil: none can.
+	// RefuseOlder is called when the volume has, or is about to get, a format version above the
+	// base format. A binary that knows only the base format must then not take the mount over. It
+	// may be nil.
 	RefuseOlder func()
-	// RefuseUnshared is the same for versions that know no objects of several volumes.
+	// RefuseUnshared is like RefuseOlder, for binaries that do not support shared objects.
 	RefuseUnshared func()
 
-	// Writeback says that the kernel keeps what the broker wrote and sends it later: see
-	// writeback.go for what follows from it.
+	// Writeback is set if the kernel's write-back cache is enabled. writeback.go describes the
+	// consequences.
 	Writeback bool
-	// Flush makes the kernel send all that it holds of a file, by an fsync through the
-	// mount: the FSYNC then comes in, and [File.Syncing] learns of it. path is the file's
-	// below the mount's root, ino its inode number: another file of that name is an
-	// error. It must end with ctx, and must not run in this process, which could not be
-	// killed while it waits for itself. It is called from the goroutines of Prove and
-	// Evict, with no lock held. nil: what only it could do is not done.
+	// Flush makes the kernel write back all dirty pages of a file, with an fsync through the mount.
+	// The resulting FSYNC request reaches [File.Syncing]. path is relative to the mount's root, and
+	// Flush must fail if the file at path does not have the inode number ino.
+	//
+	// Flush must return when ctx ends. The fsync must not run in this process, which could not be
+	// killed while it waits for itself. Prove and Evict call Flush with no lock held. If Flush is
+	// nil, operations that need it are refused.
 	Flush func(ctx context.Context, path string, ino uint64) error
 	// RecoverReads is called after a read of descriptor fd of process pid has failed. It restores the
 	// descriptor's read-ahead, and drops length bytes at off from the page cache. It must not wait,
 	// nor use the descriptor in this process. It may be nil.
 	RecoverReads func(pid, fd int, off, length int64)
-	// DirtyCap is how many bytes the kernel may hold at most where it writes back: Open
-	// keeps a reserve for them, see [Volume.LateReserve]. 0: none.
+	// DirtyCap is the limit on the kernel's dirty pages in bytes, if the write-back cache is used.
+	// Open reserves disk space for them (see [Volume.LateReserve]). 0 reserves none.
 	DirtyCap int64
 
-	// DeleteGrace is how long an object outlives its segment.
+	// DeleteGrace is the grace period between the deletion of a segment and the deletion of its
+	// object.
 	DeleteGrace time.Duration
-	// DeletePending is how many uploads of one partition may wait for their deletion before a sweep adds no others. 0: 5000.
+	// DeletePending is the number of pending deletions of one partition at which the orphan sweep
+	// adds no more. 0 means 5000.
 	DeletePending int
 
 	Log     *slog.Logger
-	Metrics *metrics.Tier // nil counts nothing
-	// Step, if set, is called before and after each durable step with its name
-	// ("evict:rename", then "evict:rename:done"). Tests stop or kill there.
+	Metrics *metrics.Tier // may be nil
+	// Step, if set, is called before and after each durable step with the step's name
+	// ("evict:rename", then "evict:rename:done"). Crash tests stop or kill the process there.
 	Step func(name string)
 
-	takeoverCompareLimit int64           // maxTakeoverRead, of tests; 0: that
-	scanGate             <-chan struct{} // of tests: with Behind, nothing is read in the background before this is closed; nil: at once
+	// takeoverCompareLimit lets tests override the size of the largest interrupted segment that a
+	// takeover reads. 0 selects the default.
+	takeoverCompareLimit int64
+	// scanGate lets tests delay the background scan until they close the channel. It may be nil.
+	scanGate <-chan struct{}
 }

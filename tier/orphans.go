@@ -240,7 +240,7 @@ func (p *orphanPass) readMarkers(inc marker.Incarnation) dirMarkers {
 	return found
 }
 
-// partitionByIncarnation returns the partition that an incarnation is of now; nil if there is none.
+// partitionByIncarnation returns the partition whose current incarnation is inc, or nil.
 func (v *Volume) partitionByIncarnation(inc marker.Incarnation) *Partition {
 	v.mu.RLock()
 	defer v.mu.RUnlock()

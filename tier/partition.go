@@ -12,112 +12,113 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// A Partition is a directory that holds segments. Methods may be called in
-// parallel; what they return may have changed when the caller looks.
+// A Partition is a directory that contains segments. Its methods may be called in parallel, and
+// their results may be outdated as soon as they return.
 type Partition struct {
 	v   *Volume
 	dir handle.Handle
 
-	saving sync.Mutex // held while the hidden file is written
-	// lastPrefetch is when a place was foreseen here, in Unix seconds, and negative once somebody has read the partition since; 0: never.
+	saving sync.Mutex // held while the state file, .tierfs-partition, is written
+	// lastPrefetch is the time of the last prefetch in this partition in Unix seconds, or 0 if
+	// there was none. It is negated once the partition has been read after that prefetch.
 	lastPrefetch atomic.Int64
 
-	// Guarded by v.mu.
+	// v.mu guards the fields below.
 	path            string // relative to the volume's root
 	name            layout.Partition
-	reason          layout.Reason // why its segments are not tiered; empty: they are
+	reason          layout.Reason // why the partition is not tiered, or "" if it is
 	state           source.PartitionState
-	stateUnreadable bool           // the hidden file cannot be read: state is not known
-	scanning        bool           // its directory is being read: nobody else is to see it yet
-	segments        []segmentEntry // ascending
-	// prefixes say how many of the oldest segments are all uploaded, and how many all remote: scans start
-	// after them. version counts the changes that may have made them wrong.
+	stateUnreadable bool           // the state file cannot be read, so state is unknown
+	scanning        bool           // the directory is being scanned, and is not published yet
+	segments        []segmentEntry // sorted by base offset
+	// prefixes has the lengths of the uploaded prefix and the remote prefix of segments, which
+	// scans can skip. version counts the changes that may have invalidated a prefix.
 	prefixes    [2]int
 	version     int
-	tally       Tally               // of the segments that are remote
-	hasEmpty    bool                // one of the segments has counted as empty
-	holes       map[uint64]hole     // by start offset
-	holeMarkers map[uint64]struct{} // holes beside which a record was kept at boot
-	removed     map[uint64]struct{} // start offsets of segments that the broker took away, while their indexes may stay
+	tally       Tally               // totals of the remote segments
+	hasEmpty    bool                // a segment has been found empty
+	holes       map[uint64]hole     // by base offset
+	holeMarkers map[uint64]struct{} // the holes whose marker the scan has kept
+	removed     map[uint64]struct{} // segments that the broker has removed, whose indexes may remain
 }
 
 type segmentEntry struct {
 	start     uint64
 	file      *File
-	addedTick int64 // the tick at which it became known, which sealed the segment before it
-	// empty and doubted are the file's change counter, plus 1, when the segment was last seen to be sealed without a
-	// byte, or not to be what its broker writes. 0: never.
+	addedTick int64 // the tick at which the segment was added, which sealed the previous segment
+	// empty is the file's change counter, plus 1, when the segment was last found to be sealed and
+	// empty. unverified is the same for the last failed verification. 0 means never.
 	empty, unverified int64
 	tallied           tallyEntry
 }
 
-// tallyEntry is what the tally of a partition has of one segment.
+// tallyEntry is the contribution of one segment to its partition's tally.
 type tallyEntry struct {
-	size         int64  // of the segment in bytes; 0: it is not remote, and not in the tally
+	size         int64  // in bytes; 0 if the segment is not remote, and so not in the tally
 	end          uint64 // the segment's last offset
-	hasChecksums bool   // its record has marker.FlagSums
-	// shared: its record has marker.FlagShared.
+	hasChecksums bool   // the marker has marker.FlagSums
+	// shared is set if the marker has marker.FlagShared.
 	shared bool
 }
 
-// isEmpty reports whether there is nothing to upload of a sealed segment.
+// isEmpty reports whether a sealed segment was found empty, and has not changed since.
 func (e segmentEntry) isEmpty() bool { return e.empty != 0 && e.empty == e.file.Changes()+1 }
 
-// countsAsUploaded is Segment.Held.
+// countsAsUploaded is [Segment.Held] for an entry of the catalog.
 func (e segmentEntry) countsAsUploaded() bool { return hasObject(e.file.State()) || e.isEmpty() }
 
-// Segment is one segment of a partition at the time of a look.
+// Segment is a snapshot of one segment of a partition.
 type Segment struct {
 	File  *File
 	Start uint64
-	// Next is the start of the next higher segment; without one the segment is
-	// the active one.
+	// Next is the base offset of the next segment. The active segment has no next segment.
 	Next   uint64
 	Active bool
 	State  State
-	Record marker.Record // valid for states with an object
-	// Empty: it is sealed and has no bytes, so that there is nothing to upload or to evict.
+	Record marker.Record // the marker; valid unless State is Local or Quarantined
+	// Empty is set if the segment is sealed and has no data, so that there is nothing to upload or
+	// evict.
 	Empty bool
 }
 
-// Name is the segment's name as the broker sees it.
+// Name returns the segment's file name as the broker sees it.
 func (s Segment) Name() string { return source.SegmentName(s.Start) }
 
-// Held reports whether the segment belongs to the uploaded prefix: an object has
-// its bytes, or it has none.
+// Held reports whether the segment counts as uploaded, because an object has its data or because it
+// is empty.
 func (s Segment) Held() bool { return hasObject(s.State) || s.Empty }
 
 func hasObject(s State) bool { return s != Local && s != Quarantined }
 
-// Path is the partition's directory relative to the volume's root.
+// Path returns the partition's directory relative to the volume's root.
 func (p *Partition) Path() string {
 	p.v.mu.RLock()
 	defer p.v.mu.RUnlock()
 	return p.path
 }
 
-// Topic and number as the broker names them.
+// Name returns the partition's topic and number as the broker names them.
 func (p *Partition) Name() layout.Partition {
 	p.v.mu.RLock()
 	defer p.v.mu.RUnlock()
 	return p.name
 }
 
-// Reason says why the partition's segments are not tiered; empty: they are.
+// Reason returns why the partition is not tiered, or "" if it is.
 func (p *Partition) Reason() layout.Reason {
 	p.v.mu.RLock()
 	defer p.v.mu.RUnlock()
 	return p.reason
 }
 
-// isTieringOff reports whether tiering was ended.
+// isTieringOff reports whether an operator has turned tiering off for the partition.
 func (p *Partition) isTieringOff() bool {
 	p.v.mu.RLock()
 	defer p.v.mu.RUnlock()
 	return p.state.Never == ReasonLeft
 }
 
-// Segments lists the partition's segments in ascending order.
+// Segments returns the partition's segments in ascending order.
 func (p *Partition) Segments() []Segment {
 	p.v.mu.RLock()
 	entries := slices.Clone(p.segments)
@@ -125,7 +126,8 @@ func (p *Partition) Segments() []Segment {
 	return snapshotSegments(entries)
 }
 
-// snapshotSegments looks at the files of the last segments of a partition.
+// snapshotSegments returns snapshots of the given entries, which must be the last ones of a
+// partition.
 func snapshotSegments(entries []segmentEntry) []Segment {
 	out := make([]Segment, len(entries))
 	for i, e := range entries {
@@ -138,14 +140,14 @@ func snapshotSegments(entries []segmentEntry) []Segment {
 	return out
 }
 
-// entryWithNext is an entry of the catalog together with what is known of it from the next one.
+// entryWithNext is an entry of the catalog, together with the facts that depend on the next entry.
 type entryWithNext struct {
 	segmentEntry
 	active bool
-	next   uint64 // start offset of the next segment; 0 for the active one
+	next   uint64 // the base offset of the next segment; 0 for the active segment
 }
 
-// snapshot looks at the segment's file. The caller holds no lock.
+// snapshot returns the segment's current state. The caller holds no lock.
 func (n entryWithNext) snapshot() Segment {
 	s := Segment{File: n.file, Start: n.start, Next: n.next, Active: n.active}
 	n.file.mu.RLock()
@@ -154,12 +156,14 @@ func (n entryWithNext) snapshot() Segment {
 	return s
 }
 
-// find returns the place of a start offset. The caller holds v.mu.
+// find returns the index at which a base offset is or would be inserted, and whether it exists. The
+// caller holds v.mu.
 func (p *Partition) find(start uint64) (int, bool) {
 	return slices.BinarySearchFunc(p.segments, start, func(e segmentEntry, s uint64) int { return cmp.Compare(e.start, s) })
 }
 
-// withEntry calls use with the catalog's entry of a segment, if it is still there. use runs under v.mu and may change the entry.
+// withEntry calls use with the catalog's entry of a segment, if the entry still exists. use runs
+// under v.mu and may change the entry.
 func (p *Partition) withEntry(s Segment, use func(e *segmentEntry)) {
 	p.v.mu.Lock()
 	defer p.v.mu.Unlock()
@@ -168,13 +172,14 @@ func (p *Partition) withEntry(s Segment, use func(e *segmentEntry)) {
 	}
 }
 
-// failedVerification reports whether a segment was found not to be what its broker writes, at this value of its change counter.
+// failedVerification reports whether a segment has failed verification at this value of its change
+// counter.
 func (p *Partition) failedVerification(s Segment, changes int64) (yes bool) {
 	p.withEntry(s, func(e *segmentEntry) { yes = e.unverified == changes+1 })
 	return yes
 }
 
-// setSegment puts a file into the catalog under a start offset. The caller holds v.mu and the file's lock.
+// setSegment makes f the segment at a base offset. The caller holds v.mu and the file's lock.
 func (p *Partition) setSegment(start uint64, f *File) {
 	i, ok := p.find(start)
 	switch {
@@ -193,7 +198,8 @@ func (p *Partition) setSegment(start uint64, f *File) {
 	p.markDirty()
 }
 
-// nextTick is when a segment becomes known: what is found was there before the start. The caller holds v.mu.
+// nextTick returns the tick for a segment that is added now. A segment that the scan finds gets the
+// first tick, because it existed before the mount. The caller holds v.mu.
 func (p *Partition) nextTick() int64 {
 	if p.scanning {
 		return p.v.writeback.clock.first
@@ -201,7 +207,7 @@ func (p *Partition) nextTick() int64 {
 	return p.v.writeback.clock.next()
 }
 
-// removeSegment takes a file out of the catalog if the start offset is its own.
+// removeSegment removes the segment at a base offset from the catalog, if that segment is f.
 func (p *Partition) removeSegment(start uint64, f *File) {
 	if i, ok := p.find(start); ok && p.segments[i].file == f {
 		p.addToTally(i-1, -1)
@@ -219,14 +225,15 @@ func (p *Partition) removeSegment(start uint64, f *File) {
 	}
 }
 
-// fileChanged updates the tallies and prefixes of the partitions that have a changed file, and tells the watches.
+// fileChanged updates the tallies and prefixes of the partitions that contain a changed file, and
+// notifies the watches.
 func (v *Volume) fileChanged(f *File) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	v.fileChangedLocked(f)
 }
 
-// fileChangedLocked is touched for callers that hold the file's lock.
+// fileChangedLocked is fileChanged for callers that hold the file's lock.
 func (v *Volume) fileChangedLocked(f *File) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -247,7 +254,8 @@ func (v *Volume) fileChangedLocked(f *File) {
 	}
 }
 
-// updateTally takes over into the tally what the file of a segment is now. The caller holds v.mu and the file's lock.
+// updateTally updates the tally with the current state of segment i. The caller holds v.mu and the
+// file's lock.
 func (p *Partition) updateTally(i int) {
 	f, now := p.segments[i].file, tallyEntry{}
 	if f.state == Remote {
@@ -261,8 +269,10 @@ func (p *Partition) updateTally(i int) {
 	p.addToTally(i, 1)
 }
 
-// addToTally adds a segment to the tally, or takes it out with sign -1. One that is not counted, or not there, changes nothing. Whoever changes
-// a segment's place or the one behind it takes it out before and adds it again. The caller holds v.mu.
+// addToTally adds segment i to the tally, or subtracts it if sign is -1. It ignores a segment that
+// does not exist or is not remote. A segment's contribution depends on the next segment, so a
+// caller that changes either one subtracts the segment first and adds it again afterwards. The
+// caller holds v.mu.
 func (p *Partition) addToTally(i int, sign int64) {
 	if i < 0 || i >= len(p.segments) || p.segments[i].tallied.size == 0 {
 		return
@@ -279,32 +289,33 @@ func (p *Partition) addToTally(i int, sign int64) {
 	}
 }
 
-// A partition that has been tiered for long has many old segments with which nothing is left
-// to do. Its prefixes say how many of the oldest those are, so that a look at what may be due
-// costs only what comes after them. A look extends them, and a change of a segment in them
-// shortens them.
+// A partition that has been tiered for a long time has many old segments that need no more work.
+// Its prefixes count these oldest segments, so that a search for due work examines only the later
+// ones. A search extends a prefix, and a change of a segment within a prefix shortens it.
 
-// What all segments of a prefix are.
+// These are the indexes of Partition.prefixes.
 const (
 	uploadedPrefix = iota
 	remotePrefix
 )
 
-// NotHeld lists the segments, in ascending order, from the oldest on that is not
-// held. What it costs depends on those, not on how many are held below.
+// NotHeld returns the segments in ascending order, beginning with the oldest one that does not
+// count as uploaded (see [Segment.Held]). Its cost does not depend on the number of earlier
+// segments.
 func (p *Partition) NotHeld() []Segment {
 	return p.segmentsAfterPrefix(uploadedPrefix, Segment.Held)
 }
 
-// NotRemote lists the segments, in ascending order, from the oldest on that is not
-// remote. What it costs depends on those, not on how many are remote below.
+// NotRemote returns the segments in ascending order, beginning with the oldest one that is neither
+// remote nor empty. It omits local segments whose object is archived. Its cost does not depend on
+// the number of earlier segments.
 func (p *Partition) NotRemote() []Segment {
 	segs := p.segmentsAfterPrefix(remotePrefix, func(s Segment) bool { return s.State == Remote || s.Empty })
 	return slices.DeleteFunc(segs, func(s Segment) bool { return s.State == Uploaded && s.File.Archived() })
 }
 
-// segmentsAfterPrefix lists the segments after a prefix and after those that are done, by which it extends
-// the prefix.
+// segmentsAfterPrefix extends a prefix over the following segments for which done is true, and
+// returns the remaining segments.
 func (p *Partition) segmentsAfterPrefix(which int, done func(Segment) bool) []Segment {
 	p.v.mu.RLock()
 	first, version := p.prefixLen(which), p.version
@@ -321,7 +332,8 @@ func (p *Partition) segmentsAfterPrefix(which int, done func(Segment) bool) []Se
 	return segs[n:]
 }
 
-// prefixLen returns the length of a prefix. It ends before a segment that was empty and has bytes now. The caller holds v.mu.
+// prefixLen returns the length of a prefix. A prefix ends before a segment that was empty and now
+// has data. The caller holds v.mu.
 func (p *Partition) prefixLen(which int) int {
 	if p.hasEmpty {
 		for i, e := range p.segments[:p.prefixes[which]] {
@@ -333,8 +345,8 @@ func (p *Partition) prefixLen(which int) int {
 	return p.prefixes[which]
 }
 
-// extendPrefix notes what a look at the segments after a prefix has shown, unless one of them may
-// have changed since that look began at the given version.
+// extendPrefix extends a prefix to the given length, unless a segment may have changed since the
+// caller read version.
 func (p *Partition) extendPrefix(which, to, version int) {
 	p.v.mu.Lock()
 	defer p.v.mu.Unlock()
@@ -343,11 +355,11 @@ func (p *Partition) extendPrefix(which, to, version int) {
 	}
 }
 
-// shortenPrefixes ends the prefixes before a segment, if one in this state cannot be in them, or
-// the segments after it have other places now. The caller holds v.mu.
+// shortenPrefixes ends the prefixes before segment i if a segment in state s cannot be part of
+// them. A caller that has shifted the later segments passes Local. The caller holds v.mu.
 func (p *Partition) shortenPrefixes(i int, s State) {
 	if e := &p.segments[i]; e.empty != 0 && !e.isEmpty() {
-		e.empty = 0 // from here on the prefixes alone tell
+		e.empty = 0 // the shortened prefixes now reflect the change
 	}
 	if s == Remote {
 		return

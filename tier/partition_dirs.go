@@ -12,17 +12,20 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// Why no segment of a partition is tiered, beside what its layout and its name say.
+// These are the reasons for which a partition is not tiered, in addition to those of its layout.
 const (
-	// reasonUndecided stands while a volume shows no sign of its broker.
+	// reasonUndecided applies until the volume's layout is detected.
 	reasonUndecided layout.Reason = "layout not known yet"
-	// ReasonHiddenFile stands until .tierfs-partition is put back or removed.
+	// ReasonHiddenFile applies until an unreadable .tierfs-partition is restored or removed.
 	ReasonHiddenFile layout.Reason = "its .tierfs-partition cannot be read"
-	// ReasonHiddenName: version 1 would take what is remote there for gone, and drop what is kept of it.
+	// ReasonHiddenName applies to a directory whose name looks like one of tierfs' own. A binary
+	// that knows only format version 1 would consider its remote segments deleted, and discard
+	// their state.
 	ReasonHiddenName layout.Reason = "version 1 of tierfs does not see directories of such a name"
 )
 
-// Partitions lists the directories that hold segments, by path. Before the catalog is complete some are missing: see [Volume.Complete].
+// Partitions returns the directories that contain segments, sorted by path. Some are missing until
+// the scan is complete (see [Volume.Complete]).
 func (v *Volume) Partitions() []*Partition {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
@@ -51,8 +54,8 @@ func (v *Volume) PartitionOf(path string) (*Partition, bool) {
 	return nil, false
 }
 
-// loadedPartition returns the partition of a directory that is known to have one, and of
-// which all is known. The caller holds no lock.
+// loadedPartition returns the partition of a directory, or nil if there is none or its state file
+// could not be read. The caller holds no lock.
 func (v *Volume) loadedPartition(dir handle.Handle) *Partition {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
@@ -62,9 +65,9 @@ func (v *Volume) loadedPartition(dir handle.Handle) *Partition {
 	return nil
 }
 
-// ensurePartition returns the partition of a directory, made when it is new. If its hidden
-// file cannot be read, it is one that is not tiered; each call reads the file again.
-// The caller holds no lock.
+// ensurePartition returns the partition of a directory, and creates it if necessary. A partition
+// whose state file is unreadable is not tiered, and each call tries to read the file again. The
+// caller holds no lock.
 func (v *Volume) ensurePartition(d Dir, path string) *Partition {
 	if p := v.loadedPartition(d.Handle); p != nil {
 		return p
@@ -74,7 +77,7 @@ func (v *Volume) ensurePartition(d Dir, path string) *Partition {
 	p := v.partitions[d.Handle]
 	isNew := p == nil
 	var never layout.Reason
-	created := false // by the broker, as opposed to found at the start
+	created := false // created by the broker, and not found by the scan
 	switch {
 	case isNew:
 		p = &Partition{v: v, dir: d.Handle, path: path, state: state, stateUnreadable: err != nil, scanning: v.scanner.isUnpublished(d.Handle)}
@@ -96,7 +99,7 @@ func (v *Volume) ensurePartition(d Dir, path string) *Partition {
 		v.log.Error("a partition is not tiered until its .tierfs-partition file is restored from a backup or removed",
 			"partition", path, "err", err)
 	}
-	if never != "" { // found while it could not be kept, or true of the whole topic
+	if never != "" { // The exclusion could not be persisted earlier, or applies to the whole topic.
 		if err := p.disqualify(never); err != nil {
 			v.log.Error("cannot persist that a partition is excluded from tiering", "partition", path, "reason", never, "err", err)
 		}
@@ -104,7 +107,7 @@ func (v *Volume) ensurePartition(d Dir, path string) *Partition {
 	return p
 }
 
-// classify decides anew whether the partition is tiered. The caller holds v.mu.
+// classify recomputes whether the partition is tiered. The caller holds v.mu.
 func (p *Partition) classify() {
 	if p.v.broker == nil {
 		p.reason = reasonUndecided
@@ -122,7 +125,7 @@ func (p *Partition) classify() {
 	}
 }
 
-// disqualify keeps durably that the partition is never tiered.
+// disqualify durably records that the partition is never tiered.
 func (p *Partition) disqualify(why layout.Reason) error {
 	return p.saveState("partition:never", func(s *source.PartitionState) { s.Never = cmp.Or(s.Never, why) })
 }
@@ -132,12 +135,12 @@ func (p *Partition) saveState(step string, change func(*source.PartitionState)) 
 	defer p.saving.Unlock()
 	p.v.mu.Lock()
 	before := p.state
-	change(&p.state) // what is known counts, written or not
+	change(&p.state) // the change applies in memory even if the write fails
 	state, unread := p.state, p.stateUnreadable
 	p.classify()
 	p.markDirty()
 	p.v.mu.Unlock()
-	if state == before || unread { // what is there must not be lost
+	if state == before || unread { // never overwrite an unreadable state file
 		return nil
 	}
 	fd, err := p.dir.Open(p.v.root, unix.O_DIRECTORY|unix.O_RDONLY|unix.O_CLOEXEC)
@@ -147,13 +150,13 @@ func (p *Partition) saveState(step string, change func(*source.PartitionState)) 
 	}
 	if err != nil {
 		p.v.mu.Lock()
-		p.state.Incarnation = before.Incarnation // not minted
+		p.state.Incarnation = before.Incarnation // an incarnation counts only once it is durable
 		p.v.mu.Unlock()
 	}
 	return err
 }
 
-// renamePartitions renames the catalog's paths after a directory was renamed.
+// renamePartitions updates the paths in the catalog after a directory was renamed.
 func (v *Volume) renamePartitions(oldPath, newPath string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -166,7 +169,7 @@ func (v *Volume) renamePartitions(oldPath, newPath string) {
 		p.classify()
 		p.markDirty()
 		if len(p.holes) > 0 {
-			v.deletions.Unblock() // in a directory on its way out there is none
+			v.deletions.Unblock() // a directory that is about to be deleted has no holes
 		}
 	}
 }

@@ -14,37 +14,41 @@ import (
 )
 
 const (
-	// unusedPrefetchBackoff is how long a partition is left out after a place was foreseen in it and nobody has read it since: a broker serves only
-	// the partitions that it leads.
+	// unusedPrefetchBackoff is how long nothing more is prefetched in a partition that has not been
+	// read since its last prefetch. A broker serves only the partitions that it leads.
 	unusedPrefetchBackoff = time.Hour
-	// prefetchMargin is how many bytes before the records of the same time are fetched, too: a consumer is not everywhere equally far.
+	// prefetchMargin is the number of bytes that are also prefetched before the predicted position,
+	// because a consumer is not equally far in all partitions.
 	prefetchMargin = 256 << 10
 )
 
-// timeIndexSuffix is that of Kafka's time index.
+// timeIndexSuffix is the suffix of Kafka's time index.
 const timeIndexSuffix = ".timeindex"
 
-// inPrefetchBackoff reports whether no place is to be foreseen in the partition now.
+// inPrefetchBackoff reports whether prefetching in the partition is suspended.
 func (p *Partition) inPrefetchBackoff(now time.Time) bool {
 	last := p.lastPrefetch.Load()
 	return last > 0 && now.Sub(time.Unix(last, 0)) < unusedPrefetchBackoff
 }
 
-// claimPrefetch reports whether a place may be fetched in the partition, and notes that one is.
+// claimPrefetch reports whether a prefetch in the partition may start, and if so records the
+// prefetch.
 func (p *Partition) claimPrefetch(now time.Time) bool {
 	last := p.lastPrefetch.Load()
 	return !p.inPrefetchBackoff(now) && p.lastPrefetch.CompareAndSwap(last, now.Unix())
 }
 
-// noteRemoteRead notes a read of a remote segment.
+// noteRemoteRead records a read of a remote segment, which ends the prefetch backoff.
 func (p *Partition) noteRemoteRead() {
 	if last := p.lastPrefetch.Load(); last > 0 {
 		p.lastPrefetch.CompareAndSwap(last, -last)
 	}
 }
 
-// prefetchTargets returns where a consumer that reads at off in this segment is likely to read in the other partitions of the topic, the nearest
-// numbers first. That is at their oldest records if it reads its own there, and else at those of the same time.
+// prefetchTargets predicts where a consumer that reads this segment at off will read in the topic's
+// other partitions. The partitions with the closest numbers come first. If the consumer reads the
+// oldest records of this partition, the targets are the oldest records of the others. Otherwise
+// they are the records with the same timestamp.
 func (r *remoteObject) prefetchTargets(off int64) []chunkcache.Place {
 	v := r.f.v
 	oldest := off == 0 && r.partition.isOldestSegment(r.f)
@@ -57,7 +61,7 @@ func (r *remoteObject) prefetchTargets(off int64) []chunkcache.Place {
 	}
 	var targets []chunkcache.Place
 	for _, p := range v.siblingPartitions(r.partition) {
-		if p.inPrefetchBackoff(time.Now()) { // before its indexes are read
+		if p.inPrefetchBackoff(time.Now()) { // avoid reading the partition's indexes
 			continue
 		}
 		if target, ok := p.prefetchTargetAt(at, oldest); ok {
@@ -75,7 +79,8 @@ func (p *Partition) isOldestSegment(f *File) bool {
 	return len(p.segments) > 0 && p.segments[0].file == f
 }
 
-// siblingPartitions returns the other tiered partitions of a topic, those with the nearest numbers first.
+// siblingPartitions returns the other tiered partitions of a topic, those with the closest numbers
+// first.
 func (v *Volume) siblingPartitions(own *Partition) (others []*Partition) {
 	distance := map[*Partition]int{}
 	v.mu.RLock()
@@ -92,7 +97,8 @@ func (v *Volume) siblingPartitions(own *Partition) (others []*Partition) {
 	return others
 }
 
-// prefetchTargetAt returns the place of the records of a time, in ms, or of the oldest ones; false if they are local.
+// prefetchTargetAt returns the position of the records with the timestamp at, in ms, or of the
+// oldest records. It returns false if these records are local.
 func (p *Partition) prefetchTargetAt(at int64, oldest bool) (chunkcache.Place, bool) {
 	for _, s := range p.Segments() {
 		if !oldest && hasObject(s.State) && s.Record.MaxTimestamp/1000 < at {
@@ -112,7 +118,7 @@ func (p *Partition) prefetchTargetAt(at int64, oldest bool) (chunkcache.Place, b
 	return chunkcache.Place{}, false
 }
 
-// timeAt returns the timestamp of the records at an offset in bytes, in ms.
+// timeAt returns the timestamp, in ms, of the records at a byte position.
 func (r *remoteObject) timeAt(off int64) (at int64, err error) {
 	err = r.withTimeIndex(func(k segment.KafkaTimes) (err error) {
 		at, err = k.TimeAt(off)
@@ -121,7 +127,7 @@ func (r *remoteObject) timeAt(off int64) (at int64, err error) {
 	return at, err
 }
 
-// withTimeIndex opens the indexes beside a segment.
+// withTimeIndex opens the segment's local offset index and time index, and calls use with them.
 func (r *remoteObject) withTimeIndex(use func(segment.KafkaTimes) error) error {
 	dir, err := r.f.v.openDir(r.link.dir)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/tierfs/tierfs/internal/sys"
 )
 
-// Pace is called after each piece of a transfer with its bytes. It returns when the next piece may be fetched, or with
-// an error that ends the transfer.
+// A Pace limits the rate of a transfer. It is called after each piece with the size of the piece.
+// It returns when the next piece may be fetched, or returns an error to end the transfer.
 type Pace func(ctx context.Context, bytes int) error
 
 type pacedReader struct {
@@ -21,7 +21,7 @@ type pacedReader struct {
 	pace Pace
 }
 
-// newPacedReader reads r at a pace; nil: as fast as it comes.
+// newPacedReader limits the rate at which r is read. A nil pace means no limit.
 func newPacedReader(ctx context.Context, r io.Reader, pace Pace) io.Reader {
 	if pace == nil {
 		return r
@@ -39,11 +39,12 @@ func (p *pacedReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// flushChunkSize is how many bytes of a segment are handed to the disk at once.
+// flushChunkSize is the number of bytes that flushBehind writes back at once.
 const flushChunkSize = 8 << 20
 
-// flushBehind keeps no more than two pieces of a segment in memory that is for what brokers write and read. Its failure is
-// that of the fill: an fsync by the same descriptor would not report it again.
+// flushBehind writes the downloaded data back and drops it from the page cache, so that at most two
+// chunks compete with the broker's data for memory. An error must fail the rehydration, because a
+// later fsync on the same descriptor would not report the error again.
 func (w *rehydration) flushBehind() error {
 	for w.off-w.flushed >= 2*flushChunkSize {
 		const whole = unix.SYNC_FILE_RANGE_WAIT_BEFORE | unix.SYNC_FILE_RANGE_WRITE | unix.SYNC_FILE_RANGE_WAIT_AFTER
@@ -54,16 +55,19 @@ func (w *rehydration) flushBehind() error {
 		if err != nil {
 			return sys.PathError("sync_file_range", "", err)
 		}
-		_ = unix.Fadvise(w.fd, w.flushed, flushChunkSize, unix.FADV_DONTNEED) // advice
+		_ = unix.Fadvise(w.fd, w.flushed, flushChunkSize, unix.FADV_DONTNEED) // only advisory
 		w.flushed += flushChunkSize
 	}
 	return nil
 }
 
-// BringBack makes a segment a local file again on an operator's behalf, at a pace; nil: as fast as it can. Reads and
-// changes go on meanwhile. An eviction under way is taken back. A quarantined segment is refused.
+// BringBack rehydrates a segment at an operator's request. pace limits the rate, and may be nil.
+// Reads and changes of the segment continue meanwhile. BringBack cancels an eviction that is in
+// flight, and refuses a quarantined segment.
 func (v *Volume) BringBack(ctx context.Context, f *File, pace Pace) error {
-	f.ensureUse().rehydrateRequested.Store(time.Now().UnixNano()) // before it is local: an eviction must not be faster
+	// Record the request before the file is local, so that the evictor cannot get to the file
+	// first.
+	f.ensureUse().rehydrateRequested.Store(time.Now().UnixNano())
 	pace = yieldToReaders(v.opt.Cache, pace)
 	for {
 		switch f.State() {
@@ -99,7 +103,8 @@ func yieldToReaders(cache *chunkcache.Cache, pace Pace) Pace {
 	}
 }
 
-// Recalled is when BringBack was last asked for the file by this mount; zero: never.
+// Recalled returns when [Volume.BringBack] was last called for the file during this mount, or the
+// zero time if it never was.
 func (f *File) Recalled() time.Time {
 	if use := f.use.Load(); use != nil {
 		if at := use.rehydrateRequested.Load(); at != 0 {
@@ -109,8 +114,9 @@ func (f *File) Recalled() time.Time {
 	return time.Time{}
 }
 
-// GiveUpObject makes an uploaded segment one that is only local: its objects get a tombstone. The local file is durable
-// before. Other segments stay as they are.
+// GiveUpObject takes an uploaded segment back to the state Local. It makes the local file durable,
+// and then writes a tombstone for the segment's objects. It does not change a segment in any other
+// state.
 func (v *Volume) GiveUpObject(f *File) error {
 	fd, err := f.open(unix.O_RDONLY)
 	if err != nil {
@@ -125,7 +131,7 @@ func (v *Volume) GiveUpObject(f *File) error {
 	if f.state != Uploaded {
 		return nil
 	}
-	// The name may be back only in memory: its fsync may have failed.
+	// The rename back to N.log may not be durable, because the fsync after it may have failed.
 	if err := v.point("leave:dirsync", func() error { return v.syncDir(f.transferInfo().markerLink.dir) }); err != nil {
 		return err
 	}

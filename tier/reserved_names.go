@@ -10,8 +10,8 @@ import (
 	"github.com/tierfs/tierfs/internal/sys"
 )
 
-// Reserves reports whether a name in a directory of the volume does not exist through the mount, and cannot be made there,
-// because tierfs keeps something of its own under it.
+// Reserves reports whether tierfs reserves a name in a directory for its own files. Such a name is
+// not visible through the mount, and cannot be created there.
 func (v *Volume) Reserves(d Dir, name string) bool {
 	return source.ReservedBy(v.hasMarker, d.FD, name == source.StateDir && v.isRoot(d), name)
 }
@@ -21,8 +21,8 @@ func (v *Volume) isRoot(d Dir) bool {
 	return err == nil && h == d.Handle
 }
 
-// hasMarker is [source.HasMarker] for a running volume: a segment that is being
-// brought back has a marker beside one of its hard links only.
+// hasMarker is [source.HasMarker] for an open volume. It also recognizes the other hard links of a
+// segment that is being rehydrated, whose marker is next to only one of its names.
 func (v *Volume) hasMarker(dir int, name string) bool {
 	if source.HasMarker(dir, name) {
 		return true
@@ -39,8 +39,8 @@ func (v *Volume) hasMarker(dir int, name string) bool {
 	return use != nil && use.hasNonSegmentName.Load()
 }
 
-// visibleName returns the name under which an entry below is seen in a directory of the volume;
-// false when it is not seen.
+// visibleName returns the name under which an entry of a backing directory appears in the mount, or
+// false if the entry is hidden.
 func (v *Volume) visibleName(d Dir, backingName string) (string, bool) {
 	if !v.Reserves(d, backingName) {
 		return backingName, true
@@ -48,8 +48,9 @@ func (v *Volume) visibleName(d Dir, backingName string) (string, bool) {
 	return source.VisibleOfRemote(backingName)
 }
 
-// checkMarkerName fails with EXDEV if no marker can stand in a directory for a visible name:
-// older versions would not know it for one, or somebody else has a file of its name.
+// checkMarkerName fails with EXDEV if a visible name cannot have a marker in a directory. That is
+// the case if older versions would not recognize the marker, or if an unrelated file has the
+// marker's name.
 func (v *Volume) checkMarkerName(dir int, name string) error {
 	if source.Hidden(name) {
 		return unix.EXDEV
@@ -66,8 +67,8 @@ func (v *Volume) checkMarkerName(dir int, name string) error {
 	return nil
 }
 
-// hasUploadsUnder reports whether objects may have been made of segments in the directory of
-// a path, or below it.
+// hasUploadsUnder reports whether segments in the directory at path, or in its subdirectories, may
+// have been uploaded.
 func (v *Volume) hasUploadsUnder(path string) bool {
 	v.mu.RLock()
 	defer v.mu.RUnlock()

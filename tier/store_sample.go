@@ -13,14 +13,15 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// objectSampleSize is how many objects are looked for to tell whether a store is the right one.
+// objectSampleSize is the number of objects that are checked to tell whether a store is the right
+// one.
 const objectSampleSize = 5
 
-// sampleObjects looks for some of the objects that the records name, until one is found.
-// evicted: only of segments that are nowhere else. all is how many there are, asked how
-// many were looked for.
+// sampleObjects checks a sample of the objects that the volume's markers refer to, and stops at the
+// first object that exists. If evicted is set, it considers only segments without a local copy.
+// total is the number of segments to sample from, and checked is the number of requests.
 func (v *Volume) sampleObjects(ctx context.Context, evicted bool) (found bool, total, checked int, err error) {
-	if v.Unread() > 0 { // one that is found says enough, none does not
+	if v.Unread() > 0 { // During the scan, only a positive result is conclusive.
 		if found, total, checked, err = v.sampleScannedObjects(ctx, evicted); found || err != nil {
 			return found, total, checked, err
 		}
@@ -37,7 +38,7 @@ func (v *Volume) sampleScannedObjects(ctx context.Context, evicted bool) (found 
 	for _, rec := range sampleEvenly(records, objectSampleSize) {
 		key, err := v.registry.Key(rec, source.LogSuffix)
 		if err != nil {
-			continue // its incarnation is unknown: it is quarantined
+			continue // the incarnation is unknown, so the segment is quarantined
 		}
 		checked++
 		info, err := v.opt.Store.Head(ctx, key)
@@ -60,7 +61,7 @@ func (v *Volume) firstMissing(ctx context.Context) (string, error) {
 	for _, rec := range sampleEvenly(v.sortedMarkers(true), objectSampleSize) {
 		key, err := v.registry.Key(rec, source.LogSuffix)
 		if err != nil {
-			continue // its incarnation is unknown: it is quarantined
+			continue // the incarnation is unknown, so the segment is quarantined
 		}
 		if info, err := v.opt.Store.Head(ctx, key); err != nil || info.Size != remote.StoredSize(rec) {
 			if errors.Is(err, objstore.ErrNotFound) {
@@ -72,7 +73,8 @@ func (v *Volume) firstMissing(ctx context.Context) (string, error) {
 	return "", nil
 }
 
-// sortedMarkers are those of the segments whose objects should be there, in a fixed order.
+// sortedMarkers returns the markers of the segments whose objects should exist, oldest first. If
+// evicted is set, it omits the segments that are still local.
 func (v *Volume) sortedMarkers(evicted bool) []marker.Record {
 	var all []marker.Record
 	for _, f := range v.allFiles() {
@@ -88,8 +90,8 @@ func (v *Volume) sortedMarkers(evicted bool) []marker.Record {
 	return all
 }
 
-// sampleEvenly picks up to most of all: the last one, which a clean-up takes last, and others
-// at equal distances before it.
+// sampleEvenly picks up to limit evenly spaced markers. It begins with the newest, whose object a
+// cleanup would delete last.
 func sampleEvenly(all []marker.Record, limit int) []marker.Record {
 	n := min(len(all), limit)
 	out := make([]marker.Record, n)

@@ -19,8 +19,8 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// Volume is a source directory with its catalog. All methods may be called in
-// parallel.
+// A Volume is a backing directory together with its in-memory catalog of partitions and files. All
+// methods may be called in parallel.
 type Volume struct {
 	opt  Options
 	root int
@@ -47,32 +47,32 @@ type Volume struct {
 	watches      watchSet
 	moveThrottle moveThrottle
 	group        *share.Group
-	mustRenew    atomic.Bool // the holds in the records are in doubt: see RenewHolds
-	blockSize    int64       // bytes of the disk that a small file takes
+	mustRenew    atomic.Bool // the markers' references are unreliable; see RenewHolds
+	blockSize    int64       // the disk usage of a small file, in bytes
 	scanner      *scanner
 	seeder       *seeder
 	repairer     *repairer
 
-	mu         sync.RWMutex   // guards what follows
+	mu         sync.RWMutex   // the catalog lock; guards the fields below
 	broker     *layout.Broker // nil while the layout is undecided
 	files      map[handle.Handle]*File
 	partitions map[handle.Handle]*Partition
-	renewed    map[marker.HoldID]bool        // holds that RenewHolds has made
-	compacted  map[layout.Partition]struct{} // that the broker says it compacts
+	renewed    map[marker.HoldID]bool        // the references that RenewHolds has created
+	compacted  map[layout.Partition]struct{} // the partitions that the broker lists as compacted
 	onChange   func(handle.Handle)
 }
 
-// StateDir is a descriptor of .tierfs, for the cache's default place. It stays
-// the volume's.
+// StateDir returns a descriptor of .tierfs, which is the default location of the chunk cache. The
+// descriptor belongs to the volume.
 func (v *Volume) StateDir() int { return v.dirs.base }
 
-// openDir opens a directory of the source for *at calls and for its fsync.
+// openDir opens a backing directory for the *at system calls and for fsync.
 func (v *Volume) openDir(h handle.Handle) (int, error) {
 	return h.Open(v.root, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC)
 }
 
-// OnChange names the function that is told when attributes of an inode changed
-// without the kernel's knowledge. It is called with no lock held.
+// OnChange sets the function that is called when the attributes of an inode have changed without
+// the kernel's knowledge. The function is called with no lock held.
 func (v *Volume) OnChange(f func(handle.Handle)) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -88,13 +88,15 @@ func (v *Volume) notifyAttrChange(h handle.Handle) {
 	}
 }
 
-// step runs one durable step on the local disk between its two named points. If the
-// disk is full, the reserve gives way: a step can be run again after an ENOSPC.
+// step runs one durable step on the local disk between the crash-test hooks name and name+":done".
+// If the disk is full, it frees space from the reserve and calls do again, so do must be safe to
+// repeat after ENOSPC.
 func (v *Volume) step(name string, do func() error) error {
 	return v.point(name, func() error { return v.reserve.Step(do) })
 }
 
-// point runs what is no step of that kind between two named points.
+// point runs do between the crash-test hooks name and name+":done". Unlike step, it does not retry
+// on ENOSPC.
 func (v *Volume) point(name string, do func() error) error {
 	if v.opt.Step != nil {
 		v.opt.Step(name)
@@ -108,16 +110,17 @@ func (v *Volume) point(name string, do func() error) error {
 	return nil
 }
 
-// Refused says why a step was not taken. It is no failure.
+// Refused is the error of an operation whose conditions are not met. It does not indicate a
+// failure.
 type Refused struct{ Reason layout.Reason }
 
 func (r *Refused) Error() string { return "refused: " + string(r.Reason) }
 
 func refuse(r layout.Reason) error { return &Refused{r} }
 
-// FileOf returns the file of an inode, with a reference that the caller releases.
-// One that was unlinked while it was remote, in this life of the volume or in an
-// earlier one, still has its bytes, as long as somebody has it open.
+// FileOf returns the File of an inode, with a reference that the caller must release. A segment
+// that was unlinked while it was remote stays readable as long as it is open, even across a
+// takeover.
 func (v *Volume) FileOf(h handle.Handle) *File {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -136,15 +139,15 @@ func (v *Volume) fileLocked(h handle.Handle) *File {
 	return f
 }
 
-// knownFile returns the file of an inode if there is one, without a reference.
+// knownFile returns the File of an inode, or nil if there is none. It takes no reference.
 func (v *Volume) knownFile(h handle.Handle) *File {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	return v.files[h]
 }
 
-// isDirty reports whether a file was written through the mount since its last fsync
-// or close, or is being written now.
+// isDirty reports whether a file is being written, or was written through the mount since its last
+// fsync or close.
 func (v *Volume) isDirty(dir int, name string) (bool, error) {
 	h, err := handle.At(dir, name)
 	if err != nil {
@@ -154,8 +157,7 @@ func (v *Volume) isDirty(dir int, name string) (bool, error) {
 	return f != nil && (f.dirty.Load() || f.mutating.Load() > 0), nil
 }
 
-// dropIfUnused forgets a file that neither the kernel nor the catalog needs. The
-// caller holds v.mu. A file with known names is the catalog's.
+// dropIfUnused forgets a file that neither the kernel nor the catalog needs. The caller holds v.mu.
 func (v *Volume) dropIfUnused(f *File) {
 	if f.refs > 0 || f.opens.Load() > 0 || f.catalogued {
 		return
@@ -163,14 +165,14 @@ func (v *Volume) dropIfUnused(f *File) {
 	delete(v.files, f.handle)
 }
 
-// Broker returns whose the volume is, nil while that is not known.
+// Broker returns the rules of the volume's broker, or nil while the layout is unknown.
 func (v *Volume) Broker() *layout.Broker {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	return v.broker
 }
 
-// Bounds reads what the broker's checkpoints allow.
+// Bounds reads the broker's checkpoints, which limit what may be evicted.
 func (v *Volume) Bounds() (layout.Bounds, error) {
 	rules := v.Broker()
 	if rules == nil {

@@ -10,15 +10,15 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
-// SmallDisk makes a file system of 24 MiB in a file and mounts it until the test ends:
-// one that, unlike tmpfs, needs blocks for directories and for names. So many percent
-// of it are root's.
+// SmallDisk creates an ext4 file system of 24 MiB in a file, and mounts it until the test ends.
+// Unlike tmpfs, it needs blocks for directories and their entries. percentRoot percent of the
+// blocks are reserved for root.
 func SmallDisk(t testing.TB, percentRoot int) string {
 	t.Helper()
 	return Disk(t, 24<<20, percentRoot)
 }
 
-// Disk is SmallDisk of another size, in bytes. Of the disk below it takes only what is written.
+// Disk is SmallDisk with a size in bytes. The image is a sparse file.
 func Disk(t testing.TB, size int64, percentRoot int) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -32,5 +32,5 @@ func Disk(t testing.TB, size int64, percentRoot int) string {
 	return path
 }
 
-// Eat takes all the room of a disk: see [disktest.Eat].
+// Eat uses up all free space of a disk. See [disktest.Eat].
 func Eat(path string) error { return disktest.Eat(path) }

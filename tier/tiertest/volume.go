@@ -1,8 +1,8 @@
-// Package tiertest writes volumes as a long life leaves them, for tests and
-// benchmarks that need many segments: files are written straight, without a broker,
-// an upload or an fsync. It also makes the small disks that fill up.
+// Package tiertest generates volumes that look as if they had been tiered for a long time, for
+// tests and benchmarks that need many segments. It writes the files directly, without a broker,
+// uploads or fsyncs. It also creates small file systems for full-disk tests.
 //
-// The form on disk is that of package source.
+// Package source defines the on-disk format.
 package tiertest
 
 import (
@@ -24,26 +24,27 @@ import (
 
 const (
 	perSegment = 1_000_000 // records
-	// SegmentSize is what the broker sees of each remote segment, in bytes.
+	// SegmentSize is the size of each remote segment as the broker sees it, in bytes.
 	SegmentSize = 1 << 30
-	// writers is how many directories are written at once; more only wait for each other.
+	// writers is the number of directories that are written in parallel. More writers would only
+	// contend with each other.
 	writers = 2
-	// id is the volume's; there is only ever one of them on a machine.
+	// id is the volume's id. It can be fixed, because a machine has only one such volume at a time.
 	id = "00112233445566778899aabbccddeeff"
 )
 
-// Plan says what Plant writes.
+// Plan describes the volume that Plant writes.
 type Plan struct {
-	Prefix     string // of the store's keys
-	Partitions int    // of one topic, "t"
-	Segments   int    // remote ones in each, beside an empty active one
-	// Bucket is the directory of a store that gets the objects, without their bytes. "": they do not exist.
+	Prefix     string // the prefix of the store's keys
+	Partitions int    // the number of partitions of the only topic, "t"
+	Segments   int    // remote segments per partition, in addition to an empty active segment
+	// Bucket is the path of a directory store in which the objects are created as sparse files. If
+	// it is empty, no objects are created.
 	Bucket string
 }
 
-// Plant makes the empty directory root a Kafka log directory that was tiered for
-// long: each partition has remote segments with their index files, and an active
-// segment.
+// Plant turns the empty directory root into a Kafka log directory that has been tiered for a long
+// time. Each partition has remote segments with their index files, and an active segment.
 func Plant(root string, plan Plan) error {
 	for _, dir := range []string{".tierfs", ".tierfs/partitions"} {
 		if err := os.Mkdir(filepath.Join(root, dir), 0o700); err != nil {
@@ -101,7 +102,7 @@ func (plan Plan) partition(root, name string) error {
 	return nil
 }
 
-// writeEvicted writes an evicted segment and what Kafka keeps beside it into an open directory.
+// writeEvicted writes an evicted segment and its index files into an open directory.
 func writeEvicted(dir int, inc marker.Incarnation, start uint64) (marker.Record, error) {
 	index := []byte("\x00\x00\x00\x00\x00\x00\x00\x00")
 	rec := marker.Record{
@@ -119,7 +120,8 @@ func writeEvicted(dir int, inc marker.Incarnation, start uint64) (marker.Record,
 	return rec, writeFile(dir, stem+".timeindex", index)
 }
 
-// writeFile is os.WriteFile for a new file in an open directory, in three system calls: there may be millions.
+// writeFile is os.WriteFile for a new file in an open directory. It needs only three system calls,
+// because there may be millions of files.
 func writeFile(dir int, name string, content []byte) error {
 	fd, err := unix.Openat(dir, name, unix.O_CREAT|unix.O_EXCL|unix.O_WRONLY|unix.O_CLOEXEC, 0o644)
 	if err != nil {
@@ -129,11 +131,12 @@ func writeFile(dir int, name string, content []byte) error {
 	return errors.Join(err, unix.Close(fd))
 }
 
-// objects puts those of a partition into a store that is a directory. They are names of a few files that are holes.
+// objects creates the objects of a partition in a directory store. The objects are hard links to a
+// few sparse files.
 type objects struct {
 	bucket       string
 	registration source.Registration
-	first        map[string]string // the first object's path by the suffix
+	first        map[string]string // the path of the first object with each suffix
 }
 
 func (o *objects) add(rec marker.Record) error {
