@@ -12,15 +12,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrStopping means that the daemon is about to end, and gets no new holder.
+// ErrStopping means that the daemon is shutting down, and therefore gets no new supervisor.
 var ErrStopping = errors.New("this daemon is shutting down")
 
-// Adopt starts a new holder process for this daemon. It executes the kept Binary with args (args[0] is the program's name) and env in a new session,
-// and passes it all kept descriptors. That process must call [Inherit] and [Supervise]. When Adopt returns nil, the new holder keeps the descriptors
-// and watches this process.
+// Adopt starts a new supervisor process for this daemon. It executes the stored Binary with args
+// (args[0] is the program's name) and env in a new session, and passes it all stored descriptors.
+// That process must call [Inherit] and [Supervise]. When Adopt returns nil, the new supervisor
+// keeps the descriptors and watches this process.
 //
-// An earlier holder process that still lives, for instance because it was stopped, is killed. After an error there is no holder, and Lost is never
-// closed. Adopt takes a few seconds at most. Put and the other calls to the holder wait meanwhile.
+// If an earlier supervisor process still exists, for instance because it was stopped, Adopt kills
+// it. After an error there is no supervisor, and the channel of Lost is never closed. Adopt takes a
+// few seconds at most. Put and the other calls to the supervisor block meanwhile.
 func (k *Keeper) Adopt(args, env []string) error {
 	k.sendMu.Lock()
 	defer k.sendMu.Unlock()
@@ -28,7 +30,8 @@ func (k *Keeper) Adopt(args, env []string) error {
 		return errors.New("the service manager is the supervisor")
 	}
 	if k.isEnding() {
-		return ErrStopping // the new holder would not know that this daemon ends on purpose, and start another one
+		// a new supervisor would not know that the exit is deliberate, and would restart the daemon
+		return ErrStopping
 	}
 	k.endHolders(true)
 	l, limit, err := k.startHolder(args, env)
@@ -41,7 +44,7 @@ func (k *Keeper) Adopt(args, env []string) error {
 	if err != nil {
 		return fmt.Errorf("start a supervisor: %w", err)
 	}
-	if hungUp(l.sock) { // the new holder died before k.link was set, so linkLost ignored it
+	if hungUp(l.sock) { // the new supervisor died before k.link was set, so linkLost ignored it
 		k.link, k.lostLink = nil, l
 		close(k.lost)
 	}
@@ -54,7 +57,8 @@ func (k *Keeper) isEnding() bool {
 	return k.ending
 }
 
-// endHolders kills the lost holder process, and the current one too if current is true.
+// killSupervisors kills the lost supervisor process, and also the current supervisor if current is
+// true.
 func (k *Keeper) endHolders(current bool) {
 	k.mu.Lock()
 	old := []*link{k.lostLink}
@@ -71,14 +75,15 @@ func (k *Keeper) endHolders(current bool) {
 	}
 }
 
-// startHolder starts a new holder process and returns the link to it. limit is the time after which it kills a silent daemon.
+// startSupervisor starts a new supervisor process and returns the link to it. limit is the
+// supervisor's watchdog timeout.
 func (k *Keeper) startHolder(args, env []string) (_ *link, limit time.Duration, err error) {
 	theirs, ours, err := socketPair()
 	if err != nil {
 		return nil, 0, err
 	}
 	pid, pidfd, err := k.spawnHolder(theirs, args, env)
-	closeFD(theirs) // as long as it is open here, the new holder's death is not seen
+	closeFD(theirs) // while this end is open here, the supervisor's death cannot be detected
 	if err != nil {
 		closeFD(ours)
 		return nil, 0, err
@@ -90,7 +95,7 @@ func (k *Keeper) startHolder(args, env []string) (_ *link, limit time.Duration, 
 	} else if l, err = newLink(ours, pid, k.linkLost); err == nil {
 		return l, limit, nil
 	}
-	_ = unix.PidfdSendSignal(pidfd, unix.SIGKILL, nil, 0) // an error means that it has ended
+	_ = unix.PidfdSendSignal(pidfd, unix.SIGKILL, nil, 0) // an error means that the process has exited
 	if ended(pidfd, reapWait) {
 		reapChild(pid, unix.WNOHANG)
 	}
@@ -108,8 +113,8 @@ func (k *Keeper) spawnHolder(sock int, args, env []string) (pid, pidfd int, err 
 		&syscall.SysProcAttr{Setsid: true}, func(error) {})
 }
 
-// receiveLimit waits for the first message of a new holder, which sends it when it has all descriptors. It returns the time after which the holder
-// kills a silent daemon.
+// receiveWatchdogTimeout waits for the first message of a new supervisor, which the supervisor
+// sends once it has all descriptors. It returns the watchdog timeout from that message.
 func receiveLimit(sock int) (time.Duration, error) {
 	buf := make([]byte, maxMessage)
 	for until := time.Now().Add(sendWait); time.Now().Before(until); {

@@ -15,13 +15,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// oomScore makes the kernel kill almost any other process first when memory is short: without the daemon, all users of the mount hang.
+// oomScore makes the OOM killer prefer almost any other process, because all users of the mount
+// hang without the daemon.
 const oomScore = "-900"
 
-// signalDelay is how long after the end of the context a signal may arrive that caused it.
+// signalDelay is how long to wait, after the context has ended, for a signal that may have caused
+// the cancellation.
 const signalDelay = 50 * time.Millisecond
 
-// prepare sets limits that the daemon inherits. If the kernel refuses them, the mount works, but is less safe when memory or descriptors are short.
+// prepare sets the OOM score and the open file limit, which the daemon inherits. If the kernel
+// rejects them, the mount works, but is less safe when memory or descriptors run short.
 func (s *supervisor) prepare() {
 	if err := os.WriteFile("/proc/self/oom_score_adj", []byte(oomScore), 0); err != nil {
 		s.warnWhenReady("cannot lower the OOM score", err)
@@ -31,7 +34,8 @@ func (s *supervisor) prepare() {
 	}
 }
 
-// warnWhenReady logs a warning as soon as a daemon is ready. If the first one refuses to start, its reason is then the only line.
+// warnWhenReady logs a warning as soon as a daemon is ready. The delay ensures that if the first
+// daemon refuses to start, its reason is the only line of output.
 func (s *supervisor) warnWhenReady(what string, err error) {
 	if s.policy.everReady {
 		s.log.Warn(what, "err", err)
@@ -40,7 +44,7 @@ func (s *supervisor) warnWhenReady(what string, err error) {
 	s.delayedWarnings = append(s.delayedWarnings, func() { s.log.Warn(what, "err", err) })
 }
 
-// start starts the daemon with all kept descriptors.
+// start starts the daemon with all stored descriptors.
 func (s *supervisor) start() error {
 	ours, theirs, err := socketPair()
 	if err != nil {
@@ -73,8 +77,10 @@ func watchdogVar(limit time.Duration) string {
 	return "WATCHDOG_USEC=" + strconv.FormatInt(limit.Microseconds(), 10)
 }
 
-// spawn executes the kept binary with the descriptors of kept and more, from number 3 on. The binary is one of them, and is executed as
-// /proc/self/fd/N of the child, because another file may lie at its path by now. refused is called if the kernel refuses PR_SET_IO_FLUSHER.
+// spawn executes the stored binary and passes it the descriptors in kept and more, numbered from 3.
+// The binary is one of these descriptors. It is executed as the child's /proc/self/fd/N, because
+// the file at its path may have been replaced. refused is called if the kernel rejects
+// PR_SET_IO_FLUSHER.
 func spawn(kept, more map[string]int, args, env []string, attr *syscall.SysProcAttr, refused func(error)) (pid, pidfd int, err error) {
 	null, err := unix.Open("/dev/null", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -103,12 +109,12 @@ func spawn(kept, more map[string]int, args, env []string, attr *syscall.SysProcA
 		Env: append(env, listenEnv(names, nil)...), Files: files, Sys: attr,
 	})
 	if !was {
-		_, _ = ioFlusher(false) // if the kernel refused to set the flag, it refuses this too, and nothing is to be undone
+		_, _ = ioFlusher(false) // fails only if setting the flag failed too
 	}
 	if err != nil {
 		return 0, -1, fmt.Errorf("execute the stored binary: %w", err)
 	}
-	if pidfd < 0 { // a kernel without CLONE_PIDFD. The pid is still the child's, because nobody has reaped it
+	if pidfd < 0 { // no CLONE_PIDFD; the pid is still valid, because the child has not been reaped
 		if pidfd, err = unix.PidfdOpen(pid, 0); err != nil {
 			return 0, -1, fmt.Errorf("pidfd_open: %w", err)
 		}
@@ -116,7 +122,8 @@ func spawn(kept, more map[string]int, args, env []string, attr *syscall.SysProcA
 	return pid, pidfd, nil
 }
 
-// reap returns the exit status of the daemon as a shell would show it. known is false for an adopted daemon, which is no child of this process.
+// reap returns the exit status of the daemon as a shell would show it. known is false for an
+// adopted daemon, which is not a child of this process.
 func (s *supervisor) reap() (status int, known bool) {
 	if s.pid == 0 {
 		return 1, false
@@ -124,7 +131,8 @@ func (s *supervisor) reap() (status int, known bool) {
 	return reapChild(s.pid, 0)
 }
 
-// reapChild is wait4(2) with flags for one child. known is false if the process has not ended, or is no child.
+// reapChild calls wait4(2) with flags for one child. known is false if the process has not exited,
+// or is not a child.
 func reapChild(pid, flags int) (status int, known bool) {
 	var ws unix.WaitStatus
 	for {
@@ -141,21 +149,22 @@ func reapChild(pid, flags int) (status int, known bool) {
 	}
 }
 
-// closeDaemon closes the descriptors of a daemon that has ended.
+// closeDaemon closes the descriptors of a daemon that has exited.
 func (s *supervisor) closeDaemon() {
 	closeFD(s.pidfd)
 	closeFD(s.sock)
 	s.pid, s.pidfd, s.sock = 0, -1, -1
 }
 
-// listen wakes the loop of Supervise for each signal and for the end of ctx. stop ends that.
+// listen wakes the loop of Supervise for each signal and when ctx ends, until stop is called.
 func (s *supervisor) listen(ctx context.Context) (stop func()) {
 	caught := make(chan os.Signal, cap(s.signals))
 	signal.Notify(caught, unix.SIGTERM, unix.SIGINT)
-	if !signal.Ignored(unix.SIGHUP) { // nohup(1) makes it ignored
+	if !signal.Ignored(unix.SIGHUP) { // nohup(1) ignores SIGHUP
 		signal.Notify(caught, unix.SIGHUP)
 	}
-	// SIGPIPE would end this process when nobody reads its log any more. Nobody reads this channel: it only replaces the default action.
+	// SIGPIPE would terminate this process if the reader of its log exited. The channel is never
+	// read; it only overrides the default action.
 	pipe := make(chan os.Signal, 1)
 	signal.Notify(pipe, unix.SIGPIPE)
 	quit := make(chan struct{})
@@ -169,7 +178,8 @@ func (s *supervisor) listen(ctx context.Context) (stop func()) {
 	}
 }
 
-// collectSignals queues the caught signals, and a SIGTERM for the end of ctx, unless a signal has caused that end.
+// collectSignals queues the caught signals. It also queues a SIGTERM when ctx ends, unless a signal
+// has caused the cancellation.
 func (s *supervisor) collectSignals(ctx context.Context, caught <-chan os.Signal, quit <-chan struct{}) {
 	ended, asked := ctx.Done(), false
 	var signalDue <-chan time.Time
@@ -191,14 +201,16 @@ func (s *supervisor) collectSignals(ctx context.Context, caught <-chan os.Signal
 		}
 		select {
 		case s.signals <- sig:
-		default: // the queue is full of signals, so that one more changes nothing
+		default: // the queue is full, so one more signal makes no difference
 		}
-		_, _ = unix.Write(s.wake, []byte{1, 0, 0, 0, 0, 0, 0, 0}) // an error means that the counter is not 0, so that the loop wakes anyway
+		// an error means that the counter is not 0, so the loop wakes anyway
+		_, _ = unix.Write(s.wake, []byte{1, 0, 0, 0, 0, 0, 0, 0})
 	}
 }
 
-// forward sends the queued signals to the daemon. While a new daemon starts again after a death, the first signal is kept until that one is ready: it
-// may not handle signals yet, and would die. A second signal is sent at once, because somebody insists.
+// forward sends the queued signals to the daemon. While a replacement daemon is starting, the first
+// signal is deferred until that daemon is ready, because the daemon may not handle signals yet and
+// would die. A second signal is sent immediately, because the operator insists.
 func (s *supervisor) forward() {
 	for {
 		select {
@@ -214,7 +226,7 @@ func (s *supervisor) forward() {
 	}
 }
 
-// keepSignal keeps a signal until the next daemon is ready.
+// deferSignal queues a signal until the next daemon is ready.
 func (s *supervisor) keepSignal(sig syscall.Signal) {
 	if !slices.Contains(s.keptSignals, sig) {
 		s.log.Info("queued a signal for the next daemon", "signal", sig.String())

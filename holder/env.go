@@ -10,13 +10,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// variables are the environment variables between a holder and its daemon. The daemon's children must not get them.
+// protocolVars are the environment variables that a supervisor sets for its daemon. The daemon's
+// children must not inherit them.
 var variables = []string{
 	"LISTEN_FDS", "LISTEN_FDNAMES", "LISTEN_PID", "LISTEN_PIDFDID", "LISTEN_FDS_AT", "HOLDER_PID",
 	"NOTIFY_SOCKET", "FDSTORE", "WATCHDOG_USEC", "WATCHDOG_PID",
 }
 
-// withoutVariables returns env without these variables.
+// withoutProtocolVars returns a copy of env without protocolVars.
 func withoutVariables(env []string) []string {
 	return slices.DeleteFunc(slices.Clone(env), func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
@@ -33,8 +34,8 @@ func unsetVariables() error {
 	return nil
 }
 
-// inherited returns the descriptors that were passed to this process, by name, with close-on-exec set. If several have the same name, it returns the
-// first and closes the others.
+// inherited returns the descriptors that were passed to this process, by name, with close-on-exec
+// set. If several descriptors have the same name, it returns the first and closes the others.
 func inherited(getenv func(string) string) (map[string]int, error) {
 	if getenv("LISTEN_FDS") == "" {
 		return map[string]int{}, nil
@@ -42,7 +43,7 @@ func inherited(getenv func(string) string) (map[string]int, error) {
 	names := strings.Split(getenv("LISTEN_FDNAMES"), ":")
 	if pid := getenv("LISTEN_PID"); pid != strconv.Itoa(os.Getpid()) {
 		if pid != "" || !slices.Contains(names, nameHolder) {
-			return map[string]int{}, nil // they were meant for a process that started this one
+			return map[string]int{}, nil // they were meant for an ancestor of this process
 		}
 	}
 	numbers, err := listenNumbers(getenv)
@@ -92,7 +93,8 @@ func listenNumbers(getenv func(string) string) ([]int, error) {
 	return numbers, nil
 }
 
-// listenEnv returns the variables for descriptors with these names. Their numbers are those in at, or 3 and on if at is nil.
+// listenEnv returns the environment variables that pass descriptors with the given names. at
+// contains their numbers, or is nil if they are consecutive from 3.
 func listenEnv(names []string, at []int) []string {
 	env := []string{"LISTEN_FDS=" + strconv.Itoa(len(names)), "LISTEN_FDNAMES=" + strings.Join(names, ":")}
 	if at != nil {

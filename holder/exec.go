@@ -12,21 +12,24 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrNoHolder means that nobody keeps the descriptors that the next daemon needs.
+// ErrNoHolder means that there is no supervisor to keep the descriptors that the next daemon needs.
 var ErrNoHolder = errors.New("there is no supervisor")
 
-// Exec replaces the program of this process by another binary, a descriptor that is open for reading. args[0] is the program's name. The pid, the
-// holder and the kept descriptors stay, and the new binary is kept as Binary. The new program must call [Connect].
+// Exec replaces this process's program with another binary, given as a descriptor that is open for
+// reading. args[0] is the program's name. The pid, the supervisor and the stored descriptors
+// remain, and the new binary is stored as Binary. The new program must call [Connect].
 //
-// The holder learns of it before: if the new program dies before it is ready, the holder starts the old binary again. Exec returns only if it fails.
-// Then all is as before, also the kept Binary. Without a holder it fails with [ErrNoHolder].
+// Exec notifies the supervisor first, so that the supervisor restarts the old binary if the new
+// program dies before it is ready. Exec returns only if it fails, and everything is then unchanged,
+// including the stored Binary. Without a supervisor it fails with [ErrNoHolder].
 //
-// The kept descriptors have the same numbers in the new program (LISTEN_FDS_AT). The numbers from 3 on are in use here, and must not change their
-// meaning: the exec may fail, and other threads still write to them.
+// The stored descriptors keep their numbers in the new program (LISTEN_FDS_AT). They cannot be
+// renumbered from 3, because those numbers are in use: other threads still write to them, and the
+// exec may fail.
 func (k *Keeper) Exec(binary int, args, env []string) error {
 	k.sendMu.Lock()
 	defer k.sendMu.Unlock()
-	k.endHolders(false) // the new program would not know of a lost holder that still lives
+	k.endHolders(false) // the new program would not know about a lost supervisor that is still running
 	before, had := k.Take(Binary)
 	if had {
 		defer closeFD(before)
@@ -45,7 +48,8 @@ func (k *Keeper) Exec(binary int, args, env []string) error {
 	return err
 }
 
-// tryReport is report without the lock and without an error: an upgrade does not fail because the service manager does not answer.
+// tryReport is like report, but takes no lock and ignores errors, because an unresponsive service
+// manager must not fail an upgrade.
 func (k *Keeper) tryReport(text string) {
 	l, n, _ := k.peers()
 	switch {
@@ -56,7 +60,7 @@ func (k *Keeper) tryReport(text string) {
 	}
 }
 
-// exec executes the kept Binary in place, with all kept descriptors.
+// exec executes the stored Binary in place, with all stored descriptors.
 func (k *Keeper) exec(args, env []string) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -70,7 +74,7 @@ func (k *Keeper) exec(args, env []string) error {
 	case k.link != nil:
 		names, at = append(names, nameHolder), append(at, k.link.sock)
 		env = append(env, "HOLDER_PID="+strconv.Itoa(k.link.pid))
-	case k.storeMax == 0: // the holder was lost: if the new program died, the mount would end
+	case k.storeMax == 0: // the supervisor was lost, so a crash of the new program would end the mount
 		return ErrNoHolder
 	default:
 		env = append(env, "NOTIFY_SOCKET="+k.notify.path, "FDSTORE="+strconv.Itoa(k.storeMax))
@@ -82,7 +86,8 @@ func (k *Keeper) exec(args, env []string) error {
 	return execve(k.kept[Binary], at, args, env)
 }
 
-// execve executes the file of a descriptor in place, and lets it inherit others. Meanwhile nothing is forked, because a child would inherit them too.
+// execve executes the descriptor binary in place, and passes on the descriptors in inherit. It
+// blocks forks meanwhile, because a child would inherit the descriptors too.
 func execve(binary int, inherit []int, args, env []string) error {
 	syscall.ForkLock.Lock()
 	defer syscall.ForkLock.Unlock()
@@ -96,7 +101,8 @@ func execve(binary int, inherit []int, args, env []string) error {
 			return fmt.Errorf("make descriptor %d inheritable: %w", fd, err)
 		}
 	}
-	// A holder process has set this flag for its daemon, but systemd has not. If the kernel refuses it, the daemon works without.
+	// A supervisor process sets PR_SET_IO_FLUSHER for its daemon, but systemd does not. If the
+	// kernel rejects the flag, the daemon works without it.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	if was, err := ioFlusher(true); err == nil && !was {

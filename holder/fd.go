@@ -18,7 +18,8 @@ func dupFD(fd int) (int, error) {
 	return dup, nil
 }
 
-// takeFile returns a duplicate of a file's descriptor and closes the file. It does not use Fd, which may change the blocking mode of all duplicates.
+// takeFile returns a duplicate of a file's descriptor and closes the file. It avoids File.Fd, which
+// may change the blocking mode of all duplicates.
 func takeFile(f *os.File) (int, error) {
 	raw, err := f.SyscallConn()
 	if err != nil {
@@ -34,7 +35,8 @@ func takeFile(f *os.File) (int, error) {
 	return fd, f.Close()
 }
 
-// closeFD closes a descriptor, unless it is negative. Errors of close(2) are about written data, and nothing here writes to files.
+// closeFD closes a descriptor, unless it is negative. It ignores errors, because errors of close(2)
+// concern written data and this package writes to no files.
 func closeFD(fd int) {
 	if fd >= 0 {
 		_ = unix.Close(fd)
@@ -50,8 +52,8 @@ func socketPair() (ours, theirs int, err error) {
 	return pair[0], pair[1], nil
 }
 
-// poll waits until one of the descriptors has an event or the timeout is over. A negative timeout never is. A signal ends the wait early, without an
-// event.
+// poll waits until one of the descriptors has an event or the timeout expires. A negative timeout
+// never expires. A signal ends the wait early, without an event.
 func poll(fds []unix.PollFd, timeout time.Duration) error {
 	ms := -1
 	if timeout >= 0 {
@@ -69,7 +71,8 @@ func poll(fds []unix.PollFd, timeout time.Duration) error {
 	return nil
 }
 
-// ended waits until all threads of a process have ended. It reports false if that takes longer than timeout.
+// waitExit waits until all threads of a process have exited. It returns false if that takes longer
+// than timeout.
 func ended(pidfd int, timeout time.Duration) bool {
 	until := time.Now().Add(timeout)
 	for {
@@ -96,7 +99,7 @@ func hungUp(sock int) bool {
 	return err != nil || left == 0
 }
 
-// sendTimeout sets how long a send on a socket may wait for room in the queue.
+// setSendTimeout sets how long a send on a socket may wait for space in the queue.
 func sendTimeout(sock int, d time.Duration) error {
 	tv := unix.NsecToTimeval(int64(d))
 	if err := unix.SetsockoptTimeval(sock, unix.SOL_SOCKET, unix.SO_SNDTIMEO, &tv); err != nil {
@@ -105,7 +108,8 @@ func sendTimeout(sock int, d time.Duration) error {
 	return nil
 }
 
-// sendMessage sends one datagram, with a descriptor unless fd is negative. It may wait as long as sendTimeout has set.
+// sendMessage sends one datagram, with a descriptor unless fd is negative. It may block for the
+// time set by setSendTimeout.
 func sendMessage(sock int, text string, fd int) error {
 	var rights []byte
 	if fd >= 0 {
@@ -120,8 +124,8 @@ func sendMessage(sock int, text string, fd int) error {
 	}
 }
 
-// receiveMessage receives one datagram and its descriptors, with close-on-exec. It does not wait. A datagram that does not fit into buf is an
-// errMessage.
+// receiveMessage receives one datagram and its descriptors, with close-on-exec set. It does not
+// block. It returns errMessage if the datagram does not fit into buf.
 func receiveMessage(sock int, buf []byte) (n int, fds []int, err error) {
 	oob := make([]byte, unix.CmsgSpace(4*4))
 	for {

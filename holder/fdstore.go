@@ -10,9 +10,9 @@ import (
 // nameStoreWatch names a socket pair. The service manager keeps one end and the daemon the other.
 const nameStoreWatch = "store-watch"
 
-// WatchStore makes [Keeper.Lost] also report that the service manager has closed the kept
+// WatchStore makes [Keeper.Lost] also report that the service manager has closed the stored
 // descriptors. systemd does that without notice when it reloads a unit that no longer sets
-// FileDescriptorStoreMax. Kind is None from then on, and [Keeper.Adopt] starts a holder process
+// FileDescriptorStoreMax. Kind is None from then on, and [Keeper.Adopt] starts a supervisor process
 // that becomes the unit's main process.
 //
 // Call WatchStore at most once. It does nothing unless Kind is Systemd.
@@ -44,8 +44,9 @@ func (k *Keeper) WatchStore() error {
 	return nil
 }
 
-// storeSocket returns a socket whose peer is open only in the service manager's store. A duplicate
-// is kept under the peer's name, so that the peer is counted and dropped like any other descriptor.
+// storeSocket returns a socket whose peer is open only in the service manager's store. k.kept gets
+// a duplicate of the returned socket under the peer's name, so that the peer is counted and dropped
+// like any other descriptor.
 func (k *Keeper) storeSocket() (int, error) {
 	ours, theirs, err := socketPair()
 	if err != nil {
@@ -68,22 +69,22 @@ func (k *Keeper) storeSocket() (int, error) {
 func (k *Keeper) storeLost(*link) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !k.ending { // a daemon that ends drops the socket itself
+	if !k.ending { // a stopping daemon drops the socket itself
 		k.storeMax = 0
 		close(k.lost)
 	}
 }
 
-// resignAsMain makes a new holder process the unit's main process, if this process was that until
-// now. Otherwise systemd would stop the unit when this daemon dies. The holder also replaces
-// systemd's watchdog.
+// resignAsMain makes a new supervisor process the unit's main process, if this process had that
+// role until now. Otherwise systemd would stop the unit when this daemon dies. The supervisor also
+// replaces systemd's watchdog.
 func (k *Keeper) resignAsMain(holder int) {
 	k.mu.Lock()
 	n := k.notify
 	k.notify = nil
 	k.mu.Unlock()
 	if n != nil {
-		// An error means that the service manager is gone or stuck. The holder works without it.
+		// An error means that the service manager is gone or hung. The supervisor works without it.
 		_ = n.send("WATCHDOG_USEC=0\nMAINPID="+strconv.Itoa(holder), -1)
 	}
 }

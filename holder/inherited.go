@@ -10,8 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// RaiseFileLimit raises the limit of open files for this process and its children, to the kernel's maximum if that is allowed, else to the hard
-// limit. It returns the new limit. The daemon needs a descriptor for every file that the broker has open.
+// RaiseFileLimit raises the open file limit of this process and its children to the kernel's
+// maximum if that is permitted, and otherwise to the hard limit. It returns the new limit. The
+// daemon needs a descriptor for every file that the broker has open.
 func RaiseFileLimit() (limit uint64, err error) {
 	var now syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &now); err != nil {
@@ -28,10 +29,12 @@ func RaiseFileLimit() (limit uint64, err error) {
 	return now.Max, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &now)
 }
 
-// FlushIO sets PR_SET_IO_FLUSHER for all threads of this process: the kernel may need it to free memory, so its own allocations must not wait for
-// write-back. The flag belongs to a thread, and new threads inherit it. So FlushIO sets it on one thread and executes the program again, in place,
-// and does not return. If the process has the flag, as the daemon of a holder process has from the start, or the kernel refuses it, FlushIO returns
-// nil.
+// FlushIO sets PR_SET_IO_FLUSHER for all threads of this process. The kernel may depend on this
+// process to free memory, so the process's own allocations must not wait for write-back.
+//
+// The flag is per thread, and new threads inherit it. FlushIO therefore sets it on one thread and
+// re-executes the program in place, in which case it does not return. It returns nil if the kernel
+// rejects the flag, or if the process already has it, as the child of a supervisor process does.
 func FlushIO() error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -41,8 +44,8 @@ func FlushIO() error {
 	return unix.Exec("/proc/self/exe", os.Args, os.Environ())
 }
 
-// ioFlusher sets or clears PR_SET_IO_FLUSHER for this thread, from which new threads, children and executed programs inherit it. It returns the state
-// before.
+// ioFlusher sets or clears PR_SET_IO_FLUSHER for this thread. New threads, children and executed
+// programs inherit the flag. ioFlusher returns the previous state.
 func ioFlusher(on bool) (was bool, err error) {
 	r, _, errno := syscall.RawSyscall6(unix.SYS_PRCTL, unix.PR_GET_IO_FLUSHER, 0, 0, 0, 0, 0)
 	if errno != 0 {

@@ -11,43 +11,48 @@ import (
 	"time"
 )
 
-// Kind is who keeps the descriptors.
+// Kind is the kind of supervisor that keeps the descriptors.
 type Kind string
 
-// The kinds of holders.
+// These are the kinds of supervisors.
 const (
-	Process Kind = "process" // a holder process: see Supervise
+	Process Kind = "process" // a supervisor process; see Supervise
 	Systemd Kind = "systemd" // the fd store of the service manager
-	None    Kind = "none"    // nobody: the mount ends with this process
+	None    Kind = "none"    // no supervisor; the mount ends with this process
 )
 
-// sendWait is how long a message waits for a holder that does not read. After that the holder counts as lost.
+// sendTimeout is how long a message waits for a supervisor that does not read. After that time the
+// supervisor counts as lost.
 const sendWait = 5 * time.Second
 
-// A Keeper is the daemon's side: it gives descriptors to the holder, where they survive this process. It has a duplicate of each, for a new holder
-// and for a program that is executed in place.
+// A Keeper is the daemon's side of the protocol. It passes descriptors to the supervisor, where
+// they survive this process. It also keeps a duplicate of each descriptor, for a new supervisor and
+// for a program that is executed in place.
 //
-// All methods may be called in parallel. Put, Drop, Ready, Stopping, Beat, Adopt and Exec talk to the holder, one after the other, for a few seconds
-// each at most. The others never wait for it.
+// All methods are safe for concurrent use. Put, Drop, Ready, Stopping, Beat, Adopt and Exec send
+// messages to the supervisor. They are serialized, and each takes a few seconds at most. The other
+// methods never wait for the supervisor.
 //
-// No call fails because the holder process is lost. From then on Kind is None, and the channel of Lost is closed.
+// No call fails because the supervisor process is lost. After such a loss, Kind is None and the
+// channel of Lost is closed.
 type Keeper struct {
-	sendMu sync.Mutex // held while messages are sent, so that this process and the holder keep the same descriptors
+	sendMu sync.Mutex // held while sending, so that this process and the supervisor keep the same descriptors
 
 	mu        sync.Mutex // guards the fields below
 	kept      map[string]int
-	link      *link         // to the holder process; nil if there is none, or it is lost
+	link      *link         // to the supervisor process; nil if there is none or it is lost
 	lost      chan struct{} // closed when link is lost
-	lostLink  *link         // to a holder process that is lost; Adopt kills it if it still lives
+	lostLink  *link         // to a lost supervisor process; Adopt kills it if it still runs
 	storeLink *link         // to the service manager's store; see WatchStore
 	notify    *notifySocket // to the service manager; nil if there is none
-	storeMax  int           // how many descriptors the service manager keeps; 0 if it is not the holder
-	beatLimit time.Duration // time without Beat after which the holder kills this process; 0 if it never does
+	storeMax  int           // capacity of the service manager's store; 0 if it is not the supervisor
+	beatLimit time.Duration // time without Beat after which this process is killed; 0 if disabled
 	ending    bool          // Stopping was called
 }
 
-// Connect takes the passed descriptors and connects to the holder, as the environment says. It unsets these variables, because they are not for this
-// process' children. Call it once, before any child is started.
+// Connect takes the inherited descriptors and connects to the supervisor, as described by the
+// environment. It unsets the protocol's variables, because they are not meant for this process's
+// children. Call it once, before any child is started.
 func Connect(getenv func(string) string) (*Keeper, error) {
 	fds, err := inherited(getenv)
 	if err != nil {
@@ -91,7 +96,7 @@ func (k *Keeper) connect(getenv func(string) string) error {
 	return unsetVariables()
 }
 
-// Kind returns who keeps the descriptors now.
+// Kind returns the kind of the current supervisor.
 func (k *Keeper) Kind() Kind {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -104,7 +109,7 @@ func (k *Keeper) Kind() Kind {
 	return None
 }
 
-// PID returns the holder's process id, or 0 if there is no holder.
+// PID returns the supervisor's process id, or 0 if there is no supervisor.
 func (k *Keeper) PID() int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -117,15 +122,16 @@ func (k *Keeper) PID() int {
 	return 0
 }
 
-// Lost returns a channel that is closed when the holder process dies, or does not read a message for 5 seconds. It is about the current holder: call
-// Lost again after Adopt. Without a holder process it is never closed, except as WatchStore describes.
+// Lost returns a channel that is closed when the supervisor process dies, or does not read a
+// message for 5 seconds. The channel belongs to the current supervisor, so call Lost again after
+// Adopt. Without a supervisor process the channel is never closed, except as WatchStore describes.
 func (k *Keeper) Lost() <-chan struct{} {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.lost
 }
 
-// linkLost notes that a holder process is lost. This process still keeps the descriptors.
+// linkLost records that a supervisor process is lost. This process still keeps the descriptors.
 func (k *Keeper) linkLost(l *link) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -135,7 +141,8 @@ func (k *Keeper) linkLost(l *link) {
 	}
 }
 
-// Take returns a duplicate of the descriptor with a name, with close-on-exec. The caller closes it.
+// Take returns a duplicate of the named descriptor, with close-on-exec set. The caller must close
+// it.
 func (k *Keeper) Take(name string) (fd int, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -149,7 +156,7 @@ func (k *Keeper) Take(name string) (fd int, ok bool) {
 	return -1, false
 }
 
-// Has reports whether a descriptor with a name is kept.
+// Has reports whether a descriptor is stored under name.
 func (k *Keeper) Has(name string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -157,18 +164,20 @@ func (k *Keeper) Has(name string) bool {
 	return ok
 }
 
-// Names returns the names of all kept descriptors, sorted.
+// Names returns the names of all stored descriptors, sorted.
 func (k *Keeper) Names() []string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return slices.Sorted(maps.Keys(k.kept))
 }
 
-// Put keeps a duplicate of fd under a name, and replaces an earlier one. When it returns nil and there is a holder, the descriptor survives this
-// process. A name is valid for systemd: printable ASCII without spaces and colons, at most 255 bytes.
+// Put stores a duplicate of fd under name, and replaces any earlier descriptor of that name. If Put
+// returns nil and there is a supervisor, the descriptor survives this process. The name must be
+// valid for systemd: printable ASCII without spaces and colons, at most 255 bytes.
 //
-// After an error this process keeps what it kept before. A holder process cannot fail for want of descriptors: it has the same limit as this process,
-// has fewer open, and this process has opened its duplicate before.
+// After an error, this process keeps the same descriptors as before. A supervisor process cannot
+// run out of descriptors, because it has the same limit as this process and fewer descriptors open,
+// and this process opens its duplicate first.
 func (k *Keeper) Put(name string, fd int) error {
 	k.sendMu.Lock()
 	defer k.sendMu.Unlock()
@@ -200,7 +209,8 @@ func (k *Keeper) put(name string, fd int) error {
 	return nil
 }
 
-// checkRoom reports whether a descriptor with this name is kept already. It returns ErrFull if the name is new and there is no room for it.
+// checkCapacity reports whether a descriptor with this name is already stored. It returns ErrFull
+// if the name is new and the store is full.
 func (k *Keeper) checkRoom(name string) (replaces bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -217,14 +227,14 @@ func (k *Keeper) checkRoom(name string) (replaces bool, err error) {
 	return false, nil
 }
 
-// store gives a descriptor to the holder.
+// store sends a descriptor to the supervisor.
 func (k *Keeper) store(name string, fd int, replaces bool) error {
 	l, n, keeps := k.peers()
 	switch {
 	case l != nil:
 		k.send(l, storeText(name), fd)
 	case keeps:
-		// systemd would keep the old one too.
+		// systemd would otherwise keep the old descriptor too.
 		if replaces {
 			if err := n.send(removeText(name), -1); err != nil {
 				return err
@@ -233,13 +243,15 @@ func (k *Keeper) store(name string, fd int, replaces bool) error {
 		if err := n.send(storeText(name), fd); err != nil {
 			return err
 		}
-		// systemd ignores messages of a process that has died before it reads them, so wait until it has read this one.
+		// systemd ignores the messages of a process that dies before they are read, so wait until
+		// it has read this message.
 		return n.barrier()
 	}
 	return nil
 }
 
-// Drop closes the kept descriptor with a name, here and at the holder. An unknown name is no error.
+// Drop closes the named descriptor, both here and in the supervisor. An unknown name is not an
+// error.
 func (k *Keeper) Drop(name string) error {
 	k.sendMu.Lock()
 	defer k.sendMu.Unlock()
@@ -263,24 +275,26 @@ func (k *Keeper) Drop(name string) error {
 	return nil
 }
 
-// peers returns to whom messages go. keeps means that the service manager also keeps descriptors.
+// peers returns the recipients of messages. keeps is true if the service manager also stores
+// descriptors.
 func (k *Keeper) peers() (l *link, n *notifySocket, keeps bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.link, k.notify, k.storeMax > 0
 }
 
-// send sends a message to the holder process. If that fails, the holder is lost.
+// send sends a message to the supervisor process. If that fails, the supervisor counts as lost.
 func (k *Keeper) send(l *link, text string, fd int) {
 	if err := sendMessage(l.sock, text, fd); err != nil {
 		k.linkLost(l)
 	}
 }
 
-// Ready tells the holder that this process serves.
+// Ready tells the supervisor that this process is serving.
 func (k *Keeper) Ready() error { return k.report("READY=1") }
 
-// Stopping tells the holder that this process ends on purpose, so that it is not started again. Adopt fails from then on.
+// Stopping tells the supervisor that this process is exiting deliberately, so that it is not
+// restarted. Adopt fails from then on.
 func (k *Keeper) Stopping() error {
 	k.mu.Lock()
 	k.ending = true
@@ -288,10 +302,12 @@ func (k *Keeper) Stopping() error {
 	return k.report("STOPPING=1")
 }
 
-// Beat tells the holder that this process is not stuck. See BeatEvery.
+// Beat sends a watchdog message, which tells the supervisor that this process is not hung. See
+// BeatEvery.
 func (k *Keeper) Beat() error { return k.report("WATCHDOG=1") }
 
-// report sends a message to the holder process, or else to the service manager.
+// report sends a message to the supervisor process if there is one, and otherwise to the service
+// manager.
 func (k *Keeper) report(text string) error {
 	k.sendMu.Lock()
 	defer k.sendMu.Unlock()
@@ -305,14 +321,16 @@ func (k *Keeper) report(text string) error {
 	return nil
 }
 
-// BeatEvery returns how often to call Beat: half the time after which a silent daemon is killed. 0 means that Beat is not needed. Adopt may change it.
+// BeatEvery returns how often to call Beat, which is half the watchdog timeout. 0 means that Beat
+// is not needed. Adopt may change the interval.
 func (k *Keeper) BeatEvery() time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.beatLimit / 2
 }
 
-// Close closes the descriptors of this process. The holder still has its own. Call it only before this process ends.
+// Close closes this process's descriptors. The supervisor keeps its own copies. Call Close only
+// just before this process exits.
 func (k *Keeper) Close() error {
 	k.sendMu.Lock()
 	defer k.sendMu.Unlock()

@@ -11,21 +11,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// reapWait is how long to wait until all threads of a dead holder process have ended.
+// reapTimeout is how long to wait until all threads of a dead supervisor process have exited.
 const reapWait = time.Second
 
 func ownPID() string { return strconv.Itoa(os.Getpid()) }
 
-// A link is the connection to a holder process. Its goroutine waits for the end of that process.
+// A link is the connection to a supervisor process. Its goroutine waits for that process to exit.
 type link struct {
 	sock    int
 	pid     int
-	pidfd   int // -1 if the process had ended before
-	wake    int // eventfd with which close ends the goroutine
+	pidfd   int // -1 if the process had already exited
+	wake    int // eventfd with which close stops the goroutine
 	running sync.WaitGroup
 }
 
-// newLink makes a link over a socket, which it takes over. lost is called once, in the link's goroutine, when the holder process has died.
+// newLink creates a link over a socket, and takes ownership of the socket. lost is called once, in
+// the link's goroutine, when the supervisor process has died.
 func newLink(sock, pid int, lost func(*link)) (_ *link, err error) {
 	l := &link{sock: sock, pid: pid, pidfd: -1, wake: -1}
 	if err := l.open(); err != nil {
@@ -55,14 +56,15 @@ func (l *link) open() (err error) {
 		l.pidfd = -1
 		return fmt.Errorf("pidfd_open: %w", err)
 	case hungUp(l.sock):
-		// It died before pidfd_open, so the pid may belong to another process now.
+		// The supervisor died before pidfd_open, so the pid may belong to another process now.
 		closeFD(l.pidfd)
 		l.pidfd = -1
 	}
 	return nil
 }
 
-// watch waits for the end of the holder process. That may be a child of this process, started by Adopt, also before an Exec. Then it is reaped.
+// watch waits for the supervisor process to exit. It reaps the process if that is a child of this
+// process, which is the case if Adopt started it, even before an Exec.
 func (l *link) watch(lost func(*link)) {
 	for {
 		fds := []unix.PollFd{{Fd: int32(l.sock)}, {Fd: int32(l.wake), Events: unix.POLLIN}}
@@ -77,14 +79,15 @@ func (l *link) watch(lost func(*link)) {
 	l.reap()
 }
 
-// reap reaps the holder process if it is a child of this one.
+// reap reaps the supervisor process if it is a child of this process.
 func (l *link) reap() {
 	if l.pidfd >= 0 && ended(l.pidfd, reapWait) {
-		reapChild(l.pid, unix.WNOHANG) // usually it is no child of this process, and this does nothing
+		reapChild(l.pid, unix.WNOHANG) // does nothing in the usual case that it is not a child
 	}
 }
 
-// kill kills the holder process before another one replaces it: two of them would start two daemons.
+// kill kills the supervisor process before it is replaced, because two supervisors would start two
+// daemons.
 func (l *link) kill() {
 	if l.pidfd < 0 || ended(l.pidfd, 0) {
 		return
@@ -94,9 +97,10 @@ func (l *link) kill() {
 	}
 }
 
-// close ends the goroutine and closes the socket.
+// close stops the goroutine and closes the socket.
 func (l *link) close() {
-	_, _ = unix.Write(l.wake, []byte{1, 0, 0, 0, 0, 0, 0, 0}) // an error means that the counter is not 0, so that the goroutine wakes anyway
+	// an error means that the counter is not 0, so the goroutine wakes anyway
+	_, _ = unix.Write(l.wake, []byte{1, 0, 0, 0, 0, 0, 0, 0})
 	l.running.Wait()
 	l.release()
 }

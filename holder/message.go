@@ -6,22 +6,23 @@ import (
 	"strings"
 )
 
-// Names of descriptors that the holder uses itself.
+// These are the names of descriptors that the supervisor uses itself.
 const (
-	Binary     = "binary" // the program that the holder executes as the daemon
-	nameHolder = "holder" // the socket to the holder process
-	nameDaemon = "daemon" // the pidfd of a daemon, for a new holder
+	Binary     = "binary" // the program that the supervisor executes as the daemon
+	nameHolder = "holder" // the socket to the supervisor process
+	nameDaemon = "daemon" // the pidfd of a daemon, for a new supervisor
 )
 
 const (
 	maxMessage = 4096
 	maxName    = 255
-	// maxNames is the longest LISTEN_FDNAMES in bytes. execve(2) allows 128 KiB for one string.
+	// maxNames is the maximum length of LISTEN_FDNAMES in bytes. execve(2) allows 128 KiB for one
+	// string.
 	maxNames = 120_000
 )
 
 var (
-	// ErrFull means that no more descriptors can be kept.
+	// ErrFull means that no more descriptors can be stored.
 	ErrFull = errors.New("the supervisor's descriptor store is full")
 
 	errName    = errors.New("invalid name for a stored descriptor")
@@ -32,7 +33,7 @@ var (
 type message struct {
 	ready, reloading, stopping, beat bool
 	store, remove                    bool
-	name                             string // of store and remove
+	name                             string // for store and remove
 }
 
 // parseMessage parses a datagram that came with fds descriptors. It ignores unknown keys, as systemd does.
@@ -80,7 +81,7 @@ func (m message) check(fds int) error {
 	return nil
 }
 
-// checkName fails if systemd would refuse a name, or the holder uses it itself.
+// checkName fails if systemd would reject the name, or if the name is reserved for the supervisor.
 func checkName(name string) error {
 	if name == "" || len(name) > maxName || name == nameHolder || name == nameDaemon {
 		return fmt.Errorf("%w: %q", errName, name)
@@ -93,9 +94,10 @@ func checkName(name string) error {
 	return nil
 }
 
-// storeText is the message to keep a descriptor. Without FDPOLL=0 systemd would close a descriptor that reports an error or a hang-up. The FUSE
-// device does that when the mount is gone, and the next daemon must learn it from the device, not from a missing descriptor.
+// storeText returns the message that stores a descriptor. Without FDPOLL=0, systemd would close a
+// descriptor that reports an error or a hang-up. The FUSE device does that when the mount is gone,
+// and the next daemon must learn of the unmount from the device, not from a missing descriptor.
 func storeText(name string) string { return "FDSTORE=1\nFDNAME=" + name + "\nFDPOLL=0" }
 
-// removeText is the message to close a kept descriptor.
+// removeText returns the message that closes a stored descriptor.
 func removeText(name string) string { return "FDSTOREREMOVE=1\nFDNAME=" + name }

@@ -14,10 +14,11 @@ var ErrNotTaken = errors.New("the service manager does not respond")
 // A notifySocket is the service manager's datagram socket.
 type notifySocket struct {
 	path string        // begins with "@" for an abstract address
-	wait time.Duration // how long a message may wait for room in its queue
+	wait time.Duration // how long a message may wait for space in the socket's queue
 }
 
-// send sends one message, with a descriptor unless fd is negative. Each message has a new socket, because the service manager may have been restarted.
+// send sends one message, with a descriptor unless fd is negative. It uses a new socket for each
+// message, because the service manager may have been restarted.
 func (n notifySocket) send(text string, fd int) error {
 	sock, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -27,7 +28,7 @@ func (n notifySocket) send(text string, fd int) error {
 	if err := sendTimeout(sock, n.wait); err != nil {
 		return err
 	}
-	// Package unix also takes "@name" for an abstract address.
+	// Package unix also interprets "@name" as an abstract address.
 	if err := unix.Connect(sock, &unix.SockaddrUnix{Name: n.path}); err != nil {
 		return fmt.Errorf("notify: connect to %s: %w", n.path, err)
 	}
@@ -41,8 +42,9 @@ func (n notifySocket) send(text string, fd int) error {
 	return nil
 }
 
-// barrier waits until the service manager has handled all earlier messages: then it closes the descriptor of this one. Versions of systemd before 246
-// do not know the message, and close its descriptor too.
+// barrier waits until the service manager has handled all earlier messages, which it signals by
+// closing the descriptor attached to BARRIER=1. Versions of systemd before 246 do not know the
+// message, but also close its descriptor.
 func (n notifySocket) barrier() error {
 	var pipe [2]int
 	if err := unix.Pipe2(pipe[:], unix.O_CLOEXEC); err != nil {

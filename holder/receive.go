@@ -7,7 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// receive handles messages of the daemon that have arrived: limit at most, or all if limit is negative.
+// receive handles up to limit pending messages from the daemon, or all of them if limit is
+// negative.
 func (s *supervisor) receive(limit int) {
 	for n := 0; s.sock >= 0 && n != limit; n++ {
 		size, fds, err := receiveMessage(s.sock, s.buf)
@@ -15,7 +16,9 @@ func (s *supervisor) receive(limit int) {
 		case errors.Is(err, unix.EAGAIN):
 			return
 		case errors.Is(err, unix.ECONNRESET):
-			continue // the daemon died without reading everything; this error comes once, before the messages that are left
+			// the daemon died with unread messages; this error is reported once, before the
+			// remaining messages
+			continue
 		case errors.Is(err, errMessage):
 			s.logBadMessage(err)
 			continue
@@ -39,7 +42,7 @@ func (s *supervisor) receive(limit int) {
 	}
 }
 
-// logBadMessage logs a message that cannot be parsed, one a second at most.
+// logBadMessage logs a message that cannot be parsed, at most once a second.
 func (s *supervisor) logBadMessage(err error) {
 	if now := time.Now(); now.Sub(s.badLoggedAt) >= time.Second {
 		s.log.Warn("the daemon sent an invalid message", "err", err)
@@ -47,14 +50,15 @@ func (s *supervisor) logBadMessage(err error) {
 	}
 }
 
-// disconnected closes the socket to the daemon, whose end is closed. Usually the daemon is ending.
+// disconnected closes the socket after the daemon has closed its end, usually because it is
+// exiting.
 func (s *supervisor) disconnected() {
 	closeFD(s.sock)
 	s.sock = -1
 	s.observe(event{kind: socketClosed})
 }
 
-// handle does what a message asks for.
+// handle processes one message.
 func (s *supervisor) handle(m message, fds []int) {
 	s.observe(event{kind: gotMessage})
 	switch {
@@ -81,8 +85,8 @@ func (s *supervisor) handle(m message, fds []int) {
 	}
 }
 
-// keep takes over a descriptor under a name. If it replaces the binary of a daemon that was ready, the old binary is kept too, until the new one is
-// ready.
+// keep takes ownership of a descriptor and stores it under name. If the descriptor replaces the
+// binary of a daemon that was ready, the old binary is also kept until the new binary is ready.
 func (s *supervisor) keep(name string, fd int) {
 	old, ok := s.kept[name]
 	s.kept[name] = fd
@@ -95,7 +99,7 @@ func (s *supervisor) keep(name string, fd int) {
 	}
 }
 
-// isReady handles READY=1 of the daemon.
+// handleReady handles READY=1 from the daemon.
 func (s *supervisor) isReady() {
 	if !s.policy.everReady {
 		s.notifyOuter("READY=1")
@@ -113,7 +117,8 @@ func (s *supervisor) isReady() {
 	s.keptSignals = nil
 }
 
-// notifyOuter forwards a message to the service manager that started this process. It does not wait if that does not read.
+// notifyOuter forwards a message to the service manager that started this process. It does not
+// block if the service manager is not reading.
 func (s *supervisor) notifyOuter(text string) {
 	if s.opt.Notify == "" {
 		return

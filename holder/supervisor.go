@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// messageBatch is how many messages are handled before the supervisor checks everything else again.
+// messageBatch is how many messages the supervisor handles before it checks for other events.
 const messageBatch = 64
 
 // ErrGaveUp means that the daemon died too often before it was ready.
@@ -21,25 +21,31 @@ var ErrGaveUp = errors.New("the daemon cannot be started")
 
 // Options are the options of Supervise.
 type Options struct {
-	Binary *os.File            // the daemon's program; kept under the name Binary
-	Args   []string            // of the daemon, with the program's name first
-	Env    []string            // of the daemon; variables of an outer holder are removed
-	Files  map[string]*os.File // descriptors to keep from the start, by name
-	Notify string              // the outer NOTIFY_SOCKET, to which READY, STOPPING and WATCHDOG of the daemon are forwarded; "" if there is none
-	Hang   time.Duration       // after this time without a message a ready daemon is killed, a restarted one after 10 times that; 0 means never
-	Log    *slog.Logger
+	Binary *os.File            // the daemon's program; stored under the name Binary
+	Args   []string            // the daemon's arguments, with the program's name first
+	Env    []string            // the daemon's environment; an outer supervisor's variables are removed
+	Files  map[string]*os.File // descriptors to store initially, by name
+	// Notify is the outer NOTIFY_SOCKET, to which the daemon's READY, STOPPING and WATCHDOG
+	// messages are forwarded. It is "" if there is none.
+	Notify string
+	// Hang is the watchdog timeout. A ready daemon is killed after this time without a message, and
+	// a restarted daemon that is not yet ready after 10 times as long. 0 disables the watchdog.
+	Hang time.Duration
+	Log  *slog.Logger
 
 	adopted *adopted // see Inherit
 }
 
-// adopted is what a process got to become the holder of a living daemon.
+// adopted contains the descriptors that a process inherits to become the supervisor of a running
+// daemon.
 type adopted struct {
-	daemon, sock int // a pidfd, and the holder's end of the socket
+	daemon, sock int // a pidfd, and the supervisor's end of the socket
 	kept         map[string]int
 }
 
-// Inherit returns the Options for a process that [Keeper.Adopt] has started, with the daemon and the kept descriptors. The caller adds Args, Env,
-// Hang and Log. It unsets the variables of Keeper.Adopt in the environment.
+// Inherit returns the Options for a process that [Keeper.Adopt] has started. They contain the
+// daemon and the stored descriptors, and the caller adds Args, Env, Hang and Log. Inherit unsets
+// the environment variables that Keeper.Adopt has set.
 func Inherit(getenv func(string) string) (Options, error) {
 	fds, err := inherited(getenv)
 	if err != nil {
@@ -58,15 +64,19 @@ func Inherit(getenv func(string) string) (Options, error) {
 	return Options{adopted: &adopted{daemon: daemon, sock: sock, kept: fds}}, nil
 }
 
-// Supervise runs the daemon until it ends on purpose or cannot be started. It returns the exit status: 128 plus the signal's number if a signal ended
-// the daemon. It forwards SIGTERM, SIGINT and SIGHUP to the daemon, and sends it a SIGTERM at the end of ctx, unless a signal has caused that end.
+// Supervise runs the daemon until the daemon exits deliberately or cannot be started. It returns
+// the exit status, which is 128 plus the signal's number if a signal terminated the daemon. It
+// forwards SIGTERM, SIGINT and SIGHUP to the daemon, and sends the daemon a SIGTERM when ctx ends,
+// unless a signal has caused the cancellation.
 //
-// If the first daemon dies before it is ready, it is not started again. After that a dead daemon is replaced: at once if it was ready, else after a
-// growing delay. After 5 daemons in a row that were not ready, Supervise returns ErrGaveUp. If the binary was replaced and the new one dies before it
-// is ready, the old one is used again. A start that fails because the machine is short of memory or descriptors does not count, and is tried again.
+// If the first daemon dies before it is ready, it is not restarted. Any later death leads to a
+// restart, immediately if the daemon was ready, and otherwise with exponential backoff. After 5
+// consecutive daemons that never became ready, Supervise returns ErrGaveUp. If the binary was
+// replaced and the new binary dies before it is ready, Supervise rolls back to the old binary. A
+// start that fails for lack of memory or descriptors does not count, and is retried.
 //
-// Supervise takes over the open files in Options. It never waits for the daemon. When it returns, all kept descriptors are closed, and with the FUSE
-// device the mount ends.
+// Supervise takes ownership of the open files in Options. It never blocks on the daemon. When it
+// returns, all stored descriptors are closed, and closing the FUSE device ends the mount.
 func Supervise(ctx context.Context, opt Options) (status int, err error) {
 	s, err := newSupervisor(opt)
 	if err != nil {
@@ -99,16 +109,16 @@ type supervisor struct {
 	kept map[string]int
 	buf  []byte
 
-	pid    int  // of the daemon; 0 if there is none, or it is no child of this process
+	pid    int  // the daemon's pid; 0 if there is no daemon, or it is not a child of this process
 	pidfd  int  // -1 if there is none
 	sock   int  // to the daemon; -1 if there is none
-	exited bool // the daemon has ended, and died is to be called
+	exited bool // the daemon has exited, and handleExit must be called
 
 	policy         policy // changed only by observe
-	previousBinary int    // the binary of the last ready daemon, if it was replaced since; else -1
+	previousBinary int    // the binary of the last ready daemon if it has been replaced; otherwise -1
 
 	badLoggedAt      time.Time // when the last bad message was logged
-	ioFlusherRefused bool      // the kernel refuses PR_SET_IO_FLUSHER, and that was logged
+	ioFlusherRefused bool      // the kernel rejects PR_SET_IO_FLUSHER, and that was logged
 	delayedWarnings  []func()  // logged when the first daemon is ready
 
 	signals     chan syscall.Signal
@@ -136,7 +146,7 @@ func newSupervisor(opt Options) (*supervisor, error) {
 	return s, nil
 }
 
-// takeFiles takes over the descriptors in the options.
+// takeFiles takes ownership of the descriptors in the options.
 func (s *supervisor) takeFiles() (err error) {
 	if s.wake, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK); err != nil {
 		return fmt.Errorf("eventfd: %w", err)
@@ -174,7 +184,7 @@ func (s *supervisor) close() {
 	closeFD(s.wake)
 }
 
-// adopt takes over a living daemon, which is ready, and tells it after how much silence it is killed.
+// adopt takes over a running daemon, which is ready, and sends it the watchdog timeout.
 func (s *supervisor) adopt() {
 	s.observe(event{kind: tookOver})
 	if err := unix.Send(s.sock, []byte(watchdogVar(s.opt.Hang)), unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL); err != nil {
@@ -211,7 +221,8 @@ func (s *supervisor) observe(e event) (d decision) {
 	return d
 }
 
-// step does what is due now. It handles messages first, because the rest depends on them.
+// step does the work that is due. It handles messages first, because the other decisions depend on
+// them.
 func (s *supervisor) step() (done bool, status int, err error) {
 	s.receive(messageBatch)
 	if s.exited {
@@ -236,7 +247,8 @@ func (s *supervisor) step() (done bool, status int, err error) {
 	return false, 0, nil
 }
 
-// startAgain starts the next daemon. If the machine is short of memory or descriptors, it tries again later, for as long as it takes.
+// restart starts the next daemon. If the machine is short of memory or descriptors, the start is
+// retried later, indefinitely.
 func (s *supervisor) startAgain() (done bool, status int, err error) {
 	switch err := s.start(); {
 	case err == nil:
@@ -251,17 +263,18 @@ func (s *supervisor) startAgain() (done bool, status int, err error) {
 	}
 }
 
-// temporary are errors of fork, execve and socket that can be gone at the next try.
+// transientErrors are the errors of fork, execve and socket that may not recur on a retry.
 var temporary = []error{unix.EAGAIN, unix.ENOMEM, unix.EMFILE, unix.ENFILE, unix.ENOBUFS}
 
-// kill ends the daemon by a signal.
+// kill terminates the daemon with a signal.
 func (s *supervisor) kill(sig unix.Signal) {
 	if err := unix.PidfdSendSignal(s.pidfd, sig, nil, 0); err != nil {
 		s.log.Error("cannot kill the daemon", "signal", sig.String(), "err", err)
 	}
 }
 
-// died is called when all threads of the daemon have ended. It handles the daemon's last messages first.
+// handleExit is called when all threads of the daemon have exited. It handles the daemon's last
+// messages first.
 func (s *supervisor) died() (done bool, status int, err error) {
 	s.receive(-1)
 	status, known := s.reap()
@@ -285,7 +298,8 @@ func (s *supervisor) died() (done bool, status int, err error) {
 	}
 }
 
-// failed carries out doGiveUp or doBackOff for a daemon that ended with status before it was ready.
+// failed carries out doGiveUp or doBackOff for a daemon that exited with status before it was
+// ready.
 func (s *supervisor) failed(d decision, status int) (done bool, _ int, err error) {
 	if d.action == doGiveUp {
 		return true, d.status, fmt.Errorf("%w: it died %d times in a row before it was ready, the last time with status %d",
