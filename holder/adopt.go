@@ -29,18 +29,18 @@ func (k *Keeper) Adopt(args, env []string) error {
 	if k.Kind() == Systemd {
 		return errors.New("the service manager is the supervisor")
 	}
-	if k.isEnding() {
+	if k.isStopping() {
 		// a new supervisor would not know that the exit is deliberate, and would restart the daemon
 		return ErrStopping
 	}
-	k.endHolders(true)
-	l, limit, err := k.startHolder(args, env)
+	k.killSupervisors(true)
+	l, limit, err := k.startSupervisor(args, env)
 	if err == nil {
 		defer k.resignAsMain(l.pid) // after k.link is set
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.link, k.lost, k.beatLimit = l, make(chan struct{}), limit
+	k.link, k.lost, k.watchdogTimeout = l, make(chan struct{}), limit
 	if err != nil {
 		return fmt.Errorf("start a supervisor: %w", err)
 	}
@@ -51,15 +51,15 @@ func (k *Keeper) Adopt(args, env []string) error {
 	return nil
 }
 
-func (k *Keeper) isEnding() bool {
+func (k *Keeper) isStopping() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.ending
+	return k.stopping
 }
 
 // killSupervisors kills the lost supervisor process, and also the current supervisor if current is
 // true.
-func (k *Keeper) endHolders(current bool) {
+func (k *Keeper) killSupervisors(current bool) {
 	k.mu.Lock()
 	old := []*link{k.lostLink}
 	k.lostLink = nil
@@ -77,12 +77,12 @@ func (k *Keeper) endHolders(current bool) {
 
 // startSupervisor starts a new supervisor process and returns the link to it. limit is the
 // supervisor's watchdog timeout.
-func (k *Keeper) startHolder(args, env []string) (_ *link, limit time.Duration, err error) {
+func (k *Keeper) startSupervisor(args, env []string) (_ *link, limit time.Duration, err error) {
 	theirs, ours, err := socketPair()
 	if err != nil {
 		return nil, 0, err
 	}
-	pid, pidfd, err := k.spawnHolder(theirs, args, env)
+	pid, pidfd, err := k.spawnSupervisor(theirs, args, env)
 	closeFD(theirs) // while this end is open here, the supervisor's death cannot be detected
 	if err != nil {
 		closeFD(ours)
@@ -90,34 +90,34 @@ func (k *Keeper) startHolder(args, env []string) (_ *link, limit time.Duration, 
 	}
 	defer closeFD(pidfd)
 	var l *link
-	if limit, err = receiveLimit(ours); err != nil {
+	if limit, err = receiveWatchdogTimeout(ours); err != nil {
 		closeFD(ours)
 	} else if l, err = newLink(ours, pid, k.linkLost); err == nil {
 		return l, limit, nil
 	}
 	_ = unix.PidfdSendSignal(pidfd, unix.SIGKILL, nil, 0) // an error means that the process has exited
-	if ended(pidfd, reapWait) {
+	if waitExit(pidfd, reapTimeout) {
 		reapChild(pid, unix.WNOHANG)
 	}
 	return nil, 0, err
 }
 
-func (k *Keeper) spawnHolder(sock int, args, env []string) (pid, pidfd int, err error) {
+func (k *Keeper) spawnSupervisor(sock int, args, env []string) (pid, pidfd int, err error) {
 	self, err := unix.PidfdOpen(os.Getpid(), 0)
 	if err != nil {
 		return 0, -1, fmt.Errorf("pidfd_open: %w", err)
 	}
 	defer closeFD(self)
 	// k.kept is read without mu: only Put and Drop change it, and they wait for sendMu.
-	return spawn(k.kept, map[string]int{nameHolder: sock, nameDaemon: self}, args, withoutVariables(env),
+	return spawn(k.kept, map[string]int{nameSupervisor: sock, nameDaemon: self}, args, withoutProtocolVars(env),
 		&syscall.SysProcAttr{Setsid: true}, func(error) {})
 }
 
 // receiveWatchdogTimeout waits for the first message of a new supervisor, which the supervisor
 // sends once it has all descriptors. It returns the watchdog timeout from that message.
-func receiveLimit(sock int) (time.Duration, error) {
+func receiveWatchdogTimeout(sock int) (time.Duration, error) {
 	buf := make([]byte, maxMessage)
-	for until := time.Now().Add(sendWait); time.Now().Before(until); {
+	for until := time.Now().Add(sendTimeout); time.Now().Before(until); {
 		fds := []unix.PollFd{{Fd: int32(sock), Events: unix.POLLIN}}
 		if err := poll(fds, time.Until(until)); err != nil {
 			return 0, err

@@ -51,13 +51,13 @@ func (s *supervisor) start() error {
 		return err
 	}
 	defer closeFD(theirs)
-	env := append(withoutVariables(s.opt.Env), "HOLDER_PID="+strconv.Itoa(os.Getpid()))
+	env := append(withoutProtocolVars(s.opt.Env), "HOLDER_PID="+strconv.Itoa(os.Getpid()))
 	if s.opt.Hang > 0 {
 		env = append(env, watchdogVar(s.opt.Hang))
 	}
 	// The daemon gets its own process group: Ctrl-C reaches only the supervisor, which forwards it.
 	attr := &syscall.SysProcAttr{Setpgid: true}
-	pid, pidfd, err := spawn(s.kept, map[string]int{nameHolder: theirs}, s.opt.Args, env, attr, func(err error) {
+	pid, pidfd, err := spawn(s.kept, map[string]int{nameSupervisor: theirs}, s.opt.Args, env, attr, func(err error) {
 		if !s.ioFlusherRefused {
 			s.warnWhenReady("cannot set PR_SET_IO_FLUSHER", err)
 		}
@@ -181,19 +181,19 @@ func (s *supervisor) listen(ctx context.Context) (stop func()) {
 // collectSignals queues the caught signals. It also queues a SIGTERM when ctx ends, unless a signal
 // has caused the cancellation.
 func (s *supervisor) collectSignals(ctx context.Context, caught <-chan os.Signal, quit <-chan struct{}) {
-	ended, asked := ctx.Done(), false
+	ended, signaled := ctx.Done(), false
 	var signalDue <-chan time.Time
 	for {
 		sig := unix.SIGTERM
 		select {
 		case got := <-caught:
 			sig = got.(syscall.Signal)
-			asked = asked || sig != unix.SIGHUP
+			signaled = signaled || sig != unix.SIGHUP
 		case <-ended:
 			ended, signalDue = nil, time.After(signalDelay)
 			continue
 		case <-signalDue:
-			if asked {
+			if signaled {
 				continue
 			}
 		case <-quit:
@@ -215,8 +215,8 @@ func (s *supervisor) forward() {
 	for {
 		select {
 		case sig := <-s.signals:
-			if s.policy.everReady && !s.policy.ready && (s.pidfd < 0 || len(s.keptSignals) == 0) {
-				s.keepSignal(sig)
+			if s.policy.everReady && !s.policy.ready && (s.pidfd < 0 || len(s.deferredSignals) == 0) {
+				s.deferSignal(sig)
 				continue
 			}
 			s.signal(sig)
@@ -227,10 +227,10 @@ func (s *supervisor) forward() {
 }
 
 // deferSignal queues a signal until the next daemon is ready.
-func (s *supervisor) keepSignal(sig syscall.Signal) {
-	if !slices.Contains(s.keptSignals, sig) {
+func (s *supervisor) deferSignal(sig syscall.Signal) {
+	if !slices.Contains(s.deferredSignals, sig) {
 		s.log.Info("queued a signal for the next daemon", "signal", sig.String())
-		s.keptSignals = append(s.keptSignals, sig)
+		s.deferredSignals = append(s.deferredSignals, sig)
 	}
 }
 

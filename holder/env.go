@@ -12,21 +12,21 @@ import (
 
 // protocolVars are the environment variables that a supervisor sets for its daemon. The daemon's
 // children must not inherit them.
-var variables = []string{
+var protocolVars = []string{
 	"LISTEN_FDS", "LISTEN_FDNAMES", "LISTEN_PID", "LISTEN_PIDFDID", "LISTEN_FDS_AT", "HOLDER_PID",
 	"NOTIFY_SOCKET", "FDSTORE", "WATCHDOG_USEC", "WATCHDOG_PID",
 }
 
 // withoutProtocolVars returns a copy of env without protocolVars.
-func withoutVariables(env []string) []string {
+func withoutProtocolVars(env []string) []string {
 	return slices.DeleteFunc(slices.Clone(env), func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
-		return slices.Contains(variables, name)
+		return slices.Contains(protocolVars, name)
 	})
 }
 
-func unsetVariables() error {
-	for _, name := range variables {
+func unsetProtocolVars() error {
+	for _, name := range protocolVars {
 		if err := os.Unsetenv(name); err != nil {
 			return err
 		}
@@ -42,7 +42,7 @@ func inherited(getenv func(string) string) (map[string]int, error) {
 	}
 	names := strings.Split(getenv("LISTEN_FDNAMES"), ":")
 	if pid := getenv("LISTEN_PID"); pid != strconv.Itoa(os.Getpid()) {
-		if pid != "" || !slices.Contains(names, nameHolder) {
+		if pid != "" || !slices.Contains(names, nameSupervisor) {
 			return map[string]int{}, nil // they were meant for an ancestor of this process
 		}
 	}
@@ -58,7 +58,7 @@ func inherited(getenv func(string) string) (map[string]int, error) {
 		if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETFD, unix.FD_CLOEXEC); err != nil {
 			return nil, fmt.Errorf("inherited descriptor %d (%s): %w", fd, names[i], err)
 		}
-		if _, double := fds[names[i]]; double {
+		if _, duplicate := fds[names[i]]; duplicate {
 			closeFD(fd)
 			continue
 		}

@@ -100,7 +100,7 @@ func TestConnectLeavesOthers(t *testing.T) {
 // The protocol's variables are removed from an environment by their exact names.
 func TestWithoutVariables(t *testing.T) {
 	env := []string{"PATH=/bin", "NOTIFY_SOCKET=/x", "LISTEN_FDS=1", "LISTEN_FDSX=1", "WATCHDOG_USEC"}
-	if got, want := withoutVariables(env), []string{"PATH=/bin", "LISTEN_FDSX=1"}; !slices.Equal(got, want) {
+	if got, want := withoutProtocolVars(env), []string{"PATH=/bin", "LISTEN_FDSX=1"}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
@@ -113,7 +113,7 @@ func TestParseMessage(t *testing.T) {
 		"READY=1\nSTATUS=fine":               {ready: true},
 		"READY=0":                            {},
 		"STOPPING=1":                         {stopping: true},
-		"WATCHDOG=1\n":                       {beat: true},
+		"WATCHDOG=1\n":                       {watchdog: true},
 		"RELOADING=1\nMONOTONIC_USEC=7":      {reloading: true},
 		"FDSTOREREMOVE=1\nFDNAME=a.7":        {remove: true, name: "a.7"},
 		"FDNAME=x":                           {name: "x"},

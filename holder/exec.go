@@ -29,7 +29,7 @@ var ErrNoHolder = errors.New("there is no supervisor")
 func (k *Keeper) Exec(binary int, args, env []string) error {
 	k.sendMu.Lock()
 	defer k.sendMu.Unlock()
-	k.endHolders(false) // the new program would not know about a lost supervisor that is still running
+	k.killSupervisors(false) // the new program would not know about a lost supervisor that is still running
 	before, had := k.Take(Binary)
 	if had {
 		defer closeFD(before)
@@ -69,18 +69,18 @@ func (k *Keeper) exec(args, env []string) error {
 	for _, name := range names {
 		at = append(at, k.kept[name])
 	}
-	env = append(withoutVariables(env), "LISTEN_PID="+ownPID())
+	env = append(withoutProtocolVars(env), "LISTEN_PID="+ownPID())
 	switch {
 	case k.link != nil:
-		names, at = append(names, nameHolder), append(at, k.link.sock)
+		names, at = append(names, nameSupervisor), append(at, k.link.sock)
 		env = append(env, "HOLDER_PID="+strconv.Itoa(k.link.pid))
 	case k.storeMax == 0: // the supervisor was lost, so a crash of the new program would end the mount
 		return ErrNoHolder
 	default:
 		env = append(env, "NOTIFY_SOCKET="+k.notify.path, "FDSTORE="+strconv.Itoa(k.storeMax))
 	}
-	if k.beatLimit > 0 {
-		env = append(env, watchdogVar(k.beatLimit))
+	if k.watchdogTimeout > 0 {
+		env = append(env, watchdogVar(k.watchdogTimeout))
 	}
 	env = append(env, listenEnv(names, at)...)
 	return execve(k.kept[Binary], at, args, env)

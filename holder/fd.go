@@ -73,7 +73,7 @@ func poll(fds []unix.PollFd, timeout time.Duration) error {
 
 // waitExit waits until all threads of a process have exited. It returns false if that takes longer
 // than timeout.
-func ended(pidfd int, timeout time.Duration) bool {
+func waitExit(pidfd int, timeout time.Duration) bool {
 	until := time.Now().Add(timeout)
 	for {
 		fds := []unix.PollFd{{Fd: int32(pidfd), Events: unix.POLLIN}}
@@ -100,7 +100,7 @@ func hungUp(sock int) bool {
 }
 
 // setSendTimeout sets how long a send on a socket may wait for space in the queue.
-func sendTimeout(sock int, d time.Duration) error {
+func setSendTimeout(sock int, d time.Duration) error {
 	tv := unix.NsecToTimeval(int64(d))
 	if err := unix.SetsockoptTimeval(sock, unix.SOL_SOCKET, unix.SO_SNDTIMEO, &tv); err != nil {
 		return fmt.Errorf("SO_SNDTIMEO: %w", err)
@@ -115,7 +115,7 @@ func sendMessage(sock int, text string, fd int) error {
 	if fd >= 0 {
 		rights = unix.UnixRights(fd)
 	}
-	until := time.Now().Add(sendWait)
+	until := time.Now().Add(sendTimeout)
 	for {
 		err := unix.Sendmsg(sock, []byte(text), rights, nil, unix.MSG_NOSIGNAL)
 		if !errors.Is(err, unix.EINTR) || time.Now().After(until) {

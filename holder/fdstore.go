@@ -69,7 +69,7 @@ func (k *Keeper) storeSocket() (int, error) {
 func (k *Keeper) storeLost(*link) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !k.ending { // a stopping daemon drops the socket itself
+	if !k.stopping { // a stopping daemon drops the socket itself
 		k.storeMax = 0
 		close(k.lost)
 	}
@@ -78,13 +78,13 @@ func (k *Keeper) storeLost(*link) {
 // resignAsMain makes a new supervisor process the unit's main process, if this process had that
 // role until now. Otherwise systemd would stop the unit when this daemon dies. The supervisor also
 // replaces systemd's watchdog.
-func (k *Keeper) resignAsMain(holder int) {
+func (k *Keeper) resignAsMain(supervisorPID int) {
 	k.mu.Lock()
 	n := k.notify
 	k.notify = nil
 	k.mu.Unlock()
 	if n != nil {
 		// An error means that the service manager is gone or hung. The supervisor works without it.
-		_ = n.send("WATCHDOG_USEC=0\nMAINPID="+strconv.Itoa(holder), -1)
+		_ = n.send("WATCHDOG_USEC=0\nMAINPID="+strconv.Itoa(supervisorPID), -1)
 	}
 }

@@ -23,7 +23,7 @@ const (
 
 // sendTimeout is how long a message waits for a supervisor that does not read. After that time the
 // supervisor counts as lost.
-const sendWait = 5 * time.Second
+const sendTimeout = 5 * time.Second
 
 // A Keeper is the daemon's side of the protocol. It passes descriptors to the supervisor, where
 // they survive this process. It also keeps a duplicate of each descriptor, for a new supervisor and
@@ -38,16 +38,16 @@ const sendWait = 5 * time.Second
 type Keeper struct {
 	sendMu sync.Mutex // held while sending, so that this process and the supervisor keep the same descriptors
 
-	mu        sync.Mutex // guards the fields below
-	kept      map[string]int
-	link      *link         // to the supervisor process; nil if there is none or it is lost
-	lost      chan struct{} // closed when link is lost
-	lostLink  *link         // to a lost supervisor process; Adopt kills it if it still runs
-	storeLink *link         // to the service manager's store; see WatchStore
-	notify    *notifySocket // to the service manager; nil if there is none
-	storeMax  int           // capacity of the service manager's store; 0 if it is not the supervisor
-	beatLimit time.Duration // time without Beat after which this process is killed; 0 if disabled
-	ending    bool          // Stopping was called
+	mu              sync.Mutex // guards the fields below
+	kept            map[string]int
+	link            *link         // to the supervisor process; nil if there is none or it is lost
+	lost            chan struct{} // closed when link is lost
+	lostLink        *link         // to a lost supervisor process; Adopt kills it if it still runs
+	storeLink       *link         // to the service manager's store; see WatchStore
+	notify          *notifySocket // to the service manager; nil if there is none
+	storeMax        int           // capacity of the service manager's store; 0 if it is not the supervisor
+	watchdogTimeout time.Duration // time without Beat after which this process is killed; 0 if disabled
+	stopping        bool          // Stopping was called
 }
 
 // Connect takes the inherited descriptors and connects to the supervisor, as described by the
@@ -68,20 +68,20 @@ func Connect(getenv func(string) string) (*Keeper, error) {
 func (k *Keeper) connect(getenv func(string) string) error {
 	if pid := getenv("WATCHDOG_PID"); pid == "" || pid == ownPID() {
 		if usec, err := strconv.ParseInt(getenv("WATCHDOG_USEC"), 10, 64); err == nil && usec > 0 {
-			k.beatLimit = time.Duration(usec) * time.Microsecond
+			k.watchdogTimeout = time.Duration(usec) * time.Microsecond
 		}
 	}
 	if path := getenv("NOTIFY_SOCKET"); path != "" {
 		if path[0] != '/' && path[0] != '@' {
 			return fmt.Errorf("NOTIFY_SOCKET=%s is neither a path nor an abstract address", path)
 		}
-		k.notify = &notifySocket{path: path, wait: sendWait}
+		k.notify = &notifySocket{path: path, timeout: sendTimeout}
 		if n, err := strconv.Atoi(getenv("FDSTORE")); err == nil && n > 0 {
 			k.storeMax = n
 		}
 	}
-	sock, process := k.kept[nameHolder]
-	delete(k.kept, nameHolder)
+	sock, process := k.kept[nameSupervisor]
+	delete(k.kept, nameSupervisor)
 	if process {
 		pid, err := strconv.Atoi(getenv("HOLDER_PID"))
 		if err != nil {
@@ -93,7 +93,7 @@ func (k *Keeper) connect(getenv func(string) string) error {
 			return err
 		}
 	}
-	return unsetVariables()
+	return unsetProtocolVars()
 }
 
 // Kind returns the kind of the current supervisor.
@@ -188,7 +188,7 @@ func (k *Keeper) put(name string, fd int) error {
 	if err := checkName(name); err != nil {
 		return err
 	}
-	replaces, err := k.checkRoom(name)
+	replaces, err := k.checkCapacity(name)
 	if err != nil {
 		return fmt.Errorf("store descriptor %s: %w", name, err)
 	}
@@ -211,7 +211,7 @@ func (k *Keeper) put(name string, fd int) error {
 
 // checkCapacity reports whether a descriptor with this name is already stored. It returns ErrFull
 // if the name is new and the store is full.
-func (k *Keeper) checkRoom(name string) (replaces bool, err error) {
+func (k *Keeper) checkCapacity(name string) (replaces bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if _, ok := k.kept[name]; ok {
@@ -297,7 +297,7 @@ func (k *Keeper) Ready() error { return k.report("READY=1") }
 // restarted. Adopt fails from then on.
 func (k *Keeper) Stopping() error {
 	k.mu.Lock()
-	k.ending = true
+	k.stopping = true
 	k.mu.Unlock()
 	return k.report("STOPPING=1")
 }
@@ -326,7 +326,7 @@ func (k *Keeper) report(text string) error {
 func (k *Keeper) BeatEvery() time.Duration {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.beatLimit / 2
+	return k.watchdogTimeout / 2
 }
 
 // Close closes this process's descriptors. The supervisor keeps its own copies. Call Close only

@@ -12,7 +12,7 @@ import (
 )
 
 // reapTimeout is how long to wait until all threads of a dead supervisor process have exited.
-const reapWait = time.Second
+const reapTimeout = time.Second
 
 func ownPID() string { return strconv.Itoa(os.Getpid()) }
 
@@ -42,7 +42,7 @@ func (l *link) open() (err error) {
 	if err != nil || kind != unix.SOCK_SEQPACKET {
 		return fmt.Errorf("the supervisor's descriptor is not a SOCK_SEQPACKET socket (%d, %w)", kind, err)
 	}
-	if err := sendTimeout(l.sock, sendWait); err != nil {
+	if err := setSendTimeout(l.sock, sendTimeout); err != nil {
 		return err
 	}
 	if l.wake, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK); err != nil {
@@ -81,7 +81,7 @@ func (l *link) watch(lost func(*link)) {
 
 // reap reaps the supervisor process if it is a child of this process.
 func (l *link) reap() {
-	if l.pidfd >= 0 && ended(l.pidfd, reapWait) {
+	if l.pidfd >= 0 && waitExit(l.pidfd, reapTimeout) {
 		reapChild(l.pid, unix.WNOHANG) // does nothing in the usual case that it is not a child
 	}
 }
@@ -89,7 +89,7 @@ func (l *link) reap() {
 // kill kills the supervisor process before it is replaced, because two supervisors would start two
 // daemons.
 func (l *link) kill() {
-	if l.pidfd < 0 || ended(l.pidfd, 0) {
+	if l.pidfd < 0 || waitExit(l.pidfd, 0) {
 		return
 	}
 	if err := unix.PidfdSendSignal(l.pidfd, unix.SIGKILL, nil, 0); err == nil {

@@ -8,9 +8,9 @@ import (
 
 // These are the names of descriptors that the supervisor uses itself.
 const (
-	Binary     = "binary" // the program that the supervisor executes as the daemon
-	nameHolder = "holder" // the socket to the supervisor process
-	nameDaemon = "daemon" // the pidfd of a daemon, for a new supervisor
+	Binary         = "binary" // the program that the supervisor executes as the daemon
+	nameSupervisor = "holder" // the socket to the supervisor process
+	nameDaemon     = "daemon" // the pidfd of a daemon, for a new supervisor
 )
 
 const (
@@ -31,9 +31,9 @@ var (
 
 // A message is one datagram from the daemon.
 type message struct {
-	ready, reloading, stopping, beat bool
-	store, remove                    bool
-	name                             string // for store and remove
+	ready, reloading, stopping, watchdog bool
+	store, remove                        bool
+	name                                 string // for store and remove
 }
 
 // parseMessage parses a datagram that came with fds descriptors. It ignores unknown keys, as systemd does.
@@ -51,7 +51,7 @@ func parseMessage(b []byte, fds int) (message, error) {
 		case "STOPPING=1":
 			m.stopping = true
 		case "WATCHDOG=1":
-			m.beat = true
+			m.watchdog = true
 		case "FDSTORE=1":
 			m.store = true
 		case "FDSTOREREMOVE=1":
@@ -83,7 +83,7 @@ func (m message) check(fds int) error {
 
 // checkName fails if systemd would reject the name, or if the name is reserved for the supervisor.
 func checkName(name string) error {
-	if name == "" || len(name) > maxName || name == nameHolder || name == nameDaemon {
+	if name == "" || len(name) > maxName || name == nameSupervisor || name == nameDaemon {
 		return fmt.Errorf("%w: %q", errName, name)
 	}
 	for _, c := range []byte(name) {

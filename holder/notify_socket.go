@@ -13,8 +13,8 @@ var ErrNotTaken = errors.New("the service manager does not respond")
 
 // A notifySocket is the service manager's datagram socket.
 type notifySocket struct {
-	path string        // begins with "@" for an abstract address
-	wait time.Duration // how long a message may wait for space in the socket's queue
+	path    string        // begins with "@" for an abstract address
+	timeout time.Duration // how long a message may wait for space in the socket's queue
 }
 
 // send sends one message, with a descriptor unless fd is negative. It uses a new socket for each
@@ -25,7 +25,7 @@ func (n notifySocket) send(text string, fd int) error {
 		return fmt.Errorf("notify: socket: %w", err)
 	}
 	defer closeFD(sock)
-	if err := sendTimeout(sock, n.wait); err != nil {
+	if err := setSendTimeout(sock, n.timeout); err != nil {
 		return err
 	}
 	// Package unix also interprets "@name" as an abstract address.
@@ -56,7 +56,7 @@ func (n notifySocket) barrier() error {
 	if err != nil {
 		return err
 	}
-	for until := time.Now().Add(n.wait); time.Now().Before(until); {
+	for until := time.Now().Add(n.timeout); time.Now().Before(until); {
 		fds := []unix.PollFd{{Fd: int32(pipe[0])}}
 		if err := poll(fds, time.Until(until)); err != nil {
 			return err

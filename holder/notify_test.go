@@ -163,7 +163,7 @@ func TestSystemdDoesNotAnswer(t *testing.T) {
 	systemd := startSystemd(t, address)
 	k := connect(t, map[string]string{"NOTIFY_SOCKET": address, "FDSTORE": "2"})
 	put(t, k, "a", "1")
-	k.notify.wait = 50 * time.Millisecond // only for what gets no answer
+	k.notify.timeout = 50 * time.Millisecond // only for what gets no answer
 	systemd.mu.Lock()
 	systemd.silent = true
 	systemd.mu.Unlock()

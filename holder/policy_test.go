@@ -184,7 +184,7 @@ func TestSupervisorFeedsPolicy(t *testing.T) {
 			}
 		}
 		time.Sleep(sec)
-		s.handle(message{beat: true}, nil)
+		s.handle(message{watchdog: true}, nil)
 		wantDue("WATCHDOG=1", testHang)
 		s.handle(message{reloading: true}, nil)
 		wantDue("RELOADING=1", startFactor*testHang)
@@ -193,8 +193,8 @@ func TestSupervisorFeedsPolicy(t *testing.T) {
 		s.disconnected()
 		wantDue("the end of the socket", stuckLogInterval)
 		s.signal(syscall.SIGTERM) // there is no process, so nothing is sent
-		if done, _, _ := s.died(); done || !slices.Equal(s.keptSignals, []syscall.Signal{syscall.SIGTERM}) {
-			t.Errorf("done: %v, queued signals: %v", done, s.keptSignals)
+		if done, _, _ := s.handleExit(); done || !slices.Equal(s.deferredSignals, []syscall.Signal{syscall.SIGTERM}) {
+			t.Errorf("done: %v, queued signals: %v", done, s.deferredSignals)
 		}
 	})
 }

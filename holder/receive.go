@@ -74,13 +74,13 @@ func (s *supervisor) handle(m message, fds []int) {
 		s.observe(event{kind: gotReloading})
 	}
 	if m.ready {
-		s.isReady()
+		s.handleReady()
 	}
 	if m.stopping {
 		s.observe(event{kind: gotStopping})
 		s.notifyOuter("STOPPING=1")
 	}
-	if m.beat {
+	if m.watchdog {
 		s.notifyOuter("WATCHDOG=1")
 	}
 }
@@ -100,21 +100,21 @@ func (s *supervisor) keep(name string, fd int) {
 }
 
 // handleReady handles READY=1 from the daemon.
-func (s *supervisor) isReady() {
+func (s *supervisor) handleReady() {
 	if !s.policy.everReady {
 		s.notifyOuter("READY=1")
 	}
 	s.observe(event{kind: gotReady})
-	for _, say := range s.delayedWarnings {
-		say()
+	for _, warn := range s.delayedWarnings {
+		warn()
 	}
 	s.delayedWarnings = nil
 	closeFD(s.previousBinary)
 	s.previousBinary = -1
-	for _, sig := range s.keptSignals {
+	for _, sig := range s.deferredSignals {
 		s.signal(sig)
 	}
-	s.keptSignals = nil
+	s.deferredSignals = nil
 }
 
 // notifyOuter forwards a message to the service manager that started this process. It does not
@@ -123,7 +123,7 @@ func (s *supervisor) notifyOuter(text string) {
 	if s.opt.Notify == "" {
 		return
 	}
-	if err := (notifySocket{path: s.opt.Notify, wait: time.Millisecond}).send(text, -1); err != nil {
+	if err := (notifySocket{path: s.opt.Notify, timeout: time.Millisecond}).send(text, -1); err != nil {
 		s.log.Warn("cannot notify the service manager", "message", text, "err", err)
 	}
 }

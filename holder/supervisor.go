@@ -51,16 +51,16 @@ func Inherit(getenv func(string) string) (Options, error) {
 	if err != nil {
 		return Options{}, err
 	}
-	if err := unsetVariables(); err != nil {
+	if err := unsetProtocolVars(); err != nil {
 		return Options{}, err
 	}
 	daemon, ok := fds[nameDaemon]
-	sock, ok2 := fds[nameHolder]
+	sock, ok2 := fds[nameSupervisor]
 	if !ok || !ok2 {
 		return Options{}, errors.New("no daemon to adopt was passed")
 	}
 	delete(fds, nameDaemon)
-	delete(fds, nameHolder)
+	delete(fds, nameSupervisor)
 	return Options{adopted: &adopted{daemon: daemon, sock: sock, kept: fds}}, nil
 }
 
@@ -121,9 +121,9 @@ type supervisor struct {
 	ioFlusherRefused bool      // the kernel rejects PR_SET_IO_FLUSHER, and that was logged
 	delayedWarnings  []func()  // logged when the first daemon is ready
 
-	signals     chan syscall.Signal
-	wake        int              // eventfd, for signals
-	keptSignals []syscall.Signal // sent when the next daemon is ready
+	signals         chan syscall.Signal
+	wake            int              // eventfd, for signals
+	deferredSignals []syscall.Signal // sent when the next daemon is ready
 }
 
 // unstartedSupervisor returns a supervisor that owns no descriptors yet.
@@ -227,14 +227,14 @@ func (s *supervisor) step() (done bool, status int, err error) {
 	s.receive(messageBatch)
 	if s.exited {
 		s.exited = false
-		if done, status, err := s.died(); done {
+		if done, status, err := s.handleExit(); done {
 			return done, status, err
 		}
 	}
 	s.forward()
 	switch d := s.observe(event{kind: tick}); d.action {
 	case doStart:
-		return s.startAgain()
+		return s.restart()
 	case doAbort:
 		s.log.Error("the daemon is unresponsive; killing it", "silent", d.duration)
 		s.kill(unix.SIGABRT)
@@ -249,11 +249,11 @@ func (s *supervisor) step() (done bool, status int, err error) {
 
 // restart starts the next daemon. If the machine is short of memory or descriptors, the start is
 // retried later, indefinitely.
-func (s *supervisor) startAgain() (done bool, status int, err error) {
+func (s *supervisor) restart() (done bool, status int, err error) {
 	switch err := s.start(); {
 	case err == nil:
 		return false, 0, nil
-	case slices.ContainsFunc(temporary, func(e error) bool { return errors.Is(err, e) }):
+	case slices.ContainsFunc(transientErrors, func(e error) bool { return errors.Is(err, e) }):
 		d := s.observe(event{kind: startDeferred})
 		s.log.Error("cannot start the daemon; retrying", "err", err, "in", d.duration)
 		return false, 0, nil
@@ -264,7 +264,7 @@ func (s *supervisor) startAgain() (done bool, status int, err error) {
 }
 
 // transientErrors are the errors of fork, execve and socket that may not recur on a retry.
-var temporary = []error{unix.EAGAIN, unix.ENOMEM, unix.EMFILE, unix.ENFILE, unix.ENOBUFS}
+var transientErrors = []error{unix.EAGAIN, unix.ENOMEM, unix.EMFILE, unix.ENFILE, unix.ENOBUFS}
 
 // kill terminates the daemon with a signal.
 func (s *supervisor) kill(sig unix.Signal) {
@@ -275,13 +275,13 @@ func (s *supervisor) kill(sig unix.Signal) {
 
 // handleExit is called when all threads of the daemon have exited. It handles the daemon's last
 // messages first.
-func (s *supervisor) died() (done bool, status int, err error) {
+func (s *supervisor) handleExit() (done bool, status int, err error) {
 	s.receive(-1)
 	status, known := s.reap()
 	s.closeDaemon()
 	d := s.observe(event{kind: exited, status: status, unknown: !known})
 	if d.resend != 0 {
-		s.keepSignal(d.resend)
+		s.deferSignal(d.resend)
 	}
 	switch d.action {
 	case doExit:

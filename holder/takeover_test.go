@@ -30,7 +30,7 @@ func waitFor(t *testing.T, pid int) {
 	}
 	check(t, err)
 	defer closeFD(fd)
-	if !ended(fd, wait.Timeout()) {
+	if !waitExit(fd, wait.Timeout()) {
 		t.Fatalf("process %d does not end", pid)
 	}
 }
