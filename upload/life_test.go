@@ -46,10 +46,10 @@ func TestLife(t *testing.T) {
 		})
 		// A busy machine may need longer until everything has been met.
 		took := time.Since(began)
-		if untiered := unseen(seen); took >= lifeTime() && (len(untiered) == 0 || took >= 5*lifeTime()) {
-			t.Log(lives, seen, untiered)
-			if len(untiered) > 0 && lives >= enoughLives {
-				t.Errorf("never: %q", untiered)
+		if missing := unseen(seen); took >= lifeTime() && (len(missing) == 0 || took >= 5*lifeTime()) {
+			t.Log(lives, seen, missing)
+			if len(missing) > 0 && lives >= enoughLives {
+				t.Errorf("never: %q", missing)
 			}
 			return
 		}

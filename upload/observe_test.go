@@ -46,9 +46,9 @@ func replicasOf(w *world, logs []replicaLog, partitions ...string) []*world {
 	w.housekept()
 	w.opt.Housekeeping.Interval = 30 * time.Second
 	all := peers(w, len(logs), func(w *world) { w.checkpoint(nil) })
-	for _, postponed := range []bool{false, true} {
+	for _, late := range []bool{false, true} {
 		for i, p := range all {
-			if logs[i].late != postponed {
+			if logs[i].late != late {
 				continue
 			}
 			for _, dir := range partitions {
