@@ -1,53 +1,58 @@
-// Package source knows how a volume lies on its disk and in its store: the names that tierfs
-// gives files beside a broker's, the small files of .tierfs, and the keys of objects. Every
-// other package that reads or writes these does it through this one.
+// Package source defines the layout of a volume on disk and in the store: the names of the files
+// that tierfs keeps next to a broker's files, the state files in .tierfs, and the object keys. All
+// other packages use this package to read or write them.
 //
-// It works on a source directory by descriptor, below any mount, and needs no running volume.
-// What it writes survives a crash, as package durable says.
+// The package accesses the backing directory through descriptors, bypassing any mount, and does not
+// need a running volume. A parameter named root is a descriptor of the backing directory. Writes
+// survive a crash, as described in package durable.
 //
 // # On disk
 //
-// In the root of the source:
+// The root of the backing directory contains:
 //
-//	.tierfs/lock                      held (flock) by the one process that serves the volume
-//	.tierfs/volume                    JSON: [Identity]; written once, never replaced: its inode is part of the instance
+//	.tierfs/lock                      locked (flock) by the process that serves the volume
+//	.tierfs/volume                    JSON: [Identity]
 //	.tierfs/epoch                     JSON: [Epoch]
 //	.tierfs/root                      JSON: [RootAttr]
-//	.tierfs/tiering-off               empty: see [TieringOffFile]
+//	.tierfs/tiering-off               empty; see [TieringOffFile]
 //	.tierfs/partitions/{incarnation}  JSON: [Registration]
-//	.tierfs/intents/{upload}          record: an upload that has begun
-//	.tierfs/tombstones/{upload}       record: an object that goes after the grace
+//	.tierfs/intents/{upload}          marker of an upload that has begun
+//	.tierfs/tombstones/{upload}       marker of an upload that is pending deletion
 //
-// where {upload} is {incarnation}-{start:020}-{upload id}. There are more directories, which hold room,
-// cached chunks, and names for a successor.
+// where {upload} is {incarnation}-{base offset:020}-{upload id}; see [UploadFile]. Further
+// directories contain the disk reserve, cached chunks, and file names that a takeover needs.
 //
-// Where no segment is evicted an unmount leaves the source to its broker, and .tierfs is a file
-// with all of these that count, beside .tierfs-volume, which is the identity's inode: see
-// [Leave]. Until then a directory {20 digits}.RUN-tierfs-mount-FIRST… stands in the root,
-// for brokers and people who look at the source while nothing is mounted: see [Guard].
+// The inode of .tierfs/volume identifies the disk, so [RaiseFormat] changes that file in place. A
+// fork, which gives the volume a new identity, replaces the file with [ReplaceIdentity].
 //
-// In a partition's directory:
+// If no segment is evicted, an unmount hands the backing directory back to the broker. The
+// persistent state is then packed into a regular file named .tierfs, and the identity's inode is
+// kept as .tierfs-volume; see [HandBack]. Until then the root contains a directory named {20
+// digits}.RUN-tierfs-mount-FIRST…, which stops brokers and warns operators while nothing is
+// mounted; see [Guard].
 //
-//	.tierfs-partition                 JSON: [PartitionState]
-//	N.log                             a local segment
-//	N.uploaded                        record beside N.log: the object of exactly these bytes exists;
-//	                                  its times are N.log's while a step may move those
-//	N.remote                          the segment's own inode, emptied; its content is the record
+// A partition directory contains:
 //
-// Records are those of package marker. For a name that is not a segment's own
-// (N.log.deleted, or a hard link), ".uploaded" and ".remote" are appended to the
-// whole name.
+//	.tierfs-partition  JSON: [PartitionState]
+//	N.log              a local segment
+//	N.uploaded         marker: an object with exactly the bytes of N.log exists;
+//	                   it preserves N.log's timestamps while a step may change them
+//	N.remote           the inode of an evicted segment, which contains only the marker
+//
+// Package marker defines the format of markers. If a segment has a name other than N.log, such as
+// N.log.deleted or a hard link, ".uploaded" and ".remote" are appended to the whole name.
 //
 // # In the store
 //
-//	{prefix}/{volume}/owner                    JSON: [Owner], who may upload and delete
-//	{prefix}/{volume}/.tierfs/alive-{epoch}    JSON: [Sign], written anew while the owner lives
-//	{prefix}/{volume}/{path}/{incarnation}/{start:020}-{upload id}{suffix}
+//	{prefix}/{volume}/owner                  JSON: [Owner], which may upload and delete
+//	{prefix}/{volume}/.tierfs/alive-{epoch}  JSON: [Heartbeat], rewritten periodically
+//	{prefix}/{volume}/{path}/{incarnation}/{base offset:020}-{upload id}{suffix}
 //
-// where the volume goes by its name, path is that of the partition when its incarnation was made, and
-// the suffix is ".log" for the segment and ".side" for all files beside it. The first release gave each of them an object with its
-// own suffix.
+// Here {volume} is the volume's name, and {path} is the partition's path at the time its
+// incarnation was created. The suffix is ".log" for the segment and ".side" for the sidecar object.
+// An upload without [marker.FlagSide] instead has one object for each sidecar file, with that
+// file's suffix.
 //
-// Objects that several volumes share lie elsewhere: see package share.
-// Package remote knows the content of the objects of segments.
+// Package share defines the keys of objects that several volumes share. Package remote defines the
+// content of a segment's objects.
 package source

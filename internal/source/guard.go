@@ -15,27 +15,28 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// The guard is a directory in the root of a source that tierfs has closed. Its name is for
-// who looks at the source while nothing is mounted: Kafka refuses to start beside a
-// directory that is no partition, and says its name. It stays when somebody removes .tierfs, and
-// has a copy of what must not be lost. Iggy is kept from it by a file elsewhere: see [WipeGuard]. The name is one that no version of tierfs shows
-// through the mount; the digits before it mean nothing.
+// The guard is a directory in the root of a backing directory that tierfs has restricted to root.
+// Its name is a message for an operator while nothing is mounted, because Kafka refuses to start
+// next to a directory that is not a partition, and prints that directory's name. The guard survives
+// the removal of .tierfs, and contains a copy of the essential state. Iggy is stopped by a
+// different file; see [WipeGuard]. Every version of tierfs hides the guard's name in the mount. The
+// leading digits have no meaning.
 const (
 	guardName   = ".RUN-tierfs-mount-FIRST--the-old-segments-are" + UploadedSuffix
 	guardReadme = "README"
-	guardCopy   = "state" // .tierfs as a file, and .tierfs-volume: see parked.go
+	guardCopy   = "state" // contains the packed .tierfs and .tierfs-volume; see packed.go
 
 	guardTries = 16
 )
 
-// IsGuard reports whether a name in a source's root is that of its guard.
+// IsGuard reports whether name, an entry in the root of a backing directory, is the guard.
 func IsGuard(name string) bool {
 	_, suffix, ok := segment.ParseStem(name)
 	return ok && suffix == guardName
 }
 
-// Guard makes the guard of a source, if it is not there, with a text for people. root is a
-// descriptor of the source's directory below.
+// Guard creates the guard if it does not exist, and writes readme into it for the operator. It also
+// creates the [WipeGuard] if the broker needs it.
 func Guard(root int, readme string) error {
 	name, err := findGuard(root)
 	if err == nil && name == "" {
@@ -57,8 +58,9 @@ func Guard(root int, readme string) error {
 	return createWipeGuardIfNeeded(root)
 }
 
-// makeGuard picks the name: Kafka says the first that it meets in the order of the
-// directory, which on ext4 hangs on the name, and .tierfs explains less.
+// makeGuard creates the guard under a name that is listed before .tierfs, if it finds such a name.
+// Kafka reports only the first unknown directory, and the guard's name explains more than .tierfs
+// does. On ext4, the order of a listing depends on the names.
 func makeGuard(root int) (name string, err error) {
 	for i := range guardTries {
 		if name != "" {
@@ -92,14 +94,14 @@ func findGuard(root int) (string, error) {
 	return "", nil
 }
 
-// Guarded reports whether a source has its guard. One that was mounted last by a version before the
-// guard has none.
+// Guarded reports whether the backing directory has a guard. It has none if it was last mounted by
+// a version that does not create guards.
 func Guarded(root int) (bool, error) {
 	name, err := findGuard(root)
 	return name != "", err
 }
 
-// Unguard removes the guard.
+// Unguard removes the guard and the [WipeGuard].
 func Unguard(root int) error {
 	if err := inWipedDir(root, RemoveWipeGuard); err != nil {
 		return err
@@ -111,8 +113,8 @@ func Unguard(root int) error {
 	return removeAll(root, name)
 }
 
-// SaveState copies to the guard what of .tierfs the evicted segments need: [CheckState]
-// says how it comes back when .tierfs is lost.
+// SaveState copies the state that the evicted segments need from .tierfs into the guard. If .tierfs
+// is lost, [CheckState] tells the operator how to restore the copy.
 func SaveState(root int) error {
 	to, err := openGuardCopy(root)
 	if to < 0 || err != nil {
@@ -127,7 +129,8 @@ func SaveState(root int) error {
 	if err != nil {
 		return err
 	}
-	if err := sys.Unlink(to, packedVolume, 0); err != nil && !errors.Is(err, fs.ErrNotExist) { // it may be another volume's
+	// it may belong to another volume
+	if err := sys.Unlink(to, packedVolume, 0); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if err := unix.Linkat(root, StateDir+"/"+VolumeFile, to, packedVolume, 0); err != nil {
@@ -136,7 +139,8 @@ func SaveState(root int) error {
 	return durable.WriteFile(to, StateDir, append(data, '\n'), 0o600)
 }
 
-// savedState is the path of the guard's copy below the source; "" if there is none.
+// savedState returns the path of the guard's copy of the state, relative to root, or "" if there is
+// no copy.
 func savedState(root int) string {
 	name, err := findGuard(root)
 	if err != nil || name == "" {
@@ -150,7 +154,7 @@ func savedState(root int) string {
 	return at
 }
 
-// recoveryAdvice says how lost state comes back.
+// recoveryAdvice returns instructions for recovering lost state.
 func recoveryAdvice(root int) string {
 	const otherwise = "run `tierfs restore --from STORE DIR` to rebuild the directory from the store, " +
 		"or restore .tierfs from a backup or a snapshot of this disk"

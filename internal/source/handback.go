@@ -16,27 +16,30 @@ import (
 	"github.com/tierfs/tierfs/internal/sys"
 )
 
-// HandBackResult is what [Leave] has made of a source.
+// HandBackResult is the result of [HandBack].
 type HandBackResult struct {
-	Evicted int    // segments whose bytes are only in the store: the source stays closed
-	More    bool   // there may be more of them: not all were counted
-	First   string // path of one of them
-	Uploads bool   // what is known of uploads waits in a file for the next mount
+	Evicted int    // number of evicted segments; if positive, nothing was handed back
+	More    bool   // counting stopped early, so there may be more evicted segments
+	First   string // path of one evicted segment
+	Uploads bool   // .tierfs was packed into a file for the next mount
 }
 
-// maxEvictedCount is after how many evicted segments Leave counts no more. A volume may have a million, and a machine that shuts down waits.
+// maxEvictedCount is the number of evicted segments after which HandBack stops counting. A volume
+// may have a million of them, and a system shutdown waits for HandBack.
 const maxEvictedCount = 10_000
 
 var errCountLimit = errors.New("enough evicted segments were counted")
 
-// HandBack gives a source that nobody serves back to its broker: if no segment is evicted,
-// the directory gets owner and mode back as the broker saw them, and .tierfs is no
-// directory any more, because Kafka would not start beside it. The caller holds the
-// source's lock, and no volume of it is open. It can be repeated after an error, which
-// leaves a source on which Kafka does not start, and as good as before. root is a descriptor of its directory below.
+// HandBack returns an unmounted backing directory to the broker, provided that no segment is
+// evicted. It restores the owner and mode that the broker saw. It also packs or removes .tierfs,
+// because Kafka does not start next to an unknown directory. The caller holds the lock (see
+// [Lock]), and the volume is not open.
+//
+// An error leaves the data intact, in a directory on which Kafka does not start. The call can then
+// be repeated.
 func HandBack(ctx context.Context, root int) (HandBackResult, error) {
 	own := ownFiles{}
-	// The walk comes first: it needs nothing of .tierfs, which may be damaged.
+	// Walk first, because the walk does not depend on .tierfs, which may be damaged.
 	err := walk(ctx, root, "", func(dir int, at string, entries []os.DirEntry) error {
 		if own.segments >= maxEvictedCount {
 			return errCountLimit
@@ -58,7 +61,7 @@ func HandBack(ctx context.Context, root int) (HandBackResult, error) {
 	if err != nil {
 		return HandBackResult{}, err
 	}
-	if st.Mode&unix.S_IFMT == unix.S_IFREG { // nobody has taken it up
+	if st.Mode&unix.S_IFMT == unix.S_IFREG { // still packed from an earlier unmount
 		return HandBackResult{Uploads: true}, errors.Join(removeLeftovers(root), Unguard(root))
 	}
 	files, err := readFiles(root)
@@ -76,30 +79,31 @@ func HandBack(ctx context.Context, root int) (HandBackResult, error) {
 	if uploads {
 		return HandBackResult{Uploads: true}, handBackWithState(root, files, own.dirs, attr)
 	}
-	for _, dir := range own.dirs { // partitions that are never tiered have one of these, too
+	for _, dir := range own.dirs { // even a partition that is never tiered has a .tierfs-partition
 		if err := dir.makeReadable(root); err != nil {
 			return HandBackResult{}, err
 		}
 	}
-	if err := restoreAccess(root, attr); err != nil { // before .tierfs goes, which alone knows the attributes
+	// Restore access before .tierfs is removed, because only .tierfs records the attributes.
+	if err := restoreAccess(root, attr); err != nil {
 		return HandBackResult{}, err
 	}
 	return HandBackResult{}, errors.Join(removeAll(root, StateDir), Unguard(root))
 }
 
-// handBackWithState is Leave for a source of which the next mount has to know something. files are those of
-// .tierfs, own the others of tierfs.
+// handBackWithState finishes HandBack for a volume whose state the next mount needs. files is the
+// content of .tierfs, and own lists the other files of tierfs.
 func handBackWithState(root int, files map[string][]byte, own []dirFiles, attr *RootAttr) error {
 	for _, dir := range own {
 		if err := dir.makeReadable(root); err != nil {
 			return err
 		}
 	}
-	if err := unix.Syncfs(root); err != nil { // before the broker is let in
+	if err := unix.Syncfs(root); err != nil { // before the broker gets access
 		return sys.PathError("syncfs", "", err)
 	}
 	err := pack(root, files)
-	if reserve.NoSpace(err) { // the reserve goes in any case
+	if reserve.NoSpace(err) { // packing discards the reserve anyway
 		if err = removeAll(root, StateDir+"/"+reserve.Dir); err == nil {
 			err = pack(root, files)
 		}
@@ -113,7 +117,8 @@ func handBackWithState(root int, files map[string][]byte, own []dirFiles, attr *
 	return restoreAccess(root, attr)
 }
 
-// savedRootAttr returns the attributes that the broker saw; nil if the source was not closed.
+// savedRootAttr returns the root's attributes as the broker saw them, or nil if the backing
+// directory was not restricted.
 func savedRootAttr(files map[string][]byte) (*RootAttr, error) {
 	b, ok := files[RootFile]
 	if !ok {
@@ -123,8 +128,9 @@ func savedRootAttr(files map[string][]byte) (*RootAttr, error) {
 	return a, parseJSON(RootFile, b, a)
 }
 
-// hasUploads reports whether the next mount needs to know what this one was: the store may have
-// objects of the volume, or its owner under a name that the next one would use, too.
+// hasUploads reports whether the next mount needs the state in files. That is the case if the store
+// may have objects of the volume, or an owner object under a configured name that the next mount
+// would also use.
 func hasUploads(files map[string][]byte) (bool, error) {
 	for name := range files {
 		if strings.Contains(name, "/") {
@@ -140,12 +146,13 @@ func hasUploads(files map[string][]byte) (bool, error) {
 	return files[EpochFile] != nil && id.Name != id.ID, nil
 }
 
-const restrictedMode = 0o700 // of the root of a closed source
+const restrictedMode = 0o700 // of the root of a restricted backing directory
 
-// RestrictAccess closes a source's directory to everyone but root.
+// RestrictAccess makes the backing directory accessible only to the root user.
 func RestrictAccess(root int) error { return setRootAttr(root, RootAttr{Mode: restrictedMode}) }
 
-// restoreAccess gives the source's directory the attributes that the broker saw; nil: it has them.
+// restoreAccess gives the backing directory the attributes that the broker saw. It does nothing if
+// a is nil.
 func restoreAccess(root int, a *RootAttr) error {
 	if a == nil {
 		return nil
@@ -163,7 +170,7 @@ func setRootAttr(root int, a RootAttr) error {
 	return durable.SyncDir(root)
 }
 
-// isRestricted reports whether the source's directory has the attributes that [Shut] gives it.
+// isRestricted reports whether the backing directory has the attributes that [RestrictAccess] sets.
 func isRestricted(root int) (bool, error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(root, &st); err != nil {
@@ -172,14 +179,14 @@ func isRestricted(root int) (bool, error) {
 	return st.Uid == 0 && st.Gid == 0 && st.Mode&0o7777 == restrictedMode, nil
 }
 
-// dirFiles are files of tierfs in one directory of a source.
+// dirFiles lists the files of tierfs in one directory.
 type dirFiles struct {
 	path  string
 	names []string
 }
 
-// ownFiles counts the evicted segments of a source, and lists the files that tierfs keeps beside
-// the broker's for as long as there is none.
+// ownFiles counts the evicted segments in a backing directory. As long as it has found none, it
+// also collects the files that tierfs keeps next to the broker's files.
 type ownFiles struct {
 	evictedCounter
 	dirs []dirFiles
@@ -202,8 +209,8 @@ func (o *ownFiles) visit(dir int, at string, entries []os.DirEntry) error {
 	return nil
 }
 
-// makeReadable lets everybody read the files, and removes temporary ones: Kafka does not load a
-// partition in which there is a file that it cannot read.
+// makeReadable makes the files world-readable, and removes temporary files. Kafka does not load a
+// partition that contains a file that it cannot read.
 func (n dirFiles) makeReadable(root int) error {
 	dir, err := openDir(root, path.Join(".", n.path))
 	if err != nil {

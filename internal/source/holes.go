@@ -9,12 +9,13 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// Holes lists, ascending, the start offsets of the holes among the files of a
-// directory, given by their names below (see Counting) and the directory's path from
-// the volume's root. rules may be nil while the layout is not known; where it has no index, or the
-// directory is no partition or on its way out, there is no hole. Nor is there one
-// beside a segment that its broker is about to delete or to replace (N.log.deleted
-// and the like): the broker's next start goes on with that.
+// Holes returns the base offsets, in ascending order, of the holes in a directory. A hole is an
+// index without a segment. names are the directory's backing file names (see [FileNames]), and path
+// is relative to the volume's root. rules is nil if the layout is unknown.
+//
+// A directory has no holes if its layout has no index, if it is not a partition, or if it is being
+// deleted. A segment that the broker is about to delete or replace (N.log.deleted and the like)
+// counts as present, because the broker finishes that operation at its next startup.
 func Holes(rules layout.Rules, path string, names []string) []uint64 {
 	suffix := IndexSuffix
 	if rules != nil {
@@ -41,8 +42,8 @@ func Holes(rules layout.Rules, path string, names []string) []uint64 {
 	return out
 }
 
-// FileNames lists the names of the entries that can be a segment or an index: regular
-// files, and links to where somebody keeps one. No marker is a link.
+// FileNames returns the names of the entries that can be a segment or an index. These are regular
+// files, and symbolic links to files that an operator keeps elsewhere. A marker is never a link.
 func FileNames(entries []fs.DirEntry) (names []string) {
 	for _, e := range entries {
 		if e.Type().IsRegular() || e.Type()&fs.ModeSymlink != 0 && !Hidden(e.Name()) {
@@ -52,7 +53,7 @@ func FileNames(entries []fs.DirEntry) (names []string) {
 	return names
 }
 
-// IndexSuffixOf returns the suffix of a broker's indexes. nil: the broker is not known.
+// IndexSuffixOf returns the suffix of a broker's index files. b is nil if the broker is unknown.
 func IndexSuffixOf(b *layout.Broker) string {
 	if b == nil {
 		return IndexSuffix

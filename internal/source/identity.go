@@ -14,31 +14,36 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// An earlier version would quarantine the records that it does not know, and a broker takes the EIO of their reads for corruption.
-// It refuses a volume whose id has digits that it does not know. So before the first such record the id in .tierfs/volume is
-// written with other digits. The file is changed in place, because its inode is part of the instance, and digit for digit, so that a
-// crash in the middle of it leaves an id that still says the same.
+// A version of tierfs would quarantine markers that it does not understand, and a broker treats the
+// resulting EIO as corruption. However, every version refuses a volume whose id has unknown digits.
+// Before tierfs writes the first marker of a newer format, it therefore rewrites the id in
+// .tierfs/volume with a different set of digits. It changes the file in place, because the inode
+// identifies the disk. It replaces the id digit for digit, so that a torn write leaves an id with
+// the same value.
 
-// FormatVersion says which versions can serve a volume: those that know the digits of its id.
+// FormatVersion determines which versions of tierfs can serve a volume. It is encoded in the set of
+// digits with which the volume's id is written.
 type FormatVersion int
 
 const (
-	// BaseFormat is served by every version.
+	// BaseFormat is supported by every version.
 	BaseFormat FormatVersion = iota
-	// FlagsFormat has records with flags, and message formats that the first release cannot read.
+	// FlagsFormat allows markers with flags, and message formats that a version limited to
+	// BaseFormat cannot read.
 	FlagsFormat
-	// SharedFormat has records of objects that belong to several volumes.
+	// SharedFormat allows markers of shared objects.
 	SharedFormat
-	// CloneFormat is that of a volume with [Identity.CloneOf]. The released versions would let it
-	// upload into the original's group and delete objects there.
+	// CloneFormat is the format of a volume with [Identity.CloneOf]. A version that does not know
+	// clones would let the volume upload into the original's group and delete objects there.
 	CloneFormat
 )
 
-// digits are those of each form, by their value. Too few letters are left for CloneFormat, so it
-// shares half of its digits with SharedFormat; one of the others in an id is enough.
+// digits contains the 16 digits of each format version. Too few letters are left for CloneFormat,
+// so it shares half of its digits with SharedFormat. One digit from the other half is enough to
+// identify it.
 var digits = [...]string{"0123456789abcdef", "ghijklmnopqrstuv", "GHIJKLMNOPQRSTUV", "wxyzWXYZOPQRSTUV"}
 
-// RequiredFormat returns the first form in which a volume may have the record.
+// RequiredFormat returns the lowest format version that allows the marker rec.
 func RequiredFormat(rec marker.Record) FormatVersion {
 	switch {
 	case rec.Shared():
@@ -53,22 +58,23 @@ var (
 	idField    = regexp.MustCompile(`"id"\s*:\s*"([0-9A-Za-z]{32})"`)
 	volumeID   = regexp.MustCompile(`^[0-9A-Za-z]{32}$`)
 	volumeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
-	groupName  = regexp.MustCompile(`^[A-Za-z0-9_-][A-Za-z0-9._-]{0,62}$`) // ids of Kafka's clusters may begin with any of these
+	// a Kafka cluster id may begin with - or _
+	groupName = regexp.MustCompile(`^[A-Za-z0-9_-][A-Za-z0-9._-]{0,62}$`)
 )
 
-// Identity is who a volume is.
+// Identity is the content of .tierfs/volume, which identifies a volume.
 type Identity struct {
 	ID   string `json:"id"`   // 32 hex digits
-	Name string `json:"name"` // in keys; the id unless a name was configured at the first mount
-	// Shares: the volume was made by a version that shares objects unless the settings say otherwise.
+	Name string `json:"name"` // part of keys; the id, unless a name was configured at the first mount
+	// Shares is set if the volume was created by a version that shares objects by default.
 	Shares bool `json:"shares,omitempty"`
 	// CloneOf is the id of the volume that this one was cloned from: by a drill, or by taking
 	// ownership of a copied disk. A clone is a separate history. It is never a source for another
-	// volume, and it shares no new upload. Empty: the volume is an original.
+	// volume, and it shares no new upload. CloneOf is empty for an original.
 	CloneOf string `json:"clone_of,omitempty"`
 }
 
-// UnmarshalJSON reads an identity whose id has digits of any form.
+// UnmarshalJSON decodes an identity whose id is written in the digits of any format version.
 func (id *Identity) UnmarshalJSON(b []byte) error {
 	type plain Identity
 	if err := json.Unmarshal(b, (*plain)(id)); err != nil {
@@ -78,25 +84,27 @@ func (id *Identity) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// HasNewerFormat reports whether a later version has written the id, in a form that this one does not know.
+// HasNewerFormat reports whether the id is written in a format version that this version of tierfs
+// does not know.
 func (id Identity) HasNewerFormat() bool {
 	return volumeID.MatchString(id.ID) && !id.Valid() && ValidName(id.Name)
 }
 
-// Valid reports whether a volume can have this identity.
+// Valid reports whether the id and the name are well-formed.
 func (id Identity) Valid() bool {
 	_, err := hex.DecodeString(id.ID)
 	return err == nil && len(id.ID) == 32 && ValidName(id.Name)
 }
 
-// ValidName reports whether a volume may be called so: up to 63 letters, digits,
-// '.', '_' and '-', a letter or digit first. The name is a part of keys.
+// ValidName reports whether name is a valid volume name. A name has up to 63 letters, digits, '.',
+// '_' and '-', and begins with a letter or digit. It becomes part of keys.
 func ValidName(name string) bool { return volumeName.MatchString(name) }
 
-// ValidGroup reports whether volumes that share objects may be called so. The name is a part of keys, too.
+// ValidGroup reports whether name is a valid name for a sharing group. It becomes part of keys.
 func ValidGroup(name string) bool { return groupName.MatchString(name) }
 
-// plainID returns the hex digits of an id, and the latest form of them. What is no id, or has other digits, stays as it is.
+// plainID returns id in hex digits, and the highest format version among its digits. It returns a
+// malformed id, or an id with unknown digits, unchanged.
 func plainID(id string) (plain string, format FormatVersion) {
 	if !volumeID.MatchString(id) {
 		return id, BaseFormat
@@ -117,12 +125,12 @@ func plainID(id string) (plain string, format FormatVersion) {
 	return string(out), format
 }
 
-// withDigits writes an id of hex digits in another form.
+// withDigits converts an id from hex digits to the digits of a format version.
 func withDigits(id string, format FormatVersion) string {
 	return strings.Map(func(r rune) rune { return rune(digits[format][strings.IndexRune(digits[BaseFormat], r)]) }, id)
 }
 
-// ReadFormat returns the form of the volume whose .tierfs is open as state.
+// ReadFormat returns the format version of the volume whose .tierfs is open as state.
 func ReadFormat(state int) (FormatVersion, error) {
 	b, err := durable.ReadFile(state, VolumeFile, maxFile)
 	if err != nil {
@@ -136,7 +144,8 @@ func ReadFormat(state int) (FormatVersion, error) {
 	return format, nil
 }
 
-// RaiseFormat gives the volume a form, durably, unless it has a later one. Versions that do not know the form refuse the volume from then on.
+// RaiseFormat durably raises the volume's format version to at least format. From then on, versions
+// of tierfs that do not know the format refuse the volume.
 func RaiseFormat(state int, format FormatVersion) error {
 	b, err := durable.ReadFile(state, VolumeFile, maxFile)
 	if err != nil {
@@ -161,14 +170,15 @@ func RaiseFormat(state int, format FormatVersion) error {
 	return sys.PathError("fsync", StateDir+"/"+VolumeFile, unix.Fsync(fd))
 }
 
-// ReplaceIdentity gives the volume whose .tierfs is open as state another identity, atomically and
-// durably. The file gets a new inode.
+// ReplaceIdentity atomically and durably replaces the identity of the volume whose .tierfs is open
+// as state. The file gets a new inode.
 func ReplaceIdentity(state int, id Identity, format FormatVersion) error {
 	id.ID = withDigits(strings.ToLower(id.ID), format)
 	return WriteJSON(state, VolumeFile, id)
 }
 
-// FormatRaised reports whether the first released version refuses the volume whose .tierfs is open as state.
+// FormatRaised reports whether the volume whose .tierfs is open as state has a format version above
+// [BaseFormat].
 func FormatRaised(state int) (bool, error) {
 	format, err := ReadFormat(state)
 	return format > BaseFormat, err

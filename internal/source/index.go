@@ -6,14 +6,16 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// IndexVerifier holds a segment's index against the batches as a walk over the segment meets them: an
-// index that points anywhere else would make good bytes look bad later.
+// IndexVerifier checks a segment's index against the batches during a scan of the segment. An index
+// entry that does not point to the start of a batch would later make intact data fail its
+// checksums.
 type IndexVerifier struct {
-	starts []int64 // positions still to be met
-	err    error   // it is no index
+	starts []int64 // indexed positions not reached yet
+	err    error   // set if the index cannot be parsed
 }
 
-// NewIndexVerifier takes the content of an index of a segment of size bytes. One without an entry fits every segment.
+// NewIndexVerifier returns a verifier for the index of a segment of size bytes. An empty index
+// matches every segment.
 func NewIndexVerifier(index []byte, size int64, format segment.Format) *IndexVerifier {
 	p := &IndexVerifier{}
 	if len(index) > 0 && format != segment.Generic {
@@ -22,7 +24,7 @@ func NewIndexVerifier(index []byte, size int64, format segment.Format) *IndexVer
 	return p
 }
 
-// Visit takes the next batch of the segment. It never fails.
+// Visit processes the next batch of the segment. It always returns nil.
 func (p *IndexVerifier) Visit(b segment.Batch) error {
 	if len(p.starts) > 0 && p.starts[0] == b.Position {
 		p.starts = p.starts[1:]
@@ -30,7 +32,8 @@ func (p *IndexVerifier) Visit(b segment.Batch) error {
 	return nil
 }
 
-// Err says, after the last batch, why the index is not the segment's; nil: it is.
+// Err returns the reason why the index does not match the segment, or nil. The caller calls it
+// after the last batch.
 func (p *IndexVerifier) Err() error {
 	if p.err == nil && len(p.starts) > 0 {
 		return fmt.Errorf("no batch starts at %d", p.starts[0])

@@ -9,8 +9,9 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// Incarnations returns those that the records of a source's segments name, with the path of a segment that does, and the form that the records need. It needs nothing of
-// .tierfs. root is a descriptor of the source's directory below.
+// Incarnations scans the markers in a backing directory. It returns the incarnations that they
+// refer to, each with the path of one such marker, and the format version that the markers require.
+// It does not depend on .tierfs.
 func Incarnations(ctx context.Context, root int) (map[marker.Incarnation]string, FormatVersion, error) {
 	named, format := map[marker.Incarnation]string{}, BaseFormat
 	err := walk(ctx, root, "", func(dir int, at string, entries []os.DirEntry) error {
@@ -34,8 +35,9 @@ func Incarnations(ctx context.Context, root int) (map[marker.Incarnation]string,
 	return named, format, err
 }
 
-// SaveRootAttr notes for the next mount what owner and mode a broker saw at the root of a closed source of which that is lost. state is a
-// descriptor of the volume's .tierfs.
+// SaveRootAttr records, for the next mount, the owner and mode that the broker saw at the root. It
+// is used when that record is lost, and does nothing unless the backing directory is restricted.
+// state is a descriptor of the volume's .tierfs.
 func SaveRootAttr(root, state int, a RootAttr) error {
 	restricted, err := isRestricted(root)
 	if err != nil || !restricted {
@@ -44,7 +46,8 @@ func SaveRootAttr(root, state int, a RootAttr) error {
 	return WriteJSON(state, RootFile, a)
 }
 
-// IdentityOf returns who the volume of a source is. ok: the file is there and whole.
+// IdentityOf returns the identity of the volume in a backing directory. ok is true if the identity
+// file exists and is valid.
 func IdentityOf(root int) (id Identity, ok bool, err error) {
 	state, err := OpenState(root)
 	if os.IsNotExist(err) {
@@ -53,16 +56,16 @@ func IdentityOf(root int) (id Identity, ok bool, err error) {
 	if err != nil {
 		return id, false, fmt.Errorf("%s: %w", StateDir, err)
 	}
-	defer state.Close() // only read from
+	defer state.Close() // read-only
 	return id, state.ReadJSON(VolumeFile, &id) == nil && id.Valid(), nil
 }
 
-// ReadRootAttr reads what the last mount has noted of the root's attributes.
+// ReadRootAttr reads the root's attributes as the last mount recorded them.
 func ReadRootAttr(root int, into *RootAttr) error {
 	state, err := OpenState(root)
 	if err != nil {
 		return err
 	}
-	defer state.Close() // only read from
+	defer state.Close() // read-only
 	return state.ReadJSON(RootFile, into)
 }

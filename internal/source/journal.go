@@ -13,12 +13,14 @@ import (
 const (
 	// StoppedFile, in .tierfs, lists the partitions that a restore has left out because of a finding.
 	StoppedFile = "stopped"
-	// journalFile has the state of a restore, in the .tierfs that a restore prepares. It goes when the restore ends.
+	// journalFile contains the progress of a restore. It is in the .tierfs of the staging
+	// directory, and is removed when the restore ends.
 	journalFile = "journal"
 	maxJournal  = 256 << 20 // bytes
 )
 
-// WriteJournal keeps the journal, durably. staging is what [BeginRestore] has returned, and has a .tierfs.
+// WriteJournal durably writes the journal. staging is the result of [BeginRestore], and must
+// contain a .tierfs.
 func WriteJournal(staging int, j any) error {
 	state, err := openDir(staging, StateDir)
 	if err != nil {
@@ -28,7 +30,8 @@ func WriteJournal(staging int, j any) error {
 	return WriteJSON(state, journalFile, j)
 }
 
-// ReadJournal reads the journal of the unfinished restore into root. Without one it leaves j as it is.
+// ReadJournal reads the journal of the unfinished restore in root. It leaves j unchanged if there
+// is no journal.
 func ReadJournal(root int, j any) error {
 	_, complete, err := Restoring(root)
 	if err != nil {
@@ -41,7 +44,7 @@ func ReadJournal(root int, j any) error {
 	return readIfThere(root, path.Join(StateDir, dir, StateDir), journalFile, j)
 }
 
-// ReadStopped reads [StoppedFile]. Without one it leaves into as it is.
+// ReadStopped reads [StoppedFile]. It leaves into unchanged if the file does not exist.
 func ReadStopped(root int, into any) error { return readIfThere(root, StateDir, StoppedFile, into) }
 
 func readIfThere(root int, dir, name string, into any) error {

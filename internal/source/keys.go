@@ -10,32 +10,32 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// OwnerFile ends the key of the object that says who owns a volume.
+// OwnerFile is the last element of the owner object's key.
 const OwnerFile = "owner"
 
-// OwnerKey is the key of a volume's owner object.
+// OwnerKey returns the key of a volume's owner object.
 func OwnerKey(prefix, volume string) string { return JoinKey(prefix, volume, OwnerFile) }
 
-// HeartbeatKey is the key of the sign of life that a volume's mount of an epoch gives.
+// HeartbeatKey returns the key of the heartbeat that a volume's mount with the given epoch writes.
 func HeartbeatKey(prefix, volume string, epoch uint64) string {
 	return fmt.Sprint(HeartbeatPrefix(prefix, volume), epoch)
 }
 
-// HeartbeatPrefix begins the keys of all signs of life of a volume.
+// HeartbeatPrefix returns the key prefix of all heartbeats of a volume.
 func HeartbeatPrefix(prefix, volume string) string {
 	return JoinKey(prefix, volume, StateDir, "alive-")
 }
 
-// PartitionKey begins the keys of a new incarnation of the partition that has the path.
+// PartitionKey returns the key prefix for a new incarnation of the partition at path.
 func PartitionKey(prefix, volume, path string, inc marker.Incarnation) string {
 	return JoinKey(prefix, volume, keyPath(path), inc.String())
 }
 
-// Key is that of a record's object; suffix is that of the file: ".log" for
-// the segment, ".index" and so on for the files beside it.
+// Key returns the key of a marker's object with the given suffix, such as [LogSuffix] or
+// [SideSuffix].
 func (r Registration) Key(rec marker.Record, suffix string) string { return r.Stem(rec) + suffix }
 
-// Stem is what the keys of a record's objects have before their suffix.
+// Stem returns the key of a marker's objects without the suffix.
 func (r Registration) Stem(rec marker.Record) string {
 	if rec.Shared() {
 		return string(r.Folder(rec).Upload(rec.UploadID))
@@ -43,22 +43,24 @@ func (r Registration) Stem(rec marker.Record) string {
 	return r.Prefix + "/" + segment.Stem(rec.Start) + "-" + rec.UploadID.String()
 }
 
-// Folder has all shared uploads of a record's bytes.
+// Folder returns the folder that contains all shared uploads of the marker's segment.
 func (r Registration) Folder(rec marker.Record) share.Folder {
 	return share.FolderOf(r.Shared, rec.Start, rec.LogHash)
 }
 
-// SharedKey begins the keys of what a group of volumes shares of a partition. name is that of its directory in all of them. prefix is that of shared objects.
+// SharedKey returns the key prefix of a partition's shared objects in a group. prefix is the share
+// prefix, and name is the partition's directory name, which is the same in all volumes.
 func SharedKey(prefix, group, name string) string {
 	return SharedIn(share.GroupDir(prefix, group), name)
 }
 
-// SharedIn is SharedKey for who knows the directory of keys of the group.
+// SharedIn is like [SharedKey], but takes the group's key directory.
 func SharedIn(group, name string) string { return group + "/" + keyPath(name) }
 
-// Suffixes are those of all objects that an upload may have put; that of the segment comes last, so that a listing never shows a
-// file beside nothing. files are the suffixes of the broker's files beside a segment. A record of which only the name is known,
-// without a size, may be of any form.
+// Suffixes returns the suffixes of all objects that an upload may have written. The segment's
+// suffix comes last, so that a listing never shows a sidecar file without its segment while they
+// are deleted in this order. files are the suffixes of the broker's sidecar files. A marker with
+// size 0 was parsed from a file name, so its upload may have any format.
 func Suffixes(rec marker.Record, files []string) []string {
 	switch {
 	case rec.Size == 0:
@@ -71,7 +73,7 @@ func Suffixes(rec marker.Record, files []string) []string {
 	return append(slices.Clone(files), LogSuffix)
 }
 
-// JoinKey joins parts of a key with slashes. Empty parts are left out.
+// JoinKey joins the non-empty parts of a key with slashes.
 func JoinKey(parts ...string) string {
 	var out []string
 	for _, p := range parts {
@@ -82,10 +84,10 @@ func JoinKey(parts ...string) string {
 	return strings.Join(out, "/")
 }
 
-// keyPath makes a directory's path fit for a key. It is there for people: the
-// incarnation alone makes the key unique. A directory called like the owner object
-// would be an object and a directory at once in stores that are directories; a
-// backslash, and a dot at the end of a name, do not stay what they are in Azure.
+// keyPath sanitizes a directory's path for use in a key. The path is only there for readability,
+// because the incarnation alone makes the key unique. A directory with the name of the owner object
+// is renamed, because it would collide with that object in a directory store. Backslashes and
+// trailing dots are avoided because Azure does not preserve them.
 func keyPath(path string) string {
 	parts := strings.Split(path, "/")
 	for i, p := range parts {

@@ -9,8 +9,8 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// BrokerOf returns the broker of a source: that of kind, or, where that is empty, the one that its names are signs of; nil while
-// there are none. root is a descriptor of its directory below.
+// BrokerOf returns the broker of the given kind. If kind is empty, it detects the broker from the
+// names in the backing directory, and returns nil if they do not identify a broker yet.
 func BrokerOf(root int, kind layout.Kind, quiet time.Duration) (*layout.Broker, error) {
 	if kind == "" {
 		var ok bool
@@ -21,7 +21,7 @@ func BrokerOf(root int, kind layout.Kind, quiet time.Duration) (*layout.Broker, 
 	return layout.Find(kind, quiet)
 }
 
-// visibleNames lists a directory of a source as the broker sees it.
+// visibleNames lists dir, which is relative to root, as the broker sees it.
 func visibleNames(root int, dir string) ([]string, error) {
 	if dir == "" {
 		dir = "."

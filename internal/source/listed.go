@@ -6,20 +6,21 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// Upload is what a listing has of one upload.
+// Upload describes the objects of one upload in a listing.
 type Upload struct {
-	Prefix   string // of the partition's keys, as [Registration] has it
-	Name     string // of its keys behind that, without a suffix
+	Prefix   string // key prefix of the partition, as in [Registration]
+	Name     string // rest of the key, without the suffix
 	Record   marker.Record
 	Suffixes []string // of its objects
-	Sizes    []int64  // of these objects, in bytes
+	Sizes    []int64  // of its objects, in bytes
 	Newest   time.Time
 }
 
-// Stem is what the keys of the upload have before their suffix. Listings and records are in the order of stems.
+// Stem returns the key of the upload's objects without the suffix. Listings and markers are
+// compared in the order of their stems.
 func (u Upload) Stem() string { return u.Prefix + "/" + u.Name }
 
-// Bytes is the size of all objects together.
+// Bytes returns the total size of the upload's objects.
 func (u Upload) Bytes() (n int64) {
 	for _, size := range u.Sizes {
 		n += size
@@ -27,19 +28,20 @@ func (u Upload) Bytes() (n int64) {
 	return n
 }
 
-// Named is a record of the catalog, for a comparison with the store.
+// Named is a marker from a volume's in-memory state, for a comparison with the store.
 type Named struct {
 	marker.Record
-	Local bool // the segment's own file has its bytes, too
+	Local bool // the segment also has a local copy
 }
 
-// Buried says what became of uploads that a listing has and no record names.
+// Buried summarizes what was done with listed uploads that no marker refers to.
 type Buried struct {
-	Uploads int   // those that are deleted after the grace
-	Bytes   int64 // of these
-	// Held are kept because a segment of their partition cannot be found or read, or because too many wait for their
-	// deletion already: a later sweep takes them.
+	Uploads int   // number that will be deleted after the grace period
+	Bytes   int64 // total size of those uploads
+	// Held is the number of uploads that are left to a later sweep, because a segment of their
+	// partition is missing or unreadable, or because too many deletions are already pending.
 	Held int
-	// Foreign are kept because they may be of another life of the volume.
+	// Foreign is the number of uploads that are kept because they may belong to an earlier disk of
+	// the volume or to a newer version of tierfs.
 	Foreign int
 }

@@ -57,6 +57,7 @@ type Fork struct {
 	Identity Identity  `json:"identity"` // of the clone
 	Location Location  `json:"location"`
 	Taken    time.Time `json:"taken"` // see [Housekeeping.Taken]
-	// Nonces becomes [Epoch.Ours]: that of an owner object which the same disk wrote at Location.
+	// Nonces becomes [Epoch.Ours]. It contains the nonce of an owner object that the same disk
+	// wrote at Location.
 	Nonces []string `json:"nonces,omitempty"`
 }

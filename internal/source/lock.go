@@ -8,11 +8,12 @@ import (
 	"github.com/tierfs/tierfs/internal/sys"
 )
 
-// ErrServed: a tierfs serves the source.
+// ErrServed reports that another tierfs process serves the backing directory.
 var ErrServed = errors.New("another tierfs process is already serving this directory")
 
-// Lock takes the lock of a source that nobody serves; closing the descriptor gives it back. It fails with [ErrServed], or with
-// fs.ErrNotExist where there is no directory .tierfs. root is a descriptor of the source's directory below.
+// Lock acquires the lock of a backing directory. Closing the returned descriptor releases it. Lock
+// fails with [ErrServed] if another process holds the lock, and with fs.ErrNotExist if .tierfs does
+// not exist.
 func Lock(root int) (fd int, err error) {
 	fd, err = sys.Open(root, StateDir+"/"+LockFile, unix.O_CREAT|unix.O_RDWR|unix.O_CLOEXEC|unix.O_NOFOLLOW, 0o600)
 	if err != nil {
@@ -21,7 +22,8 @@ func Lock(root int) (fd int, err error) {
 	return TakeLock(fd)
 }
 
-// TakeLock is [Lock] for a descriptor of the lock's file, which it closes if it fails.
+// TakeLock is like [Lock], but takes a descriptor of the lock file. It closes the descriptor on
+// failure.
 func TakeLock(fd int) (int, error) {
 	err := sys.Retry(func() error { return unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB) })
 	if err == nil {

@@ -18,17 +18,19 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// ErrLostState: what of .tierfs says where a source's objects are is not there.
+// ErrLostState reports that the files in .tierfs that locate a volume's objects are missing.
 var ErrLostState = errors.New("the tierfs state of this directory is lost")
 
-// CheckState looks whether .tierfs has what the evicted segments of a source need, and
-// changes nothing: without the volume's identity, or with an empty registry, none of them
-// could be read, and a new identity would make that final. It fails with [ErrLostState]
-// and says what is missing and how it comes back. A source that tierfs has never
-// changed passes, one into which a restore is not finished fails with [ErrUnfinished]. root is a descriptor of its directory below.
+// CheckState verifies that .tierfs has the state that the evicted segments need. It changes
+// nothing. Without the volume's identity, or with an empty registry, no evicted segment could be
+// read, and creating a new identity would make the loss permanent.
+//
+// CheckState fails with [ErrLostState], and the message says what is missing and how to recover it.
+// It fails with [ErrUnfinished] if a restore into the directory is unfinished. A directory that
+// tierfs has never changed passes.
 func CheckState(ctx context.Context, root int) error {
 	if packed, err := IsPacked(root); packed || err != nil {
-		return err // Return says what is wrong with it
+		return err // Unpack validates a packed state
 	}
 	if begun, _, err := Restoring(root); begun || err != nil {
 		return cmp.Or(err, ErrUnfinished)
@@ -53,8 +55,8 @@ func CheckState(ctx context.Context, root int) error {
 	return nil
 }
 
-// missingState names what is missing of a volume's state, or nothing. registered says
-// that the registry has entries.
+// missingState returns the path of the missing part of a volume's state, or "". registered is true
+// if the registry has entries.
 func missingState(root int) (missing string, registered bool, err error) {
 	base, err := openDir(root, StateDir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -91,10 +93,10 @@ func missingState(root int) (missing string, registered bool, err error) {
 	return "", true, nil
 }
 
-// evictedCounter counts the evicted segments of a source.
+// evictedCounter counts the evicted segments in a backing directory.
 type evictedCounter struct {
 	segments int
-	first    string // path of one of them
+	first    string // path of the first evicted segment found
 }
 
 func (e *evictedCounter) count(dir int, at string, entries []os.DirEntry) error {
@@ -108,8 +110,9 @@ func (e *evictedCounter) count(dir int, at string, entries []os.DirEntry) error 
 	return nil
 }
 
-// isMarker reports whether a file below is an evicted segment, perhaps one that a crash
-// left half way: somebody else's file may end in .remote, too.
+// isMarker reports whether a backing file is an evicted segment, including a segment whose eviction
+// was interrupted by a crash. The suffix is not enough, because an unrelated file may also end in
+// .remote.
 func isMarker(dir int, name string) bool {
 	base, ok := strings.CutSuffix(name, RemoteSuffix)
 	if !ok || strings.HasPrefix(name, StateDir) {

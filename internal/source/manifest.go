@@ -13,41 +13,44 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// Manifest is what the store has of one partition: enough to make its directory anew. The owner of the volume
-// writes it now and then. It is derived from the records, which are the truth while the volume lives.
+// Manifest describes the uploaded segments of one partition, in enough detail to rebuild its
+// directory. The volume's owner writes it to the store periodically. It is derived from the
+// markers, which remain authoritative while the volume exists.
 type Manifest struct {
-	Written     time.Time   `json:"written"` // by the clock of the writer's machine
-	Path        string      `json:"path"`    // of the directory now, from the volume's root
+	Written     time.Time   `json:"written"` // by the writer's clock
+	Path        string      `json:"path"`    // current path of the directory, relative to the volume's root
 	Layout      layout.Kind `json:"layout"`
-	Incarnation string      `json:"incarnation"` // the directory's own
-	// Registry has the incarnations that the records name, which say where the objects are.
+	Incarnation string      `json:"incarnation"` // of the directory itself
+	// Registry contains the registry entries of the incarnations in Records. They locate the
+	// objects.
 	Registry map[string]Registration `json:"registry"`
-	// Records are those of all segments that are in the store, ascending by start offset.
+	// Records are the markers of all uploaded segments, in ascending order of base offset.
 	Records Records `json:"records"`
-	// Empty are the start offsets of the sealed segments without a byte, which have no object. They are ascending.
+	// Empty lists the base offsets of the empty sealed segments in ascending order. These segments
+	// have no object.
 	Empty []uint64 `json:"empty,omitempty"`
-	// Next is the offset that follows the last segment up to which all are in the store.
+	// Next is the offset that follows the last segment up to which all segments are uploaded.
 	Next uint64 `json:"next"`
-	// Files are the broker's small files in the directory, by their names: of Kafka partition.metadata,
-	// leader-epoch-checkpoint, and the snapshot of the offset Next.
+	// Files contains the broker's small files in the directory, by name. For Kafka these are
+	// partition.metadata, leader-epoch-checkpoint, and the producer snapshot at the offset Next.
 	Files map[string][]byte `json:"files,omitempty"`
 }
 
-// VolumeManifest is what the store has of a volume, beside its partitions.
+// VolumeManifest describes a volume as a whole, and lists its partitions.
 type VolumeManifest struct {
 	Written time.Time `json:"written"`
-	Volume  string    `json:"volume"` // its id
-	// Home begins the volume's keys, which tells a copy of the bucket from the original. It is empty in
-	// manifests of the released versions.
+	Volume  string    `json:"volume"` // the volume's id
+	// Home is the volume's key prefix, which distinguishes a copy of the bucket from the original.
+	// It is empty if the writer did not record it.
 	Home   string      `json:"home,omitempty"`
 	Layout layout.Kind `json:"layout"`
-	// Partitions are the paths of the partitions that have a [Manifest], by their incarnations.
+	// Partitions maps the incarnation of each partition that has a [Manifest] to its path.
 	Partitions map[string]string `json:"partitions"`
-	// Logs has every tiered partition by its path, including those with nothing in the store. It is
-	// nil in manifests of the released versions.
+	// Logs contains every tiered partition by path, including partitions with nothing in the store.
+	// It is nil if the writer did not record it.
 	Logs map[string]LogState `json:"logs,omitzero"`
-	// Files are the broker's small files in the root, by their paths: Kafka's meta.properties and
-	// checkpoints, or Iggy's metadata directory.
+	// Files contains the broker's small files in the root, by path. These are Kafka's
+	// meta.properties and checkpoints, or Iggy's metadata directory.
 	Files map[string][]byte `json:"files,omitempty"`
 }
 
@@ -56,18 +59,19 @@ type VolumeManifest struct {
 // manifest would bring the deleted records back.
 type LogState struct {
 	Start uint64 `json:"start"` // base offset of the first segment
-	// Files are Kafka's partition.metadata and leader-epoch-checkpoint, or Iggy's purge.gen, anchors and
-	// consumer offsets.
+	// Files are Kafka's partition.metadata and leader-epoch-checkpoint, or Iggy's purge.gen,
+	// anchors and consumer offsets.
 	Files map[string][]byte `json:"files,omitempty"`
 
-	// Of Iggy only:
+	// The remaining fields are set only for Iggy.
 
 	Active uint64 `json:"active,omitempty"` // base offset of the last segment
-	// FirstTimestamp is that of the first readable segment, in microseconds; 0 if there is none.
+	// FirstTimestamp is the first timestamp of the first readable segment, in microseconds, or 0 if
+	// there is no such segment.
 	FirstTimestamp int64 `json:"first_timestamp,omitempty"`
 }
 
-// Kafka's files that manifests carry.
+// These are the names of the Kafka files that manifests contain.
 const (
 	MetaFile      = "meta.properties"
 	WatermarkFile = "replication-offset-checkpoint"
@@ -77,7 +81,8 @@ const (
 	LeaderEpochFile = "leader-epoch-checkpoint"
 )
 
-// Records are written as their markers, one after the other.
+// Records is a list of markers. Its JSON encoding is the concatenation of their binary encodings,
+// in base64.
 type Records []marker.Record
 
 func (r Records) MarshalJSON() ([]byte, error) {
@@ -105,34 +110,36 @@ func (r *Records) UnmarshalJSON(raw []byte) error {
 	return nil
 }
 
-// ManifestKey is the key of the manifest of a volume's partition, which goes by its incarnation.
+// ManifestKey returns the key of the manifest of the partition with the given incarnation.
 func ManifestKey(prefix, volume string, inc marker.Incarnation) string {
 	return JoinKey(prefix, volume, StateDir, "manifest-"+inc.String())
 }
 
-// VolumeManifestKey is the key of a volume's own manifest.
+// VolumeManifestKey returns the key of a volume's [VolumeManifest].
 func VolumeManifestKey(prefix, volume string) string {
 	return JoinKey(prefix, volume, StateDir, "manifest")
 }
 
-// ErrManifest: what was read is no whole manifest.
+// ErrManifest reports a corrupt or truncated manifest.
 var ErrManifest = errors.New("corrupt or truncated manifest")
 
-// ErrNewerManifest: a later version of tierfs wrote the manifest, in a form that this one does not know.
+// ErrNewerManifest reports a manifest in a format version that this version of tierfs does not
+// know.
 var ErrNewerManifest = errors.New("the manifest was written by a later version of tierfs")
 
 const (
 	manifestVersion = 1
-	maxManifest     = 1 << 30 // bytes before compression: some 6 million records
+	maxManifest     = 1 << 30 // bytes before compression; about 6 million markers
 )
 
-// versioned is a manifest as it is stored: JSON, compressed by gzip, whose checksum proves it.
+// versioned is the stored envelope of a manifest. It is encoded as JSON and compressed with gzip,
+// whose checksum protects it.
 type versioned struct {
 	Version int             `json:"version"`
 	Content json.RawMessage `json:"content"`
 }
 
-// EncodeManifest returns the object of a [Manifest] or a [VolumeManifest].
+// EncodeManifest returns the stored encoding of a [Manifest] or a [VolumeManifest].
 func EncodeManifest[M Manifest | VolumeManifest](m M) ([]byte, error) {
 	content, err := json.Marshal(m)
 	if err != nil {
@@ -147,7 +154,8 @@ func EncodeManifest[M Manifest | VolumeManifest](m M) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// DecodeManifest undoes EncodeManifest. It fails with ErrManifest or ErrNewerManifest.
+// DecodeManifest is the inverse of [EncodeManifest]. It fails with [ErrManifest] or
+// [ErrNewerManifest].
 func DecodeManifest[M Manifest | VolumeManifest](b []byte) (m M, err error) {
 	r, err := gzip.NewReader(bytes.NewReader(b))
 	if err != nil {

@@ -14,52 +14,53 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// Names that tierfs uses in a source.
+// These are the names that tierfs uses in a backing directory.
 const (
-	StateDir      = ".tierfs"           // in the root: the volume's own state
-	PartitionFile = ".tierfs-partition" // in a partition's directory: its incarnation
-	TwinPrefix    = ".tierfs-twin-"     // begins the name of a marker that was set aside
+	StateDir      = ".tierfs"           // in the root; contains the volume's state
+	PartitionFile = ".tierfs-partition" // in a partition directory; contains its incarnation
+	TwinPrefix    = ".tierfs-twin-"     // prefix of a marker that was set aside
 
-	RemoteSuffix   = ".remote"   // of an evicted segment, whose content is its record
-	UploadedSuffix = ".uploaded" // of the record beside a segment that is still local
+	RemoteSuffix   = ".remote"   // of an evicted segment, which contains its marker
+	UploadedSuffix = ".uploaded" // of the marker next to a segment that is still local
 
 	hiddenPrefix = ".tierfs"
 )
 
-// Suffixes of a segment's files and of its objects.
+// These are the suffixes of a segment's files and objects.
 const (
 	LogSuffix   = ".log"
 	IndexSuffix = ".index"
-	SumsSuffix  = ".sums" // only in the store: sums of a segment that its own checksums do not prove
-	SideSuffix  = ".side" // only of an object: all files beside the segment
+	SumsSuffix  = ".sums" // only in the store; block checksums of a segment
+	SideSuffix  = ".side" // only in the store; the sidecar object
 )
 
-// Hidden reports whether a name looks like one of tierfs' own: it begins with .tierfs,
-// or ends like a marker. Version 1 hides all of these, and nothing that is tiered may
-// have such a name. Others than tierfs may use many of them: whether a name does not
-// exist through the mount is what [Reserved] says.
+// Hidden reports whether a name looks like a name of tierfs, that is, whether it begins with
+// .tierfs or has a marker's suffix. Nothing that is tiered may have such a name, because a version
+// that supports only [BaseFormat] hides all of them. Other programs may still use many of these
+// names. [Reserved] decides which names the mount hides.
 func Hidden(name string) bool {
 	return strings.HasPrefix(name, hiddenPrefix) ||
 		strings.HasSuffix(name, RemoteSuffix) ||
 		strings.HasSuffix(name, UploadedSuffix)
 }
 
-// HiddenPath reports whether one of a path's names is [Hidden]: version 1 does not see what lies there.
+// HiddenPath reports whether any element of path is [Hidden].
 func HiddenPath(path string) bool { return slices.ContainsFunc(strings.Split(path, "/"), Hidden) }
 
-// Reserved reports whether a name in the directory that is open as dir does not exist
-// through the mount, and cannot be made there, because tierfs keeps something of its own
-// under it. root says that it is the volume's root. No name of a Kafka or Iggy broker is
-// reserved:
+// Reserved reports whether tierfs reserves a name in the directory that is open as dir. A reserved
+// name is invisible through the mount, and cannot be created there. root is true if dir is the
+// volume's root. Kafka and Iggy use none of the reserved names, which are:
 //
-//   - .tierfs in the root; elsewhere .tierfs-partition, .tierfs-mount-first, and what begins with
-//     .tierfs-tmp-, .tierfs-twin- or .tierfs-start- and ends as tierfs ends it;
-//   - N.remote and N.uploaded, where N is 20 digits, with or without a suffix;
-//   - other names with these suffixes while they are those of a marker, which a remote
-//     segment takes along when it is renamed.
+//   - .tierfs, in the root only;
+//   - .tierfs-partition and .tierfs-mount-first;
+//   - names that begin with .tierfs-tmp-, .tierfs-twin- or .tierfs-start-, and end like the names
+//     that tierfs generates;
+//   - N.remote and N.uploaded, where N is 20 digits with or without a suffix;
+//   - other names that end in .remote or .uploaded, while such a marker exists. A segment keeps its
+//     marker when it is renamed.
 func Reserved(dir int, root bool, name string) bool { return ReservedBy(HasMarker, dir, root, name) }
 
-// ReservedBy is [Reserved] with another way to ask for markers than [HasMarker].
+// ReservedBy is like [Reserved], but calls hasMarker instead of [HasMarker].
 func ReservedBy(hasMarker func(dir int, name string) bool, dir int, root bool, name string) bool {
 	switch {
 	case !Hidden(name):
@@ -81,15 +82,16 @@ func ReservedBy(hasMarker func(dir int, name string) bool, dir int, root bool, n
 	return ok && (HasStem(base) || hasMarker(dir, base))
 }
 
-// HasStem reports whether a name begins as a segment's files do: with 20 digits.
+// HasStem reports whether name begins with 20 digits, as the files of a segment do.
 func HasStem(name string) bool {
 	_, _, ok := segment.ParseStem(name)
 	return ok
 }
 
-// HasMarker reports whether a marker stands in the directory for a visible name that is no
-// segment's. While a segment is being evicted or brought back at least one of the two is
-// there; a rename between the two looks could hide both, so the first is looked at again.
+// HasMarker reports whether dir contains a marker for a visible name that does not have the form of
+// a segment's name. During an eviction or a rehydration, at least one of the .remote and .uploaded
+// markers exists. A rename between the two checks could hide both, so HasMarker checks .remote a
+// second time.
 func HasMarker(dir int, name string) bool {
 	return slices.ContainsFunc([]string{name + RemoteSuffix, name + UploadedSuffix, name + RemoteSuffix}, func(backingName string) bool {
 		_, err := marker.Read(dir, backingName)
@@ -97,31 +99,31 @@ func HasMarker(dir int, name string) bool {
 	})
 }
 
-// notMarker are the errors of marker.Read for a missing file and for files that tierfs has
-// not made. Any other, such as a wrong checksum, means a damaged marker.
+// notMarker lists the errors of marker.Read for a missing file and for files that tierfs did not
+// create. Any other error, such as a wrong checksum, indicates a damaged marker.
 var notMarker = []error{
 	marker.ErrSize, marker.ErrMagic,
 	unix.ENOENT, unix.ENAMETOOLONG, unix.EISDIR, unix.ELOOP, unix.EINVAL,
 }
 
-// SegmentName is the broker's name of the segment that begins at an offset.
+// SegmentName returns the broker's file name for the segment with the given base offset.
 func SegmentName(start uint64) string { return segment.Stem(start) + LogSuffix }
 
-// SegmentStart returns the start offset of a name that is a segment's own, N.log.
+// SegmentStart returns the base offset in a name of the form N.log, and whether name has that form.
 func SegmentStart(name string) (uint64, bool) {
 	start, suffix, ok := segment.ParseStem(name)
 	return start, ok && suffix == LogSuffix
 }
 
-// RemoteName is what an evicted file is called below; name is what the broker sees.
+// RemoteName returns the backing file name of the evicted file that the broker sees as name.
 func RemoteName(name string) string { return markerBase(name) + RemoteSuffix }
 
-// UploadedName is what the record beside a local file is called; name is that of the file.
+// UploadedName returns the name of the marker next to the local file name.
 func UploadedName(name string) string { return markerBase(name) + UploadedSuffix }
 
-// markerBase is what a marker of the visible name is called, without its suffix:
-// N for N.log, the whole name for every other. A name that is a bare stem would
-// meet N.log's marker, so it gets a suffix that no visible name can have.
+// markerBase returns the marker's name for a visible name, without the marker's suffix. It is N for
+// N.log, and the whole name otherwise. A bare N would collide with the marker of N.log, so it gets
+// a suffix that no visible name can have.
 func markerBase(name string) string {
 	start, suffix, ok := segment.ParseStem(name)
 	switch {
@@ -133,7 +135,7 @@ func markerBase(name string) string {
 	return name
 }
 
-// visibleOfBase undoes markerBase.
+// visibleOfBase is the inverse of markerBase.
 func visibleOfBase(base string) string {
 	if _, suffix, ok := segment.ParseStem(base); ok && suffix == "" {
 		return base + LogSuffix
@@ -141,10 +143,10 @@ func visibleOfBase(base string) string {
 	return strings.TrimSuffix(base, RemoteSuffix)
 }
 
-// VisibleOfRemote undoes [RemoteName]; false for a name that has not its form.
+// VisibleOfRemote is the inverse of [RemoteName]. It returns false for any other name.
 func VisibleOfRemote(backingName string) (string, bool) { return visibleOf(backingName, RemoteSuffix) }
 
-// VisibleOfUploaded undoes [UploadedName]; false for a name that has not its form.
+// VisibleOfUploaded is the inverse of [UploadedName]. It returns false for any other name.
 func VisibleOfUploaded(backingName string) (string, bool) {
 	return visibleOf(backingName, UploadedSuffix)
 }
@@ -157,9 +159,8 @@ func visibleOf(backingName, suffix string) (string, bool) {
 	return visibleOfBase(base), true
 }
 
-// Visible returns the name under which a directory entry below is seen through
-// the mount; false when it is not seen at all. It goes by the name alone, as [Hidden]
-// does.
+// Visible returns the name under which the mount shows a backing file, or false if the mount hides
+// it. Like [Hidden], it considers only the name.
 func Visible(backingName string) (string, bool) {
 	if name, ok := VisibleOfRemote(backingName); ok {
 		return name, true
@@ -167,8 +168,8 @@ func Visible(backingName string) (string, bool) {
 	return backingName, !Hidden(backingName)
 }
 
-// visibleIn is [Visible] for an entry of the directory that is open as dir, by what is
-// [Reserved] there.
+// visibleIn is like [Visible] for an entry of the directory that is open as dir, but uses
+// [Reserved] to decide what is hidden.
 func visibleIn(dir int, root bool, backingName string) (string, bool) {
 	if !Reserved(dir, root, backingName) {
 		return backingName, true
@@ -176,12 +177,13 @@ func visibleIn(dir int, root bool, backingName string) (string, bool) {
 	return VisibleOfRemote(backingName)
 }
 
-// UploadFile is what the record of an upload is called among intents and tombstones.
+// UploadFile returns the file name of an upload's intent or tombstone.
 func UploadFile(rec marker.Record) string {
 	return fmt.Sprintf("%s-%020d-%s", rec.Incarnation, rec.Start, rec.Own())
 }
 
-// ParseUpload undoes [UploadFile], as far as the name goes: the record has no other fields.
+// ParseUpload is the inverse of [UploadFile]. The returned marker has only the fields that the name
+// contains.
 func ParseUpload(name string) (marker.Record, error) {
 	var rec marker.Record
 	parts := strings.Split(name, "-")
@@ -195,7 +197,7 @@ func ParseUpload(name string) (marker.Record, error) {
 	return rec, errors.Join(err1, err2, err3)
 }
 
-// IsUpload reports whether an intent or a tombstone can have that name.
+// IsUpload reports whether name is a valid name for an intent or a tombstone.
 func IsUpload(name string) bool {
 	_, err := ParseUpload(name)
 	return err == nil

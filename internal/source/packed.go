@@ -16,26 +16,28 @@ import (
 	"github.com/tierfs/tierfs/internal/sys"
 )
 
-// Kafka does not start on a log directory in which there is a directory of somebody else;
-// files do not disturb it. So where a source is left to its broker, .tierfs is a
-// file with all that it had (see parked), and the identity, whose inode counts, stands
-// beside it under another name. Version 1 refuses to mount such a source and changes
-// nothing. The directory comes and goes in one exchange of names; what is half done
-// before or after it goes at the next mount, or at its end.
+// Kafka does not start on a log directory that contains an unknown directory, but it ignores
+// unknown files. When a backing directory is handed back to the broker, the directory .tierfs is
+// therefore packed into a regular file of the same name (see packedState). The identity file, whose
+// inode identifies the disk, is kept next to it under another name. A version that does not know
+// packing refuses to mount such a directory, and changes nothing.
+//
+// Packing and unpacking each take effect in one atomic exchange of names. The next mount or unmount
+// removes the leftovers of a crash before or after the exchange.
 const (
 	packedVolume = ".tierfs-volume"
-	// packingName is .tierfs on its way from one form to the other. A crash may leave it to a
-	// broker, which then names it.
+	// packingName is the temporary name of .tierfs while it is being packed or unpacked. It is an
+	// instruction because a crash may leave it behind, and a broker then prints it.
 	packingName = ".tierfs-half-done--run-tierfs-mount-again"
 
 	maxPacked = 1 << 30
 )
 
-// packedState is the content of .tierfs as a file.
+// packedState is the content of a packed .tierfs.
 type packedState struct {
 	About   string            `json:"about"`
 	Version int               `json:"version"`
-	Files   map[string][]byte `json:"files"` // by path below .tierfs
+	Files   map[string][]byte `json:"files"` // by path relative to .tierfs
 }
 
 const (
@@ -44,12 +46,12 @@ const (
 		"The next `tierfs mount` continues from this file. Without this file and .tierfs-volume, all segments are uploaded again, and the old objects stay in the store."
 )
 
-// packedDirs are the directories below .tierfs that outlive an unmount in a file. The others
-// hold room, cached chunks, and names for a successor.
+// packedDirs lists the subdirectories of .tierfs that packing preserves. The others contain the
+// disk reserve, cached chunks, and file names that a takeover needs.
 var packedDirs = []string{PartitionsDir, IntentsDir, TombstonesDir}
 
-// IsPacked reports whether a source was left to its broker and has to be taken up again
-// before it is opened: see [Return].
+// IsPacked reports whether .tierfs is packed into a file. If so, the caller must call [Unpack]
+// before it opens the volume.
 func IsPacked(root int) (bool, error) {
 	var st unix.Stat_t
 	err := sys.Stat(root, StateDir, &st)
@@ -59,7 +61,7 @@ func IsPacked(root int) (bool, error) {
 	return err == nil && st.Mode&unix.S_IFMT == unix.S_IFREG, err
 }
 
-// pack makes the directory .tierfs, which has the files, a file.
+// pack replaces the directory .tierfs, whose content is files, with a regular file.
 func pack(root int, files map[string][]byte) error {
 	data, err := json.Marshal(packedState{aboutPacked, packedVersion, files})
 	if err != nil {
@@ -77,7 +79,7 @@ func pack(root int, files map[string][]byte) error {
 	return exchange(root)
 }
 
-// exchange puts the other form of .tierfs in its place, and removes the one that was there.
+// exchange atomically swaps packingName and .tierfs, and then removes the old .tierfs.
 func exchange(root int) error {
 	if err := sys.Rename(root, packingName, root, StateDir, unix.RENAME_EXCHANGE); err != nil {
 		return errors.Join(err, removeLeftovers(root))
@@ -88,7 +90,7 @@ func exchange(root int) error {
 	return removeAll(root, packingName)
 }
 
-// removeLeftovers removes what a crash has left beside .tierfs.
+// removeLeftovers removes the files that an interrupted pack or Unpack has left next to .tierfs.
 func removeLeftovers(root int) error {
 	is, err := IsPacked(root)
 	if err != nil {
@@ -109,7 +111,8 @@ func removeAll(root int, name string) error {
 	return durable.SyncDir(root)
 }
 
-// readFiles reads what is to be kept of the directory .tierfs, by paths below it.
+// readFiles returns the files of the directory .tierfs that packing preserves, by path relative to
+// .tierfs.
 func readFiles(root int) (map[string][]byte, error) {
 	base, err := openDir(root, StateDir)
 	if err != nil {
@@ -147,7 +150,7 @@ func collectFrom(dir int, where string, files map[string][]byte) error {
 			continue
 		}
 		b, err := durable.ReadFile(dir, name, maxFile)
-		if errors.Is(err, unix.EFBIG) && where == TombstonesDir { // its name says all
+		if errors.Is(err, unix.EFBIG) && where == TombstonesDir { // a tombstone's name is sufficient
 			b, err = nil, nil
 		}
 		if err != nil {
@@ -158,8 +161,8 @@ func collectFrom(dir int, where string, files map[string][]byte) error {
 	return nil
 }
 
-// Unpack makes .tierfs a directory again in a source that was left to its broker, and
-// removes what a crash has left of such a change. It needs some room on the disk.
+// Unpack turns a packed .tierfs back into a directory, and removes the leftovers of an interrupted
+// conversion. It needs some free disk space.
 func Unpack(root int) error {
 	is, err := IsPacked(root)
 	if err != nil {
@@ -176,7 +179,7 @@ func Unpack(root int) error {
 	if err != nil {
 		return err
 	}
-	if !restricted { // somebody may have changed its owner since the unmount
+	if !restricted { // an operator may have changed the owner since the unmount
 		delete(files, RootFile)
 	}
 	if err := extractFiles(root, files); err != nil {
@@ -188,8 +191,7 @@ func Unpack(root int) error {
 	return removeLeftovers(root)
 }
 
-// packedFiles are the files of .tierfs in a source that was left to its broker, by their
-// paths below it.
+// packedFiles returns the files in a packed .tierfs, by path relative to .tierfs.
 func packedFiles(root int) (map[string][]byte, error) {
 	const remedy = "restore it from a backup, or remove it and .tierfs-volume: no segment is evicted, so everything is then uploaded again"
 	b, err := durable.ReadFile(root, StateDir, maxPacked)
@@ -208,7 +210,7 @@ func packedFiles(root int) (map[string][]byte, error) {
 	return p.Files, nil
 }
 
-// extractFiles writes the files into a new directory, durably.
+// extractFiles durably writes files into a new directory named packingName.
 func extractFiles(root int, files map[string][]byte) error {
 	base, err := durable.Mkdir(root, packingName, 0o700)
 	if err != nil {
@@ -238,11 +240,12 @@ func extractFiles(root int, files map[string][]byte) error {
 			return err
 		}
 	}
-	return sys.PathError("syncfs", StateDir, unix.Syncfs(base)) // one wait instead of one for each file
+	return sys.PathError("syncfs", StateDir, unix.Syncfs(base)) // one sync instead of one for each file
 }
 
-// sameVolume reports whether the identity that was put aside is there. It may have changed its form since
-// the other files were written, see [RaiseFormat]: then it is the newer one.
+// sameVolume reports whether .tierfs-volume exists and has the identity that is encoded in want.
+// Its format version may have been raised since want was packed (see [RaiseFormat]). In that case
+// .tierfs-volume is the newer copy.
 func sameVolume(root int, want []byte) bool {
 	var aside, id Identity
 	return ReadJSON(root, packedVolume, &aside) == nil && parseJSON(VolumeFile, want, &id) == nil &&

@@ -13,15 +13,15 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// State reads the small files that a source keeps in .tierfs, whether that is a directory or, in a
-// source that was left to its broker, a file. Names are paths below .tierfs.
+// State reads the files in .tierfs, whether .tierfs is a directory or is packed. Its methods take
+// paths relative to .tierfs.
 type State struct {
-	dir   int               // -1: .tierfs is a file
-	files map[string][]byte // what it holds as a file
+	dir   int               // -1 if .tierfs is packed
+	files map[string][]byte // content of a packed .tierfs
 }
 
-// OpenState opens the state of a source, whose directory is open as root. It fails with fs.ErrNotExist if there is none. The caller
-// closes it.
+// OpenState opens the state of a backing directory. It fails with fs.ErrNotExist if .tierfs does
+// not exist. The caller must close the result.
 func OpenState(root int) (*State, error) {
 	packed, err := IsPacked(root)
 	if err != nil {
@@ -38,7 +38,7 @@ func OpenState(root int) (*State, error) {
 	return &State{dir: dir}, nil
 }
 
-// Close ends the use of the state.
+// Close releases the descriptor of .tierfs.
 func (s *State) Close() error {
 	if s.dir < 0 {
 		return nil
@@ -46,13 +46,14 @@ func (s *State) Close() error {
 	return unix.Close(s.dir)
 }
 
-// Entry is a name in a directory of the state.
+// Entry is an entry in a directory of the state.
 type Entry struct {
 	Name string
 	Type fs.FileMode
 }
 
-// Entries lists the directory of a name. It fails with fs.ErrNotExist if there is none.
+// Entries lists the named directory. If .tierfs is not packed, it fails with fs.ErrNotExist for a
+// missing directory.
 func (s *State) Entries(name string) ([]Entry, error) {
 	var out []Entry
 	if s.dir < 0 {
@@ -75,7 +76,7 @@ func (s *State) Entries(name string) ([]Entry, error) {
 	return out, err
 }
 
-// ReadJSON reads the file of a name. It fails with fs.ErrNotExist if there is none.
+// ReadJSON decodes the named file. It fails with fs.ErrNotExist if the file does not exist.
 func (s *State) ReadJSON(name string, into any) error {
 	b, err := s.read(name)
 	if err != nil {
@@ -100,7 +101,7 @@ func (s *State) read(name string) ([]byte, error) {
 	return durable.ReadFile(dir, path.Base(name), maxFile)
 }
 
-// Registration reads what the registry has under the name of an incarnation.
+// Registration reads and validates the registry entry of an incarnation.
 func (s *State) Registration(incarnation string) (Registration, error) {
 	var r Registration
 	err := s.ReadJSON(PartitionsDir+"/"+incarnation, &r)
@@ -110,7 +111,7 @@ func (s *State) Registration(incarnation string) (Registration, error) {
 	return r, err
 }
 
-// Record reads the record that is the content of a file.
+// Record reads the marker in the named file.
 func (s *State) Record(name string) (marker.Record, error) {
 	b, err := s.read(name)
 	if err != nil {

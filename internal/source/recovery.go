@@ -12,13 +12,13 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// MaxCheckpoint is the size in bytes of the largest checkpoint file of a broker that is read.
+// MaxCheckpoint is the size limit, in bytes, for reading a broker's checkpoint file.
 const MaxCheckpoint = 64 << 20
 
-// SaveRecoveryPoints copies the files that a broker empties when it is started on the bare
-// source (see [layout.Broker.EmptiedFile]) to the source's guard. Of Kafka these are the
-// recovery points. The broker has stopped, and the source stays closed to it until
-// [RestoreRecoveryPoints].
+// SaveRecoveryPoints copies into the guard the files that a broker empties when it is started on
+// the unmounted backing directory (see [layout.Broker.EmptiedFile]). For Kafka, this is the file
+// with the recovery points. The broker must have stopped, and must have no access to the backing
+// directory until [RestoreRecoveryPoints].
 func SaveRecoveryPoints(root int) error {
 	to, err := openGuardCopy(root)
 	if to < 0 || err != nil {
@@ -44,8 +44,9 @@ func saveFile(root, to int, name, empty string) error {
 	return durable.WriteFile(to, name, b, 0o600)
 }
 
-// RestoreRecoveryPoints puts back what a refused start has emptied, and reports whether there
-// was any. It removes the copies: what a broker does from now on makes them wrong.
+// RestoreRecoveryPoints restores the files that a failed broker startup has emptied, and reports
+// whether there were any. It removes the saved copies, because they become stale once the broker
+// runs.
 func RestoreRecoveryPoints(root int) (restored bool, err error) {
 	from, err := openGuardCopy(root)
 	if from < 0 || err != nil {
@@ -98,8 +99,10 @@ func restoreFile(from, root int, name, empty string) (restored bool, err error) 
 	return err == nil, err
 }
 
-// ReplaceCheckpoint replaces a checkpoint file in the root. The new one has owner and mode of the old one before it gets its name, so that no crash
-// leaves one that the broker cannot read. It is made under the same name in scratch, a directory of the same file system.
+// ReplaceCheckpoint replaces a checkpoint file in the root. The new file gets the owner and mode of
+// the old file before the rename, so that a crash cannot leave a checkpoint that the broker cannot
+// read. The file is prepared under the same name in scratch, which must be a directory on the same
+// file system.
 func ReplaceCheckpoint(root, scratch int, name string, content []byte) error {
 	var old unix.Stat_t
 	if err := sys.Stat(root, name, &old); err != nil {
@@ -122,7 +125,8 @@ func ReplaceCheckpoint(root, scratch int, name string, content []byte) error {
 	return durable.Rename(scratch, name, root, name)
 }
 
-// openGuardCopy opens the directory for copies in the guard; -1 if there is no guard.
+// openGuardCopy opens the guard's directory for saved copies, and creates it if necessary. It
+// returns -1 if there is no guard.
 func openGuardCopy(root int) (int, error) {
 	name, err := findGuard(root)
 	if err != nil || name == "" {

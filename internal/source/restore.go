@@ -14,25 +14,28 @@ import (
 	"github.com/tierfs/tierfs/internal/sys"
 )
 
-// A restore makes a source below .tierfs/restore, which is one of its own: partitions, the broker's files, and a .tierfs. When all is
-// there, the directory is renamed to .tierfs/restored, and then what it has moves to where it belongs, the identity last. Until then
-// .tierfs/volume is a file that every version refuses to mount.
+// A restore builds a complete backing directory, with partitions, the broker's files and a .tierfs,
+// in the staging directory .tierfs/restore. When that is complete, the restore renames it to
+// .tierfs/restored, and then moves its content into place, with the identity last. Until then,
+// .tierfs/volume is a placeholder that makes every version of tierfs refuse to mount the directory.
 const (
 	restoreDir  = "restore"
 	restoredDir = "restored"
-	// replacedDir, below restoredDir/.tierfs, has the directories of an older state until all are replaced.
+	// replacedDir, in restoredDir/.tierfs, receives the outdated directories until all of them are
+	// replaced.
 	replacedDir = "replaced"
 
 	unfinishedID = "the restore is not finished"
 )
 
-// ErrUnfinished: a restore into this directory was interrupted.
+// ErrUnfinished reports that a restore into the directory was interrupted.
 var ErrUnfinished = errors.New("a restore into this directory is not finished: run `tierfs restore` again, and do not start a broker here until it completes")
 
-// Steps is told the name of each durable step of a restore before it, and the name with ":done" after it. Tests end a restore there. It may be nil.
+// Steps is a hook with which tests interrupt a restore. It is called with the name of each durable
+// step before the step, and with name+":done" after it. It may be nil.
 type Steps func(name string)
 
-// Do takes a step.
+// Do runs do as the named step.
 func (s Steps) Do(name string, do func() error) error {
 	if s == nil {
 		return do()
@@ -45,7 +48,8 @@ func (s Steps) Do(name string, do func() error) error {
 	return nil
 }
 
-// Restoring says how far a restore into a source has come. root is a descriptor of its directory.
+// Restoring reports whether a restore into root is in progress, and whether its staging directory
+// is complete.
 func Restoring(root int) (begun, complete bool, err error) {
 	var id Identity
 	state, err := openDir(root, StateDir)
@@ -56,7 +60,8 @@ func Restoring(root int) (begun, complete bool, err error) {
 		return false, false, err
 	}
 	defer unix.Close(state)
-	if ReadJSON(state, VolumeFile, &id) != nil || id.ID != unfinishedID { // what is wrong with it the mount says
+	// the mount reports an unreadable identity
+	if ReadJSON(state, VolumeFile, &id) != nil || id.ID != unfinishedID {
 		return false, false, nil
 	}
 	var st unix.Stat_t
@@ -67,14 +72,16 @@ func Restoring(root int) (begun, complete bool, err error) {
 	return true, err == nil, err
 }
 
-// BeginRestore opens the source in which a restore into root is prepared, made if it is not there. The caller closes it. No restore there is complete.
+// BeginRestore opens the staging directory for a restore into root, and creates it if necessary.
+// The caller must close the descriptor. [Restoring] must not report a complete restore.
 func BeginRestore(root int, step Steps) (staging int, err error) {
 	state, err := durable.Mkdir(root, StateDir, 0o700)
 	if err != nil {
 		return -1, err
 	}
 	defer unix.Close(state)
-	// A restore that was killed before its last step has left this. It would make the new one count as complete.
+	// A restore that was killed before its last step leaves restoredDir behind, which would make
+	// the new restore count as complete.
 	if err := step.Do("begin:tidy", func() error { return removeAll(state, restoredDir) }); err != nil {
 		return -1, err
 	}
@@ -88,8 +95,8 @@ func BeginRestore(root int, step Steps) (staging int, err error) {
 	return staging, err
 }
 
-// FinishRestore moves what a restore has prepared to where it belongs. Everything below the staging directory is durable. After an error
-// or a crash it can be called again.
+// FinishRestore moves the content of the staging directory into place. That content must already be
+// durable. FinishRestore can be called again after an error or a crash.
 func FinishRestore(root int, step Steps) error {
 	state, err := openDir(root, StateDir)
 	if err != nil {
@@ -117,7 +124,8 @@ func FinishRestore(root int, step Steps) error {
 	return step.Do("finish:tidy", func() error { return removeAll(state, restoredDir) })
 }
 
-// moveVisible moves what a broker sees to the root. A directory that is there is of an older state, and goes aside before.
+// moveVisible moves the files that the broker sees into root. An existing directory of the same
+// name is outdated, and is first moved to replacedDir.
 func moveVisible(from, root int, step Steps) error {
 	state, err := openDir(from, StateDir)
 	if err != nil {
@@ -132,8 +140,8 @@ func moveVisible(from, root int, step Steps) error {
 	return moveInto(from, root, replaced, "", step)
 }
 
-// moveInto is moveVisible for one directory, whose path is at. It merges the directories that only
-// lead to partitions, as Iggy's streams and topics do.
+// moveInto implements moveVisible for the directory with the path at. It merges the directories
+// that only lead to partitions, such as Iggy's streams and topics.
 func moveInto(from, to, replaced int, at string, step Steps) error {
 	names, err := sys.Names(from)
 	if err != nil {
@@ -163,8 +171,9 @@ func moveInto(from, to, replaced int, at string, step Steps) error {
 	return step.Do(strings.TrimSpace("finish:sync "+at), func() error { return errors.Join(durable.SyncDir(to), durable.SyncDir(from)) })
 }
 
-// mergeInto moves the content of a prepared directory that has only directories into the existing
-// one of that name. It reports whether the prepared directory is of that kind.
+// mergeInto moves the content of a staged directory into the existing directory of the same name,
+// provided that the staged directory contains only directories. It reports whether that was the
+// case.
 func mergeInto(from, to, replaced int, at string, step Steps) (bool, error) {
 	prepared, err := openDir(from, path.Base(at))
 	if errors.Is(err, unix.ENOTDIR) {
@@ -186,11 +195,11 @@ func mergeInto(from, to, replaced int, at string, step Steps) (bool, error) {
 	return true, moveInto(prepared, existing, replaced, at, step)
 }
 
-// flattenPath turns a path into one name.
+// flattenPath turns a path into a single file name.
 func flattenPath(at string) string { return strings.ReplaceAll(at, "/", "_") }
 
-// Discard takes a directory of an older state out of the root in one step. The end of the restore
-// removes it. staging is what [BeginRestore] has returned, and has a .tierfs.
+// Discard atomically moves an outdated directory out of root. The end of the restore deletes it.
+// staging is the result of [BeginRestore], and must contain a .tierfs.
 func Discard(root, staging int, at string) error {
 	parent, err := openDir(root, path.Dir(at))
 	if err != nil {
@@ -210,8 +219,9 @@ func Discard(root, staging int, at string) error {
 	return durable.Rename(parent, path.Base(at), replaced, flattenPath(at))
 }
 
-// moveState moves the registry, what is to be given back to the store, what is known of the claim, and last the identity, with which the source is whole. Its
-// inode is the one that has claimed the volume.
+// moveState moves the registry, the intents, the tombstones and the other state files into place.
+// It moves the identity last, which completes the backing directory. The identity keeps the inode
+// with which the restore claimed the volume.
 func moveState(from, to int, step Steps) error {
 	state, err := openDir(from, StateDir)
 	if err != nil {
@@ -234,7 +244,8 @@ func moveState(from, to int, step Steps) error {
 	return step.Do("finish:identity", func() error { return durable.Rename(state, VolumeFile, to, VolumeFile) })
 }
 
-// removeRemaining removes from the prepared .tierfs what a mount makes anew, and the directories that were replaced.
+// removeRemaining removes from the staged .tierfs the files that a mount recreates, and the
+// directories that were replaced.
 func removeRemaining(state int) error {
 	names, err := sys.Names(state)
 	if err != nil {
@@ -250,7 +261,8 @@ func removeRemaining(state int) error {
 	return nil
 }
 
-// moveFiles moves all files of a directory to the one of that name below another state. One that is not there has none.
+// moveFiles moves all files of the subdirectory dir from one .tierfs to another. A missing
+// directory counts as empty.
 func moveFiles(from, to int, dir string) error {
 	old, err := openDir(from, dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -14,46 +14,48 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// A start file stands beside an evicted segment and has the parts of it that its broker reads when it starts, so that a start needs no
-// store. It is little-endian:
+// A start file is kept next to an evicted segment. It contains the extents of the segment that the
+// broker reads at startup, so that a startup does not need the store. Integers are little-endian:
 //
 //	 0 magic "TIERFSST"
 //	 8 version u16 = 1, 10 zeros u16
-//	12 number of pieces, u32
+//	12 number of extents, u32
 //	16 incarnation of the segment's upload, 16 bytes
-//	32 its upload id, u64
-//	40 XXH3-64 of the bytes 0 to 40 and of the table
-//	48 the table, for each piece: its position in the segment u64, its length u32, zeros u32, XXH3-64 of its bytes u64
-//	   the pieces' bytes, in the same order
+//	32 upload id, u64
+//	40 XXH3-64 of the first 40 bytes and of the table
+//	48 the table, with these fields for each extent: position in the segment u64,
+//	   length u32, zeros u32, XXH3-64 of the data u64
+//	   the data of the extents, in the same order
 //
-// One that is missing or damaged, or that names another upload, costs a GET. The first release hides it, and removes it only with its
-// directory.
+// A start file that is missing, damaged or made for another upload only costs a GET. A version that
+// does not know start files hides them, and removes them only with their directory.
 
 const (
-	// StartPrefix begins the name of a start file; the segment's stem follows.
+	// StartPrefix is the prefix of a start file's name. The segment's base offset follows.
 	StartPrefix = ".tierfs-start-"
 
 	startMagic   = "TIERFSST"
 	startVersion = 1
 	startHeader  = 48 // bytes
-	startEntry   = 24 // bytes of a piece in the table
+	startEntry   = 24 // bytes per extent in the table
 
-	maxStartExtent = 64 << 10 // bytes; a read verifies whole pieces
+	maxStartExtent = 64 << 10 // bytes; a read verifies whole extents
 	maxStartTable  = 4 << 20  // bytes
-	// MaxStart is how many bytes of a segment a start file has at most.
+	// MaxStart is the maximum number of segment bytes in a start file.
 	MaxStart = 64 << 20
 )
 
-// ErrStartFile: a start file is damaged, or is of another upload.
+// ErrStartFile reports a start file that is damaged or belongs to another upload.
 var ErrStartFile = errors.New("invalid startup file for the segment")
 
-// StartName is what the start file of a segment is called; name is N.log. false: name is no segment's.
+// StartName returns the name of the start file for the segment name. It returns false if name does
+// not have the form N.log.
 func StartName(name string) (string, bool) {
 	start, ok := SegmentStart(name)
 	return StartPrefix + segment.Stem(start), ok
 }
 
-// SegmentOfStart undoes [StartName].
+// SegmentOfStart is the inverse of [StartName].
 func SegmentOfStart(backingName string) (name string, ok bool) {
 	stem, ok := strings.CutPrefix(backingName, StartPrefix)
 	if !ok {
@@ -63,7 +65,8 @@ func SegmentOfStart(backingName string) (name string, ok bool) {
 	return SegmentName(start), ok && suffix == ""
 }
 
-// NewStartFile returns the content of a start file with these ranges of the segment log, which was uploaded as rec says.
+// NewStartFile returns the content of a start file with the given ranges of the segment log, whose
+// marker is rec.
 func NewStartFile(rec marker.Record, log io.ReaderAt, ranges []layout.Range) ([]byte, error) {
 	var extents []startExtent
 	total := int64(0)
@@ -96,7 +99,7 @@ func NewStartFile(rec marker.Record, log io.ReaderAt, ranges []layout.Range) ([]
 	return b, nil
 }
 
-// startHead returns the first 40 bytes.
+// startHead returns the first 40 bytes of a start file.
 func startHead(rec marker.Record, extents int) []byte {
 	le := binary.LittleEndian
 	b := le.AppendUint16([]byte(startMagic), startVersion)
@@ -106,7 +109,7 @@ func startHead(rec marker.Record, extents int) []byte {
 	return le.AppendUint64(b, uint64(rec.UploadID))
 }
 
-// startSum is the checksum of the header and the table.
+// startSum returns the checksum of the header and the table.
 func startSum(b []byte) uint64 {
 	var h xxh3.Hasher
 	_, _ = h.Write(b[:40])
@@ -114,7 +117,7 @@ func startSum(b []byte) uint64 {
 	return h.Sum64()
 }
 
-// A StartFile is the table of a start file. It does not change.
+// StartFile is the extent table of a start file. It is immutable.
 type StartFile struct{ extents []startExtent }
 
 type startExtent struct {
@@ -123,7 +126,8 @@ type startExtent struct {
 	sum       uint64
 }
 
-// ReadStartFile reads the table of a start file. It fails with ErrStartFile if that is not one of the upload that rec names.
+// ReadStartFile reads the extent table of a start file. It fails with [ErrStartFile] if the table
+// is damaged or does not belong to the upload of rec.
 func ReadStartFile(file io.ReaderAt, rec marker.Record) (*StartFile, error) {
 	le := binary.LittleEndian
 	head := make([]byte, startHeader)
@@ -148,13 +152,14 @@ func ReadStartFile(file io.ReaderAt, rec marker.Record) (*StartFile, error) {
 	return s, nil
 }
 
-// Has reports whether all of size bytes of the segment at off are in the file.
+// Has reports whether the start file contains all size bytes at position off of the segment.
 func (s *StartFile) Has(off, size int64) bool {
 	_, ok := s.find(off, size)
 	return ok
 }
 
-// find returns the pieces that have the bytes.
+// find returns the extents that cover size bytes at off, or false if the range is not fully
+// covered.
 func (s *StartFile) find(off, size int64) ([]startExtent, bool) {
 	first, next := -1, off
 	for i, p := range s.extents {
@@ -173,8 +178,8 @@ func (s *StartFile) find(off, size int64) ([]startExtent, bool) {
 	return nil, false
 }
 
-// ReadAt fills b with the segment's bytes at off, which Has has confirmed. file is the start file. It fails with ErrStartFile if they are
-// damaged.
+// ReadAt reads the segment's bytes at off from the start file into b. The caller has checked the
+// range with Has. ReadAt fails with [ErrStartFile] if the bytes are damaged.
 func (s *StartFile) ReadAt(file io.ReaderAt, b []byte, off int64) error {
 	extents, ok := s.find(off, int64(len(b)))
 	if !ok {

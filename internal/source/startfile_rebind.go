@@ -33,7 +33,7 @@ func RebindStartFile(dir int, name string, old, next marker.Record) error {
 		ranges[i] = layout.Range{Offset: p.off, Length: p.size}
 	}
 	if content, err = NewStartFile(next, startContent{table, content}, ranges); err != nil {
-		return nil // a piece is damaged; reads of the segment go to the store
+		return nil // an extent is damaged; reads of the segment go to the store
 	}
 	return durable.WriteFile(dir, file, content, 0o644)
 }

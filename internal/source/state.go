@@ -12,60 +12,64 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// Files and directories in .tierfs.
+// These are the files and directories in .tierfs.
 const (
 	VolumeFile = "volume" // [Identity]
 	EpochFile  = "epoch"  // [Epoch]
 	RootFile   = "root"   // [RootAttr]
-	LockFile   = "lock"   // held by who serves the volume
+	LockFile   = "lock"   // locked by the process that serves the volume
 
-	PartitionsDir = "partitions" // the registry: a [Registration] for each incarnation, which is the file's name
-	IntentsDir    = "intents"    // uploads that have begun, by [UploadFile]
-	TombstonesDir = "tombstones" // uploads whose objects are to be deleted, by [UploadFile]
+	PartitionsDir = "partitions" // the registry; one [Registration] file per incarnation
+	IntentsDir    = "intents"    // uploads that have begun, named by [UploadFile]
+	TombstonesDir = "tombstones" // uploads pending deletion, named by [UploadFile]
 )
 
-// maxFile is more than any of the files has, in bytes.
+// maxFile is an upper bound on the size of a state file, in bytes.
 const maxFile = 64 << 10
 
-// Epoch is what a source knows of the claims of its volume.
+// Epoch is the content of .tierfs/epoch, which records the claims made from this backing directory.
 type Epoch struct {
-	// Epoch and Nonce are those of the last mount that made a claim, successful or not.
+	// Epoch and Nonce belong to the last mount that attempted a claim, successfully or not.
 	Epoch uint64 `json:"epoch"`
 	Nonce string `json:"nonce"`
-	// Claimed: the store has had an owner object of this volume.
+	// Claimed is set once the store has had an owner object of this volume.
 	Claimed bool `json:"claimed,omitempty"`
-	// Ours are the nonces that the owner object may have: that of the last claim that
-	// succeeded, and those of the claims tried since.
+	// Ours lists the nonces that the owner object may have. These are the nonces of the last
+	// successful claim and of all claims attempted since.
 	Ours []string `json:"ours,omitempty"`
-	// HeartbeatEpochs are the epochs of which the store may have a sign of life by this source.
+	// HeartbeatEpochs lists the epochs for which the store may have a heartbeat from this backing
+	// directory.
 	HeartbeatEpochs []uint64 `json:"signs,omitempty"`
-	// Serial rises before each sign of life but that of a claim. A source with a lower one than its last sign is an older state.
+	// Serial is incremented before each heartbeat, except for the heartbeat of a claim. A backing
+	// directory whose Serial is lower than that of its last heartbeat has been rolled back.
 	Serial uint64 `json:"serial,omitempty"`
-	// Location is where the volume was claimed; nil if that is not recorded. The released versions
-	// drop it with each claim, and may claim the volume elsewhere.
+	// Location is where the volume was claimed, or nil if that is not recorded. Versions that do
+	// not know the field drop it with each claim, and may claim the volume elsewhere.
 	Location *Location `json:"location,omitempty"`
 }
 
-// RootAttr are the attributes of the volume's root as the broker sees them; the
-// directory below is closed to everyone but root.
+// RootAttr contains the attributes of the volume's root as the broker sees them. The backing
+// directory itself is accessible only to the root user.
 type RootAttr struct {
 	Mode uint32 `json:"mode"`
 	UID  uint32 `json:"uid"`
 	GID  uint32 `json:"gid"`
 }
 
-// Registration is what the registry has of one incarnation of a partition.
+// Registration is the registry entry of one incarnation of a partition.
 type Registration struct {
-	Prefix string      `json:"prefix"` // of the partition's keys, with the incarnation
-	Path   string      `json:"path"`   // of its directory when the incarnation was made
+	Prefix string      `json:"prefix"` // key prefix of the partition, including the incarnation
+	Path   string      `json:"path"`   // of the directory when the incarnation was created
 	Layout layout.Kind `json:"layout"`
-	// Apart: the objects belong to another volume. This one reads them, and never deletes them.
+	// Apart is set if the objects belong to another volume. This volume reads them, but never
+	// deletes them.
 	Apart bool `json:"apart,omitempty"`
-	// Shared begins the keys of the partition's shared objects; see [SharedKey]. Empty: none was ever shared.
+	// Shared is the key prefix of the partition's shared objects; see [SharedKey]. It is empty if
+	// no segment was ever shared.
 	Shared string `json:"shared,omitempty"`
 }
 
-// Check fails if this cannot be the registration of an incarnation.
+// Check returns an error if r cannot be the registry entry of the given incarnation.
 func (r Registration) Check(incarnation string) error {
 	if !strings.HasSuffix("/"+r.Prefix, "/"+incarnation) {
 		return fmt.Errorf("unexpected prefix %q", r.Prefix)
@@ -75,18 +79,19 @@ func (r Registration) Check(incarnation string) error {
 
 // PartitionState is the content of .tierfs-partition.
 type PartitionState struct {
-	Incarnation string        `json:"incarnation,omitempty"`
-	Never       layout.Reason `json:"never,omitempty"` // why the partition is never tiered; empty: it may be
+	Incarnation string `json:"incarnation,omitempty"`
+	// why the partition is never tiered; empty if it may be tiered
+	Never layout.Reason `json:"never,omitempty"`
 }
 
-// ID is the incarnation, zero where there is none.
+// ID returns the incarnation, or zero if the partition has none.
 func (s PartitionState) ID() marker.Incarnation {
 	inc, _ := marker.ParseIncarnation(s.Incarnation)
 	return inc
 }
 
-// ReadPartition reads .tierfs-partition in the directory that is open as dir. Without the file
-// the state is empty.
+// ReadPartition reads .tierfs-partition in the directory that is open as dir. It returns an empty
+// state if the file does not exist.
 func ReadPartition(dir int) (PartitionState, error) {
 	var state PartitionState
 	err := ReadJSON(dir, PartitionFile, &state)
@@ -102,7 +107,7 @@ func ReadPartition(dir int) (PartitionState, error) {
 	return state, nil
 }
 
-// ReadJSON reads one of the files.
+// ReadJSON decodes a state file.
 func ReadJSON(dir int, name string, into any) error {
 	b, err := durable.ReadFile(dir, name, maxFile)
 	if err != nil {
@@ -111,7 +116,7 @@ func ReadJSON(dir int, name string, into any) error {
 	return parseJSON(name, b, into)
 }
 
-// parseJSON reads the content of a file of that name.
+// parseJSON decodes b, the content of the named file.
 func parseJSON(name string, b []byte, into any) error {
 	if err := json.Unmarshal(b, into); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
@@ -119,12 +124,12 @@ func parseJSON(name string, b []byte, into any) error {
 	return nil
 }
 
-// WriteJSON writes one of the files, durably, in place of what was there.
+// WriteJSON durably creates or replaces a state file.
 func WriteJSON(dir int, name string, from any) error {
 	return putJSON(durable.WriteFile, dir, name, from)
 }
 
-// CreateJSON is [WriteJSON] for a file that must not exist: EEXIST if it does.
+// CreateJSON is like [WriteJSON], but fails with EEXIST if the file exists.
 func CreateJSON(dir int, name string, from any) error {
 	return putJSON(durable.CreateFile, dir, name, from)
 }

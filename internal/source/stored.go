@@ -7,18 +7,18 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// Stored is what the key of a segment's object says.
+// Stored is the parsed key of a segment's object.
 type Stored struct {
-	// Path is that of the partition's directory when its incarnation was made, as far as keys keep it.
+	// Path is the partition's path at the time its incarnation was created, as sanitized for keys.
 	Path        string
 	Incarnation marker.Incarnation
 	Start       uint64
 	Upload      marker.UploadID
-	Suffix      string // ".log" for the segment, ".index" and so on for the files beside it
+	Suffix      string // ".log" for the segment; ".side", ".index" and so on for sidecar files
 }
 
-// ParseKey undoes [Registration.Key]. dir is what the keys of the volume begin with, without a slash at the end. ok is
-// false for every other key.
+// ParseKey is the inverse of [Registration.Key] for objects that are not shared. dir is the
+// volume's key prefix, without a trailing slash. ok is false for any other key.
 func ParseKey(dir, key string) (s Stored, ok bool) {
 	rest, ok := strings.CutPrefix(key, dir+"/")
 	slash := strings.LastIndexByte(rest, '/')
@@ -47,7 +47,8 @@ func ParseKey(dir, key string) (s Stored, ok bool) {
 	return s, true
 }
 
-// RegistrationPrefix is the prefix of the registration under which the object was stored. dir is as in [ParseKey].
+// RegistrationPrefix returns the [Registration.Prefix] under which the object was stored. dir is as
+// in [ParseKey].
 func (s Stored) RegistrationPrefix(dir string) string {
 	return dir + "/" + s.Path + "/" + s.Incarnation.String()
 }

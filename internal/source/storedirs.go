@@ -7,10 +7,14 @@ import (
 	"slices"
 )
 
-// StoreDirs returns the directories of keys below which the volume whose source is root has its objects: that of its owner object
-// first, if prefix is the one of its settings, then those of prefixes that it had before. claimed: the store has had the owner object, so
-// there is something below one of them. Whoever opens the store before the volume can tell by it whether it is the right one.
-// A source that was never mounted has none.
+// StoreDirs returns the key directories that may contain the objects of the volume in root. prefix
+// is the configured store prefix. The directory under that prefix comes first, followed by the
+// directories under prefixes that the volume used before. A backing directory that was never
+// mounted has none.
+//
+// claimed is true if the store has had the volume's owner object, so that at least one of the
+// directories is not empty. A caller that opens the store before the volume can use this to check
+// that it has the right store.
 func StoreDirs(root int, prefix string) (dirs []string, claimed bool, err error) {
 	s, err := OpenState(root)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -19,7 +23,7 @@ func StoreDirs(root int, prefix string) (dirs []string, claimed bool, err error)
 	if err != nil {
 		return nil, false, fmt.Errorf("%s: %w", StateDir, err)
 	}
-	defer s.Close() // only read from
+	defer s.Close() // read-only
 	var id Identity
 	if err := s.ReadJSON(VolumeFile, &id); errors.Is(err, fs.ErrNotExist) {
 		return nil, false, nil
@@ -41,7 +45,8 @@ func StoreDirs(root int, prefix string) (dirs []string, claimed bool, err error)
 	return append(dirs, earlier...), true, err
 }
 
-// registeredDirs are what the registry has the keys of a volume begin with; volume is its name.
+// registeredDirs returns the key directories that the registry's entries use for the volume with
+// the given name.
 func (s *State) registeredDirs(volume string) ([]string, error) {
 	entries, err := s.Entries(PartitionsDir)
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 )
 
 // TieringOffFile is the empty file in .tierfs that turns tiering off for the whole volume, future
-// topics included. The released versions ignore it, and tier topics that are created while they run.
+// topics included. Versions that do not know the file ignore it, and tier topics that are created
+// while they run.
 const TieringOffFile = "tiering-off"
 
 // SetTieringOff durably creates [TieringOffFile]. state is the descriptor of .tierfs.

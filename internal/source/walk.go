@@ -12,13 +12,13 @@ import (
 	"github.com/tierfs/tierfs/internal/sys"
 )
 
-// openDir opens a directory for reading, unless its name is that of a symbolic link.
+// openDir opens a directory for reading. It fails if name is a symbolic link.
 func openDir(parent int, name string) (int, error) {
 	return sys.Open(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 }
 
-// walk visits the directories of a source that a broker may see, on its own file system. at is the
-// path of dir below the source, "" for its root.
+// walk recursively visits the directories that a broker can see, without crossing into other file
+// systems. at is the path of dir relative to the root, and is "" for the root itself.
 func walk(ctx context.Context, dir int, at string, visit func(dir int, path string, entries []os.DirEntry) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -51,7 +51,7 @@ func walkInto(ctx context.Context, parent int, at, name string, visit func(int, 
 		return err
 	}
 	if here.Dev != there.Dev {
-		return nil // not of this source
+		return nil // another file system is mounted here
 	}
 	return walk(ctx, fd, at, visit)
 }

@@ -12,11 +12,13 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// Iggy takes no notice of the guard in the root, and its container runs as root, so that a closed directory does not stop it. But it removes
-// a directory at each start, and does not start if it cannot ([layout.Broker.WipedDir]). So there is a file in that directory which nobody can
-// remove, root included, before it loses its attribute "immutable". Through the mount the file is not seen, and goes with the directory.
+// Iggy ignores the guard in the root, and its container runs as root, so a restricted directory
+// does not stop it either. However, Iggy removes a directory at each startup, and exits if that
+// fails ([layout.Broker.WipedDir]). tierfs therefore puts an immutable file, the wipe guard, into
+// that directory. Not even root can remove the file without clearing the attribute first. Through
+// the mount, the file is invisible and is removed together with the directory.
 
-// WipeGuard is the name of that file.
+// WipeGuard is the file name of the wipe guard.
 const WipeGuard = ".tierfs-mount-first"
 
 const immutable = 0x10 // FS_IMMUTABLE_FL
@@ -25,11 +27,12 @@ const wipeGuardText = `This file keeps Iggy from starting while tierfs is not mo
 Run "tierfs mount" first. To remove the file all the same: chattr -i FILE
 `
 
-// ErrMutableGuard says that the file exists but does not stop the broker.
+// ErrMutableGuard reports that the wipe guard exists but is not immutable, so it does not stop the
+// broker.
 var ErrMutableGuard = errors.New("cannot make " + WipeGuard + " immutable: that needs CAP_LINUX_IMMUTABLE and a file system with this attribute")
 
-// CreateWipeGuard puts the file into the directory that is open as dir. A file that is there already is
-// made immutable again, because copies lose the attribute. It fails with [ErrMutableGuard] if the
+// CreateWipeGuard creates the wipe guard in the directory that is open as dir. It makes an existing
+// file immutable again, because copies lose the attribute. It fails with [ErrMutableGuard] if the
 // attribute cannot be set.
 func CreateWipeGuard(dir int) error {
 	_, err := setImmutable(dir, true)
@@ -43,8 +46,9 @@ func CreateWipeGuard(dir int) error {
 	return err
 }
 
-// RepairWipeGuard makes the file of a source immutable again, and reports whether it had lost the
-// attribute. It does nothing if there is no file or the attribute cannot be set.
+// RepairWipeGuard makes the wipe guard of a backing directory immutable again, and reports whether
+// it had lost the attribute. It does nothing if there is no wipe guard or the attribute cannot be
+// set.
 func RepairWipeGuard(root int) (repaired bool, err error) {
 	err = inWipedDir(root, func(dir int) (err error) {
 		repaired, err = setImmutable(dir, true)
@@ -56,7 +60,7 @@ func RepairWipeGuard(root int) (repaired bool, err error) {
 	return repaired, err
 }
 
-// RemoveWipeGuard removes the file; one that is not there is no error.
+// RemoveWipeGuard removes the wipe guard from dir. A missing file is not an error.
 func RemoveWipeGuard(dir int) error {
 	_, err := setImmutable(dir, false)
 	if err == nil || errors.Is(err, ErrMutableGuard) {
@@ -68,7 +72,8 @@ func RemoveWipeGuard(dir int) error {
 	return err
 }
 
-// setImmutable sets or clears the attribute of the file, and reports whether that changed it.
+// setImmutable sets or clears the immutable attribute of the wipe guard, and reports whether the
+// attribute changed.
 func setImmutable(dir int, on bool) (changed bool, err error) {
 	fd, err := sys.Open(dir, WipeGuard, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -88,7 +93,7 @@ func setImmutable(dir int, on bool) (changed bool, err error) {
 	return changed, sys.PathError("set attributes", WipeGuard, err)
 }
 
-// inWipedDir runs do with the directory of a source that its broker removes at each start, if there is one.
+// inWipedDir calls do with the directory that the broker removes at each startup, if it exists.
 func inWipedDir(root int, do func(dir int) error) error {
 	for _, b := range layout.Brokers() {
 		if b.WipedDir() == "" {
@@ -110,7 +115,9 @@ func inWipedDir(root int, do func(dir int) error) error {
 	return nil
 }
 
-// createWipeGuardIfNeeded is CreateWipeGuard for a source, if the first release refuses it: that one could not remove the file for a broker that starts.
+// createWipeGuardIfNeeded creates the wipe guard if the broker needs it and the volume's format
+// version is raised. A volume in [BaseFormat] gets none, because it may be mounted next by a
+// version that cannot remove the file when the broker starts.
 func createWipeGuardIfNeeded(root int) error {
 	state, err := openDir(root, StateDir)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) {
@@ -121,7 +128,7 @@ func createWipeGuardIfNeeded(root int) error {
 	}
 	defer unix.Close(state)
 	if refuses, err := FormatRaised(state); err != nil || !refuses {
-		return nil // a volume that cannot be read is for others to report
+		return nil // other code reports an unreadable identity
 	}
 	if broker, err := BrokerOf(root, "", 0); err != nil || broker == nil || broker.WipedDir() == "" {
 		return err
