@@ -11,24 +11,29 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// ErrNotAdoptable: an upload cannot be adopted, because it is being deleted, is marked as damaged or is
-// not what was looked for. The ref has to be released.
+// ErrNotAdoptable reports that an upload cannot be adopted, because it is missing, being deleted,
+// marked as damaged, archived, or not the expected segment. The caller must release its reference.
 var ErrNotAdoptable = errors.New("the upload in the store cannot be shared")
 
-// Adopted is an upload on which the volume has a ref.
+// Adopted describes an upload that the volume has adopted.
 type Adopted struct {
-	Log  objstore.Info // of the segment, with its metadata
-	Side int64         // size of the object with the side files in bytes; -1: there is none
+	Log  objstore.Info // the segment's object, with its metadata
+	Side int64         // size of the sidecar object in bytes; -1 if there is none
 }
 
-// PutRef puts the ref of an upload that this volume is about to make. It comes after the intent that names the hold, and before the objects.
+// PutRef writes the reference for an upload that this volume is about to make. The caller calls it
+// after writing the intent that contains refID, and before uploading the objects.
 func (g *Group) PutRef(ctx context.Context, s Stem, refID marker.HoldID) error {
 	return g.put(ctx, s.Ref(refID))
 }
 
-// Adopt makes an upload that is in the store this volume's, too. The intent that names hold must be durable before: whatever Adopt returns, the ref may be there, and
-// is to be released if no record names it. After an error other than ErrNotAdoptable it can be called again with the same hold.
-// mismatch says why the response to a HEAD of the segment's object is not the wanted one, or returns "".
+// Adopt adds this volume's reference to an existing upload. The intent that contains refID must
+// already be durable, because the reference may exist whatever Adopt returns, and must be released
+// if no marker uses it. After an error other than [ErrNotAdoptable], Adopt can be called again with
+// the same refID.
+//
+// mismatch receives the response to a HEAD of the segment's object. It returns the reason why that
+// is not the expected object, or "".
 func (g *Group) Adopt(ctx context.Context, s Stem, refID marker.HoldID, mismatch func(objstore.Info) string) (Adopted, error) {
 	if err := g.put(ctx, s.Ref(refID)); err != nil {
 		return Adopted{}, err
@@ -43,7 +48,7 @@ func (g *Group) Adopt(ctx context.Context, s Stem, refID marker.HoldID, mismatch
 	if u.bad {
 		return Adopted{}, fmt.Errorf("%w: %s is marked as damaged", ErrNotAdoptable, s.Log())
 	}
-	info, err := g.Store.Head(ctx, s.Log()) // not before the listing: see the package's comment
+	info, err := g.Store.Head(ctx, s.Log()) // must follow the listing; see the package comment
 	if errors.Is(err, objstore.ErrNotFound) {
 		return Adopted{}, fmt.Errorf("%w: %w", ErrNotAdoptable, err)
 	}
@@ -59,7 +64,8 @@ func (g *Group) Adopt(ctx context.Context, s Stem, refID marker.HoldID, mismatch
 	return Adopted{Log: info, Side: u.side}, nil
 }
 
-// listWith lists an upload until the listing has the ref that was put before.
+// listWith lists an upload's objects, and retries until the listing includes ref, which the caller
+// has written.
 func (g *Group) listWith(ctx context.Context, s Stem, ref string) (*upload, error) {
 	begun := g.time()
 	for backoff := time.Second; ; backoff = min(2*backoff, 30*time.Second) {

@@ -7,7 +7,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// readAuthor reads which volume has written a small object; see [VolumeOf].
+// readAuthor returns the volume that wrote a reference, claim or deletion notice; see [VolumeOf].
 func readAuthor(ctx context.Context, s objstore.Store, key string, size int64) (volume string, err error) {
 	b, err := objread.All(ctx, s, key, size)
 	return VolumeOf(b), err

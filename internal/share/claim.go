@@ -12,10 +12,11 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// ErrClaimed: another volume is uploading the same bytes. It comes as a [*Claimed].
+// ErrClaimed reports that another volume is uploading the same segment. It is returned as a
+// [*ClaimedError].
 var ErrClaimed = errors.New("another volume is uploading the same segment")
 
-// ClaimedError says how long an upload is left to another volume.
+// ClaimedError reports when another volume's upload claim expires.
 type ClaimedError struct{ Until time.Time }
 
 func (c *ClaimedError) Error() string {
@@ -23,17 +24,25 @@ func (c *ClaimedError) Error() string {
 }
 func (c *ClaimedError) Unwrap() error { return ErrClaimed }
 
-// ownClaim is a claim of this process.
+// ownClaim is an upload claim of this process.
 type ownClaim struct {
 	number uint64
-	until  time.Time // by our clock
+	until  time.Time // by the local clock
 }
 
-// FindOrClaim says how a volume comes to have a segment's bytes in the store. A non-zero id is that of an upload that is there: write the intent, which names it and a new
-// hold, and call [Group.Adopt]. Zero: nothing is there, and this volume has the claim: write the intent of an upload under a new id, call [Group.Hold], and put the
-// objects. A [*Claimed] says when to look again at the latest; looking earlier costs one request and may find the upload.
+// FindOrClaim looks for an existing upload in a folder, and otherwise claims the upload for this
+// volume. There are three outcomes:
 //
-// fits reports whether an object of a listed size may contain the segment. Uploads in except were tried and could not be adopted. A volume that is alone in its group gets zero without a request.
+//   - A non-zero id identifies an existing upload. The caller writes an intent with that id and a
+//     new reference id, and calls [Group.Adopt].
+//   - Zero means that this volume is to upload the segment. The caller writes an intent with a new
+//     upload id, calls [Group.PutRef], and uploads the objects.
+//   - A [*ClaimedError] gives the latest time at which to try again. An earlier try costs one
+//     request, and may find the upload.
+//
+// fits reports whether an object of the given size may contain the segment. except lists uploads
+// that the caller has failed to adopt. For a volume that is alone in its group, FindOrClaim returns
+// zero without a request.
 func (g *Group) FindOrClaim(ctx context.Context, f Folder, fits func(size int64) bool, except ...marker.UploadID) (marker.UploadID, error) {
 	if g.isAlone() {
 		return 0, nil
@@ -54,8 +63,9 @@ func (g *Group) FindOrClaim(ctx context.Context, f Folder, fits func(size int64)
 	return listed.best(fits, except), nil
 }
 
-// claim takes the upload of a folder for this volume. It returns false where the store has no claims, and fails with a *Claimed if another volume is at it. last is the
-// last claim that there is.
+// claim claims the upload of a folder for this volume. last is the newest existing claim. claim
+// returns false if the store has no conditional writes, and fails with a *ClaimedError if another
+// volume has a valid claim.
 func (g *Group) claim(ctx context.Context, f Folder, last claim) (bool, error) {
 	if last.key != "" && !last.spent {
 		left, err := g.claimRemaining(ctx, f, last)
@@ -83,14 +93,15 @@ func (g *Group) claim(ctx context.Context, f Folder, last claim) (bool, error) {
 	return true, nil
 }
 
-// claimRemaining is how long a claim counts, by the store's clock.
+// claimRemaining returns the time until a claim expires, by the store's clock.
 func (g *Group) claimRemaining(ctx context.Context, f Folder, c claim) (time.Duration, error) {
 	prefix, _, _ := strings.Cut("/"+string(f), "/"+Dir+"/")
 	now, err := g.storeTime(ctx, strings.TrimPrefix(prefix, "/"))
 	return min(g.claimTTL()-now.Sub(c.modified), g.claimTTL()), err
 }
 
-// isOwn reports whether a claim is of this volume. One that an earlier process has put says so itself.
+// isOwn reports whether this volume made the claim. If the claim predates this process, isOwn reads
+// the claim's author from the store.
 func (g *Group) isOwn(ctx context.Context, f Folder, c claim) (bool, error) {
 	g.mu.Lock()
 	known, begun := g.claims[f].number == c.number, g.clock.begun

@@ -15,7 +15,7 @@ import (
 type Copy struct {
 	ID       marker.UploadID
 	Log      int64 // size of the segment's object in bytes
-	Side     int64 // size of the sidecar object in bytes; -1: there is none
+	Side     int64 // size of the sidecar object in bytes; -1 if there is none
 	Bad      bool  // it is marked as damaged
 	Deleting bool  // a volume is about to delete it
 }
@@ -30,7 +30,8 @@ func (g *Group) Copies(ctx context.Context, f Folder, fits func(size int64) bool
 // Listing is the content of a partition's folders.
 type Listing struct{ folders map[Folder]*contents }
 
-// ListPartition lists all folders of a partition. key begins their keys, without a slash at the end.
+// ListPartition lists all folders of a partition. key is their key prefix, without a trailing
+// slash.
 func (g *Group) ListPartition(ctx context.Context, key string) (Listing, error) {
 	l := Listing{map[Folder]*contents{}}
 	return l, objstore.EachPage(ctx, g.Store, key+"/", func(page []objstore.Info) error {
@@ -65,7 +66,7 @@ func (c contents) copies(fits func(size int64) bool) (found []Copy) {
 	return found
 }
 
-// MarkBad records in the store that an upload is damaged. The caller has verified that. The marker
+// MarkBad records in the store that an upload is damaged, which the caller has verified. The mark
 // is never removed while the upload exists, and is deleted with it.
 func (g *Group) MarkBad(ctx context.Context, s Stem) error { return g.put(ctx, s.Bad()) }
 

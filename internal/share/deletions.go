@@ -11,11 +11,13 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Deletions are releases that wait side by side, in memory. Whoever ends before they do leaves what remains to the next sweep. All methods may be called in parallel.
+// Deletions tracks, in memory, releases that wait concurrently. If the process exits before they
+// finish, the next orphan sweep picks up the remaining work. The methods may be called
+// concurrently, except for Undo.
 type Deletions struct {
 	Group *Group
 
-	mu  sync.Mutex // guards what follows
+	mu  sync.Mutex // guards the fields below
 	all map[deletionKey]*pending
 }
 
@@ -26,14 +28,14 @@ type deletionKey struct {
 
 type pending struct {
 	r       Release
-	due     time.Time // by our clock
-	running bool      // somebody is at it
+	due     time.Time // by the local clock
+	running bool      // a call of Advance is working on it
 }
 
-// parallelReleases is how many releases ask the store at once.
+// parallelReleases is the number of releases that send requests at the same time.
 const parallelReleases = 16
 
-// Add begins a release, unless the same one is under way. It does not block.
+// Add queues a release, unless the same release is already pending. It does not block.
 func (d *Deletions) Add(r Release) {
 	key := deletionKey{r.Upload, r.RefID}
 	d.mu.Lock()
@@ -46,17 +48,19 @@ func (d *Deletions) Add(r Release) {
 	}
 }
 
-// Pending is how many are not done.
+// Pending returns the number of unfinished releases.
 func (d *Deletions) Pending() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.all)
 }
 
-// Advance takes the next steps of all releases whose time has come. It returns how many uploads it has deleted, and when the next time comes; zero: nothing is left. What failed can be
-// tried again at once, and err has the first failure.
+// Advance runs the next steps of all releases that are due. It returns the number of uploads that
+// it deleted, and the time at which the next release is due, which is zero if none is left. err is
+// the first failure. A failed release can be retried immediately.
 //
-// After a failure no further release begins. Those under way are not cancelled: the store could carry out a cancelled DELETE of a ref after [Deletions.Undo].
+// After a failure, Advance starts no further release. It does not cancel the releases in flight,
+// because the store could execute a cancelled DELETE of a reference after [Deletions.Undo].
 func (d *Deletions) Advance(ctx context.Context) (deleted int, next time.Time, err error) {
 	steps, untilFailure := errgroup.WithContext(ctx)
 	steps.SetLimit(parallelReleases)
@@ -89,7 +93,7 @@ func (d *Deletions) Advance(ctx context.Context) (deleted int, next time.Time, e
 	return deleted, next, err
 }
 
-// take returns those whose time has come. They are the caller's until taken is false again.
+// take returns the releases that are due. The caller owns each of them until it clears running.
 func (d *Deletions) take() map[deletionKey]*pending {
 	now := d.Group.time()
 	due := map[deletionKey]*pending{}
@@ -104,7 +108,8 @@ func (d *Deletions) take() map[deletionKey]*pending {
 	return due
 }
 
-// Finish goes on until nothing is left, or a step fails. progress is told after each round how many are left, and when it goes on.
+// Finish calls Advance until no release is left or a step fails. After each round, it calls
+// progress with the number of pending releases and the time of the next round.
 func (d *Deletions) Finish(ctx context.Context, progress func(left int, next time.Time)) (deleted int, err error) {
 	for {
 		n, next, err := d.Advance(ctx)
@@ -127,9 +132,11 @@ func (d *Deletions) Finish(ctx context.Context, progress func(left int, next tim
 	}
 }
 
-// Undo is for a volume that was taken for gone and is back. It puts the refs of releases again, whether these are done or not, and then takes back
-// the marks of those that have not begun to delete. The others keep theirs: a DELETE may still be on its way. It asks s, which is the group's store
-// or another way to it. No other method may run meanwhile, or be called afterwards.
+// Undo reverts releases for a volume that was presumed dead but is running again. It rewrites the
+// reference of each release, finished or not, and then removes the deletion notice if the release
+// has not begun to delete objects. The other releases keep their notices, because a DELETE may
+// still be in flight. Undo sends its requests to s, which is the group's store or another client
+// for it. No other method may be called during or after Undo.
 func (d *Deletions) Undo(ctx context.Context, s objstore.Store, releases []Release) error {
 	g := &Group{Store: s, Volume: d.Group.Volume, ID: d.Group.ID}
 	var steps errgroup.Group

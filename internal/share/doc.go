@@ -1,28 +1,34 @@
-// Package share lets several volumes have one object for each segment that is the same in all of them. It knows an object store and
-// keys, no disks and no brokers.
+// Package share lets several volumes use one object for a segment that is identical in all of them.
+// It deals only with an object store and keys, and knows nothing about disks or brokers.
 //
-// All uploads of the same bytes lie in one [Folder]:
+// All uploads of the same bytes are in one [Folder]:
 //
-//	{share_prefix}/_shared/{group}/{topic-partition}/{start:020}-{XXH3-128 of the bytes}/
+//	{share_prefix}/_shared/{group}/{topic-partition}/{base offset:020}-{XXH3-128 of the bytes}/
 //	    {upload id}.log, {upload id}.side   the objects of an upload
-//	    {upload id}.{hold id}.ref           somebody needs them; its body names the volume
-//	    {upload id}.{attempt id}.doomed     somebody is about to delete them
+//	    {upload id}.{reference id}.ref      reference: the volume named in the body needs them
+//	    {upload id}.{attempt id}.doomed     deletion notice: a volume is about to delete them
 //	    {upload id}.bad                     they are damaged, and must not be adopted
-//	    claim.{N}                           somebody is uploading
+//	    claim.{N}                           upload claim: a volume is uploading
 //	{share_prefix}/_shared/{group}/
-//	    members/{volume}                    a volume that shares
+//	    members/{volume}                    member object: the volume is in the group
 //
-// No volumes have to agree on anything, and each may stop at any step for any time. What holds is: who has looked for `doomed` after it
-// put its ref, and then found the object, has that object for as long as the ref is there.
+// The volumes need no consensus, and each may stop at any step for any length of time. The protocol
+// guarantees the following. If a volume writes its reference, then finds no deletion notice, and
+// then finds the object, the object exists for as long as the reference does.
 //
-//   - Who adopts puts its ref, then looks for `doomed`, then at the object.
-//   - Who deletes removes its ref and ends if there is another one. Else it puts a `doomed` of its own, waits, and looks for refs again.
-//     If one has come, it takes its `doomed` back. Else it deletes the objects, and later the `doomed`.
+//   - An adopter writes its reference, then checks for a deletion notice, and then checks the
+//     object.
+//   - A deleter removes its reference, and stops if another reference exists. Otherwise it writes
+//     its own deletion notice, waits, and checks for references again. If a reference has appeared,
+//     it removes its notice. Otherwise it deletes the objects, and later the notice.
 //
-// So of a ref and a `doomed` that are put at the same time, one is seen by the other side. That would not be so if two attempts had
-// one `doomed`: the first to end would take away the sign of the other. Nor if a volume had one ref for all its needs: the end of an old
-// one would take away the ref of a new one. Nobody removes the `doomed` of another attempt while there is an object. All this is tried in
-// every order by the tests of this package.
+// If a reference and a notice are written at the same time, at least one of the two volumes
+// therefore sees the other's object. Each deletion attempt has its own notice, because the first
+// attempt to end would otherwise remove the notice of an attempt that continues. Each marker has
+// its own reference, because releasing an old marker would otherwise remove the reference of a new
+// marker in the same volume. No volume removes another attempt's notice while the object exists.
+// The tests of this package run these steps in every interleaving.
 //
-// A listing may be old. One that lacks what its reader itself has put before is made again.
+// A listing may be stale. A volume repeats a listing that lacks an object that the volume itself
+// has written.
 package share

@@ -12,35 +12,41 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Defaults of [Group].
+// These are the defaults for the fields of [Group].
 const (
 	DefaultWait     = 10 * time.Minute
 	DefaultClaimTTL = 5 * time.Minute
 )
 
-// Group is what a volume needs to share objects with others. Its methods may be called in parallel. The exported fields do not change.
+// Group is a volume's handle on its sharing group. Its methods may be called concurrently. The
+// exported fields must not change once the group is in use.
 type Group struct {
 	Store objstore.Store
-	// Volume is written into refs, for people and for `tierfs gc`: what the volume's own keys begin with, without a slash at the end.
+	// Volume is the volume's key prefix, without a trailing slash. It is written into references,
+	// for operators and for `tierfs gc`.
 	Volume string
-	// ID is the volume's id, which is written into references beside Volume. A fork changes it,
-	// before the volume has written anything.
+	// ID is the volume's id, which is written into references together with Volume. A fork changes
+	// it before the volume has written anything.
 	ID string
-	// Wait is how long a deletion waits before each of its later steps. Listings and HEADs must not be older than that. 0: DefaultWait.
+	// Wait is how long a deletion waits before each of its later steps. The protocol assumes that
+	// no LIST or HEAD response is staler than that. Zero means DefaultWait.
 	Wait time.Duration
-	// ClaimTTL is how long others leave an upload to who has claimed it. 0: DefaultClaimTTL. It must not be longer than Wait.
+	// ClaimTTL is how long other volumes respect an upload claim. It must not exceed Wait. Zero
+	// means DefaultClaimTTL.
 	ClaimTTL time.Duration
-	// NoClaims: the store has no conditional writes. Volumes that upload at the same time then store several copies.
+	// NoClaims is set if the store has no conditional writes. Volumes that upload at the same time
+	// then store several copies.
 	NoClaims bool
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	clock  clock
 	claims map[Folder]ownClaim
 	others []string // see Others
-	// aloneSince is when this process found nobody else in the group. Zero: there is somebody, or nobody has looked.
+	// aloneSince is the time since which this process has found no other member in the group. It is
+	// zero if there is another member, and before the first check.
 	aloneSince time.Time
 
-	// Set by tests, nil otherwise.
+	// These hooks are nil except in tests.
 	now   func() time.Time
 	newID func() uint64
 }
@@ -62,38 +68,43 @@ func (g *Group) random() uint64 {
 	return uint64(marker.NewUploadID())
 }
 
-// MaxControlSize is more than any ref, claim or mark of deletion has, in bytes. A larger one is not read.
+// MaxControlSize is an upper bound on the size of a reference, claim or deletion notice, in bytes.
+// A larger object is not read.
 const MaxControlSize = 4 << 10
 
-// controlBody is the body of refs, claims and marks of deletion.
+// controlBody is the content of references, claims and deletion notices.
 type controlBody struct {
 	Volume string `json:"volume"`
-	// ID is the volume's id. The released versions wrote only the name, which a new disk can reuse.
+	// ID is the volume's id, which is needed because a new disk can reuse the name. It is empty if
+	// the writer did not record it.
 	ID string `json:"id,omitempty"`
-	// Nonce makes a claim differ from all others: where the same bytes are, a put if absent succeeds.
+	// Nonce makes the content of each claim unique, because a conditional PUT succeeds if the
+	// existing object has the same bytes.
 	Nonce string `json:"nonce,omitempty"`
 }
 
-// put writes a small object that says who has put it.
+// put writes a small object that names this volume as its author.
 func (g *Group) put(ctx context.Context, key string) error {
 	return g.Store.Put(ctx, key, g.body(""), objstore.PutOptions{})
 }
 
 func (g *Group) body(nonce string) objstore.Body {
-	b, _ := json.Marshal(controlBody{Volume: g.Volume, ID: g.ID, Nonce: nonce}) // strings always can be
+	// marshaling strings cannot fail
+	b, _ := json.Marshal(controlBody{Volume: g.Volume, ID: g.ID, Nonce: nonce})
 	return objstore.BytesBody(b)
 }
 
-// clock is the store's, as it was once, and our own at that time.
+// clock is a reading of the store's clock, together with the local time of that reading.
 type clock struct {
 	store, own time.Time
-	begun      time.Time // by the store's clock, when this process asked for it first
+	begun      time.Time // this process's first reading of the store's clock
 }
 
-// clockSyncInterval is how long the store's clock is believed to go as ours does.
+// clockSyncInterval is how long the store's time is extrapolated from one reading.
 const clockSyncInterval = time.Hour
 
-// storeTime is the time by the store's clock. prefix is where a small object may be put.
+// storeTime returns the current time by the store's clock. It may write a small object under
+// prefix.
 func (g *Group) storeTime(ctx context.Context, prefix string) (time.Time, error) {
 	g.mu.Lock()
 	c := g.clock

@@ -10,10 +10,11 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// Dir is the directory of keys, below the prefix of a store, that has what volumes share. No volume has such a name.
+// Dir is the key directory, under the share prefix, that contains all shared objects. It is not a
+// valid volume name.
 const Dir = "_shared"
 
-// Suffixes of keys.
+// These are the fixed parts of the names in a folder.
 const (
 	logSuffix    = ".log"
 	sideSuffix   = ".side"
@@ -23,7 +24,8 @@ const (
 	claimPrefix  = "claim."
 )
 
-// GroupDir begins the keys of all that a group of volumes shares, without a slash at the end. prefix is that of the shared keys, which may be "".
+// GroupDir returns the key directory of a sharing group, without a trailing slash. prefix is the
+// share prefix, and may be empty.
 func GroupDir(prefix, group string) string {
 	if prefix == "" {
 		return Dir + "/" + group
@@ -31,7 +33,8 @@ func GroupDir(prefix, group string) string {
 	return prefix + "/" + Dir + "/" + group
 }
 
-// DirOf is the GroupDir of the group in which a partition is shared. key begins the keys of that partition; "" if it begins none.
+// DirOf returns the [GroupDir] that contains key, the key prefix of a shared partition. It returns
+// "" if key is not in a group.
 func DirOf(key string) string {
 	prefix, rest, ok := strings.Cut("/"+key, "/"+Dir+"/")
 	group, _, _ := strings.Cut(rest, "/")
@@ -41,43 +44,47 @@ func DirOf(key string) string {
 	return GroupDir(strings.TrimPrefix(prefix, "/"), group)
 }
 
-// Folder begins the keys of all uploads of the same bytes, without a slash at the end.
+// Folder is the key prefix of all uploads of the same bytes, without a trailing slash.
 type Folder string
 
-// FolderOf is the folder of a segment. partition is GroupDir, a slash and the path of the partition's directory, which has to be the same
-// for all volumes: that of a Kafka log that is being moved or deleted is without `-future` or `-delete`. digest is the XXH3-128 of the segment's bytes, as
-// in [marker.Record].
+// FolderOf returns the folder of a segment. partition consists of [GroupDir], a slash, and the path
+// of the partition's directory. That path must be the same for all volumes, so it omits the
+// `-future` or `-delete` suffix of a Kafka log that is being moved or deleted. digest is the
+// XXH3-128 of the segment, as in [marker.Record].
 func FolderOf(partition string, start uint64, digest [16]byte) Folder {
 	return Folder(fmt.Sprintf("%s/%s-%x", partition, segment.Stem(start), digest))
 }
 
-// Upload is the stem of one upload in the folder.
+// Upload returns the stem of an upload in the folder.
 func (f Folder) Upload(id marker.UploadID) Stem { return Stem(string(f) + "/" + id.String()) }
 
-// Stem begins the keys of an upload's objects and of all refs and marks of deletion for them. Other ones than those in a folder can be held, too: a
-// volume's private objects have the stem that source.Registration.Stem returns.
+// Stem is the common key prefix of an upload's objects, references and deletion notices. A private
+// upload, which is not in a folder, can also have references. Its stem is the result of
+// source.Registration.Stem.
 type Stem string
 
-// Log is the key of the segment itself.
+// Log returns the key of the segment's object.
 func (s Stem) Log() string { return string(s) + logSuffix }
 
-// Side is the key of the object with the files beside the segment. Not every upload has one.
+// Side returns the key of the sidecar object, which not every upload has.
 func (s Stem) Side() string { return string(s) + sideSuffix }
 
-// Ref is the key that says that the upload is needed.
+// Ref returns the key of the reference with the given id.
 func (s Stem) Ref(refID marker.HoldID) string { return string(s) + "." + refID.String() + refSuffix }
 
-// Bad is the key of the object that marks the upload's segment as damaged.
+// Bad returns the key of the object that marks the upload as damaged.
 func (s Stem) Bad() string { return string(s) + badSuffix }
 
-// name is the last element of the stem.
+// name returns the last element of the stem.
 func (s Stem) name() string { return string(s)[strings.LastIndexByte(string(s), '/')+1:] }
 
 func (s Stem) notice(attempt uint64) string {
 	return string(s) + "." + marker.HoldID(attempt).String() + noticeSuffix
 }
 
-// scope begins the keys that a deletion looks at: all of a folder, so that claims go with the last upload, or those of a private object.
+// scope returns the key prefix that a deletion lists. For a shared upload this is the whole folder,
+// so that the claims are deleted with the last upload. For a private upload it covers only that
+// upload.
 func (s Stem) scope() string {
 	dir := string(s)[:strings.LastIndexByte(string(s), '/')+1]
 	if _, _, _, ok := parseFolder(strings.TrimSuffix(dir, "/")); ok {
@@ -86,10 +93,10 @@ func (s Stem) scope() string {
 	return string(s) + "."
 }
 
-// Kind says what an object is for.
+// Kind is the role of an object in the protocol.
 type Kind int
 
-// What lies in a folder, and, but for claims, beside private objects.
+// These are the kinds of objects in a folder. All except Claim can also belong to a private upload.
 const (
 	Log Kind = iota + 1
 	Side
@@ -99,7 +106,7 @@ const (
 	Bad
 )
 
-// Key is what a key in a folder says.
+// Key is the parsed key of an object in a folder.
 type Key struct {
 	Partition string // the path of the partition's directory
 	Start     uint64
@@ -107,11 +114,12 @@ type Key struct {
 	Folder    Folder
 	Kind      Kind
 	Upload    marker.UploadID // zero for a claim
-	RefID     marker.HoldID   // of a ref
-	number    uint64          // of a claim
+	RefID     marker.HoldID   // set only for a reference
+	number    uint64          // set only for a claim
 }
 
-// ParseKey reads a key of a group. dir is that of [GroupDir]. ok is false for every other key.
+// ParseKey parses the key of an object in one of a group's folders. dir is the group's [GroupDir].
+// ok is false for any other key.
 func ParseKey(dir, key string) (k Key, ok bool) {
 	slash := strings.LastIndexByte(key, '/')
 	if slash < 0 || !strings.HasPrefix(key, dir+"/") {
@@ -138,8 +146,9 @@ func ParseKey(dir, key string) (k Key, ok bool) {
 	return k, ok
 }
 
-// ParseSuffix reads what a key has behind the stem of an upload, be that shared or private. ok is false for what this package has not put there, but for the
-// objects themselves. hold is that of a ref.
+// ParseSuffix parses the part of a key that follows the stem of a shared or private upload. ok is
+// false unless the suffix belongs to a segment, a sidecar object, or an object that this package
+// writes. refID is set only for a reference.
 func ParseSuffix(suffix string) (kind Kind, refID marker.HoldID, ok bool) {
 	switch suffix {
 	case logSuffix:
@@ -165,7 +174,7 @@ func ParseSuffix(suffix string) (kind Kind, refID marker.HoldID, ok bool) {
 	return 0, 0, false
 }
 
-// parseFolder reads what FolderOf wrote.
+// parseFolder is the inverse of FolderOf.
 func parseFolder(folder string) (partition string, start uint64, digest [16]byte, ok bool) {
 	slash := strings.LastIndexByte(folder, '/')
 	stem, sum, dashed := strings.Cut(folder[slash+1:], "-")

@@ -9,11 +9,12 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// relistBackoff is the pause before a listing that was too old is made again.
+// relistBackoff is the delay before a stale listing is repeated.
 const relistBackoff = time.Second
 
-// Leave removes the volume from the members of a group, and reports whether it was the last one that is present. Of several that leave at once, at
-// least one finds that it was. dir is that of [GroupDir].
+// Leave removes the volume from a group, and reports whether it was the last active member. If all
+// members leave at the same time, at least one of them finds that it was the last. dir is the
+// group's [GroupDir].
 func (g *Group) Leave(ctx context.Context, dir string) (last bool, err error) {
 	own := MemberKey(dir, g.Volume)
 	if err := g.Store.Delete(ctx, own); err != nil {
@@ -35,8 +36,10 @@ func (g *Group) Leave(ctx context.Context, dir string) (last bool, err error) {
 	return err == nil && !slices.ContainsFunc(others, func(o objstore.Info) bool { return now.Sub(o.Modified) <= memberTimeout }), err
 }
 
-// CleanUp is for the last volume that leaves a group, when it has released everything. It deletes the claims that are left. If there is anything
-// else, it returns the first such key instead: no member is left whose sweep would find it.
+// CleanUp deletes the remaining claims of a group. The last volume to leave calls it after
+// releasing all its uploads. If the group contains anything other than claims, CleanUp deletes
+// nothing and returns the first such key, because no member is left whose orphan sweep would find
+// it.
 func (g *Group) CleanUp(ctx context.Context, dir string) (left string, err error) {
 	var claims []string
 	errLeft := errors.New("something is left")

@@ -12,20 +12,20 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// contents is what a listing has of a folder, or beside a private object.
+// contents is the parsed listing of a folder or of a private upload.
 type contents struct {
 	uploads []*upload
 	claims  []claim
 }
 
-// upload is what a listing has of one upload.
+// upload describes the listed objects of one upload.
 type upload struct {
 	stem    Stem
-	log     int64 // size in bytes; -1: not there
+	log     int64 // size in bytes; -1 if absent
 	side    int64
 	bad     bool      // it is marked as damaged
 	stored  time.Time // when the segment was written
-	objects []string  // keys of all that is neither a ref nor a mark of deletion
+	objects []string  // all keys except references and deletion notices
 	refs    []string
 	notices []objstore.Info
 }
@@ -35,10 +35,10 @@ type claim struct {
 	number   uint64
 	modified time.Time
 	size     int64 // bytes
-	spent    bool  // its upload has ended and is marked as damaged, so there is nothing to wait for
+	spent    bool  // its upload has ended and is marked as damaged, so waiting is pointless
 }
 
-// list reads all keys that begin with prefix, which ends with a slash or is a stem and a dot.
+// list lists all keys under prefix, which is a folder and a slash, or a stem and a dot.
 func (g *Group) list(ctx context.Context, prefix string) (c contents, err error) {
 	dir := prefix[:strings.LastIndexByte(prefix, '/')+1]
 	err = objstore.EachPage(ctx, g.Store, prefix, func(page []objstore.Info) error {
@@ -83,7 +83,7 @@ func (c *contents) add(dir string, o objstore.Info) {
 	u.objects = append(u.objects, o.Key)
 }
 
-// of returns what there is of an upload; never nil.
+// of returns the listed objects of an upload. The result is never nil.
 func (c contents) of(stem Stem) *upload {
 	for _, u := range c.uploads {
 		if u.stem == stem {
@@ -93,7 +93,7 @@ func (c contents) of(stem Stem) *upload {
 	return &upload{stem: stem, log: -1, side: -1}
 }
 
-// best is the upload that is to be adopted: the one that most have. 0: none.
+// best returns the adoptable upload with the most references, or 0 if there is none.
 func (c contents) best(fits func(size int64) bool, except []marker.UploadID) marker.UploadID {
 	for _, one := range c.copies(fits) {
 		if !one.Bad && !one.Deleting && !slices.Contains(except, one.ID) {
@@ -103,7 +103,7 @@ func (c contents) best(fits func(size int64) bool, except []marker.UploadID) mar
 	return 0
 }
 
-// lastClaim is the one with the highest number, or one without a key.
+// lastClaim returns the claim with the highest number. Its key is empty if there is no claim.
 func (c contents) lastClaim() (last claim) {
 	if len(c.claims) > 0 {
 		last = slices.MaxFunc(c.claims, func(a, b claim) int { return cmp.Compare(a.number, b.number) })

@@ -11,29 +11,35 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// membersDir is the directory of a group in which each volume that shares has an object, named by [Group.Volume].
+// membersDir is the key directory of a group that contains the member objects, each named after its
+// [Group.Volume].
 const membersDir = "members"
 
 const (
-	// AnnounceInterval is how often a volume that shares has to call [Group.Announce].
+	// AnnounceInterval is how often a member must call [Group.Announce].
 	AnnounceInterval = time.Hour
-	// memberTimeout is how old the object of a member may be that counts as present.
+	// memberTimeout is the age up to which a member object counts as an active member.
 	memberTimeout = 5 * AnnounceInterval / 2
-	// memberExpiry is how old it may be before another member removes it.
+	// memberExpiry is the age at which another member deletes a member object.
 	memberExpiry = 7 * 24 * time.Hour
-	// AloneInterval is the same for a volume that knows of no other one: it has to notice soon who joins.
+	// AloneInterval replaces AnnounceInterval for a volume that knows of no other member, because
+	// that volume must notice a new member soon.
 	AloneInterval = 10 * time.Minute
-	// aloneAfter is how long nobody else must have been there before a volume counts as alone. The volumes of a new cluster come within minutes.
+	// aloneAfter is how long a volume must have been the only member before it counts as alone. The
+	// volumes of a new cluster join within minutes.
 	aloneAfter = 10 * time.Minute
-	// StaggerWindow is the time over which the replicas of a partition spread their uploads of a new segment.
+	// StaggerWindow is the time over which the replicas of a partition spread their uploads of a
+	// new segment.
 	StaggerWindow = 5 * time.Minute
 )
 
-// MemberKey is the key of the object by which a volume says that it shares. dir is that of [GroupDir], volume is as in [Group].
+// MemberKey returns the key of a volume's member object. dir is the group's [GroupDir], and volume
+// is a [Group.Volume].
 func MemberKey(dir, volume string) string { return path.Join(dir, membersDir, volume) }
 
-// Announce writes this volume's member object, which lists its partitions, and learns who the other
-// members are. dir is that of [GroupDir]. No object's lifetime depends on an announcement.
+// Announce writes this volume's member object, which lists its partitions. It then updates the list
+// of other members, and deletes expired member objects. dir is the group's [GroupDir]. The lifetime
+// of an upload never depends on an announcement.
 func (g *Group) Announce(ctx context.Context, dir string, partitions ...string) error {
 	own := MemberKey(dir, g.Volume)
 	// An empty list must not become null, which means that the partitions are unknown.
@@ -49,7 +55,7 @@ func (g *Group) Announce(ctx context.Context, dir string, partitions ...string) 
 	if err != nil {
 		return err
 	}
-	if len(all) == 0 { // the listing is older than our object
+	if len(all) == 0 { // the listing is stale, because it lacks our own object
 		return nil
 	}
 	now := slices.MaxFunc(all, func(a, b objstore.Info) int { return a.Modified.Compare(b.Modified) }).Modified
@@ -67,7 +73,7 @@ func (g *Group) Announce(ctx context.Context, dir string, partitions ...string) 
 	return g.delete(ctx, old)
 }
 
-// members lists the objects by which volumes say that they share, however old.
+// members lists the group's member objects, regardless of their age.
 func (g *Group) members(ctx context.Context, dir string) (all []objstore.Info, err error) {
 	err = objstore.EachPage(ctx, g.Store, path.Join(dir, membersDir)+"/", func(page []objstore.Info) error {
 		all = append(all, page...)
@@ -89,8 +95,9 @@ func (g *Group) setOthers(others []string) {
 	}
 }
 
-// isAlone reports whether nobody else has been in the group for some time. Such a volume leaves out the requests that only save others an upload. Whoever comes just now
-// loses nothing by that: see the package's tests.
+// isAlone reports whether the volume has been the only member for at least aloneAfter. Such a
+// volume skips the requests whose only purpose is to save other volumes an upload. The package's
+// tests show that this is safe even if another volume joins at the same moment.
 func (g *Group) isAlone() bool {
 	now := g.time()
 	g.mu.Lock()
@@ -98,7 +105,8 @@ func (g *Group) isAlone() bool {
 	return !g.aloneSince.IsZero() && now.Sub(g.aloneSince) >= aloneAfter
 }
 
-// Others are the members of the group that were present at the last [Group.Announce], but for this volume; see [Group.Volume].
+// Others returns the [Group.Volume] of each other member that was active at the last
+// [Group.Announce].
 func (g *Group) Others() []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -5,7 +5,7 @@ import "encoding/json"
 // Referrer is the volume that wrote a reference.
 type Referrer struct {
 	Volume string // its [Group.Volume]; empty if the reference is unreadable
-	ID     string // its id; empty in references of the released versions
+	ID     string // its id; empty if the reference does not record it
 }
 
 // ReferrerOf parses the content of a reference.

@@ -9,34 +9,37 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Release gives one ref back, and deletes the upload if nobody else has one. It is made anew, with the two exported fields, for each attempt: after a restart, too.
+// Release is the state of one attempt to remove a reference, and to delete the upload if no other
+// reference exists. The caller creates a new Release, with Upload and RefID set, for each attempt,
+// including after a restart.
 type Release struct {
 	Upload Stem
-	RefID  marker.HoldID // 0: none, the upload is an orphan
+	RefID  marker.HoldID // 0 if the upload is an orphan
 
-	// Deleted: nobody needed the upload, and its objects are gone.
+	// Deleted is set once the release has deleted the upload's objects.
 	Deleted bool
 
 	at      step
-	due     time.Time // of that step, by our clock
-	attempt uint64    // 0: no mark of deletion was put
-	objects []string  // what is deleted first
-	garbage []string  // what goes when these are gone
+	due     time.Time // when the next step is due, by the local clock
+	attempt uint64    // id of the deletion notice; 0 if none was written
+	objects []string  // keys to delete first
+	garbage []string  // keys to delete after objects
 }
 
-// step is what a release does next.
+// step identifies the next action of a release.
 type step int
 
 const (
-	dropRef step = iota // remove the ref, and mark the upload if there is no other one
-	confirm             // look again for refs
+	dropRef step = iota // remove the reference, and write a notice if no other reference exists
+	confirm             // check for references again
 	remove              // delete the objects
-	cleanUp             // delete the marks
+	cleanUp             // delete the notices and old claims
 	done
 )
 
-// Release takes the next steps of a deletion, until it has to wait or is done. It returns when to call it again, zero at the end. After an error it is to be
-// called again, too. Many releases can wait side by side; one belongs to one caller at a time.
+// Release runs the next steps of r until r is finished or has to wait. It returns the time at which
+// to call it again, or zero if r is finished. The caller also calls it again after an error. Many
+// releases can be pending at once, but only one goroutine at a time may use each.
 func (g *Group) Release(ctx context.Context, r *Release) (again time.Time, err error) {
 	for r.at != done {
 		if g.time().Before(r.due) {
@@ -60,7 +63,7 @@ func (g *Group) Release(ctx context.Context, r *Release) (again time.Time, err e
 	return time.Time{}, nil
 }
 
-// next goes on to a step after a pause, unless the last one failed.
+// next schedules the step to after delay, unless err is set.
 func (r *Release) next(err error, to step, delay time.Duration, g *Group) {
 	if err == nil {
 		r.at, r.due = to, g.time().Add(delay)
@@ -73,7 +76,7 @@ func (g *Group) dropRef(ctx context.Context, r *Release) error {
 			return err
 		}
 	}
-	if r.RefID != 0 && g.isAlone() { // nobody else has a ref, or the next step finds it
+	if r.RefID != 0 && g.isAlone() { // the confirm step finds any other reference
 		return g.putNotice(ctx, r)
 	}
 	listed, err := g.list(ctx, r.Upload.scope())
@@ -82,7 +85,7 @@ func (g *Group) dropRef(ctx context.Context, r *Release) error {
 	}
 	u := listed.of(r.Upload)
 	switch {
-	case slices.Contains(u.refs, r.Upload.Ref(r.RefID)): // the listing is older than the deletion of our ref
+	case slices.Contains(u.refs, r.Upload.Ref(r.RefID)): // the listing is stale, because it has our reference
 		r.next(nil, dropRef, g.wait(), g)
 		return nil
 	case len(u.refs) > 0:
@@ -90,7 +93,7 @@ func (g *Group) dropRef(ctx context.Context, r *Release) error {
 	case len(u.objects) == 0 && len(u.notices) == 0:
 		r.at = done
 		return nil
-	case len(u.objects) == 0: // an attempt ended here, we do not know when
+	case len(u.objects) == 0: // an earlier attempt deleted the objects at an unknown time
 		r.collect(listed)
 		r.next(nil, cleanUp, g.wait(), g)
 		return nil
@@ -98,7 +101,7 @@ func (g *Group) dropRef(ctx context.Context, r *Release) error {
 	return g.putNotice(ctx, r)
 }
 
-// putNotice says in the store that this attempt is about to delete the upload.
+// putNotice writes this attempt's deletion notice.
 func (g *Group) putNotice(ctx context.Context, r *Release) error {
 	if r.attempt == 0 {
 		r.attempt = g.random()
@@ -118,7 +121,7 @@ func (g *Group) confirm(ctx context.Context, r *Release) error {
 	switch {
 	case len(u.refs) > 0:
 		return g.abort(ctx, r)
-	case !marked && len(u.objects) > 0: // the listing is older than our mark
+	case !marked && len(u.objects) > 0: // the listing is stale, because it lacks our notice
 		r.due = g.time().Add(g.wait())
 		return nil
 	}
@@ -127,7 +130,7 @@ func (g *Group) confirm(ctx context.Context, r *Release) error {
 	return nil
 }
 
-// abort leaves the upload to those who need it.
+// abort ends a release whose upload is still referenced, and removes the release's deletion notice.
 func (g *Group) abort(ctx context.Context, r *Release) (err error) {
 	if r.attempt != 0 {
 		err = g.Store.Delete(ctx, r.Upload.notice(r.attempt))
@@ -150,9 +153,10 @@ func (g *Group) delete(ctx context.Context, keys []string) error {
 	return g.Store.Delete(ctx, keys...)
 }
 
-// collect notes what is to be deleted: the objects, the segment last, so that none is there without its side files; then the marks of deletion, by whomever; and
-// the claims that are older than our mark. These go whatever else is in the folder, which may be deleted at the same time. A claim that goes too
-// early costs a second copy at most.
+// collect records the keys to delete. The upload's objects come first, with the segment last. They
+// are followed by the deletion notices of all attempts, and by the claims that are older than this
+// attempt's notice. The claims are deleted even if the folder has other uploads, because those may
+// be deleted at the same time. Deleting a claim too early costs at most a duplicate upload.
 func (r *Release) collect(listed contents) {
 	u := listed.of(r.Upload)
 	log := r.Upload.Log()

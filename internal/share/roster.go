@@ -27,7 +27,8 @@ const (
 // announcement is the content of a member object.
 type announcement struct {
 	Volume string `json:"volume"`
-	// Partitions are the paths of the volume's partitions. Older versions omit the field.
+	// Partitions lists the paths of the volume's partitions. It is nil if the writer did not record
+	// them.
 	Partitions []string `json:"partitions"`
 }
 
@@ -61,7 +62,7 @@ func decodePartitions(body []byte) partitionSet {
 type member struct {
 	modified   time.Time
 	size       int64
-	partitions partitionSet // nil: unknown, so the volume may have any partition
+	partitions partitionSet // nil if unknown, so the volume may have any partition
 }
 
 // Roster records which members of a group have which partitions, and staggers their uploads
@@ -154,12 +155,11 @@ func (r *Roster) replicas(g *Group, partition string) []string {
 	})
 }
 
-// StaggerDelay returns the stagger delay of a segment: how long after the segment is sealed this volume
-// leaves its upload to the other replicas. The volumes that have the partition are ranked, in
-// another order for each segment, and the first has no delay. stem is the segment's base offset as
-// in its file name.
+// StaggerDelay returns how long after a segment is sealed this volume leaves its upload to the
+// other replicas. The volumes that have the partition are ranked, in a different order for each
+// segment, and the first has no delay. stem is the segment's base offset as in its file name.
 //
-// Older versions rank all members by the same hash, so all versions agree on the order.
+// Versions without a roster rank all members by the same hash, so all versions agree on the order.
 func (r *Roster) StaggerDelay(g *Group, partition, stem string) time.Duration {
 	replicas := r.replicas(g, partition)
 	rank := func(volume string) uint64 { return xxh3.HashString(volume + "\n" + partition + "/" + stem) }
