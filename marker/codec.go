@@ -10,12 +10,13 @@ import (
 
 const (
 	magic = "TIERFSMK"
-	// plainVersion is the version of a record without flags, flagVersion that of one with flags.
+	// plainVersion is the format version of a marker without flags, and flagVersion is the version
+	// of a marker with flags.
 	plainVersion = 1
 	flagVersion  = 2
 )
 
-// Where each field lies; the table is in the package comment.
+// These are the byte offsets of the fields. The package comment has the table.
 const (
 	offVersion        = 8
 	offFlags          = 10
@@ -34,7 +35,7 @@ const (
 	offHoldID         = 120
 )
 
-// Marshal returns the bytes of r. It does not validate them; Write does.
+// Marshal returns the encoding of r. Unlike [Write], it does not validate r.
 func (r Record) Marshal() [Size]byte {
 	var b [Size]byte
 	le := binary.LittleEndian
@@ -61,8 +62,8 @@ func (r Record) Marshal() [Size]byte {
 	return b
 }
 
-// checksum returns the checksum of a record. It covers all other bytes, but in version 1
-// not those behind it, which are zero.
+// checksum returns the checksum of an encoded marker. It covers all other bytes, except that
+// version 1 omits the bytes after the checksum, which are zero.
 func checksum(b []byte, version uint16) uint64 {
 	if version == plainVersion {
 		return xxh3.Hash(b[:offChecksum])
@@ -70,9 +71,8 @@ func checksum(b []byte, version uint16) uint64 {
 	return xxh3.Hash(append(bytes.Clone(b[:offChecksum]), b[offStoredSize:]...))
 }
 
-// Parse returns the record in b, which must be one whole marker and nothing
-// else. It fails with one of the package's sentinels, wrapped with what was
-// found; ErrField comes as a *FieldError.
+// Parse decodes b, which must be exactly one marker. It fails with one of the package's sentinel
+// errors, wrapped with details. [ErrField] is returned as a *[FieldError].
 func Parse(b []byte) (Record, error) {
 	le := binary.LittleEndian
 	if len(b) != Size {

@@ -9,10 +9,10 @@ import (
 	"github.com/tierfs/tierfs/durable"
 )
 
-// Write validates r and makes it the content of name in the directory dir,
-// with mode 0600, atomically and durably: after a crash the file is what it was
-// before or this marker, whole. It fails with ErrField before anything is
-// touched, else as durable.WriteFile does.
+// Write validates r, and atomically and durably writes it to the file name in the directory dir,
+// with mode 0600. After a crash, the file has either its old content or the complete marker. If r
+// is invalid, Write fails with [ErrField] and changes nothing. Otherwise it fails like
+// durable.WriteFile.
 func Write(dir int, name string, r Record) error {
 	if err := r.Validate(); err != nil {
 		return fmt.Errorf("marker %s: %w", name, err)
@@ -21,9 +21,9 @@ func Write(dir int, name string, r Record) error {
 	return durable.WriteFile(dir, name, b[:], 0o600)
 }
 
-// Read returns the record in the file name of the directory dir. It fails as
-// Parse does when the file is no valid marker (a longer file is ErrSize and is
-// not read), else as durable.ReadFile does; fs.ErrNotExist when it is missing.
+// Read returns the marker in the file name of the directory dir. If the file is not a valid marker,
+// Read fails like [Parse]. A file that is too long yields [ErrSize] without being read. Other
+// errors come from durable.ReadFile, such as fs.ErrNotExist for a missing file.
 func Read(dir int, name string) (Record, error) {
 	b, err := durable.ReadFile(dir, name, Size)
 	if errors.Is(err, unix.EFBIG) {

@@ -8,8 +8,8 @@ import (
 	"strconv"
 )
 
-// Incarnation is one life of a partition directory: 128 random bits, never all
-// zero. Comparable.
+// Incarnation identifies one lifetime of a partition directory. It consists of 128 random bits, and
+// a valid value is never zero. The type is comparable.
 type Incarnation [16]byte
 
 // NewIncarnation returns a random incarnation. It never fails.
@@ -23,8 +23,8 @@ func NewIncarnation() Incarnation {
 	}
 }
 
-// ParseIncarnation reads what String wrote: exactly 32 lower-case hex digits,
-// not all zero. It fails with a *FieldError.
+// ParseIncarnation is the inverse of [Incarnation.String]. It accepts exactly 32 lower-case hex
+// digits that are not all zero, and otherwise fails with a *[FieldError].
 func ParseIncarnation(s string) (Incarnation, error) {
 	var i Incarnation
 	if len(s) != hex.EncodedLen(len(i)) {
@@ -36,13 +36,14 @@ func ParseIncarnation(s string) (Incarnation, error) {
 	return i, nil
 }
 
-// IsZero reports whether i is no incarnation.
+// IsZero reports whether i is the zero value, which is not a valid incarnation.
 func (i Incarnation) IsZero() bool { return i == Incarnation{} }
 
 // String returns 32 lower-case hex digits.
 func (i Incarnation) String() string { return hex.EncodeToString(i[:]) }
 
-// UploadID names one upload: 64 random bits, never zero. Comparable.
+// UploadID identifies one upload. It consists of 64 random bits, and a valid value is never zero.
+// The type is comparable.
 type UploadID uint64
 
 // NewUploadID returns a random upload id. It never fails.
@@ -58,8 +59,8 @@ func newID() uint64 {
 	}
 }
 
-// ParseUploadID reads what String wrote: exactly 16 lower-case hex digits, not
-// all zero. It fails with a *FieldError.
+// ParseUploadID is the inverse of [UploadID.String]. It accepts exactly 16 lower-case hex digits
+// that are not all zero, and otherwise fails with a *[FieldError].
 func ParseUploadID(s string) (UploadID, error) {
 	n, err := parseID("UploadID", s)
 	return UploadID(n), err
@@ -76,14 +77,15 @@ func parseID(field, s string) (uint64, error) {
 // String returns 16 lower-case hex digits.
 func (u UploadID) String() string { return fmt.Sprintf("%016x", uint64(u)) }
 
-// HoldID names one use of a shared object by a volume: 64 random bits, new for each record. Zero is none.
+// HoldID identifies one reference from a volume to a shared object. It consists of 64 random bits,
+// and each marker gets a new value. Zero means no reference.
 type HoldID uint64
 
-// NewHoldID returns a random hold id. It never fails.
+// NewHoldID returns a random reference id. It never fails.
 func NewHoldID() HoldID { return HoldID(newID()) }
 
-// ParseHoldID reads what String wrote: exactly 16 lower-case hex digits, not
-// all zero. It fails with a *FieldError.
+// ParseHoldID is the inverse of [HoldID.String]. It accepts exactly 16 lower-case hex digits that
+// are not all zero, and otherwise fails with a *[FieldError].
 func ParseHoldID(s string) (HoldID, error) {
 	n, err := parseID("Hold", s)
 	return HoldID(n), err
