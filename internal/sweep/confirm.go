@@ -12,10 +12,12 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// maxHeads is how many of a partition's missing segments are asked for by HEAD. Where there are more, these speak for all.
+// maxHeads is the maximum number of a partition's missing segments that are confirmed with HEAD
+// requests. If more are missing, that many serve as a sample.
 const maxHeads = 10
 
-// confirm looks again for what the listing lacks of a partition, and counts what is missing.
+// confirm rechecks the segments of the current partition that the listing lacks, and handles those
+// that are really missing.
 func (p *pass) confirm(ctx context.Context) error {
 	lost, of := p.lost, p.lostPart
 	p.rechecked = p.rechecked || len(lost) > 0
@@ -55,7 +57,8 @@ func (p *pass) confirm(ctx context.Context) error {
 	return nil
 }
 
-// handleMissing has a segment uploaded again, or counts it. asked: a HEAD has not found it.
+// handleMissing schedules another upload of a segment whose object is missing, or else counts the
+// segment as missing. checked is true if a HEAD has confirmed that the object is missing.
 func (p *pass) handleMissing(ctx context.Context, of part, n source.Named, checked bool) error {
 	if n.Local && (checked || !p.exhausted()) {
 		if !checked {
@@ -83,8 +86,9 @@ func (p *pass) handleMissing(ctx context.Context, of part, n source.Named, check
 	return nil
 }
 
-// relist leaves out what another listing has: what was uploaded since the first one. That is little; otherwise the first one was
-// not whole.
+// relist lists the range of lost again, and returns lost without the uploads that appear this time.
+// These were uploaded after the first listing, so there can only be a few. If there are more, the
+// first listing was incomplete, and relist fails.
 func (p *pass) relist(ctx context.Context, of part, lost []source.Named) ([]source.Named, error) {
 	first, last := of.reg.Stem(lost[0].Record), of.reg.Stem(lost[len(lost)-1].Record)
 	dir := p.dirOf(of)
@@ -111,13 +115,13 @@ func (p *pass) relist(ctx context.Context, of part, lost []source.Named) ([]sour
 	return slices.DeleteFunc(lost, func(n source.Named) bool { _, missing := want[n.UploadID]; return !missing }), nil
 }
 
-// dirOf is the directory that has a partition's keys.
+// dirOf returns the directory that contains the keys of a part.
 func (p *pass) dirOf(of part) directory {
 	dirs := p.directories()
 	return dirs[slices.IndexFunc(dirs, func(dir directory) bool { return dir.shared == of.shared && within(of.key, dir.name) })]
 }
 
-// stillReferenced leaves out records that have gone meanwhile.
+// stillReferenced returns the markers of lost whose uploads are still in now.
 func stillReferenced(now, lost []source.Named) []source.Named {
 	named := make(map[marker.UploadID]bool, len(now))
 	for _, n := range now {
@@ -126,7 +130,8 @@ func stillReferenced(now, lost []source.Named) []source.Named {
 	return slices.DeleteFunc(lost, func(n source.Named) bool { return !named[n.UploadID] })
 }
 
-// headObjects asks for each object of a record.
+// headObjects sends a HEAD for each object of a marker, and reports whether all exist with the
+// right size.
 func (p *pass) headObjects(ctx context.Context, of part, rec marker.Record) (bool, error) {
 	for _, o := range remote.Of(of.reg, rec).Objects() {
 		info, err := p.Store.Head(ctx, o.Key)

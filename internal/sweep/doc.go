@@ -1,9 +1,11 @@
-// Package sweep compares what the store has of a volume with what the volume's records name, in one listing: objects that nothing
-// names are orphans, records without their objects are losses.
+// Package sweep compares a volume's objects in the store with the volume's markers, using one
+// listing. An object that no marker refers to is an orphan. A marker without its objects indicates
+// data loss.
 //
-// Keys and records come in one order, so that a comparison takes as much memory as the records of the largest partition, and the
-// orphans that it has found. It can stop after any number of requests and go on later.
+// Keys and markers are read in the same order and merged, so a comparison only needs memory for the
+// markers of the largest partition and for the orphans that it has found. It can stop after any
+// number of requests and resume later.
 //
-// A listing is not believed alone. What it lacks is asked for again, by another listing and by HEAD. It counts for nothing if it
-// fails, is out of order, or lacks an object that is there.
+// The package never acts on a listing alone. It confirms a missing object with a second listing and
+// with HEAD. It discards a listing that fails, is out of order, or lacks an object that exists.
 package sweep

@@ -13,32 +13,32 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// listing reads the uploads below a directory of keys in the order of their stems.
+// listing iterates over the uploads in a key directory, in the order of their stems.
 type listing struct {
 	store     objstore.Store
 	dir       directory
 	after     string // the last key that was read
 	seen      func(key string)
-	exhausted func() bool // no further request may be made; nil: any number
+	exhausted func() bool // reports whether the request budget is used up; nil for no limit
 
 	page  []objstore.Info
 	begun bool
 	more  bool          // there are further pages
-	next  source.Upload // the one that is being read; without a name if there is none
+	next  source.Upload // the upload being read; its Name is empty if there is none
 }
 
-// errBudget: the listing has more, and no further request may be made.
+// errBudget reports that work remains but the request budget is used up.
 var errBudget = errors.New("the request budget is used up")
 
-// read returns the next upload. ok is false at the end of the listing. An upload whose objects may go on behind the last page that
-// could be read is not returned.
+// read returns the next upload. ok is false at the end of the listing. An upload is not returned if
+// its objects may continue on a page that could not be read.
 func (l *listing) read(ctx context.Context) (u source.Upload, ok bool, err error) {
 	for {
 		for len(l.page) > 0 {
 			o := l.page[0]
 			next, suffix, isUpload := l.parse(o.Key)
 			if isUpload && l.next.Name != "" && !l.continues(o.Key) {
-				break // that one is whole
+				break // l.next is complete
 			}
 			l.page, l.after = l.page[1:], o.Key
 			if l.seen != nil {
@@ -59,13 +59,14 @@ func (l *listing) read(ctx context.Context) (u source.Upload, ok bool, err error
 	}
 }
 
-// continues reports whether a key is of the upload that is being read.
+// continues reports whether key belongs to the upload that is being read.
 func (l *listing) continues(key string) bool {
 	rest, ok := strings.CutPrefix(key, l.next.Prefix)
 	return ok && strings.HasPrefix(rest, "/"+l.next.Name+".")
 }
 
-// parse returns the upload that an object belongs to, without its objects, and the suffix of the key. Claims of shared folders count as an upload without an id.
+// parse returns the upload that key belongs to, without its objects, and the suffix of the key. The
+// claims of a shared folder count as one upload without an id.
 func (l *listing) parse(key string) (u source.Upload, suffix string, ok bool) {
 	name := key[strings.LastIndexByte(key, '/')+1:]
 	if l.dir.shared {
@@ -98,7 +99,7 @@ func (l *listing) add(o objstore.Info, next source.Upload, suffix string) {
 	}
 }
 
-// fetch gets the next page.
+// fetch requests the next page.
 func (l *listing) fetch(ctx context.Context) error {
 	if l.exhausted != nil && l.exhausted() {
 		return errBudget
@@ -111,7 +112,7 @@ func (l *listing) fetch(ctx context.Context) error {
 	return nil
 }
 
-// hasObjects reports whether an upload has every object of a record.
+// hasObjects reports whether the listed upload has all the given objects, with the right sizes.
 func hasObjects(u source.Upload, objects []remote.Object) bool {
 	return !slices.ContainsFunc(objects, func(o remote.Object) bool {
 		i := slices.Index(u.Suffixes, o.Suffix)

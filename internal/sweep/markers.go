@@ -10,24 +10,25 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// markerIter reads what the catalog names, in the order of a listing.
+// markerIter iterates over a volume's markers in the order of a listing.
 type markerIter struct {
 	v       Volume
-	parts   []part // those not begun yet, in the order of their keys
+	parts   []part // not started yet, in key order
 	current part
-	named   []source.Named // of now, not read yet
-	first   string         // the stem of the first of these; "": not made yet
+	named   []source.Named // remaining markers of current
+	first   string         // cached stem of named[0]; "" if not computed yet
 }
 
-// part is one incarnation of a partition, or, of what it shares with other volumes, all of them.
+// part is the set of markers under one key prefix. It is either the private uploads of one
+// incarnation, or the shared uploads of all incarnations of a partition.
 type part struct {
-	key    string // begins the keys of its objects, without a slash at the end
+	key    string // key prefix of its objects, without a trailing slash
 	incs   []marker.Incarnation
-	reg    source.Registration // of one of these
+	reg    source.Registration // of one of incs
 	shared bool
 }
 
-// named returns the part's records in the order of their keys, and of those that name the same upload one.
+// named returns the part's markers in key order, with one marker for each upload.
 func (p part) named(v Volume) []source.Named {
 	if !p.shared {
 		return slices.DeleteFunc(v.Named(p.incs[0]), func(n source.Named) bool { return n.Shared() })
@@ -44,10 +45,11 @@ func (p part) named(v Volume) []source.Named {
 	})
 }
 
-// markersAfter begins behind a key. It has only what lies below dir.
+// markersAfter returns an iterator over the markers whose keys are in dir and sort after the key
+// after.
 func markersAfter(v Volume, registry map[marker.Incarnation]source.Registration, dir directory, after string) *markerIter {
 	r := &markerIter{v: v}
-	sharing := map[string]int{} // where a part is in r.parts, by its key
+	sharing := map[string]int{} // index in r.parts, by key
 	for inc, reg := range registry {
 		key := reg.Prefix
 		if dir.shared {
@@ -75,17 +77,18 @@ func markersAfter(v Volume, registry map[marker.Incarnation]source.Registration,
 	}
 }
 
-// advance goes on to the next record.
+// advance moves to the next marker.
 func (r *markerIter) advance() { r.named, r.first = r.named[1:], "" }
 
-// prefixEnd stands after a directory's name, or an upload's stem, for what follows all that begin with these: in the order of bytes
-// "0" comes after "/" and ".".
+// prefixEnd, appended to a directory's name or an upload's stem, gives a key that sorts after all
+// keys of that directory or upload. In byte order, "0" follows "/" and ".".
 const prefixEnd = "0"
 
-// within reports whether a prefix of keys is a directory of keys, or lies below it.
+// within reports whether the key prefix equals dir or is inside it.
 func within(prefix, dir string) bool { return prefix == dir || strings.HasPrefix(prefix, dir+"/") }
 
-// stem returns that of the next record, false if there is none. The records of a partition are asked for when its turn comes.
+// stem returns the stem of the next marker, or false at the end. It loads the markers of a
+// partition only when it reaches that partition.
 func (r *markerIter) stem() (string, bool) {
 	for len(r.named) == 0 {
 		if len(r.parts) == 0 {

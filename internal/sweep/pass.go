@@ -15,70 +15,74 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Volume is what a pass asks and tells the catalog. It holds no lock for longer than one partition takes.
+// Volume is the interface through which a pass reads and changes a volume's state. An
+// implementation holds no lock for longer than it needs for one partition.
 type Volume interface {
-	// Registry returns where the objects of each incarnation are.
+	// Registry returns the location of each incarnation's objects.
 	Registry() map[marker.Incarnation]source.Registration
-	// Named returns the records of an incarnation, by start offset and upload.
+	// Named returns the markers of an incarnation, sorted by base offset and upload id.
 	Named(inc marker.Incarnation) []source.Named
-	// BuryOrphans has the uploads deleted that are older than before, by the store's clock, if nothing names them.
+	// BuryOrphans writes tombstones for the uploads that nothing refers to and that are older than
+	// before, by the store's clock.
 	BuryOrphans(ctx context.Context, all []source.Upload, before time.Time) (source.Buried, error)
-	// GiveUpObject has a segment uploaded anew whose object is lost. It returns false if its own file has not its bytes.
+	// GiveUpObject schedules another upload of a segment whose object is lost. It returns false if
+	// the segment has no intact local copy.
 	GiveUpObject(rec marker.Record) (bool, error)
 }
 
-// Options say what a pass does.
+// Options configures a pass.
 type Options struct {
 	Store  objstore.Store
 	Volume Volume
 	Prefix string   // of all keys
-	Dirs   []string // directories of keys that are the volume's, ascending
-	Owner  string   // a key that is there: the listing must have it
-	Shared *Shared  // nil: the volume shares nothing
+	Dirs   []string // the volume's key directories, in ascending order
+	Owner  string   // a key that is known to exist, so the listing must include it
+	Shared *Shared  // nil if the volume shares nothing
 
-	Sweep         bool          // orphans are deleted
+	Sweep         bool          // delete orphans
 	MinAge        time.Duration // of an orphan, by the store's clock
-	Verify        bool          // missing objects are counted
-	RequestBudget int           // about how many requests a pass may make
+	Verify        bool          // count missing objects
+	RequestBudget int           // approximate limit on the requests of one pass
 
 	Log *slog.Logger
 }
 
-// Result is what a pass has done.
+// Result is the outcome of a pass.
 type Result struct {
-	At       string // keys up to here are compared
-	Complete bool   // there are no others
+	At       string // keys up to here have been compared
+	Complete bool   // no keys remain
 	Requests int    // to the store
 	Objects  int    // listed
 
 	Orphans   source.Buried
-	Missing   int64  // segments whose bytes are neither in the store nor here
-	First     string // one of them, as a path
-	Reuploads int    // segments whose object is lost, and which are uploaded again
+	Missing   int64  // segments that are neither in the store nor local
+	First     string // path of one missing segment
+	Reuploads int    // segments that are uploaded again because their object is lost
 
 	SharedBytes int64 // of the volume's shared segments
-	SharedPart  int64 // the same, divided among all volumes that need each of them
+	SharedPart  int64 // like SharedBytes, with each size divided by its number of references
 }
 
-// maxOrphans is how many orphans a pass takes. More are left to the next one.
+// maxOrphans limits the orphans that one pass collects. The rest is left to the next pass.
 const maxOrphans = 10_000
 
-// pass is one under way.
+// pass is the state of a running pass.
 type pass struct {
 	Options
 	Result
 	registry     map[marker.Incarnation]source.Registration
-	sawOwner     bool // the listing had Owner
+	sawOwner     bool // the listing included Owner
 	orphans      []source.Upload
-	unreferenced []source.Upload // that nobody holds, of several volumes or marked by one of them
+	unreferenced []source.Upload // orphans that are shared or have a deletion notice
 	missingRefs  []missingRef
 	refIDs       map[marker.HoldID]bool
-	lost         []source.Named // lostPart the partition that is being compared
-	lostPart     part           // that partition
-	rechecked    bool           // something was looked for again
+	lost         []source.Named // markers of the current part whose objects the listing lacks
+	lostPart     part           // the part that lost belongs to
+	rechecked    bool           // confirm has processed at least one part
 }
 
-// Run compares store and records from behind the key at. After an error nothing that it found counts, and At is what it was.
+// Run runs one pass, which compares the store with the markers, starting after the key at. After an
+// error, the findings of the pass are discarded and Result.At equals at.
 func Run(ctx context.Context, o Options, at string) (Result, error) {
 	p := &pass{Options: o, registry: o.Volume.Registry()}
 	p.Store = &countingStore{o.Store, &p.Requests}
@@ -113,13 +117,13 @@ func (p *pass) run(ctx context.Context) error {
 	return p.collectGarbage(ctx)
 }
 
-// directory is a directory of keys. What lies in a shared one belongs to several volumes.
+// directory is a key directory. The objects in a shared directory belong to several volumes.
 type directory struct {
-	name   string // without a slash at the end
+	name   string // without a trailing slash
 	shared bool
 }
 
-// directories are all that the pass compares, in the order of their keys.
+// directories returns all directories that the pass compares, in key order.
 func (p *pass) directories() (all []directory) {
 	for _, dir := range p.Dirs {
 		all = append(all, directory{name: dir})
@@ -133,12 +137,12 @@ func (p *pass) directories() (all []directory) {
 	return all
 }
 
-// exhausted reports whether no further request may be made.
+// exhausted reports whether the pass has reached its limit on requests or on orphans.
 func (p *pass) exhausted() bool {
 	return p.Requests >= p.RequestBudget || len(p.orphans)+len(p.unreferenced) >= maxOrphans
 }
 
-// directory compares one directory of keys.
+// directory compares one key directory.
 func (p *pass) directory(ctx context.Context, dir directory) error {
 	p.At = max(p.At, dir.name+"/")
 	list := &listing{store: p.Store, dir: dir, after: p.At, exhausted: p.exhausted, seen: p.countKey}
@@ -174,7 +178,8 @@ func (p *pass) countKey(key string) {
 	p.sawOwner = p.sawOwner || key == p.Owner
 }
 
-// markersBefore notes the records that come before a stem: the listing has nothing of them.
+// markersBefore consumes the markers that sort before stem, and notes that the listing lacks their
+// objects.
 func (p *pass) markersBefore(ctx context.Context, recs *markerIter, stem string) error {
 	for {
 		next, ok := recs.stem()
@@ -189,7 +194,7 @@ func (p *pass) markersBefore(ctx context.Context, recs *markerIter, stem string)
 	}
 }
 
-// upload compares an upload with the record that names it.
+// upload compares a listed upload with the marker that refers to it, if there is such a marker.
 func (p *pass) upload(ctx context.Context, recs *markerIter, u source.Upload, shared bool) error {
 	if next, ok := recs.stem(); !ok || next != u.Stem() {
 		p.noteOrphan(u, shared)
@@ -207,13 +212,14 @@ func (p *pass) upload(ctx context.Context, recs *markerIter, u source.Upload, sh
 	return nil
 }
 
-// noteAbsent notes that the listing lacks objects of the next record. Those of one partition are looked for together.
+// noteAbsent notes that the listing lacks objects of the next marker. All such markers of one
+// partition are confirmed together.
 func (p *pass) noteAbsent(ctx context.Context, recs *markerIter) error {
 	if recs.current.key != p.lostPart.key {
 		if err := p.confirm(ctx); err != nil {
 			return err
 		}
-		if p.exhausted() && p.rechecked { // each pass gets on by a partition at least
+		if p.exhausted() && p.rechecked { // each pass advances by at least one partition
 			return errBudget
 		}
 		p.lostPart = recs.current
@@ -222,7 +228,7 @@ func (p *pass) noteAbsent(ctx context.Context, recs *markerIter) error {
 	return nil
 }
 
-// collectGarbage has the orphans deleted.
+// collectGarbage restores missing references, and then schedules the deletion of the orphans.
 func (p *pass) collectGarbage(ctx context.Context) error {
 	if err := p.restoreRefs(ctx); err != nil {
 		return err
@@ -235,7 +241,7 @@ func (p *pass) collectGarbage(ctx context.Context) error {
 		return fmt.Errorf("read the store's clock: %w", err)
 	}
 	if len(p.orphans) > 0 {
-		p.Requests += 2 // of BuryOrphans
+		p.Requests += 2 // made by BuryOrphans
 		if p.Orphans, err = p.Volume.BuryOrphans(ctx, p.orphans, now.Add(-p.MinAge)); err != nil {
 			return err
 		}

@@ -12,23 +12,23 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Shared is what a pass needs to compare the objects that the volume shares with others.
+// Shared contains what a pass needs to compare the volume's shared objects.
 type Shared struct {
 	Group *share.Group
-	Dirs  []string // directories of keys of groups; see [share.GroupDir]
-	// Release has an upload deleted that nobody needs, by the steps of [share.Release].
+	Dirs  []string // key directories of the groups; see [share.GroupDir]
+	// Release schedules the deletion of an unreferenced upload, with the steps of [share.Release].
 	Release func(share.Stem)
 	// Clone is set for a volume that only has references in these groups. It deletes nothing there.
 	Clone bool
 }
 
-// missingRef is a record whose volume has no ref in the listing.
+// missingRef is a marker of a shared object whose reference is not in the listing.
 type missingRef struct {
 	part part
 	rec  marker.Record
 }
 
-// noteOrphan notes what is to become of an upload that no record of the volume names.
+// noteOrphan decides what to do with an upload that no marker of the volume refers to.
 func (p *pass) noteOrphan(u source.Upload, shared bool) {
 	member := p.Shared != nil && !p.Shared.Clone
 	if !p.Sweep || shared && !member {
@@ -38,7 +38,7 @@ func (p *pass) noteOrphan(u source.Upload, shared bool) {
 	for _, suffix := range u.Suffixes {
 		switch kind, _, _ := share.ParseSuffix(suffix); kind {
 		case share.Ref:
-			return // somebody needs it
+			return // the upload is still referenced
 		case share.DeletionNotice:
 			marked = true
 		}
@@ -50,7 +50,9 @@ func (p *pass) noteOrphan(u source.Upload, shared bool) {
 	}
 }
 
-// checkRef counts what is shared, and notes a record whose ref is not there: somebody took the volume for lost, and it came back. Nothing else keeps its object.
+// checkRef adds a shared upload to the statistics, and notes whether the marker's reference is
+// missing. That happens if the volume was presumed lost and came back. Without the reference,
+// nothing protects the object from deletion.
 func (p *pass) checkRef(recs *markerIter, u source.Upload) {
 	rec := recs.named[0].Record
 	own, refs := false, int64(0)
@@ -62,13 +64,14 @@ func (p *pass) checkRef(recs *markerIter, u source.Upload) {
 	}
 	p.SharedBytes += remote.StoredSize(rec)
 	p.SharedPart += remote.StoredSize(rec) / max(refs, 1)
-	inherited := p.registry[rec.Incarnation].Apart // the reference is the original's
+	inherited := p.registry[rec.Incarnation].Apart // the reference belongs to the original volume
 	if !own && !inherited && len(p.missingRefs) < maxOrphans {
 		p.missingRefs = append(p.missingRefs, missingRef{recs.current, rec})
 	}
 }
 
-// restoreRefs puts refs that are missing, if the records are still there. A record whose object is being deleted is found missing by a later pass.
+// restoreRefs recreates the missing references of markers that still exist. If an object is already
+// being deleted, a later pass reports it as missing.
 func (p *pass) restoreRefs(ctx context.Context) error {
 	for i, u := range p.missingRefs {
 		if i == 0 || u.part.key != p.missingRefs[i-1].part.key {
@@ -84,7 +87,7 @@ func (p *pass) restoreRefs(ctx context.Context) error {
 		}
 		stem := share.Stem(u.part.reg.Stem(u.rec))
 		_, err := p.Store.Head(ctx, stem.Ref(u.rec.Hold))
-		if err == nil { // it was put after the listing
+		if err == nil { // it was written after the listing
 			continue
 		}
 		if !errors.Is(err, objstore.ErrNotFound) {
@@ -104,7 +107,8 @@ func (p *pass) restoreRefs(ctx context.Context) error {
 	return nil
 }
 
-// release has those deleted that nobody holds and that are older than before.
+// release schedules the deletion of the unreferenced uploads that are older than before, and
+// deletes claims of that age.
 func (p *pass) release(ctx context.Context, before time.Time) error {
 	var claims []string
 	for _, u := range p.unreferenced {
