@@ -20,8 +20,8 @@ import (
 
 func golden(t testing.TB) []byte { return goldenFile(t, "v1.txt") }
 
-// goldenFile reads a record which an implementation in another language wrote: each
-// line has an offset, the hex bytes there, and what they are.
+// goldenFile reads a marker that an implementation in another language wrote. Each line has an
+// offset, the bytes at that offset in hex, and a description.
 func goldenFile(t testing.TB, name string) []byte {
 	t.Helper()
 	text, err := os.ReadFile("testdata/" + name)
@@ -43,7 +43,7 @@ func goldenFile(t testing.TB, name string) []byte {
 	return b
 }
 
-// goldenRecord is the record in testdata/v1.txt.
+// goldenRecord returns the marker in testdata/v1.txt.
 func goldenRecord() Record {
 	return Record{
 		Start:          1472,
@@ -58,7 +58,8 @@ func goldenRecord() Record {
 	}
 }
 
-// Both versions are what another implementation writes, and a record with a flag is the only one of version 2.
+// Both format versions match the output of another implementation, and only a marker with a flag
+// uses version 2.
 func TestGolden(t *testing.T) {
 	flagged := goldenRecord()
 	flagged.Flags = FlagSums
@@ -84,7 +85,7 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// seal makes the checksum right again, so that what is tested is not it.
+// seal recomputes the checksum, so that a test reaches the other checks.
 func seal(b []byte) {
 	sum := xxh3.Hash(b[:104])
 	if b[8] == 2 {
@@ -93,8 +94,7 @@ func seal(b []byte) {
 	binary.LittleEndian.PutUint64(b[104:], sum)
 }
 
-// Each kind of invalid record is refused with its own error, even if its checksum is
-// right.
+// Each kind of invalid marker is rejected with its own error, even if its checksum is correct.
 func TestParseRejects(t *testing.T) {
 	put16 := func(off int, v uint16) func([]byte) {
 		return func(b []byte) { binary.LittleEndian.PutUint16(b[off:], v) }
@@ -183,7 +183,7 @@ func TestParseRejects(t *testing.T) {
 	})
 }
 
-// wantRejected wants exactly one of the sentinels, and the zero record.
+// wantRejected checks that Parse returns exactly one of the sentinel errors, and a zero Record.
 func wantRejected(t *testing.T, b []byte, want error, field string) {
 	t.Helper()
 	r, err := Parse(b)
@@ -201,8 +201,8 @@ func wantRejected(t *testing.T, b []byte, want error, field string) {
 	}
 }
 
-// A marker with an encoding from the range for tests keeps it and its stored size. No marker has
-// only one of the two, or an encoding without a sidecar object.
+// A marker preserves a test encoding and its stored size. A marker with only one of the two, or
+// with an encoding but no sidecar object, is invalid.
 func TestEncoding(t *testing.T) {
 	want, err := Parse(goldenFile(t, "v2-shared.txt"))
 	if err != nil {
@@ -229,7 +229,7 @@ func TestEncoding(t *testing.T) {
 	}
 }
 
-// Whatever single bit a disk or a writer gets wrong, the record is refused.
+// A marker with any single flipped bit is rejected.
 func TestParseRejectsEveryFlippedBit(t *testing.T) {
 	for _, file := range []string{"v1.txt", "v2.txt", "v2-shared.txt"} {
 		want := goldenFile(t, file)
@@ -243,7 +243,7 @@ func TestParseRejectsEveryFlippedBit(t *testing.T) {
 	}
 }
 
-// Records with extreme but legal values are read back unchanged.
+// Markers with extreme but legal values are read back unchanged.
 func TestParseAcceptsLimits(t *testing.T) {
 	for name, change := range map[string]func(*Record){
 		"one message":         func(r *Record) { r.End = r.Start },
@@ -267,7 +267,7 @@ func TestParseAcceptsLimits(t *testing.T) {
 	}
 }
 
-// Parse accepts exactly the records that Validate accepts, and returns them unchanged.
+// Parse accepts exactly the markers that Validate accepts, and returns them unchanged.
 func TestRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r := Record{
@@ -294,9 +294,9 @@ func TestRoundTrip(t *testing.T) {
 	})
 }
 
-// FuzzParse holds that nothing panics, and that what is accepted is valid and
-// has exactly one encoding. Each input is tried as it is, and as a record with
-// the right length, magic, version and checksum, to get past those.
+// FuzzParse checks that Parse never panics, and that an accepted marker is valid and has exactly
+// one encoding. Each input is tried unchanged, and again with the right length, magic, version and
+// checksum, to get past those checks.
 func FuzzParse(f *testing.F) {
 	f.Add(golden(f))
 	f.Add(goldenFile(f, "v2.txt"))

@@ -24,7 +24,7 @@ func openDir(t *testing.T) (fd int, path string) {
 
 const name = "00000000000000001472.uploaded"
 
-// Write replaces the record, and leaves one file that only its owner can read.
+// Write replaces the marker, and leaves one file that only its owner can read.
 func TestWriteRead(t *testing.T) {
 	dir, path := openDir(t)
 	first, second := goldenRecord(), goldenRecord()
@@ -46,7 +46,7 @@ func TestWriteRead(t *testing.T) {
 	}
 }
 
-// Writing an invalid record makes no file, and the error has the file's name.
+// Writing an invalid marker creates no file, and the error contains the file's name.
 func TestWriteRefusesInvalid(t *testing.T) {
 	dir, path := openDir(t)
 	r := goldenRecord()

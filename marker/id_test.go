@@ -80,7 +80,7 @@ func TestUploadID(t *testing.T) {
 	}
 }
 
-// FuzzIDs: what is read as an id is what would be written for it, and never zero.
+// FuzzIDs checks that a parsed id is never zero, and formats as the original text.
 func FuzzIDs(f *testing.F) {
 	f.Add("101112131415161718191a1b1c1d1e1f")
 	f.Add("0123456789abcdef")
@@ -95,7 +95,7 @@ func FuzzIDs(f *testing.F) {
 	})
 }
 
-// A hold id is written as an upload id is, and zero is none.
+// A reference id is formatted like an upload id, and zero is invalid.
 func TestHoldID(t *testing.T) {
 	id := NewHoldID()
 	if got, err := ParseHoldID(id.String()); err != nil || got != id {
@@ -106,7 +106,7 @@ func TestHoldID(t *testing.T) {
 	}
 }
 
-// Two records of one shared upload differ in what is their own.
+// Own distinguishes two markers of the same shared upload.
 func TestOwn(t *testing.T) {
 	r := goldenRecord()
 	if r.Own() != r.UploadID {

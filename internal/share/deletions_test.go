@@ -35,7 +35,8 @@ func TestFinish(t *testing.T) {
 	})
 }
 
-// A release that fails cancels no request of another one: the store could carry that out later, after an Undo.
+// A failing release does not cancel the request of another release, because the store could execute
+// that request later, after an Undo.
 func TestFailureCancelsNoRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})

@@ -15,16 +15,17 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// An explorer takes the real steps of several volumes through every order of their store calls, with crashes between any two. It goes
-// depth first, and leaves out what follows a state that it has met before.
+// explorer runs the real steps of several volumes through every interleaving of their store calls,
+// with crashes between any two calls. It searches depth first, and skips states that it has already
+// visited.
 type explorer struct {
-	seen   map[xxh3.Uint128]bool // true: what follows it is being looked at
-	losses bool                  // nothing else is a failure
-	path   []event               // what has happened up to here
-	failed error                 // the first thing that must not be, and what led there
+	seen   map[xxh3.Uint128]bool // true while the state's successors are being explored
+	losses bool                  // only data loss counts as a failure
+	path   []event               // the events that led to the current state
+	failed error                 // the first violation, with the events that led to it
 }
 
-// explore looks at what can follow from w.
+// explore visits all states that are reachable from w.
 func (e *explorer) explore(w *world) {
 	if e.failed != nil {
 		return
@@ -62,25 +63,26 @@ func (e *explorer) fail(what string) {
 	e.failed = errors.New(what + " after" + b.String())
 }
 
-// answer is what a store call returned.
+// answer is the result of a store call.
 type answer struct {
 	page objstore.Page
 	info objstore.Info
 	err  error
 }
 
-// errParked is returned by calls whose turn has not come. What their caller makes of it is thrown away.
+// errParked is returned by calls that must wait for a later turn. The caller's result is then
+// discarded.
 var errParked = errors.New("parked")
 
-// turn is a store that carries out one call. A function that is called with it gets the answers of the calls that it made in earlier turns again,
-// and so comes to where it was.
+// turn is a store that executes one new call. It replays the responses to the calls from earlier
+// turns, so that a function that is run again reaches the point where it stopped.
 type turn struct {
 	store   *sim.Store
 	answers []answer
 	next    int
-	taken   string // the call that was carried out
-	key     string // of that one
-	parked  string // the one that comes next, with the suffix of its key; "": the function has ended
+	taken   string // the call that was executed
+	key     string // the key of that call
+	parked  string // the next call, with the suffix of its key; "" if the function has returned
 }
 
 func (t *turn) call(name, key string, do func() answer) answer {
@@ -129,7 +131,7 @@ func (t *turn) GetRange(context.Context, string, int64, int64) (io.ReadCloser, e
 	return nil, objstore.ErrUnsupported
 }
 
-// short names keys by what differs between those of these tests.
+// short abbreviates keys to the parts that differ in these tests.
 func short(keys ...string) string {
 	var b strings.Builder
 	for _, key := range keys {
@@ -139,7 +141,8 @@ func short(keys ...string) string {
 	return b.String()
 }
 
-// explore goes through everything that volumes may do by these rules. It returns the first failure, and how many states it has met.
+// explore visits every state that the rules allow. It returns the number of states and the first
+// failure.
 func explore(r rules) (states int, failed error) {
 	e := &explorer{seen: map[xxh3.Uint128]bool{}, losses: r.wrong()}
 	e.explore(newExplored(r))

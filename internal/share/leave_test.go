@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// A member that has not announced itself for hours sweeps nothing, and so does not count.
+// A member that has not announced itself for hours runs no orphan sweep, so it does not count.
 func TestLeave(t *testing.T) {
 	for silent, want := range map[time.Duration]bool{time.Hour: false, 3 * time.Hour: true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -25,7 +25,7 @@ func TestLeave(t *testing.T) {
 	}
 }
 
-// Of two that leave at once one is the last, also if listings are old.
+// If two members leave at the same time, one finds that it is the last, even with stale listings.
 func TestLeaveTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, dir := sim.Behind(sim.New(sim.Options{}), sim.Weather{Stale: 10 * time.Second}), GroupDir("p", "c")

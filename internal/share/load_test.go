@@ -11,7 +11,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// requests are those of one upload or adoption.
+// requests counts the requests of one upload or adoption.
 type requests struct{ put, list, head int }
 
 func requestsOf(s *sim.Store, do func()) requests {
@@ -22,7 +22,8 @@ func requestsOf(s *sim.Store, do func()) requests {
 	return requests{after.put - before.put, after.list - before.list, after.head - before.head}
 }
 
-// Who uploads pays for 4 PUT and 2 LIST, and who adopts for 1 PUT, 2 LIST and 1 HEAD. A release that others outlive takes one LIST, the last one 2 LIST and 1 PUT.
+// An upload costs 4 PUTs and 2 LISTs. An adoption costs 1 PUT, 2 LISTs and 1 HEAD. A release costs
+// 1 LIST if other references remain, and otherwise 2 LISTs and 1 PUT.
 func TestRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
@@ -49,7 +50,8 @@ func TestRequests(t *testing.T) {
 	})
 }
 
-// A volume that is alone pays for one PUT more than an upload that nobody can share, and for 1 PUT and 1 LIST when it deletes that. As soon as it knows of another one, it looks first.
+// For a volume that is alone, an upload costs one PUT more than a private upload, and a deletion
+// costs 1 PUT and 1 LIST. Once the volume knows of another member, it lists the folder first.
 func TestRequestsAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
@@ -86,17 +88,19 @@ func TestRequestsAlone(t *testing.T) {
 	})
 }
 
-// Three volumes that finish a segment every half minute, at the same moment, store each one once. Those that take turns have no request more than an upload and two adoptions.
+// Three volumes that seal a segment at the same moment every 30 seconds store each segment once.
+// With stagger delays, they need only the requests of one upload and two adoptions.
 func TestSteadyLoad(t *testing.T) {
 	const segments = 50
 	for name, c := range map[string]struct {
 		turns bool
-		lists int // at most, for each segment
+		lists int // maximum for each segment
 	}{"at once": {false, 14}, "in turn": {true, 6}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := sim.New(sim.Options{})
-				slow := sim.Behind(s, sim.Weather{Latency: 50 * time.Millisecond, BytesPerSecond: 1}) // the segment takes 9 s
+				// the segment takes 9 s
+				slow := sim.Behind(s, sim.Weather{Latency: 50 * time.Millisecond, BytesPerSecond: 1})
 				var all sync.WaitGroup
 				var volumes []*volume
 				for _, name := range []string{"a", "b", "c"} {
@@ -137,7 +141,7 @@ func TestSteadyLoad(t *testing.T) {
 	}
 }
 
-// storeInTime is store, again while another volume is uploading: after a pause that grows.
+// storeInTime calls store, and retries with backoff while another volume is uploading.
 func (v *volume) storeInTime(ctx context.Context) error {
 	for pause := 15 * time.Second; ; pause *= 2 {
 		err := v.store(ctx)
@@ -149,7 +153,8 @@ func (v *volume) storeInTime(ctx context.Context) error {
 	}
 }
 
-// A volume that must make room waits for one claim's time at most when the one that has the claim dies.
+// If the volume with the claim dies, a volume that must free disk space waits for at most one claim
+// TTL.
 func TestDeadClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})

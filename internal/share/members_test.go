@@ -11,7 +11,8 @@ import (
 
 const groupDir = "p/" + Dir + "/cluster"
 
-// Members know each other. One that is away for hours does not count, one that is away for a week is forgotten, and so is one that is gone for good.
+// Members discover each other. A member that has been silent for hours does not count. A member
+// that has been silent for a week, or is gone permanently, is removed.
 func TestMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
@@ -40,10 +41,11 @@ func TestMembers(t *testing.T) {
 		time.Sleep(memberExpiry)
 		announce(a)
 		want()
-		if keys := s.Keys(); !slices.Equal(keys, []string{MemberKey(groupDir, "p/a"), MemberKey(groupDir, "p/b")}) { // p/b was there within a week
+		// p/b announced itself within the last week
+		if keys := s.Keys(); !slices.Equal(keys, []string{MemberKey(groupDir, "p/a"), MemberKey(groupDir, "p/b")}) {
 			t.Errorf("left: %v", keys)
 		}
 	})
 }
 
-var begunAt = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC) // of each bubble
+var begunAt = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC) // start time of each synctest bubble

@@ -6,8 +6,9 @@ import (
 	"testing"
 )
 
-// Volumes upload, adopt and delete the same bytes in every order of their store calls, with a crash between any two. No record is ever without its object, everybody
-// comes to an end, and nothing is left.
+// Volumes upload, adopt and delete the same bytes in every interleaving of their store calls, with
+// a crash between any two calls. No marker is ever without its object, every volume terminates, and
+// no object is left behind.
 func TestEveryOrder(t *testing.T) {
 	for name, r := range map[string]rules{
 		"two volumes and a crash":           {rounds: []int{1, 1}, crashes: 1},
@@ -35,7 +36,7 @@ func TestEveryOrder(t *testing.T) {
 	}
 }
 
-// Ways that look as good as those of this package lose data, and the exploration finds out.
+// Plausible variants of the protocol lose data, and the exploration detects that.
 func TestWrongOrders(t *testing.T) {
 	for name, r := range map[string]rules{
 		"the object is looked at before the marks": {rounds: []int{1, 1}, headFirst: true},

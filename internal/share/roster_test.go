@@ -89,7 +89,7 @@ func TestMembersWithUnknownPartitions(t *testing.T) {
 	}
 }
 
-// Without claims, replicas stagger a new partition's uploads before they have heard of each other.
+// Without claims, replicas stagger a new partition's uploads even before they know of each other.
 func TestNewPartitionWithoutClaims(t *testing.T) {
 	s := sim.New(sim.Options{})
 	a, b := newBroker(s, "a"), newBroker(s, "b")

@@ -16,7 +16,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// The bytes that all volumes of these tests have.
+// All volumes in these tests have this segment.
 var (
 	content = []byte("a segment")
 	digest  = xxh3.Hash128(content).Bytes()
@@ -32,10 +32,10 @@ func mismatch(info objstore.Info) string {
 	return ""
 }
 
-// volume is one with a record of at most one upload.
+// volume is a test volume with at most one marker.
 type volume struct {
 	*Group
-	upload marker.UploadID // 0: no record
+	upload marker.UploadID // 0 if there is no marker
 	hold   marker.HoldID
 	unfit  []marker.UploadID
 	folder Folder
@@ -45,7 +45,7 @@ func newVolume(s objstore.Store, name string) *volume {
 	return &volume{Group: &Group{Store: s, Volume: name}, folder: folder}
 }
 
-// store has the volume's segment stored, by whomever.
+// store uploads or adopts the volume's segment.
 func (v *volume) store(ctx context.Context) error {
 	id, err := v.FindOrClaim(ctx, v.folder, fits, v.unfit...)
 	if err != nil {
@@ -78,7 +78,7 @@ func (v *volume) uploadAs(ctx context.Context, s Stem, refID marker.HoldID, side
 	return v.Store.Put(ctx, s.Log(), objstore.BytesBody(content), objstore.PutOptions{})
 }
 
-// release ends the record, and waits until that is done.
+// release drops the marker, and waits until the release has finished.
 func (v *volume) release(ctx context.Context) error {
 	r := Release{Upload: v.folder.Upload(v.upload), RefID: v.hold}
 	v.upload, v.hold = 0, 0
@@ -91,7 +91,7 @@ func (v *volume) release(ctx context.Context) error {
 	}
 }
 
-// Keys are read as they were written, and no others.
+// ParseKey parses the keys that the package writes, and rejects all others.
 func TestParseKey(t *testing.T) {
 	s := folder.Upload(0xaa)
 	dir := GroupDir("p", "cluster")
@@ -120,7 +120,7 @@ func TestParseKey(t *testing.T) {
 	}
 }
 
-// Three volumes have one object, which goes when the last of them has released it, and then nothing is left.
+// Three volumes share one object. The last release deletes it, and leaves nothing behind.
 func TestShare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
@@ -150,7 +150,8 @@ func TestShare(t *testing.T) {
 	})
 }
 
-// Two copies of a segment that are deleted side by side leave no claim, although each deletion sees the other copy.
+// The concurrent deletion of two copies of a segment leaves no claim, although each deletion sees
+// the other copy.
 func TestTwoCopiesGoTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
@@ -173,7 +174,7 @@ func TestTwoCopiesGoTogether(t *testing.T) {
 	})
 }
 
-// While one uploads, another waits: for one claim's time if that one does not end.
+// While one volume uploads, another waits. It waits for one claim TTL if the upload never finishes.
 func TestClaim(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
@@ -200,7 +201,8 @@ func TestClaim(t *testing.T) {
 	})
 }
 
-// A volume that was started again has the claim that it had before, and no claim of others.
+// A restarted volume recognizes its own earlier claim, and does not take over the claims of other
+// volumes.
 func TestClaimAfterRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})

@@ -8,8 +8,9 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// key is the same for two worlds in which the same can happen. Ids count only as far as they are equal, and it does not matter which volume is which. What a
-// function does behind its next call does not depend on the answers that it has had, but for what is in the other fields.
+// key returns a hash that is equal for two worlds with the same possible futures. Ids matter only
+// as far as they are equal to each other, and the volumes are interchangeable. What a function does
+// after its next call depends on its earlier responses only through the other fields.
 func (w *world) key() xxh3.Uint128 {
 	var n names
 	b := make([]byte, 0, 256)
@@ -39,7 +40,7 @@ func (w *world) key() xxh3.Uint128 {
 	return xxh3.Hash128(append(b, byte(w.crashes)))
 }
 
-// changed notes what there is to say of a volume without ids, and puts its deletions into the order of that.
+// changed recomputes the id-independent shape of a volume, and sorts its deletions by their shapes.
 func (r *replica) changed() {
 	slices.SortStableFunc(r.deletions, func(a, b deletion) int { return bytes.Compare(a.shape(), b.shape()) })
 	b := append(make([]byte, 0, 64), '|', byte(r.phase), byte(r.left), byte(len(r.except)), byte(len(r.deletions)), byte(len(r.answers)))
@@ -57,7 +58,8 @@ func (d *deletion) shape() []byte {
 	return append(append(make([]byte, 0, 16), '/', byte(d.r.at), byte(len(d.r.garbage)), byte(len(d.answers))), d.next...)
 }
 
-// forgotten counts the marks that a deletion will remove, or has listed to do so, and whose own attempt nobody goes on with. Others go anyway.
+// forgotten counts the deletion notices that a deletion will remove, or has listed for removal, and
+// whose own attempt has been abandoned. The other notices are removed anyway.
 func (n *names) forgotten(b []byte, d *deletion, listed []string) []byte {
 	count := byte(0)
 	see := func(key string) {
@@ -77,7 +79,7 @@ func (n *names) forgotten(b []byte, d *deletion, listed []string) []byte {
 	return append(b, count)
 }
 
-// names gives ids numbers in the order in which they come, from 1.
+// names numbers ids from 1, in order of their first appearance.
 type names struct {
 	ids [64]uint64
 	n   byte
@@ -98,10 +100,11 @@ func (n *names) of(id uint64) byte {
 
 func (n *names) known(id uint64) byte { return byte(slices.Index(n.ids[:n.n], id) + 1) }
 
-// keys appends keys of the folder. The uploads stay in their order, which decides which one is adopted.
+// keys appends the keys of the folder. It preserves the order of the uploads, which decides which
+// upload is adopted.
 func (n *names) keys(b []byte, keys []string) []byte {
 	b = append(b, '#')
-	var beside [32]uint16 // refs and marks of deletion of one upload
+	var beside [32]uint16 // references and deletion notices of one upload
 	count := 0
 	end := func() {
 		slices.Sort(beside[:count])
@@ -126,14 +129,15 @@ func (n *names) keys(b []byte, keys []string) []byte {
 			b = append(b, name[17])
 			continue
 		}
-		beside[count] = uint16(name[34])<<8 | uint16(n.known(fromHex(name[17:33]))) // one that nobody knows any more is like another
+		// ids that no volume knows any more are interchangeable
+		beside[count] = uint16(name[34])<<8 | uint16(n.known(fromHex(name[17:33])))
 		count++
 	}
 	end()
 	return b
 }
 
-// fromHex reads hexadecimal digits.
+// fromHex parses hexadecimal digits.
 func fromHex(digits string) (id uint64) {
 	for _, d := range []byte(digits) {
 		if d -= '0'; d > 9 {

@@ -13,7 +13,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// Listings that are as old as a deletion waits do no harm: whoever adopts while another volume deletes has its object, whenever it begins.
+// Listings that are stale by as much as a deletion's wait do no harm. A volume that adopts while
+// another volume deletes keeps its object, whenever the adoption begins.
 func TestStaleListings(t *testing.T) {
 	for begin := time.Duration(0); begin < 50*time.Minute; begin += 100 * time.Second {
 		synctest.Test(t, func(t *testing.T) {
@@ -41,7 +42,7 @@ func TestStaleListings(t *testing.T) {
 	}
 }
 
-// storeAnyhow is store, again and again, until the segment is stored.
+// storeAnyhow retries store until it succeeds.
 func (v *volume) storeAnyhow(ctx context.Context) error {
 	for {
 		err := v.store(ctx)
@@ -51,7 +52,7 @@ func (v *volume) storeAnyhow(ctx context.Context) error {
 	}
 }
 
-// A claim ends by the store's clock, whatever the volumes' own say.
+// A claim expires by the store's clock, regardless of the volumes' clocks.
 func TestClockOfStore(t *testing.T) {
 	for _, skew := range []time.Duration{-3 * time.Hour, 3 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
@@ -69,7 +70,8 @@ func TestClockOfStore(t *testing.T) {
 	}
 }
 
-// Without conditional writes nobody has a claim: volumes that begin together store a copy each, all are served, and nothing is left in the end.
+// Without conditional writes there are no claims. Volumes that begin at the same time each store a
+// copy, all succeed, and nothing is left in the end.
 func TestNoConditionalWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{NoConditional: true})
@@ -99,7 +101,8 @@ func TestNoConditionalWrites(t *testing.T) {
 	})
 }
 
-// A deletion goes on after any of its calls has failed, with or without effect. It never takes what another volume needs, and leaves nothing else.
+// A deletion continues after any of its calls has failed, with or without taking effect. It never
+// deletes an object that another volume needs, and leaves nothing else behind.
 func TestFailures(t *testing.T) {
 	for _, needed := range []bool{false, true} {
 		for _, effect := range []bool{false, true} {
@@ -112,7 +115,8 @@ func TestFailures(t *testing.T) {
 	}
 }
 
-// failOnce has one volume of two release the object, and the n-th change or listing of the store fail meanwhile. It returns false if there were not so many.
+// failOnce lets one of two volumes release the object while the store's n-th write or listing
+// fails. It returns false if there were fewer than n such calls.
 func failOnce(t *testing.T, n int, effect, needed bool) (failed bool) {
 	s := sim.New(sim.Options{})
 	a, b := newVolume(s, "a"), newVolume(s, "b")
@@ -153,7 +157,8 @@ func failOnce(t *testing.T, n int, effect, needed bool) (failed bool) {
 	return failed
 }
 
-// A bucket that refuses to delete keeps the object as it is: nothing says that it is being deleted, and others go on adopting it.
+// If a bucket refuses deletions, the object stays without a deletion notice, and other volumes
+// continue to adopt it.
 func TestRefusedDeletions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
@@ -176,7 +181,7 @@ func TestRefusedDeletions(t *testing.T) {
 	})
 }
 
-// What is in the store under the right name is adopted only if it is the same segment, whole, and can be read.
+// An object with the right key is adopted only if it is the same segment, complete and readable.
 func TestUnfit(t *testing.T) {
 	for name, spoil := range map[string]func(s *sim.Store, key string){
 		"other bytes":   func(s *sim.Store, key string) { s.Corrupt(key, func(b []byte) []byte { return b[1:] }) },

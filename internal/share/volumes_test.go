@@ -13,62 +13,62 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// rules say what volumes do in an exploration.
+// rules configures the behavior of the volumes in an exploration.
 type rules struct {
-	rounds  []int // how often each volume has the segment stored, and then deleted
-	begun   []int // volumes that have it stored before the exploration begins, one after the other
-	adopt   bool  // who finds nothing to adopt, but for those of begun, uploads nothing either
-	crashes int   // in all
-	claims  bool  // the store can put if absent. A claim's time is always over: nobody waits for another
-	alone   []int // volumes that take themselves for the only one
+	rounds  []int // how often each volume stores and then deletes the segment
+	begun   []int // volumes that store it, one after the other, before the exploration begins
+	adopt   bool  // only the volumes in begun upload; the others only adopt
+	crashes int   // total number of crashes
+	claims  bool  // the store has conditional writes; claims expire at once, so no volume waits
+	alone   []int // volumes that believe that they are alone
 
-	// Wrong ways, which lose data.
-	headFirst     bool // the object is looked at before the marks of deletion
-	oneMark       bool // all attempts have one mark of deletion
-	markPerVolume bool // all attempts of a volume have one
-	refPerVolume  bool // all needs of a volume have one ref
+	// These protocol variants lose data.
+	headFirst     bool // check the object before the deletion notices
+	oneMark       bool // all attempts use the same deletion notice
+	markPerVolume bool // all attempts of a volume use the same deletion notice
+	refPerVolume  bool // all markers of a volume use the same reference
 }
 
 func (r rules) wrong() bool { return r.headFirst || r.oneMark || r.markPerVolume || r.refPerVolume }
 
-// use is an upload and the hold of a volume on it.
+// use is an upload together with a volume's reference to it.
 type use struct {
 	upload marker.UploadID
 	hold   marker.HoldID
 }
 
-// phase is what a volume's uploader is at.
+// phase is the state of a volume's uploader.
 type phase int
 
 const (
 	looks   phase = iota
-	adopts        // an intent names the use
-	uploads       // an intent names the use
-	has           // a record names the use
+	adopts        // an intent refers to the use
+	uploads       // an intent refers to the use
+	has           // a marker refers to the use
 	rests
 )
 
-// replica is a volume in an exploration: what is on its disk, and what its daemon is at.
+// replica is a volume in an exploration, with the state of its disk and of its daemon.
 type replica struct {
 	phase     phase
-	left      int // rounds
+	left      int // remaining rounds
 	use       use
 	except    []marker.UploadID
 	calls     // of this phase
 	deletions []deletion
-	ids       uint64 // how many were made
+	ids       uint64 // number of ids generated
 	shape     []byte // see changed
 	alone     bool
 }
 
-// deletion is a tombstone and what its daemon has done about it.
+// deletion is a tombstone together with the daemon's progress on it.
 type deletion struct {
 	r       Release
 	attempt uint64
 	calls   // of this step
 }
 
-// calls are those of a function that has not ended.
+// calls records the store calls of a function that has not returned yet.
 type calls struct {
 	answers []answer
 	next    string
@@ -109,7 +109,7 @@ func (w *world) clone() *world {
 	return c
 }
 
-// lost names a record without its object.
+// lost describes a marker whose object is missing.
 func (w *world) lost() string {
 	for i := range w.all {
 		r := &w.all[i]
@@ -122,10 +122,10 @@ func (w *world) lost() string {
 	return ""
 }
 
-// event is a call to the store, with what its volume does on its disk before and after it; or a crash.
+// event is a crash, or a store call together with the disk operations before and after it.
 type event struct {
 	volume   int
-	deletion int // -1: it is of the uploader
+	deletion int // -1 for an event of the uploader
 	call     string
 	key      string
 }
@@ -138,12 +138,13 @@ func (e event) String() string {
 	return fmt.Sprintf("volume %d, %s: %s %s", e.volume, who, e.call, strings.TrimPrefix(e.key, string(folder)))
 }
 
-// left are the keys that nobody needs, but for claims: these may be too young to go with the object.
+// left returns the keys that no volume needs. It ignores claims, which may be too recent to be
+// deleted with the object.
 func (w *world) left() []string {
 	return slices.DeleteFunc(w.store.Keys(), func(key string) bool { return strings.Contains(key, "/"+claimPrefix) })
 }
 
-// next makes all events that can come next happen, each in a copy of the world.
+// next applies each possible next event to its own copy of the world.
 func (w *world) next(happened func(event, *world)) {
 	only := w.apart()
 	for i := range w.all {
@@ -172,8 +173,9 @@ func (w *world) next(happened func(event, *world)) {
 	}
 }
 
-// apart returns an upload whose users can come to their end before all others go on, because nobody of these will ever look at it. That leaves out no order that
-// matters: what happens to one upload then does not change what happens to another. "": there is none.
+// apart returns an upload whose users can run to completion before all other volumes continue,
+// because no other volume will ever access it. This skips no relevant interleaving, because events
+// of one upload then do not affect another upload. It returns "" if there is no such upload.
 func (w *world) apart() (one Stem) {
 	if w.crashes > 0 {
 		return ""
@@ -194,13 +196,13 @@ func (w *world) apart() (one Stem) {
 	return one
 }
 
-// id makes one that nobody else has.
+// id returns a new unique id.
 func (w *world) id(i int) uint64 {
 	w.all[i].ids++
 	return uint64(i+1)<<8 | w.all[i].ids
 }
 
-// bury makes a tombstone of what an intent or a record names.
+// bury turns an intent or a marker into a tombstone.
 func (w *world) bury(i int) {
 	r := &w.all[i]
 	r.deletions = append(r.deletions, w.deletion(i, Release{Upload: folder.Upload(r.use.upload), RefID: r.use.hold}))
@@ -218,7 +220,7 @@ func (w *world) deletion(i int, r Release) deletion {
 	return d
 }
 
-// crash ends a volume's daemon, and starts another one.
+// crash kills and restarts a volume's daemon.
 func (w *world) crash(i int) {
 	w.crashes--
 	r := &w.all[i]
@@ -232,7 +234,7 @@ func (w *world) crash(i int) {
 	}
 }
 
-// group is a volume's, with a store that takes one more call.
+// group returns a volume's Group, with a store that executes one more call.
 func (w *world) group(i int, answers []answer, attempt uint64) (*Group, *turn) {
 	t := &turn{store: w.store, answers: answers}
 	g := &Group{Store: t, NoClaims: !w.rules.claims, newID: func() uint64 { return attempt }, now: func() time.Time { return time.Unix(1, 0) }}
@@ -256,7 +258,8 @@ func (w *world) advance(i int) *turn {
 	}
 	g, t := w.group(i, r.answers, 0)
 	now := time.Unix(0, 0)
-	g.now = func() time.Time { now = now.Add(DefaultWait); return now } // nobody waits for a listing that will not change
+	// do not wait for a listing that will not change
+	g.now = func() time.Time { now = now.Add(DefaultWait); return now }
 	var found marker.UploadID
 	var err error
 	s := folder.Upload(r.use.upload)
@@ -281,11 +284,11 @@ func (w *world) advance(i int) *turn {
 	return t
 }
 
-// decide does what follows a phase of the uploader.
+// decide moves the uploader to its next phase.
 func (w *world) decide(i int, found marker.UploadID, err error) {
 	r := &w.all[i]
 	switch {
-	case errors.Is(err, ErrClaimed): // looks again
+	case errors.Is(err, ErrClaimed): // retry
 	case r.phase == looks && found == 0 && w.rules.adopt:
 		r.phase = rests
 	case r.phase == looks:
@@ -318,7 +321,7 @@ func (w *world) delete(i, n int) *turn {
 		panic(err) // no call fails here
 	case again.IsZero():
 		w.all[i].deletions = slices.Delete(w.all[i].deletions, n, n+1)
-	default: // the time comes at once
+	default: // skip the wait
 		r.due = time.Time{}
 		d.r, d.calls = r, calls{}
 	}

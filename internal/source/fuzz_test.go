@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// FuzzParseUpload: a name that is read as an upload's is the one that would be written for it.
+// FuzzParseUpload checks that every name that ParseUpload accepts is the name that UploadFile
+// writes for the result.
 func FuzzParseUpload(f *testing.F) {
 	f.Add("101112131415161718191a1b1c1d1e1f-00000000000000000042-0123456789abcdef")
 	f.Add("101112131415161718191a1b1c1d1e1f-99999999999999999999-0123456789abcdef")
@@ -19,7 +20,7 @@ func FuzzParseUpload(f *testing.F) {
 	})
 }
 
-// FuzzState: every file of the state directory, whatever is in it.
+// FuzzState feeds arbitrary content to the parsers of all state files.
 func FuzzState(f *testing.F) {
 	f.Add([]byte(`{"id":"00112233445566778899aabbccddeeff","name":"kafka-1"}`))
 	f.Add([]byte(`{"epoch":7,"nonce":"n","claimed":true,"ours":["n"]}`))
@@ -38,7 +39,7 @@ func FuzzState(f *testing.F) {
 	})
 }
 
-// FuzzOwner: what the store gives for an owner record is one that comes back the same, or none.
+// FuzzOwner checks that an owner object is either rejected or survives a round trip.
 func FuzzOwner(f *testing.F) {
 	f.Add([]byte(`{"volume":"v","instance":"i","epoch":3,"nonce":"n","broker":"b"}`))
 	f.Add([]byte(`{"epoch":-1}`))

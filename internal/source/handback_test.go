@@ -16,14 +16,14 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
-// tree is a source that nobody serves.
+// tree is an unmounted backing directory.
 type tree struct {
 	t    *testing.T
 	path string
 	root int
 }
 
-// newTree makes a source with an identity, a partition that is registered, and an upload that is to be deleted.
+// newTree creates a backing directory with an identity, a registered partition and a tombstone.
 func newTree(t *testing.T) *tree {
 	t.Helper()
 	path := t.TempDir()
@@ -54,7 +54,7 @@ func (w *tree) write(name, content string) {
 	w.do(os.WriteFile(at, []byte(content), 0o600))
 }
 
-// state is what .tierfs has that outlives an unmount.
+// state returns the content of .tierfs that survives an unmount.
 func (w *tree) state() map[string]string {
 	w.t.Helper()
 	all := map[string]string{}
@@ -76,7 +76,8 @@ func (w *tree) park() {
 	w.do(pack(w.root, files))
 }
 
-// TestParkedHalfWay: a crash between any two steps leaves a source that the next mount takes up whole, with the inode of its identity.
+// After a crash between any two steps of packing or unpacking, the next mount recovers the whole
+// state, including the inode of the identity.
 func TestParkedHalfWay(t *testing.T) {
 	aside := func(w *tree) {
 		w.do(os.Link(filepath.Join(w.path, ".tierfs/volume"), filepath.Join(w.path, packedVolume)))
@@ -109,7 +110,7 @@ func TestParkedHalfWay(t *testing.T) {
 	}
 }
 
-// TestReturnRefuses: what is no state of this version is refused, and left as it is.
+// Unpack refuses a file that is not a state of a known version, and leaves it unchanged.
 func TestReturnRefuses(t *testing.T) {
 	for content, says := range map[string]string{
 		"":               "cannot be read",
@@ -131,8 +132,8 @@ func TestReturnRefuses(t *testing.T) {
 	}
 }
 
-// TestLeaveLetsRead: Kafka can read what tierfs leaves in the partitions, and finds no temporary file there; where a segment is
-// evicted nothing is touched.
+// After HandBack, Kafka can read the files that tierfs leaves in the partitions, and finds no
+// temporary file there. If a segment is evicted, HandBack changes nothing.
 func TestLeaveLetsRead(t *testing.T) {
 	for _, evicted := range []bool{false, true} {
 		w := newTree(t)
@@ -156,7 +157,7 @@ func TestLeaveLetsRead(t *testing.T) {
 	}
 }
 
-// TestState: the state reads the same from the directory and from the file.
+// State returns the same results whether or not .tierfs is packed.
 func TestState(t *testing.T) {
 	w := newTree(t)
 	w.write("volume", "not this one")
@@ -199,7 +200,8 @@ func TestState(t *testing.T) {
 	}
 }
 
-// TestGuardComesFirst: Kafka names the guard, not .tierfs, on file systems where a name can make that so, and the names change places on none.
+// The guard is listed before .tierfs on file systems where the name determines the order, so that
+// Kafka reports the guard. The order is stable on every file system.
 func TestGuardComesFirst(t *testing.T) {
 	disktest.Each(t, disktest.Smallest, func(t *testing.T, _ disktest.Kind, root string) {
 		path := filepath.Join(root, "s")
@@ -228,7 +230,7 @@ func TestGuardComesFirst(t *testing.T) {
 	})
 }
 
-// An unmount of a volume with very many evicted segments does not wait until all of its directories are read.
+// The unmount of a volume with very many evicted segments does not read all directories.
 func TestLeaveCountsSome(t *testing.T) {
 	w := newTree(t)
 	w.write("t-1/00000000000000000000.remote", "x")

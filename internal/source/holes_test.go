@@ -7,14 +7,14 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// TestHoles: a hole is an index alone, not what a broker leaves for a moment.
+// A hole is an index without a segment. A broker's transient states are not holes.
 func TestHoles(t *testing.T) {
 	const n = "00000000000000000042"
 	for _, c := range []struct {
 		what, path string
 		names      []string
-		kafka      bool // a hole under Kafka
-		unknown    bool // while the layout is not known
+		kafka      bool // a hole in the Kafka layout
+		unknown    bool // a hole while the layout is unknown
 	}{
 		{"the index alone", "t-0", []string{n + ".index"}, true, true},
 		{"beside other files", "t-0", []string{n + ".index", n + ".timeindex", n + ".snapshot", n + ".uploaded"}, true, true},

@@ -9,7 +9,8 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// Each form of an identity is refused by the versions that do not know it, says the same to this one, and is never taken back.
+// Each format version is refused by the versions of tierfs that do not know it, encodes the same
+// id, and is never lowered.
 func TestForms(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, VolumeFile)
@@ -48,7 +49,7 @@ func TestForms(t *testing.T) {
 	}
 }
 
-// A volume has the form that its latest record needs.
+// Each kind of marker requires the format version that introduced it.
 func TestFormOf(t *testing.T) {
 	for flags, want := range map[uint16]FormatVersion{0: BaseFormat, marker.FlagSide: FlagsFormat, marker.FlagSide | marker.FlagShared: SharedFormat} {
 		if got := RequiredFormat(marker.Record{Flags: flags}); got != want {

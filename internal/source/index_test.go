@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// TestIndexProof: only an index whose every entry is the start of a batch fits its segment.
+// An index matches its segment only if every entry points to the start of a batch.
 func TestIndexProof(t *testing.T) {
 	log, index, _ := segmenttest.Kafka(0, 40, 2, 500)
 	moved := bytes.Clone(index)
@@ -18,7 +18,7 @@ func TestIndexProof(t *testing.T) {
 	binary.BigEndian.PutUint32(last, binary.BigEndian.Uint32(last)+1)
 	for what, c := range map[string]struct {
 		index []byte
-		says  string // "": it fits
+		says  string // "" if the index matches
 	}{
 		"its own":                  {index, ""},
 		"none":                     {nil, ""},

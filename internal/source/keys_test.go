@@ -7,7 +7,8 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// TestKeyPath: a path in a key has only characters that every store keeps, and never meets the owner object.
+// A path in a key has only characters that every store preserves, and never collides with the owner
+// object.
 func TestKeyPath(t *testing.T) {
 	for path, want := range map[string]string{
 		"t-0": "t-0", "a/b c/d": "a/b_c/d", "owner/x": "owner_/x", "x/owner": "x/owner", "\xff\n": "__",
@@ -20,7 +21,7 @@ func TestKeyPath(t *testing.T) {
 	}
 }
 
-// TestVolumeKeys: every version looks for the owner and the heartbeat under these keys.
+// Every version looks for the owner object and the heartbeat under these keys.
 func TestVolumeKeys(t *testing.T) {
 	if got := OwnerKey("", "v"); got != "v/owner" {
 		t.Errorf("the owner object is %s", got)
@@ -30,7 +31,8 @@ func TestVolumeKeys(t *testing.T) {
 	}
 }
 
-// TestSuffixes: whatever an upload may have put is deleted with it, also where only its name is left.
+// Every object that an upload may have written is deleted with it, even if only the upload's name
+// is known.
 func TestSuffixes(t *testing.T) {
 	files := []string{".index", ".timeindex"}
 	for _, tc := range []struct {

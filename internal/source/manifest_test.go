@@ -26,7 +26,7 @@ func sampleManifest() Manifest {
 	}
 }
 
-// A manifest comes back as it was, and neither a cut nor a changed byte passes for one.
+// A manifest survives a round trip, and truncation or a changed byte is detected.
 func TestManifest(t *testing.T) {
 	want := sampleManifest()
 	b, err := EncodeManifest(want)
@@ -41,7 +41,7 @@ func TestManifest(t *testing.T) {
 		if _, err := DecodeManifest[Manifest](b[:i]); !errors.Is(err, ErrManifest) {
 			t.Fatalf("cut to %d of %d bytes: %v", i, len(b), err)
 		}
-		if i >= 10 { // before that is gzip's header, which says nothing of the content
+		if i >= 10 { // the first 10 bytes are the gzip header, which does not affect the content
 			changed := bytes.Clone(b)
 			changed[i] ^= 1
 			if got, err := DecodeManifest[Manifest](changed); !errors.Is(err, ErrManifest) && !cmp.Equal(want, got) {
@@ -51,7 +51,7 @@ func TestManifest(t *testing.T) {
 	}
 }
 
-// A form that is not known is refused by name, and is not taken for damage.
+// An unknown format version has its own error, and is not reported as corruption.
 func TestLaterManifest(t *testing.T) {
 	var b bytes.Buffer
 	w := gzip.NewWriter(&b)

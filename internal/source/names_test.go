@@ -17,12 +17,12 @@ func openTest(t *testing.T, path string) int {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = unix.Close(fd) }) // only read from
+	t.Cleanup(func() { _ = unix.Close(fd) }) // read-only
 	return fd
 }
 
-// TestReserved: reserved names are tierfs' own and nobody else's: whatever a broker can call its
-// files and directories is not among them.
+// Only the names of tierfs are reserved. No name that a broker can give to a file or directory is
+// reserved.
 func TestReserved(t *testing.T) {
 	dir := openTest(t, t.TempDir())
 	const stem = "00000000000000000042"
@@ -32,7 +32,7 @@ func TestReserved(t *testing.T) {
 		want bool
 	}{
 		{true, ".tierfs", true},
-		{true, ".tierfs-partition", true}, // under the generic layout the root may hold segments
+		{true, ".tierfs-partition", true}, // in the generic layout, the root may contain segments
 		{false, ".tierfs-partition", true},
 		{false, ".tierfs-tmp-0123456789abcdef", true},
 		{false, ".tierfs-twin-" + stem + ".remote", true},
@@ -44,14 +44,14 @@ func TestReserved(t *testing.T) {
 		{false, stem + ".remote.remote", true},
 
 		{false, ".tierfs", false},
-		{true, ".tierfs-0", false}, // topics of Kafka
+		{true, ".tierfs-0", false}, // Kafka topics
 		{true, ".tierfs-orders-0", false},
 		{true, ".tierfs-partition-0", false},
 		{true, ".tierfs-tmp-2147483647", false},
 		{true, ".tierfs-twin-0", false},
 		{true, ".tierfs-0.0123456789abcdef0123456789abcdef-delete", false},
 		{true, "orders.remote-0", false},
-		{true, "orders.remote", false}, // topics of brokers that call a directory like its topic
+		{true, "orders.remote", false}, // topics of brokers that name a directory after its topic
 		{true, "orders.uploaded", false},
 		{true, ".remote", false},
 		{false, "state.uploaded", false},
@@ -62,7 +62,8 @@ func TestReserved(t *testing.T) {
 	}
 }
 
-// TestReservedWithMarker: another name is reserved while a marker stands there, also a damaged one.
+// Any other name with a marker's suffix is reserved while the marker exists, even if the marker is
+// damaged.
 func TestReservedWithMarker(t *testing.T) {
 	path := t.TempDir()
 	dir := openTest(t, path)
@@ -81,7 +82,7 @@ func TestReservedWithMarker(t *testing.T) {
 	}
 }
 
-// TestNamesBelow: every visible name has two names of its own below, from which it comes back.
+// Every visible name maps to two unique backing names, and can be recovered from either.
 func TestNamesBelow(t *testing.T) {
 	const stem = "00000000000000000042"
 	taken := map[string]bool{}

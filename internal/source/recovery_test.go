@@ -16,7 +16,8 @@ const (
 	savedPoints      = "0\n1\nt 0 1000000\n"
 )
 
-// TestRecoveryPoints: a start of Kafka that was refused on the bare source costs no recovery from offset 0; what a broker wrote itself stays.
+// A failed startup of Kafka on the unmounted backing directory does not cause a log recovery from
+// offset 0. A checkpoint that the broker wrote itself is preserved.
 func TestRecoveryPoints(t *testing.T) {
 	w := newTree(t)
 	w.do(Guard(w.root, ""))
@@ -35,14 +36,15 @@ func TestRecoveryPoints(t *testing.T) {
 		if restored != c.returned || err != nil || readErr != nil || string(b) != c.want {
 			t.Errorf("%q became %q: %v, %v", c.now, b, restored, err)
 		}
-		w.write(recoveryPoints, noRecoveryPoints) // from now on that is the broker's
+		w.write(recoveryPoints, noRecoveryPoints) // from now on, the broker has written this content
 		if restored, err := RestoreRecoveryPoints(w.root); restored || err != nil {
 			t.Errorf("again: %v, %v", restored, err)
 		}
 	}
 }
 
-// The checkpoint stays the broker's own file if putting it back ends half way, and the next mount completes it.
+// If restoring the checkpoint is interrupted, the file keeps the broker as its owner, and the next
+// mount completes the operation.
 func TestRecoveryPointsKeepOwner(t *testing.T) {
 	w := newTree(t)
 	path := filepath.Join(w.path, recoveryPoints)

@@ -6,7 +6,7 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// What Key writes ParseKey reads, and no other object of a volume is taken for a segment's.
+// ParseKey is the inverse of Key, and rejects all other objects of a volume.
 func TestParseKey(t *testing.T) {
 	inc := marker.NewIncarnation()
 	rec := marker.Record{Start: 42, UploadID: 7, Incarnation: inc}

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestStoreDirs: where a volume's objects are is known without the volume being open, also after its prefix was changed.
+// StoreDirs finds a volume's objects without opening the volume, even after a change of the prefix.
 func TestStoreDirs(t *testing.T) {
 	source := t.TempDir()
 	root, err := unix.Open(source, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)

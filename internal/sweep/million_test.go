@@ -10,8 +10,9 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// A comparison of 1,000,000 objects takes a request for each 1,000, and memory for one partition. It runs with TIERFS_SOAK, because the
-// store in memory takes a gigabyte; -v prints the figures.
+// A comparison of 1,000,000 objects needs one request per 1,000 objects, and memory for one
+// partition. The test runs only with TIERFS_SOAK, because the in-memory store takes a gigabyte. -v
+// prints the figures.
 func TestMillion(t *testing.T) {
 	if os.Getenv("TIERFS_SOAK") == "" {
 		t.Skip("needs TIERFS_SOAK=1")
@@ -30,7 +31,7 @@ func TestMillion(t *testing.T) {
 	}
 }
 
-// measured looks now and then, while a pass waits for the catalog, how much memory is in use.
+// measured periodically samples the memory in use while a pass calls the catalog.
 type measured struct {
 	*catalog
 	calls       int
@@ -47,7 +48,7 @@ func (m *measured) Named(inc marker.Incarnation) []source.Named {
 	return m.catalog.Named(inc)
 }
 
-// live is how much memory is in use.
+// live returns the amount of memory in use.
 func live() uint64 {
 	runtime.GC()
 	var m runtime.MemStats

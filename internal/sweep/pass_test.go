@@ -16,7 +16,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// catalog is a volume's catalog without a volume. It buries whatever is old enough.
+// catalog is a fake [Volume]. It accepts every orphan that is old enough for deletion.
 type catalog struct {
 	registry map[marker.Incarnation]source.Registration
 	named    map[marker.Incarnation][]source.Named
@@ -43,18 +43,18 @@ func (c *catalog) GiveUpObject(rec marker.Record) (bool, error) {
 	return true, nil
 }
 
-// world is a store with a volume "p/v" in it, as its catalog has it.
+// world is a store that contains the volume "p/v", together with that volume's catalog.
 type world struct {
 	*catalog
 	t     testing.TB
 	store *sim.Store
-	incs  []marker.Incarnation // in the order of keys
+	incs  []marker.Incarnation // in key order
 	opt   Options
 }
 
 const old = 48 * time.Hour
 
-// newWorld makes partitions with so many uploaded segments each.
+// newWorld creates the given number of partitions, each with the given number of uploaded segments.
 func newWorld(t testing.TB, partitions, segments int) *world {
 	w := &world{t: t, store: sim.New(sim.Options{}), catalog: &catalog{
 		registry: map[marker.Incarnation]source.Registration{}, named: map[marker.Incarnation][]source.Named{},
@@ -88,7 +88,7 @@ func (w *world) put(key string, b []byte) {
 	}
 }
 
-// orphan stores an upload that nothing names.
+// orphan stores an upload that no marker refers to.
 func (w *world) orphan(inc marker.Incarnation, start uint64, age time.Duration, suffixes ...string) marker.Record {
 	rec := marker.Record{Incarnation: inc, Start: start, UploadID: marker.NewUploadID()}
 	for _, suffix := range suffixes {
@@ -108,7 +108,8 @@ func (w *world) run(at string) Result {
 	return r
 }
 
-// Orphans are found whole, whatever their place, and only those that are old; keys of other forms are none.
+// Old orphans are found with all their objects, wherever they are in the listing. Recent uploads
+// and keys of other forms are not orphans.
 func TestOrphans(t *testing.T) {
 	w := newWorld(t, 3, 5)
 	want := []marker.Record{
@@ -132,7 +133,8 @@ func TestOrphans(t *testing.T) {
 	}
 }
 
-// The age of an orphan is by the store's clock, also if ours is a day behind or ahead.
+// The age of an orphan is measured by the store's clock, even if the local clock is a day behind or
+// ahead.
 func TestOrphansWithWrongClock(t *testing.T) {
 	for _, skew := range []time.Duration{-24 * time.Hour, 24 * time.Hour} {
 		w := newWorld(t, 1, 1)
@@ -145,8 +147,8 @@ func TestOrphansWithWrongClock(t *testing.T) {
 	}
 }
 
-// What records name and the store lacks is counted, or uploaded again where the local file is there. A record whose object has another
-// size counts, too.
+// A segment whose object is missing or has the wrong size is counted, or is uploaded again if it
+// has a local copy.
 func TestMissing(t *testing.T) {
 	w := newWorld(t, 3, 5)
 	gone := func(n, i int) marker.Record {
@@ -166,7 +168,8 @@ func TestMissing(t *testing.T) {
 	}
 }
 
-// A bucket that is really empty but for the owner: all is counted, at a few requests for each partition.
+// If the bucket really contains only the owner object, all segments are counted as missing, with a
+// few requests for each partition.
 func TestAllMissing(t *testing.T) {
 	w := newWorld(t, 3, 100)
 	for _, key := range w.store.Keys() {
@@ -195,7 +198,8 @@ func (b *broken) List(ctx context.Context, prefix, after string) (objstore.Page,
 	return b.page(b.n, p)
 }
 
-// A listing that fails half way, that is empty by mistake, ends early or begins anew makes nothing an orphan and nothing missing.
+// A listing that fails midway, is wrongly empty, ends early or restarts yields no orphans and no
+// missing objects.
 func TestBrokenListings(t *testing.T) {
 	first := objstore.Page{}
 	for name, page := range map[string]func(n int, p objstore.Page) (objstore.Page, error){
@@ -232,7 +236,8 @@ func TestBrokenListings(t *testing.T) {
 	}
 }
 
-// What was uploaded while the listing was under way is neither missing nor a sign of a listing that is not whole.
+// A segment that was uploaded during the listing is not missing, and does not indicate an
+// incomplete listing.
 func TestUploadedMeanwhile(t *testing.T) {
 	w := newWorld(t, 2, 5)
 	w.opt.Store = &broken{Store: w.store, page: func(n int, p objstore.Page) (objstore.Page, error) {
@@ -246,7 +251,7 @@ func TestUploadedMeanwhile(t *testing.T) {
 	}
 }
 
-// A comparison that may make few requests at once goes on where it was, and finds the same.
+// A comparison with a small request budget resumes where it stopped, and has the same result.
 func TestQuota(t *testing.T) {
 	for quota := 1; quota < 9; quota++ {
 		w := newWorld(t, 7, 700)
@@ -271,7 +276,7 @@ func TestQuota(t *testing.T) {
 	}
 }
 
-// A failure while orphans are looked at again leaves all to the next pass.
+// A failure while the orphans are rechecked leaves all of them to the next pass.
 func TestBuryFails(t *testing.T) {
 	w := newWorld(t, 1, 1)
 	w.orphan(w.incs[0], 0, old, ".log")

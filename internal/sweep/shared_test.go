@@ -13,7 +13,8 @@ import (
 
 const sharedKey = "p/_shared/c/t"
 
-// sharing makes the partitions of a world lives of one that is shared, and gives each a segment that all have.
+// sharing turns the partitions of a world into incarnations of one shared partition, and gives all
+// of them a common segment.
 func sharing(w *world) (released *[]share.Stem) {
 	released = new([]share.Stem)
 	w.opt.Shared = &Shared{
@@ -28,7 +29,8 @@ func sharing(w *world) (released *[]share.Stem) {
 	return released
 }
 
-// shared stores an upload. With an incarnation the volume has a record of it, and a ref.
+// shared stores a shared upload. If it has an incarnation, the volume has a marker and a reference
+// for it.
 func (w *world) shared(start uint64, age time.Duration, suffixes ...string) (share.Stem, marker.Record) {
 	rec := marker.Record{
 		Start: start, End: start, Size: 3, UploadID: marker.NewUploadID(), Hold: marker.NewHoldID(), Flags: marker.FlagShared, LogHash: [16]byte{byte(start)},
@@ -49,7 +51,8 @@ func (w *world) hold(inc marker.Incarnation, rec marker.Record) marker.Record {
 
 const other = ".00000000000000aa.ref" // of another volume
 
-// Of what volumes share, only uploads that are old and that nobody needs are deleted, and old claims. What other volumes have is nobody's business.
+// Among shared objects, only old unreferenced uploads and old claims are deleted. Objects of other
+// volumes are left alone.
 func TestSharedOrphans(t *testing.T) {
 	w := newWorld(t, 2, 3)
 	released := sharing(w)
@@ -71,7 +74,8 @@ func TestSharedOrphans(t *testing.T) {
 	}
 }
 
-// Shared records are held against the group's objects, those of all lives of a partition together.
+// Markers of shared objects are compared with the group's objects, for all incarnations of a
+// partition together.
 func TestSharedRecords(t *testing.T) {
 	w := newWorld(t, 3, 3)
 	released := sharing(w)
@@ -79,7 +83,7 @@ func TestSharedRecords(t *testing.T) {
 	w.put(stem.Ref(rec.Hold), nil)
 	w.hold(w.incs[0], rec)
 	again := w.hold(w.incs[1], rec)
-	again.Hold++ // the same upload, held once more
+	again.Hold++ // a second reference to the same upload
 	w.named[w.incs[1]][3].Record = again
 	w.put(stem.Ref(again.Hold), nil)
 	_, gone := w.shared(4, old)
@@ -93,7 +97,7 @@ func TestSharedRecords(t *testing.T) {
 	}
 }
 
-// A volume that was taken for lost has no refs any more. It puts them again.
+// A volume that was presumed lost has no references any more, and recreates them.
 func TestHoldAgain(t *testing.T) {
 	w := newWorld(t, 1, 1)
 	sharing(w)
