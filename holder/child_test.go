@@ -22,7 +22,7 @@ type child struct {
 	keeper  *Keeper
 	conn    *net.UnixConn
 	signals chan os.Signal
-	exit    int // exit status; negative while the child goes on
+	exit    int // exit status; negative while the child keeps running
 }
 
 func daemonChild(arg string) int {
@@ -190,7 +190,8 @@ func processFlags() (string, error) {
 // rounds is how many times roundsChild dies.
 const rounds = 500
 
-// roundsChild puts a descriptor with the next number and kills itself at once. It ends on purpose after the last round.
+// roundsChild puts a descriptor with the next number and kills itself at once. It ends on purpose
+// after the last round.
 func roundsChild() int {
 	k, err := Connect(os.Getenv)
 	if err != nil {

@@ -135,7 +135,8 @@ func (b *syncBuffer) String() string {
 	return b.b.String()
 }
 
-// A rig is a supervisor in a process of its own, and a socket to which its daemons connect for commands.
+// A rig is a supervisor in a process of its own, and a socket to which its daemons connect for
+// commands.
 type rig struct {
 	t    *testing.T
 	plan plan
@@ -261,7 +262,8 @@ func (r *rig) hangUp(d *tester) {
 	d.want("hangup", "signal")
 }
 
-// descriptors returns how many descriptors the supervisor keeps open. d is its daemon, which has said that it is ready.
+// descriptors returns how many descriptors the supervisor keeps open. d is its daemon, which has
+// said that it is ready.
 func (r *rig) descriptors(d *tester) int {
 	r.t.Helper()
 	r.hangUp(d) // after that it has closed what it needed to start d
@@ -270,7 +272,8 @@ func (r *rig) descriptors(d *tester) int {
 	return len(entries)
 }
 
-// holdExit keeps a killed process from ending, as one that waits in the kernel, until the returned function is called.
+// holdExit keeps a killed process from exiting, as if it were blocked in the kernel, until the
+// returned function is called.
 func holdExit(t *testing.T, pid int) (let func()) {
 	t.Helper()
 	begin, end, held := make(chan error), make(chan struct{}), make(chan error)
@@ -311,7 +314,8 @@ func (d *tester) send(format string, args ...any) {
 	check(d.t, err)
 }
 
-// ask sends a command. It fails the test unless the answer begins with "ok", and returns the rest.
+// ask sends a command. It fails the test unless the response begins with "ok", and returns the
+// rest.
 func (d *tester) ask(format string, args ...any) string {
 	d.t.Helper()
 	d.send(format, args...)

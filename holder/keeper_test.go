@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// While many goroutines put, drop and take descriptors, the daemon and the holder keep the same ones.
+// While many goroutines put, drop and take descriptors, the daemon and the supervisor keep the same
+// descriptors.
 func TestParallel(t *testing.T) {
 	ours, theirs, err := socketPair()
 	check(t, err)
@@ -62,7 +63,8 @@ func TestParallel(t *testing.T) {
 	check(t, k.Close())
 }
 
-// If a daemon dies before it has read a message, the kernel first reports a connection reset. The daemon's own messages are still handled after that.
+// If a daemon dies before it has read a message, the kernel first reports a connection reset. The
+// daemon's own messages are still handled after that.
 func TestDeathWithUnreadMessage(t *testing.T) {
 	ours, theirs, err := socketPair()
 	check(t, err)

@@ -36,7 +36,8 @@ type message struct {
 	name                                 string // for store and remove
 }
 
-// parseMessage parses a datagram that came with fds descriptors. It ignores unknown keys, as systemd does.
+// parseMessage parses a datagram that came with fds descriptors. It ignores unknown keys, as
+// systemd does.
 func parseMessage(b []byte, fds int) (message, error) {
 	if len(b) > maxMessage {
 		return message{}, fmt.Errorf("%w: longer than %d bytes", errMessage, maxMessage)

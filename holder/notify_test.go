@@ -17,7 +17,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// A fakeSystemd reads NOTIFY_SOCKET as systemd does: it keeps several descriptors under one name, and closes those that come with BARRIER=1.
+// A fakeSystemd reads NOTIFY_SOCKET as systemd does: it keeps several descriptors under one name,
+// and closes those that come with BARRIER=1.
 type fakeSystemd struct {
 	conn *net.UnixConn
 	wait sync.WaitGroup
@@ -114,8 +115,8 @@ func put(t *testing.T, k *Keeper, name, content string) {
 	check(t, putContent(k, name, content))
 }
 
-// Under systemd, descriptors are in its store when Put returns, the store's limit holds,
-// and notifications arrive.
+// Under systemd, descriptors are in its store when Put returns, the store's limit applies, and
+// notifications arrive.
 func TestSystemd(t *testing.T) {
 	addresses := map[string]string{
 		"path":     filepath.Join(t.TempDir(), "notify"),
@@ -163,7 +164,7 @@ func TestSystemdDoesNotAnswer(t *testing.T) {
 	systemd := startSystemd(t, address)
 	k := connect(t, map[string]string{"NOTIFY_SOCKET": address, "FDSTORE": "2"})
 	put(t, k, "a", "1")
-	k.notify.timeout = 50 * time.Millisecond // only for what gets no answer
+	k.notify.timeout = 50 * time.Millisecond // only for the message that gets no response
 	systemd.mu.Lock()
 	systemd.silent = true
 	systemd.mu.Unlock()
@@ -202,7 +203,7 @@ func TestPlainNotify(t *testing.T) {
 	}
 }
 
-// Without a holder the calls succeed, and descriptors are kept in this process.
+// Without a supervisor the calls succeed, and descriptors are kept in this process.
 func TestNoHolder(t *testing.T) {
 	k := connect(t, nil)
 	put(t, k, "a", "1")
@@ -246,7 +247,8 @@ func TestNames(t *testing.T) {
 	put(t, k, long+"1000", "again")
 }
 
-// The supervisor forwards the daemon's state to the service manager that started it, and READY=1 only once.
+// The supervisor forwards the daemon's state to the service manager that started it, and READY=1
+// only once.
 func TestOuterNotify(t *testing.T) {
 	t.Parallel()
 	address := filepath.Join(t.TempDir(), "notify")

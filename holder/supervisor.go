@@ -102,7 +102,8 @@ func Supervise(ctx context.Context, opt Options) (status int, err error) {
 	}
 }
 
-// A supervisor is the state of Supervise. Only the goroutine of Supervise uses it, except for signals and wake.
+// A supervisor is the state of Supervise. Only the goroutine of Supervise uses it, except for
+// signals and wake.
 type supervisor struct {
 	opt  Options
 	log  *slog.Logger

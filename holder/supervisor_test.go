@@ -41,7 +41,8 @@ func TestRestartWithAllDescriptors(t *testing.T) {
 	}
 }
 
-// Put and Drop hold for the next daemon although the process is killed right after they return.
+// Put and Drop take effect for the next daemon even if the process is killed right after they
+// return.
 func TestPutThenDeath(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{Role: "child:rounds"})
@@ -53,8 +54,8 @@ func TestPutThenDeath(t *testing.T) {
 	}
 }
 
-// A first daemon that ends before it is ready is not started again; the holder ends with
-// its status.
+// A first daemon that exits before it is ready is not restarted, and the supervisor exits with its
+// status.
 func TestDeathBeforeFirstReady(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -64,8 +65,8 @@ func TestDeathBeforeFirstReady(t *testing.T) {
 	}
 }
 
-// A daemon that is killed after it said that it stops is not replaced; the holder's
-// status names the signal.
+// A daemon that is killed after STOPPING=1 is not replaced, and the supervisor's exit status names
+// the signal.
 func TestDeathWhileStopping(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -78,7 +79,7 @@ func TestDeathWhileStopping(t *testing.T) {
 	}
 }
 
-// The holder gives up, and says so, after maxFailures daemons in a row that never became
+// The supervisor gives up, and logs that, after maxFailures consecutive daemons that never became
 // ready.
 func TestGiveUp(t *testing.T) {
 	t.Parallel()
@@ -116,7 +117,7 @@ func TestScarcity(t *testing.T) {
 	r.next().ask("ready")
 }
 
-// SIGTERM, SIGINT and SIGHUP to the holder each reach the daemon exactly once.
+// SIGTERM, SIGINT and SIGHUP to the supervisor each reach the daemon exactly once.
 func TestSignalsAreForwarded(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -135,7 +136,7 @@ func TestSignalsAreForwarded(t *testing.T) {
 	}
 }
 
-// When the holder's context ends, the daemon gets SIGTERM.
+// When the supervisor's context ends, the daemon gets SIGTERM.
 func TestEndOfContextIsForwarded(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -186,7 +187,8 @@ func TestHungDaemonIsReplaced(t *testing.T) {
 	}
 }
 
-// While a daemon floods its supervisor with invalid messages, the supervisor still does its work, and logs few lines.
+// While a daemon floods its supervisor with invalid messages, the supervisor still does its work,
+// and logs few lines.
 func TestFlood(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -208,7 +210,7 @@ func TestFlood(t *testing.T) {
 	}
 }
 
-// Malformed messages neither end the holder nor change what it keeps.
+// Malformed messages neither terminate the supervisor nor change its stored descriptors.
 func TestBadMessages(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -223,7 +225,7 @@ func TestBadMessages(t *testing.T) {
 	d.want("binary table", "names")
 }
 
-// No daemon is started while a thread of the last one lives.
+// No daemon is started while a thread of the previous daemon still exists.
 func TestNeverTwo(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -236,8 +238,8 @@ func TestNeverTwo(t *testing.T) {
 	r.next().ask("ready")
 }
 
-// A daemon is an I/O flusher and protected from the OOM killer where the holder may do
-// that; elsewhere the log says so.
+// A daemon is an I/O flusher and is protected from the OOM killer if the supervisor has the
+// permission to set that. Otherwise the log has a warning.
 func TestWhatADaemonInherits(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -270,8 +272,8 @@ func mayUseResources(t *testing.T) bool {
 	return caps&(1<<unix.CAP_SYS_RESOURCE) != 0
 }
 
-// Replacing descriptors and restarting daemons leaves no more descriptors open, in holder
-// or daemon.
+// Replacing descriptors and restarting daemons leaks no descriptors in the supervisor or the
+// daemon.
 func TestNoDescriptorLeaks(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})

@@ -13,7 +13,7 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// pidOf returns the process id of a daemon's holder, which is killed at the end of the test.
+// pidOf returns the process id of a daemon's supervisor, which is killed at the end of the test.
 func (r *rig) pidOf(d *tester) int {
 	r.t.Helper()
 	pid, err := strconv.Atoi(d.ask("holder"))
@@ -55,8 +55,9 @@ func (r *rig) garbage() string {
 	return r.executable("garbage", []byte("no program"))
 }
 
-// executable writes a file and returns its path. No other test forks meanwhile: its child would have the file open for writing until it
-// executes its own program, and so long the file cannot be executed (ETXTBSY).
+// executable writes a file and returns its path. No other test forks meanwhile, because its child
+// would have the file open for writing until it executes its own program, and the file could not be
+// executed until then (ETXTBSY).
 func (r *rig) executable(name string, content []byte) string {
 	r.t.Helper()
 	syscall.ForkLock.RLock()
@@ -66,7 +67,7 @@ func (r *rig) executable(name string, content []byte) string {
 	return path
 }
 
-// A daemon outlives its holder and starts a new one, which gets all descriptors and
+// A daemon outlives its supervisor and starts a new supervisor, which gets all descriptors and
 // restarts the daemon in turn.
 func TestHolderDies(t *testing.T) {
 	t.Parallel()
@@ -79,7 +80,7 @@ func TestHolderDies(t *testing.T) {
 	d.ask("lost")
 	d.want("none", "kind")
 	d.want("0", "holder")
-	d.ask("put b 2") // without a holder this is no error, and the next holder gets the descriptor
+	d.ask("put b 2") // not an error without a supervisor; the next supervisor gets the descriptor
 	d.ask("drop a")
 	d.ask("beat")
 	before := ""
@@ -113,13 +114,13 @@ func TestHolderDies(t *testing.T) {
 	waitFor(t, pid)
 }
 
-// After STOPPING=1 an adopted daemon is not started again, and its holder ends too.
+// After STOPPING=1 an adopted daemon is not restarted, and its supervisor exits too.
 func TestAdoptedDaemonStops(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
 	d := r.next()
 	d.ask("ready")
-	d.ask("adopt") // replaces a living holder
+	d.ask("adopt") // replaces a running supervisor
 	if got := r.exit(); got != -1 {
 		t.Errorf("the supervisor of before ended with %d, and was not killed", got)
 	}
@@ -135,7 +136,7 @@ func TestAdoptedDaemonStops(t *testing.T) {
 	r.none(100 * time.Millisecond)
 }
 
-// A daemon that is killed while it is adopted is replaced by its new holder.
+// A daemon that is killed while it is adopted is replaced by its new supervisor.
 func TestAdoptWhileDying(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -152,7 +153,8 @@ func TestAdoptWhileDying(t *testing.T) {
 	waitFor(t, pid)
 }
 
-// A stopped holder counts as lost when its queue is full. It is killed when another one replaces it.
+// A stopped supervisor counts as lost when its queue is full. It is killed when another supervisor
+// replaces it.
 func TestStoppedHolderIsReplaced(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -177,8 +179,8 @@ func TestStoppedHolderIsReplaced(t *testing.T) {
 	waitFor(t, pid)
 }
 
-// A new holder that dies at once is an error that leaks no descriptor, and a later
-// attempt can succeed.
+// A new supervisor that dies at once is an error that leaks no descriptor, and a later attempt can
+// succeed.
 func TestAdoptFails(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -203,8 +205,8 @@ func TestAdoptFails(t *testing.T) {
 	waitFor(t, pid)
 }
 
-// An upgrade in place keeps process id, holder and descriptors, and later restarts use
-// the new binary.
+// An upgrade in place keeps process id, supervisor and descriptors, and later restarts use the new
+// binary.
 func TestExec(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{Files: []string{"source"}, Hang: time.Minute})
@@ -267,7 +269,7 @@ func TestExecFails(t *testing.T) {
 	d.ask("ready")
 }
 
-// If a new program dies before it is ready, the holder starts the old one.
+// If a new program dies before it is ready, the supervisor starts the old program.
 func TestExecOfWhatDies(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -284,7 +286,8 @@ func TestExecOfWhatDies(t *testing.T) {
 	r.says("rolling back to the previous binary")
 }
 
-// A binary that was put runs at the next start. If it dies before it is ready, the old one is used again.
+// A binary that was put runs at the next start. If it dies before it is ready, the old one is used
+// again.
 func TestPutOfWhatDies(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -307,7 +310,7 @@ func TestPutOfWhatDies(t *testing.T) {
 	r.next().want(copied, "exe")
 }
 
-// After an exec a daemon still reaps the holder that it has started before.
+// After an exec, a daemon still reaps the supervisor that it started earlier.
 func TestExecAfterAdopt(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})
@@ -329,7 +332,7 @@ func TestExecAfterAdopt(t *testing.T) {
 	waitFor(t, pid)
 }
 
-// Without a holder Exec fails: if the new program died, the mount would end.
+// Without a supervisor Exec fails, because the mount would end if the new program died.
 func TestExecWithoutHolder(t *testing.T) {
 	t.Parallel()
 	r := startRig(t, plan{})

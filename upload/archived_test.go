@@ -8,7 +8,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// A segment whose object a lifecycle rule has archived stays local, the status says so, and those behind it go.
+// A segment whose object a lifecycle rule has archived stays local, the status reports that, and
+// later segments are evicted.
 func TestArchivedObject(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 3)

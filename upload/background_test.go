@@ -16,8 +16,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// A pause lets the running upload finish, starts no other until Resume, and refuses
-// EvictNow.
+// A pause lets the running upload finish, prevents new uploads until Resume, and makes EvictNow
+// fail.
 func TestPause(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 4)
@@ -25,7 +25,7 @@ func TestPause(t *testing.T) {
 		w.open()
 		w.after(time.Second)
 		w.b.Pause()
-		g.release <- struct{}{} // the one under way may finish
+		g.release <- struct{}{} // the upload in flight may finish
 		w.after(time.Hour)
 		w.want("a-0", "ullll")
 		if !w.b.Paused() || !w.b.Status().Paused {
@@ -62,8 +62,8 @@ func TestStopDuringUpload(t *testing.T) {
 	})
 }
 
-// A mount that has lost its volume puts, evicts and deletes nothing, and says so in its
-// status and once in the log.
+// A mount that has lost ownership puts, evicts and deletes nothing, and reports that in its status
+// and once in the log.
 func TestNotOwner(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)
@@ -72,7 +72,7 @@ func TestNotOwner(t *testing.T) {
 		w.after(time.Second)
 		w.want("a-0", "uul")
 		w.do(w.v.Unlink(w.dir("a-0"), filepath.Base(logName("a-0", 0))))
-		// Somebody else takes the volume over; the retirer learns of it.
+		// Another mount takes the volume over, and the garbage collector notices.
 		owner := "p/" + w.v.Identity().Name + "/owner"
 		record, _ := w.store.Bytes(owner)
 		other := strings.Replace(string(record), `"epoch":1`, `"epoch":7`, 1)
@@ -98,8 +98,8 @@ func TestNotOwner(t *testing.T) {
 	})
 }
 
-// Until the store has confirmed the owner, nothing is uploaded and the status is stalled;
-// then uploads begin by themselves.
+// Until the store has confirmed the owner, nothing is uploaded and the status is stalled. Uploads
+// then begin automatically.
 func TestStoreAwayAtStart(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)
@@ -118,7 +118,7 @@ func TestStoreAwayAtStart(t *testing.T) {
 	})
 }
 
-// Where nothing changes there is no work, and the only requests are those for the signs of life: three each.
+// While nothing changes, the only requests are those for heartbeats, three for each heartbeat.
 func TestNothingToDoCostsNothing(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 3)
@@ -165,7 +165,7 @@ func TestFloorRate(t *testing.T) {
 	}
 }
 
-// A segment of which only the index is left is one whose bytes cannot be found.
+// A segment of which only the index is left is reported as a hole.
 func TestHolesAreReported(t *testing.T) {
 	bubble(t, func(w *world) {
 		starts := w.fill("t-0", 3)
@@ -184,7 +184,8 @@ func TestHolesAreReported(t *testing.T) {
 	})
 }
 
-// A mount that is not the owner asks again: uploads begin as soon as the store has the owner object that it did not show at the start.
+// A mount that is not the owner repeats the check. Uploads begin as soon as the store shows the
+// owner object that was missing at startup.
 func TestOwnerIsAskedForAgain(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)

@@ -20,7 +20,7 @@ import (
 
 const benchSegments = 8
 
-// benchSource is a partition as Kafka left it, with segments of 64 MiB.
+// benchSource creates a Kafka partition with segments of 64 MiB.
 func benchSource(b *testing.B) (root string, logs []string, size int64) {
 	b.Helper()
 	root = b.TempDir()
@@ -48,8 +48,8 @@ func check(b *testing.B, err error) {
 	}
 }
 
-// BenchmarkOnePartition uploads a backlog of one partition into a directory, and
-// puts the same files by hand.
+// BenchmarkOnePartition uploads the backlog of one partition to a directory store. As a baseline,
+// it also puts the same files directly.
 func BenchmarkOnePartition(b *testing.B) {
 	root, logs, size := benchSource(b)
 	for _, c := range []struct {
@@ -91,7 +91,7 @@ func benchPuts(b *testing.B, s *dirstore.Store, logs []string) {
 	}
 }
 
-// benchBackground uploads the partition from its mount on, and forgets that.
+// benchBackground mounts the partition and uploads it, and then discards the upload state.
 func benchBackground(b *testing.B, s *dirstore.Store, root string) {
 	fd, err := unix.Open(root, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	check(b, err)
@@ -135,7 +135,8 @@ func uploadedOf(p *tier.Partition) (n int) {
 	return n
 }
 
-// BenchmarkBringBack brings a remote partition back from a directory, and gets and writes the same objects by hand.
+// BenchmarkBringBack rehydrates a remote partition from a directory store. As a baseline, it also
+// gets and writes the same objects directly.
 func BenchmarkBringBack(b *testing.B) {
 	root, _, size := benchSource(b)
 	everyCheckpoint(b, root)
@@ -182,7 +183,8 @@ func BenchmarkBringBack(b *testing.B) {
 	})
 }
 
-// benchGets gets the partition's objects as many at once as BringBack, writes them into files, and syncs these.
+// benchGets downloads the partition's objects with the concurrency of BringBack, writes them to
+// files, and syncs the files.
 func benchGets(b *testing.B, v *tier.Volume, s *dirstore.Store, dir string) {
 	var g errgroup.Group
 	g.SetLimit(rehydrateConcurrency)
@@ -209,7 +211,7 @@ func benchGets(b *testing.B, v *tier.Volume, s *dirstore.Store, dir string) {
 	check(b, g.Wait())
 }
 
-// everyCheckpoint lets every segment go.
+// everyCheckpoint writes checkpoints that make every segment evictable.
 func everyCheckpoint(b *testing.B, root string) {
 	for _, name := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
 		check(b, os.WriteFile(filepath.Join(root, name), []byte("0\n1\na 0 1000000000\n"), 0o644))

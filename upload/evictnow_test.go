@@ -31,7 +31,8 @@ func TestEvictNowDue(t *testing.T) {
 			return keepAll().For(topic)
 		}
 		w.open()
-		time.AfterFunc(time.Millisecond, func() { close(g.release) }) // when EvictNow waits: before that the background could do all of it
+		// only once EvictNow waits, or the background loops could do all the work
+		time.AfterFunc(time.Millisecond, func() { close(g.release) })
 		var steps []string
 		r, err := w.b.EvictNow(w.t.Context(), nil, false, func(s Step) {
 			steps = append(steps, s.Action+" "+short3(s.Segment))
@@ -40,7 +41,7 @@ func TestEvictNowDue(t *testing.T) {
 			}
 		})
 		w.do(err)
-		if s := w.states("a-0"); s[0] != 'r' { // the others are on their way
+		if s := w.states("a-0"); s[0] != 'r' { // the other evictions may be in flight
 			t.Errorf("a-0 is %s", s)
 		}
 		if r.Evicted.Segments != 1 || len(r.Stayed) != 0 || r.Evicted.Bytes < 10000 {
@@ -54,7 +55,7 @@ func TestEvictNowDue(t *testing.T) {
 	})
 }
 
-// With "all", EvictNow uploads and evicts whatever may go, and gives a reason for each
+// With "all", EvictNow uploads and evicts every evictable segment, and gives a reason for each
 // segment that stays.
 func TestEvictNowAll(t *testing.T) {
 	bubble(t, func(w *world) {
@@ -84,13 +85,14 @@ func TestEvictNowAll(t *testing.T) {
 		if got := stayed(r); !maps.Equal(got, want) {
 			t.Errorf("stayed %v, want %v", got, want)
 		}
-		if r.Evicted.Segments != 6 || r.Uploaded.Segments+r.UploadedBefore.Segments != 9 { // the background may be ahead by any number
+		// the background may be ahead by any number
+		if r.Evicted.Segments != 6 || r.Uploaded.Segments+r.UploadedBefore.Segments != 9 {
 			t.Errorf("%+v", r)
 		}
 	})
 }
 
-// EvictNow reports what was uploaded or evicted before it apart from its own work.
+// EvictNow reports earlier uploads and evictions separately from its own work.
 func TestEvictNowBehindTheBackground(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 3)
@@ -149,7 +151,7 @@ func TestEvictNowStoreFails(t *testing.T) {
 	})
 }
 
-// TestEvictNowAfterAnOutage guards that the end of an outage counts, not a try that began in it and fails late.
+// After an outage has ended, EvictNow ignores the failure of a try that began during the outage.
 func TestEvictNowAfterAnOutage(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)
@@ -172,8 +174,8 @@ func TestEvictNowAfterAnOutage(t *testing.T) {
 	})
 }
 
-// EvictNow waits only for refusalTimeout for a side file that is being written, and then
-// reports it.
+// EvictNow waits at most refusalTimeout for a sidecar file that is being written, and then reports
+// it.
 func TestEvictNowFileBeingWritten(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)
@@ -246,8 +248,8 @@ func short3(path string) string {
 	return dir + n
 }
 
-// Right after a start EvictNow waits for the check of the owner, but fails if the store
-// is away.
+// Right after startup, EvictNow waits for the ownership check, but fails if the store is
+// unreachable.
 func TestEvictNowAtStart(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -279,7 +281,7 @@ func TestEvictNowAtStart(t *testing.T) {
 	}
 }
 
-// EvictNow goes on as soon as each upload ends, and not at the next tick of a timer.
+// EvictNow continues as soon as each upload ends, and not at the next tick of a timer.
 func TestEvictNowDoesNotPoll(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 5)
@@ -302,7 +304,8 @@ func TestEvictNowDoesNotPoll(t *testing.T) {
 	})
 }
 
-// Each upload is an event, and after many of them all segments of a partition could be looked at. What that costs must grow with the backlog, not with its square.
+// Each upload is an event that could trigger a scan of all segments of a partition. The total cost
+// must be linear in the backlog, not quadratic.
 func TestEvictNowIsLinear(t *testing.T) {
 	for _, segments := range []int{25, 400} {
 		bubble(t, func(w *world) {
@@ -322,7 +325,8 @@ func TestEvictNowIsLinear(t *testing.T) {
 	}
 }
 
-// EvictNow waits for a segment that somebody else is evicting. It does not evict it a second time, which would find it changed and give up on all behind it.
+// EvictNow waits for a segment that another goroutine is evicting. A second eviction would find the
+// segment changed, and give up on all later segments.
 func TestEvictNowBesideAnotherEviction(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 3)

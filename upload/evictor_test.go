@@ -137,7 +137,7 @@ func TestEvictionWaitsForCheckpoints(t *testing.T) {
 	})
 }
 
-// An eviction that fails is repeated with pauses, and succeeds when the store is back.
+// A failed eviction is retried with backoff, and succeeds when the store has recovered.
 func TestEvictionFailureIsTriedAgain(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)
@@ -145,7 +145,7 @@ func TestEvictionFailureIsTriedAgain(t *testing.T) {
 		w.open()
 		w.after(time.Second)
 		w.close()
-		// A pair found at boot is compared with the store.
+		// A local segment whose marker is found at startup is compared with the store.
 		w.opt.Retention.For = fixed(Rule{Tiered: true})
 		var back atomic.Bool
 		w.store.SetHook(func(_ context.Context, op, key string) error {

@@ -18,8 +18,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// A failing upload is repeated under one key with doubling pauses, logs once a minute,
-// and counts as stalled after a minute.
+// A failing upload is retried under the same key with exponential backoff, logs once a minute, and
+// counts as stalled after a minute.
 func TestBackoff(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.opt.BackoffMax = 2 * time.Second
@@ -63,7 +63,7 @@ func TestBackoff(t *testing.T) {
 		if n := len(w.v.Tombstones()); n != 0 {
 			t.Errorf("an outage left %d tombstones", n)
 		}
-		// Success resets the pause.
+		// Success resets the backoff.
 		failing.Store(true)
 		tries := len(w.puts.times())
 		w.seal("a-0", 20)
@@ -153,7 +153,8 @@ func TestOutageTriesOneAtATime(t *testing.T) {
 	})
 }
 
-// A segment that does not verify is uploaded as it is, once, and said once; those behind it do not wait.
+// A segment that fails verification is uploaded as it is, once, and logged once. Later segments do
+// not wait for it.
 func TestNotWhole(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 3)
@@ -195,7 +196,7 @@ func TestNotWhole(t *testing.T) {
 	})
 }
 
-// A segment without a byte holds nothing back, neither uploads nor evictions, and costs one look.
+// An empty segment blocks neither uploads nor evictions, and is checked only once.
 func TestEmptySegment(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 3)
@@ -215,8 +216,8 @@ func TestEmptySegment(t *testing.T) {
 	})
 }
 
-// A proxy before the store that takes no large body does not end the upload of a segment: it is tried again, it shows, and
-// other partitions go on. Nothing else is sent again.
+// If a proxy in front of the store rejects large bodies, the upload is retried and reported, and
+// other partitions continue. No other object is sent again.
 func TestTooLargeForTheStore(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)
@@ -257,8 +258,8 @@ func TestTooLargeForTheStore(t *testing.T) {
 	})
 }
 
-// An upload waits for the sync of a side file without counting as stalled, and then
-// includes that file.
+// An upload waits for the sync of a sidecar file without counting as stalled, and then includes
+// that file.
 func TestSideFileBeingWritten(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)
@@ -292,7 +293,7 @@ func TestChangedDuringUpload(t *testing.T) {
 		one := make([]byte, 1)
 		_, err := unix.Pread(f.fd, one, 0)
 		w.do(err)
-		f.write(0, one) // the same byte: only the count of changes tells
+		f.write(0, one) // the same byte, so only the change count reveals the write
 		close(g.release)
 		w.after(2 * time.Second)
 		w.want("a-0", "ul")
@@ -356,8 +357,8 @@ func TestDeletedWhileItFails(t *testing.T) {
 	})
 }
 
-// When a failing segment is deleted, the next one inherits neither its pause nor the
-// stalled status.
+// When a failing segment is deleted, the next segment inherits neither its backoff nor the stalled
+// status.
 func TestTheNextOneStartsAfresh(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)

@@ -11,8 +11,8 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// A volume that is full for what the kernel has accepted is looked at regularly, also
-// while nothing may be evicted.
+// A volume that has no space left for write-back is checked periodically, even while nothing may be
+// evicted.
 func TestFullVolumeIsLookedAt(t *testing.T) {
 	disk := tiertest.SmallDisk(t, 0)
 	bubble(t, func(w *world) {

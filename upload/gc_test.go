@@ -11,8 +11,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// The objects of deleted segments stay for the whole grace, and are then deleted in
-// batches.
+// The objects of deleted segments stay for the whole grace period, and are then deleted in batches.
 func TestRetire(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 25)
@@ -24,7 +23,7 @@ func TestRetire(t *testing.T) {
 		w.want("a-0", strings.Repeat("r", 10)+strings.Repeat("u", 15)+"l")
 		objects := len(w.objects())
 		d := w.dir("a-0")
-		for i := range 24 { // remote ones and uploaded ones
+		for i := range 24 { // both remote and uploaded segments
 			w.do(w.v.Unlink(d, filepath.Base(logName("a-0", uint64(i*perSegment)))))
 		}
 		w.after(59*time.Minute + 59*time.Second)
@@ -99,12 +98,13 @@ func TestRetireWaits(t *testing.T) {
 	}
 }
 
-// objects are the keys of all but the signs of life.
+// objects returns all keys except those of heartbeats.
 func (w *world) objects() []string {
 	return slices.DeleteFunc(w.store.Keys(), func(key string) bool { return strings.Contains(key, "/.tierfs/") })
 }
 
-// A tombstone from the future, as after a clock was set back, waits for one grace and no longer. The clock of a bubble is years behind that of the disk.
+// A tombstone with a time in the future, as after the clock was set back, waits for exactly one
+// grace period. The clock of a synctest bubble is years behind the disk's timestamps.
 func TestRetireClockSetBack(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.evicted("a-0")

@@ -10,7 +10,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Each replica looks after what they share: an upload that nobody needs goes when it is old, a ref that somebody removed comes back, and a lost object is uploaded again.
+// Each replica does housekeeping for the shared objects. An unreferenced upload is deleted when it
+// is old enough, a removed reference is recreated, and a lost object is uploaded again.
 func TestHousekeepingShared(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.housekept()

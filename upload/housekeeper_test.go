@@ -15,17 +15,17 @@ import (
 
 const day = 24 * time.Hour
 
-// housekept has the store compared each day.
+// housekept configures a daily comparison with the store.
 func (w *world) housekept() {
 	w.opt.Housekeeping = Housekeeping{
 		Store: w.store, Prefix: "p", Interval: 5 * time.Minute, Requests: 100, SweepInterval: day, MinAge: day, VerifyInterval: day,
 	}
 }
 
-// passes is how often the store was compared.
+// passes returns the number of housekeeping passes so far.
 func (w *world) passes() int { return strings.Count(w.logs.String(), "msg=housekeeping ") }
 
-// orphan puts an upload into the store that nothing names, in the place of the partition's others.
+// orphan puts an unreferenced upload into the store, next to the partition's other objects.
 func (w *world) orphan(dir string) string {
 	w.t.Helper()
 	rec := w.partition(dir).Segments()[0].Record
@@ -35,7 +35,8 @@ func (w *world) orphan(dir string) string {
 	return key
 }
 
-// An orphan goes when it is old enough and its grace is over; a lost object is uploaded again; what a listing costs is in the log.
+// An orphan is deleted when it is old enough and its grace period has ended. A lost object is
+// uploaded again, and the cost of a listing is logged.
 func TestHousekeeping(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.housekept()
@@ -64,7 +65,7 @@ func TestHousekeeping(t *testing.T) {
 	})
 }
 
-// A daemon that ends every hour compares the store once a day all the same.
+// A daemon that is restarted every hour still compares the store once a day.
 func TestHousekeepingAcrossRestarts(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.housekept()
@@ -81,7 +82,7 @@ func TestHousekeepingAcrossRestarts(t *testing.T) {
 	})
 }
 
-// A mount that is busy is left alone, but not for ever.
+// Housekeeping is postponed while the mount is busy, but not indefinitely.
 func TestHousekeepingWaitsForQuiet(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.housekept()
@@ -101,7 +102,7 @@ func TestHousekeepingWaitsForQuiet(t *testing.T) {
 	})
 }
 
-// A pass that has waited for a busy mount begins soon after that gets quiet.
+// A pass that has waited for a busy mount begins soon after the mount becomes idle.
 func TestHousekeepingWhenQuiet(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.housekept()
@@ -139,7 +140,7 @@ func TestHousekeepingCost(t *testing.T) {
 	})
 }
 
-// A clock that was a day ahead has left times in the future. They put nothing off.
+// A clock that was a day ahead has left times in the future. They must not postpone housekeeping.
 func TestHousekeepingClockSetBack(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.housekept()
@@ -155,7 +156,8 @@ func TestHousekeepingClockSetBack(t *testing.T) {
 	})
 }
 
-// A bucket that refuses deletions keeps its orphans, and keeps nobody from anything. They go when it takes deletions again.
+// A bucket that rejects deletions keeps its orphans, but blocks no other work. The orphans are
+// deleted when it accepts deletions again.
 func TestHousekeepingRefused(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.housekept()
@@ -183,7 +185,8 @@ func TestHousekeepingRefused(t *testing.T) {
 	})
 }
 
-// A store that is away, or whose listing fails, is asked again after the interval, and nothing comes of what it did not say.
+// If the store is unreachable or its listing fails, housekeeping retries after the interval, and
+// draws no conclusions from the missing results.
 func TestHousekeepingFails(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.housekept()

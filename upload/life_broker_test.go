@@ -13,9 +13,9 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// What a broker does with its partitions.
+// This file models the broker's operations on its partitions.
 
-// pick draws one of some; with none there is nothing to do.
+// pick draws one element. If there are none, the action is skipped.
 func pick[T any](t *rapid.T, what string, from []T) T {
 	if len(from) == 0 {
 		t.Skip("nothing there")
@@ -39,7 +39,7 @@ func (m *life) name(t *rapid.T, dir string, ok func(string) bool) string {
 
 func isLog(name string) bool { return strings.HasSuffix(name, ".log") }
 
-// once gives a directory a name that it never had.
+// once returns a name for a directory that has not been used before.
 func (m *life) once(dir, suffix string) string {
 	m.serial++
 	return fmt.Sprintf("%s.%032x%s", dir, m.serial, suffix)
@@ -51,7 +51,7 @@ func (m *life) newPartition(path string, start uint64) {
 	m.create(path, lifeName(start, ".log"), &lifeFile{})
 }
 
-// last is a partition's active segment.
+// last returns a partition's active segment.
 func (m *life) last(dir string) (start uint64, f *lifeFile) {
 	starts := m.tree[dir].starts()
 	if len(starts) == 0 {
@@ -82,7 +82,7 @@ func (m *life) append(t *rapid.T) {
 	m.appendTo(m.partition(t), rapid.IntRange(1, 3).Draw(t, "batches"))
 }
 
-// rollAt seals a partition's active segment. An empty one is not rolled.
+// rollAt seals a partition's active segment, unless the segment is empty.
 func (m *life) rollAt(dir string) {
 	start, f := m.last(dir)
 	next := f.next(start)
@@ -109,8 +109,8 @@ func (m *life) grow(t *rapid.T) {
 	}
 }
 
-// checkpoint writes both files as Kafka does, for the recovery point and the high
-// watermark; the second lies behind the first here and there.
+// checkpoint writes Kafka's checkpoint files for the recovery point and the high watermark. The
+// high watermark sometimes lags behind the recovery point.
 func (m *life) checkpoint() {
 	var points, marks []string
 	for i, dir := range m.tree.paths(living) {
@@ -132,7 +132,7 @@ func (m *life) checkpoint() {
 	m.replace("replication-offset-checkpoint", marks)
 }
 
-// replace writes a checkpoint file anew.
+// replace rewrites a checkpoint file.
 func (m *life) replace(name string, lines []string) {
 	if m.tree[""].files[name+".tmp"] != nil {
 		m.unlink("", name+".tmp")
@@ -142,7 +142,7 @@ func (m *life) replace(name string, lines []string) {
 	m.rename("", name+".tmp", name)
 }
 
-// discard renames a segment and what is beside it.
+// discard renames a segment and its sidecar files.
 func (m *life) discard(dir string, start uint64) {
 	for _, suffix := range []string{".log", ".timeindex"} {
 		if m.tree[dir].files[lifeName(start, suffix)] != nil {
@@ -151,7 +151,7 @@ func (m *life) discard(dir string, start uint64) {
 	}
 }
 
-// deleteOldest is retention, or a call to delete records.
+// deleteOldest models the broker's retention, or a DeleteRecords request.
 func (m *life) deleteOldest(t *rapid.T) {
 	dir := m.partition(t)
 	starts := m.tree[dir].starts()
@@ -167,8 +167,8 @@ func leftover(name string) bool {
 	return strings.HasSuffix(name, ".deleted") || strings.HasSuffix(name, ".cleaned") || strings.HasPrefix(name, "backup")
 }
 
-// purge unlinks what was renamed to go, and whole directories. The broker closes a
-// file before it unlinks it; here it may come later.
+// purge unlinks the files that were renamed for deletion, and whole directories. The broker closes
+// a file before it unlinks it, but here the close may come later.
 func (m *life) purge(t *rapid.T) {
 	closes := rapid.Bool().Draw(t, "close first")
 	dir := pick(t, "directory", m.tree.paths(nil))
@@ -216,7 +216,7 @@ func (m *life) makeTopic(t *rapid.T) {
 	t.Skip("all are there")
 }
 
-// truncate is a follower that goes back to an offset: a batch's start, or all of it.
+// truncate models a follower that truncates its log, to the start of a batch or entirely.
 func (m *life) truncate(t *rapid.T) {
 	dir := m.partition(t)
 	starts := m.tree[dir].starts()
@@ -237,8 +237,8 @@ func (m *life) truncate(t *rapid.T) {
 	m.checkpoint()
 }
 
-// overwrite changes a few bytes of a file that the broker should leave alone: to
-// others, or to what they are.
+// overwrite overwrites a few bytes of a file that the broker should leave alone, with different or
+// identical bytes.
 func (m *life) overwrite(t *rapid.T) {
 	dir := pick(t, "directory", m.tree.paths(nil))
 	h := m.handle(dir, m.name(t, dir, isLog))
@@ -256,8 +256,8 @@ func (m *life) overwrite(t *rapid.T) {
 	}
 }
 
-// inEpoch reports whether a byte of a segment is of a batch's leader epoch. No checksum covers that, and a higher one says to a restore that the
-// segments behind were cut off.
+// inEpoch reports whether a byte of a segment belongs to a batch's leader epoch. No checksum covers
+// that field, and a higher epoch tells a restore that the later segments were truncated.
 func inEpoch(log []byte, off int) bool {
 	for at := 0; at+12 <= off; at += 12 + int(binary.BigEndian.Uint32(log[at+8:])) {
 		if off < at+16 {
@@ -274,7 +274,7 @@ func (m *life) link(t *rapid.T) {
 	m.hardLink(dir, m.name(t, dir, isLog), fmt.Sprintf("backup-%d", m.serial))
 }
 
-// moveAway renames a replica's directory that is no longer wanted, or takes it back.
+// moveAway renames the directory of a replica that is no longer wanted, or undoes the rename.
 func (m *life) moveAway(t *rapid.T) {
 	dir := pick(t, "directory", m.tree.paths(func(p string) bool { return living(p) || strings.HasSuffix(p, "-stray") }))
 	if living(dir) {
@@ -290,7 +290,7 @@ func (m *life) moveAway(t *rapid.T) {
 
 func future(path string) bool { return strings.HasSuffix(path, "-future") }
 
-// copyReplica writes a replica anew in another directory.
+// copyReplica copies a replica into another directory.
 func (m *life) copyReplica(t *rapid.T) {
 	if len(m.tree.paths(future)) > 1 {
 		t.Skip("enough of them")
@@ -305,7 +305,7 @@ func (m *life) copyReplica(t *rapid.T) {
 	}
 }
 
-// swapReplica takes the copy for the replica.
+// swapReplica replaces the replica with its copy.
 func (m *life) swapReplica(t *rapid.T) {
 	dir := pick(t, "copy", m.tree.paths(future))
 	home, _, _ := strings.Cut(dir, ".")
@@ -315,8 +315,8 @@ func (m *life) swapReplica(t *rapid.T) {
 	m.renameDir(dir, home)
 }
 
-// compact writes a sealed segment anew with some of its batches and swaps it in: with
-// the old one out of the way first, or over it.
+// compact rewrites a sealed segment with some of its batches, and swaps the new file in. It either
+// renames the old file first, or renames over it.
 func (m *life) compact(t *rapid.T) {
 	if rapid.IntRange(0, 2).Draw(t, "rarely") > 0 {
 		t.Skip("most topics are not compacted")
@@ -346,7 +346,7 @@ func (m *life) compact(t *rapid.T) {
 	m.rename(dir, log+".swap", log)
 }
 
-// recover is what the broker does first after a start.
+// recover models the broker's log recovery.
 func (m *life) recover() {
 	for _, dir := range m.tree.paths(nil) {
 		for _, name := range sortedNames(m.tree[dir]) {

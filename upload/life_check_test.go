@@ -20,14 +20,14 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// check holds everything against the model, after whatever happened.
+// check compares the volume with the model after an action.
 func (m *life) check() {
 	if err := m.agrees(); err != nil {
 		m.fail("%v", err)
 	}
 }
 
-// agrees says what is not as it must be.
+// agrees returns an error if the volume differs from the model.
 func (m *life) agrees() error {
 	if err := m.list("", slices.Collect(maps.Keys(m.tree))); err != nil {
 		return err
@@ -50,7 +50,7 @@ func (m *life) agrees() error {
 	return nil
 }
 
-// list holds a directory's listing against its files and the directories in it.
+// list compares a directory's listing with the model's files and subdirectories.
 func (m *life) list(path string, dirs []string) error {
 	want := dirs
 	for name := range m.tree[path].files {
@@ -134,7 +134,7 @@ func (m *life) agreesName(d tier.Dir, name string, f *lifeFile) (tier.State, err
 	return e.File.State(), m.agreesFile("", e.File, fd, f)
 }
 
-// agreesFile reads a file and looks at the object that its record names.
+// agreesFile reads a file and checks the object that its marker names.
 func (m *life) agreesFile(what string, file *tier.File, fd int, f *lifeFile) error {
 	if file.State() == tier.Quarantined {
 		return fmt.Errorf("%s is quarantined", what)
@@ -165,7 +165,7 @@ func (m *life) agreesFile(what string, file *tier.File, fd int, f *lifeFile) err
 	return nil
 }
 
-// uploadName names an upload as the end of its keys does.
+// uploadName returns the name of an upload as it appears at the end of its keys.
 func uploadName(rec marker.Record) string {
 	return fmt.Sprintf("/%s/%020d-%s", rec.Incarnation, rec.Start, rec.UploadID)
 }
@@ -179,7 +179,7 @@ func (m *life) objectOf(rec marker.Record) string {
 	return "none"
 }
 
-// mayBeRemote says why a segment must not have been evicted.
+// mayBeRemote returns an error if a segment should not have been evicted.
 func (m *life) mayBeRemote(path, name string, held bool) error {
 	d := m.tree[path]
 	start, suffix, ok := segment.ParseStem(name)
@@ -204,8 +204,8 @@ func (m *life) mayBeRemote(path, name string, held bool) error {
 	return nil
 }
 
-// bound is the offset below which both checkpoints on disk let a partition's segments
-// go.
+// bound returns the offset below which both checkpoints on disk allow a partition's segments to be
+// evicted.
 func (m *life) bound(path string) uint64 {
 	own, _, _ := strings.Cut(path, ".") // a moving partition's copy has its checkpoints
 	topic, number, _ := strings.Cut(own, "-")
@@ -218,7 +218,7 @@ func (m *life) bound(path string) uint64 {
 	return bound
 }
 
-// quiesce lets everything come to an end: the store has exactly what is live then.
+// quiesce lets all pending work finish. The store must then contain exactly the live objects.
 func (m *life) quiesce() {
 	m.fuse = -1
 	m.clear()
@@ -231,7 +231,7 @@ func (m *life) quiesce() {
 	}
 	m.under = nil
 	for range 3 {
-		time.Sleep(time.Minute) // pauses after failures
+		time.Sleep(time.Minute) // backoff after failures
 		m.uploadAll()
 	}
 	m.sweep()
@@ -250,7 +250,7 @@ func (m *life) quiesce() {
 	}
 }
 
-// exact says what the store has that nothing names, and what waits for nothing.
+// exact returns an error if the store has unreferenced objects, or if work is needlessly pending.
 func (m *life) exact() error {
 	live := map[string]bool{}
 	note := func(f *tier.File) {
@@ -294,7 +294,7 @@ func (m *life) exact() error {
 	return nil
 }
 
-// registered says after a start whether intents are left, or incarnations of nothing.
+// registered returns an error if intents or unused incarnations remain after startup.
 func (m *life) registered() error {
 	intents, err := os.ReadDir(m.path + "/src/.tierfs/intents")
 	if err != nil {
@@ -308,7 +308,8 @@ func (m *life) registered() error {
 		return err
 	}
 	var used strings.Builder
-	used.WriteString(strings.Join(m.store.Keys(), " ")) // a restored partition may have several, and files that are no segments any more name them
+	// a restored partition may have several incarnations, which former segments still name
+	used.WriteString(strings.Join(m.store.Keys(), " "))
 	for _, t := range m.v.Tombstones() {
 		used.WriteString(t.Record.Incarnation.String())
 	}
@@ -329,7 +330,7 @@ func (m *life) registered() error {
 	return nil
 }
 
-// complete says which sealed segment was not uploaded though it could have been.
+// complete returns an error if a sealed segment was not uploaded although it could have been.
 func (m *life) complete() error {
 	for _, p := range m.v.Partitions() {
 		d := m.tree[p.Path()]
@@ -345,7 +346,7 @@ func (m *life) complete() error {
 				return fmt.Errorf("the catalog has a segment %s/%d", p.Path(), s.Start)
 			}
 			if f.garbage || len(f.data) == 0 {
-				break // those behind wait, too
+				break // later segments wait too
 			}
 			if !s.Active && s.State == tier.Local {
 				return fmt.Errorf("%s/%d was never uploaded", p.Path(), s.Start)

@@ -14,7 +14,7 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// What a broker's system calls become, each as package fs does it.
+// This file maps the broker's system calls to calls of tier, as package fs does.
 
 // in opens a directory for one use.
 func (m *life) in(path string, use func(d tier.Dir) error) error {
@@ -39,7 +39,7 @@ func (m *life) mkdir(path string) {
 	m.tree[path] = &lifeDir{files: map[string]*lifeFile{}}
 }
 
-// create makes a file with bytes and leaves it open if it is a segment.
+// create creates a file with the given content, and leaves it open if it is a segment.
 func (m *life) create(dir, name string, f *lifeFile) {
 	empty, data := *f, f.data
 	empty.data = nil
@@ -107,7 +107,7 @@ func (m *life) close(h *lifeHandle) {
 	h.file.Release()
 }
 
-// mutate is a change of a file's bytes. It may fail while the store does.
+// mutate changes a file's content. It may fail while the store is failing.
 func (m *life) mutate(what string, h *lifeHandle, kind tier.Mutation, change func() error, after func()) error {
 	if h.file.State() == tier.Remote {
 		m.seen[what+" into a remote segment"]++
@@ -153,8 +153,8 @@ func (m *life) unlink(dir, name string) {
 	}, func() { m.tree[dir].remove(name) })
 }
 
-// rename moves a file in its directory. Over another one it may, when it is killed,
-// leave that one gone and the file where it was.
+// rename renames a file within its directory. A kill during a rename over another file may leave
+// the target removed and the source in place.
 func (m *life) rename(dir, from, to string) {
 	d := m.tree[dir]
 	moved := func() {

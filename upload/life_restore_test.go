@@ -12,8 +12,9 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// loseDisk restores the volume into an empty directory, and holds every segment that the store had against the model. What was not uploaded is lost.
-// It reports whether there was anything to restore.
+// loseDisk restores the volume into an empty directory, and compares every segment that the store
+// had with the model. Segments that were not uploaded are lost. loseDisk reports whether there was
+// anything to restore.
 func (m *life) loseDisk() bool {
 	type segment struct {
 		dir   string
@@ -60,11 +61,12 @@ func (m *life) loseDisk() bool {
 	return true
 }
 
-// takeRestored makes the model that of the restored directory, so that the life can go on. A segment that the model had keeps its batches.
+// takeRestored resets the model to the restored directory, so that the run can continue. A segment
+// that the model had keeps its batches.
 func (m *life) takeRestored() {
 	if !m.v.Housekeeping().Taken.IsZero() { // something was left out
 		m.spared = m.store.Keys()
-		m.clear() // time passes: what is put from here on is newer than the restore
+		m.clear() // advances the clock, so that later uploads are newer than the restore
 	}
 	known := map[string]lifeFile{}
 	for _, d := range m.tree {
@@ -87,7 +89,8 @@ func (m *life) takeRestored() {
 			return err
 		}))
 		for _, name := range sortedNames(d) {
-			if strings.HasSuffix(name, ".index") { // the model's broker has none, and one that outlives its segment is a hole
+			// the model's broker has none, and one that outlives its segment is a hole
+			if strings.HasSuffix(name, ".index") {
 				m.unlink(path, name)
 				continue
 			}
@@ -107,8 +110,9 @@ func (m *life) takeRestored() {
 	}
 }
 
-// hasCopy reports whether the volume has another directory of a partition: one that is being moved here, or deleted. Brokers make such a copy in
-// another log directory, so no restore has to choose between the two.
+// hasCopy reports whether the volume has another directory of a partition: one that is being moved
+// here, or deleted. Brokers make such a copy in another log directory, so no restore has to choose
+// between the two.
 func (m *life) hasCopy(path string) bool {
 	return len(m.tree.paths(func(other string) bool { return strings.HasPrefix(other, path+".") })) > 0
 }

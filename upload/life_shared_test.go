@@ -21,8 +21,11 @@ import (
 // sharedSegments is how many sealed segments each replica begins with.
 const sharedSegments = 5
 
-// TestSharedLife leads three replicas of a partition through any sequence of what parts them: each is away for a while, deletes segments when the others do not, has other
-// bytes than they have, and meets a store that fails. Whatever one of them does, each has the objects of all that it has stored. When all have deleted everything, nothing is left.
+// TestSharedLife runs three replicas of a partition through random sequences of events that make
+// them diverge. A replica goes offline for a while, deletes segments before the others, has
+// different bytes, or meets a failing store. Whatever one replica does, each must keep the objects
+// of all segments that it has uploaded. When all replicas have deleted everything, the store must
+// be empty.
 func TestSharedLife(t *testing.T) {
 	lives := uint64(5)
 	if os.Getenv("TIERFS_SOAK") != "" {
@@ -46,7 +49,7 @@ type sharedLife struct {
 	*world
 	random *rand.Rand
 	all    []*world
-	away   atomic.Bool // the store
+	away   atomic.Bool // the store is unreachable
 	did    []string
 }
 
@@ -94,7 +97,7 @@ func (l *sharedLife) live() {
 	}
 }
 
-// act has something happen to one of the replicas, or to the store.
+// act applies a random event to one of the replicas, or to the store.
 func (l *sharedLife) act(p *world) {
 	waits := []time.Duration{time.Second, time.Minute, 5 * time.Minute, 11 * time.Minute, 30 * time.Minute, 2 * time.Hour}
 	what := l.random.IntN(10)
@@ -115,7 +118,8 @@ func (l *sharedLife) act(p *world) {
 		for _, s := range p.partition("a-0").Segments() {
 			if !s.Active && (s.State == tier.Local || s.State == tier.Uploaded) {
 				f := p.edit("a-0", s.Name())
-				f.write(12, []byte{0, 0, 0, byte(1 + l.random.IntN(3))}) // the leader epoch of the first batch, which its checksum does not cover
+				// the leader epoch of the first batch, which its checksum does not cover
+				f.write(12, []byte{0, 0, 0, byte(1 + l.random.IntN(3))})
 				f.close()
 				l.note(p, "writes into "+s.Name())
 				break
@@ -143,7 +147,8 @@ func (l *sharedLife) note(p *world, what string) {
 	l.did = append(l.did, string(rune('a'+slices.Index(l.all, p)))+" "+what)
 }
 
-// check looks for the object of each segment that a record names. It has the segment's bytes, but for the epoch of a leader.
+// check verifies the object of each segment that has a marker. The object must have the segment's
+// bytes, except for leader epochs.
 func (l *sharedLife) check() {
 	synctest.Wait() // a replica that has just come back may be evicting
 	for _, p := range l.all {

@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/rapidtest"
 )
 
-// lifeTime is how long the model looks for a life that goes wrong.
+// lifeTime returns how long the test searches for a failing run.
 func lifeTime() time.Duration {
 	if os.Getenv("TIERFS_SOAK") != "" {
 		return 10 * time.Minute
@@ -18,16 +18,16 @@ func lifeTime() time.Duration {
 	return 20 * time.Second
 }
 
-// enoughLives is how many lives meet everything that is looked for, except by a very rare chance.
+// enoughLives is the number of runs that almost certainly covers all required events.
 const enoughLives = 300
 
-// TestLife leads a few partitions of one volume through any sequence of what a
-// broker does to its files, what the background does with them, what becomes of the
-// store, kills at a named step, and restarts. After each of them every file is what
-// the broker made of it, and at the end the store has exactly what is live. Then the disk is lost, all that had been uploaded comes back,
-// and the life goes on with that.
+// TestLife is a model-based test. It runs a few partitions of one volume through random sequences
+// of broker operations, background operations, store faults, kills at named steps, and restarts.
+// After each action every file must match the model, and at the end the store must contain exactly
+// the live objects. The disk is then lost, everything that was uploaded is restored, and the run
+// continues on the restored volume.
 func TestLife(t *testing.T) {
-	rapidtest.Checks(t, "10") // so that it looks at the clock more often
+	rapidtest.Checks(t, "10") // so that the time limit is checked more often
 	seen, lives := map[string]int{}, 0
 	for began := time.Now(); ; {
 		lives += 10
@@ -44,7 +44,7 @@ func TestLife(t *testing.T) {
 				}
 			})
 		})
-		// A busy machine may need longer until everything has been met.
+		// A busy machine may need longer to cover all required events.
 		took := time.Since(began)
 		if missing := unseen(seen); took >= lifeTime() && (len(missing) == 0 || took >= 5*lifeTime()) {
 			t.Log(lives, seen, missing)
@@ -56,7 +56,7 @@ func TestLife(t *testing.T) {
 	}
 }
 
-// unseen is what has to happen in some life and did not.
+// unseen returns the required events that have not occurred in any run.
 func unseen(seen map[string]int) (missing []string) {
 	for _, what := range []string{"evicted", "object deleted", "write into a remote segment", "unlinked while open and remote", "killed", "orphan swept", "restored"} {
 		if seen[what] == 0 {
@@ -66,7 +66,7 @@ func unseen(seen map[string]int) (missing []string) {
 	return missing
 }
 
-// actions are all that can happen. What happens more often has several names.
+// actions returns all possible actions. Actions that should occur more often have several names.
 func (m *life) actions() map[string]func(*rapid.T) {
 	actions := map[string]func(*rapid.T){
 		"append":           m.append,

@@ -17,10 +17,10 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// What the background does, each thing to its end before the next: the loops decide
-// nothing but when.
+// This file runs the background operations sequentially. That is sufficient because the loops
+// decide only when an operation runs.
 
-// lifeUpload is an upload that the broker overtakes.
+// lifeUpload is an upload that is interleaved with broker operations.
 type lifeUpload struct {
 	proof *tier.Proof
 	up    *tier.Upload
@@ -36,12 +36,12 @@ func (u *lifeUpload) close() {
 	}
 }
 
-// background does one thing for which nothing that the broker sees may change.
+// background runs an operation that must not change anything that the broker sees.
 func (m *life) background(what string, run func() error) {
 	m.tolerate(what, m.try(what, run))
 }
 
-// tolerate ends the life for an error that nothing explains.
+// tolerate fails the run for an unexpected error.
 func (m *life) tolerate(what string, err error) {
 	refused, notWhole := (*tier.Refused)(nil), (*tier.NotWhole)(nil)
 	switch {
@@ -84,8 +84,8 @@ func (m *life) segment(t *rapid.T, ok func(tier.Segment) bool) (*tier.Partition,
 	return p, s
 }
 
-// uploadNext is one turn of a partition's lane, as the uploader starts and ends it;
-// false: the lane has nothing to do now.
+// uploadNext runs the next upload of a partition's queue, as the uploader does. It returns false if
+// the queue has nothing to do now.
 func (m *life) uploadNext(p *tier.Partition) bool {
 	u := m.b.uploader
 	if !m.b.mayAct() {
@@ -103,7 +103,7 @@ func (m *life) uploadNext(p *tier.Partition) bool {
 		l.interrupted = nil
 		u.interrupted--
 	}
-	l.busy, l.waiting = true, 1 // nothing is proved ahead: that would be another goroutine
+	l.busy, l.waiting = true, 1 // disables early verification, which would use another goroutine
 	u.running++
 	m.background("upload", func() error {
 		r := u.runAttempt(context.Background(), l, a)
@@ -135,7 +135,8 @@ func (m *life) uploadAll() {
 	}
 }
 
-// lookAtGone has the uploader look once more at the partitions that were deleted: the watch names those, too.
+// lookAtGone makes the uploader refresh the deleted partitions once more, because the watch also
+// reports them.
 func (m *life) lookAtGone() {
 	u := m.b.uploader
 	gone := slices.SortedFunc(maps.Keys(u.queues), func(a, b *tier.Partition) int { return strings.Compare(a.Path(), b.Path()) })
@@ -199,13 +200,13 @@ func (m *life) uploadStep(t *rapid.T) {
 	}
 }
 
-// evict asks for any segment, whether it may go or not.
+// evict tries to evict a random segment, whether it is evictable or not.
 func (m *life) evict(t *rapid.T) {
 	p, s := m.segment(t, nil)
 	m.background("evict", func() error { return m.v.Evict(context.Background(), p, s) })
 }
 
-// evictBackwards asks for all segments, in the order in which the fewest may go.
+// evictBackwards tries to evict all segments, in the order in which the fewest are evictable.
 func (m *life) evictBackwards(*rapid.T) {
 	for _, p := range m.v.Partitions() {
 		for _, s := range slices.Backward(p.Segments()) {
@@ -214,7 +215,8 @@ func (m *life) evictBackwards(*rapid.T) {
 	}
 }
 
-// undermine makes one segment local below others that are uploaded, and asks for these.
+// undermine makes a segment local that precedes uploaded segments, and tries to evict those
+// segments.
 func (m *life) undermine(t *rapid.T) {
 	m.uploadAll()
 	m.overwrite(t)
@@ -230,7 +232,7 @@ func (m *life) evictByRule(r Rule) {
 	m.b.opt.Retention = keepAll()
 }
 
-// tierOut makes everything remote that may be.
+// tierOut evicts every evictable segment.
 func (m *life) tierOut(*rapid.T) {
 	m.checkpoint()
 	m.uploadAll()
@@ -242,7 +244,7 @@ func (m *life) rehydrate(t *rapid.T) {
 	m.background("rehydrate", func() error { return m.v.Rehydrate(context.Background(), s.File) })
 }
 
-// retire lets time pass, and deletes what is due.
+// retire advances the clock and deletes the objects that are due.
 func (m *life) retire(wait time.Duration) {
 	time.Sleep(wait)
 	m.background("retire", func() error {
@@ -251,7 +253,7 @@ func (m *life) retire(wait time.Duration) {
 	})
 }
 
-// sweepOne has housekeeping find something, or nothing.
+// sweepOne runs a housekeeping scenario, in which there may or may not be anything to find.
 func (m *life) sweepOne(t *rapid.T) {
 	switch rapid.IntRange(0, 3).Draw(t, "what there is to find") {
 	case 0:
@@ -263,7 +265,8 @@ func (m *life) sweepOne(t *rapid.T) {
 	}
 }
 
-// latePut has an upload in the store that nobody knows of any more, in the place of one that was there.
+// latePut simulates a delayed PUT. It puts an unreferenced upload into the store, in the place of
+// an earlier upload.
 func (m *life) latePut(t *rapid.T) {
 	var there []string
 	for _, key := range m.store.Keys() {
@@ -277,13 +280,13 @@ func (m *life) latePut(t *rapid.T) {
 	key := pick(t, "beside", there)
 	key = key[:strings.LastIndexByte(key, '-')]
 	weather := m.weather
-	m.weather = fair // it was on its way
+	m.weather = fair // the request was already in flight
 	defer func() { m.weather = weather }()
 	m.serial++
 	m.must("put late", m.store.Put(context.Background(), fmt.Sprintf("%s-%016x.log", key, m.serial), objstore.BytesBody([]byte("late")), objstore.PutOptions{}))
 }
 
-// sweep compares the whole store with the records, and takes even the youngest orphans.
+// sweep compares the whole store with the markers, and deletes even the youngest orphans.
 func (m *life) sweep() {
 	time.Sleep(time.Second)
 	m.background("sweep", func() error {
@@ -307,7 +310,8 @@ func (m *life) compare() (sweep.Result, error) {
 	}, "")
 }
 
-// lose takes the object of a segment that is still local, and has the store compared before anybody else looks.
+// lose deletes the object of a segment that is still local, and runs housekeeping before any other
+// operation can notice.
 func (m *life) lose(t *rapid.T) {
 	if m.weather != fair || m.fuse >= 0 || m.v.Owner() != nil {
 		t.Skip("other things go wrong")

@@ -17,11 +17,12 @@ type lifeFile struct {
 	names   int
 	batches []lifeBatch // of a segment
 	garbage bool        // a segment that is not what a broker writes
-	// mtime is what the broker saw last; zero: it has changed the file since.
+	// mtime is the modification time that the broker saw last. It is zero if the broker has changed
+	// the file since.
 	mtime unix.Timespec
 }
 
-// lifeBatch is the end of a batch: in the file, and the offset behind it.
+// lifeBatch is the end of a batch: its position in the file, and the next offset.
 type lifeBatch struct {
 	at   int
 	next uint64
@@ -33,11 +34,10 @@ type lifeDir struct {
 	never bool // a compaction was seen
 }
 
-// lifeTree is the volume as the broker made it, by path of the directory; "" is the
-// root.
+// lifeTree is the model of the volume, by directory path. "" is the root.
 type lifeTree map[string]*lifeDir
 
-// save remembers the tree and everything in it. What it returns brings it back.
+// save takes a snapshot of the tree, and returns a function that restores it.
 func (t lifeTree) save() func() {
 	dirs := maps.Clone(t)
 	was := map[*lifeDir]lifeDir{}
@@ -60,7 +60,7 @@ func (t lifeTree) save() func() {
 	}
 }
 
-// paths are those of the directories that hold partitions, in order.
+// paths returns the sorted paths of the partition directories.
 func (t lifeTree) paths(ok func(path string) bool) []string {
 	var out []string
 	for _, p := range slices.Sorted(maps.Keys(t)) {
@@ -74,7 +74,7 @@ func (t lifeTree) paths(ok func(path string) bool) []string {
 // living reports whether a directory is a partition that the broker serves.
 func living(path string) bool { return !strings.Contains(path, ".") }
 
-// starts are those of the segments in a directory, in order.
+// starts returns the sorted base offsets of the segments in a directory.
 func (d *lifeDir) starts() []uint64 {
 	var out []uint64
 	for name := range d.files {
@@ -90,7 +90,7 @@ func lifeName(start uint64, suffix string) string { return fmt.Sprintf("%020d%s"
 
 func (d *lifeDir) segment(start uint64) *lifeFile { return d.files[lifeName(start, ".log")] }
 
-// next is the offset behind a segment's last batch.
+// next returns the offset after a segment's last batch.
 func (f *lifeFile) next(start uint64) uint64 {
 	if len(f.batches) == 0 {
 		return start
@@ -104,7 +104,7 @@ func (f *lifeFile) put(data []byte) {
 	f.mtime = unix.Timespec{}
 }
 
-// cut shortens a segment.
+// cut truncates a segment.
 func (f *lifeFile) cut(size int) {
 	f.put(f.data[:size:size])
 	f.batches = slices.DeleteFunc(slices.Clone(f.batches), func(b lifeBatch) bool { return b.at > size })

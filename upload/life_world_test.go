@@ -22,24 +22,24 @@ import (
 
 const (
 	lifeGrace = time.Hour
-	lifeStep  = time.Minute // how long the broker waits for what needs the store
+	lifeStep  = time.Minute // how long the broker waits for an operation that needs the store
 )
 
 // The states of the store.
 const (
 	fair     = iota
-	away     // nothing works
-	slow     // everything takes its time
-	deaf     // what is put and deleted is, but the answer is lost
-	stubborn // nothing may be deleted
+	away     // all requests fail
+	slow     // all requests are slow
+	deaf     // PUT and DELETE take effect, but the response is lost
+	stubborn // deletions are rejected
 	weathers
 )
 
-// life is a volume, with what must be in it.
+// life is one run of the model-based test: a volume and its expected content.
 type life struct {
 	t     *rapid.T
-	seen  map[string]int // what has happened in this life and others
-	path  string         // of the source and the cache
+	seen  map[string]int // counts the events of this run and of others
+	path  string         // of the backing directory and the cache
 	root  int
 	store *sim.Store
 	cache *chunkcache.Cache
@@ -49,14 +49,14 @@ type life struct {
 	logs  syncBuffer
 
 	weather int
-	fuse    int    // steps until the next kill; negative: none
-	fuseIn  string // the operation whose steps count; empty: each
-	bootToo int    // steps until a kill in the start behind it
+	fuse    int    // steps until the next kill; negative if none is planned
+	fuseIn  string // the operation whose steps count; empty for all
+	bootToo int    // steps until a kill during the following startup
 
 	tree    lifeTree
 	handles []*lifeHandle
 	under   []*lifeUpload
-	remote  map[*lifeFile]bool // evicted when last looked at
+	remote  map[*lifeFile]bool // evicted as of the last check
 	spared  []string           // keys that the sweep has to leave after a restore
 	serial  int                // names that are used once
 }
@@ -68,7 +68,7 @@ type lifeHandle struct {
 	inode *lifeFile
 }
 
-// killed is what a step throws when tierfs is killed there.
+// killed is the panic value of a step at which tierfs is killed.
 type killed struct{}
 
 func newLife(t *rapid.T, seen map[string]int) *life {
@@ -114,8 +114,8 @@ func (m *life) end() {
 	_ = os.RemoveAll(m.path)
 }
 
-// must ends the life when something has failed that cannot. What is said must be
-// the same when the same happens again, so that the life can be shortened.
+// must fails the run on an error. The message must be deterministic, so that rapid can shrink the
+// run.
 func (m *life) must(what string, err error) {
 	m.t.Helper()
 	if err != nil {
@@ -131,7 +131,7 @@ func (m *life) fail(format string, args ...any) {
 	m.t.Fatalf(format, args...)
 }
 
-// below lists everything in the source.
+// below lists everything in the backing directory.
 func (m *life) below() string {
 	var out strings.Builder
 	_ = filepath.WalkDir(m.path+"/src", func(path string, d os.DirEntry, err error) error {
@@ -144,7 +144,7 @@ func (m *life) below() string {
 	return out.String() + strings.Join(m.store.Keys(), "\n")
 }
 
-// before is the store's weather before it does something.
+// before injects the store's faults before a request is executed.
 func (m *life) before(ctx context.Context, op, _ string) error {
 	switch {
 	case m.weather == away:
@@ -160,7 +160,7 @@ func (m *life) before(ctx context.Context, op, _ string) error {
 	return nil
 }
 
-// after is the weather of the answers.
+// after injects the store's faults into responses.
 func (m *life) after(_ context.Context, op, key string) error {
 	if op == "delete" && strings.HasSuffix(key, ".log") {
 		m.seen["object deleted"]++
@@ -175,13 +175,13 @@ func (m *life) changeWeather(t *rapid.T) {
 	m.weather = rapid.IntRange(away, weathers-1).Draw(t, "weather")
 }
 
-// clear ends what the store suffers from, and waits until nobody remembers it.
+// clear ends the store's faults, and waits until their effects have expired.
 func (m *life) clear() {
 	m.weather = fair
 	time.Sleep(time.Minute)
 }
 
-// arm lets tierfs be killed at one of the steps to come.
+// arm schedules a kill of tierfs at one of the following steps.
 func (m *life) arm(t *rapid.T) {
 	m.fuseIn = rapid.SampledFrom([]string{
 		"", "upload", "evict", "rehydrate", "mutate", "truncate", "unlink", "rename", "rmdir", "retire", "mint", "partition", "sweep",
@@ -204,7 +204,7 @@ func (m *life) step(name string) {
 	m.fuse = max(m.fuse-1, -1)
 }
 
-// start opens the source as a mount does.
+// start opens the backing directory as a mount does.
 func (m *life) start() {
 	var err error
 	m.root, err = unix.Open(m.path+"/src", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -257,7 +257,7 @@ func (m *life) stop() {
 	_ = unix.Close(m.root)
 }
 
-// closeLeft closes what a start that was killed has left open of the volume's state.
+// closeLeft closes the volume's state files that a killed startup has left open.
 func (m *life) closeLeft() {
 	fds, err := os.ReadDir("/proc/self/fd")
 	m.must("list descriptors", err)
@@ -283,7 +283,7 @@ func (m *life) restart(t *rapid.T) {
 	m.recover()
 }
 
-// again starts tierfs after a kill, which may be killed on the way.
+// again starts tierfs after a kill. The startup itself may be killed.
 func (m *life) again() {
 	m.fuse, m.bootToo, m.fuseIn = m.bootToo, -1, ""
 	m.stop()
@@ -295,7 +295,7 @@ func (m *life) again() {
 	m.fuse = -1
 }
 
-// dies runs something up to the kill.
+// dies calls run, and reports whether it was killed.
 func (m *life) dies(run func()) (died bool) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -309,16 +309,16 @@ func (m *life) dies(run func()) (died bool) {
 	return false
 }
 
-// untilKilled runs an action, and what comes after a kill in it.
+// untilKilled runs an action, and recovers if the action is killed.
 func (m *life) untilKilled(act func()) {
 	if m.dies(act) {
 		m.recover()
 	}
 }
 
-// try does one thing and then has it in the model. If tierfs is killed on the way, the
-// thing has happened or not, or one of what else it may have left; the broker, which
-// loses its files, does not go on with what it was about.
+// try runs an operation and then applies it to the model. If tierfs is killed meanwhile, the
+// operation may have happened, not have happened, or have left one of its other permitted states.
+// The broker loses its open files, and does not continue its action.
 func (m *life) try(what string, run func() error, after ...func()) error {
 	var err error
 	if !m.dies(func() { err = run() }) {
@@ -349,7 +349,7 @@ func (m *life) try(what string, run func() error, after ...func()) error {
 	panic(killed{})
 }
 
-// do is try for what must not fail.
+// do is try for an operation that must not fail.
 func (m *life) do(what string, run func() error, after ...func()) {
 	m.must(what, m.try(what, run, after...))
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// TestRateOfRunningUpload guards that a new bandwidth holds for what is being uploaded, too.
+// A new bandwidth limit also applies to uploads in flight.
 func TestRateOfRunningUpload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLimiter(minPiece)

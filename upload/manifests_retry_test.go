@@ -8,7 +8,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// The volume's own manifest is tried again after a failure, although no partition changes any more.
+// The volume manifest is retried after a failure, even if no partition changes again.
 func TestVolumeManifestFails(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)

@@ -19,7 +19,7 @@ import (
 
 const manifestPace = time.Minute
 
-// manifests starts the writer beside the background. The returned function ends it as an unmount does.
+// manifests starts the manifest writer. The returned function stops it as an unmount does.
 func (w *world) manifests() (finish func()) { return w.manifestsEvery(manifestPace) }
 
 func (w *world) manifestsEvery(pace time.Duration) (finish func()) {
@@ -34,7 +34,7 @@ func (w *world) manifestsEvery(pace time.Duration) (finish func()) {
 	}
 }
 
-// onDisk reads the records of a partition from its directory.
+// onDisk reads the markers of a partition from its directory.
 func (w *world) onDisk(partition string) (all source.Records) {
 	w.t.Helper()
 	entries, err := os.ReadDir(filepath.Join(w.path, partition))
@@ -51,7 +51,7 @@ func (w *world) onDisk(partition string) (all source.Records) {
 	return all
 }
 
-// stored are the manifests in the store, by the partitions' paths; the volume's own has the path "".
+// stored returns the partition manifests in the store, by path, and the volume manifest.
 func (w *world) stored() (map[string]source.Manifest, source.VolumeManifest) {
 	w.t.Helper()
 	parts, root := map[string]source.Manifest{}, source.VolumeManifest{}
@@ -71,8 +71,8 @@ func (w *world) stored() (map[string]source.Manifest, source.VolumeManifest) {
 	return parts, root
 }
 
-// After uploads, evictions, deletions, a new leader and an unmount the store says exactly what the records on the disk say. While
-// nothing changes nothing is asked of it.
+// After uploads, evictions, deletions, a leader change and an unmount, the manifests match the
+// markers on disk exactly. While nothing changes, there are no requests.
 func TestManifests(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 4)
@@ -126,7 +126,8 @@ func TestManifests(t *testing.T) {
 	})
 }
 
-// A volume that is lost soon after its first upload has manifests with the broker's files, however rarely they are written later.
+// A volume that is lost soon after its first upload has manifests with the broker's files, however
+// rarely they are written later.
 func TestFirstManifests(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 0)
@@ -147,8 +148,8 @@ func TestFirstManifests(t *testing.T) {
 	})
 }
 
-// A store that takes no manifests keeps no segment from being uploaded, is spoken of once, and gets them later. The volume's own never
-// comes before one that is missing.
+// A store that rejects manifests blocks no upload, is logged once, and gets the manifests later.
+// The volume manifest is never written while a partition manifest is missing.
 func TestManifestsFail(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)
@@ -176,7 +177,7 @@ func TestManifestsFail(t *testing.T) {
 	})
 }
 
-// Who is not the volume's owner writes no manifest over those of the owner.
+// A mount that is not the owner does not overwrite the owner's manifests.
 func TestManifestsOfAnother(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)

@@ -12,7 +12,8 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// The metadata of a segment gives its record again, with what Kafka needs of the partition, and fits into what S3 keeps.
+// An object's metadata is sufficient to rebuild the segment's marker and the partition state that
+// Kafka needs, and fits into the size limit of S3.
 func TestMetadata(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)

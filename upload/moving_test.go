@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// What the broker copies here from another log directory is evicted before it fills the disk, although retention would keep
-// it and without disk_high_percent. Other partitions stay, and so does a copy for which there is room.
+// Segments that the broker copies here from another log directory are evicted before they fill the
+// disk, regardless of retention and disk_high_percent. Other partitions stay local, and so does a
+// copy for which there is enough free space.
 func TestCopiesGiveWay(t *testing.T) {
 	const copied = "m-0.0123456789abcdef0123456789abcdef-future"
 	for name, c := range map[string]struct {

@@ -104,7 +104,7 @@ func TestSharingRatio(t *testing.T) {
 	}
 }
 
-// The gaps that staggered uploads leave in each volume's own records are no divergence.
+// The gaps that staggered uploads leave in each volume's markers do not count as divergence.
 func TestSharingRatioWhileTakingTurns(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.housekept()

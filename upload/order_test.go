@@ -12,9 +12,9 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// The durable steps of an upload and its calls of the store, each before the next:
-// the volume is owned and the intent there before the first PUT of a segment, and
-// the store was asked what it has before the record says that it has it.
+// The durable steps and the store requests of an upload happen in order. The volume is owned and
+// the intent is written before the first PUT of a segment, and the object is verified before the
+// marker is committed.
 func TestOrderOfAnUpload(t *testing.T) {
 	for name, features := range map[string]objstore.Features{
 		"the store checks":      {EnforcesChecksum: true, ConditionalPut: true},

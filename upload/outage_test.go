@@ -14,11 +14,11 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// TestStallShowsBehindRetries: the store's own retries do not hide an outage.
+// The store's own retries do not hide an outage.
 func TestStallShowsBehindRetries(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.opt.Store = objstore.Decorate(w.puts, objstore.Options{Retry: objstore.RetryOptions{Patience: Patience}})
-		w.opt.SegmentTimeout = 20 * time.Minute // what 1 GiB has
+		w.opt.SegmentTimeout = 20 * time.Minute // the timeout for 1 GiB
 		for i := range 8 {
 			w.fill(fmt.Sprintf("a-%d", i), 2)
 		}
@@ -47,7 +47,7 @@ func TestStallShowsBehindRetries(t *testing.T) {
 	})
 }
 
-// TestNotStalledForNothing: an outage that nobody asks about any more holds up no upload where none is due.
+// While no upload is due, an outage that may already be over does not count as a stall.
 func TestNotStalledForNothing(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)
@@ -68,8 +68,8 @@ func TestNotStalledForNothing(t *testing.T) {
 	})
 }
 
-// TestManyThatFailAlone: partitions that the store refuses do not keep the others
-// from it, however many they are.
+// Partitions whose uploads the store rejects do not block the other partitions, however many they
+// are.
 func TestManyThatFailAlone(t *testing.T) {
 	bubble(t, func(w *world) {
 		for i := range maxInterrupted {
@@ -90,8 +90,8 @@ func TestManyThatFailAlone(t *testing.T) {
 	})
 }
 
-// TestLongOutageOfManyPartitions: an hour without a store costs no more than the
-// uploads that are held for its return.
+// An outage of an hour costs no more than the interrupted uploads that are kept until the store
+// recovers.
 func TestLongOutageOfManyPartitions(t *testing.T) {
 	bubble(t, func(w *world) {
 		const partitions = maxInterrupted + 16
@@ -132,8 +132,8 @@ func TestLongOutageOfManyPartitions(t *testing.T) {
 	})
 }
 
-// TestBadWeather: a store that throttles, loses answers, breaks bodies off, is away for a while and an hour ahead, gets every
-// segment all the same, and each is what was uploaded.
+// Every segment is uploaded intact although the store throttles, loses responses, truncates bodies,
+// is unreachable for a while, and has a clock that is an hour ahead.
 func TestBadWeather(t *testing.T) {
 	bubble(t, func(w *world) {
 		weather := sim.Behind(w.store, sim.Weather{
@@ -142,7 +142,8 @@ func TestBadWeather(t *testing.T) {
 		})
 		w.opt.Store = objstore.Decorate(weather, objstore.Options{Gate: &objstore.Gate{}, Retry: objstore.RetryOptions{Patience: Patience}})
 		w.tier.Store = objstore.Decorate(weather, objstore.Options{})
-		w.opt.Features = func() objstore.Features { return objstore.Features{} } // so that all is read back
+		// so that every object is read back
+		w.opt.Features = func() objstore.Features { return objstore.Features{} }
 		const partitions = 8
 		for i := range partitions {
 			w.fill(fmt.Sprintf("a-%d", i), 10)
@@ -155,8 +156,8 @@ func TestBadWeather(t *testing.T) {
 	})
 }
 
-// TestOutageOfTenMinutes: a store that goes away before a thousand sealed segments costs few requests and little memory, and
-// afterwards each of them gets there by itself, in the order of its partition.
+// An outage with a backlog of a thousand sealed segments costs few requests and little memory.
+// Afterwards all segments are uploaded automatically, in order within each partition.
 func TestOutageOfTenMinutes(t *testing.T) {
 	bubble(t, func(w *world) {
 		const partitions, sealed, outage, latency = 8, 130, 10 * time.Minute, 50 * time.Millisecond
@@ -175,7 +176,7 @@ func TestOutageOfTenMinutes(t *testing.T) {
 		})
 		var stored segmentsStored
 		w.store.SetAfter(stored.hook)
-		var breaker objstore.Breaker // what a daemon has around its store
+		var breaker objstore.Breaker // as in a daemon's store
 		w.opt.Store = objstore.Decorate(w.store, objstore.Options{Breaker: &breaker, Retry: objstore.RetryOptions{Patience: Patience}})
 		w.tier.Store = objstore.Decorate(w.store, objstore.Options{Breaker: &breaker, Retry: objstore.RetryOptions{Max: 2 * time.Second}})
 		w.opt.Away = breaker.Open
@@ -189,13 +190,15 @@ func TestOutageOfTenMinutes(t *testing.T) {
 		before := heap()
 		w.after(outage - time.Second)
 		grown := heap() - before
-		// Until the breaker opens, after five seconds: four uploads with a pause before the n-th try of 100 ms x 2^(n-1) at most,
-		// half of that on average, so hardly more than ten tries each. Then one upload at a time asks every two seconds for
-		// Patience, which is six times with both ends, and pauses for ten.
+		// Until the circuit breaker opens after five seconds, four uploads retry. The backoff
+		// before the n-th try is at most 100 ms x 2^(n-1), and half of that on average, so each
+		// makes hardly more than ten tries. Then one upload at a time sends a request every two
+		// seconds for Patience, which makes six requests including both ends, and backs off for ten
+		// seconds.
 		if n, most := asked.Load(), int64(4*10+10*60/20*6); n > most || n < 60 {
 			t.Errorf("%d requests during the outage, want at most %d, and one in ten seconds", n, most)
 		}
-		// What may be held is a prepared upload of each partition, of some KiB.
+		// Each partition may keep one prepared upload, of a few KiB.
 		if grown > 1<<20 {
 			t.Errorf("the heap grew by %d bytes", grown)
 		}
@@ -204,7 +207,8 @@ func TestOutageOfTenMinutes(t *testing.T) {
 		}
 		t.Logf("%d requests, the heap grew by %d bytes", asked.Load(), grown)
 
-		// Two puts of 50 ms and what proves them, for each segment, and four at once: under a minute, and ten seconds until somebody asks.
+		// Each segment needs two PUTs of 50 ms and their verification. With four concurrent uploads
+		// that takes under a minute, plus ten seconds until the first retry.
 		over := time.Now().Add(time.Second)
 		for w.b.Status().LagBytes > 0 {
 			if w.after(time.Second); time.Since(over) > 2*time.Minute {
@@ -227,7 +231,7 @@ func TestOutageOfTenMinutes(t *testing.T) {
 	})
 }
 
-// heap is what is reachable on it, in bytes.
+// heap returns the size of the live heap in bytes.
 func heap() int64 {
 	runtime.GC()
 	var m runtime.MemStats

@@ -106,7 +106,8 @@ func (u *uploader) rejected(r result, why layout.Reason) {
 	u.b.opt.Log.Warn("skipping the upload of a sealed segment", "partition", r.a.p.Path(), "segment", r.a.s.Name(), "reason", why, "err", r.err)
 }
 
-// refused schedules another try of a segment that cannot be uploaded now. This is not counted as a failure.
+// refused schedules another try of a segment that cannot be uploaded now. This is not counted as a
+// failure.
 func (u *uploader) refused(r result, why layout.Reason) {
 	if r.prepared {
 		u.b.opt.Metrics.Failed(string(why))
@@ -122,7 +123,8 @@ func (u *uploader) refused(r result, why layout.Reason) {
 	r.q.refuse(why, now, now.Add(refusalBackoff))
 }
 
-// awaitsCheckpoint reports whether a segment is refused because its broker may still truncate or repair it.
+// awaitsCheckpoint reports whether a segment is refused because its broker may still truncate or
+// repair it.
 func awaitsCheckpoint(why layout.Reason) bool {
 	return why == layout.RecoveryPoint || why == layout.HighWatermark || why == tier.ReasonBounds
 }

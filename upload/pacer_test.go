@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A loop that has looked at a large backlog takes no event for longer, but only for seconds.
+// After the scan of a large backlog, a loop delays events for longer, but only for seconds.
 func TestPacerRests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for scanned, want := range map[int]time.Duration{0: watchMinInterval, 1000: watchMinInterval, 100_000: 2500 * time.Millisecond, 10_000_000: maxScanDelay} {

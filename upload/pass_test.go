@@ -15,8 +15,8 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// passes is a planted volume with a background whose loops do not run: the test
-// takes their part.
+// passes is a seeded volume with a Background whose loops do not run. The test runs their passes
+// itself.
 type passes struct {
 	tb    testing.TB
 	root  int
@@ -26,8 +26,8 @@ type passes struct {
 	watch *tier.Watch
 }
 
-// planted opens a volume with many remote segments, as its owner. Retention is by
-// size and by age, so that the evictor has most to look at.
+// planted opens a seeded volume with many remote segments, as its owner. Retention is by size and
+// by age, so that the evictor has the most work.
 func planted(tb testing.TB, partitions, segments int) *passes {
 	tb.Helper()
 	path := tb.TempDir()
@@ -68,7 +68,7 @@ func (w *passes) change(files []*tier.File) {
 	}
 }
 
-// actives are the active segments of the first partitions.
+// actives returns the active segments of the first n partitions.
 func (w *passes) actives(n int) (files []*tier.File) {
 	w.tb.Helper()
 	for _, p := range w.v.Partitions()[:n] {
@@ -86,7 +86,7 @@ func (w *passes) actives(n int) (files []*tier.File) {
 	return files
 }
 
-// pass is what both loops do when something changed, and the evictor's tick.
+// pass runs both loops' reaction to a change, and the evictor's tick.
 func (w *passes) pass(ctx context.Context) {
 	changed := w.watch.Take()
 	for _, p := range changed {
@@ -106,8 +106,8 @@ func TestPassCost(t *testing.T) {
 			return w.store.Count("put") + w.store.Count("head") + w.store.Count("get") + w.store.Count("list")
 		}
 		claim := requests()
-		w.pass(t.Context()) // the first one looks at everything
-		for range 3 {       // the least of some: the runtime allocates, too
+		w.pass(t.Context()) // the first pass scans everything
+		for range 3 {       // take the minimum, because the runtime also allocates
 			w.change(files)
 			var before, after runtime.MemStats
 			runtime.ReadMemStats(&before)
@@ -133,8 +133,8 @@ func TestPassCost(t *testing.T) {
 	}
 }
 
-// A segment that stopped half way between local and remote is finished by the next
-// pass, though retention asks for nothing.
+// The next pass finishes an interrupted transition between local and remote, although retention
+// requires no eviction.
 func TestPassFinishesWhatStopped(t *testing.T) {
 	w := planted(t, 1, 5)
 	w.pass(t.Context())
@@ -159,7 +159,7 @@ func TestPassFinishesWhatStopped(t *testing.T) {
 // in another partition.
 func BenchmarkPass(b *testing.B) {
 	w := planted(b, 100, 1000)
-	w.pass(b.Context()) // the first one looks at everything
+	w.pass(b.Context()) // the first pass scans everything
 	for _, changed := range []int{1, 10, 100} {
 		files := w.actives(changed)
 		b.Run(fmt.Sprint(changed), func(b *testing.B) {

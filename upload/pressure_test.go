@@ -94,8 +94,8 @@ func TestDiskOf(t *testing.T) {
 // only in order.
 func TestPressureTakesTheOldest(t *testing.T) {
 	bubble(t, func(w *world) {
-		// The hours since the last record of each segment. The first of b holds back the
-		// older one behind it.
+		// These are the hours since the last record of each segment. The first segment of b blocks
+		// its older successor.
 		ages := map[string][]int{"a-0": {9, 7, 3}, "b-0": {6, 8}, "c-0": {5, 4}}
 		for dir, hours := range ages {
 			w.do(os.Mkdir(filepath.Join(w.path, dir), 0o755))

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// TestBringBackBandwidth guards that one limit holds for all segments that come back at once, and that nothing waits without a limit. The clock is the bubble's.
+// One bandwidth limit applies to all concurrent rehydrations together, and nothing waits if there
+// is no limit. The test uses the fake clock.
 func TestBringBackBandwidth(t *testing.T) {
 	const limit = 4 << 10
 	limited := time.Duration(6*segmentSize) * time.Second / limit

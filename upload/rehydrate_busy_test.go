@@ -15,7 +15,8 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// While a rehydration waits for the store, the broker appends, rolls, and reads every segment, also those that are on their way back.
+// While a rehydration waits for the store, the broker appends, rolls, and reads every segment,
+// including those that are being rehydrated.
 func TestBringBackBesideBroker(t *testing.T) {
 	for _, off := range []bool{false, true} {
 		bubble(t, func(w *world) {
@@ -57,7 +58,8 @@ func TestBringBackBesideBroker(t *testing.T) {
 	}
 }
 
-// readSealed compares the first segments of a partition with what was written, and returns how many of them came from the store.
+// readSealed compares the first segments of a partition with what was written, and returns how many
+// of them came from the store.
 func (w *world) readSealed(partition string, segments uint64) (remote int) {
 	w.t.Helper()
 	for i := range segments {

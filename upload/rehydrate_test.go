@@ -20,14 +20,14 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// evicted is a volume whose sealed segments are all remote, with the background at work.
+// evicted sets up a volume whose sealed segments are all remote, with the background loops running.
 func (w *world) evicted(partitions ...string) {
 	w.t.Helper()
 	for _, p := range partitions {
 		w.fill(p, 3)
 	}
 	w.checkpoint(everything)
-	if disk, _ := w.opt.Disk(); disk.Total < 1<<20 { // the test has said nothing of it
+	if disk, _ := w.opt.Disk(); disk.Total < 1<<20 { // the test has not set the disk size
 		w.opt.Disk = func() (Disk, error) { return Disk{Used: 1, Total: 100 << 20}, nil }
 	}
 	w.open()
@@ -63,7 +63,7 @@ func TestBringBackOldestFirst(t *testing.T) {
 	})
 }
 
-// Segments come back, and stay for a day although retention keeps nothing local.
+// Rehydrated segments stay local for a day, although retention keeps nothing local.
 func TestBringBack(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.opt.Retention.For = func(string) Rule { return Rule{Tiered: true} }
@@ -83,8 +83,8 @@ func TestBringBack(t *testing.T) {
 	})
 }
 
-// A topic that has left is neither uploaded nor evicted again, also after a restart and in partitions that are added; its
-// objects go after the grace, and no others.
+// A topic whose tiering has ended is neither uploaded nor evicted again, even after a restart and
+// in new partitions. Its objects, and no others, are deleted after the grace period.
 func TestBringBackOff(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.evicted("a-0", "b-0")
@@ -133,7 +133,7 @@ func (w *world) objectsOf(partition string) (keys []string) {
 	return keys
 }
 
-// Without room for all, nothing is changed, and the error has the numbers.
+// If not all segments fit on the disk, nothing changes and the error contains the sizes.
 func TestBringBackNoRoom(t *testing.T) {
 	bubble(t, func(w *world) {
 		var used atomic.Int64
@@ -154,7 +154,7 @@ func TestBringBackNoRoom(t *testing.T) {
 	})
 }
 
-// A call that is interrupted leaves whole segments, and the next one goes on.
+// An interrupted call leaves only complete segments, and the next call continues.
 func TestBringBackInterrupted(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.evicted("a-0")
@@ -184,7 +184,7 @@ func TestBringBackInterrupted(t *testing.T) {
 	})
 }
 
-// A lost object keeps only its own segment; a store that is away for a minute keeps none.
+// A lost object keeps only its own segment remote, and an outage of a minute keeps none remote.
 func TestBringBackFailures(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.evicted("a-0")

@@ -12,7 +12,7 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// peers are volumes of one group, with the same segments, on one store.
+// peers returns volumes of one sharing group, with the same segments, on one store.
 func peers(w *world, count int, fill func(*world)) []*world {
 	w.tier.Share = tier.Sharing{Group: "c", Prefix: "p"}
 	all := []*world{w}
@@ -27,7 +27,7 @@ func peers(w *world, count int, fill func(*world)) []*world {
 	return all
 }
 
-// shared lists the keys of shared objects that end so.
+// shared lists the keys of shared objects that end in suffix.
 func (w *world) shared(suffix string) (keys []string) {
 	for _, key := range w.store.Keys() {
 		if strings.Contains(key, "/_shared/") && strings.HasSuffix(key, suffix) {
@@ -37,8 +37,8 @@ func (w *world) shared(suffix string) (keys []string) {
 	return keys
 }
 
-// Replicas that seal their segments at the same time put each of them once between them, and split the work. What one of them
-// deletes stays for the others.
+// Replicas that seal their segments at the same time put each of them once between them, and split
+// the work. What one of them deletes stays for the others.
 func TestReplicasUploadOnce(t *testing.T) {
 	bubble(t, func(w *world) {
 		all := peers(w, 3, func(w *world) {
@@ -77,7 +77,8 @@ func TestReplicasUploadOnce(t *testing.T) {
 	})
 }
 
-// A volume that dies while it uploads costs the others one claim's time, in which their other partitions go on.
+// A volume that dies during an upload delays the other volumes until its claim expires. Their other
+// partitions continue meanwhile.
 func TestUploaderDies(t *testing.T) {
 	bubble(t, func(w *world) {
 		all := peers(w, 2, func(w *world) {
@@ -116,7 +117,8 @@ func TestUploaderDies(t *testing.T) {
 	})
 }
 
-// With store.verify_uploads = "always" the object of another volume is read back, and one with other bytes is uploaded again.
+// With store.verify_uploads = "always" the object of another volume is read back, and one with
+// other bytes is uploaded again.
 func TestVerifyAdopted(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.opt.VerifyAlways = true
@@ -150,7 +152,7 @@ func (w *world) deleteFirst(dir string, count int) {
 	}
 }
 
-// wantShared insists on the number of objects and of holds that there are for a partition's segments.
+// wantShared checks the number of objects and of references for a partition's segments.
 func (w *world) wantShared(when, dir string, objects, holds int) {
 	w.t.Helper()
 	of := func(suffix string) int {
@@ -161,7 +163,9 @@ func (w *world) wantShared(when, dir string, objects, holds int) {
 	}
 }
 
-// What retention and the deletion of a topic take from two brokers while the third is away, for longer than the grace, stays for that one. It goes when the third has deleted it, too.
+// Segments that two brokers delete, by retention or with their topic, stay in the store for a third
+// broker that is offline for longer than the grace period. They are deleted when the third broker
+// has deleted them too.
 func TestDeletedWhileOneIsAway(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.housekept()
@@ -197,7 +201,8 @@ func TestDeletedWhileOneIsAway(t *testing.T) {
 	})
 }
 
-// A partition that leaves a broker and comes back while its deletion waits for the grace uses the same objects by new holds. The end of the old ones takes nothing from it.
+// A partition that leaves a broker and returns during the grace period of its deletion uses the
+// same objects through new references. Removing the old references does not affect it.
 func TestBackWhileDeletionsWait(t *testing.T) {
 	bubble(t, func(w *world) {
 		all := peers(w, 2, func(w *world) {

@@ -11,7 +11,7 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-// beside returns the side files of the partition's only uploaded segment, as the store has them.
+// beside returns the sidecar files of the partition's only uploaded segment, as the store has them.
 func (w *world) beside(partition string) map[string][]byte {
 	w.t.Helper()
 	for _, key := range w.store.Keys() {
@@ -25,7 +25,8 @@ func (w *world) beside(partition string) map[string][]byte {
 	return nil
 }
 
-// All files that Kafka has beside a segment, also those without a byte, come back from the store, and cost one PUT.
+// All of Kafka's sidecar files, including empty ones, can be read back from the store, and together
+// cost one PUT.
 func TestRequestsOfAnUpload(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)

@@ -17,7 +17,8 @@ import (
 
 const newPartitions = 6
 
-// finishTogether gives three volumes that know each other partitions with so many segments, which all finish at the same moment.
+// finishTogether returns three volumes that know each other, with the given number of partitions
+// and segments. All segments are sealed at the same moment.
 func finishTogether(w *world, partitions, segments int) []*world {
 	finished := time.Now().Add(10 * time.Minute)
 	all := peers(w, 3, func(w *world) {
@@ -32,7 +33,8 @@ func finishTogether(w *world, partitions, segments int) []*world {
 		w.checkpoint(offsets)
 	})
 	paused := make(chan struct{})
-	w.store.SetHook(func(context.Context, string, string) error { <-paused; return nil }) // nobody uploads before it is the volume's owner
+	// no volume uploads before its ownership check
+	w.store.SetHook(func(context.Context, string, string) error { <-paused; return nil })
 	for _, p := range all {
 		p.opt.Metrics = metrics.New(nil).Upload
 		p.open()
@@ -43,8 +45,9 @@ func finishTogether(w *world, partitions, segments int) []*world {
 	return all
 }
 
-// Volumes that know each other take turns: who uploads a segment pays for 4 PUT and 2 LIST, who adopts it for 1 PUT, 2 LIST and 1 HEAD. Beside
-// that the two objects of an upload are looked at, as always. Only what is uploaded counts as that.
+// Volumes that know each other stagger their uploads. The volume that uploads a segment pays for 4
+// PUT and 2 LIST, and a volume that adopts it for 1 PUT, 2 LIST and 1 HEAD. In addition, the two
+// objects of an upload are verified as usual. Adoptions do not count as uploads.
 func TestReplicasTakeTurns(t *testing.T) {
 	bubble(t, func(w *world) {
 		all := finishTogether(w, newPartitions, 1)
@@ -85,7 +88,7 @@ func TestReplicasTakeTurns(t *testing.T) {
 	})
 }
 
-// Where room is needed, nothing waits for its turn.
+// When disk space is needed, uploads skip the stagger delay.
 func TestNoTurnsInAHurry(t *testing.T) {
 	bubble(t, func(w *world) {
 		all := finishTogether(w, newPartitions, 1)
@@ -103,7 +106,8 @@ func TestNoTurnsInAHurry(t *testing.T) {
 	})
 }
 
-// A long backlog that waits for turns gets into the store once, at a cost that grows with its length and not with the square of that.
+// A long backlog of staggered uploads is stored once, at a cost that is linear in its length, not
+// quadratic.
 func TestTurnsOverLongBacklog(t *testing.T) {
 	const segments = 200
 	bubble(t, func(w *world) {

@@ -9,7 +9,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// While the store does not answer nothing is evicted, the status says so, and evictions go on when it is back.
+// While the store is unreachable, nothing is evicted and the status reports why. Evictions resume
+// when the store has recovered.
 func TestNoEvictionWithoutTheStore(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 2)
@@ -32,7 +33,7 @@ func TestNoEvictionWithoutTheStore(t *testing.T) {
 		}
 		w.want("a-0", "uul")
 		w.store.SetHook(nil)
-		w.after(2 * time.Minute) // nothing is due, so nobody asks
+		w.after(2 * time.Minute) // nothing is due, so there are no requests
 		if s := w.b.Status(); s.NotEvictable[tier.ReasonAway].Segments != 0 {
 			t.Errorf("the store is back, the status says %v", s.NotEvictable)
 		}
@@ -43,7 +44,7 @@ func TestNoEvictionWithoutTheStore(t *testing.T) {
 	})
 }
 
-// An object that a clean-up took is uploaded again instead of being evicted, and then evicted.
+// A segment whose object was deleted externally is uploaded again before it is evicted.
 func TestLostObjectBeforeEviction(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 1)

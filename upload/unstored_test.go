@@ -9,7 +9,8 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// TestUnstored: what is in no store is as old as its oldest segment, whether it is to be uploaded or its broker has yet to seal it.
+// The age of data that is not in the store is the age of the oldest such segment, whether that
+// segment is sealed or still active.
 func TestUnstored(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("orders-0", 2)

@@ -194,7 +194,7 @@ func (u *uploader) advance(r result) bool {
 	return ok
 }
 
-// waitForIdle postpones the upload of a segment until its layout's quiet time is over.
+// waitForQuiet postpones the upload of a segment until its layout's quiet time is over.
 func (u *uploader) waitForQuiet(q *partitionQueue, s tier.Segment) {
 	rules := u.b.opt.Volume.Broker()
 	if rules == nil || rules.QuietTime() <= 0 {

@@ -18,7 +18,7 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// gatekeeper holds puts of segments until the test lets them go.
+// gatekeeper blocks the PUTs of segments until the test releases them.
 type gatekeeper struct {
 	mu      sync.Mutex
 	inside  map[string]int // by partition
@@ -64,8 +64,8 @@ func (w *world) gate() *gatekeeper {
 	return g
 }
 
-// Sealed segments are uploaded oldest first, each after its side files; those of internal
-// topics are not.
+// Sealed segments are uploaded oldest first, each after its sidecar files. Segments of internal
+// topics are not uploaded.
 func TestUploadOrder(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 4)
@@ -194,7 +194,7 @@ func TestPressedGoFirst(t *testing.T) {
 	})
 }
 
-// seal makes the segment at start, which is empty so far, whole and sealed.
+// seal fills the empty segment with the base offset start, and seals it.
 func (w *world) seal(dir string, start uint64) {
 	w.t.Helper()
 	log, _, next := segmenttest.Kafka(start, 2, perSegment/2, 1000)

@@ -11,7 +11,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// TestUrgency: what waits for the owner, and what frees a full disk, goes before other uploads, and deletions go behind all.
+// The ownership check, and uploads that free a full disk, have priority over other uploads.
+// Deletions have the lowest priority.
 func TestUrgency(t *testing.T) {
 	bubble(t, func(w *world) {
 		w.fill("a-0", 3)
@@ -41,7 +42,7 @@ func TestUrgency(t *testing.T) {
 			}
 			note(op)
 			if op == "put" && strings.HasSuffix(key, ".log") {
-				time.Sleep(evictTick + time.Second) // meanwhile the partition is pressed
+				time.Sleep(evictTick + time.Second) // meanwhile the partition becomes urgent
 				note("put's end")
 			}
 			return nil

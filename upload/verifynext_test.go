@@ -15,7 +15,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// steps counts what tier does to the disk.
+// steps counts tier's operations on the disk.
 type steps struct {
 	mu sync.Mutex
 	n  map[string]int
@@ -64,7 +64,7 @@ func (w *world) wantReading(names ...string) {
 	}
 }
 
-// sending is a partition of n segments of which the first is in its PUT.
+// sending sets up a partition of n segments, the first of which is blocked in its PUT.
 func (w *world) sending(n int) (*gatekeeper, *steps) {
 	w.t.Helper()
 	w.fill("a-0", n)
@@ -74,8 +74,8 @@ func (w *world) sending(n int) (*gatekeeper, *steps) {
 	return g, s
 }
 
-// While a segment is sent, only the next one is proved; each is proved once, and they are
-// sent in order.
+// While a segment is sent, only the next segment is verified. Each segment is verified once, and
+// they are sent in order.
 func TestAheadOfTheNext(t *testing.T) {
 	bubble(t, func(w *world) {
 		g, steps := w.sending(5)
@@ -101,8 +101,7 @@ func TestAheadOfTheNext(t *testing.T) {
 	})
 }
 
-// A proof that was made ahead is made again if the segment or its index changes, and only
-// then.
+// An early verification is repeated if the segment or its index changes, and only then.
 func TestAheadIsReadAgain(t *testing.T) {
 	for _, suffix := range []string{".log", ".index"} {
 		t.Run(suffix+" changed", func(t *testing.T) {
@@ -158,7 +157,7 @@ func TestAheadIsReadAgain(t *testing.T) {
 	})
 }
 
-// A pause closes the files of the segment that was proved ahead, without a tombstone.
+// A pause closes the files of the segment that was verified early, without a tombstone.
 func TestAheadWhenPaused(t *testing.T) {
 	bubble(t, func(w *world) {
 		g, steps := w.sending(3)
@@ -177,8 +176,7 @@ func TestAheadWhenPaused(t *testing.T) {
 	})
 }
 
-// After a pause that comes during a segment's proof, the next segment is not proved
-// ahead.
+// After a pause during a segment's verification, the next segment is not verified early.
 func TestAheadNotWhenPausedBefore(t *testing.T) {
 	bubble(t, func(w *world) {
 		var looks atomic.Int64
@@ -199,7 +197,7 @@ func TestAheadNotWhenPausedBefore(t *testing.T) {
 	})
 }
 
-// TestAheadOfAFailure: while uploads fail, nothing is looked at ahead of them.
+// While uploads fail, no segment is verified early.
 func TestAheadOfAFailure(t *testing.T) {
 	bubble(t, func(w *world) {
 		g, steps := w.sending(3)
@@ -226,7 +224,7 @@ func TestAheadOfAFailure(t *testing.T) {
 	})
 }
 
-// TestAheadGivesWay: a lane looks ahead only while no other one waits.
+// A queue verifies early only while no other queue is waiting.
 func TestAheadGivesWay(t *testing.T) {
 	t.Run("one waits already", func(t *testing.T) {
 		bubble(t, func(w *world) {
@@ -260,8 +258,8 @@ func TestAheadGivesWay(t *testing.T) {
 	})
 }
 
-// A stop closes the files of a proof that was made ahead, finished or not; only the
-// upload under way gets a tombstone.
+// A stop closes the files of an early verification, whether it has finished or not. Only the upload
+// in flight gets a tombstone.
 func TestAheadAtTheEnd(t *testing.T) {
 	for _, slow := range []time.Duration{0, time.Minute} {
 		t.Run(fmt.Sprintf("a look of %v", slow), func(t *testing.T) {

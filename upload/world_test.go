@@ -36,9 +36,8 @@ var segmentSize = func() int64 {
 	return int64(len(log))
 }()
 
-// world is a source directory as Kafka left it, a store, and the background of the
-// volume on top. Everything runs in a bubble with a fake clock, which stands a
-// year behind the records of segmenttest.
+// world is a backing directory with Kafka's files, a store, and the volume's Background. Everything
+// runs in a synctest bubble, whose fake clock is a year behind the records of segmenttest.
 type world struct {
 	t     *testing.T
 	path  string
@@ -107,8 +106,8 @@ func (w *world) checkpoint(offsets map[string]uint64) {
 	w.write("replication-offset-checkpoint", text)
 }
 
-// fill lays a partition with sealed segments and an empty active one, before the
-// volume is opened. It returns the starts of the sealed ones.
+// fill creates a partition with sealed segments and an empty active segment, before the volume is
+// opened. It returns the base offsets of the sealed segments.
 func (w *world) fill(dir string, sealed int) []uint64 {
 	w.t.Helper()
 	w.do(os.Mkdir(filepath.Join(w.path, dir), 0o755))
@@ -292,14 +291,14 @@ func (r *recorder) all() []string {
 	return slices.Clone(r.keys)
 }
 
-// times are those of all puts.
+// times returns the times of all PUTs.
 func (r *recorder) times() []time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.at)
 }
 
-// logs are the puts of segments: partition directory and start of each.
+// logs returns the partition directory and base offset of each segment that was put.
 func (r *recorder) logs() []string {
 	var out []string
 	for _, k := range r.all() {
