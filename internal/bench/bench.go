@@ -79,7 +79,7 @@ type run struct {
 	*Plan
 	progress func(string)
 	made     []string       // directories that this run has created
-	store    objstore.Store // bare
+	store    objstore.Store // without retries or other wrappers
 	volume   *volume
 	objects  []string // keys of the evicted segments
 	results  []Result

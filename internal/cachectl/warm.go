@@ -28,7 +28,7 @@ func Warm(
 	}
 	slices.SortStableFunc(list, func(a, b selected) int { return cmp.Compare(a.Record.FirstTimestamp, b.Record.FirstTimestamp) })
 	var places []chunkcache.Place
-	var unreadable error // of the first such segment; the others are loaded all the same
+	var unreadable error // error of the first unreadable segment; the others are still loaded
 	for _, s := range list {
 		if endsBefore(s.Segment, what.Since) {
 			continue

@@ -15,7 +15,7 @@ func (m *merge) alignedWithReplicas(all []*Segment) []*Segment {
 	named := slices.DeleteFunc(slices.Clone(all), func(s *Segment) bool {
 		return !s.named || !slices.ContainsFunc(s.Copies, m.preferred)
 	})
-	kept := map[uint64]bool{} // by the offset that follows a segment: whether one that ends there is kept
+	kept := map[uint64]bool{} // whether a kept segment ends before the given offset
 	return slices.DeleteFunc(all, func(s *Segment) bool {
 		for len(named) > 0 && named[0].End < s.Start {
 			named = named[1:]

@@ -14,24 +14,24 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Options say which part of a store is read.
+// Options select the part of a store to read.
 type Options struct {
 	Store       objstore.Store
-	Prefix      string // of the volumes' keys
-	SharePrefix string // of the keys of shared objects
-	// Now is the time by the store's clock (see [objstore.Clock]), which decides whether a volume is
-	// running. Zero: this machine's time.
+	Prefix      string // key prefix of the volumes
+	SharePrefix string // key prefix of shared objects
+	// Now is the time on the store's clock (see [objstore.Clock]), which decides whether a volume
+	// is running. If it is zero, this machine's time is used.
 	Now time.Time
 }
 
-// Catalog is a view of a store. It reads the volumes once, and each partition when it is asked for.
+// Catalog is a view of a store. It reads the volumes once, and each partition on demand.
 type Catalog struct {
 	opt     Options
 	volumes []*Volume // by name
 	groups  []string  // the names of the groups that have shared objects
 }
 
-// parallel is how many requests one call makes at once.
+// parallel is the number of concurrent requests of one call.
 const parallel = 32
 
 // Open reads the owner, the heartbeat and the manifest of every volume in a store.
@@ -91,7 +91,7 @@ func (c *Catalog) Volumes() []*Volume {
 }
 
 // Volume returns the volume of that name, even if its owner object and manifests are lost. It
-// returns nil if the store has no key of it.
+// returns nil if the store has none of the volume's keys.
 func (c *Catalog) Volume(name string) *Volume {
 	for _, v := range c.volumes {
 		if v.Name == name && !v.elsewhere {

@@ -108,7 +108,8 @@ func (m *merge) readManifestsOnHistory() {
 	m.skips = slices.CompactFunc(m.skips, func(a, b skip) bool { return a.from == b.from && a.next == b.next })
 }
 
-// reportSkips reports the offsets that the chain lacks on the word of another replica.
+// reportSkips reports the offsets that the chain lacks because another replica's log skips them
+// too.
 func (m *merge) reportSkips() {
 	for _, s := range m.skips {
 		if s.by != m.own && s.from >= m.Start && s.next <= m.Next && !m.covers(s.from, s.next-1) {
@@ -164,7 +165,8 @@ func (m *merge) onHistory() (all []*Segment) {
 		if a.Start != b.Start || a.End != b.End {
 			return false
 		}
-		// A volume that uploads a segment again, and one whose bytes do not verify, are no rivals.
+		// A segment that a volume has uploaded again, or that failed verification, is not a
+		// conflict.
 		if len(a.Copies) > 0 && len(b.Copies) > 0 {
 			x, y := a.Copies[0], b.Copies[0]
 			if x.verified() && y.verified() && (x.life == nil || x.life != y.life) {
@@ -176,7 +178,7 @@ func (m *merge) onHistory() (all []*Segment) {
 	})
 }
 
-// verified reports whether the uploader found the segment to be what a broker writes.
+// verified reports whether the uploader found the segment valid in the broker's format.
 func (c *Copy) verified() bool { return c.Record.Flags&marker.FlagSums == 0 }
 
 // cost orders the ways to get a segment: keep it, take a reference on it, download it.
@@ -210,8 +212,8 @@ func (r *route) beats(other *route) bool {
 }
 
 // longest returns the chain of segments with a usable copy that reaches furthest from the log
-// start, and after each hole continues with the next segment that there is. A chain changes from
-// one replica's segments to another's only where one ends and the other begins.
+// start, and after each hole continues with the next existing segment. A chain changes from one
+// replica's segments to another's only where one ends and the other begins.
 func (m *merge) longest(all []*Segment, usable func(*Copy) bool) (chain []*Segment, holes []hole) {
 	best := map[uint64]*route{} // by base offset
 	var routes []*route
@@ -260,8 +262,9 @@ func (m *merge) holesIn(chain []*Segment) (holes []hole) {
 	return holes
 }
 
-// lastStranded returns the last segment with records after the chain that were in the store and that
-// no running replica's private objects have: it is lost, or no chain leads to it.
+// lastStranded returns the last segment beyond the chain whose records were once in the store but
+// are not in any running replica's private objects. Such a segment is lost, or no chain leads to
+// it.
 func (m *merge) lastStranded(all []*Segment) (last *Segment) {
 	var covered uint64
 	if chain, holes := m.longest(all, func(*Copy) bool { return m.q.Group == "" }); len(holes) == 0 {

@@ -15,12 +15,14 @@ type directory struct {
 	inc     marker.Incarnation // zero if nothing of it is known to be uploaded
 	topicID string             // empty if only its manifest or its objects can tell
 	at      stamp              // of the manifest that this entry comes from
-	// current: the volume had the directory at the time of its newest manifest, or made it since.
+	// current is set if the volume had the directory at the time of its newest manifest, or has
+	// created it since.
 	current bool
 	future  bool // the partition is moving here from another log directory
 	stray   bool // the broker has set it aside
 
-	// shared begins the keys of its shared objects, if they were found without a manifest.
+	// shared is the key prefix of the directory's shared objects, if they were found without a
+	// manifest.
 	shared string
 
 	listing
@@ -29,13 +31,14 @@ type directory struct {
 // listing is what a volume's own manifest says about a directory.
 type listing struct {
 	listed    bool
-	state     *report // nil in manifests of the released versions
+	state     *report // nil in manifests of the old format
 	logStart  uint64  // from Kafka's checkpoint, which has it only if it is inside a segment
 	watermark uint64
 }
 
 // partitionName returns the name that a directory has on every replica. It is "" for a directory
-// that is no tiered partition of Kafka or Iggy, or is being deleted. Iggy's names are whole paths.
+// that is not a tiered partition of Kafka or Iggy, or is being deleted. Iggy's names are whole
+// paths.
 func partitionName(path string) (name string, future, stray bool) {
 	if iggy, _ := iggyPath(path); iggy {
 		return path, false, false
@@ -52,7 +55,7 @@ func partitionName(path string) (name string, future, stray bool) {
 	return name, reason == "" && name != path, reason == layout.Stray
 }
 
-// add enters a directory under its partition's name.
+// add records a directory under its partition's name.
 func (v *Volume) add(path string, d *directory) {
 	var name string
 	if name, d.future, d.stray = partitionName(path); name == "" {
@@ -84,7 +87,7 @@ func rank(a, b bool) int {
 	return 1
 }
 
-// addListed enters the directories that the volume's own manifest lists.
+// addListed records the directories that the volume's own manifest lists.
 func (v *Volume) addListed(m *source.VolumeManifest) {
 	if v.Files, v.Layout = m.Files, m.Layout; m.Layout == layout.Iggy {
 		v.logs = m.Logs
@@ -122,7 +125,8 @@ func (v *Volume) addListed(m *source.VolumeManifest) {
 	}
 }
 
-// checkpoint parses one of Kafka's offset checkpoints, by partition name. A damaged one is empty.
+// checkpoint parses one of Kafka's offset checkpoints, by partition name. It returns no entries for
+// a damaged checkpoint.
 func checkpoint(content []byte) map[string]uint64 {
 	parsed, _ := layout.ParseCheckpoint(content)
 	out := make(map[string]uint64, len(parsed))

@@ -17,7 +17,8 @@
 // The rules:
 //
 //   - A partition is identified by its topic id and number. Its name only says where to look.
-//   - A clone (a drill, a forked disk) is a separate history, and no source for any other volume.
+//   - A clone (a drill, a forked disk) is a separate history, and is never a source for any other
+//     volume.
 //   - The highest leader epoch defines the history. Times decide only where there are no epochs.
 //   - The log start offset is the highest that any replica recorded on that history.
 //   - All uploads of the same bytes are copies of one segment.

@@ -32,8 +32,8 @@ type Deletion struct {
 	Start uint64 // its base offset
 }
 
-// Exclusive returns the offsets that the volume's logs have now, and would lack without some
-// uploads. v may be nil. The error wraps [remote.ErrLaterObject] if a later version of tierfs has
+// Exclusive returns the offsets that the volume's logs have now, and would lack after the
+// deletions. v may be nil. The error wraps [remote.ErrLaterObject] if a later version of tierfs has
 // stored a part of these logs. No other method may run meanwhile.
 func (c *Catalog) Exclusive(ctx context.Context, v *Volume, deletions []Deletion) ([]Range, error) {
 	if v != nil && len(deletions) > 0 {
@@ -86,7 +86,7 @@ func (c *Catalog) exclusiveIn(ctx context.Context, q Query, deletions []Deletion
 			}
 		}
 	}
-	// Uploads without a log are those of another broker than Kafka, or their metadata is lost.
+	// Uploads without a log belong to a broker other than Kafka, or their metadata is lost.
 	first := slices.MinFunc(deletions, func(a, b Deletion) int { return cmp.Compare(a.Start, b.Start) }).Start
 	if len(inLog) == 0 && start == 0 {
 		ranges = append(ranges, Range{Partition: q.Name, From: first, To: Unbounded})
@@ -94,8 +94,8 @@ func (c *Catalog) exclusiveIn(ctx context.Context, q Query, deletions []Deletion
 	return ranges, nil
 }
 
-// topics returns the ids of the topics of which the query's volume had the partition. An empty id
-// stands for its newest directory.
+// topics returns the ids of the topics in which the query's volume had a partition of that name. An
+// empty id stands for the volume's newest directory.
 func (q Query) topics() []string {
 	ids := []string{""}
 	if q.Volume == nil {

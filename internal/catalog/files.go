@@ -18,7 +18,7 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// Suffixes of Kafka's files beside a segment.
+// Suffixes of Kafka's sidecar files.
 const (
 	timeIndexSuffix = ".timeindex"
 	txnIndexSuffix  = ".txnindex"
@@ -164,15 +164,15 @@ func (l *Log) readSidecars(ctx context.Context, c *Copy) (map[string][]byte, err
 	return files, nil
 }
 
-// segment returns the upload that the copy is.
+// segment returns the upload that the copy refers to.
 func (c *Copy) segment() remote.Segment { return remote.Segment{Stem: c.stem, Record: c.Record} }
 
 func sidecarSuffixes() []string {
 	return []string{source.SideSuffix, source.IndexSuffix, timeIndexSuffix, txnIndexSuffix, snapshotSuffix}
 }
 
-// Read passes the bytes of a segment to use, from the first copy that has the right ones. use may be
-// called again for the next copy. Read fails with ErrUnusable if none has them.
+// Read passes the data of a segment to use, from the first intact copy. use may be called again for
+// the next copy. Read fails with ErrUnusable if no copy is intact.
 func (l *Log) Read(ctx context.Context, s *Segment, use func(io.Reader) error) error {
 	for _, c := range s.Copies {
 		err := l.readCopy(ctx, c, use)
@@ -209,8 +209,9 @@ func (l *Log) replay(ctx context.Context, s *Segment, open []kafkalog.Transactio
 }
 
 // openBefore returns the transactions that are open where segment i begins, or at the end of the
-// log for i = len(l.Segments). It replays the segments since the last producer snapshot, but no more
-// than limit of them, unless a damaged sidecar has taken the snapshot along. The caller holds l.replaying.
+// log for i = len(l.Segments). It replays the segments since the last producer snapshot, but no
+// more than limit of them, unless the snapshot was lost with a damaged sidecar object. The caller
+// holds l.replaying.
 func (l *Log) openBefore(ctx context.Context, i, limit int) (open []kafkalog.Transaction, err error) {
 	from := i
 	for ; ; from-- {
@@ -266,9 +267,10 @@ func (l *Log) openFromSnapshot(ctx context.Context, i int) (open []kafkalog.Tran
 // snapshot at each roll, so one is enough unless snapshots were lost.
 const maxReplayed = 4
 
-// FindOpenTransactions adds a finding for each transaction that is open at the end of the log.
-// Without a producer snapshot there it reads the segments since the last one, unless a running replica will deliver
-// the transactions' ends anyway. It fails with ErrUnusable if one of them cannot be read.
+// FindOpenTransactions adds a finding for each transaction that is open at the end of the log. If
+// there is no producer snapshot at the end, it reads the segments since the last snapshot, unless a
+// running replica will deliver the transactions' ends anyway. It fails with ErrUnusable if one of
+// those segments cannot be read.
 func (l *Log) FindOpenTransactions(ctx context.Context) error {
 	if len(l.Segments) == 0 {
 		return nil

@@ -6,44 +6,49 @@ import (
 	"slices"
 )
 
-// Kind says in which way a result may differ from what the cluster had.
+// Kind classifies the ways in which a result may differ from what the cluster had.
 type Kind string
 
 // The kinds of findings. Their values appear in JSON output.
 const (
-	// Gap: records at or above the log start have no usable copy.
+	// Gap means that records at or above the log start have no usable copy.
 	Gap Kind = "gap"
-	// Conflict: the store has two histories from some offset on, and epochs cannot decide.
+	// Conflict means that the store has two histories from some offset on, and epochs cannot
+	// decide.
 	Conflict Kind = "conflict"
-	// WrongTopic: the topic id is unknown, or is not the one that the caller asked for.
+	// WrongTopic means that the topic id is unknown, or is not the one that the caller asked for.
 	WrongTopic Kind = "wrong_topic"
-	// Duplicate: two log directories of one broker have the partition.
+	// Duplicate means that two log directories of one broker have the partition.
 	Duplicate Kind = "duplicate"
-	// Unsupported: the partition was stored in a format or by a broker that cannot be recovered.
+	// Unsupported means that the partition was stored in a format or by a broker that cannot be
+	// recovered.
 	Unsupported Kind = "unsupported"
 
-	// BadObject: a manifest or an upload is unusable, and other objects were used instead.
+	// BadObject means that a manifest or an upload is unusable, and other objects were used
+	// instead.
 	BadObject Kind = "bad_object"
-	// SidecarRebuilt: a segment's index files were rebuilt from its records.
+	// SidecarRebuilt means that a segment's index files were rebuilt from its records.
 	SidecarRebuilt Kind = "sidecar_rebuilt"
 
-	// NotUploaded: the broker had records after the end of the log in the store.
+	// NotUploaded means that the broker had records after the end of the log in the store.
 	NotUploaded Kind = "not_uploaded"
-	// Pending: the log ends before a segment that a running replica has yet to upload.
+	// Pending means that the log ends before a segment that a running replica has yet to upload.
 	Pending Kind = "pending"
-	// Cut: the operator has chosen to end the log before a gap or a conflict.
+	// Cut means that the operator has chosen to end the log before a gap or a conflict.
 	Cut Kind = "cut"
-	// Skipped: the log has no records in a range, as another replica's has none.
+	// Skipped means that the log has no records in a range in which another replica has none
+	// either.
 	Skipped Kind = "skipped"
-	// UnknownStart: the first records of the log may have been deleted, or earlier ones may exist.
+	// UnknownStart means that the first records of the log may have been deleted, or earlier ones
+	// may exist.
 	UnknownStart Kind = "unknown_start"
-	// OpenTransaction: the log ends inside a transaction.
+	// OpenTransaction means that the log ends inside a transaction.
 	OpenTransaction Kind = "open_transaction"
-	// LeftOut: the store has objects of a directory that the volume no longer had.
+	// LeftOut means that the store has objects of a directory that the volume no longer had.
 	LeftOut Kind = "left_out"
-	// Moved: the partition is in another log directory of the same broker.
+	// Moved means that the partition is in another log directory of the same broker.
 	Moved Kind = "moved"
-	// Stray: the broker had set the partition's directory aside.
+	// Stray means that the broker had set the partition's directory aside.
 	Stray Kind = "stray"
 )
 
@@ -82,7 +87,7 @@ type Finding struct {
 	// From and To are the first and the last affected offset.
 	From uint64 `json:"from"`
 	To   uint64 `json:"to"`
-	// Text is for people. It names the offsets, but not the partition.
+	// Text is a human-readable description. It names the offsets, but not the partition.
 	Text string `json:"text"`
 }
 

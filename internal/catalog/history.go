@@ -44,7 +44,7 @@ func (h history) last() Epoch {
 	return h[len(h)-1]
 }
 
-// partsFrom returns the first offset at which two histories differ; ok is false if they do not.
+// divergesAt returns the first offset at which two histories differ; ok is false if they do not.
 func (h history) partsFrom(other history) (offset uint64, ok bool) {
 	offset = Unbounded
 	for _, e := range slices.Concat(h, other) {
@@ -194,9 +194,10 @@ func (m *merge) decideStart() {
 	}
 }
 
-// firstEpochStart is where the own manifest's epochs begin. Kafka moves that with the log start, and
-// a released version then often kept the checkpoint of the minute before. It is no proof, because
-// the same results from deleting the file.
+// firstEpochStart returns the offset at which the epochs in the own manifest begin. Kafka advances
+// that offset with the log start, while a manifest of the old format often kept the checkpoint of
+// the minute before. The offset is only a hint, because deleting the epoch file has the same
+// effect.
 func (m *merge) firstEpochStart() uint64 {
 	if r := m.own.newest(); r != nil && len(r.epochs) > 0 {
 		return r.epochs[0].Start
@@ -204,8 +205,9 @@ func (m *merge) firstEpochStart() uint64 {
 	return 0
 }
 
-// unlisted returns a volume of a released version that has the partition without an upload, and has
-// said so after all replicas' manifests. Such a volume does not record where its log begins.
+// unlisted returns a volume whose manifest, in the old format, lists the partition without an
+// upload and is newer than all replicas' manifests. Such a volume does not record where its log
+// begins.
 func (m *merge) unlisted() *Volume {
 	for _, v := range m.c.volumes {
 		newer := func(r *replica) bool { return r.at.compare(v.described) >= 0 }
@@ -233,8 +235,9 @@ func (m *merge) raiseStart(start uint64, epochs history) bool {
 	return true
 }
 
-// PartsFrom compares the log's history with a replica's leader-epoch-checkpoint. It returns the first
-// offset at which they differ, or Unbounded, and whether the replica has seen the later epoch.
+// DivergesAt compares the log's history with a replica's leader-epoch-checkpoint. It returns the
+// first offset at which they differ, or Unbounded, and whether the replica has seen the later
+// epoch.
 func (l *Log) PartsFrom(checkpoint []byte) (offset uint64, newer bool) {
 	other, _ := ParseEpochs(checkpoint) // without epochs nothing differs
 	offset, _ = l.history.partsFrom(other)

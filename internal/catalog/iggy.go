@@ -44,8 +44,8 @@ func LayoutOf(name string) layout.Kind {
 	return layout.Kafka
 }
 
-// ListsIggy reports whether the volume's manifest lists all Iggy partitions that the server had. The
-// released versions listed only those with uploads.
+// ListsIggy reports whether the volume's manifest lists all Iggy partitions that the server had.
+// Manifests of the old format list only partitions with uploads.
 func (v *Volume) ListsIggy() bool {
 	return v.Layout == layout.Iggy && len(v.logs)+len(v.Files) > 0
 }

@@ -26,8 +26,8 @@ type upload struct {
 	life  *life   // of a private upload
 	topic *string // see [Catalog.topicOf]; nil until then
 
-	// Of a shared upload:
-	root   string // begins the keys of its partition, without the final slash
+	// The following fields are set only for a shared upload.
+	root   string // key prefix of its partition, without the final slash
 	digest marker.Digest
 	refs   []ref
 	doomed bool // a volume is about to delete it
@@ -45,25 +45,27 @@ type ref struct {
 	hold   marker.HoldID
 	stored time.Time
 	size   int64
-	// volume is whose it is, once known is set; nil if no volume of the catalog wrote it.
+	// volume is the reference's owner, once known is set. It is nil if no volume of the catalog
+	// wrote the reference.
 	volume *Volume
 	known  bool
-	// namesake is volume, or else the one that has since taken the writer's name.
+	// namesake is volume, or else the volume that has since taken the writer's name.
 	namesake *Volume
-	// foreign: a released version wrote it under another prefix, as a copied disk does.
+	// foreign is set for a reference in the old format that was written under another prefix, as a
+	// copied disk does.
 	foreign bool
 }
 
-// life is what a volume has privately uploaded of one incarnation of a partition.
+// privateDir has the private uploads of one incarnation of a partition directory.
 type life struct {
 	inc     marker.Incarnation
-	path    string // of the directory, as far as keys keep it
-	prefix  string // begins its keys, without the final slash
+	path    string // the directory's path, as far as the keys preserve it
+	prefix  string // key prefix, without the final slash
 	uploads []*upload
 	newest  *upload // by the store's clock; nil if no upload has its segment
 }
 
-// listPrivate lists the private uploads whose keys begin with below. dir begins all keys of their
+// listPrivate lists the private uploads whose keys begin with below. dir is the key prefix of their
 // volume. Keys that tierfs did not write are ignored.
 func listPrivate(ctx context.Context, s objstore.Store, dir, below string) (lives []*life, err error) {
 	byPrefix, suffixes := map[string]*life{}, map[string]string{}
@@ -157,7 +159,7 @@ func (c *Catalog) topicOf(ctx context.Context, u *upload) (string, error) {
 	return *u.topic, nil
 }
 
-// identify reads a reference to learn whose it is, unless a manifest has said so.
+// identify reads a reference to find its owner, unless a manifest has already named the owner.
 func (c *Catalog) identify(ctx context.Context, u *upload, r *ref) error {
 	if r.known {
 		return nil
@@ -181,8 +183,8 @@ func (c *Catalog) identify(ctx context.Context, u *upload, r *ref) error {
 	return nil
 }
 
-// wrote reports whether a reference is the volume's. One without an id names only the prefix and the
-// name of its volume, and that prefix is the original's in a copied bucket.
+// wrote reports whether a reference is the volume's. A reference without an id names only the
+// prefix and the name of its volume, and that prefix is the original's in a copied bucket.
 func (v *Volume) wrote(by share.Referrer) bool {
 	if path.Base(by.Volume) != path.Base(v.dir) {
 		return false

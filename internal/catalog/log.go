@@ -19,21 +19,23 @@ import (
 // Query asks for the log of a partition.
 type Query struct {
 	Name string // of the partition's directory, such as "orders-0"
-	// TopicID chooses among topics of the same name. Empty: the one that Volume had last, or else the
-	// one that the running volumes have.
+	// TopicID chooses among topics of the same name. If it is empty, the query uses the topic that
+	// Volume had last, or else the topic of the running volumes.
 	TopicID string
-	// Start is a log start offset that the caller knows from an earlier answer; it may be nil.
+	// Start is a log start offset that the caller knows from an earlier result. It may be nil.
 	Start *uint64
-	// Listed is [Log.Listed] of an earlier answer; it may be nil.
+	// Listed is [Log.Listed] of an earlier result. It may be nil.
 	Listed *Listed
-	// Volume is the one that is being restored or checked; it may be nil. Its own copies are preferred.
+	// Volume is the volume that is being restored or checked. Its own copies are preferred. It may
+	// be nil.
 	Volume *Volume
-	// Cluster limits the sources to volumes of a cluster. Empty: that of Volume, or any.
+	// Cluster limits the sources to the volumes of a cluster. If it is empty, the cluster of Volume
+	// is used, or else any cluster.
 	Cluster string
-	// Except is a volume that is no source; it may be nil.
+	// Except is a volume that must not be used as a source. It may be nil.
 	Except *Volume
-	// Download: the caller downloads the copies for which [Copy.NeedsDownload] is true. The catalog then
-	// reads an upload that is marked as damaged, if a segment has no other one.
+	// Download is set if the caller downloads the copies for which [Copy.NeedsDownload] is true.
+	// The catalog then reads an upload that is marked as damaged, if a segment has no other one.
 	Download bool
 	// Alone uses only what Volume itself has stored or referenced. It is implied for a clone.
 	Alone bool
@@ -54,24 +56,25 @@ type Log struct {
 	// StartKnown is false if no manifest says it, and it is only where the first upload begins.
 	Start      uint64
 	StartKnown bool
-	// Private: some segments are only in private objects, which a query for a group cannot use.
+	// Private is set if some segments are only in private objects, which a query for a group cannot
+	// use.
 	Private bool
 	// Segments are ascending and do not overlap. They are contiguous unless a Gap says otherwise.
 	Segments []*Segment
-	// Empty are the base offsets of sealed segments without a byte.
+	// Empty lists the base offsets of empty sealed segments.
 	Empty []uint64
-	// Next follows the last segment. It is Start if there are none.
+	// Next is the offset after the last segment. It equals Start if there are no segments.
 	Next uint64
 	// Watermark is the highest high watermark that a replica recorded; 0 if none did.
 	Watermark uint64
 	// Running are the running volumes, other than the query's, that have the partition. They can give
 	// a broker the records after Next.
 	Running []*Volume
-	// KeepsObjects: the volume has objects under this name that are not in the log, and that must not
-	// be collected as orphans.
+	// KeepsObjects is set if the volume has objects under this name that are not in the log, and
+	// that must not be collected as orphans.
 	KeepsObjects bool
 
-	// Of Iggy only:
+	// The following fields are set only for Iggy.
 
 	// Listed is nil if the manifest of the query's volume does not describe the partition.
 	Listed *Listed
@@ -101,10 +104,10 @@ type Segment struct {
 
 	first, last int64 // timestamps of its messages, in microseconds
 
-	epoch   int32  // of its last batch; unknownEpoch if it has none, or if nothing says
+	epoch   int32  // of its last batch; unknownEpoch if it has none or it is unknown
 	named   bool   // by a manifest
 	lost    string // why an upload of it is unusable
-	damaged bool   // that is not merely because the upload is being deleted
+	damaged bool   // lost has another cause than a pending deletion
 }
 
 // Copy is one upload of a segment.
@@ -118,10 +121,11 @@ type Copy struct {
 	Owner *Volume
 
 	*upload
-	own bool // the query's volume has stored it or holds a reference on it
+	own bool // the query's volume has stored it or has a reference to it
 }
 
-// NeedsDownload reports whether a volume cannot keep the upload in the store for itself.
+// NeedsDownload reports whether the copy must be downloaded, because the volume cannot protect the
+// upload from deletion.
 func (c *Copy) NeedsDownload() bool { return c.Owner != nil || c.bad }
 
 // merge is the state of one call of [Catalog.Log].
@@ -129,7 +133,7 @@ type merge struct {
 	*Log
 	replicas []*replica
 	own      *replica         // of the query's volume; it may be nil
-	clones   map[*Volume]bool // volumes that this partition's manifests show to be no source
+	clones   map[*Volume]bool // volumes that this partition's manifests reveal as clones
 
 	uploads   map[string]*upload // by stem
 	listed    map[string]int     // how many uploads there are below a prefix of keys
@@ -140,7 +144,7 @@ type merge struct {
 	marked    []*Copy // uploads with a .bad object
 }
 
-// segmentKey tells segments apart: uploads with the same one are copies of each other.
+// segmentKey identifies a segment. Uploads with the same key are copies of each other.
 type segmentKey struct {
 	start  uint64
 	digest marker.Digest
@@ -208,7 +212,7 @@ func (l *Log) add(kind Kind, from, to uint64, format string, args ...any) {
 	l.findings = append(l.findings, f)
 }
 
-// Cut ends the log before its first gap or conflict.
+// Cut truncates the log before its first gap or conflict.
 func (l *Log) Cut() {
 	if losses := Losses(l.Findings()); len(losses) > 0 {
 		l.EndBefore(losses[0].From)
@@ -234,7 +238,7 @@ func (l *Log) Until() (last int64) {
 	return last
 }
 
-// Bytes is the size of all segments.
+// Bytes returns the total size of the segments.
 func (l *Log) Bytes() (n int64) {
 	for _, s := range l.Segments {
 		n += s.Size

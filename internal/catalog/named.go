@@ -16,12 +16,13 @@ import (
 // Named is an upload that a manifest names.
 type Named struct {
 	Record marker.Record
-	// Stem begins the upload's keys under the prefixes that the caller named, and Literal as the
-	// manifest has them. They differ in a copied bucket. A volume may read from either.
+	// Stem is the common prefix of the upload's keys under the prefixes that the caller named, and
+	// Literal is that prefix as the manifest has it. They differ in a copied bucket. A volume may
+	// read from either.
 	Stem, Literal string
 	// Prefix is the prefix of the volume that registered the upload, at that time.
 	Prefix string
-	// Apart: another volume stored the upload, and this one only reads it.
+	// Apart is set if another volume stored the upload, and this volume only reads it.
 	Apart bool
 	// Manifest is the incarnation of the directory whose manifest this is. Current is false if the
 	// volume is known to have removed that directory.
@@ -76,7 +77,7 @@ func prefixOf(reg source.Registration) string {
 	return strings.Join(parts[:max(0, len(parts)-2-len(strings.Split(reg.Path, "/")))], "/")
 }
 
-// volumeDirOf returns what began the keys of the volume that made a registration.
+// volumeDirOf returns the key prefix that the volume had when it made a registration.
 func volumeDirOf(reg source.Registration) string {
 	dir := path.Dir(reg.Prefix) // without the incarnation
 	for range strings.SplitSeq(reg.Path, "/") {
@@ -95,7 +96,7 @@ func (v *Volume) Described() time.Time {
 }
 
 // Outside reads the volume whose keys begin with dir, which is under another prefix of the bucket.
-// The result is no source of any [Log]. It is nil if there is no such volume.
+// The result is not a source for any [Log]. It is nil if there is no such volume.
 func (c *Catalog) Outside(ctx context.Context, dir string) (*Volume, error) {
 	if !source.ValidName(path.Base(dir)) || path.Clean(dir) != dir || path.IsAbs(dir) || strings.HasPrefix(dir, "..") {
 		return nil, nil

@@ -82,10 +82,11 @@ func (v *Volume) sameNode(other *Volume) bool {
 // directory ids only since 3.7.
 func (v *Volume) sameLogDir(other *Volume) bool { return v.logDir != "" && v.logDir == other.logDir }
 
-// maxKeyName is the length at which keys cut a directory's name.
+// maxKeyName is the length to which a directory's name is truncated in keys.
 const maxKeyName = 200
 
-// findPrivate lists the volume's private uploads, and enters the directories that only these show.
+// findPrivate lists the volume's private uploads, and records the directories that are known only
+// from those uploads.
 func (c *Catalog) findPrivate(ctx context.Context, v *Volume) (findings []Finding, err error) {
 	lives, err := listPrivate(ctx, c.opt.Store, v.dir, v.dir+"/")
 	if err != nil {
@@ -144,7 +145,7 @@ func (v *Volume) lastDescribed(name string) stamp {
 	return v.described
 }
 
-// findShared enters the directories that only the volume's newest references show.
+// findShared records the directories that are known only from the volume's newest references.
 func (c *Catalog) findShared(ctx context.Context, v *Volume) error {
 	for _, group := range c.groupsOf(v.Cluster) {
 		err := eachSharedPartition(ctx, c.opt.Store, share.GroupDir(c.opt.SharePrefix, group)+"/", func(uploads []*upload) error {
@@ -210,7 +211,7 @@ func (c *Catalog) newestReferenced(ctx context.Context, v *Volume, uploads []*up
 	return nil, nil
 }
 
-// addUploaded enters the directory of an upload that is newer than the volume's manifests, unless
+// addUploaded records the directory of an upload that is newer than the volume's manifests, unless
 // they describe the same topic already.
 func (c *Catalog) addUploaded(ctx context.Context, v *Volume, name string, u *upload) error {
 	topic, err := c.topicOf(ctx, u)

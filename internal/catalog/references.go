@@ -21,7 +21,7 @@ type reference struct {
 	last *Segment
 }
 
-// findReferences collects the references that the query's volume holds on the topic's uploads.
+// findReferences collects the references that the query's volume has to the topic's uploads.
 func (m *merge) findReferences(ctx context.Context) error {
 	own := func(r ref) bool { return r.volume == m.q.Volume }
 	var uploads, unknown []*upload
@@ -59,9 +59,9 @@ func (m *merge) findReferences(ctx context.Context) error {
 	return err
 }
 
-// Releasable returns the references that the query's volume can give up once it has the log as it
-// is now. It leaves out those that alone keep records which the log lacks, and after a conflict all
-// that are outside the log.
+// Releasable returns the references that the query's volume can release once it has the log in its
+// current form. It omits references that alone protect records that the log lacks and, after a
+// conflict, all references outside the log.
 func (l *Log) Releasable() (out []Reference) {
 	losses := Losses(l.Findings())
 	conflict := slices.ContainsFunc(losses, func(f Finding) bool { return f.Kind != Gap })

@@ -104,8 +104,9 @@ func beginOf(m *source.Manifest) uint64 {
 	return begin
 }
 
-// isLegacyClone recognizes a drill of a released version, whose owner object does not say that it is
-// a clone. Its manifest names segments under an incarnation that never was one of its directories.
+// isLegacyClone recognizes a drill whose owner object is in the old format, and so does not mark it
+// as a clone. Its manifest names segments under an incarnation that never was one of its
+// directories.
 func isLegacyClone(v *Volume, m *source.Manifest) bool {
 	return m != nil && slices.ContainsFunc(m.Records, func(rec marker.Record) bool {
 		if _, own := v.manifests[rec.Incarnation]; own {

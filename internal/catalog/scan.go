@@ -143,8 +143,8 @@ func (e *epochScan) see(h header) {
 	}
 }
 
-// epochsOf returns the epochs of consecutive segments. Epochs only rise, so that few headers have to be read: those
-// between two places with the same epoch have it, too.
+// epochsOf returns the epochs of consecutive segments. Only a few headers have to be read, because
+// epochs never decrease: all batches between two batches with the same epoch have that epoch too.
 func epochsOf(segments []logObject) ([]Epoch, error) {
 	e := &epochScan{}
 	if len(segments) == 0 {
@@ -165,7 +165,8 @@ func epochsOf(segments []logObject) ([]Epoch, error) {
 	return e.found, e.within(segments[len(segments)-1])
 }
 
-// between sees the changes from the first batch of the first segment to that of the last one.
+// scanSegments records the epoch changes from the first batch of the first segment to the first
+// batch of the last segment.
 func (e *epochScan) between(segments []logObject, first, last header) error {
 	switch {
 	case len(segments) < 2 || first.epoch == last.epoch:
@@ -186,7 +187,7 @@ func (e *epochScan) between(segments []logObject, first, last header) error {
 	return err
 }
 
-// within sees the changes in one segment.
+// scanSegment records the epoch changes in one segment.
 func (e *epochScan) within(s logObject) error {
 	index, err := s.index()
 	if err != nil {
@@ -212,7 +213,7 @@ func (e *epochScan) within(s logObject) error {
 	return e.walk(s, final, s.size)
 }
 
-// amid sees the changes between batches whose positions are known.
+// scanIndexed records the epoch changes between batches whose positions are known.
 func (e *epochScan) amid(s logObject, starts []int64, first, last header) error {
 	switch {
 	case len(starts) < 2 || first.epoch == last.epoch:
@@ -233,7 +234,7 @@ func (e *epochScan) amid(s logObject, starts []int64, first, last header) error 
 	return err
 }
 
-// walk sees every batch from one position to another.
+// walk reads every batch header from one position to another.
 func (e *epochScan) walk(s logObject, from, to int64) error {
 	for from < to {
 		h, err := s.header(from)
@@ -246,7 +247,8 @@ func (e *epochScan) walk(s logObject, from, to int64) error {
 	return nil
 }
 
-// block is how much one GET brings when headers are read, in bytes. Batches of usual sizes have several headers in it.
+// block is the size in bytes of a GET for batch headers. With usual batch sizes, a block contains
+// several headers.
 const block = 16 << 10
 
 // objectReader reads a stored segment in blocks, of which it keeps the last one.

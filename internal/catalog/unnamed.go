@@ -85,7 +85,7 @@ func (m *merge) inPrefix(u *upload) bool {
 	return m.c.rebased(source.Registration{Shared: u.root}).Shared == u.root
 }
 
-// isOwnLife reports whether private uploads are of the directory that the query's volume had.
+// isOwnDir reports whether private uploads belong to the directory that the query's volume had.
 func (m *merge) isOwnLife(l *life) bool {
 	if m.own == nil {
 		return false
@@ -93,7 +93,7 @@ func (m *merge) isOwnLife(l *life) bool {
 	return l.inc == m.own.inc || m.own.manifest != nil && m.own.manifest.Registry[l.inc.String()].Prefix != ""
 }
 
-// wantedLives returns the private uploads that may be of this topic. One HEAD decides for all
+// wantedDirs returns the private uploads that may be of this topic. One HEAD decides for all
 // uploads of a directory that no manifest knows.
 func (m *merge) wantedLives(ctx context.Context, owners map[*life]*Volume) (map[*life]bool, error) {
 	wanted := map[*life]bool{}
@@ -133,7 +133,7 @@ func (m *merge) superseded(u *upload) bool {
 	return len(r.epochs) == 0 && u.start < described && !u.stored.After(r.at.stored)
 }
 
-// head reads an upload's metadata, and whose its references are.
+// head reads an upload's metadata, and identifies the owners of its references.
 func (m *merge) head(ctx context.Context, p *probe) (err error) {
 	if p.info, err = m.c.opt.Store.Head(ctx, p.stem+source.LogSuffix); errors.Is(err, objstore.ErrNotFound) {
 		return nil
@@ -154,8 +154,9 @@ func (m *merge) head(ctx context.Context, p *probe) (err error) {
 	return nil
 }
 
-// heldBySource reports whether a shared upload may be of this history. A clone of a released
-// version uploads into the original's group, and only its references tell.
+// referencedBySource reports whether a shared upload may belong to this history. A legacy clone
+// (see isLegacyClone) uploads into the original's group, and only the references tell its uploads
+// apart.
 func (m *merge) heldBySource(p *probe) bool {
 	if m.segments[segmentKey{p.start, p.digest}] != nil { // the same bytes as a replica has
 		return true
@@ -195,8 +196,8 @@ func (m *merge) addProbed(p *probe, owner *Volume) {
 	}
 }
 
-// joinEarlierLives adds the uploads of the volume's earlier directories that say no topic id, if
-// they end exactly where the log begins: the directory then only got a new incarnation.
+// joinEarlierDirs adds the uploads without a topic id from the volume's earlier directories, if
+// they end exactly where the log begins. The directory then only got a new incarnation.
 func (m *merge) joinEarlierLives(undecided []*probe) {
 	for len(undecided) > 0 {
 		first := Unbounded

@@ -58,8 +58,8 @@ func (m *merge) rescueMarked(ctx context.Context) error {
 	return nil
 }
 
-// listCandidates lists the places where uploads may be that no manifest names. It returns whose the
-// private ones are.
+// listCandidates lists the prefixes that may have uploads that no manifest names. It returns the
+// owners of the private uploads.
 func (m *merge) listCandidates(ctx context.Context) (map[*life]*Volume, error) {
 	owners := map[*life]*Volume{}
 	for _, v := range m.c.volumes {
@@ -154,9 +154,9 @@ func (m *merge) locate(ctx context.Context, reg *source.Registration, rec marker
 	return m.uploads[reg.Stem(rec)], nil
 }
 
-// placesOf returns, by incarnation, where to look for the objects that a replica's manifest names.
-// The first place is under the caller's prefixes. A fork, and a volume whose prefix was changed
-// under a released version, still have objects where the manifest says: these are only read.
+// locationsOf returns, by incarnation, where to look for the objects that a replica's manifest
+// names. The first location is under the caller's prefixes. A fork, or a volume whose prefix was
+// changed, may still have objects where the manifest says. Those objects are only read.
 func (m *merge) placesOf(r *replica) map[marker.Incarnation][]*source.Registration {
 	out := map[marker.Incarnation][]*source.Registration{}
 	for id, literal := range r.manifest.Registry {
@@ -189,11 +189,12 @@ func (m *merge) addNamed(ctx context.Context, r *replica) error {
 		}
 		for i, reg := range places[rec.Incarnation] {
 			u, err := m.locate(ctx, reg, rec)
-			if err != nil && (i == 0 || !errors.Is(err, objstore.ErrAuth)) { // the other prefix may be closed to us
+			// the credentials may not cover the other prefix
+			if err != nil && (i == 0 || !errors.Is(err, objstore.ErrAuth)) {
 				return err
 			}
 			if below := path.Dir(reg.Stem(rec)); u == nil && m.listed[below]+m.listed[path.Dir(below)] == 0 {
-				continue // nothing at all is in this place
+				continue // this location has no objects at all
 			} else if u == nil {
 				break
 			}
@@ -239,7 +240,8 @@ func (m *merge) addCopy(s *Segment, u *upload, rec marker.Record, reg *source.Re
 	return c
 }
 
-// released reports whether all volumes have given up a shared upload, and one is deleting it.
+// released reports whether all volumes have released a shared upload, and one of them is deleting
+// it.
 func (u *upload) released() bool { return u.doomed && len(u.refs) == 0 }
 
 const markedBad = "a volume has marked the upload as damaged"

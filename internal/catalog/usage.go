@@ -114,7 +114,7 @@ func (c *Catalog) tallyPrivate(ctx context.Context, t *tally, v *Volume) error {
 	return err
 }
 
-// holders returns the volumes under whose names the upload is referenced.
+// referrers returns the volumes under whose names the upload is referenced.
 func (u *upload) holders() (out []*Volume) {
 	for _, r := range u.refs {
 		if r.namesake != nil && !slices.Contains(out, r.namesake) {
@@ -124,7 +124,7 @@ func (u *upload) holders() (out []*Volume) {
 	return out
 }
 
-// identifyAll finds out whose the references of one partition are: from manifests where it can.
+// identifyAll finds the owners of one partition's references, from manifests where possible.
 func (c *Catalog) identifyAll(ctx context.Context, partition string, uploads []*upload) error {
 	var replicas []*replica
 	for _, v := range c.volumes {

@@ -35,17 +35,18 @@ type Volume struct {
 	Heartbeat, Seen time.Time
 	// Replaced is the last heartbeat of an earlier volume of this name; zero if there was none.
 	Replaced time.Time
-	// Unmounted: the last heartbeat says that the mount ended cleanly.
+	// Unmounted is set if the last heartbeat says that the mount ended cleanly.
 	Unmounted bool
-	// Running: the mount wrote a heartbeat within [source.LivesFor] and has not ended since.
+	// Running is set if the mount wrote a heartbeat within [source.LivesFor] and has not ended
+	// since.
 	Running bool
 	// Files are the broker's small files in the root; nil if the volume has no usable manifest.
 	Files map[string][]byte
 	// Findings concern the whole volume.
 	Findings []Finding
 
-	dir       string // begins its keys, without the final slash
-	home      string // dir at the time of its manifests: another one in a copied bucket
+	dir       string // key prefix, without the final slash
+	home      string // dir when the manifests were written; differs in a copied bucket
 	elsewhere bool   // it is a member of a group, under another prefix
 	logDir    string // Kafka's directory.id
 
@@ -58,7 +59,8 @@ type Volume struct {
 	dirs      map[string][]*directory              // by partition name, newest first
 	logs      map[string]source.LogState           // of Iggy, from its own manifest
 	fenced    []string                             // the paths of Iggy's fenced directories
-	// uncharted are the partitions that a released version's manifest lists only in a checkpoint.
+	// checkpointOnly has the partitions that a manifest of the old format lists only in a
+	// checkpoint.
 	uncharted map[string]bool
 	// All of its private uploads, once [Catalog.Partitions] has run.
 	lives     map[string][]*life // by the name of a partition
@@ -172,7 +174,7 @@ func (c *Catalog) readOwner(ctx context.Context, v *Volume, state map[string]obj
 		v.Owner = source.Owner{}
 	}
 	if v.Owner.Volume == "" && v.Seen.IsZero() && !info.Modified.IsZero() {
-		// A damaged owner object has uploads beside it. A foreign file of that name has none.
+		// A damaged owner object comes with uploads. A foreign file of that name has none.
 		if ours, err := c.hasUploads(ctx, v); !ours || err != nil {
 			return err
 		}
@@ -241,7 +243,8 @@ func (c *Catalog) addUnlisted(ctx context.Context, v *Volume) error {
 	return err
 }
 
-// homeOf returns what began the volume's keys when a manifest was written; "" if it does not say.
+// homeOf returns the volume's key prefix at the time when a manifest was written, or "" if the
+// manifest does not record it.
 func homeOf(m *source.Manifest) string {
 	if reg, ok := m.Registry[m.Incarnation]; ok && !reg.Apart {
 		return volumeDirOf(reg)
@@ -304,7 +307,7 @@ func readSmall(ctx context.Context, s objstore.Store, o objstore.Info, limit int
 	return b, err
 }
 
-// unreadable reports whether an error concerns one object, and would not pass with a retry.
+// unreadable reports whether an error concerns one object, and would persist after a retry.
 func unreadable(err error) bool {
 	return errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrRange) || errors.Is(err, objstore.ErrArchived) ||
 		errors.Is(err, objstore.ErrChecksum)

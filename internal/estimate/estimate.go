@@ -34,10 +34,11 @@ const workers = 16
 
 // Options are the settings that a mount of the directories would have.
 type Options struct {
-	Layout    layout.Kind // empty: detect it
+	Layout    layout.Kind // detected if empty
 	QuietTime time.Duration
 	Rule      func(topic string) retention.Rule
-	// ShareGroup returns the group with which a broker of the cluster shares objects; empty: none.
+	// ShareGroup returns the group with which a broker of the cluster shares objects, or "" if
+	// there is none.
 	ShareGroup func(cluster string) string
 	// Reserve returns the space that a mount sets aside on a disk of that size.
 	Reserve          func(diskSize int64) int64
@@ -287,5 +288,5 @@ func (t *totals) addUploads(p *partition, now time.Time) {
 	}
 }
 
-// Label is the reason as people read it.
+// Label returns the reason in human-readable form.
 func (r Reason) Label() string { return strings.ReplaceAll(string(r), "_", " ") }

@@ -197,7 +197,7 @@ func (p *partition) obstacle(s logSegment, now time.Time) Reason {
 	return ""
 }
 
-// place counts a sealed segment as uploaded, and as moved unless there is a reason why it stays.
+// account counts a sealed segment as uploaded, and as moved unless there is a reason why it stays.
 func (p *partition) place(s logSegment, stays Reason) error {
 	p.uploads = append(p.uploads, s)
 	p.overhead += p.block // its marker

@@ -64,7 +64,7 @@ func readHeartbeat(ctx context.Context, s objstore.Store, key string) (objstore.
 }
 
 // wrote reports whether a reference under the volume's name is an earlier volume's. current is the
-// id of the volume that has the name now. References of the released versions have no id.
+// id of the volume that has the name now. References in the old format have no id.
 func (e *earlier) wrote(r *reference, current string) bool {
 	if r.by.ID != "" {
 		return r.by.ID != current

@@ -24,16 +24,17 @@ var (
 	ErrNeeded = errors.New("other volumes still need some of its segments")
 )
 
-// Options say which part of a store is used.
+// Options select the part of a store to use.
 type Options struct {
 	Store       objstore.Store
-	Prefix      string // of the volumes' keys
-	SharePrefix string // of the keys of shared objects
+	Prefix      string // key prefix of the volumes
+	SharePrefix string // key prefix of shared objects
 	// Wait is [share.Group.Wait].
 	Wait time.Duration
-	// Progress is told how many objects a step has handled; total is 0 if unknown. It may be nil.
+	// Progress is called with the number of objects that a step has handled; total is 0 if unknown.
+	// It may be nil.
 	Progress func(step string, done, total int64)
-	// Waiting is told when a run waits before it deletes shared uploads. It may be nil.
+	// Waiting is called when a run waits before it deletes shared uploads. It may be nil.
 	Waiting func(uploads int, until time.Time)
 }
 
@@ -62,15 +63,17 @@ type State string
 
 // The states of a volume.
 const (
-	// InUse: its mount has just written a heartbeat or uploaded a segment.
+	// InUse means that the volume's mount has just written a heartbeat or uploaded a segment.
 	InUse State = "in use"
-	// MayBeInUse: it is silent, but its broker may only be down for a repair.
+	// MayBeInUse means that the volume has no recent heartbeat, but its broker may only be down for
+	// a repair.
 	MayBeInUse State = "may be in use"
-	// Unmounted: its last mount ended cleanly. Its disk may still be mounted again.
+	// Unmounted means that the volume's last mount ended cleanly. Its disk may still be mounted
+	// again.
 	Unmounted State = "unmounted"
-	// Gone: its mount wrote heartbeats, and has written none for a week.
+	// Gone means that the volume's mount once wrote heartbeats, but has written none for a week.
 	Gone State = "gone"
-	// Replaced: another volume has taken its name.
+	// Replaced means that another volume has taken the volume's name.
 	Replaced State = "replaced"
 )
 
@@ -81,7 +84,8 @@ const (
 	inFlight = time.Minute
 )
 
-// stateOf judges a volume. seen is when tierfs last wrote an object of it, by the store's clock.
+// stateOf classifies a volume. seen is when tierfs last wrote an object of it, by the store's
+// clock.
 func stateOf(v *catalog.Volume, seen, now time.Time) State {
 	switch age := now.Sub(seen); {
 	case v.Owner.WritesHeartbeats && age > goneAfter:
@@ -101,7 +105,8 @@ type Volume struct {
 	Seen  time.Time // when tierfs last wrote an object of it, by the store's clock
 	State State
 	Clone bool // it is a drill or a forked disk
-	// Earlier: another volume had this name before, and its objects count as this one's.
+	// Earlier is set if another volume had this name before. That volume's objects are included in
+	// this entry.
 	Earlier bool
 	catalog.Usage
 }

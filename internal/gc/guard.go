@@ -22,8 +22,8 @@ type guard struct {
 	foreign                map[string]bool // keys that are never deleted
 }
 
-// newGuard notes the volume's owner object, and its heartbeat if it has to stay silent. changed
-// reports that either is no longer what the catalog has read.
+// newGuard records the volume's owner object and, if silent is set, its heartbeat. changed reports
+// whether either differs from what the catalog has read.
 func newGuard(ctx context.Context, s objstore.Store, dir string, v *catalog.Volume, silent bool) (g *guard, changed bool, err error) {
 	g = &guard{Store: s, ownerKey: source.OwnerKey("", dir), foreign: map[string]bool{}}
 	var b []byte
@@ -66,7 +66,7 @@ func (g *guard) check(ctx context.Context) error {
 	return g.unchanged(ctx, g.heartbeatKey, g.heartbeat, "its mount has just written a heartbeat")
 }
 
-// unchanged fails if an object was written again. One that is missing was deleted by gc.
+// unchanged fails if an object was written again. A missing object was deleted by gc.
 func (g *guard) unchanged(ctx context.Context, key string, before objstore.Info, otherwise string) error {
 	now, err := g.Head(ctx, key)
 	switch {

@@ -14,7 +14,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// findNeeded reads the manifests of all other volumes, and notes the uploads that these need.
+// findNeeded reads the manifests of all other volumes, and records the uploads that they need.
 func (s *survey) findNeeded(ctx context.Context) error {
 	outside, err := s.outsideVolumes(ctx)
 	if err != nil {
@@ -36,7 +36,8 @@ func (s *survey) findNeeded(ctx context.Context) error {
 	return nil
 }
 
-// addNeeds notes the uploads that one volume needs. outside: it is under another prefix.
+// addNeeds records the uploads that one volume needs. outside is set if the volume is under another
+// prefix.
 func (s *survey) addNeeds(ctx context.Context, v *catalog.Volume, outside bool) error {
 	names, namesOurs := 0, false
 	damaged, err := s.catalog.EachNamed(ctx, v, func(n catalog.Named) {
@@ -127,7 +128,7 @@ func (s *survey) isBucketCopy(v *catalog.Volume) bool {
 	return ours != nil && v.Owner.Volume == ours.Owner.Volume && v.Owner.Instance == ours.Owner.Instance && v.Owner.Epoch <= ours.Owner.Epoch
 }
 
-// maxPrefixRequests bounds [subPrefixes], because a bucket may also hold unrelated data.
+// maxPrefixRequests bounds [subPrefixes], because a bucket may also contain unrelated data.
 const maxPrefixRequests = 100
 
 // subPrefixes returns the prefixes that are one level below another one.

@@ -21,9 +21,9 @@ type object struct {
 	stored time.Time
 }
 
-// ownObjects are the objects below a volume's name, by what they are.
+// ownObjects are the objects under a volume's name, by kind.
 type ownObjects struct {
-	dir                                   string // begins their keys, without the final slash
+	dir                                   string // their key prefix, without the final slash
 	private, manifests, heartbeats, owner []object
 
 	foreign []string  // keys that this volume did not write
@@ -65,8 +65,8 @@ func listOwn(ctx context.Context, o Options, name string) (*ownObjects, error) {
 	return own, err
 }
 
-// volumeDirOf returns what begins a volume's keys if key is its owner object or in its state
-// directory, and "" otherwise.
+// volumeDirOf returns a volume's key prefix if key is its owner object or in its state directory,
+// and "" otherwise.
 func volumeDirOf(key string) string {
 	if dir, ok := strings.CutSuffix(key, "/"+source.OwnerFile); ok {
 		return dir
@@ -86,7 +86,7 @@ func inNested(volumes map[string]bool, key string) bool {
 	return false
 }
 
-// add enters an object. It returns false if tierfs did not write it.
+// add records an object. It returns false if tierfs did not write it.
 func (own *ownObjects) add(o object) bool {
 	name, inState := strings.CutPrefix(o.key, own.dir+"/"+source.StateDir+"/")
 	k, isUpload := source.ParseKey(own.dir, o.key)
@@ -113,7 +113,8 @@ func knownSuffix(suffix string) bool {
 	case source.LogSuffix, source.SumsSuffix, source.SideSuffix, share.Stem("").Bad():
 		return true
 	}
-	if kind, _, _ := share.ParseSuffix(suffix); kind == share.DeletionNotice { // a volume that shares deletes all uploads in steps
+	// a volume that shares deletes all uploads in steps
+	if kind, _, _ := share.ParseSuffix(suffix); kind == share.DeletionNotice {
 		return true
 	}
 	return slices.ContainsFunc(layout.Brokers(), func(b *layout.Broker) bool { return slices.Contains(b.SideSuffixes(), suffix) })

@@ -17,14 +17,14 @@ import (
 // Target is what is to be removed.
 type Target struct {
 	Volume string // its name
-	// Earlier selects only what the volumes have left that had the name before the current one.
+	// Earlier selects only the objects of the volumes that had the name before the current volume.
 	Earlier bool
 }
 
 // Plan says what [Plan.Run] deletes.
 type Plan struct {
 	Target
-	Broker string    // what the broker calls itself; empty if unknown
+	Broker string    // the broker's identity; empty if unknown
 	Clone  bool      // the volume is a drill or a forked disk
 	Seen   time.Time // when tierfs last wrote an object of it, by the store's clock
 	State  State
@@ -49,7 +49,7 @@ type Plan struct {
 	id       string          // of the volume, for references that are written again
 	members  []string        // keys of its member objects
 	releases []share.Release // each deletes its upload if no other reference remains
-	drops    []share.Release // of these, only the reference is deleted
+	drops    []share.Release // for these, only the reference is deleted
 	batches  [][]object      // its own objects, in the order of their deletion
 }
 
@@ -95,7 +95,7 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 	return p, err
 }
 
-// judge lists the objects below the volume's name, and decides whether they may be removed.
+// evaluate lists the objects below the volume's name, and decides whether they may be removed.
 func (p *Plan) judge(ctx context.Context, s *survey, now time.Time) (err error) {
 	v := s.volume
 	if s.own, err = listOwn(ctx, s.Options, v.Name); err != nil {
@@ -152,8 +152,8 @@ func (s *survey) refuseIfInUse(state State) {
 	}
 }
 
-// keeps reports whether an upload stays because a volume needs it, and counts it. What the current
-// volume has adopted from an earlier one is not counted: it is now its own.
+// keeps reports whether an upload stays because a volume needs it, and counts it. Uploads that the
+// current volume has adopted from an earlier volume are not counted, because it now owns them.
 func (p *Plan) keeps(s *survey, stem string, count bool) bool {
 	v := s.needed[stem]
 	if v != nil && v != s.volume && count {
@@ -162,7 +162,8 @@ func (p *Plan) keeps(s *survey, stem string, count bool) bool {
 	return v != nil
 }
 
-// addShared plans the removal of the volume's references, and returns the uploads that leave its history.
+// addShared plans the removal of the volume's references, and returns the uploads that leave its
+// history.
 func (p *Plan) addShared(s *survey) (deletions []catalog.Deletion) {
 	last, inUse := s.lastOfCluster(), s.groupsOfOthers()
 	p.Foreign = slices.Concat(s.own.foreign, s.shared.foreign)
@@ -170,8 +171,8 @@ func (p *Plan) addShared(s *survey) (deletions []catalog.Deletion) {
 		stem := string(u.stem)
 		ours, others := u.count()
 		p.noteReferences(s, u)
-		// The sweep of any member deletes uploads without a reference. gc takes those that an interrupted
-		// run may have left, and all where no member remains.
+		// The sweep of any member deletes uploads without a reference. gc deletes those that an
+		// interrupted run may have left, and all of them if no member remains.
 		unswept := last && !inUse[share.DirOf(stem)]
 		mayDelete := !u.outside && (!p.Clone || unswept)
 		orphan := len(u.refs) == 0 && mayDelete && (u.doomed || unswept || s.earlier == nil && s.named[stem] != 0)

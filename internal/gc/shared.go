@@ -62,7 +62,7 @@ func (s *sharedObjects) list(ctx context.Context, o Options, below string, outsi
 	return errors.Join(reads.Wait(), err)
 }
 
-// add enters an object, and returns it if it is a reference.
+// add records an object, and returns it if it is a reference.
 func (s *sharedObjects) add(info objstore.Info, outside bool) *reference {
 	group := share.DirOf(info.Key)
 	if volume, ok := strings.CutPrefix(info.Key, share.MemberKey(group, "")+"/"); ok && info.Size > 0 && path.Base(volume)[0] != '.' {
@@ -110,7 +110,8 @@ func (r *reference) read(ctx context.Context, s objstore.Store) error {
 	return unlessUnreadable(err)
 }
 
-// unlessUnreadable returns nil for an error that concerns one object and would not pass with a retry.
+// unlessUnreadable returns nil for an error that concerns one object and would persist after a
+// retry.
 func unlessUnreadable(err error) error {
 	for _, target := range []error{objstore.ErrNotFound, objstore.ErrRange, objstore.ErrArchived, objstore.ErrChecksum} {
 		if errors.Is(err, target) {

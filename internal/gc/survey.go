@@ -33,7 +33,7 @@ type survey struct {
 	// references in the copy still name those.
 	origins map[string]bool
 	needed  map[string]*catalog.Volume // one volume that needs an upload, by its stem
-	clones  map[string]bool            // what begins the keys of other volumes that are clones
+	clones  map[string]bool            // key prefixes of the other volumes that are clones
 	refusal error
 }
 

@@ -30,7 +30,7 @@ type ownSegment struct {
 }
 
 // window contains the recent segments of a partition in ascending order. It has gaps where the
-// volume still waits for its turn.
+// volume is still in its stagger delay.
 type window []ownSegment
 
 // bytes returns the size of the window's objects, which is comparable with listed sizes.

@@ -3,7 +3,7 @@
 // Replicas share an object only if their segments have the same bytes. Once their segment
 // boundaries have diverged, each replica uploads its own segments. The package detects this from
 // the store alone: it lists the keys of a partition's recent segments and counts the uploads that
-// overlap this volume's own. A replica that lags or waits for its turn has uploaded nothing
+// overlap this volume's own. A replica that lags or is in its stagger delay has uploaded nothing
 // different, so it never counts. The package only reads.
 package redundancy
 

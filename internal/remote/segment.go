@@ -46,8 +46,8 @@ func (s Segment) Key() string { return s.Stem + source.LogSuffix }
 // Log returns the object that contains the segment.
 func (s Segment) Log() Object { return s.object(source.LogSuffix, StoredSize(s.Record)) }
 
-// Objects returns the segment's object, followed by its sidecar object. An upload in the format of
-// version 0.1.0 has one object per sidecar file, and only those that reads use are returned.
+// Objects returns the segment's object, followed by its sidecar object. An upload in the old format
+// has one object per sidecar file, and only those that reads use are returned.
 func (s Segment) Objects() []Object {
 	objects := []Object{s.Log()}
 	var sums int64

@@ -35,7 +35,8 @@ func (b *iggy) compareLocal(l *catalog.Log) (*localLog, error) {
 		return nil, err
 	}
 	local := &localLog{first: s.first, end: s.end, ahead: l.Next <= s.end, sealed: l.Watermark}
-	// A log that looked empty may have had messages in the page cache. A purge would have changed the metadata.
+	// A log that looked empty may have had messages in the page cache. A purge would have changed
+	// the metadata.
 	unflushed := b.order == 0 && l.Listed != nil && l.Listed.FirstTimestamp == 0 && l.Next <= active
 	switch {
 	case (s.until == 0 || s.until < l.Since) && !b.keepsNewerMetadata() && !unflushed:
