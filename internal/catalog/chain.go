@@ -169,7 +169,7 @@ func (m *merge) onHistory() (all []*Segment) {
 		// conflict.
 		if len(a.Copies) > 0 && len(b.Copies) > 0 {
 			x, y := a.Copies[0], b.Copies[0]
-			if x.verified() && y.verified() && (x.life == nil || x.life != y.life) {
+			if x.verified() && y.verified() && (x.private == nil || x.private != y.private) {
 				m.add(Conflict, a.Start, Unbounded, "offsets %d to %d exist twice with different bytes, and the leader epochs do not show which copy is correct: %s and %s",
 					a.Start, a.End, min(x.stem, y.stem)+source.LogSuffix, max(x.stem, y.stem)+source.LogSuffix)
 			}
@@ -195,7 +195,7 @@ func (c *Copy) cost() int {
 }
 
 func compareCopies(a, b *Copy) int {
-	return cmp.Or(rank(a.Owner == nil, b.Owner == nil), rank(!a.doomed, !b.doomed), rank(len(a.sidecars) > 0, len(b.sidecars) > 0),
+	return cmp.Or(rank(a.Owner == nil, b.Owner == nil), rank(!a.pendingDeletion, !b.pendingDeletion), rank(len(a.sidecars) > 0, len(b.sidecars) > 0),
 		cmp.Compare(a.cost(), b.cost()), cmp.Compare(len(b.refs), len(a.refs)), cmp.Compare(a.stem, b.stem))
 }
 

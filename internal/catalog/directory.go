@@ -117,10 +117,10 @@ func (v *Volume) addListed(m *source.VolumeManifest) {
 	if m.Logs != nil {
 		return
 	}
-	v.uncharted = map[string]bool{}
+	v.checkpointOnly = map[string]bool{}
 	for name := range watermarks {
 		if len(v.dirs[name]) == 0 {
-			v.uncharted[name] = true
+			v.checkpointOnly[name] = true
 		}
 	}
 }

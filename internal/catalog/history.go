@@ -45,7 +45,7 @@ func (h history) last() Epoch {
 }
 
 // divergesAt returns the first offset at which two histories differ; ok is false if they do not.
-func (h history) partsFrom(other history) (offset uint64, ok bool) {
+func (h history) divergesAt(other history) (offset uint64, ok bool) {
 	offset = Unbounded
 	for _, e := range slices.Concat(h, other) {
 		if !other.has(h.at(e.Start), e.Start) {
@@ -125,7 +125,7 @@ func (m *merge) compare(a, b *replica) {
 		a, b, x, y = b, a, y, x
 	}
 	lower, higher := history(x.epochs), history(y.epochs)
-	from, parted := lower.partsFrom(higher)
+	from, parted := lower.divergesAt(higher)
 	if !parted {
 		from = 0
 	}
@@ -211,7 +211,7 @@ func (m *merge) firstEpochStart() uint64 {
 func (m *merge) unlisted() *Volume {
 	for _, v := range m.c.volumes {
 		newer := func(r *replica) bool { return r.at.compare(v.described) >= 0 }
-		if v.uncharted[m.Name] && m.mayUse(v) && !slices.ContainsFunc(m.replicas, newer) {
+		if v.checkpointOnly[m.Name] && m.mayUse(v) && !slices.ContainsFunc(m.replicas, newer) {
 			return v
 		}
 	}
@@ -238,9 +238,9 @@ func (m *merge) raiseStart(start uint64, epochs history) bool {
 // DivergesAt compares the log's history with a replica's leader-epoch-checkpoint. It returns the
 // first offset at which they differ, or Unbounded, and whether the replica has seen the later
 // epoch.
-func (l *Log) PartsFrom(checkpoint []byte) (offset uint64, newer bool) {
+func (l *Log) DivergesAt(checkpoint []byte) (offset uint64, newer bool) {
 	other, _ := ParseEpochs(checkpoint) // without epochs nothing differs
-	offset, _ = l.history.partsFrom(other)
+	offset, _ = l.history.divergesAt(other)
 	return offset, history(other).last().Epoch > l.history.last().Epoch
 }
 

@@ -70,13 +70,13 @@ func (m *merge) iggyLog(ctx context.Context) error {
 			return err
 		}
 	}
-	probes, err := m.probeUnnamed(ctx, func(u *upload) bool { return owners[u.life] != nil || u.life == nil && m.inPrefix(u) })
+	probes, err := m.probeUnnamed(ctx, func(u *upload) bool { return owners[u.private] != nil || u.private == nil && m.inPrefix(u) })
 	if err != nil {
 		return err
 	}
 	for _, p := range probes {
-		if p.life != nil || slices.ContainsFunc(p.refs, m.byReplica) {
-			m.addProbed(p, owners[p.life])
+		if p.private != nil || slices.ContainsFunc(p.refs, m.byReplica) {
+			m.addProbed(p, owners[p.private])
 		}
 	}
 	m.decideIggyHistory()

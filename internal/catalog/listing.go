@@ -23,15 +23,15 @@ type upload struct {
 	stored   time.Time // of the segment, by the store's clock
 	sidecars []sidecar
 
-	life  *life   // of a private upload
-	topic *string // see [Catalog.topicOf]; nil until then
+	private *privateDir // of a private upload
+	topic   *string     // see [Catalog.topicOf]; nil until then
 
 	// The following fields are set only for a shared upload.
-	root   string // key prefix of its partition, without the final slash
-	digest marker.Digest
-	refs   []ref
-	doomed bool // a volume is about to delete it
-	bad    bool // a volume found it damaged
+	root            string // key prefix of its partition, without the final slash
+	digest          marker.Digest
+	refs            []ref
+	pendingDeletion bool // a volume is about to delete it
+	bad             bool // a volume found it damaged
 }
 
 // sidecar is an object with one or all of a segment's index files.
@@ -57,7 +57,7 @@ type ref struct {
 }
 
 // privateDir has the private uploads of one incarnation of a partition directory.
-type life struct {
+type privateDir struct {
 	inc     marker.Incarnation
 	path    string // the directory's path, as far as the keys preserve it
 	prefix  string // key prefix, without the final slash
@@ -67,8 +67,8 @@ type life struct {
 
 // listPrivate lists the private uploads whose keys begin with below. dir is the key prefix of their
 // volume. Keys that tierfs did not write are ignored.
-func listPrivate(ctx context.Context, s objstore.Store, dir, below string) (lives []*life, err error) {
-	byPrefix, suffixes := map[string]*life{}, map[string]string{}
+func listPrivate(ctx context.Context, s objstore.Store, dir, below string) (privateDirs []*privateDir, err error) {
+	byPrefix, suffixes := map[string]*privateDir{}, map[string]string{}
 	var u *upload
 	err = list(ctx, s, below, func(o objstore.Info) {
 		k, ok := source.ParseKey(dir, o.Key)
@@ -78,10 +78,10 @@ func listPrivate(ctx context.Context, s objstore.Store, dir, below string) (live
 		if stem := strings.TrimSuffix(o.Key, k.Suffix); u == nil || u.stem != stem {
 			l := byPrefix[path.Dir(stem)]
 			if l == nil {
-				l = &life{inc: k.Incarnation, path: k.Path, prefix: path.Dir(stem)}
-				byPrefix[l.prefix], lives = l, append(lives, l)
+				l = &privateDir{inc: k.Incarnation, path: k.Path, prefix: path.Dir(stem)}
+				byPrefix[l.prefix], privateDirs = l, append(privateDirs, l)
 			}
-			u = &upload{stem: stem, start: k.Start, id: k.Upload, life: l}
+			u = &upload{stem: stem, start: k.Start, id: k.Upload, private: l}
 			l.uploads = append(l.uploads, u)
 		}
 		if k.Suffix != source.LogSuffix {
@@ -92,11 +92,11 @@ func listPrivate(ctx context.Context, s objstore.Store, dir, below string) (live
 			return
 		}
 		u.size, u.stored = o.Size, o.Modified
-		if u.life.newest == nil || !u.stored.Before(u.life.newest.stored) {
-			u.life.newest = u
+		if u.private.newest == nil || !u.stored.Before(u.private.newest.stored) {
+			u.private.newest = u
 		}
 	})
-	return lives, err
+	return privateDirs, err
 }
 
 // eachSharedPartition lists the shared uploads whose keys begin with below, and passes them to
@@ -141,7 +141,7 @@ func (u *upload) addShared(k share.Key, o objstore.Info) {
 	case share.Ref:
 		u.refs = append(u.refs, ref{hold: k.RefID, stored: o.Modified, size: o.Size})
 	case share.DeletionNotice:
-		u.doomed = true
+		u.pendingDeletion = true
 	case share.Bad:
 		u.bad = true
 	}

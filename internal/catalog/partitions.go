@@ -25,7 +25,7 @@ func (c *Catalog) Partitions(ctx context.Context, v *Volume) (names []string, fi
 	if err := c.findShared(ctx, v); err != nil {
 		return nil, nil, err
 	}
-	all := slices.Concat(slices.Collect(maps.Keys(v.dirs)), slices.Collect(maps.Keys(v.lives)))
+	all := slices.Concat(slices.Collect(maps.Keys(v.dirs)), slices.Collect(maps.Keys(v.privateDirs)))
 	slices.Sort(all)
 	for _, name := range slices.Compact(all) {
 		dirs := v.dirs[name]
@@ -88,7 +88,7 @@ const maxKeyName = 200
 // findPrivate lists the volume's private uploads, and records the directories that are known only
 // from those uploads.
 func (c *Catalog) findPrivate(ctx context.Context, v *Volume) (findings []Finding, err error) {
-	lives, err := listPrivate(ctx, c.opt.Store, v.dir, v.dir+"/")
+	privateDirs, err := listPrivate(ctx, c.opt.Store, v.dir, v.dir+"/")
 	if err != nil {
 		return nil, err
 	}
@@ -98,15 +98,15 @@ func (c *Catalog) findPrivate(ctx context.Context, v *Volume) (findings []Findin
 			names[d.inc] = name
 		}
 	}
-	v.everyLife = map[marker.Incarnation]*life{}
-	for _, l := range lives {
+	v.everyLife = map[marker.Incarnation]*privateDir{}
+	for _, l := range privateDirs {
 		v.everyLife[l.inc] = l
 	}
-	lives = slices.DeleteFunc(lives, func(l *life) bool { return l.newest == nil })
-	slices.SortFunc(lives, func(a, b *life) int {
+	privateDirs = slices.DeleteFunc(privateDirs, func(l *privateDir) bool { return l.newest == nil })
+	slices.SortFunc(privateDirs, func(a, b *privateDir) int {
 		return cmp.Or(a.newest.stored.Compare(b.newest.stored), compareIncarnations(a.inc, b.inc))
 	})
-	err = each(ctx, lives, func(ctx context.Context, l *life) (err error) {
+	err = each(ctx, privateDirs, func(ctx context.Context, l *privateDir) (err error) {
 		if names[l.inc] == "" { // in parallel, for the loop below
 			_, err = c.topicOf(ctx, l.newest)
 		}
@@ -115,8 +115,8 @@ func (c *Catalog) findPrivate(ctx context.Context, v *Volume) (findings []Findin
 	if err != nil {
 		return nil, err
 	}
-	v.lives = map[string][]*life{}
-	for _, l := range lives {
+	v.privateDirs = map[string][]*privateDir{}
+	for _, l := range privateDirs {
 		name, known := names[l.inc]
 		if !known && len(l.path) < maxKeyName {
 			name, _, _ = partitionName(l.path)
@@ -127,7 +127,7 @@ func (c *Catalog) findPrivate(ctx context.Context, v *Volume) (findings []Findin
 			}
 			continue
 		}
-		v.lives[name] = append(v.lives[name], l)
+		v.privateDirs[name] = append(v.privateDirs[name], l)
 		if !known && v.later(l.newest.stored, v.lastDescribed(name)) {
 			if err := c.addUploaded(ctx, v, name, l.newest); err != nil {
 				return nil, err
@@ -219,8 +219,8 @@ func (c *Catalog) addUploaded(ctx context.Context, v *Volume, name string, u *up
 		return err
 	}
 	d := &directory{topicID: topic, at: stamp{stored: u.stored}, current: true, shared: u.root}
-	if u.life != nil {
-		d.inc = u.life.inc
+	if u.private != nil {
+		d.inc = u.private.inc
 	}
 	if dirs := v.dirs[name]; len(dirs) > 0 && dirs[0].current {
 		known := dirs[0]

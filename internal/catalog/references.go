@@ -26,7 +26,7 @@ func (m *merge) findReferences(ctx context.Context) error {
 	own := func(r ref) bool { return r.volume == m.q.Volume }
 	var uploads, unknown []*upload
 	for u := range m.of {
-		if u.life != nil || m.q.Volume == nil || !m.inPrefix(u) {
+		if u.private != nil || m.q.Volume == nil || !m.inPrefix(u) {
 			continue
 		}
 		if uploads = append(uploads, u); !slices.ContainsFunc(u.refs, own) {

@@ -159,36 +159,36 @@ func epochsOf(segments []logObject) ([]Epoch, error) {
 		return nil, err
 	}
 	e.see(first)
-	if err := e.between(segments, first, last); err != nil {
+	if err := e.scanSegments(segments, first, last); err != nil {
 		return nil, err
 	}
-	return e.found, e.within(segments[len(segments)-1])
+	return e.found, e.scanSegment(segments[len(segments)-1])
 }
 
 // scanSegments records the epoch changes from the first batch of the first segment to the first
 // batch of the last segment.
-func (e *epochScan) between(segments []logObject, first, last header) error {
+func (e *epochScan) scanSegments(segments []logObject, first, last header) error {
 	switch {
 	case len(segments) < 2 || first.epoch == last.epoch:
 		return nil
 	case len(segments) == 2:
-		err := e.within(segments[0])
+		err := e.scanSegment(segments[0])
 		e.see(last)
 		return err
 	}
 	half := len(segments) / 2
 	middle, err := segments[half].header(0)
 	if err == nil {
-		err = e.between(segments[:half+1], first, middle)
+		err = e.scanSegments(segments[:half+1], first, middle)
 	}
 	if err == nil {
-		err = e.between(segments[half:], middle, last)
+		err = e.scanSegments(segments[half:], middle, last)
 	}
 	return err
 }
 
 // scanSegment records the epoch changes in one segment.
-func (e *epochScan) within(s logObject) error {
+func (e *epochScan) scanSegment(s logObject) error {
 	index, err := s.index()
 	if err != nil {
 		return err
@@ -207,14 +207,14 @@ func (e *epochScan) within(s logObject) error {
 		return err
 	}
 	e.see(first)
-	if err := e.amid(s, starts, first, last); err != nil {
+	if err := e.scanIndexed(s, starts, first, last); err != nil {
 		return err
 	}
 	return e.walk(s, final, s.size)
 }
 
 // scanIndexed records the epoch changes between batches whose positions are known.
-func (e *epochScan) amid(s logObject, starts []int64, first, last header) error {
+func (e *epochScan) scanIndexed(s logObject, starts []int64, first, last header) error {
 	switch {
 	case len(starts) < 2 || first.epoch == last.epoch:
 		return nil
@@ -226,10 +226,10 @@ func (e *epochScan) amid(s logObject, starts []int64, first, last header) error 
 	half := len(starts) / 2
 	middle, err := s.header(starts[half])
 	if err == nil {
-		err = e.amid(s, starts[:half+1], first, middle)
+		err = e.scanIndexed(s, starts[:half+1], first, middle)
 	}
 	if err == nil {
-		err = e.amid(s, starts[half:], middle, last)
+		err = e.scanIndexed(s, starts[half:], middle, last)
 	}
 	return err
 }

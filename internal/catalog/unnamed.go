@@ -26,13 +26,13 @@ type probe struct {
 }
 
 // addUnnamed adds the uploads that are newer than the manifests, or whose manifests are lost.
-func (m *merge) addUnnamed(ctx context.Context, owners map[*life]*Volume) error {
-	wanted, err := m.wantedLives(ctx, owners)
+func (m *merge) addUnnamed(ctx context.Context, owners map[*privateDir]*Volume) error {
+	wanted, err := m.wantedDirs(ctx, owners)
 	if err != nil {
 		return err
 	}
 	probes, err := m.probeUnnamed(ctx, func(u *upload) bool {
-		return (wanted[u.life] || u.life == nil && m.inPrefix(u)) && !m.superseded(u)
+		return (wanted[u.private] || u.private == nil && m.inPrefix(u)) && !m.superseded(u)
 	})
 	if err != nil {
 		return err
@@ -41,15 +41,15 @@ func (m *merge) addUnnamed(ctx context.Context, owners map[*life]*Volume) error 
 	for _, p := range probes {
 		topic := p.info.Metadata[layout.TopicIDKey]
 		switch {
-		case topic != "" && m.TopicID != "" && topic != m.TopicID, p.life == nil && !m.heldBySource(p):
-		case p.life != nil && topic == "" && !m.isOwnLife(p.life):
+		case topic != "" && m.TopicID != "" && topic != m.TopicID, p.private == nil && !m.referencedBySource(p):
+		case p.private != nil && topic == "" && !m.isOwnDir(p.private):
 			undecided = append(undecided, p)
 		default:
 			m.TopicID = cmp.Or(m.TopicID, topic)
-			m.addProbed(p, owners[p.life])
+			m.addProbed(p, owners[p.private])
 		}
 	}
-	m.joinEarlierLives(undecided)
+	m.joinEarlierDirs(undecided)
 	return nil
 }
 
@@ -86,7 +86,7 @@ func (m *merge) inPrefix(u *upload) bool {
 }
 
 // isOwnDir reports whether private uploads belong to the directory that the query's volume had.
-func (m *merge) isOwnLife(l *life) bool {
+func (m *merge) isOwnDir(l *privateDir) bool {
 	if m.own == nil {
 		return false
 	}
@@ -95,10 +95,10 @@ func (m *merge) isOwnLife(l *life) bool {
 
 // wantedDirs returns the private uploads that may be of this topic. One HEAD decides for all
 // uploads of a directory that no manifest knows.
-func (m *merge) wantedLives(ctx context.Context, owners map[*life]*Volume) (map[*life]bool, error) {
-	wanted := map[*life]bool{}
+func (m *merge) wantedDirs(ctx context.Context, owners map[*privateDir]*Volume) (map[*privateDir]bool, error) {
+	wanted := map[*privateDir]bool{}
 	for l, v := range owners {
-		if wanted[l] = m.isOwnLife(l) || slices.ContainsFunc(m.replicas, func(r *replica) bool { return r.inc == l.inc }); wanted[l] || l.newest == nil {
+		if wanted[l] = m.isOwnDir(l) || slices.ContainsFunc(m.replicas, func(r *replica) bool { return r.inc == l.inc }); wanted[l] || l.newest == nil {
 			continue
 		}
 		topic, err := m.c.topicOf(ctx, l.newest)
@@ -122,7 +122,7 @@ func (m *merge) leaveOut(segments int) {
 // superseded reports whether the own manifest had dropped a private upload when it was written.
 // Epochs say the same more exactly, so this is only for a manifest without them.
 func (m *merge) superseded(u *upload) bool {
-	if u.life == nil || !m.isOwnLife(u.life) || m.own.manifest == nil {
+	if u.private == nil || !m.isOwnDir(u.private) || m.own.manifest == nil {
 		return false
 	}
 	r, records := m.own.reports[len(m.own.reports)-1], m.own.manifest.Records
@@ -143,7 +143,7 @@ func (m *merge) head(ctx context.Context, p *probe) (err error) {
 	if p.rec, p.err = remote.RecordOf(m.c.opt.Store, p.info.Metadata); p.err != nil {
 		return nil
 	}
-	if p.rec.Start != p.start || p.rec.UploadID != p.id || p.life == nil && p.rec.LogHash != p.digest || p.life != nil && p.rec.Incarnation != p.life.inc {
+	if p.rec.Start != p.start || p.rec.UploadID != p.id || p.private == nil && p.rec.LogHash != p.digest || p.private != nil && p.rec.Incarnation != p.private.inc {
 		p.err = fmt.Errorf("%w: it describes another upload", remote.ErrMetadata)
 	}
 	for i := range p.refs {
@@ -157,14 +157,14 @@ func (m *merge) head(ctx context.Context, p *probe) (err error) {
 // referencedBySource reports whether a shared upload may belong to this history. A legacy clone
 // (see isLegacyClone) uploads into the original's group, and only the references tell its uploads
 // apart.
-func (m *merge) heldBySource(p *probe) bool {
+func (m *merge) referencedBySource(p *probe) bool {
 	if m.segments[segmentKey{p.start, p.digest}] != nil { // the same bytes as a replica has
 		return true
 	}
 	if m.q.Alone {
 		return slices.ContainsFunc(p.refs, func(r ref) bool { return r.volume == m.q.Volume })
 	}
-	return len(p.refs) == 0 && !p.doomed || slices.ContainsFunc(p.refs, func(r ref) bool {
+	return len(p.refs) == 0 && !p.pendingDeletion || slices.ContainsFunc(p.refs, func(r ref) bool {
 		v := r.volume
 		if v == nil {
 			return !r.foreign
@@ -176,8 +176,8 @@ func (m *merge) heldBySource(p *probe) bool {
 
 func (m *merge) addProbed(p *probe, owner *Volume) {
 	reg := &source.Registration{Path: m.Name, Layout: m.Layout, Shared: p.root}
-	if p.life != nil {
-		reg.Path, reg.Prefix = p.life.path, p.life.prefix
+	if p.private != nil {
+		reg.Path, reg.Prefix = p.private.path, p.private.prefix
 	} else {
 		p.rec.Flags |= marker.FlagShared
 	}
@@ -198,27 +198,27 @@ func (m *merge) addProbed(p *probe, owner *Volume) {
 
 // joinEarlierDirs adds the uploads without a topic id from the volume's earlier directories, if
 // they end exactly where the log begins. The directory then only got a new incarnation.
-func (m *merge) joinEarlierLives(undecided []*probe) {
+func (m *merge) joinEarlierDirs(undecided []*probe) {
 	for len(undecided) > 0 {
 		first := Unbounded
 		for key := range m.segments {
 			first = min(first, key.start)
 		}
-		ends := map[*life]uint64{}
+		ends := map[*privateDir]uint64{}
 		for _, p := range undecided {
-			ends[p.life] = max(ends[p.life], p.rec.End)
+			ends[p.private] = max(ends[p.private], p.rec.End)
 		}
-		i := slices.IndexFunc(undecided, func(p *probe) bool { return ends[p.life]+1 == first })
+		i := slices.IndexFunc(undecided, func(p *probe) bool { return ends[p.private]+1 == first })
 		if i < 0 {
 			m.leaveOut(len(undecided))
 			return
 		}
-		joined := undecided[i].life
+		joined := undecided[i].private
 		undecided = slices.DeleteFunc(undecided, func(p *probe) bool {
-			if p.life == joined {
+			if p.private == joined {
 				m.addProbed(p, m.q.Volume)
 			}
-			return p.life == joined
+			return p.private == joined
 		})
 	}
 }

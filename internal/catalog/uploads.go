@@ -60,20 +60,20 @@ func (m *merge) rescueMarked(ctx context.Context) error {
 
 // listCandidates lists the prefixes that may have uploads that no manifest names. It returns the
 // owners of the private uploads.
-func (m *merge) listCandidates(ctx context.Context) (map[*life]*Volume, error) {
-	owners := map[*life]*Volume{}
+func (m *merge) listCandidates(ctx context.Context) (map[*privateDir]*Volume, error) {
+	owners := map[*privateDir]*Volume{}
 	for _, v := range m.c.volumes {
 		if !m.mayHavePrivate(v) {
 			continue
 		}
-		lives := v.lives[m.Name]
-		if v.lives == nil {
+		privateDirs := v.privateDirs[m.Name]
+		if v.privateDirs == nil {
 			var err error
-			if lives, err = listPrivate(ctx, m.c.opt.Store, v.dir, path.Dir(source.PartitionKey("", v.dir, m.Name, marker.Incarnation{}))+"/"); err != nil {
+			if privateDirs, err = listPrivate(ctx, m.c.opt.Store, v.dir, path.Dir(source.PartitionKey("", v.dir, m.Name, marker.Incarnation{}))+"/"); err != nil {
 				return nil, err
 			}
 		}
-		for _, l := range lives {
+		for _, l := range privateDirs {
 			owners[l] = v
 			m.addLife(l)
 		}
@@ -113,7 +113,7 @@ func (m *merge) mayHavePrivate(v *Volume) bool {
 	return manifest == nil || len(manifest.Records) == 0 || !manifest.Records[len(manifest.Records)-1].Shared()
 }
 
-func (m *merge) addLife(l *life) {
+func (m *merge) addLife(l *privateDir) {
 	m.listed[l.prefix] = len(l.uploads)
 	for _, u := range l.uploads {
 		m.uploads[u.stem] = u
@@ -143,11 +143,11 @@ func (m *merge) locate(ctx context.Context, reg *source.Registration, rec marker
 	}
 	if _, done := m.listed[reg.Prefix]; !done {
 		m.listed[reg.Prefix] = 0
-		lives, err := listPrivate(ctx, m.c.opt.Store, volumeDirOf(*reg), reg.Prefix+"/")
+		privateDirs, err := listPrivate(ctx, m.c.opt.Store, volumeDirOf(*reg), reg.Prefix+"/")
 		if err != nil {
 			return nil, err
 		}
-		for _, l := range lives {
+		for _, l := range privateDirs {
 			m.addLife(l)
 		}
 	}
@@ -157,7 +157,7 @@ func (m *merge) locate(ctx context.Context, reg *source.Registration, rec marker
 // locationsOf returns, by incarnation, where to look for the objects that a replica's manifest
 // names. The first location is under the caller's prefixes. A fork, or a volume whose prefix was
 // changed, may still have objects where the manifest says. Those objects are only read.
-func (m *merge) placesOf(r *replica) map[marker.Incarnation][]*source.Registration {
+func (m *merge) locationsOf(r *replica) map[marker.Incarnation][]*source.Registration {
 	out := map[marker.Incarnation][]*source.Registration{}
 	for id, literal := range r.manifest.Registry {
 		inc, err := marker.ParseIncarnation(id)
@@ -181,13 +181,13 @@ func (m *merge) addNamed(ctx context.Context, r *replica) error {
 	if r.manifest == nil {
 		return nil
 	}
-	epochs, places := history(r.reports[len(r.reports)-1].epochs), m.placesOf(r)
+	epochs, locations := history(r.reports[len(r.reports)-1].epochs), m.locationsOf(r)
 	for _, rec := range r.manifest.Records {
 		s := m.segment(rec)
 		if s.named = true; s.epoch == unknownEpoch {
 			s.epoch = epochs.at(rec.End)
 		}
-		for i, reg := range places[rec.Incarnation] {
+		for i, reg := range locations[rec.Incarnation] {
 			u, err := m.locate(ctx, reg, rec)
 			// the credentials may not cover the other prefix
 			if err != nil && (i == 0 || !errors.Is(err, objstore.ErrAuth)) {
@@ -242,7 +242,7 @@ func (m *merge) addCopy(s *Segment, u *upload, rec marker.Record, reg *source.Re
 
 // released reports whether all volumes have released a shared upload, and one of them is deleting
 // it.
-func (u *upload) released() bool { return u.doomed && len(u.refs) == 0 }
+func (u *upload) released() bool { return u.pendingDeletion && len(u.refs) == 0 }
 
 const markedBad = "a volume has marked the upload as damaged"
 

@@ -40,7 +40,7 @@ func (c *Catalog) Usage(ctx context.Context) (map[string]Usage, error) {
 			return err
 		}
 		for _, u := range uploads {
-			holders := u.holders()
+			holders := u.referrers()
 			for _, v := range holders {
 				t.add(v, partition, u.id, u.size, !slices.ContainsFunc(holders, func(other *Volume) bool { return other != v && other.Running }))
 				t.addEarlier(v, u, u.pinnedByPredecessor(v))
@@ -101,8 +101,8 @@ func (t *tally) addEarlier(v *Volume, u *upload, pinned bool) {
 }
 
 func (c *Catalog) tallyPrivate(ctx context.Context, t *tally, v *Volume) error {
-	lives, err := listPrivate(ctx, c.opt.Store, v.dir, v.dir+"/")
-	for _, l := range lives {
+	privateDirs, err := listPrivate(ctx, c.opt.Store, v.dir, v.dir+"/")
+	for _, l := range privateDirs {
 		if v.Node != "" && strings.Contains(l.path, "/") { // another installation's: Kafka does not nest partitions
 			continue
 		}
@@ -115,7 +115,7 @@ func (c *Catalog) tallyPrivate(ctx context.Context, t *tally, v *Volume) error {
 }
 
 // referrers returns the volumes under whose names the upload is referenced.
-func (u *upload) holders() (out []*Volume) {
+func (u *upload) referrers() (out []*Volume) {
 	for _, r := range u.refs {
 		if r.namesake != nil && !slices.Contains(out, r.namesake) {
 			out = append(out, r.namesake)

@@ -61,10 +61,10 @@ type Volume struct {
 	fenced    []string                             // the paths of Iggy's fenced directories
 	// checkpointOnly has the partitions that a manifest of the old format lists only in a
 	// checkpoint.
-	uncharted map[string]bool
+	checkpointOnly map[string]bool
 	// All of its private uploads, once [Catalog.Partitions] has run.
-	lives     map[string][]*life // by the name of a partition
-	everyLife map[marker.Incarnation]*life
+	privateDirs map[string][]*privateDir // by the name of a partition
+	everyLife   map[marker.Incarnation]*privateDir
 }
 
 // stamp is when a manifest was written.
@@ -104,7 +104,7 @@ func (v *Volume) OwnsReferences() bool {
 
 // Has reports whether the volume's newest manifests list a partition, by its directory name.
 func (v *Volume) Has(partition string) bool {
-	return v.uncharted[partition] || slices.ContainsFunc(v.dirs[partition], func(d *directory) bool { return d.current && !d.stray })
+	return v.checkpointOnly[partition] || slices.ContainsFunc(v.dirs[partition], func(d *directory) bool { return d.current && !d.stray })
 }
 
 // copied reports whether the store's time of a manifest is that of a copy of the bucket. Times of

@@ -177,7 +177,7 @@ func (p *partition) decide(ctx context.Context, rule retention.Rule, now time.Ti
 		}
 		local -= s.size
 		blocked = cmp.Or(blocked, p.obstacle(s, now))
-		if err := p.place(s, blocked); err != nil {
+		if err := p.account(s, blocked); err != nil {
 			return err
 		}
 	}
@@ -198,7 +198,7 @@ func (p *partition) obstacle(s logSegment, now time.Time) Reason {
 }
 
 // account counts a sealed segment as uploaded, and as moved unless there is a reason why it stays.
-func (p *partition) place(s logSegment, stays Reason) error {
+func (p *partition) account(s logSegment, stays Reason) error {
 	p.uploads = append(p.uploads, s)
 	p.overhead += p.block // its marker
 	if stays == "" && p.root.broker.HasBootRanges() {

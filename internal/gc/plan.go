@@ -68,7 +68,7 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 		s.volume = &catalog.Volume{Name: t.Volume}
 	}
 	p := &Plan{Target: t, Kept: map[string]int{}, opt: o}
-	if err := p.judge(ctx, s, now); err != nil {
+	if err := p.evaluate(ctx, s, now); err != nil {
 		return nil, err
 	}
 	if err := s.findReferences(ctx); err != nil {
@@ -96,7 +96,7 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 }
 
 // evaluate lists the objects below the volume's name, and decides whether they may be removed.
-func (p *Plan) judge(ctx context.Context, s *survey, now time.Time) (err error) {
+func (p *Plan) evaluate(ctx context.Context, s *survey, now time.Time) (err error) {
 	v := s.volume
 	if s.own, err = listOwn(ctx, s.Options, v.Name); err != nil {
 		return err
@@ -175,7 +175,7 @@ func (p *Plan) addShared(s *survey) (deletions []catalog.Deletion) {
 		// interrupted run may have left, and all of them if no member remains.
 		unswept := last && !inUse[share.DirOf(stem)]
 		mayDelete := !u.outside && (!p.Clone || unswept)
-		orphan := len(u.refs) == 0 && mayDelete && (u.doomed || unswept || s.earlier == nil && s.named[stem] != 0)
+		orphan := len(u.refs) == 0 && mayDelete && (u.pendingDeletion || unswept || s.earlier == nil && s.named[stem] != 0)
 		if ours == 0 && !orphan || p.keeps(s, stem, ours > 0) {
 			continue
 		}

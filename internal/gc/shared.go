@@ -19,14 +19,14 @@ const readers = 32
 
 // upload is a shared upload.
 type upload struct {
-	stem      share.Stem
-	partition string
-	start     uint64
-	size      int64 // of the segment in bytes; 0 if that object is missing
-	refs      []*reference
-	doomed    bool   // a deletion of it has begun
-	later     string // one of its keys that a later version has written
-	outside   bool   // it is not under the share prefix that the caller named
+	stem            share.Stem
+	partition       string
+	start           uint64
+	size            int64 // of the segment in bytes; 0 if that object is missing
+	refs            []*reference
+	pendingDeletion bool   // a deletion of it has begun
+	later           string // one of its keys that a later version has written
+	outside         bool   // it is not under the share prefix that the caller named
 }
 
 // reference is a reference on a shared upload.
@@ -92,7 +92,7 @@ func (s *sharedObjects) add(info objstore.Info, outside bool) *reference {
 	case k.Kind == share.Log:
 		u.size = info.Size
 	case k.Kind == share.DeletionNotice:
-		u.doomed = true
+		u.pendingDeletion = true
 	case k.Kind == share.Ref:
 		u.refs = append(u.refs, &reference{object: object{info.Key, info.Size, info.Modified}, hold: k.RefID})
 		return u.refs[len(u.refs)-1]

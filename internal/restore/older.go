@@ -58,16 +58,16 @@ func (r kafka) compareLocal(l *catalog.Log) (*localLog, error) {
 		local.ahead = l.Next <= active
 		return local, nil
 	}
-	parts, newer := l.PartsFrom(epochs)
-	if l.Next > active || parts != catalog.Unbounded {
+	diverges, newer := l.DivergesAt(epochs)
+	if l.Next > active || diverges != catalog.Unbounded {
 		if local.end, _, err = endOf(dir, active, segment.Kafka); err != nil {
 			return nil, err
 		}
 	}
-	if newer && parts < l.Next {
+	if newer && diverges < l.Next {
 		local.newer = "it has a later leader epoch than the store"
-	} else if !newer && parts < local.end {
-		local.end, local.truncated = parts, true
+	} else if !newer && diverges < local.end {
+		local.end, local.truncated = diverges, true
 	}
 	local.ahead = l.Next <= local.end
 	return local, nil
