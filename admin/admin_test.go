@@ -333,7 +333,8 @@ func TestNobodyAnswers(t *testing.T) {
 	}
 }
 
-// tempDir is a directory with a path that is short enough for a socket below it, whatever the test is called.
+// tempDir is a directory with a path that is short enough for a socket below it, whatever the test
+// is called.
 func tempDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "")

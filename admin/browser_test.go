@@ -15,7 +15,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// browser is a headless Chromium with one page, as wide as a phone. It is told what to do through two pipes: JSON, with a NUL behind each message.
+// browser is a headless Chromium with one page, as wide as a phone. It is told what to do through
+// two pipes: JSON, with a NUL behind each message.
 type browser struct {
 	t       *testing.T
 	in      *os.File
@@ -55,7 +56,9 @@ func startBrowser(t *testing.T, url string) *browser {
 	cmd := exec.Command(program, args...)
 	cmd.ExtraFiles = []*os.File{toBrowser, fromBrowser} // descriptors 3 and 4
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Stderr = new(bytes.Buffer) // Wait waits until each process that has it is gone, and nobody writes into the directory any more
+	// Wait waits until each process that has it is gone, and nobody writes into the directory any
+	// more
+	cmd.Stderr = new(bytes.Buffer)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

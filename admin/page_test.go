@@ -87,7 +87,8 @@ func TestPageIsWhole(t *testing.T) {
 	}
 }
 
-// Names of topics are whatever a client of the broker has chosen. A browser shows them as they are, down to the place of a segment.
+// Names of topics are whatever a client of the broker has chosen. A browser shows them as they are,
+// down to the place of a segment.
 func TestPageInBrowser(t *testing.T) {
 	s := startPage(t)
 	b := startBrowser(t, "http://"+s.Address()+"/")

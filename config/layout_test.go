@@ -8,7 +8,8 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// Each broker that tierfs knows can be chosen, and the help of the settings says what is special about it.
+// Each broker that tierfs knows can be chosen, and the help of the settings says what is special
+// about it.
 func TestEveryLayout(t *testing.T) {
 	brokers := layout.Brokers()
 	generic := brokers[len(brokers)-1]

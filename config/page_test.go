@@ -14,7 +14,8 @@ import (
 
 var update = flag.Bool("update", false, "write docs/settings.md anew")
 
-// settingsPage is what follows the introduction of docs/settings.md: a table for each section of the file.
+// settingsPage is what follows the introduction of docs/settings.md: a table for each section of
+// the file.
 func settingsPage() string {
 	var b strings.Builder
 	section := ""
@@ -36,7 +37,8 @@ func settingsPage() string {
 	return b.String()
 }
 
-// TestSettingsPage guards that the page of settings is what the code has, and that each setting is explained.
+// TestSettingsPage guards that the page of settings is what the code has, and that each setting is
+// explained.
 func TestSettingsPage(t *testing.T) {
 	left := maps.Clone(help)
 	for _, k := range Keys() {

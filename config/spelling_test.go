@@ -88,7 +88,8 @@ func TestShownSizes(t *testing.T) {
 	}
 }
 
-// TestMisspelt guards that a line that is not TOML is answered with how it must be written, and that only secrets are hidden.
+// TestMisspelt guards that a line that is not TOML is answered with how it must be written, and
+// that only secrets are hidden.
 func TestMisspelt(t *testing.T) {
 	for text, want := range map[string]string{
 		"[admin]\nlisten = 127.0.0.1:9464\n":                       `FILE:2: admin.listen = 127.0.0.1:9464 is not in quotes: write listen = "127.0.0.1:9464"`,
@@ -157,7 +158,8 @@ func TestFileInUTF16(t *testing.T) {
 	}
 }
 
-// TestDoubts guards that settings that are taken, as the release took them, are asked back about where they probably mean something else.
+// TestDoubts guards that settings that are taken, as the release took them, are asked back about
+// where they probably mean something else.
 func TestDoubts(t *testing.T) {
 	for text, want := range map[string]string{
 		"[retention]\ndefault_local_retention_size = 50\n":                                     `FILE:2: retention.default_local_retention_size = 50 is 50 bytes, which is smaller than any segment: write "50 GiB" if you mean that, or "0" to evict every evictable segment`,
@@ -191,7 +193,8 @@ func TestDoubts(t *testing.T) {
 	}
 }
 
-// TestBelowAnotherTable guards that a line which was added at the end of a file, and so belongs to the table there, is answered with where it goes.
+// TestBelowAnotherTable guards that a line which was added at the end of a file, and so belongs to
+// the table there, is answered with where it goes.
 func TestBelowAnotherTable(t *testing.T) {
 	for table, key := range map[string]string{"[admin]\nlisten = \"\"\n": "admin.store", "[[retention.topic]]\nname = \"a\"\n": "retention.topic.0.store"} {
 		file := writeFile(t, table+"store.url = \"s3://b\"\n")

@@ -9,7 +9,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/location"
 )
 
-// Each kind of store that package location declares has its section in the settings, can be chosen, and is in the pages for users.
+// Each kind of store that package location declares has its section in the settings, can be chosen,
+// and is in the pages for users.
 func TestEveryStore(t *testing.T) {
 	adopt, err := os.ReadFile("../docs/adopt.md")
 	if err != nil {

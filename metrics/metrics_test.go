@@ -248,7 +248,8 @@ func TestTopicsAreBounded(t *testing.T) {
 	}
 }
 
-// A cluster with a million topics has no more series than one with MaxTopics, and their sum stays right.
+// A cluster with a million topics has no more series than one with MaxTopics, and their sum stays
+// right.
 func TestTopicGaugesAreBounded(t *testing.T) {
 	reg := prometheus.NewPedanticRegistry()
 	var topics []TopicBytes

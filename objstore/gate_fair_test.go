@@ -11,7 +11,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// TestGateStarvesNobody: readers who come without end, to a store that takes three calls at once, leave room for the others.
+// TestGateStarvesNobody: readers who come without end, to a store that takes three calls at once,
+// leave room for the others.
 func TestGateStarvesNobody(t *testing.T) {
 	for _, room := range []int{1, 3} {
 		t.Run(fmt.Sprint(room), func(t *testing.T) { starvesNobody(t, room) })

@@ -26,7 +26,8 @@ func TestGateReaderClosedTwice(t *testing.T) {
 	})
 }
 
-// TestGateReaders: a reader passes an upload that takes long, after a second and one at a time, and what has begun goes on.
+// TestGateReaders: a reader passes an upload that takes long, after a second and one at a time, and
+// what has begun goes on.
 func TestGateReaders(t *testing.T) {
 	behindGate(t, func(t *testing.T, g *gated) {
 		long := g.reader(objstore.Ordinary)

@@ -78,7 +78,8 @@ func (g *gated) reader(p objstore.Priority) (close func()) {
 	return func() { _ = r.Close() }
 }
 
-// TestGateOrder: who waits is let in strictly by class, and by arrival within one, whatever is asked for.
+// TestGateOrder: who waits is let in strictly by class, and by arrival within one, whatever is
+// asked for.
 func TestGateOrder(t *testing.T) {
 	behindGate(t, func(t *testing.T, g *gated) {
 		holds := g.reader(objstore.Waiting)
@@ -102,7 +103,8 @@ func TestGateOrder(t *testing.T) {
 		for i, op := range ops {
 			for j := range byUrgency {
 				p := byUrgency[(i+j)%len(byUrgency)]
-				ctx := objstore.WithPriority(objstore.WithPriority(t.Context(), objstore.Resumed), p) // the last one counts
+				// the last one counts
+				ctx := objstore.WithPriority(objstore.WithPriority(t.Context(), objstore.Resumed), p)
 				ctx = context.WithValue(context.WithValue(ctx, classOf{}, p), arrivalOf{}, fmt.Sprint(int8(-p), i))
 				all.Go(func() { _ = call(ctx, g, op) })
 				synctest.Wait()
@@ -127,7 +129,8 @@ type (
 	arrivalOf struct{}
 )
 
-// TestGateLimit: half of what was under way, at most once a second, one more for each round, and none when the store can bear what there is.
+// TestGateLimit: half of what was under way, at most once a second, one more for each round, and
+// none when the store can bear what there is.
 func TestGateLimit(t *testing.T) {
 	behindGate(t, func(t *testing.T, g *gated) {
 		g.wantLimit(0)
@@ -260,7 +263,8 @@ func TestGateRaise(t *testing.T) {
 	})
 }
 
-// TestGateGoesOn: a body that breaks off goes on though others wait: they may wait for what its reader holds.
+// TestGateGoesOn: a body that breaks off goes on though others wait: they may wait for what its
+// reader holds.
 func TestGateGoesOn(t *testing.T) {
 	behindGate(t, func(t *testing.T, g *gated) {
 		s := objstore.WithRetry(g, objstore.RetryOptions{})
@@ -300,8 +304,8 @@ func TestGateGoesOn(t *testing.T) {
 	})
 }
 
-// TestGateBehindRetries: a store that takes four calls at once, asked by forty callers: none is lost, few are refused, and
-// afterwards nothing is limited.
+// TestGateBehindRetries: a store that takes four calls at once, asked by forty callers: none is
+// lost, few are refused, and afterwards nothing is limited.
 func TestGateBehindRetries(t *testing.T) {
 	refusals := map[bool]int{}
 	for _, with := range []bool{false, true} {
@@ -354,7 +358,8 @@ func TestGateBehindRetries(t *testing.T) {
 			g.wantLimit(0)
 		})
 	}
-	if refusals[true] > refusals[false]*3/4 { // a fifth, or three fifths if all forty are under way before the first is refused
+	// a fifth, or three fifths if all forty are under way before the first is refused
+	if refusals[true] > refusals[false]*3/4 {
 		t.Errorf("%d calls were refused, %d without a gate", refusals[true], refusals[false])
 	}
 	t.Logf("%d calls were refused, %d without a gate", refusals[true], refusals[false])

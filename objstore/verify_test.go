@@ -175,7 +175,8 @@ func TestProbeRefusals(t *testing.T) {
 				t.Fatalf("%+v, %v", r, err)
 			}
 			s.SetHook(func(_ context.Context, op, key string) error {
-				if n := s.Count("put") - 3; op == "put" && (c.is(key, n) || c.is(key, n-1)) { // a try that is lost is repeated once
+				// a try that is lost is repeated once
+				if n := s.Count("put") - 3; op == "put" && (c.is(key, n) || c.is(key, n-1)) {
 					return objstore.ErrTransient
 				}
 				return nil
@@ -187,8 +188,8 @@ func TestProbeRefusals(t *testing.T) {
 	}
 }
 
-// TestProbeUnhurried: a store that takes one change a second of each name, as Google's does, is probed whole, and
-// nothing stays behind.
+// TestProbeUnhurried: a store that takes one change a second of each name, as Google's does, is
+// probed whole, and nothing stays behind.
 func TestProbeUnhurried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})

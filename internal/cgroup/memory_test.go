@@ -9,7 +9,8 @@ import (
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
-// The lowest limit counts, of whichever version, group or group above, and as far as a container sees them.
+// The lowest limit counts, of whichever version, group or group above, and as far as a container
+// sees them.
 func TestLowest(t *testing.T) {
 	const none = "9223372036854771712\n"
 	for name, tc := range map[string]struct {

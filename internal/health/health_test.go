@@ -23,7 +23,8 @@ func well() *admin.Status {
 	}
 }
 
-// sick has, for each code, a change that makes a mount sick in just that way, and words that the problem and its cure must have.
+// sick has, for each code, a change that makes a mount sick in just that way, and words that the
+// problem and its cure must have.
 var sick = map[string]struct {
 	change func(s *admin.Status)
 	words  string
@@ -84,7 +85,8 @@ var sick = map[string]struct {
 	"no-holder":   {func(s *admin.Status) { s.Holder.Kind = "none" }, "the daemon dies"},
 }
 
-// TestLastSegmentsOfIggy guards that an operator of Iggy is told by that broker's settings what keeps the disk full.
+// TestLastSegmentsOfIggy guards that an operator of Iggy is told by that broker's settings what
+// keeps the disk full.
 func TestLastSegmentsOfIggy(t *testing.T) {
 	s := well()
 	s.Layout = "iggy"
@@ -94,7 +96,8 @@ func TestLastSegmentsOfIggy(t *testing.T) {
 	}
 }
 
-// TestFencedPartitionsAreNamed guards that the problem has the paths of partitions that were set aside, and stays short when they are many.
+// TestFencedPartitionsAreNamed guards that the problem has the paths of partitions that were set
+// aside, and stays short when they are many.
 func TestFencedPartitionsAreNamed(t *testing.T) {
 	for want, dirs := range map[string][]string{
 		"fenced 1 partition (/var/lib/kafka/0.fenced.0)": {"0.fenced.0"},

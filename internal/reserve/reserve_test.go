@@ -76,7 +76,8 @@ func (w *world) largeSize() int64 {
 	return st.Size
 }
 
-// sync flushes the world's disk alone. sync(2) would wait for the mounts of other tests, and send what their kernel has gathered.
+// sync flushes the world's disk alone. sync(2) would wait for the mounts of other tests, and send
+// what their kernel has gathered.
 func (w *world) sync() {
 	w.t.Helper()
 	dir, err := os.Open(w.path)
@@ -103,8 +104,9 @@ func (w *world) makeRoom() {
 
 func smallDisk(t *testing.T) string { return disktest.Mount(t, disktest.Ext4, 24<<20, "") }
 
-// TestStepUsesSmallFiles guards that a step which finds no room runs again for each small file, three times at most, that files which an
-// operator has removed count for nothing, and that all are made anew.
+// TestStepUsesSmallFiles guards that a step which finds no room runs again for each small file,
+// three times at most, that files which an operator has removed count for nothing, and that all are
+// made anew.
 func TestStepUsesSmallFiles(t *testing.T) {
 	w := newWorld(t, t.TempDir())
 	w.Refill()
@@ -133,8 +135,8 @@ func TestStepUsesSmallFiles(t *testing.T) {
 	}
 }
 
-// TestSmallFilesGrow guards that a reserve of the released version, 8 files of 32 KiB, becomes what the file system needs, and is not thrown
-// away while there is no room for more.
+// TestSmallFilesGrow guards that a reserve of the released version, 8 files of 32 KiB, becomes what
+// the file system needs, and is not thrown away while there is no room for more.
 func TestSmallFilesGrow(t *testing.T) {
 	disktest.Each(t, disktest.Smallest, func(t *testing.T, _ disktest.Kind, path string) {
 		w := &world{t: t, path: path}
@@ -159,8 +161,8 @@ func TestSmallFilesGrow(t *testing.T) {
 	})
 }
 
-// TestPartForWriteback guards how much is kept for so many dirty bytes, that nothing is kept where the disk is too small for it, and that a
-// sparse file is no reserve.
+// TestPartForWriteback guards how much is kept for so many dirty bytes, that nothing is kept where
+// the disk is too small for it, and that a sparse file is no reserve.
 func TestPartForWriteback(t *testing.T) {
 	w := newWorld(t, smallDisk(t))
 	begin := func(dirty, want int64) {
@@ -181,7 +183,8 @@ func TestPartForWriteback(t *testing.T) {
 	begin(1<<20, 5<<18)
 }
 
-// TestWritebackErrors guards that what is no lack of room is answered at once, and makes the volume full only if the disk takes nothing.
+// TestWritebackErrors guards that what is no lack of room is answered at once, and makes the volume
+// full only if the disk takes nothing.
 func TestWritebackErrors(t *testing.T) {
 	w := newWorld(t, t.TempDir())
 	w.Begin(1 << 20)
@@ -193,8 +196,9 @@ func TestWritebackErrors(t *testing.T) {
 	}
 }
 
-// TestFullUntilThereIsRoom guards that a write without room gets a part of the reserve, that the volume is full from then on and says so
-// once, and that both are over when there is room for the reserve.
+// TestFullUntilThereIsRoom guards that a write without room gets a part of the reserve, that the
+// volume is full from then on and says so once, and that both are over when there is room for the
+// reserve.
 func TestFullUntilThereIsRoom(t *testing.T) {
 	w := newWorld(t, smallDisk(t))
 	w.Begin(2 << 20)
@@ -223,8 +227,8 @@ func TestFullUntilThereIsRoom(t *testing.T) {
 	}
 }
 
-// TestRoomForStarts guards that a broker which starts gets room behind what writeback may need, that it waits when that is used up, and that
-// a lack of room for a whole segment uses up nothing.
+// TestRoomForStarts guards that a broker which starts gets room behind what writeback may need,
+// that it waits when that is used up, and that a lack of room for a whole segment uses up nothing.
 func TestRoomForStarts(t *testing.T) {
 	w := newWorld(t, smallDisk(t))
 	w.partitions = 3

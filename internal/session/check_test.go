@@ -92,8 +92,8 @@ func TestDamagedTable(t *testing.T) {
 // alignedCopy returns a copy whose address is aligned for atomic stores.
 func alignedCopy(mem []byte) []byte { return append(make([]byte, 0, len(mem)+64<<10), mem...) }
 
-// FuzzTable parses any bytes, and a table with some bytes changed. It reads and changes every table that is accepted. patches are offsets
-// (u16), each followed by the byte to put there.
+// FuzzTable parses any bytes, and a table with some bytes changed. It reads and changes every table
+// that is accepted. patches are offsets (u16), each followed by the byte to put there.
 func FuzzTable(f *testing.F) {
 	f.Add([]byte{}, []byte{})
 	f.Add([]byte{}, []byte{0, 80, 9})

@@ -124,7 +124,8 @@ func (w *writer) change() {
 	w.nodes[w.node] = n
 }
 
-// same fails the test if anything in a table differs from before the operation, other than what the operation may change.
+// same fails the test if anything in a table differs from before the operation, other than what the
+// operation may change.
 func (b before) same(t *testing.T, cut *Table, w *writer) {
 	t.Helper()
 	got := contentOf(cut)
@@ -150,7 +151,8 @@ type before content
 // keysOf returns the sorted keys of a map.
 func keysOf[K ~uint64, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }
 
-// After each single store of a random sequence of operations the table is whole, and each change is made or not made.
+// After each single store of a random sequence of operations the table is whole, and each change is
+// made or not made.
 func TestTableCutAnywhere(t *testing.T) {
 	table := smallTable(t)
 	w := newWriter(table, 1)
@@ -241,7 +243,8 @@ func TestTableOfAKilledWriter(t *testing.T) {
 		if err != nil {
 			t.Fatalf("round %d: %v", round, err)
 		}
-		// Each writer makes some fifty changes before it may be killed. One that is killed while it replaces the text leaves none.
+		// Each writer makes some fifty changes before it may be killed. One that is killed while it
+		// replaces the text leaves none.
 		written = written || contentOf(again).device != ""
 		must(t, again.Close())
 	}

@@ -68,7 +68,8 @@ func TestRequestsLeft(t *testing.T) {
 	}
 }
 
-// Slots that were freed are used again with their memory, which is not locked anew. What nothing needs any more is given back, but for a few.
+// Slots that were freed are used again with their memory, which is not locked anew. What nothing
+// needs any more is given back, but for a few.
 func TestRequestsReuse(t *testing.T) {
 	locked := 0
 	r, err := NewRequests(func([]byte) { locked++ })
@@ -109,7 +110,8 @@ func TestRequestsReuse(t *testing.T) {
 	}
 }
 
-// The next daemon uses no page that the last one has locked: each large slot gets new memory, and is locked, before a request is read into it.
+// The next daemon uses no page that the last one has locked: each large slot gets new memory, and
+// is locked, before a request is read into it.
 func TestRequestsRenewed(t *testing.T) {
 	r := newRequests(t)
 	free, left := receive(r, 2, 1<<20), receive(r, 4, 1<<20)

@@ -169,7 +169,8 @@ func TestTableTakesNoMore(t *testing.T) {
 	}
 }
 
-// An exchange that the last daemon noted is replaced only when it is the oldest of 64, not when the next daemon notes its first one.
+// An exchange that the last daemon noted is replaced only when it is the oldest of 64, not when the
+// next daemon notes its first one.
 func TestExchangesOfPredecessor(t *testing.T) {
 	first := smallTable(t)
 	note := func(table *Table, unique uint64) {
@@ -240,7 +241,8 @@ func TestInitOf(t *testing.T) {
 	must(t, err)
 	t.Cleanup(func() { must(t, table.Close()) })
 	must(t, table.SetInit([]byte("hello"), []byte("yes")))
-	_, err = table.AddInode(Inode{Number: table.NextNode() + 1, Handle: handle.Handle{Type: 1, Bytes: "x"}}) // as in the middle of a change: a number above the highest
+	// as in the middle of a change: a number above the highest
+	_, err = table.AddInode(Inode{Number: table.NextNode() + 1, Handle: handle.Handle{Type: 1, Bytes: "x"}})
 	must(t, err)
 	request, reply, err := InitOf(table.FD())
 	if err != nil || string(request) != "hello" || string(reply) != "yes" {

@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestFilesByDescriptor guards that files are reached below a directory's descriptor, and that errors name them.
+// TestFilesByDescriptor guards that files are reached below a directory's descriptor, and that
+// errors name them.
 func TestFilesByDescriptor(t *testing.T) {
 	path := t.TempDir()
 	dir, err := unix.Open(path, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)

@@ -9,7 +9,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// FuzzAttributes: an attribute that is taken says the same when it is written again; one that is refused leaves no trace.
+// FuzzAttributes: an attribute that is taken says the same when it is written again; one that is
+// refused leaves no trace.
 func FuzzAttributes(f *testing.F) {
 	f.Add([]byte(`{"crc64nvme":"00112233445566ff","metadata":{"volume":"v"}}`))
 	f.Add([]byte(`{"crc64nvme":"","metadata":{"volume":"v"}}`))

@@ -83,8 +83,8 @@ func wantNotMounted(t *testing.T, p *dirstore.Place, dir string) {
 	}
 }
 
-// TestMountedLater: a store is not taken for lost, nor for another one, while its file system is not mounted, and is back as soon as it
-// is; it keeps nobody from unmounting it.
+// TestMountedLater: a store is not taken for lost, nor for another one, while its file system is
+// not mounted, and is back as soon as it is; it keeps nobody from unmounting it.
 func TestMountedLater(t *testing.T) {
 	for _, kind := range disktest.Kinds() {
 		t.Run(string(kind), func(t *testing.T) {
@@ -120,7 +120,8 @@ func TestReadOnly(t *testing.T) {
 	path := t.TempDir()
 	disktest.Run(t, "mount", "--bind", dir, path)
 	defer func() {
-		// Detached, because a program that another test starts just now may have copies of this one's descriptors.
+		// Detached, because a program that another test starts just now may have copies of this
+		// one's descriptors.
 		if err := unix.Unmount(path, unix.MNT_DETACH); err != nil {
 			t.Error(err)
 		}
@@ -143,7 +144,8 @@ func TestReadOnly(t *testing.T) {
 	}
 }
 
-// TestSign: a store without a sign gets it with the first object; it is no object itself, and no key leads to it.
+// TestSign: a store without a sign gets it with the first object; it is no object itself, and no
+// key leads to it.
 func TestSign(t *testing.T) {
 	dir := t.TempDir()
 	put(t, open(t, dir), "a/x", "bytes") // as the first version did
@@ -172,7 +174,8 @@ func TestSign(t *testing.T) {
 	initialised(t, dir)
 }
 
-// TestLookThatHangs: a file system that does not answer keeps nobody for ever from the store, which may be mounted anew by then.
+// TestLookThatHangs: a file system that does not answer keeps nobody for ever from the store, which
+// may be mounted anew by then.
 func TestLookThatHangs(t *testing.T) {
 	dir := initialised(t, t.TempDir())
 	synctest.Test(t, func(t *testing.T) {

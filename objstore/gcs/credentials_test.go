@@ -227,7 +227,8 @@ func TestTokenElsewhere(t *testing.T) {
 	}
 }
 
-// TestTokenNearby: services on this machine that give credentials are not asked by way of the proxy, which would ask its own.
+// TestTokenNearby: services on this machine that give credentials are not asked by way of the
+// proxy, which would ask its own.
 func TestTokenNearby(t *testing.T) {
 	c := startCloud(t)
 	nearby := httptest.NewServer(answers("a token"))

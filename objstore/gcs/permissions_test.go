@@ -11,7 +11,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/proxytest"
 )
 
-// TestRights: the permissions that the docs name are enough, and a probe names each one that is missing.
+// TestRights: the permissions that the docs name are enough, and a probe names each one that is
+// missing.
 func TestRights(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)

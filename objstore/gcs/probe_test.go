@@ -75,7 +75,8 @@ func TestProbe(t *testing.T) {
 	}
 }
 
-// TestProbeSlowly: a probe succeeds, and leaves nothing behind, where each name may change once a second.
+// TestProbeSlowly: a probe succeeds, and leaves nothing behind, where each name may change once a
+// second.
 func TestProbeSlowly(t *testing.T) {
 	srv := gcstest.Start(t)
 	srv.LimitChanges()

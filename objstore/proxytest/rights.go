@@ -12,8 +12,9 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// CheckRights checks that the rights which a document names are all that a store needs, and that a probe names each one that is missing. The proxy
-// refuses every request whose right is not among them: need says which one that is, and deny refuses as the server does.
+// CheckRights checks that the rights which a document names are all that a store needs, and that a
+// probe names each one that is missing. The proxy refuses every request whose right is not among
+// them: need says which one that is, and deny refuses as the server does.
 func (p *Proxy) CheckRights(t *testing.T, s objstore.Store, document string, name *regexp.Regexp, need func(*http.Request) string, deny http.HandlerFunc) {
 	t.Helper()
 	text, err := os.ReadFile(document)

@@ -18,7 +18,9 @@ import (
 type Subject struct {
 	Server    string // its origin, such as http://127.0.0.1:9000
 	Put, Head string // the methods of the requests that put and look
-	Head503   error  // what a 503 without a word comes to where only a look at an object meets it; nil: any error that may pass
+	// what a 503 without a word comes to where only a look at an object meets it; nil: any error
+	// that may pass
+	Head503 error
 	// Open returns a store in always the same bucket, whose server is reached at an
 	// origin, with connections of its own. It can be told how long a body may stall.
 	Open func(t testing.TB, origin string) objstore.Store
@@ -47,8 +49,8 @@ func (s Subject) Refusal(status int, code string, want error, class, ops string)
 const (
 	sound = "sound/k" // holds content
 	stall = 300 * time.Millisecond
-	// limit is the time of a try that nothing else ends. A server that does not get as far as the fault by then, because the
-	// machine is busy, is given more.
+	// limit is the time of a try that nothing else ends. A server that does not get as far as the
+	// fault by then, because the machine is busy, is given more.
 	limit = 150 * time.Millisecond
 )
 

@@ -13,8 +13,9 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// TestConfirm: the answer to a PUT is the proof of an upload only if the store compares checksums and has named that of the body. In all
-// other cases it is asked again, and the object is read back unless the store names its checksum then.
+// TestConfirm: the answer to a PUT is the proof of an upload only if the store compares checksums
+// and has named that of the body. In all other cases it is asked again, and the object is read back
+// unless the store names its checksum then.
 func TestConfirm(t *testing.T) {
 	b := body(7, 1<<10)
 	const header = "X-Amz-Checksum-Crc64nvme"

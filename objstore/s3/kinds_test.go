@@ -15,7 +15,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
-// kinds are the stores that users have, as far as they differ in what a store must do. What a kind does not support besides is in TestProbeOfKinds.
+// kinds are the stores that users have, as far as they differ in what a store must do. What a kind
+// does not support besides is in TestProbeOfKinds.
 var kinds = map[string]s3test.Kind{
 	"backblaze":  {RefusesChecksums: true, Refusal: s3test.Backblaze},
 	"cloudflare": {RefusesChecksums: true, Refusal: s3test.Cloudflare, RefusesDeleteObjects: s3test.NotImplemented},
@@ -56,7 +57,8 @@ func TestKinds(t *testing.T) {
 // TestProbeOfKinds: a probe finds out what each kind supports, and leaves nothing behind.
 func TestProbeOfKinds(t *testing.T) {
 	all := objstore.Features{EnforcesChecksum: true, ReturnsChecksum: true, ConditionalPut: true, Metadata: true}
-	ignores := objstore.Features{EnforcesChecksum: true, ConditionalPut: true, Metadata: true} // the probe's own object has no checksum
+	// the probe's own object has no checksum
+	ignores := objstore.Features{EnforcesChecksum: true, ConditionalPut: true, Metadata: true}
 	for name, c := range map[string]struct {
 		kind s3test.Kind
 		want objstore.Features
@@ -139,7 +141,8 @@ func TestUnclearRefusal(t *testing.T) {
 	}
 }
 
-// TestProxyLimit: a proxy before the store that takes no large request says so in its own words, and the error names its setting.
+// TestProxyLimit: a proxy before the store that takes no large request says so in its own words,
+// and the error names its setting.
 func TestProxyLimit(t *testing.T) {
 	s, _ := memory(t, s3test.Kind{MaxBody: 1 << 20})
 	if _, err := objstore.Probe(t.Context(), s, ""); err != nil {
@@ -150,8 +153,8 @@ func TestProxyLimit(t *testing.T) {
 	checkLine(t, err, "client_max_body_size", "413")
 }
 
-// TestRegion: with an endpoint, too, the region is what the environment says, unless the store wants another one and the settings
-// do not insist.
+// TestRegion: with an endpoint, too, the region is what the environment says, unless the store
+// wants another one and the settings do not insist.
 func TestRegion(t *testing.T) {
 	for name, c := range map[string]struct{ env, set, wants, problem string }{
 		"none":               {"", "", "us-east-1", ""},
@@ -181,7 +184,8 @@ func TestRegion(t *testing.T) {
 	}
 }
 
-// TestVirtualOnly: a store that wants the bucket's name in the host's gets it there, unless the settings say otherwise.
+// TestVirtualOnly: a store that wants the bucket's name in the host's gets it there, unless the
+// settings say otherwise.
 func TestVirtualOnly(t *testing.T) {
 	via := func(style string) *s3.Store {
 		s, _ := memory(t, kinds["alibaba"], func(cfg *s3.Config) { cfg.URLStyle = style })

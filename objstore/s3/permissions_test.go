@@ -26,8 +26,9 @@ func policy(t *testing.T) []string {
 	return actions
 }
 
-// TestRights: the policy in the docs is enough for everything that a store does, a probe names each right that is missing, and without the
-// right to delete it leaves one object, however often it is repeated.
+// TestRights: the policy in the docs is enough for everything that a store does, a probe names each
+// right that is missing, and without the right to delete it leaves one object, however often it is
+// repeated.
 func TestRights(t *testing.T) {
 	all := policy(t)
 	s, m := memory(t, s3test.Kind{})
@@ -35,7 +36,8 @@ func TestRights(t *testing.T) {
 	if _, err := objstore.Probe(t.Context(), s, "p"); err != nil {
 		t.Fatalf("with %q: %v", all, err)
 	}
-	if err := s.Put(t.Context(), "p/k", body(1, 1), objstore.PutOptions{IfAbsent: true}); err != nil { // so that there is something to read
+	// so that there is something to read
+	if err := s.Put(t.Context(), "p/k", body(1, 1), objstore.PutOptions{IfAbsent: true}); err != nil {
 		t.Error(err)
 	}
 	if _, err := s.Head(t.Context(), "p/missing"); !errors.Is(err, objstore.ErrNotFound) {
@@ -48,7 +50,8 @@ func TestRights(t *testing.T) {
 				_, err := objstore.Probe(t.Context(), s, "p")
 				wantErr(t, err, objstore.ErrAuth)
 				checkLine(t, err, also)
-				if missing != "s3:PutObject" || also != "s3:DeleteObject" { // perhaps it may only not replace what it may not delete
+				// perhaps it may only not replace what it may not delete
+				if missing != "s3:PutObject" || also != "s3:DeleteObject" {
 					checkLine(t, err, missing)
 				}
 				for _, other := range all {
@@ -68,7 +71,8 @@ func TestRights(t *testing.T) {
 	}
 }
 
-// The capabilities that the docs name for a key of Backblaze B2 stand for exactly the actions that TestRights tries.
+// The capabilities that the docs name for a key of Backblaze B2 stand for exactly the actions that
+// TestRights tries.
 func TestRightsOfB2(t *testing.T) {
 	actionOf := map[string]string{
 		"listFiles": "s3:ListBucket", "readFiles": "s3:GetObject", "writeFiles": "s3:PutObject", "deleteFiles": "s3:DeleteObject",

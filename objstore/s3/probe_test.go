@@ -59,7 +59,8 @@ func TestProbe(t *testing.T) {
 	}
 }
 
-// TestProbeLosesConnections: one that ends before its answer, at each step, is no reason against a store.
+// TestProbeLosesConnections: one that ends before its answer, at each step, is no reason against a
+// store.
 func TestProbeLosesConnections(t *testing.T) {
 	srv := s3test.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)

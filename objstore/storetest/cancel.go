@@ -138,8 +138,8 @@ func (d deadline) Err() error {
 
 const cancelSize = 3 << 20
 
-// soon is the most that something may take that has nothing to wait for: much, because the machine may be busy, but less than the
-// limits at which the stores themselves give up an upload.
+// soon is the most that something may take that has nothing to wait for: much, because the machine
+// may be busy, but less than the limits at which the stores themselves give up an upload.
 const soon = 20 * time.Second
 
 // everyCall makes one of each kind, to the object under key and to another.

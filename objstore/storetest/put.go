@@ -34,7 +34,8 @@ var putCases = []testCase{
 		}
 		wantRange(t, s, "a/b/c.log", 0, data(1, size))
 	}},
-	{"put_17_mib_streamed", func(t *testing.T, s objstore.Store) { // SDKs divide what is larger than 5, 8 or 16 MiB unless they are kept from it
+	// SDKs divide what is larger than 5, 8 or 16 MiB unless they are kept from it
+	{"put_17_mib_streamed", func(t *testing.T, s objstore.Store) {
 		body := source(t, 17<<20, pattern(1).ReadAt)
 		if err := s.Put(t.Context(), "a/b/c.log", body, absent); err != nil {
 			t.Fatal(err)

@@ -20,7 +20,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Open returns an empty store, and arranges for its end with t.Cleanup. It is called by several goroutines at once.
+// Open returns an empty store, and arranges for its end with t.Cleanup. It is called by several
+// goroutines at once.
 type Open func(t testing.TB) objstore.Store
 
 type testCase struct {
@@ -34,7 +35,8 @@ func Run(t *testing.T, name string, open Open) { run(t, name, open, nil) }
 // heavy are the cases that take most of the suite's time: large bodies, and many requests.
 var heavy = []string{"put_17_mib_streamed", "1010_keys", "delete_beside_puts", "if_absent_other_large", "if_absent_same", "delete_the_same_at_once"}
 
-// RunLight is Run without the cases that take most of its time. It is for further kinds of servers of a backend that Run has tested.
+// RunLight is Run without the cases that take most of its time. It is for further kinds of servers
+// of a backend that Run has tested.
 func RunLight(t *testing.T, name string, open Open) { run(t, name, open, heavy) }
 
 func run(t *testing.T, name string, open Open, without []string) {
@@ -53,11 +55,12 @@ func run(t *testing.T, name string, open Open, without []string) {
 	})
 }
 
-// pattern is an endless source of bytes that depend on their position, in no memory of its own: a cut of noise from
-// which each pattern starts elsewhere.
+// pattern is an endless source of bytes that depend on their position, in no memory of its own: a
+// cut of noise from which each pattern starts elsewhere.
 type pattern uint64
 
-// noise has a prime length, so that bytes do not repeat at any distance at which a buffer, a chunk or a part may be misplaced.
+// noise has a prime length, so that bytes do not repeat at any distance at which a buffer, a chunk
+// or a part may be misplaced.
 var noise = sync.OnceValue(func() []byte {
 	b := make([]byte, 1<<20-3)
 	rand.NewChaCha8([32]byte{}).Read(b) // never fails

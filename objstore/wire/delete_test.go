@@ -53,7 +53,8 @@ func TestDeleteEach(t *testing.T) {
 	}
 }
 
-// TestDeleteEachThrottled: a store that asks for fewer requests gets no more of the same call, and that is the error.
+// TestDeleteEachThrottled: a store that asks for fewer requests gets no more of the same call, and
+// that is the error.
 func TestDeleteEachThrottled(t *testing.T) {
 	keys := make([]string, 100)
 	var asked atomic.Int64

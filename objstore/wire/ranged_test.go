@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// TestReadAfterTheEnd: a reader whose context has ended is told so, also when all bytes have come already.
+// TestReadAfterTheEnd: a reader whose context has ended is told so, also when all bytes have come
+// already.
 func TestReadAfterTheEnd(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	r, err := Range{Key: "k", Len: 5, Stall: time.Minute}.Open(ctx, func(context.Context) (io.ReadCloser, error) {

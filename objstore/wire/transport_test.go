@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestNeighbours: the services on this machine or near it are not asked by way of a proxy, whatever their address is called.
+// TestNeighbours: the services on this machine or near it are not asked by way of a proxy, whatever
+// their address is called.
 func TestNeighbours(t *testing.T) {
 	proxy := NotForNeighbours(http.ProxyURL(&url.URL{Scheme: "http", Host: "proxy"}))
 	for host, want := range map[string]bool{

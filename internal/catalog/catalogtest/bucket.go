@@ -1,4 +1,5 @@
-// Package catalogtest fills a store in memory as tierfs does, for tests of what is made from a store alone.
+// Package catalogtest fills a store in memory as tierfs does, for tests of what is made from a
+// store alone.
 package catalogtest
 
 import (
@@ -40,9 +41,11 @@ const (
 // Bucket is a store. Its own methods write one volume that shares nothing; see also [Bucket.Replica].
 type Bucket struct {
 	*sim.Store
-	Payload int                              // bytes of each record
-	About   map[string]string                // further metadata of each segment
-	Side    bool                             // one object has the files beside a segment; otherwise each has its own, as in the first release
+	Payload int               // bytes of each record
+	About   map[string]string // further metadata of each segment
+	// one object has the files beside a segment; otherwise each has its own, as in the first
+	// release
+	Side    bool
 	records map[string]source.Records        // of the last incarnation of each partition, by its path
 	uploads map[share.Folder]marker.UploadID // the last one in each folder
 	t       testing.TB
@@ -81,7 +84,8 @@ func (b *Bucket) Claim(sign time.Duration) {
 	}
 }
 
-// Segment stores a segment of PerSegment records, each batch under the epoch that epochOf gives for its first offset.
+// Segment stores a segment of PerSegment records, each batch under the epoch that epochOf gives for
+// its first offset.
 func (b *Bucket) Segment(path string, inc marker.Incarnation, start uint64, epochOf func(uint64) int32) marker.Record {
 	b.t.Helper()
 	log, index, next := segmenttest.Kafka(start, 10, PerSegment/10, b.Payload)
@@ -145,7 +149,8 @@ func (b *Bucket) must(content []byte, err error) []byte {
 	return content
 }
 
-// Describe stores the manifests of the last incarnations, with the broker's files in the root. Each partition has one epoch and no gap.
+// Describe stores the manifests of the last incarnations, with the broker's files in the root. Each
+// partition has one epoch and no gap.
 func (b *Bucket) Describe(files map[string][]byte) {
 	b.t.Helper()
 	volume := source.VolumeManifest{Volume: ID, Partitions: map[string]string{}, Files: files}

@@ -95,7 +95,8 @@ func (j *judge) judgeOpenTransactions(e *evidence, log *recoveredLog) {
 		named := slices.ContainsFunc(j.reports, func(r report) bool {
 			return r.subject == openTransaction && r.partition == log.name && len(want) > 0 && open[producer] <= r.from && r.from <= max(want[0].base, log.start)
 		})
-		// Without a snapshot only the records tell, and they are not read if a replica may send the end.
+		// Without a snapshot only the records tell, and they are not read if a replica may send the
+		// end.
 		if len(want) > 0 && !named && !j.seeding && log.contiguous() && (exists || !j.replicaMayRun(log.name)) {
 			j.fault(unnamedOpen, e, log, "producer %d has an open transaction from %d", producer, open[producer])
 		}

@@ -1,4 +1,5 @@
-// Package disktest makes small disks for tests: ext4, XFS and btrfs in sparse files on loop devices, mounted until the test ends.
+// Package disktest makes small disks for tests: ext4, XFS and btrfs in sparse files on loop
+// devices, mounted until the test ends.
 package disktest
 
 import (
@@ -42,8 +43,9 @@ func (k Kind) format() []string {
 	return []string{"mkfs.ext4", "-q", "-F", "-b", "4096", "-m", "0"}
 }
 
-// Mount makes a disk of size bytes and mounts it until the test ends, with these options of mount(8) ("" for none). It returns the
-// mount point, which everybody may enter. The disk below gives only the blocks that are written.
+// Mount makes a disk of size bytes and mounts it until the test ends, with these options of
+// mount(8) ("" for none). It returns the mount point, which everybody may enter. The disk below
+// gives only the blocks that are written.
 func Mount(t testing.TB, kind Kind, size int64, options string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -61,8 +63,9 @@ func Mount(t testing.TB, kind Kind, size int64, options string) string {
 	return point
 }
 
-// Unmount takes a disk away as an operator does, who tries again while a request of a program is under way there. A program that another
-// test starts also holds the disk for a moment: until it runs, it has copies of this process's descriptors. A disk that stays in use fails the test.
+// Unmount takes a disk away as an operator does, who tries again while a request of a program is
+// under way there. A program that another test starts also holds the disk for a moment: until it
+// runs, it has copies of this process's descriptors. A disk that stays in use fails the test.
 func Unmount(t testing.TB, point string) {
 	t.Helper()
 	var err error

@@ -24,7 +24,8 @@ func allocate(f *os.File) error {
 	return unix.Fallocate(int(f.Fd()), 0, 0, size)
 }
 
-// Eat takes all the room of a disk, root's included, with one file, and some of 4 KiB beside it that begin with its name.
+// Eat takes all the room of a disk, root's included, with one file, and some of 4 KiB beside it
+// that begin with its name.
 func Eat(path string) error {
 	f, err := os.Create(path)
 	if err != nil {
@@ -62,8 +63,8 @@ func crumbs(path string) error {
 	}
 }
 
-// nibble appends to a file what the disk still takes, and returns how many bytes that was. What was set aside for the file shows when it
-// is closed, and a flush may need room or find some.
+// nibble appends to a file what the disk still takes, and returns how many bytes that was. What was
+// set aside for the file shows when it is closed, and a flush may need room or find some.
 func nibble(path string) (got int, err error) {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {

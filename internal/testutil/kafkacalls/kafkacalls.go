@@ -1,5 +1,7 @@
-// Package kafkacalls makes the system calls that Kafka 4.3 makes in the directories of partitions without records, as they were recorded: so what a broker
-// with thousands of partitions needs of a file system can be counted and timed without one. What it maps stays mapped, and logs stay open, until the process ends.
+// Package kafkacalls makes the system calls that Kafka 4.3 makes in the directories of partitions
+// without records, as they were recorded: so what a broker with thousands of partitions needs of a
+// file system can be counted and timed without one. What it maps stays mapped, and logs stay open,
+// until the process ends.
 package kafkacalls
 
 import (

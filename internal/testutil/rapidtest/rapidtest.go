@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// Checks has rapid make n checks until the test ends, unless somebody has said how many there are to be.
+// Checks has rapid make n checks until the test ends, unless somebody has said how many there are
+// to be.
 func Checks(t *testing.T, n string) {
 	t.Helper()
 	checks := flag.Lookup("rapid.checks")

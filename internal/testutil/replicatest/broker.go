@@ -1,5 +1,5 @@
-// Package replicatest makes the directories of brokers that have the same partition, with volumes that share their objects, for tests of what becomes of
-// such a volume elsewhere.
+// Package replicatest makes the directories of brokers that have the same partition, with volumes
+// that share their objects, for tests of what becomes of such a volume elsewhere.
 package replicatest
 
 import (
@@ -40,7 +40,8 @@ type Broker struct {
 	store *sim.Store
 }
 
-// New makes a directory with a partition of so many sealed segments, behind which is an active one. The volume is named by its directory in the store.
+// New makes a directory with a partition of so many sealed segments, behind which is an active one.
+// The volume is named by its directory in the store.
 func New(t testing.TB, store *sim.Store, name string, segments int) *Broker {
 	t.Helper()
 	b := Empty(t, store, name)

@@ -1,5 +1,5 @@
-// Package testserver runs the servers that the tests of the stores talk to: programs of others, each a process of its own,
-// which `make setup` has put under build/.
+// Package testserver runs the servers that the tests of the stores talk to: programs of others,
+// each a process of its own, which `make setup` has put under build/.
 package testserver
 
 import (
@@ -54,8 +54,8 @@ type Process struct {
 	output  *child.Output
 }
 
-// Start starts a server and waits for the line in which it says where it listens: what follows the word. The server dies with this
-// process, however that ends. Stop it.
+// Start starts a server and waits for the line in which it says where it listens: what follows the
+// word. The server dies with this process, however that ends. Stop it.
 func Start(cmd *exec.Cmd, word string) (p *Process, address string, err error) {
 	output, err := child.NewOutput(os.DevNull)
 	if err != nil {

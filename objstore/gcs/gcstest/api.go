@@ -69,7 +69,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	accept := s.accept
 	s.mu.Unlock()
 	path, upload := strings.CutPrefix(r.URL.EscapedPath(), "/upload")
-	parts := strings.Split(strings.TrimPrefix(path, "/storage/v1/b/"), "/") // BUCKET, o, KEY: slashes of a key are escaped
+	// BUCKET, o, KEY: slashes of a key are escaped
+	parts := strings.Split(strings.TrimPrefix(path, "/storage/v1/b/"), "/")
 	for i := range parts {
 		parts[i], _ = url.PathUnescape(parts[i]) // the escaped path of a URL is well formed
 	}
@@ -230,8 +231,8 @@ func (s *Server) insert(bucketName string, r *http.Request) (any, *refusal) {
 	return o.resource, nil
 }
 
-// receive reads the body of an upload to its very end: the resource and the bytes, each a part with a head. (Package mime/multipart
-// takes far longer for large ones.)
+// receive reads the body of an upload to its very end: the resource and the bytes, each a part with
+// a head. (Package mime/multipart takes far longer for large ones.)
 func receive(r *http.Request, o *object) error {
 	_, params, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	if err != nil {

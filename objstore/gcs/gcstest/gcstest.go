@@ -105,7 +105,8 @@ func (s *Server) IgnoreChecksums() {
 	s.lenient = true
 }
 
-// LimitChanges makes the server refuse a change of a name that was changed within the last second, as Google does.
+// LimitChanges makes the server refuse a change of a name that was changed within the last second,
+// as Google does.
 func (s *Server) LimitChanges() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -37,7 +37,8 @@ type Raw struct {
 // Raw returns the SDK's own client for a bucket, which keeps its connections.
 func (s *Server) Raw(bucket string) *Raw { return &Raw{s.client(nil), bucket} }
 
-// Put is one PutObject of n bytes with their CRC-64/NVME, and no other checksum, for a key that has no object.
+// Put is one PutObject of n bytes with their CRC-64/NVME, and no other checksum, for a key that has
+// no object.
 func (r *Raw) Put(ctx context.Context, key string, body io.ReaderAt, n int64, crc uint64) error {
 	sum := base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint64(nil, crc))
 	_, err := r.client.PutObject(ctx, &s3.PutObjectInput{

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// Kind says in what a store differs from Amazon's. The zero value is Amazon's. Each field is one difference that users have met.
+// Kind says in what a store differs from Amazon's. The zero value is Amazon's. Each field is one
+// difference that users have met.
 type Kind struct {
 	// RefusesChecksums: it takes no header whose name has "checksum" in it. Refusal is how it says so.
 	RefusesChecksums bool
@@ -26,7 +27,8 @@ type Kind struct {
 	OnlyVirtual Refusal
 	// Region: it takes no signature for another one. "" is any.
 	Region string
-	// WrongRegion and WrongMD5 are how it refuses these, if not in Amazon's words. REGION stands for the right one.
+	// WrongRegion and WrongMD5 are how it refuses these, if not in Amazon's words. REGION stands
+	// for the right one.
 	WrongRegion, WrongMD5 Refusal
 	// MaxBody: a proxy before it takes no request that is longer. 0 is no limit.
 	MaxBody int64
@@ -88,11 +90,12 @@ func page(w http.ResponseWriter, status int) {
 	w.Header().Set("Content-Type", "text/html")
 	w.Header().Set("Connection", "close")
 	w.WriteHeader(status)
-	_, _ = w.Write([]byte("<html><head><title>" + http.StatusText(status) + "</title></head></html>\r\n")) // the client may be gone
+	// the client may be gone
+	_, _ = w.Write([]byte("<html><head><title>" + http.StatusText(status) + "</title></head></html>\r\n"))
 }
 
-// refusesBody answers a request with too long a body. It reads the body all the same, as proxies do: a client that is still sending when the connection
-// ends may never see the answer.
+// refusesBody answers a request with too long a body. It reads the body all the same, as proxies
+// do: a client that is still sending when the connection ends may never see the answer.
 func (k *Kind) refusesBody(w http.ResponseWriter, r *http.Request) bool {
 	if k.MaxBody == 0 || r.ContentLength <= k.MaxBody {
 		return false

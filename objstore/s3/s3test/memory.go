@@ -27,8 +27,9 @@ import (
 // Bucket is the only one of a [Memory].
 const Bucket = "bucket"
 
-// Memory is a store with one bucket in this process, which behaves as a kind of store does that nobody can run here. It
-// listens on loopback, takes any credentials, and asks [Memory.Allow] what they may do.
+// Memory is a store with one bucket in this process, which behaves as a kind of store does that
+// nobody can run here. It listens on loopback, takes any credentials, and asks [Memory.Allow] what
+// they may do.
 type Memory struct {
 	URL string
 
@@ -56,7 +57,8 @@ func StartMemory(t testing.TB, kind Kind) *Memory {
 	return m
 }
 
-// Allow limits what may be done to these actions, such as s3:PutObject. Before the first call everything is allowed.
+// Allow limits what may be done to these actions, such as s3:PutObject. Before the first call
+// everything is allowed.
 func (m *Memory) Allow(actions ...string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -76,7 +78,8 @@ func (m *Memory) Keys() []string {
 // Refused returns how many requests had a form that this kind of store does not take.
 func (m *Memory) Refused() int64 { return m.refused.Load() }
 
-// Requests returns the method of each request since the last call, and ends with what it was about: "PUT /key".
+// Requests returns the method of each request since the last call, and ends with what it was about:
+// "PUT /key".
 func (m *Memory) Requests() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -130,7 +133,8 @@ func (m *Memory) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// change answers a request, unless it asks for an object that is there: this is returned, to be sent without the lock.
+// change answers a request, unless it asks for an object that is there: this is returned, to be
+// sent without the lock.
 func (m *Memory) change(w http.ResponseWriter, r *http.Request, key string, body []byte) *object {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -98,7 +98,8 @@ func (s *Server) Bucket(t testing.TB) string {
 
 // MakeBucket is Bucket for programs.
 func (s *Server) MakeBucket(ctx context.Context) (string, error) {
-	name := fmt.Sprintf("bucket-%d-%d", time.Now().UnixNano(), s.buckets.Add(1)) // the server may have older ones in its directory
+	// the server may have older ones in its directory
+	name := fmt.Sprintf("bucket-%d-%d", time.Now().UnixNano(), s.buckets.Add(1))
 	_, err := s.client(oneShot()).CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &name})
 	if err != nil {
 		return "", fmt.Errorf("create bucket %s: %w", name, err)

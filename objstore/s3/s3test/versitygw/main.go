@@ -1,5 +1,5 @@
-// Versitygw is a real S3 server for tests: it keeps its buckets in a directory, which needs user extended attributes, and
-// enforces credentials, conditions and checksums.
+// Versitygw is a real S3 server for tests: it keeps its buckets in a directory, which needs user
+// extended attributes, and enforces credentials, conditions and checksums.
 //
 // It is a module of its own: what it is made of is neither linked into tierfs nor needed to build it.
 package main
