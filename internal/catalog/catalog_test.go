@@ -22,7 +22,7 @@ func put(t testing.TB, s objstore.Store, key string, content []byte, metadata ma
 	}
 }
 
-// A volume in a store: an owner, a sign of life, and partitions with segments of 3 bytes.
+// A volume in a store: an owner, a heartbeat, and partitions with segments of 3 bytes.
 func putVolume(t testing.TB, s objstore.Store, prefix, name string, partitions, segments int) {
 	owner, err := json.Marshal(source.Owner{Volume: "id-" + name, Epoch: 3, WritesHeartbeats: true, Broker: "cluster.id=C node.id=7"})
 	if err != nil {
@@ -41,7 +41,8 @@ func putVolume(t testing.TB, s objstore.Store, prefix, name string, partitions, 
 	}
 }
 
-// All volumes of a store are listed, over any number of pages, and neither probes nor what lies under a longer prefix is taken for one.
+// All volumes of a store are listed, over any number of pages, and neither probes nor what lies
+// under a longer prefix is taken for one.
 func TestVolumes(t *testing.T) {
 	s := sim.New(sim.Options{})
 	putVolume(t, s, "a", "v", 2, 300)

@@ -10,8 +10,9 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// A volume may upload later segments while it waits for another volume to upload an earlier one. Its manifest then has neighbours between which
-// a segment is missing. That is told from offsets that the broker itself has left out.
+// A volume may upload later segments while it waits for another volume to upload an earlier one.
+// Its manifest then has neighbours between which a segment is missing. That is told from offsets
+// that the broker itself has left out.
 func TestGapsInManifest(t *testing.T) {
 	for name, c := range map[string]struct {
 		named, empty, later []uint64 // starts of segments of 40 offsets; later ones are uploaded after the manifest
@@ -42,7 +43,8 @@ func TestGapsInManifest(t *testing.T) {
 	}
 }
 
-// Segments that the broker has cut off stay in the store for a while. They join none that were written since, also where the offsets fit.
+// Segments that the broker has cut off stay in the store for a while. They join none that were
+// written since, also where the offsets fit.
 func TestCutSegmentsJoinNoLog(t *testing.T) {
 	second := func(uint64) int32 { return 1 }
 	t.Run("the manifest is from before", func(t *testing.T) {

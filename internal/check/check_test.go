@@ -20,8 +20,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// checked is a source with one remote and one uploaded segment, as tierfs
-// leaves it, and its store.
+// checked is a backing directory with one remote and one uploaded segment, and its store.
 type checked struct {
 	t         *testing.T
 	path      string
@@ -62,7 +61,7 @@ func (c *checked) write(name, content string) {
 	}
 }
 
-// segment writes the record of a segment of 100 bytes, and its objects.
+// segment writes the marker of a segment of 100 bytes, and its objects.
 func (c *checked) segment(start uint64, suffix string) marker.Record {
 	c.t.Helper()
 	rec := marker.Record{Start: start, End: start + 9, Size: 100, IndexSize: 8, Incarnation: c.inc, UploadID: marker.NewUploadID()}
@@ -148,11 +147,11 @@ func (c *checked) run(change func(*Options)) (Result, []string, error) {
 	return result, found, err
 }
 
-// A sound volume has no findings, even with evictions half done, and its records and
-// objects are counted.
+// A healthy volume has no findings, even with unfinished evictions, and its markers and objects are
+// counted.
 func TestCheckFindsNothing(t *testing.T) {
 	c := newChecked(t)
-	// States between two steps of an eviction are no findings.
+	// States between two steps of an eviction are not findings.
 	c.record("00000000000000000010.uploaded", c.segment(10, ".uploaded"))
 	c.write("orders-0/00000000000000000030.remote", "not yet a record")
 	c.segment(30, ".uploaded")
@@ -166,7 +165,7 @@ func TestCheckFindsNothing(t *testing.T) {
 	}
 }
 
-// damage is what can happen to a source or its store, and what a check says of it.
+// damage is a fault in a backing directory or its store, with the expected findings.
 type damage struct {
 	damage func(c *checked)
 	want   string
@@ -222,7 +221,7 @@ func damages() map[string]damage {
 	}
 }
 
-// misplaced are damages of names, and of tierfs' own directory.
+// misplaced has the faults that concern file names and .tierfs.
 func misplaced() map[string]damage {
 	return map[string]damage{
 		"a directory for a marker": {
@@ -289,7 +288,7 @@ func TestCheckWithoutState(t *testing.T) {
 	}
 }
 
-// The check of a sound volume takes one listing and no HEAD.
+// The check of a healthy volume takes one listing and no HEAD.
 func TestCheckCostsListings(t *testing.T) {
 	c := newChecked(t)
 	if _, _, err := c.check(); err != nil || c.store.Count("list") != 1 || c.store.Count("head") != 0 {
@@ -297,8 +296,7 @@ func TestCheckCostsListings(t *testing.T) {
 	}
 }
 
-// A store that fails ends the check with its error; no object is reported as missing for
-// that.
+// A store failure ends the check with that error, and no object is reported as missing.
 func TestCheckWhileTheStoreFails(t *testing.T) {
 	for _, failing := range []string{"list", "head"} {
 		t.Run(failing, func(t *testing.T) {
@@ -317,7 +315,7 @@ func TestCheckWhileTheStoreFails(t *testing.T) {
 	}
 }
 
-// TestCheckOfWhatGoes: a segment is deleted after its record was read.
+// A segment is deleted after its marker was read.
 func TestCheckOfWhatGoes(t *testing.T) {
 	c := newChecked(t)
 	c.delete(c.key(c.remote) + ".log")
@@ -332,7 +330,7 @@ func TestCheckOfWhatGoes(t *testing.T) {
 	}
 }
 
-// TestCheckOfWhatIsNew: a partition gets its first upload after the check has read the registry.
+// A partition gets its first upload after the check has read the registry.
 func TestCheckOfWhatIsNew(t *testing.T) {
 	c := newChecked(t)
 	entry := filepath.Join(c.path, ".tierfs", "partitions", c.inc.String())
@@ -351,7 +349,7 @@ func TestCheckOfWhatIsNew(t *testing.T) {
 	}
 }
 
-// TestCheckKnowsWhatBrokersLeave: what Kafka leaves between two steps of a deletion is no hole.
+// The files that Kafka leaves between two steps of a deletion are not a hole.
 func TestCheckKnowsWhatBrokersLeave(t *testing.T) {
 	c := newChecked(t)
 	c.write("meta.properties", "")
@@ -368,7 +366,7 @@ func TestCheckKnowsWhatBrokersLeave(t *testing.T) {
 	}
 }
 
-// A shared object is looked for where the group has it, together with what keeps it for this volume.
+// A shared object and this volume's reference to it are looked up under the group's prefix.
 func TestCheckShared(t *testing.T) {
 	c := newChecked(t)
 	reg := source.Registration{Prefix: c.prefix(), Shared: source.SharedKey("p", "c", "orders-0")}

@@ -13,7 +13,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// TestDeepCheckWhileTheStoreFails: bytes that cannot be read are no bad bytes.
+// A read failure is not reported as damage.
 func TestDeepCheckWhileTheStoreFails(t *testing.T) {
 	for _, failure := range []error{objstore.ErrTransient, objstore.ErrAuth} {
 		d := newDeepChecked(t)
@@ -61,7 +61,7 @@ func TestDeepCheckWhileBodiesBreak(t *testing.T) {
 	}
 }
 
-// slowly is a store whose first body breaks after minutes.
+// slowly is a store whose first response body fails after several minutes.
 type slowly struct {
 	objstore.Store
 	broken bool
@@ -88,8 +88,7 @@ type readerFunc func(p []byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
-// TestDeepCheckOfLargeObjects: a connection that breaks after minutes, as one may in
-// the middle of a large object, is replaced.
+// A connection that breaks after several minutes, in the middle of a large object, is replaced.
 func TestDeepCheckOfLargeObjects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDeepChecked(t)

@@ -23,8 +23,8 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// deepChecked is newChecked with real bytes: segment 0 is remote, the next one is
-// uploaded, one more is local, and the last one is being written.
+// deepChecked is like newChecked with real segment data. The first segment is remote, the second is
+// uploaded, the third is only local, and the last is active.
 type deepChecked struct {
 	*checked
 	starts  []uint64
@@ -63,7 +63,7 @@ func newDeepChecked(t *testing.T) *deepChecked {
 	return d
 }
 
-// name is a file of segment number i, below the source.
+// name returns the path of a file of segment i, relative to the backing directory.
 func (d *deepChecked) name(i int, suffix string) string {
 	return "orders-0/" + segment.Stem(d.starts[i]) + suffix
 }
@@ -97,7 +97,8 @@ func (d *deepChecked) check() ([]string, error) {
 	return found, err
 }
 
-// odd makes the remote segment one that its own checksums need not prove, and returns the key of its objects.
+// odd turns the remote segment into one that is verified by block checksums instead of its own, and
+// returns the key of its objects.
 func (d *deepChecked) odd(log []byte) string {
 	d.t.Helper()
 	rec := d.records[0]
@@ -110,7 +111,8 @@ func (d *deepChecked) odd(log []byte) string {
 	return d.key(rec)
 }
 
-// deepDamage is what only a deep check finds, and what it says of it; nil: nothing is wrong.
+// deepDamage is a fault that only a deep check finds, with the expected finding, or nil if the
+// change is harmless.
 type deepDamage struct {
 	damage func(d *deepChecked)
 	want   func(d *deepChecked) string
@@ -166,7 +168,7 @@ func deepDamages() map[string]deepDamage {
 			func(d *deepChecked) { d.write(d.name(0, ".index"), string(moved(d.indexes[0]))) },
 			func(d *deepChecked) string { return d.name(0, ".index") + ": does not match its segment" },
 		},
-		"an index that its broker made anew": { // with entries elsewhere, all of them right
+		"an index that its broker made anew": { // with different but valid entries
 			func(d *deepChecked) { d.write(d.name(0, ".index"), string(d.indexes[0][8:])) }, nil,
 		},
 		"an object": {
@@ -198,8 +200,8 @@ func TestDeepCheckFinds(t *testing.T) {
 	}
 }
 
-// TestDeepCheckOfWhatGoes: the objects of a deleted segment go between the listing
-// and the reading, with the segment or, which is a loss, without it.
+// A segment's objects are deleted between the listing and the read. That is a loss only if the
+// segment still exists.
 func TestDeepCheckOfWhatGoes(t *testing.T) {
 	for name, deleted := range map[string]bool{"deleted": true, "lost": false} {
 		t.Run(name, func(t *testing.T) {
@@ -225,8 +227,7 @@ func TestDeepCheckOfWhatGoes(t *testing.T) {
 	}
 }
 
-// TestDeepCheckOfTheArchived: an object that cannot be read keeps no others from being
-// checked.
+// An archived object does not prevent the check of other objects.
 func TestDeepCheckOfTheArchived(t *testing.T) {
 	d := newDeepChecked(t)
 	d.store.SetHook(func(_ context.Context, op, key string) error {
@@ -241,19 +242,20 @@ func TestDeepCheckOfTheArchived(t *testing.T) {
 	}
 }
 
-// TestDeepCheckShowsProgress: the objects of one partition may take hours.
+// Progress is reported within a partition, because its objects may take hours.
 func TestDeepCheckShowsProgress(t *testing.T) {
 	d := newDeepChecked(t)
 	if _, err := d.check(); err != nil {
 		t.Fatal(err)
 	}
-	if last := len(d.done) - 1; last < 0 || d.done[last] != (Progress{Done: 5, Total: 5}) { // 2 records, 3 local segments
+	// 2 markers, 3 local segments
+	if last := len(d.done) - 1; last < 0 || d.done[last] != (Progress{Done: 5, Total: 5}) {
 		t.Errorf("progress %v", d.done)
 	}
 }
 
-// TestDeepCheckOfWhatChanges: a segment that was changed while it was read is left
-// out, also if it has its size and its time again as after an eviction and back.
+// A segment that changes while it is read is skipped, even if its size and mtime are the same
+// afterwards, as after eviction and rehydration.
 func TestDeepCheckOfWhatChanges(t *testing.T) {
 	d := newDeepChecked(t)
 	path := filepath.Join(d.path, d.name(1, ".log"))
@@ -275,7 +277,7 @@ func TestDeepCheckOfWhatChanges(t *testing.T) {
 	}
 }
 
-// beforeErr does something whenever a context is asked whether it goes on, as it is before each read.
+// beforeErr is a context that runs a hook at each call of Err, which precedes each read.
 type beforeErr struct {
 	context.Context
 	do func()
@@ -283,7 +285,7 @@ type beforeErr struct {
 
 func (c *beforeErr) Err() error { c.do(); return c.Context.Err() }
 
-// TestDeepCheckLeavesNoPages: what a check reads does not stay in memory.
+// The data that a check reads does not stay in the page cache.
 func TestDeepCheckLeavesNoPages(t *testing.T) {
 	d := newDeepChecked(t)
 	disk := tiertest.SmallDisk(t, 0)

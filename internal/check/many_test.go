@@ -22,11 +22,11 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// listed is a store that can only say what it has. It counts the requests.
+// listed is a store that has only the keys and sizes of objects. It counts the requests.
 type listed struct {
 	objstore.Store
 	objects      []objstore.Info // in the order of their keys
-	behind       int             // how many of the last objects its listings do not have yet
+	behind       int             // number of newest objects that listings omit
 	lists, heads int
 	mu           sync.Mutex // guards the counts
 }
@@ -66,7 +66,7 @@ func (l *listed) Head(_ context.Context, key string) (objstore.Info, error) {
 	return objstore.Info{}, objstore.ErrNotFound
 }
 
-// many is a source with many remote segments.
+// many is a backing directory with many remote segments.
 type many struct {
 	root  int
 	store *listed
@@ -106,7 +106,7 @@ func newMany(tb testing.TB, partitions, segments int) many {
 	return m
 }
 
-// objectsOf are those that the records of a directory name.
+// objectsOf returns the objects that the markers of a directory refer to.
 func objectsOf(state *source.State, path string) (list []objstore.Info, err error) {
 	dir, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -153,8 +153,8 @@ func (m many) check(tb testing.TB, progress func(Progress)) (Result, []Finding) 
 	return r, found
 }
 
-// TestCheckOfMany: a check costs one request for each 1000 objects, whether they are there or not, and says the likely cause of
-// what is missing.
+// A check costs one request per 1000 objects, whether they exist or not, and reports the likely
+// cause of missing objects.
 func TestCheckOfMany(t *testing.T) {
 	const partitions, segments, objects = 2, 600, 2
 	whole := newMany(t, partitions, segments)
@@ -208,7 +208,7 @@ func TestCheckOfMany(t *testing.T) {
 	}
 }
 
-// TestKinds: every kind can be described.
+// Every kind has a description.
 func TestKinds(t *testing.T) {
 	for kind, a := range summaries {
 		if a.problem == "" || a.cause == "" {
@@ -217,7 +217,8 @@ func TestKinds(t *testing.T) {
 	}
 }
 
-// BenchmarkCheck checks 100,000 remote segments. Its memory is what the check takes beside the listing of the store.
+// BenchmarkCheck checks 100,000 remote segments. The reported memory excludes the store's own
+// listing.
 func BenchmarkCheck(b *testing.B) {
 	const partitions, segments = 100, 1000
 	m := newMany(b, partitions, segments)

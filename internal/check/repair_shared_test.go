@@ -15,7 +15,7 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// newShared is newRepaired with segments that the volume has together with another one, which has uploaded them.
+// newShared is like newRepaired with shared segments that another volume has uploaded.
 func newShared(t *testing.T) (d *deepChecked, reg source.Registration) {
 	t.Helper()
 	d = newRepaired(t)
@@ -43,7 +43,7 @@ func newShared(t *testing.T) (d *deepChecked, reg source.Registration) {
 	return d, reg
 }
 
-// What is lost of shared segments comes back as it was: the marker, the registry's entry, and what keeps the object in the store.
+// A repair recreates the lost marker, registry entry or reference of a shared segment exactly.
 func TestRepairShared(t *testing.T) {
 	for name, damage := range map[string]func(d *deepChecked, reg source.Registration){
 		"a damaged marker": func(d *deepChecked, _ source.Registration) {
@@ -78,7 +78,8 @@ func TestRepairShared(t *testing.T) {
 	}
 }
 
-// Two holds of the volume on one object, as after restores, leave no doubt which object a damaged marker meant.
+// Two references of the volume to one object, as after a restore, do not make the object of a
+// damaged marker ambiguous.
 func TestRepairWithTwoHolds(t *testing.T) {
 	d, reg := newShared(t)
 	d.putBytes(share.Stem(reg.Stem(d.records[0])).Ref(marker.NewHoldID()), []byte(`{"volume":"p/v"}`))

@@ -17,7 +17,8 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// newRepaired is newDeepChecked with what uploads leave in the store beside the objects: metadata, and the volume's owner.
+// newRepaired is like newDeepChecked, and also stores the objects' metadata and the volume's owner
+// object.
 func newRepaired(t *testing.T) *deepChecked {
 	t.Helper()
 	d := newDeepChecked(t)
@@ -49,7 +50,7 @@ func (d *deepChecked) repair(step func(string) error) (result Result, found, rep
 	return result, found, repaired, err
 }
 
-// broken is what can happen to a source, and what has to be there after its repair.
+// broken is a fault in a backing directory, with the expected state after its repair.
 type broken struct {
 	damage func(d *deepChecked)
 	there  func(d *deepChecked) []string // files
@@ -128,8 +129,8 @@ func (d *deepChecked) holds(b broken) {
 
 var errKilled = errors.New("killed")
 
-// TestRepair: what can be repaired is, each repair is told of, and a check finds nothing more. A repair that is killed before or after any
-// of its steps is finished by the next one.
+// Each repairable fault is repaired and reported, and a later check has no findings. A repair that
+// is killed before or after any step is completed by the next repair.
 func TestRepair(t *testing.T) {
 	for name, b := range repairs() {
 		t.Run(name, func(t *testing.T) {
@@ -137,7 +138,8 @@ func TestRepair(t *testing.T) {
 			d := newRepaired(t)
 			b.damage(d)
 			result, found, repaired, err := d.repair(func(name string) error { steps = append(steps, name); return nil })
-			if err != nil || result.Findings > 0 && name != "a segment that has grown" { // whose batches overlap the next segment's
+			// whose batches overlap the next segment's
+			if err != nil || result.Findings > 0 && name != "a segment that has grown" {
 				t.Fatalf("found %q, repaired %q, %v", found, repaired, err)
 			}
 			if (len(repaired) == 0) != (name == "nothing") || (len(steps) == 0) != (name == "nothing") {
@@ -166,7 +168,7 @@ func TestRepair(t *testing.T) {
 	}
 }
 
-// TestRepairLeavesAlone: what may be the only copy stays as it is, and is reported.
+// A file that may be the only copy is reported and left unchanged.
 func TestRepairLeavesAlone(t *testing.T) {
 	for name, damage := range map[string]func(d *deepChecked){
 		"another bucket": func(d *deepChecked) {
@@ -213,7 +215,7 @@ func (d *deepChecked) picture() (list []string) {
 	return list
 }
 
-// TestRepairedMarkersKeep: a marker that is made anew has the record, the inode, the mode and the times as before.
+// A rebuilt marker has its former content, inode, mode and times.
 func TestRepairedMarkersKeep(t *testing.T) {
 	d := newRepaired(t)
 	path := filepath.Join(d.path, d.name(0, ".remote"))
@@ -234,7 +236,7 @@ func TestRepairedMarkersKeep(t *testing.T) {
 	}
 }
 
-// TestRepairNeedsTheLock: a source has one user at a time.
+// Only one process at a time may use a backing directory.
 func TestRepairNeedsTheLock(t *testing.T) {
 	d := newRepaired(t)
 	root := d.open(d.path)

@@ -61,7 +61,8 @@ func TestEndFork(t *testing.T) {
 	inWorld(t, func(w *world) {
 		original := w.broker("a", 2)
 		original.Close()
-		for _, name := range []string{"recovery-point-offset-checkpoint", source.WatermarkFile} { // these allow the eviction
+		// these allow the eviction
+		for _, name := range []string{"recovery-point-offset-checkpoint", source.WatermarkFile} {
 			w.do(os.WriteFile(filepath.Join(original.Dir, name), []byte("0\n1\nt 0 1000\n"), 0o644))
 		}
 		original.Open()

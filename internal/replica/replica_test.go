@@ -36,7 +36,8 @@ func find(t *testing.T, s *sim.Store, ids map[string]string) (*replicatest.Broke
 	return b, found[0]
 }
 
-// A new replica has all that the store has, up to what was uploaded since the last manifest, and what Kafka wants to see of it. It needs no segment's bytes.
+// A new replica has everything that is in the store, including uploads since the last manifest, and
+// the files that Kafka expects. No segment data is downloaded.
 func TestPlant(t *testing.T) {
 	s := sim.New(sim.Options{})
 	a := replicatest.New(t, s, "a", 3)
@@ -65,7 +66,8 @@ func TestPlant(t *testing.T) {
 	}
 }
 
-// Looking for a partition asks for nothing of the other partitions of the same brokers: they may have a million segments.
+// Looking up a partition makes no requests for the brokers' other partitions, which may have a
+// million segments.
 func TestPlantListsOnePartition(t *testing.T) {
 	s := sim.New(sim.Options{})
 	a := replicatest.New(t, s, "a", 3)
@@ -89,7 +91,8 @@ func TestPlantListsOnePartition(t *testing.T) {
 	}
 }
 
-// A pattern does not find what a deleted topic has left in the store, and the search for names does not page through a partition's segments.
+// A pattern does not find what a deleted topic has left in the store, and the search for names does
+// not page through a partition's segments.
 func TestFindMatching(t *testing.T) {
 	s := sim.New(sim.Options{})
 	a := replicatest.New(t, s, "a", 3)
@@ -119,13 +122,14 @@ func TestFindMatching(t *testing.T) {
 	}
 }
 
-// What would cost a cluster records, or never be taken up, is not planted, and the reason is said.
+// A partition that would lose records, or that the broker would never load, is refused with a
+// reason.
 func TestRefused(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
 		prepare func(t *testing.T, s *sim.Store)
 		ids     map[string]string
-		want    string // ""; it can be planted
+		want    string // empty if it can be seeded
 	}{
 		{"nobody has it", func(*testing.T, *sim.Store) {}, nil, "check the name"},
 		{"a topic made again", func(t *testing.T, s *sim.Store) {

@@ -11,7 +11,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// BenchmarkRestore restores TIERFS_SEGMENTS segments (1,000 by default) in 100 partitions from a store that answers after 10 ms.
+// BenchmarkRestore restores TIERFS_SEGMENTS segments (1,000 by default) in 100 partitions from a
+// store with 10 ms of latency.
 func BenchmarkRestore(b *testing.B) {
 	const partitions = 100
 	segments, _ := strconv.Atoi(os.Getenv("TIERFS_SEGMENTS"))
@@ -21,7 +22,8 @@ func BenchmarkRestore(b *testing.B) {
 	b.Run("shared by 3", func(b *testing.B) { benchRestore(b, shared(b, 3, partitions, each)) })
 }
 
-// shared is a bucket in which so many volumes have the same partitions. All but the last are running.
+// shared returns a bucket in which several volumes have the same partitions. All but the last
+// volume are running.
 func shared(t testing.TB, volumes, partitions, each int) *catalogtest.Bucket {
 	b := catalogtest.New(t)
 	bounds := make([]uint64, each+1)

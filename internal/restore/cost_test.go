@@ -16,7 +16,7 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// uploaded is a bucket with partitions of so many segments each, as this version uploads them where it shares nothing.
+// uploaded returns a bucket with the given number of private segments in each partition.
 func uploaded(t testing.TB, partitions, each int, manifests bool) *catalogtest.Bucket {
 	b := catalogtest.New(t)
 	b.Payload, b.Side, b.About = 10, true, map[string]string{layout.TopicIDKey: topicID, layout.LeaderEpochKey: "0:0"}
@@ -33,7 +33,8 @@ func uploaded(t testing.TB, partitions, each int, manifests bool) *catalogtest.B
 	return b
 }
 
-// With manifests a segment costs one GET and no HEAD, without them a HEAD as well. No other request comes more often for more segments.
+// A segment costs one GET with manifests, and an additional HEAD without them. The number of other
+// requests does not depend on the number of segments.
 func TestCost(t *testing.T) {
 	for _, manifests := range []bool{true, false} {
 		var others []int
@@ -45,7 +46,7 @@ func TestCost(t *testing.T) {
 				mu.Lock()
 				defer mu.Unlock()
 				switch suffix := path.Ext(key); {
-				case op == "read": // of an answer
+				case op == "read": // of a response body
 				case suffix == source.LogSuffix, suffix == source.SideSuffix:
 					got[op+" "+suffix]++
 				default:
@@ -72,8 +73,9 @@ func TestCost(t *testing.T) {
 	}
 }
 
-// What a restore keeps in memory between planning and planting grows with the segments, and not with
-// the volumes that share them. More volumes cost one request for each of their partitions.
+// The memory that a restore uses between planning and seeding grows with the number of segments,
+// and not with the number of volumes that share them. Each additional volume costs one request per
+// partition.
 func TestCostOfAGroup(t *testing.T) {
 	const partitions, each = 4, 150
 	measure := func(volumes int) (bytes int64, gets int) {
@@ -95,7 +97,7 @@ func TestCostOfAGroup(t *testing.T) {
 func liveHeap() int64 {
 	var stats runtime.MemStats
 	runtime.GC()
-	runtime.GC() // the first one only moves what is pooled
+	runtime.GC() // the first collection only ages the pools
 	runtime.ReadMemStats(&stats)
 	return int64(stats.HeapAlloc)
 }

@@ -17,13 +17,14 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// scene returns a function that lays the same store and directory at each call: an empty directory, or an older state that lacks a segment of a-0. The
-// restore has losses to name, and notes of single partitions.
+// scene returns a function that sets up the same store and directory at each call: an empty
+// directory, or an older state that lacks a segment of a-0. The restore has losses to report, and
+// notes on individual partitions.
 func scene(t *testing.T, older bool) func(*testing.T) (Options, *catalogtest.Bucket, string) {
 	b, state := catalogtest.New(t), t.TempDir()
 	b.Payload = 10
 	b.Claim(time.Hour)
-	b.Segment("a-0", marker.NewIncarnation(), 0, catalogtest.First) // of a topic that was made anew
+	b.Segment("a-0", marker.NewIncarnation(), 0, catalogtest.First) // of a recreated topic
 	b.Segment("b-3", marker.NewIncarnation(), 0, catalogtest.First)
 	b.Segment("a-0", marker.NewIncarnation(), 0, catalogtest.First)
 	b.Next("b-3")
@@ -69,7 +70,8 @@ func filesOf(t *testing.T, dir string) map[string]string {
 	return all
 }
 
-// order returns the steps of a restore that takes those for its partitions, and writes these files of the broker.
+// order returns the expected steps of a restore, given the steps for its partitions and the
+// broker's files that it writes.
 func order(partitions []string, files ...string) []string {
 	each := func(step string, names ...string) (out []string) {
 		for _, name := range names {
@@ -85,8 +87,9 @@ func order(partitions []string, files ...string) []string {
 	)
 }
 
-// The durable steps of a restore come in their order. After a kill before or after any of them no mount takes a half-made directory, and the next run makes
-// and says the same as one that was not killed.
+// The durable steps of a restore run in order. After a kill before or after any step, no mount
+// accepts the unfinished directory, and the next run has the same result and output as an
+// uninterrupted run.
 func TestCrashes(t *testing.T) {
 	t.Run("empty", func(t *testing.T) {
 		crashEverywhere(t, false, order([]string{"move a-0", "move b-3"}, logStartFile, metaFile, recoveryFile, watermarkFile))
@@ -126,7 +129,7 @@ func crashEverywhere(t *testing.T, older bool, steps []string) {
 			if i >= planned { // the journal has it
 				o.Older = false
 			}
-			if i < ended { // from then on there is nothing to go on with, and all was said
+			if i < ended { // from then on the restore is finished and has reported its result
 				got = mustRun(t, o)
 			}
 			if diff := cmp.Diff(want, got) + cmp.Diff(files, filesOf(t, dir)); diff != "" {

@@ -14,7 +14,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// A drill beside a living broker takes nothing over, and deletes nothing of it, whatever its own broker deletes. The first release, which would, refuses it.
+// A drill neither claims a running broker's volume nor deletes its objects, whatever the drill's
+// own broker deletes. Versions that would delete them refuse the drill's format.
 func TestDrill(t *testing.T) {
 	b, dir := lost(t, 2, time.Minute), t.TempDir()
 	before := b.Keys()
@@ -63,7 +64,8 @@ func TestDrill(t *testing.T) {
 	}
 }
 
-// A drill on a copy of the broker's disk is refused: its records would delete the original's objects.
+// A drill on a copy of the broker's disk is refused, because its markers would cause the deletion
+// of the original's objects.
 func TestDrillOnCopy(t *testing.T) {
 	b := lost(t, 1, time.Hour)
 	root, _ := restored(t, b, 1)

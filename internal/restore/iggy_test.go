@@ -180,7 +180,8 @@ func TestIggyReplicas(t *testing.T) {
 	n.want(t, dir, iggyPartition, l.records, l.next)
 }
 
-// The released versions stored no metadata. The partitions come back, and the result says what is missing.
+// A manifest of the old format has no metadata. The partitions are restored, and the result says
+// what is missing.
 func TestIggyReleased(t *testing.T) {
 	for _, manifests := range []bool{true, false} {
 		n, dir := newNode(t), t.TempDir()

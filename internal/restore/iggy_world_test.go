@@ -108,7 +108,7 @@ func (n *node) upload(at string, segments int, replicas ...*node) {
 
 func (n *node) journal() []byte { return bytes.Repeat([]byte("op"), n.revision) }
 
-// describe stores the manifests. A released version wrote neither the metadata nor the logs.
+// describe stores the manifests. The old format has neither the metadata nor the logs.
 func (n *node) describe(released bool) {
 	volume := source.VolumeManifest{Written: n.tick(), Volume: catalogtest.ID, Layout: layout.Iggy, Partitions: map[string]string{}}
 	if !released {

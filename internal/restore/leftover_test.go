@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// What a restore has left that was killed before its last step does not make a later one count as complete.
+// The leftovers of a restore that was killed before its last step do not make a later restore count
+// as complete.
 func TestLeftover(t *testing.T) {
 	b := lost(t, 1, time.Hour)
 	o := options(open(t, t.TempDir()), b)

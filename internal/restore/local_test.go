@@ -28,7 +28,8 @@ func restored(t *testing.T, b *catalogtest.Bucket, segments int) (root int, dir 
 	return root, dir
 }
 
-// A lost .tierfs comes back from the store, with nothing else changed, and not from a volume that has not the segments.
+// A lost .tierfs is recreated from the store without any other change, but not from a volume that
+// lacks the segments.
 func TestLostState(t *testing.T) {
 	for _, lose := range []string{"", "volume", "partitions"} {
 		b := lost(t, 2, time.Hour)
@@ -65,7 +66,7 @@ func TestLostState(t *testing.T) {
 	}
 }
 
-// unswept reports whether the next mount leaves alone what it does not know in the store.
+// unswept reports whether the next mount keeps unknown objects in the store.
 func unswept(t *testing.T, dir string) bool {
 	t.Helper()
 	var h source.Housekeeping
@@ -75,7 +76,8 @@ func unswept(t *testing.T, dir string) bool {
 	return !h.Taken.IsZero()
 }
 
-// An older state gets what was uploaded since: segments, and partitions that it did not know. What the store does not have stays as it is.
+// An older state receives the segments and partitions that were uploaded since. Data that the store
+// lacks is left unchanged.
 func TestOlderState(t *testing.T) {
 	b := lost(t, 2, time.Hour)
 	root, dir := restored(t, b, 2)
@@ -98,7 +100,7 @@ func TestOlderState(t *testing.T) {
 		return state.ID()
 	}
 	a, b3 := incarnation("a-0"), incarnation("b-3")
-	for _, start := range []uint64{80, 120} { // another machine went on
+	for _, start := range []uint64{80, 120} { // uploaded by another machine
 		b.Segment("a-0", a, start, catalogtest.First)
 		b.Segment("b-3", b3, start, catalogtest.First)
 	}
@@ -123,7 +125,8 @@ func TestOlderState(t *testing.T) {
 	}
 }
 
-// A partition of an older state stays as it is if the store has no more of it before a gap.
+// A partition of an older state is left unchanged if the store has no further records of it before
+// a gap.
 func TestOlderStateBeforeGap(t *testing.T) {
 	b := lost(t, 2, time.Hour)
 	root, dir := restored(t, b, 2)

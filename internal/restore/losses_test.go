@@ -15,7 +15,8 @@ func checkpointOf(lines ...string) []byte {
 	return fmt.Appendf(nil, "0\n%d\n%s\n", len(lines), strings.Join(lines, "\n"))
 }
 
-// What was not uploaded is said by partition and offset, and nothing is said of a partition that is whole or was empty.
+// Records that were not uploaded are reported by partition and offset. A partition that is complete
+// or was empty is not reported.
 func TestNotUploaded(t *testing.T) {
 	b := lost(t, 2, time.Hour)
 	b.Describe(map[string][]byte{watermarkFile: checkpointOf("a 0 95", "b 3 80", "c 1 7", "d 0 0")})
@@ -52,7 +53,7 @@ func TestOlderStateKeeps(t *testing.T) {
 	const behind = "b-3: offsets 90 to 98 at least were not uploaded, and are beyond the high watermark of this older state"
 	for _, tc := range []struct {
 		name     string
-		replaced bool   // a-0 is
+		replaced bool   // whether a-0 is replaced
 		mark     string // of b-3 in the store
 		lost     []string
 		start    string // of a-0 in the end

@@ -7,7 +7,8 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-// A volume with shared segments goes on sharing, and is refused by versions that cannot, after a restore that plants none of them.
+// After a restore that seeds no segment, a volume with shared segments continues to share, and
+// versions without sharing refuse it.
 func TestGoesOnSharing(t *testing.T) {
 	o := sharedRestored(t)
 	o.Older = true

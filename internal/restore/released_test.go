@@ -13,9 +13,9 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-// releasedBucket loads a bucket that commit 1cef9b6 wrote. Volume a has the offsets 0 to 119 of t-0 in
-// three shared segments, and b has adopted the last two. A drill of a has deleted the first segment, and
-// has uploaded the offsets 120 to 159 in a higher leader epoch into the same group.
+// releasedBucket loads a bucket that commit 1cef9b6 wrote. Volume a has the offsets 0 to 119 of t-0
+// in three shared segments, and b has adopted the last two. A drill of a has deleted the first
+// segment, and has uploaded the offsets 120 to 159 in a higher leader epoch into the same group.
 func releasedBucket(t *testing.T) *catalogtest.Bucket {
 	f, err := os.Open("testdata/bucket-1cef9b6.json.gz")
 	if err != nil {

@@ -9,7 +9,8 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// sharedRestored restores a volume of shared segments into an empty directory, and returns the options for another restore there.
+// sharedRestored restores a volume of shared segments into an empty directory, and returns the
+// options for another restore there.
 func sharedRestored(t *testing.T) Options {
 	t.Helper()
 	s := sim.New(sim.Options{})
@@ -22,7 +23,7 @@ func sharedRestored(t *testing.T) Options {
 	return o
 }
 
-// renews reports whether the next mount gives the first segment a new hold.
+// renews reports whether the next mount gives the first segment a new reference.
 func renews(t *testing.T, o Options) bool {
 	t.Helper()
 	v, err := tier.Open(t.Context(), tier.Options{Root: o.Root, Store: o.Store, Prefix: o.Prefix, Share: tier.Sharing{Group: replicatest.Group, Prefix: o.Prefix, Wait: 1}})
@@ -39,7 +40,8 @@ func renews(t *testing.T, o Options) bool {
 	return hold() != before
 }
 
-// Shared segments that a restore leaves as they are get new holds at the next mount, since the last owner may give the old ones back. Planted ones need none.
+// Shared segments that a restore leaves unchanged get new references at the next mount, because the
+// previous owner may release the old references. Seeded segments already have new references.
 func TestHoldsOfWhatStays(t *testing.T) {
 	for _, older := range []bool{false, true} {
 		o := sharedRestored(t)

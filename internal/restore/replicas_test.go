@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// What an only replica may cost is said while the directory is still empty.
+// The warning about an only in-sync replica is given while the directory is still empty.
 func TestOnlyReplicasAreSaidFirst(t *testing.T) {
 	dir := t.TempDir()
 	o := options(open(t, dir), uploaded(t, 1, 1, true))

@@ -24,7 +24,8 @@ import (
 
 const topicID = "AAAAAAAAAAAAAAAAAAAAAQ"
 
-// lost is a bucket whose volume had two topics of so many segments each. The last sign of life is so old.
+// lost is a bucket whose volume had two topics, with a given number of segments each and a given
+// age of the last heartbeat.
 func lost(t *testing.T, segments int, sign time.Duration) *catalogtest.Bucket {
 	b := catalogtest.New(t)
 	b.Claim(sign)
@@ -65,7 +66,8 @@ func mounted(t *testing.T, root int, b *catalogtest.Bucket) *tier.Volume {
 	return v
 }
 
-// whole insists that a restored directory has all segments, all of them remote, and that the next mount owns the volume.
+// whole checks that a restored directory has all segments, that they are remote, and that the next
+// mount owns the volume.
 func whole(t *testing.T, root int, b *catalogtest.Bucket, segments int) *tier.Volume {
 	t.Helper()
 	v := mounted(t, root, b)
@@ -98,7 +100,8 @@ func whole(t *testing.T, root int, b *catalogtest.Bucket, segments int) *tier.Vo
 	return v
 }
 
-// A volume whose mount is dead comes back whole into an empty directory, with its name and id, and without a look at any segment's bytes but for the headers.
+// A volume whose mount is dead is restored completely into an empty directory, with its name and
+// id. Only batch headers are read from the segments.
 func TestRestore(t *testing.T) {
 	b, dir := lost(t, 5, time.Hour), t.TempDir()
 	root := open(t, dir)
@@ -130,7 +133,8 @@ func TestRestore(t *testing.T) {
 	}
 }
 
-// An interrupted restore is refused by every mount, says so, and goes on without planting anything twice.
+// Every mount refuses an interrupted restore and says why. The next run continues without seeding
+// anything twice.
 func TestRestoreInterrupted(t *testing.T) {
 	const segments = 4
 	for _, op := range []string{"put", "head", "get", "list"} {
@@ -173,7 +177,8 @@ func TestRestoreInterrupted(t *testing.T) {
 	}
 }
 
-// Nothing is taken from a mount that lives, or that may live, without the word of an operator, and the old mount learns that it is not the owner any more.
+// A volume whose mount is or may be running is claimed only at the operator's request. The old
+// mount then learns that it is no longer the owner.
 func TestRestoreWhoLives(t *testing.T) {
 	for _, tc := range []struct {
 		name            string
@@ -209,7 +214,8 @@ func TestRestoreWhoLives(t *testing.T) {
 	}
 }
 
-// The age of a sign of life is by the store's clock, also if ours is a day behind or ahead.
+// The age of a heartbeat is measured on the store's clock, even if the local clock is a day behind
+// or ahead.
 func TestWhoLivesWithWrongClock(t *testing.T) {
 	for _, skew := range []time.Duration{-24 * time.Hour, 24 * time.Hour} {
 		for sign, lives := range map[time.Duration]bool{time.Minute: true, time.Hour: false} {
@@ -223,7 +229,7 @@ func TestWhoLivesWithWrongClock(t *testing.T) {
 	}
 }
 
-// Of two directories into which the same volume is restored one after the other only the last one owns it.
+// If a volume is restored into two directories in turn, only the last directory owns it.
 func TestRestoreTwice(t *testing.T) {
 	b := lost(t, 2, time.Hour)
 	first, second := open(t, t.TempDir()), open(t, t.TempDir())

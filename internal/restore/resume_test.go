@@ -37,7 +37,8 @@ func mustRun(t *testing.T, o Options) Result {
 	return result
 }
 
-// What an interrupted run has cut off at a gap is kept from the sweep, although the next run does not look at that partition.
+// Objects that an interrupted run has left out after a gap are protected from the sweep, although
+// the next run does not plan that partition again.
 func TestResumedCut(t *testing.T) {
 	b, dir, inc := lost(t, 1, time.Hour), t.TempDir(), marker.NewIncarnation()
 	b.Segment("a-1", inc, 0, catalogtest.First)
@@ -51,8 +52,9 @@ func TestResumedCut(t *testing.T) {
 	}
 }
 
-// A restore's claim names no broker. Who it was is known after it all the same: a voter does not get its identity back, here or in another directory, and a
-// mere broker does, also without a manifest.
+// A restore's claim names no broker, but the broker's identity is still known afterwards. A voter
+// does not get its identity back, in this or another directory, while a plain broker does, even
+// without a manifest.
 func TestBrokerAfterClaim(t *testing.T) {
 	for _, tc := range []struct{ voter, elsewhere bool }{{true, false}, {true, true}, {false, false}} {
 		b, dir := lost(t, 1, time.Hour), t.TempDir()

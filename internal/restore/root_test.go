@@ -9,8 +9,8 @@ import (
 
 const broker = "#Sun version=1 cluster.id=C node.id=7"
 
-// An emptied controller must not vote under its old identity: meta.properties comes back only where it is known that the directory had no voter's log, or
-// an operator says so.
+// A controller that has lost its log must not vote under its old identity. meta.properties is
+// restored only if the store shows, or the operator states, that the directory had no voter's log.
 func TestMetaProperties(t *testing.T) {
 	const meta = "version=1\ncluster.id=C\nnode.id=7\n"
 	quorum := func(voter string) map[string][]byte {
@@ -41,8 +41,9 @@ func TestMetaProperties(t *testing.T) {
 	}
 }
 
-// A broker that leads a partition again with a shorter log costs the other replicas what they have more: where it was the only in-sync replica is said by
-// name if that is known, and otherwise how to find out. A drill leads nothing.
+// A broker that becomes leader with a shorter log makes the other replicas truncate their extra
+// records. The restore names the partitions of which the broker was the only in-sync replica if it
+// knows them, and otherwise explains how to find them. A drill never becomes leader.
 func TestOnlyReplicas(t *testing.T) {
 	j := journal{Broker: broker, Planned: map[string]planned{"t-0": {}, "t-1": {}}, Stopped: []string{"t-2"}}
 	for _, tc := range []struct {

@@ -14,13 +14,14 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// refs counts those of a store.
+// refs counts the references in a store.
 func refs(s *sim.Store) int {
 	return len(slices.DeleteFunc(s.Keys(), func(key string) bool { return !strings.HasSuffix(key, ".ref") }))
 }
 
-// Of a lost volume that shared its objects all segments come back, with a manifest of some, of all or of none of them. It holds the objects anew, gives the old holds back,
-// and the other replica's stay.
+// All shared segments of a lost volume are restored, whether a manifest lists some, all or none of
+// them. The volume takes new references and releases its old references. The other replica's
+// references remain.
 func TestRestoreShared(t *testing.T) {
 	for _, tc := range []struct {
 		name string
@@ -93,8 +94,9 @@ func TestRestoreShared(t *testing.T) {
 	}
 }
 
-// A volume that was lost while its first segment waited for another replica does not come back with a log that begins later: the others would delete
-// their past when it leads. Cut, the partition is an empty log at the old beginning.
+// A volume that was lost while its first segment waited for another replica's upload must not be
+// restored with a later log start, because as leader it would make the other replicas delete their
+// older records. With --gaps cut, the partition is an empty log at the old start offset.
 func TestRestoreWithoutFirstSegment(t *testing.T) {
 	s := sim.New(sim.Options{})
 	lost := replicatest.New(t, s, "lost", 3)
@@ -115,7 +117,7 @@ func TestRestoreWithoutFirstSegment(t *testing.T) {
 	}
 }
 
-// Without a manifest nothing says where a log began. The restore tells the operator to look.
+// Without a manifest, the log start offset is unknown. The restore tells the operator to check it.
 func TestRestoreOfUnknownBeginning(t *testing.T) {
 	s := sim.New(sim.Options{})
 	lost := replicatest.New(t, s, "lost", 3)

@@ -15,7 +15,7 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// described is a partition of two segments, with one without a byte behind them.
+// described is a partition of two segments, followed by an empty segment.
 func described() *source.Manifest {
 	inc := marker.NewIncarnation()
 	m := &source.Manifest{Path: "t-0", Incarnation: inc.String(), Next: 30, Empty: []uint64{20}, Files: map[string][]byte{"partition.metadata": []byte("id")}}
@@ -39,7 +39,8 @@ func index(context.Context, int) (map[string][]byte, error) {
 	return map[string][]byte{".index": []byte("index")}, nil
 }
 
-// Everything that a broker sees is there, belongs to it and has the times of its records, on each file system.
+// On each file system, all files that a broker sees exist, belong to the broker, and have the times
+// of their records.
 func TestPartition(t *testing.T) {
 	disktest.Each(t, disktest.Smallest, func(t *testing.T, _ disktest.Kind, dir string) {
 		parent, m := open(t, dir), described()
@@ -65,7 +66,7 @@ func TestPartition(t *testing.T) {
 	})
 }
 
-// After an error there is no partition, and Sweep removes what a crash leaves.
+// After an error there is no partition, and RemovePartial removes the leftovers of a crash.
 func TestPartitionFails(t *testing.T) {
 	dir := t.TempDir()
 	parent := open(t, dir)
