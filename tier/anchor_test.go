@@ -10,7 +10,8 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// TestGapWithAnchor guards that a gap in Iggy's offsets counts as damage unless the segment after it has an anchor, and that an eviction leaves the anchor alone.
+// A gap in Iggy's offsets counts as damage unless the segment after it has an anchor file. An
+// eviction does not touch the anchor.
 func TestGapWithAnchor(t *testing.T) {
 	for _, c := range []struct {
 		name     string

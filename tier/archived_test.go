@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// A segment whose object cannot be read where it is stays local, those behind it may go, and the store is not asked again at once.
+// A segment whose object is archived stays local, later segments may be evicted, and the request is
+// not repeated immediately.
 func TestArchivedObject(t *testing.T) { bubble(t, testArchivedObject) }
 
 func testArchivedObject(t *testing.T) {
@@ -43,7 +44,7 @@ func testArchivedObject(t *testing.T) {
 	w.do(w.evict("t-0", w.starts[0]))
 }
 
-// An eviction that stopped half way is undone when the object has been archived meanwhile.
+// An interrupted eviction is undone if the object has been archived in the meantime.
 func TestArchivedObjectOfAnEviction(t *testing.T) { bubble(t, testArchivedObjectOfAnEviction) }
 
 func testArchivedObjectOfAnEviction(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-// What is remote counts, what is local does not.
+// Only remote segments count towards a backfill.
 func TestBehind(t *testing.T) { bubble(t, testBehind) }
 
 func testBehind(t *testing.T) {
@@ -46,7 +46,7 @@ func testBehind(t *testing.T) {
 	}
 }
 
-// A reader goes on in the next segment, if that is remote.
+// Read-ahead continues into the next segment if that segment is remote.
 func TestNextSegment(t *testing.T) { bubble(t, testNextSegment) }
 
 func testNextSegment(t *testing.T) {

@@ -49,8 +49,8 @@ func testPairFoundAtBootIsCompared(t *testing.T) {
 	w.wantContent(w.dir("t-0"), name(start), changed)
 }
 
-// A remote segment with an invalid record is quarantined: reads fail, its object stays,
-// and the right record restores it.
+// A remote segment with an invalid marker is quarantined. Reads fail, its object stays, and
+// restoring the marker repairs it.
 func TestBadMarkers(t *testing.T) { bubble(t, testBadMarkers) }
 
 func testBadMarkers(t *testing.T) {
@@ -93,7 +93,7 @@ func testBadMarkers(t *testing.T) {
 	w.wantContent(w.dir("t-0"), name(start), w.logs[start])
 }
 
-// A quarantined file stays one under a name that is no segment's.
+// A file stays quarantined under a name that is not a segment's.
 func TestQuarantineOfOtherNames(t *testing.T) { bubble(t, testQuarantineOfOtherNames) }
 
 func testQuarantineOfOtherNames(t *testing.T) {
@@ -109,15 +109,15 @@ func testQuarantineOfOtherNames(t *testing.T) {
 	b[30] ^= 1
 	w.do(os.WriteFile(p, b, 0o644))
 	w.open()
-	for range 2 { // the second look finds what the first left behind
+	for range 2 { // the second mount finds what the first has left
 		if got, err := w.content(w.dir("t-0"), "backup"); !errors.Is(err, ErrQuarantined) {
 			t.Errorf("a quarantined file gives %d bytes, %v", len(got), err)
 		}
 	}
 }
 
-// A local file that somebody made beside a remote one is served; when it goes, the
-// marker does not come back as a file of 128 bytes.
+// A local file that another program created next to a remote one is served. After it is deleted,
+// the marker does not appear as a file of 128 bytes.
 func TestTwins(t *testing.T) { bubble(t, testTwins) }
 
 func testTwins(t *testing.T) {
@@ -135,7 +135,7 @@ func testTwins(t *testing.T) {
 	}
 }
 
-// A disk without a free block is when tierfs is needed most.
+// A volume opens on a full disk, which is when tierfs is needed most.
 func TestOpenOnAFullDisk(t *testing.T) { bubble(t, testOpenOnAFullDisk) }
 
 func testOpenOnAFullDisk(t *testing.T) {
@@ -157,7 +157,7 @@ func testOpenOnAFullDisk(t *testing.T) {
 	w.open()
 }
 
-// A segment that the broker gave another start is the segment of its new name.
+// A segment that the broker renames to another base offset is listed under that offset.
 func TestRenameToAnotherStart(t *testing.T) { bubble(t, testRenameToAnotherStart) }
 
 func testRenameToAnotherStart(t *testing.T) {
@@ -183,8 +183,7 @@ func testRenameToAnotherStart(t *testing.T) {
 	}
 }
 
-// A pair that was found at boot, whose object is gone from the store: the segment
-// is whole, so it is uploaded again.
+// A segment that the scan found as uploaded is uploaded again if its object is missing.
 func TestLostObjectIsUploadedAgain(t *testing.T) {
 	for what, lose := range map[string]func(w *world, key string){
 		"missing": func(w *world, key string) { w.do(w.store.Delete(w.t.Context(), key)) },
@@ -219,8 +218,7 @@ func TestLostObjectIsUploadedAgain(t *testing.T) {
 	})
 }
 
-// A marker that no catalog knows is not served as a file of 128 bytes, and goes on
-// as what it is.
+// A marker that the catalog does not know is quarantined, and not served as a file of 128 bytes.
 func TestStrayMarker(t *testing.T) { bubble(t, testStrayMarker) }
 
 func testStrayMarker(t *testing.T) {

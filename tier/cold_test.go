@@ -17,7 +17,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// newColdWorld is a world with a chunk cache, whose first segment is remote.
+// newColdWorld returns a world with a chunk cache, whose first segment is remote.
 func newColdWorld(t *testing.T, tune func(*Options)) (*world, *File) {
 	t.Helper()
 	w := newWorld(t, 3)
@@ -26,7 +26,7 @@ func newColdWorld(t *testing.T, tune func(*Options)) (*world, *File) {
 	return w, w.segment("t-0", 0).File
 }
 
-// cached opens the volume with a cache in dir, anew.
+// cached reopens the volume with a cache in dir.
 func cached(w *world, dir string, tune func(*Options)) {
 	w.t.Helper()
 	fd, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -85,7 +85,7 @@ var (
 	}
 )
 
-// A reader is told only what waiting cannot change.
+// A cold read retries transient errors, and returns only permanent ones.
 func TestColdReadWaitsForWhatMayPass(t *testing.T) {
 	for what, failure := range passing {
 		runInBubble(t, what, func(t *testing.T) {
@@ -111,8 +111,8 @@ func TestColdReadWaitsForWhatMayPass(t *testing.T) {
 	}
 }
 
-// A write into a remote segment outlasts a transient failure of the store; a lasting one
-// fails it and leaves the segment remote.
+// A write into a remote segment outlasts a transient store failure. A permanent failure fails the
+// write and leaves the segment remote.
 func TestWriteWaitsForWhatMayPass(t *testing.T) {
 	patch := overwrite(0, []byte("written"))
 	for what, failure := range passing {
@@ -135,7 +135,7 @@ func TestWriteWaitsForWhatMayPass(t *testing.T) {
 	}
 }
 
-// A read of what the cache has allocates nothing.
+// A read that hits the cache allocates nothing.
 func TestWarmReadsAllocateNothing(t *testing.T) { bubble(t, testWarmReadsAllocateNothing) }
 
 func testWarmReadsAllocateNothing(t *testing.T) {

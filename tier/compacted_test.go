@@ -11,9 +11,9 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// A topic that was compacted before tierfs came shows no cleaner at work. Kafka's own
-// checkpoint of its cleaner names it: it is never tiered, from the first look on and for
-// good, and what an older version has evicted of it stays readable.
+// A topic that was compacted before the first mount has no temporary files of the cleaner, but the
+// cleaner's checkpoint lists it. It is permanently excluded from tiering, and segments that an
+// older version has evicted stay readable.
 func TestCompactedBeforeTheMount(t *testing.T) {
 	const file, names = "cleaner-offset-checkpoint", "0\n1\nt 0 17\n"
 	wantNever := func(t *testing.T, w *world) {
@@ -37,7 +37,7 @@ func TestCompactedBeforeTheMount(t *testing.T) {
 		if !strings.Contains(said.String(), "partition=t-0 segments=1") {
 			t.Errorf("the evicted segment is not named: %s", said.String())
 		}
-		w.do(os.Remove(filepath.Join(w.path, file))) // as people do who want all cleaned anew
+		w.do(os.Remove(filepath.Join(w.path, file))) // as operators do to force a full compaction
 		w.reopen()
 		w.v.Watch().Close()
 		wantNever(t, w)

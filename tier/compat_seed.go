@@ -7,7 +7,7 @@ import (
 )
 
 // Plant seeds a partition from the objects of other volumes, so that a running broker finds the
-// data when the partition is assigned to it. It fails with ErrExists of package plant if a
+// data when the partition is assigned to it. It fails with ErrExists of package seed if a
 // directory of that name exists. After an error, nothing of the partition remains.
 func (v *Volume) Plant(ctx context.Context, p Planting) error {
 	return (&seeding{v: v, Planting: p}).run(ctx)

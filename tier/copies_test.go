@@ -19,7 +19,7 @@ import (
 
 func flipBit(b []byte) []byte { b[len(b)/2] ^= 1; return b }
 
-// stem is that of the upload that the first segment's marker names.
+// stem returns the key stem of the upload that the first segment's marker refers to.
 func (w *world) stem() share.Stem {
 	w.t.Helper()
 	key, err := w.v.registry.Key(w.segment("t-0", 0).Record, "")
@@ -41,7 +41,7 @@ func (w *world) readsFirst() error {
 	return err
 }
 
-// repairCopies does what is queued, as if so much time had passed.
+// repairCopies runs the queued repairs, as if the given time had passed.
 func (w *world) repairCopies(after time.Duration) {
 	w.v.RepairCopies(w.t.Context(), time.Now().Add(after))
 }

@@ -11,15 +11,15 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-// crash is what a Step hook throws to end an operation as a kill would: nothing
-// after the step happens, and the volume is opened anew.
+// crash is the value with which a Step hook panics to simulate a kill. Nothing after the step runs,
+// and the volume is reopened.
 type crash struct{ step string }
 
-// outcome is what stands under some names afterwards; nil: no such file.
+// outcome is the expected content of files by name. nil means that the file does not exist.
 type outcome map[string][]byte
 
-// operation is one thing that happens to the segment at w.starts[0]. Afterwards one
-// of the outcomes holds. Segments that it does not speak of are as they were.
+// An operation acts on the segment at w.starts[0]. Afterwards, the files must match one of the
+// outcomes. Segments that the outcome does not mention must be unchanged.
 type operation struct {
 	name    string
 	prepare func(w *world)
@@ -29,12 +29,12 @@ type operation struct {
 
 var swapped = []byte("compacted")
 
-// The names of the operations' files.
+// These functions return the names of the operations' files.
 func first(w *world) string   { return name(w.starts[0]) }
 func second(w *world) string  { return name(w.starts[1]) }
 func deleted(w *world) string { return first(w) + ".deleted" }
 
-// What stood below before an operation.
+// These functions set up the state before an operation.
 func local(*world)        {}
 func uploaded(w *world)   { w.do(w.upload("t-0", w.starts[0])) }
 func remoteOnly(w *world) { w.remote(w.starts[0]) }
@@ -47,7 +47,7 @@ func withSwap(prepare func(*world)) func(*world) {
 	return both(prepare, func(w *world) { w.write("t-0/swap", swapped) })
 }
 
-// What is done.
+// These functions are the operations.
 func write(w *world) error {
 	return w.mutate(w.dir("t-0"), first(w), Mutation{Kind: Write}, overwrite(20, []byte("changed")))
 }
@@ -70,7 +70,7 @@ func rename(from, to func(*world) string) func(*world) error {
 
 func replace(w *world) error { d := w.dir("t-0"); return w.v.Rename(d, "swap", d, first(w), 0) }
 
-// What may be there afterwards.
+// These functions return the possible contents afterwards.
 func firstLog(w *world) []byte { return w.logs[w.starts[0]] }
 
 func changedLog(w *world) []byte {
@@ -92,7 +92,7 @@ func operations() []operation {
 	emptied := or(func(w *world) outcome { return outcome{first(w): {}} })
 	replaced := or(func(w *world) outcome { return outcome{first(w): swapped} })
 	renamed := or(func(w *world) outcome { return outcome{first(w): nil, deleted(w): firstLog(w)} })
-	// Replacing a local file by a remote one takes two steps below.
+	// Replacing a local file with a remote one takes two steps in the backing directory.
 	over := func(w *world) []outcome {
 		return append(whole(w), outcome{first(w): firstLog(w), second(w): nil}, outcome{first(w): nil, second(w): firstLog(w)})
 	}
@@ -136,13 +136,13 @@ func operations() []operation {
 	}
 }
 
-// mutations are changes of bytes in each state; one that comes back never has the
-// old object.
+// mutations returns changes of the data in each state. A changed segment never keeps its old
+// object.
 func mutations() []operation {
 	cut := or(func(w *world) outcome { return outcome{first(w): firstLog(w)[:100]} })
 	holed := or(func(w *world) outcome { return outcome{first(w): zeroed(firstLog(w), batchEpoch)} })
 	changed := or(func(w *world) outcome { return outcome{first(w): changedLog(w)} })
-	// What is made anew is there from its creation on, and written behind it.
+	// A recreated file exists as soon as it is created, and is written afterwards.
 	anew := func(w *world) []outcome {
 		return append(whole(w), outcome{first(w): nil}, outcome{first(w): {}}, outcome{first(w): otherLog(w)})
 	}
@@ -174,8 +174,8 @@ func mutations() []operation {
 	)
 }
 
-// whileFilling runs an operation when a rehydration of the segment has written all
-// bytes and has yet to say so. The steps of both count, from then on.
+// whileFilling runs an operation after a rehydration of the segment has written all data, but
+// before it has finished. From then on, the steps of both are crash points.
 func whileFilling(run func(w *world) error) func(w *world) error {
 	return func(w *world) error {
 		step := w.step
@@ -190,16 +190,16 @@ func whileFilling(run func(w *world) error) func(w *world) error {
 	}
 }
 
-// TestCrash ends each operation before and after each of its durable steps, opens
-// the volume again, and looks: every segment whole, the bytes right, and after the
-// grace the store has exactly the objects that are named.
+// TestCrash interrupts each operation before and after each of its durable steps, and reopens the
+// volume. Every segment must be complete and correct, and after the grace period the store must
+// have exactly the referenced objects.
 func TestCrash(t *testing.T) {
 	for _, op := range append(operations(), mutations()...) {
 		t.Run(op.name, func(t *testing.T) { crashEverywhere(t, op, func(t *testing.T) *world { return newWorld(t, 3) }) })
 	}
 }
 
-// crashEverywhere runs an operation once to its end, and once to each of its steps.
+// crashEverywhere runs an operation once to completion, and once with a crash at each of its steps.
 func crashEverywhere(t *testing.T, op operation, newWorld func(*testing.T) *world) {
 	var steps []string
 	bubble(t, func(t *testing.T) {
@@ -222,7 +222,7 @@ func crashEverywhere(t *testing.T, op operation, newWorld func(*testing.T) *worl
 	}
 }
 
-// crashAt ends an operation at its i-th step.
+// crashAt interrupts an operation at its i-th step.
 func (w *world) crashAt(i int, run func()) {
 	w.t.Helper()
 	at := 0
@@ -238,7 +238,7 @@ func (w *world) crashAt(i int, run func()) {
 	w.step = nil
 }
 
-// crashIn is crashAt for the first step of a name; the volume may go on after it,
+// crashIn is crashAt for the first step with the given name. The volume may stay in use afterwards,
 // as after a failure.
 func (w *world) crashIn(step string, run func()) {
 	w.t.Helper()
@@ -266,16 +266,15 @@ func runToCrash(run func()) (crashed bool) {
 	return false
 }
 
-// check opens the volume as after a kill and holds everything against the
-// invariants.
+// check reopens the volume as after a kill, and checks all invariants.
 func check(t *testing.T, w *world, op operation) {
 	t.Helper()
 	w.step = nil
 	w.close()
-	w.tune = func(o *Options) { o.Behind = true } // the look at the outcome comes before all is read
+	w.tune = func(o *Options) { o.Behind = true } // check the outcome before the scan is complete
 	w.open()
 	w.tune = nil
-	w.partition("t-0") // reads it
+	w.partition("t-0") // scans the directory
 	w.brokerStarts()
 	w.do(w.v.CheckOwner(t.Context()))
 	d := w.dir("t-0")
@@ -310,7 +309,7 @@ func check(t *testing.T, w *world, op operation) {
 	if w.partition("t-0").isTieringOff() {
 		return
 	}
-	// The volume goes on: what is local can be uploaded and evicted.
+	// The volume still works, and local segments can be uploaded and evicted.
 	for _, s := range w.partition("t-0").Segments() {
 		if b, err := w.content(d, s.Name()); s.State == Local && !s.Active && err == nil && bytes.Equal(b, w.logs[s.Start]) {
 			w.do(w.upload("t-0", s.Start))

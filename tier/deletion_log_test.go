@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestDeletionsAreLogged guards that the log says which segment the broker has deleted, and which object the store.
+// The log names each segment that the broker deletes, and each object that is deleted from the
+// store.
 func TestDeletionsAreLogged(t *testing.T) { bubble(t, testDeletionsAreLogged) }
 
 func testDeletionsAreLogged(t *testing.T) {

@@ -13,7 +13,7 @@ func endTiering(w *world) error { return w.partition("t-0").EndTiering() }
 
 func giveUp(w *world) error { return w.v.GiveUpObject(w.segment("t-0", w.starts[0]).File) }
 
-// leaveTiering is what becomes of a segment whose topic leaves.
+// leaveTiering takes a segment through the steps of turning tiering off for its topic.
 func leaveTiering(w *world) error {
 	if err := endTiering(w); err != nil {
 		return err
@@ -24,7 +24,7 @@ func leaveTiering(w *world) error {
 	return giveUp(w)
 }
 
-// An upload that is under way when tiering ends must not leave an object that nobody deletes.
+// An upload that is in flight when tiering is turned off must not leak an object.
 func TestEndTieringDuringUpload(t *testing.T) { bubble(t, testEndTieringDuringUpload) }
 
 func testEndTieringDuringUpload(t *testing.T) {
@@ -39,7 +39,7 @@ func testEndTieringDuringUpload(t *testing.T) {
 	}
 }
 
-// Tiering that could not be ended durably goes on, and can be ended by another try.
+// If turning tiering off cannot be persisted, tiering continues, and a retry can turn it off.
 func TestEndTieringFails(t *testing.T) { bubble(t, testEndTieringFails) }
 
 func testEndTieringFails(t *testing.T) {
@@ -57,7 +57,8 @@ func testEndTieringFails(t *testing.T) {
 	}
 }
 
-// A partition that came while another version served the volume has left with its topic.
+// A partition that was added while another version served the volume inherits that tiering is off
+// for its topic.
 func TestEndTieringLater(t *testing.T) { bubble(t, testEndTieringLater) }
 
 func testEndTieringLater(t *testing.T) {
@@ -75,7 +76,7 @@ func testEndTieringLater(t *testing.T) {
 	}
 }
 
-// Bringing a segment back takes an eviction back that waits for its last reader.
+// BringBack cancels an eviction that is waiting for its last reader.
 func TestBringBackLeaving(t *testing.T) { bubble(t, testBringBackLeaving) }
 
 func testBringBackLeaving(t *testing.T) {
@@ -90,7 +91,8 @@ func testBringBackLeaving(t *testing.T) {
 	}
 }
 
-// Whoever wants a topic tiered again removes the hidden files of its partitions while nothing is mounted.
+// An operator turns tiering on again by removing the state files of the topic's partitions while
+// the volume is unmounted.
 func TestTieringAgain(t *testing.T) { bubble(t, testTieringAgain) }
 
 func testTieringAgain(t *testing.T) {

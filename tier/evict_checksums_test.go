@@ -6,7 +6,8 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-// Without its sums in the store no local copy goes: the segment could not be read.
+// An unverified segment is not evicted if the store lacks its block checksums, because it could not
+// be read.
 func TestOddSegmentWithoutItsSums(t *testing.T) { bubble(t, testOddSegmentWithoutItsSums) }
 
 func testOddSegmentWithoutItsSums(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// An eviction asks the store before it reads a pair that was found at boot, for a few
-// seconds at most, and the others not soon again when the store is away.
+// An eviction checks the store before it compares a file that the scan found with its marker. It
+// waits a few seconds at most, and later evictions back off while the store is unreachable.
 func TestEvictionAsksTheStoreFirst(t *testing.T) { bubble(t, testEvictionAsksTheStoreFirst) }
 
 func testEvictionAsksTheStoreFirst(t *testing.T) {
@@ -37,7 +37,8 @@ func testEvictionAsksTheStoreFirst(t *testing.T) {
 			t.Errorf("got %v, want the store's failure", err)
 		}
 	}
-	if n := w.store.Count("head") - heads; n != 2 { // one for the object, and one for another
+	// one for the segment's object, and one for the owner object
+	if n := w.store.Count("head") - heads; n != 2 {
 		t.Errorf("%d requests, want 2", n)
 	}
 	if w.v.StoreAway() == nil {
@@ -52,7 +53,7 @@ func testEvictionAsksTheStoreFirst(t *testing.T) {
 	}
 }
 
-// The bytes of a found pair are read once.
+// A file that the scan found with its marker is compared only once.
 func TestFoundPairIsReadOnce(t *testing.T) { bubble(t, testFoundPairIsReadOnce) }
 
 func testFoundPairIsReadOnce(t *testing.T) {
@@ -60,12 +61,12 @@ func testFoundPairIsReadOnce(t *testing.T) {
 	w.do(w.upload("t-0", 0))
 	w.reopen()
 	f := w.segment("t-0", 0).File
-	f.rec.LogHash[0]++ // whoever reads them finds that they differ
+	f.rec.LogHash[0]++ // another comparison would now fail
 	f.ensureTransfer().compared = f.changes.Load() + 1
 	w.do(w.evict("t-0", 0))
 }
 
-// An eviction costs one request, and one that is refused for another reason none.
+// An eviction costs one request, or none if it is refused for another reason.
 func TestEvictionAsksOnce(t *testing.T) { bubble(t, testEvictionAsksOnce) }
 
 func testEvictionAsksOnce(t *testing.T) {
@@ -84,7 +85,7 @@ func testEvictionAsksOnce(t *testing.T) {
 	}
 }
 
-// lost are the ways in which an object goes without tierfs.
+// lost lists the ways in which an object can be lost without tierfs deleting it.
 var lost = map[string]func(w *world, key string){
 	"missing": func(w *world, key string) { w.do(w.store.Delete(w.t.Context(), key)) },
 	"cut": func(w *world, key string) {
@@ -92,8 +93,8 @@ var lost = map[string]func(w *world, key string){
 	},
 }
 
-// An object that has gone since its upload never costs the local copy: neither that of
-// a segment uploaded in this life of the volume, nor one whose eviction stopped half way.
+// The local copy is kept if its object has been lost since the upload. That applies both to a
+// segment that this mount uploaded and to one whose eviction was interrupted.
 func TestEvictionKeepsTheLastCopy(t *testing.T) {
 	for what, prepare := range map[string]func(*world){
 		"uploaded": uploaded,
@@ -112,7 +113,7 @@ func TestEvictionKeepsTheLastCopy(t *testing.T) {
 				claimed(w)
 				prepare(w)
 				if f := w.segment("t-0", 0).File; f.State() == Leaving {
-					f.ensureTransfer().evicting = false // whoever was at work on it has failed
+					f.ensureTransfer().evicting = false // as if the eviction had failed
 				}
 				lose(w, w.logObjects()[0])
 				w.wantRefused(w.evict("t-0", 0), ReasonLost)
@@ -128,7 +129,8 @@ func TestEvictionKeepsTheLastCopy(t *testing.T) {
 	}
 }
 
-// An object of which the store says nothing, by its permissions or because it cannot, keeps its own partition local and no other.
+// An error on a single object, such as a denied permission, blocks evictions only in its own
+// partition.
 func TestEvictionOfOneObjectFails(t *testing.T) { bubble(t, testEvictionOfOneObjectFails) }
 
 func testEvictionOfOneObjectFails(t *testing.T) {
@@ -162,7 +164,8 @@ func testEvictionOfOneObjectFails(t *testing.T) {
 	w.do(w.evict("t-1", 0))
 }
 
-// An eviction asks although the store wants fewer requests and long uploads take all places.
+// An eviction's request gets through although the store is throttling and long uploads occupy all
+// slots.
 func TestEvictionAsksBesideUploads(t *testing.T) { bubble(t, testEvictionAsksBesideUploads) }
 
 func testEvictionAsksBesideUploads(t *testing.T) {

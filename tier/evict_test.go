@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// A second evictor leaves alone what a first one is at work on: that may still be wanted back.
+// A second eviction leaves a segment alone while the first is in flight, because the first may
+// still be undone.
 func TestEvictionAtWork(t *testing.T) { bubble(t, testEvictionAtWork) }
 
 func testEvictionAtWork(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-// heldOpen has the kernel write back, and the broker the first segment open for writing. What the
-// kernel holds of it is sent by flush; nil: nothing.
+// heldOpen enables the write-back cache, and opens the first segment for writing. flush sends the
+// segment's dirty pages, and may be nil.
 func heldOpen(w *world, flush func(o *opened) error) *opened {
 	var o *opened
 	before := w.tune
@@ -45,7 +45,8 @@ func uploadedAndOpen(w *world) {
 	uploaded(w)
 }
 
-// What the kernel took just before an eviction comes while the bytes are there, and the segment stays.
+// A write that the kernel accepted just before an eviction arrives while the data is still local,
+// and the segment is not evicted.
 func TestWriteJustBeforeEviction(t *testing.T) { bubble(t, testWriteJustBeforeEviction) }
 
 func testWriteJustBeforeEviction(t *testing.T) {
@@ -73,7 +74,7 @@ func testWriteJustBeforeEviction(t *testing.T) {
 	w.wantContent(w.dir("t-0"), first(w), changedLog(w))
 }
 
-// An eviction that does not learn what the kernel holds is undone, and is not begun again at once.
+// An eviction that cannot flush the dirty pages is undone, and is not retried immediately.
 func TestEvictionWithoutFlush(t *testing.T) { bubble(t, testEvictionWithoutFlush) }
 
 func testEvictionWithoutFlush(t *testing.T) {
@@ -100,8 +101,8 @@ func testEvictionWithoutFlush(t *testing.T) {
 	o.want(firstLog(w))
 }
 
-// A daemon that was killed in an eviction leaves a segment half way, and the kernel with what it holds of it. That comes before
-// the successor ends the eviction.
+// A daemon that is killed during an eviction leaves an interrupted segment, of which the kernel
+// still has dirty pages. They arrive before the successor finishes the eviction.
 func TestWriteBeforeKilledEviction(t *testing.T) { bubble(t, testWriteBeforeKilledEviction) }
 
 func testWriteBeforeKilledEviction(t *testing.T) {

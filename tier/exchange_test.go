@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestExchange lets segments of every two states change places.
+// TestExchange exchanges segments in every pair of states.
 func TestExchange(t *testing.T) {
 	states := map[string]func(w *world, start uint64){
 		"local":    func(*world, uint64) {},
@@ -26,7 +26,7 @@ func TestExchange(t *testing.T) {
 			runInBubble(t, one+" and "+other, func(t *testing.T) {
 				w := newWorld(t, 4)
 				a, b := w.starts[0], w.starts[1]
-				if one == "local" || one == "uploaded" { // what is evicted is the older one
+				if one == "local" || one == "uploaded" { // the older segment is the evicted one
 					a, b = b, a
 					second(w, b)
 					first(w, a)
@@ -60,7 +60,7 @@ func TestExchange(t *testing.T) {
 	}
 }
 
-// A directory, a symlink and a segment may change places, or take each other's.
+// A directory, a symlink and a segment can be exchanged with, or renamed over, one another.
 func TestOtherThingsInASegmentsPlace(t *testing.T) {
 	for what, do := range map[string]func(t *testing.T, w *world, d Dir, state string){
 		"a directory onto a segment": otherThingOnto,
@@ -92,7 +92,7 @@ func wantErrno(t *testing.T, err error, want unix.Errno) {
 	}
 }
 
-// otherThingOnto: nothing that a native directory refuses is done.
+// otherThingOnto checks that the volume refuses the renames that a native directory refuses.
 func otherThingOnto(t *testing.T, w *world, d Dir, _ string) {
 	wantErrno(t, w.v.Rename(d, "sub", d, name(0), 0), unix.ENOTDIR)
 	wantErrno(t, w.v.Rename(d, name(0), d, "sub", 0), unix.EISDIR)
@@ -105,7 +105,7 @@ func otherThingOnto(t *testing.T, w *world, d Dir, _ string) {
 	w.wantContent(w.dir("t-0"), name(0), w.logs[0])
 }
 
-// overASymlink: the segment goes on under the symlink's name.
+// overASymlink checks that a segment remains usable under the name of the symlink that it replaces.
 func overASymlink(t *testing.T, w *world, d Dir, _ string) {
 	w.do(w.v.Rename(d, name(0), d, "sym", 0))
 	for range 2 {
@@ -118,7 +118,7 @@ func overASymlink(t *testing.T, w *world, d Dir, _ string) {
 	}
 }
 
-// symlinkOver: the segment is gone, and so are its objects.
+// symlinkOver checks that a segment that a symlink replaces is deleted with its objects.
 func symlinkOver(t *testing.T, w *world, d Dir, _ string) {
 	w.do(w.v.Rename(d, "sym", d, name(0), 0))
 	for range 2 {
@@ -134,7 +134,8 @@ func symlinkOver(t *testing.T, w *world, d Dir, _ string) {
 	}
 }
 
-// exchangeWithDirectory: what is not remote changes places with a directory, either way round.
+// exchangeWithDirectory checks that a file that is not remote can be exchanged with a directory, in
+// either order.
 func exchangeWithDirectory(t *testing.T, w *world, d Dir, state string) {
 	from, to := "sub", name(0)
 	if state == "uploaded" {
@@ -153,7 +154,7 @@ func exchangeWithDirectory(t *testing.T, w *world, d Dir, state string) {
 	}
 }
 
-// Two partitions change places, and keep their objects.
+// Two partitions that are exchanged keep their objects.
 func TestExchangeOfPartitions(t *testing.T) { bubble(t, testExchangeOfPartitions) }
 
 func testExchangeOfPartitions(t *testing.T) {

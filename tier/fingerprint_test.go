@@ -15,7 +15,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// A disk that has another number than before is the same one, and a clone of it beside the original is none, also on the same machine.
+// A disk with a new device number is still the same disk. A clone that is mounted next to the
+// original is not, even on the same machine.
 func TestRenumberedDisk(t *testing.T) {
 	formats := map[disktest.Kind][]string{disktest.Ext4: {"mkfs.ext4", "-q", "-F"}, disktest.XFS: {"mkfs.xfs", "-q"}, disktest.Btrfs: {"mkfs.btrfs", "-q"}}
 	for _, kind := range disktest.Kinds() {
@@ -43,7 +44,8 @@ func TestRenumberedDisk(t *testing.T) {
 				t.Fatalf("it is %s as before", now)
 			}
 			check(filepath.Join(dir, now), nil)
-			if kind == disktest.Btrfs { // the kernel does not mount a clone beside the original, or gives it another fsid
+			// the kernel refuses to mount a clone next to the original, or gives it another fsid
+			if kind == disktest.Btrfs {
 				return
 			}
 			disktest.Run(t, "sync", "-f", filepath.Join(dir, now))
@@ -57,8 +59,9 @@ func TestRenumberedDisk(t *testing.T) {
 	}
 }
 
-// mountImage mounts an image from a loop device of its own, at the device's name beside the image. end unmounts it. The device stays
-// attached until the test ends, so that neither a later mount nor another test gets its number.
+// mountImage mounts an image from a new loop device, on a directory next to the image that is named
+// after the device. end unmounts it. The device stays attached until the test ends, so that neither
+// a later mount nor another test gets its number.
 func mountImage(t *testing.T, kind disktest.Kind, image, options string) (name string, end func()) {
 	t.Helper()
 	device := strings.TrimSpace(disktest.Attach(t, "losetup", "-f", "--show", image))
@@ -68,7 +71,7 @@ func mountImage(t *testing.T, kind disktest.Kind, image, options string) (name s
 	disktest.Run(t, "mount", "-t", string(kind), "-o", cmp.Or(options, "rw"), device, point)
 	return filepath.Base(device), func() {
 		disktest.Unmount(t, point)
-		disktest.Run(t, "rmdir", point) // ends the copies of the mount in other tests' mount namespaces
+		disktest.Run(t, "rmdir", point) // removes the copies of the mount in other tests' mount namespaces
 	}
 }
 
@@ -78,7 +81,7 @@ func openAt(t *testing.T, path string, store *sim.Store) *Volume {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer unix.Close(root) // nothing but the identity is looked at behind this
+	defer unix.Close(root) // only the identity is used after this
 	v, err := Open(t.Context(), Options{Root: root, Store: store, Prefix: "p"})
 	if err != nil {
 		t.Fatal(err)

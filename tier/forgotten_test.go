@@ -12,10 +12,10 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// What a look at changes alone could forget, and what one at names could mistake.
+// These tests cover what incremental scans could miss, and what scans of names could misjudge.
 
-// A segment that stopped half way back is listed for the evictor, though all up to it
-// were remote when it last looked.
+// A segment whose rehydration was interrupted is listed for the evictor, although it was in the
+// remote prefix at the last scan.
 func TestStoppedHalfWayBackIsListed(t *testing.T) { bubble(t, testStoppedHalfWayBackIsListed) }
 
 func testStoppedHalfWayBackIsListed(t *testing.T) {
@@ -47,7 +47,7 @@ func testStoppedHalfWayBackIsListed(t *testing.T) {
 	w.wantContent(w.dir("t-0"), n, w.logs[w.starts[1]])
 }
 
-// The registry keeps what explains a record that came while objects were deleted.
+// The registry keeps the entry for a marker that is written while objects are being deleted.
 func TestUploadEndsDuringARetirement(t *testing.T) { bubble(t, testUploadEndsDuringARetirement) }
 
 func testUploadEndsDuringARetirement(t *testing.T) {
@@ -77,7 +77,7 @@ func testUploadEndsDuringARetirement(t *testing.T) {
 	w.wantState("u-0", w.starts[1], Uploaded)
 }
 
-// Only the index tells of a hole, so only when that goes it is none.
+// Only the index indicates a hole, so only removing the index ends the hole.
 func TestHoleOutlivesOtherFiles(t *testing.T) { bubble(t, testHoleOutlivesOtherFiles) }
 
 func testHoleOutlivesOtherFiles(t *testing.T) {
@@ -97,7 +97,7 @@ func testHoleOutlivesOtherFiles(t *testing.T) {
 	}
 }
 
-// A segment that an operator keeps elsewhere is no hole.
+// A segment that an operator has replaced with a symlink is not a hole.
 func TestLinkedSegmentIsNoHole(t *testing.T) { bubble(t, testLinkedSegmentIsNoHole) }
 
 func testLinkedSegmentIsNoHole(t *testing.T) {
@@ -115,7 +115,7 @@ func testLinkedSegmentIsNoHole(t *testing.T) {
 	}
 }
 
-// A segment that goes while a directory is read is no hole for the next look.
+// A segment that is deleted during a scan of its directory is not a hole at the next scan.
 func TestSegmentGoesDuringALook(t *testing.T) { bubble(t, testSegmentGoesDuringALook) }
 
 func testSegmentGoesDuringALook(t *testing.T) {
@@ -130,8 +130,8 @@ func testSegmentGoesDuringALook(t *testing.T) {
 	}
 }
 
-// That an earlier upload of a segment came to nothing does not tell where the segment
-// is: the record of the later one is still beside the index.
+// The tombstone of a failed upload does not explain a missing segment if the marker of a later
+// upload is still next to the index.
 func TestHoleAfterAnUploadThatFailed(t *testing.T) { bubble(t, testHoleAfterAnUploadThatFailed) }
 
 func testHoleAfterAnUploadThatFailed(t *testing.T) {

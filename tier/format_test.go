@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// An identity that was written anew from the names in the store is one that the first release refuses, as the lost one
-// was, if records say so; and what such segments have in the store goes with them.
+// If the identity is recreated from the store, the markers raise its format version again. Deleting
+// their segments deletes all their objects.
 func TestFormComesBack(t *testing.T) { bubble(t, testFormComesBack) }
 
 func testFormComesBack(t *testing.T) {
@@ -19,7 +19,7 @@ func testFormComesBack(t *testing.T) {
 	w.wantRefusedByReleased()
 	w.do(w.v.Unlink(w.dir("t-0"), name(0)))
 	w.retireAll()
-	if keys := w.store.Keys(); len(keys) != 2 { // the owner object and the sign of life
+	if keys := w.store.Keys(); len(keys) != 2 { // the owner object and the heartbeat
 		t.Errorf("the store has %v", keys)
 	}
 }

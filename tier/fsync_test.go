@@ -14,8 +14,8 @@ import (
 
 const fsyncEnv = "TIERFS_FSYNC_CHILD"
 
-// The kernel reports a failed write of a segment once. An fsync that is tried again
-// says nothing of the bytes that were lost, so one that finds no room is not.
+// The kernel reports a failed write of a segment only once. A repeated fsync would succeed although
+// data was lost, so an fsync that fails with ENOSPC is not retried.
 func TestFailedFsyncIsNotTriedAgain(t *testing.T) {
 	if dir := os.Getenv(fsyncEnv); dir != "" {
 		fsyncChild(t, dir)
@@ -36,13 +36,13 @@ func TestFailedFsyncIsNotTriedAgain(t *testing.T) {
 	}
 }
 
-// fsyncChild runs where the first fsync of the first segment fails.
+// fsyncChild runs in a process in which the first fsync of the first segment fails.
 func fsyncChild(t *testing.T, dir string) {
 	runtime.LockOSThread() // strace counts by thread
 	defer runtime.UnlockOSThread()
 	w := newRealTimeWorld(t, 3, "the test is a child process of strace, bound to one thread")
 	w.close()
-	w.do(os.Rename(w.path, dir)) // the trace knows it by this name
+	w.do(os.Rename(w.path, dir)) // strace matches this path
 	w.path = dir
 	w.open()
 	if _, err := w.v.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", 0)); !errors.Is(err, unix.ENOSPC) {

@@ -13,7 +13,8 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// eatMetadata takes what a disk has for names and inodes: btrfs has room for them apart from that for data.
+// eatMetadata uses up a disk's space for names and inodes, which btrfs keeps separate from the
+// space for data.
 func eatMetadata(t *testing.T, path string) {
 	t.Helper()
 	for i := 0; ; i++ {
@@ -31,8 +32,8 @@ func eatMetadata(t *testing.T, path string) {
 	}
 }
 
-// TestFullDisksTakeDeletions guards that a broker can unlink and rename what is in the store, and remove the directory, on a disk of every
-// kind that has no room for anything, and while it has the segments open.
+// On a completely full disk of every file system type, a broker can unlink and rename uploaded
+// segments and remove their directory, even while it has the segments open.
 func TestFullDisksTakeDeletions(t *testing.T) {
 	disktest.Each(t, disktest.Smallest, func(t *testing.T, kind disktest.Kind, path string) {
 		w := newFullWorldOn(t, path, 8, 80, 10, 2)

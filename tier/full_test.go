@@ -20,28 +20,29 @@ import (
 // fullWorld is a world on a small disk.
 type fullWorld struct {
 	*world
-	left uint64 // blocks that eat could not get
+	left uint64 // blocks that eat could not allocate
 }
 
-// newFullWorld has so many segments of some blocks each, and an active one.
+// newFullWorld returns a world with the given numbers of segments, each a few blocks large, and an
+// active segment.
 func newFullWorld(t *testing.T, remote, uploaded, local int) *fullWorld {
 	t.Helper()
 	return newFullWorldOf(t, 8, remote, uploaded, local)
 }
 
-// newFullWorldOf has segments of so many batches of 2.5 kB.
+// newFullWorldOf is newFullWorld with the given number of 2.5 kB batches in each segment.
 func newFullWorldOf(t *testing.T, batches, remote, uploaded, local int) *fullWorld {
 	t.Helper()
 	return newFullWorldOn(t, tiertest.SmallDisk(t, 5), batches, remote, uploaded, local)
 }
 
-// newFullWorldOn has them on the disk that is mounted at path.
+// newFullWorldOn is newFullWorldOf on the disk that is mounted at path.
 func newFullWorldOn(t *testing.T, path string, batches, remote, uploaded, local int) *fullWorld {
 	t.Helper()
 	w := &fullWorld{world: newRealTimeWorld(t, 0, needsUnmount)}
 	w.close()
 	w.path = path
-	t.Cleanup(w.close) // before the disk goes
+	t.Cleanup(w.close) // before the disk is unmounted
 	w.mkdir("t-0")
 	w.write("meta.properties", []byte("node.id=1\n"))
 	for _, name := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
@@ -66,7 +67,7 @@ func newFullWorldOn(t *testing.T, path string, batches, remote, uploaded, local 
 	return w
 }
 
-// eat writes files until the disk has not a single block left, for nobody.
+// eat writes files until no user can allocate another block.
 func (w *fullWorld) eat() {
 	w.t.Helper()
 	for size := 1 << 20; size >= 4096; size /= 2 {
@@ -85,7 +86,7 @@ func (w *fullWorld) eat() {
 	w.left = w.free()
 }
 
-// free is how many blocks the disk has left. ext4 keeps some that nobody gets.
+// free returns the number of free blocks. ext4 keeps some that cannot be allocated.
 func (w *fullWorld) free() uint64 {
 	w.t.Helper()
 	var st unix.Statfs_t
@@ -93,10 +94,10 @@ func (w *fullWorld) free() uint64 {
 	return st.Bfree
 }
 
-// freed is how many blocks are free again since eat.
+// freed returns the number of blocks that were freed since eat.
 func (w *fullWorld) freed() int { return int(w.free()) - int(w.left) }
 
-// An upload and an eviction free a disk that has not a block left.
+// An upload and an eviction free space on a completely full disk.
 func TestFullDiskIsFreed(t *testing.T) {
 	w := newFullWorld(t, 1, 0, 20)
 	w.eat()
@@ -119,10 +120,10 @@ func TestFullDiskIsFreed(t *testing.T) {
 	w.remakeReserve()
 }
 
-// reserveFiles is how many small files the reserve has.
+// reserveFiles is the number of small files in the reserve.
 const reserveFiles = 8
 
-// remakeReserve looks whether the reserve is whole again once there is room.
+// remakeReserve checks that the reserve is refilled once there is free space.
 func (w *fullWorld) remakeReserve() {
 	w.t.Helper()
 	w.v.reserve.Refill()
@@ -131,7 +132,7 @@ func (w *fullWorld) remakeReserve() {
 	}
 }
 
-// What the broker does to get room works without any.
+// The operations with which the broker frees space work on a full disk.
 func TestFullDiskTakesDeletions(t *testing.T) {
 	w := newFullWorld(t, 60, 60, 60)
 	remote, uploaded, local := w.starts[:60], w.starts[60:120], w.starts[120:180]
@@ -168,7 +169,7 @@ func TestFullDiskTakesDeletions(t *testing.T) {
 	}
 }
 
-// A segment may replace another, whatever the two are.
+// A segment can replace another on a full disk, whatever their states.
 func TestFullDiskTakesReplacements(t *testing.T) {
 	w := newFullWorld(t, 3, 3, 3)
 	w.eat()
@@ -180,7 +181,7 @@ func TestFullDiskTakesReplacements(t *testing.T) {
 	}
 }
 
-// A mount starts on such a disk, with all that a crash left to be finished.
+// A mount on a full disk succeeds, and recovers from a crash.
 func TestFullDiskStarts(t *testing.T) {
 	w := newFullWorld(t, 1, 1, 5)
 	w.do(w.v.CloseSource())
@@ -201,7 +202,7 @@ func TestFullDiskStarts(t *testing.T) {
 	}
 }
 
-// A disk that has blocks, but no inode left.
+// The disk has free blocks, but no free inode.
 func TestNoInodesLeft(t *testing.T) {
 	w := newFullWorld(t, 1, 0, 3)
 	w.mkdir("fill")
@@ -217,8 +218,8 @@ func TestNoInodesLeft(t *testing.T) {
 	w.wantContent(w.dir("t-0"), name(w.starts[2]), w.logs[w.starts[2]])
 }
 
-// Another process takes what the reserve gives back before tierfs can. Each step
-// that needs room fails and says why, and is done when there is room.
+// Another process takes the space that the reserve frees before tierfs can use it. Each step that
+// needs space fails with a clear error, and succeeds once there is space.
 func TestReserveIsStolen(t *testing.T) {
 	w := newFullWorld(t, 2, 1, 3)
 	w.eat()
@@ -260,8 +261,8 @@ func TestReserveIsStolen(t *testing.T) {
 	}
 }
 
-// A start that meets an eviction which ended between the bytes and the marker does not
-// fail because the disk has no block for the marker.
+// A mount that finds an eviction interrupted between the truncation and the marker succeeds, even
+// if the disk has no block for the marker.
 func TestFullDiskLeavesEviction(t *testing.T) {
 	w := newFullWorld(t, 0, 1, 0)
 	first := name(w.starts[0])
@@ -285,11 +286,11 @@ func TestFullDiskLeavesEviction(t *testing.T) {
 	w.wantContent(w.dir("t-0"), first, w.logs[w.starts[0]])
 }
 
-// The blocks that an eviction frees may be gone before it can write the record.
+// Another process may take the blocks that an eviction frees before the marker is written.
 func TestEvictionLosesItsBlock(t *testing.T) {
 	w := newFullWorld(t, 0, 3, 1)
 	w.eat()
-	for _, name := range w.below(".tierfs/reserve") { // nor is there a reserve
+	for _, name := range w.below(".tierfs/reserve") { // remove the reserve too
 		w.do(os.Remove(filepath.Join(w.path, ".tierfs/reserve", name)))
 	}
 	w.eat()
@@ -322,7 +323,7 @@ func TestEvictionLosesItsBlock(t *testing.T) {
 		for start, log := range w.logs {
 			w.wantContent(d, name(start), log)
 		}
-		w.reopen() // no start fails because the disk is full
+		w.reopen() // a full disk never fails a mount
 	}
 	w.do(os.Remove(filepath.Join(w.path, "eater")))
 	for _, start := range w.starts[:3] {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// FuzzDirents: whatever the kernel's buffer holds, decoding ends and gives names that can be looked up.
+// FuzzDirents checks that decoding any buffer terminates, and returns names that can be looked up.
 func FuzzDirents(f *testing.F) {
 	f.Add([]byte("\x01\x00\x00\x00\x00\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00\x18\x00\x08name\x00"))
 	f.Add([]byte(strings.Repeat("\x00", 64)))

@@ -6,7 +6,8 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-// What version 1 does not see is not tiered: after a downgrade and an upgrade its remote segments would be of nobody.
+// A directory that version 1 does not see is not tiered, because its remote segments would be
+// orphaned after a downgrade and an upgrade.
 func TestPartitionsThatVersion1DoesNotSee(t *testing.T) {
 	bubble(t, testPartitionsThatVersion1DoesNotSee)
 }

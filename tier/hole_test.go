@@ -14,8 +14,8 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// holeWorld has a hole at the first of four segments, and a tombstone of the second.
-// It is open.
+// holeWorld returns an open volume with a hole at the first of four segments, and a tombstone for
+// the second.
 func holeWorld(t *testing.T) (w *world, logged *bytes.Buffer) {
 	logged = &bytes.Buffer{}
 	w = newWorld(t, 4)
@@ -30,10 +30,10 @@ func holeWorld(t *testing.T) (w *world, logged *bytes.Buffer) {
 	return w, logged
 }
 
-// wantHeldBack looks whether both objects stay in spite of the tombstone.
+// wantHeldBack checks that both objects remain despite the tombstone.
 func (w *world) wantHeldBack() {
 	w.t.Helper()
-	before := time.Now() // the tombstone is put off by a second only
+	before := time.Now() // the tombstone is postponed by only a second
 	w.retireAll()
 	if got := w.logObjects(); len(got) != 2 {
 		w.t.Fatalf("beside a hole the store has %v", got)
@@ -42,12 +42,12 @@ func (w *world) wantHeldBack() {
 		w.t.Fatalf("the tombstone is %v, next %v", due, next)
 	}
 	select {
-	case <-w.v.RetireC(): // what was rung for before
+	case <-w.v.RetireC(): // drain an earlier signal
 	default:
 	}
 }
 
-// wantGoesOn looks whether the tombstone is due now, without waiting, and goes.
+// wantGoesOn checks that the tombstone is due immediately, and is collected.
 func (w *world) wantGoesOn() {
 	w.t.Helper()
 	select {
@@ -64,8 +64,8 @@ func (w *world) wantGoesOn() {
 	}
 }
 
-// A segment that is missing at a start is logged once and holds deletions back, until it
-// returns or the broker gives it up.
+// A segment that is missing at mount is logged once, and blocks deletions until it is restored or
+// the broker removes its index.
 func TestHoleFoundAtBoot(t *testing.T) {
 	back := func(w *world) { w.write("t-0/"+name(w.starts[0]), w.logs[w.starts[0]]) }
 	index := func(w *world) string { return segment.Stem(w.starts[0]) + ".index" }
@@ -110,7 +110,7 @@ func TestHoleFoundAtBoot(t *testing.T) {
 	})
 }
 
-// brokerStarts does what Kafka's start does with an index that has no segment.
+// brokerStarts treats an index without a segment as Kafka's startup does.
 func (w *world) brokerStarts() {
 	w.t.Helper()
 	for _, p := range w.v.Partitions() {
@@ -120,7 +120,7 @@ func (w *world) brokerStarts() {
 	}
 }
 
-// indexGone is what a broker does together with deleting its segment.
+// indexGone removes the index, as a broker does when it deletes a segment.
 func indexGone(w *world) {
 	w.do(w.v.Unlink(w.dir("t-0"), segment.Stem(w.starts[0])+".index"))
 }
@@ -135,7 +135,8 @@ func (w *world) create(dir, name string) error {
 	return os.NewFile(uintptr(fd), name).Close()
 }
 
-// All segments of a partition are gone: nothing but the indexes says that it was one.
+// All segments of a partition are missing, and only the indexes identify the directory as a
+// partition.
 func TestHolesOnly(t *testing.T) { bubble(t, testHolesOnly) }
 
 func testHolesOnly(t *testing.T) {
@@ -162,8 +163,8 @@ func testHolesOnly(t *testing.T) {
 	}
 }
 
-// A segment that goes behind the volume's back is seen before anything is deleted,
-// but reported only if it stays away.
+// A segment that is removed from the backing directory is noticed before any deletion, but reported
+// only if it stays missing.
 func TestHoleAtRunTime(t *testing.T) { bubble(t, testHoleAtRunTime) }
 
 func testHoleAtRunTime(t *testing.T) {
@@ -192,7 +193,7 @@ func testHoleAtRunTime(t *testing.T) {
 	}
 }
 
-// A hole in a partition whose incarnation cannot be read holds back everything.
+// A hole in a partition whose incarnation is unreadable blocks all deletions.
 func TestHoleOfAnUnknownPartition(t *testing.T) { bubble(t, testHoleOfAnUnknownPartition) }
 
 func testHoleOfAnUnknownPartition(t *testing.T) {
@@ -206,7 +207,8 @@ func testHoleOfAnUnknownPartition(t *testing.T) {
 	}
 }
 
-// What the broker deletes through the volume is no hole, whatever it leaves beside.
+// A segment that the broker deletes through the volume is not a hole, whichever sidecar files
+// remain.
 func TestBrokerLeavesAnIndex(t *testing.T) { bubble(t, testBrokerLeavesAnIndex) }
 
 func testBrokerLeavesAnIndex(t *testing.T) {
@@ -231,8 +233,8 @@ func testBrokerLeavesAnIndex(t *testing.T) {
 	}
 }
 
-// A segment that went while no tierfs was there leaves its record, which is all that
-// says where its bytes are.
+// The marker of a segment that disappeared while the volume was unmounted is kept, because nothing
+// else locates the data.
 func TestRecordOfALostSegment(t *testing.T) {
 	lost := func(t *testing.T) *world {
 		w := newWorld(t, 3)

@@ -59,7 +59,7 @@ func (x *indexed) read() (int, error) {
 	return x.store.Count("get") - before, err
 }
 
-// shifted is an index of the same form whose positions are no batch's.
+// shifted returns a well-formed index whose positions are not batch boundaries.
 func shifted(index []byte) []byte {
 	out := bytes.Clone(index)
 	for i := 4; i < len(out); i += 8 {
@@ -68,8 +68,8 @@ func shifted(index []byte) []byte {
 	return out
 }
 
-// Cold reads use the local index, and succeed also if it is wrong or gone; a bad object
-// is not retried for ever.
+// Cold reads use the local index, and also succeed if it is wrong or missing. A damaged object is
+// not retried forever.
 func TestIndexBesideASegment(t *testing.T) {
 	runInBubble(t, "is used", func(t *testing.T) {
 		x := newIndexed(t)

@@ -29,7 +29,8 @@ func testEvictGoesOnAfterAFailure(t *testing.T) {
 	w.wantContent(w.dir("t-0"), source.SegmentName(0), w.logs[0])
 }
 
-// A mutation whose bytes are still to come may fall on either side of a look.
+// A mutation in flight may change the data before or after a read of it, so that read cannot be
+// trusted.
 func TestNoLookDuringAMutation(t *testing.T) { bubble(t, testNoLookDuringAMutation) }
 
 func testNoLookDuringAMutation(t *testing.T) {
@@ -55,8 +56,8 @@ func testNoLookDuringAMutation(t *testing.T) {
 	}
 }
 
-// An eviction was taken back, but the fsync behind the rename failed: going on
-// with the eviction must not empty a file that has its own name.
+// An eviction was undone, but the fsync after the rename failed. Resuming the eviction must not
+// truncate a file that is named N.log again.
 func TestEvictionTakenBackHalfWay(t *testing.T) { bubble(t, testEvictionTakenBackHalfWay) }
 
 func testEvictionTakenBackHalfWay(t *testing.T) {
@@ -82,7 +83,7 @@ func testEvictionTakenBackHalfWay(t *testing.T) {
 	w.wantContent(w.dir("t-0"), name(start), w.logs[start])
 }
 
-// Whatever the catalog believes: what has the broker's own name is not emptied.
+// A file that is named N.log is never truncated, whatever the catalog says.
 func TestOwnNameIsNeverEmptied(t *testing.T) { bubble(t, testOwnNameIsNeverEmptied) }
 
 func testOwnNameIsNeverEmptied(t *testing.T) {
@@ -99,8 +100,8 @@ func testOwnNameIsNeverEmptied(t *testing.T) {
 	}
 }
 
-// The record became a tombstone, but the fsync behind the rename failed: the next
-// try finds it done.
+// The marker became a tombstone, but the fsync after the rename failed. The retry finds that the
+// rename is done.
 func TestTombstoneThatIsThereAlready(t *testing.T) { bubble(t, testTombstoneThatIsThereAlready) }
 
 func testTombstoneThatIsThereAlready(t *testing.T) {
@@ -126,7 +127,7 @@ func testRenameOfAFillingSegmentOverAnUploadedOne(t *testing.T) {
 	a, b := w.starts[0], w.starts[1]
 	w.remote(a)
 	w.do(w.upload("t-0", b))
-	w.do(w.v.Rename(d, name(b), d, "x", 0)) // the record goes with it
+	w.do(w.v.Rename(d, name(b), d, "x", 0)) // the marker moves with the file
 	w.step = func(s string) {
 		if s == "rehydrate:fill" {
 			w.do(w.v.Rename(d, name(a), d, "x", 0))
@@ -138,7 +139,7 @@ func testRenameOfAFillingSegmentOverAnUploadedOne(t *testing.T) {
 	w.do(w.mutate(d, "x", Mutation{Kind: Write}, overwrite(0, w.logs[a][:4])))
 }
 
-// A rename that fails behind the removal of its target leaves no ghost of it.
+// A rename that fails after it has removed its target also removes the target from the catalog.
 func TestRenameFailsBehindItsTarget(t *testing.T) { bubble(t, testRenameFailsBehindItsTarget) }
 
 func testRenameFailsBehindItsTarget(t *testing.T) {
@@ -162,8 +163,8 @@ func testRenameFailsBehindItsTarget(t *testing.T) {
 	}
 }
 
-// While an eviction waits for a reader, the broker cuts off the segments behind:
-// the one that is to go has become the active one.
+// While an eviction waits for a reader, the broker deletes the later segments, so that the segment
+// being evicted becomes the active one.
 func TestEvictionOfWhatBecameActive(t *testing.T) { bubble(t, testEvictionOfWhatBecameActive) }
 
 func testEvictionOfWhatBecameActive(t *testing.T) {
@@ -185,7 +186,7 @@ func testEvictionOfWhatBecameActive(t *testing.T) {
 	w.wantRefused(<-evicted, ReasonActive)
 }
 
-// A truncation to 0 needs no bytes: it ends a rehydration that waits for the store.
+// A truncation to 0 needs no data, and cancels a rehydration that is waiting for the store.
 func TestTruncationEndsARehydration(t *testing.T) { bubble(t, testTruncationEndsARehydration) }
 
 func testTruncationEndsARehydration(t *testing.T) {
@@ -214,7 +215,7 @@ func testTruncationEndsARehydration(t *testing.T) {
 	defer unix.Close(fd)
 	w.do(w.mutate(d, name(start), Mutation{Kind: Truncate}, truncate(0)))
 	w.do(<-filled)
-	fill.fd = fd // a store that is slow to notice must not write either
+	fill.fd = fd // a download that notices the cancellation late must not write either
 	if _, err := fill.Write([]byte("late")); err != errSuperseded {
 		t.Errorf("a late write: %v", err)
 	}
@@ -227,8 +228,8 @@ func testTruncationEndsARehydration(t *testing.T) {
 	}
 }
 
-// A disk that fails while a segment is emptied leaves it with neither bytes nor a
-// marker; the next pass finishes that.
+// A disk error during the truncation leaves a segment with neither its data nor a marker in the
+// inode. The next pass finishes the eviction.
 func TestHalfEmptiedIsFinished(t *testing.T) { bubble(t, testHalfEmptiedIsFinished) }
 
 func testHalfEmptiedIsFinished(t *testing.T) {
@@ -257,7 +258,7 @@ func testHalfEmptiedIsFinished(t *testing.T) {
 	w.wantContent(w.dir("t-0"), name(start), w.logs[start])
 }
 
-// A segment that is shorter than a marker comes back as long as it was.
+// A segment that is shorter than a marker has its original size after a rehydration.
 func TestRehydrateAShortSegment(t *testing.T) { bubble(t, testRehydrateAShortSegment) }
 
 func testRehydrateAShortSegment(t *testing.T) {
@@ -273,8 +274,7 @@ func testRehydrateAShortSegment(t *testing.T) {
 	w.wantContent(w.dir("t-0"), name(0), log)
 }
 
-// Errors about files that tierfs keeps must not look like answers about the name
-// that the broker gave.
+// Errors about tierfs' own files must not look like errors about the name in the broker's request.
 func TestErrorsOfHiddenFiles(t *testing.T) {
 	for what, do := range map[string]func(w *world, d Dir) error{
 		"write": func(w *world, d Dir) error {
@@ -298,7 +298,7 @@ func TestErrorsOfHiddenFiles(t *testing.T) {
 	}
 }
 
-// A directory goes although an upload writes tierfs' own file into it just then.
+// A directory can be removed while an upload writes the partition's state file into it.
 func TestRmdirDuringTheFirstUpload(t *testing.T) { bubble(t, testRmdirDuringTheFirstUpload) }
 
 func testRmdirDuringTheFirstUpload(t *testing.T) {
@@ -315,14 +315,14 @@ func testRmdirDuringTheFirstUpload(t *testing.T) {
 	w.do(w.v.Rmdir(w.dir("."), "t-0"))
 }
 
-// An upload whose record cannot be written leaves a tombstone, and a segment that
-// can be uploaded later.
+// An upload whose marker cannot be written leaves a tombstone, and the segment can be uploaded
+// later.
 func TestCommitFails(t *testing.T) { bubble(t, testCommitFails) }
 
 func testCommitFails(t *testing.T) {
 	w := newWorld(t, 2)
 	w.step = func(s string) {
-		if s == "upload:record" { // earlier it would not be put at all
+		if s == "upload:record" { // any earlier, and the upload would be refused
 			w.mkdir("t-0/" + source.UploadedName(name(0)))
 		}
 	}

@@ -14,17 +14,17 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// cutIn is what the broker does to the segment at w.starts[0] while others are at
-// work on it, and the model that the segment must agree with afterwards.
+// A cutIn is an action of the broker on the segment at w.starts[0] during background work, together
+// with the expected result.
 type cutIn struct {
 	name string
 	run  func(w *world) error
 	want func(w *world) outcome
-	held func(w *world) []byte // through a handle from before; nil: what there was
+	held func(w *world) []byte // the content through a previously opened handle; nil if unchanged
 }
 
-// raceWorld is a world of three segments with two files beside them that can
-// replace the first.
+// raceWorld returns a world with three segments, and two more files that can replace the first
+// segment.
 func raceWorld(t *testing.T) *world {
 	w := newRealTimeWorld(t, 3, "the actors block on mutexes, which stops the clock of a bubble")
 	for start, log := range w.logs {
@@ -36,7 +36,7 @@ func raceWorld(t *testing.T) *world {
 	return w
 }
 
-const batchEpoch = 12 // of a batch: the leader's epoch, four bytes that no checksum covers
+const batchEpoch = 12 // the position of a batch's leader epoch, four bytes that no checksum covers
 
 func setEpochs(log []byte, epoch byte) {
 	for at := 0; at < len(log); at += 12 + int(log[at+8])<<24 + int(log[at+9])<<16 + int(log[at+10])<<8 + int(log[at+11]) {
@@ -44,15 +44,15 @@ func setEpochs(log []byte, epoch byte) {
 	}
 }
 
-// otherLog is a whole segment of the same size and offsets as the first, with other
-// bytes: only they tell which is which.
+// otherLog returns a valid segment that has the size and offsets of the first segment, and differs
+// only in its content.
 func otherLog(w *world) []byte {
 	b := bytes.Clone(firstLog(w))
 	setEpochs(b, firstLog(w)[batchEpoch+3]+1)
 	return b
 }
 
-// smallerLog is a whole segment of another size.
+// smallerLog returns a valid segment of a different size.
 func smallerLog(w *world) []byte {
 	log, _, _ := segmenttest.Kafka(w.starts[0], 8, 5, 150)
 	return log
@@ -74,13 +74,13 @@ func zeroRange(off, n int64) func(int) error {
 	}
 }
 
-// secondBatch is where the second batch of the first segment begins.
+// secondBatch returns the position of the first segment's second batch.
 func secondBatch(w *world) int {
 	log := firstLog(w)
 	return 12 + int(log[10])<<8 + int(log[11])
 }
 
-// change is a cut-in that changes the bytes of the inode.
+// change returns a cutIn that changes the inode's data.
 func change(name string, m Mutation, do func(w *world) func(fd int) error, want func(w *world) []byte) cutIn {
 	return cutIn{name, func(w *world) error { return w.mutate(w.dir("t-0"), first(w), m, do(w)) },
 		func(w *world) outcome { return outcome{first(w): want(w)} }, want}
@@ -137,7 +137,7 @@ func moves() []cutIn {
 func replacements() []cutIn {
 	other := func(w *world) outcome { return outcome{first(w): otherLog(w)} }
 	return []cutIn{
-		{"unlink", func(w *world) error { // as brokers do, with what stands beside it
+		{"unlink", func(w *world) error { // with its sidecar files, as brokers do
 			err := errors.Join(unlink(w), w.v.Unlink(w.dir("t-0"), segment.Stem(w.starts[0])+".index"))
 			return err
 		}, func(w *world) outcome { return outcome{first(w): nil} }, nil},
@@ -158,7 +158,7 @@ func replacements() []cutIn {
 	}
 }
 
-// recreate unlinks the first segment and makes it anew with other bytes.
+// recreate unlinks the first segment and recreates it with different content.
 func recreate(w *world) error {
 	if err := unlink(w); err != nil {
 		return err

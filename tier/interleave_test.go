@@ -19,13 +19,12 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// actor is something in the background that may stand still at its points while
-// others go on.
+// An actor is a background operation that can be paused at its crash points while others continue.
 type actor struct {
 	name    string
 	prepare func(w *world)
 	act     func(w *world, p *Partition, s Segment) error // on the first segment
-	points  []string                                      // what its points begin with
+	points  []string                                      // the prefixes of its points' names
 }
 
 func (a actor) owns(point string) bool {
@@ -49,7 +48,7 @@ func retirer(prepare func(w *world)) actor {
 	return actor{"retire", prepare, func(w *world, _ *Partition, _ Segment) error { return w.retireDue() }, []string{"retire:", "store:delete"}}
 }
 
-// outlived is a remote segment whose former object waits for its deletion.
+// outlived sets up a remote segment whose previous object is pending deletion.
 func outlived(w *world) {
 	uploaded(w)
 	w.do(w.mutate(w.dir("t-0"), first(w), Mutation{Kind: Write}, overwrite(0, w.logs[w.starts[0]][:4])))
@@ -57,7 +56,7 @@ func outlived(w *world) {
 	claimed(w)
 }
 
-// reborn is a local segment in the place of one that was uploaded and unlinked.
+// reborn sets up a local segment under the name of one that was uploaded and unlinked.
 func reborn(w *world) {
 	uploaded(w)
 	w.do(recreate(w))
@@ -66,15 +65,14 @@ func reborn(w *world) {
 	claimed(w)
 }
 
-// TestInterleavings stops each background step at each of its points, also between
-// the PUT and the commit, and lets the broker cut in there. Where the step holds the
-// segment's lock the broker waits, and comes right behind. Half of the time somebody
-// has the segment open from before, and reads it all the while. By default it takes
-// a third of the ways in which all that can be.
+// TestInterleavings pauses each background operation at each of its points, including between the
+// PUT and the commit, and lets the broker act there. If the operation holds the segment's lock, the
+// broker waits and acts right afterwards. In half of the cases, a reader has opened the segment
+// earlier and reads it throughout. By default, the test runs a third of all combinations.
 func TestInterleavings(t *testing.T) {
 	random := rand.New(rand.NewPCG(randomSeed(t), 0))
 	for _, a := range []actor{uploader(local), evictor(uploaded), rehydrator(remoteOnly), retirer(outlived)} {
-		a.points = []string{""} // nobody else is there
+		a.points = []string{""} // there is no other actor
 		for i, p := range pointsOf(t, a) {
 			for _, in := range cutIns() {
 				for _, open := range []bool{false, true} {
@@ -91,9 +89,9 @@ func TestInterleavings(t *testing.T) {
 	}
 }
 
-// TestInterleavingsOfTwo stops one background step at a point of its own, lets
-// another one of the same segment go on to a point of its own, and lets the broker
-// cut in there. By default it takes some of the many ways in which that can be.
+// TestInterleavingsOfTwo pauses one background operation at one of its points, runs a second
+// operation on the same segment up to one of its points, and lets the broker act there. By default,
+// the test runs a sample of the combinations.
 func TestInterleavingsOfTwo(t *testing.T) {
 	random := rand.New(rand.NewPCG(randomSeed(t), 0))
 	for _, pair := range [][2]actor{
@@ -129,7 +127,7 @@ func TestInterleavingsOfTwo(t *testing.T) {
 
 func soak() bool { return os.Getenv("TIERFS_SOAK") != "" }
 
-// pointsOf are the points of an actor when it is alone.
+// pointsOf returns the points that an actor passes when it runs alone.
 func pointsOf(t *testing.T, a actor) (points []string) {
 	w := raceWorld(t)
 	a.prepare(w)
@@ -142,16 +140,16 @@ func pointsOf(t *testing.T, a actor) (points []string) {
 	return points
 }
 
-// overtaken reports whether an error is the answer to a file that changed.
+// overtaken reports whether an error was caused by a concurrent change of the file.
 func overtaken(err error) bool {
 	var refused *Refused
 	var torn *NotWhole
-	return errors.As(err, &refused) || errors.As(err, &torn) || // below: the bytes changed under the PUT
+	return errors.As(err, &refused) || errors.As(err, &torn) || // the backing file changed during the PUT
 		errors.Is(err, objstore.ErrChecksum) || errors.Is(err, objstore.ErrInvalid)
 }
 
-// points calls see at each point of the background: before durable steps, and
-// around calls of the store.
+// points calls see at each point of the background work, which is before durable steps and around
+// store requests.
 func (w *world) points(see func(string)) {
 	w.step = func(s string) {
 		if !strings.HasSuffix(s, ":done") {
@@ -162,13 +160,13 @@ func (w *world) points(see func(string)) {
 	w.store.SetAfter(func(_ context.Context, op, _ string) error { see("store:" + op + ":done"); return nil })
 }
 
-// chain is who cuts in on whom: the second comes when the first is at its point,
-// and so on; the broker comes last.
+// A chain is the order in which actors interrupt each other. The second starts when the first is at
+// its point, and so on. The broker comes last.
 type chain struct {
 	w      *world
 	actors []actor
 	at     []int
-	seen   []atomic.Int64 // points, of each actor
+	seen   []atomic.Int64 // the number of points that each actor has passed
 	last   func() error
 	once   sync.Once
 	all    sync.WaitGroup
@@ -183,13 +181,14 @@ func (c *chain) see(point string) {
 		c.all.Go(func() { c.run(k + 1); close(done) })
 		select {
 		case <-done:
-		case <-time.After(time.Duration(len(c.actors)-k) * 5 * time.Millisecond): // it waits for the lock that this step holds
+		case <-time.After(time.Duration(len(c.actors)-k) * 5 * time.Millisecond):
+			// it waits for the lock that this step holds
 		}
 		return
 	}
 }
 
-// run lets the k-th act. What it fails with is right when the broker was faster.
+// run runs the k-th actor. An error is acceptable if the broker has overtaken the actor.
 func (c *chain) run(k int) {
 	if k == len(c.actors) {
 		c.once.Do(func() {
@@ -223,7 +222,7 @@ func interleave(t *testing.T, actors []actor, at []int, in cutIn, open bool) {
 	w.points(c.see)
 	c.run(0)
 	c.all.Wait()
-	c.run(len(actors)) // if nobody came to its point
+	c.run(len(actors)) // in case no actor reached its point
 	w.points(func(string) {})
 	l.end()
 	agree := func(when string) {
@@ -254,7 +253,7 @@ func interleave(t *testing.T, actors []actor, at []int, in cutIn, open bool) {
 	}
 }
 
-// tierAll uploads and evicts, as far as that may be.
+// tierAll uploads and evicts as many segments as possible.
 func (w *world) tierAll() {
 	for _, s := range w.partition("t-0").Segments() {
 		_ = w.upload("t-0", s.Start)
@@ -262,8 +261,7 @@ func (w *world) tierAll() {
 	}
 }
 
-// watcher reads the segment while it is raced for: by its name, and through a
-// handle from before.
+// A watcher reads the segment during a race, both by name and through a previously opened handle.
 type watcher struct {
 	w             *world
 	in            cutIn
@@ -271,7 +269,7 @@ type watcher struct {
 	heldAfter     []byte
 
 	phase atomic.Int32 // 0: before the broker's change, 1: during it, 2: after it
-	held  *File        // nil: nobody has it open
+	held  *File        // nil if the segment is not open
 	fd    int
 	stop  chan struct{}
 	ended sync.WaitGroup
@@ -313,7 +311,7 @@ func (l *watcher) change(w *world) error {
 	return l.in.run(w)
 }
 
-// read reads once; what it gets while the change is under way is not looked at.
+// read reads once. It ignores the result if the broker's change is in flight.
 func (l *watcher) read(read func() ([]byte, error), before, after []byte) {
 	phase := l.phase.Load()
 	b, err := read()

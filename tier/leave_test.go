@@ -15,7 +15,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
-// closed closes the source as a mount does, and ends the volume as an unmount does.
+// closed restricts access to the backing directory as a mount does, and closes the volume as an
+// unmount does.
 func (w *world) closed() {
 	w.t.Helper()
 	w.do(source.Guard(w.root, "read me"))
@@ -31,7 +32,8 @@ func (w *world) leave() source.HandBackResult {
 	return left
 }
 
-// native wants a directory on which Kafka starts: nothing in the root but partitions and files, all of which it can read.
+// native checks that Kafka could start on the backing directory. The root must contain only
+// partitions and files, all readable by the broker.
 func (w *world) native(mode os.FileMode) {
 	w.t.Helper()
 	info, err := os.Stat(w.path)
@@ -56,8 +58,8 @@ func (w *world) native(mode os.FileMode) {
 	}))
 }
 
-// A source with no evicted segment goes back to its broker at an unmount, and the next mount knows its uploads,
-// also if the broker has changed a segment meanwhile.
+// A backing directory without evicted segments is handed back to the broker at unmount. The next
+// mount knows its uploads, even if the broker has changed a segment in the meantime.
 func TestLeaveUploads(t *testing.T) { bubble(t, testLeaveUploads) }
 
 func testLeaveUploads(t *testing.T) {
@@ -80,7 +82,7 @@ func testLeaveUploads(t *testing.T) {
 	}
 	changed := slices.Clone(w.logs[w.starts[1]])
 	changed[len(changed)-1]++
-	w.write("t-0/"+name(w.starts[1]), changed) // natively
+	w.write("t-0/"+name(w.starts[1]), changed) // without tierfs
 
 	w.do(source.Unpack(w.root))
 	w.open()
@@ -109,7 +111,7 @@ func testLeaveUploads(t *testing.T) {
 	}
 }
 
-// Where nothing was uploaded, nothing stays.
+// If nothing was uploaded, an unmount leaves no state files.
 func TestLeaveNothing(t *testing.T) { bubble(t, testLeaveNothing) }
 
 func testLeaveNothing(t *testing.T) {
@@ -131,7 +133,8 @@ func testLeaveNothing(t *testing.T) {
 	}
 }
 
-// Whoever removes .tierfs to start the broker finds a copy beside it, and the message says how it comes back.
+// If an operator removes .tierfs to start the broker, a copy remains, and the error message
+// explains how to restore it.
 func TestSavedState(t *testing.T) { bubble(t, testSavedState) }
 
 func testSavedState(t *testing.T) {
@@ -169,7 +172,8 @@ func (w *world) shell(command string) {
 	}
 }
 
-// What the owner of a source does with it while its broker runs without tierfs holds at the next mount, too.
+// Changes of the backing directory's attributes while the broker runs without tierfs still apply at
+// the next mount.
 func TestOwnerChangedWhileParked(t *testing.T) { bubble(t, testOwnerChangedWhileParked) }
 
 func testOwnerChangedWhileParked(t *testing.T) {
@@ -187,7 +191,8 @@ func testOwnerChangedWhileParked(t *testing.T) {
 	}
 }
 
-// An unmount that ends while it removes .tierfs leaves the owner's attributes on the source.
+// An unmount that is interrupted while it removes .tierfs leaves the owner's attributes on the
+// backing directory.
 func TestLeaveNothingHalfWay(t *testing.T) {
 	w := newRealTimeWorld(t, 1, needsUnmount)
 	w.do(os.Chown(w.path, 1234, 1234))
@@ -207,7 +212,8 @@ func TestLeaveNothingHalfWay(t *testing.T) {
 	}
 }
 
-// The copy in the guard is older than a change of the identity's form, and brings that back all the same.
+// The copy in the guard predates a raise of the format version, and restoring it still restores
+// that version.
 func TestSavedStateOfEarlierForm(t *testing.T) { bubble(t, testSavedStateOfEarlierForm) }
 
 func testSavedStateOfEarlierForm(t *testing.T) {
@@ -229,7 +235,7 @@ func testSavedStateOfEarlierForm(t *testing.T) {
 	w.wantRefusedByReleased()
 }
 
-// On a disk without a free block the file that .tierfs becomes has the room of the reserve, which goes with it.
+// On a full disk, packing .tierfs into a file uses the space of the reserve, which is removed.
 func TestLeaveFullDisk(t *testing.T) {
 	w := newFullWorld(t, 0, 2, 1)
 	w.do(source.Guard(w.root, "read me"))

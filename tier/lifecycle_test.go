@@ -120,8 +120,7 @@ func testChangeDuringUpload(t *testing.T) {
 	}
 }
 
-// A write into a remote segment makes it local with all its other bytes, and its object
-// is deleted.
+// A write into a remote segment rehydrates it, and its object is deleted.
 func TestWriteIntoRemote(t *testing.T) { bubble(t, testWriteIntoRemote) }
 
 func testWriteIntoRemote(t *testing.T) {
@@ -192,7 +191,7 @@ func testDirtySideFileWaits(t *testing.T) {
 	w.do(w.upload("t-0", w.starts[0]))
 }
 
-// What every READ, WRITE and stat of local data passes through allocates nothing.
+// The code that every READ, WRITE and stat of local data runs allocates nothing.
 func TestHotPathsAllocateNothing(t *testing.T) { bubble(t, testHotPathsAllocateNothing) }
 
 func testHotPathsAllocateNothing(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-// A segment with a second hard link stays local, even if the link was made below the
-// mount.
+// A segment with a second hard link stays local, even if the link was created in the backing
+// directory.
 func TestEvictionRefusesLinks(t *testing.T) { bubble(t, testEvictionRefusesLinks) }
 
 func testEvictionRefusesLinks(t *testing.T) {
@@ -88,8 +88,8 @@ func TestCrashWhileALinkedSegmentIsFilled(t *testing.T) {
 	}
 }
 
-// The name that the record stands beside goes during the fill: the record has to
-// go over to the other name, or the bytes are lost with a crash.
+// The name that has the marker next to it is unlinked during a rehydration. The marker must move to
+// the other name, or a crash would lose the data.
 func TestUnlinkOfTheHomeWhileFilling(t *testing.T) {
 	runInBubble(t, "crash", func(t *testing.T) {
 		w := newWorld(t, 3)
@@ -101,7 +101,7 @@ func TestUnlinkOfTheHomeWhileFilling(t *testing.T) {
 			case "rehydrate:fsync":
 				fd, err := f.open(unix.O_RDWR)
 				w.do(err)
-				w.do(unix.Ftruncate(fd, 1000)) // as if killed in the middle of the fill
+				w.do(unix.Ftruncate(fd, 1000)) // as if killed in the middle of the rehydration
 				_ = unix.Close(fd)
 				panic(crash{s})
 			}
@@ -127,8 +127,8 @@ func TestUnlinkOfTheHomeWhileFilling(t *testing.T) {
 	})
 }
 
-// A backup by hard links (cp -al) shares the inode, not the record: after a
-// restart the record is still beside the segment.
+// A backup with hard links (cp -al) shares the inode, but not the marker. After a restart, the
+// marker still belongs to the segment's name.
 func TestRecordStaysBesideItsNameOverARestart(t *testing.T) {
 	bubble(t, testRecordStaysBesideItsNameOverARestart)
 }
@@ -152,11 +152,11 @@ func testRecordStaysBesideItsNameOverARestart(t *testing.T) {
 	}
 }
 
-// Names of segments that are being filled are replaced and moved: whichever name
-// the record stands beside, it stays with its file, also over a crash.
+// The names of segments are replaced and moved during their rehydration. The marker stays with its
+// file whichever name it is next to, even across a crash.
 func TestRecordsOfFillingSegments(t *testing.T) {
-	// while runs do when rehydrations of both segments have written all bytes, and
-	// ends the volume behind it.
+	// while runs do once the rehydrations of both segments have written all data, and then closes
+	// the volume.
 	while := func(t *testing.T, w *world, do func(d Dir)) {
 		t.Helper()
 		depth := 0
@@ -175,7 +175,8 @@ func TestRecordsOfFillingSegments(t *testing.T) {
 		if !runToCrash(func() { _ = w.v.Rehydrate(t.Context(), w.segment("t-0", w.starts[0]).File) }) {
 			t.Fatal("not reached")
 		}
-		w.do(os.Truncate(filepath.Join(w.path, "t-0", source.RemoteName(second(w))), 100)) // not all bytes, really
+		// make the data incomplete
+		w.do(os.Truncate(filepath.Join(w.path, "t-0", source.RemoteName(second(w))), 100))
 		w.reopen()
 		w.brokerStarts()
 		w.retireAll()
@@ -235,7 +236,7 @@ func testRenameOfTheOtherNameWhileFilling(t *testing.T) {
 	}
 }
 
-// Whichever of its names comes first.
+// Recovery works whichever name of the segment the scan finds first.
 func TestCrashWhileALinkedSegmentIsEmptied(t *testing.T) {
 	emptied := func(w *world) error { return w.mutate(w.dir("t-0"), first(w), Mutation{Kind: Truncate}, truncate(0)) }
 	prepare := func(t *testing.T, order int) *world {

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// A broker that starts lists each of its partitions: what a listing allocates is what
-// its names need, or the garbage collector has more to do than all the rest.
+// A starting broker lists each of its partitions. A listing must allocate little more than its
+// names, or garbage collection would dominate the startup.
 func TestListingsAllocateLittle(t *testing.T) { bubble(t, testListingsAllocateLittle) }
 
 func testListingsAllocateLittle(t *testing.T) {
@@ -20,7 +20,8 @@ func testListingsAllocateLittle(t *testing.T) {
 		w.do(err)
 	}
 	runtime.ReadMemStats(&after)
-	if each := (after.TotalAlloc - before.TotalAlloc) / listings; each > 64<<10 { // the race detector makes a sync.Pool lose a quarter
+	// the race detector makes a sync.Pool lose a quarter
+	if each := (after.TotalAlloc - before.TotalAlloc) / listings; each > 64<<10 {
 		t.Errorf("%d bytes for each listing of 4 names", each)
 	}
 }

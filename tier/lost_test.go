@@ -10,16 +10,16 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-// A source whose evicted segments nothing explains any more is refused, by the name of what
-// is missing; one that loses nothing is not.
+// A backing directory whose evicted segments can no longer be located is refused, and the error
+// names the missing file. A directory that would lose nothing is accepted.
 func TestCheckState(t *testing.T) {
 	evicted := func(w *world) { w.remote(0) }
 	uploaded := func(w *world) { w.do(w.upload("t-0", 0)) }
 	for _, c := range []struct {
 		name    string
 		prepare func(*world)
-		lose    string // below the source
-		says    string // "": it passes
+		lose    string // relative to the backing directory
+		says    string // empty if the check passes
 	}{
 		{"whole", evicted, "", ""},
 		{"all of it", evicted, ".tierfs", ".tierfs is missing, and the data of 1 evicted segment (first: t-0/00000000000000000000.remote"},
@@ -44,7 +44,8 @@ func TestCheckState(t *testing.T) {
 	}
 }
 
-// Files of others that end in .remote, and evicted segments on another disk, are no loss.
+// Unrelated files that end in .remote, and evicted segments on another disk, do not count as a
+// loss.
 func TestCheckStateOfOthers(t *testing.T) { bubble(t, testCheckStateOfOthers) }
 
 func testCheckStateOfOthers(t *testing.T) {
@@ -54,7 +55,7 @@ func testCheckStateOfOthers(t *testing.T) {
 	if err := source.CheckState(t.Context(), w.root); err != nil {
 		t.Error(err)
 	}
-	w.write("t-0/00000000000000000000.remote", nil) // an eviction that a crash left half way
+	w.write("t-0/00000000000000000000.remote", nil) // an eviction that a crash has interrupted
 	if err := source.CheckState(t.Context(), w.root); !errors.Is(err, source.ErrLostState) {
 		t.Errorf("got %v", err)
 	}

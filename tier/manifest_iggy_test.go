@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// A restore takes a log without a first timestamp for empty, and ignores its uploads.
+// A restore treats a log without a first timestamp as empty, and ignores its uploads.
 func TestIggyManifestWithUnreadableFirstSegment(t *testing.T) {
 	for what, damage := range map[string]func(file string) error{
 		"removed by retention meanwhile": os.Remove,

@@ -8,8 +8,8 @@ import (
 
 const movingDir = "t-0.0123456789abcdef0123456789abcdef-future"
 
-// A partition that moves here is tiered by the checkpoints that Kafka writes under the
-// partition's own name, and stays so when its directory gets that name.
+// A partition that is moving here is tiered according to the checkpoints that Kafka writes under
+// the partition's final name, and stays tiered when its directory gets that name.
 func TestMovingPartitionIsTiered(t *testing.T) { bubble(t, testMovingPartitionIsTiered) }
 
 func testMovingPartitionIsTiered(t *testing.T) {

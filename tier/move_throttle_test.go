@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// What a copy leaves of the disk lasts for moveHeadroomTime, however large the disk is and however
-// fast the copy would be, and no write waits longer than maxMoveDelay.
+// The free space lasts for moveHeadroomTime, whatever the size of the disk and the speed of the
+// copy, and no write waits longer than maxMoveDelay.
 func TestPaceOfMoves(t *testing.T) {
 	const mib, gib = 1 << 20, 1 << 30
 	for _, c := range []struct {
@@ -39,8 +39,8 @@ func TestPaceOfMoves(t *testing.T) {
 	}
 }
 
-// On a disk that a copy has filled, writes of the copy's segments wait, and those of other
-// partitions do not. When the broker has given the copy the partition's name it is like these.
+// On a disk that a copy has filled, only writes to the copy's segments wait. They no longer wait
+// once the broker has given the copy the partition's name.
 func TestOnlyMovingWritesWait(t *testing.T) { bubble(t, testOnlyMovingWritesWait) }
 
 func testOnlyMovingWritesWait(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// orphan puts an upload into the store that nothing names, and returns what a listing has of it.
+// orphan puts an unreferenced upload into the store, and returns its entry in a listing.
 func (w *world) orphan(prefix string, inc marker.Incarnation, suffixes ...string) source.Upload {
 	w.t.Helper()
 	rec := marker.Record{Incarnation: inc, Start: 77, UploadID: marker.NewUploadID()}
@@ -24,13 +24,13 @@ func (w *world) orphan(prefix string, inc marker.Incarnation, suffixes ...string
 	return u
 }
 
-// ownOrphan is one of the partition t-0.
+// ownOrphan is orphan for the partition t-0.
 func (w *world) ownOrphan(suffixes ...string) source.Upload {
 	inc := w.partition("t-0").state.ID()
 	return w.orphan(w.v.registry.All()[inc].Prefix, inc, suffixes...)
 }
 
-// later is a time before which all objects were written.
+// later returns a time that is after the creation of all objects.
 func later() time.Time { return time.Now().Add(time.Hour) }
 
 func (w *world) sweep(all ...source.Upload) source.Buried {
@@ -40,11 +40,11 @@ func (w *world) sweep(all ...source.Upload) source.Buried {
 	return b
 }
 
-// What a crash finds in the store, and a sweep of it.
+// withOrphan sets up an orphan for the crash tests of a sweep.
 func withOrphan(w *world)     { w.ownOrphan(".log", ".index") }
 func withLostOrphan(w *world) { w.lostOrphan() }
 
-// sweepAll has everything looked at that the store has of the volume.
+// sweepAll sweeps all objects of the volume.
 func sweepAll(w *world) error {
 	dir := "p/" + w.v.Identity().Name
 	var all []source.Upload
@@ -68,7 +68,8 @@ func (w *world) lostOrphan() source.Upload {
 	return w.orphan(source.PartitionKey("p", w.v.owner.Name(), "gone-0", inc), inc, ".log")
 }
 
-// An orphan gets a tombstone and goes with all of its objects; of a forgotten partition nothing is left in the registry.
+// An orphan gets a tombstone, and all its objects are deleted. A forgotten partition leaves no
+// registry entry.
 func TestSweep(t *testing.T) { bubble(t, testSweep) }
 
 func testSweep(t *testing.T) {
@@ -92,13 +93,13 @@ func testSweep(t *testing.T) {
 	}
 }
 
-// listed is what a listing has of the upload that a record names.
+// listed returns the entry in a listing for a marker's upload.
 func (w *world) listed(rec marker.Record) source.Upload {
 	return source.Upload{Prefix: w.v.registry.All()[rec.Incarnation].Prefix, Record: rec, Suffixes: []string{".log"}, Sizes: []int64{rec.Size}}
 }
 
-// Nothing is swept that a record, an intent or an open handle names, whatever the listing took it for; nor what is young, or was not
-// stored in a form that this version knows.
+// A sweep keeps the uploads that a marker, an intent or an open handle references, whatever the
+// listing says. It also keeps recent uploads, and those in an unknown format.
 func TestSweepKeeps(t *testing.T) { bubble(t, testSweepKeeps) }
 
 func testSweepKeeps(t *testing.T) {
@@ -126,7 +127,8 @@ func testSweepKeeps(t *testing.T) {
 	}
 }
 
-// A hole or a quarantined segment keeps what is of its partition, and what is of a partition that nobody knows.
+// A hole or a quarantined segment protects the uploads of its partition, and those of unknown
+// partitions.
 func TestSweepHeld(t *testing.T) {
 	for name, breakIt := range map[string]func(w *world){
 		"hole": func(w *world) {
@@ -154,7 +156,7 @@ func TestSweepHeld(t *testing.T) {
 	}
 }
 
-// Who is not the owner sweeps nothing.
+// A mount that is not the owner sweeps nothing.
 func TestSweepNotOwner(t *testing.T) { bubble(t, testSweepNotOwner) }
 
 func testSweepNotOwner(t *testing.T) {
@@ -167,7 +169,8 @@ func testSweepNotOwner(t *testing.T) {
 	}
 }
 
-// After an operator took the volume over, what is older is left alone: this source may be an older state, which does not know it.
+// After an operator has taken ownership, older objects are kept, because this backing directory may
+// be an older state that does not know them.
 func TestSweepAfterTakeover(t *testing.T) { bubble(t, testSweepAfterTakeover) }
 
 func testSweepAfterTakeover(t *testing.T) {
@@ -184,7 +187,7 @@ func testSweepAfterTakeover(t *testing.T) {
 	}
 }
 
-// Whatever step of a takeover a crash ends, no later mount sweeps what the other owner has uploaded.
+// Wherever a crash interrupts taking ownership, no later mount sweeps the previous owner's uploads.
 func TestSweepAfterCrashedTakeover(t *testing.T) {
 	for _, step := range []string{"housekeeping:note", "epoch:local", "sign:store", "epoch:store", "epoch:claimed"} {
 		for _, at := range []string{step, step + ":done"} {
@@ -208,7 +211,8 @@ func TestSweepAfterCrashedTakeover(t *testing.T) {
 	}
 }
 
-// Under a name that somebody chose, another volume may have been before: what is of no partition of this one may be the last of that.
+// Another volume may have used a configured name before. Objects of unknown partitions are kept,
+// because they may be the last copy of that volume's data.
 func TestSweepNamedVolume(t *testing.T) { bubble(t, testSweepNamedVolume) }
 
 func testSweepNamedVolume(t *testing.T) {
@@ -223,7 +227,7 @@ func testSweepNamedVolume(t *testing.T) {
 	}
 }
 
-// No more uploads of a partition wait for their deletion than the settings allow.
+// A sweep does not exceed the configured number of pending deletions for a partition.
 func TestSweepPending(t *testing.T) { bubble(t, testSweepPending) }
 
 func testSweepPending(t *testing.T) {
@@ -236,7 +240,8 @@ func testSweepPending(t *testing.T) {
 	}
 }
 
-// What the catalog says it has in the store is what its segments' records say, wherever those are by now.
+// Stored reports the objects that the segments' markers refer to, even after the segments have
+// moved.
 func TestStored(t *testing.T) { bubble(t, testStored) }
 
 func testStored(t *testing.T) {

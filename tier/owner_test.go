@@ -17,8 +17,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// A source owns its volume over restarts, but not after a rollback; a copy owns it only
-// by taking it from the original.
+// A backing directory owns its volume across restarts, but not after a rollback. A copy becomes the
+// owner only by taking ownership from the original.
 func TestOwner(t *testing.T) { bubble(t, testOwner) }
 
 func testOwner(t *testing.T) {
@@ -64,8 +64,8 @@ func testOwner(t *testing.T) {
 	}
 }
 
-// TestAnotherStoreIsNotClaimed: a known volume's store that is suddenly empty is a
-// wrong one, or one that is not mounted. Its objects are not to be taken for missing.
+// If the store of a known volume is suddenly empty, it is the wrong store or is not mounted. The
+// volume's objects must not count as lost.
 func TestAnotherStoreIsNotClaimed(t *testing.T) { bubble(t, testAnotherStoreIsNotClaimed) }
 
 func testAnotherStoreIsNotClaimed(t *testing.T) {
@@ -88,8 +88,8 @@ func testAnotherStoreIsNotClaimed(t *testing.T) {
 	w.do(w.v.CheckOwner(t.Context()))
 }
 
-// A disk that was rolled back knows no claim that the store has seen: it is
-// refused at every mount, not only at its first.
+// A disk that was rolled back does not know the last claim in the store. It is refused at every
+// mount, not only at the first.
 func TestRolledBackSourceStaysRefused(t *testing.T) { bubble(t, testRolledBackSourceStaysRefused) }
 
 func testRolledBackSourceStaysRefused(t *testing.T) {
@@ -110,7 +110,8 @@ func testRolledBackSourceStaysRefused(t *testing.T) {
 	}
 }
 
-// A snapshot from the time of the last mount knows that mount's claim. It is an older state all the same once the mount has given another sign of life.
+// A snapshot that was taken during the last mount knows that mount's claim. It still counts as
+// rolled back once the mount has written another heartbeat.
 func TestSnapshotOfLivingMount(t *testing.T) {
 	for name, goOn := range map[string]func(*world) error{
 		"the next sign": func(w *world) error { time.Sleep(SignInterval); return w.v.GiveSign(w.t.Context()) },
@@ -122,7 +123,7 @@ func TestSnapshotOfLivingMount(t *testing.T) {
 			w.remote(0)
 			w.do(goOn(w))
 			w.reopen()
-			claimed(w) // the source itself is as far as its sign
+			claimed(w) // the original backing directory knows its last heartbeat
 			epoch, err := os.ReadFile(filepath.Join(w.path, ".tierfs/epoch"))
 			w.do(err)
 			since := w.ownOrphan(".log")
@@ -142,7 +143,8 @@ func TestSnapshotOfLivingMount(t *testing.T) {
 	}
 }
 
-// A version that knows no serials drops the source's when it begins a claim. The source stays the owner if that claim has not reached the store.
+// A version without serial numbers drops the stored one when it begins a claim. The backing
+// directory stays the owner if that claim has not reached the store.
 func TestSerialDroppedByEarlierVersion(t *testing.T) { bubble(t, testSerialDroppedByEarlierVersion) }
 
 func testSerialDroppedByEarlierVersion(t *testing.T) {
@@ -160,7 +162,7 @@ func testSerialDroppedByEarlierVersion(t *testing.T) {
 
 func lastSign(w *world) error { return w.v.GiveLastSign(w.t.Context()) }
 
-// movedWorld is a volume at its next start, whose last claim was made on another machine.
+// movedWorld returns a remounted volume whose last claim was made on another machine.
 func movedWorld(t *testing.T) *world {
 	w := newWorld(t, 3)
 	claimed(w)
@@ -170,7 +172,8 @@ func movedWorld(t *testing.T) *world {
 	return w
 }
 
-// A source on another machine has moved when the last sign of life is old, and is a copy while it is fresh.
+// A backing directory on another machine counts as moved if the last heartbeat is old, and as a
+// copy if it is recent.
 func TestAnotherMachine(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -198,7 +201,7 @@ func TestAnotherMachine(t *testing.T) {
 			if c.want == nil {
 				return
 			}
-			// The living mount is told that the original is gone.
+			// The operator tells the running mount that the original is gone.
 			w.do(w.v.TakeOwnership(t.Context(), false))
 			w.do(w.v.CheckOwner(t.Context()))
 			w.do(w.v.Owner())
@@ -206,7 +209,7 @@ func TestAnotherMachine(t *testing.T) {
 	}
 }
 
-// ageSign makes a sign of life older, by the store's clock.
+// ageSign makes a heartbeat older, by the store's clock.
 func (w *world) ageSign(epoch uint64, age time.Duration) {
 	w.t.Helper()
 	w.store.Touch(w.v.owner.HeartbeatKey(epoch), time.Now().Add(-age))
@@ -223,7 +226,7 @@ func (w *world) editOwner(edit func(*source.Owner)) {
 	w.do(w.store.Put(w.t.Context(), w.v.owner.OwnerKey(), objstore.BytesBody(b), objstore.PutOptions{}))
 }
 
-// Each mount leaves one sign of life, and removes that of the one before.
+// Each mount leaves one heartbeat, and removes that of the previous mount.
 func TestOneSignOfLife(t *testing.T) { bubble(t, testOneSignOfLife) }
 
 func testOneSignOfLife(t *testing.T) {
@@ -244,8 +247,8 @@ func testOneSignOfLife(t *testing.T) {
 	}
 }
 
-// An owner object that is missing at a look, or for a while, is looked for again: no mount stays without one that is there, or without
-// one that only a clean-up took.
+// A mount keeps checking for a missing owner object. It becomes the owner if the object reappears,
+// and recreates an object that a cleanup has deleted.
 func TestMissingOwnerComesBack(t *testing.T) { bubble(t, testMissingOwnerComesBack) }
 
 func testMissingOwnerComesBack(t *testing.T) {
@@ -275,7 +278,8 @@ func testMissingOwnerComesBack(t *testing.T) {
 	w.do(w.v.Owner())
 }
 
-// A store that has none of the remote segments is not taken over, unless they are lost.
+// Taking ownership is refused if the store has none of the remote segments, unless they are
+// declared lost.
 func TestWrongStoreIsNotTakenOver(t *testing.T) { bubble(t, testWrongStoreIsNotTakenOver) }
 
 func testWrongStoreIsNotTakenOver(t *testing.T) {
@@ -303,7 +307,8 @@ func testWrongStoreIsNotTakenOver(t *testing.T) {
 	w.do(w.v.TakeOwnership(t.Context(), true))
 }
 
-// The name of a volume whose disk was replaced can be given to the new one, which touches nothing of the old one's. That of a living one cannot.
+// A new volume can take the name of a volume whose disk was replaced, and touches none of the old
+// objects. It cannot take the name of a running volume.
 func TestNameOfAnotherVolume(t *testing.T) { bubble(t, testNameOfAnotherVolume) }
 
 func testNameOfAnotherVolume(t *testing.T) {
@@ -343,7 +348,7 @@ func testNameOfAnotherVolume(t *testing.T) {
 	}
 }
 
-// A setting that made a mount the owner once takes nothing back from who was given the volume since.
+// The setting that once made a mount the owner does not take the volume back from a later owner.
 func TestTakingIsForTheFirstClaim(t *testing.T) { bubble(t, testTakingIsForTheFirstClaim) }
 
 func testTakingIsForTheFirstClaim(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// A partition whose hidden file cannot be read is seen, served and left alone, until
-// the file is put back.
+// A partition whose state file is unreadable is listed and served, but not tiered until the file is
+// restored.
 func TestHiddenFileCannotBeRead(t *testing.T) { bubble(t, testHiddenFileCannotBeRead) }
 
 func testHiddenFileCannotBeRead(t *testing.T) {
@@ -41,7 +41,7 @@ func testHiddenFileCannotBeRead(t *testing.T) {
 	w.wantRefused(w.evict("t-0", w.starts[1]), ReasonHiddenFile)
 	w.wantRefused(w.upload("t-0", w.starts[2]), ReasonHiddenFile)
 
-	w.do(w.create("t-0", segment.Stem(1<<40)+".log.cleaned")) // would be noted in the file
+	w.do(w.create("t-0", segment.Stem(1<<40)+".log.cleaned")) // would be recorded in the state file
 	if now, err := os.ReadFile(hidden); err != nil || !bytes.Equal(now, kept[:len(kept)/2]) {
 		t.Errorf("the file was written: %q, %v", now, err)
 	}
@@ -65,7 +65,7 @@ func testHiddenFileCannotBeRead(t *testing.T) {
 	}
 }
 
-// What is lost in such a partition may be any object.
+// A missing segment in a partition with an unreadable state file may belong to any object.
 func TestHiddenFileOfADamagedPartition(t *testing.T) {
 	for what, damage := range map[string]func(w *world){
 		"hole": func(w *world) { w.do(os.Remove(filepath.Join(w.path, "t-0", source.RemoteName(name(w.starts[0]))))) },

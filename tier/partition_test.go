@@ -41,8 +41,8 @@ func testRules(t *testing.T) {
 	}
 }
 
-// A partition that is found to be compacted while its first upload mints its
-// incarnation is never tiered, now and later.
+// A partition that is found to be compacted while its first upload generates its incarnation is
+// never tiered.
 func TestCompactionDuringTheFirstUpload(t *testing.T) { bubble(t, testCompactionDuringTheFirstUpload) }
 
 func testCompactionDuringTheFirstUpload(t *testing.T) {
@@ -97,7 +97,7 @@ func testRenameOverAnEmptyPartition(t *testing.T) {
 	}
 }
 
-// The floor moves up by looking and down with whatever becomes local below it.
+// A scan extends the uploaded prefix, and a segment in it that becomes local shortens it.
 func TestFloor(t *testing.T) { bubble(t, testFloor) }
 
 func testFloor(t *testing.T) {
@@ -142,7 +142,7 @@ func testFloor(t *testing.T) {
 	w.do(w.upload("t-0", w.starts[2]))
 	want(4, "")
 
-	w.step = func(s string) { // becomes local while somebody looks
+	w.step = func(s string) { // the segment becomes local during a scan
 		if s == "mutate:tombstone" {
 			want(4, "")
 		}
@@ -150,12 +150,12 @@ func testFloor(t *testing.T) {
 	version := p.version
 	change(3)
 	w.step = nil
-	p.extendPrefix(uploadedPrefix, 5, version) // of a look that began before the change
+	p.extendPrefix(uploadedPrefix, 5, version) // the result of a scan that began before the change
 	want(4, ReasonFloor)
 }
 
-// Looks for what is to be uploaded or evicted are at what is neither already, also
-// after changes below.
+// The searches for segments to upload or evict skip the finished ones, and notice when one of those
+// changes.
 func TestMarks(t *testing.T) { bubble(t, testMarks) }
 
 func testMarks(t *testing.T) {
@@ -163,7 +163,7 @@ func testMarks(t *testing.T) {
 	p, d := w.partition("t-0"), w.dir("t-0")
 	want := func(what string, held, remote int) {
 		t.Helper()
-		for range 2 { // the second look is at what the first one found
+		for range 2 { // the second search uses the prefix from the first
 			for _, c := range []struct {
 				name string
 				mark int

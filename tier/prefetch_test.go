@@ -9,8 +9,8 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// TestAlike: a reader of one partition is expected in the others at the oldest segment or at that of the same time, if it is remote, and
-// not again where nobody came.
+// A read of one partition prefetches the oldest records, or those with the same timestamp, in the
+// other partitions if they are remote. A partition whose prefetch was not used is skipped.
 func TestAlike(t *testing.T) { bubble(t, testAlike) }
 
 func testAlike(t *testing.T) {

@@ -12,7 +12,8 @@ import (
 	"github.com/tierfs/tierfs/handle"
 )
 
-// A terabyte that comes back must not fill the memory in which the kernel gathers what brokers write.
+// A large rehydration must not fill the memory that the write-back cache needs for the broker's
+// writes.
 func TestFlushBehind(t *testing.T) {
 	file, err := os.Create(filepath.Join(t.TempDir(), "segment"))
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// Records and the partition's state file cannot be found, made or removed by name; a
-// remote segment is listed as N.log.
+// Markers and the partition's state file cannot be looked up, created or removed by name. A remote
+// segment is listed as N.log.
 func TestHidden(t *testing.T) { bubble(t, testHidden) }
 
 func testHidden(t *testing.T) {
@@ -52,8 +52,8 @@ func testHidden(t *testing.T) {
 	}
 }
 
-// A lookup that a rename overtakes must not leave its old name with the file: the
-// object would never be free to go, and a write would look for the old name.
+// A lookup that races with a rename must not leave the old name in the file's links. The object
+// could then never be deleted, and a write would use the old name.
 func TestLookupOvertakenByARename(t *testing.T) {
 	overtaken := func(t *testing.T) (w *world, d Dir, gone string) {
 		w = newRealTimeWorld(t, 3, "the lookup blocks on a mutex, which stops the clock of a bubble")
@@ -71,7 +71,7 @@ func TestLookupOvertakenByARename(t *testing.T) {
 					e.File.Release()
 				}
 			}()
-			time.Sleep(20 * time.Millisecond) // for it to come as far as the file's lock, which nobody sees
+			time.Sleep(20 * time.Millisecond) // let it reach the file's lock, which cannot be observed
 		}
 		w.do(w.v.Rename(d, old, d, old+".deleted", 0))
 		<-looked
@@ -93,8 +93,8 @@ func TestLookupOvertakenByARename(t *testing.T) {
 	})
 }
 
-// Names that are too long for a marker are names all the same: Kafka's topics may
-// have 249 characters.
+// A name that is too long for a marker's suffix is still valid. Kafka's topic names may have 249
+// characters.
 func TestLongNames(t *testing.T) { bubble(t, testLongNames) }
 
 func testLongNames(t *testing.T) {
@@ -109,7 +109,7 @@ func testLongNames(t *testing.T) {
 	}
 }
 
-// A directory is no marker, whatever it is called: it has its own name.
+// A directory is never a marker, and is visible under its own name.
 func TestDirectoryCalledLikeAMarker(t *testing.T) { bubble(t, testDirectoryCalledLikeAMarker) }
 
 func testDirectoryCalledLikeAMarker(t *testing.T) {
@@ -126,7 +126,7 @@ func testDirectoryCalledLikeAMarker(t *testing.T) {
 	}
 }
 
-// names are those that the broker sees in a directory.
+// names returns the names that the broker sees in a directory.
 func (w *world) names(path string) []string {
 	w.t.Helper()
 	list, err := w.v.List(w.dir(path))
@@ -138,7 +138,7 @@ func (w *world) names(path string) []string {
 	return out
 }
 
-// TestReserves: a volume knows its root, the only directory in which .tierfs is its own.
+// The name .tierfs is reserved only in the volume's root.
 func TestReserves(t *testing.T) { bubble(t, testReserves) }
 
 func testReserves(t *testing.T) {
@@ -150,9 +150,9 @@ func testReserves(t *testing.T) {
 	}
 }
 
-// Files that only end as markers do are the broker's, before and after a start: they keep
-// their names and their bytes, and a segment that would need one of their names below
-// has to be copied to its new name (EXDEV).
+// Files whose names merely end like a marker's belong to the broker, and keep their names and
+// content across a remount. Renaming a segment fails with EXDEV if it would need one of these
+// backing names.
 func TestFilesThatEndAsMarkersDo(t *testing.T) { bubble(t, testFilesThatEndAsMarkersDo) }
 
 func testFilesThatEndAsMarkersDo(t *testing.T) {

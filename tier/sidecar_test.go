@@ -11,8 +11,7 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// What stands in the place of a file beside a segment and is none is left out: the
-// upload neither fails because of it nor waits for it.
+// An upload skips a sidecar file that is not a regular file, and neither fails nor blocks on it.
 func TestStrangersBesideASegment(t *testing.T) {
 	for what, put := range map[string]func(path string) error{
 		"pipe":      func(path string) error { return unix.Mkfifo(path, 0o644) },
@@ -34,7 +33,8 @@ func TestStrangersBesideASegment(t *testing.T) {
 	}
 }
 
-// A segment whose record has no place is not put at all: it would be put for ever.
+// A segment whose marker cannot be created is not uploaded, because the upload would repeat
+// forever.
 func TestNoPlaceForARecord(t *testing.T) { bubble(t, testNoPlaceForARecord) }
 
 func testNoPlaceForARecord(t *testing.T) {

@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// unlinkRemote evicts the first segment, opens it and removes its name. It returns the file, and a descriptor of its inode.
+// unlinkRemote evicts the first segment, opens it and removes its name. It returns the file, and a
+// descriptor of its inode.
 func (w *world) unlinkRemote() (*File, int) {
 	w.t.Helper()
 	w.remote(w.starts[0])
@@ -29,7 +30,7 @@ func (w *world) wantNoTombstone() {
 	}
 }
 
-// A write into an unlinked segment leaves its object to the reads that are under way.
+// After a write into an unlinked segment, its object remains for the reads in flight.
 func TestGraceOfReadsUnderWay(t *testing.T) { bubble(t, testGraceOfReadsUnderWay) }
 
 func testGraceOfReadsUnderWay(t *testing.T) {
@@ -58,7 +59,7 @@ func testGraceOfReadsUnderWay(t *testing.T) {
 	w.wantNoTombstone()
 }
 
-// A tombstone that is written while it is retired is known, and goes.
+// A tombstone that is written again while it is being collected is tracked, and is removed later.
 func TestTombstoneWrittenWhileItGoes(t *testing.T) {
 	for _, at := range []string{"rehydrate:record", "rehydrate:record:done"} {
 		runInBubble(t, at, func(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// damages make a segment one that does not verify.
+// damages lists changes that make a segment fail verification.
 var damages = map[string]func(log []byte) []byte{
 	"a flipped bit":    func(log []byte) []byte { log[len(log)/2] ^= 1; return log },
 	"torn":             func(log []byte) []byte { return log[:len(log)-1] },
@@ -28,7 +28,7 @@ var damages = map[string]func(log []byte) []byte{
 	"several blocks":   func([]byte) []byte { return segmenttest.Payload(1, 300_000) },
 }
 
-// oddWorld has a first segment that does not verify, and a chunk cache.
+// oddWorld returns a world with a chunk cache, whose first segment fails verification.
 func oddWorld(t *testing.T, change func([]byte) []byte) *world {
 	t.Helper()
 	w := newWorld(t, 4)
@@ -38,7 +38,7 @@ func oddWorld(t *testing.T, change func([]byte) []byte) *world {
 	return w
 }
 
-// coldBytes reads all of a remote segment through the cache, in pieces that begin anywhere.
+// coldBytes reads a whole remote segment through the cache, in unaligned pieces.
 func coldBytes(t *testing.T, f *File) ([]byte, error) {
 	t.Helper()
 	src := f.Source()
@@ -55,8 +55,8 @@ func coldBytes(t *testing.T, f *File) ([]byte, error) {
 	return b, nil
 }
 
-// What does not verify is uploaded as it is, holds nothing back, is read back exactly, comes back whole for a write, and leaves nothing
-// in the store when it goes.
+// A segment that fails verification is uploaded unchanged, and does not block later segments. It is
+// read back exactly, is rehydrated for a write, and leaves nothing in the store after its deletion.
 func TestOddSegments(t *testing.T) {
 	for what, change := range damages {
 		runInBubble(t, what, func(t *testing.T) {
@@ -72,7 +72,7 @@ func TestOddSegments(t *testing.T) {
 				if b, err := coldBytes(t, s.File); err != nil || !bytes.Equal(b, w.logs[0]) {
 					t.Fatalf("%d bytes, %v", len(b), err)
 				}
-				w.reopen() // a takeover, or a start
+				w.reopen() // as after a takeover or a remount
 				s = w.segment("t-0", 0)
 			}
 			w.do(w.mutate(w.dir("t-0"), name(0), Mutation{Kind: Write}, overwrite(0, w.logs[0][:1])))
@@ -81,14 +81,15 @@ func TestOddSegments(t *testing.T) {
 			if left := w.logObjects(); len(left) != 2 {
 				t.Errorf("%v", left)
 			}
-			if keys := w.store.Keys(); len(keys) != 2*2+2 { // two segments with their side files, the owner object and the sign of life
+			// two segments with their sidecar objects, the owner object and the heartbeat
+			if keys := w.store.Keys(); len(keys) != 2*2+2 {
 				t.Errorf("the store has %v", keys)
 			}
 		})
 	}
 }
 
-// Of a segment that its own checksums do not prove, not one wrong byte is served, and none without its sums.
+// An unverified segment never serves a wrong byte, and is not served without its block checksums.
 func TestOddSegmentDamagedInTheStore(t *testing.T) { bubble(t, testOddSegmentDamagedInTheStore) }
 
 func testOddSegmentDamagedInTheStore(t *testing.T) {
@@ -114,7 +115,8 @@ func testOddSegmentDamagedInTheStore(t *testing.T) {
 	}
 }
 
-// What does not verify waits while its broker may cut it at its next start, and is not read again meanwhile.
+// A segment that fails verification is not uploaded while log recovery may still truncate it, and
+// is not read again during that time.
 func TestOddSegmentWaitsForTheCheckpoints(t *testing.T) {
 	bubble(t, testOddSegmentWaitsForTheCheckpoints)
 }
@@ -137,7 +139,7 @@ func testOddSegmentWaitsForTheCheckpoints(t *testing.T) {
 	w.do(w.upload("t-0", 0))
 }
 
-// A segment without a byte needs no object and holds nothing back, until it gets bytes.
+// An empty segment needs no object and does not block later segments, until data is written to it.
 func TestEmptySegment(t *testing.T) { bubble(t, testEmptySegment) }
 
 func testEmptySegment(t *testing.T) {
@@ -165,7 +167,8 @@ func testEmptySegment(t *testing.T) {
 	}
 }
 
-// Old message formats are proved, and read back with the checks of their own.
+// Segments in old message formats are verified, and are read back with the checksums of those
+// formats.
 func TestOldFormatSegment(t *testing.T) { bubble(t, testOldFormatSegment) }
 
 func testOldFormatSegment(t *testing.T) {
@@ -181,7 +184,7 @@ func testOldFormatSegment(t *testing.T) {
 	w.wantRefusedByReleased()
 }
 
-// identity reads .tierfs/volume as the first released version does.
+// identity reads .tierfs/volume as tierfs 0.1.0 does.
 func (w *world) identity() (id, name string, inode uint64) {
 	w.t.Helper()
 	path := filepath.Join(w.path, source.StateDir, source.VolumeFile)
@@ -194,7 +197,7 @@ func (w *world) identity() (id, name string, inode uint64) {
 	return v.ID, v.Name, inodeOf(st)
 }
 
-// wantRefusedByReleased wants what makes Identity.valid of the first released version false.
+// wantRefusedByReleased checks that tierfs 0.1.0 would reject the identity as invalid.
 func (w *world) wantRefusedByReleased() {
 	w.t.Helper()
 	id, _, _ := w.identity()
@@ -203,8 +206,8 @@ func (w *world) wantRefusedByReleased() {
 	}
 }
 
-// Before the first record that the released version cannot serve, the volume is one that it refuses, in the same inode; a crash
-// at any byte of that change leaves the same identity.
+// The format version is raised, in the same inode, before the first marker that tierfs 0.1.0 cannot
+// serve. A crash at any byte of that change preserves the identity.
 func TestRefuseOlder(t *testing.T) { bubble(t, testRefuseOlder) }
 
 func testRefuseOlder(t *testing.T) {
@@ -246,7 +249,7 @@ func testRefuseOlder(t *testing.T) {
 	}
 }
 
-// withoutIndexes leaves the segments without side files: what is uploaded then the released version can serve.
+// withoutIndexes removes the sidecar files, so that tierfs 0.1.0 can serve the resulting uploads.
 func (w *world) withoutIndexes() {
 	w.t.Helper()
 	for _, start := range w.starts {
@@ -254,7 +257,8 @@ func (w *world) withoutIndexes() {
 	}
 }
 
-// The records of what the released version can serve are those that it writes, and nothing stands beside the segment's object.
+// A segment that tierfs 0.1.0 can serve gets the marker that this version would write, and no
+// sidecar object.
 func TestPlainRecords(t *testing.T) { bubble(t, testPlainRecords) }
 
 func testPlainRecords(t *testing.T) {

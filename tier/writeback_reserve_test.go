@@ -17,12 +17,12 @@ import (
 
 const testCap = 2 << 20 // bytes
 
-// lateWorld is a small full disk below a kernel that has accepted bytes.
+// lateWorld simulates a kernel that has dirty pages for a small, full disk.
 type lateWorld struct {
 	*fullWorld
 	f    *File
 	fd   int
-	want []byte // all that was accepted for the active segment
+	want []byte // all data that the kernel has accepted for the active segment
 	said chan bool
 }
 
@@ -57,7 +57,7 @@ func (w *lateWorld) start() {
 	w.want = w.logs[active]
 }
 
-// write is a WRITE that the kernel sends late. tried is called before each try.
+// write simulates a write-back. tried is called before each attempt.
 func (w *lateWorld) write(ctx context.Context, b []byte, off int64, tried func()) error {
 	return w.v.Late(ctx, func() error {
 		tried()
@@ -71,7 +71,7 @@ func (w *lateWorld) write(ctx context.Context, b []byte, off int64, tried func()
 	})
 }
 
-// accept takes so many bytes behind what was accepted before.
+// accept simulates the kernel accepting an append of n bytes.
 func (w *lateWorld) accept(n int) (b []byte, off int64) {
 	off = int64(len(w.want))
 	b = make([]byte, n)
@@ -96,8 +96,8 @@ func (w *lateWorld) makeRoom() {
 	w.do(os.Remove(filepath.Join(w.path, fmt.Sprintf("fill-%d", 1<<20))))
 }
 
-// All that the kernel may have accepted has its place on a disk without a free block,
-// whatever the sizes and the order of the writes.
+// All dirty pages that the kernel may have fit on a full disk, whatever the sizes and the order of
+// the writes.
 func TestLateWritesFindRoom(t *testing.T) {
 	for _, size := range []int{4096, 100_000, 1 << 20} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
@@ -131,7 +131,7 @@ func TestLateWritesFindRoom(t *testing.T) {
 			if !w.v.Full() {
 				t.Error("room where there is none")
 			}
-			w.remote(w.starts[2]) // what makes room works
+			w.remote(w.starts[2]) // eviction, which frees space, still works
 			w.makeRoom()
 			w.v.CheckRoom()
 			if w.v.Full() || w.v.LateReserve() != testCap/4*5 {
@@ -142,10 +142,10 @@ func TestLateWritesFindRoom(t *testing.T) {
 	}
 }
 
-// When the reserve is used up, the bytes wait for room.
+// When the reserve is used up, a write-back waits for free space.
 func TestLateWritesWait(t *testing.T) {
 	w := newLateWorld(t)
-	w.do(w.v.Late(t.Context(), func() error { // all of it goes elsewhere
+	w.do(w.v.Late(t.Context(), func() error { // use up the reserve for another file
 		w.eat()
 		if w.v.LateReserve() > 0 {
 			return unix.ENOSPC
@@ -161,7 +161,7 @@ func TestLateWritesWait(t *testing.T) {
 	go func() { written <- w.write(t.Context(), b, off, func() { tries <- struct{}{} }) }()
 	<-tries
 	<-tries
-	d := w.dir("t-0") // the broker may take away what is written to meanwhile
+	d := w.dir("t-0") // the broker may delete the file in the meantime
 	w.do(w.v.Rename(d, name(w.starts[4]), d, "x", 0))
 	w.do(w.v.Unlink(d, name(w.starts[2])))
 	delete(w.logs, w.starts[2])
@@ -182,8 +182,8 @@ func TestLateWritesWait(t *testing.T) {
 	}
 }
 
-// A write into a remote segment waits for room for all of it, and leaves the reserve and
-// the store alone.
+// A write into a remote segment waits until the whole segment fits, and uses neither the reserve
+// nor the store before that.
 func TestLateWriteIntoRemote(t *testing.T) {
 	w := newLateWorldOf(newFullWorldOf(t, 1600, 1, 0, 0)) // larger than the reserve
 	start := w.starts[0]
@@ -226,7 +226,7 @@ func TestLateWriteIntoRemote(t *testing.T) {
 	}
 }
 
-// A mount that was taken over without its reserve is full no longer than the disk.
+// After a takeover without a reserve, the volume is full only as long as the disk is.
 func TestFullWithoutReserve(t *testing.T) {
 	w := newLateWorld(t)
 	w.close()
