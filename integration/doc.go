@@ -1,7 +1,7 @@
-// Package integration holds the black-box tests: the real binary on real mounts, an unmodified
-// Kafka broker, both kinds of store, and what an operator or a crash does to them. The packages
-// below it are its tools, shared with the demo and the benchmarks.
+// Package integration contains the black-box tests. They run the real binary on real mounts, with
+// an unmodified Kafka broker and both kinds of store, through operator actions and crashes. The
+// subpackages include test utilities that the demo and the benchmarks share.
 //
-// Every test has a directory of its own and leaves no mount, no process and no file behind, also
-// when it fails. TIERFS_SOAK=1 makes outages longer and rounds more.
+// Every test has its own directory and leaves no mount, process or file behind, even when it fails.
+// TIERFS_SOAK=1 makes outages longer and runs more rounds.
 package integration

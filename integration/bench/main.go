@@ -1,8 +1,9 @@
-// Bench measures what docs/benchmarks.md reports: what the mount costs a broker against the same
-// disk without it, and what tierfs makes of its store. It prints a Markdown table of absolute
-// figures and ratios, each the median of alternating rounds in one run.
+// Bench takes the measurements in docs/benchmarks.md: the overhead of the mount for a broker,
+// compared with the same disk without tierfs, and how well tierfs uses its store. It prints a
+// Markdown table of absolute figures and ratios. Each is the median of alternating rounds in one
+// run.
 //
-// It works in a temporary directory and leaves nothing behind, also when it is interrupted.
+// It works in a temporary directory and leaves nothing behind, even when it is interrupted.
 package main
 
 import (
@@ -27,16 +28,16 @@ import (
 type bench struct {
 	install kafka.Install
 	root    string // for everything that a group writes
-	binary  string // tierfs; "" = it is built
+	binary  string // path of tierfs; if empty, tierfs is built
 	rounds  int
-	quick   bool // fewer rounds, and an eighth of everything else that can be smaller: to see that it runs
-	// segments are those of the group "scale", and disk is a file in which they stay; "": they are
-	// made anew.
+	quick   bool // smoke test: fewer rounds, and an eighth of each scalable size
+	// segments is the number of segments in the group "scale". disk is a file that keeps them
+	// between runs; if it is empty, they are recreated.
 	segments int
 	disk     string
 }
 
-// scaled is how many of something a run has.
+// scaled returns n, reduced for a quick run.
 func (b bench) scaled(n int) int {
 	if b.quick {
 		return n / 8
@@ -47,7 +48,7 @@ func (b bench) scaled(n int) int {
 // bucket makes an empty directory for the embedded store.
 func (b bench) bucket() (string, error) { return os.MkdirTemp(b.root, "bucket-") }
 
-// asked is a group that takes long, and is measured only if somebody names it.
+// asked is a slow group that is measured only if it is selected by name.
 const asked = "scale"
 
 // A group is a set of rows that share their set-up.
@@ -66,7 +67,7 @@ var groups = []group{
 	{asked, largeRows},
 }
 
-// helpers are what this program is with such a word as its first argument.
+// helpers are the subcommands that this program runs as child processes, by first argument.
 var helpers = map[string]func(args []string) error{"reader": reader, "load": runLoad, "partitions": runPartitions}
 
 func main() {

@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// parent starts a child, says its pid, and dies without taking it down.
+// parent starts a child, prints the child's pid, and exits without stopping the child.
 func parent() {
 	p, err := Start(exec.Command("sleep", "300"))
 	if err != nil {
@@ -55,7 +55,8 @@ func start(t *testing.T, script string) (*Process, *Output) {
 	return p, out
 }
 
-// TestProcess guards how the end of a child is seen, and that Stop kills one that does not stop.
+// TestProcess checks how a child's exit is reported, and that Stop kills a child that does not
+// exit.
 func TestProcess(t *testing.T) {
 	t.Run("ends by itself", func(t *testing.T) {
 		p, _ := start(t, "exit 3")
@@ -107,7 +108,8 @@ func running(pid int) bool {
 	return err == nil && !strings.Contains(string(stat), ") Z ")
 }
 
-// TestAwait guards that a wait for a line ends with the process or the context, and finds no old line.
+// TestAwait checks that Await returns when the process exits or the context is canceled, and
+// ignores earlier lines.
 func TestAwait(t *testing.T) {
 	t.Run("the process ends first", func(t *testing.T) {
 		p, out := start(t, "echo something else")
@@ -137,7 +139,7 @@ func TestAwait(t *testing.T) {
 	})
 }
 
-// TestOpenFiles guards that the open files of a process are found by their directory.
+// TestOpenFiles checks that the open files of a process are found by their directory.
 func TestOpenFiles(t *testing.T) {
 	dir := t.TempDir()
 	file, err := os.Create(filepath.Join(dir, "x"))
@@ -151,7 +153,7 @@ func TestOpenFiles(t *testing.T) {
 	}
 }
 
-// TestFreePorts guards that the ports differ and can be listened on.
+// TestFreePorts checks that the ports differ and can be listened on.
 func TestFreePorts(t *testing.T) {
 	ports, err := FreePorts(2)
 	if err != nil || len(ports) != 2 || ports[0] == ports[1] {

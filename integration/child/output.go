@@ -10,8 +10,8 @@ import (
 	"sync"
 )
 
-// Output collects what a child prints: it is the child's stdout or stderr. Every line goes to a
-// file, and whoever waits for one is woken by it. Safe for use by several goroutines.
+// Output collects a child's stdout or stderr. It writes every line to a file and wakes the callers
+// of Await. It is safe for concurrent use.
 type Output struct {
 	mu      sync.Mutex
 	file    *os.File
@@ -63,12 +63,13 @@ func (o *Output) Len() int {
 	return o.text.Len()
 }
 
-// Await waits for text behind position from. It ends early with an error when ctx or the process ends.
+// Await waits until text appears after position from. It returns an error if ctx is canceled or the
+// process exits first.
 func (o *Output) Await(ctx context.Context, p *Process, from int, text string) error {
 	for {
 		o.mu.Lock()
 		found := bytes.Contains(o.text.Bytes()[from:], []byte(text))
-		from = max(from, o.text.Len()-len(text)) // what was searched is not searched again at each line
+		from = max(from, o.text.Len()-len(text)) // avoids searching the same text again for each line
 		changed := o.changed
 		o.mu.Unlock()
 		if found {

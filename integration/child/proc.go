@@ -36,7 +36,7 @@ func OpenFiles(pid int, dir string) ([]string, error) {
 	return open, nil
 }
 
-// Status is a line of a process' /proc status that is a number, such as VmRSS, which is in KiB.
+// Status returns a numeric field of a process's /proc status file, such as VmRSS (in KiB).
 func Status(pid int, line string) (int64, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
@@ -51,18 +51,18 @@ func Status(pid int, line string) (int64, error) {
 	return 0, fmt.Errorf("process %d has no %s: it has ended", pid, line)
 }
 
-// portsGiven is how many ports this process has asked for. They are given once: a server that is
-// down keeps its port.
+// portsGiven counts the ports that this process has requested. A port is never reused, so that a
+// stopped server keeps its port.
 var portsGiven atomic.Int64
 
-// Ports that are given lie below those that the kernel gives to outgoing connections.
+// The allocated ports are below the kernel's ephemeral port range.
 const (
 	firstPort = 12_000
 	lastPort  = 32_000
 )
 
-// FreePorts returns n loopback TCP ports that nobody listens on at this moment, and that no living
-// process was given before.
+// FreePorts returns n loopback TCP ports that have no listener and that have not been allocated to
+// any running process.
 func FreePorts(n int) ([]int, error) {
 	var ports []int
 	for tried := 0; len(ports) < n; tried++ {
@@ -82,9 +82,10 @@ func FreePorts(n int) ([]int, error) {
 	return ports, nil
 }
 
-// claim fails with EADDRINUSE unless a TCP port is free and nobody has claimed it. The claim is a
-// socket on the UDP port of that number, which stays open until this process ends: the tests of
-// other packages run beside it, and nobody listens on a port while its server starts or is down.
+// claim fails with EADDRINUSE unless a TCP port is free and unclaimed. A claim is a socket on the
+// UDP port with the same number, which stays open until this process exits. It is needed because
+// the tests of other packages run concurrently, and a port has no listener while its server is
+// starting or stopped.
 func claim(port int) error {
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_DGRAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {

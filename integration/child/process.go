@@ -1,9 +1,9 @@
-// Package child runs the programs that the tests, the demo and the benchmarks are about: a broker,
-// a client, a daemon.
+// Package child runs the brokers, clients and daemons of the tests, the demo and the benchmarks as
+// child processes.
 //
-// It promises that a child never outlives its parent, however the parent ends (the kernel kills
-// it), that a child does not see the terminal's Ctrl-C (the parent decides the order in which
-// things stop), and that a wait for what a child prints is woken by the line itself.
+// A child never outlives its parent, because the kernel kills it however the parent exits. A child
+// does not receive the terminal's Ctrl-C, so the parent controls the shutdown order. Waiting for a
+// line of a child's output does not poll.
 package child
 
 import (
@@ -59,13 +59,13 @@ func (p *Process) PID() int { return p.cmd.Process.Pid }
 // Done is closed when the process has ended and all its output has been read.
 func (p *Process) Done() <-chan struct{} { return p.done }
 
-// Err is how the process ended: nil for exit status 0. Valid once Done is closed.
+// Err returns the process's exit error, or nil for exit status 0. It is valid once Done is closed.
 func (p *Process) Err() error { return p.err }
 
 // ExitCode is the exit status, -1 when a signal ended the process. Valid once Done is closed.
 func (p *Process) ExitCode() int { return p.cmd.ProcessState.ExitCode() }
 
-// Running says whether the process has not been seen to end.
+// Running reports whether the process's exit has not been observed yet.
 func (p *Process) Running() bool {
 	select {
 	case <-p.done:
@@ -83,7 +83,8 @@ func (p *Process) Signal(sig os.Signal) error {
 	return nil
 }
 
-// Stop sends SIGTERM and waits. After the grace it kills, and says so by ErrStillRunning.
+// Stop sends SIGTERM and waits. After the grace period, it kills the process and returns
+// ErrStillRunning.
 func (p *Process) Stop(grace time.Duration) error {
 	if err := p.Signal(syscall.SIGTERM); err != nil {
 		return err

@@ -1,13 +1,13 @@
-// Package crash holds the crash matrix: the real daemon, on a real mount and under a load that
-// behaves like a broker, ends itself by SIGKILL before and after each durable step of package tier,
-// is replaced by a fresh mount, and every byte is looked at.
+// Package crash contains the crash matrix. The real daemon serves a real mount under a broker-like
+// workload, and kills itself with SIGKILL before and after each durable step of package tier. The
+// test then mounts again and verifies every byte.
 //
-// The daemon under test is built with the tag crashpoints; without it nothing of that is in the
-// binary. What was acknowledged stands in a ledger in memory; an operation that the kill met may
-// have happened or not. A step without a place in the matrix fails the test, and so does a point
-// that is not reached. TIERFS_SOAK=1 kills 20 times at each point.
+// The daemon under test is built with the tag crashpoints; other builds contain no crash points. An
+// in-memory ledger records the acknowledged operations. An operation that the kill interrupted may
+// or may not have taken effect. The test fails if a step is missing from the matrix, or if a crash
+// point is not reached. TIERFS_SOAK=1 kills the daemon 20 times at each point.
 //
-// The second half of the matrix ends the daemon alone: another one takes the mount over, and
-// whoever uses it must not notice. No call fails, nothing is in doubt, and files that were open
-// stay so. It runs in both modes of writing.
+// The second half of the matrix kills only the daemon, and a new daemon takes over the mount. The
+// workload must not notice: no call fails, no outcome is uncertain, and open files stay open. This
+// half runs in both write modes.
 package crash

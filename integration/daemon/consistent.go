@@ -12,9 +12,9 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// Consistent runs `tierfs check` on what is left in a source and its store when the daemon has
-// ended. The error has each finding that contains none of the announced texts. A source that tierfs
-// has never served has nothing to be checked.
+// Consistent runs `tierfs check` on a backing directory and its store after the daemon has exited.
+// The error lists each finding that contains none of the announced strings. A directory that tierfs
+// has never served is not checked.
 func (d *Daemon) Consistent(source string, announced ...string) error {
 	if _, err := os.Lstat(filepath.Join(source, ".tierfs")); err != nil {
 		return nil

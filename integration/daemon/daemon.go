@@ -1,5 +1,5 @@
-// Package daemon builds and runs tierfs as an operator does: the real binary, a settings file, the
-// command line and the metrics page. It knows nothing of the daemon's inside.
+// Package daemon builds and runs tierfs as an operator does, with the real binary, a settings file,
+// the command line and the metrics page. It does not depend on the daemon's internals.
 package daemon
 
 import (
@@ -22,8 +22,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// busyGrace is how long a daemon may keep trying after it has found its mount in use. A child that
-// another test has forked has the descriptors of this process until it calls execve.
+// busyGrace is how long a daemon may keep retrying to unmount a busy mount. A child that another
+// test has forked keeps this process's descriptors open until it calls execve.
 const busyGrace = 10 * time.Second
 
 // Build compiles tierfs from the module that the current directory belongs to into the file at
@@ -36,8 +36,8 @@ func Build(ctx context.Context, path string, race bool, tags ...string) error {
 	return build(ctx, path, args...)
 }
 
-// BuildRaced is Build with the race detector and crash points, and with no store but a directory:
-// the providers' SDKs would take minutes to compile once more for it.
+// BuildRaced is like Build with the race detector and crash points. It includes only the directory
+// store, because recompiling the providers' SDKs would take minutes.
 func BuildRaced(ctx context.Context, path string) error {
 	root, err := testserver.ModuleRoot()
 	if err != nil {
@@ -57,7 +57,7 @@ func BuildRaced(ctx context.Context, path string) error {
 }
 
 func build(ctx context.Context, path string, args ...string) error {
-	// nobody debugs it: without that data it is linked in two thirds of the time
+	// Omitting debug information cuts the link time by a third.
 	args = append([]string{"build", "-ldflags=-w", "-o", path}, args...)
 	cmd := exec.CommandContext(ctx, "go", append(args, "github.com/tierfs/tierfs/cmd/tierfs")...)
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -70,22 +70,22 @@ func build(ctx context.Context, path string, args ...string) error {
 type Options struct {
 	Binary     string
 	Dir        string   // its own directory: settings and log
-	Source     string   // what is mounted
-	Mountpoint string   // "" = over the source
+	Source     string   // the backing directory
+	Mountpoint string   // if empty, the mount covers Source
 	Settings   string   // TOML besides [admin] and [mount]
 	Mount      string   // further lines of [mount]
 	Env        []string // on top of the parent's
 }
 
-// Daemon is one `tierfs mount`, that is a holder and the daemon that it runs, and its commands. It
-// keeps its settings and its metrics port over restarts. Start, Stop and Kill must not run in
-// parallel; the commands may.
+// Daemon controls one `tierfs mount`, which consists of a supervisor and its daemon, and runs
+// commands against it. The settings and the metrics port persist across restarts. Start, Stop and
+// Kill must not be called concurrently; commands may be.
 type Daemon struct {
 	options Options
 	config  string // path of the settings
 	admin   string // address of the metrics page
 	output  *child.Output
-	process *child.Process // nil: never started
+	process *child.Process // nil before the first start
 }
 
 // New writes the settings file. Nothing is started.
@@ -114,7 +114,7 @@ func New(o Options) (*Daemon, error) {
 	return d, nil
 }
 
-// Mountpoint is where the broker's view is.
+// Mountpoint returns the directory that the broker uses.
 func (d *Daemon) Mountpoint() string {
 	if d.options.Mountpoint != "" {
 		return d.options.Mountpoint
@@ -131,14 +131,14 @@ func (d *Daemon) Config() string { return d.config }
 // SetBinary changes what the next start and the next commands run.
 func (d *Daemon) SetBinary(path string) { d.options.Binary = path }
 
-// Log is what the daemon has printed.
+// Log returns the daemon's output.
 func (d *Daemon) Log() *child.Output { return d.output }
 
-// Process is the `tierfs mount` of the last start: it counts as running until the daemon, which has
-// its output, has ended, too.
+// Process returns the most recent `tierfs mount` process. It counts as running until the daemon,
+// which shares its output, has also exited.
 func (d *Daemon) Process() *child.Process { return d.process }
 
-// Start mounts, and returns when the daemon says that reads work.
+// Start mounts, and returns when the daemon reports that it serves reads.
 func (d *Daemon) Start(ctx context.Context) error {
 	from := d.output.Len()
 	process, err := d.Launch()
@@ -151,7 +151,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 	return nil
 }
 
-// Launch starts `tierfs mount` and waits for nothing.
+// Launch starts `tierfs mount` without waiting for the mount.
 func (d *Daemon) Launch() (*child.Process, error) {
 	args := []string{"mount", "--config", d.config, d.options.Source}
 	if d.options.Mountpoint != "" {
@@ -168,8 +168,8 @@ func (d *Daemon) Launch() (*child.Process, error) {
 	return process, nil
 }
 
-// Stop unmounts by SIGTERM, waits for the daemon's end, and insists on exit status 0 and on no
-// mount being left.
+// Stop unmounts by sending SIGTERM and waits for the daemon to exit. It fails unless the exit
+// status is 0 and the mount is gone.
 func (d *Daemon) Stop() error {
 	if d.process == nil || !d.process.Running() {
 		return nil
@@ -202,8 +202,8 @@ func (d *Daemon) stop() error {
 	return nil
 }
 
-// hangs has a daemon that should have ended say what it waits for, and kills it: also what has lost
-// its parent holds the output that Done waits for.
+// hangs makes a daemon that should have exited dump its stacks, and kills it. Orphaned processes
+// must be killed too, because they keep open the output that Done waits for.
 func (d *Daemon) hangs() error {
 	from := d.output.Len()
 	if pid, err := d.PID(Serves); err == nil && unix.Kill(pid, unix.SIGQUIT) == nil {
@@ -214,8 +214,8 @@ func (d *Daemon) hangs() error {
 	return errors.Join(fmt.Errorf("tierfs mount did not end within %v of SIGTERM; it was killed in this state:\n%s", wait.Timeout(), d.output.Text()[from:]), err)
 }
 
-// Close takes everything down, whatever state it is in: the process, the mount, the log. Errors of
-// a clean stop are returned.
+// Close stops the process, removes the mount and closes the log, whatever their state. It returns
+// the errors of a clean stop.
 func (d *Daemon) Close() error {
 	err := d.Stop()
 	if d.process != nil {
@@ -238,8 +238,7 @@ type Result struct {
 	Code           int
 }
 
-// Run runs a tierfs command with these settings. That it ends with another status than 0 is no
-// error here.
+// Run runs a tierfs command with the daemon's settings. A nonzero exit status is not an error.
 func (d *Daemon) Run(ctx context.Context, args ...string) (Result, error) {
 	return d.runWith(ctx, d.options.Binary, args...)
 }
@@ -296,7 +295,7 @@ func (d *Daemon) command(args []string) *exec.Cmd {
 	return cmd
 }
 
-// Mounted says whether something is mounted at path, by the kernel's own table.
+// Mounted reports whether the kernel's mount table has a mount at path.
 func Mounted(path string) (bool, error) {
 	table, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestSum guards which series of a metrics page are added up for a name and labels.
+// TestSum checks which series of a metrics page are summed for a name and labels.
 func TestSum(t *testing.T) {
 	const page = `# TYPE tierfs_store_requests_total counter
 tierfs_store_requests_total{op="get",result="ok"} 3
@@ -34,7 +34,8 @@ tierfs_upload_stalled 1
 	}
 }
 
-// TestDiskUsage guards that holes do not count, and a file with two names counts once.
+// TestDiskUsage checks that holes are not counted, and that a file with two hard links is counted
+// once.
 func TestDiskUsage(t *testing.T) {
 	dir := t.TempDir()
 	full, sparse := filepath.Join(dir, "full"), filepath.Join(dir, "sparse")
@@ -63,7 +64,7 @@ func TestDiskUsage(t *testing.T) {
 	}
 }
 
-// TestMounted guards that a mount point is told from a directory.
+// TestMounted checks that Mounted distinguishes a mount point from a directory.
 func TestMounted(t *testing.T) {
 	for path, want := range map[string]bool{"/": true, "/proc": true, t.TempDir(): false} {
 		if got, err := Mounted(path); err != nil || got != want {

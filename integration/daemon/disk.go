@@ -7,8 +7,8 @@ import (
 	"syscall"
 )
 
-// DiskUsage is what `du` would say: the bytes allocated to all regular files below dir, each inode
-// once. A file that goes away meanwhile is left out.
+// DiskUsage returns the bytes allocated to all regular files below dir, counting each inode once,
+// like `du`. It skips files that are deleted concurrently.
 func DiskUsage(dir string) (int64, error) {
 	var total int64
 	seen := map[[2]uint64]bool{}

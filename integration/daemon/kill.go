@@ -15,16 +15,17 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// markVariable tells the processes of one Daemon from all others: children inherit it.
+// markVariable is the environment variable that identifies the processes of one Daemon. Children
+// inherit it.
 const markVariable = "INTEGRATION_DAEMON"
 
 // Roles of the processes of a mount, by the command that they run.
 const (
-	Holder = "mount"  // or "holder", of a daemon that has lost its first one
-	Serves = "daemon" // the one that answers the kernel
+	Holder = "mount"  // the supervisor; a replacement supervisor runs "holder"
+	Serves = "daemon" // the process that serves the kernel's requests
 )
 
-// PID is the process that plays a role now.
+// PID returns the id of the process that currently has the role.
 func (d *Daemon) PID(role string) (int, error) {
 	for pid, command := range d.Processes() {
 		if command == role || role == Holder && command == "holder" {
@@ -34,7 +35,7 @@ func (d *Daemon) PID(role string) (int, error) {
 	return 0, fmt.Errorf("no process of the mount on %s is its %q", d.Mountpoint(), role)
 }
 
-// Processes are those of the mount that live, with their commands.
+// Processes returns the commands of the mount's running processes, by pid.
 func (d *Daemon) Processes() map[int]string {
 	found := map[int]string{}
 	proc, err := os.Open("/proc")
@@ -42,7 +43,7 @@ func (d *Daemon) Processes() map[int]string {
 		return found
 	}
 	defer proc.Close()
-	names, _ := proc.Readdirnames(-1) // without a look at each: there may be many
+	names, _ := proc.Readdirnames(-1) // avoids a stat of each of the many entries
 	mark := []byte(markVariable + "=" + d.options.Dir)
 	for _, name := range names {
 		pid, err := strconv.Atoi(name)
@@ -50,7 +51,7 @@ func (d *Daemon) Processes() map[int]string {
 		if err != nil || !mayBeOurs(dir) {
 			continue
 		}
-		environ, err := os.ReadFile(dir + "/environ") // that of a zombie is empty
+		environ, err := os.ReadFile(dir + "/environ") // empty for a zombie
 		if err != nil || !slices.ContainsFunc(bytes.Split(environ, []byte{0}), func(v []byte) bool { return bytes.Equal(v, mark) }) {
 			continue
 		}
@@ -62,8 +63,9 @@ func (d *Daemon) Processes() map[int]string {
 	return found
 }
 
-// mayBeOurs leaves other programs out: a look at the environment of one that is stuck in the kernel
-// waits for as long. A daemon is executed by a descriptor, whose number is its name then.
+// mayBeOurs filters out other programs, because reading the environment of a process that is stuck
+// in the kernel blocks. A daemon is executed through a file descriptor, so its name is the
+// descriptor's number.
 func mayBeOurs(dir string) bool {
 	comm, err := os.ReadFile(dir + "/comm")
 	name := strings.TrimSpace(string(comm))
@@ -71,17 +73,17 @@ func mayBeOurs(dir string) bool {
 	return err == nil && (number == nil || strings.HasPrefix(name, "tierfs"))
 }
 
-// Kill ends every process of the mount by SIGKILL, the holder first, and waits for their end. The
-// dead mount stays.
+// Kill sends SIGKILL to every process of the mount, the supervisor first, and waits for them to
+// exit. The dead mount remains.
 func (d *Daemon) Kill() error {
 	err := wait.Until(context.Background(), func() (bool, error) {
 		all := d.Processes()
 		if len(all) == 0 {
-			// A process is not found while it executes its program, but it keeps the output open.
+			// A process cannot be found during execve, but it keeps the output open.
 			err := d.process.Signal(unix.SIGKILL)
 			return !d.process.Running(), err
 		}
-		for pid := range all { // none may start another one while it lasts
+		for pid := range all { // so that none of them can start a replacement
 			_ = unix.Kill(pid, unix.SIGSTOP)
 		}
 		for pid := range all {
@@ -103,7 +105,7 @@ func (d *Daemon) KillRole(role string) (pid int, err error) {
 	return pid, unix.Kill(pid, unix.SIGKILL)
 }
 
-// TakenOver waits until the mount has been taken over so many times.
+// TakenOver waits until the mount has been taken over the given number of times.
 func (d *Daemon) TakenOver(ctx context.Context, times uint64) error {
 	var seen uint64
 	var statusErr error // expected while no daemon runs

@@ -39,10 +39,10 @@ type Status struct {
 		EvictedBytesRead int64 `json:"evicted_bytes_read"`
 	} `json:"broker_starts"`
 	Segments map[string]int64 `json:"segments"` // by state
-	Bytes    map[string]int64 `json:"bytes"`    // by place
+	Bytes    map[string]int64 `json:"bytes"`    // by location
 }
 
-// Status asks the daemon.
+// Status returns the daemon's status.
 func (d *Daemon) Status(ctx context.Context) (Status, error) {
 	out, err := d.Do(ctx, "status", "--json", d.Mountpoint())
 	if err != nil {
@@ -55,8 +55,8 @@ func (d *Daemon) Status(ctx context.Context) (Status, error) {
 	return s, nil
 }
 
-// Metric is the sum of a metric over all its series that carry these labels, given as key, value,
-// key, value. No series is 0.
+// Metric returns the sum of a metric's series that have the given labels, or 0 if there are none.
+// labels alternates between keys and values.
 func (d *Daemon) Metric(ctx context.Context, name string, labels ...string) (float64, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+d.admin+"/metrics", nil)
 	if err != nil {

@@ -1,8 +1,8 @@
-// Demo tells the story of tierfs on this machine, with a real Kafka broker and the embedded store,
-// in about a minute.
+// Demo demonstrates tierfs on this machine in about a minute, with a real Kafka broker and the
+// embedded store.
 //
-// It works in a temporary directory and leaves nothing behind, no mount, no process, no file, also
-// when it fails or is interrupted. Exit status 0 means that every step showed what it says.
+// It works in a temporary directory and leaves no mount, process or file behind, even when it fails
+// or is interrupted. Exit status 0 means that every step had the result that it describes.
 package main
 
 import (
@@ -46,7 +46,7 @@ func run(ctx context.Context) (err error) {
 		return err
 	}
 	limit := 2 * wait.Timeout()
-	// without the time to compile, which is minutes the first time
+	// The limit excludes compilation, which takes minutes the first time.
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("not done within %v", limit))
 	defer cancel()
 	r, err := rig.New(rig.Options{

@@ -1,15 +1,16 @@
-// Package iggybroker is a stand-in for the server of Apache Iggy, which no registry carries: a
-// process that keeps topics in a data directory as that server does.
+// Package iggybroker simulates the Apache Iggy server, which is not available from any package
+// registry. The simulator is a process that stores topics in a data directory as the real server
+// does.
 //
-// It writes the real format, sends the file system the requests that were recorded of release
-// 0.9.0-edge.5, in their order, and holds the same files open. It also decides as that release does
-// about what it cannot read: it ends, it fences a partition's segments and starts an empty log, it
-// deletes an index without its segment, and it answers a poll that fails with no messages. Each
-// batch that it reads is verified, and each message has to be the one that was sent.
+// It writes the real format, issues the file system requests that were recorded from release
+// 0.9.0-edge.5 in the same order, and keeps the same files open. It also reacts to unreadable data
+// as that release does: it exits, fences a partition's segments and starts an empty log, deletes an
+// index that has no segment, or returns no messages for a failed poll. It verifies each batch that
+// it reads, and compares each message with the one that was sent.
 //
-// As the real server it has an io_uring in each of its threads (shards), by which it reads and
-// writes while it serves; a start reads by system calls.
+// Like the real server, it has one io_uring per thread (shard) for reads and writes while serving,
+// and uses ordinary system calls to read at startup.
 //
-// [Start] runs a server; the program has to call [Main] first thing. See [Request] for what a
-// server can be asked.
+// [Start] runs a server, and requires the program to call [Main] before anything else. See
+// [Request] for the supported requests.
 package iggybroker

@@ -22,9 +22,9 @@ type Config struct {
 	Node       int    // node.id, 1 when 0
 	Role       Role
 	Controller *Broker           // the controller that a Member follows
-	Measured   bool              // full JVM instead of a quickly started one
+	Measured   bool              // use production JVM flags instead of those for a quick startup
 	TLS        bool              // adds a listener with TLS: see [Broker.TLS]
-	Pool       *Pool             // lends the JVM; nil: each start is a process of its own
+	Pool       *Pool             // provides the JVM; if nil, each start creates a new process
 	Properties map[string]string // server properties on top of the defaults below
 }
 
@@ -48,8 +48,8 @@ type Broker struct {
 	properties string   // path
 	dirs       []string // log.dirs and metadata.log.dir
 	output     *child.Output
-	process    *child.Process // nil: none runs
-	host       *host          // that runs the broker; nil: the process is the broker's own
+	process    *child.Process // nil if the broker is not running
+	host       *host          // the JVM that runs the broker; nil if the broker has its own process
 }
 
 // NewBroker chooses ports and writes the settings. The data directory still has to be formatted.
@@ -94,13 +94,13 @@ func (b *Broker) Configure(properties map[string]string) error {
 	return os.WriteFile(b.properties, []byte(lines.String()), 0o644)
 }
 
-// serverProperties are settings under which a whole life of a segment passes in seconds.
+// serverProperties returns settings with which a segment's whole life cycle takes seconds.
 func (b *Broker) serverProperties() map[string]string {
 	p := map[string]string{
 		"controller.listener.names": "CONTROLLER",
 		"log.dirs":                  b.config.DataDir,
 		"metadata.log.dir":          filepath.Join(b.config.Dir, "metadata"),
-		// a killed broker comes back when its old session is over
+		// A killed broker can register again only after its old session has expired.
 		"broker.session.timeout.ms":                        "4000",
 		"broker.heartbeat.interval.ms":                     "500",
 		"auto.create.topics.enable":                        "false",
@@ -121,7 +121,7 @@ func (b *Broker) serverProperties() map[string]string {
 		"log.flush.offset.checkpoint.interval.ms":          "500",
 		"log.flush.start.offset.checkpoint.interval.ms":    "1000",
 		"replica.high.watermark.checkpoint.interval.ms":    "500",
-		// no records of a cluster in which nothing happens
+		// An idle cluster writes no metadata records.
 		"metadata.max.idle.interval.ms":                              "0",
 		"log.cleaner.dedupe.buffer.size":                             "10485760",
 		"transaction.remove.expired.transaction.cleanup.interval.ms": "3600000",
@@ -173,7 +173,7 @@ func (b *Broker) Bootstrap() string { return b.bootstrap }
 // PID is the process id of the broker.
 func (b *Broker) PID() int { return b.process.PID() }
 
-// Log is what the broker has printed.
+// Log returns the broker's output.
 func (b *Broker) Log() *child.Output { return b.output }
 
 // Process is the broker's process since the last start, nil after a clean stop.
@@ -191,7 +191,7 @@ func (b *Broker) Start(ctx context.Context) error {
 	return nil
 }
 
-// launch starts the broker in a JVM of the pool, or in one of its own, and waits for nothing.
+// launch starts the broker in a pooled or a new JVM, without waiting for it.
 func (b *Broker) launch() (err error) {
 	heap := b.config.Heap
 	if heap == "" {
@@ -215,7 +215,8 @@ func (b *Broker) launch() (err error) {
 	return err
 }
 
-// Stop shuts the broker down cleanly and waits for its end. One that does not run is no error.
+// Stop shuts the broker down cleanly and waits for it to exit. It is not an error if the broker is
+// not running.
 func (b *Broker) Stop() error {
 	process, host := b.process, b.host
 	b.process, b.host = nil, nil
@@ -232,7 +233,8 @@ func (b *Broker) Stop() error {
 	return errors.Join(err, host.end())
 }
 
-// Kill ends the broker by SIGKILL and waits for its end. One that does not run is no error.
+// Kill sends SIGKILL to the broker and waits for it to exit. It is not an error if the broker is
+// not running.
 func (b *Broker) Kill() error {
 	b.host = nil
 	if b.process == nil {

@@ -21,8 +21,8 @@ import (
 // clusterID is any id in the form that StorageTool wants: 16 bytes in URL-safe base64.
 const clusterID = "dGllcmZzLXRpZXJmcy0wMQ"
 
-// ErrClient is what a request to the client failed with: a record that is not what was produced, a
-// time-out, an unknown topic.
+// ErrClient is wrapped by the errors that the client reports, such as a record that differs from
+// the one produced, a timeout or an unknown topic.
 var ErrClient = errors.New("kafka client")
 
 // Driver is a Kafka client in a JVM of its own, for one test at a time. It knows every record that
@@ -39,7 +39,7 @@ type Driver struct {
 	broken  error
 }
 
-// Call is a request under way.
+// Call is a request in flight.
 type Call struct {
 	driver *Driver
 	id     string
@@ -48,10 +48,10 @@ type Call struct {
 	err    error
 }
 
-// Reply holds the values of an answer.
+// Reply contains the values of a response.
 type Reply map[string]string
 
-// Int is a value as a number, 0 when it is missing or none.
+// Int returns a value as a number, or 0 if it is missing or not a number.
 func (r Reply) Int(key string) int64 {
 	n, err := strconv.ParseInt(r[key], 10, 64)
 	if err != nil {
@@ -65,8 +65,8 @@ func (r Reply) Duration(key string) time.Duration {
 	return time.Duration(r.Int(key)) * time.Millisecond
 }
 
-// StartDriver starts a client whose log goes to dir/driver.log. measured chooses a full JVM instead
-// of a quickly started one.
+// StartDriver starts a client whose log goes to dir/driver.log. measured selects production JVM
+// flags instead of those for a quick startup.
 func StartDriver(install Install, dir string, measured bool) (*Driver, error) {
 	log, err := child.NewOutput(filepath.Join(dir, "driver.log"))
 	if err != nil {
@@ -109,7 +109,7 @@ func (d *Driver) Yield() error {
 	return err
 }
 
-// read hands each answer to its call, and fails what is left when the client has ended.
+// read passes each response to its call, and fails the remaining calls when the client exits.
 func (d *Driver) read(answers io.Reader) {
 	for lines := bufio.NewScanner(answers); lines.Scan(); {
 		id, rest, _ := strings.Cut(lines.Text(), " ")
@@ -164,7 +164,7 @@ func (d *Driver) Go(verb string, args ...string) *Call {
 	return call
 }
 
-// Do sends a request and waits for its answer.
+// Do sends a request and waits for its response.
 func (d *Driver) Do(ctx context.Context, verb string, args ...string) (Reply, error) {
 	reply, err := d.Go(verb, args...).Wait(ctx)
 	if err != nil {
@@ -189,7 +189,7 @@ func (c *Call) Ended() bool {
 	}
 }
 
-// Wait waits for the answer. ctx bounds only this wait.
+// Wait waits for the response. ctx limits only the wait, not the request.
 func (c *Call) Wait(ctx context.Context) (Reply, error) {
 	select {
 	case <-c.done:
@@ -199,13 +199,13 @@ func (c *Call) Wait(ctx context.Context) (Reply, error) {
 	}
 }
 
-// Acked waits until the produce request under way has n acknowledged records.
+// Acked waits until the running produce request has n acknowledged records.
 func (c *Call) Acked(ctx context.Context, n int64) error {
 	_, err := c.driver.Do(ctx, "await", "id="+c.id, fmt.Sprintf("acked=%d", n))
 	return err
 }
 
-// More waits until the produce request under way has n more acknowledged records than now.
+// More waits until the running produce request has n more acknowledged records than now.
 func (c *Call) More(ctx context.Context, n int64) error {
 	now, err := c.driver.Do(ctx, "await", "id="+c.id, "acked=0")
 	if err != nil {
@@ -214,7 +214,7 @@ func (c *Call) More(ctx context.Context, n int64) error {
 	return c.Acked(ctx, now.Int("acked")+n)
 }
 
-// Stop tells the produce request under way to end, and waits for its answer.
+// Stop tells the running produce request to finish, and waits for its response.
 func (c *Call) Stop(ctx context.Context) (Reply, error) {
 	if _, err := c.driver.Do(ctx, "stop", "id="+c.id); err != nil {
 		return nil, err
@@ -222,7 +222,7 @@ func (c *Call) Stop(ctx context.Context) (Reply, error) {
 	return c.Wait(ctx)
 }
 
-// idle reports whether the client runs and has no request under way.
+// idle reports whether the client is running and has no request in flight.
 func (d *Driver) idle() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -13,9 +13,9 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// host is a JVM that runs brokers one after the other, each by Kafka's own main: driver/Host.java.
-// All but the first start with a seventh of the work. A broker never gets the same host twice, so
-// that each of its starts is another process for whoever watches it.
+// host is a JVM (driver/Host.java) that runs brokers one after the other, each through Kafka's own
+// main method. Every startup after the first takes a seventh of the work. A broker never gets the
+// same host twice, so that it has a different process after each restart.
 type host struct {
 	process *child.Process
 	in      io.Writer
@@ -24,7 +24,8 @@ type host struct {
 	served  map[*Broker]bool
 }
 
-// hostFree is what a host prints when its broker has ended and it has nothing more to say of it.
+// hostFree is the line that a host prints after its broker has stopped and all of the broker's
+// output is written.
 const hostFree = "The host of this broker is free"
 
 // relay passes on what a host prints to the log of the broker that it runs.
@@ -57,7 +58,7 @@ func startHost(install Install, dir, heap string) (*host, error) {
 	return h, err
 }
 
-// run starts a broker and waits for nothing.
+// run starts a broker without waiting for it.
 func (h *host) run(b *Broker) error {
 	h.served[b] = true
 	h.out.set(b.output)
@@ -65,8 +66,8 @@ func (h *host) run(b *Broker) error {
 	return err
 }
 
-// stop shuts the broker down, and reports whether another one can have the host: not if the process
-// has ended, or still has a file of this one open.
+// stop shuts the broker down and reports whether the host can be reused. It cannot if the process
+// has exited or still has one of the broker's files open.
 func (h *host) stop(b *Broker) (free bool, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout())
 	defer cancel()

@@ -1,9 +1,10 @@
-// Package kafka runs an unmodified Apache Kafka for tests, demo and benchmarks: a broker that is
-// its own controller (KRaft, one process), or brokers that follow a controller of their own, and a
-// client that produces records with known contents and compares every byte that it reads back.
+// Package kafka runs an unmodified Apache Kafka for the tests, the demo and the benchmarks. A
+// cluster is either a single KRaft process that is both broker and controller, or several brokers
+// with a separate controller. The package also provides a client that produces records with known
+// contents and verifies every byte that it reads back.
 //
-// The jars, the compiled client (driver/*.java) and an archive of their loaded classes are put
-// under build/kafka by `make setup`. Everything listens on loopback only.
+// `make setup` puts the jars, the compiled client (driver/*.java) and a class data archive under
+// build/kafka. All servers listen on loopback only.
 package kafka
 
 import (
@@ -20,7 +21,7 @@ import (
 // Install says where Kafka's jars and the client are.
 type Install struct {
 	classpath string
-	archive   string // of loaded classes, for JVMs that live shortly; "": there is none
+	archive   string // class data archive for short-lived JVMs; empty if there is none
 	log4j     string
 }
 
@@ -31,7 +32,7 @@ func Locate() (Install, error) {
 		return Install{}, err
 	}
 	built := filepath.Join(root, "build/kafka")
-	// an archive is good for one class path, letter by letter
+	// An archive is valid only for exactly the same class path.
 	if real, err := filepath.EvalSymlinks(built); err == nil {
 		built = real
 	}
@@ -70,13 +71,13 @@ func (i Install) Tool(ctx context.Context, main string, args ...string) (string,
 	return string(out), nil
 }
 
-// quick are JVM flags for processes that live for seconds to minutes on few cores: no second
-// compiler, the smallest collector, classes from the archive. An archive that does not fit, because
-// the JVM was upgraded, is left out without a word.
+// quick returns JVM flags for processes that run for seconds to minutes on few cores: no
+// second-tier compiler, the smallest garbage collector, and classes from the archive. After a JVM
+// upgrade, the JVM silently ignores the outdated archive.
 func (i Install) quick(heap string) []string {
 	flags := []string{
 		"-Xms64m", "-Xmx" + heap, "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-Xlog:cds=off", "-Xlog:cds+dynamic=off",
-		"-XX:MetaspaceSize=128m", // below that no collection only because of new classes
+		"-XX:MetaspaceSize=128m", // avoids collections caused only by class loading
 		"-Dlog4j2.disable.jmx=true",
 	}
 	if i.archive != "" {
@@ -85,5 +86,5 @@ func (i Install) quick(heap string) []string {
 	return flags
 }
 
-// steady are JVM flags for measurements: everything as an operator would have it.
+// steady returns the JVM flags for measurements, which match a production setup.
 func steady(heap string) []string { return []string{"-Xms" + heap, "-Xmx" + heap} }

@@ -17,8 +17,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// TestNativeDirectory holds the harness itself to account, on a plain directory: the broker's life
-// and the client's comparison.
+// TestNativeDirectory tests the harness itself on a plain directory: the broker's life cycle and
+// the client's verification.
 func TestNativeDirectory(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*wait.Timeout()) // alone it takes half a minute
 	defer cancel()

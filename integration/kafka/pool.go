@@ -12,9 +12,9 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// Pool lends clients to tests, and JVMs to their brokers, one to one at a time. What comes back
-// idle is lent again: it has started already, and its code is compiled. Its methods may be called
-// in parallel.
+// Pool lends clients to tests and JVMs to brokers, each to one borrower at a time. Idle ones are
+// reused, because they have already started and compiled their code. Pool is safe for concurrent
+// use.
 type Pool struct {
 	install Install
 	dir     string
@@ -25,7 +25,7 @@ type Pool struct {
 	hosts []*host // that are idle
 }
 
-// idleHosts is how many JVMs for brokers wait at most: each takes about 250 MB.
+// idleHosts is the maximum number of idle broker JVMs. Each takes about 250 MB.
 const idleHosts = 5
 
 // NewPool makes an empty pool. The clients' logs go to dir.
@@ -90,8 +90,8 @@ func (p *Pool) takeBack(h *host) error {
 	return last.end()
 }
 
-// Put takes a client back. One that still has a request under way is ended instead, so that none of
-// its records can reach the next test's broker.
+// Put returns a client to the pool. A client with a request in flight is closed instead, so that
+// none of its records can reach the next test's broker.
 func (p *Pool) Put(d *Driver) error {
 	if !d.idle() {
 		return d.Close()
@@ -107,7 +107,7 @@ func (p *Pool) Put(d *Driver) error {
 	return nil
 }
 
-// Close ends what is idle.
+// Close stops the idle clients and JVMs.
 func (p *Pool) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// TLS returns the words with which a producer or consumer of the driver uses the broker's TLS
+// TLS returns the arguments with which a producer or consumer of the driver uses the broker's TLS
 // listener. The broker needs Config.TLS.
 func (b *Broker) TLS() []string {
 	return []string{

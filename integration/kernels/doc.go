@@ -1,17 +1,18 @@
-// Package kernels has the tests that must hold on each kernel and with each systemd that people
-// run, and runs them on others than this machine's.
+// Package kernels contains the tests that must pass on every commonly used kernel and systemd
+// version, and runs them on versions other than the host's.
 //
-// TestMainPath and TestWriterUnderKills run on whatever kernel there is. TestKernels boots each
-// kernel that scripts/kernels.sh has fetched in a virtual machine (QEMU, with KVM if the machine
-// has it), and runs them there, together with tests of package fs. The first process of that
-// machine is the command guest.
+// TestMainPath and TestWriterUnderKills run on the current kernel. TestKernels boots each kernel
+// that scripts/kernels.sh has fetched in a virtual machine (QEMU, with KVM if available), and runs
+// those two tests there, together with tests of package fs. The command guest is the virtual
+// machine's init process.
 //
-// TestUnderSystemd starts a real systemd in namespaces, with the units of this project: this
-// machine's, and the one that scripts/systemd.sh has fetched.
+// TestUnderSystemd starts a real systemd in namespaces, with this project's units. It uses both the
+// host's systemd and the one that scripts/systemd.sh has fetched.
 //
-// Without KVM the machines are emulated, with fewer kills. TIERFS_KERNELS_KILLS sets how many, and
-// TIERFS_KERNELS_ONLY="model,kills" runs only these parts of the plan.
+// Without KVM, the machines are emulated and the tests perform fewer kills. TIERFS_KERNELS_KILLS
+// sets the number of kills, and TIERFS_KERNELS_ONLY="model,kills" runs only the named parts of the
+// plan.
 //
-// `make test` runs what needs nothing fetched, `make test-systemd` also the tests under systemd 254
-// and 257, and `make test-kernels` all of it.
+// `make test` runs the tests that need no downloads. `make test-systemd` adds the tests under
+// systemd 254 and 257, and `make test-kernels` runs everything.
 package kernels

@@ -20,16 +20,16 @@ import (
 
 // Disk is a disk and the process that serves its image. Its methods must not be called in parallel.
 type Disk struct {
-	Point string // where the ext4 is
+	Point string // mount point of the ext4 file system
 
-	view   string // where the image is
+	view   string // mount point of the FUSE file system with the image
 	server *child.Process
 	orders io.WriteCloser
-	says   *os.File // of the server; has deadlines
+	says   *os.File // the server's stdout; supports deadlines
 	lines  *bufio.Reader
 }
 
-// Format makes an image of so many bytes at path, with an ext4 in it. options are further ones of
+// Format creates an ext4 image of size bytes at path. options are additional arguments for
 // mkfs.ext4.
 func Format(ctx context.Context, path string, size int64, options ...string) error {
 	if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, size)); err != nil {
@@ -42,8 +42,9 @@ func Format(ctx context.Context, path string, size int64, options ...string) err
 	return nil
 }
 
-// Start starts a process that has to call Serve with the empty directory view and to print "ready"
-// then, and mounts what it serves at point, with these options of ext4. Close the disk.
+// Start starts cmd, which must call Serve with the empty directory view and then print "ready".
+// Start mounts the served image at point, with the given ext4 options. The caller must close the
+// disk.
 func Start(ctx context.Context, cmd *exec.Cmd, view, point, options string) (_ *Disk, err error) {
 	d := &Disk{Point: point, view: view}
 	defer func() {
@@ -79,7 +80,7 @@ func (d *Disk) Order(format string, args ...any) error {
 	return err
 }
 
-// Expect reads a line of the process into what follows the words of the format.
+// Expect reads a line from the process and parses it according to format.
 func (d *Disk) Expect(ctx context.Context, format string, into ...any) error {
 	if err := d.says.SetReadDeadline(time.Now().Add(wait.Timeout())); err != nil {
 		return err
@@ -95,8 +96,8 @@ func (d *Disk) Expect(ctx context.Context, format string, into ...any) error {
 	return nil
 }
 
-// Close takes everything down, whatever state it is in: the process last, since the loop device
-// cannot let go of a file that nobody serves.
+// Close tears the disk down, whatever its state. It stops the process last, because the loop device
+// cannot release a file whose server is gone.
 func (d *Disk) Close() error {
 	var errs []error
 	errs = append(errs, Unmount(d.Point))
@@ -120,8 +121,8 @@ func (d *Disk) Close() error {
 	return errors.Join(errs...)
 }
 
-// Mount mounts the ext4 in the file at path by a loop device that goes when the mount does. With
-// direct, the device must hand each request to the file, past the page cache.
+// Mount mounts the ext4 image at path through a loop device that is removed on unmount. If direct
+// is set, the device must bypass the page cache.
 func Mount(path, point, options string, direct bool) error {
 	image, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -132,7 +133,7 @@ func Mount(path, point, options string, direct bool) error {
 	if err != nil {
 		return fmt.Errorf("loop device of %s: %w", path, err)
 	}
-	defer device.Close() // goes by itself when nothing is mounted from it
+	defer device.Close() // the device is removed automatically once it is unused
 	if err := unix.Mount(device.Name(), point, "ext4", unix.MS_NOATIME, options); err != nil {
 		return fmt.Errorf("mount %s: %w", path, err)
 	}
@@ -179,8 +180,7 @@ func configureFree(config *unix.LoopConfig) (*os.File, error) {
 	return device, passes(n, config.Info.Flags&unix.LO_FLAGS_DIRECT_IO != 0, device)
 }
 
-// passes fails unless the device does direct I/O where that was wanted, which the kernel may refuse
-// without a word.
+// passes returns an error if direct I/O was requested and the kernel silently refused it.
 func passes(n int, direct bool, device *os.File) error {
 	is, err := os.ReadFile(fmt.Sprintf("/sys/block/loop%d/loop/dio", n))
 	if err == nil && direct && string(is) != "1\n" {
@@ -192,8 +192,8 @@ func passes(n int, direct bool, device *os.File) error {
 	return nil
 }
 
-// Unmount takes down what is mounted at a point, if anything is. The kernel may hold it a moment
-// longer than what used it lived.
+// Unmount unmounts point if it is mounted. The mount may stay busy briefly after its last user has
+// exited.
 func Unmount(point string) error {
 	var err error
 	timeout := wait.Until(context.Background(), func() (bool, error) {

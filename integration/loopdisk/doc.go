@@ -1,7 +1,7 @@
-// Package loopdisk makes disks on which every request passes through a test: an ext4 on a loop
-// device, over the one file of a small FUSE file system that a child process serves. What that
-// process does with a request is its own business: write it down, hold it, fail it.
+// Package loopdisk provides disks whose requests a test can intercept. A disk is an ext4 file
+// system on a loop device. The device's image is the only file of a small FUSE file system, which a
+// child process serves. That process can log, block or fail each request.
 //
-// The process takes orders, one a line, on its stdin, and answers on its stdout. It touches nothing
-// below its own mount.
+// The process reads commands from stdin, one per line, and responds on stdout. It never accesses
+// files in its own mount.
 package loopdisk

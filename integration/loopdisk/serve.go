@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Kind is what is asked of an image.
+// Kind is the type of a request.
 type Kind int
 
 const (
@@ -20,7 +20,7 @@ const (
 	Write
 	// Zero writes zeros.
 	Zero
-	// Flush makes what was answered before safe.
+	// Flush makes all completed writes durable.
 	Flush
 )
 
@@ -28,11 +28,11 @@ const (
 type Request struct {
 	Kind           Kind
 	Offset, Length int64  // of the image, in bytes
-	Data           []byte // of a Write; not after the request has been answered
+	Data           []byte // the data of a Write; valid only until the request completes
 }
 
-// Hook answers a request: it calls work, which does to the image what was asked, or fails. Requests
-// come in parallel.
+// Hook handles a request. It either calls work, which applies the request to the image, or returns
+// an error. It is called concurrently.
 type Hook func(r Request, work func() error) error
 
 const (
@@ -68,7 +68,7 @@ type served struct {
 	do    Hook
 }
 
-// answer does a request.
+// answer handles a request.
 func (s *served) answer(r Request, work func() error) fuse.Status {
 	err := s.do(r, work)
 	var errno unix.Errno
@@ -108,7 +108,7 @@ func (s *served) attr(node uint64, out *fuse.Attr) {
 	}
 }
 
-// Open leaves the kernel without a cache of its own: each request of the loop device comes here.
+// Open disables the page cache, so that every request of the loop device reaches the server.
 func (s *served) Open(_ <-chan struct{}, _ *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	out.OpenFlags = fuse.FOPEN_DIRECT_IO | fuse.FOPEN_PARALLEL_DIRECT_WRITES
 	return fuse.OK
@@ -146,10 +146,10 @@ func (s *served) Fsync(<-chan struct{}, *fuse.FsyncIn) fuse.Status {
 	return s.answer(Request{Kind: Flush}, func() error { return nil })
 }
 
-// Flush is the close of a descriptor, which promises nothing.
+// Flush is called when a descriptor is closed, and guarantees nothing.
 func (s *served) Flush(<-chan struct{}, *fuse.FlushIn) fuse.Status { return fuse.OK }
 
-// Apply does to an image what a request asks, if that changes something.
+// Apply applies the request to image if the request modifies data.
 func (r Request) Apply(image *os.File) (err error) {
 	switch r.Kind {
 	case Write:

@@ -1,24 +1,27 @@
-// Package powercut shows what a power cut leaves: the real daemon serves a source on an ext4 of its
-// own, a load that behaves like a broker works on it, and the disk below stops at many moments,
-// with what was not flushed lost, kept, or kept in part.
+// Package powercut tests recovery from power loss. The real daemon serves a backing directory on a
+// dedicated ext4 file system, under a broker-like workload. The test simulates power cuts at many
+// moments, at which unflushed writes are lost, kept or partly kept.
 //
-// The disk is a loop device over one file of a small FUSE file system, which a child process serves
-// and which writes down every write and every flush, in order. At a cut it holds all requests while
-// the ledger of the load and the store are copied; the store is another machine, so it has all that
-// it has acknowledged. Afterwards, for each cut, an image is made of the disk's log: all that was
-// flushed, and of the rest some blocks of 4 KiB, chosen by a seed. The image is mounted (which
-// replays its journal), a fresh daemon serves it with the store as it was, and everything is read
-// and held against the ledger.
+// The disk is a loop device on the only file of a small FUSE file system. A child process serves
+// that file and logs every write and flush in order. At a cut, it blocks all requests while the
+// test copies the workload's ledger and the store. The store represents another machine, so it
+// keeps everything that it has acknowledged. Afterwards, the test builds an image for each cut from
+// the disk's log. The image contains all flushed writes and a seeded random selection of the other
+// 4 KiB blocks. The test mounts the image, which replays the journal, starts a new daemon with the
+// copied store, and compares every file with the ledger.
 //
-// What has to be there: the bytes of a file as of its last fsync that returned; a name, a rename
-// and an unlink whose directory was fsynced since; a name whose file was fsynced after its
-// creation, which is ext4's promise. What came later may be there or not, zeros where a size
-// arrived before its bytes; but a rename is done or not done. `tierfs check --deep` may name only
-// segments that the load had not fsynced, and no object may be in the store that nothing on the
-// disk names. Then everything that may be evicted is, and has to read as before.
+// The following must survive:
+//   - a file's contents as of its last completed fsync
+//   - a creation, rename or unlink whose directory was fsynced afterwards
+//   - the name of a file that was fsynced after its creation, which ext4 guarantees
 //
-// Other tests cut where tierfs owes a flush to the store or to its next mount, or during a restore,
-// and show that a lie is seen.
+// Later changes may or may not survive, and a file may contain zeros where its size was persisted
+// before its data. A rename must still be atomic. `tierfs check --deep` may report only segments
+// that the workload had not fsynced, and the store must contain no object that the disk does not
+// refer to. Finally, all evictable segments are evicted and must read back unchanged.
 //
-// TIERFS_SOAK=1 makes many cuts, and several images of each.
+// Other tests cut the power where tierfs must flush for the sake of the store or of the next mount,
+// or during a restore, and check that the harness detects a false durability claim.
+//
+// TIERFS_SOAK=1 makes many cuts, and several images for each.
 package powercut

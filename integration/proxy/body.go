@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// slowBody takes its turn in the proxy's bandwidth for every piece.
+// slowBody applies the proxy's bandwidth limit to each piece of a body.
 type slowBody struct {
 	io.ReadCloser
 	ctx context.Context
@@ -26,7 +26,7 @@ func (b *slowBody) Read(buf []byte) (int, error) {
 	return n, err
 }
 
-// errCut ends a body that has been cut.
+// errCut is the error of a truncated body.
 var errCut = errors.New("cut")
 
 // cutBody fails after a number of bytes.
@@ -44,13 +44,13 @@ func (b *cutBody) Read(buf []byte) (int, error) {
 	return n, err
 }
 
-// shortBody ends, without an error, before the body that it closes.
+// shortBody returns EOF before the end of the body that it wraps.
 type shortBody struct {
 	io.Reader
 	io.Closer
 }
 
-// shiftRange moves the range that an answer names, if it does, by one byte.
+// shiftRange shifts the Content-Range of a response, if there is one, by one byte.
 func shiftRange(h http.Header) {
 	var first, last, size int64
 	if n, err := fmt.Sscanf(h.Get("Content-Range"), "bytes %d-%d/%d", &first, &last, &size); n == 3 && err == nil {
@@ -58,14 +58,14 @@ func shiftRange(h http.Header) {
 	}
 }
 
-// recorder remembers the status of an answer.
+// recorder records the status of a response.
 type recorder struct {
 	http.ResponseWriter
 	status int
 }
 
 func (r *recorder) WriteHeader(status int) {
-	if status >= http.StatusOK { // others come before the answer
+	if status >= http.StatusOK { // 1xx statuses precede the final response
 		r.status = status
 	}
 	r.ResponseWriter.WriteHeader(status)

@@ -13,9 +13,9 @@ import (
 	"time"
 )
 
-// Link is a way to an HTTP server that takes time and costs next to no processor time: the kernel
-// moves the answers. So it leaves the processors to what is measured. Unlike [Proxy] it can do
-// nothing else. Its methods may be called in parallel.
+// Link forwards connections to an HTTP server and adds latency. The kernel copies the responses, so
+// a Link uses almost no CPU time and does not disturb measurements. Unlike [Proxy], it injects no
+// other faults. It is safe for concurrent use.
 type Link struct {
 	Endpoint string // http://127.0.0.1:port
 
@@ -47,7 +47,7 @@ func StartLink(upstream string) (*Link, error) {
 // Latency changes how long each request waits from now on.
 func (l *Link) Latency(d time.Duration) { l.latency.Store(int64(d)) }
 
-// Close ends all connections and waits for whatever served them.
+// Close closes all connections and waits for their goroutines.
 func (l *Link) Close() error {
 	l.cancel()
 	err := l.listener.Close()
@@ -75,7 +75,7 @@ func (l *Link) serve(client net.Conn) {
 	defer context.AfterFunc(l.ctx, func() { _ = errors.Join(client.Close(), server.Close()) })()
 	var answers sync.WaitGroup
 	answers.Go(func() {
-		_, _ = io.Copy(client, server) // how it ends shows to both sides
+		_, _ = io.Copy(client, server) // both sides see any error
 		_ = client.Close()
 	})
 	l.passRequests(server, client)
@@ -83,8 +83,8 @@ func (l *Link) serve(client net.Conn) {
 	answers.Wait()
 }
 
-// methods are those of the requests that tests and benchmarks send. A client writes a request's
-// head first, and waits for an answer before the next one.
+// methods are the HTTP methods that tests and benchmarks use. A client writes a request's header
+// first, and waits for the response before it sends the next request.
 var methods = [][]byte{[]byte("GET "), []byte("HEAD "), []byte("PUT "), []byte("POST "), []byte("DELETE ")}
 
 func (l *Link) passRequests(server io.Writer, client io.Reader) {

@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// A link passes requests and answers as they are, and each request waits once.
+// TestLink checks that a link forwards requests and responses unchanged, and delays each request
+// once.
 func TestLink(t *testing.T) {
 	body := make([]byte, 3<<20)
 	rand.Read(body)

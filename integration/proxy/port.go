@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// port is a loopback port that stays the proxy's also while nobody listens: a socket is bound to it
-// that never listens, so that connections are refused and nobody else gets it.
+// port is a loopback port that stays reserved for the proxy even without a listener. A socket that
+// never listens is bound to it, so that connections are refused and no other process gets the port.
 type port struct {
 	fd   int
 	addr string
@@ -71,7 +71,7 @@ func serve(p *port, h http.Handler, conns *sync.WaitGroup) (*server, error) {
 	s := &server{http: &http.Server{Handler: h, ReadHeaderTimeout: time.Minute}, ended: make(chan struct{})}
 	s.http.ConnState = func(_ net.Conn, state http.ConnState) {
 		switch state {
-		case http.StateNew: // said by who accepts
+		case http.StateNew: // reported by the accepting goroutine
 			conns.Add(1)
 		case http.StateClosed:
 			conns.Done()
@@ -79,16 +79,17 @@ func serve(p *port, h http.Handler, conns *sync.WaitGroup) (*server, error) {
 	}
 	go func() {
 		defer close(s.ended)
-		_ = s.http.Serve(l) // always an error; it ends by close alone
+		_ = s.http.Serve(l) // always returns an error, and only after close
 	}()
 	return s, nil
 }
 
-// close ends all connections and waits for the end of listening. A nil server is closed.
+// close closes all connections and waits for the listener to stop. It does nothing for a nil
+// server.
 func (s *server) close() {
 	if s == nil {
 		return
 	}
-	_ = s.http.Close() // of sockets: nothing is lost
+	_ = s.http.Close() // only closes sockets, so no data is lost
 	<-s.ended
 }

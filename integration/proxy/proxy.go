@@ -1,9 +1,10 @@
-// Package proxy stands between tierfs and an S3 server and fails as stores do: it refuses, hangs,
-// asks to slow down, is slow, cuts bodies, loses answers, and gives others than were asked for.
+// Package proxy is a fault-injecting proxy between tierfs and an S3 server. It can refuse
+// connections, hang, throttle, add latency, truncate bodies, drop responses and return the wrong
+// range.
 //
-// What it does is switched at run time. It keeps its port while it refuses connections, forwards a
-// request as it was signed, and counts every request by what became of it. Close leaves no
-// goroutine and no connection.
+// The mode can be changed at run time. The proxy keeps its port while it refuses connections,
+// forwards requests without invalidating their signatures, and records the outcome of every
+// request. Close leaves no goroutine or connection behind.
 package proxy
 
 import (
@@ -25,32 +26,31 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// Mode is what is done with requests.
+// Mode determines how the proxy handles requests.
 type Mode int
 
 const (
 	// Pass forwards.
 	Pass Mode = iota
-	// Refuse refuses connections, and ends those that are there.
+	// Refuse refuses new connections and closes existing ones.
 	Refuse
-	// Hang takes whole requests and answers none of them, not even when the mode changes: a
-	// connection that hangs stays so.
+	// Hang reads whole requests and never responds to them, even after the mode changes.
 	Hang
-	// SlowDown answers 503 SlowDown.
+	// SlowDown responds with 503 SlowDown.
 	SlowDown
-	// Slow forwards with a latency, and all bodies together, of both directions, share a bandwidth.
+	// Slow forwards with added latency. All bodies, in both directions, share one bandwidth limit.
 	Slow
-	// Cut ends the connection in the middle of a request's body, or of an answer's where the
-	// request has none. What is short passes whole, so that who goes on where he was gets
-	// everything in the end.
+	// Cut closes the connection in the middle of the request body, or of the response body if the
+	// request has none. Short bodies pass intact, so a client that resumes its transfer eventually
+	// gets everything.
 	Cut
-	// LostAnswer forwards and ends the connection instead of answering.
+	// LostAnswer forwards the request and closes the connection instead of responding.
 	LostAnswer
-	// OtherRange forwards and says that the bytes of an answer are those from one byte further on
-	// in the object.
+	// OtherRange forwards the request and shifts the range that the response claims to contain by
+	// one byte.
 	OtherRange
-	// ShortAnswer forwards and answers with the first half of what was asked for, as if that were
-	// all. What is short passes whole.
+	// ShortAnswer forwards the request and returns the first half of the requested bytes as a
+	// complete response. Short bodies pass intact.
 	ShortAnswer
 )
 
@@ -64,22 +64,22 @@ func (m Mode) String() string { return names[m] }
 
 // Sizes and times.
 const (
-	latency   = 200 * time.Millisecond // at first
-	bandwidth = 256 << 10              // bytes per second, at first
-	piece     = 16 << 10               // that are let through at once
-	short     = 4 << 10                // bytes that are not cut
+	latency   = 200 * time.Millisecond // initial value
+	bandwidth = 256 << 10              // initial value, in bytes per second
+	piece     = 16 << 10               // bytes forwarded at a time
+	short     = 4 << 10                // bodies up to this size are not truncated
 )
 
-// Request is one request that has ended. Connections that were refused are none.
+// Request is a finished request. Refused connections are not recorded.
 type Request struct {
 	Method, Path string
-	Mode         Mode // when it came
-	Status       int  // 0: it got no answer, or not all of it
+	Mode         Mode // the mode when the request arrived
+	Status       int  // 0 if the response was missing or incomplete
 }
 
-// Proxy forwards to one server. Its methods may be called in parallel, but for Close.
+// Proxy forwards requests to one server. Its methods, except for Close, may be called concurrently.
 type Proxy struct {
-	Endpoint string // http://127.0.0.1:port, the same for all its life
+	Endpoint string // http://127.0.0.1:port; never changes
 
 	port    *port
 	forward *httputil.ReverseProxy
@@ -98,11 +98,11 @@ type Proxy struct {
 	server  *server       // nil while connections are refused
 	done    []Request
 	now     *era
-	old     []*era // of which requests may still be under way
+	old     []*era // eras that may still have requests in flight
 }
 
-// Start starts a proxy before the server at a URL such as http://127.0.0.1:9000, in mode Pass.
-// Close it.
+// Start starts a proxy in mode Pass for the server at a URL such as http://127.0.0.1:9000. The
+// caller must close it.
 func Start(upstream string) (*Proxy, error) {
 	u, err := url.Parse(upstream)
 	if err != nil {
@@ -125,11 +125,11 @@ func Start(upstream string) (*Proxy, error) {
 	p.forward = &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(u)
-			r.Out.Host = r.In.Host // it is signed
+			r.Out.Host = r.In.Host // the signature covers the host
 		},
 		Transport: p.pool, FlushInterval: -1,
 		ModifyResponse: func(r *http.Response) error { return p.answer(r) },
-		ErrorLog:       log.New(io.Discard, "", 0), // cuts are no news
+		ErrorLog:       log.New(io.Discard, "", 0), // broken connections are expected
 		ErrorHandler:   func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) },
 	}
 	if err := p.Set(context.Background(), Pass); err != nil {
@@ -140,9 +140,9 @@ func Start(upstream string) (*Proxy, error) {
 
 // era is the time between two changes of the mode. Its fields are guarded by the proxy's mu.
 type era struct {
-	busy int           // requests of that time under way, but for those that hang
-	over bool          // no more will come
-	idle chan struct{} // closed when it is over and none is under way
+	busy int           // the era's requests in flight, except those that hang
+	over bool          // set when the mode has changed
+	idle chan struct{} // closed when the era is over and has no request in flight
 }
 
 // left is called when a request has ended or the era is over.
@@ -152,8 +152,8 @@ func (e *era) left() {
 	}
 }
 
-// Bandwidth changes how many bytes per second go through in mode Slow: 256 KiB at first, and 0 for
-// as many as there are.
+// Bandwidth sets the limit of mode Slow, in bytes per second. The default is 256 KiB, and 0 means
+// unlimited.
 func (p *Proxy) Bandwidth(bytes int) {
 	limit := rate.Limit(bytes)
 	if bytes == 0 {
@@ -162,8 +162,8 @@ func (p *Proxy) Bandwidth(bytes int) {
 	p.limiter.SetLimit(limit)
 }
 
-// Latency changes how long each request waits in mode Slow before it is forwarded: 200 ms at first.
-// It holds for requests that wait already, too.
+// Latency sets how long each request is delayed in mode Slow. The default is 200 ms. The change
+// also applies to requests that are already waiting.
 func (p *Proxy) Latency(d time.Duration) { p.change(&p.latency, d) }
 
 // Pace changes how long each connection waits in mode Slow for every 16 KiB of a body: not at all at
@@ -202,8 +202,8 @@ func (p *Proxy) wait(ctx context.Context, delay *time.Duration, part float64) bo
 // done reports whether all of the era is over.
 func (e *era) done() bool { return e.over && e.busy == 0 }
 
-// Set changes what is done with requests from now on, and returns when those that came before have
-// ended, but for what hangs: the server then sees no more of them.
+// Set changes the mode and waits until all earlier requests have finished, except those that hang.
+// Afterwards, the server receives no more of those requests.
 func (p *Proxy) Set(ctx context.Context, m Mode) error {
 	p.mu.Lock()
 	last := p.server
@@ -243,7 +243,7 @@ func (p *Proxy) listen() error {
 	return err
 }
 
-// Close ends all connections and waits for whatever served them.
+// Close closes all connections and waits for their goroutines.
 func (p *Proxy) Close() error {
 	p.cancel()
 	p.mu.Lock()
@@ -256,14 +256,15 @@ func (p *Proxy) Close() error {
 	return p.port.close()
 }
 
-// Requests are all that have ended so far, in the order of their ends.
+// Requests returns the finished requests, in order of completion.
 func (p *Proxy) Requests() []Request {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return append([]Request(nil), p.done...)
 }
 
-// Count is how many requests of a method (any: "") have ended with a status.
+// Count returns the number of finished requests with the given method and status. An empty method
+// matches all methods.
 func (p *Proxy) Count(method string, status int) int {
 	n := 0
 	for _, r := range p.Requests() {
@@ -287,7 +288,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.mu.Unlock()
 	seen := &recorder{ResponseWriter: w}
 	defer func() { p.ended(Request{r.Method, r.URL.Path, m, seen.status}, now) }()
-	defer func() { // http.ErrAbortHandler: the answer was not completed
+	defer func() { // http.ErrAbortHandler means that the response is incomplete.
 		if failure := recover(); failure != nil {
 			seen.status = 0
 			panic(failure)
@@ -311,7 +312,7 @@ func (p *Proxy) handle(w *recorder, r *http.Request, m Mode) {
 	case Hang:
 		p.hanging.Add(1)
 		defer p.hanging.Add(-1)
-		_, _ = io.Copy(io.Discard, r.Body) // how it ends does not matter: nobody is answered
+		_, _ = io.Copy(io.Discard, r.Body) // errors do not matter, because no response follows
 		select {
 		case <-r.Context().Done():
 		case <-p.ctx.Done():
@@ -320,7 +321,7 @@ func (p *Proxy) handle(w *recorder, r *http.Request, m Mode) {
 	case SlowDown:
 		w.Header().Set("Content-Type", "application/xml")
 		w.WriteHeader(http.StatusServiceUnavailable)
-		// or the client is gone
+		// This fails only if the client is gone.
 		_, _ = io.WriteString(w, "<Error><Code>SlowDown</Code><Message>Reduce your request rate.</Message></Error>")
 	case Slow:
 		if !p.wait(r.Context(), &p.latency, 1) {
@@ -342,7 +343,7 @@ func (p *Proxy) handle(w *recorder, r *http.Request, m Mode) {
 	}
 }
 
-// answer changes the body of a forwarded request's answer.
+// answer modifies the response body of a forwarded request.
 func (p *Proxy) answer(r *http.Response) error {
 	switch r.Request.Context().Value(modeKey{}) {
 	case Slow:
@@ -363,7 +364,7 @@ func (p *Proxy) answer(r *http.Response) error {
 	return nil
 }
 
-// sleep reports whether the time has passed, and nothing ended meanwhile.
+// sleep waits for d. It returns false if the request or the proxy ends first.
 func (p *Proxy) sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -22,8 +22,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const body = 100 << 10
 
-// world is a server that keeps what is put to it, a proxy before it, and a client with connections
-// of its own.
+// world consists of a server that records PUTs, a proxy in front of it, and a client with its own
+// connections.
 type world struct {
 	t      *testing.T
 	p      *Proxy
@@ -31,7 +31,7 @@ type world struct {
 
 	mu   sync.Mutex
 	kept map[string]int // bytes by path
-	gate chan struct{}  // if not nil, an answer waits for it
+	gate chan struct{}  // if not nil, responses wait for it
 }
 
 func newWorld(t *testing.T) *world {
@@ -89,7 +89,7 @@ func (w *world) set(m Mode) {
 	}
 }
 
-// send returns the status and how many bytes of the answer came.
+// send returns the status and the number of response bytes received.
 func (w *world) send(ctx context.Context, method, path string) (int, int64, error) {
 	var content io.Reader
 	if method == http.MethodPut {
@@ -113,10 +113,10 @@ func (w *world) send(ctx context.Context, method, path string) (int, int64, erro
 func TestModes(t *testing.T) {
 	for _, c := range []struct {
 		mode   Mode
-		put    int   // its status; 0: an error
+		put    int   // the PUT's status, or 0 for an error
 		keeps  bool  // the server has it
-		get    int   // its status; 0: an error
-		bytes  int64 // of the GET's answer
+		get    int   // the GET's status, or 0 for an error
+		bytes  int64 // size of the GET's response
 		counts int   // requests that ended with the GET's status
 	}{
 		{mode: Pass, put: 200, keeps: true, get: 200, bytes: body, counts: 2},
@@ -148,7 +148,7 @@ func TestModes(t *testing.T) {
 			if status, _, err := w.send(t.Context(), "PUT", "/b"); err != nil || status != 200 || !w.has("/b") {
 				t.Errorf("PUT afterwards: %d, %v", status, err)
 			}
-			w.set(Pass) // a request has ended a moment after its answer
+			w.set(Pass) // A request is recorded shortly after its response.
 			if n := len(w.in(c.mode, c.get)); n != c.counts && c.mode != Pass {
 				t.Errorf("%d requests of %v", n, w.p.Requests())
 			}
@@ -159,7 +159,7 @@ func TestModes(t *testing.T) {
 	}
 }
 
-// TestOtherRange shows that an answer names a range that is not its own.
+// TestOtherRange checks that a response claims the wrong range.
 func TestOtherRange(t *testing.T) {
 	w := newWorld(t)
 	for mode, want := range map[Mode]string{
@@ -188,7 +188,7 @@ func (w *world) in(m Mode, status int) (found []Request) {
 	return found
 }
 
-// TestHang shows that nobody is answered, before and after the mode changes.
+// TestHang checks that a request gets no response, even after the mode changes.
 func TestHang(t *testing.T) {
 	w := newWorld(t)
 	w.set(Hang)
@@ -252,8 +252,8 @@ func TestSetWaits(t *testing.T) {
 	}
 }
 
-// TestBandwidth shows that it bounds both directions together: what fits at once goes at once, and
-// the rest takes its time.
+// TestBandwidth checks that the limit applies to both directions together. The initial burst passes
+// immediately, and the rest is throttled.
 func TestBandwidth(t *testing.T) {
 	w := newWorld(t)
 	w.p.Bandwidth(1)

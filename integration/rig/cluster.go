@@ -12,9 +12,9 @@ import (
 	"github.com/tierfs/tierfs/integration/kafka"
 )
 
-// Cluster is several brokers, each with a directory, a mount, a daemon and a volume of its own,
-// over one store. Their controller is a process apart, so that whatever happens to a broker happens
-// to a broker only.
+// Cluster is a set of brokers that use one store. Each has its own directory, mount, daemon and
+// volume. The controller is a separate process, so that a fault injected into a broker affects only
+// that broker.
 type Cluster struct {
 	Nodes  []*Rig // in the order of their broker ids, which begin with 1
 	Client *kafka.Driver
@@ -26,8 +26,8 @@ type Cluster struct {
 // controllerNode is the controller's node id.
 const controllerNode = 100
 
-// NewCluster makes the directories of so many brokers and starts the client; nothing is mounted and
-// no broker runs yet. All rigs are of the same options.
+// NewCluster creates the directories of the given number of brokers and starts the client. It does
+// not mount anything or start a broker. All rigs have the same options.
 func NewCluster(brokers int, o Options) (_ *Cluster, err error) {
 	c := &Cluster{clients: o.Clients}
 	defer func() {
@@ -83,8 +83,8 @@ func (c *Cluster) Each(f func(*Rig) error) error {
 	return errors.Join(errs...)
 }
 
-// Close stops everything: the client, the nodes, and the controller last, since a broker that stops
-// asks it.
+// Close stops the client, the nodes and then the controller, which a broker contacts during its
+// shutdown.
 func (c *Cluster) Close() error {
 	var errs []error
 	if c.Client != nil {

@@ -12,14 +12,14 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// Named is what a volume's own directory says that the store has.
+// Named lists the uploads that a volume's backing directory refers to.
 type Named struct {
-	Live map[string]string // path of the record, by the upload's key without a suffix
-	Dead map[string]bool   // the same keys of tombstones and intents
+	Live map[string]string // marker paths, by the upload's key without a suffix
+	Dead map[string]bool   // keys of tombstones and intents, in the same form
 }
 
-// ReadNamed reads every record of a source as it is below the mount; the path may be a link. A name
-// is enough for an upload that is to be deleted.
+// ReadNamed reads every marker in the backing directory source, which may be a symbolic link. For
+// an upload that is pending deletion, it needs only the file name.
 func ReadNamed(source string) (Named, error) {
 	n := Named{map[string]string{}, map[string]bool{}}
 	prefixes, err := prefixes(source)
@@ -73,7 +73,7 @@ func readMarker(path string) (marker.Record, error) {
 	return rec, errors.Join(err, dir.Close())
 }
 
-// prefixes are those of the keys of each incarnation.
+// prefixes returns the key prefix of each incarnation.
 func prefixes(source string) (map[string]string, error) {
 	dir := filepath.Join(source, ".tierfs", "partitions")
 	entries, err := os.ReadDir(dir)
@@ -95,7 +95,7 @@ func prefixes(source string) (map[string]string, error) {
 	return all, nil
 }
 
-// Uploads are the keys of a store's segments without their suffixes, as far as they contain part.
+// Uploads returns the keys of the store's segments that contain part, without their suffixes.
 func (s Store) Uploads(part string) (map[string]bool, error) {
 	objects, err := s.Objects(part, "")
 	if err != nil {

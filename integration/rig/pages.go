@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// dropPages takes every log below dir out of the page cache. Pages that are dirty are written first.
+// dropPages drops every segment below dir from the page cache, after writing back its dirty pages.
 func dropPages(dir string) error {
 	return filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err == nil && e.Type().IsRegular() && strings.HasSuffix(path, ".log") {
@@ -23,7 +23,7 @@ func dropPages(dir string) error {
 	})
 }
 
-// DropFile takes a file out of the page cache. Pages that are dirty are written first.
+// DropFile drops a file from the page cache, after writing back its dirty pages.
 func DropFile(path string) error {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {

@@ -1,8 +1,8 @@
-// Package rig puts the pieces together that every test, the demo and the benchmarks need: a
-// directory, a store, tierfs over it, a broker on it, and a client.
+// Package rig assembles the setup that the tests, the demo and the benchmarks share: a directory, a
+// store, a tierfs mount, a broker and a client.
 //
-// It promises that Close leaves nothing behind, in whatever state things are: no process, no mount.
-// The directory itself belongs to the caller.
+// Close leaves no process and no mount behind, whatever the state of the rig. The caller owns the
+// directory.
 package rig
 
 import (
@@ -23,40 +23,42 @@ import (
 // Options describe a rig.
 type Options struct {
 	Install  kafka.Install
-	Clients  *kafka.Pool // where the client and the broker's JVM come from; nil: they are started for this rig
+	Clients  *kafka.Pool // provides the client and the broker's JVM; if nil, the rig starts its own
 	Root     string      // an empty directory of its own
-	Binary   string      // tierfs; "" = there is no daemon, the broker runs on the plain directory
+	Binary   string      // path of tierfs; if empty, the broker runs on the plain directory
 	Store    Store
 	Mount    string            // lines of [mount]
 	Settings string            // further TOML tables
-	Apart    bool              // mount at a point of its own instead of over the source
+	Apart    bool              // use a separate mount point instead of covering the backing directory
 	Broker   map[string]string // server properties
 	TLS      bool              // the broker has a second listener, with TLS
-	Measured bool              // full JVMs
+	Measured bool              // use JVMs with production flags
 	Heap     string            // of the broker
 }
 
-// member is a rig's place in a cluster; the zero value is a cluster of one.
+// member describes a rig's membership in a cluster. The zero value is a single-broker cluster.
 type member struct {
 	node       int
 	controller *kafka.Broker
 	client     *kafka.Driver // of the cluster
 }
 
-// Rig is a broker's data directory with everything around it. Its parts may be used directly.
+// Rig is a broker with its data directory, daemon, store and client. Its fields may be used
+// directly.
 type Rig struct {
 	Source string // the data directory
 	Daemon *daemon.Daemon
 	Broker *kafka.Broker
 	Client *kafka.Driver
 
-	below     *os.File // the source as it is below the mount
-	own       bool     // the client is not a cluster's
+	below     *os.File // the backing directory, opened before the mount covers it
+	own       bool     // set unless the client belongs to a cluster
 	clients   *kafka.Pool
 	bootstrap string // for clients
 }
 
-// New makes the directories and starts the client; nothing is mounted and no broker runs yet.
+// New creates the directories and starts the client. It does not mount anything or start the
+// broker.
 func New(o Options) (*Rig, error) { return newRig(o, member{}) }
 
 func newRig(o Options, m member) (_ *Rig, err error) {
@@ -83,7 +85,8 @@ func newRig(o Options, m member) (_ *Rig, err error) {
 			Binary: o.Binary, Dir: filepath.Join(o.Root, "tierfs"), Source: r.Source,
 			Settings: o.Store.Settings + o.Settings, Mount: o.Mount, Env: o.Store.Env,
 		}
-		// a broker that is alone has nobody to share with, and shared objects need 20 minutes to go
+		// A single broker has no replicas to share with, and shared objects take 20 minutes to be
+		// deleted.
 		if m.controller == nil {
 			options.Env = append([]string{"TIERFS_STORE_SHARE=off"}, options.Env...)
 		}
@@ -108,7 +111,7 @@ func (o Options) client() (*kafka.Driver, error) {
 	return kafka.StartDriver(o.Install, o.Root, o.Measured)
 }
 
-// giveBack ends a client, or returns it to where it came from.
+// giveBack returns a client to its pool, or closes it if there is no pool.
 func giveBack(clients *kafka.Pool, client *kafka.Driver) error {
 	if clients != nil {
 		return clients.Put(client)
@@ -148,11 +151,11 @@ func (r *Rig) Close() error {
 	return errors.Join(errs...)
 }
 
-// Below is a path to the source's own contents, also while the mount covers it.
+// Below returns a path to the backing directory that works even while the mount covers it.
 func (r *Rig) Below() string { return fmt.Sprintf("/proc/self/fd/%d/.", r.below.Fd()) }
 
-// Used is what the source takes on its disk, tierfs' own state included, but not its reserve, which
-// no segment is in.
+// Used returns the disk usage of the backing directory. It includes tierfs' own state, except for
+// the reserve, which contains no segments.
 func (r *Rig) Used() (int64, error) {
 	used, err := daemon.DiskUsage(r.Below())
 	if err != nil {
@@ -162,7 +165,7 @@ func (r *Rig) Used() (int64, error) {
 	return used - reserve, err
 }
 
-// View is the directory that the broker uses.
+// View returns the directory that the broker uses.
 func (r *Rig) View() string {
 	if r.Daemon == nil {
 		return r.Source
@@ -195,16 +198,18 @@ func (r *Rig) words(args []string) []string {
 	return append([]string{"bootstrap=" + r.bootstrap}, args...)
 }
 
-// Checkpointed waits until the broker's checkpoints on disk have followed its logs: what was
-// produced before is then below the recovery point and the high watermark, as far as its segments
-// are sealed. The broker writes them twice a second.
+// Checkpointed waits until the broker's checkpoint files have caught up with its logs. Earlier
+// records in sealed segments are then below the recovery point and the high watermark. The broker
+// writes the checkpoints twice a second.
 func (r *Rig) Checkpointed(ctx context.Context) error {
 	names := []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"}
 	errs := make([]error, len(names))
 	var all sync.WaitGroup
 	for i, name := range names {
 		all.Go(func() {
-			for range 3 { // the first one may have been under way already, the second may have met a flush under way
+			// The first write may have begun already, and the second may have overlapped with a
+			// flush.
+			for range 3 {
 				if err := replaced(ctx, filepath.Join(r.View(), name)); err != nil {
 					errs[i] = fmt.Errorf("wait for %s: %w", name, err)
 					return
@@ -216,7 +221,7 @@ func (r *Rig) Checkpointed(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// replaced waits until the file at path is another inode than now.
+// replaced waits until path refers to a different inode.
 func replaced(ctx context.Context, path string) error {
 	var before, now unix.Stat_t
 	if err := unix.Stat(path, &before); err != nil {
@@ -231,5 +236,5 @@ func replaced(ctx context.Context, path string) error {
 	})
 }
 
-// Forget drops what the kernel keeps of the files of the view, so that the next read has to ask tierfs.
+// Forget drops the broker's segments from the page cache, so that the next read reaches tierfs.
 func (r *Rig) Forget() error { return dropPages(r.View()) }

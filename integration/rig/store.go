@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Store is where a daemon tiers to.
+// Store describes the store to which a daemon uploads.
 type Store struct {
 	Name     string
 	Settings string   // the [store] tables
@@ -16,7 +16,7 @@ type Store struct {
 	Root     string   // the directory under which the store keeps an object as a file named by its key
 }
 
-// FS is the embedded store in a directory, which must exist.
+// FS returns the embedded store in dir, which must exist.
 func FS(dir string) Store {
 	return Store{
 		Name:     "fs",
@@ -26,7 +26,7 @@ func FS(dir string) Store {
 }
 
 // Objects returns the size of every object whose key contains part and ends in suffix, by key. It
-// looks at the store's own files, not through any client.
+// reads the store's files directly, without a client.
 func (s Store) Objects(part, suffix string) (map[string]int64, error) {
 	found := map[string]int64{}
 	err := filepath.WalkDir(s.Root, func(path string, e fs.DirEntry, err error) error {

@@ -26,8 +26,8 @@ func (r release) archive(version string) ([]byte, error) {
 	return zipped(plain)
 }
 
-// tarOf writes files with the directories above them. A path that ends in / is an empty directory.
-// All belong to root.
+// tarOf returns a tar archive of the files and their parent directories, all owned by root. A path
+// that ends in / is an empty directory.
 func tarOf(list []file, made time.Time) ([]byte, error) {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
@@ -68,7 +68,7 @@ func tarOf(list []file, made time.Time) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// zipped compresses without the time and name that gzip can hold.
+// zipped compresses with gzip, omitting the optional timestamp and file name.
 func zipped(plain []byte) ([]byte, error) {
 	var b bytes.Buffer
 	w := gzip.NewWriter(&b)

@@ -14,10 +14,10 @@ type file struct {
 	path string // where it is installed
 	data []byte
 	mode fs.FileMode
-	link string // what a symbolic link points to; "": it is a regular file
+	link string // target of a symbolic link; empty for a regular file
 }
 
-// places says where the kinds of files go.
+// places contains the installation directories.
 type places struct {
 	prefix string // /usr or /usr/local
 	zsh    string // directory of completions, below share
@@ -29,7 +29,7 @@ var (
 	unpacked = places{"/usr/local", "zsh/site-functions"} // by hand, perhaps over an earlier version
 )
 
-// units are the endings of systemd's units. What else lies beside them is an example.
+// units are the suffixes of systemd units. Other files in their directory are examples.
 var units = []string{".service", ".socket", ".target", ".path", ".timer", ".slice", ".mount"}
 
 // files lists what belongs into a package.
@@ -90,8 +90,8 @@ func sortFiles(list []file) {
 	slices.SortFunc(list, func(a, b file) int { return strings.Compare(a.path, b.path) })
 }
 
-// eachFile reads the regular files below a directory; name is relative to it. A directory that is
-// not there has none.
+// eachFile reads the regular files below a directory; name is relative to it. A missing directory
+// is treated as empty.
 func eachFile(dir string, f func(name string, data []byte)) error {
 	if _, err := os.Stat(dir); os.IsNotExist(err) {
 		return nil

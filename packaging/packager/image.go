@@ -129,13 +129,14 @@ func (r release) layer() ([]byte, error) {
 	return tarOf(list, r.made)
 }
 
-// authorities returns the certificates of Mozilla's list, as PEM. Those that are trusted for some
-// names only are left out: PEM cannot say that.
+// authorities returns Mozilla's root certificates as PEM. It omits those with name constraints,
+// which PEM cannot express.
 func authorities() []byte {
 	var b bytes.Buffer
 	for root := range bundle.Roots() {
 		if root.Constraint == nil {
-			_ = pem.Encode(&b, &pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate}) // into memory
+			// writing to memory cannot fail
+			_ = pem.Encode(&b, &pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate})
 		}
 	}
 	return b.Bytes()

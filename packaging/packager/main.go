@@ -1,8 +1,8 @@
-// Command packager makes the packages of tierfs for one architecture: a deb, an rpm, a tar.gz and a
+// Command packager builds the tierfs packages for one architecture: a deb, an rpm, a tar.gz and a
 // container image.
 //
-// It is a module of its own, so that tierfs does not depend on what makes packages.
-// packaging/build.sh runs it. The same files give the same packages, byte for byte.
+// It is a separate module, so that tierfs does not depend on the packaging libraries.
+// packaging/build.sh runs it. The output is reproducible byte for byte.
 package main
 
 import (
@@ -17,7 +17,7 @@ import (
 // A release is what the packages are made of.
 type release struct {
 	version string    // "1.2.3", or a pre-release such as "1.2.3-dev"
-	arch    string    // in Go's words: amd64 or arm64
+	arch    string    // GOARCH: amd64 or arm64
 	binary  string    // path of the program for that architecture
 	texts   string    // directory that `tierfs texts` has filled
 	project string    // root of tierfs' source

@@ -1,9 +1,8 @@
-// Command guest is the first process of a virtual machine that runs tests on another kernel. It
-// loads the kernel's modules, mounts what the tests need, runs the commands of its plan, and
-// switches the machine off.
+// Command guest is the init process of a virtual machine that runs tests on another kernel. It
+// loads the kernel modules, mounts the file systems that the tests need, runs the commands of its
+// plan, and powers the machine off.
 //
-// What the commands print goes to the second serial port. The kernel's own messages go to the first
-// one.
+// The commands' output goes to the second serial port, and kernel messages go to the first.
 package main
 
 import (
@@ -56,13 +55,12 @@ func main() {
 	}
 	fmt.Fprintln(out, "guest: end")
 	unix.Sync()
-	// returns only if it fails; the machine then ends by the test's time limit
+	// Reboot returns only on failure. The test's timeout then stops the machine.
 	_ = unix.Reboot(unix.LINUX_REBOOT_CMD_POWER_OFF)
 	select {}
 }
 
-// runChild runs the plan in another process, so that this one can wait for every process that has
-// lost its parent.
+// runChild runs the plan in a child process, so that this process can reap all orphans.
 func runChild(out *os.File) error {
 	child, err := os.StartProcess("/init", []string{"/init"}, &os.ProcAttr{Dir: "/", Env: os.Environ(), Files: []*os.File{nil, out, out}})
 	if err != nil {
@@ -212,11 +210,11 @@ func run(c Command, out io.Writer) int {
 	}
 	limit := time.AfterFunc(time.Duration(c.Seconds)*time.Second, func() {
 		fmt.Fprintf(out, "guest: %s has not ended after %d s\n", c.Name, c.Seconds)
-		_ = cmd.Process.Signal(unix.SIGQUIT) // a Go program says where it hangs
+		_ = cmd.Process.Signal(unix.SIGQUIT) // makes a Go program dump its stacks
 		time.Sleep(20 * time.Second)
 		_ = cmd.Process.Kill()
 	})
 	defer limit.Stop()
-	_ = cmd.Wait() // the status says it
+	_ = cmd.Wait() // the exit status reports any failure
 	return cmd.ProcessState.ExitCode()
 }
