@@ -2,8 +2,10 @@ package tier
 
 import "github.com/tierfs/tierfs/internal/source"
 
-// OnlySentBy reports whether the file is a remote segment that thread tid sends to a broker's clients, and into which nobody will write. That holds
-// until it is truncated, is opened for writing once more, or loses the segments after it: a broker appends only to its last segment.
+// OnlySentBy reports whether the file is a remote segment that thread tid sends to the broker's
+// clients, and that will not be written. A broker appends only to its last segment, so the result
+// stays valid until the file is truncated, is opened for writing again, or loses the segments after
+// it. Package fs uses it to grant attribute leases.
 func (f *File) OnlySentBy(tid uint32) bool {
 	f.mu.RLock()
 	sole := f.state == Remote && len(f.links) == 1 && f.writers.Load() == 1

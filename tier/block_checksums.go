@@ -9,8 +9,9 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// blockChecksums returns the block checksums that verify the object of a record with marker.FlagSums. If the
-// uploaded ones are missing or damaged, it rebuilds them from the segment.
+// blockChecksums returns the block checksums of an unverified segment, whose marker has
+// marker.FlagSums. If the uploaded checksums are missing or damaged, it rebuilds them from the
+// whole object.
 func (v *Volume) blockChecksums(ctx context.Context, rec marker.Record, label string) (*segment.Sums, error) {
 	stored, err := v.uploadOf(rec)
 	if err != nil {
@@ -33,7 +34,8 @@ func (v *Volume) blockChecksums(ctx context.Context, rec marker.Record, label st
 	return rebuilt, readErr
 }
 
-// withBlockChecksums describes the object of a record with marker.FlagSums.
+// withBlockChecksums makes the chunk cache verify the object of an unverified segment with its
+// block checksums.
 func (v *Volume) withBlockChecksums(o chunkcache.Object, rec marker.Record) chunkcache.Object {
 	o.Proof = func(ctx context.Context) (chunkcache.Proof, error) {
 		sums, err := v.blockChecksums(ctx, rec, o.Label)

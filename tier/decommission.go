@@ -15,12 +15,14 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Withdraw removes what the store has of the volume, and what .tierfs has of that, if tiering was ended for all topics and
-// every segment is local: without waiting for the grace. Otherwise it changes nothing and returns false. Nobody serves the
-// volume any more, and nothing but Close follows. Whatever is left after false and an error the next mount goes on with.
+// Withdraw decommissions the volume. It deletes the volume's objects from the store without a grace
+// period, and removes the state in .tierfs that refers to them. It does so only if tiering is off
+// for all topics and every segment is local. Otherwise it changes nothing and returns false. The
+// volume must no longer be served, and only Close may be called afterwards.
 //
-// True and an error mean that the source has withdrawn, but the store has objects under the volume's name that the source does not know. They stay
-// for `tierfs gc`.
+// If Withdraw returns false and an error, the next mount continues from the state that it left. If
+// it returns true and an error, the volume is decommissioned, but the store has unknown objects
+// under the volume's name. They remain for `tierfs gc`.
 func (v *Volume) Withdraw(ctx context.Context) (bool, error) {
 	tiered := func(p *Partition) bool { return p.Reason() == "" }
 	if v.opt.Store == nil || slices.ContainsFunc(v.Partitions(), tiered) || v.Complete(ctx) != nil || !v.tieringEnded() {
@@ -59,7 +61,8 @@ func (v *Volume) Withdraw(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-// tieringEnded reports whether nothing of the volume is tiered any more, and something was.
+// tieringEnded reports whether tiering was turned off, and no partition, marker or intent of the
+// volume needs the store any longer.
 func (v *Volume) tieringEnded() bool {
 	if intents, err := sys.Names(v.dirs.intents); err != nil || len(intents) > 0 {
 		return false
@@ -79,7 +82,7 @@ func (v *Volume) tieringEnded() bool {
 	return ended
 }
 
-// ignoreENOENT takes a name that is gone already for removed: a step may run twice.
+// ignoreENOENT treats the removal of a missing name as a success, because a step may run twice.
 func ignoreENOENT(err error) error {
 	if errors.Is(err, unix.ENOENT) {
 		return nil

@@ -16,11 +16,12 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// The record beside a file, N.uploaded, keeps the file's times as its own as soon
-// as a step is about to move those of the file: a crash in between does not make
-// an old segment a new one, which retention would keep.
+// Before a step changes the timestamps of a segment's inode, it copies them to the segment's marker
+// file, N.uploaded. Otherwise a crash during the step would make an old segment look new, and the
+// broker's retention would keep it.
 
-// writeUploadedMarker puts a record beside the visible name, with the times of its file.
+// writeUploadedMarker writes N.uploaded for the segment with the given visible name, and gives it
+// the segment's timestamps t.
 func writeUploadedMarker(dir int, name string, rec marker.Record, t fileTimes) error {
 	if err := marker.Write(dir, source.UploadedName(name), rec); err != nil {
 		return err
@@ -28,8 +29,8 @@ func writeUploadedMarker(dir int, name string, rec marker.Record, t fileTimes) e
 	return setMarkerTimes(dir, name, t)
 }
 
-// setMarkerTimes gives the record beside the visible name the times of its file,
-// durably.
+// setMarkerTimes durably sets the timestamps of a segment's N.uploaded. name is the segment's
+// visible name.
 func setMarkerTimes(dir int, name string, t fileTimes) error {
 	fd, err := sys.Open(dir, source.UploadedName(name), unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -42,16 +43,16 @@ func setMarkerTimes(dir int, name string, t fileTimes) error {
 	return durable.SyncFile(fd)
 }
 
-// markerTimes returns the times that the record beside the visible name keeps.
+// markerTimes returns the segment's timestamps as saved in its N.uploaded.
 func markerTimes(dir int, name string) (fileTimes, error) {
 	var st unix.Stat_t
 	err := sys.Stat(dir, source.UploadedName(name), &st)
 	return timesOf(&st), err
 }
 
-// finishInodeMarker ends what a predecessor began that was killed when it had written the
-// record into the inode: the file gets its times back, and is durable. Until then
-// the record beside it is needed.
+// finishInodeMarker completes the work of a daemon that was killed after it had written the marker
+// into a segment's inode. It restores the inode's timestamps and fsyncs the inode. N.uploaded must
+// not be removed before that.
 func finishInodeMarker(d Dir, name string) error {
 	fd, err := sys.Open(d.FD, source.RemoteName(name), unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -66,7 +67,8 @@ func finishInodeMarker(d Dir, name string) error {
 	if err != nil {
 		return err
 	}
-	// The record may be the one that has yet to get them: then it is the newer one.
+	// The crash may have come before N.uploaded got the timestamps. Its own are then the newer
+	// ones.
 	if own := timesOf(&st); saved[1].Nano() < own[1].Nano() {
 		if err := restoreTimes(fd, saved); err != nil {
 			return err
@@ -75,10 +77,9 @@ func finishInodeMarker(d Dir, name string) error {
 	return durable.SyncFile(fd)
 }
 
-// convertToMarker makes the inode of a file that is leaving, or was being filled, its
-// marker, and removes the record beside it. If the disk fails it in between, the
-// file is one that is filled by nobody. The caller holds the file's lock
-// exclusively.
+// convertToMarker truncates the inode of a file in the state Leaving or Filling, writes the marker
+// into it, and removes N.uploaded. If the disk fails after the truncation, the file is left in the
+// state Filling, with no rehydration in flight. The caller holds the file's lock exclusively.
 func (v *Volume) convertToMarker(op string, f *File, fd int) error {
 	defer v.fileChangedLocked(f)
 	if err := v.checkRemoteNames(f); err != nil {
@@ -99,14 +100,14 @@ func (v *Volume) convertToMarker(op string, f *File, fd int) error {
 		f.endTransfer()
 		return err
 	case emptied:
-		f.setState(Filling, byOperation) // neither bytes nor a record in the inode, the record beside it
+		f.setState(Filling, byOperation) // the inode has neither data nor a marker, but N.uploaded exists
 	}
 	return err
 }
 
-// checkRemoteNames makes sure that no name of the file below is the broker's own: a
-// file that can be opened as N.log must never become a marker. After a failure the
-// catalog may know less than the disk.
+// checkRemoteNames verifies on disk that every link of the file is named N.remote. A file that can
+// be opened as N.log must never become a marker, and after a failure the catalog may be out of
+// date.
 func (v *Volume) checkRemoteNames(f *File) error {
 	for _, l := range f.links {
 		dir, err := v.openDir(l.dir)
@@ -122,9 +123,9 @@ func (v *Volume) checkRemoteNames(f *File) error {
 	return nil
 }
 
-// writeInodeMarker writes the record into the file's own inode, which loses its bytes
-// and has the given times afterwards. It tells whether the bytes are gone, also
-// when it fails. The caller holds the file's lock exclusively.
+// writeInodeMarker replaces the content of a segment's inode with the marker, and sets the inode's
+// timestamps to t. emptied reports whether the data is gone, and is valid even after an error. The
+// caller holds the file's lock exclusively.
 func (v *Volume) writeInodeMarker(step string, fd int, rec marker.Record, t fileTimes) (emptied bool, err error) {
 	err = v.step(step, func() error {
 		if err := unix.Ftruncate(fd, 0); err != nil {
@@ -143,7 +144,7 @@ func (v *Volume) writeInodeMarker(step string, fd int, rec marker.Record, t file
 	return emptied, err
 }
 
-// removeUploadedMarker removes the record beside a file. The caller holds its lock.
+// removeUploadedMarker durably removes the file's N.uploaded. The caller holds the file's lock.
 func (v *Volume) removeUploadedMarker(step string, f *File) error {
 	if len(f.links) == 0 {
 		return nil
@@ -156,16 +157,17 @@ func (v *Volume) removeUploadedMarker(step string, f *File) error {
 	return v.step(step, func() error { return durable.Unlink(dir, source.UploadedName(f.transferInfo().markerLink.name)) })
 }
 
-// A swap is a system call that changes a segment's name below, N.log to N.remote
-// or back, behind the kernel's back. Lookups try one name after the other and must
-// not miss a file that is swapped in between; they take no lock, but look again.
-// Listings do (see [Volume.Unswapped]): one must not see a file under both of its
-// names, or under none.
+// swaps synchronizes swaps with lookups and listings. A swap is a rename of a backing file from
+// N.log to N.remote or back, of which the kernel knows nothing.
+//
+// A lookup tries one name after the other, and must not miss a file that is swapped in between. It
+// takes no lock, and retries if a swap has begun. A listing takes a lock (see [Volume.Unswapped]),
+// because it must not see a file under both names or under neither.
 type swaps struct {
-	begun atomic.Int64 // counted before the system call
+	begun atomic.Int64 // number of swaps, incremented before the system call
 
-	// listing is held shared by each listing and exclusively by each swap, one lock
-	// for many directories: they meet only where they share it.
+	// listing is a striped lock over all directories. A listing holds its directory's stripe in
+	// shared mode, and a swap holds it exclusively.
 	listing [64]sync.RWMutex
 	seed    maphash.Seed
 }
@@ -176,8 +178,8 @@ func (s *swaps) lock(dir handle.Handle) *sync.RWMutex {
 	return &s.listing[maphash.String(s.seed, dir.Bytes)%uint64(len(s.listing))]
 }
 
-// swap runs the system call that swaps a name of the directory. The caller holds
-// the lock of the file, so that there is one swap of it at a time.
+// swap runs rename, which swaps a name in the directory. The caller holds the file's lock, so that
+// only one swap of the file runs at a time.
 func (v *Volume) swap(dir handle.Handle, rename func() error) error {
 	mu := v.swaps.lock(dir)
 	mu.Lock()
@@ -186,10 +188,12 @@ func (v *Volume) swap(dir handle.Handle, rename func() error) error {
 	return rename()
 }
 
-// Unswapped runs read, which lists the directory that is open as dir, while no segment's
-// name below changes there: it sees each of them once. read has to open the directory
-// itself: on btrfs a descriptor lists no name that was made after it was opened. read
-// must be quick, because evictions wait for it.
+// Unswapped calls read, which lists the directory that is open as dir. No backing file in that
+// directory is renamed between N.log and N.remote during the call, so read sees each segment
+// exactly once.
+//
+// read must open the directory itself, because on btrfs a descriptor does not list names that were
+// created after it was opened. read must be quick, because evictions wait for it.
 func (v *Volume) Unswapped(dir int, read func() error) error {
 	h, err := handle.At(dir, "")
 	if err != nil {
@@ -205,12 +209,12 @@ func (v *Volume) withoutSwaps(dir handle.Handle, read func() error) error {
 	return read()
 }
 
-// fileTimes are a file's times of access and modification.
+// fileTimes is a file's access time and modification time.
 type fileTimes [2]unix.Timespec
 
 func timesOf(st *unix.Stat_t) fileTimes { return fileTimes{st.Atim, st.Mtim} }
 
-// restoreTimes restores the times of an open file.
+// restoreTimes sets the timestamps of an open file.
 func restoreTimes(fd int, t fileTimes) error {
 	return sys.PathError("utimes", "", sys.Retry(func() error {
 		return unix.UtimesNanoAt(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", fd), t[:], 0)

@@ -18,38 +18,38 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// A Source is where the bytes of one READ come from. A local source holds the
-// file's lock shared until Release, so that an eviction waits for it; a remote one
-// holds nothing: objects do not change.
+// A Source is the location of the data for one READ request. A local source holds the file's lock
+// in shared mode until Release, so that an eviction waits for the read. A remote source holds no
+// lock, because objects are immutable.
 type Source struct {
 	f     *File
 	local bool
 	rec   marker.Record
-	from  marker.Record // the upload that is read: that of rec, or another copy
+	from  marker.Record // the upload to read: the one in rec, or another copy
 	sidecarLocation
 	err error
 }
 
-// sidecarLocation is the name that the files beside a remote segment go by.
+// A sidecarLocation is the link of a remote segment next to which its sidecar files are found.
 type sidecarLocation struct {
 	link link
-	ok   bool // there is one, and what stands beside it is to be believed
+	ok   bool // set if the segment has a link, and its sidecar files may be used
 }
 
-// matches reports whether the files beside the name are those of the record: a
-// segment that was given another start has another's index beside it, or none.
+// matches reports whether the sidecar files at this location belong to the marker's upload. A
+// segment that was renamed to another base offset has no index next to it, or that of another
+// segment.
 func (b sidecarLocation) matches(rec marker.Record) bool {
 	start, _, ok := segment.ParseStem(b.link.name)
 	return b.ok && ok && start == rec.Start
 }
 
-// trustsSidecars reports whether what stands beside a name of the file is to be used for its
-// record.
+// trustsSidecars reports whether reads of the upload rec may use the local sidecar files at b.
 func (f *File) trustsSidecars(b sidecarLocation, rec marker.Record) bool {
 	return b.matches(rec) && f.ensureUse().suspectIndex.Load() != uint64(rec.UploadID)
 }
 
-// Source gives the source for one READ. Release it.
+// Source returns the source for one READ request. The caller must release it.
 func (f *File) Source() Source {
 	f.mu.RLock()
 	if f.state == Local || f.state == Uploaded {
@@ -66,10 +66,10 @@ func (f *File) Source() Source {
 
 func quarantined(why string) error { return fmt.Errorf("%w: %s", ErrQuarantined, why) }
 
-// Local reports whether the bytes are in the inode itself.
+// Local reports whether the data is in the backing file.
 func (s Source) Local() bool { return s.local }
 
-// Size is the size of a remote segment in bytes.
+// Size returns the size of a remote segment in bytes.
 func (s Source) Size() int64 { return s.rec.Size }
 
 // Release ends the use of the source.
@@ -79,9 +79,9 @@ func (s Source) Release() {
 	}
 }
 
-// ReadAt reads a remote segment as io.ReaderAt does: all of p, or less together
-// with io.EOF at the segment's end. Otherwise it fails whole: with
-// [ErrUnavailable] when the store did not give the bytes in time.
+// ReadAt reads a remote segment, like io.ReaderAt. It fills all of p, or returns fewer bytes and
+// io.EOF at the end of the segment. After any other error it returns no data. The error is
+// [ErrUnavailable] if the store did not deliver the data in time.
 func (s Source) ReadAt(ctx context.Context, p []byte, off int64) (int, error) {
 	if s.err != nil {
 		return 0, s.err
@@ -104,7 +104,8 @@ func (s Source) ReadAt(ctx context.Context, p []byte, off int64) (int, error) {
 	return len(p), eof
 }
 
-// readUpload reads from one upload: with the local index, and then with the uploaded one.
+// readUpload reads from one upload. It uses the local index, and retries with the uploaded index if
+// the data fails verification.
 func (s Source) readUpload(ctx context.Context, from marker.Record, p []byte, off int64) error {
 	s.from, s.ok = from, s.f.trustsSidecars(s.sidecarLocation, from)
 	err := s.read(ctx, p, off)
@@ -127,20 +128,23 @@ func (s *Source) read(ctx context.Context, p []byte, off int64) error {
 	})
 }
 
-// A remoteObject is what reads of a remote segment are about, made once for all of them.
+// A remoteObject describes a remote segment for the chunk cache and for package coldread. It is
+// built once and reused by all reads.
 type remoteObject struct {
 	chunkcache.Object
 	f   *File
 	rec marker.Record
 	sidecarLocation
-	partition *Partition                         // nil: places in others are not foreseen
-	predict   func(off int64) []chunkcache.Place // alike; nil as partition
-	backfill  func() bool                        // isBackfill, as a value that no read has to make
-	inode     func() uint64                      // inodeNumber, likewise
-	readLocal func(b []byte, off int64) bool     // fills b from what is still on the disk, if all of it is; nil: nothing is
+	partition *Partition                         // nil if nothing is prefetched in other partitions
+	predict   func(off int64) []chunkcache.Place // prefetchTargets; nil if partition is nil
+	backfill  func() bool                        // isBackfill, bound once so that reads do not allocate
+	inode     func() uint64                      // inodeNumber, bound once for the same reason
+	// readLocal fills b from the start file, if that has the whole range. It is nil if the segment
+	// has no start file.
+	readLocal func(b []byte, off int64) bool
 }
 
-// remoteObject returns the file's remoteObject.
+// remoteObject returns the file's remoteObject, and builds it if the cached one is out of date.
 func (s *Source) remoteObject() (*remoteObject, error) {
 	if r := s.f.ensureUse().object.Load(); r != nil && r.rec == s.from && r.sidecarLocation == s.sidecarLocation {
 		return r, nil
@@ -162,13 +166,14 @@ func (s *Source) remoteObject() (*remoteObject, error) {
 			r.predict = r.prefetchTargets
 		}
 	}
-	if s.f.v.Broker() != nil { // else its bytes could be checked later
+	if s.f.v.Broker() != nil { // otherwise a later read may know the layout and verify the data
 		s.f.ensureUse().object.Store(r)
 	}
 	return r, nil
 }
 
-// inodeNumber returns the number of the backing file, which the mount shows too, or 0.
+// inodeNumber returns the inode number of the backing file, which the mount reports too. It returns
+// 0 after an error.
 func (f *File) inodeNumber() uint64 {
 	fd, err := f.open(unix.O_PATH)
 	if err != nil {
@@ -180,15 +185,15 @@ func (f *File) inodeNumber() uint64 {
 	return st.Ino
 }
 
-// useUploadedIndex falls back from the local index to the uploaded one, if that is intact. A corrupt index
-// gives wrong batch boundaries, and intact data then fails its checksums.
+// useUploadedIndex falls back from the local index to the uploaded one, if that is intact. A
+// corrupt index gives wrong batch boundaries, and intact data then fails its checksums.
 func (s *Source) useUploadedIndex(ctx context.Context, reader waitingRead, why error) bool {
 	v := s.f.v
 	partition, err := v.registry.Lookup(s.from)
 	if err != nil || s.from.IndexSize == 0 {
 		return false
 	}
-	intact, from := false, s.from // a copy keeps s on the stack of every read
+	intact, from := false, s.from // copying the field keeps s from escaping to the heap on every read
 	_ = reader.runRequest(ctx, func(ctx context.Context) { intact, _ = remote.Of(partition, from).VerifyIndex(ctx, v.opt.Store) })
 	if !intact { // after an error, the next read tries again
 		return false
@@ -202,7 +207,7 @@ func (s *Source) useUploadedIndex(ctx context.Context, reader waitingRead, why e
 	return true
 }
 
-// uploadOf returns the upload that a record names.
+// uploadOf returns the upload that a marker refers to.
 func (v *Volume) uploadOf(rec marker.Record) (remote.Segment, error) {
 	partition, err := v.registry.Lookup(rec)
 	if err != nil {
@@ -216,7 +221,7 @@ func (v *Volume) remoteCache(label string) remote.Cache {
 	return remote.Cache{Chunks: v.opt.Cache, Store: v.opt.Store, Label: label}
 }
 
-// cacheObject describes a record's object for the cache.
+// cacheObject describes a marker's object for the chunk cache, including how to verify its data.
 func (v *Volume) cacheObject(rec marker.Record, b sidecarLocation) (chunkcache.Object, error) {
 	stored, err := v.uploadOf(rec)
 	if err != nil {
@@ -236,7 +241,7 @@ func (v *Volume) cacheObject(rec marker.Record, b sidecarLocation) (chunkcache.O
 	return o, nil
 }
 
-// topicOf names the topic of a directory, for the metrics.
+// topicOf returns the topic of a partition directory, as a label for metrics.
 func (v *Volume) topicOf(dir handle.Handle) string {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
@@ -246,13 +251,12 @@ func (v *Volume) topicOf(dir handle.Handle) string {
 	return ""
 }
 
-// boundaries returns the batch starts of a remote segment: from the index beside
-// it, or from the index object when that is missing, damaged, or not the one that
-// was uploaded. The cache keeps that object like any other, so that a restart asks
-// the store for nothing.
+// boundaries returns the batch positions of a remote segment. It uses the local index, or the
+// uploaded index if the local one is missing, damaged or different. The chunk cache stores the
+// uploaded index like any other object, so a restart needs no request to the store.
 func (v *Volume) boundaries(ctx context.Context, rec marker.Record, b sidecarLocation, format segment.Format) ([]int64, error) {
 	if rec.IndexSize == 0 {
-		return nil, nil // there was none that fits
+		return nil, nil // the segment had no valid index when it was uploaded
 	}
 	suffix := v.Broker().IndexSuffix()
 	var local error = unix.ENOENT
@@ -286,7 +290,7 @@ func (v *Volume) boundaries(ctx context.Context, rec marker.Record, b sidecarLoc
 	}
 	starts, err := segment.Boundaries(raw, rec.Size, format)
 	if err != nil {
-		v.opt.Cache.Drop(stored.IndexKey()) // nothing else would find out that it is bad
+		v.opt.Cache.Drop(stored.IndexKey()) // no other check would evict the corrupt copy
 	}
 	return starts, err
 }

@@ -66,7 +66,7 @@ func (f *File) blockPartitions(u *deletion.Usage) {
 	}
 }
 
-// uncache forgets what the cache has of an upload.
+// uncache drops an upload's objects from the chunk cache.
 func (v *Volume) uncache(rec marker.Record) {
 	if v.opt.Cache == nil {
 		return
@@ -80,16 +80,16 @@ func (v *Volume) uncache(rec marker.Record) {
 	}
 }
 
-// forgetIncarnations removes those of the registry's entries whose partitions are
-// gone and of which no record is left, and returns these.
+// forgetIncarnations removes the given incarnations from the registry if their partitions are gone
+// and no intent, marker or tombstone refers to them. It returns the incarnations that it removed.
 func (v *Volume) forgetIncarnations(of []marker.Incarnation) (gone []marker.Incarnation) {
 	v.registry.Lock()
 	defer v.registry.Unlock()
 	if of = v.unusedIncarnations(of); len(of) == 0 {
 		return nil
 	}
-	// In this order no record is missed on its way: an intent becomes a record or a
-	// tombstone, a record a tombstone.
+	// Read the intents, the catalog and the tombstones in this order, which misses no upload that
+	// changes state meanwhile. An intent becomes a marker or a tombstone, and a marker a tombstone.
 	used := map[marker.Incarnation]bool{}
 	if err := addIncarnations(used, v.dirs.intents); err != nil {
 		return nil
@@ -115,7 +115,7 @@ func (v *Volume) forgetIncarnations(of []marker.Incarnation) (gone []marker.Inca
 	return gone
 }
 
-// addIncarnations adds the incarnations of the intents or tombstones of a directory.
+// addIncarnations adds the incarnations of all intents or tombstones in dir to the set.
 func addIncarnations(to map[marker.Incarnation]bool, dir int) error {
 	names, err := sys.Names(dir)
 	for _, name := range names {
@@ -126,8 +126,8 @@ func addIncarnations(to map[marker.Incarnation]bool, dir int) error {
 	return err
 }
 
-// unusedIncarnations leaves out the incarnations that a partition or a tombstone has, or may
-// have.
+// unusedIncarnations filters out the incarnations that a partition or a tombstone uses. It returns
+// nil if the incarnation of any partition is unknown.
 func (v *Volume) unusedIncarnations(of []marker.Incarnation) []marker.Incarnation {
 	// The queue is read under v.mu. Otherwise a partition could turn its last marker into a
 	// tombstone and be removed between the two reads.

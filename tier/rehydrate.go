@@ -18,13 +18,13 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// storeError is a failure of the store, told from one of the disk below: the causes
-// of both may be the same system errors.
+// storeError wraps an error of the store. It tells such errors from those of the local disk, which
+// can have the same errno.
 type storeError struct{ error }
 
 func (e *storeError) Unwrap() error { return e.error }
 
-// storeReader marks the failures of an object's body.
+// storeReader wraps the read errors of an object's body in a storeError.
 type storeReader struct{ r io.Reader }
 
 func (s storeReader) Read(p []byte) (int, error) {
@@ -35,26 +35,29 @@ func (s storeReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// A fill is one rehydration at work. Whoever takes a file's fill away may change
-// the inode at once: its writes have ended.
+// A rehydration is one download of a segment into its inode. Each write checks, under the file's
+// lock, that the rehydration is still the file's current one. A caller that detaches it from the
+// file may therefore change the inode immediately.
 type rehydration struct {
 	f      *File
 	fd     int
 	rec    marker.Record
 	off    int64
-	cancel context.CancelFunc // ends the download
-	pace   Pace               // nil: somebody waits for the bytes
-	// flushed is up to where the bytes are known to be on the disk; only with a pace.
+	cancel context.CancelFunc // cancels the download
+	pace   Pace               // nil if a request is waiting for the data
+	// flushed is the offset up to which the data is known to be on disk. It advances only if pace
+	// is set.
 	flushed int64
-	// resumed: another fill, or an eviction, stopped half way; its bytes may be whole.
+	// resumed is set if an earlier rehydration or eviction was interrupted. The inode may then have
+	// all the data already.
 	resumed bool
 }
 
-// errSuperseded ends a fill whose bytes nobody needs any more. It does not leave
-// the package.
+// errSuperseded ends a rehydration whose data is no longer needed. It is never returned from the
+// package.
 var errSuperseded = errors.New("the rehydration is no longer needed")
 
-// Write appends to what the fill has written into the inode.
+// Write appends p to the data that the rehydration has written into the inode.
 func (w *rehydration) Write(p []byte) (int, error) {
 	n, err := w.write(p)
 	if err == nil && w.pace != nil {
@@ -74,7 +77,8 @@ func (w *rehydration) write(p []byte) (int, error) {
 	return n, err
 }
 
-// cancelRehydration takes the fill away. The caller holds the file's lock exclusively.
+// cancelRehydration cancels the file's rehydration, if there is one, and detaches it from the file.
+// The caller holds the file's lock exclusively.
 func (f *File) cancelRehydration() {
 	if f.transferInfo().rehydration != nil {
 		f.transferInfo().rehydration.cancel()
@@ -82,14 +86,14 @@ func (f *File) cancelRehydration() {
 	}
 }
 
-// Rehydrate brings a remote segment back as a local file, after which it is
-// uploaded: both copies are there. It verifies every byte against the record. When
-// it fails, the segment is remote as before. One runs at a time for each file; a
-// truncation to 0 ends it early. For one that was unlinked meanwhile, and that nobody
-// has open, it may fail with a [*Refused].
+// Rehydrate downloads a remote segment into its backing file, and verifies all of the data against
+// the marker. The segment is then in the state Uploaded. After a failure it is remote as before.
+//
+// Only one rehydration of a file runs at a time, and a truncation to zero ends it early. Rehydrate
+// may fail with a [*Refused] if the file was unlinked in the meantime and is not open.
 func (v *Volume) Rehydrate(ctx context.Context, f *File) error { return v.rehydrate(ctx, f, nil) }
 
-// rehydrate is Rehydrate at the pace of somebody who is in no hurry; nil: as fast as it can.
+// rehydrate is Rehydrate with a rate limit. If pace is nil, it runs at full speed.
 func (v *Volume) rehydrate(ctx context.Context, f *File, pace Pace) error {
 	sem := *loadOrInit(&f.ensureUse().rehydrationSlot, func() *chan struct{} { c := make(chan struct{}, 1); return &c })
 	select {
@@ -113,7 +117,7 @@ func (v *Volume) rehydrate(ctx context.Context, f *File, pace Pace) error {
 	w.pace = pace
 	err = v.download(ctx, w)
 	if _, ofStore := errors.AsType[*storeError](err); errors.Is(err, unix.ENOSPC) && !ofStore {
-		err = &reserve.Large{Err: err} // somebody else has taken it
+		err = &reserve.Large{Err: err} // another writer has taken the free space
 	}
 	if err == nil {
 		err = v.point("rehydrate:fsync", func() error { return sys.PathError("fsync", "", unix.Fsync(fd)) })
@@ -124,7 +128,8 @@ func (v *Volume) rehydrate(ctx context.Context, f *File, pace Pace) error {
 	return err
 }
 
-// beginRehydration starts a fill; nil: there is nothing to fill.
+// beginRehydration puts the file into the state Filling and attaches a new rehydration to it. It
+// returns nil if the inode already has the data.
 func (v *Volume) beginRehydration(f *File, fd int, cancel context.CancelFunc) (*rehydration, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -132,9 +137,9 @@ func (v *Volume) beginRehydration(f *File, fd int, cancel context.CancelFunc) (*
 	switch f.state {
 	case Quarantined:
 		return nil, quarantined(f.transferInfo().quarantineReason)
-	case Filling: // one that failed and could not be undone, or a predecessor's
+	case Filling: // a step has failed and could not be undone, or a previous daemon was interrupted
 	case Remote:
-		if err := reserve.RoomFor(fd, f.rec.Size); err != nil { // before they are fetched
+		if err := reserve.RoomFor(fd, f.rec.Size); err != nil { // check before anything is downloaded
 			return nil, fmt.Errorf("rehydrate a segment: %w", err)
 		}
 		if err := v.copyMarkerOut("rehydrate:record", f, fd); err != nil {
@@ -147,8 +152,9 @@ func (v *Volume) beginRehydration(f *File, fd int, cancel context.CancelFunc) (*
 	return f.transferInfo().rehydration, nil
 }
 
-// copyMarkerOut puts the record of a remote file beside it, because its own inode is
-// about to be overwritten. The caller holds the file's lock exclusively.
+// copyMarkerOut saves the marker of a remote file outside of the file's inode, which is about to be
+// overwritten, and sets the state Filling. The copy is N.uploaded, or the tombstone if the file is
+// unlinked. The caller holds the file's lock exclusively.
 func (v *Volume) copyMarkerOut(step string, f *File, fd int) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
@@ -173,8 +179,8 @@ func (v *Volume) copyMarkerOut(step string, f *File, fd int) error {
 	return nil
 }
 
-// download writes the object's bytes into the file and proves them. It needs no store
-// if they are there.
+// download writes the segment's data into the inode and verifies it. It does not need the store if
+// the inode already has the data.
 func (v *Volume) download(ctx context.Context, w *rehydration) error {
 	if w.resumed {
 		if whole, err := matchesMarker(ctx, w.fd, w.rec); err == nil && whole {
@@ -189,10 +195,10 @@ func (v *Volume) download(ctx context.Context, w *rehydration) error {
 	})
 }
 
-// errDigest means that a downloaded object does not have the digest of its record.
+// errDigest means that a downloaded object does not have the digest that its marker records.
 var errDigest = errors.New("does not match the digest in its marker")
 
-// downloadUpload fills the file from one upload of its segment.
+// downloadUpload downloads and verifies the segment from one specific upload.
 func (v *Volume) downloadUpload(ctx context.Context, w *rehydration, from marker.Record) error {
 	stored, err := v.uploadOf(from)
 	if err != nil {
@@ -209,8 +215,8 @@ func (v *Volume) downloadUpload(ctx context.Context, w *rehydration, from marker
 	return w.trimAndRestoreTimes()
 }
 
-// copyObject copies the object. Where it breaks off it goes on from there, as often
-// as it must, unless a try brings nothing at all.
+// copyObject copies the object to the writer. It resumes an interrupted download as often as
+// necessary, but gives up after an attempt that transfers no data.
 func (v *Volume) copyObject(ctx context.Context, w *rehydration, stored remote.Segment, to io.Writer) error {
 	key, from, buf := stored.Key(), stored.Reader(v.opt.Store), make([]byte, 1<<20)
 	for {
@@ -224,16 +230,16 @@ func (v *Volume) copyObject(ctx context.Context, w *rehydration, stored remote.S
 	}
 }
 
-// downloadBaseTimeout is how long a try of a transfer may take beside what its bytes need at
-// minDownloadRate bytes a second.
+// The timeout of one download attempt is downloadBaseTimeout plus the time that the remaining data
+// takes at minDownloadRate, in bytes per second.
 const (
 	downloadBaseTimeout = 90 * time.Second
 	minDownloadRate     = 1 << 20
 )
 
-// copyRest copies what of the object is missing. Its limit is no deadline of the
-// context: a store that does not get on gives up by a limit of its own, which is
-// shorter.
+// copyRest makes one attempt to copy the remainder of the object. The timeout cancels the context
+// and is not its deadline, so that the store still applies its own shorter timeout to a request
+// that stalls.
 func (w *rehydration) copyRest(ctx context.Context, key string, from *remote.Reader, to io.Writer, buf []byte) error {
 	rest := w.rec.Size - w.off
 	limit := downloadBaseTimeout + time.Duration(float64(rest)/minDownloadRate*float64(time.Second))
@@ -254,8 +260,8 @@ func (w *rehydration) copyRest(ctx context.Context, key string, from *remote.Rea
 	return err
 }
 
-// trimAndRestoreTimes ends the inode where the segment does: a marker may be longer. It puts the
-// file's times back.
+// trimAndRestoreTimes truncates the inode to the segment's size, because the marker may have been
+// longer than the segment. It then restores the file's timestamps.
 func (w *rehydration) trimAndRestoreTimes() error {
 	w.f.mu.RLock()
 	defer w.f.mu.RUnlock()
@@ -268,24 +274,24 @@ func (w *rehydration) trimAndRestoreTimes() error {
 	return restoreTimes(w.fd, w.f.transferInfo().times)
 }
 
-// endRehydration makes the filled inode the segment's local file again, or a marker if
-// the fill failed.
+// endRehydration renames the rehydrated inode back to N.log. If failed is not nil, it turns the
+// inode into a marker again.
 func (v *Volume) endRehydration(w *rehydration, failed error) error {
 	f := w.f
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.transferInfo().rehydration != w { // overtaken by who needs no bytes
+	if f.transferInfo().rehydration != w { // superseded by an operation that needs no data
 		return nil
 	}
 	f.ensureTransfer().rehydration = nil
 	if failed != nil {
 		if errors.Is(failed, objstore.ErrNotFound) && len(f.links) == 0 && f.opens.Load() == 0 {
-			failed = refuse(ReasonGone) // the object went with its segment
+			failed = refuse(ReasonGone) // the object was deleted along with its segment
 		}
 		return errors.Join(failed, v.convertToMarker("rehydrate", f, w.fd))
 	}
 	err := v.restoreLocalNames("rehydrate:name", f, Uploaded, byOperation)
-	if err == nil && len(f.links) == 0 { // its tombstone is there
+	if err == nil && len(f.links) == 0 { // the tombstone already exists
 		v.unlinked.makeLocal(f)
 	}
 	return err

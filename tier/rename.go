@@ -12,13 +12,16 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// Rename is renameat2 for the broker. A segment's start file goes with it, and its marker after it:
-// a crash between costs a second upload, no more. A segment may be given another
-// start; its object keeps the one it was uploaded under. What the new name led to before
-// is unlinked as by [Volume.Unlink]. RENAME_EXCHANGE is refused with EINVAL where a
-// remote file and anything else are to change places: below that is no single step.
-// EXDEV, for which mv copies, says that what is tiered cannot have the new name.
-// It never waits for the store.
+// Rename implements renameat2(2) for the broker. It never waits for the store.
+//
+// A segment's start file is renamed with the segment, and its N.uploaded afterwards. A crash
+// between the renames only causes a second upload. The new name may have a different base offset,
+// but the object keeps the base offset under which it was uploaded. A file that the rename replaces
+// is unlinked as by [Volume.Unlink].
+//
+// RENAME_EXCHANGE of a remote file with any other kind of file fails with EINVAL, because it would
+// not be atomic in the backing directory. EXDEV means that a tiered file or directory cannot have
+// the new name; mv(1) then falls back to copying.
 func (v *Volume) Rename(od Dir, oldName string, nd Dir, newName string, flags uint32) error {
 	if v.Reserves(nd, newName) {
 		return unix.EPERM
@@ -38,7 +41,8 @@ func (v *Volume) Rename(od Dir, oldName string, nd Dir, newName string, flags ui
 	return err
 }
 
-// scanForRename makes sure that both directories are read, and what is below the names if these are directories.
+// scanForRename ensures that both parent directories are scanned. If a name refers to a directory,
+// the whole tree under it is scanned too.
 func (v *Volume) scanForRename(from, to nameIn) error {
 	for _, n := range []nameIn{from, to} {
 		if err := v.scanner.ensureDir(n.dir); err != nil {
@@ -74,13 +78,13 @@ func (v *Volume) rename(from, to nameIn, flags uint32) error {
 	case dst != nil && dst.backingEntry.dir():
 		return unix.EISDIR
 	case dst != nil && src.file != nil && dst.file == src.file:
-		return nil // two names of one inode: POSIX has nothing to do
+		return nil // POSIX requires a no-op for two links of the same inode
 	}
 	return v.renameFile(src, dst, to, flags)
 }
 
-// lockPair locks the files of both names, in the order of their handles. dst is
-// nil when the new name is free.
+// lockPair locks the files of both names, in the order of their handles. dst is nil if the new name
+// does not exist.
 func (v *Volume) lockPair(from, to nameIn) (src, dst *lockedName, err error) {
 	for {
 		_, oldHandle, err := v.resolve(from.dir, from.name)
@@ -115,7 +119,7 @@ func (v *Volume) lockPair(from, to nameIn) (src, dst *lockedName, err error) {
 		if err == nil && src.isInode(oldHandle) && dst.isInode(newHandle) {
 			return src, dst, nil
 		}
-		// A name changed in between: the order may be wrong now.
+		// A name has changed in the meantime, so the lock order may be wrong. Start over.
 		for _, l := range []*lockedName{src, dst} {
 			if l != nil {
 				l.unlock()
@@ -140,8 +144,8 @@ func (v *Volume) lockSame(from, to nameIn) (src, dst *lockedName, err error) {
 	return src, &lockedName{dir: to.dir, name: to.name, backingEntry: e, file: src.file}, nil
 }
 
-// isInode reports whether a lock is of the inode; anything but a regular file has no
-// lock, and so is what it was.
+// isInode reports whether the locked file is the inode h. It is always true for a name that is not
+// a regular file, because no lock is taken for such a name.
 func (l *lockedName) isInode(h handle.Handle) bool { return l.file == nil || l.file.handle == h }
 
 func handleLess(a, b handle.Handle) bool {
@@ -165,7 +169,8 @@ func (v *Volume) renameDir(src, dst *lockedName, to nameIn, flags uint32) error 
 			return err
 		}
 	}
-	if source.HiddenPath(join(newPath, to.name)) && v.hasUploadsUnder(join(oldPath, src.name)) { // ensureTree has read all of it
+	// ensureTree has scanned the whole tree
+	if source.HiddenPath(join(newPath, to.name)) && v.hasUploadsUnder(join(oldPath, src.name)) {
 		return unix.EXDEV
 	}
 	err = v.step("rename:dir", func() error { return sys.Rename(src.dir.FD, src.name, to.dir.FD, to.name, uint(flags)) })
@@ -233,7 +238,8 @@ func (v *Volume) renameFile(src, dst *lockedName, to nameIn, flags uint32) error
 	return nil
 }
 
-// renameSpecial renames what is no regular file; the target may be one.
+// renameSpecial renames a file that is neither regular nor a directory, such as a symbolic link.
+// The file that it replaces may be regular.
 func (v *Volume) renameSpecial(src, dst *lockedName, to nameIn, flags uint32) error {
 	if err := v.beginReplace(dst, to.name); err != nil {
 		return internalError(err)
@@ -246,14 +252,14 @@ func (v *Volume) renameSpecial(src, dst *lockedName, to nameIn, flags uint32) er
 	return nil
 }
 
-// moveUploadedMarker lets the record follow its file. If it cannot, the segment counts as
-// not uploaded, and the record left behind becomes a tombstone.
+// moveUploadedMarker renames N.uploaded after its segment was renamed. If that fails, the segment
+// becomes local and its upload gets a tombstone.
 func (v *Volume) moveUploadedMarker(src *lockedName, to nameIn) {
 	f := src.file
 	old := source.UploadedName(src.name)
 	if f.state == Filling {
 		if v.syncDirOrWarn(to.dir) && (to.dir.Handle == src.dir.Handle || v.syncDirOrWarn(src.dir)) {
-			v.removeLeftover(src.dir.FD, old) // its copy stands at the new place already
+			v.removeLeftover(src.dir.FD, old) // the new name already has a copy of the marker
 		}
 		return
 	}
@@ -272,7 +278,7 @@ func (v *Volume) moveUploadedMarker(src *lockedName, to nameIn) {
 	f.endTransfer()
 }
 
-// copyUploadedMarker puts a record beside the place where its file is about to go.
+// copyUploadedMarker writes N.uploaded for the name that a file is about to get.
 func (v *Volume) copyUploadedMarker(to nameIn, rec marker.Record, t fileTimes) error {
 	fd, err := sys.Open(to.dir.FD, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -282,7 +288,7 @@ func (v *Volume) copyUploadedMarker(to nameIn, rec marker.Record, t fileTimes) e
 	return v.step("rename:copy", func() error { return writeUploadedMarker(fd, to.name, rec, t) })
 }
 
-// renameInCatalog gives a file its new name in the catalog. The caller holds the file's lock.
+// renameInCatalog updates the catalog after a file was renamed. The caller holds the file's lock.
 func (v *Volume) renameInCatalog(f *File, old link, to nameIn) {
 	v.mu.Lock()
 	if start, ok := source.SegmentStart(old.name); ok {

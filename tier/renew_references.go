@@ -19,17 +19,21 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// A source that has taken its volume over from another one cannot rely on the holds in its records: the other one may have given them back, or be
-// about to. So each shared object gets a new hold before anything of the volume is evicted or deleted.
+// A mount that has taken ownership of its volume from another disk or machine cannot rely on the
+// references in its markers. The previous owner may have deleted them, or may be about to. Each
+// shared object therefore gets a new reference before the volume evicts or deletes anything.
 
-// ReasonRenewing: see above.
+// ReasonRenewing means that a shared segment stays local until [Volume.RenewHolds] has renewed the
+// volume's references.
 const ReasonRenewing layout.Reason = "the volume was taken over, and does not hold its object yet"
 
-// parallelRenewals is how many renewals use the store at the same time.
+// parallelRenewals is the number of references that are renewed in parallel.
 const parallelRenewals = 8
 
-// RenewHolds gives every shared object of the volume a new hold, if the volume was taken over. A segment that is local as well is uploaded again, which
-// finds its object. It can be called again after an error, and goes on where it was as far as the new holds are in the records.
+// RenewHolds creates a new reference for every shared object of the volume, if this mount has taken
+// ownership from another one. A segment that is also local is uploaded again instead, which adopts
+// the existing object. After an error, RenewHolds can be called again, and skips the markers that
+// this process has already renewed.
 func (v *Volume) RenewHolds(ctx context.Context) error {
 	if !v.mustRenew.Load() {
 		return nil
@@ -68,14 +72,16 @@ func (v *Volume) RenewHolds(ctx context.Context) error {
 	return nil
 }
 
-// isRenewed reports whether this process has made the record's hold since the volume was taken over.
+// isRenewed reports whether this process has created the marker's reference after it took
+// ownership.
 func (v *Volume) isRenewed(rec marker.Record) bool {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	return v.renewed[rec.Hold]
 }
 
-// renewReference gives a segment's object a new hold, and the old one a tombstone.
+// renewReference creates a new reference to a segment's object, and writes a tombstone for the old
+// reference.
 func (v *Volume) renewReference(ctx context.Context, f *File) error {
 	rec, ok := f.Record()
 	if !ok {
@@ -100,7 +106,9 @@ func (v *Volume) renewReference(ctx context.Context, f *File) error {
 	err = v.point("renew:hold", func() error {
 		err := remote.Of(reg, next).Adopt(ctx, v.group)
 		if errors.Is(err, share.ErrNotAdoptable) && !errors.Is(err, objstore.ErrNotFound) {
-			// The segment has no other copy, and the mark of a mount that died stays for good. The new hold ends each deletion that is not decided yet.
+			// Keep the new reference anyway. The segment has no other copy, and the deletion notice
+			// of a mount that has died is never removed. The reference stops every deletion that
+			// has not passed its final check.
 			v.log.Warn("renewed the reference to a shared object, but the object may still be lost; run `tierfs check`", "err", err)
 			return nil
 		}
@@ -115,7 +123,7 @@ func (v *Volume) renewReference(ctx context.Context, f *File) error {
 	v.mu.Lock()
 	v.renewed[next.Hold] = true
 	v.mu.Unlock()
-	if next.Incarnation != rec.Incarnation { // a start file names the incarnation
+	if next.Incarnation != rec.Incarnation { // a start file records the incarnation
 		if err := v.rebindStartFile(f, rec, next); err != nil {
 			v.log.Warn("a startup of the broker will read this segment from the store", "object", reg.Key(next, source.LogSuffix), "err", err)
 		}
@@ -123,8 +131,9 @@ func (v *Volume) renewReference(ctx context.Context, f *File) error {
 	return v.step("renew:intent-gone", func() error { return durable.Unlink(v.dirs.intents, intent) })
 }
 
-// replaceMarker writes the new record of a remote segment. It stands beside the segment until the segment's own inode has it. The tombstone of the old
-// one comes first: a start removes it if the inode still has that record.
+// replaceMarker replaces the marker rec of a remote segment with next. N.uploaded has the new
+// marker until the segment's inode has it. The tombstone for rec is written first, which is safe
+// because the scan removes that tombstone if the inode still contains rec.
 func (v *Volume) replaceMarker(f *File, rec, next marker.Record) error {
 	fd, err := f.open(unix.O_RDWR)
 	if err != nil {
@@ -157,7 +166,7 @@ func (v *Volume) replaceMarker(f *File, rec, next marker.Record) error {
 		return err
 	}
 	f.rec, f.ensureTransfer().markerLink = next, at
-	if err != nil { // as after an eviction that the disk has failed
+	if err != nil { // the same state as after a disk error during an eviction
 		f.setState(Filling, byOperation)
 		f.ensureTransfer().times = timesOf(&st)
 		v.log.Error("cannot write a segment's marker; using the marker in its .uploaded file", "segment", at.name, "err", err)

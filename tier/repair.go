@@ -15,8 +15,9 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// The backoff before the same segment is examined again. It is longer once the segment has been
-// downloaded in vain, so that a reader that keeps failing does not cause one download after another.
+// These are the backoffs before the same segment is examined again. The backoff is longer after a
+// download has found the segment intact, so that a reader that keeps failing does not cause one
+// download after another.
 const (
 	suspectBackoff  = time.Minute
 	verifiedBackoff = time.Hour
@@ -30,8 +31,8 @@ type repairVolume interface {
 	uncache(rec marker.Record)
 }
 
-// A repairer queues the segments of which a read has failed because of their upload, and examines
-// and repairs them in the background.
+// A repairer queues the segments whose upload has made a read fail, and examines and repairs them
+// in the background.
 type repairer struct {
 	volume   repairVolume
 	registry *source.Registry
@@ -39,18 +40,19 @@ type repairer struct {
 	wake     func() // makes the background loop call RepairCopies
 	log      *slog.Logger
 
-	mu    sync.Mutex // guards files; a leaf
+	mu    sync.Mutex // guards files; a leaf lock
 	files map[*File]*suspicion
 
-	// rebuildFailed has, by the key of a damaged segment, when its block checksums could not be rebuilt.
+	// rebuildFailed maps the key of a damaged segment to the time at which rebuilding its block
+	// checksums last failed.
 	rebuildFailed sync.Map
 }
 
-// suspicion is what readers have reported about one segment.
+// A suspicion collects the failures that readers have reported for one segment.
 type suspicion struct {
 	rec     marker.Record
 	corrupt []marker.Record // uploads whose bytes failed verification in a read
-	pending bool            // false: it was examined, and is kept only for its backoff
+	pending bool            // false if the entry was examined and remains only for its backoff
 	due     time.Time
 }
 
@@ -76,7 +78,8 @@ func (r *repairer) suspect(f *File, rec, from marker.Record, badBytes bool) {
 	r.wake()
 }
 
-// take returns a suspicion that is due, or a nil file and when the next one is due.
+// take returns a suspicion that is due. If there is none, f is nil and next is when the next one is
+// due.
 func (r *repairer) take(now time.Time) (f *File, taken suspicion, next time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -103,9 +106,10 @@ func (r *repairer) postpone(f *File, due time.Time) {
 	}
 }
 
-// RepairCopies examines the segments of which a read has failed because of their upload. It marks
-// a shared upload whose stored bytes are damaged, and switches the segment to another copy. It logs
-// what fails, and returns when to call it again; zero: not before [Volume.RetireC] fires.
+// RepairCopies examines the segments whose upload has made a read fail. It marks a shared upload
+// whose data is damaged, and switches the segment to another copy. Failures are only logged. It
+// returns when it should be called again, or the zero time if no call is needed before
+// [Volume.RetireC] receives.
 func (v *Volume) RepairCopies(ctx context.Context, now time.Time) time.Time {
 	return v.repairer.run(ctx, now)
 }
@@ -129,7 +133,7 @@ func (r *repairer) run(ctx context.Context, now time.Time) time.Time {
 			continue
 		}
 		if _, refused := errors.AsType[*Refused](err); !refused {
-			key, _ := r.registry.Key(s.rec, source.LogSuffix) // err says so if the record has none
+			key, _ := r.registry.Key(s.rec, source.LogSuffix) // if the lookup fails, err already says so
 			r.log.Warn("cannot repair a segment whose object is unreadable; retrying", "object", key, "err", err)
 		}
 		r.suspect(f, s.rec, s.rec, false)
@@ -140,8 +144,8 @@ func (r *repairer) run(ctx context.Context, now time.Time) time.Time {
 	return time.Time{}
 }
 
-// examine verifies what readers have reported about a segment, and repairs it if it can. intact
-// reports that an upload was downloaded and that its segment had the right digest.
+// examine verifies the failures that readers have reported for a segment, and repairs the segment
+// if it can. intact is set if an upload was downloaded and its segment had the right digest.
 func (r *repairer) examine(ctx context.Context, f *File, s suspicion) (intact bool, err error) {
 	if !s.rec.Shared() {
 		return r.examinePrivate(ctx, f, s.rec)
@@ -177,8 +181,8 @@ func (r *repairer) examine(ctx context.Context, f *File, s suspicion) (intact bo
 	return intact, err
 }
 
-// examinePrivate handles bad bytes from an upload that has no other copies. Only an index can be
-// replaced then.
+// examinePrivate handles corrupt data from an upload that is not shared. Such an upload has no
+// other copies, so only a bad index can be worked around.
 func (r *repairer) examinePrivate(ctx context.Context, f *File, rec marker.Record) (downloaded bool, err error) {
 	partition, err := r.registry.Lookup(rec)
 	if err != nil || rec.Flags&marker.FlagSums != 0 {
@@ -197,8 +201,8 @@ func (r *repairer) examinePrivate(ctx context.Context, f *File, rec marker.Recor
 	return true, err
 }
 
-// dropIndexes makes reads of an upload use no index. Its segment has the right digest, so the index
-// that the failed read used is wrong, and the uploaded one is not usable either.
+// dropIndexes makes reads of an upload work without an index. The segment has the right digest, so
+// the index that the failed read used is wrong, and the uploaded index is not usable either.
 func (r *repairer) dropIndexes(f *File, from marker.Record) {
 	f.ensureUse().unindexed.Store(uint64(from.UploadID))
 	f.ensureUse().object.Store(nil)

@@ -10,8 +10,9 @@ import (
 	"github.com/tierfs/tierfs/internal/sys"
 )
 
-// beginReplace prepares the file that a rename is about to replace: its object gets a
-// tombstone first. End it with cancelReplace or endReplace. newBelow is the name below that the rename will take.
+// beginReplace prepares the file that a rename is about to replace, mainly by writing a tombstone
+// for its object. newBacking is the backing name that the rename will create. The caller must then
+// call cancelReplace or endReplace.
 func (v *Volume) beginReplace(dst *lockedName, newBacking string) error {
 	if dst == nil {
 		return nil
@@ -21,7 +22,8 @@ func (v *Volume) beginReplace(dst *lockedName, newBacking string) error {
 		if dst.backingName == newBacking {
 			return nil
 		}
-		// A symlink and the like, and the new file will be N.remote.
+		// The target is a special file, such as a symbolic link. The new file will be N.remote, so
+		// the rename does not replace the target.
 		return v.step("rename:replaced", func() error { return sys.Unlink(dst.dir.FD, dst.backingName, 0) })
 	}
 	if f.state == Leaving {
@@ -46,8 +48,8 @@ func (v *Volume) beginReplace(dst *lockedName, newBacking string) error {
 		v.unlinked.retain(f)
 	}
 	if dst.backingName != newBacking && !f.state.remoteNamed() {
-		// The old file is N.log and the new one will be N.remote. Both at once would
-		// be two segments of one name, so the old one goes first.
+		// The old file is N.log and the new one will be N.remote. The two must not exist at the
+		// same time, because they would be two segments with one name. Remove the old file first.
 		err := v.step("rename:replaced", func() error { return sys.Unlink(dst.dir.FD, dst.backingName, 0) })
 		if err == nil {
 			v.removeName(f, dst.link())
@@ -57,15 +59,15 @@ func (v *Volume) beginReplace(dst *lockedName, newBacking string) error {
 	return nil
 }
 
-// cancelReplace ends what beginReplace prepared for a file that keeps its name after all.
+// cancelReplace cleans up after beginReplace if the rename has failed.
 func (v *Volume) cancelReplace(dst *lockedName) {
 	if dst != nil && dst.file != nil && len(dst.file.links) > 0 {
 		v.unlinked.unretain(dst.file)
 	}
 }
 
-// endReplace removes what is left below of a file that a rename has replaced. record says
-// that the record beside the name is the new file's already.
+// endReplace removes the remaining backing files of a file that a rename has replaced. markerCopied
+// is set if N.uploaded already belongs to the new file.
 func (v *Volume) endReplace(dst *lockedName, newBacking string, markerCopied bool) {
 	if dst == nil || dst.file == nil {
 		return
@@ -82,8 +84,8 @@ func (v *Volume) endReplace(dst *lockedName, newBacking string, markerCopied boo
 	v.removeName(f, dst.link())
 }
 
-// syncDirOrWarn makes a rename durable before what stood by the old names is discarded. If
-// it cannot, the next start discards that.
+// syncDirOrWarn makes a rename durable, and reports whether it succeeded. Leftovers under the old
+// names may be removed only then. Otherwise the next mount removes them.
 func (v *Volume) syncDirOrWarn(d Dir) bool {
 	err := durable.SyncDir(d.FD)
 	if err != nil {
@@ -92,8 +94,8 @@ func (v *Volume) syncDirOrWarn(d Dir) bool {
 	return err == nil
 }
 
-// removeLeftover removes a name that means nothing any more; one that stays is found and
-// removed at the next start.
+// removeLeftover removes a backing file that a rename has made obsolete. If that fails, the next
+// mount removes the file.
 func (v *Volume) removeLeftover(dir int, name string) {
 	err := v.step("rename:discard", func() error { return sys.Unlink(dir, name, 0) })
 	if err != nil && !errors.Is(err, unix.ENOENT) {

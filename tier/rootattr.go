@@ -11,8 +11,8 @@ import (
 	"github.com/tierfs/tierfs/internal/sys"
 )
 
-// RootAttr returns the attributes that the broker sees at the root. Before the
-// first SetRootAttr they are those of the directory itself.
+// RootAttr returns the attributes of the mount's root as the broker sees them. Before the first
+// call of SetRootAttr, they are the attributes of the backing directory itself.
 func (v *Volume) RootAttr() (RootAttr, error) {
 	var a RootAttr
 	err := source.ReadState(v.dirs.base, source.RootFile, &a, "restore it from a backup, or remove it and set the mode and owner of the mount's root again")
@@ -26,20 +26,22 @@ func (v *Volume) RootAttr() (RootAttr, error) {
 	return RootAttr{Mode: st.Mode & 0o7777, UID: st.Uid, GID: st.Gid}, nil
 }
 
-// SetRootAttr keeps the attributes that the broker sees at the root, durably.
+// SetRootAttr durably stores the attributes of the mount's root as the broker sees them.
 func (v *Volume) SetRootAttr(a RootAttr) error {
 	return v.step("root:attr", func() error { return source.WriteJSON(v.dirs.base, source.RootFile, a) })
 }
 
-// CloseSource keeps the root's attributes for the broker's eyes and closes the
-// directory below to everyone but root, so that no broker starts on it bare.
+// CloseSource saves the root's attributes for the mount, and then makes the backing directory
+// inaccessible to all users but root. This keeps a broker from starting while tierfs is not
+// mounted.
 func (v *Volume) CloseSource() error {
 	a, err := v.RootAttr()
 	if err != nil {
 		return err
 	}
 	var st unix.Stat_t
-	if err := sys.Stat(v.dirs.base, source.RootFile, &st); err != nil { // what was kept before needs no room
+	// skip the write if the file exists, because the disk may be full
+	if err := sys.Stat(v.dirs.base, source.RootFile, &st); err != nil {
 		if err := v.SetRootAttr(a); err != nil {
 			return err
 		}

@@ -17,53 +17,59 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// A scanner reads the directories of a volume into its catalog, after a start: their names and all records. It brings each name to one of
-// the states that a running volume knows, and needs no store for that.
+// A scanner reads the names and markers of all backing directories into the catalog when the volume
+// is opened. It recovers each file to one of the states of [State], and does not need the store.
+// See docs/internals/crash-recovery.md.
 //
-// With Options.Behind the volume is used meanwhile. These rules make that safe:
+// With Options.Behind, the volume is used during the scan. These rules make that safe:
 //
-//   - Nobody uses a name in a directory before that is read: see need. Its segments become known all at once.
-//   - A remote file that has names in several directories is known when all directories are, and so are these directories.
-//   - Nothing is deleted from the store, and nothing else is concluded from what no record names, before all directories are read.
+//   - No name in a directory is used before the directory is scanned (see ensureDir). All segments
+//     of a directory are published at once.
+//   - If a remote file has hard links in several directories, these directories are published only
+//     after all directories are scanned.
+//   - Until all directories are scanned, nothing is deleted from the store, and no conclusion is
+//     drawn from the absence of a marker.
 type scanner struct {
 	v    *Volume
 	ctx  context.Context
 	stop context.CancelFunc
 	dev  uint64
 
-	// What there was when the volume was opened. These do not change.
+	// These fields describe the volume at the time when it was opened, and do not change.
 	tombstoned      map[uploadKey]bool  // uploads that had a tombstone
 	deletedSegments map[segmentKey]bool // segments of which an upload had a tombstone
 	registered      []marker.Incarnation
-	holesSince      time.Time // of the holes: zero when no broker is at work
+	holesSince      time.Time // the hole.since of the holes found; zero if no broker is running
 
-	complete atomic.Bool    // all directories are read
-	done     chan struct{}  // closed then
-	work     sync.WaitGroup // the goroutine that reads them with Options.Behind
+	complete atomic.Bool    // set when all directories are scanned
+	done     chan struct{}  // closed when complete is set
+	work     sync.WaitGroup // the background goroutine of Options.Behind
 
-	mu              sync.Mutex // guards what follows; a leaf
-	changed         *sync.Cond // of queue, reading and urgent
+	mu              sync.Mutex // guards the fields below; a leaf lock
+	changed         *sync.Cond // signals changes of queue, reading and urgent
 	queue           []queuedDir
-	dirs            map[handle.Handle]*dirScan // those that are read, or being read
+	dirs            map[handle.Handle]*dirScan // directories that are scanned or being scanned
 	reading         int
-	urgent          int // somebody waits for so many of them
-	unstarted       int // taken from the queue and not begun
+	urgent          int // scans in flight for which a request is waiting
+	unstarted       int // directories taken from the queue whose scan has not begun
 	failed          []failedRead
-	deferred        []*dirScan                  // read, and known when all are
-	inUse           map[marker.Incarnation]bool // those of partitions
-	holeUploads     map[uploadKey]bool          // of the records that stand beside holes
-	intents         []string                    // uploads that a predecessor began, and records that stood beside nothing
-	leftoverMarkers map[string]marker.Record    // the latter, by upload
-	missedMarkers   bool                        // something that may hold a record was not read
+	deferred        []*dirScan                  // scanned, but published only when all directories are
+	inUse           map[marker.Incarnation]bool // incarnations of the partitions found
+	holeUploads     map[uploadKey]bool          // uploads whose marker remains at a hole
+	intents         []string                    // uploads that a previous daemon began, and leftover markers
+	leftoverMarkers map[string]marker.Record    // markers without a segment file, by upload name
+	// set if a file or directory that may contain a marker was not read
+	missedMarkers bool
 }
 
-// queuedDir is a directory that was found and is not read yet.
+// A queuedDir is a directory that was found but is not scanned yet.
 type queuedDir struct {
 	parent handle.Handle
 	name   string
 }
 
-// failedRead is a directory that could not be read, or not even opened: then it is still an unread one.
+// A failedRead is a directory whose scan has failed. If the directory could not even be opened, dir
+// is zero and queuedDir identifies it.
 type failedRead struct {
 	queuedDir
 	dir handle.Handle
@@ -71,17 +77,19 @@ type failedRead struct {
 }
 
 const (
-	// scanParallelDirs is how many directories are read at once, and scanReaders how many records of each: a disk that has to be asked answers
-	// many as fast as one.
+	// scanParallelDirs is the number of directories that are scanned in parallel, and scanReaders
+	// the number of markers that are read in parallel in each. With a cold page cache, a disk
+	// serves many concurrent reads as fast as one.
 	scanParallelDirs = 4
 	scanReaders      = 16
-	scanParallelMin  = 32              // fewer directories are read one after the other
-	scanWait         = 2 * time.Second // how long Open waits for all of them
-	// scanBackoff is after how long a directory that cannot be read is tried again.
+	scanParallelMin  = 32              // smaller batches of directories are scanned sequentially
+	scanWait         = 2 * time.Second // how long Open waits for a background scan
+	// scanBackoff is the delay before a failed scan of a directory is retried.
 	scanBackoff = 10 * time.Second
 )
 
-// scan fills the catalog, or begins to.
+// scan builds the catalog. With Options.Behind, it scans only the root and leaves the rest to
+// startBackground, except at a takeover.
 func (v *Volume) scan(ctx context.Context) error {
 	s, err := newScanner(v)
 	if err != nil {
@@ -95,7 +103,8 @@ func (v *Volume) scan(ctx context.Context) error {
 		}
 		return s.finish()
 	}
-	if err := v.unlinked.load(s.mayBeOpenUnlinked, nil); err != nil { // before this life has any
+	// before this daemon adds links of its own
+	if err := v.unlinked.load(s.mayBeOpenUnlinked, nil); err != nil {
 		return err
 	}
 	return s.readRoot()
@@ -141,7 +150,7 @@ func newScanner(v *Volume) (*scanner, error) {
 	return s, nil
 }
 
-// readRoot reads the root, once.
+// readRoot scans the root directory, unless it is already scanned.
 func (s *scanner) readRoot() error {
 	h, err := handle.At(s.v.root, "")
 	if err != nil {
@@ -150,8 +159,8 @@ func (s *scanner) readRoot() error {
 	return s.read(h, false).err
 }
 
-// startBackground reads the rest of the directories in the background, if the volume is used before. It returns when all are read or scanWait is
-// over: most volumes are complete from the beginning.
+// startBackground scans the remaining directories in the background, if there are any. It returns
+// when the scan is complete or after scanWait, so most volumes are complete when Open returns.
 func (s *scanner) startBackground() {
 	if s.complete.Load() {
 		return
@@ -166,7 +175,7 @@ func (s *scanner) startBackground() {
 	}
 }
 
-// close ends the reading and waits for it.
+// close cancels the scan and waits for it to end. s may be nil.
 func (s *scanner) close() {
 	if s != nil {
 		s.stop()
@@ -174,7 +183,7 @@ func (s *scanner) close() {
 	}
 }
 
-// runBackground reads all directories while the volume is used.
+// runBackground scans all directories while the volume is in use, and retries after errors.
 func (s *scanner) runBackground() {
 	if s.v.opt.scanGate != nil {
 		select {
@@ -207,8 +216,8 @@ func (s *scanner) runBackground() {
 	s.v.log.Info("scanned all directories", "partitions", len(s.v.Partitions()), "took", time.Since(began).Round(time.Millisecond))
 }
 
-// readAll reads the root and what is in the queue until nothing is left. What cannot be read ends it, or is tried until it can be if the volume
-// is used meanwhile.
+// readAll scans the root and then the queued directories, until none is left. If a directory cannot
+// be read, a background scan retries until it succeeds, and any other scan returns the error.
 func (s *scanner) readAll() error {
 	if err := s.readRoot(); err != nil {
 		return err
@@ -230,7 +239,8 @@ func (s *scanner) readAll() error {
 	}
 }
 
-// take waits until there is something to do, and takes it.
+// take waits until directories are queued or no scan is in flight. It takes the queued directories,
+// or the failed ones if the queue is empty.
 func (s *scanner) take() (batch []queuedDir, failed []failedRead) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -243,7 +253,7 @@ func (s *scanner) take() (batch []queuedDir, failed []failedRead) {
 	return batch, failed
 }
 
-// retryFailed reads directories that could not be read, after a pause.
+// retryFailed waits for scanBackoff, and then scans the failed directories again.
 func (s *scanner) retryFailed(failed []failedRead) {
 	s.v.log.Error("cannot read some directories, and requests for them fail; retrying", "directories", len(failed), "err", failed[0].err)
 	select {
@@ -259,7 +269,7 @@ func (s *scanner) retryFailed(failed []failedRead) {
 	}
 }
 
-// visitAll reads the directories, several at once where there are many.
+// visitAll scans a batch of directories, in parallel if the batch is large.
 func (s *scanner) visitAll(batch []queuedDir) {
 	var g errgroup.Group
 	g.SetLimit(scanParallelDirs)
@@ -280,7 +290,8 @@ func (s *scanner) visitAll(batch []queuedDir) {
 	s.unstarted = 0
 }
 
-// yieldToUrgent waits while somebody else waits for a directory. left is how many are still to be read of what was taken.
+// yieldToUrgent waits while a request is waiting for the scan of a directory. unstarted is the
+// number of directories that remain in the current batch.
 func (s *scanner) yieldToUrgent(unstarted int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -290,7 +301,8 @@ func (s *scanner) yieldToUrgent(unstarted int) {
 	}
 }
 
-// visit reads a directory that was found. One that is gone, or that has another name by now, was read by whoever did that.
+// visit scans a queued directory. It skips a directory that has been removed or renamed, because
+// that operation has already scanned it.
 func (s *scanner) visit(u queuedDir) {
 	parent, err := s.v.openDir(u.parent)
 	if errors.Is(err, unix.ESTALE) {
@@ -317,7 +329,7 @@ func (s *scanner) visit(u queuedDir) {
 	switch {
 	case err != nil:
 		s.fail(failedRead{queuedDir: u, err: fmt.Errorf("scan of %q: %w", u.name, err)})
-	case h.IsZero(): // another file system: not ours
+	case h.IsZero(): // the mount point of another file system
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.missedMarkers = true

@@ -20,22 +20,22 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// dirScan reads one directory.
+// A dirScan is the scan of one directory.
 type dirScan struct {
 	*scanner
 	dir       handle.Handle
-	ready     chan struct{} // closed when its names may be used, or it could not be read
-	err       error         // why it could not, once ready is closed
-	published bool          // guarded by scanner.mu: its segments are known to everybody
+	ready     chan struct{} // closed when the directory is published, or its scan has failed
+	err       error         // why the scan has failed; valid once ready is closed
+	published bool          // set when the segments are visible to other code; guarded by scanner.mu
 
-	hasSubdirs      bool                 // it has directories
-	hasOutsideLinks bool                 // a remote file in it may have names elsewhere
-	format          source.FormatVersion // that its records need
+	hasSubdirs      bool                 // set if the directory has subdirectories
+	hasOutsideLinks bool                 // set if a remote file may have hard links in other directories
+	format          source.FormatVersion // the format version that the markers require
 	referenced      map[uploadKey]bool
-	// linkedFiles are remote ones with several names.
+	// linkedFiles are the remote files with more than one hard link.
 	linkedFiles []linkedFile
 	unmarked    []unmarked
-	leftovers   []leftover // records beside nothing
+	leftovers   []leftover // markers without a segment file
 }
 
 type leftover struct {
@@ -50,25 +50,25 @@ type unmarked struct {
 	cause      error
 }
 
-// backingNames of one visible file below.
+// backingNames records which backing files exist for one visible name.
 type backingNames struct {
 	local, remote, uploaded bool
-	found                   *foundMarker // of the remote one, if it was read and is valid
+	found                   *foundMarker // the marker in N.remote, if it was read and is valid
 }
 
 type linkedFile struct {
 	*File
-	nlink uint64 // names
+	nlink uint64 // number of hard links
 }
 
-// foundMarker is a marker with what is known of its inode.
+// A foundMarker is the marker in an N.remote, with the handle and link count of the inode.
 type foundMarker struct {
 	rec    marker.Record
 	handle handle.Handle
 	links  uint64
 }
 
-// scanEntries reads the directory's names and records.
+// scanEntries reads the directory's names and markers, and recovers the state of each file.
 func (s *dirScan) scanEntries(d Dir, path string) error {
 	if err := s.ctx.Err(); err != nil {
 		return err
@@ -78,8 +78,8 @@ func (s *dirScan) scanEntries(d Dir, path string) error {
 		return fmt.Errorf("scan of %q: %w", path, err)
 	}
 	l := s.classify(d, path, entries)
-	// The names seen may have been made by a process that died before it made
-	// them durable; what is built on them must not outlive them.
+	// The previous daemon may have died before it made these names durable. Sync them now, so that
+	// no later step that depends on them can survive a crash without them.
 	switch {
 	case l.hidden && l.temporary:
 		err = durable.SweepTemp(d.FD)
@@ -106,16 +106,17 @@ func (s *dirScan) scanEntries(d Dir, path string) error {
 	return s.recoverUnmarked()
 }
 
-// dirListing are the names of a directory by what they mean.
+// A dirListing has the names of a directory, grouped by their meaning.
 type dirListing struct {
-	files  map[string]*backingNames // by their visible names
-	others []string                 // that end as a marker's does, and may be anybody's
+	files  map[string]*backingNames // by visible name
+	others []string                 // names that end in .remote but may not be tierfs' own
 	starts []string                 // segments that have a start file
-	// hidden: there are names of tierfs' own. temporary: one of a file that was being written.
+	// hidden is set if the directory has any of tierfs' own files, and temporary if it has a
+	// temporary file from an unfinished write.
 	hidden, temporary bool
 }
 
-// classify sorts the names, and puts the directories among them into the queue.
+// classify groups the directory's entries, and queues its subdirectories.
 func (s *dirScan) classify(d Dir, path string, entries []fs.DirEntry) dirListing {
 	l := dirListing{files: map[string]*backingNames{}}
 	of := func(name string) *backingNames {
@@ -157,7 +158,7 @@ func (s *dirScan) classify(d Dir, path string, entries []fs.DirEntry) dirListing
 	return l
 }
 
-// enqueue puts the directories of this one into the queue.
+// enqueue adds the subdirectories to the scanner's queue.
 func (s *dirScan) enqueue(dirs []queuedDir) {
 	s.hasSubdirs = len(dirs) > 0
 	s.mu.Lock()
@@ -165,8 +166,8 @@ func (s *dirScan) enqueue(dirs []queuedDir) {
 	s.queue = append(s.queue, dirs...)
 }
 
-// addPossibleLinks notes those of the files that may be further names of a segment which was being
-// brought back: the record of that stands beside one of its names only.
+// addPossibleLinks records the files that may be additional hard links of a segment whose
+// rehydration was interrupted. Only one link of such a segment has an N.uploaded.
 func (s *dirScan) addPossibleLinks(d Dir, path string, files []string) error {
 	for _, backing := range files {
 		name := strings.TrimSuffix(backing, source.RemoteSuffix)
@@ -180,7 +181,8 @@ func (s *dirScan) addPossibleLinks(d Dir, path string, files []string) error {
 	return nil
 }
 
-// inspectHidden looks at a file that tierfs keeps beside the broker's.
+// inspectHidden examines one of tierfs' own files. It records the partition's incarnation, and
+// whether the file may hide a marker from the scan.
 func (s *dirScan) inspectHidden(dir int, name string) {
 	missed, inc := strings.HasPrefix(name, source.TwinPrefix), marker.Incarnation{}
 	if name == source.PartitionFile {
@@ -203,7 +205,8 @@ func (s *dirScan) disqualifies(name string) bool {
 	return rules != nil && rules.Disqualifies(name) != ""
 }
 
-// recoverFiles enters the directory's files into the catalog, in order: that is how the catalog keeps segments.
+// recoverFiles adds the directory's files to the catalog. It does so in sorted order, which is the
+// order in which the catalog stores segments.
 func (s *dirScan) recoverFiles(d Dir, path string, files map[string]*backingNames) error {
 	s.readMarkers(d, files)
 	for _, name := range slices.Sorted(maps.Keys(files)) {
@@ -226,8 +229,8 @@ func (s *dirScan) recoverFiles(d Dir, path string, files map[string]*backingName
 	return nil
 }
 
-// isSidecar reports whether a name is that of a file beside a segment, such as its
-// index, of which nothing is known before the broker looks it up.
+// isSidecar reports whether a name is a plain sidecar file, such as an index. The catalog does not
+// track such a file until the broker looks it up.
 func (s *dirScan) isSidecar(name string, n backingNames) bool {
 	rules := s.v.Broker()
 	if rules == nil || !n.local || n.remote || n.uploaded {
@@ -237,8 +240,8 @@ func (s *dirScan) isSidecar(name string, n backingNames) bool {
 	return ok && slices.Contains(rules.SideSuffixes(), suffix)
 }
 
-// readMarkers reads the records of a directory's remote segments. What cannot be
-// read is looked at again, when it is that file's turn.
+// readMarkers reads the markers of the directory's remote segments in parallel. If a marker cannot
+// be read, recoverRemote tries again.
 func (s *dirScan) readMarkers(d Dir, files map[string]*backingNames) {
 	var of []string
 	for name, n := range files {
@@ -259,7 +262,8 @@ func (s *dirScan) readMarkers(d Dir, files map[string]*backingNames) {
 	readers.Wait()
 }
 
-// readInodeMarker reads a marker; nil if it is none.
+// readInodeMarker reads the marker in an N.remote. It returns nil if the file is unreadable or is
+// not a valid marker.
 func readInodeMarker(dir int, name string) *foundMarker {
 	fd, err := sys.Open(dir, name, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {

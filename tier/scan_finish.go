@@ -9,7 +9,8 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// finish decides what needs all directories, when they are read.
+// finish runs the recovery steps that require all directories to be scanned, and marks the scan as
+// complete.
 func (s *scanner) finish() error {
 	v := s.v
 	s.mu.Lock()
@@ -52,8 +53,8 @@ func (s *scanner) finish() error {
 	return nil
 }
 
-// resolveIntents turns uploads that never ended into tombstones; one that a marker
-// names had ended.
+// resolveIntents turns the intents of unfinished uploads into tombstones. If a marker refers to the
+// upload, the upload had finished, and the intent is only removed.
 func (s *scanner) resolveIntents() error {
 	v := s.v
 	s.mu.Lock()
@@ -89,8 +90,9 @@ func (s *scanner) resolveIntents() error {
 	return nil
 }
 
-// pruneRegistry drops the entries of partitions that are gone and that no record
-// names, unless there is something that cannot be read. Entries that were made since the volume was opened may be about to get a record.
+// pruneRegistry removes the registry entries whose partitions are gone and that no marker refers
+// to. It does nothing if the scan may have missed a marker. It spares entries that were created
+// after the volume was opened, because they may be about to get a marker.
 func (s *scanner) pruneRegistry() {
 	s.mu.Lock()
 	missedMarkers, inUse := s.missedMarkers, s.inUse
@@ -101,7 +103,7 @@ func (s *scanner) pruneRegistry() {
 	s.v.forgetIncarnations(slices.DeleteFunc(s.registered, func(inc marker.Incarnation) bool { return inUse[inc] }))
 }
 
-// allFiles lists the files that the kernel knows or the catalog needs.
+// allFiles returns all files that the kernel knows or the catalog needs.
 func (v *Volume) allFiles() []*File {
 	v.mu.RLock()
 	defer v.mu.RUnlock()

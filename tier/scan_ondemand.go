@@ -12,7 +12,9 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// ensureDir makes sure that a directory is read, before a name in it is used. It costs one atomic load when all are.
+// ensureDir returns when a directory is scanned and published, and scans it if necessary. It must
+// be called before a name in the directory is used. Once the scan is complete, it costs one atomic
+// load.
 func (s *scanner) ensureDir(d Dir) error {
 	if s == nil || s.complete.Load() {
 		return nil
@@ -26,7 +28,8 @@ func (s *scanner) ensureDir(d Dir) error {
 	}
 }
 
-// ensureSubdir is need for a directory by its name in another one. What is no directory needs nothing.
+// ensureSubdir is ensureDir for the subdirectory of d with the given name. It does nothing if the
+// name is not a directory.
 func (s *scanner) ensureSubdir(d Dir, name string) error {
 	if s == nil || s.complete.Load() {
 		return nil
@@ -38,7 +41,8 @@ func (s *scanner) ensureSubdir(d Dir, name string) error {
 	return s.ensureDir(sub)
 }
 
-// ensureTree is ensureSubdir for a directory that gets another name, and with it all that is below.
+// ensureTree is ensureSubdir for a directory that is about to be renamed, along with everything
+// under it. If the directory has subdirectories, it waits for the whole scan.
 func (s *scanner) ensureTree(d Dir, name string) error {
 	if s == nil || s.complete.Load() {
 		return nil
@@ -59,11 +63,12 @@ func (s *scanner) ensureTree(d Dir, name string) error {
 	return s.wait(s.ctx)
 }
 
-// dirAt finds a directory by its name in another one. Its descriptor is closed already: need works by the handle.
+// dirAt looks up a subdirectory of d. The result has a handle but no open descriptor, which is
+// enough for ensureDir.
 func dirAt(d Dir, name string) (sub Dir, found bool, err error) {
 	fd, err := sys.Open(d.FD, name, unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return Dir{}, false, nil // who needs it meets the same error
+		return Dir{}, false, nil // the caller's own operation will hit the same error
 	}
 	defer unix.Close(fd)
 	sub.FD = -1
@@ -71,7 +76,7 @@ func dirAt(d Dir, name string) (sub Dir, found bool, err error) {
 	return sub, err == nil, err
 }
 
-// wait waits until all directories are read.
+// wait blocks until all directories are scanned.
 func (s *scanner) wait(ctx context.Context) error {
 	if s.complete.Load() {
 		return nil
@@ -96,7 +101,8 @@ func (s *scanner) remaining() int {
 	return max(len(s.queue)+s.unstarted+s.reading+len(s.failed)+len(s.deferred), 1)
 }
 
-// isUnpublished reports whether a directory is being read: its partition is not to be seen yet.
+// isUnpublished reports whether a directory's scan has begun but is not published yet. Its
+// partition must stay invisible until then.
 func (s *scanner) isUnpublished(dir handle.Handle) bool {
 	if s == nil || s.complete.Load() {
 		return false
@@ -107,7 +113,8 @@ func (s *scanner) isUnpublished(dir handle.Handle) bool {
 	return r != nil && !r.published
 }
 
-// read reads a directory, unless somebody does or did: then it only returns that.
+// read scans a directory and returns its dirScan. If a scan of the directory is in flight or
+// finished, it returns that one without waiting. urgent is set if a request is waiting.
 func (s *scanner) read(dir handle.Handle, urgent bool) *dirScan {
 	s.mu.Lock()
 	if r := s.dirs[dir]; r != nil {
@@ -129,7 +136,7 @@ func (s *scanner) read(dir handle.Handle, urgent bool) *dirScan {
 	defer s.mu.Unlock()
 	switch {
 	case r.err != nil:
-		delete(s.dirs, dir) // the next one tries again
+		delete(s.dirs, dir) // the next caller tries again
 		s.failed = append(s.failed, failedRead{dir: dir, err: r.err})
 		close(r.ready)
 	case r.hasOutsideLinks:
@@ -145,7 +152,7 @@ func (s *scanner) read(dir handle.Handle, urgent bool) *dirScan {
 
 func (r *dirScan) run() error {
 	fd, err := r.v.openDir(r.dir)
-	if errors.Is(err, unix.ESTALE) { // it is gone
+	if errors.Is(err, unix.ESTALE) { // the directory was removed
 		return nil
 	}
 	if err != nil {
@@ -159,7 +166,7 @@ func (r *dirScan) run() error {
 	return r.scanEntries(Dir{fd, r.dir}, path)
 }
 
-// publish lets everybody use a directory that was read.
+// publish makes a scanned directory and its partition available to the rest of the volume.
 func (r *dirScan) publish() {
 	v := r.v
 	v.mu.RLock()
@@ -181,7 +188,8 @@ func (r *dirScan) publish() {
 	r.mu.Unlock()
 	if p != nil {
 		p.scanning = false
-		p.segments = slices.Clip(slices.Clone(p.segments)) // most partitions get few more
+		// free the spare capacity, because most partitions grow slowly
+		p.segments = slices.Clip(slices.Clone(p.segments))
 		p.markDirty()
 	}
 	v.mu.Unlock()

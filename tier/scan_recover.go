@@ -13,7 +13,7 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// recoverFile decides the state of one visible name by what stands below for it.
+// recoverFile derives the state of one visible name from its backing files.
 func (s *dirScan) recoverFile(d Dir, path, name string, n backingNames) error {
 	v := s.v
 	switch {
@@ -38,7 +38,7 @@ func (s *dirScan) recoverFile(d Dir, path, name string, n backingNames) error {
 	return nil
 }
 
-// lock takes the lock of the file that a name below leads to. found: what is known of it already; nil: nothing.
+// lock locks the File of a backing name. found saves a system call, and may be nil.
 func (s *dirScan) lock(d Dir, backing string, found *foundMarker) (f *File, unlock func(), err error) {
 	var h handle.Handle
 	if found != nil {
@@ -54,8 +54,9 @@ func (s *dirScan) lock(d Dir, backing string, found *foundMarker) (f *File, unlo
 	}, nil
 }
 
-// recoverUploaded takes a local file with a record beside it for uploaded, if the record can
-// be of these bytes. Before an eviction the bytes are compared.
+// recoverUploaded handles an N.log that has an N.uploaded. If the marker is plausible, the file
+// becomes Uploaded, and its data is compared with the marker before an eviction. A stale marker
+// becomes a tombstone.
 func (s *dirScan) recoverUploaded(d Dir, name string, f *File) error {
 	v := s.v
 	rec, err := marker.Read(d.FD, source.UploadedName(name))
@@ -77,21 +78,21 @@ func (s *dirScan) recoverUploaded(d Dir, name string, f *File) error {
 	return nil
 }
 
-// addReference notes that a marker of the directory names an upload.
+// addReference records that a marker in the directory refers to an upload.
 func (s *dirScan) addReference(rec marker.Record) {
 	s.referenced[keyOf(rec)] = true
 	s.format = max(s.format, source.RequiredFormat(rec))
 }
 
-// isRegistered reports whether the registry knows where a record's object is. The
-// broker may have given the segment another name since, also another start's.
+// isRegistered reports whether the registry can locate a marker's object. It does not check the
+// file's name, because the broker may have renamed the segment, even to another base offset.
 func (s *dirScan) isRegistered(rec marker.Record) bool {
 	reg, err := s.v.registry.Lookup(rec)
 	return err == nil && (reg.Shared != "" || !rec.Shared())
 }
 
-// recoverRemote enters a file whose name below is N.remote: a marker, or an eviction or a
-// rehydration that a crash interrupted.
+// recoverRemote handles a backing file that is named N.remote. The file is either a marker, or the
+// inode of an eviction or rehydration that a crash has interrupted.
 func (s *dirScan) recoverRemote(d Dir, path, name string, n backingNames) error {
 	v := s.v
 	backing := source.RemoteName(name)
@@ -129,7 +130,7 @@ func (s *dirScan) recoverRemote(d Dir, path, name string, n backingNames) error 
 	return nil
 }
 
-// readMarker is that of the remote file, with the number of the file's names.
+// readMarker returns the marker in N.remote and the file's link count.
 func (n backingNames) readMarker(d Dir, backing string) (marker.Record, uint64, error) {
 	if n.found != nil {
 		return n.found.rec, n.found.links, nil
@@ -142,9 +143,9 @@ func (n backingNames) readMarker(d Dir, backing string) (marker.Record, uint64, 
 	return rec, uint64(st.Nlink), err
 }
 
-// removeTombstone removes the tombstone of an upload that a valid marker names: it was
-// written for a truncation or a rename that never came to change the marker, and
-// the object is the only copy.
+// removeTombstone removes the tombstone of an upload that a valid N.remote refers to. Such a
+// tombstone was written for a truncation or rename that a crash interrupted before it changed the
+// segment, and the object is the only copy.
 func (s *dirScan) removeTombstone(rec marker.Record) error {
 	if !s.tombstoned[keyOf(rec)] {
 		return nil
@@ -154,7 +155,8 @@ func (s *dirScan) removeTombstone(rec marker.Record) error {
 	})
 }
 
-// removeRedundantMarker removes the record beside a marker that says the same.
+// removeRedundantMarker removes the N.uploaded next to a valid N.remote. If N.uploaded refers to a
+// different upload, it becomes a tombstone.
 func (s *dirScan) removeRedundantMarker(d Dir, name string, rec marker.Record) error {
 	uploaded, err := marker.Read(d.FD, source.UploadedName(name))
 	if err == nil && keyOf(uploaded) != keyOf(rec) {
@@ -166,14 +168,17 @@ func (s *dirScan) removeRedundantMarker(d Dir, name string, rec marker.Record) e
 	return s.v.step("boot:record", func() error { return durable.Unlink(d.FD, source.UploadedName(name)) })
 }
 
-// maxTakeoverRead is how many bytes a successor reads while a broker waits.
+// maxTakeoverRead is the size in bytes of the largest segment that recoverInterrupted reads during
+// a takeover, while the broker is waiting.
 const maxTakeoverRead = 16 << 20
 
-// recoverInterrupted ends an eviction, or undoes it: when the inode still has all bytes,
-// the file is local and uploaded; otherwise the object has them, and the inode
-// becomes the marker. Where a broker waits, what is long is left as a file that nobody
-// fills, and so is what a full disk has no block for: reads go to the store, a write
-// finds the bytes or fetches them, the evictor ends it.
+// recoverInterrupted finishes or undoes an interrupted eviction, rehydration or truncation. If the
+// inode has all the data, the file becomes Uploaded. Otherwise only the object has the data, and
+// the inode becomes the marker.
+//
+// In two cases the file is left in the state Filling, with no rehydration in flight: if the segment
+// is too large to read during a takeover, and if the disk has no block for the marker. Reads then
+// go to the store, a write verifies or downloads the data, and the evictor finishes the work later.
 func (s *dirScan) recoverInterrupted(d Dir, path, name string, f *File) error {
 	v := s.v
 	rec, err := marker.Read(d.FD, source.UploadedName(name))
@@ -200,7 +205,7 @@ func (s *dirScan) recoverInterrupted(d Dir, path, name string, f *File) error {
 	}
 	whole, err := matchesMarker(s.ctx, fd, rec)
 	if err == nil && whole {
-		// Who was killed may not have come to its fsync.
+		// The previous daemon may have been killed before its fsync.
 		if err = restoreTimes(fd, saved); err == nil {
 			err = durable.SyncFile(fd)
 		}
@@ -229,12 +234,12 @@ func (s *dirScan) recoverInterrupted(d Dir, path, name string, f *File) error {
 	return err
 }
 
-// recoverTwins handles a name that has both a local and a remote file: a rename over a
-// remote segment was interrupted after its tombstone. Without that tombstone
-// somebody else made the local file; it is served, and the marker is left alone.
+// recoverTwins handles a name that has both N.log and N.remote, and serves the local file. If the
+// remote segment has a tombstone, a rename over it was interrupted, and N.remote is removed.
+// Otherwise another program has created the local file, and N.remote is kept under a hidden name.
 func (s *dirScan) recoverTwins(d Dir, path, name string, n backingNames) error {
 	rec, err := marker.Read(d.FD, source.RemoteName(name))
-	if err != nil && n.uploaded { // it was being brought back
+	if err != nil && n.uploaded { // the segment was being rehydrated
 		rec, err = marker.Read(d.FD, source.UploadedName(name))
 	}
 	if err == nil && s.tombstoned[keyOf(rec)] {

@@ -13,9 +13,9 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// recoverUnmarked decides about each N.remote that is no marker and has no record
-// beside it. The record may stand beside another name of its inode: then it is as
-// that one is. Anything else is a quarantine.
+// recoverUnmarked determines the state of each N.remote that neither contains a marker nor has an
+// N.uploaded. If another hard link of the inode has an N.uploaded, the file is treated like that
+// link. Otherwise the segment is quarantined.
 func (s *dirScan) recoverUnmarked() error {
 	for _, u := range s.unmarked {
 		fd, err := s.v.openDir(u.dir)
@@ -36,7 +36,7 @@ func (s *dirScan) recoverUnmarkedFile(d Dir, u unmarked) error {
 	var st unix.Stat_t
 	if err := sys.Stat(d.FD, source.RemoteName(u.name), &st); err != nil {
 		if errors.Is(err, unix.ENOENT) {
-			return nil // came back with another name of its inode
+			return nil // already renamed back along with another hard link
 		}
 		return err
 	}
@@ -49,10 +49,11 @@ func (s *dirScan) recoverUnmarkedFile(d Dir, u unmarked) error {
 	ofSegment := slices.ContainsFunc(f.links, func(l link) bool { return source.HasStem(l.name) })
 	switch {
 	case f.state == Remote, f.state == Filling:
-	case ofSegment && (f.state == Uploaded || f.state == Local && len(f.links) > 1): // the other name is its own already
+	case ofSegment && (f.state == Uploaded || f.state == Local && len(f.links) > 1):
+		// another hard link is already named N.log
 		err = v.restoreLocalNames("boot:back", f, f.state, byRecovery)
 	case !ofSegment && !source.HasMarker(d.FD, u.name):
-		f.removeLink(link{d.Handle, u.name}) // somebody else's file
+		f.removeLink(link{d.Handle, u.name}) // the file is not tierfs' own
 		return nil
 	default:
 		s.quarantine(f, u.path, u.name, u.cause.Error())
@@ -64,7 +65,7 @@ func (s *dirScan) recoverUnmarkedFile(d Dir, u unmarked) error {
 	return nil
 }
 
-// addLeftover notes a record that stands beside nothing.
+// addLeftover records an N.uploaded that has no segment file.
 func (s *dirScan) addLeftover(d Dir, name string) error {
 	rec, err := marker.Read(d.FD, source.UploadedName(name))
 	if err != nil {
@@ -81,8 +82,9 @@ func (s *dirScan) addLeftover(d Dir, name string) error {
 	return nil
 }
 
-// moveLeftoversToIntents makes the records beside nothing intents: whether a marker names the same upload, as after a rename that a crash
-// interrupted, is known when all directories are read, and their names may be used before.
+// moveLeftoversToIntents turns the markers without a segment file into intents. Another marker may
+// refer to the same upload, for example after an interrupted rename. That is known only when all
+// directories are scanned, and the broker may reuse the names before then.
 func (s *dirScan) moveLeftoversToIntents(d Dir) error {
 	for _, l := range s.leftovers {
 		name := source.UploadFile(l.rec)

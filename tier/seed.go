@@ -19,7 +19,7 @@ import (
 
 // The seeder's directories in .tierfs.
 const (
-	// stagingDir has the partition directories that are being built, or were rolled back.
+	// stagingDir contains the partition directories that are being built or were rolled back.
 	stagingDir = "planting"
 	// unopenedDir has a note for each seeded directory that no broker has opened. The note has the
 	// directory's name, and contains its file handle.
@@ -58,16 +58,16 @@ type seeder struct {
 	onNames  atomic.Pointer[func()] // see Volume.OnNames
 	deleting sync.WaitGroup         // goroutines that delete rolled-back directories
 
-	// These two keep the lock out of the broker's requests while nothing is seeded.
+	// These two fields let the broker's requests skip the lock while nothing is seeded.
 	numUnopened atomic.Int64 // len(unopened)
-	anyFresh    atomic.Bool  // this daemon or a predecessor has seeded since the broker started
+	anyFresh    atomic.Bool  // set if any daemon has seeded a partition since the broker started
 
 	mu       sync.Mutex               // guards the fields below; held across disk I/O
 	notes    int                      // descriptor of unopenedDir; -1 until that exists
-	lockFile handle.Handle            // of brokerLock
+	lockFile handle.Handle            // handle of brokerLock
 	unopened map[handle.Handle]string // names of the directories that have a note
-	// fresh has the directories that were seeded since the broker started. After a takeover, it has
-	// only those of the predecessor's that were still unopened.
+	// fresh contains the directories that were seeded since the broker started. Of those that a
+	// previous daemon seeded, it contains only the ones that were still unopened at the takeover.
 	fresh map[handle.Handle]bool
 }
 

@@ -20,16 +20,17 @@ import (
 
 // A Planting describes a partition of other volumes that is to be seeded into this volume.
 type Planting struct {
-	Name     string           // of the partition's directory
+	Name     string           // name of the partition's directory
 	Shared   string           // key prefix of its objects, which are all shared
-	Manifest *source.Manifest // as another volume wrote it
+	Manifest *source.Manifest // the manifest that another volume wrote
 	// Beside returns the sidecar files of the segment with this index in Manifest.Records, by suffix.
 	Beside func(ctx context.Context, record int) (map[string][]byte, error)
 	// Planted is called for each finished segment, possibly in parallel. It may be nil.
 	Planted func()
 }
 
-// CanPlant returns why no partition can be seeded into the volume now, or nil.
+// CanPlant returns nil if partitions can be seeded into the volume now, and otherwise an error that
+// says why not.
 func (v *Volume) CanPlant(ctx context.Context) error {
 	if err := v.Complete(ctx); err != nil {
 		return err

@@ -17,8 +17,8 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// Held has markers whose shared objects the volume references while no segment names them yet,
-// because their partition's directory is still being built. The caller ends it with Named or Abort.
+// Held is a set of markers whose shared objects the volume references, but that no segment has yet
+// because the partition's directory is still being built. The caller must call Named or Abort.
 type Held struct {
 	// Records are the given markers, with this volume's references.
 	Records []marker.Record
@@ -59,7 +59,7 @@ func (h *Held) shared() []marker.Record {
 }
 
 // adopt writes the references to the store, in parallel. If some objects cannot be adopted, it fails
-// with a [share.Unfit] that names all of them.
+// with a [share.NotAdoptableError] that names all of them.
 func (h *Held) adopt(ctx context.Context) error {
 	var mu sync.Mutex
 	rejected := share.NotAdoptableError{}
@@ -155,9 +155,9 @@ func writeMarkerUnsynced(dir int, name string, rec marker.Record) error {
 	return errors.Join(sys.PathError("write", name, err), sys.PathError("close", name, unix.Close(fd)))
 }
 
-// Register enters an incarnation into the registry, durably.
+// Register durably adds an incarnation to the registry.
 func (v *Volume) Register(inc marker.Incarnation, reg source.Registration) error {
-	v.registry.Lock() // an entry that is removed must not come back
+	v.registry.Lock() // keeps Put from recreating an entry that is being removed
 	defer v.registry.Unlock()
 	return v.registry.Put("hold:registry", inc, reg)
 }

@@ -15,8 +15,9 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// sharedKeyPrefix begins the keys under which the partition's segments are shared. "": they are not shared. A partition stays in the group in which it
-// began, because its records name their objects by that.
+// sharedKeyPrefix returns the key prefix of the partition's shared objects, or "" if its segments
+// are not shared. A partition stays in the group of its first shared upload, because its markers
+// locate their objects through that prefix.
 func (p *Partition) sharedKeyPrefix() string {
 	v := p.v
 	group := v.ShareGroup()
@@ -31,8 +32,8 @@ func (p *Partition) sharedKeyPrefix() string {
 	return source.SharedKey(v.opt.Share.Prefix, group, p.replicaPath())
 }
 
-// replicaPath is the path that the partition's directory has on every replica: without what its broker appends while it moves or deletes it.
-// The caller holds v.mu.
+// replicaPath returns the path that the partition's directory has on every replica, without the
+// suffix that the broker appends while it moves or deletes the partition. The caller holds v.mu.
 func (p *Partition) replicaPath() string {
 	name := p.name.Topic + "-" + p.name.Number
 	if dir, base := path.Split(p.path); strings.HasPrefix(base, name) {
@@ -41,9 +42,10 @@ func (p *Partition) replicaPath() string {
 	return p.path
 }
 
-// joinGroup notes in the registry, durably and before the first shared record of an incarnation, where its shared objects are.
+// joinGroup durably records the key prefix of an incarnation's shared objects in the registry. It
+// must be called before the incarnation's first shared marker is written.
 func (v *Volume) joinGroup(inc marker.Incarnation, key string) error {
-	v.registry.Lock() // an entry that is removed must not come back
+	v.registry.Lock() // keeps Put from recreating an entry that is being removed
 	defer v.registry.Unlock()
 	reg, ok := v.registry.Get(inc)
 	switch {
@@ -58,22 +60,25 @@ func (v *Volume) joinGroup(inc marker.Incarnation, key string) error {
 	return v.registry.Put("share:registry", inc, reg)
 }
 
-// sharedUpload is what an upload has to know of the other volumes.
+// sharedUpload is an upload's state in the sharing protocol.
 type sharedUpload struct {
-	key        string            // begins the keys of the partition's shared objects; "": the upload is private
-	found      marker.UploadID   // the upload of the same bytes that the store has; 0: none
-	rejected   []marker.UploadID // of the same bytes, which cannot be adopted
-	referenced bool              // the store knows that this volume needs the upload
-	aborted    bool              // the intent has become a tombstone
-	closed     bool              // the descriptors are given back
+	key        string            // key prefix of the partition's shared objects; "" if the upload is private
+	found      marker.UploadID   // an existing upload of the same data; 0 if there is none
+	rejected   []marker.UploadID // existing uploads of the same data that cannot be adopted
+	referenced bool              // set when the reference is in the store
+	aborted    bool              // set when the intent has become a tombstone
+	closed     bool              // set when Proof.Rest has closed the descriptors
 }
 
-// Look asks the store whether another volume has uploaded the same bytes. If one is doing so, it fails with a [*share.Claimed], which says when
-// to look again at the latest. After any error it can be called again. It does nothing if the volume shares nothing, and without it Begin uploads as if that
-// were so.
+// Look checks whether another volume has uploaded the same data, and otherwise claims the upload.
+// If another volume is uploading the data now, it fails with a [*share.ClaimedError], which gives
+// the latest time for the next check. Look can be called again after any error.
+//
+// Look does nothing if the volume does not share objects. If it is not called, Begin starts a
+// private upload.
 func (p *Proof) Look(ctx context.Context) error {
 	u := p.u
-	if u.Record.Flags&marker.FlagSums != 0 { // nobody else may see it in the same way
+	if u.Record.Flags&marker.FlagSums != 0 { // an unverified segment may differ between replicas
 		return nil
 	}
 	if u.share.key = u.p.sharedKeyPrefix(); u.share.key == "" {
@@ -90,13 +95,14 @@ func (u *Upload) findOrClaim(ctx context.Context) (err error) {
 	})
 }
 
-// Rest gives the descriptors of a proof back while another volume uploads the segment. Begin then refuses to upload it anew.
+// Rest closes the descriptors of a verified segment while another volume uploads it. Begin can then
+// only adopt an existing upload, and refuses to start a new one.
 func (p *Proof) Rest() {
 	p.u.Close()
 	p.u.share.closed = true
 }
 
-// assignSharedIDs names a shared upload and the hold that keeps it.
+// assignSharedIDs sets the upload id of a shared upload, and generates the id of its reference.
 func (u *Upload) assignSharedIDs() error {
 	if u.share.found == 0 && u.share.closed {
 		return refuse(ReasonChanged)
@@ -111,9 +117,13 @@ func (u *Upload) assignSharedIDs() error {
 	return nil
 }
 
-// Hold keeps others from deleting what the upload is about to put. If another volume has put the same bytes, it holds these and leaves nothing in Objects.
-// prove, if not nil, proves that the store has the bytes of an object which is not to be put. After an error Hold can be called again, unless that is a
-// [*Refused]. It does nothing if the volume shares nothing.
+// Hold writes the volume's reference, which keeps other volumes from deleting the objects that the
+// upload is about to PUT. If another volume has uploaded the same data, Hold adopts that upload and
+// clears Objects. verify, if it is not nil, then checks that the adopted object has the segment's
+// data.
+//
+// Hold can be called again after any error except a [*Refused]. It does nothing if the upload is
+// not shared.
 func (u *Upload) Hold(ctx context.Context, verify func(context.Context, UploadObject) error) error {
 	for u.Record.Shared() && !u.share.referenced {
 		err := u.v.point("share:hold", func() error { return u.takeReference(ctx, verify) })
@@ -158,7 +168,8 @@ func (u *Upload) takeReference(ctx context.Context, verify func(context.Context,
 	return nil
 }
 
-// restart begins the upload again under new names, because the one that was found is no good. What was put for that is released.
+// restart begins the upload again with new ids, because the existing upload cannot be adopted. The
+// reference of the failed attempt gets a tombstone.
 func (u *Upload) restart(ctx context.Context) error {
 	if err := u.Abort(); err != nil {
 		return err

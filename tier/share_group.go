@@ -7,19 +7,21 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-// ShareByCluster as [Sharing.Group] stands for the id of the broker's cluster. Without one nothing is shared.
+// ShareByCluster is the value of [Sharing.Group] that selects the id of the broker's cluster as the
+// group. If the broker has no cluster id, nothing is shared.
 const ShareByCluster = "auto"
 
-// Sharing says with which other volumes a volume shares the objects of segments that are the same in all of them.
+// Sharing configures the group of volumes among which identical segments are deduplicated.
 type Sharing struct {
-	// Group names these volumes, or is ShareByCluster. "": nothing is shared.
+	// Group is the name of the group, or ShareByCluster. If it is empty, nothing is shared.
 	Group string
-	// Prefix begins the keys of shared objects.
+	// Prefix is the key prefix of shared objects.
 	Prefix string
-	// Asked: somebody chose the group. Otherwise only volumes share that were made by a version which does so by itself.
+	// Asked is set if the operator chose the group explicitly. Otherwise ShareByCluster applies
+	// only to volumes that were created by a version that shares by default.
 	Asked bool
 
-	// Wait and ClaimFor are those of [share.Group]. 0: its defaults.
+	// Wait and ClaimFor set Wait and ClaimTTL of [share.Group]. Zero selects the default.
 	Wait, ClaimFor time.Duration
 }
 
@@ -31,7 +33,8 @@ func newGroup(opt Options, id Identity) *share.Group {
 	}
 }
 
-// ShareGroup returns the name of the group with which the volume shares what it uploads from now on. "": it shares nothing.
+// ShareGroup returns the name of the group with which the volume shares its new uploads, or "" if
+// it does not share them.
 func (v *Volume) ShareGroup() string {
 	if v.owner.IsClone() { // a clone's uploads must not be taken for the original's
 		return ""

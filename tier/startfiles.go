@@ -22,11 +22,13 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// Some brokers read a part of each sealed segment when they start, and take what they cannot read for lost. Those parts stay on the disk
-// when the segment is evicted, in a file beside it (see [source.NewStartFile]): a start then needs no store.
-// A seeded Kafka partition has such files for its open transactions; see saveOpenTransactions.
+// Some brokers read a part of each sealed segment at startup, and treat data that they cannot read
+// as lost. An eviction saves these parts in a start file next to the segment (see
+// [source.NewStartFile]), so that the broker can start without the store. A seeded Kafka partition
+// has start files for its open transactions; see saveOpenTransactions.
 
-// ReasonStart stands while it cannot be told what a start of the broker reads of a segment, or while that is too much to be kept.
+// ReasonStart means that a segment stays local because the ranges that the broker reads at startup
+// cannot be determined, or are too large for a start file.
 const ReasonStart layout.Reason = "its index does not fit"
 
 // startFiles keeps the start files in step with the names of their segments, and serves reads from
@@ -35,12 +37,12 @@ type startFiles struct {
 	openDir func(handle.Handle) (int, error) // Volume.openDir
 	log     *slog.Logger
 
-	mu     sync.Mutex // a leaf
+	mu     sync.Mutex // guards warned; a leaf lock
 	warned time.Time  // when warnNoIndex last logged
 }
 
-// writeStartFile writes the start file of a segment that is about to be evicted. full: the disk has no room for these bytes
-// before the segment has gone.
+// writeStartFile writes the start file of a segment that is about to be evicted. If the disk is
+// full, it returns the file's content as pending, to be written after the eviction has freed space.
 func (e *eviction) writeStartFile(broker *layout.Broker) (pending []byte, err error) {
 	v, f := e.v, e.s.File
 	name, ok := source.StartName(e.name)
@@ -69,7 +71,7 @@ func (e *eviction) writeStartFile(broker *layout.Broker) (pending []byte, err er
 	if err != nil {
 		return nil, e.refuseWithoutIndex(err)
 	}
-	f.ensureUse().object.Store(nil) // it may say that there is no start file
+	f.ensureUse().object.Store(nil) // the cached object may say that there is no start file
 	err = v.step("evict:start", func() error { return durable.WriteFile(dir, name, content, 0o644) })
 	if reserve.NoSpace(err) {
 		return content, nil
@@ -101,8 +103,8 @@ func (s *startFiles) warnNoIndex(path string, err error) {
 	}
 }
 
-// writePendingStartFile writes a start file for which there was no room before the segment was emptied. If it fails, a start of the broker gets
-// those bytes from the store.
+// writePendingStartFile writes a start file for which the disk had no space before the segment was
+// truncated. If that fails, the broker's startup reads these ranges from the store.
 func (e *eviction) writePendingStartFile(content []byte) {
 	v, f := e.v, e.s.File
 	dir, err := v.openDir(e.p.dir)
@@ -140,7 +142,7 @@ func (s *startFiles) link(fromDir int, fromName string, to nameIn) bool {
 	}
 	link := func() error { return unix.Linkat(fromDir, origin, to.dir.FD, target, 0) }
 	err := link()
-	if errors.Is(err, unix.EEXIST) { // of the segment that is being replaced
+	if errors.Is(err, unix.EEXIST) { // the start file of the segment that is being replaced
 		s.remove(to.dir.FD, to.name)
 		err = link()
 	}
@@ -166,11 +168,12 @@ func (s *startFiles) linkOf(f *File, to nameIn) {
 // openedStartFile is an open start file.
 type openedStartFile struct {
 	*source.StartFile
-	content *[]byte // all of it; nil: it is larger than smallStartFile
+	content *[]byte // the whole file; nil if it is larger than smallStartFile
 	fd      int
 }
 
-// smallStartFile is how many bytes a start file has at most that is read whole when it is opened. Most have two to five pages.
+// smallStartFile is the size in bytes up to which a start file is read completely when it is
+// opened. Most start files have two to five pages.
 const smallStartFile = 64 << 10
 
 func (f openedStartFile) close() { _ = unix.Close(f.fd) }
@@ -185,7 +188,7 @@ func openStartFile(dir int, name string, rec marker.Record) (openedStartFile, er
 	var st unix.Stat_t
 	if unix.Fstat(fd, &st) == nil && st.Size <= smallStartFile {
 		content := make([]byte, st.Size)
-		if n, _ := file.ReadAt(content, 0); n == len(content) { // an error comes again below
+		if n, _ := file.ReadAt(content, 0); n == len(content) { // ReadStartFile reports any error
 			f.content, file = &content, bytes.NewReader(content)
 		}
 	}
@@ -195,13 +198,14 @@ func openStartFile(dir int, name string, rec marker.Record) (openedStartFile, er
 	return f, err
 }
 
-// startPages are the parts of a remote segment that are still on the disk.
+// startPages serves the ranges of a remote segment that its start file contains.
 type startPages struct {
 	files *startFiles
 	table *source.StartFile
 	dir   handle.Handle
 	name  string
-	// content is the whole file until the next garbage collection: a start reads two or more pages of each segment, one right after the other.
+	// content caches the whole file until the next run of Go's garbage collector. A starting broker
+	// reads two or more pages of each segment in quick succession.
 	content weak.Pointer[[]byte]
 }
 
@@ -227,7 +231,7 @@ func (s *startFiles) pagesOf(rec marker.Record, b sidecarLocation) *startPages {
 	return &startPages{s, f.StartFile, b.link.dir, name, weak.Make(f.content)}
 }
 
-// readAt fills p if all its bytes are there.
+// readAt fills p if the start file has the whole range, and reports whether it did.
 func (s *startPages) readAt(p []byte, off int64) bool {
 	if !s.table.Has(off, int64(len(p))) {
 		return false
@@ -256,8 +260,8 @@ func (s *startPages) read(p []byte, off int64) error {
 	return s.table.ReadAt(sys.Reader(fd), p, off)
 }
 
-// removeStaleStartFiles removes the start files of a directory that belong to no remote segment: an eviction did not come to its end, or the segment
-// went without them.
+// removeStaleStartFiles removes the directory's start files that have no remote segment. They
+// remain after an unfinished eviction, or if the segment was removed without them.
 func (s *dirScan) removeStaleStartFiles(d Dir, l dirListing) {
 	for _, name := range l.starts {
 		if n := l.files[name]; n == nil || !n.remote {

@@ -11,31 +11,33 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-// How long a read of remote data may wait is for package coldread to say. It has to know which brokers start, and that depends on what
-// kind of files they open and write: this is for the catalog to say.
+// Package coldread decides how long a read of remote data may wait. It needs to know which brokers
+// are starting, which it infers from the kinds of files that they open and write. This file
+// classifies the files, because that requires the catalog.
 
 type (
-	// BrokerStart is how far the start of a broker has come.
+	// BrokerStart is the progress of a broker's startup.
 	BrokerStart = coldread.Startup
-	// StartKeeper keeps the starts of brokers for a successor; a *session.Table is one.
+	// StartKeeper saves the brokers' startups for the next daemon. A *session.Table implements it.
 	StartKeeper = coldread.StartupTable
 )
 
-// Errors of a cold read.
+// These are the errors of a cold read.
 var (
-	// ErrDenied: the reader is one of Options.Deny.
+	// ErrDenied means that the reading process is listed in Options.Deny.
 	ErrDenied = coldread.ErrDenied
-	// ErrUnavailable: the store did not give the bytes before the read's deadline.
+	// ErrUnavailable means that the store did not deliver the data before the read's deadline.
 	ErrUnavailable = coldread.ErrUnavailable
 )
 
-// WithCaller tells the volume which thread a request is for.
+// WithCaller returns a context that tells the volume which thread has made a request.
 func WithCaller(ctx context.Context, tid uint32) context.Context {
 	return coldread.WithCaller(ctx, tid)
 }
 
-// OpenedBy tells that a thread has opened the file for writing. Its process is a broker if that is a segment; one that starts, unless it
-// has made this file and all before.
+// OpenedBy reports that a thread has opened the file for writing. created is set if the thread has
+// just created the file. If the file is a segment, the thread's process is a broker. That broker
+// counts as starting, unless it has created this segment and all that it opened before.
 func (f *File) OpenedBy(tid uint32, created bool) {
 	created = created || f.v.seeder.isFresh(f)
 	switch role := f.startupRole(); role {
@@ -73,23 +75,24 @@ func (f *File) AdmitStart(tid uint32) error {
 	return nil
 }
 
-// TakesRecords reports whether writes to the file are records of a topic: the file is a segment, and
-// not part of the cluster's own metadata.
+// TakesRecords reports whether writes to the file are records of a topic. That is the case if the
+// file is a segment that is not part of the cluster's own metadata.
 func (f *File) TakesRecords() bool { return f.startupRole() == laterSegment }
 
-// noteWriter tells that a thread is about to write into the file, whose lock the caller holds shared; 0: it is not known which.
+// noteWriter records that a thread is about to write to the file. tid is 0 if the thread is
+// unknown. The caller holds the file's lock in shared mode.
 func (f *File) noteWriter(tid uint32) {
 	if f.v.cold.AnyStarting() && f.startupRoleLocked() == laterSegment {
 		f.v.cold.Wrote(tid)
 	}
 }
 
-// startupRole is what a file is to a start.
+// A startupRole classifies a file by what its use says about a broker's startup.
 type startupRole uint8
 
 const (
 	noStartupRole    startupRole = iota
-	partitionSidecar             // an index or snapshot of a partition that is loaded
+	partitionSidecar             // an index or snapshot of an ordinary partition
 	firstSegment                 // a segment of a partition that the broker uses before it loads the others
 	laterSegment                 // every other segment
 )
@@ -100,7 +103,7 @@ func (f *File) startupRole() startupRole {
 	return f.startupRoleLocked()
 }
 
-// startupRoleLocked is startupRole for a caller who holds the file's lock.
+// startupRoleLocked is startupRole for a caller that holds the file's lock.
 func (f *File) startupRoleLocked() startupRole {
 	role := noStartupRole
 	for _, l := range f.links {
@@ -117,7 +120,8 @@ func (f *File) startupRoleLocked() startupRole {
 	return role
 }
 
-// usedFirst reports whether a directory is that of a partition that the broker uses before it loads the others.
+// usedFirst reports whether a directory belongs to a partition that the broker uses before it loads
+// the others, such as Kafka's metadata log.
 func (v *Volume) usedFirst(dir handle.Handle) bool {
 	v.mu.RLock()
 	defer v.mu.RUnlock()

@@ -11,7 +11,7 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// ObjectKey returns the key of a segment's object in the store. It is "" for a segment without one.
+// ObjectKey returns the key of a segment's object in the store, or "" if the segment has no object.
 func (v *Volume) ObjectKey(s Segment) string {
 	if !hasObject(s.State) {
 		return ""
@@ -23,7 +23,7 @@ func (v *Volume) ObjectKey(s Segment) string {
 	return key
 }
 
-// markerTimes implements [Volume.RecordTimes].
+// recordTimes implements [Volume.RecordTimes].
 func (s Segment) recordTimes() (first, last time.Time) {
 	if hasObject(s.State) {
 		return recordTime(s.Record.FirstTimestamp), recordTime(s.Record.MaxTimestamp)
@@ -35,7 +35,8 @@ func (s Segment) recordTimes() (first, last time.Time) {
 	return s.File.firstRecordTime(use.Size), use.Modified
 }
 
-// recordTime is the time of a record's timestamp in µs; zero for one that is not set.
+// recordTime converts a record's timestamp in µs. It returns the zero time if the timestamp is not
+// set.
 func recordTime(us int64) time.Time {
 	if us <= 0 {
 		return time.Time{}
@@ -43,7 +44,8 @@ func recordTime(us int64) time.Time {
 	return time.UnixMicro(us)
 }
 
-// firstRecordTime reads the header of a local segment's first batch.
+// firstRecordTime returns the first timestamp in the header of a local segment's first batch, or
+// the zero time if that is unknown.
 func (f *File) firstRecordTime(size int64) (first time.Time) {
 	rules := f.v.Broker()
 	if rules == nil || rules.Format() == segment.Generic {
@@ -56,14 +58,16 @@ func (f *File) firstRecordTime(size int64) (first time.Time) {
 	file := os.NewFile(uintptr(fd), "segment")
 	defer file.Close()
 	enough := errors.New("one batch is enough")
-	_ = segment.Headers(file, 0, size, rules.Format(), func(b segment.Batch) error { // without a batch the time stays unknown
+	// without a batch the time stays unknown
+	_ = segment.Headers(file, 0, size, rules.Format(), func(b segment.Batch) error {
 		first = recordTime(b.FirstTimestamp)
 		return enough
 	})
 	return first
 }
 
-// SharedTopics returns the topic of each partition that has shared objects, by what the keys of these begin with.
+// SharedTopics returns the topic of each partition that has shared objects, by the key prefix of
+// these objects.
 func (v *Volume) SharedTopics() map[string]string {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
@@ -76,7 +80,8 @@ func (v *Volume) SharedTopics() map[string]string {
 	return topics
 }
 
-// IncarnationTopics returns the topic of each partition that has been uploaded, by its incarnation as keys have it.
+// IncarnationTopics returns the topic of each partition that has uploads, by the partition's
+// incarnation as it appears in keys.
 func (v *Volume) IncarnationTopics() map[string]string {
 	v.mu.RLock()
 	defer v.mu.RUnlock()

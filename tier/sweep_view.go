@@ -10,17 +10,18 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// Stored tells a comparison with the store what the volume's records name there. It looks at one partition at a time, and holds no
-// lock in between.
+// Stored is the view of the volume for a sweep, which compares the store with the volume's markers.
+// It examines one partition at a time, and holds no lock in between.
 type Stored struct {
 	v          *Volume
 	registry   map[marker.Incarnation]source.Registration
 	partitions map[marker.Incarnation]*Partition
-	// moved are the records of segments that are not in the partition of their incarnation any more; nil: not looked for yet.
+	// moved has the markers of segments that are no longer in the partition of their incarnation.
+	// It is nil until findMoved has run.
 	moved map[marker.Incarnation][]source.Named
 }
 
-// Stored begins a comparison. The caller has waited for [Volume.Complete].
+// Stored returns a view for one sweep. The caller must have waited for [Volume.Complete].
 func (v *Volume) Stored() *Stored {
 	s := &Stored{v: v, partitions: map[marker.Incarnation]*Partition{}}
 	v.mu.RLock()
@@ -34,11 +35,12 @@ func (v *Volume) Stored() *Stored {
 	return s
 }
 
-// Registry returns where the objects of each incarnation are.
+// Registry returns the location of each incarnation's objects.
 func (s *Stored) Registry() map[marker.Incarnation]source.Registration { return s.registry }
 
-// Dirs are the directories of keys that are the volume's, ascending: a released version may have
-// let store.prefix change. Those that a clone has inherited are the original's.
+// Dirs returns the key prefixes that belong to the volume, in ascending order. There can be
+// several, because older versions allowed store.prefix to change. Prefixes that a clone has
+// inherited belong to the original, and are left out.
 func (s *Stored) Dirs() []string {
 	name := s.v.Identity().Name
 	dirs := []string{source.JoinKey(s.v.opt.Prefix, name)}
@@ -51,7 +53,7 @@ func (s *Stored) Dirs() []string {
 	return slices.Compact(dirs)
 }
 
-// Named returns the records of an incarnation, by start offset and upload.
+// Named returns the markers of an incarnation, sorted by base offset and upload id.
 func (s *Stored) Named(inc marker.Incarnation) []source.Named {
 	p := s.partitions[inc]
 	if p == nil {
@@ -71,7 +73,8 @@ func namedUploads(p *Partition) (out []source.Named) {
 	return out
 }
 
-// findMoved looks for records that another partition has, or one that was given a new incarnation.
+// findMoved collects the markers whose incarnation has no partition. Their segments were moved to
+// another partition, or their partition has a new incarnation.
 func (s *Stored) findMoved() {
 	if s.moved != nil {
 		return
@@ -91,16 +94,16 @@ func (s *Stored) findMoved() {
 	}
 }
 
-// BuryOrphans is [Volume.BuryOrphans].
+// BuryOrphans waits for the scan, and then calls [Volume.BuryOrphans].
 func (s *Stored) BuryOrphans(ctx context.Context, all []source.Upload, before time.Time) (source.Buried, error) {
-	if err := s.v.Complete(ctx); err != nil { // what is not read yet may name them
+	if err := s.v.Complete(ctx); err != nil { // a directory that is not scanned yet may refer to the uploads
 		return source.Buried{}, err
 	}
 	return s.v.BuryOrphans(ctx, all, before)
 }
 
-// GiveUpObject makes a segment local again whose object is lost, so that it is uploaded anew. It returns false if its own file has
-// not its bytes, or if the record is not its own any more.
+// GiveUpObject makes a segment whose object is lost local, so that it is uploaded again. It returns
+// false if the segment's data is not local, or if rec is no longer the segment's marker.
 func (s *Stored) GiveUpObject(rec marker.Record) (bool, error) {
 	p := s.partitions[rec.Incarnation]
 	if p == nil {

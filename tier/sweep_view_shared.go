@@ -7,7 +7,8 @@ import (
 	"github.com/tierfs/tierfs/internal/sweep"
 )
 
-// Shared returns what a comparison needs for the objects that the volume has together with others; nil: it never shared any.
+// Shared returns the parameters for the sweep of shared objects, or nil if the volume has never
+// shared any.
 func (s *Stored) Shared() *sweep.Shared {
 	var dirs []string
 	if group := s.v.ShareGroup(); group != "" {

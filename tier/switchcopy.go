@@ -49,8 +49,8 @@ func (v *Volume) replaceUpload(ctx context.Context, f *File, rec marker.Record, 
 	return true, nil
 }
 
-// switchCopy takes a reference on the upload that next names, and then makes next the marker of an
-// evicted segment. After a crash, the reference that the marker does not name is released.
+// switchCopy takes a reference on the upload in next, and then makes next the marker of an evicted
+// segment. After a crash, the reference that is not in the marker is released.
 func (v *Volume) switchCopy(ctx context.Context, copies remote.Copies, f *File, rec, next marker.Record) error {
 	intent := source.UploadFile(next)
 	if err := v.step("switch:intent", func() error { return marker.Write(v.dirs.intents, intent, next) }); err != nil {
@@ -63,7 +63,7 @@ func (v *Volume) switchCopy(ctx context.Context, copies remote.Copies, f *File, 
 	if now, _ := f.Record(); now != next {
 		return errors.Join(err, v.deletions.MoveMarker("switch:abort", v.dirs.intents, intent, next))
 	}
-	v.fileChanged(f) // the manifest names the upload
+	v.fileChanged(f) // the manifest must list the new upload
 	return errors.Join(err, v.rebindStartFile(f, rec, next),
 		v.step("switch:intent-gone", func() error { return durable.Unlink(v.dirs.intents, intent) }))
 }
@@ -81,14 +81,14 @@ func (v *Volume) rebindStartFile(f *File, rec, next marker.Record) error {
 		return err
 	}
 	defer unix.Close(dir)
-	defer f.ensureUse().object.Store(nil) // it may say that there is no start file
+	defer f.ensureUse().object.Store(nil) // the cached object may say that there is no start file
 	return source.RebindStartFile(dir, at.name, rec, next)
 }
 
 // ReplaceUploads repairs the segments of one shared partition whose upload is incomplete or marked
-// as damaged, without waiting for a reader. key begins the keys of the partition's shared objects.
-// It returns the number of repaired segments, and the records of the evicted segments whose upload
-// is marked as damaged and has no replacement.
+// as damaged, without waiting for a read to fail. key is the key prefix of the partition's shared
+// objects. It returns the number of repaired segments, and the markers of the evicted segments
+// whose upload is marked as damaged and has no replacement.
 func (s *Stored) ReplaceUploads(ctx context.Context, key string) (repaired int, damaged []marker.Record, err error) {
 	listing, err := s.v.group.ListPartition(ctx, key)
 	if err != nil {

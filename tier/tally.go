@@ -6,25 +6,25 @@ import (
 	"github.com/tierfs/tierfs/internal/sys"
 )
 
-// A Tally counts the remote segments of a partition. It changes with each of them, so that nobody has to look at all of them for a
-// total.
+// A Tally has the totals of a partition's remote segments. It is updated with every change of a
+// segment, so that reading a total does not require a pass over all segments.
 type Tally struct {
 	Segments int64
-	Bytes    int64 // as the broker sees them
-	Odd      int64 // segments of which [Segment.Odd] says something
+	Bytes    int64 // total size as the broker sees it
+	Odd      int64 // segments for which [Segment.Odd] returns a reason
 	Shared   int64 // segments whose objects other volumes may use, too
-	// SharedBytes are those of the segments in Shared.
+	// SharedBytes is the total size of the segments that Shared counts.
 	SharedBytes int64
-	Local       int64 // bytes of the local disk that their records take
+	Local       int64 // bytes of local disk space that the markers use
 }
 
-// Survey returns the tally of the remote segments, and lists all others in ascending order.
+// Survey returns the tally of the remote segments, and all other segments in ascending order.
 func (p *Partition) Survey() (Tally, []Segment) {
 	v := p.v
 	v.mu.RLock()
 	t := p.tally
 	first := p.prefixes[remotePrefix]
-	if p.hasEmpty { // they are in the prefix, and not in the tally
+	if p.hasEmpty { // empty segments are in the prefix, but not in the tally
 		first = 0
 	}
 	var others []entryWithNext
@@ -47,7 +47,8 @@ func (p *Partition) Survey() (Tally, []Segment) {
 	return t, out
 }
 
-// loadBlockSize notes how much of the disk a small file takes.
+// loadBlockSize reads the backing file system's block size, which is the disk space that a marker
+// uses.
 func (v *Volume) loadBlockSize() error {
 	var st unix.Statfs_t
 	if err := sys.Retry(func() error { return unix.Fstatfs(v.root, &st) }); err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// lockedName is a name together with its file, whose lock is held exclusively.
+// A lockedName is a resolved name together with its file, whose lock is held exclusively.
 type lockedName struct {
 	dir  Dir
 	name string
@@ -30,8 +30,8 @@ func (l *lockedName) unlock() {
 	}
 }
 
-// lockName resolves a name and takes its file's lock. The name may change below until
-// the lock is there, so it is looked at again.
+// lockName resolves a name and locks its file exclusively. The backing file can be renamed until
+// the lock is held, so the name is resolved again under the lock.
 func (v *Volume) lockName(d Dir, name string) (*lockedName, error) {
 	if v.Reserves(d, name) {
 		return nil, unix.ENOENT
@@ -60,8 +60,8 @@ func (v *Volume) lockName(d Dir, name string) (*lockedName, error) {
 	}
 }
 
-// quarantineIfUnexpected quarantines a file that has the name of a marker and is known as
-// local: its bytes are a record's or nobody's, and not for the broker.
+// quarantineIfUnexpected quarantines a file that is named N.remote although its state is Local. Its
+// content is a marker or is unknown, and must not be served to the broker.
 func (v *Volume) quarantineIfUnexpected(l *lockedName) {
 	f := l.file
 	if f.state != Local || l.backingName == l.name {
@@ -73,9 +73,9 @@ func (v *Volume) quarantineIfUnexpected(l *lockedName) {
 	v.addName(f, l.dir, l.name)
 }
 
-// Unlink removes a name of a file that is no directory. The object of an uploaded
-// or remote segment goes after the grace, and not before the last open handle. It
-// never waits for the store.
+// Unlink removes a name that is not a directory. The object of an uploaded or remote segment is
+// deleted after the grace period, and not before the last descriptor is closed. Unlink never waits
+// for the store.
 func (v *Volume) Unlink(d Dir, name string) error {
 	if err := v.scanner.ensureDir(d); err != nil {
 		return err
@@ -107,7 +107,8 @@ func (v *Volume) Unlink(d Dir, name string) error {
 	return nil
 }
 
-// unlinkLocked removes one name of a locked file, with what stands beside it.
+// unlinkLocked removes one name of a locked file. If the name has the file's marker, the marker
+// becomes a tombstone.
 func (v *Volume) unlinkLocked(l *lockedName) error {
 	f := l.file
 	if f.state == Leaving {
@@ -139,9 +140,9 @@ func (v *Volume) unlinkLocked(l *lockedName) error {
 	return nil
 }
 
-// unlinkRehydrating removes the name that the record of a file stands beside which is
-// being brought back. The inode is no marker now, so the name goes first: a record
-// beside nothing becomes a tombstone at the next start.
+// unlinkRehydrating removes the name that has the N.uploaded of a file in the state Filling. The
+// inode is not a marker at this time, so the name is removed before the tombstone is written. After
+// a crash in between, the next mount turns the leftover N.uploaded into a tombstone.
 func (v *Volume) unlinkRehydrating(l *lockedName) error {
 	f := l.file
 	if len(f.links) > 1 {
@@ -169,8 +170,8 @@ func (v *Volume) unlinkRehydrating(l *lockedName) error {
 	return nil
 }
 
-// moveMarkerToOtherLink gives the record of a file that is being filled, and that is about
-// to lose the name it stands beside, to another name.
+// moveMarkerToOtherLink moves the N.uploaded of a file in the state Filling to another hard link,
+// because the link l is about to be removed.
 func (v *Volume) moveMarkerToOtherLink(l *lockedName) error {
 	f := l.file
 	i := slices.IndexFunc(f.links, func(other link) bool { return other != f.transferInfo().markerLink })
@@ -189,9 +190,9 @@ func (v *Volume) moveMarkerToOtherLink(l *lockedName) error {
 	return err
 }
 
-// tombstoneUpload turns the record beside an uploaded file into a tombstone, after
-// which the file is local: the object is not of its bytes any more, or will not
-// be. The caller holds the file's lock exclusively.
+// tombstoneUpload turns the N.uploaded of an uploaded file into a tombstone, and sets the state
+// Local. It is called when the object no longer matches the file, or is about to stop matching. The
+// caller holds the file's lock exclusively.
 func (v *Volume) tombstoneUpload(step string, f *File) error {
 	dir, err := v.openDir(f.transferInfo().markerLink.dir)
 	if err != nil {
@@ -208,15 +209,16 @@ func (v *Volume) tombstoneUpload(step string, f *File) error {
 	return nil
 }
 
-// undoEviction takes an eviction back before the inode was emptied: N.remote is N.log
-// again, and uploaded. The caller holds the file's lock exclusively.
+// undoEviction undoes an eviction that has not truncated the inode yet. It renames N.remote back to
+// N.log, and sets the state Uploaded. The caller holds the file's lock exclusively.
 func (v *Volume) undoEviction(f *File) error {
 	return v.restoreLocalNames("evict:back", f, Uploaded, byOperation)
 }
 
-// restoreLocalNames gives a file whose inode has its bytes its own name back, in every
-// place where it has one. The name that the record stands beside comes first: as
-// long as it is N.remote, a start may make the inode a marker under all names.
+// restoreLocalNames renames every link of a file from N.remote back to N.log, and sets the given
+// state. The inode must have the data. The link with the N.uploaded is renamed first, because as
+// long as that link is named N.remote, crash recovery may turn the inode into a marker under all of
+// its names.
 func (v *Volume) restoreLocalNames(step string, f *File, state State, by stateCause) error {
 	if i := slices.Index(f.links, f.transferInfo().markerLink); i > 0 {
 		f.links[0], f.links[i] = f.links[i], f.links[0]
@@ -226,7 +228,7 @@ func (v *Volume) restoreLocalNames(step string, f *File, state State, by stateCa
 			return err
 		}
 	}
-	// Whatever becomes of the fsyncs: the names are these now.
+	// Set the state before the fsyncs, because the names have changed even if an fsync fails.
 	f.setState(state, by)
 	if use := f.use.Load(); use != nil {
 		use.hasNonSegmentName.Store(false)
@@ -240,7 +242,8 @@ func (v *Volume) restoreLocalNames(step string, f *File, state State, by stateCa
 	return nil
 }
 
-// restoreLocalName gives one name back; one that is back already is no error.
+// restoreLocalName renames one link from N.remote back to N.log. It succeeds if the link was
+// already renamed.
 func (v *Volume) restoreLocalName(f *File, l link) error {
 	dir, err := v.openDir(l.dir)
 	if err != nil {
@@ -270,8 +273,8 @@ func (v *Volume) syncDir(h handle.Handle) error {
 	return durable.SyncDir(dir)
 }
 
-// Rmdir removes a directory in which the broker sees nothing. What tierfs keeps
-// in it goes first: records without a file become tombstones.
+// Rmdir removes a directory that looks empty to the broker. It first removes tierfs' hidden files
+// in the directory, and turns markers without a segment file into tombstones.
 func (v *Volume) Rmdir(d Dir, name string) error {
 	if v.Reserves(d, name) {
 		return unix.ENOENT
@@ -284,7 +287,7 @@ func (v *Volume) Rmdir(d Dir, name string) error {
 		return err
 	}
 	err = sys.Unlink(d.FD, name, unix.AT_REMOVEDIR)
-	// An upload may be writing the partition's hidden file.
+	// Retry, because an upload may be writing the partition's state file.
 	for try := 0; try < rmdirTries && notEmpty(err); try++ {
 		if err = v.removeHiddenFiles(d, name); err != nil {
 			break
@@ -301,8 +304,8 @@ const rmdirTries = 10
 
 func notEmpty(err error) bool { return errors.Is(err, unix.ENOTEMPTY) || errors.Is(err, unix.EEXIST) }
 
-// removeHiddenFiles empties a directory in which the broker sees nothing of what tierfs
-// keeps there; ENOTEMPTY if the broker sees something.
+// removeHiddenFiles removes tierfs' own files from a directory. It fails with ENOTEMPTY, and
+// removes nothing, if the directory has an entry that the broker can see.
 func (v *Volume) removeHiddenFiles(d Dir, name string) error {
 	fd, err := sys.Open(d.FD, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -324,7 +327,7 @@ func (v *Volume) removeHiddenFiles(d Dir, name string) error {
 	}
 	for _, n := range names {
 		err := v.removeHiddenFile(fd, n)
-		if err != nil && !errors.Is(err, unix.ENOENT) { // a temporary file goes by itself
+		if err != nil && !errors.Is(err, unix.ENOENT) { // a temporary file may have disappeared
 			return internalError(err)
 		}
 	}
@@ -341,8 +344,8 @@ func (v *Volume) removeHiddenFile(dir int, name string) error {
 	return v.step("rmdir:hidden", func() error { return sys.Unlink(dir, name, 0) })
 }
 
-// tombstoneLeftover makes a record that stands beside no file a tombstone. One that
-// cannot be read names no object, and goes.
+// tombstoneLeftover turns an N.uploaded without a segment file into a tombstone. An unreadable
+// marker identifies no object, and is removed.
 func (v *Volume) tombstoneLeftover(dir int, name string) error {
 	rec, err := marker.Read(dir, name)
 	if err != nil {
@@ -352,7 +355,7 @@ func (v *Volume) tombstoneLeftover(dir int, name string) error {
 	return v.deletions.MoveMarker("leftover:tombstone", dir, name, rec)
 }
 
-// forgetPartition takes the partition of a removed directory out of the catalog.
+// forgetPartition removes the partition of a deleted directory from the catalog.
 func (v *Volume) forgetPartition(h handle.Handle) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

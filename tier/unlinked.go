@@ -23,7 +23,7 @@ const unlinkedDir = "unlinked"
 // unlinkedFiles keeps segments readable across a takeover while they are open but unlinked.
 //
 // The inode of such a segment is a marker or is partly rehydrated, and only this process knows
-// which upload has its bytes. To tell a successor, the inode is retained: it gets the hard link
+// which upload has its data. To tell the next daemon, the inode is retained: it gets the hard link
 // .tierfs/unlinked/{upload} for as long as it is open, and the tombstone of the same name has its
 // marker. An inode that is itself the tombstone needs no link.
 //
@@ -40,11 +40,11 @@ type unlinkedFiles struct {
 	dirMu sync.Mutex
 	dir   int // -1 until the first link is needed
 
-	mu     sync.Mutex                      // guards inodes; a leaf
-	inodes map[handle.Handle]unlinkedInode // that a predecessor may have left open
+	mu     sync.Mutex                      // guards inodes; a leaf lock
+	inodes map[handle.Handle]unlinkedInode // inodes that a previous daemon may have left open
 }
 
-// unlinkedInode describes an inode that a predecessor may have left open.
+// unlinkedInode describes an inode that a previous daemon may have left open.
 type unlinkedInode struct {
 	state State // Remote, Filling or Quarantined
 	rec   marker.Record
@@ -89,8 +89,8 @@ func (u *unlinkedFiles) take(h handle.Handle) unlinkedInode {
 // forget drops an inode and its link after the upload was deleted.
 func (u *unlinkedFiles) forget(h handle.Handle) { u.removeLink(u.take(h).link) }
 
-// restore initializes a new File if a predecessor may have left its inode open. The caller holds
-// Volume.mu, and has not published the file yet.
+// restore initializes a new File if a previous daemon may have left its inode open. The caller
+// holds Volume.mu, and has not published the file yet.
 func (u *unlinkedFiles) restore(f *File) {
 	u.mu.Lock()
 	n, ok := u.inodes[f.handle]
@@ -106,9 +106,9 @@ func (u *unlinkedFiles) restore(f *File) {
 	}
 }
 
-// makeLocal records that an unlinked file has its own bytes again. Reads of its object may still be
-// in flight, so the grace period restarts. The caller holds the file's lock exclusively, which
-// keeps the collector from seeing the file without its marker before the due time has moved.
+// makeLocal records that an unlinked file has its data in the inode again. Reads of its object may
+// still be in flight, so the grace period restarts. The caller holds the file's lock exclusively,
+// which keeps the collector from seeing the file without its marker before the due time has moved.
 func (u *unlinkedFiles) makeLocal(f *File) {
 	rec := f.rec
 	f.setState(Local, byOperation)
@@ -213,7 +213,7 @@ func (u *unlinkedFiles) removeLink(name string) {
 	}
 }
 
-// load reads the links that a predecessor has left. It adds the inodes for which mayBeOpen is
+// load reads the links that a previous daemon has left. It adds the inodes for which mayBeOpen is
 // true, and removes the other links. leftovers are the markers that the scan found without a
 // segment file, by upload name.
 func (u *unlinkedFiles) load(mayBeOpen func(handle.Handle) bool, leftovers map[string]marker.Record) error {
@@ -272,7 +272,8 @@ func (u *unlinkedFiles) describe(dir int, name string, leftovers map[string]mark
 }
 
 // mayBeOpenUnlinked reports whether the broker may have a retained inode open without a name. If
-// the inode still has a name, the predecessor died before the unlink, and the kernel replays it.
+// the inode still has a name, the previous daemon died before the unlink, and the kernel replays
+// it.
 func (s *scanner) mayBeOpenUnlinked(h handle.Handle) bool {
 	f := s.v.knownFile(h)
 	return s.v.opt.Takeover && (f == nil || len(f.links) == 0)

@@ -17,7 +17,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Why a segment is not uploaded.
+// These are the reasons why a segment is not uploaded.
 const (
 	ReasonNotWhole layout.Reason = "does not verify"
 	ReasonSideFile layout.Reason = "a file beside it is being written"
@@ -25,13 +25,13 @@ const (
 	ReasonWriting  layout.Reason = "being written"
 	ReasonTooLarge layout.Reason = "larger than a single object may be"
 	ReasonNoPlace  layout.Reason = "a directory stands where its record belongs"
-	ReasonEmpty    layout.Reason = "has no bytes" // it counts as uploaded
+	ReasonEmpty    layout.Reason = "has no bytes" // the segment counts as uploaded
 )
 
 const (
-	maxObject      = 5 << 30 // bytes in one PUT, by S3's limit
+	maxObject      = 5 << 30 // S3's limit for one PUT, in bytes
 	maxSidecarSize = 64 << 20
-	maxSmallFile   = 4 << 20 // bytes of a broker's own files about a partition
+	maxSmallFile   = 4 << 20 // limit for a broker's metadata file, in bytes
 )
 
 // UploadObject is one object of an upload.
@@ -39,17 +39,18 @@ type UploadObject struct {
 	Key      string
 	Body     objstore.Body
 	Metadata map[string]string
-	Log      bool // the segment itself, not the files beside it
+	Log      bool // set for the segment itself, as opposed to its sidecar files
 
 	suffix string
 }
 
-// Upload is a segment on its way to the store: its intent is durable, its objects
-// are yet to be put. End it with Commit or Abort, then Close it.
+// Upload is an upload in flight. Its intent is durable, and the caller has yet to PUT its objects.
+// The caller must call Commit or Abort, and then Close.
 type Upload struct {
 	Record  marker.Record
-	Objects []UploadObject // the segment itself last; none if another volume has put them
-	// Odd says what is wrong with the segment, which is uploaded as it is; nil: it is what its broker writes.
+	Objects []UploadObject // the segment is last; empty if an existing upload was adopted
+	// Odd says why the segment failed verification, in which case it is uploaded unchanged. It is
+	// nil for a valid segment.
 	Odd *NotWhole
 
 	v                *Volume
@@ -58,16 +59,16 @@ type Upload struct {
 	file             *File
 	home             link
 	changes          int64
-	anchored         bool // the next segment's start has an anchor beside it
-	oldMessageFormat bool // the first released version cannot read the object
+	anchored         bool // set if the next segment has an anchor file
+	oldMessageFormat bool // set if tierfs 0.1.0 cannot read the segment's message format
 	content          remote.Content
 	share            sharedUpload
 	fds              []int
-	cold             sys.ColdPages // of the segment, before anything read it for this upload
+	cold             sys.ColdPages // the segment's pages that were not cached before the upload read them
 }
 
-// Prepare is Prove and Begin: it proves a sealed segment whole and writes the
-// intent of its upload.
+// Prepare combines Prove and Begin. It verifies a sealed segment and writes the intent of its
+// upload.
 func (v *Volume) Prepare(ctx context.Context, p *Partition, s Segment) (*Upload, error) {
 	proof, err := v.Prove(ctx, p, s)
 	if err != nil {
@@ -76,9 +77,9 @@ func (v *Volume) Prepare(ctx context.Context, p *Partition, s Segment) (*Upload,
 	return proof.Begin()
 }
 
-// Begin mints what names the segment's objects and writes the intent. However it
-// ends, the proof is used up. It fails with a [*Refused] when the segment or a file
-// beside it is not what was proved: it may be proved again.
+// Begin generates the ids and keys of the upload, and writes the intent. The Proof cannot be used
+// again, even after an error. Begin fails with a [*Refused] if the segment or a sidecar file has
+// changed since it was verified. The caller may then call Prove again.
 func (p *Proof) Begin() (_ *Upload, err error) {
 	u := p.u
 	defer func() {
@@ -109,8 +110,9 @@ func (p *Proof) Begin() (_ *Upload, err error) {
 	return u, u.writeIntent()
 }
 
-// ensureIncarnation mints the partition's incarnation: the registry's entry first,
-// then the hidden file in the directory. A fork replaces the one that it inherited.
+// ensureIncarnation returns the partition's incarnation, and generates one if necessary. It writes
+// the registry entry first, and then the partition's state file. A fork replaces an incarnation
+// that it has inherited.
 func (p *Partition) ensureIncarnation() (marker.Incarnation, error) {
 	v := p.v
 	v.mu.RLock()
@@ -134,7 +136,8 @@ func (p *Partition) ensureIncarnation() (marker.Incarnation, error) {
 	return inc, p.saveState("mint:partition", func(s *source.PartitionState) { s.Incarnation = inc.String() })
 }
 
-// writeIntent names the upload and writes its intent.
+// writeIntent assigns the upload's ids and keys, raises the format version if necessary, and writes
+// the intent.
 func (u *Upload) writeIntent() error {
 	if u.share.key == "" {
 		u.Record.UploadID = marker.NewUploadID()
@@ -152,7 +155,7 @@ func (u *Upload) writeIntent() error {
 	})
 }
 
-// assignKeys gives each object its key, and the segment's own its metadata.
+// assignKeys sets the key of each object, and the metadata of the segment's object.
 func (u *Upload) assignKeys() (err error) {
 	dir, err := u.v.openDir(u.p.dir)
 	if err != nil {
@@ -173,9 +176,9 @@ func (u *Upload) assignKeys() (err error) {
 	return nil
 }
 
-// Commit makes the record of the upload durable beside the segment, if the segment
-// is still exactly what was put: otherwise it fails with a [*Refused]. Whenever it
-// fails the objects have a tombstone. Call it when every object is verified.
+// Commit durably writes the upload's marker to N.uploaded. The caller must have verified every
+// object in the store. Commit fails with a [*Refused] if the segment has changed since it was read.
+// If the marker is not written, the objects get a tombstone.
 func (u *Upload) Commit() error {
 	if err := u.commit(); err != nil {
 		return errors.Join(err, u.Abort())
@@ -207,15 +210,16 @@ func (u *Upload) commit() error {
 		return refuse(ReasonGone)
 	}
 	name := source.UploadedName(u.home.name)
-	if old, err := marker.Read(dir, name); err == nil { // of a segment that was there before: see addHoles
+	// the marker of an earlier segment with this name; see addHoles
+	if old, err := marker.Read(dir, name); err == nil {
 		if err := u.v.deletions.MoveMarker("upload:tombstone", dir, name, old); err != nil {
 			return err
 		}
 	}
 	err = u.v.step("upload:record", func() error { return marker.Write(dir, name, u.Record) })
 	if err != nil {
-		// It may be there all the same; the tombstone that follows says that it does
-		// not count.
+		// The marker may exist despite the error. The tombstone that Commit writes next invalidates
+		// it.
 		_ = durable.Unlink(dir, name)
 		return err
 	}
@@ -226,7 +230,7 @@ func (u *Upload) commit() error {
 	return nil
 }
 
-// Abort turns the intent into a tombstone: whatever was put is deleted later.
+// Abort turns the intent into a tombstone, so that any uploaded objects are deleted later.
 func (u *Upload) Abort() error {
 	if u.share.aborted {
 		return nil
@@ -236,7 +240,8 @@ func (u *Upload) Abort() error {
 	return err
 }
 
-// Close gives the upload's descriptors back, and the memory that its reading took.
+// Close closes the upload's descriptors, and drops the pages that the upload has read into the page
+// cache.
 func (u *Upload) Close() {
 	u.cold.Drop()
 	u.cold = sys.ColdPages{}

@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// sidecarStat tells whether a file beside a segment is still the one that was read.
+// A sidecarStat has the attributes that show whether a sidecar file has changed since it was read.
 type sidecarStat struct {
 	suffix       string
 	inode        uint64
@@ -18,8 +18,8 @@ type sidecarStat struct {
 	mtime, ctime unix.Timespec
 }
 
-// statSidecars notes which files are beside the segment, and fails with a [*Refused]
-// while one is being written.
+// statSidecars returns the attributes of the segment's sidecar files. It fails with a [*Refused] if
+// one of the files is being written.
 func (u *Upload) statSidecars(dir int, start uint64) (found []sidecarStat, err error) {
 	for _, suffix := range u.broker.SideSuffixes() {
 		f, exists, err := u.v.statSidecar(dir, segment.Stem(start), suffix)
@@ -52,7 +52,8 @@ func (v *Volume) statSidecar(dir int, stem, suffix string) (f sidecarStat, exist
 	return sidecarStat{suffix, st.Ino, st.Size, st.Mtim, st.Ctim}, true, nil
 }
 
-// openSidecars opens the files beside the segment.
+// openSidecars opens the segment's sidecar files, and checks whether the next segment has an anchor
+// file.
 func (u *Upload) openSidecars(dir int, s Segment) error {
 	for _, suffix := range u.broker.SideSuffixes() {
 		if err := u.openSidecar(dir, segment.Stem(s.Start), suffix); err != nil {
@@ -70,15 +71,15 @@ func (u *Upload) openSidecars(dir int, s Segment) error {
 	return nil
 }
 
-// openSidecar opens one of them. What is no regular file is none of the broker's: it
-// is left out, and never waited for.
+// openSidecar opens one sidecar file and adds it to the upload. A file that is not regular cannot
+// be the broker's and is skipped. Opening such a file never blocks.
 func (u *Upload) openSidecar(dir int, stem, suffix string) error {
 	name := stem + suffix
 	fd, err := sys.Open(dir, name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	switch {
 	case errors.Is(err, unix.ENOENT):
 		return nil
-	case errors.Is(err, unix.ELOOP), errors.Is(err, unix.ENXIO): // a symbolic link, a socket
+	case errors.Is(err, unix.ELOOP), errors.Is(err, unix.ENXIO): // a symbolic link or a socket
 		u.v.log.Warn("a segment's sidecar file is not a regular file and is not uploaded", "file", name)
 		return nil
 	case err != nil:

@@ -11,16 +11,19 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// A segment that is not what its broker writes must not keep all behind it local. One without a byte needs no object. One whose
-// bytes do not prove themselves gets sums of its own, among the files beside it, and is uploaded as it is.
+// A partition is evicted in order, so one abnormal segment must not keep all later segments local.
+// An empty segment needs no object. A segment that fails verification is uploaded unchanged, with
+// block checksums in its sidecar object.
 
-// NotWhole says that a sealed segment is not what its broker writes, or not in a form that is known.
+// NotWhole reports that a sealed segment failed verification, because it is corrupt or has an
+// unknown format.
 type NotWhole struct{ Err error }
 
 func (e *NotWhole) Error() string { return "segment failed verification: " + e.Err.Error() }
 func (e *NotWhole) Unwrap() error { return e.Err }
 
-// prepareUnverified prepares the upload of a segment whose bytes do not prove themselves.
+// prepareUnverified prepares the upload of a segment that failed verification, and computes its
+// block checksums.
 func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, s Segment, why error) error {
 	if err := u.markSuspect(s); err != nil {
 		return err
@@ -40,7 +43,8 @@ func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, s Se
 	return u.addObjects(ctx, fd, hasher)
 }
 
-// Odd says in what way a segment is not what its broker writes, though an object has it as it is; empty: in none.
+// Odd returns what is abnormal about an uploaded segment: it failed verification, or it overlaps
+// the next segment. The result is empty for a normal segment, and for one without an object.
 func (s Segment) Odd() layout.Reason {
 	switch {
 	case !hasObject(s.State):
@@ -52,7 +56,8 @@ func (s Segment) Odd() layout.Reason {
 	return ""
 }
 
-// noteEmpty notes that the segment has no bytes, and refuses it: there is nothing to upload.
+// noteEmpty records that the segment is empty, and returns a [*Refused] because there is nothing to
+// upload.
 func (u *Upload) noteEmpty(s Segment) error {
 	u.p.withEntry(s, func(e *segmentEntry) {
 		e.empty = u.changes + 1
@@ -62,14 +67,16 @@ func (u *Upload) noteEmpty(s Segment) error {
 	return refuse(ReasonEmpty)
 }
 
-// markSuspect notes that the segment is not what its broker writes, and refuses it while the broker may yet repair it.
+// markSuspect records that the segment failed verification. It returns a [*Refused] if the broker
+// may still repair the segment.
 func (u *Upload) markSuspect(s Segment) error {
 	u.p.withEntry(s, func(e *segmentEntry) { e.unverified = u.changes + 1 })
 	return u.refuseIfRepairable(s)
 }
 
-// refuseIfRepairable refuses a segment for as long as the broker's checkpoints keep it local: until then a start may cut or repair it, and
-// nothing would be won by an upload.
+// refuseIfRepairable returns a [*Refused] as long as the broker's checkpoints keep the segment
+// local. Until then, log recovery may truncate or repair the segment, and an upload would gain
+// nothing.
 func (u *Upload) refuseIfRepairable(s Segment) error {
 	bounds, err := u.v.Bounds()
 	if err != nil {

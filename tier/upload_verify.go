@@ -18,18 +18,20 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// Proof is a sealed segment that is durable and was proved whole, with all that an
-// upload needs to know of its bytes. It holds descriptors and has left nothing on
-// the disk. End it with Begin or Close.
+// Proof is a sealed segment that is durable and verified, together with the checksums and offsets
+// that its upload needs. It has open descriptors, but has written nothing to the disk. The caller
+// must call Begin or Close.
 type Proof struct {
 	u        *Upload
 	sidecars []sidecarStat
 }
 
-// Prove makes sure that the kernel holds nothing of a sealed segment, makes it durable
-// and proves it whole in one pass over its bytes, if the disk has room for an intent:
-// with ENOSPC it fails before it reads anything. It fails with a [*Refused] when the segment is not to be uploaded now.
-// What cannot be proved is taken as it is ([Upload.Odd]), as soon as its broker will not cut it any more.
+// Prove prepares a sealed segment for upload. It flushes the kernel's dirty pages, fsyncs the
+// segment, and verifies it in one pass over the data. A segment that fails verification is accepted
+// unchanged (see [Upload.Odd]), as soon as the broker will no longer truncate it.
+//
+// Prove fails with a [*Refused] if the segment must not be uploaded now. If the disk has no space
+// for an intent, it fails with ENOSPC before it reads anything.
 func (v *Volume) Prove(ctx context.Context, p *Partition, s Segment) (_ *Proof, err error) {
 	u := &Upload{v: v, p: p, file: s.File, home: link{p.dir, s.Name()}}
 	defer func() {
@@ -55,7 +57,7 @@ func (v *Volume) Prove(ctx context.Context, p *Partition, s Segment) (_ *Proof, 
 		return nil, refuse(ReasonWriting)
 	}
 	if p.failedVerification(s, u.changes) {
-		if err := u.refuseIfRepairable(s); err != nil { // before it is read again for nothing
+		if err := u.refuseIfRepairable(s); err != nil { // avoid reading the segment again in vain
 			return nil, err
 		}
 	}
@@ -84,10 +86,10 @@ func (v *Volume) Prove(ctx context.Context, p *Partition, s Segment) (_ *Proof, 
 	return &Proof{u, sidecars}, nil
 }
 
-// Close gives the descriptors of a proof back that Begin was not called for.
+// Close closes the descriptors of a Proof for which Begin was not called.
 func (p *Proof) Close() { p.u.Close() }
 
-// refusalReason says why the partition or the segment's state rules an upload out.
+// refusalReason returns why the partition or the segment's state rules out an upload, or "".
 func (u *Upload) refusalReason() layout.Reason {
 	if reason := u.p.Reason(); reason != "" {
 		return reason
@@ -98,8 +100,8 @@ func (u *Upload) refusalReason() layout.Reason {
 	return ""
 }
 
-// flushDirtyPages makes sure that the kernel holds nothing of the segment and of the files
-// beside it, or fails with a [*Refused].
+// flushDirtyPages ensures that the kernel has no dirty pages of the segment or its sidecar files,
+// or fails with a [*Refused].
 func (u *Upload) flushDirtyPages(ctx context.Context, s Segment) error {
 	v := u.v
 	if !v.opt.Writeback && v.opt.Flush == nil {
@@ -126,8 +128,8 @@ func (u *Upload) flushDirtyPages(ctx context.Context, s Segment) error {
 	return nil
 }
 
-// checkMarkerPath fails with a [*Refused] if the record could not be written where it
-// belongs: then the segment would be put again and again.
+// checkMarkerPath fails with a [*Refused] if a directory occupies the name N.uploaded. The marker
+// could not be written then, and the segment would be uploaded again and again.
 func (u *Upload) checkMarkerPath(dir int) error {
 	var st unix.Stat_t
 	err := sys.Stat(dir, source.UploadedName(u.home.name), &st)
@@ -140,7 +142,7 @@ func (u *Upload) checkMarkerPath(dir int) error {
 	return err
 }
 
-// openLog opens the segment and makes it durable: not every broker does.
+// openLog opens the segment and fsyncs it, because not every broker does so.
 func (u *Upload) openLog() (int, error) {
 	fd, err := u.file.open(unix.O_RDONLY)
 	if err != nil {
@@ -150,7 +152,8 @@ func (u *Upload) openLog() (int, error) {
 	return fd, u.v.point("upload:fsync", func() error { return sys.PathError("fsync", u.home.name, unix.Fsync(fd)) })
 }
 
-// verify walks the segment once and computes all that is known of its bytes.
+// verify reads the segment once, checks its batches and its index, and computes the marker and the
+// objects.
 func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
@@ -159,7 +162,7 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 	if st.Size > maxObject {
 		return refuse(ReasonTooLarge)
 	}
-	// A time ahead of the clock is no sign of a write just now.
+	// A modification time in the future does not indicate a recent write.
 	if age := time.Since(time.Unix(st.Mtim.Unix())); age >= 0 && age < u.broker.QuietTime() {
 		return refuse(ReasonWriting)
 	}
@@ -197,7 +200,8 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 	return u.addObjects(ctx, fd, hasher)
 }
 
-// newIndexVerifier begins the proof of the index that stands beside the segment. One that cannot be read is left out.
+// newIndexVerifier returns a verifier for the segment's index. An unreadable index is left out of
+// the upload.
 func (u *Upload) newIndexVerifier(size int64) *source.IndexVerifier {
 	var raw []byte
 	if i := u.indexPosition(); i >= 0 {
@@ -210,14 +214,14 @@ func (u *Upload) newIndexVerifier(size int64) *source.IndexVerifier {
 	return source.NewIndexVerifier(raw, size, u.broker.Format())
 }
 
-// indexPosition is the place of the segment's index in u.content.Others, -1 if there is none.
+// indexPosition returns the position of the segment's index in u.content.Others, or -1.
 func (u *Upload) indexPosition() int {
 	suffix := u.broker.IndexSuffix()
 	return slices.IndexFunc(u.content.Others, func(f remote.SidecarFile) bool { return f.Suffix == suffix })
 }
 
-// useIndex notes the index in the record if it fits. One that does not is left
-// out: reads then go by plain offsets.
+// useIndex makes the index part of the upload if it matches the segment. Otherwise the index is
+// left out, and reads use plain byte offsets.
 func (u *Upload) useIndex(p *source.IndexVerifier) {
 	i := u.indexPosition()
 	if i < 0 {
@@ -232,7 +236,7 @@ func (u *Upload) useIndex(p *source.IndexVerifier) {
 	u.content.Index = &index
 }
 
-// addObjects adds the objects of the upload, and notes in the record how they are stored.
+// addObjects builds the upload's objects, and records their encoding in the marker.
 func (u *Upload) addObjects(ctx context.Context, fd int, hasher *remote.Hasher) error {
 	u.content.Topic, u.content.Log = u.p.Name().Topic, hasher.Body(sys.Reader(fd), u.Record.Size)
 	rec, bodies, err := remote.Encode(ctx, u.v.opt.Store, u.Record, u.content)

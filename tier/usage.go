@@ -7,17 +7,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Usage is what a segment takes on the local disk.
+// Usage describes a segment's size and age on the local disk.
 type Usage struct {
-	Size      int64 // bytes the broker sees
+	Size      int64 // size in bytes as the broker sees it
 	Allocated int64 // bytes on the local disk
 	Modified  time.Time
-	// Created is when the segment was begun, as far as the file system tells; never after Modified.
+	// Created is the file's creation time, if the file system reports one. It is never after
+	// Modified.
 	Created time.Time
 }
 
-// usageCache keeps the attributes of a file that does not change, so that a pass
-// over many sealed segments costs no system call for most.
+// usageCache caches the Usage of an unchanged file, so that a pass over many sealed segments needs
+// few system calls.
 type usageCache struct {
 	mu      sync.Mutex
 	changes int64
@@ -26,8 +27,8 @@ type usageCache struct {
 	usage   Usage
 }
 
-// Usage returns what the file takes. It asks the inode only when the file changed
-// since the last call.
+// Usage returns the file's size and age. It calls stat only if the file has changed since the last
+// call.
 func (f *File) Usage() (Usage, error) {
 	changes, idle := f.changesIfIdle()
 	state := f.State()
@@ -52,7 +53,8 @@ func (f *File) Usage() (Usage, error) {
 	return m.usage, nil
 }
 
-// creationTime returns when an inode was made, or modified if that is earlier, as for a copy of an older file, or if nobody knows.
+// creationTime returns the birth time of an inode. It returns modified instead if the birth time is
+// unknown or later, as for a copy of an older file.
 func creationTime(fd int, modified time.Time) time.Time {
 	var st unix.Statx_t
 	if err := unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_BTIME, &st); err != nil || st.Mask&unix.STATX_BTIME == 0 {
@@ -64,7 +66,7 @@ func creationTime(fd int, modified time.Time) time.Time {
 	return modified
 }
 
-// invalidate has the next Usage ask the inode. m may be nil.
+// invalidate makes the next call of Usage stat the inode. m may be nil.
 func (m *usageCache) invalidate() {
 	if m == nil {
 		return

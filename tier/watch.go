@@ -16,7 +16,7 @@ type Watch struct {
 	dirty map[*Partition]struct{} // guarded by set.mu
 }
 
-// watchSet has the open watches of a volume. The zero value is empty.
+// watchSet is the set of a volume's open watches. The zero value is empty.
 type watchSet struct {
 	mu   sync.Mutex
 	open []*Watch
@@ -40,7 +40,7 @@ func (v *Volume) Watch() *Watch {
 
 // markDirty reports the partition to every watch. The caller holds Volume.mu exclusively.
 func (p *Partition) markDirty() {
-	if !p.scanning { // the scan marks a hidden partition when it publishes it
+	if !p.scanning { // the scan marks the partition when it publishes it
 		p.v.watches.notify(p)
 	}
 }

@@ -6,9 +6,12 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-// restoreWipeGuard puts the file that keeps a broker from starting without tierfs back into the directory that the broker has just made anew: it does so
-// when the broker makes the file there which says that it serves. Volumes that the first release takes have no such file: it could not remove
-// the directory for the broker.
+// restoreWipeGuard recreates the wipe guard, the file that keeps a broker from starting without
+// tierfs, in the directory that the broker wipes and recreates at startup. It is called for each
+// new file, and acts when the broker creates the file that shows that it is serving.
+//
+// A volume with the base format version gets no guard, because tierfs 0.1.0 can mount such a volume
+// and could not remove the directory for the broker.
 func (v *Volume) restoreWipeGuard(d Dir, name string) {
 	broker := v.Broker()
 	if broker == nil || broker.WipedDir() == "" || name != path.Base(broker.ServingFile()) || v.format.load() == source.BaseFormat {

@@ -14,25 +14,27 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// Where the kernel writes back, the file below may lack what the broker wrote last, at
-// its end or in its middle, and nothing below tells: a segment that ends at a batch is
-// whole to whoever walks it. So a sealed segment is read only when the kernel has sent
-// everything: nobody has it open for writing (the kernel flushes at the last close), or
-// an fsync of it has come after it was sealed. Its broker writes no more to it then;
-// if one does all the same, that WRITE comes later and changes an uploaded segment as any
-// other, and an eviction waits for it: see drainDirtyPages.
+// With the kernel's write-back cache, a backing file may lack the broker's latest writes, at its
+// end or in its middle. The backing file does not show this, because a segment that ends at a batch
+// boundary passes verification. A sealed segment is therefore read only when the kernel has sent
+// all of its dirty pages. That is the case if the segment is not open for writing, because the
+// kernel flushes at the last close, or if an fsync has arrived after the segment was sealed.
 //
-// An fsync counts from when its request came in: by then the kernel had sent what was
-// written before the call, and it lets no write(2) of that file in while it lasts. A
-// flush at a close gives no such word about others who write.
+// A broker does not write to a sealed segment. If one does anyway, the WRITE arrives later and
+// changes the uploaded segment like any other write. An eviction waits for such writes; see
+// drainDirtyPages.
+//
+// An fsync counts from the arrival of its request. By then the kernel has sent everything that was
+// written before the call, and it blocks write(2) on the file until the fsync ends. The flush at a
+// close gives no such guarantee about other writers.
 
-// ReasonUnsent is why a segment waits while the kernel writes back.
+// ReasonUnsent means that a segment waits because the kernel may have dirty pages of it.
 const ReasonUnsent layout.Reason = "the kernel may hold unwritten pages of it"
 
 const (
-	// flushTimeout is how long Options.Flush may take.
+	// flushTimeout is the timeout of Options.Flush.
 	flushTimeout = 30 * time.Second
-	// After a failure of it, the same file is not tried again for so long.
+	// After a failed flush, the backoff for the same file doubles from the minimum to the maximum.
 	flushBackoffMin = time.Second
 	flushBackoffMax = time.Minute
 )
@@ -48,13 +50,15 @@ type writeback struct {
 	invalidateAttrs atomic.Pointer[func(handle.Handle) bool] // see Volume.OnLeave
 }
 
-// logicalClock number what happens in a volume: fsyncs that come in and segments that become
-// known. What a plain start finds is of tick 0, at which everything had been sent. A
-// successor knows of no fsync before it: what it finds is of tick 1.
+// A logicalClock orders two kinds of events in a volume: the arrival of an fsync, and the
+// appearance of a segment. Each event gets a tick.
+//
+// Segments that a fresh mount finds have tick 0, at which the kernel had no dirty pages. Segments
+// that a takeover finds have tick 1, because the new daemon knows of no earlier fsync.
 type logicalClock struct {
 	n       atomic.Int64
 	first   int64
-	opening bool // while Open runs, which is alone
+	opening bool // set while Open runs, when there is no concurrent use
 }
 
 func (t *logicalClock) begin(takeover bool) {
@@ -67,7 +71,7 @@ func (t *logicalClock) begin(takeover bool) {
 
 func (t *logicalClock) opened() { t.opening = false }
 
-// next is the tick of what happens now.
+// next returns the tick for an event that happens now.
 func (t *logicalClock) next() int64 {
 	if t.opening {
 		return t.first
@@ -75,17 +79,18 @@ func (t *logicalClock) next() int64 {
 	return t.n.Add(1)
 }
 
-// Sync is an fsync that has come in and is not done yet.
+// Sync is an fsync request that has arrived and is not finished yet.
 type Sync struct {
 	f    *File
 	tick int64
 }
 
-// Syncing tells that an fsync of the file through the mount has come in. Call it before
-// anything is done for it, and Done of what it returns before it is answered.
+// Syncing reports that an fsync request for the file has arrived through the mount. The caller must
+// call it before it does any work for the request, and must call Done on the result before it
+// responds.
 func (f *File) Syncing() Sync { return Sync{f, f.v.writeback.clock.next()} }
 
-// Done tells how the fsync ended; ok: it succeeded.
+// Done reports the end of the fsync. ok is set if the fsync succeeded.
 func (s Sync) Done(ok bool) {
 	if !ok {
 		return
@@ -93,18 +98,19 @@ func (s Sync) Done(ok bool) {
 	f := s.f
 	for synced, have := &f.ensureUse().synced, int64(0); have < s.tick && !synced.CompareAndSwap(have, s.tick); have = synced.Load() {
 	}
-	if f.dirty.Swap(false) || f.v.writeback.enabled { // somebody may wait for it
+	if f.dirty.Swap(false) || f.v.writeback.enabled { // an upload or eviction may be waiting for the fsync
 		f.v.fileChanged(f)
 	}
 }
 
-// mayHaveDirtyPages reports whether the kernel may hold something of the file that was written
-// before a tick.
+// mayHaveDirtyPages reports whether the kernel may have dirty pages of the file that were written
+// before the given tick.
 func (f *File) mayHaveDirtyPages(before int64) bool {
 	return f.v.writeback.enabled && f.writers.Load() > 0 && f.ensureUse().synced.Load() < before
 }
 
-// sealedAt is the tick at which the segment was sealed.
+// sealedAt returns the tick at which a segment was sealed, or the reason why there is no such
+// sealed segment.
 func (p *Partition) sealedAt(start uint64) (int64, layout.Reason) {
 	p.v.mu.RLock()
 	defer p.v.mu.RUnlock()
@@ -160,7 +166,8 @@ func (w *writeback) flushSidecar(ctx context.Context, p *Partition, s Segment, d
 	})
 }
 
-// flush makes the kernel write back its dirty pages of a file, if must reports that there may be any.
+// flush makes the kernel write back its dirty pages of a file, if needed reports that there may be
+// any.
 func (w *writeback) flush(ctx context.Context, f *File, fd int, path string, needed func() bool) error {
 	if !needed() {
 		return nil
@@ -187,12 +194,12 @@ func (w *writeback) flush(ctx context.Context, f *File, fd int, path string, nee
 	return refuse(ReasonUnsent)
 }
 
-// flushBackoff is when a file is flushed again after a failure.
+// flushBackoff delays the next flush of a file after a failure.
 type flushBackoff struct {
-	last atomic.Pointer[flushFailure] // nil: it worked, or nobody has tried
+	last atomic.Pointer[flushFailure] // nil if the last flush succeeded, or there was none
 }
 
-// flushFailure never changes.
+// A flushFailure records a failed flush. It is immutable.
 type flushFailure struct {
 	backoff time.Duration
 	until   time.Time
