@@ -29,8 +29,8 @@ func left(w *world) {
 	w.do(leaveTiering(w))
 }
 
-// After tiering was ended for all topics an unmount leaves no object and a plain directory, on which the next mount
-// begins anew and still knows that the topic has left.
+// After tiering is turned off for all topics, an unmount leaves a plain directory and no object.
+// The next mount creates a new volume, and still knows that tiering is off for the topic.
 func TestWithdraw(t *testing.T) { bubble(t, testWithdraw) }
 
 func testWithdraw(t *testing.T) {
@@ -60,7 +60,7 @@ func testWithdraw(t *testing.T) {
 	}
 }
 
-// Who has not left everything keeps everything, and so does who meets a store that deletes nothing.
+// Nothing is removed if tiering is still on for any data, or if the store refuses deletions.
 func TestWithdrawNot(t *testing.T) { bubble(t, testWithdrawNot) }
 
 func testWithdrawNot(t *testing.T) {
@@ -87,7 +87,7 @@ func testWithdrawNot(t *testing.T) {
 	w.do(withdraw(w))
 }
 
-// The sign of life of a lost disk goes with the volume that was restored from it.
+// Decommissioning a restored volume also deletes the heartbeat of the lost disk.
 func TestWithdrawTakesAllSigns(t *testing.T) { bubble(t, testWithdrawTakesAllSigns) }
 
 func testWithdrawTakesAllSigns(t *testing.T) {
@@ -100,7 +100,8 @@ func testWithdrawTakesAllSigns(t *testing.T) {
 	}
 }
 
-// What the source does not know stays in the store, is named, and can still be found by `tierfs gc`. A failed listing does not count as an empty one.
+// Objects that the volume does not know stay in the store, are reported, and can still be found by
+// `tierfs gc`. A failed listing does not count as an empty one.
 func TestWithdrawLeavesUnknown(t *testing.T) { bubble(t, testWithdrawLeavesUnknown) }
 
 func testWithdrawLeavesUnknown(t *testing.T) {
@@ -127,7 +128,8 @@ func testWithdrawLeavesUnknown(t *testing.T) {
 	}
 }
 
-// A volume that shares and was taken over may have holds that its source does not know. It stays where `tierfs gc` finds it.
+// A sharing volume whose ownership was taken may have references that it does not know. It stays
+// visible to `tierfs gc`.
 func TestWithdrawAfterTakeover(t *testing.T) { bubble(t, testWithdrawAfterTakeover) }
 
 func testWithdrawAfterTakeover(t *testing.T) {
@@ -145,7 +147,8 @@ func testWithdrawAfterTakeover(t *testing.T) {
 	}
 }
 
-// members returns volumes that know of each other, and would wait an hour between the steps of a deletion.
+// members returns volumes that know each other, and would wait an hour between the steps of a
+// deletion.
 func members(t *testing.T, count int) []*world {
 	all := replicas(t, count, 3)
 	for _, w := range all {
@@ -158,7 +161,8 @@ func members(t *testing.T, count int) []*world {
 	return all
 }
 
-// When all volumes of a group have withdrawn, the last one has deleted what they shared. Until then it is there for the others.
+// The last volume of a group to be decommissioned deletes the shared objects. Until then, they
+// remain for the other volumes.
 func TestGroupWithdraws(t *testing.T) { bubble(t, testGroupWithdraws) }
 
 func testGroupWithdraws(t *testing.T) {
@@ -177,7 +181,8 @@ func testGroupWithdraws(t *testing.T) {
 	}
 }
 
-// What only an earlier member had, and no sweep has found yet, is named by the last one, which stays where `tierfs gc` finds it.
+// The last member reports an orphan of an earlier member that no sweep has found yet, and stays
+// visible to `tierfs gc`.
 func TestLastMemberNamesOrphans(t *testing.T) { bubble(t, testLastMemberNamesOrphans) }
 
 func testLastMemberNamesOrphans(t *testing.T) {
@@ -192,7 +197,7 @@ func testLastMemberNamesOrphans(t *testing.T) {
 	}
 }
 
-// The last member takes nothing from a volume that holds an object and is no member.
+// The last member does not delete an object that a volume outside of the group references.
 func TestLastMemberSparesHeld(t *testing.T) { bubble(t, testLastMemberSparesHeld) }
 
 func testLastMemberSparesHeld(t *testing.T) {

@@ -29,12 +29,12 @@ func tmpfs(t *testing.T) (string, int) {
 	return path, fd
 }
 
-// On a full disk without a reserve a segment is not read: its intent could not be
-// written.
+// On a full disk without a reserve, an upload does not read the segment, because it could not write
+// the intent.
 func TestNoRoomForAnIntent(t *testing.T) {
 	w := newRealTimeWorld(t, 3, needsUnmount)
 	bad := append([]byte(nil), w.logs[0]...)
-	bad[len(bad)-1] ^= 1 // whoever reads it says so
+	bad[len(bad)-1] ^= 1 // any verification would report this
 	w.write("t-0/"+name(0), bad)
 	disk, fd := tmpfs(t)
 	filler := filepath.Join(disk, "filler")
@@ -42,7 +42,7 @@ func TestNoRoomForAnIntent(t *testing.T) {
 		t.Fatalf("the disk takes everything: %v", err)
 	}
 	w.v.reserve.Close()
-	defer w.close() // before the disk goes
+	defer w.close() // before the disk is unmounted
 	w.v.reserve = reserve.Open(reserve.Options{StateDir: fd, Log: w.v.log, Point: w.v.point})
 	if _, err := w.v.Prepare(t.Context(), w.partition("t-0"), w.segment("t-0", 0)); !errors.Is(err, unix.ENOSPC) {
 		t.Errorf("got %v, want ENOSPC", err)

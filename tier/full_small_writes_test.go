@@ -7,13 +7,14 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// TestSmallWritesOnFullDisk guards that a running broker's metadata finds room on a disk without a free block, and is refused before it takes what a start, or the kernel's other
-// dirty pages, need.
+// TestSmallWritesOnFullDisk checks that a running broker can write its metadata on a disk without a
+// free block. Such writes fail before they use the space that is reserved for a startup or for
+// dirty pages.
 func TestSmallWritesOnFullDisk(t *testing.T) {
 	w := &lateWorld{fullWorld: newFullWorldOn(t, tiertest.Disk(t, 256<<20, 0), 8, 0, 0, 2), said: make(chan bool, 100)}
 	w.tune = func(o *Options) { o.Writeback, o.DirtyCap = true, testCap }
 	w.start()
-	w.v.CheckRoom() // takes the part for starts
+	w.v.CheckRoom() // allocates the startup reserve
 	w.do(tiertest.Eat(filepath.Join(w.path, "fill")))
 	written := 0
 	for w.v.RoomForSmall(0) {

@@ -14,7 +14,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// unlinkedUploads is a world with so many uploads that are to be deleted.
+// unlinkedUploads returns a world with n uploads that are pending deletion.
 func unlinkedUploads(t *testing.T, n int) *world {
 	w := newWorld(t, n+1)
 	w.grace = time.Hour
@@ -26,7 +26,7 @@ func unlinkedUploads(t *testing.T, n int) *world {
 	return w
 }
 
-// A key that the store never deletes stops no other.
+// A key that the store refuses to delete does not block the deletion of other keys.
 func TestRefusedDeletion(t *testing.T) { bubble(t, testRefusedDeletion) }
 
 func testRefusedDeletion(t *testing.T) {
@@ -59,8 +59,8 @@ func testRefusedDeletion(t *testing.T) {
 	}
 }
 
-// A store that refuses everything is not asked for each upload, and one that is
-// away for none.
+// A store that refuses every deletion does not get one request per upload, and an unreachable store
+// gets no such request at all.
 func TestRefusingStore(t *testing.T) {
 	const uploads = deletion.MaxRefused + 4
 	for failure, requests := range map[error]int{

@@ -11,8 +11,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// An unlinked remote segment stays readable by an open handle; its object goes after the
-// last close.
+// An unlinked remote segment stays readable through an open descriptor. Its object is deleted after
+// the last close.
 func TestUnlinkWhileOpen(t *testing.T) { bubble(t, testUnlinkWhileOpen) }
 
 func testUnlinkWhileOpen(t *testing.T) {
@@ -40,7 +40,8 @@ func testUnlinkWhileOpen(t *testing.T) {
 	}
 }
 
-// TestKafkaDeletesASegment and a topic: names move, handles stay, objects go.
+// TestKafkaDeletes deletes a segment and a topic as Kafka does. Open descriptors survive the
+// renames, and the objects are deleted.
 func TestKafkaDeletes(t *testing.T) { bubble(t, testKafkaDeletes) }
 
 func testKafkaDeletes(t *testing.T) {
@@ -77,7 +78,7 @@ func testKafkaDeletes(t *testing.T) {
 	}
 }
 
-// A restart does not make a tombstone due before its grace is over.
+// A restart does not make a tombstone due before its grace period is over.
 func TestGraceGoesOnAfterARestart(t *testing.T) { bubble(t, testGraceGoesOnAfterARestart) }
 
 func testGraceGoesOnAfterARestart(t *testing.T) {
@@ -93,7 +94,7 @@ func testGraceGoesOnAfterARestart(t *testing.T) {
 	}
 }
 
-// A topic is deleted while an upload of it hangs: the registry keeps what the
+// If a topic is deleted while one of its uploads hangs, the registry keeps the entry that the
 // upload's tombstone will need.
 func TestTopicDeletedDuringAnUpload(t *testing.T) { bubble(t, testTopicDeletedDuringAnUpload) }
 
@@ -116,8 +117,7 @@ func testTopicDeletedDuringAnUpload(t *testing.T) {
 	}
 }
 
-// A segment that was unlinked while it was remote, and that a predecessor left
-// open, is still the segment to its successor.
+// A remote segment that is open but unlinked stays readable for the next daemon.
 func TestUnlinkedAndOpenOverARestart(t *testing.T) { bubble(t, testUnlinkedAndOpenOverARestart) }
 
 func testUnlinkedAndOpenOverARestart(t *testing.T) {
@@ -125,7 +125,7 @@ func testUnlinkedAndOpenOverARestart(t *testing.T) {
 	start := w.starts[0]
 	w.remote(start)
 	f := w.segment("t-0", start).File
-	fd, err := f.open(unix.O_RDWR) // held by who outlives the daemon
+	fd, err := f.open(unix.O_RDWR) // stands for the broker's descriptor, which outlives the daemon
 	w.do(err)
 	defer unix.Close(fd)
 	h := f.Handle()
@@ -163,9 +163,8 @@ func testUnlinkedAndOpenOverARestart(t *testing.T) {
 	f.Release()
 }
 
-// Registry entries that nothing names go at the next start; those of partitions
-// that lost all their segments stay, and so does everything while there is a
-// record that cannot be read.
+// The next mount removes registry entries that nothing refers to. It keeps the entries of
+// partitions that have lost all their segments, and keeps all entries while a marker is unreadable.
 func TestRegistrySweep(t *testing.T) {
 	prepare := func(t *testing.T) *world {
 		w := newWorld(t, 3)
@@ -192,7 +191,7 @@ func TestRegistrySweep(t *testing.T) {
 	runInBubble(t, "gone", func(t *testing.T) {
 		w := prepare(t)
 		w.empty("t-1")
-		w.retireAll() // the last tombstone goes before the directory
+		w.retireAll() // the last tombstone is removed before the directory
 		w.do(w.v.Rmdir(w.dir("."), "t-1"))
 		w.reopen()
 		if got := entries(w); got != 1 {
@@ -224,7 +223,7 @@ func TestRegistrySweep(t *testing.T) {
 	})
 }
 
-// Where a partition cannot be told, its quarantined segment may be anybody's.
+// A quarantined segment outside of any known partition may belong to any partition.
 func TestQuarantineOutsideAPartition(t *testing.T) { bubble(t, testQuarantineOutsideAPartition) }
 
 func testQuarantineOutsideAPartition(t *testing.T) {
@@ -244,8 +243,8 @@ func testQuarantineOutsideAPartition(t *testing.T) {
 	}
 }
 
-// The incarnation of a directory that is removed when its last object is long gone
-// goes with the next object, without a restart.
+// If a directory is removed long after its last object, the next garbage collection removes its
+// incarnation, without a restart.
 func TestVacantIncarnation(t *testing.T) { bubble(t, testVacantIncarnation) }
 
 func testVacantIncarnation(t *testing.T) {
@@ -268,7 +267,7 @@ func testVacantIncarnation(t *testing.T) {
 	}
 	w.do(w.v.Unlink(w.dir("u-0"), name(0)))
 	w.retireAll()
-	if n := len(w.below(".tierfs/partitions")); n != 1 { // that of u-0, which is there
+	if n := len(w.below(".tierfs/partitions")); n != 1 { // the entry of u-0, which still exists
 		t.Errorf("%d incarnations after it", n)
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// residentWorld has a segment of several stretches on a small disk, of which one is
-// in memory.
+// residentWorld returns a world on a small disk, with a segment of several ranges of which one is
+// in the page cache.
 func residentWorld(t *testing.T) (w *fullWorld, path string, want []uint64) {
 	t.Helper()
 	w = newFullWorld(t, 0, 0, 0)
@@ -29,7 +29,7 @@ func residentWorld(t *testing.T) (w *fullWorld, path string, want []uint64) {
 	defer f.Close()
 	w.do(f.Sync())
 	w.do(unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED))
-	w.do(unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM)) // no page more than is read
+	w.do(unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM)) // disable read-ahead
 	_, err = f.ReadAt(make([]byte, sys.ColdStretch/2), sys.ColdStretch)
 	w.do(err)
 	want = w.resident(path)
@@ -40,7 +40,7 @@ func residentWorld(t *testing.T) (w *fullWorld, path string, want []uint64) {
 	return w, path, want
 }
 
-// resident is how many pages of each stretch of a file are in memory.
+// resident returns the number of cached pages in each range of a file.
 func (w *world) resident(path string) (out []uint64) {
 	w.t.Helper()
 	f, err := os.Open(path)
@@ -56,8 +56,8 @@ func (w *world) resident(path string) (out []uint64) {
 	return out
 }
 
-// wantResident looks whether memory holds of the file what it did before, and nothing
-// less where something of a stretch was there.
+// wantResident checks that the page cache has gained no range of the file, and has lost no page of
+// a range that was cached before.
 func (w *world) wantResident(path string, before []uint64) {
 	w.t.Helper()
 	for i, n := range w.resident(path) {
@@ -67,8 +67,7 @@ func (w *world) wantResident(path string, before []uint64) {
 	}
 }
 
-// What an upload reads of a segment does not stay in memory; what was there before
-// does.
+// The pages that an upload reads do not stay in the page cache. Pages that were cached before do.
 func TestUploadLeavesNoPages(t *testing.T) {
 	w, path, before := residentWorld(t)
 	w.do(w.upload("t-0", 0))
@@ -76,7 +75,7 @@ func TestUploadLeavesNoPages(t *testing.T) {
 	w.wantResident(path, before)
 }
 
-// Comparing a segment with its record leaves the page cache as it was.
+// Comparing a segment with its marker leaves the page cache as it was.
 func TestComparisonLeavesNoPages(t *testing.T) {
 	w, path, before := residentWorld(t)
 	w.do(w.upload("t-0", 0))

@@ -13,7 +13,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// quotaWorld is a volume below a quota of 100 MB, of which statfs says nothing, and a kernel that may gather 8 MiB.
+// quotaWorld returns a volume under a 100 MB quota that statfs does not report, with a limit of 8
+// MiB on dirty pages.
 func quotaWorld(t *testing.T) *lateWorld {
 	disk := disktest.Mount(t, disktest.Btrfs, 2*disktest.Smallest, "")
 	source := filepath.Join(disk, "source")
@@ -26,8 +27,9 @@ func quotaWorld(t *testing.T) *lateWorld {
 	return w
 }
 
-// TestLateWritesUnderQuota guards that what the kernel has accepted has room when a quota is used up, that the volume is full then, and that
-// it is so no more when the quota has room again.
+// TestLateWritesUnderQuota checks that dirty pages can still be written back when a quota is used
+// up, that the volume is then full, and that it stops being full when the quota has free space
+// again.
 func TestLateWritesUnderQuota(t *testing.T) {
 	w := quotaWorld(t)
 	if got := w.v.LateReserve(); got != 10<<20 {
@@ -46,7 +48,7 @@ func TestLateWritesUnderQuota(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout())
 	defer cancel()
-	for range 8 { // all that the kernel may hold
+	for range 8 { // up to the limit on dirty pages
 		b, off := w.accept(1 << 20)
 		w.do(w.write(ctx, b, off, func() {}))
 		w.do(unix.Fsync(w.fd))
@@ -59,9 +61,10 @@ func TestLateWritesUnderQuota(t *testing.T) {
 	if !w.v.Full() {
 		t.Error("room where there is none")
 	}
-	w.do(w.evict("t-0", w.starts[1])) // what makes room works
+	w.do(w.evict("t-0", w.starts[1])) // an eviction, which frees space, still works
 	w.do(os.Remove(ballast))
-	disktest.Run(t, "sync", "-f", filepath.Dir(ballast)) // this disk alone: those of other tests may be frozen
+	// only this file system, because those of other tests may be frozen
+	disktest.Run(t, "sync", "-f", filepath.Dir(ballast))
 	w.v.CheckRoom()
 	if w.v.Full() || w.v.LateReserve() != 10<<20 {
 		t.Errorf("with room full: %v, reserve %d", w.v.Full(), w.v.LateReserve())

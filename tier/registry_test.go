@@ -11,8 +11,8 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// An entry of the registry that cannot be read costs what it explains, and nothing
-// else; when it is back, so is all that it explains.
+// An unreadable registry entry affects only the segments of its incarnation. They recover when the
+// entry is readable again.
 func TestDamagedRegistry(t *testing.T) { bubble(t, testDamagedRegistry) }
 
 func testDamagedRegistry(t *testing.T) {
@@ -54,7 +54,7 @@ func testDamagedRegistry(t *testing.T) {
 	w.wantContent(w.dir("t-0"), name(start), w.logs[start])
 }
 
-// A volume is not minted anew over what it had.
+// A volume that has lost its identity file does not get a new identity over its existing data.
 func TestLostIdentity(t *testing.T) { bubble(t, testLostIdentity) }
 
 func testLostIdentity(t *testing.T) {

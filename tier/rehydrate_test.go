@@ -9,11 +9,11 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// breaking is a store whose bodies break off after some bytes.
+// breaking is a store whose response bodies fail after some bytes.
 type breaking struct {
 	objstore.Store
 	after int64
-	offs  *[]int64 // where each GET began
+	offs  *[]int64 // the offset of each GET
 	t     *testing.T
 }
 
@@ -36,7 +36,7 @@ type brokenPipe struct{}
 
 func (brokenPipe) Read([]byte) (int, error) { return 0, objstore.ErrTransient }
 
-// A download that breaks off is continued where it stopped, unless it brought no byte.
+// An interrupted download resumes where it stopped, unless it transferred no data.
 func TestRehydrationGoesOn(t *testing.T) {
 	rehydrate := func(t *testing.T, after int64) (*world, []int64, error) {
 		w := newWorld(t, 3)
@@ -71,7 +71,7 @@ func TestRehydrationGoesOn(t *testing.T) {
 	})
 }
 
-// TestRehydrationOfTheUnlinked: the object goes with its segment, under the eyes of who fetches it.
+// TestRehydrationOfTheUnlinked deletes a segment and its object during the segment's rehydration.
 func TestRehydrationOfTheUnlinked(t *testing.T) { bubble(t, testRehydrationOfTheUnlinked) }
 
 func testRehydrationOfTheUnlinked(t *testing.T) {

@@ -24,8 +24,8 @@ import (
 
 func inodeOf(st fs.FileInfo) uint64 { return st.Sys().(*syscall.Stat_t).Ino }
 
-// unpackReleased writes the files of testdata/released.tar.gz below dir: a source, with its chunk cache, and a bucket that the first
-// released version of tierfs left behind.
+// unpackReleased extracts testdata/released.tar.gz into dir. The archive has a backing directory,
+// its chunk cache and a bucket, as tierfs 0.1.0 left them.
 func unpackReleased(t *testing.T, dir string) {
 	t.Helper()
 	must := func(err error) {
@@ -61,8 +61,8 @@ func unpackReleased(t *testing.T, dir string) {
 	}
 }
 
-// What the first released version left opens whole: remote segments are read, one that is in both places is evicted, the one
-// that it deleted goes, and the volume stays one that it can serve.
+// A volume of tierfs 0.1.0 is fully usable. Remote segments can be read, an uploaded segment can be
+// evicted, a deleted one is garbage-collected, and 0.1.0 can still mount the volume afterwards.
 func TestReleasedVolumeOpens(t *testing.T) {
 	dir := t.TempDir()
 	unpackReleased(t, dir)

@@ -17,7 +17,7 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// held opens the volume again so that nothing is read in the background before the returned function is called.
+// held reopens the volume with the background scan paused until the returned function is called.
 func (w *world) held() (resumeScan func()) {
 	w.t.Helper()
 	hold := make(chan struct{})
@@ -66,7 +66,7 @@ func dirOf(t *testing.T, root int, name string) Dir {
 	return Dir{fd, h}
 }
 
-// A mount is ready without a look at any segment, and a name is looked up with a look at its own partition only.
+// A mount becomes ready without reading any marker, and a lookup scans only its own partition.
 func TestOpenBehindReadsNoSegment(t *testing.T) {
 	hold := make(chan struct{})
 	root, v := planted(t, tiertest.Plan{Prefix: "p", Partitions: 5, Segments: 20}, Options{Behind: true, scanGate: hold})
@@ -96,7 +96,8 @@ func TestOpenBehindReadsNoSegment(t *testing.T) {
 	}
 }
 
-// Many look into many directories, and change them, while these are read: each sees a partition whole.
+// Many goroutines list and change directories during the scan. Each of them sees only complete
+// partitions.
 func TestUseWhileDirectoriesAreRead(t *testing.T) {
 	const partitions, segments = 30, 20
 	root, v := planted(t, tiertest.Plan{Prefix: "p", Partitions: partitions, Segments: segments}, Options{Behind: true})
@@ -154,7 +155,7 @@ func TestUseWhileDirectoriesAreRead(t *testing.T) {
 	}
 }
 
-// What a tombstone names may be the only copy of a segment whose directory is not read yet.
+// A tombstone may refer to the only copy of a segment whose directory is not scanned yet.
 func TestNothingIsDeletedBeforeAllIsRead(t *testing.T) {
 	bubble(t, testNothingIsDeletedBeforeAllIsRead)
 }
@@ -163,7 +164,7 @@ func testNothingIsDeletedBeforeAllIsRead(t *testing.T) {
 	w := newWorld(t, 3)
 	w.write("t-0/swap", swapped)
 	w.remote(w.starts[0])
-	w.crashIn("rename:name", func() { _ = replace(w) }) // the tombstone is there, and nothing is replaced
+	w.crashIn("rename:name", func() { _ = replace(w) }) // the tombstone exists, but nothing was replaced
 	resumeScan := w.held()
 	w.do(w.v.CheckOwner(t.Context()))
 	w.retireAll()
@@ -178,7 +179,8 @@ func testNothingIsDeletedBeforeAllIsRead(t *testing.T) {
 	}
 }
 
-// A remote file with names in two directories is used when both are read: a change of one name changes the other.
+// A remote file with hard links in two directories is usable only when both are scanned, because a
+// change of one link changes the other.
 func TestLinkedDirectoriesAreReadTogether(t *testing.T) {
 	bubble(t, testLinkedDirectoriesAreReadTogether)
 }
@@ -209,7 +211,7 @@ func testLinkedDirectoriesAreReadTogether(t *testing.T) {
 	w.wantContent(w.dir("u-0"), first(w), changedLog(w))
 }
 
-// A partition that is renamed or removed before it was read is what it would be otherwise.
+// Renaming or removing a partition has the same result before and after its scan.
 func TestMovedBeforeItIsRead(t *testing.T) { bubble(t, testMovedBeforeItIsRead) }
 
 func testMovedBeforeItIsRead(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// A start reads names and records, nothing else: no request, and no file for what
-// stands beside a segment.
+// The scan reads only names and markers. It makes no request to the store, and creates no File for
+// sidecar files.
 func TestOpenOverManyRemoteSegments(t *testing.T) {
 	root := t.TempDir()
 	if err := tiertest.Plant(root, tiertest.Plan{Prefix: "p", Partitions: 3, Segments: 50}); err != nil {
@@ -56,7 +56,7 @@ func TestOpenOverManyRemoteSegments(t *testing.T) {
 	}
 }
 
-// A remote segment that nobody uses takes little memory: a volume may have a million.
+// An unused remote segment takes little memory, because a volume may have a million of them.
 func TestRemoteSegmentsTakeLittleMemory(t *testing.T) {
 	const segments = 2000
 	heap := func() uint64 {

@@ -12,7 +12,8 @@ import (
 	"github.com/tierfs/tierfs/internal/seed"
 )
 
-// newTakenUp is a planter whose broker has opened the planted u-1, and has these recovery points.
+// newTakenUp returns a planter whose broker has opened the seeded partition u-1, and has the given
+// recovery points.
 func newTakenUp(t *testing.T, points string) *planter {
 	p := newPlanter(t)
 	p.do(p.v.Plant(t.Context(), p.planting("u-1")))
@@ -21,7 +22,8 @@ func newTakenUp(t *testing.T, points string) *planter {
 	return p
 }
 
-// wantRecoveryPoints compares the checkpoint. END stands for the offset that follows what was planted.
+// wantRecoveryPoints checks the checkpoint's content. END stands for the offset after the seeded
+// segments.
 func (p *planter) wantRecoveryPoints(want string) {
 	p.t.Helper()
 	want = strings.ReplaceAll(want, "END", strconv.FormatUint(p.starts[2], 10))
@@ -30,8 +32,8 @@ func (p *planter) wantRecoveryPoints(want string) {
 	}
 }
 
-// The first start after a planting finds its recovery point, whatever happened in between. What
-// Kafka wrote itself stays, and later starts get nothing.
+// The first broker startup after seeding finds the partition's recovery point, whatever has
+// happened in between. Entries that Kafka wrote are kept, and nothing is added at later startups.
 func TestPlantedRecoveryPoint(t *testing.T) {
 	const without, with = "0\n1\nt 0 7\n", "0\n2\nt 0 7\nu 1 END\n"
 	crashIn := func(step string) func(*planter) {
@@ -73,7 +75,7 @@ func TestPlantedRecoveryPoint(t *testing.T) {
 	}
 }
 
-// The completed checkpoint is still the broker's own file.
+// The completed checkpoint still belongs to the broker's user.
 func TestPlantedRecoveryPointKeepsOwner(t *testing.T) { bubble(t, testPlantedRecoveryPointKeepsOwner) }
 
 func testPlantedRecoveryPointKeepsOwner(t *testing.T) {

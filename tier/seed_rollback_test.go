@@ -8,8 +8,8 @@ import (
 	"github.com/tierfs/tierfs/durable"
 )
 
-// Only the very directory that was planted is taken back, never one that the broker has made under
-// its name.
+// Only the seeded directory itself is rolled back, never one that the broker has created under the
+// same name.
 func TestTakeBackSparesBrokersOwn(t *testing.T) {
 	histories := map[string]func(*planter){
 		"the daemon died before the rename": func(p *planter) {
@@ -45,7 +45,7 @@ func TestTakeBackSparesBrokersOwn(t *testing.T) {
 	}
 }
 
-// A directory that could not be taken back is the broker's once it has opened it.
+// A directory whose rollback has failed belongs to the broker once the broker has opened it.
 func TestTakeBackFails(t *testing.T) { bubble(t, testTakeBackFails) }
 
 func testTakeBackFails(t *testing.T) {
@@ -61,7 +61,8 @@ func testTakeBackFails(t *testing.T) {
 	p.wantContent(p.dir("u-1"), name(0), p.from.logs[0])
 }
 
-// A successor leaves a planted directory for the running broker, and takes it back when one starts.
+// After a takeover, a seeded directory stays for the running broker, and is rolled back when a
+// broker starts.
 func TestTakeBackAfterTakeover(t *testing.T) { bubble(t, testTakeBackAfterTakeover) }
 
 func testTakeBackAfterTakeover(t *testing.T) {
@@ -75,7 +76,7 @@ func testTakeBackAfterTakeover(t *testing.T) {
 	}
 }
 
-// Notes that a crash has left half written are in nobody's way.
+// Notes that a crash has left half written do no harm.
 func TestHalfWrittenNotes(t *testing.T) { bubble(t, testHalfWrittenNotes) }
 
 func testHalfWrittenNotes(t *testing.T) {

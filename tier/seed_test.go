@@ -14,7 +14,8 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// planter is a volume with a running broker, into which a partition of another one can be planted.
+// planter is a volume with a running broker, into which a partition of another volume can be
+// seeded.
 type planter struct {
 	*world
 	from *world
@@ -41,7 +42,7 @@ func (p *planter) startBroker() {
 	p.lock.Opened(true)
 }
 
-// takeUp opens the active segment of a planted partition as Kafka does.
+// takeUp opens the active segment of a seeded partition as Kafka does.
 func (p *planter) takeUp(dir string) {
 	p.t.Helper()
 	e, err := p.v.Lookup(p.dir(dir), name(p.starts[2]))
@@ -62,7 +63,7 @@ func (p *planter) planting(name string) Planting {
 	}
 }
 
-// left are the names in directories of .tierfs, which need not be there.
+// left returns the names in the given directories of .tierfs, which need not exist.
 func (p *planter) left(dirs ...string) (names []string) {
 	for _, dir := range dirs {
 		found, err := filepath.Glob(filepath.Join(p.path, ".tierfs", dir, "*"))
@@ -72,8 +73,8 @@ func (p *planter) left(dirs ...string) (names []string) {
 	return names
 }
 
-// A planted partition is one that a broker can use at once: all segments are remote, read right,
-// and held. The lookup of it is not to be kept until a broker has opened it.
+// A broker can use a seeded partition at once. All segments are remote, read correctly, and have a
+// reference. The kernel must not cache the directory's lookup until a broker has opened it.
 func TestPlant(t *testing.T) { bubble(t, testPlant) }
 
 func testPlant(t *testing.T) {
@@ -117,8 +118,8 @@ func testPlant(t *testing.T) {
 	p.wantContent(p.dir("u-1"), name(0), p.from.logs[0])
 }
 
-// What no broker has opened when one starts is gone before it can see it, and its objects are given
-// back. So it is after a new mount.
+// A seeded partition that is still unopened when a broker starts is removed before the broker can
+// see it, and its references are released. The same happens at a new mount.
 func TestPlantTakenBack(t *testing.T) {
 	for name, start := range map[string]func(*planter){
 		"a start of the broker": func(p *planter) { p.startBroker() },
@@ -156,8 +157,8 @@ func TestPlantTakenBack(t *testing.T) {
 	}
 }
 
-// A crash at any step leaves the partition whole, or nothing of it; the next mount takes it back in
-// any case, and gives its objects back.
+// A crash at any step leaves either the complete partition or nothing. The next mount rolls it back
+// in any case, and releases its references.
 func TestPlantCrash(t *testing.T) {
 	var steps []string
 	bubble(t, func(t *testing.T) {
@@ -186,7 +187,7 @@ func TestPlantCrash(t *testing.T) {
 	}
 }
 
-// Without a running Kafka, or a group to share with, nothing is planted.
+// Seeding requires a running Kafka and a sharing group.
 func TestCanPlant(t *testing.T) { bubble(t, testCanPlant) }
 
 func testCanPlant(t *testing.T) {
@@ -208,8 +209,8 @@ func testCanPlant(t *testing.T) {
 	}
 }
 
-// The steps of planting make many files durable by one syncfs, which traces do not show.
-// TestPlantCrash ends them one by one.
+// The steps of seeding make many files durable with one syncfs, which traces do not show.
+// TestPlantCrash crashes at each of these steps.
 func init() {
 	notTraced = append(notTraced,
 		"boot:planting", "hold:abort", "hold:adopt", "hold:intents", "hold:intents-gone", "hold:registry", "hold:tombstones",

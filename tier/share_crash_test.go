@@ -9,8 +9,8 @@ import (
 	"github.com/tierfs/tierfs/internal/share"
 )
 
-// What a crash leaves of a shared upload, its adoption or its end, a start understands: every segment is whole, and of the volume's refs those are left that
-// its records name.
+// A mount recovers from a crash during a shared upload, an adoption or a deletion. Every segment is
+// intact, and exactly those references remain that are in the volume's markers.
 func TestCrashShared(t *testing.T) {
 	changed := or(func(w *world) outcome { return outcome{first(w): changedLog(w)} })
 	gone := or(func(w *world) outcome { return outcome{first(w): nil} })
@@ -37,7 +37,7 @@ func TestCrashShared(t *testing.T) {
 	}
 }
 
-// What a crash leaves of an adoption does neither keep the object for ever nor take it from who else needs it.
+// A crash during an adoption neither leaks the object nor deletes it while another volume needs it.
 func TestCrashAdoption(t *testing.T) { bubble(t, testCrashAdoption) }
 
 func testCrashAdoption(t *testing.T) {
@@ -71,7 +71,7 @@ func testCrashAdoption(t *testing.T) {
 	}
 }
 
-// passes lets time pass, in which the volume deletes what is due.
+// passes advances the time, and lets the volume delete the objects that become due.
 func (w *world) passes(d time.Duration) {
 	w.t.Helper()
 	for end := time.Now().Add(d); ; {
@@ -89,8 +89,10 @@ func (w *world) passes(d time.Duration) {
 	}
 }
 
-// A volume that dies between an upload and its record leaves an object that it holds. If it uploads the segment again within the grace, it uses that object. Otherwise there are
-// two for a while: the volume deletes the first one share.DefaultWait after the grace, counted anew by each start, and the marks of that after the same time again.
+// A volume that dies between an upload and its marker leaves an object that it references. If it
+// uploads the segment again within the grace period, it adopts that object. Otherwise there are two
+// objects for a while. The volume deletes the first one share.DefaultWait after the grace period, a
+// wait that restarts at each mount, and deletes the deletion notices after the same wait again.
 func TestKilledBehindUpload(t *testing.T) {
 	for when, grace := range map[string]time.Duration{"within the grace": time.Hour, "after the grace": time.Second} {
 		runInBubble(t, when, func(t *testing.T) {

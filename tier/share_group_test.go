@@ -6,7 +6,8 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-// By itself only a volume of one cluster shares that was made by a version which does so. What somebody has set counts for all.
+// By default, a volume shares only if it has a cluster id and was created by a version that shares
+// by default. An explicit setting applies to all volumes.
 func TestShareGroup(t *testing.T) { bubble(t, testShareGroup) }
 
 func testShareGroup(t *testing.T) {

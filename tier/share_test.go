@@ -46,7 +46,7 @@ func renew(w *world) error {
 	return w.v.renewReference(w.t.Context(), w.segment("t-0", w.starts[0]).File)
 }
 
-// uploadedElsewhere has another volume of the group upload the first segment.
+// uploadedElsewhere makes another volume of the group upload the first segment.
 func uploadedElsewhere(w *world) {
 	other := buildWorld(w.t, len(w.starts))
 	other.store = w.store
@@ -54,7 +54,7 @@ func uploadedElsewhere(w *world) {
 	uploaded(other)
 }
 
-// prepare begins an upload, up to where its objects are put.
+// prepare runs an upload up to the point where its objects would be PUT.
 func (w *world) prepare(p *Partition, s Segment) (*Upload, error) {
 	proof, err := w.v.Prove(w.t.Context(), p, s)
 	if err != nil {
@@ -75,12 +75,13 @@ func (w *world) prepare(p *Partition, s Segment) (*Upload, error) {
 	return u, nil
 }
 
-// refs counts the refs in a store.
+// refs counts the references in a store.
 func refs(s *sim.Store) int {
 	return len(slices.DeleteFunc(s.Keys(), func(key string) bool { return !strings.HasSuffix(key, ".ref") }))
 }
 
-// The store has each segment once. Each volume evicts it and reads it back, and it stays until the last of them has deleted it.
+// The store has each segment once. Each volume evicts the segment and reads it back, and the object
+// stays until the last volume has deleted the segment.
 func TestReplicasShareObjects(t *testing.T) { bubble(t, testReplicasShareObjects) }
 
 func testReplicasShareObjects(t *testing.T) {
@@ -91,7 +92,7 @@ func testReplicasShareObjects(t *testing.T) {
 			t.Fatalf("the store has %v", w.logObjects())
 		}
 	}
-	time.Sleep(time.Second) // a deletion removes only the claims that are older than its mark
+	time.Sleep(time.Second) // a deletion removes only the claims that are older than its notice
 	for i, w := range all {
 		for _, other := range all[i:] {
 			other.wantContent(other.dir("t-0"), name(0), other.logs[0])
@@ -109,7 +110,8 @@ func testReplicasShareObjects(t *testing.T) {
 	}
 }
 
-// Who uploads a segment puts 4 objects and lists twice. Who adopts it puts one, lists twice and looks at the object once.
+// The volume that uploads a segment makes 4 PUTs and 2 LISTs. A volume that adopts it makes 1 PUT,
+// 2 LISTs and 1 HEAD.
 func TestSharedRequests(t *testing.T) { bubble(t, testSharedRequests) }
 
 func testSharedRequests(t *testing.T) {
@@ -149,7 +151,8 @@ func testReplicaThatDiffers(t *testing.T) {
 	all[1].wantContent(all[1].dir("t-0"), name(0), other)
 }
 
-// A volume that uses an object again does so by another hold: the end of the first use does not end the second.
+// A volume that uses an object a second time takes a new reference, so the end of the first use
+// does not end the second.
 func TestHeldAgain(t *testing.T) { bubble(t, testHeldAgain) }
 
 func testHeldAgain(t *testing.T) {
@@ -171,7 +174,8 @@ func testHeldAgain(t *testing.T) {
 	}
 }
 
-// While another volume uploads the same bytes, a proof costs no descriptors. It serves for the adoption, but not for another upload.
+// While another volume uploads the same data, a Proof keeps no descriptors open. It can still adopt
+// the object, but cannot start another upload.
 func TestClaimedUpload(t *testing.T) { bubble(t, testClaimedUpload) }
 
 func testClaimedUpload(t *testing.T) {
@@ -211,8 +215,8 @@ func testClaimedUpload(t *testing.T) {
 	all[1].wantContent(all[1].dir("t-0"), name(0), all[1].logs[0])
 }
 
-// An object that is not what its metadata says, or that the settings' proof refuses, is not adopted: the segment is uploaded again, and nothing keeps the
-// bad object but who uploaded it.
+// An object that does not match its metadata, or that fails the configured verification, is not
+// adopted. The segment is uploaded again, and only the original uploader references the bad object.
 func TestUnfitObject(t *testing.T) { bubble(t, testUnfitObject) }
 
 func testUnfitObject(t *testing.T) {
@@ -244,7 +248,8 @@ func testUnfitObject(t *testing.T) {
 	}
 }
 
-// Before the first shared record, earlier versions refuse the volume. The registry says where its objects are.
+// Before the first shared marker is written, the format version is raised and the registry records
+// where the shared objects are.
 func TestFirstSharedRecord(t *testing.T) { bubble(t, testFirstSharedRecord) }
 
 func testFirstSharedRecord(t *testing.T) {
@@ -270,14 +275,14 @@ func testFirstSharedRecord(t *testing.T) {
 	}
 	w.remote(0)
 	w.group = ""
-	w.reopen() // also where sharing is off, what is shared can be read
+	w.reopen() // shared objects stay readable when sharing is off
 	w.wantContent(w.dir("t-0"), name(0), w.logs[0])
 	if told != 2 {
 		t.Errorf("told %d times", told)
 	}
 }
 
-// uploadPrivately uploads a segment as a volume does that shares nothing.
+// uploadPrivately uploads a segment without sharing it.
 func (w *world) uploadPrivately(start uint64) error {
 	group := w.v.opt.Share
 	w.v.opt.Share = Sharing{}
@@ -285,7 +290,7 @@ func (w *world) uploadPrivately(start uint64) error {
 	return w.upload("t-0", start)
 }
 
-// The record of a segment whose bytes do not prove themselves is nobody else's.
+// A segment that fails verification is not shared.
 func TestOddSegmentIsNotShared(t *testing.T) { bubble(t, testOddSegmentIsNotShared) }
 
 func testOddSegmentIsNotShared(t *testing.T) {
@@ -301,7 +306,8 @@ func testOddSegmentIsNotShared(t *testing.T) {
 	}
 }
 
-// A source that takes its volume over holds each shared object anew before it evicts anything: whoever had the volume may yet give back the old holds.
+// A mount that takes ownership of its volume renews every reference before it evicts anything,
+// because the previous owner may still release the old references.
 func TestHoldsAreRenewed(t *testing.T) { bubble(t, testHoldsAreRenewed) }
 
 func testHoldsAreRenewed(t *testing.T) {
@@ -322,7 +328,7 @@ func testHoldsAreRenewed(t *testing.T) {
 	}
 	reg, err := w.v.registry.Lookup(old)
 	w.do(err)
-	w.do(w.store.Delete(t.Context(), share.Stem(reg.Stem(old)).Ref(old.Hold))) // by whoever had the volume
+	w.do(w.store.Delete(t.Context(), share.Stem(reg.Stem(old)).Ref(old.Hold))) // as the previous owner would
 	all[1].do(all[1].v.Unlink(all[1].dir("t-0"), name(0)))
 	all[1].retireAll()
 	w.retireAll()
@@ -338,7 +344,8 @@ func testHoldsAreRenewed(t *testing.T) {
 	}
 }
 
-// A mark of deletion that the last owner has left does not stop the renewal, and with it all evictions: the object is held again.
+// A deletion notice of the previous owner does not block the renewal, and with it all evictions.
+// The object gets a new reference.
 func TestMarkedObjectIsHeldAgain(t *testing.T) { bubble(t, testMarkedObjectIsHeldAgain) }
 
 func testMarkedObjectIsHeldAgain(t *testing.T) {
@@ -359,7 +366,7 @@ func testMarkedObjectIsHeldAgain(t *testing.T) {
 	w.wantContent(w.dir("t-0"), name(0), w.logs[0])
 }
 
-// A volume that leaves the store does not wait, and takes nothing from others.
+// Decommissioning a volume does not wait, and deletes no object that other volumes use.
 func TestSharingVolumeLeaves(t *testing.T) { bubble(t, testSharingVolumeLeaves) }
 
 func testSharingVolumeLeaves(t *testing.T) {
@@ -387,7 +394,8 @@ func testSharingVolumeLeaves(t *testing.T) {
 	}
 }
 
-// A follower's index has other entries than that of the replica which uploaded the segment. It serves all the same, without a request to the store.
+// A follower's index has different entries than that of the replica that uploaded the segment.
+// Reads still use it, without a request to the store.
 func TestOwnIndexOfAdopted(t *testing.T) { bubble(t, testOwnIndexOfAdopted) }
 
 func testOwnIndexOfAdopted(t *testing.T) {

@@ -24,7 +24,7 @@ import (
 
 const iggyPartition = "streams/0/topics/0/partitions/0"
 
-// becomeIggy makes the world that of an Iggy server: one partition with three segments.
+// becomeIggy turns the world into that of an Iggy server, with one partition of three segments.
 func becomeIggy(w *world) {
 	w.close()
 	for _, name := range w.below(".") {
@@ -61,7 +61,8 @@ func (w *world) startFiles() []string {
 	return slices.DeleteFunc(w.below(iggyPartition), func(name string) bool { return !strings.HasPrefix(name, source.StartPrefix) })
 }
 
-// readsAtStart reads what a start of Iggy reads of the evicted segment, and returns the first error.
+// readsAtStart reads the ranges of the evicted segment that Iggy reads at startup, and returns the
+// first error.
 func (w *world) readsAtStart() error {
 	w.t.Helper()
 	e, err := w.v.Lookup(w.dir(iggyPartition), name(0))
@@ -87,7 +88,7 @@ func (w *world) readsAtStart() error {
 	return nil
 }
 
-// withCache gives the volume a cache, and a short patience with a store that is away.
+// withCache gives the volume a chunk cache, and a short timeout for an unreachable store.
 func withCache(w *world) {
 	dir, err := unix.Open(w.t.TempDir(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	w.do(err)
@@ -99,8 +100,9 @@ func withCache(w *world) {
 	}
 }
 
-// TestAStartNeedsNoStore guards that what a start of Iggy reads of an evicted segment is still on the disk, also after a restart, and that a
-// damaged copy of it, or one of another upload, is not believed.
+// TestAStartNeedsNoStore checks that the ranges of an evicted segment that Iggy reads at startup
+// are served from the disk, also after a restart. A start file that is damaged or belongs to
+// another upload is not used.
 func TestAStartNeedsNoStore(t *testing.T) { bubble(t, testAStartNeedsNoStore) }
 
 func testAStartNeedsNoStore(t *testing.T) {
@@ -128,8 +130,8 @@ func testAStartNeedsNoStore(t *testing.T) {
 	}
 }
 
-// TestCrashOfAnIggyEviction guards that after a kill at any step of an eviction the segment is whole, and that an evicted one has its start
-// file. One that was not evicted has none after the next start.
+// TestCrashOfAnIggyEviction checks that the segment is intact after a kill at any step of an
+// eviction. After the next mount, the segment has a start file exactly if it is evicted.
 func TestCrashOfAnIggyEviction(t *testing.T) {
 	var steps []string
 	bubble(t, func(t *testing.T) {
@@ -155,8 +157,8 @@ func TestCrashOfAnIggyEviction(t *testing.T) {
 	}
 }
 
-// TestStartFileGoesWithItsSegment guards that nothing is left of a segment that comes back, or that its broker deletes, and that a partition
-// whose segments are gone can be removed.
+// TestStartFileGoesWithItsSegment checks that a start file is removed when its segment is
+// rehydrated or deleted, and that a partition without segments can be removed.
 func TestStartFileGoesWithItsSegment(t *testing.T) { bubble(t, testStartFileGoesWithItsSegment) }
 
 func testStartFileGoesWithItsSegment(t *testing.T) {
@@ -180,7 +182,8 @@ func testStartFileGoesWithItsSegment(t *testing.T) {
 	}
 }
 
-// TestWithoutAnIndexNothingIsEvicted guards that a segment stays local when a start of Iggy could not use what would be left of it.
+// TestWithoutAnIndexNothingIsEvicted checks that a segment stays local if its start file would not
+// be enough for Iggy's startup.
 func TestWithoutAnIndexNothingIsEvicted(t *testing.T) { bubble(t, testWithoutAnIndexNothingIsEvicted) }
 
 func testWithoutAnIndexNothingIsEvicted(t *testing.T) {
@@ -195,13 +198,13 @@ func testWithoutAnIndexNothingIsEvicted(t *testing.T) {
 	w.do(evictIggy(w))
 }
 
-// TestStartFileOnAFullDisk guards that a disk without room for the start file does not keep the segment: the file is written when the
-// segment has gone.
+// TestStartFileOnAFullDisk checks that a lack of space for the start file does not block an
+// eviction. The file is written after the eviction has freed space.
 func TestStartFileOnAFullDisk(t *testing.T) {
 	w := &fullWorld{world: newRealTimeWorld(t, 0, needsUnmount)}
 	w.close()
 	w.path = tiertest.SmallDisk(t, 5)
-	t.Cleanup(w.close) // before the disk goes
+	t.Cleanup(w.close) // before the disk is unmounted
 	iggyUploaded(w.world)
 	w.eat()
 	tries := 0
@@ -211,7 +214,7 @@ func TestStartFileOnAFullDisk(t *testing.T) {
 			tries++
 		case "reserve:give:done":
 			if tries == 1 {
-				w.eat() // another process is faster
+				w.eat() // another process takes the free space first
 			}
 		}
 	}

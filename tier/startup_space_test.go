@@ -14,10 +14,10 @@ import (
 	"github.com/tierfs/tierfs/internal/session"
 )
 
-// startingWorld is a full disk with a reserve, and this process a broker that starts on it.
+// startingWorld returns a full disk with a reserve, on which this process is a starting broker.
 func startingWorld(t *testing.T) (w *fullWorld, tid uint32, create func(name string) error) {
 	w = newFullWorld(t, 0, 0, 3)
-	w.v.CheckRoom() // takes the part for starts
+	w.v.CheckRoom() // allocates the startup reserve
 	w.eat()
 	tid = uint32(os.Getpid())
 	create = func(name string) error {
@@ -26,8 +26,9 @@ func startingWorld(t *testing.T) (w *fullWorld, tid uint32, create func(name str
 	return w, tid, create
 }
 
-// TestStartHasRoom guards that a broker which starts on a disk without a free block gets its small files, that nobody else does, and that it
-// waits when the reserve is used up: Kafka would take an error for a corrupt log.
+// TestStartHasRoom checks that a starting broker, and no other process, can create small files on a
+// disk without a free block. When the reserve is used up, the broker waits, because Kafka would
+// treat an error as a corrupt log.
 func TestStartHasRoom(t *testing.T) {
 	w, tid, create := startingWorld(t)
 	caller := WithCaller(t.Context(), tid)
@@ -48,7 +49,7 @@ func TestStartHasRoom(t *testing.T) {
 			return err
 		})
 	}()
-	for range 2 { // it goes on trying
+	for range 2 { // the request keeps retrying
 		if err := <-tries; err != nil && !errors.Is(err, unix.ENOSPC) {
 			t.Fatal(err)
 		}
@@ -56,7 +57,7 @@ func TestStartHasRoom(t *testing.T) {
 	w.do(os.Remove(filepath.Join(w.path, "fill-1048576")))
 	w.do(<-made)
 	ended, end := context.WithCancel(caller)
-	end() // of a caller that was killed
+	end() // as if the caller were killed
 	if err := w.v.WithRoom(ended, func() error { return unix.ENOSPC }); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
@@ -64,11 +65,11 @@ func TestStartHasRoom(t *testing.T) {
 
 func results() chan error { return make(chan error, 100) }
 
-// TestStartWithoutRoomIsRefused guards that a broker is stopped when it opens its first segment if the disk has no room for a start, that this
-// start stays refused, and that nobody else is.
+// TestStartWithoutRoomIsRefused checks that a broker cannot open its first segment if the disk has
+// no space for a startup. That startup stays refused, and no other process is affected.
 func TestStartWithoutRoomIsRefused(t *testing.T) {
 	w, tid := newFullWorld(t, 0, 0, 3), uint32(os.Getpid())
-	w.eat() // before there is a reserve
+	w.eat() // before the reserve exists
 	f := w.segment("t-0", w.starts[3]).File
 	if err := f.AdmitStart(tid); err != nil {
 		t.Fatalf("who does not start: %v", err)
@@ -88,7 +89,7 @@ func TestStartWithoutRoomIsRefused(t *testing.T) {
 	w.do(f.AdmitStart(uint32(next.Process.Pid)))
 }
 
-// startReserve is the size of the large file of the reserve.
+// startReserve returns the size of the reserve's large file.
 func (w *fullWorld) startReserve() int64 {
 	w.t.Helper()
 	info, err := os.Stat(filepath.Join(w.path, ".tierfs/reserve/late"))
@@ -96,7 +97,8 @@ func (w *fullWorld) startReserve() int64 {
 	return info.Size()
 }
 
-// TestRehydrationGetsNoReserve guards that a lack of room for a whole segment does not use up what small steps of a start, and late writes, live on.
+// TestRehydrationGetsNoReserve checks that a rehydration on a full disk does not use the reserve,
+// which startups and write-backs depend on.
 func TestRehydrationGetsNoReserve(t *testing.T) {
 	w, tid, create := startingWorld(t)
 	caller, end := context.WithCancel(WithCaller(t.Context(), tid))
@@ -119,8 +121,8 @@ func TestRehydrationGetsNoReserve(t *testing.T) {
 	w.do(w.v.WithRoom(WithCaller(t.Context(), tid), func() error { return create("snapshot") }))
 }
 
-// TestAdmittedStartGoesOn guards that a start which has used up its room goes on when the daemon dies meanwhile: refused half way, the broker
-// would cut its log.
+// TestAdmittedStartGoesOn checks that a startup that has used up its space continues after a
+// takeover. A broker that is refused halfway would truncate its log.
 func TestAdmittedStartGoesOn(t *testing.T) {
 	table, err := session.NewTable()
 	if err != nil {
@@ -138,7 +140,7 @@ func TestAdmittedStartGoesOn(t *testing.T) {
 		return f.AdmitStart(tid)
 	}
 	w.do(open())
-	w.do(w.v.WithRoom(WithCaller(t.Context(), tid), func() error { // it takes all of the reserve
+	w.do(w.v.WithRoom(WithCaller(t.Context(), tid), func() error { // uses up the reserve
 		w.eat()
 		if w.startReserve() > 0 {
 			return unix.ENOSPC

@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// starter is a thread of a broker that starts, with the files that it opens.
+// starter is a thread of a starting broker, with the files that it opens.
 type starter struct {
 	*world
 	tid               uint32
@@ -69,7 +69,7 @@ func (s *starter) want(starting bool, when string) {
 	}
 }
 
-// A broker that starts waits for its reads until it writes a segment.
+// The reads of a starting broker wait indefinitely, until the broker writes to a segment.
 func TestReadsOfABrokerThatStarts(t *testing.T) {
 	for what, tid := range map[string]func(*starter) uint32{
 		"its thread": func(s *starter) uint32 { return s.tid },
@@ -99,8 +99,8 @@ func TestReadsOfABrokerThatStarts(t *testing.T) {
 	})
 }
 
-// An idle Kafka writes no segment. It is over when it writes its high watermarks; a start
-// that fails writes every other file.
+// An idle Kafka writes to no segment. Its startup ends when it writes its high watermarks, because
+// a failed startup writes all the other files too.
 func TestStartOfAnIdleBroker(t *testing.T) { bubble(t, testStartOfAnIdleBroker) }
 
 func testStartOfAnIdleBroker(t *testing.T) {
@@ -118,7 +118,7 @@ func testStartOfAnIdleBroker(t *testing.T) {
 	s.want(false, "a segment was opened later")
 }
 
-// A broker that meets an empty partition first makes a segment before it opens one.
+// A broker that loads an empty partition first creates a segment before it opens an existing one.
 func TestStartWithAnEmptyPartition(t *testing.T) { bubble(t, testStartWithAnEmptyPartition) }
 
 func testStartWithAnEmptyPartition(t *testing.T) {
@@ -135,8 +135,8 @@ func testStartWithAnEmptyPartition(t *testing.T) {
 	s.want(false, "a segment was written")
 }
 
-// A broker opens, recovers and writes the cluster's metadata before it loads its
-// partitions: its start begins with the first, and no write of the metadata ends it.
+// A broker opens, recovers and writes the cluster's metadata before it loads its partitions. Its
+// startup begins with the metadata, and no write of the metadata ends it.
 func TestMetadataBeforeAStart(t *testing.T) { bubble(t, testMetadataBeforeAStart) }
 
 func testMetadataBeforeAStart(t *testing.T) {
@@ -156,7 +156,8 @@ func testMetadataBeforeAStart(t *testing.T) {
 	s.want(false, "a segment was opened later")
 }
 
-// A write of an earlier process that the kernel sends late, before the broker has come to its partitions, does not end the start of those.
+// A write-back of an earlier process's data does not end the startup if it arrives before the
+// broker loads its partitions.
 func TestLateWriteBeforeAStart(t *testing.T) { bubble(t, testLateWriteBeforeAStart) }
 
 func testLateWriteBeforeAStart(t *testing.T) {
@@ -172,7 +173,7 @@ func testLateWriteBeforeAStart(t *testing.T) {
 	s.want(false, "a segment was opened later")
 }
 
-// metadata makes the cluster's metadata with a segment, and returns that.
+// metadata creates the cluster's metadata partition with one segment, and returns the segment.
 func (s *starter) metadata() *File {
 	s.mkdir("__cluster_metadata-0")
 	fd, e, err := s.v.Create(s.dir("__cluster_metadata-0"), name(0), unix.O_RDWR, 0o600)

@@ -15,8 +15,8 @@ var notTraced = []string{
 	"retire:registry", "rmdir:hidden", "root:attr", "unlink:record", "upload:tombstone",
 }
 
-// Each durable step that the code names is in a golden trace: so its place among the others was looked at, and TestCrash can end
-// an operation there.
+// Every durable step that the code names appears in a golden trace. Its order among the other steps
+// is thus reviewed, and TestCrash can crash an operation there.
 func TestEveryStepIsTraced(t *testing.T) {
 	read := func(pattern string) (all string) {
 		files, err := filepath.Glob(pattern)

@@ -16,9 +16,9 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// change does one thing that a broker does to a segment.
+// change applies one random broker operation to a segment.
 func (s *stress) change(r *rand.Rand) error {
-	time.Sleep(time.Duration(r.IntN(40)) * time.Millisecond) // brokers leave sealed segments alone, mostly
+	time.Sleep(time.Duration(r.IntN(40)) * time.Millisecond) // brokers rarely change sealed segments
 	m := s.pick(r)
 	m.Lock()
 	defer m.Unlock()
@@ -39,7 +39,7 @@ func (s *stress) change(r *rand.Rand) error {
 	return s.count("change", nil)
 }
 
-// fresh are bytes of a whole segment that no turn before had.
+// fresh returns the content of a valid segment that no earlier round has used.
 func (s *stress) fresh(m *model) []byte {
 	log, _, _ := segmenttest.Kafka(m.start, 8, 5, 100+m.turn%400)
 	return log
@@ -56,7 +56,7 @@ func (s *stress) create(m *model) error {
 	return s.put(m, 0, s.fresh(m))
 }
 
-// put writes through the mount, as it were.
+// put writes to the file as a write through the mount would.
 func (s *stress) put(m *model, at int, b []byte) error {
 	err := s.w.mutate(s.d, m.name, Mutation{Kind: Write}, overwrite(int64(at), b))
 	if err == nil {
@@ -73,7 +73,7 @@ func (s *stress) truncate(m *model, size int) error {
 	return err
 }
 
-// rewrite makes it another whole segment.
+// rewrite replaces the file's content with another valid segment.
 func (s *stress) rewrite(m *model) error {
 	if err := s.truncate(m, 0); err != nil {
 		return err
@@ -81,13 +81,13 @@ func (s *stress) rewrite(m *model) error {
 	return s.put(m, 0, s.fresh(m))
 }
 
-// overwrite makes it a whole segment of the same size with other bytes.
+// overwrite changes the file into a different valid segment of the same size.
 func (s *stress) overwrite(m *model) error {
 	if len(m.bytes) == 0 {
 		return s.rewrite(m)
 	}
 	b := bytes.Clone(m.bytes)
-	for at := 0; at+61 < len(b); { // a field that no checksum covers: the leader's epoch
+	for at := 0; at+61 < len(b); { // the leader epoch, which no checksum covers
 		b[at+15] = byte(m.turn)
 		at += 12 + int(binary.BigEndian.Uint32(b[at+8:]))
 	}
@@ -104,16 +104,16 @@ func (s *stress) patch(m *model) error {
 func (s *stress) cut(m *model) error   { return s.truncate(m, len(m.bytes)/2) }
 func (s *stress) clear(m *model) error { return s.truncate(m, 0) }
 
-// punch and zero take the leader's epoch of the first batch: it stays whole.
+// punch and zero clear the leader epoch of the first batch, so the segment stays valid.
 func (s *stress) punch(m *model) error {
-	if len(m.bytes) < batchEpoch+4 { // a hole makes no file longer
+	if len(m.bytes) < batchEpoch+4 { // punching a hole does not extend a file
 		return s.rewrite(m)
 	}
 	return s.allocate(m, batchEpoch, 4, punch(batchEpoch, 4))
 }
 func (s *stress) zero(m *model) error { return s.allocate(m, batchEpoch, 4, zeroRange(batchEpoch, 4)) }
 
-// grow gives it zeros behind its end.
+// grow extends the file with zeros.
 func (s *stress) grow(m *model) error {
 	if len(m.bytes) > 1<<16 {
 		return s.clear(m)
@@ -122,7 +122,7 @@ func (s *stress) grow(m *model) error {
 	return s.allocate(m, len(m.bytes), 100, func(fd int) error { return unix.Fallocate(fd, 0, size, 100) })
 }
 
-// allocate makes zeros.
+// allocate zeroes a range of the file.
 func (s *stress) allocate(m *model, at, n int, change func(int) error) error {
 	if at > len(m.bytes) || at < len(m.bytes) && at+n > len(m.bytes) {
 		return s.rewrite(m)
@@ -134,7 +134,7 @@ func (s *stress) allocate(m *model, at, n int, change func(int) error) error {
 	return err
 }
 
-// rename marks it as deleted, or takes that back.
+// rename adds or removes the suffix of a deleted segment.
 func (s *stress) rename(m *model) error {
 	to := name(m.start)
 	if m.name == to {
@@ -147,7 +147,7 @@ func (s *stress) rename(m *model) error {
 	return err
 }
 
-// replace is the end of a compaction.
+// replace renames another file over the segment, as the end of a compaction does.
 func (s *stress) replace(m *model) error {
 	b, from := s.fresh(m), fmt.Sprint("new-", m.start)
 	if err := os.WriteFile(filepath.Join(s.w.path, "t-0", from), b, 0o644); err != nil {
@@ -160,7 +160,7 @@ func (s *stress) replace(m *model) error {
 	return err
 }
 
-// link gives it a second name, and takes one of the two away.
+// link adds a second hard link, and then removes one of the two.
 func (s *stress) link(m *model) error {
 	e, err := s.w.v.Lookup(s.d, m.name)
 	if err != nil {
@@ -182,7 +182,7 @@ func (s *stress) link(m *model) error {
 	return s.w.v.Rename(s.d, other, s.d, m.name, 0)
 }
 
-// linkAndWrite writes through another name, which stays for that long only.
+// linkAndWrite writes through a temporary hard link.
 func (s *stress) linkAndWrite(m *model) error {
 	own, other := m.name, fmt.Sprint("link-", m.start)
 	if err := s.w.link(own, other); err != nil {
@@ -211,7 +211,7 @@ func (s *stress) touch(m *model) error {
 	return nil
 }
 
-// unlink removes it, while somebody has it open.
+// unlink removes the file while it is open.
 func (s *stress) unlink(m *model) error {
 	e, err := s.w.v.Lookup(s.d, m.name)
 	if err != nil {
@@ -230,7 +230,7 @@ func (s *stress) unlink(m *model) error {
 	return nil
 }
 
-// recreate makes another file in its place at once.
+// recreate removes the file and immediately creates another with the same name.
 func (s *stress) recreate(m *model) error {
 	if err := s.unlink(m); err != nil {
 		return err
@@ -238,16 +238,16 @@ func (s *stress) recreate(m *model) error {
 	return s.create(m)
 }
 
-// heldFile is a handle of the broker, which reads its inode whatever has become of
-// the name.
+// heldFile is an open descriptor of the broker. It reads the same inode whatever happens to the
+// name.
 type heldFile struct {
-	m    *model // whose lock stands for the inode's
+	m    *model // its lock stands in for the inode lock
 	file *File
 	fd   int
 	*inode
 }
 
-// hold opens a file, reads through a handle, or closes one.
+// hold opens a file, reads through an open descriptor, or closes one.
 func (s *stress) hold(r *rand.Rand) error {
 	s.holding.Lock()
 	defer s.holding.Unlock()

@@ -21,11 +21,11 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-const stressFiles = 4 // segments that change; one more is the active one
+const stressFiles = 4 // segments that change, in addition to the active one
 
 var seedFlag = flag.Uint64("seed", 0, "of the random tests; 0: another one each time")
 
-// randomSeed returns the seed for a random test, and logs it for use with -seed.
+// inode is the content behind a model's name. Replacing the file creates a new inode.
 func randomSeed(t *testing.T) uint64 {
 	n := *seedFlag
 	if n == 0 {
@@ -35,11 +35,11 @@ func randomSeed(t *testing.T) uint64 {
 	return n
 }
 
-// TestStress lets many hands at few segments at once: readers, a broker that
-// writes, truncates, punches, renames, links, unlinks and makes anew, handles that
-// are kept over all of it, uploads, evictions, rehydrations, retirements, listings.
-// What the broker did is held against a model of each segment and of each inode, and
-// the store's objects against the bytes that they stand for.
+// TestStress runs many concurrent workers on a few segments. There are readers, uploads, evictions,
+// rehydrations, garbage collections and listings. A broker writes, truncates, punches, renames,
+// links, unlinks and recreates the files, and keeps descriptors open throughout. The files are
+// compared with a model of each segment and inode, and the objects with the data that they should
+// have.
 func TestStress(t *testing.T) {
 	s, seed := newStress(t), randomSeed(t)
 	length := 2 * time.Second
@@ -79,7 +79,7 @@ func TestStress(t *testing.T) {
 	}
 }
 
-// rare is what was not done often enough for the test to say something; empty: nothing.
+// rare returns an operation that has not run often enough for the test to be meaningful, or "".
 func (s *stress) rare() string {
 	for _, key := range []string{"change", "upload", "evict", "rehydrate", "retire", "read of a handle"} {
 		if n, ok := s.done.Load(key); !ok || n.(*atomic.Int64).Load() < 5 {
@@ -89,12 +89,12 @@ func (s *stress) rare() string {
 	return ""
 }
 
-// model is one file as the broker made it. Its lock stands for the kernel's: of
-// the inode and of the names.
+// model is the expected state of one file. Its lock stands in for the kernel's inode and directory
+// locks.
 type model struct {
 	sync.RWMutex
 	start uint64
-	name  string // where it is now; empty: unlinked
+	name  string // the current name; empty if unlinked
 	turn  int
 	*inode
 }
@@ -121,8 +121,7 @@ func newStress(t *testing.T) *stress {
 	return s
 }
 
-// count counts what was done, and passes errors that say that something was not
-// to be done now.
+// count counts a successful operation, and ignores errors that only refuse the operation for now.
 func (s *stress) count(what string, err error) error {
 	if err != nil {
 		if overtaken(err) {
@@ -137,7 +136,7 @@ func (s *stress) count(what string, err error) error {
 
 func (s *stress) pick(r *rand.Rand) *model { return s.files[r.IntN(len(s.files))] }
 
-// segment picks one of the catalog's that is in one of the states.
+// segment picks a random segment that is in one of the given states.
 func (s *stress) segment(r *rand.Rand, in ...State) (*Partition, Segment, bool) {
 	p, ok := s.w.v.PartitionOf("t-0")
 	if !ok {
@@ -157,7 +156,7 @@ func (s *stress) upload(r *rand.Rand) error {
 		return nil
 	}
 	u, err := s.w.v.Prepare(context.Background(), p, seg)
-	if isNotExist(err) { // a file beside it went
+	if isNotExist(err) { // a sidecar file was removed
 		return nil
 	}
 	if err != nil {
@@ -189,7 +188,7 @@ func (s *stress) rehydrate(r *rand.Rand) error {
 	return s.count("rehydrate", s.gone(seg.File, s.w.v.Rehydrate(context.Background(), seg.File)))
 }
 
-// gone forgives what fails because the file was unlinked meanwhile.
+// gone ignores an error if the file was unlinked in the meantime.
 func (s *stress) gone(f *File, err error) error {
 	fd, oerr := f.open(unix.O_PATH)
 	if oerr == nil {
@@ -206,7 +205,7 @@ func (s *stress) retire(*rand.Rand) error {
 	return s.count("retire", err)
 }
 
-// list looks at all names: each file is there once, under the name that it has.
+// list checks that a listing shows each file exactly once, under its current name.
 func (s *stress) list(*rand.Rand) error {
 	time.Sleep(time.Millisecond)
 	for _, m := range s.files {
@@ -236,7 +235,7 @@ func (s *stress) read(r *rand.Rand) error {
 	return s.count("read", s.agrees(m))
 }
 
-// agrees holds a file against its model. The caller holds the model's lock.
+// agrees compares a file with its model. The caller holds the model's lock.
 func (s *stress) agrees(m *model) error {
 	if m.name == "" {
 		if _, err := s.w.v.Lookup(s.d, name(m.start)); !isNotExist(err) {
@@ -254,7 +253,7 @@ func (s *stress) agrees(m *model) error {
 	return s.stored(m)
 }
 
-// stored holds the object that a file's record names against the model.
+// stored compares the object of a file's marker with the model.
 func (s *stress) stored(m *model) error {
 	e, err := s.w.v.Lookup(s.d, m.name)
 	if err != nil {

@@ -14,19 +14,18 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
-// Lookups and listings that run while a segment's name below is swapped to and fro
-// see it each time, and once. Each file system lists names in its own way that come and go
-// meanwhile.
+// Lookups and listings see a segment exactly once while its backing file is renamed between N.log
+// and N.remote. File systems differ in how they list names that change during a listing.
 func TestNamesDuringSwaps(t *testing.T) {
 	disktest.Each(t, disktest.Smallest, func(t *testing.T, _ disktest.Kind, path string) {
 		t.Setenv("TMPDIR", path)
-		t.Run("names", namesDuringSwaps) // a test of its own has its directories there
+		t.Run("names", namesDuringSwaps) // a subtest gets its own directories on that file system
 	})
 }
 
 func namesDuringSwaps(t *testing.T) {
 	w := newRealTimeWorld(t, 2, "the goroutines never block, which stops the clock of a bubble")
-	for i := range 2000 { // more than one read of the directory takes
+	for i := range 2000 { // more entries than one getdents call returns
 		w.write(fmt.Sprintf("t-0/%0200d", i), nil)
 	}
 	d := w.dir("t-0")

@@ -17,8 +17,8 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// takeOver lets a successor open the volume of a process that died: the lock was
-// kept, and so were the inodes that the broker has open.
+// takeOver opens the volume as the next daemon would after a crash. The lock and the broker's open
+// inodes have survived.
 func (w *world) takeOver(tune func(*Options)) {
 	w.t.Helper()
 	lock, err := unix.FcntlInt(uintptr(w.v.LockFD()), unix.F_DUPFD_CLOEXEC, 0)
@@ -40,11 +40,11 @@ func (w *world) takeOver(tune func(*Options)) {
 	w.do(errors.Join(err, unix.Close(lock)))
 }
 
-// opened is a handle of the broker: the kernel keeps it over the daemons.
+// opened is an open descriptor of the broker, which the kernel keeps across daemons.
 type opened struct {
 	w  *world
 	h  handle.Handle
-	fd int // keeps the inode
+	fd int // keeps the inode alive
 	f  *File
 }
 
@@ -59,7 +59,7 @@ func (w *world) openHandle(name string) *opened {
 	return &opened{w, e.Handle, fd, e.File}
 }
 
-// rebuilt enters the handle into the successor's volume.
+// rebuilt registers the descriptor with the new daemon's volume.
 func (o *opened) rebuilt() {
 	o.f = o.w.v.FileOf(o.h)
 	o.f.Opened(true)
@@ -83,8 +83,8 @@ func (o *opened) close() {
 	o.f.Release()
 }
 
-// The lock that a holder keeps shuts others out between two daemons, and only that
-// descriptor opens the volume.
+// The lock that the supervisor holds excludes other processes between two daemons. Only that
+// descriptor can open the volume.
 func TestInheritedLock(t *testing.T) { bubble(t, testInheritedLock) }
 
 func testInheritedLock(t *testing.T) {
@@ -110,12 +110,12 @@ func testInheritedLock(t *testing.T) {
 	w.v = nil
 }
 
-// resent is an operation whose request comes again after a takeover.
+// resent is an operation whose request is replayed after a takeover.
 type resent struct {
 	operation
-	again func(w *world) error // nil: run
+	again func(w *world) error // the replay; nil to use run
 	want  func(w *world) outcome
-	held  func(w *world) []byte // through the handle afterwards; nil: what there was
+	held  func(w *world) []byte // the descriptor's content afterwards; nil if unchanged
 }
 
 func resents() []resent {
@@ -148,7 +148,7 @@ func resents() []resent {
 		add("rename", at.prepare, rename(first, deleted), renamed, nil)
 		add("replace", withSwap(at.prepare), replace, replaced, nil)
 		add("empty", at.prepare, empty(first), emptied, nothing)
-		if at.around == nil { // they would wait for the fill that they are in
+		if at.around == nil { // they would wait for the rehydration in which they run
 			add("cut", at.prepare, cutIt, cut, cutLog)
 			add("write", at.prepare, write, changed, changedLog)
 		}
@@ -165,7 +165,7 @@ func resents() []resent {
 	)
 }
 
-// repeat runs it again, and takes what fs takes for work that was done before.
+// repeat replays the operation, and accepts the errors that fs treats as work already done.
 func (op resent) repeat(w *world) {
 	w.t.Helper()
 	run := op.run
@@ -177,14 +177,14 @@ func (op resent) repeat(w *world) {
 	}
 }
 
-// TestTakeover ends each operation before and after each of its durable steps while
-// the broker has the file open. A successor opens the volume, finds the bytes of the
-// handle, and is asked the same again.
+// TestTakeover crashes each operation before and after each of its durable steps, while the broker
+// has the file open. The next daemon opens the volume, serves the descriptor's data, and gets the
+// replayed request.
 func TestTakeover(t *testing.T) {
-	for _, quick := range []int64{0, 1} { // with a look at what stopped half way, and without
+	for _, quick := range []int64{0, 1} { // with and without reading an interrupted segment
 		for _, op := range resents() {
 			if quick != 0 && (strings.HasSuffix(op.name, " local") || strings.HasSuffix(op.name, " uploaded")) {
-				continue // nothing stops half way there
+				continue // this case leaves no interrupted segment
 			}
 			t.Run(fmt.Sprintf("%s/%d", op.name, quick), func(t *testing.T) {
 				var steps []string
@@ -225,7 +225,7 @@ func (op resent) takenOver(t *testing.T, step int, quick int64) {
 	w.do(w.v.CheckOwner(t.Context()))
 	w.retireAll()
 	o.want(now)
-	w.takeOver(nil) // and once more
+	w.takeOver(nil) // a second takeover
 	o.rebuilt()
 	o.want(now)
 	o.close()
@@ -237,7 +237,7 @@ func (op resent) takenOver(t *testing.T, step int, quick int64) {
 		if s.State == Quarantined {
 			t.Errorf("segment %d is quarantined", s.Start)
 		}
-		if s.State == Filling { // the evictor's work
+		if s.State == Filling { // finish it as the evictor would
 			w.do(w.v.Evict(t.Context(), w.partition("t-0"), s))
 		}
 	}
@@ -251,11 +251,11 @@ func (op resent) takenOver(t *testing.T, step int, quick int64) {
 	wantOneOf(t, w, w.dir("t-0"), []outcome{op.want(w)})
 }
 
-// A write through a handle into a segment without a name, which the store gives
-// slowly: the daemon dies in the middle, twice.
+// A write to an open but unlinked segment starts a slow rehydration, during which the daemon dies
+// twice.
 func TestTakeoverOfANamelessFill(t *testing.T) {
 	for what, unname := range map[string]func(w *world) error{"unlink": unlink, "replace": replace} {
-		for _, before := range []bool{false, true} { // unnamed before the write comes, or during
+		for _, before := range []bool{false, true} { // unlink before or during the write
 			runInBubble(t, fmt.Sprintf("%s/%v", what, before), func(t *testing.T) {
 				w := newWorld(t, 3)
 				w.write("t-0/swap", swapped)
@@ -270,7 +270,7 @@ func TestTakeoverOfANamelessFill(t *testing.T) {
 							if !before {
 								_ = unname(w)
 							}
-							w.do(unix.Ftruncate(o.fd, 1000)) // as a transfer that is not at its end leaves it
+							w.do(unix.Ftruncate(o.fd, 1000)) // as an unfinished download leaves it
 							panic(crash{s})
 						}
 					}
@@ -298,7 +298,7 @@ func TestTakeoverOfANamelessFill(t *testing.T) {
 	}
 }
 
-// A start without a broker keeps nothing for one; who closes a file ends it as well.
+// A fresh mount removes the retained inodes. Closing a file removes its retained link too.
 func TestRetainedGo(t *testing.T) { bubble(t, testRetainedGo) }
 
 func testRetainedGo(t *testing.T) {
@@ -321,7 +321,7 @@ func testRetainedGo(t *testing.T) {
 	}
 }
 
-// What an eviction left whole is written without the store.
+// A write needs no store if an interrupted eviction has left all the data in the inode.
 func TestTakeoverNeedsNoStoreForWholeBytes(t *testing.T) {
 	bubble(t, testTakeoverNeedsNoStoreForWholeBytes)
 }
@@ -341,13 +341,13 @@ func testTakeoverNeedsNoStoreForWholeBytes(t *testing.T) {
 	o.want(changedLog(w))
 }
 
-// A broker that is about to delete an index leaves no hole.
+// An index that the broker is about to delete does not count as a hole after a takeover.
 func TestTakeoverDuringADeletion(t *testing.T) { bubble(t, testTakeoverDuringADeletion) }
 
 func testTakeoverDuringADeletion(t *testing.T) {
 	w := newWorld(t, 3)
 	d := w.dir("t-0")
-	w.do(w.v.Unlink(d, first(w))) // a local one: no tombstone tells of it
+	w.do(w.v.Unlink(d, first(w))) // a local segment, which leaves no tombstone
 	w.takeOver(nil)
 	p := w.partition("t-0")
 	if got := p.Holes(); len(got) != 0 {
@@ -359,7 +359,7 @@ func testTakeoverDuringADeletion(t *testing.T) {
 	}
 }
 
-// An upload that a predecessor began is not this one's.
+// A new daemon does not continue an upload of the previous daemon.
 func TestTakeoverOfAnUpload(t *testing.T) { bubble(t, testTakeoverOfAnUpload) }
 
 func testTakeoverOfAnUpload(t *testing.T) {
@@ -379,7 +379,7 @@ func testTakeoverOfAnUpload(t *testing.T) {
 	}
 }
 
-// A segment with two names, stopped half way back, keeps both.
+// A segment with two hard links keeps both after an interrupted rehydration.
 func TestTakeoverOfALinkedFill(t *testing.T) { bubble(t, testTakeoverOfALinkedFill) }
 
 func testTakeoverOfALinkedFill(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// wrongTally says how the tallies differ from a full count; empty: they do not.
+// wrongTally describes how the tallies differ from a full count, or returns "".
 func wrongTally(v *Volume) string {
 	for _, p := range v.Partitions() {
 		var want Tally
@@ -30,14 +30,14 @@ func wrongTally(v *Volume) string {
 	return ""
 }
 
-// The tally is what a full count gives, after whatever happens to the segments.
+// The tally equals a full count after any sequence of operations.
 func TestTally(t *testing.T) { bubble(t, testTally) }
 
 func testTally(t *testing.T) {
 	w := newWorld(t, 7)
 	d := w.dir("t-0")
 	random := rand.New(rand.NewPCG(randomSeed(t), 0))
-	uploadAll := func() { // what is local among the first keeps all behind it
+	uploadAll := func() { // a local segment blocks the eviction of all later ones
 		for _, s := range w.partition("t-0").Segments() {
 			if s.State == Local && !s.Active {
 				_ = w.uploadSegment(w.partition("t-0"), s)
@@ -57,7 +57,7 @@ func testTally(t *testing.T) {
 			_ = w.v.Rehydrate(t.Context(), s.File)
 		case 6:
 			_ = w.mutate(d, s.Name(), Mutation{Kind: Write}, overwrite(0, firstLog(w)[:4]))
-		case 7: // to another start, where it overlaps with what follows
+		case 7: // to another base offset, where it overlaps the next segment
 			w.do(w.v.Rename(d, s.Name(), d, name(s.Start+1), 0))
 		case 8:
 			if len(segs) > 4 {

@@ -16,7 +16,7 @@ import (
 
 var longAgo = time.Unix(1600000000, 0)
 
-// aged is a world whose first segment is remote and was last written long ago.
+// aged returns a world whose first segment is remote and was last written long ago.
 func aged(t *testing.T) (*world, *File) {
 	w := newWorld(t, 3)
 	w.do(os.Chtimes(filepath.Join(w.path, "t-0", name(w.starts[0])), longAgo, longAgo))
@@ -40,13 +40,13 @@ func (w *world) wantModified(want time.Time) {
 	if got := time.Unix(st.Mtim.Unix()); !got.Equal(want) || st.Size != e.Stat.Size {
 		w.t.Errorf("stat gives mtime %v, want %v", got, want)
 	}
-	if e.File.hasMarker() && (st.Ctim != st.Mtim || e.Stat.Ctim != st.Mtim) { // else a backup reads what was evicted
+	// otherwise a backup would read evicted segments again
+	if e.File.hasMarker() && (st.Ctim != st.Mtim || e.Stat.Ctim != st.Mtim) {
 		w.t.Errorf("ctime is %v, %v, want mtime %v", st.Ctim, e.Stat.Ctim, st.Mtim)
 	}
 }
 
-// Retention falls back to a segment's mtime: no crash makes an old segment a new
-// one.
+// Retention falls back to a segment's mtime, so no crash may make an old segment look new.
 func TestTimesOverACrash(t *testing.T) {
 	for what, run := range map[string]func(w *world, f *File) error{
 		"rehydrate": func(w *world, f *File) error { return w.v.Rehydrate(w.t.Context(), f) },
@@ -93,8 +93,7 @@ func TestTimesOverACrash(t *testing.T) {
 	}
 }
 
-// A crash in the middle of writeInodeMarker: the inode is empty, and its times are those
-// of the crash.
+// A crash in the middle of writeInodeMarker leaves an empty inode with the timestamps of the crash.
 func TestTimesOfAHalfEmptiedSegment(t *testing.T) { bubble(t, testTimesOfAHalfEmptiedSegment) }
 
 func testTimesOfAHalfEmptiedSegment(t *testing.T) {
@@ -128,8 +127,7 @@ func testTimesWhileFilling(t *testing.T) {
 	}
 }
 
-// Times that the broker sets are kept, wherever the file is on its way, also over
-// a crash.
+// Timestamps that the broker sets are kept in every state of the file, also across a crash.
 func TestTimesSetOnTheWay(t *testing.T) {
 	want := time.Unix(1500000000, 0)
 	set := func(w *world) {
@@ -137,7 +135,7 @@ func TestTimesSetOnTheWay(t *testing.T) {
 			return restoreTimes(fd, fileTimes{{Sec: want.Unix()}, {Sec: want.Unix()}})
 		}))
 	}
-	chmod := func(w *world) { // moves no times
+	chmod := func(w *world) { // changes no timestamps
 		w.do(w.mutate(w.dir("t-0"), name(w.starts[0]), Mutation{Kind: Attr}, func(fd int) error { return unix.Fchmod(fd, 0o600) }))
 	}
 	for _, at := range []string{"rehydrate:fill", "rehydrate:fill:done", "rehydrate:fsync:done"} {
@@ -186,7 +184,8 @@ func TestTimesSetOnTheWay(t *testing.T) {
 	})
 }
 
-// The kill comes when the record is in the inode, and the times are not.
+// The daemon is killed after it has written the marker into the inode, but before it has restored
+// the timestamps.
 func TestTimesOverAKillBehindTheRecord(t *testing.T) { bubble(t, testTimesOverAKillBehindTheRecord) }
 
 func testTimesOverAKillBehindTheRecord(t *testing.T) {
@@ -200,7 +199,7 @@ func testTimesOverAKillBehindTheRecord(t *testing.T) {
 		w.wantModified(longAgo)
 		w.wantState("t-0", w.starts[0], Remote)
 	}
-	w, f := aged(t) // a rehydration that came as far as a record without times
+	w, f := aged(t) // a rehydration has written N.uploaded, but not its timestamps
 	rec, _ := f.Record()
 	w.do(marker.Write(w.dir("t-0").FD, source.UploadedName(first(w)), rec))
 	w.reopen()

@@ -11,7 +11,7 @@ import (
 
 func evictFirst(w *world) error { return w.evict("t-0", w.starts[0]) }
 
-// leaving is an eviction that waits for its last reader.
+// leaving sets up an eviction that waits for its last reader.
 func leaving(w *world) {
 	uploaded(w)
 	w.crashIn("evict:empty", func() { _ = evictFirst(w) })
@@ -75,7 +75,7 @@ func tracedUploads() []tracedOperation {
 		{name: "sweep of a forgotten partition", prepare: func(w *world) {
 			w.close()
 			w.do(os.RemoveAll(filepath.Join(w.path, source.StateDir)))
-			w.tune = nil // only a volume that is named by its id takes such objects for its own
+			w.tune = nil // only a volume that is named after its id treats such objects as its own
 			w.open()
 			uploaded(w)
 			claimed(w)
@@ -119,7 +119,7 @@ func tracedMoves() []tracedOperation {
 		{name: "rename remote over local", prepare: remoteOnly, run: rename(first, second)},
 		{name: "rename remote over uploaded", prepare: overUploaded, run: rename(first, second)},
 		{name: "rename uploaded over remote", prepare: overUploaded, run: rename(second, first)},
-		{name: "rmdir", prepare: func(w *world) { // a record beside nothing, as a crash leaves it
+		{name: "rmdir", prepare: func(w *world) { // a marker without a segment file, as a crash leaves it
 			uploaded(w)
 			w.empty("t-0")
 			w.do(os.Remove(filepath.Join(w.path, "t-0", source.PartitionFile)))
@@ -164,7 +164,7 @@ func tracedForks() []tracedOperation {
 	}
 }
 
-// tracedBoots are starts behind a kill.
+// tracedBoots returns the mounts that recover from a kill.
 func tracedBoots() []tracedOperation {
 	upload := func(w *world) error { return w.upload("t-0", w.starts[0]) }
 	cut := func(w *world) { w.do(os.Truncate(filepath.Join(w.path, "t-0", source.RemoteName(first(w))), 100)) }

@@ -11,27 +11,24 @@ import (
 	"github.com/tierfs/tierfs/internal/source"
 )
 
-// namesOfBroker are the steps that only do what the broker asked for: as below a
-// native directory, it is durable when the broker syncs the directory. What stands
-// after a crash between them is repaired by the next start, whichever of the names
-// have reached the disk.
+// namesOfBroker are the steps that only make a name change that the broker has requested. As on a
+// native file system, the change is durable when the broker syncs the directory. The next mount
+// repairs the result of a crash between these steps, whichever names have reached the disk.
 var namesOfBroker = []string{
 	"rename:name", "rename:record", "rename:discard", "rename:replaced", "unlink:name", "rmdir", "rmdir:hidden",
 }
 
-// checkTrace holds a trace against what holds for every durable step, and returns
-// what it breaks. found: a predecessor was killed, so that nothing that it wrote
-// counts as durable.
+// checkTrace checks a trace against the rules for all durable steps, and returns the violations.
+// found is set if a previous daemon was killed, so that none of its writes count as durable.
 //
-//   - A file of tierfs is synced before it gets a name, before a name of another
-//     file goes because of it, and before the store is told.
-//   - A change of names is synced, in each of its directories, before the next thing
-//     happens and before the operation ends.
-//   - The broker's own change of a name is durable before a record or a marker goes
-//     that the old name needed.
-//   - An intent is there before the first PUT, the proof before the record, the
-//     record before the intent goes.
-//   - Nothing is deleted before the store was asked who owns the volume.
+//   - A file of tierfs is synced before it gets its name, before another file is removed because of
+//     it, and before a request to the store.
+//   - A name change is synced in each of its directories before the next action, and before the
+//     operation ends.
+//   - A name change of the broker is durable before a marker that the old name needed is removed.
+//   - The intent precedes the first PUT, the verification precedes the marker, and the marker
+//     precedes the removal of the intent.
+//   - Nothing is deleted before the store has confirmed who owns the volume.
 func checkTrace(t *trace, found bool) []string {
 	c := &traceChecker{dirty: map[string]bool{}, filled: map[string]bool{}, loose: map[string]string{}, unsynced: map[string]string{}, synced: map[string]bool{}, found: found}
 	for _, e := range t.events {
@@ -46,11 +43,11 @@ type traceChecker struct {
 	found    bool
 	step     string
 	dirty    map[string]bool   // files written and not synced
-	filled   map[string]bool   // those that are nothing yet: a record stands beside them
-	unsynced map[string]string // directories with changed names, and by what
-	loose    map[string]string // the same of names that are the broker's to sync
+	filled   map[string]bool   // files being rehydrated, whose content is not trusted yet
+	unsynced map[string]string // directories with unsynced name changes, and the event of each
+	loose    map[string]string // the same for name changes that the broker must sync
 	synced   map[string]bool   // files that were synced in this trace
-	said     []string          // calls of the store, and what was renamed into place
+	said     []string          // requests to the store, and files that were renamed into place
 }
 
 func (c *traceChecker) problem(format string, args ...any) {
@@ -112,14 +109,14 @@ func (c *traceChecker) requireSyncedDirs(before string) {
 	}
 }
 
-// clean: no file of tierfs is written and not synced.
+// clean checks that no file of tierfs has unsynced writes.
 func (c *traceChecker) clean(e event) {
 	for _, file := range slices.Sorted(maps.Keys(c.dirty)) {
 		c.problem("%s before the fsync of %s", e, file)
 	}
 }
 
-// firm: the broker's changes of names are durable before what they stood by goes.
+// firm checks that the broker's name changes are durable before the related markers are removed.
 func (c *traceChecker) firm(e event) {
 	if !strings.HasSuffix(e.paths[0], source.RemoteSuffix) && !strings.HasSuffix(e.paths[0], source.UploadedSuffix) {
 		return
@@ -129,7 +126,7 @@ func (c *traceChecker) firm(e event) {
 	}
 }
 
-// named notes a change of names in a directory.
+// named records a name change in a directory.
 func (c *traceChecker) named(dir string, e event) {
 	switch {
 	case !slices.Contains(namesOfBroker, c.step):
@@ -187,7 +184,8 @@ func (c *traceChecker) store(e event) {
 	c.said = append(c.said, op+" "+key)
 }
 
-// announced reports whether an object may be put: an intent names a private one, or the ref of a shared one, which is put before what it keeps.
+// announced reports whether an object may be PUT. A private object needs an intent. A shared object
+// needs an intent for its reference, and the reference is PUT first.
 func (c *traceChecker) announced(key string) bool {
 	if !strings.Contains(key, "/"+share.Dir+"/") {
 		return c.after("intent ", uploadIn(key))
@@ -204,7 +202,7 @@ func (c *traceChecker) announced(key string) bool {
 	return names[0] == "claim"
 }
 
-// uploadIn is the part of a path that names an upload.
+// uploadIn returns the part of a path that identifies an upload.
 func uploadIn(path string) string {
 	i := strings.Index(path, "upload")
 	if i < 0 {
@@ -214,8 +212,8 @@ func uploadIn(path string) string {
 	return id
 }
 
-// after reports whether something was said that begins and goes on so; of a record
-// the file does not tell the upload.
+// after reports whether an earlier event starts with begin and contains within. A marker's file
+// name does not identify its upload.
 func (c *traceChecker) after(begin, within string) bool {
 	return slices.ContainsFunc(c.said, func(s string) bool {
 		return strings.HasPrefix(s, begin) && (begin == "record " || strings.Contains(s, within))

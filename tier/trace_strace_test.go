@@ -14,7 +14,7 @@ import (
 // beginning of a step.
 type event struct {
 	op    string   // "rename", "fsync", ...; "step"; "store"
-	paths []string // relative to the volume; of a step its name; of the store the operation and the key
+	paths []string // paths relative to the volume, a step's name, or a request's operation and key
 }
 
 func (e event) String() string {
@@ -30,7 +30,7 @@ func (t *trace) String() string {
 	var b strings.Builder
 	last := ""
 	for _, e := range t.events {
-		if line := e.String(); line != last { // one of a file written in pieces
+		if line := e.String(); line != last { // one line for a file that is written in pieces
 			b.WriteString(line + "\n")
 			last = line
 		}
@@ -38,8 +38,8 @@ func (t *trace) String() string {
 	return b.String()
 }
 
-// calls are those that change something on the disk or make it durable, under the
-// names that the traces give them. byFD: their first argument alone is the file.
+// calls are the system calls that change or sync the disk, with their names in traces. byFD is set
+// if the first argument alone identifies the file.
 var calls = map[string]struct {
 	op   string
 	byFD bool
@@ -50,9 +50,10 @@ var calls = map[string]struct {
 	"ftruncate": {"truncate", true}, "fallocate": {"allocate", true},
 	"renameat": {"rename", false}, "renameat2": {"rename", false}, "linkat": {"link", false}, "symlinkat": {"symlink", false},
 	"unlinkat": {"unlink", false}, "mknodat": {"mknod", false},
-	"fstat": {"", true}, "pread64": {"", true}, // these only tell what a descriptor is: of a handle strace does not know
+	// only used to learn the path of a descriptor that was opened by handle
+	"fstat": {"", true}, "pread64": {"", true},
 	"utimensat": {"times", false}, "fchmod": {"chmod", true}, "fchown": {"chown", true}, "fsetxattr": {"xattr", true},
-	// Not every machine has these.
+	// Not every architecture has these.
 	"?open": {"create", false}, "?creat": {"create", false}, "?rename": {"rename", false}, "?link": {"link", false},
 	"?unlink": {"unlink", false}, "?mkdir": {"mkdir", false}, "?rmdir": {"unlink", false}, "?truncate": {"truncate", false},
 }
@@ -76,7 +77,7 @@ var (
 // straceReader turns the lines of strace into events.
 type straceReader struct {
 	unfinished map[string]string // by thread
-	fds        map[string]string // the paths that descriptors had last
+	fds        map[string]string // the last known path of each descriptor
 	now        *trace            // nil between two operations
 	root       string
 	names      renamer
@@ -111,7 +112,7 @@ func (s *straceReader) line(line string) error {
 		return nil // a thread's end
 	}
 	if m[1] == "syscall_0x1c3" {
-		return nil // cachestat, which strace may not know by its name; it only looks
+		return nil // cachestat, which strace may not know by name; it changes nothing
 	}
 	call, ok := calls[m[1]]
 	if !ok {
@@ -150,8 +151,8 @@ func (s *straceReader) line(line string) error {
 	return nil
 }
 
-// paths are the files that a call is about. What the path of a descriptor is may
-// have changed since it was opened; strace looks at each call.
+// paths returns the files that a call refers to. A descriptor's path may have changed since it was
+// opened, so strace resolves it at each call.
 func (s *straceReader) paths(args string, byFD bool) (out []string) {
 	found := straceFD.FindAllStringSubmatch(args, -1)
 	for _, m := range found {
@@ -180,13 +181,13 @@ func (s *straceReader) paths(args string, byFD bool) (out []string) {
 	return out
 }
 
-// said takes what the child says.
+// said handles a message from the child.
 func (s *straceReader) said(what string) {
 	word, rest, _ := strings.Cut(what, "/")
 	switch {
 	case word == "begin":
 		s.now, s.root, s.names = &trace{}, "/"+rest, renamer{}
-	case s.now == nil: // while it prepares
+	case s.now == nil: // the child is still preparing
 	case word == "end":
 		s.traces[rest] = s.now
 		s.now = nil
@@ -200,7 +201,7 @@ func (s *straceReader) said(what string) {
 
 var random = regexp.MustCompile(`\.tierfs-tmp-[0-9a-zA-Z]+|\b[0-9a-f]{32}\b|\b[0-9a-f]{16}\b|\b\d{20}\b`)
 
-// renamer gives what is random, or long, a name by its kind and first appearance.
+// renamer replaces random or long names with placeholders, by their kind and order of appearance.
 type renamer map[string]string
 
 func (r renamer) path(p string) string {

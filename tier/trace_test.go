@@ -20,16 +20,16 @@ import (
 var updateTraces = flag.Bool("update", false, "write the golden traces anew")
 
 const (
-	traceEnv  = "TIERFS_TRACE_CHILD"
-	traceRoot = "/tierfs-trace" // never there: opening names below it is how the child speaks to the trace
+	traceEnv = "TIERFS_TRACE_CHILD"
+	// does not exist; the child sends messages to the trace by opening names under it
+	traceRoot = "/tierfs-trace"
 	traceDir  = "testdata/traces"
 )
 
-// TestTraces runs each operation under strace and compares the system calls that
-// put something on the disk, and the calls of the store between them, with the
-// golden files in testdata/traces. `go test ./tier -run TestTraces -update` writes
-// them anew; then they are to be read against the durable steps again. Whatever
-// they say, the rules of checkTrace hold.
+// TestTraces runs each operation under strace. It compares the system calls that write to the disk,
+// and the store requests between them, with the golden files in testdata/traces. `go test ./tier
+// -run TestTraces -update` rewrites these files, which must then be reviewed against the durable
+// steps. The rules of checkTrace apply whatever the files contain.
 func TestTraces(t *testing.T) {
 	if os.Getenv(traceEnv) != "" {
 		traceChild(t)
@@ -97,7 +97,7 @@ func strace(t *testing.T) map[string]*trace {
 	return traces
 }
 
-// say puts a line into the trace: a system call that fails.
+// say writes a message into the trace, through a system call that fails.
 func say(what string) {
 	var st int
 	st, err := unix.Open(traceRoot+"/"+what, unix.O_RDONLY, 0)
@@ -135,15 +135,15 @@ func traceChild(t *testing.T) {
 	}
 }
 
-// tracedOperation is one operation that is traced, from behind prepare to the end of run.
+// tracedOperation is an operation that is traced from the end of prepare to the end of run.
 type tracedOperation struct {
 	name    string
 	prepare func(w *world)
 	run     func(w *world) error
-	found   bool // a predecessor was killed: what it wrote may not be on the disk yet
+	found   bool // a previous daemon was killed, so its writes may not be durable
 }
 
-// crashed ends an operation at one of its steps, and the volume with it.
+// crashed crashes an operation, and with it the volume, at one of its steps.
 func crashed(prepare func(*world), step string, run func(*world) error) func(*world) {
 	return func(w *world) {
 		prepare(w)
@@ -156,8 +156,8 @@ func claimed(w *world) { w.do(w.v.CheckOwner(w.t.Context())) }
 
 func claim(w *world) error { return w.v.CheckOwner(w.t.Context()) }
 
-// proveUpload uploads a segment as the uploader does, with the look at what the
-// store has.
+// proveUpload uploads a segment as the uploader does, including the verification of the stored
+// object.
 func proveUpload(start int, between ...func(*world) error) func(*world) error {
 	return func(w *world) error {
 		u, err := w.prepare(w.partition("t-0"), w.segment("t-0", w.starts[start]))

@@ -9,7 +9,7 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// soil has a file be written through the volume and not yet closed.
+// soil writes to a file through the volume and does not close it.
 func (w *world) soil(name string) {
 	w.t.Helper()
 	e, err := w.v.Lookup(w.dir("t-0"), name)
@@ -21,7 +21,7 @@ func (w *world) soil(name string) {
 	done()
 }
 
-// A proof that is closed without an upload leaves no descriptor, intent or tombstone.
+// A Proof that is closed without an upload leaves no descriptor, intent or tombstone.
 func TestProofLeavesNothing(t *testing.T) { bubble(t, testProofLeavesNothing) }
 
 func testProofLeavesNothing(t *testing.T) {
@@ -37,14 +37,14 @@ func testProofLeavesNothing(t *testing.T) {
 	}
 }
 
-// TestProofIsChecked: a proof counts for what it was made of only.
+// TestProofIsChecked checks that a Proof is valid only while the verified files are unchanged.
 func TestProofIsChecked(t *testing.T) {
 	log := func(w *world) string { return segment.Stem(w.starts[0]) + ".log" }
 	index := func(w *world) string { return segment.Stem(w.starts[0]) + ".index" }
 	for _, c := range []struct {
 		name   string
 		change func(w *world)
-		why    layout.Reason // empty: it still counts
+		why    layout.Reason // empty if the Proof is still valid
 	}{
 		{"nothing happens", func(*world) {}, ""},
 		{"the one behind is uploaded", func(w *world) { w.do(w.upload("t-0", w.starts[1])) }, ""},

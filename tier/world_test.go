@@ -23,19 +23,20 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// world is a source directory as a broker left it, a store, and the volume on top.
+// world is a test fixture with a backing directory as a broker left it, a store, and the volume.
 type world struct {
 	t     *testing.T
 	path  string
 	root  int
 	store *sim.Store
 	v     *Volume
-	step  func(string) // also called by the volume's background work, which has to be over before this is changed
+	// step is also called by the volume's background work, which must end before step is changed.
+	step  func(string)
 	grace time.Duration
 	take  bool
-	tune  func(*Options) // what else the volume is opened with
-	group string         // the volumes that share objects; "": the volume shares none
-	brief bool           // claims are over at once
+	tune  func(*Options) // adjusts the options with which the volume is opened
+	group string         // the sharing group; "" if the volume does not share
+	brief bool           // upload claims expire immediately
 
 	starts []uint64
 	logs   map[uint64][]byte
@@ -165,7 +166,7 @@ func (w *world) segment(path string, start uint64) Segment {
 	return Segment{}
 }
 
-// upload takes one segment to the store as the uploader does.
+// upload uploads one segment as the uploader does.
 func (w *world) upload(path string, start uint64) error {
 	w.t.Helper()
 	return w.uploadSegment(w.partition(path), w.segment(path, start))
@@ -190,14 +191,14 @@ func (w *world) evict(path string, start uint64) error {
 	return w.v.Evict(w.t.Context(), w.partition(path), w.segment(path, start))
 }
 
-// remote brings a segment to the remote state.
+// remote uploads and evicts a segment.
 func (w *world) remote(start uint64) {
 	w.t.Helper()
 	w.do(w.upload("t-0", start))
 	w.do(w.evict("t-0", start))
 }
 
-// content reads a file as the broker would, whole.
+// content reads a whole file as the broker would.
 func (w *world) content(d Dir, name string) ([]byte, error) {
 	e, err := w.v.Lookup(d, name)
 	if err != nil {
@@ -223,7 +224,8 @@ func (w *world) bytesOf(f *File) ([]byte, error) {
 			return nil, err
 		}
 		b, ok := w.store.Bytes(key)
-		if rec, _ := f.Record(); !ok && rec != src.rec { // tests leave out the grace, in which such a read ends
+		// tests skip the grace period that would let such a read finish
+		if rec, _ := f.Record(); !ok && rec != src.rec {
 			return w.bytesOf(f)
 		}
 		if !ok {
@@ -271,7 +273,7 @@ func (w *world) wantRefused(err error, want layout.Reason) {
 	}
 }
 
-// below lists a directory below, hidden names included.
+// below lists a backing directory, including hidden names.
 func (w *world) below(path string) []string {
 	w.t.Helper()
 	entries, err := os.ReadDir(filepath.Join(w.path, path))
@@ -283,7 +285,7 @@ func (w *world) below(path string) []string {
 	return out
 }
 
-// empty unlinks all that the broker sees in a directory.
+// empty unlinks all files that the broker sees in a directory.
 func (w *world) empty(path string) {
 	w.t.Helper()
 	d := w.dir(path)
@@ -294,7 +296,7 @@ func (w *world) empty(path string) {
 	}
 }
 
-// retireAll ends every grace and deletes what may go.
+// retireAll ends every grace period and garbage-collects all that it can.
 func (w *world) retireAll() {
 	w.t.Helper()
 	w.do(w.retireDue())
@@ -306,7 +308,7 @@ func (w *world) retireDue() error {
 	return err
 }
 
-// link gives a file of the partition a second name there.
+// link creates a hard link within the partition.
 func (w *world) link(from, to string) error {
 	d := w.dir("t-0")
 	e, err := w.v.Lookup(d, from)
@@ -321,7 +323,7 @@ func (w *world) link(from, to string) error {
 	return err
 }
 
-// logObjects are the keys of segments in the store.
+// logObjects returns the keys of the segments in the store.
 func (w *world) logObjects() []string {
 	var out []string
 	for _, k := range w.store.Keys() {
@@ -333,7 +335,7 @@ func (w *world) logObjects() []string {
 	return out
 }
 
-// liveObjects are the keys that segments and other files name.
+// liveObjects returns the keys that the markers of segments and other files refer to.
 func (w *world) liveObjects() []string {
 	var out []string
 	w.v.mu.RLock()
@@ -353,7 +355,7 @@ func (w *world) liveObjects() []string {
 	return out
 }
 
-// mutate does what fs does for a change of bytes.
+// mutate changes a file's data as fs does.
 func (w *world) mutate(d Dir, name string, m Mutation, change func(fd int) error) error {
 	e, err := w.v.Lookup(d, name)
 	if err != nil {

@@ -16,12 +16,12 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// backWorld is a world whose kernel writes back. Its broker has made a segment, which it
-// has open, and two behind it, the second of them active.
+// backWorld is a world with the write-back cache enabled. Its broker has a segment open, and has
+// created two more segments, of which the second is active.
 type backWorld struct {
 	*world
 	o     *opened
-	unit  int // bytes of the segment that were sent, a whole number of batches
+	unit  int // bytes of the segment that were written back, a whole number of batches
 	asked []string
 	flush func(ctx context.Context, path string, ino uint64) error
 }
@@ -59,7 +59,7 @@ func newBackWorld(t *testing.T, back bool) *backWorld {
 	return b
 }
 
-// send is what the kernel does with what it held, and then with the fsync.
+// send writes back the dirty pages as the kernel does, and then sends the fsync if sync is set.
 func (b *backWorld) send(sync bool) error {
 	done, err := b.o.f.Mutate(b.t.Context(), Mutation{Kind: Write})
 	if err != nil {
@@ -84,7 +84,7 @@ func (b *backWorld) wantWhole() {
 	}
 }
 
-// What ends at a batch is whole to whoever walks it.
+// A backing file that lacks its last batches passes verification, so an upload must flush it first.
 func TestTailThatTheKernelHolds(t *testing.T) { bubble(t, testTailThatTheKernelHolds) }
 
 func testTailThatTheKernelHolds(t *testing.T) {
@@ -110,7 +110,7 @@ func testTailThatTheKernelHolds(t *testing.T) {
 		}
 		return b.send(true)
 	}
-	b.o.f.ensureUse().flush.reset() // the pause is over
+	b.o.f.ensureUse().flush.reset() // end the backoff
 	b.do(b.upload("t-0", 0))
 	b.wantWhole()
 	b.flush = func(context.Context, string, uint64) error { b.o.f.Syncing().Done(true); return nil }
@@ -118,7 +118,7 @@ func testTailThatTheKernelHolds(t *testing.T) {
 	b.o.want(firstLog(b.world))
 }
 
-// An answer that is no fsync is none.
+// A flush that returns without an FSYNC request does not count.
 func TestFlushThatComesToNothing(t *testing.T) { bubble(t, testFlushThatComesToNothing) }
 
 func testFlushThatComesToNothing(t *testing.T) {
@@ -142,7 +142,7 @@ func testFlushThatComesToNothing(t *testing.T) {
 	b.wantRefused(b.upload("t-0", 0), ReasonUnsent)
 }
 
-// The pause after a failed flush doubles from its minimum to its maximum.
+// The backoff after a failed flush doubles from its minimum to its maximum.
 func TestFlushPauses(t *testing.T) {
 	var p flushBackoff
 	now := time.Now()
@@ -163,7 +163,7 @@ func TestFlushPauses(t *testing.T) {
 	}
 }
 
-// What tells that all was sent.
+// TestSent checks which events show that the kernel has no dirty pages of a segment.
 func TestSent(t *testing.T) {
 	for what, c := range map[string]struct {
 		do   func(b *backWorld)
@@ -205,8 +205,8 @@ func TestSent(t *testing.T) {
 	}
 }
 
-// What a start finds was sent, also if the broker opens it now; a successor does not
-// know.
+// Segments that a fresh mount finds have no dirty pages, even if the broker opens them later. After
+// a takeover, that is unknown.
 func TestSentBeforeAStart(t *testing.T) { bubble(t, testSentBeforeAStart) }
 
 func testSentBeforeAStart(t *testing.T) {
@@ -234,8 +234,8 @@ func testSentBeforeAStart(t *testing.T) {
 	w.do(w.evict("t-0", w.starts[0]))
 }
 
-// The files beside a segment are held to the same, and after a takeover an index that
-// stays mapped is flushed in either mode.
+// The same rules apply to sidecar files. After a takeover, an index that stays mapped is flushed in
+// either write mode.
 func TestSentBeside(t *testing.T) { bubble(t, testSentBeside) }
 
 func testSentBeside(t *testing.T) {
@@ -272,8 +272,8 @@ func testSentBeside(t *testing.T) {
 	w.do(w.upload("t-0", w.starts[0]))
 }
 
-// The kernel sends times late, wherever the segment is by then: they are its times, and
-// no change of its bytes.
+// The kernel may write back timestamps in any state of the segment. They become the segment's
+// timestamps, and do not count as a change of its data.
 func TestLateTimes(t *testing.T) {
 	want := time.Unix(1500000000, 0)
 	for _, at := range []struct {
