@@ -257,7 +257,7 @@ func (w *world) withoutIndexes() {
 	}
 }
 
-// A segment that tierfs 0.1.0 can serve gets the marker that this version would write, and no
+// A segment that tierfs 0.1.0 can serve gets the marker that 0.1.0 itself would write, and no
 // sidecar object.
 func TestPlainRecords(t *testing.T) { bubble(t, testPlainRecords) }
 
