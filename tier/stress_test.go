@@ -25,7 +25,7 @@ const stressFiles = 4 // segments that change, in addition to the active one
 
 var seedFlag = flag.Uint64("seed", 0, "of the random tests; 0: another one each time")
 
-// inode is the content behind a model's name. Replacing the file creates a new inode.
+// randomSeed returns the seed of a randomized test, and prints it for use with -seed.
 func randomSeed(t *testing.T) uint64 {
 	n := *seedFlag
 	if n == 0 {
@@ -99,7 +99,7 @@ type model struct {
 	*inode
 }
 
-// inode is what a model's name leads to: another one when it was replaced.
+// inode is the content behind a model's name. Replacing the file creates a new inode.
 type inode struct{ bytes []byte }
 
 type stress struct {
