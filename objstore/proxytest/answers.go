@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// Answer sends an answer to a GET; a body shorter than length is cut by a reset.
+// Answer returns a handler that responds to a GET. If send is shorter than length, the handler
+// resets the connection after sending it.
 func Answer(status int, contentRange string, length int, send []byte) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		if contentRange != "" {
@@ -25,8 +26,9 @@ func Answer(status int, contentRange string, length int, send []byte) http.Handl
 	}
 }
 
-// EndsEarly answers a GET of 1,000 bytes at 10, of 100,000, with fewer, and ends the
-// connection in good order. head is further lines of its head.
+// EndsEarly returns a handler for a GET of 1,000 bytes at offset 10 of a 100,000-byte object. The
+// handler sends fewer bytes and closes the connection cleanly. head contains additional header
+// lines.
 func EndsEarly(head string, send []byte) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		c, _, err := http.NewResponseController(w).Hijack()
@@ -39,7 +41,7 @@ func EndsEarly(head string, send []byte) http.HandlerFunc {
 	}
 }
 
-// ClosedPort is an address where nobody listens.
+// ClosedPort returns an address on which nothing listens.
 func ClosedPort(t testing.TB) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -50,7 +52,7 @@ func ClosedPort(t testing.TB) string {
 	return l.Addr().String()
 }
 
-// SilentPort accepts connections and never answers.
+// SilentPort returns an address that accepts connections and never responds.
 func SilentPort(t testing.TB) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -73,8 +75,8 @@ func SilentPort(t testing.TB) string {
 	return l.Addr().String()
 }
 
-// Hang takes the request and never answers.
+// Hang reads the request and never responds.
 func Hang(_ http.ResponseWriter, r *http.Request) {
-	_, _ = io.Copy(io.Discard, r.Body) // so that the end of the connection is noticed
+	_, _ = io.Copy(io.Discard, r.Body) // so that the server notices a closed connection
 	<-r.Context().Done()
 }

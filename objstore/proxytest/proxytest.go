@@ -1,5 +1,5 @@
-// Package proxytest stands between a backend and its server in tests, and fails as
-// a test says: requests are answered by the test, reset, lost, or let through.
+// Package proxytest provides a fault-injecting proxy between a backend and its server. A test can
+// answer a request itself, reset the connection, drop the response, or forward the request.
 // Everything listens on loopback.
 package proxytest
 
@@ -15,25 +15,27 @@ import (
 	"testing"
 )
 
-// Fault does something with a request in the server's place; true: it answered.
+// Fault intercepts a request before it reaches the server, and reports whether it has handled the
+// request.
 type Fault func(w http.ResponseWriter, r *http.Request) bool
 
-// Proxy stands before the server. What is done with a request is the test's.
+// Proxy forwards requests to the server, unless the test's Fault handles them.
 type Proxy struct {
 	*httptest.Server
-	Closed chan string // addresses of connections that ended; those beyond 100 that nobody took are dropped
+	// Closed receives the addresses of closed connections. It buffers 100 and drops the rest.
+	Closed chan string
 
 	forward http.Handler
-	hung    atomic.Bool // a fault has got so far that only the client ends the request
+	hung    atomic.Bool // set once a fault blocks, so that only the client can end the request
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	fault    Fault
 	requests []string // method, a space, and the path and query
 	conns    map[string]http.ConnState
 }
 
-// Start starts a proxy before the server at a URL such as http://127.0.0.1:9000,
-// and stops it when t ends. Requests are forwarded as they were signed.
+// Start starts a proxy for the server at a URL such as http://127.0.0.1:9000, and stops it when t
+// ends. Forwarded requests keep valid signatures.
 func Start(t testing.TB, upstream string) *Proxy {
 	u, err := url.Parse(upstream)
 	if err != nil {
@@ -44,7 +46,7 @@ func Start(t testing.TB, upstream string) *Proxy {
 	p.forward = &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(u)
-			r.Out.Host = r.In.Host // it is signed
+			r.Out.Host = r.In.Host // the signature covers the host
 		},
 		Transport: pool, FlushInterval: -1,
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { Reset(w) },
@@ -76,7 +78,7 @@ func (p *Proxy) Connections() int {
 	return len(p.conns)
 }
 
-// ServeHTTP lets the fault answer, or else the server.
+// ServeHTTP passes the request to the fault, and forwards it if the fault does not handle it.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.mu.Lock()
 	p.requests = append(p.requests, r.Method+" "+r.URL.RequestURI())
@@ -87,8 +89,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// SetFault changes what is done with requests, nil for nothing, and begins to count
-// them anew.
+// SetFault replaces the fault and resets the request counts. With nil, all requests are forwarded.
 func (p *Proxy) SetFault(f Fault) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -109,7 +110,7 @@ func (p *Proxy) Count(method string) int {
 	return n
 }
 
-// Once does f to the first request with method.
+// Once returns a fault that handles the first request with the given method with f.
 func Once(method string, f http.HandlerFunc) Fault {
 	var mu sync.Mutex
 	done := false
@@ -125,7 +126,7 @@ func Once(method string, f http.HandlerFunc) Fault {
 	}
 }
 
-// Always does f to every request with method.
+// Always returns a fault that handles every request with the given method with f.
 func Always(method string, f http.HandlerFunc) Fault {
 	return func(w http.ResponseWriter, r *http.Request) bool {
 		if r.Method == method {
@@ -135,7 +136,7 @@ func Always(method string, f http.HandlerFunc) Fault {
 	}
 }
 
-// Reset ends the connection without an answer.
+// Reset resets the connection without a response.
 func Reset(w http.ResponseWriter) {
 	c, _, err := http.NewResponseController(w).Hijack()
 	if err != nil {
@@ -147,7 +148,7 @@ func Reset(w http.ResponseWriter) {
 	c.Close()
 }
 
-// LoseAnswer lets the server do its work and then resets the connection.
+// LoseAnswer forwards the request, discards the response, and resets the connection.
 func (p *Proxy) LoseAnswer(w http.ResponseWriter, r *http.Request) {
 	p.forward.ServeHTTP(httptest.NewRecorder(), r)
 	Reset(w)

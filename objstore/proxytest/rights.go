@@ -12,9 +12,10 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// CheckRights checks that the rights which a document names are all that a store needs, and that a
-// probe names each one that is missing. The proxy refuses every request whose right is not among
-// them: need says which one that is, and deny refuses as the server does.
+// CheckRights checks that the permissions listed in a document are sufficient for a store, and that
+// a probe names each missing permission. The proxy denies every request whose permission is not
+// listed. need returns the permission that a request requires, and deny responds as the server
+// would.
 func (p *Proxy) CheckRights(t *testing.T, s objstore.Store, document string, name *regexp.Regexp, need func(*http.Request) string, deny http.HandlerFunc) {
 	t.Helper()
 	text, err := os.ReadFile(document)
@@ -37,7 +38,7 @@ func (p *Proxy) CheckRights(t *testing.T, s objstore.Store, document string, nam
 		t.Fatalf("with %q: %v", all, err)
 	}
 	for _, without := range all {
-		for range 2 { // an object that the first one could not delete stands in the way of nothing
+		for range 2 { // an object that the first probe could not delete must not affect the second
 			err := probe(without)
 			if !errors.Is(err, objstore.ErrAuth) {
 				t.Fatalf("without %s: %v", without, err)

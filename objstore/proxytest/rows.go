@@ -12,14 +12,14 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Doing makes a Row's fault of an answer.
+// Doing adapts a handler for use as Row.Do.
 func Doing(f http.HandlerFunc) func(*Proxy, http.ResponseWriter, *http.Request) {
 	return func(_ *Proxy, w http.ResponseWriter, r *http.Request) { f(w, r) }
 }
 
 const puts = "put put_if_absent"
 
-// rows are the faults that any backend over HTTP can meet.
+// rows returns the faults that can affect any HTTP backend.
 func (s Subject) rows(elsewhere string) []Row {
 	refuses := func(status int) func(*Proxy, http.ResponseWriter, *http.Request) { return Doing(s.Says(status, "")) }
 	points := func(status int) func(*Proxy, http.ResponseWriter, *http.Request) {
@@ -65,7 +65,7 @@ func (s Subject) rows(elsewhere string) []Row {
 	return append(rows, rangeRows()...)
 }
 
-// rangeRows are answers to a ranged GET that are not the range.
+// rangeRows returns responses to a ranged GET that do not contain the requested range.
 func rangeRows() []Row {
 	rows := []Row{
 		{Name: "ended_early", Do: Doing(EndsEarly("Content-Length: 1000\r\n", content[10:500])), Want: objstore.ErrShort, Class: "retry"},
@@ -86,17 +86,17 @@ func rangeRows() []Row {
 	return rows
 }
 
-// resetAfter takes n bytes of a request's body, or all if there are fewer, and resets the
+// resetAfter returns a fault that reads up to n bytes of the request body and resets the
 // connection.
 func resetAfter(n int64) func(*Proxy, http.ResponseWriter, *http.Request) {
 	return func(_ *Proxy, w http.ResponseWriter, r *http.Request) {
-		_, _ = io.CopyN(io.Discard, r.Body, n) // it may have fewer
+		_, _ = io.CopyN(io.Discard, r.Body, n) // the body may be shorter
 		Reset(w)
 	}
 }
 
-// served lets the server do its work, and returns its answer as it stands on the wire and
-// the connection that it is to go to.
+// served forwards the request. It returns the server's response in wire format, and the hijacked
+// client connection.
 func (p *Proxy) served(w http.ResponseWriter, r *http.Request) (answer []byte, c net.Conn, err error) {
 	rec := httptest.NewRecorder()
 	p.forward.ServeHTTP(rec, r)
@@ -111,8 +111,8 @@ func (p *Proxy) served(w http.ResponseWriter, r *http.Request) (answer []byte, c
 	return answer, c, err
 }
 
-// answerUpTo lets the server do its work, sends as many bytes of its answer as upTo says,
-// and ends the connection in good order, or with a reset.
+// answerUpTo returns a fault that forwards the request, sends as many bytes of the response as upTo
+// returns, and then closes or resets the connection.
 func answerUpTo(upTo func(length int) int, reset bool) func(*Proxy, http.ResponseWriter, *http.Request) {
 	return func(p *Proxy, w http.ResponseWriter, r *http.Request) {
 		answer, c, err := p.served(w, r)
@@ -127,7 +127,7 @@ func answerUpTo(upTo func(length int) int, reset bool) func(*Proxy, http.Respons
 	}
 }
 
-// trickle lets the server do its work and sends its answer so slowly that it never ends.
+// trickle forwards the request, and sends the response byte by byte without ever completing it.
 func trickle(p *Proxy, w http.ResponseWriter, r *http.Request) {
 	answer, c, err := p.served(w, r)
 	if err != nil {
@@ -143,16 +143,16 @@ func trickle(p *Proxy, w http.ResponseWriter, r *http.Request) {
 		}
 		<-tick.C
 	}
-	_, _ = io.Copy(io.Discard, c) // until the client has gone
+	_, _ = io.Copy(io.Discard, c) // until the client disconnects
 }
 
-// hang takes the request and never answers.
+// hang reads the request and never responds.
 func hang(p *Proxy, w http.ResponseWriter, r *http.Request) {
 	p.hung.Store(true)
 	Hang(w, r)
 }
 
-// hangAfter sends the head of an answer and a part of its body, and then nothing.
+// hangAfter returns a fault that sends the response headers and part of the body, and then hangs.
 func hangAfter(status int, contentRange string, length int, send []byte) func(*Proxy, http.ResponseWriter, *http.Request) {
 	return func(p *Proxy, w http.ResponseWriter, r *http.Request) {
 		if contentRange != "" {

@@ -14,51 +14,54 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Subject is a backend and its server, to be met with the faults of a network.
+// Subject describes a backend and its server for tests with network faults.
 type Subject struct {
-	Server    string // its origin, such as http://127.0.0.1:9000
-	Put, Head string // the methods of the requests that put and look
-	// what a 503 without a word comes to where only a look at an object meets it; nil: any error
-	// that may pass
+	Server    string // the server's origin, such as http://127.0.0.1:9000
+	Put, Head string // the HTTP methods that Put and Head use
+	// Head503 is the error that Head returns for a 503 without an error code. If it is nil, any
+	// retryable error is accepted.
 	Head503 error
-	// Open returns a store in always the same bucket, whose server is reached at an
-	// origin, with connections of its own. It can be told how long a body may stall.
+	// Open returns a store that reaches its server at origin and has its own connections. All these
+	// stores use the same bucket. The store must have a SetStall method, which sets the stall
+	// timeout of response bodies.
 	Open func(t testing.TB, origin string) objstore.Store
-	// Says refuses as the server does, with a code or reason of its own or without.
+	// Says returns a handler that sends an error in the server's format. code is the server's error
+	// code or reason, and may be empty.
 	Says func(status int, code string) http.HandlerFunc
 }
 
-// Row is a fault that happens once to a request of a call.
+// Row describes a fault that is injected into one request of a call.
 type Row struct {
 	Name  string
 	Do    func(p *Proxy, w http.ResponseWriter, r *http.Request)
-	Want  error  // what one try comes to; nil: any error
-	Class string // of that; "": any
-	Ops   string // the calls to which it can happen, with spaces; "": all
-	Words string // what the error has to say, too
-	Done  bool   // the server did what was asked for, and the client does not know
-	Slow  bool   // nothing but the try's time ends it
-	Stall bool   // the body's watchdog ends it
+	Want  error  // the error of a single attempt; nil accepts any error
+	Class string // the class of that error; "" accepts any class
+	Ops   string // the affected calls, separated by spaces; "" means all
+	Words string // text that the error must contain
+	Done  bool   // the server executes the request, but the client does not learn that
+	Slow  bool   // only the attempt's timeout ends the request
+	Stall bool   // the body's stall timeout ends the request
 }
 
-// Refusal is a row for what the server itself says, by status and code.
+// Refusal returns a row for an error response of the server with the given status and code.
 func (s Subject) Refusal(status int, code string, want error, class, ops string) Row {
 	return Row{Name: fmt.Sprint(status, "_", code), Do: Doing(s.Says(status, code)), Want: want, Class: class, Ops: ops}
 }
 
 const (
-	sound = "sound/k" // holds content
+	sound = "sound/k" // the key of an intact object with content
 	stall = 300 * time.Millisecond
-	// limit is the time of a try that nothing else ends. A server that does not get as far as the
-	// fault by then, because the machine is busy, is given more.
+	// limit is the timeout of an attempt that would otherwise hang. It is increased if a busy
+	// machine does not reach the fault in time.
 	limit = 150 * time.Millisecond
 )
 
-// content is what faults on a range are made of: of 100,000 bytes 1,000 at 10 are asked
-// for.
+// content is the object for the range faults. Of its 100,000 bytes, the tests request 1,000 at
+// offset 10.
 var content = bytes.Repeat([]byte("0123456789"), 10_000)
 
-// call is one of each kind, which looks at its result; its key is for changes.
+// call is a store operation that checks its own result. Only operations that modify the store use
+// key.
 type call struct {
 	name string
 	run  func(ctx context.Context, s objstore.Store, key string) error
@@ -112,12 +115,12 @@ func (s Subject) method(op string) string {
 	return http.MethodGet
 }
 
-// CheckFaults makes every kind of call meet every fault, those of more, too: what a try
-// comes to, with how many requests, what the server holds afterwards, and the same with
-// retries.
+// CheckFaults injects every fault, including those in more, into every kind of call. It checks the
+// result of a single attempt, the number of requests and the server's state afterwards, and then
+// repeats the checks with retries.
 func (s Subject) CheckFaults(t *testing.T, more ...Row) {
 	elsewhere := Start(t, s.Server)
-	t.Cleanup(func() { // when the subtests are over
+	t.Cleanup(func() { // runs after the parallel subtests
 		if n := elsewhere.Connections(); n > 0 {
 			t.Errorf("%d connections to where an answer pointed", n)
 		}
@@ -145,7 +148,7 @@ func (s Subject) CheckFaults(t *testing.T, more ...Row) {
 	}
 }
 
-// meeting is one call that meets one fault.
+// meeting is the test of one call with one fault.
 type meeting struct {
 	Subject
 	t      *testing.T
@@ -153,12 +156,12 @@ type meeting struct {
 	direct objstore.Store
 	row    Row
 	call   call
-	limit  time.Duration // of a try, if the row is slow
-	passes bool          // the call is worth another try, or needs none
-	tries  int           // with retries
+	limit  time.Duration // timeout of an attempt, if the row is slow
+	passes bool          // the call succeeded or is retryable
+	tries  int           // expected number of attempts with retries
 }
 
-// begin makes the fault ready for a call with a key.
+// begin arms the fault for a call with the given key, and returns the store to call.
 func (m *meeting) begin(key string) objstore.Store {
 	m.t.Helper()
 	if m.call.name == "delete" {
@@ -181,14 +184,14 @@ func (m *meeting) key(suffix string) string {
 	return m.row.Name + "/" + m.call.name + "/" + suffix
 }
 
-// once makes the call with one try.
+// once makes the call without retries.
 func (m *meeting) once() {
 	m.t.Helper()
 	key := m.key("once")
 	err := m.call.run(m.t.Context(), m.begin(key), key)
 	for m.row.Slow && !m.p.hung.Load() {
 		m.limit *= 2
-		m.p = Start(m.t, m.Server) // what is still under way to the other meets nobody
+		m.p = Start(m.t, m.Server) // late requests to the old proxy cannot trigger the new fault
 		key += "_more"
 		err = m.call.run(m.t.Context(), m.begin(key), key)
 	}
@@ -210,8 +213,8 @@ func (m *meeting) once() {
 	}
 }
 
-// retried makes it with retries, or once more where that alone would take the time of a
-// try.
+// retried makes the call with retries. For a slow row, it repeats the call without the fault
+// instead, to avoid waiting for another timeout.
 func (m *meeting) retried() {
 	m.t.Helper()
 	key := m.key("once")
@@ -226,7 +229,7 @@ func (m *meeting) retried() {
 	err := m.call.run(m.t.Context(), s, key)
 	n := m.p.Count(m.method(m.call.name))
 	if m.row.Stall && n > m.tries {
-		n = m.tries // the answer to the second try may have come slowly, too
+		n = m.tries // the response to the second attempt may have stalled too
 	}
 	if n != m.tries || (err == nil) != m.passes {
 		m.t.Errorf("with retries: %d requests, not %d; %v", n, m.tries, err)
@@ -244,7 +247,7 @@ func checkErr(t *testing.T, err, want error, class string) {
 	}
 }
 
-// checkWords looks whether an error says in one line what it is about.
+// checkWords checks that the error is a single line that contains the key and the row's Words.
 func (m *meeting) checkWords(err error, key string) {
 	m.t.Helper()
 	switch m.call.name {
@@ -263,7 +266,7 @@ func (m *meeting) checkWords(err error, key string) {
 	}
 }
 
-// checkEffect looks at the server itself whether all of a change has happened, or nothing.
+// checkEffect checks directly on the server that a change was applied completely or not at all.
 func (m *meeting) checkEffect(key string, happened bool) {
 	m.t.Helper()
 	info, err := m.direct.Head(m.t.Context(), key)
@@ -286,8 +289,8 @@ func (m *meeting) checkEffect(key string, happened bool) {
 	}
 }
 
-// CheckTaken checks what an upload comes to whose answer was lost where that does not
-// settle it. taken is how the server says that the key is another object's.
+// CheckTaken checks the conditional uploads whose outcome is not settled by one request, for
+// example after a lost response. taken sends the server's error for a key that already exists.
 func (s Subject) CheckTaken(t *testing.T, taken http.HandlerFunc) {
 	p := Start(t, s.Server)
 	absent := objstore.PutOptions{IfAbsent: true}

@@ -97,7 +97,7 @@ var cancelCases = []testCase{
 		src := readerAt(func(b []byte, off int64) (int, error) {
 			if off > 1<<20 {
 				expire()
-				time.Sleep(10 * time.Millisecond) // the deadline is to be noticed before the last byte is read
+				time.Sleep(10 * time.Millisecond) // lets the store notice the deadline before the last byte
 			}
 			return pattern(1).ReadAt(b, off)
 		})
@@ -110,7 +110,7 @@ var cancelCases = []testCase{
 	}},
 }
 
-// deadline is a context whose deadline comes when the test says so, however slow the machine is.
+// deadline is a context that expires when the test decides, regardless of the machine's speed.
 type deadline struct {
 	context.Context
 	at   time.Time
@@ -138,11 +138,12 @@ func (d deadline) Err() error {
 
 const cancelSize = 3 << 20
 
-// soon is the most that something may take that has nothing to wait for: much, because the machine
-// may be busy, but less than the limits at which the stores themselves give up an upload.
+// soon is the time limit for an operation that should not block. It is generous because the machine
+// may be busy, but shorter than the stores' own upload timeouts.
 const soon = 20 * time.Second
 
-// everyCall makes one of each kind, to the object under key and to another.
+// everyCall makes every kind of call and returns the errors. Reads use key, puts use other, and
+// deletes use both.
 func everyCall(ctx context.Context, s objstore.Store, key, other string) map[string]error {
 	_, getErr := s.GetRange(ctx, key, 0, 1)
 	_, headErr := s.Head(ctx, key)
@@ -157,7 +158,7 @@ func everyCall(ctx context.Context, s objstore.Store, key, other string) map[str
 
 var errStopped = errors.New("source stopped")
 
-// cancelingBody calls cancel when it is read beyond at, and gives nothing more.
+// cancelingBody returns a body that calls cancel and fails when it is read beyond offset at.
 func cancelingBody(t *testing.T, at int64, cancel func()) objstore.Body {
 	src := readerAt(func(b []byte, off int64) (int, error) {
 		if off+int64(len(b)) > at {
@@ -169,7 +170,7 @@ func cancelingBody(t *testing.T, at int64, cancel func()) objstore.Body {
 	return source(t, cancelSize, src)
 }
 
-// wantCanceled accepts either of the two things that happened.
+// wantCanceled accepts either the cancellation or the error of cancelingBody.
 func wantCanceled(t *testing.T, err error) {
 	t.Helper()
 	if !errors.Is(err, context.Canceled) && !errors.Is(err, errStopped) {
@@ -195,8 +196,8 @@ func cancelPut(t *testing.T, s objstore.Store, at int64) {
 	}
 }
 
-// cancelPutGoesOn: a source that gives all its bytes while the Put is canceled, when it
-// is read beyond at, may leave the whole object or none.
+// cancelPutGoesOn cancels a Put when its source is read beyond offset at, but the source continues
+// to return data. The Put must store the whole object or nothing.
 func cancelPutGoesOn(t *testing.T, s objstore.Store, at int64) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -218,8 +219,7 @@ func cancelPutGoesOn(t *testing.T, s objstore.Store, at int64) {
 	}
 }
 
-// canceledPutWaits: while somebody reads the source, its owner must not be told
-// that the Put is over.
+// canceledPutWaits checks that a canceled Put does not return while its source is still being read.
 func canceledPutWaits(t *testing.T, s objstore.Store) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -241,7 +241,7 @@ func canceledPutWaits(t *testing.T, s objstore.Store) {
 	case err := <-done:
 		close(release)
 		t.Fatalf("put ended while its source was being read: %v", err)
-	case <-time.After(100 * time.Millisecond): // for what must not happen
+	case <-time.After(100 * time.Millisecond): // time for a premature return to show
 	}
 	close(release)
 	wantErr(t, "put", <-done, context.Canceled)

@@ -9,11 +9,11 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Deadlines checks under a fake clock that calls end with their time, and not before. It
-// is for stores that wait for no network.
+// Deadlines checks with a fake clock that calls fail after their deadline, and not before. It only
+// suits stores that do not use the network.
 func Deadlines(t *testing.T, open Open) {
 	const size = 3 << 20
-	// A read of the source, or by whom the bytes are for, takes so long.
+	// takes is the delay in reading the source of a Put, or before reading the body of a GetRange.
 	for _, c := range []struct {
 		name  string
 		takes time.Duration

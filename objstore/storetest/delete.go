@@ -68,7 +68,8 @@ var deleteCases = []testCase{
 			keys = append(keys, fmt.Sprintf("d/%d", i))
 			mustPut(t, s, keys[i], nil)
 		}
-		retrying := objstore.WithRetry(s, objstore.RetryOptions{Base: time.Millisecond}) // a store may ask for that
+		// a store may return a retryable error
+		retrying := objstore.WithRetry(s, objstore.RetryOptions{Base: time.Millisecond})
 		var wg sync.WaitGroup
 		for i := range 4 {
 			wg.Go(func() {
@@ -85,7 +86,7 @@ var deleteCases = []testCase{
 	{"1010_keys", manyKeys},
 }
 
-// manyKeys needs more than a page, and more than a request that deletes.
+// manyKeys uses more keys than fit in one listing page or one delete request.
 func manyKeys(t *testing.T, s objstore.Store) {
 	keys := make([]string, 1010)
 	for i := range keys {
@@ -144,8 +145,8 @@ func manyKeys(t *testing.T, s objstore.Store) {
 	})
 }
 
-// deleteBesidePuts: directories that come and go below must not show. (A store may
-// ask to try again.)
+// deleteBesidePuts checks that callers do not notice when a backend concurrently creates and
+// removes directories. The store may return retryable errors.
 func deleteBesidePuts(t *testing.T, s objstore.Store) {
 	s = objstore.WithRetry(s, objstore.RetryOptions{Base: time.Millisecond})
 	var wg sync.WaitGroup
@@ -238,7 +239,7 @@ var listCases = []testCase{
 	{"list_hides_unfinished", listHidesUnfinished},
 }
 
-// orderKeys sort otherwise by name within directories than as bytes.
+// orderKeys returns keys whose order in a directory walk differs from their byte order.
 func orderKeys() []string {
 	return []string{
 		"a-b", "a.b", "a/x/1", "a/x/2", "a/x-1", "a/x.1", "a/x0", "a/x!", "a0", "a ", "A", "Z/z", "b/1", "b-/1", "b!/1", "b0/1", "~", "é/1", "é-", "0",
@@ -266,7 +267,7 @@ func checkList(t *testing.T, s objstore.Store, keys []string, prefix, after stri
 	}
 }
 
-// listHidesUnfinished looks while a body is half sent.
+// listHidesUnfinished checks that an object is invisible while its body is half sent.
 func listHidesUnfinished(t *testing.T, s objstore.Store) {
 	const size = 3 << 20
 	half, finish := make(chan struct{}), make(chan struct{})

@@ -12,7 +12,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Line checks that an error is one line that says all of want, and none of secrets.
+// Line checks that an error is a single line that contains all of want and none of secrets.
 func Line(t testing.TB, err error, secrets []string, want ...string) {
 	t.Helper()
 	if err == nil {
@@ -34,9 +34,9 @@ func Line(t testing.TB, err error, secrets []string, want ...string) {
 	}
 }
 
-// Memory puts a file of size zeros and gets it, and checks that no more than most
-// bytes were allocated for that, the garbage counted. The server behind the store, in the same
-// process, is to allocate little, and to keep nothing: it gives zeros.
+// Memory uploads and downloads a file of the given size that contains zeros, and checks that this
+// allocates no more than most bytes, including garbage. The store's server runs in the same
+// process, so it must allocate little, discard uploads and serve zeros.
 func Memory(t *testing.T, s objstore.Store, size int64, most uint64) {
 	t.Helper()
 	f, err := os.Create(filepath.Join(t.TempDir(), "segment"))
@@ -72,8 +72,8 @@ func Memory(t *testing.T, s objstore.Store, size int64, most uint64) {
 	}
 }
 
-// Outage checks what a server that goes away comes to, and that calls succeed again
-// when it has come back.
+// Outage checks that calls fail with ErrTransient while the server is down, and succeed after it
+// has restarted.
 func Outage(t *testing.T, s objstore.Store, stop, restart func() error) {
 	t.Helper()
 	if err := s.Put(t.Context(), "k", objstore.BytesBody([]byte("0123456789")), objstore.PutOptions{IfAbsent: true}); err != nil {

@@ -34,7 +34,7 @@ var putCases = []testCase{
 		}
 		wantRange(t, s, "a/b/c.log", 0, data(1, size))
 	}},
-	// SDKs divide what is larger than 5, 8 or 16 MiB unless they are kept from it
+	// By default, SDKs split bodies larger than 5, 8 or 16 MiB into parts.
 	{"put_17_mib_streamed", func(t *testing.T, s objstore.Store) {
 		body := source(t, 17<<20, pattern(1).ReadAt)
 		if err := s.Put(t.Context(), "a/b/c.log", body, absent); err != nil {
@@ -63,7 +63,7 @@ var putCases = []testCase{
 	}},
 	{"put_replaces_concurrently", putReplacesConcurrently},
 	{"put_source_shorter", func(t *testing.T, s objstore.Store) {
-		body := objstore.BytesBody(data(1, 200_000)) // and then the file shrank:
+		body := objstore.BytesBody(data(1, 200_000)) // the next line simulates a file that shrank
 		body.R = bytes.NewReader(data(1, 100_000))
 		err := s.Put(t.Context(), "k", body, objstore.PutOptions{})
 		wantErr(t, "put", err, objstore.ErrInvalid)
@@ -230,8 +230,8 @@ func putUnusual(t *testing.T, s objstore.Store) {
 	}
 }
 
-// refused says whether the store takes a key at all that it would otherwise change:
-// one with a backslash, or with a component that ends in a dot.
+// refused reports whether the store rejects a key that its server would alter: a key with a
+// backslash, or with a component that ends in a dot.
 func refused(t *testing.T, s objstore.Store, key string) bool {
 	if !strings.Contains(key, `\`) && !strings.Contains(key+"/", "./") {
 		return false

@@ -1,10 +1,9 @@
-// Package storetest is the contract of objstore.Store as tests, run by every
-// backend:
+// Package storetest tests the contract of objstore.Store. Every backend runs it:
 //
 //	func TestStore(t *testing.T) { storetest.Run(t, "fs", open) }
 //
-// gives subtests TestStore/fs/<case>, which run in parallel. Each case gets an empty store of its own.
-// That no goroutine stays behind is for the caller's TestMain (goleak) to check.
+// This creates the parallel subtests TestStore/fs/<case>. Each case gets its own empty store. The
+// caller's TestMain should check for leaked goroutines with goleak.
 package storetest
 
 import (
@@ -20,8 +19,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// Open returns an empty store, and arranges for its end with t.Cleanup. It is called by several
-// goroutines at once.
+// Open returns an empty store, and registers its cleanup with t.Cleanup. It is called concurrently.
 type Open func(t testing.TB) objstore.Store
 
 type testCase struct {
@@ -29,14 +27,15 @@ type testCase struct {
 	run  func(t *testing.T, s objstore.Store)
 }
 
-// Run runs the suite against stores that open gives.
+// Run runs the suite against the stores that open returns.
 func Run(t *testing.T, name string, open Open) { run(t, name, open, nil) }
 
-// heavy are the cases that take most of the suite's time: large bodies, and many requests.
+// heavy lists the cases that take most of the suite's time, because of large bodies or many
+// requests.
 var heavy = []string{"put_17_mib_streamed", "1010_keys", "delete_beside_puts", "if_absent_other_large", "if_absent_same", "delete_the_same_at_once"}
 
-// RunLight is Run without the cases that take most of its time. It is for further kinds of servers
-// of a backend that Run has tested.
+// RunLight is like Run, but skips the slowest cases. Use it for additional server variants of a
+// backend that Run has tested.
 func RunLight(t *testing.T, name string, open Open) { run(t, name, open, heavy) }
 
 func run(t *testing.T, name string, open Open, without []string) {
@@ -55,8 +54,8 @@ func run(t *testing.T, name string, open Open, without []string) {
 	})
 }
 
-// pattern is an endless source of bytes that depend on their position, in no memory of its own: a
-// cut of noise from which each pattern starts elsewhere.
+// pattern is an endless source of bytes that depend on their position. It needs no memory, because
+// each pattern reads noise from a different starting offset.
 type pattern uint64
 
 // noise has a prime length, so that bytes do not repeat at any distance at which a buffer, a chunk
@@ -83,7 +82,7 @@ func data(seed, n int) []byte {
 	return b
 }
 
-// source is a body of size bytes that are read through f, and are to be those of pattern 1.
+// source returns a body of size bytes that is read through f and has the checksum of pattern 1.
 func source(t *testing.T, size int64, f readerAt) objstore.Body {
 	t.Helper()
 	b, err := objstore.NewBody(pattern(1), size)
@@ -94,7 +93,7 @@ func source(t *testing.T, size int64, f readerAt) objstore.Body {
 	return b
 }
 
-// readerAt is a source that a test programs.
+// readerAt adapts a function to io.ReaderAt.
 type readerAt func(b []byte, off int64) (int, error)
 
 func (f readerAt) ReadAt(b []byte, off int64) (int, error) { return f(b, off) }
@@ -135,7 +134,7 @@ func wantErr(t *testing.T, what string, got, want error) {
 	}
 }
 
-// wantMissing checks that every way of looking says that there is no such object.
+// wantMissing checks that Head, GetRange and List all report that the object does not exist.
 func wantMissing(t *testing.T, s objstore.Store, key string) {
 	t.Helper()
 	_, err := s.Head(t.Context(), key)
@@ -147,7 +146,7 @@ func wantMissing(t *testing.T, s objstore.Store, key string) {
 	}
 }
 
-// list reads all pages below prefix and checks what holds for every page.
+// list returns the keys of all pages under prefix, and checks the invariants of each page.
 func list(t *testing.T, s objstore.Store, prefix string) []string {
 	t.Helper()
 	var keys []string

@@ -1,5 +1,5 @@
-// Package catalogtest fills a store in memory as tierfs does, for tests of what is made from a
-// store alone.
+// Package catalogtest fills an in-memory store as tierfs does, for tests of code that works from
+// the store alone.
 package catalogtest
 
 import (
@@ -28,28 +28,28 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// PerSegment is how many records a segment has, in ten batches.
+// PerSegment is the number of records in a segment. They form ten batches.
 const PerSegment = 40
 
-// The prefix of the keys, and the volume's name and id.
+// These constants are the key prefix, and the name and id of the volume.
 const (
 	Prefix = "p"
 	Volume = "v"
 	ID     = "00112233445566778899aabbccddeeff"
 )
 
-// Bucket is a store. Its own methods write one volume that shares nothing; see also [Bucket.Replica].
+// Bucket is an in-memory store. Its own methods write one volume without shared objects. See also
+// [Bucket.Replica].
 type Bucket struct {
 	*sim.Store
-	Payload int               // bytes of each record
-	About   map[string]string // further metadata of each segment
-	// one object has the files beside a segment; otherwise each has its own, as in the first
-	// release
+	Payload int               // size of each record, in bytes
+	About   map[string]string // additional metadata of each segment
+	// Side stores all sidecar files of a segment in one object. Otherwise each file is an object.
 	Side    bool
-	records map[string]source.Records        // of the last incarnation of each partition, by its path
-	uploads map[share.Folder]marker.UploadID // the last one in each folder
+	records map[string]source.Records        // of each partition's last incarnation, by path
+	uploads map[share.Folder]marker.UploadID // the last upload in each folder
 	t       testing.TB
-	clock   int64 // seconds: each segment is stored one after the one before
+	clock   int64 // in seconds; advances by one per segment
 }
 
 // New returns an empty bucket.
@@ -65,13 +65,14 @@ func (b *Bucket) Object(key string, content []byte, metadata map[string]string) 
 	}
 }
 
-// Later sets when an object was stored to a second after the last one.
+// Later sets the modification time of an object to one second after that of the previous object.
 func (b *Bucket) Later(key string) {
 	b.clock++
 	b.Touch(key, time.Unix(b.clock, 0))
 }
 
-// Claim stores the owner object. The last sign of life is so old; negative: there are no signs.
+// Claim stores the owner object and a heartbeat whose age is sign. If sign is negative, the owner
+// writes no heartbeats.
 func (b *Bucket) Claim(sign time.Duration) {
 	owner, err := json.Marshal(source.Owner{Volume: ID, Epoch: 3, Nonce: "n", Instance: "m/f/h", WritesHeartbeats: sign >= 0, Broker: "cluster.id=C version=1 directory.id=D node.id=7"})
 	if err != nil {
@@ -116,7 +117,7 @@ func (b *Bucket) Segment(path string, inc marker.Incarnation, start uint64, epoc
 	return rec
 }
 
-// MetadataOf returns what an upload says of itself.
+// MetadataOf returns the object metadata of an upload.
 func MetadataOf(rec marker.Record) map[string]string {
 	metadata := map[string]string{
 		"formatversion": "1", "startoffset": strconv.FormatUint(rec.Start, 10), "endoffset": strconv.FormatUint(rec.End, 10), "starttimestamp": strconv.FormatInt(rec.FirstTimestamp, 10),
@@ -129,7 +130,7 @@ func MetadataOf(rec marker.Record) map[string]string {
 	return metadata
 }
 
-// side returns the object that has both indexes of a segment.
+// side returns a sidecar object that contains both indexes of a segment.
 func (b *Bucket) side(index, times []byte) []byte {
 	r, size, err := remote.NewSidecar([]remote.SidecarFile{
 		{Suffix: ".index", Size: int64(len(index)), R: bytes.NewReader(index)},
@@ -149,8 +150,8 @@ func (b *Bucket) must(content []byte, err error) []byte {
 	return content
 }
 
-// Describe stores the manifests of the last incarnations, with the broker's files in the root. Each
-// partition has one epoch and no gap.
+// Describe stores the manifests of the last incarnations. files are the broker's files in the root
+// directory. Each partition has one epoch and no gap.
 func (b *Bucket) Describe(files map[string][]byte) {
 	b.t.Helper()
 	volume := source.VolumeManifest{Volume: ID, Partitions: map[string]string{}, Files: files}
@@ -184,11 +185,11 @@ func (b *Bucket) Next(path string) {
 	b.Segment(path, last.Incarnation, last.End+1, First)
 }
 
-// First is the epoch of every offset.
+// First returns epoch 0 for every offset.
 func First(uint64) int32 { return 0 }
 
-// CopyTo returns a store with all objects under another prefix, as a copy of the bucket has them: with
-// their metadata, and with the time of the copy. Only heartbeats keep their age.
+// CopyTo simulates a copy of the bucket. It returns a store that has all objects under another
+// prefix, with their metadata and with the time of the copy. Only heartbeats keep their age.
 func (b *Bucket) CopyTo(prefix string) *sim.Store {
 	b.t.Helper()
 	to := &Bucket{Store: sim.New(sim.Options{}), t: b.t}

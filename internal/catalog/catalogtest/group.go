@@ -27,13 +27,13 @@ const (
 	TopicID = "AAAAAAAAAAAAAAAAAAAAAQ"
 )
 
-// Replica writes what one broker's volume stores of its partitions.
+// Replica writes the objects of one broker's volume.
 type Replica struct {
 	Name  string
 	Owner source.Owner
-	// Private: the volume shares nothing.
+	// Private is set if the volume shares no objects.
 	Private bool
-	// Topic is the id of the topic of partitions that are added from now on.
+	// Topic is the topic id of the partitions that are added from now on.
 	Topic string
 	// Files are the broker's files in the root.
 	Files map[string][]byte
@@ -49,7 +49,7 @@ type Log struct {
 	// Epochs are pairs of a leader epoch and its first offset.
 	Epochs  [][2]uint64
 	Records source.Records
-	// Contiguous: the replica has no other segments between the uploaded ones.
+	// Contiguous is set if the replica has no other segments between the uploaded ones.
 	Contiguous bool
 	// Snapshot is the producer snapshot after the last segment; it may be nil.
 	Snapshot []byte
@@ -60,7 +60,7 @@ type Log struct {
 	reg   source.Registration
 }
 
-// Replica claims a volume for a node. The last heartbeat has that age.
+// Replica claims a volume for a node. heartbeat is the age of the last heartbeat.
 func (b *Bucket) Replica(name string, node int, heartbeat time.Duration) *Replica {
 	r := &Replica{Name: name, Topic: TopicID, Logs: map[string]*Log{}, b: b}
 	meta := fmt.Sprintf("cluster.id=%s directory.id=%s node.id=%d", Cluster, name, node)
@@ -70,7 +70,7 @@ func (b *Bucket) Replica(name string, node int, heartbeat time.Duration) *Replic
 	return r
 }
 
-// Claim stores the owner object and a heartbeat of that age.
+// Claim stores the owner object and a heartbeat of the given age.
 func (r *Replica) Claim(heartbeat time.Duration) {
 	for key, content := range map[string][]byte{source.OwnerKey(Prefix, r.Name): r.b.must(json.Marshal(r.Owner)), source.HeartbeatKey(Prefix, r.Name, 1): []byte("{}")} {
 		r.b.Object(key, content, nil)
@@ -113,8 +113,8 @@ func (l *Log) Upload(bounds ...uint64) *Log {
 	return l
 }
 
-// Store uploads a segment with these further files beside it, or adopts the first upload of the same
-// bytes that is still there.
+// Store uploads a segment with the given additional sidecar files. If the same bytes were uploaded
+// before and that object still exists, Store adopts it instead.
 func (l *Log) Store(start, end uint64, content []byte, files map[string][]byte) marker.Record {
 	b := l.r.b
 	rec := marker.Record{
@@ -147,7 +147,7 @@ func (l *Log) Store(start, end uint64, content []byte, files map[string][]byte) 
 	return rec
 }
 
-// Key is that of one of a record's objects.
+// Key returns the key of rec's object with the given suffix.
 func (l *Log) Key(rec marker.Record, suffix string) string { return l.reg.Key(rec, suffix) }
 
 func (l *Log) files() map[string][]byte {

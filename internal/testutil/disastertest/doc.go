@@ -6,7 +6,7 @@
 // nothing of the recovery code, then checks four properties:
 //
 //   - The result equals the true log, or every difference was reported with its offsets.
-//   - Whatever a usable copy contains comes back.
+//   - All data in a usable copy is recovered.
 //   - An undamaged history has no findings.
 //   - No object that a volume still needs was deleted.
 //

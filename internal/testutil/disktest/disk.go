@@ -19,20 +19,21 @@ import (
 // Kind is a file system, by its name in mount(8).
 type Kind string
 
-// The file systems on which brokers keep their data.
+// These are the file systems on which brokers keep their data.
 const (
 	Ext4  Kind = "ext4"
 	XFS   Kind = "xfs"
 	Btrfs Kind = "btrfs"
 )
 
-// Kinds are all of them.
+// Kinds returns all kinds.
 func Kinds() []Kind { return []Kind{Ext4, XFS, Btrfs} }
 
-// Smallest is the size in bytes below which mkfs.xfs refuses a disk. Every kind can be made as small.
+// Smallest is the minimum disk size that mkfs.xfs accepts, in bytes. Every kind supports this size.
 const Smallest = 300 << 20
 
-// format is the command that makes a file system in an image; the image's path follows.
+// format returns the command that creates a file system in an image. The caller appends the image's
+// path.
 func (k Kind) format() []string {
 	switch k {
 	case XFS:
@@ -43,9 +44,9 @@ func (k Kind) format() []string {
 	return []string{"mkfs.ext4", "-q", "-F", "-b", "4096", "-m", "0"}
 }
 
-// Mount makes a disk of size bytes and mounts it until the test ends, with these options of
-// mount(8) ("" for none). It returns the mount point, which everybody may enter. The disk below
-// gives only the blocks that are written.
+// Mount creates a disk of size bytes and mounts it until the test ends, with the given mount(8)
+// options ("" for none). It returns the mount point, which all users may enter. The image is
+// sparse, so only written blocks use space on the underlying disk.
 func Mount(t testing.TB, kind Kind, size int64, options string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -63,9 +64,10 @@ func Mount(t testing.TB, kind Kind, size int64, options string) string {
 	return point
 }
 
-// Unmount takes a disk away as an operator does, who tries again while a request of a program is
-// under way there. A program that another test starts also holds the disk for a moment: until it
-// runs, it has copies of this process's descriptors. A disk that stays in use fails the test.
+// Unmount unmounts a disk, and retries while the disk is busy, as an operator would. The disk is
+// busy while a request is in flight. It is also briefly busy when another test starts a program,
+// because the child has copies of this process's descriptors until it calls execve. The test fails
+// if the disk stays busy.
 func Unmount(t testing.TB, point string) {
 	t.Helper()
 	var err error
@@ -78,7 +80,8 @@ func Unmount(t testing.TB, point string) {
 	}
 }
 
-// Attach runs a command that takes a free loop device and has to succeed. It returns the output.
+// Attach runs a command that allocates a free loop device, and returns its output. The test fails
+// if the command does.
 func Attach(t testing.TB, args ...string) string {
 	t.Helper()
 	var out []byte
@@ -99,7 +102,7 @@ func Each(t *testing.T, size int64, run func(t *testing.T, kind Kind, path strin
 	}
 }
 
-// Run runs a command that has to succeed.
+// Run runs a command, and fails the test if the command fails.
 func Run(t testing.TB, args ...string) {
 	t.Helper()
 	if out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput(); err != nil {

@@ -8,10 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bite is how many bytes Eat writes at least.
+// bite is the number of bytes that allocate leaves free for Eat to fill with writes.
 const bite = 32 << 20
 
-// allocate takes the most of a large disk, without a write.
+// allocate fills most of a large disk with fallocate(2), which avoids writing.
 func allocate(f *os.File) error {
 	var st unix.Statfs_t
 	if err := unix.Fstatfs(int(f.Fd()), &st); err != nil {
@@ -24,8 +24,8 @@ func allocate(f *os.File) error {
 	return unix.Fallocate(int(f.Fd()), 0, 0, size)
 }
 
-// Eat takes all the room of a disk, root's included, with one file, and some of 4 KiB beside it
-// that begin with its name.
+// Eat uses up all free space of a disk, including the blocks reserved for root. It creates one
+// large file at path, and 4 KiB files whose names start with path.
 func Eat(path string) error {
 	f, err := os.Create(path)
 	if err != nil {
@@ -46,7 +46,8 @@ func Eat(path string) error {
 	}
 }
 
-// crumbs takes what is left for a new file, but not for the large one, with small ones beside it.
+// crumbs creates small files next to path. They use up the space that is still available to a new
+// file but not to the large file.
 func crumbs(path string) error {
 	for i := 0; ; i++ {
 		crumb := fmt.Sprint(path, "-", i)
@@ -63,8 +64,9 @@ func crumbs(path string) error {
 	}
 }
 
-// nibble appends to a file what the disk still takes, and returns how many bytes that was. What was
-// set aside for the file shows when it is closed, and a flush may need room or find some.
+// nibble appends to a file until the disk is full, and returns the number of bytes written. Space
+// may be free again afterwards, because closing the file releases preallocated blocks, and a flush
+// may use or free space.
 func nibble(path string) (got int, err error) {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
@@ -83,6 +85,6 @@ func nibble(path string) (got int, err error) {
 		}
 		err = nil
 	}
-	_ = f.Sync() // it has what it got
+	_ = f.Sync() // a failure on the full disk does not matter
 	return got, nil
 }

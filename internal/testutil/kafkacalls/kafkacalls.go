@@ -1,6 +1,6 @@
-// Package kafkacalls makes the system calls that Kafka 4.3 makes in the directories of partitions
-// without records, as they were recorded: so what a broker with thousands of partitions needs of a
-// file system can be counted and timed without one. What it maps stays mapped, and logs stay open,
+// Package kafkacalls replays the system calls that Kafka 4.3 was recorded to make in the
+// directories of empty partitions. Tests use it to count and time the file system requests of a
+// broker with thousands of partitions, without running a broker. Mappings and log files stay open
 // until the process ends.
 package kafkacalls
 
@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Phase is a part of a broker's life.
+// Phase is a phase of a broker's life cycle.
 type Phase string
 
-// The phases, in their usual order.
+// These are the phases, in their usual order.
 const (
 	Makes        Phase = "makes partitions"
 	Stops        Phase = "stops"
@@ -24,7 +24,7 @@ const (
 	StartsKilled Phase = "starts after it was killed"
 )
 
-// Run makes the calls of a phase for so many partitions in a log directory.
+// Run makes the calls of a phase for the given number of partitions in a log directory.
 func Run(phase Phase, logDir string, partitions int) error {
 	calls := phases[phase]
 	if calls == nil {
@@ -42,10 +42,10 @@ func Run(phase Phase, logDir string, partitions int) error {
 // stem is the name of the first segment's files, without their suffixes.
 const stem = "00000000000000000000"
 
-// indexRoom is the size in bytes that an index in use has.
+// indexRoom is the size of an active segment's index, in bytes.
 const indexRoom = 10 << 20
 
-// phases are the calls for one partition.
+// phases maps each phase to its calls for one partition.
 var phases = map[Phase]func(dir string) []error{
 	Makes: func(dir string) []error {
 		return append(append([]error{os.Mkdir(dir, 0o755)}, load(dir, true)...),
@@ -82,7 +82,8 @@ func load(dir string, fresh bool) []error {
 	return append(errs, listedOnce(dir))
 }
 
-// recovered is what a start does with an index that was in use when the broker was killed.
+// recovered makes the calls of log recovery for indexes that were in use when the broker was
+// killed.
 func recovered(dir string) []error {
 	var errs []error
 	for _, suffix := range []string{".index", ".timeindex"} {
@@ -102,12 +103,12 @@ func recovered(dir string) []error {
 	return errs
 }
 
-// trimmed cuts the indexes to what is in them.
+// trimmed truncates the indexes to the size of their entries.
 func trimmed(dir string) []error {
 	return []error{resized(dir, stem+".index", 0, false), resized(dir, stem+".timeindex", 0, false)}
 }
 
-// createdOnce makes a file unless it exists.
+// createdOnce creates a file unless it exists.
 func createdOnce(dir, name string) error {
 	f, err := os.OpenFile(filepath.Join(dir, name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if errors.Is(err, os.ErrExist) {
@@ -121,7 +122,7 @@ func readWhole(dir, name string) error {
 	return err
 }
 
-// listedOnce lists a directory and looks at each file in it.
+// listedOnce lists a directory and stats each file in it.
 func listedOnce(dir string) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
@@ -132,7 +133,8 @@ func listedOnce(dir string) error {
 	return err
 }
 
-// resized changes the size of an index and maps it, if it shall stay mapped.
+// resized changes the size of an index. If mapped is set, it also maps the index and leaves it
+// mapped.
 func resized(dir, name string, size int64, mapped bool) error {
 	f, err := os.OpenFile(filepath.Join(dir, name), os.O_RDWR, 0)
 	if err != nil {

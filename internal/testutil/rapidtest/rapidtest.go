@@ -1,4 +1,4 @@
-// Package rapidtest sets how long rapid's tests are. It exists for tests.
+// Package rapidtest sets the number of checks in property tests that use rapid.
 package rapidtest
 
 import (
@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// Checks has rapid make n checks until the test ends, unless somebody has said how many there are
-// to be.
+// Checks makes rapid run n checks until the test ends, unless the rapid.checks flag is already set.
 func Checks(t *testing.T, n string) {
 	t.Helper()
 	checks := flag.Lookup("rapid.checks")

@@ -1,5 +1,5 @@
-// Package replicatest makes the directories of brokers that have the same partition, with volumes
-// that share their objects, for tests of what becomes of such a volume elsewhere.
+// Package replicatest creates the log directories of brokers that replicate one partition and whose
+// volumes share objects. Other packages use it to test how they handle such volumes.
 package replicatest
 
 import (
@@ -20,17 +20,17 @@ import (
 )
 
 const (
-	// Prefix of all keys, and the name of the group that shares.
+	// Prefix is the prefix of all keys, and Group is the name of the sharing group.
 	Prefix = "p"
 	Group  = "c"
-	// Partition is the name of the one partition's directory, TopicID the id of its topic.
+	// Partition is the directory name of the only partition, and TopicID is the id of its topic.
 	Partition = "t-0"
 	TopicID   = "AAAAAAAAAAAAAAAAAAAAAQ"
-	// PerSegment is how many records a segment has.
+	// PerSegment is the number of records in a segment.
 	PerSegment = 40
 )
 
-// Broker is a broker's directory with the volume over it.
+// Broker is a broker's log directory and its volume.
 type Broker struct {
 	*tier.Volume
 	Dir  string
@@ -40,8 +40,8 @@ type Broker struct {
 	store *sim.Store
 }
 
-// New makes a directory with a partition of so many sealed segments, behind which is an active one.
-// The volume is named by its directory in the store.
+// New creates a log directory with one partition, which has the given number of sealed segments and
+// an active segment. In the store, the volume has the name of the directory.
 func New(t testing.TB, store *sim.Store, name string, segments int) *Broker {
 	t.Helper()
 	b := Empty(t, store, name)
@@ -71,13 +71,13 @@ func Empty(t testing.TB, store *sim.Store, name string) *Broker {
 	return b
 }
 
-// Topic says the id of the partition's topic.
+// Topic sets the id of the partition's topic.
 func (b *Broker) Topic(id string) {
 	b.t.Helper()
 	b.write(Partition+"/partition.metadata", []byte("version: 0\ntopic_id: "+id))
 }
 
-// Segment writes the segment of an offset.
+// Segment writes the segment with the given base offset.
 func (b *Broker) Segment(start uint64) {
 	b.t.Helper()
 	log, index, _ := segmenttest.Kafka(start, 10, PerSegment/10, 200)
@@ -121,7 +121,7 @@ func (b *Broker) Close() {
 // Upload uploads all sealed segments, or adopts them.
 func (b *Broker) Upload() { b.UploadFrom(0) }
 
-// UploadFrom is Upload from an offset on.
+// UploadFrom is like Upload, but skips the segments whose base offset is below start.
 func (b *Broker) UploadFrom(start uint64) {
 	b.t.Helper()
 	p, _ := b.PartitionOf(Partition)
@@ -132,7 +132,7 @@ func (b *Broker) UploadFrom(start uint64) {
 	}
 }
 
-// Delete removes the segment of an offset, as retention does.
+// Delete removes the segment with the given base offset, as retention does.
 func (b *Broker) Delete(start uint64) {
 	b.t.Helper()
 	fd, err := unix.Openat(b.Root, Partition, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -171,7 +171,7 @@ func (b *Broker) upload(p *tier.Partition, s tier.Segment) error {
 	return u.Commit()
 }
 
-// Describe writes the manifests, as the background does now and then.
+// Describe writes the manifests, as the daemon does periodically.
 func (b *Broker) Describe() {
 	b.t.Helper()
 	p, _ := b.PartitionOf(Partition)

@@ -1,5 +1,5 @@
-// Package testserver runs the servers that the tests of the stores talk to: programs of others,
-// each a process of its own, which `make setup` has put under build/.
+// Package testserver runs the third-party servers that the store tests use. Each server is a
+// separate process. `make setup` installs the programs under build/.
 package testserver
 
 import (
@@ -20,7 +20,8 @@ const (
 	stopTime = 10 * time.Second
 )
 
-// Program is the path of a file below build/ of this module. The error says how to get it.
+// Program returns the path of a file in this module's build/ directory. If the file is missing, the
+// error says how to install it.
 func Program(name string) (string, error) {
 	root, err := ModuleRoot()
 	if err != nil {
@@ -33,7 +34,7 @@ func Program(name string) (string, error) {
 	return path, nil
 }
 
-// ModuleRoot is the directory of the go.mod above the current directory.
+// ModuleRoot returns the nearest directory at or above the current one that contains a go.mod.
 func ModuleRoot() (string, error) {
 	dir, err := os.Getwd()
 	for err == nil {
@@ -54,8 +55,9 @@ type Process struct {
 	output  *child.Output
 }
 
-// Start starts a server and waits for the line in which it says where it listens: what follows the
-// word. The server dies with this process, however that ends. Stop it.
+// Start starts a server and waits until it prints its address, which is the rest of the line that
+// contains word. The server dies with this process, however this process ends. The caller must call
+// Stop.
 func Start(cmd *exec.Cmd, word string) (p *Process, address string, err error) {
 	output, err := child.NewOutput(os.DevNull)
 	if err != nil {
@@ -73,7 +75,7 @@ func Start(cmd *exec.Cmd, word string) (p *Process, address string, err error) {
 	return p, address, nil
 }
 
-// await returns the rest of the line that has the word.
+// await waits for a line that contains word, and returns the text after word.
 func (p *Process) await(word string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout())
 	defer cancel()
@@ -88,7 +90,7 @@ func (p *Process) await(word string) (string, error) {
 	return address, nil
 }
 
-// Stop ends the server by SIGTERM, or by force, and waits for it.
+// Stop sends SIGTERM to the server, kills it if necessary, and waits for it to exit.
 func (p *Process) Stop() error {
 	err := p.process.Stop(stopTime)
 	return errors.Join(err, p.process.Err(), p.output.Close())

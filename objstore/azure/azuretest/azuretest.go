@@ -1,8 +1,7 @@
 // Package azuretest runs azurite, an emulator of Azure Blob Storage, for tests.
 //
-// The server is a process of its own that keeps everything in memory, listens on a
-// free port of the loopback device, and enforces keys, conditions and checksums. It
-// is put under build/azurite by `make setup`.
+// The server is a separate process that keeps everything in memory, listens on a free loopback
+// port, and enforces keys, conditions and checksums. `make setup` installs it under build/azurite.
 package azuretest
 
 import (
@@ -21,7 +20,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// What a Server accepts.
+// These are the credentials that a Server accepts.
 const (
 	Account    = "tierfstest"
 	AccountKey = "dGllcmZzLXRlc3Qtc2VjcmV0LXRpZXJmcy10ZXN0LXNlY3JldA=="
@@ -30,10 +29,10 @@ const (
 // Server is a running server.
 type Server struct {
 	Origin   string // http://127.0.0.1:port
-	Endpoint string // of the account: Origin/Account
+	Endpoint string // the account's endpoint, Origin/Account
 
 	process    *testserver.Process
-	containers atomic.Int64 // how many were made
+	containers atomic.Int64 // number of containers created
 }
 
 // Start starts a server and stops it when t ends.
@@ -66,7 +65,7 @@ func run(dir string) (*Server, error) {
 	return s, err
 }
 
-// Container makes a container with an unused name and returns it.
+// Container creates a container with an unused name and returns the name.
 func (s *Server) Container(t testing.TB) string {
 	t.Helper()
 	name := fmt.Sprintf("container-%d", s.containers.Add(1))

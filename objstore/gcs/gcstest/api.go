@@ -22,7 +22,7 @@ import (
 type bucket struct {
 	settings map[string]any
 	objects  map[string]*object
-	changed  map[string]time.Time // when an object was last put or deleted, by its name
+	changed  map[string]time.Time // time of the last put or delete, by object name
 }
 
 type object struct {
@@ -30,7 +30,7 @@ type object struct {
 	data []byte
 }
 
-// resource is what the API says of an object.
+// resource is the API's representation of an object.
 type resource struct {
 	Kind         string            `json:"kind"`
 	Bucket       string            `json:"bucket"`
@@ -53,7 +53,7 @@ func encodeCRC(data []byte) string {
 	return base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, sum))
 }
 
-// refusal is an error of the API.
+// refusal is an error response of the API.
 type refusal struct {
 	status          int
 	reason, message string
@@ -69,7 +69,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	accept := s.accept
 	s.mu.Unlock()
 	path, upload := strings.CutPrefix(r.URL.EscapedPath(), "/upload")
-	// BUCKET, o, KEY: slashes of a key are escaped
+	// The parts are BUCKET, "o" and KEY. Slashes in a key are escaped.
 	parts := strings.Split(strings.TrimPrefix(path, "/storage/v1/b/"), "/")
 	for i := range parts {
 		parts[i], _ = url.PathUnescape(parts[i]) // the escaped path of a URL is well formed
@@ -105,7 +105,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, answer)
 }
 
-// Refuse answers as the API does when it refuses.
+// Refuse sends an error response in the API's format.
 func Refuse(w http.ResponseWriter, status int, reason, message string) {
 	writeJSON(w, status, map[string]any{"error": map[string]any{
 		"code": status, "message": message,
@@ -131,7 +131,7 @@ func (s *Server) settings(name string) (any, *refusal) {
 	return answer, nil
 }
 
-// find returns what is there, which does not change.
+// find returns the stored object, which is immutable.
 func (s *Server) find(bucketName, key string) (*object, *refusal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -146,7 +146,8 @@ func (s *Server) find(bucketName, key string) (*object, *refusal) {
 	return o, nil
 }
 
-// change notes that an object is put or deleted, or refuses that. s.mu is held.
+// change records that an object is put or deleted, or returns an error if that exceeds the rate
+// limit. The caller holds s.mu.
 func (s *Server) change(b *bucket, key string) *refusal {
 	if s.slow && time.Since(b.changed[key]) < time.Second {
 		return &refusal{http.StatusTooManyRequests, "rateLimitExceeded",
@@ -187,7 +188,7 @@ func (s *Server) list(bucketName string, q url.Values) (any, *refusal) {
 		Next  string     `json:"nextPageToken,omitempty"`
 	}{Kind: "storage#objects"}
 	if fields := q.Get("fields"); fields != "" && !slices.Contains(strings.Split(fields, ","), "kind") {
-		answer.Kind = "" // it was not asked for
+		answer.Kind = "" // the client did not request this field
 	}
 	for _, key := range slices.Sorted(maps.Keys(b.objects)) {
 		if !strings.HasPrefix(key, q.Get("prefix")) || key < q.Get("startOffset") || key <= q.Get("pageToken") {
@@ -202,7 +203,7 @@ func (s *Server) list(bucketName string, q url.Values) (any, *refusal) {
 	return answer, nil
 }
 
-// insert takes an upload of the type multipart: the resource, then the bytes.
+// insert handles an upload of type multipart, which consists of the resource and then the data.
 func (s *Server) insert(bucketName string, r *http.Request) (any, *refusal) {
 	o := &object{}
 	if err := receive(r, o); err != nil {
@@ -231,8 +232,8 @@ func (s *Server) insert(bucketName string, r *http.Request) (any, *refusal) {
 	return o.resource, nil
 }
 
-// receive reads the body of an upload to its very end: the resource and the bytes, each a part with
-// a head. (Package mime/multipart takes far longer for large ones.)
+// receive reads the whole body of an upload. The resource and the data are each a part with
+// headers. It avoids package mime/multipart, which is much slower for large bodies.
 func receive(r *http.Request, o *object) error {
 	_, params, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	if err != nil {

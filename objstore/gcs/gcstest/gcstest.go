@@ -1,10 +1,9 @@
-// Package gcstest runs a small server of the JSON API of Google Cloud Storage inside
-// a test's process: as much of it as package gcs uses, in the words of the
-// documentation.
+// Package gcstest runs a small in-process server for the JSON API of Google Cloud Storage. It
+// implements the subset that package gcs uses, with the messages of Google's documentation.
 //
-// It keeps its buckets in memory, listens on a free port of the loopback device, and
-// enforces conditions, checksums and, if a test wants it, tokens. It can be stopped
-// and started again on the same port with the same buckets.
+// The server keeps its buckets in memory, listens on a free loopback port, and enforces conditions,
+// checksums and, optionally, tokens. It can be stopped and restarted on the same port with the same
+// buckets.
 package gcstest
 
 import (
@@ -19,8 +18,7 @@ import (
 	"time"
 )
 
-// Server is a running (or stopped) server. Restart and Stop are not for several
-// goroutines at once.
+// Server is a running or stopped server. Restart and Stop are not safe for concurrent use.
 type Server struct {
 	Endpoint string // http://127.0.0.1:port
 
@@ -28,12 +26,12 @@ type Server struct {
 	server *http.Server // nil while stopped
 	done   chan error
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	buckets map[string]*bucket
-	accept  func(authorization string) bool // nil: everybody
+	accept  func(authorization string) bool // nil accepts every request
 	lenient bool
-	slow    bool  // one change of a name each second
-	last    int64 // generation
+	slow    bool  // allows one change per name and second
+	last    int64 // the last generation assigned
 }
 
 // Start starts a server and stops it when t ends.
@@ -67,8 +65,8 @@ func (s *Server) Restart() error {
 	return nil
 }
 
-// Stop ends the server and the connections to it, and waits for it. To stop a
-// stopped server does nothing.
+// Stop closes the server and its connections, and waits for it. It does nothing if the server is
+// already stopped.
 func (s *Server) Stop() error {
 	if s.server == nil {
 		return nil
@@ -81,8 +79,8 @@ func (s *Server) Stop() error {
 	return err
 }
 
-// Bucket makes a bucket with an unused name and returns it. settings are fields of
-// the bucket's resource, such as versioning.
+// Bucket creates a bucket with an unused name and returns the name. settings are fields of the
+// bucket's resource, such as versioning.
 func (s *Server) Bucket(settings map[string]any) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,14 +89,14 @@ func (s *Server) Bucket(settings map[string]any) string {
 	return name
 }
 
-// Accept makes the server ask ok about the header Authorization of each request.
+// Accept makes the server check the Authorization header of each request with ok.
 func (s *Server) Accept(ok func(authorization string) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.accept = ok
 }
 
-// IgnoreChecksums makes the server take bodies that do not match theirs.
+// IgnoreChecksums makes the server accept bodies that do not match their checksums.
 func (s *Server) IgnoreChecksums() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -113,12 +111,11 @@ func (s *Server) LimitChanges() {
 	s.slow = true
 }
 
-// Corrupt changes the stored bytes of an object, and the checksum that the store has
-// of them.
+// Corrupt changes the stored bytes of an object, and updates the stored checksum to match.
 func (s *Server) Corrupt(bucket, key string, change func([]byte) []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	o := *s.buckets[bucket].objects[key] // the old one may be on its way to somebody
+	o := *s.buckets[bucket].objects[key] // a download may still be using the old object
 	o.set(change(bytes.Clone(o.data)))
 	s.buckets[bucket].objects[key] = &o
 }

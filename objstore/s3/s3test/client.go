@@ -14,12 +14,12 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
-// oneShot is an HTTP client that keeps no connections, and so no goroutines.
+// oneShot returns an HTTP client that keeps no idle connections, and therefore no goroutines.
 func oneShot() *http.Client {
 	return &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 }
 
-// client is the SDK's, with nothing set that need not be.
+// client returns an SDK client with a minimal configuration.
 func (s *Server) client(c aws.HTTPClient) *s3.Client {
 	return s3.New(s3.Options{
 		Region: Region, BaseEndpoint: aws.String(s.Endpoint), UsePathStyle: true,
@@ -28,17 +28,17 @@ func (s *Server) client(c aws.HTTPClient) *s3.Client {
 	})
 }
 
-// Raw is the SDK by hand: what tierfs' own way to the server is measured against.
+// Raw uses the SDK directly. It is the baseline for benchmarks of the tierfs S3 backend.
 type Raw struct {
 	client *s3.Client
 	bucket string
 }
 
-// Raw returns the SDK's own client for a bucket, which keeps its connections.
+// Raw returns a plain SDK client for a bucket. The client reuses its connections.
 func (s *Server) Raw(bucket string) *Raw { return &Raw{s.client(nil), bucket} }
 
-// Put is one PutObject of n bytes with their CRC-64/NVME, and no other checksum, for a key that has
-// no object.
+// Put sends one conditional PutObject of n bytes, with their CRC-64/NVME and no other checksum. The
+// key must not exist.
 func (r *Raw) Put(ctx context.Context, key string, body io.ReaderAt, n int64, crc uint64) error {
 	sum := base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint64(nil, crc))
 	_, err := r.client.PutObject(ctx, &s3.PutObjectInput{
@@ -47,7 +47,7 @@ func (r *Raw) Put(ctx context.Context, key string, body io.ReaderAt, n int64, cr
 	return err
 }
 
-// Get is one ranged GetObject of the first n bytes, which pass through buf and are thrown away.
+// Get sends one ranged GetObject for the first n bytes, reads them into buf, and discards them.
 func (r *Raw) Get(ctx context.Context, key string, n int64, buf []byte) error {
 	out, err := r.client.GetObject(ctx, &s3.GetObjectInput{Bucket: &r.bucket, Key: &key, Range: aws.String(fmt.Sprintf("bytes=0-%d", n-1))})
 	if err != nil {

@@ -7,34 +7,37 @@ import (
 	"strings"
 )
 
-// Kind says in what a store differs from Amazon's. The zero value is Amazon's. Each field is one
-// difference that users have met.
+// Kind describes how a store differs from Amazon S3. The zero value behaves like Amazon S3. Each
+// field is a difference that users have encountered.
 type Kind struct {
-	// RefusesChecksums: it takes no header whose name has "checksum" in it. Refusal is how it says so.
+	// RefusesChecksums rejects every header whose name contains "checksum". Refusal is the error
+	// response.
 	RefusesChecksums bool
 	Refusal          Refusal
-	// IgnoresChecksums: it takes those headers, and does nothing with them.
+	// IgnoresChecksums accepts checksum headers but ignores them.
 	IgnoresChecksums bool
-	// IgnoresMD5: it does not compare Content-MD5 either.
+	// IgnoresMD5 ignores Content-MD5.
 	IgnoresMD5 bool
-	// RefusesConditions: it knows no If-None-Match on a PUT.
+	// RefusesConditions rejects If-None-Match on a PUT.
 	RefusesConditions bool
-	// RefusesDeleteObjects is how it says that it only deletes one object with one request.
+	// RefusesDeleteObjects is the error response of a store that does not support batch deletes.
 	RefusesDeleteObjects Refusal
-	// HidesMissing: it says 403 of a key that is not there, also to who may list.
+	// HidesMissing returns 403 for a missing key, even to a client that may list the bucket.
 	HidesMissing bool
-	// OnlyVirtual is how it says that the bucket's name must be in the host's.
+	// OnlyVirtual is the error response of a store that requires virtual-hosted-style requests.
 	OnlyVirtual Refusal
-	// Region: it takes no signature for another one. "" is any.
+	// Region is the only region for which signatures are accepted. If it is empty, all are
+	// accepted.
 	Region string
-	// WrongRegion and WrongMD5 are how it refuses these, if not in Amazon's words. REGION stands
-	// for the right one.
+	// WrongRegion and WrongMD5 replace Amazon's responses to these errors. REGION is a placeholder
+	// for the correct region.
 	WrongRegion, WrongMD5 Refusal
-	// MaxBody: a proxy before it takes no request that is longer. 0 is no limit.
+	// MaxBody is the largest request body that a proxy in front of the store accepts, or 0 for no
+	// limit.
 	MaxBody int64
 }
 
-// Refusal is an error as a store says it.
+// Refusal is an error response of a store.
 type Refusal struct {
 	Status        int
 	Code, Message string
@@ -51,25 +54,25 @@ func (e Refusal) send(w http.ResponseWriter) {
 	}
 }
 
-// What stores say to a header that they do not know. HEADER stands for its name.
+// These are responses to an unsupported header. HEADER is a placeholder for its name.
 var (
 	Backblaze  = Refusal{400, "InvalidArgument", "Unsupported header 'HEADER' received for this API call."}
 	Cloudflare = Refusal{501, "NotImplemented", "Header 'HEADER' with value '1' not implemented"}
 )
 
-// What stores say to a request that they do not have.
+// These are responses to an unsupported operation.
 var (
 	NotImplemented   = Refusal{501, "NotImplemented", "A header you provided implies functionality that is not implemented"}
 	MethodNotAllowed = Refusal{405, "MethodNotAllowed", "The specified method is not allowed against this resource."}
 )
 
-// What stores say to a bucket's name in the path.
+// These are responses to a path-style request.
 var (
 	AlibabaStyle = Refusal{403, "SecondLevelDomainForbidden", "Please use virtual hosted style to access."}
 	HuaweiStyle  = Refusal{403, "VirtualHostDomainRequired", "Virtual host domain is required."}
 )
 
-// What Garage says in words of its own.
+// These responses are specific to Garage.
 var (
 	GarageRegion = Refusal{400, "AuthorizationHeaderMalformed",
 		"Authorization header malformed, unexpected scope: '20260615/us-east-1/s3/aws4_request', expected: '20260615/REGION/s3/aws4_request'"}
@@ -85,7 +88,7 @@ var (
 	otherRegion  = Refusal{400, "AuthorizationHeaderMalformed", "The authorization header is malformed; the region is wrong; expecting 'REGION'"}
 )
 
-// page is what nginx sends for an error.
+// page sends an error page like that of nginx.
 func page(w http.ResponseWriter, status int) {
 	w.Header().Set("Content-Type", "text/html")
 	w.Header().Set("Connection", "close")
@@ -94,8 +97,9 @@ func page(w http.ResponseWriter, status int) {
 	_, _ = w.Write([]byte("<html><head><title>" + http.StatusText(status) + "</title></head></html>\r\n"))
 }
 
-// refusesBody answers a request with too long a body. It reads the body all the same, as proxies
-// do: a client that is still sending when the connection ends may never see the answer.
+// refusesBody rejects a request whose body is too long, and reports whether it did. It still reads
+// the body, as proxies do, because a client that is sending when the connection closes may never
+// see the response.
 func (k *Kind) refusesBody(w http.ResponseWriter, r *http.Request) bool {
 	if k.MaxBody == 0 || r.ContentLength <= k.MaxBody {
 		return false
@@ -105,7 +109,7 @@ func (k *Kind) refusesBody(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-// refuses answers a request that this kind of store does not take as it is.
+// refuses rejects a request that this kind of store does not support, and reports whether it did.
 func (k *Kind) refuses(w http.ResponseWriter, r *http.Request) bool {
 	refusal := Refusal{}
 	switch {

@@ -24,19 +24,18 @@ import (
 	"github.com/minio/crc64nvme"
 )
 
-// Bucket is the only one of a [Memory].
+// Bucket is the name of the only bucket of a [Memory].
 const Bucket = "bucket"
 
-// Memory is a store with one bucket in this process, which behaves as a kind of store does that
-// nobody can run here. It listens on loopback, takes any credentials, and asks [Memory.Allow] what
-// they may do.
+// Memory is an in-process S3 server with one bucket. It imitates stores that the tests cannot run.
+// It listens on loopback and accepts any credentials. [Memory.Allow] sets their permissions.
 type Memory struct {
 	URL string
 
 	kind    Kind
-	refused atomic.Int64 // requests that this kind of store does not take
+	refused atomic.Int64 // number of requests rejected as unsupported
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	objects  map[string]*object
 	allow    map[string]bool
 	requests []string
@@ -45,10 +44,10 @@ type Memory struct {
 type object struct {
 	body     []byte
 	modified time.Time
-	header   http.Header // what a GET gives back
+	header   http.Header // the headers of a GET response
 }
 
-// StartMemory starts one that is stopped when t ends.
+// StartMemory starts a Memory and stops it when t ends.
 func StartMemory(t testing.TB, kind Kind) *Memory {
 	m := &Memory{kind: kind, objects: map[string]*object{}}
 	srv := httptest.NewServer(m)
@@ -57,8 +56,8 @@ func StartMemory(t testing.TB, kind Kind) *Memory {
 	return m
 }
 
-// Allow limits what may be done to these actions, such as s3:PutObject. Before the first call
-// everything is allowed.
+// Allow permits only the given actions, such as s3:PutObject. Before the first call, everything is
+// allowed.
 func (m *Memory) Allow(actions ...string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -68,18 +67,17 @@ func (m *Memory) Allow(actions ...string) {
 	}
 }
 
-// Keys returns those of all objects, in order.
+// Keys returns the sorted keys of all objects.
 func (m *Memory) Keys() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Sorted(maps.Keys(m.objects))
 }
 
-// Refused returns how many requests had a form that this kind of store does not take.
+// Refused returns the number of requests that were rejected as unsupported by this kind of store.
 func (m *Memory) Refused() int64 { return m.refused.Load() }
 
-// Requests returns the method of each request since the last call, and ends with what it was about:
-// "PUT /key".
+// Requests returns the method and key of each request since the last call, as in "PUT /key".
 func (m *Memory) Requests() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -88,12 +86,13 @@ func (m *Memory) Requests() []string {
 	return all
 }
 
-// settings are the actions that read a bucket's settings, by the parameter that asks for each.
+// settings maps the query parameter of each bucket setting to the action that reads the setting.
 var settings = map[string]string{
 	"versioning": "s3:GetBucketVersioning", "lifecycle": "s3:GetLifecycleConfiguration", "object-lock": "s3:GetBucketObjectLockConfiguration",
 }
 
-// action names what a request needs to be allowed. setting: it asks for one of the bucket's.
+// action returns the permission that a request needs, and whether the request reads a bucket
+// setting.
 func action(r *http.Request, key string) (name string, setting bool) {
 	for parameter, name := range settings {
 		if r.URL.Query().Has(parameter) {
@@ -133,8 +132,8 @@ func (m *Memory) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// change answers a request, unless it asks for an object that is there: this is returned, to be
-// sent without the lock.
+// change handles a request under the lock. If the request reads an existing object, change returns
+// the object instead, so that the caller can send it without the lock.
 func (m *Memory) change(w http.ResponseWriter, r *http.Request, key string, body []byte) *object {
 	m.mu.Lock()
 	defer m.mu.Unlock()

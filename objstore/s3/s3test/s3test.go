@@ -1,9 +1,8 @@
 // Package s3test runs a real S3 server, versitygw, for tests.
 //
-// The server is a process of its own that keeps its buckets in a directory (which
-// needs user extended attributes), listens on a free port of the loopback device, and
-// enforces credentials, conditions and checksums. It can be stopped and started again
-// on the same port with the same buckets. `make setup` builds it.
+// The server is a separate process that keeps its buckets in a directory (which needs user extended
+// attributes), listens on a free loopback port, and enforces credentials, conditions and checksums.
+// It can be stopped and restarted on the same port with the same buckets. `make setup` builds it.
 package s3test
 
 import (
@@ -21,24 +20,23 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/testserver"
 )
 
-// What every Server accepts.
+// These are the credentials and the region that every Server accepts.
 const (
 	AccessKey = "tierfs-test"
 	SecretKey = "tierfs-test-secret"
 	Region    = "us-east-1"
 )
 
-// Server is a running (or stopped) server. Restart and Stop are not for several
-// goroutines at once.
+// Server is a running or stopped server. Restart and Stop are not safe for concurrent use.
 type Server struct {
 	Endpoint string // http://127.0.0.1:port
-	Dir      string // where its buckets are
+	Dir      string // the directory that contains the buckets
 
 	process *testserver.Process // nil while stopped
-	buckets atomic.Int64        // how many were made
+	buckets atomic.Int64        // number of buckets created
 }
 
-// Start starts a server over a temporary directory and stops it when t ends.
+// Start starts a server on a temporary directory and stops it when t ends.
 func Start(t testing.TB) *Server {
 	t.Helper()
 	s, err := Run(t.TempDir())
@@ -53,7 +51,7 @@ func Start(t testing.TB) *Server {
 	return s
 }
 
-// Run starts a server over dir. Stop it.
+// Run starts a server on dir. The caller must call Stop.
 func Run(dir string) (*Server, error) {
 	s := &Server{Endpoint: "http://127.0.0.1:0", Dir: dir}
 	return s, s.Restart()
@@ -76,7 +74,7 @@ func (s *Server) Restart() error {
 	return err
 }
 
-// Stop ends the server and waits for it. To stop a stopped server does nothing.
+// Stop stops the server and waits for it. It does nothing if the server is already stopped.
 func (s *Server) Stop() error {
 	if s.process == nil {
 		return nil
@@ -86,7 +84,7 @@ func (s *Server) Stop() error {
 	return err
 }
 
-// Bucket makes a bucket with an unused name and returns it.
+// Bucket creates a bucket with an unused name and returns the name.
 func (s *Server) Bucket(t testing.TB) string {
 	t.Helper()
 	name, err := s.MakeBucket(t.Context())
@@ -96,9 +94,9 @@ func (s *Server) Bucket(t testing.TB) string {
 	return name
 }
 
-// MakeBucket is Bucket for programs.
+// MakeBucket is like Bucket, for callers that are not tests.
 func (s *Server) MakeBucket(ctx context.Context) (string, error) {
-	// the server may have older ones in its directory
+	// The name includes the time, because the directory may contain buckets of earlier runs.
 	name := fmt.Sprintf("bucket-%d-%d", time.Now().UnixNano(), s.buckets.Add(1))
 	_, err := s.client(oneShot()).CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &name})
 	if err != nil {

@@ -1,7 +1,8 @@
 // Versitygw is a real S3 server for tests: it keeps its buckets in a directory, which needs user
 // extended attributes, and enforces credentials, conditions and checksums.
 //
-// It is a module of its own: what it is made of is neither linked into tierfs nor needed to build it.
+// It is a separate module, so its dependencies are neither linked into tierfs nor needed to build
+// it.
 package main
 
 import (
@@ -52,7 +53,7 @@ func serve(ctx context.Context, dir, addr, region, access, secret string) error 
 			KeepAlive: true, Quiet: true,
 		})
 	}()
-	for { // the gateway has no way to tell that it listens
+	for { // the gateway does not signal when it is listening
 		if c, err := net.DialTimeout("tcp", addr, time.Second); err == nil {
 			c.Close()
 			fmt.Println("listening on http://" + addr)
@@ -66,7 +67,7 @@ func serve(ctx context.Context, dir, addr, region, access, secret string) error 
 	}
 }
 
-// free is an address with a free port in the place of port 0.
+// free returns addr with port 0 replaced by a free port.
 func free(addr string) (string, error) {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
