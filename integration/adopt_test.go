@@ -11,8 +11,8 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// backlog is what a broker has on its own disk before anyone thought of tierfs. The oldest segments
-// of the topic "old" have an old message format.
+// backlog is the data that a broker has before tierfs is installed. The oldest segments of the
+// topic "old" have an old message format.
 var backlog = []topic{
 	{name: "orders", create: []string{"partitions=2", "min=1000", "max=9000", "config.segment.bytes=1048576"}, produce: []string{"batch=65536"}, records: 3000},
 	{
@@ -22,10 +22,10 @@ var backlog = []topic{
 	{name: "old", create: []string{"partitions=1", "min=1000", "max=9000", "config.segment.bytes=1048576"}, records: 1500},
 }
 
-// TestAdoption guards every record of a broker that has run without tierfs, is put on it, goes back
-// while nothing is evicted, and is put on it for good: a mount is refused while the broker runs, no
-// segment changes, what was uploaded is not uploaded again, and what is evicted is read from the
-// store, old formats too.
+// TestAdoption puts an existing broker on tierfs, takes it off again before any eviction, and then
+// puts it on permanently, without losing a record. A mount is refused while the broker runs, no
+// segment changes, no segment is uploaded twice, and evicted segments are read from the store,
+// including those in old formats.
 func TestAdoption(t *testing.T) {
 	t.Parallel()
 	tested := stores[:1]
@@ -77,8 +77,8 @@ func adoption(f *fixture) {
 	}
 }
 
-// refusesWhileUsed insists that no mount is made over the directory of a running broker, and that
-// the attempt changes nothing.
+// refusesWhileUsed checks that mounting over the directory of a running broker fails and changes
+// nothing.
 func (f *fixture) refusesWhileUsed() {
 	f.t.Helper()
 	before, rest := f.picture(f.Source), sealed(f.segments())
@@ -91,8 +91,8 @@ func (f *fixture) refusesWhileUsed() {
 	}
 }
 
-// withoutTierfs takes tierfs away while nothing is evicted and lets the broker run on the plain
-// directory for a while. Returned are the objects that were uploaded.
+// withoutTierfs removes tierfs before any eviction and runs the broker on the plain directory for a
+// while. It returns the uploaded objects.
 func (f *fixture) withoutTierfs() map[string]int64 {
 	f.t.Helper()
 	f.must(f.Broker.Stop())
@@ -107,9 +107,9 @@ func (f *fixture) withoutTierfs() map[string]int64 {
 	return uploaded
 }
 
-// picture is everything about a directory that a refused mount could have touched, but for sizes
-// and times: the running broker goes on writing, to its own topics and the end of a transaction to
-// others.
+// picture returns a snapshot of everything in a directory that a refused mount could have changed.
+// It omits sizes and times, because the running broker keeps writing to its internal topics, and
+// writes transaction markers to others.
 func (f *fixture) picture(dir string) map[string]string {
 	f.t.Helper()
 	all := map[string]string{}

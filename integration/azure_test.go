@@ -9,8 +9,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/azure/azuretest"
 )
 
-// TestAzure: segments go to Azure Blob Storage and come back, the settings of the section lead
-// there, and a check finds each object.
+// TestAzure checks that the Azure settings work: segments are uploaded to Azure Blob Storage and
+// read back, and `tierfs check` finds each object.
 func TestAzure(t *testing.T) {
 	t.Parallel()
 	srv := azuretest.Start(t)

@@ -13,9 +13,9 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// backfills are consumers that read evicted topics from a broker, more of them than it has threads.
-// What is produced to the topic "hot" is acknowledged when a follower has it, and that needs the
-// same threads as the producer and the consumers.
+// backfills is a set of consumers of evicted topics that outnumber the broker's threads. Records
+// produced to the topic "hot" are acknowledged only when a follower has them, and replication needs
+// the same threads as the producer and the consumers.
 type backfills struct {
 	*cluster
 	leader     *fixture
@@ -27,15 +27,16 @@ type backfills struct {
 const (
 	// backfilled is how many records each partition has.
 	backfilled = 300
-	// calmRate is how many records are produced per second: so few that none waits for those before it.
+	// calmRate is the number of records produced per second. It is low enough that records never
+	// queue.
 	calmRate = 10
 	// coldLimit is how long a read of evicted data may wait under Kafka.
 	coldLimit = 20 * time.Second
 )
 
-// TestBackfills lets many consumers of many evicted partitions each read from a store that hangs,
-// and from one with a latency. No record that is produced meanwhile waits for as long as a cold
-// read may, none is lost, no replica falls behind, and the consumers get all that is theirs.
+// TestBackfills has many consumers each read many evicted partitions, first from a store that hangs
+// and then from a slow one. No concurrently produced record waits as long as the cold read timeout
+// or is lost, no replica falls behind, and the consumers receive all their records.
 func TestBackfills(t *testing.T) {
 	t.Parallel()
 	store, p := faultyStore(t)
@@ -71,7 +72,7 @@ func (b *backfills) in(t *testing.T) *backfills {
 	return &sub
 }
 
-// hangs has them read from a store that answers nobody, until it does.
+// hangs runs the consumers against a store that hangs and later recovers.
 func (b *backfills) hangs() {
 	load := b.begin(proxy.Hang)
 	consumers := b.consume()
@@ -87,7 +88,7 @@ func (b *backfills) hangs() {
 	b.all(consumers)
 }
 
-// slow has them read all of it again, with a cache that is empty, from a store that takes its time.
+// slow has the consumers read everything again, with an empty cache and a slow store.
 func (b *backfills) slow() {
 	b.leader.must(b.leader.Broker.Stop())
 	b.leader.must(b.leader.Daemon.Stop())
@@ -107,7 +108,7 @@ func (b *backfills) slow() {
 	b.end(load)
 }
 
-// begin starts a producer, and changes what the store does.
+// begin starts a producer and sets the proxy's mode.
 func (b *backfills) begin(m proxy.Mode) *kafka.Call {
 	b.t.Helper()
 	b.leader.must(b.leader.Forget())
@@ -137,7 +138,7 @@ func (b *backfills) all(consumers []*kafka.Call) {
 	}
 }
 
-// end stops the producer, and insists that nothing has held it up.
+// end stops the producer and checks that it was never blocked.
 func (b *backfills) end(load *kafka.Call) {
 	b.t.Helper()
 	r, err := load.Stop(b.ctx)

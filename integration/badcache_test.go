@@ -47,21 +47,21 @@ func overwriteAt(path string, off int64, with string) error {
 	return errors.Join(err, f.Close())
 }
 
-// TestDamagedCache damages the files of the cache in every way, under readers and while nothing is
-// mounted: each read gives the segment's bytes.
+// TestDamagedCache corrupts the cache's files in every way, both during reads and while unmounted.
+// Every read must return the correct bytes.
 func TestDamagedCache(t *testing.T) {
 	t.Parallel()
 	p := newPlain(t, fsStore(t), "", "a", "b", "c")
 	p.mount()
 	p.evict()
-	damaged := map[string]string{} // how, by segment
+	damaged := map[string]string{} // the kind of damage, by segment
 	for i, how := range slices.Sorted(maps.Keys(chunkDamages)) {
 		topic := string(rune('a' + i/(segmentsOf-1)))
 		damaged[p.segmentsIn(topic)[i%(segmentsOf-1)]] = how
 	}
 	for name := range damaged {
 		p.warm(name)
-		p.eventually(name+" is on the cache's disk", func() bool { // reads are answered from memory before that
+		p.eventually(name+" is on the cache's disk", func() bool { // until then, reads are served from memory
 			return slices.ContainsFunc(p.chunksOf(name), func(path string) bool { return !strings.HasSuffix(path, ".part") })
 		})
 	}
@@ -97,8 +97,8 @@ func (p *plain) chunksOf(name string) []string {
 	return chunks
 }
 
-// damageChunks damages the cache's files of segments, and returns how many there were. One that
-// goes meanwhile is left out.
+// damageChunks corrupts the chunk files of the segments and returns their number. It skips files
+// that are deleted concurrently.
 func (p *plain) damageChunks(damaged map[string]string) (files int) {
 	p.t.Helper()
 	for name, how := range damaged {
@@ -113,7 +113,7 @@ func (p *plain) damageChunks(damaged map[string]string) (files int) {
 	return files
 }
 
-// underReaders does something while others read segments again and again.
+// underReaders calls do while readers repeatedly read the segments.
 func (p *plain) underReaders(names map[string]string, do func()) {
 	p.t.Helper()
 	var stop atomic.Bool
@@ -134,8 +134,8 @@ func (p *plain) underReaders(names map[string]string, do func()) {
 	all.Wait()
 }
 
-// TestStrangeAnswers has the very first read of evicted data meet a store that answers as it should
-// not. It waits, and gives what is right when the store does.
+// TestStrangeAnswers makes the store return invalid responses to the first read of evicted data.
+// The read waits, and returns the correct bytes once the store recovers.
 func TestStrangeAnswers(t *testing.T) {
 	t.Parallel()
 	store, faults := faultyStore(t)

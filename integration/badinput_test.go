@@ -17,9 +17,9 @@ import (
 
 func stem(start uint64) string { return fmt.Sprintf("/%020d", start) }
 
-// TestDamages plants every damage in a partition of its own, all in one source, beside partitions
-// to which nothing happened. A check finds each, and changes nothing; a mount says what it found,
-// serves what there is, and goes on with the rest.
+// TestDamages injects each kind of damage into a separate partition of one backing directory, next
+// to intact partitions. `tierfs check` finds each and changes nothing. A mount logs the damage,
+// serves the remaining data, and keeps tiering the other partitions.
 func TestDamages(t *testing.T) {
 	t.Parallel()
 	damages := slices.Concat(damagedRecords(), damagedObjects(), damagedFiles())
@@ -28,7 +28,7 @@ func TestDamages(t *testing.T) {
 		topics = append(topics, d.topic)
 	}
 	p := newPlain(t, fsStore(t), "", topics...)
-	p.announced = []string{""} // looked at below, one by one
+	p.announced = []string{""} // the findings are checked individually below
 	for _, d := range damages {
 		if d.fresh != nil {
 			d.fresh(p, d.topic+"-0")
@@ -66,7 +66,7 @@ func TestDamages(t *testing.T) {
 		})
 	}
 	t.Run("state", func(t *testing.T) { p.namesState(t, own, found, online) })
-	p.metric("tierfs_segments") // the page is whole
+	p.metric("tierfs_segments") // the metrics page is complete
 	if n := p.metric("tierfs_quarantined_segments"); n < 8 {
 		t.Errorf("%v segments are quarantined", n)
 	}
@@ -78,7 +78,8 @@ func TestDamages(t *testing.T) {
 	}
 }
 
-// freshFindings is how much a check finds when only the fresh damages are there.
+// freshFindings returns the number of findings for the damage that is injected before the first
+// mount.
 func freshFindings(damages []damage) int {
 	n := 0
 	for _, d := range damages {
@@ -92,7 +93,7 @@ func freshFindings(damages []damage) int {
 	return n
 }
 
-// bucket is a picture of the store without its directory for what is being written.
+// bucket returns a snapshot of the store, without its directory for incomplete writes.
 func (p *plain) bucket() map[string]string {
 	p.t.Helper()
 	all := picture(p.t, p.store.Root)
@@ -100,7 +101,8 @@ func (p *plain) bucket() map[string]string {
 	return all
 }
 
-// pictured are the files of the first segment in a picture, but for a marker that is set aside.
+// pictured returns the files of the first segment in a snapshot, except for a marker that was set
+// aside.
 func (d damage) pictured(all map[string]string) map[string]string {
 	kept := map[string]string{}
 	for path, say := range all {
@@ -111,7 +113,7 @@ func (d damage) pictured(all map[string]string) map[string]string {
 	return kept
 }
 
-// serves reads what is there of the partition, and looks for what the daemon says of it.
+// serves reads the remaining data of the partition, and checks the daemon's log for the damage.
 func (p *plain) serves(t *testing.T, d damage) {
 	dir := d.topic + "-0"
 	name := dir + log
@@ -123,7 +125,7 @@ func (p *plain) serves(t *testing.T, d damage) {
 	case d.differs:
 		p.sameKind(t, name)
 	default:
-		want, localErr := os.ReadFile(p.path(name)) // what is local is served as it is
+		want, localErr := os.ReadFile(p.path(name)) // local data is served unchanged
 		if localErr != nil {
 			want = p.logs[name]
 		}
@@ -139,7 +141,7 @@ func (p *plain) serves(t *testing.T, d damage) {
 	}
 }
 
-// sameKind compares what a name is through the mount and below.
+// sameKind compares a file's type in the mount and in the backing directory.
 func (p *plain) sameKind(t *testing.T, name string) {
 	view, err := os.Lstat(p.view(name))
 	below, belowErr := os.Lstat(p.path(name))
@@ -171,9 +173,8 @@ func (d damage) found(t *testing.T, shallow, deep []string) {
 	}
 }
 
-// continues is what a broker and an operator do with the partition that nothing happened to: a new
-// segment is made, the one before is uploaded and evicted, and what went before is read, of chunks
-// that are damaged.
+// continues checks that the intact partition still works. It creates a segment, uploads and evicts
+// the previous one, and reads the earlier segments, whose cached chunks are corrupt.
 func (p *plain) continues() {
 	p.t.Helper()
 	last := p.starts[len(p.starts)-1]
@@ -199,7 +200,7 @@ func (p *plain) continues() {
 	}
 }
 
-// many is how large a large directory is.
+// many is the number of entries in a large directory.
 const many = 2000
 
 // strange are files with names that no broker gives.

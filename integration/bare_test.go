@@ -12,13 +12,13 @@ import (
 // few is enough for some sealed segments.
 var few = []topic{{name: "orders", create: []string{"partitions=2", "min=1000", "max=9000", "config.segment.bytes=1048576"}, produce: []string{"batch=65536"}, records: 2400}}
 
-// guard is what a bare source says to whoever looks at it.
+// guard is the name of the guard entry in an unmounted backing directory.
 const guard = "RUN-tierfs-mount-FIRST"
 
-// TestObviousRepair does to a source with evicted segments what people do who do not know why Kafka
-// refuses it: the directory is given to the broker, and .tierfs removed. Kafka still refuses, by a
-// name that says what to do; so does a mount, with the command that brings everything back; then
-// all records are there.
+// TestObviousRepair applies the naive fix for a backing directory that Kafka refuses because it has
+// evicted segments: it gives the directory to the broker's user and removes .tierfs. Kafka still
+// refuses, and reports a name that tells the operator what to do. A mount also refuses, and prints
+// the recovery command. After that command, all records are readable.
 func TestObviousRepair(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, fsStore(t), rig.Options{})
@@ -52,8 +52,8 @@ func TestObviousRepair(t *testing.T) {
 	f.consume(few, 10)
 }
 
-// refusedBare starts the broker on the source while nothing is mounted. It names the first
-// directory that is not its own, and the disk decides which that is.
+// refusedBare starts the broker on the unmounted backing directory. The broker reports the first
+// unknown directory, which depends on the order of the directory entries.
 func (f *fixture) refusedBare() {
 	f.t.Helper()
 	before := f.Broker.Log().Len()

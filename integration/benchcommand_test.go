@@ -19,7 +19,8 @@ import (
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
-// benchRun is a small `tierfs bench` beside the settings and an object of a production mount.
+// benchRun is a small `tierfs bench` run that shares its settings and store with a production
+// mount.
 type benchRun struct {
 	*exec.Cmd
 	t          *testing.T

@@ -7,14 +7,14 @@ import (
 	"testing"
 )
 
-// bootOf makes the test binary a broker that starts: its arguments are segments, each followed by a
-// copy.
+// bootOf makes the test binary simulate a broker's startup. Its arguments are segments, each
+// followed by a reference copy.
 const bootOf = "TIERFS_TEST_BOOT"
 
-// runBoot opens all segments for writing, as brokers do that go on with what they find, and then
-// reads each from its beginning to its end.
+// runBoot opens all segments for writing, as brokers do that append to existing files, and then
+// reads each segment completely.
 func runBoot(args []string) {
-	var open []*os.File // for as long as it lives
+	var open []*os.File // kept open until the process exits
 	for i := 0; i < len(args); i += 2 {
 		f, err := os.OpenFile(args[i], os.O_RDWR|os.O_CREATE, 0o644)
 		if err != nil {
@@ -27,8 +27,8 @@ func runBoot(args []string) {
 	runReader(args)
 }
 
-// TestBootScan has a broker start that reads all of its segments, more than the cache can hold.
-// What a running one reads again and again is still in the cache.
+// TestBootScan starts a broker that reads all of its segments, which exceed the cache. Data that a
+// running broker reads repeatedly must stay cached.
 func TestBootScan(t *testing.T) {
 	t.Parallel()
 	p := newPlain(t, fsStore(t), "[cache]\nchunk_size = \"1 MiB\"\nsize = \"24 MiB\"\n", "large-hot", "large-a", "large-b", "held")
@@ -38,7 +38,7 @@ func TestBootScan(t *testing.T) {
 	}
 	p.mount()
 	p.evict()
-	p.roll("held-0") // who makes a segment is a broker
+	p.roll("held-0") // a process that creates a segment counts as a broker
 	hot := p.segmentsIn("large-hot")
 	for _, name := range hot {
 		p.warm(name)

@@ -31,9 +31,9 @@ func faultyStore(t *testing.T) (rig.Store, *proxy.Proxy) {
 	return store, p
 }
 
-// held says how far each partition of a topic is in the store: the number of its segments, from the
-// first one on, that have a record. A segment with a record above one without is a hole, and fails
-// the test. Nothing may be evicted or deleted meanwhile.
+// held returns, for each partition of a topic, the number of consecutive segments from the first
+// that have a marker. A marker after a segment without one is a gap, and fails the test. Nothing
+// may be evicted or deleted concurrently.
 func (f *fixture) held(topic string) map[string]int {
 	f.t.Helper()
 	records, all, newest := map[string]bool{}, map[string][]string{}, map[string]string{}
@@ -56,7 +56,7 @@ func (f *fixture) held(topic string) map[string]int {
 		slices.Sort(stems)
 		hole := false
 		for _, stem := range slices.Compact(stems) {
-			// a listing may miss what is made meanwhile
+			// A listing may miss files that are created concurrently.
 			switch has := records[dir+stem] || stem < newest[dir] && f.hasRecord(dir+stem); {
 			case has && hole:
 				f.t.Errorf("%s%s has a record, and one below it has none", dir, stem)
@@ -70,7 +70,7 @@ func (f *fixture) held(topic string) map[string]int {
 	return held
 }
 
-// hasRecord reports whether a segment that is not evicted has a record now.
+// hasRecord reports whether a local segment has a marker.
 func (f *fixture) hasRecord(stem string) bool {
 	_, err := os.Lstat(filepath.Join(f.Below(), stem+".uploaded"))
 	return err == nil
@@ -88,7 +88,7 @@ func (f *fixture) sealedOf(topic string) map[string]int {
 	return n
 }
 
-// reaches reports whether every partition has at least so many.
+// reaches reports whether every partition's count is at least the wanted one.
 func reaches(have, want map[string]int) bool {
 	for dir, n := range want {
 		if have[dir] < n {
@@ -98,19 +98,19 @@ func reaches(have, want map[string]int) bool {
 	return len(want) > 0
 }
 
-// uploadKey matches the key of an object without its suffix: what one upload put.
+// uploadKey matches an object's key. The part before the suffix identifies the upload.
 var uploadKey = regexp.MustCompile(`^(.*/([^/]+)/[0-9a-f]+/(\d{20})-[0-9a-f]+)(\.[a-z]+)$`)
 
-// exact waits until the store holds what the records below name, and nothing else; no intent and no
-// tombstone is left. Then nothing is missing for `tierfs check` either.
+// exact waits until the store contains exactly the uploads that the markers refer to, and no intent
+// or tombstone remains. `tierfs check` must then find nothing missing.
 func (f *fixture) exact() {
 	f.t.Helper()
 	f.eventually("the store holds exactly what is live", func() (bool, error) { return exactly(f.store, f.Below()) })
 	f.t.Logf("check: %s", strings.TrimSpace(f.tierfs("check", f.Source)))
 }
 
-// exactly reports whether the store holds one upload for each record below a source, and nothing
-// waits to be deleted or decided.
+// exactly reports whether the store has exactly one upload for each marker in a backing directory,
+// and no intent or tombstone remains.
 func exactly(store rig.Store, below string) (bool, error) {
 	records, waiting := 0, 0
 	err := filepath.WalkDir(below, func(path string, e fs.DirEntry, err error) error {
@@ -146,14 +146,13 @@ func exactly(store rig.Store, below string) (bool, error) {
 	return waiting == 0 && len(uploads) == records && logs == records, err
 }
 
-// inOrder insists that the segments of each partition of a topic reached the store from the oldest
-// to the newest.
+// inOrder checks that each partition's segments were uploaded oldest first.
 func inOrder(t *testing.T, p *proxy.Proxy, topic string) {
 	t.Helper()
 	last := map[string]string{}
 	for _, r := range p.Requests() {
 		m := uploadKey.FindStringSubmatch(r.Path)
-		// 412: it was there already, its first answer was lost
+		// 412 means that the object already existed, because the first response was lost.
 		stored := r.Method == "PUT" && (r.Status == 200 || r.Status == 412)
 		if m == nil || !stored || m[4] != ".log" || !strings.HasPrefix(m[2], topic+"-") {
 			continue
@@ -168,13 +167,12 @@ func inOrder(t *testing.T, p *proxy.Proxy, topic string) {
 	}
 }
 
-// unwell matches what a broker says when something about its logs went wrong. That an evicted
-// record could not be read in time is not among it, nor is a controller that finds the machine
-// slow.
+// unwell matches a broker's messages about log failures. It does not match timeouts on evicted
+// records, or a controller's warnings about a slow machine.
 var unwell = regexp.MustCompile(`KafkaStorageException|LogDirFailureChannel|[Oo]ffline|Error while|Uncaught|FATAL|Error processing append|UncleanShutdown`)
 
-// online insists that the broker has no log directory offline, and has not complained about
-// anything but reads of the store.
+// online checks that the broker has no offline log directory, and has logged no errors other than
+// failed cold reads.
 func (f *fixture) online() {
 	f.t.Helper()
 	if dirs := f.do("logdirs"); dirs.Int("offline") != 0 {

@@ -8,15 +8,15 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// change is something that is done to an evicted segment through a handle that is older than its
-// eviction. It returns what the segment holds then.
+// change is a modification of an evicted segment through a handle that was opened before the
+// eviction. It returns the segment's expected contents.
 type change struct {
 	topic string
 	make  func(p *plain, file *os.File, data []byte) []byte
 }
 
 var changes = []change{
-	// as a follower does: the later segments go, the rest is written anew
+	// Like a follower, delete the later segments, truncate, and append again.
 	{"cut", func(p *plain, file *os.File, data []byte) []byte {
 		for _, start := range p.starts[1:] {
 			for _, suffix := range []string{".log", ".index"} {
@@ -54,8 +54,8 @@ var changes = []change{
 	}},
 }
 
-// TestChangedWhileEvicted changes evicted segments as a broker might, and insists on the bytes at
-// once and after a restart, and of the store on exactly what is live.
+// TestChangedWhileEvicted modifies evicted segments as a broker might. It checks their contents
+// immediately and after a restart, and checks that the store has exactly the live uploads.
 func TestChangedWhileEvicted(t *testing.T) {
 	t.Parallel()
 	var topics []string
@@ -69,7 +69,7 @@ func TestChangedWhileEvicted(t *testing.T) {
 	for _, topic := range topics {
 		file, err := os.OpenFile(p.view(topic+first+".log"), os.O_RDWR, 0)
 		p.must(err)
-		defer file.Close() // once more where the test got that far
+		defer file.Close() // may already be closed
 		open[topic] = file
 	}
 	p.evict()

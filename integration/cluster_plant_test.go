@@ -16,20 +16,20 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// described has a mount write its manifests at once, as they are what a new replica is made from.
+// described makes a mount upload its manifests promptly, because seeding depends on them.
 const described = "[housekeeping]\nmanifest_upload_interval = \"1 s\"\n"
 
-// TestPlantedReplicas moves partitions to a broker that has got them from the store before. It is
-// in sync without that anybody reads a remote segment, has every record, and keeps all that when it
-// is killed right after. So it is when they go away and come back while what was deleted before
-// waits for its grace.
+// TestPlantedReplicas moves partitions to a broker that was seeded from the store. The broker gets
+// in sync without any cold read and has every record, even if it is killed immediately afterwards.
+// The same applies when the partitions move away and back during the grace period of the earlier
+// deletion.
 func TestPlantedReplicas(t *testing.T) {
 	t.Parallel()
 	settings := strings.ReplaceAll(clusterSettings, shortGrace, longGrace) + described
 	c := newCluster(t, 3, rig.Options{Store: fsStore(t), Settings: settings, Broker: clusterBroker})
 	first, target := c.nodes[0], c.nodes[2]
-	// In its first life the target is killed before its next checkpoint, as within a minute under
-	// Kafka's defaults.
+	// In its first run, the target is killed before its next checkpoint. Kafka's defaults leave a
+	// minute for that.
 	late := maps.Clone(clusterBroker)
 	late["log.flush.offset.checkpoint.interval.ms"], late["replica.high.watermark.checkpoint.interval.ms"] = "3600000", "3600000"
 	target.must(target.Broker.Configure(late))
@@ -77,8 +77,8 @@ func TestPlantedReplicas(t *testing.T) {
 	c.verify(c.nodes[:1], "main")
 }
 
-// plantInVain plants partitions that the broker is not assigned, and restarts it cleanly. It must
-// not find them, or it would keep them as strays.
+// plantInVain seeds partitions that are not assigned to the broker, and restarts it cleanly. The
+// broker must not find them, or it would keep them as strays.
 func (c *cluster) plantInVain(f *fixture, topic string, partitions int) {
 	c.t.Helper()
 	c.plant(f, topic, partitions)
@@ -93,11 +93,11 @@ func (c *cluster) plantInVain(f *fixture, topic string, partitions int) {
 	})
 }
 
-// plantedRow matches what `tierfs plant` says of a partition, up to the number of its segments.
+// plantedRow matches a partition's row in the output of `tierfs plant`, up to the segment count.
 var plantedRow = regexp.MustCompile(`(?m)^\S+-\d+ +(\d+) `)
 
-// plant gives a broker the partitions of a topic, by the plan that moves them to it and the first
-// one. Returned are its remote segments.
+// plant seeds a broker with a topic's partitions, using a plan that assigns them to it and to the
+// first broker. It returns the broker's remote segments.
 func (c *cluster) plant(f *fixture, topic string, partitions int) map[string]int64 {
 	c.t.Helper()
 	var moves []string
@@ -127,9 +127,9 @@ func (c *cluster) plant(f *fixture, topic string, partitions int) map[string]int
 	return planted
 }
 
-// TestPlantedReplicaTruncates: a planted replica has the leader epochs of its records. So when a
-// broker with a shorter log comes to lead, it finds where the two logs part, and cuts its own
-// there, in the middle of a planted segment.
+// TestPlantedReplicaTruncates checks that a seeded replica has the leader epochs of its records.
+// When a broker with a shorter log becomes leader, the replica finds the divergence point and
+// truncates there, in the middle of a seeded segment.
 func TestPlantedReplicaTruncates(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, rig.Options{Store: fsStore(t), Settings: clusterSettings + described, Broker: clusterBroker})

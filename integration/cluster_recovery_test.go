@@ -40,7 +40,7 @@ func TestRecoveryWithBrokers(t *testing.T) {
 	settings := "[retention]\n" + longGrace + "\n" + described
 	c := newCluster(t, 3, rig.Options{Store: store, Settings: settings, Broker: broker})
 	c.nodes[0].must(c.Up(c.ctx))
-	// Seeding comes first, while the cluster is whole.
+	// Seeding comes first, while the cluster is intact.
 	t.Run("plant beside a drill", func(t *testing.T) { c.in(t).seedsBesideDrill(settings) })
 	t.Run("plant an open transaction", func(t *testing.T) { c.in(t).seedsOpenTransaction(network) })
 	t.Run("restore", func(t *testing.T) { c.in(t).restoresFromGroup() })
@@ -264,7 +264,7 @@ func (l *lostBroker) abortsOpenTransaction(said string) {
 		l.t.Errorf("the restored log of %d bytes is not the beginning of the original", len(log))
 	}
 	l.do("served", "topic=open")
-	// The client insists that the log grows beyond its old end.
+	// The client requires the log to grow beyond its old end.
 	l.do("produce", "topic=open", fmt.Sprint("records=", transactionRecords), "batch=65536")
 	args := append([]string{"--bootstrap-server", f.Broker.Bootstrap()}, strings.Fields(command[1])...)
 	_, err := install.Tool(l.ctx, "org.apache.kafka.tools.TransactionsCommand", args...)

@@ -8,10 +8,9 @@ import (
 	"github.com/tierfs/tierfs/integration/kafka"
 )
 
-// restored takes a broker, its tierfs and its disk away at once, while records are produced, and
-// restores the broker from the store into an empty directory. It copies only what had not been
-// uploaded from the other replicas. Killed again as soon as it is in sync, it starts without a byte
-// from the store.
+// restored destroys a broker, its tierfs and its disk under load, and restores the broker from the
+// store into an empty directory. The broker replicates only the records that had not been uploaded.
+// It is killed again as soon as it is in sync, and restarts without reading from the store.
 func (c *cluster) restored(f *fixture, load *kafka.Call) {
 	c.evict()
 	volume, evicted := f.status().Volume, f.remote()
@@ -33,7 +32,7 @@ func (c *cluster) restored(f *fixture, load *kafka.Call) {
 
 	f.must(f.Up(c.ctx))
 	c.inSync()
-	unchanged(c.t, evicted, restrict(f.remote(), evicted)) // the broker has written none of them anew
+	unchanged(c.t, evicted, restrict(f.remote(), evicted)) // the broker has not rewritten any of them
 	f.must(f.Broker.Kill())
 	before := f.fetched()
 	f.must(f.Broker.Start(c.ctx))

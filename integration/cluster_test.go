@@ -17,36 +17,36 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// cluster is a rig.Cluster whose errors fail the test and which is gone when the test ends.
+// cluster wraps a rig.Cluster. Errors fail the test, and the cluster is closed when the test ends.
 type cluster struct {
 	*rig.Cluster
 	t     *testing.T
 	ctx   context.Context
 	store rig.Store
 	nodes []*fixture
-	// the objects of volumes whose disks are gone, by the part of their keys that names the volume
+	// lost contains the objects of volumes whose disks were lost, by the volume's part of the key.
 	lost map[string]map[string]int64
 }
 
-// What decides how long objects that nobody needs stay.
+// These settings determine how long unreferenced objects remain.
 const (
 	longGrace  = `delete_grace = "1 h"`
 	shortGrace = `delete_grace = "1 s"`
 )
 
-// clusterSettings make everything that may go go at once, and the cache too small to keep what was
-// read.
+// clusterSettings evict segments as early as possible, and make the cache too small to keep what
+// was read.
 const clusterSettings = "[retention]\ndefault_local_retention_size = \"0\"\n" + shortGrace + "\n" +
 	"[cache]\nsize = \"16 MiB\"\nchunk_size = \"1 MiB\"\n"
 
-// clusterBroker are server properties under which nothing moves but what the test moves.
+// clusterBroker are server properties that prevent any movement that the test does not request.
 var clusterBroker = map[string]string{
 	"auto.leader.rebalance.enable": "false",
 	"replica.lag.time.max.ms":      "5000",
 }
 
-// newCluster sets up so many brokers. Of the options only the store, the settings and the server
-// properties are looked at.
+// newCluster sets up the given number of brokers. It uses only the store, the settings and the
+// server properties of o.
 func newCluster(t *testing.T, brokers int, o rig.Options) *cluster {
 	t.Helper()
 	limit := 4 * wait.Timeout() // what a busy machine may take; alone it is a minute and a half
@@ -87,7 +87,7 @@ func (c *cluster) in(t *testing.T) *cluster {
 	return &sub
 }
 
-// do is a request about the cluster; any node may be down.
+// do sends a request to the cluster. Any node may be down.
 func (c *cluster) do(verb string, args ...string) kafka.Reply {
 	c.t.Helper()
 	return c.nodes[0].do(verb, args...)
@@ -96,7 +96,7 @@ func (c *cluster) do(verb string, args ...string) kafka.Reply {
 // id is a node's broker id.
 func (c *cluster) id(f *fixture) int { return slices.Index(c.nodes, f) + 1 }
 
-// brokers lists the broker ids of all nodes but one; nil: of all.
+// brokers returns the ids of all brokers except without, which may be nil.
 func (c *cluster) brokers(without *fixture) string {
 	var ids []string
 	for _, f := range c.nodes {
@@ -107,7 +107,7 @@ func (c *cluster) brokers(without *fixture) string {
 	return "brokers=" + strings.Join(ids, ",")
 }
 
-// inSync waits until no partition has a replica that lags or is on its way.
+// inSync waits until no replica lags or is being reassigned.
 func (c *cluster) inSync() {
 	c.t.Helper()
 	c.nodes[0].eventually("all replicas are in sync", func() (bool, error) {
@@ -116,8 +116,7 @@ func (c *cluster) inSync() {
 	})
 }
 
-// each does something on all nodes in parallel. What it calls returns its error instead of failing
-// the test.
+// each calls f for all nodes in parallel. f must return errors instead of failing the test.
 func (c *cluster) each(f func(*rig.Rig) error) {
 	c.t.Helper()
 	if err := c.Each(f); err != nil {
@@ -125,8 +124,8 @@ func (c *cluster) each(f func(*rig.Rig) error) {
 	}
 }
 
-// evict waits for the checkpoints of all brokers that have partitions, the others write none, then
-// uploads and evicts what may go.
+// evict waits for the checkpoints of the brokers that have partitions (the others write none), and
+// then uploads and evicts all eligible segments.
 func (c *cluster) evict() {
 	c.t.Helper()
 	c.each(func(r *rig.Rig) error {
@@ -142,8 +141,8 @@ func (c *cluster) evict() {
 	})
 }
 
-// verify reads each topic whole from the own copies of some brokers, most of it from evicted
-// segments, and has `tierfs check` look at their volumes.
+// verify reads each topic completely from the replicas on nodes, mostly from evicted segments, and
+// runs `tierfs check` on their volumes.
 func (c *cluster) verify(nodes []*fixture, topics ...string) {
 	c.t.Helper()
 	c.inSync()
@@ -186,7 +185,7 @@ func (f *fixture) set(from, to string) {
 	f.must(os.WriteFile(f.Daemon.Config(), []byte(strings.ReplaceAll(string(text), from, to)), 0o600))
 }
 
-// named are the uploads that a node's volume names, with those that are to be deleted.
+// named returns the uploads that a node's volume refers to, including those pending deletion.
 func (f *fixture) named() rig.Named {
 	f.t.Helper()
 	n, err := rig.ReadNamed(f.Below())
@@ -201,8 +200,8 @@ func (f *fixture) uploads(part string) map[string]bool {
 	return all
 }
 
-// exact insists that the bucket holds what the volumes name, what volumes without a disk left, and
-// nothing else.
+// exact checks that the bucket contains only the uploads that the volumes refer to, and those left
+// by volumes whose disks were lost.
 func (c *cluster) exact() {
 	c.t.Helper()
 	owned := map[string]bool{}

@@ -20,8 +20,8 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// readerOf makes the test binary a process that reads files in one way and compares them with what
-// they should be: its arguments are the way, a seed, and then pairs of a file and a copy of it.
+// readerOf makes the test binary read files with one method and verify them. Its arguments are the
+// method, a seed, and pairs of a file and its reference copy.
 const readerOf = "TIERFS_TEST_READER"
 
 // ways of reading a whole file. Each returns what it read.
@@ -93,7 +93,7 @@ func readForward(f *os.File, _ int, r *rand.Rand) (all []byte, err error) {
 	}
 }
 
-// fill reads all of p, in one call: the file has it.
+// fill reads len(p) bytes in one call. The file must be long enough.
 func fill(f *os.File, p []byte, off int) error {
 	n, err := unix.Pread(int(f.Fd()), p, int64(off))
 	if err == nil && n != len(p) {
@@ -137,14 +137,14 @@ func readMapped(f *os.File, size int, r *rand.Rand) ([]byte, error) {
 	return all, unix.Munmap(m)
 }
 
-// aligned is memory that begins with a page.
+// aligned returns page-aligned memory.
 func aligned(size int) []byte {
 	b := make([]byte, size+4096)
 	shift := int(-uintptr(unsafe.Pointer(&b[0])) & 4095)
 	return b[shift : shift+size]
 }
 
-// readDirect reads past the page cache, where offsets and lengths are those of blocks.
+// readDirect reads with direct I/O, which needs block-aligned offsets and lengths.
 func readDirect(f *os.File, size int, r *rand.Rand) ([]byte, error) {
 	buf := aligned(1 << 20)
 	all := make([]byte, 0, size)
@@ -230,7 +230,7 @@ func copyRange(f *os.File, size int, r *rand.Rand) ([]byte, error) {
 	return os.ReadFile(to.Name())
 }
 
-// unhurried lets reads wait for a busy machine, also when many others wait.
+// unhurried sets timeouts that are long enough for a busy machine with many waiting reads.
 const unhurried = "[fetch]\ntimeout = \"5 m\"\nbusy_timeout = \"5 m\"\n"
 
 // largePlain is an evicted partition of large segments, and for each of them its path and that of a
@@ -255,7 +255,7 @@ func (p *plain) copies(topic string) (files []string) {
 	return files
 }
 
-// forget takes files out of the page cache.
+// forget drops files from the page cache.
 func (p *plain) forget(files []string) {
 	p.t.Helper()
 	for i := 0; i < len(files); i += 2 {
@@ -263,8 +263,8 @@ func (p *plain) forget(files []string) {
 	}
 }
 
-// TestColdReaders has many processes read evicted segments at once, in all ways, across the borders
-// of chunks and segments: each sees every byte, and none is fetched twice.
+// TestColdReaders has many processes read evicted segments concurrently, with every method and
+// across chunk and segment boundaries. Each reads the correct bytes, and no byte is fetched twice.
 func TestColdReaders(t *testing.T) {
 	t.Parallel()
 	p, files := largePlain(t, "[cache]\nchunk_size = \"1 MiB\"\n")
@@ -282,8 +282,8 @@ func TestColdReaders(t *testing.T) {
 	p.stop()
 }
 
-// TestKilledFills kills the daemon while chunks are fetched and written, with a cache in which only
-// some of what is read has room: no reader meets an error or a wrong byte.
+// TestKilledFills kills the daemon while it fetches and writes chunks, with a cache that is smaller
+// than the data. No reader gets an error or a wrong byte.
 func TestKilledFills(t *testing.T) {
 	t.Parallel()
 	p, files := largePlain(t, "[cache]\nchunk_size = \"1 MiB\"\nsize = \"8 MiB\"\n")
@@ -307,7 +307,7 @@ func TestKilledFills(t *testing.T) {
 	for range kills {
 		began := p.metric("tierfs_fetched_bytes_total", "topic", "large")
 		p.eventually("a fetch", func() bool { return p.metric("tierfs_fetched_bytes_total", "topic", "large") > began })
-		time.Sleep(rand.N(20 * time.Millisecond)) // at any moment of it
+		time.Sleep(rand.N(20 * time.Millisecond)) // a random moment
 		p.die()
 	}
 	close(stop)
@@ -317,7 +317,7 @@ func TestKilledFills(t *testing.T) {
 	p.stop()
 }
 
-// readers has so many processes for each way read the files, all at once.
+// readers reads the files concurrently, with the given number of processes per method.
 func (p *plain) readers(each int, files []string) {
 	p.t.Helper()
 	var all sync.WaitGroup

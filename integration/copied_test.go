@@ -18,11 +18,12 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// soon is a grace that a test can wait for.
+// soon sets a grace period that is short enough for a test.
 const soon = "[retention]\ndelete_grace = \"1 s\"\n"
 
-// TestCopiedSource mounts a copy of a source beside the original. It is read like the original, but
-// what it names belongs to the original: it uploads and deletes nothing, and says so.
+// TestCopiedSource mounts a copy of a backing directory while the original is mounted. The copy is
+// readable, but the original owns the objects. The copy therefore uploads and deletes nothing, and
+// reports why.
 func TestCopiedSource(t *testing.T) {
 	t.Parallel()
 	p := newPlain(t, fsStore(t), soon, "a", "b")
@@ -48,12 +49,12 @@ func TestCopiedSource(t *testing.T) {
 	p.uploaded(uploads + 1)
 	c.putsNothing(1)
 	c.deletesNothing(p)
-	maps.DeleteFunc(c.logs, func(name string, _ []byte) bool { // the original's to delete
+	maps.DeleteFunc(c.logs, func(name string, _ []byte) bool { // only the original may delete it
 		_, ok := p.logs[name]
 		return !ok
 	})
 
-	// The copy after another start, and while the original's mount is dead.
+	// Check the copy again after a restart, while the original's mount is dead.
 	p.must(p.daemon.Kill())
 	c.stop()
 	c.mount()
@@ -71,9 +72,9 @@ func TestCopiedSource(t *testing.T) {
 	c.putsNothing(1)
 }
 
-// TestRolledBackSource puts an older state of a source back in its place, on the same inodes, as a
-// restored snapshot of the disk does. It is no owner: what it does not know of was uploaded after
-// it.
+// TestRolledBackSource rolls a backing directory back to an older state on the same inodes, as
+// restoring a disk snapshot does. The mount must not become the owner, because it does not know the
+// later uploads.
 func TestRolledBackSource(t *testing.T) {
 	t.Parallel()
 	p := newPlain(t, fsStore(t), soon, "a", "b")
@@ -84,7 +85,7 @@ func TestRolledBackSource(t *testing.T) {
 	p.must(copyTree(p.source, older))
 	guards, err := filepath.Glob(filepath.Join(older, "*RUN-tierfs-mount-FIRST*"))
 	p.must(err)
-	for _, guard := range guards { // it has links, which cp would make of new inodes
+	for _, guard := range guards { // it has hard links, which cp would turn into new inodes
 		p.must(os.RemoveAll(guard))
 	}
 	p.mount()
@@ -100,7 +101,8 @@ func TestRolledBackSource(t *testing.T) {
 	if now := p.inode(".tierfs/volume"); now != same {
 		t.Fatalf("the identity was inode %d and is %d: this is a copy", same, now)
 	}
-	other := newPlain(t, p.store, soon, "a", "b") // another volume in the bucket: it deletes when its grace is over
+	// another volume in the bucket, which deletes after its grace period
+	other := newPlain(t, p.store, soon, "a", "b")
 	other.mount()
 	other.evict()
 	for range 2 {
@@ -117,9 +119,9 @@ func TestRolledBackSource(t *testing.T) {
 	}
 }
 
-// TestSnapshotOfMount sets the source's knowledge of claims back to what it was during the last
-// mount, as a snapshot of that time does. That is an older state, too, also if the mount was paused
-// at its end.
+// TestSnapshotOfMount resets the backing directory's ownership state to what it was during the last
+// mount, as a snapshot from that time does. This also counts as a rollback, even if the mount was
+// paused when it ended.
 func TestSnapshotOfMount(t *testing.T) {
 	t.Parallel()
 	p := newPlain(t, fsStore(t), soon, "a")
@@ -144,7 +146,7 @@ func copyTree(from, to string) error {
 	return nil
 }
 
-// copied is a copy of a source that nobody serves, with a daemon of its own over the same store.
+// copied returns a copy of an unmounted backing directory, with its own daemon and the same store.
 func (p *plain) copied() *plain {
 	p.t.Helper()
 	root, err := filepath.EvalSymlinks(p.t.TempDir())
@@ -162,7 +164,8 @@ func (p *plain) copied() *plain {
 	return &c
 }
 
-// rollBack replaces everything below by an older state; files that are there in both keep their inodes.
+// rollBack replaces the contents of the backing directory with an older state. Files that exist in
+// both keep their inodes.
 func (p *plain) rollBack(older string) {
 	p.t.Helper()
 	entries, err := os.ReadDir(p.source)
@@ -226,11 +229,12 @@ func (p *plain) owns() {
 	}
 }
 
-// ownsNot insists that the last start says so, in the log, the status and the metrics.
+// ownsNot checks that the log, the status and the metrics report that the current mount is not the
+// owner.
 func (p *plain) ownsNot(why string) {
 	p.t.Helper()
 	log := p.daemon.Log()
-	started := max(0, strings.LastIndex(log.Text(), "msg=unmounted")) // it may be said before "mounted" is
+	started := max(0, strings.LastIndex(log.Text(), "msg=unmounted")) // the message may precede "mounted"
 	p.must(log.Await(p.ctx, p.daemon.Process(), started, "not the volume's owner"))
 	if text := log.Text()[started:]; !strings.Contains(text, why) {
 		p.t.Errorf("the log has no %q:\n%s", why, text)
@@ -251,7 +255,7 @@ func (p *plain) allWhole() {
 	}
 }
 
-// roll begins a new segment, by which the last one is sealed.
+// roll starts a new segment, which seals the previous one.
 func (p *plain) roll(dir string) {
 	p.t.Helper()
 	next := uint64(0)
@@ -277,8 +281,8 @@ func (p *plain) live() map[string]string {
 	return n.Live
 }
 
-// uploaded waits until so many segments are uploaded, and insists that the store has exactly those
-// of the volume.
+// uploaded waits until n segments are uploaded, and checks that the store has exactly the volume's
+// uploads.
 func (p *plain) uploaded(n int) {
 	p.t.Helper()
 	p.eventually("the sealed segment is uploaded", func() bool { return len(p.live()) == n })
@@ -295,7 +299,8 @@ func (p *plain) uploaded(n int) {
 	}
 }
 
-// putsNothing insists that so many sealed segments are local, and stay so when they are to be evicted.
+// putsNothing checks that the given number of sealed segments are local, and stay local after an
+// eviction request.
 func (p *plain) putsNothing(segments int64) {
 	p.t.Helper()
 	r, err := p.daemon.Run(p.ctx, "evict", "--all", p.source)
@@ -310,8 +315,8 @@ func (p *plain) putsNothing(segments int64) {
 	}
 }
 
-// deletesNothing removes a segment that is in the store and lets the grace pass, which is over when
-// an owner has deleted what was removed after it.
+// deletesNothing removes an uploaded segment and waits out the grace period. The period is known to
+// be over when owner has deleted a segment that was removed later.
 func (p *plain) deletesNothing(owner *plain) {
 	p.t.Helper()
 	waiting := p.metric("tierfs_tombstones")
@@ -363,7 +368,7 @@ func (p *plain) has(upload string) bool {
 	return all[upload]
 }
 
-// objects are all of the volume's, but for the owner object.
+// objects returns all objects of the volume except the owner object.
 func (p *plain) objects() map[string]bool {
 	p.t.Helper()
 	volume := strings.Split(string(p.read(".tierfs/volume")), `"`)[3]

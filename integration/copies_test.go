@@ -28,8 +28,9 @@ func uploadedReplicas(t *testing.T, topics ...string) (all []*plain) {
 	return all
 }
 
-// TestFlippedBitInSharedObject: a repair on one of three replicas marks the damaged upload. No
-// replica evicts against it, and all read the segment from a new copy after its eviction.
+// TestFlippedBitInSharedObject checks that a repair on one of three replicas marks the damaged
+// upload. No replica evicts against it, and all read the segment from a new copy after its
+// eviction.
 func TestFlippedBitInSharedObject(t *testing.T) {
 	t.Run("beside evicted segments", func(t *testing.T) { repairsFlippedBit(t, uploadedReplicas(t, "orders", "cold"), 0) })
 	// The repair then leaves the disk to the broker, so the finding remains until the next mount.

@@ -8,8 +8,8 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// durableTopic is a topic whose acknowledged records are on disk: the broker flushes every batch
-// before it answers.
+// durableTopic is a topic whose acknowledged records are on disk, because the broker flushes every
+// batch before it responds.
 var durableTopic = []string{"topic=durable", "partitions=3", "min=1000", "max=5000", "config.flush.messages=1", "config.segment.bytes=1048576"}
 
 // load starts a producer, waits until segments have been evicted behind it, and leaves it running.
@@ -66,14 +66,13 @@ func restrict[V, W any](m map[string]V, by map[string]W) map[string]V {
 	return kept
 }
 
-// inFlight is more than the records that a producer has sent and not got an answer for: 5 batches
-// of 16 KiB.
+// inFlight is an upper bound on a producer's unacknowledged records, which fill 5 batches of 16
+// KiB.
 const inFlight = 5 * 16384 / 1000
 
-// TestKilled guards every acknowledged record, and what is evicted, when first the broker and then
-// tierfs is ended by SIGKILL under load. A broker halts when its tierfs is gone, as it does on a
-// failed disk, and may answer what is in flight with an error that a producer does not retry; both
-// are started again.
+// TestKilled checks that acknowledged records and evicted segments survive a SIGKILL under load,
+// first of the broker and then of tierfs. Without tierfs, the broker halts as it does on a failed
+// disk, and may fail in-flight requests with a non-retriable error. Both are then restarted.
 func TestKilled(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, fsStore(t), rig.Options{Binary: checked})
@@ -136,14 +135,14 @@ func TestDeletedTopic(t *testing.T) {
 			f.must(f.Forget())
 			f.do("consume", "topic=kept")
 
-			f.do("create", "topic=gone", "partitions=1") // the same name again: its data are its own
+			f.do("create", "topic=gone", "partitions=1") // a new topic with the same name has separate data
 			f.do("produce", "topic=gone", "records=2000")
 			f.do("consume", "topic=gone")
 		})
 	}
 }
 
-// objects are the sizes of a topic's objects, side files included.
+// objects returns the sizes of a topic's objects, including sidecar objects.
 func (f *fixture) objects(part string) map[string]int64 {
 	f.t.Helper()
 	all, err := f.store.Objects(part, "")

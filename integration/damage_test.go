@@ -14,21 +14,22 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// damage is something that can have happened to one partition while nothing was mounted.
+// damage describes a corruption of one partition that occurs while the volume is unmounted.
 type damage struct {
-	topic string // what happened, by a name that is a topic's; one that begins with "held" is not evicted before
-	// fresh is done before the first mount, plant when all is tiered. dir is the partition's directory.
+	topic string // topic names the damage. A topic that begins with "held" is not evicted beforehand.
+	// fresh runs before the first mount, and plant after everything is tiered. dir is the
+	// partition's directory.
 	fresh, plant func(p *plain, dir string)
 
 	lost     bool     // reads of the first segment fail, with EIO
-	differs  bool     // its name leads to something else than its bytes, as it does below
+	differs  bool     // the segment's name resolves to other contents, as in the backing directory
 	says     []string // words of one line of the daemon's log
-	finds    []string // words of one line of `tierfs check`; none: it finds nothing
+	finds    []string // words of one line of `tierfs check`; empty if it finds nothing
 	deep     bool     // only `tierfs check --deep` finds it
 	repaired bool     // a mount repairs it, so that a later check need not find it
 }
 
-// The names below of the first segment of a partition.
+// These are the backing file names of a partition's first segment.
 const (
 	first  = "/00000000000000000000"
 	log    = first + ".log"
@@ -36,7 +37,7 @@ const (
 	remote = first + ".remote"
 )
 
-// record changes the record of the first segment.
+// record modifies the marker of the first segment.
 func record(change func(p *plain, rec *marker.Record)) func(*plain, string) {
 	return func(p *plain, dir string) {
 		rec, err := marker.Parse(p.read(dir + remote))
@@ -47,12 +48,12 @@ func record(change func(p *plain, rec *marker.Record)) func(*plain, string) {
 	}
 }
 
-// bytesOf changes the bytes of the record of the first segment.
+// bytesOf modifies the encoded marker of the first segment.
 func bytesOf(change func(b []byte) []byte) func(*plain, string) {
 	return func(p *plain, dir string) { p.overwrite(dir+remote, change(p.read(dir+remote))) }
 }
 
-// made puts something in the place of a file of the first segment.
+// made replaces a file of the first segment with the file that how creates.
 func made(name string, how func(path string) error) func(*plain, string) {
 	return func(p *plain, dir string) {
 		p.must(os.RemoveAll(p.path(dir + name)))
@@ -75,7 +76,8 @@ func linkTo(target string) func(string) error {
 	return func(path string) error { return os.Symlink(target, path) }
 }
 
-// object changes an object of the first segment of the partition; nil from change removes it.
+// object modifies an object of the partition's first segment. If change returns nil, the object is
+// removed.
 func object(suffix string, change func(b []byte) []byte) func(*plain, string) {
 	return func(p *plain, dir string) {
 		path := p.object(dir, suffix)
@@ -139,7 +141,7 @@ func outside(b []byte) []byte {
 	return b
 }
 
-// damagedRecords are what can be wrong with a marker.
+// damagedRecords returns the kinds of marker damage.
 func damagedRecords() []damage {
 	quarantined := []string{"quarantined", remote[1:21]}
 	invalid := []string{remote, "is not a valid marker"}
@@ -170,7 +172,7 @@ func damagedRecords() []damage {
 	}
 }
 
-// damagedObjects are what can be wrong in the store.
+// damagedObjects returns the kinds of damage in the store.
 func damagedObjects() []damage {
 	return []damage{
 		{topic: "object-gone", lost: true, plant: object(".log", gone), finds: []string{remote, "is not in the store"}},
@@ -183,7 +185,7 @@ func damagedObjects() []damage {
 	}
 }
 
-// damagedFiles are what can be wrong with a broker's own files.
+// damagedFiles returns the kinds of damage to a broker's own files.
 func damagedFiles() []damage {
 	asItIs := func(dir string) []string { return []string{"uploading it as it is", dir, first[1:]} }
 	noise := func(b []byte) []byte { return bytes.Repeat([]byte("no batch "), len(b)/9+1)[:len(b)] }

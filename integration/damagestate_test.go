@@ -10,14 +10,15 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// ownDamage is something that was planted in tierfs' own directory.
+// ownDamage is damage that was injected into tierfs' state directory.
 type ownDamage struct {
 	path  string
 	check bool // a check finds it
-	says  bool // the daemon says so
+	says  bool // the daemon logs it
 }
 
-// damageState plants damage in tierfs' own directory, and in the cache, whose files may all be wrong.
+// damageState injects damage into tierfs' state directory and into the cache, where any file may be
+// corrupt.
 func (p *plain) damageState() []ownDamage {
 	p.t.Helper()
 	rec, err := marker.Parse(p.read("registry-0" + remote))
@@ -52,7 +53,7 @@ func (p *plain) damageState() []ownDamage {
 	return own
 }
 
-// namesState looks whether what was planted in tierfs' own directory is named, and was left alone.
+// namesState checks that the damage in tierfs' state directory is reported and left untouched.
 func (p *plain) namesState(t *testing.T, own []ownDamage, found, online []string) {
 	text := strings.Split(p.daemon.Log().Text(), "\n")
 	for _, o := range own {

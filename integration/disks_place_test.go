@@ -16,19 +16,19 @@ import (
 
 const (
 	placeSize = 1 << 30
-	// littleRoom is what a disk that is nearly full, or a quota, has left for the broker: more than
-	// it writes until the end.
+	// littleRoom is the free space on a nearly full disk or quota. It is more than the broker
+	// writes during the test.
 	littleRoom = 24 << 20
 )
 
-// place is a disk for a broker's data, and nothing else of the broker.
+// place is a disk that contains only a broker's data directory.
 type place struct {
 	root  string // of the rig
 	disk  string // mount point
-	data  string // the data directory on the disk, below any mount
+	data  string // the backing directory on the disk
 	kind  disktest.Kind
 	quota bool
-	fills int // of leaveOnly
+	fills int // number of leaveOnly calls
 }
 
 func newPlace(t *testing.T, c combination) *place {
@@ -88,10 +88,10 @@ func (p *place) limit(t *testing.T, bytes int64) {
 	disktest.Run(t, "xfs_quota", "-x", "-c", fmt.Sprintf("limit -p bhard=%d 1", bytes), p.disk)
 }
 
-// take leaves the broker as much room as it is to have.
+// take reduces the broker's free space to the given level.
 func (p *place) take(t *testing.T, room string) {
 	t.Helper()
-	if err := syncDisk(p.disk); err != nil { // the kernel may not have given all of it blocks yet
+	if err := syncDisk(p.disk); err != nil { // the kernel may not have allocated all blocks yet
 		t.Fatal(err)
 	}
 	fill := filepath.Join(p.disk, "fill")
@@ -104,7 +104,7 @@ func (p *place) take(t *testing.T, room string) {
 		if err := leave(fill, 0); err != nil {
 			t.Fatal(err)
 		}
-		// XFS may have no room for another file already
+		// XFS may already be too full for another file.
 		if err := tiertest.Eat(fill + "-rest"); err != nil && !errors.Is(err, unix.ENOSPC) {
 			t.Fatal(err)
 		}
@@ -117,7 +117,7 @@ func (p *place) take(t *testing.T, room string) {
 	}
 }
 
-// leaveOnly takes what is free but so many bytes, 0 for not a block. It takes more each time, until
+// leaveOnly fills the disk until only free bytes remain. The filler files accumulate until
 // giveBack.
 func (p *place) leaveOnly(t *testing.T, free int64) {
 	t.Helper()
@@ -140,7 +140,7 @@ func (p *place) leaveOnly(t *testing.T, free int64) {
 	}
 }
 
-// leave makes a file that takes all of its disk but so many bytes.
+// leave creates a file that fills its disk except for the given number of bytes.
 func leave(path string, bytes int64) error {
 	f, err := os.Create(path)
 	if err != nil {
@@ -152,7 +152,8 @@ func leave(path string, bytes int64) error {
 		return err
 	}
 	size := int64(st.Bavail)*st.Bsize - bytes
-	for err = unix.ENOSPC; err == unix.ENOSPC && size > 0; size -= 4 << 20 { // btrfs has less than it says
+	// btrfs overstates its free space
+	for err = unix.ENOSPC; err == unix.ENOSPC && size > 0; size -= 4 << 20 {
 		err = unix.Fallocate(int(f.Fd()), 0, 0, size)
 	}
 	return err

@@ -14,23 +14,22 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// How much room a broker's disk has while something ends.
+// These are the levels of free space on the broker's disk during a failure.
 const (
 	enough     = "room"
 	nearlyFull = "nearly full"
 	full       = "full"
-	underQuota = "quota" // nearly full by a quota, on a disk with room
+	underQuota = "quota" // the quota is nearly used up, but the disk has free space
 )
 
-// What ends while records are produced.
+// These are the failures that occur while records are produced.
 const (
 	brokerRestarts = "broker restarts"
 	brokerKilled   = "broker killed"
 	tierfsKilled   = "tierfs killed"
 )
 
-// combination is one broker's life: on which disk, with how much room, how tierfs does the writes,
-// and what ends.
+// combination is one test case: a file system, a level of free space, a write mode and a failure.
 type combination struct {
 	kind   disktest.Kind
 	room   string
@@ -42,7 +41,7 @@ func (c combination) String() string {
 	return strings.Join([]string{string(c.kind), c.room, c.writes, c.ends}, " ")
 }
 
-// combinations are all of them, or a few that have each value once.
+// combinations returns all combinations, or a subset that covers each value once.
 func combinations(all bool) []combination {
 	if !all {
 		return []combination{
@@ -56,7 +55,7 @@ func combinations(all bool) []combination {
 	for _, kind := range disktest.Kinds() {
 		for _, room := range []string{enough, nearlyFull, full, underQuota} {
 			if kind == disktest.Ext4 && room == underQuota {
-				continue // its quotas are of users, and brokers are one user
+				continue // its quotas are per user, and all brokers run as one user
 			}
 			for _, writes := range []string{"through", "writeback"} {
 				for _, ends := range []string{brokerRestarts, brokerKilled, tierfsKilled} {
@@ -68,10 +67,9 @@ func combinations(all bool) []combination {
 	return list
 }
 
-// TestDisks: whatever disk a broker has, however little room is on it, however tierfs does the
-// writes and whatever is killed, every record that was acknowledged and synced is there afterwards,
-// so is every topic, and the broker gives up no log directory that it would have kept without
-// tierfs.
+// TestDisks kills processes on every combination of file system, free space and write mode. Every
+// topic and every acknowledged, synced record must survive, and the broker must not take a log
+// directory offline that it would have kept without tierfs.
 func TestDisks(t *testing.T) {
 	t.Parallel()
 	natively := &natives{}
@@ -98,7 +96,7 @@ func TestDisks(t *testing.T) {
 	}
 }
 
-// life is one broker's life, with tierfs or without.
+// life is one run of a broker, with or without tierfs.
 type life struct {
 	*rig.Rig
 	combination
@@ -106,7 +104,7 @@ type life struct {
 	ctx    context.Context
 	place  *place
 	topics []string
-	load   *kafka.Call // nil: there is none
+	load   *kafka.Call // nil without load
 }
 
 func (l *life) must(err error) {
@@ -116,7 +114,7 @@ func (l *life) must(err error) {
 	}
 }
 
-// create makes a topic whose acknowledged records are synced, and puts so many into it.
+// create creates a topic whose acknowledged records are synced, and produces records to it.
 func (l *life) create(topic string, records int) {
 	l.t.Helper()
 	_, err := l.Do(l.ctx, "create", "topic="+topic, "partitions=2", "min=1000", "max=3000", "config.flush.messages=1", "config.segment.bytes=1048576")
@@ -129,7 +127,7 @@ func (l *life) create(topic string, records int) {
 	}
 }
 
-// begin brings the broker up, with topics that have sealed segments, and takes the disk's room.
+// begin starts the broker, creates topics with sealed segments, and fills the disk.
 func (l *life) begin() {
 	l.t.Helper()
 	l.must(l.Up(l.ctx))
@@ -141,7 +139,7 @@ func (l *life) begin() {
 	}
 }
 
-// endSomething ends what the combination says, under load where the disk has room for that, and
+// endSomething injects the combination's failure, under load if the disk has enough free space. It
 // reports whether the broker still serves its log directory.
 func (l *life) endSomething() bool {
 	l.t.Helper()
@@ -160,7 +158,7 @@ func (l *life) endSomething() bool {
 	return l.serves()
 }
 
-// end ends a process and brings it back. A broker that does not come back is seen by serves.
+// end stops a process and restarts it. serves detects a broker that fails to restart.
 func (l *life) end() {
 	l.t.Helper()
 	switch l.ends {
@@ -181,8 +179,8 @@ func (l *life) end() {
 	}
 }
 
-// serves reports whether the broker runs and writes its checkpoints: it gives a log directory up
-// over the first that fails.
+// serves reports whether the broker runs and writes its checkpoints. A broker takes a log directory
+// offline at the first failed checkpoint.
 func (l *life) serves() bool {
 	l.t.Helper()
 	ctx, cancel := context.WithTimeout(l.ctx, wait.Timeout())
@@ -202,8 +200,8 @@ func (l *life) serves() bool {
 	return err == nil && dirs.Int("offline") == 0
 }
 
-// afterwards gives the disk its room back, as an operator does, starts a broker that gave up, and
-// reads everything.
+// afterwards frees the disk space as an operator would, restarts the broker if it failed, and reads
+// everything.
 func (l *life) afterwards(kept bool) {
 	l.t.Helper()
 	l.place.giveBack(l.t)
@@ -228,9 +226,9 @@ func (l *life) afterwards(kept bool) {
 	}
 }
 
-// natives runs brokers without tierfs, two for each combination that is the same for them, and
-// remembers whether both kept their log directories: on a disk that is full to the last block, a
-// few blocks that are left for some files and not for others decide.
+// natives runs two brokers without tierfs for each distinct combination, and records whether both
+// kept their log directories. Two runs are needed because on a completely full disk, the outcome
+// depends on which files get the last few blocks.
 type natives struct{ runs sync.Map }
 
 func (n *natives) keeps(t *testing.T, c combination) bool {

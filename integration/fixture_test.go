@@ -30,12 +30,12 @@ var (
 	binary, checked string
 )
 
-// collects is Go's setting of how much garbage there may be. Only a test of memory leaves it to
-// tierfs: it sets it to nothing.
+// collects is the environment variable that tunes Go's garbage collector. Only memory tests set it
+// to the empty string, which selects tierfs' own default.
 const collects = "GOGC"
 
-// withOrders is the build tag with which a test can make tierfs wait at a step. Without orders it
-// does what it does without the tag.
+// withOrders is the build tag that lets a test pause tierfs at a step. Without such an instruction,
+// the binary behaves like a normal build.
 const withOrders = "crashpoints"
 
 func TestMain(m *testing.M) {
@@ -58,8 +58,8 @@ func TestMain(m *testing.M) {
 }
 
 func buildAndRun(m *testing.M) int {
-	// as in a background job of a shell: what the tests start would ignore it, too, and
-	// TestKilledReaders interrupts it
+	// SIGINT is ignored in a shell's background job. Child processes would inherit that, but
+	// TestKilledReaders needs to interrupt them.
 	if signal.Ignored(unix.SIGINT) {
 		signal.Notify(make(chan os.Signal, 1), unix.SIGINT)
 	}
@@ -76,8 +76,8 @@ func buildAndRun(m *testing.M) int {
 	defer os.RemoveAll(dir)
 	binary = filepath.Join(dir, "tierfs")
 	checked = binary
-	// tierfs itself collects garbage four times as often as other programs. Under the race detector
-	// that takes more processor time than all else.
+	// tierfs collects garbage four times as often as other programs. Under the race detector, that
+	// takes more CPU time than everything else.
 	if err := os.Setenv(collects, "400"); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
@@ -104,8 +104,8 @@ func buildAndRun(m *testing.M) int {
 	return status
 }
 
-// checkedFor is the tierfs with the race detector, if it can reach a store: but for the long form
-// of the tests it knows directories only.
+// checkedFor returns the binary with the race detector if it supports the store. Except in the long
+// form of the tests, it supports only directories.
 func checkedFor(store rig.Store) string {
 	if store.Name == "fs" || soak() {
 		return checked
@@ -116,21 +116,21 @@ func checkedFor(store rig.Store) string {
 // soak says whether the long version of the tests was asked for.
 func soak() bool { return os.Getenv("TIERFS_SOAK") != "" }
 
-// fixture is a rig whose errors fail the test and which is gone when the test ends.
+// fixture wraps a rig. Errors fail the test, and the rig is closed when the test ends.
 type fixture struct {
 	*rig.Rig
 	t     *testing.T
 	ctx   context.Context
 	store rig.Store
 
-	announced []string // texts of what a check may find at the end
+	announced []string // expected findings of the final check
 }
 
 // newFixture sets a rig up with a time limit for all of the test. Nothing is mounted and no broker
 // runs yet.
 func newFixture(t *testing.T, store rig.Store, o rig.Options) *fixture {
 	t.Helper()
-	limit := 3 * wait.Timeout() // far more than any needs on a machine that has nothing else to do
+	limit := 3 * wait.Timeout() // far more than any test needs on an idle machine
 	if soak() {
 		limit = 2 * time.Hour
 	}
@@ -162,7 +162,7 @@ func (f *fixture) close() {
 	f.afterwards()
 }
 
-// afterwards looks at what tierfs and the broker have said in their lives, and at what they leave.
+// afterwards checks the logs of tierfs and the broker, and the state that they leave behind.
 func (f *fixture) afterwards() {
 	consistent(f.t, f.Daemon, f.Source, f.announced)
 	if races := strings.Count(f.Daemon.Log().Text(), "WARNING: DATA RACE"); races > 0 {
@@ -177,10 +177,10 @@ func (f *fixture) afterwards() {
 // belongs to it.
 var logEntry = regexp.MustCompile(`^[\d:.]+ ([A-Z]+) `)
 
-// alarming are the first and the last lines of a broker's log that are more than information.
+// alarming returns the first and last lines of a broker's log that are more severe than INFO.
 func alarming(log *child.Output) string {
 	var lines []string
-	keep := true // what the JVM itself says comes before any entry
+	keep := true // the JVM's own output precedes the first entry
 	for line := range strings.Lines(log.Text()) {
 		if entry := logEntry.FindStringSubmatch(line); entry != nil {
 			keep = entry[1] != "INFO"
@@ -223,7 +223,7 @@ func (f *fixture) tierfs(args ...string) string {
 	return out
 }
 
-// evict waits for the broker's checkpoints, then uploads and evicts all that the invariants allow.
+// evict waits for the broker's checkpoints, and then uploads and evicts all eligible segments.
 func (f *fixture) evict() {
 	f.t.Helper()
 	f.must(f.Checkpointed(f.ctx))
@@ -250,21 +250,21 @@ func (f *fixture) gets() float64 {
 	return f.metric("tierfs_store_requests_total", "op", "get")
 }
 
-// fetched is how many bytes of segments were read from the store. GETs are also made for other
-// things, whenever their time comes.
+// fetched returns the number of segment bytes read from the store. The GET count is unsuitable,
+// because periodic tasks also make GET requests.
 func (f *fixture) fetched() float64 {
 	f.t.Helper()
 	return f.metric("tierfs_fetched_bytes_total")
 }
 
-// coldReads is the number of chunks of evicted segments that were asked for. The cache answers
-// those of a shared object also for a partition that went away and came back.
+// coldReads returns the number of requested chunks of evicted segments. The cache serves the chunks
+// of a shared object even after its partition has moved away and back.
 func (f *fixture) coldReads() float64 {
 	f.t.Helper()
 	return f.metric("tierfs_cache_hits_total") + f.metric("tierfs_cache_misses_total")
 }
 
-// used is what the source takes on its disk.
+// used returns the disk usage of the backing directory.
 func (f *fixture) used() int64 {
 	f.t.Helper()
 	used, err := f.Used()

@@ -10,8 +10,8 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// TestFullDisk guards that a mount starts on a disk that is full to the last block, root's
-// included, and frees it.
+// TestFullDisk checks that a mount starts on a completely full disk, including root's reserved
+// blocks, and frees space.
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	p := newPlainIn(t, tiertest.SmallDisk(t, 5), rig.FS(t.TempDir()), "", "orders")

@@ -12,8 +12,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/disktest"
 )
 
-// fullStart is a broker, all that it has on one disk, and how often it is restarted there with how
-// little room.
+// fullStart describes a broker with all its files on one disk, and the free space at each of its
+// restarts.
 type fullStart struct {
 	kind   disktest.Kind
 	writes string
@@ -33,13 +33,13 @@ func fullStarts(all bool) (list []fullStart) {
 	return list
 }
 
-// fullStartDisk is the size in bytes of a disk on which the reserve for late writes is as large as
-// on any larger one.
+// fullStartDisk is the size in bytes of a disk that is large enough for the maximum write-back
+// reserve.
 const fullStartDisk = 5 << 30
 
-// TestStartOnFullDisk guards that a broker which is restarted on a nearly full disk, its cluster's
-// metadata on the same mount, loses no topic and no record: it starts, or it ends before it has
-// changed anything, and the next start with room has all.
+// TestStartOnFullDisk restarts a broker on a nearly full disk, with the cluster metadata on the
+// same mount. No topic or record may be lost: the broker either starts, or exits before it changes
+// anything and has all data at the next startup with free space.
 func TestStartOnFullDisk(t *testing.T) {
 	t.Parallel()
 	for _, c := range fullStarts(soak()) {
@@ -63,8 +63,8 @@ func TestStartOnFullDisk(t *testing.T) {
 	}
 }
 
-// restartWith makes a topic, leaves so many bytes of the disk free, restarts the broker, gives the
-// room back, starts the broker again and reads every topic.
+// restartWith creates a topic, fills the disk except for free bytes, and restarts the broker. It
+// then frees the space, starts the broker again and reads every topic.
 func (l *life) restartWith(free int64) {
 	l.t.Helper()
 	topic := fmt.Sprintf("%s-%d", strings.ReplaceAll(l.ends, " ", "-"), free)
@@ -76,12 +76,12 @@ func (l *life) restartWith(free int64) {
 	} else {
 		l.must(l.Broker.Stop())
 	}
-	l.place.leaveOnly(l.t, free) // the end has freed some, or the filler's own blocks came late
+	l.place.leaveOnly(l.t, free) // the shutdown freed some space, or the filler's blocks were allocated late
 	ctx, cancel := context.WithTimeout(l.ctx, time.Minute)
 	defer cancel()
 	err := l.Broker.Start(ctx)
 	l.t.Logf("it starts: %v", err == nil)
-	if err == nil && soak() { // what it acknowledges now has to be there, too
+	if err == nil && soak() { // records acknowledged now must survive too
 		l.t.Logf("it serves: %v", l.serves())
 		r, err := l.Do(l.ctx, "produce", "topic="+topic, "records=2", "timeout=5000")
 		l.t.Log("records: ", r, err)

@@ -8,8 +8,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
 )
 
-// TestGoogleCloudStorage: segments leave for a bucket there, are read back from it, and are found
-// whole by a check, before and after a restart.
+// TestGoogleCloudStorage checks that segments are evicted to a Google Cloud Storage bucket, read
+// back, and verified by `tierfs check`, before and after a restart.
 func TestGoogleCloudStorage(t *testing.T) {
 	t.Parallel()
 	srv := gcstest.Start(t)

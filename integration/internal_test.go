@@ -12,19 +12,19 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// ordinary is a topic that is tiered: beside it the others show that they are not.
+// ordinary is a tiered topic that serves as the control.
 const ordinary = "ordinary"
 
-// TestNeverTiered lets everything grow sealed segments that the broker reads, rewrites or moves by
-// itself: its own topics, the cluster's metadata, a compacted topic, and directories that are on
-// their way to somewhere else. Nothing of them is uploaded or evicted.
+// TestNeverTiered creates sealed segments wherever the broker reads, rewrites or moves them itself:
+// in internal topics, the cluster metadata, a compacted topic, and transient directories. None of
+// them may be uploaded or evicted.
 func TestNeverTiered(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	f := newFixture(t, fsStore(t), rig.Options{
 		Root: root, Binary: checked, Settings: "[retention]\ndelete_grace = \"1 s\"\n",
 		Broker: map[string]string{
-			// on the mount, as it is where nobody says anything else
+			// The metadata log is on the mount, as it is by default.
 			"metadata.log.dir":              filepath.Join(root, "data"),
 			"metadata.log.segment.ms":       "1000",
 			"metadata.max.idle.interval.ms": "200",
@@ -50,8 +50,8 @@ func TestNeverTiered(t *testing.T) {
 	f.do("consume", "topic=kv")
 }
 
-// never evicts all that may go, and insists that directories whose names match have sealed segments
-// that are neither marked nor in the store. The ordinary topic shows that others are.
+// never evicts all eligible segments, and checks that the matching directories have sealed segments
+// with neither a marker nor an upload. The ordinary topic is the control.
 func (f *fixture) never(pattern string) {
 	f.t.Helper()
 	f.evict()
@@ -118,8 +118,8 @@ func (f *fixture) internalTopics() {
 	f.never("^__")
 }
 
-// compactedTopic waits for the cleaner: what it left behind before may have been uploaded, what it
-// has rewritten is not.
+// compactedTopic waits for the log cleaner. Segments may have been uploaded before the cleaner ran,
+// but the rewritten segments must not be.
 func (f *fixture) compactedTopic() {
 	cleaned := func() (bool, error) {
 		text, err := os.ReadFile(filepath.Join(f.View(), "cleaner-offset-checkpoint"))
@@ -137,7 +137,7 @@ func (f *fixture) compactedTopic() {
 	f.never("^kv-")
 }
 
-// deletedDirectory has a topic deleted before any of its segments could be put.
+// deletedDirectory deletes a topic before any of its segments can be uploaded.
 func (f *fixture) deletedDirectory() {
 	f.tierfs("pause", f.View())
 	f.do("produce", "topic=doomed", "records=1200")

@@ -8,8 +8,8 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// TestLeave takes a broker off tierfs for good while a producer writes: every record comes back,
-// the store is empty afterwards, and Kafka runs on the plain directory.
+// TestLeave takes a broker off tierfs permanently while a producer writes. Every segment is
+// rehydrated, the store is empty afterwards, and Kafka runs on the plain directory.
 func TestLeave(t *testing.T) {
 	t.Parallel()
 	store := fsStore(t)

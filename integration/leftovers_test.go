@@ -12,7 +12,7 @@ import (
 	"github.com/tierfs/tierfs/integration/loopdisk"
 )
 
-// manyInodes is a disk of its own with room for so many files, mounted until the test ends.
+// manyInodes mounts a dedicated disk with enough inodes for files, until the test ends.
 func manyInodes(t *testing.T, files int) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -32,9 +32,10 @@ func manyInodes(t *testing.T, files int) string {
 	return point
 }
 
-// TestLeftovers mounts with a cache in which an earlier life has left very many files. The mount is
-// there, and is read, before any of them has been looked at: the disk stands still, so that none
-// can go. Then what is no chunk goes, and chunks as far as the cache is too small for them.
+// TestLeftovers mounts with a cache in which an earlier run has left very many files. The mount
+// must serve reads before it has processed any of them; the test freezes the disk so that none can
+// be deleted. Afterwards, all files that are not chunks are deleted, and so are the chunks that
+// exceed the cache size.
 func TestLeftovers(t *testing.T) {
 	t.Parallel()
 	count := 20_000
@@ -54,7 +55,7 @@ func TestLeftovers(t *testing.T) {
 	if p.whole(known[0]); misses() != 0 {
 		t.Errorf("%v reads of what is on the disk waited for the store", misses())
 	}
-	if p.whole(others[0]); misses() == 0 { // of another partition: nobody reads it ahead
+	if p.whole(others[0]); misses() == 0 { // in another partition, so it is not prefetched
 		t.Error("no read of what is not there did")
 	}
 	if _, strangers := left(t, chunks); strangers != count/2 {

@@ -15,8 +15,9 @@ import (
 // lifeTopics are named after what the broker does to them once they are evicted.
 var lifeTopics = []string{"shortened", "compacted", "reindexed", "trimmed", "aged"}
 
-// TestBrokersOwnWork guards what the broker does to evicted segments as to any: delete the oldest,
-// compact, delete under a reader, rebuild an index. The store follows.
+// TestBrokersOwnWork checks that the broker can treat evicted segments like any others: delete the
+// oldest, compact them, delete them during a read, and rebuild an index. The store must reflect
+// each change.
 func TestBrokersOwnWork(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, fsStore(t), rig.Options{
@@ -56,8 +57,8 @@ func (f *fixture) evicted(topic string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(f.remote())), func(path string) bool { return !strings.HasPrefix(path, topic+"-") })
 }
 
-// retention lets the broker delete all but the last few segments. Their objects go; what is left is
-// read as before.
+// retention lets the broker delete all but the last few segments. Their objects are deleted, and
+// the rest stays readable.
 func (f *fixture) retention() {
 	before := f.evicted("shortened")
 	f.do("alter", "topic=shortened", "config.retention.bytes=3145728")
@@ -73,9 +74,9 @@ func (f *fixture) retention() {
 	}
 }
 
-// compaction switches a topic to cleanup.policy=compact. Each key is there once, so that the
-// cleaner reads and rewrites every evicted segment and all records stay. What it has rewritten is
-// no longer tiered, and the objects go.
+// compaction switches a topic to cleanup.policy=compact. All keys are unique, so the cleaner
+// rewrites every evicted segment and keeps all records. The rewritten segments are not tiered, and
+// the old objects are deleted.
 func (f *fixture) compaction() {
 	before := f.evicted("compacted")
 	f.do("alter", "topic=compacted", "config.cleanup.policy=compact", "config.min.cleanable.dirty.ratio=0.001")
@@ -92,8 +93,8 @@ func (f *fixture) compaction() {
 	}
 }
 
-// lostIndex takes the indexes of evicted segments away while the broker is stopped: it rebuilds
-// them from the segments' bytes.
+// lostIndex removes the indexes of evicted segments while the broker is stopped. The broker
+// rebuilds them from the segments.
 func (f *fixture) lostIndex() {
 	evicted := f.evicted("reindexed")
 	f.must(f.Broker.Stop())

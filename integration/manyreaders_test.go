@@ -19,9 +19,8 @@ import (
 // manyReaders is how many read at once.
 const manyReaders = 256
 
-// TestManyReaders has many readers wait for a slow store at once. Each gets its bytes, and the
-// daemon takes no more memory than what waits needs: a buffer as large as the READ for each, and
-// what the cache's documentation says.
+// TestManyReaders has many readers wait for a slow store concurrently. Each gets the correct bytes,
+// and the daemon's memory stays within one buffer per READ plus the cache's documented usage.
 func TestManyReaders(t *testing.T) {
 	t.Parallel()
 	store, faults := faultyStore(t)
@@ -75,7 +74,7 @@ func TestManyReaders(t *testing.T) {
 	p.stop()
 }
 
-// readsRight reads a file of known content here and there.
+// readsRight verifies reads at random offsets of a file.
 func readsRight(path string, want []byte, flags, size int, seed uint64) error {
 	f, err := os.OpenFile(path, os.O_RDONLY|flags, 0)
 	if err != nil {

@@ -12,9 +12,9 @@ import (
 )
 
 // TestMoveToASmallDisk has Kafka move a partition to a log directory whose disk is smaller than the
-// partition. Kafka copies it there whole, and gives the directory up when that is full. So the copy
-// is uploaded and evicted while it grows, and is no faster than that; a partition that is there
-// already goes on taking records.
+// partition. Kafka copies the whole partition, and takes the directory offline if it fills up.
+// tierfs therefore uploads and evicts the copy as it grows, and throttles the copying to that rate.
+// An existing partition on that disk keeps accepting records.
 func TestMoveToASmallDisk(t *testing.T) {
 	t.Parallel()
 	root, store := t.TempDir(), rig.FS(t.TempDir())

@@ -10,15 +10,16 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// patience is how long a cold read may wait with the settings impatient.
+// patience is the cold read timeout of the settings in impatient.
 const (
 	patience  = time.Second
 	impatient = "[fetch]\ntimeout = \"1 s\"\nbusy_timeout = \"100 ms\"\n"
 )
 
-// TestNoReadFails guards two of Kafka's own reads of evicted segments of which one error is final:
-// it gives a move to another log directory up for good, and a start cuts the log there. The store
-// is away for much longer than a read may wait, so both have to wait, and go on when it is back.
+// TestNoReadFails covers two of Kafka's own reads of evicted segments for which a single error is
+// fatal: Kafka abandons a move to another log directory, and log recovery truncates the log. The
+// store is unreachable for much longer than the read timeout, so both reads must wait and then
+// continue.
 func TestNoReadFails(t *testing.T) {
 	t.Parallel()
 	store, p := faultyStore(t)
@@ -46,12 +47,12 @@ func TestNoReadFails(t *testing.T) {
 	f.online()
 }
 
-// moves has Kafka move a partition to another log directory. Producers go on meanwhile.
+// moves has Kafka move a partition to another log directory while producers continue.
 func (f *fixture) moves(store *proxy.Proxy, to string) {
 	f.must(store.Set(f.ctx, proxy.Refuse))
 	move := f.Go("move", "topic=moved", "dir="+to)
 	f.eventually("the move waits for the store", func() (bool, error) { return f.metric("tierfs_cold_reads_waiting") > 0, nil })
-	time.Sleep(3 * patience) // that is what this is about
+	time.Sleep(3 * patience) // the outage must outlast the timeout
 	f.do("create", "topic=fresh")
 	if r := f.do("produce", "topic=fresh", "records=100"); r.Int("acked") != 100 || move.Ended() {
 		f.t.Errorf("produced %v; the move has ended: %v", r, move.Ended())

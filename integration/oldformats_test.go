@@ -12,8 +12,8 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// ageSegments gives the first segments of a topic's partition 0 the message format of before Kafka
-// 0.11, as a broker has them that was upgraded. The broker is stopped.
+// ageSegments converts the first segments of a topic's partition 0 to the message format from
+// before Kafka 0.11, as found on an upgraded broker. The broker must be stopped.
 func (f *fixture) ageSegments(topic string) {
 	f.t.Helper()
 	logs := slices.Sorted(maps.Keys(keep(sealed(f.segments()), topic+"-0/")))
@@ -25,8 +25,8 @@ func (f *fixture) ageSegments(topic string) {
 	}
 }
 
-// ageSegment rewrites a segment of the stopped broker in message version 1; half: only the first
-// half of its batches. Its indexes go: the broker makes them anew.
+// ageSegment rewrites a segment of the stopped broker in message version 1, or only the first half
+// of its batches if half is set. It removes the indexes, which the broker rebuilds.
 func (f *fixture) ageSegment(path string, half bool) {
 	f.t.Helper()
 	whole := filepath.Join(f.Source, path)

@@ -24,9 +24,9 @@ const (
 	openChunks = 512
 )
 
-// TestOpens opens evicted segments very often and reads from them. When they are closed the daemon
-// has no more open than before, but for chunk files, and of these no more than the cache's
-// documentation says.
+// TestOpens repeatedly opens and reads evicted segments. After they are closed, the daemon has no
+// additional descriptors except for chunk files, whose number stays within the cache's documented
+// limit.
 func TestOpens(t *testing.T) {
 	t.Parallel()
 	cache := t.TempDir()
@@ -37,7 +37,7 @@ func TestOpens(t *testing.T) {
 	p.evict()
 	names := p.segmentsIn("many")
 	names = names[:len(names)-1]
-	for _, name := range names { // what is opened once and stays so
+	for _, name := range names { // opens the descriptors that stay open permanently
 		p.must(p.opened(name))
 	}
 	before, _ := p.openBelow(cache)
@@ -65,7 +65,7 @@ func TestOpens(t *testing.T) {
 	p.stop()
 }
 
-// many makes a directory with so many evictable segments of one batch.
+// many creates a directory with the given number of evictable single-batch segments.
 func (p *plain) many(dir string, segments int) {
 	p.t.Helper()
 	p.must(os.Mkdir(p.path(dir), 0o755))
@@ -85,7 +85,7 @@ func (p *plain) many(dir string, segments int) {
 	}
 }
 
-// opened opens a segment, reads it past the page cache, and closes it.
+// opened opens a segment, reads it bypassing the page cache, and closes it.
 func (p *plain) opened(name string) error {
 	f, err := os.Open(p.view(name))
 	if err != nil {

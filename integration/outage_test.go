@@ -18,11 +18,11 @@ import (
 // fault is a way for a store to fail.
 type fault struct {
 	mode  proxy.Mode
-	reads bool // evicted data can be read all the same
+	reads bool // evicted data is still readable
 }
 
-// faults in this order make one outage. A body that is cut is gone on with, so that reads get
-// through in the end.
+// faults are the phases of one outage, in order. A truncated body is resumed, so reads eventually
+// succeed in that phase.
 var faults = []fault{{mode: proxy.Refuse}, {mode: proxy.Hang}, {mode: proxy.SlowDown}, {mode: proxy.LostAnswer}, {proxy.Cut, true}}
 
 // stallAfter is how long uploads fail before that is called a stall.
@@ -40,10 +40,10 @@ type outage struct {
 // gets a new segment every 4 s.
 const hotRate = 500
 
-// TestStoreOutage lets the store fail in every way while records are produced, local ones are read
-// and evicted ones are asked for: by consumers, whose deadline is so short that they meet errors
-// and have to retry, and by the broker's log cleaner, which must not meet any. When the store is
-// back everything goes on by itself.
+// TestStoreOutage makes the store fail in every way while records are produced and both local and
+// evicted records are read. Consumers have so short a timeout that they get errors and must retry,
+// but the broker's log cleaner must not get any. Everything resumes automatically when the store
+// recovers.
 func TestStoreOutage(t *testing.T) {
 	t.Parallel()
 	store, p := faultyStore(t)
@@ -53,7 +53,7 @@ func TestStoreOutage(t *testing.T) {
 	})
 	f.up()
 	f.do("create", "topic=hot", "partitions=2", "config.segment.bytes=1048576")
-	// much less than the store is away
+	// The timeout is much shorter than the outage.
 	o := &outage{fixture: f, proxy: p, hot: f.Go("produce", "topic=hot", fmt.Sprint("rate=", hotRate), "linger=100", "timeout=60000")}
 	if soak() {
 		for i, fault := range faults {
@@ -83,13 +83,14 @@ func (o *outage) in(t *testing.T) *outage {
 	return &sub
 }
 
-// set changes what the store does.
+// set changes the proxy's mode.
 func (o *outage) set(m proxy.Mode) {
 	o.t.Helper()
 	o.must(o.proxy.Set(o.ctx, m))
 }
 
-// more lets the producer go on for so many seconds: at its rate the records themselves are the clock.
+// more lets the producer run for the given number of seconds, measured by the count of records at
+// its fixed rate.
 func (o *outage) more(seconds int) {
 	o.t.Helper()
 	o.must(o.hot.More(o.ctx, int64(seconds*hotRate)))
@@ -107,8 +108,7 @@ func (o *outage) cold(topic string) {
 	}
 }
 
-// away is one outage in which the store fails in one way after the other, for longer than it takes
-// to be a stall.
+// away runs one outage in which the faults occur in sequence, for long enough to count as a stall.
 func (o *outage) away(prefix string, faults ...fault) {
 	topic := func(f fault) string { return prefix + "-" + strings.ReplaceAll(f.mode.String(), " ", "-") }
 	compacted := prefix + "-compacted"
@@ -139,9 +139,9 @@ func (o *outage) away(prefix string, faults ...fault) {
 			o.waits(waiting[topic(fault)])
 		}
 	}
-	o.more(10) // since the first upload that failed, a minute has passed
+	o.more(10) // a minute has now passed since the first failed upload
 	if len(faults) == 1 && faults[0].mode == proxy.Hang {
-		o.more(60) // the first one has failed when it had got no answer in two tries, of 30 s each
+		o.more(60) // the first upload fails after two attempts that time out after 30 s each
 	}
 	o.stalled(base, faults[len(faults)-1])
 	sealed := o.sealedOf("hot")
@@ -150,9 +150,9 @@ func (o *outage) away(prefix string, faults ...fault) {
 	o.said(o.Daemon.Log().Text()[from:], slices.ContainsFunc(faults, func(f fault) bool { return !f.reads }))
 }
 
-// recorded waits until each segment of the topic "hot" that is in the store has its record. One
-// whose answer was lost gets none: then it waits until the log, behind a position, tells of an
-// upload that has failed, which takes many seconds.
+// recorded waits until each uploaded segment of the topic "hot" has its marker. A segment whose
+// response was lost gets none. In that case, recorded waits until the log reports a failed upload
+// after position from, which takes many seconds.
 func (o *outage) recorded(from int) {
 	o.t.Helper()
 	o.eventually("what was put is on record", func() (bool, error) {
@@ -165,9 +165,9 @@ func (o *outage) recorded(from int) {
 	})
 }
 
-// unmoved insists that local data are read, that the broker is well, and that no further segment
-// counts as uploaded. The exception is a PUT that has arrived and lost its answer: a HEAD settles
-// it where short answers get through.
+// unmoved checks that local data is readable, that the broker is healthy, and that no further
+// segment counts as uploaded. The exception is a PUT that succeeded but lost its response, which a
+// HEAD confirms if short responses get through.
 func (o *outage) unmoved(base map[string]int, f fault) {
 	o.t.Helper()
 	now := o.held("hot")
@@ -183,7 +183,7 @@ func (o *outage) unmoved(base map[string]int, f fault) {
 	o.online()
 }
 
-// waits insists that a request is still under way.
+// waits checks that a request is still in flight.
 func (o *outage) waits(c *kafka.Call) {
 	o.t.Helper()
 	ctx, cancel := context.WithTimeout(o.ctx, time.Millisecond)
@@ -193,13 +193,13 @@ func (o *outage) waits(c *kafka.Call) {
 	}
 }
 
-// stalled insists that tierfs says so, and that segments were sealed meanwhile.
+// stalled checks that tierfs reports the stall, and that segments were sealed during it.
 func (o *outage) stalled(base map[string]int, last fault) {
 	o.t.Helper()
-	// What tierfs says is read before the records, so that an upload which has ended the stall is
-	// among them.
+	// The status is read before the markers, so that the markers include any upload that has ended
+	// the stall.
 	s, metric := o.status(), o.metric("tierfs_upload_stalled")
-	// an upload was settled, see unmoved: the minute begins again
+	// An upload was confirmed (see unmoved), which restarts the minute.
 	for before := base; !maps.Equal(o.held("hot"), before); {
 		before = o.held("hot")
 		o.more(int(stallAfter/time.Second) + 15)
@@ -209,7 +209,8 @@ func (o *outage) stalled(base map[string]int, last fault) {
 	if !s.UploadStalled || s.UploadLag == 0 || metric != 1 {
 		o.t.Errorf("uploads are not stalled: %+v", s)
 	}
-	// Reachable tells of the last request only, and a short one gets through where bodies are cut.
+	// Reachable reflects only the last request, and short requests succeed while bodies are
+	// truncated.
 	o.eventually("the store is said to be unreachable", func() (bool, error) { return !o.status().Store.Reachable, nil })
 	for dir, n := range o.sealedOf("hot") {
 		if n < base[dir]+8 {
@@ -218,7 +219,7 @@ func (o *outage) stalled(base map[string]int, last fault) {
 	}
 }
 
-// back waits for everything to go on by itself.
+// back waits until everything has resumed automatically.
 func (o *outage) back(sealed map[string]int, waiting map[string]*kafka.Call, compacted string) {
 	o.t.Helper()
 	for topic, c := range waiting {
@@ -237,8 +238,8 @@ func (o *outage) back(sealed map[string]int, waiting map[string]*kafka.Call, com
 	o.online()
 }
 
-// said insists on a log that tells of the outage and is not buried under it; reads: those of
-// evicted data have failed, too.
+// said checks that the log reports the outage without being flooded. reads is set if cold reads
+// have also failed.
 func (o *outage) said(log string, reads bool) {
 	o.t.Helper()
 	o.t.Logf("tierfs said:\n%s", log)
@@ -256,7 +257,7 @@ func (o *outage) said(log string, reads bool) {
 	}
 }
 
-// slow lets everything through, but little at a time: it all goes on.
+// slow checks that everything continues with a slow store.
 func (o *outage) slow() {
 	o.cold("slow")
 	o.must(o.Forget())
@@ -279,8 +280,8 @@ func (o *outage) slow() {
 	o.back(o.sealedOf("hot"), map[string]*kafka.Call{"slow": consumer}, "")
 }
 
-// start mounts and starts the broker while the store refuses connections: the broker finds all its
-// segments and asks for none of them, and goes on.
+// start mounts and starts the broker while the store refuses connections. The broker finds all its
+// segments without a cold read, and keeps working.
 func (o *outage) start() {
 	o.must(o.Broker.Stop())
 	o.must(o.Forget())

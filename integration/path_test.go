@@ -82,9 +82,9 @@ func (f *fixture) consume(topics []topic, random int) {
 	}
 }
 
-// TestWholePath is the promise of the project: a broker's segments leave the disk while it holds
-// them open, and every byte is there. The short form is on S3: most other tests with a broker have
-// their store in a directory.
+// TestWholePath checks the project's central guarantee: a broker's segments are evicted while it
+// has them open, and every byte stays readable. The short form uses S3, because most other tests
+// with a broker use a directory store.
 func TestWholePath(t *testing.T) {
 	t.Parallel()
 	tested := stores[1:]
@@ -141,8 +141,8 @@ func wholePath(f *fixture) {
 	f.checkHidden()
 }
 
-// sameBroker insists that the broker is the process that it was, with the descriptors of segments
-// that it had.
+// sameBroker checks that the broker has the same process and the same segment descriptors as
+// before.
 func (f *fixture) sameBroker(pid int, open []string) {
 	f.t.Helper()
 	if !f.Broker.Process().Running() || f.Broker.PID() != pid {
@@ -160,14 +160,14 @@ func restartBroker(f *fixture) {
 	fetched := func() float64 { return f.metric("tierfs_store_bytes_total", "op", "get") }
 	before := fetched()
 	f.must(f.Broker.Start(f.ctx))
-	if n := fetched() - before; n > ownerSize { // whose object a mount reads now and then
+	if n := fetched() - before; n > ownerSize { // a mount reads the owner object periodically
 		f.t.Errorf("for a clean start of the broker %v bytes were fetched", n)
 	}
 	f.consume(wide()[1:2], 5)
 }
 
-// ownerSize is more than the owner object, which a mount reads from the store to claim the volume,
-// and to see that it still has it.
+// ownerSize is an upper bound on the size of the owner object, which a mount reads to claim the
+// volume and to confirm its ownership.
 const ownerSize = 2048
 
 // restartDaemon shows that a clean restart changes nothing, what was cached included.
@@ -181,7 +181,7 @@ func restartDaemon(f *fixture) {
 	if now.Volume != status.Volume || !maps.Equal(now.Segments, status.Segments) {
 		f.t.Errorf("the status changed from %+v to %+v", status, now)
 	}
-	// The promise: the first claim succeeds. A mount that waits for an old heartbeat takes minutes.
+	// The first claim must succeed. A mount that waits for an old heartbeat takes minutes.
 	f.must(wait.Within(f.ctx, 30*time.Second, func() (bool, error) { return f.status().Owner, nil }))
 	f.must(f.Broker.Start(f.ctx))
 	f.consume(wide(), 10)

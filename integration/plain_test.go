@@ -22,20 +22,20 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// plain is a directory as Kafka leaves it when it is stopped, and a daemon over it; no broker runs.
-// Every partition has the same segments. Those of a topic that is held back are uploaded, but the
-// broker's checkpoints keep them from being evicted.
+// plain is a directory as a stopped Kafka leaves it, with a daemon and no broker. Every partition
+// has the same segments. The segments of a held-back topic are uploaded, but the broker's
+// checkpoints prevent their eviction.
 type plain struct {
 	t      *testing.T
 	ctx    context.Context
 	source string
 	store  rig.Store
 	daemon *daemon.Daemon
-	below  *os.File          // the source as it is below the mount
-	logs   map[string][]byte // by path below the source
-	starts []uint64          // of a partition's segments, the active one last
+	below  *os.File          // the backing directory, opened before the mount covers it
+	logs   map[string][]byte // by path relative to the backing directory
+	starts []uint64          // base offsets of a partition's segments, the active one last
 
-	announced []string // texts of what a check may find at the end
+	announced []string // expected findings of the final check
 }
 
 // segmentsOf is how many segments each partition of a plain source has.
@@ -51,7 +51,7 @@ func newPlain(t *testing.T, store rig.Store, settings string, topics ...string) 
 // newPlainIn is newPlain with the source in a directory.
 func newPlainIn(t *testing.T, root string, store rig.Store, settings string, topics ...string) *plain {
 	t.Helper()
-	limit := 3 * wait.Timeout() // far more than any needs on a machine that has nothing else to do
+	limit := 3 * wait.Timeout() // far more than any test needs on an idle machine
 	if soak() {
 		limit = 30 * time.Minute
 	}
@@ -125,21 +125,21 @@ func (p *plain) partition(dir string) {
 	}
 }
 
-// path is where something is below the mount, whether that is there or not.
+// path returns the path of a backing file, which works whether or not the mount exists.
 func (p *plain) path(name string) string {
 	return filepath.Join(fmt.Sprintf("/proc/self/fd/%d", p.below.Fd()), name)
 }
 
-// view is where the broker would see it.
+// view returns the path at which the broker sees a file.
 func (p *plain) view(name string) string { return filepath.Join(p.source, name) }
 
-// write makes a file below.
+// write writes a backing file.
 func (p *plain) write(name string, data []byte) {
 	p.t.Helper()
 	p.must(os.WriteFile(p.path(name), data, 0o644))
 }
 
-// read is a file below.
+// read reads a backing file.
 func (p *plain) read(name string) []byte {
 	p.t.Helper()
 	data, err := os.ReadFile(p.path(name))
@@ -157,7 +157,7 @@ func (p *plain) stop() {
 	p.must(p.daemon.Stop())
 }
 
-// evict uploads and evicts all that may go, of the topics that the flags pick.
+// evict uploads and evicts all eligible segments of the topics that the flags select.
 func (p *plain) evict(flags ...string) string {
 	p.t.Helper()
 	out, err := p.daemon.Do(p.ctx, append([]string{"evict", "--all", p.source}, flags...)...)
@@ -172,7 +172,7 @@ func (p *plain) metric(name string, labels ...string) float64 {
 	return value
 }
 
-// whole reads a segment through the mount, past the page cache, and insists on its bytes.
+// whole reads a segment through the mount, bypassing the page cache, and verifies its contents.
 func (p *plain) whole(name string) {
 	p.t.Helper()
 	got, err := p.cold(name)
@@ -181,7 +181,7 @@ func (p *plain) whole(name string) {
 	}
 }
 
-// cold reads a file through the mount, past the page cache.
+// cold reads a file through the mount, bypassing the page cache.
 func (p *plain) cold(name string) ([]byte, error) {
 	p.t.Helper()
 	if err := rig.DropFile(p.view(name)); err != nil {
@@ -190,8 +190,8 @@ func (p *plain) cold(name string) ([]byte, error) {
 	return os.ReadFile(p.view(name))
 }
 
-// check runs `tierfs check` with these flags, on whatever is there, and returns what it printed. It
-// insists on an exit status of 1 when there are findings, and of 0 otherwise.
+// check runs `tierfs check` with the flags and returns its output. The exit status must be 1 if
+// there are findings, and 0 otherwise.
 func (p *plain) check(flags ...string) []string {
 	p.t.Helper()
 	args := append([]string{"check", "--all", "--config", p.daemon.Config()}, flags...)
@@ -205,8 +205,8 @@ func (p *plain) check(flags ...string) []string {
 	return findings
 }
 
-// picture is all there is to a tree: types, modes, times, and the contents but for those of the
-// reserve.
+// picture returns a snapshot of a tree: types, modes, times and contents, except for the reserve's
+// contents.
 func picture(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
@@ -221,7 +221,7 @@ func picture(t *testing.T, dir string) map[string]string {
 		st := info.Sys().(*syscall.Stat_t)
 		say := fmt.Sprint(info.Mode(), " inode ", st.Ino, " size ", info.Size(), " time ", info.ModTime().UnixNano(), " owner ", st.Uid, " links ", st.Nlink)
 		switch {
-		case strings.Contains(path, "/.tierfs/reserve/"): // hundreds of MiB of no meaning
+		case strings.Contains(path, "/.tierfs/reserve/"): // hundreds of MiB of filler
 		case info.Mode().IsRegular():
 			var data []byte
 			if data, err = os.ReadFile(path); err == nil {

@@ -17,9 +17,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// probeAt makes the test binary a process that does everything a broker does to files, in the
-// directory that is its value, until SIGTERM: see probe. It is another process, because whoever
-// waits for a mount cannot be killed by what kills the mount.
+// probeAt makes the test binary run a probe until SIGTERM. The probe performs all of a broker's
+// file operations in the directory that the variable names. It is a separate process, because a
+// process that is blocked on a mount cannot also kill the mount.
 const probeAt = "TIERFS_TEST_PROBE"
 
 // probed is what a probe has seen.
@@ -106,8 +106,8 @@ func (p *probe) timed(what string, call func() error) error {
 	return nil
 }
 
-// round does each operation that changes names, and appends; every one of them has to succeed, and
-// to have been done once.
+// round performs each namespace operation, and appends. Each operation must succeed and take effect
+// exactly once.
 func (p *probe) round() error {
 	p.seen.Rounds++
 	name := filepath.Join(p.dir, fmt.Sprint("file-", p.seen.Rounds))
@@ -198,8 +198,8 @@ func holds(f *os.File, want []byte) error {
 	return nil
 }
 
-// append writes to a file that stays open for as long as the probe runs, and looks at all of it now
-// and then.
+// append writes to a file that stays open while the probe runs, and periodically verifies the whole
+// file.
 func (p *probe) append() (err error) {
 	if p.opened == nil {
 		p.opened, err = os.OpenFile(filepath.Join(p.dir, "long"), os.O_RDWR|os.O_CREATE|os.O_EXCL|unix.O_APPEND, 0o644)

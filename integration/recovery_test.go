@@ -8,9 +8,9 @@ import (
 	"github.com/tierfs/tierfs/integration/proxy"
 )
 
-// recovers starts a Kafka that has to read every segment from its first byte, as it does when the
-// start before failed early and left an empty recovery checkpoint. The start is over when the
-// broker serves, though nobody writes.
+// recovers starts a Kafka that must read every segment from the beginning, as it does after an
+// earlier startup failed and left an empty recovery checkpoint. The startup phase must end when the
+// broker serves, even without any write.
 func (f *fixture) recovers(store *proxy.Proxy) {
 	evicted, logs := keep(f.remote(), "recovered-"), f.segments()
 	f.must(f.Broker.Stop())

@@ -15,8 +15,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
-// TestRefusedMounts shows that a mount that cannot work says why in one line, and leaves source and
-// store as they were.
+// TestRefusedMounts checks that an impossible mount reports the reason in one line, and leaves the
+// backing directory and the store unchanged.
 func TestRefusedMounts(t *testing.T) {
 	t.Parallel()
 	good, endpoint := s3Store(t)
@@ -28,8 +28,8 @@ func TestRefusedMounts(t *testing.T) {
 	cases := []struct {
 		name   string
 		store  rig.Store
-		source string   // "" = the right one
-		says   []string // in any case of letters
+		source string   // empty for the correct directory
+		says   []string // case-insensitive
 	}{
 		{name: "unknown key", store: s3("bucket =", "bukcet ="), says: []string{"bukcet", "tierfs.toml:"}},
 		{name: "value that does not parse", store: rig.Store{Settings: good.Settings + "[cache]\nsize = \"4 parsecs\"\n"}, says: []string{"size", "parsecs"}},
@@ -60,8 +60,7 @@ func TestRefusedMounts(t *testing.T) {
 	}
 }
 
-// TestRefusedSource shows the same for a source that somebody uses, and for one that is mounted
-// already.
+// TestRefusedSource checks the same for a backing directory that is in use or already mounted.
 func TestRefusedSource(t *testing.T) {
 	d, root := bareDaemon(t, fsStore(t))
 	source := filepath.Join(root, "data")
@@ -183,7 +182,7 @@ func refuses(t *testing.T, d *daemon.Daemon, args []string, says ...string) {
 	}
 }
 
-// everything is the type, size, time and mode of all that is below dir.
+// everything returns the type, size, time and mode of every file below dir.
 func everything(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}

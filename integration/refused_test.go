@@ -18,7 +18,7 @@ import (
 func TestRefusedPaths(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		name, settings, mount string // @ stands for the directory in which source and view are
+		name, settings, mount string // @ stands for the parent of the backing directory and the mount point
 		says                  []string
 	}{
 		{"negative size", "[cache]\nsize = \"-1 GiB\"\n", "", []string{"size", "-1 gib", "tierfs.toml:"}},
@@ -50,8 +50,8 @@ func TestRefusedPaths(t *testing.T) {
 	})
 }
 
-// refused insists on a mount that fails, with these words in the last line that it prints, and that
-// changes nothing but the time of the source itself, and the cache. It returns that line.
+// refused checks that a mount fails with the given words in its last line of output, and changes
+// only the cache and the time of the backing directory itself. It returns that line.
 func (p *plain) refused(flags []string, says ...string) string {
 	p.t.Helper()
 	before := picture(p.t, p.path(""))
@@ -74,8 +74,8 @@ func (p *plain) refused(flags []string, says ...string) string {
 	return last
 }
 
-// TestRefusedState damages what a volume cannot be mounted without. The error says which file it
-// is; when that is back, so is all.
+// TestRefusedState damages each state file that a mount requires. The error names the file, and the
+// volume works again once the file is restored.
 func TestRefusedState(t *testing.T) {
 	t.Parallel()
 	p := newPlain(t, fsStore(t), "", "t")
@@ -119,7 +119,8 @@ func TestRefusedState(t *testing.T) {
 	p.stop()
 }
 
-// TestReadOnlySource refuses a source that cannot be written, new or known.
+// TestReadOnlySource checks that a read-only backing directory is refused, whether it is new or was
+// mounted before.
 func TestReadOnlySource(t *testing.T) {
 	t.Parallel()
 	p := newPlain(t, fsStore(t), "", "t")
@@ -143,8 +144,8 @@ func TestReadOnlySource(t *testing.T) {
 	p.stop()
 }
 
-// TestFullSource mounts a known source on a disk on which nothing fits any more: all is read, and
-// when there is room again it goes on. A new source is refused there.
+// TestFullSource mounts an existing volume on a full disk. Everything is readable, and tiering
+// continues once there is free space. A new volume is refused on that disk.
 func TestFullSource(t *testing.T) {
 	t.Parallel()
 	disk := t.TempDir()

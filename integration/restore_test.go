@@ -12,9 +12,9 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// TestRestore loses the disk of a broker. What had been uploaded comes back from the store alone, a
-// real Kafka starts on it, reads every record of it back as it was, and goes on. A kill right after
-// the start costs nothing and reads nothing cold.
+// TestRestore destroys a broker's disk and restores the uploaded data from the store alone. A real
+// Kafka starts on the result, serves every restored record unchanged, and accepts new ones. A kill
+// right after the startup loses nothing and causes no cold read.
 func TestRestore(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, fsStore(t), rig.Options{})
@@ -41,7 +41,7 @@ func TestRestore(t *testing.T) {
 	if now := restrict(f.sums(), sums); !maps.Equal(now, sums) {
 		t.Errorf("segments have other bytes:\n%v\n%v", now, sums)
 	}
-	const more = 2400 // the client insists that the topic gets longer than it was
+	const more = 2400 // the client requires the topic to grow beyond its old end
 	f.do("produce", "topic=orders", fmt.Sprint("records=", more), "batch=65536")
 	if r := f.do("consume", "topic=orders", "compare=no"); r.Int("records") != uploaded+more {
 		t.Errorf("%d uploaded records and %d later ones: read %v", uploaded, more, r)
@@ -53,7 +53,7 @@ func TestRestore(t *testing.T) {
 	t.Log(f.tierfs("check", f.View()))
 }
 
-// sums are those of the bytes of all sealed segments.
+// sums returns the checksums of all sealed segments.
 func (f *fixture) sums() map[string][sha256.Size]byte {
 	f.t.Helper()
 	all := map[string][sha256.Size]byte{}

@@ -16,8 +16,8 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// trimmed has the broker delete the records below an offset (`kafka-delete-records`): the segments
-// below it go, with their objects.
+// trimmed has the broker delete the records below an offset (`kafka-delete-records`), which deletes
+// the earlier segments and their objects.
 func (f *fixture) trimmed() {
 	const offset = 1500 // of 2500 in each partition
 	before := len(f.evicted("trimmed"))
@@ -37,7 +37,8 @@ func (f *fixture) trimmed() {
 	}
 }
 
-// aged lets all records of a topic be older than they may be, the active segment's too.
+// aged makes all records of a topic exceed its retention time, including those in the active
+// segment.
 func (f *fixture) aged() {
 	f.do("alter", "topic=aged", "config.retention.ms=60000")
 	f.eventually("all evicted segments go", func() (bool, error) { return len(f.evicted("aged")) == 0, nil })
@@ -58,8 +59,8 @@ func (f *fixture) objectsFollow(topic string) {
 	})
 }
 
-// TestIngestBeatsUpload produces faster than the store takes it, and lets the broker keep so little
-// that most segments are deleted before they were put.
+// TestIngestBeatsUpload produces faster than the store accepts uploads, with so little retention
+// that most segments are deleted before they are uploaded.
 func TestIngestBeatsUpload(t *testing.T) {
 	t.Parallel()
 	store, p := faultyStore(t)
@@ -99,9 +100,9 @@ func TestIngestBeatsUpload(t *testing.T) {
 	f.online()
 }
 
-// heldOpen has somebody keep two segments open, an evicted and a local one, while the broker
-// deletes their topics. The bytes stay readable until the end, and go with the last handle: the
-// object from the store, the blocks from the disk, without any restart.
+// heldOpen keeps an evicted and a local segment open while the broker deletes their topics. The
+// data stays readable until the last handle is closed. The object and the disk blocks are then
+// freed without a restart.
 func (f *fixture) heldOpen() {
 	const name = "00000000000000000000.log"
 	want := map[string][]byte{}
@@ -124,7 +125,7 @@ func (f *fixture) heldOpen() {
 	for topic := range want {
 		file, err := os.Open(filepath.Join(f.View(), topic+"-0", name))
 		f.must(err)
-		defer file.Close() // once more where the test has done so
+		defer file.Close() // may already be closed
 		open[topic] = file
 		f.do("delete", "topic="+topic)
 	}
@@ -161,7 +162,8 @@ func (f *fixture) segmentsLike(topic string) (found []string) {
 	return found
 }
 
-// unlinked are the segments that the daemon has open and that have no name any more, but blocks.
+// unlinked returns the segments that the daemon has open and that are unlinked but still occupy
+// blocks.
 func (f *fixture) unlinked() []string {
 	f.t.Helper()
 	pid, err := f.Daemon.PID(daemon.Serves)

@@ -35,12 +35,12 @@ import (
 type secretive struct {
 	rig.Store
 	secrets []string
-	wrong   func(t *testing.T) (rig.Store, []string) // the same with others, which it does not accept
-	refuse  func(on bool)                            // every request, with 403
+	wrong   func(t *testing.T) (rig.Store, []string) // returns the same store with invalid secrets
+	refuse  func(on bool)                            // rejects every request with 403
 }
 
-// TestSecretsNeverAppear: whatever is done with a mount and whatever goes wrong, no secret is in
-// what tierfs prints, logs, answers, or keeps.
+// TestSecretsNeverAppear checks that no operation or failure puts a secret into tierfs' output,
+// logs, responses or files.
 func TestSecretsNeverAppear(t *testing.T) {
 	t.Parallel()
 	for name, open := range map[string]func(*testing.T) secretive{"s3": secretS3, "azure": secretAzure, "gcs": secretGCS} {
@@ -51,7 +51,7 @@ func TestSecretsNeverAppear(t *testing.T) {
 	}
 }
 
-// said collects what must not show a secret, by where it came from.
+// said collects the texts that must not contain a secret, by origin.
 type said map[string]string
 
 func neverAppear(t *testing.T, s secretive) {
@@ -133,7 +133,7 @@ func everyPage(p *plain, all said) {
 	}
 }
 
-// dump has a daemon print all its goroutines while it works, and die of it; another one takes over.
+// dump makes a working daemon dump its goroutines and exit. A new daemon takes over.
 func dump(p *plain, s secretive) string {
 	d, err := daemon.New(daemon.Options{Binary: binary, Dir: p.t.TempDir(), Source: p.source, Settings: s.Settings, Env: s.Env})
 	p.must(err)
@@ -150,7 +150,7 @@ func dump(p *plain, s secretive) string {
 	return d.Log().Text()
 }
 
-// onDisk adds what lies on the disk.
+// onDisk adds the contents of the files on disk.
 func onDisk(p *plain, all said) {
 	p.t.Helper()
 	p.must(filepath.WalkDir(p.path(".tierfs"), func(path string, e fs.DirEntry, err error) error {
@@ -187,7 +187,7 @@ func (all said) search(t *testing.T, secrets []string) {
 	t.Logf("%d bytes of %d places", bytes, len(all))
 }
 
-// deny is a proxy before a server that refuses everything while it is told to.
+// deny starts a proxy for a server that can be told to refuse all requests.
 func deny(t *testing.T, upstream string) (endpoint string, refuse func(bool)) {
 	p := proxytest.Start(t, upstream)
 	return p.URL, func(on bool) {
@@ -229,8 +229,8 @@ func secretAzure(t *testing.T) secretive {
 		}, refuse}
 }
 
-// secretGCS is a store that wants tokens, over TLS, and a server that gives them to whoever has
-// signed with the key of an account.
+// secretGCS returns a store that requires tokens over TLS, with a server that issues them for
+// requests signed with a service account's key.
 func secretGCS(t *testing.T) secretive {
 	const token, stale = "ya29.Secret-Token_of-the-test", "ya29.Stale-Token_of-the-test"
 	store, dir := gcstest.Start(t), t.TempDir()

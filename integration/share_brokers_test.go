@@ -14,19 +14,20 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// TestSharingBrokers runs a cluster whose volumes share, as new ones do. The bucket has each
-// segment once. One broker loses its disk and is restored, one dies while it uploads and while it
-// deletes, and one is away while the others delete what it has, for longer than the grace: every
-// replica stays whole.
+// TestSharingBrokers runs a cluster whose volumes share objects, as new volumes do by default. The
+// bucket has each segment once. One broker loses its disk and is restored, one dies during an
+// upload and during a deletion, and one is down for longer than the grace period while the others
+// delete segments that it has. Every replica stays intact.
 func TestSharingBrokers(t *testing.T) {
 	t.Parallel()
 	store, orders := rig.FS(t.TempDir()), filepath.Join(t.TempDir(), "orders")
 	store.Env = append(store.Env, "TIERFS_CRASHPOINTS="+orders)
 	c := newCluster(t, 3, rig.Options{Store: store, Settings: clusterSettings, Broker: clusterBroker})
 	first, dying, away := c.nodes[0], c.nodes[1], c.nodes[2]
-	deaf := filepath.Join(t.TempDir(), "tierfs") // to the orders, which are for one of them
+	// ignores the crash instructions, which are meant for one node
+	deaf := filepath.Join(t.TempDir(), "tierfs")
 	first.must(daemon.Build(c.ctx, deaf, false))
-	for _, f := range c.nodes { // the race detector has looked at all this in other tests
+	for _, f := range c.nodes { // other tests cover this with the race detector
 		f.Daemon.SetBinary(deaf)
 	}
 	dying.Daemon.SetBinary(binary)
@@ -98,8 +99,8 @@ func (c *cluster) storedOnce() {
 	}
 }
 
-// diesAt ends a broker's tierfs by SIGKILL at a step that comes by itself under load, and with it
-// the broker. Both go on.
+// diesAt kills a broker's tierfs with SIGKILL at a crash point that the load reaches, which also
+// halts the broker. It then restarts both.
 func (c *cluster) diesAt(f *fixture, orders, point string, load *kafka.Call) {
 	c.t.Helper()
 	f.must(os.WriteFile(orders, []byte("crash "+point+"@1\n"), 0o600))
@@ -113,7 +114,7 @@ func (c *cluster) diesAt(f *fixture, orders, point string, load *kafka.Call) {
 	c.inSync()
 }
 
-// awaitCrash waits until the node's tierfs has died by its orders, and its broker with it.
+// awaitCrash waits until the node's tierfs has died at the crash point, and its broker has halted.
 func (f *fixture) awaitCrash(orders, point string) {
 	f.t.Helper()
 	select {
@@ -126,9 +127,9 @@ func (f *fixture) awaitCrash(orders, point string) {
 	f.awaitHalt()
 }
 
-// deletedWithout deletes a topic, and the beginning of another one, while a broker is away. Another
-// one dies in the middle of it. What the one that is away has stays in the store until it has
-// deleted that, too.
+// deletedWithout deletes a topic, and the beginning of another, while one broker is down. A second
+// broker dies during the deletion. The first broker's segments stay in the store until it has
+// deleted them too.
 func (c *cluster) deletedWithout(away, dying *fixture, orders string) {
 	c.t.Helper()
 	f := c.nodes[0]

@@ -12,7 +12,7 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/testserver"
 )
 
-// release is the commit of the first release, which knows no shared objects.
+// release is the commit of the first release, which does not support shared objects.
 const release = "587c6bc"
 
 // firstRelease builds the first release from the project's history. That takes a minute, so only
@@ -44,8 +44,8 @@ func binaryOfCommit(t *testing.T, commit string) string {
 	return tierfs
 }
 
-// TestFirstReleaseRefusesShared: the first release says that it cannot serve a volume with shared
-// objects, and touches neither the source nor the store.
+// TestFirstReleaseRefusesShared checks that the first release refuses a volume with shared objects,
+// and changes neither the backing directory nor the store.
 func TestFirstReleaseRefusesShared(t *testing.T) {
 	old, store := firstRelease(t), rig.FS(t.TempDir())
 	p := newPlain(t, store, "", "orders")
@@ -67,8 +67,9 @@ func TestFirstReleaseRefusesShared(t *testing.T) {
 	}
 }
 
-// TestMixedCluster has one broker on the first release and two on this version. Each replica is
-// right, before and after the old one is upgraded: its volume goes on by itself.
+// TestMixedCluster runs one broker on the first release and two on this version. Each replica is
+// correct before and after the old broker is upgraded, and that broker's volume continues without
+// sharing.
 func TestMixedCluster(t *testing.T) {
 	old, store := firstRelease(t), rig.FS(t.TempDir())
 	c := newCluster(t, 3, rig.Options{Store: store, Settings: clusterSettings, Broker: clusterBroker})

@@ -8,9 +8,9 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// TestReplicasShareSegments: three mounts with the same segments have each of them once in the
-// store. Each evicts it and reads it back; one deletes a partition and one goes away for good, and
-// the others lose nothing.
+// TestReplicasShareSegments checks that the store has one copy of each segment that three mounts
+// share. Each mount evicts the segments and reads them back. One mount deletes a partition and one
+// disappears permanently, and the others lose nothing.
 func TestReplicasShareSegments(t *testing.T) {
 	store := rig.FS(t.TempDir())
 	settings := "[retention]\ndelete_grace = \"0 s\"\n"

@@ -17,12 +17,10 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// sickAt makes the test binary the process of a disk that falls sick: its argument is the disk's
-// directory.
+// sickAt makes the test binary serve a disk that can fail. Its argument is the disk's directory.
 const sickAt = "TIERFS_TEST_SICK_DISK"
 
-// runSick serves the image of a disk. A line on stdin makes it sick, so that every request fails,
-// or well.
+// runSick serves a disk image. A line on stdin makes all requests fail, or succeed again.
 func runSick(dir string) {
 	var sick atomic.Bool
 	do := func(_ loopdisk.Request, work func() error) error {
@@ -53,8 +51,8 @@ func runSick(dir string) {
 	os.Exit(0)
 }
 
-// sickDisk is a disk that can fall sick, mounted until the test ends. Without a journal, ext4 goes
-// on when it is well again.
+// sickDisk mounts a disk that can fail, until the test ends. Its ext4 has no journal, so that it
+// keeps working after the disk recovers.
 func sickDisk(t *testing.T) *loopdisk.Disk {
 	t.Helper()
 	dir := t.TempDir()
@@ -88,8 +86,9 @@ func cachedOn(t *testing.T, disk string) (p *plain, known, fresh []string) {
 	return p, p.segmentsIn("large"), p.segmentsIn("larger")
 }
 
-// TestFullCacheDisk fills the disk of a cache to the last block: the cache gives back what it has,
-// and reads go past it, also by a mount that begins so. When there is room again it is used again.
+// TestFullCacheDisk completely fills the cache's disk. The cache releases its space and reads
+// bypass it, also in a mount that starts on the full disk. The cache is used again once there is
+// free space.
 func TestFullCacheDisk(t *testing.T) {
 	t.Parallel()
 	disk := tiertest.Disk(t, 64<<20, 5)
@@ -121,8 +120,8 @@ func TestFullCacheDisk(t *testing.T) {
 	p.stop()
 }
 
-// TestSickCacheDisk has the disk of a cache fail every request. Writes still seem to succeed,
-// because the kernel gathers them.
+// TestSickCacheDisk makes the cache's disk fail every request. Writes still appear to succeed,
+// because they go to the page cache.
 func TestSickCacheDisk(t *testing.T) {
 	t.Parallel()
 	disk := sickDisk(t)
@@ -143,19 +142,19 @@ func TestSickCacheDisk(t *testing.T) {
 	if !strings.Contains(p.daemon.Log().Text(), "the cache disk has recovered") {
 		t.Error("nobody said that it works again")
 	}
-	p.forgetDisk(disk.Point) // of what was written meanwhile not all has arrived
+	p.forgetDisk(disk.Point) // some of the writes during the failure were lost
 	p.allWhole()
 	p.stop()
 }
 
-// forgetDisk takes all files of a disk out of the page cache.
+// forgetDisk drops all files of a disk from the page cache.
 func (p *plain) forgetDisk(point string) {
 	p.t.Helper()
 	dir, err := os.Open(point)
 	p.must(err)
 	defer dir.Close()
 	if err := unix.Syncfs(int(dir.Fd())); err != nil {
-		p.t.Logf("sync: %v", err) // what was lost meanwhile
+		p.t.Logf("sync: %v", err) // reports the lost writes
 	}
 	p.must(filepath.WalkDir(point, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || !e.Type().IsRegular() {
@@ -187,8 +186,8 @@ func (p *plain) warm(name string) {
 	})
 }
 
-// degrades reads a segment past a cache whose disk fails, and insists that it is told once. logged
-// is the length of the log before the disk failed.
+// degrades reads a segment while the cache's disk fails, and checks that the failure is logged
+// once. logged is the length of the log before the failure.
 func (p *plain) degrades(name string, logged int) {
 	p.t.Helper()
 	bypassed := p.metric("tierfs_cache_bypassed_reads_total")
@@ -205,8 +204,8 @@ func (p *plain) degrades(name string, logged int) {
 	}
 }
 
-// TestCachePath has caches where no directory is yet, where none can be made, and where nothing can
-// be written.
+// TestCachePath uses cache directories that do not exist yet, cannot be created, or are not
+// writable.
 func TestCachePath(t *testing.T) {
 	t.Parallel()
 	disk := t.TempDir()

@@ -103,9 +103,9 @@ func (f *fixture) cacheBeginning(partition string) {
 	f.must(err)
 }
 
-// TestShareGroupInAnOutage guards that a share group with default settings loses no record to a store
-// that is slow, and then hangs until a read fails. Kafka archives a record after five deliveries,
-// and a fetch that fails counts as one.
+// TestShareGroupInAnOutage checks that a share group with default settings loses no record to a
+// store that is slow, and then hangs until a read fails. Kafka archives a record after five
+// deliveries, and a fetch that fails counts as one.
 func TestShareGroupInAnOutage(t *testing.T) {
 	t.Parallel()
 	store, p := faultyStore(t)

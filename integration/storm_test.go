@@ -20,9 +20,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// stormAt makes the test binary a client that is interrupted all the time: see storm. Its value is
-// the directory to work in, and behind a colon the one with the right bytes of what is there
-// already.
+// stormAt makes the test binary a client that is constantly interrupted (see storm). Its value is
+// the working directory, a colon, and a directory with reference copies of the existing files.
 const stormAt = "TIERFS_TEST_STORM"
 
 // stormRounds is how often each worker of a storm does everything.
@@ -33,9 +32,9 @@ func stormRounds() int {
 	return 15
 }
 
-// TestSignalStorm compares a Go program that is interrupted a thousand times a second, and
-// preempted all the time, on a mount with the same on a directory of its own: it sees the right
-// bytes, and no error that it would not see there.
+// TestSignalStorm runs a Go program that is interrupted a thousand times a second and constantly
+// preempted, both on a mount and on a plain directory. On the mount, it must read the correct bytes
+// and get no additional errors.
 func TestSignalStorm(t *testing.T) {
 	p := newPlain(t, fsStore(t), "[cache]\nsize = \"16 MiB\"\n", "cold", "held")
 	native := t.TempDir()
@@ -57,7 +56,7 @@ func TestSignalStorm(t *testing.T) {
 	p.stop()
 }
 
-// storm is the client. It uses the bare system calls: package os would repeat one that is interrupted.
+// storm is the client. It uses raw system calls, because package os would retry interrupted calls.
 func storm(where string) error {
 	dir, native, _ := strings.Cut(where, ":")
 	alarms, urgent := make(chan os.Signal, 1), make(chan os.Signal, 1)
@@ -77,7 +76,7 @@ func storm(where string) error {
 	}
 	stop := make(chan struct{})
 	var spinning sync.WaitGroup
-	for range 2 { // what runs long is preempted by SIGURG
+	for range 2 { // long-running goroutines are preempted with SIGURG
 		spinning.Go(func() {
 			for {
 				select {
@@ -123,7 +122,7 @@ func stormWorker(dir, native string, w int) error {
 	return nil
 }
 
-// stormRead reads a stretch of a segment that nobody has in memory.
+// stormRead reads an uncached range of a segment.
 func stormRead(dir, native, partition string, random *rand.Rand) error {
 	name := fmt.Sprintf("%s/%020d.log", partition, 40*random.IntN(segmentsOf))
 	want, err := os.ReadFile(filepath.Join(native, name))

@@ -11,8 +11,8 @@ import (
 	"github.com/tierfs/tierfs/integration/child"
 )
 
-// TestSystemdGivesUp has the service manager keep a mount that nobody can take over. The next start
-// ends it, with an error to whoever waits in it, and mounts anew.
+// TestSystemdGivesUp has the service manager keep a mount that no daemon can take over. The next
+// start aborts that mount, which fails the blocked calls, and mounts again.
 func TestSystemdGivesUp(t *testing.T) {
 	t.Parallel()
 	p := newPlain(t, fsStore(t), "", "cold", "held")

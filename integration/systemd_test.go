@@ -128,8 +128,8 @@ func (m *manager) await(line string, times int, p *child.Process) {
 	}
 }
 
-// catchUp waits until all that was sent so far is handled: a process can end before its last
-// messages are read.
+// catchUp waits until all messages sent so far are handled, because a process can exit before its
+// last messages are read.
 func (m *manager) catchUp() {
 	m.t.Helper()
 	closed, barrier, err := os.Pipe()
@@ -146,7 +146,8 @@ func (m *manager) catchUp() {
 	}
 }
 
-// command runs a service's command with what is kept; sh tells it its own pid, as systemd does.
+// command runs a service's command with the stored descriptors. sh passes the command its own pid,
+// as systemd does.
 func (m *manager) command(env []string, args ...string) *exec.Cmd {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -163,8 +164,8 @@ func (m *manager) command(env []string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// TestSystemd has the service manager keep the mount: the daemon is the main process, its death is
-// a pause, and its clean end leaves nothing.
+// TestSystemd has the service manager keep the mount open. The daemon is the main process, its
+// death causes only a pause, and a clean exit leaves nothing behind.
 func TestSystemd(t *testing.T) {
 	t.Parallel()
 	p := newPlain(t, fsStore(t), "", "cold", "held")

@@ -14,9 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestKilledBoth ends holder and daemon at once, at any moment: nothing of what was acknowledged is
-// lost where each write reaches the file below first, and nothing of what was synced where the
-// kernel gathers.
+// TestKilledBoth kills the supervisor and the daemon together, at random moments. No acknowledged
+// write is lost in write-through mode, and no synced write is lost in write-back mode.
 func TestKilledBoth(t *testing.T) {
 	t.Parallel()
 	eachWrites(t, func(t *testing.T, mode string) {
@@ -64,10 +63,10 @@ func TestKilledBoth(t *testing.T) {
 	})
 }
 
-// ledger is somebody who writes, and remembers what was acknowledged.
+// ledger is a writer that records which writes were acknowledged.
 type ledger struct {
 	name  string
-	sync  bool        // each record is, before it counts
+	sync  bool        // each record is synced before it counts
 	names bool        // each record is a file
 	acked int         // records
 	begun atomic.Bool // a record is acknowledged
@@ -99,7 +98,7 @@ func (l *ledger) write(p *plain) {
 		if l.ended != nil {
 			return
 		}
-		if !l.names && l.over.Load() { // where the kernel gathers, only an fsync tells that the mount is dead
+		if !l.names && l.over.Load() { // in write-back mode, only an fsync reveals that the mount is dead
 			l.ended = f.Sync()
 			return
 		}
@@ -116,7 +115,7 @@ func (l *ledger) append(f *os.File) error {
 	return err
 }
 
-// file makes a file as brokers make checkpoints: under another name, and renamed when it is whole.
+// file writes a file as brokers write checkpoints: under a temporary name, followed by a rename.
 func (l *ledger) file(p *plain, i int) error {
 	name := p.view(fmt.Sprint(l.name, "-", i))
 	f, err := os.Create(name + ".tmp")
@@ -134,7 +133,7 @@ func (l *ledger) file(p *plain, i int) error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-// isIn insists that everything that was acknowledged is there.
+// isIn checks that all acknowledged records exist.
 func (l *ledger) isIn(p *plain, dir string) {
 	p.t.Helper()
 	var whole []byte

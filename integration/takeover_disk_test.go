@@ -20,14 +20,15 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// roomyDisk is a disk of its own with room for a reserve of what the kernel may gather, mounted
-// until the test ends.
+// roomyDisk mounts a dedicated disk that is large enough for the write-back reserve, until the test
+// ends.
 func roomyDisk(t *testing.T) string {
 	t.Helper()
 	return disktest.Mount(t, disktest.Ext4, 320<<20, "")
 }
 
-// TestTakeoverOnFullDisk takes a mount over whose disk, the cache's too, is full to the last block.
+// TestTakeoverOnFullDisk takes over a mount whose disk, which also has the cache, is completely
+// full.
 func TestTakeoverOnFullDisk(t *testing.T) {
 	t.Parallel()
 	eachWrites(t, func(t *testing.T, mode string) {
@@ -38,7 +39,8 @@ func TestTakeoverOnFullDisk(t *testing.T) {
 		p.must(err)
 		defer open.Close()
 		for round := range 3 {
-			p.must(tiertest.Eat(p.path(fmt.Sprint("fill-", round)))) // what tierfs has freed meanwhile, too
+			// also takes the space that tierfs has freed since
+			p.must(tiertest.Eat(p.path(fmt.Sprint("fill-", round))))
 			t.Logf("taken over after %v", p.die())
 			p.allWhole()
 			p.must(holds(open, p.logs[p.segmentsIn("cold")[0]]))
@@ -46,20 +48,20 @@ func TestTakeoverOnFullDisk(t *testing.T) {
 		for round := range 3 {
 			p.must(os.Remove(p.view(fmt.Sprint("fill-", round))))
 		}
-		// once the kernel has forgotten them
+		// The space is freed once the kernel has forgotten the inodes.
 		p.eventually("there is room", func() bool { return os.WriteFile(p.view("two"), make([]byte, 4096), 0o600) == nil })
 		p.must(open.Close())
 		p.stop()
 	})
 }
 
-// freezeMost is how long a disk may stand still: whatever waits for it waits in the kernel, and
-// holds up whoever looks at it.
+// freezeMost limits how long a disk stays frozen. Processes that wait for the disk block in the
+// kernel, and so do processes that inspect them.
 const freezeMost = "60"
 
-// freeze lets the disk at a path stand still until thaw: who changes something on it waits in the
-// kernel, where no signal reaches him. Another process does it, and undoes it when this one is
-// gone, or when it takes too long.
+// freeze freezes the file system at path until thaw is called. Writers then block uninterruptibly
+// in the kernel. A separate process does the freezing, and thaws the disk if this process exits or
+// the time limit passes.
 func (p *plain) freeze(path string) (thaw func()) {
 	p.t.Helper()
 	cmd := exec.Command("sh", "-c", `trap '' TERM INT HUP; fsfreeze -f "$0" && echo still && { timeout "$1" head -c 1; fsfreeze -u "$0"; }`, path, freezeMost)
@@ -80,9 +82,9 @@ func (p *plain) freeze(path string) (thaw func()) {
 	return thaw
 }
 
-// TestHungDisk ends a daemon by SIGKILL that waits for its disk: it cannot die before the disk goes
-// on, no other one is started before it is dead, and nothing is lost. This process has nothing open
-// on the mount: a child that it forks would wait for it, too.
+// TestHungDisk sends SIGKILL to a daemon that is blocked on its disk. The daemon cannot die until
+// the disk resumes, no successor starts before it is dead, and nothing is lost. The test process
+// keeps nothing open on the mount, because its forked children would block too.
 func TestHungDisk(t *testing.T) {
 	eachWrites(t, func(t *testing.T, mode string) {
 		disk := roomyDisk(t)
@@ -131,9 +133,9 @@ func TestHungDisk(t *testing.T) {
 	})
 }
 
-// waits reports whether a thread of a process waits in the kernel for what no signal ends.
+// waits reports whether a thread of a process is in uninterruptible sleep.
 func waits(pid int) bool {
-	tasks, _ := os.ReadDir(procOf(pid, "task")) // none: it is dead
+	tasks, _ := os.ReadDir(procOf(pid, "task")) // empty if the process is dead
 	for _, task := range tasks {
 		stat, err := os.ReadFile(procOf(pid, "task/"+task.Name()+"/stat"))
 		if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/tierfs/tierfs/integration/daemon"
 )
 
-// kept are the names of what the holder keeps, as the kernel has them.
+// kept returns the kernel's names for the files that the supervisor has open.
 func (p *plain) kept() []string {
 	p.t.Helper()
 	pid, err := p.daemon.PID(daemon.Holder)
@@ -28,14 +28,14 @@ func (p *plain) kept() []string {
 	return names
 }
 
-// letsGo waits until the holder keeps no more than before.
+// letsGo waits until the supervisor has no more files open than before.
 func (p *plain) letsGo(before []string) {
 	p.t.Helper()
 	p.eventually("the holder lets go of what is closed", func() bool { return len(p.kept()) <= len(before) })
 }
 
-// TestTakeoverOfEvicted has segments evicted, renamed or deleted while they are open, just before
-// their daemon dies. What is open can be read until it is closed, and then its objects go.
+// TestTakeoverOfEvicted evicts, renames or deletes open segments just before the daemon dies. They
+// stay readable until they are closed, and the objects of deleted segments are then removed.
 func TestTakeoverOfEvicted(t *testing.T) {
 	t.Parallel()
 	eachWrites(t, func(t *testing.T, mode string) {
@@ -74,7 +74,8 @@ func TestTakeoverOfEvicted(t *testing.T) {
 			p.must(os.Remove(p.view(name + ".deleted")))
 		}
 		p.die()
-		// when this one is deleted, the grace is over for whoever forgot that the others are open
+		// Once this object is deleted, the grace period of the others is over too. A daemon that
+		// forgot that they are open would have deleted them.
 		last := p.removeFirst("spare-0")
 		p.eventually("the grace is over", func() bool { return !p.has(last) })
 		p.die()
@@ -108,7 +109,7 @@ func TestTakeoverOfEvicted(t *testing.T) {
 	})
 }
 
-// stillReads reads all that is open, past the page cache.
+// stillReads reads all open files, bypassing the page cache.
 func (p *plain) stillReads(open map[string]*os.File) {
 	p.t.Helper()
 	for name, f := range open {

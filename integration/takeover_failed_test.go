@@ -13,9 +13,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// TestTakeoverThatFails has no successor be able to serve: the holder gives up and says why,
-// whoever waits for the mount gets an error, and `tierfs mount` makes a new one of what is dead.
-// Nothing is lost.
+// TestTakeoverThatFails makes every successor fail. The supervisor gives up and reports why,
+// blocked calls get an error, and `tierfs mount` replaces the dead mount. Nothing is lost.
 func TestTakeoverThatFails(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -39,8 +38,8 @@ func TestTakeoverThatFails(t *testing.T) {
 	}
 }
 
-// failsForGood ends the daemon while its holder is stopped, damages what the successor needs, and
-// looks at what becomes of it.
+// failsForGood kills the daemon while its supervisor is stopped, damages something that the
+// successor needs, and checks the outcome.
 func (p *plain) failsForGood(says string, damage func(holder int)) {
 	p.t.Helper()
 	f, err := os.Create(p.view("synced"))
@@ -102,7 +101,7 @@ func zombie(pid int) bool {
 	return err == nil && strings.HasPrefix(rest, "Z")
 }
 
-// patchTable overwrites bytes of the table that the holder keeps.
+// patchTable overwrites bytes of the table that the supervisor keeps.
 func (p *plain) patchTable(holder int, at int64, with string) {
 	p.t.Helper()
 	fds, err := os.ReadDir(procOf(holder, "fd"))
@@ -122,13 +121,13 @@ func (p *plain) patchTable(holder int, at int64, with string) {
 	p.t.Fatal("the holder has no table")
 }
 
-// breakBinary makes an empty file of the binary that the holder would start, which nobody runs now.
+// breakBinary truncates the binary that the supervisor would start. No process may be running it.
 func (p *plain) breakBinary() {
 	p.t.Helper()
 	text := p.daemon.Log().Text()
 	_, rest, _ := strings.Cut(text[strings.LastIndex(text, "handing the mount over"):], "binary=")
 	path, _, _ := strings.Cut(rest, "\n")
-	// who looks at a process that has ended keeps its memory for a moment
+	// A process that inspects an exited process briefly keeps its memory mapped.
 	p.eventually("nobody runs the binary", func() bool {
 		err := os.Truncate(path, 0)
 		if !errors.Is(err, unix.ETXTBSY) {

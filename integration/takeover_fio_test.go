@@ -56,8 +56,8 @@ size=4m
 fsync=128
 `
 
-// TestTakeoverUnderFio ends daemons at any moment, and upgrades, while fio writes and checks what
-// it wrote: it sees no error and no byte that is wrong.
+// TestTakeoverUnderFio kills and upgrades daemons at random moments while fio writes and verifies
+// data. fio must see no error and no wrong byte.
 func TestTakeoverUnderFio(t *testing.T) {
 	t.Parallel()
 	eachWrites(t, func(t *testing.T, mode string) {
@@ -93,7 +93,7 @@ func TestTakeoverUnderFio(t *testing.T) {
 	})
 }
 
-// fioResult is what became of many runs.
+// fioResult summarizes many runs.
 type fioResult struct {
 	runs    int
 	longest time.Duration // of a read, a write or an fsync

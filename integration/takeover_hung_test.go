@@ -14,10 +14,10 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// hungLimit is how long a daemon may give no sign of life before it is replaced.
+// hungLimit is how long a daemon may miss its watchdog heartbeats before it is replaced.
 const hungLimit = 30 * time.Second
 
-// TestHungDaemon stops the daemon: it is replaced after the limit, and who waits goes on.
+// TestHungDaemon suspends the daemon. It is replaced after the limit, and blocked calls continue.
 func TestHungDaemon(t *testing.T) {
 	t.Parallel()
 	eachWrites(t, func(t *testing.T, mode string) {
@@ -30,8 +30,8 @@ func TestHungDaemon(t *testing.T) {
 		began := time.Now()
 		p.must(unix.Kill(pid, unix.SIGSTOP))
 		name := p.segmentsIn("cold")[0]
-		// Another process waits: a child that this one forks would wait for what this one has open
-		// there.
+		// The reader is a separate process, because this process's forked children would block on
+		// any file that it has open on the mount.
 		reader := exec.Command("cat", p.view(name))
 		var got strings.Builder
 		reader.Stdout = &got
@@ -61,8 +61,8 @@ func TestHungDaemon(t *testing.T) {
 	})
 }
 
-// TestHungStore lets reads and uploads wait for a store for longer than a daemon may hang: that is
-// another thing.
+// TestHungStore checks that a daemon is not replaced when its reads and uploads wait for the store
+// for longer than hungLimit.
 func TestHungStore(t *testing.T) {
 	t.Parallel()
 	eachWrites(t, func(t *testing.T, mode string) {

@@ -14,7 +14,7 @@ import (
 	"github.com/tierfs/tierfs/integration/daemon"
 )
 
-// What a broker with many partitions has.
+// These counts are typical of a broker with many partitions.
 const (
 	knownFiles = 9000
 	openFiles  = 3000
@@ -23,8 +23,8 @@ const (
 
 func procOf(pid int, name string) string { return fmt.Sprintf("/proc/%d/%s", pid, name) }
 
-// TestTakeoverOfMany takes over a mount of which the kernel knows many inodes and a broker has
-// thousands of files open, locked and mapped: all of that stays.
+// TestTakeoverOfMany takes over a mount with many cached inodes and thousands of open, locked and
+// mapped files. All of them must survive.
 func TestTakeoverOfMany(t *testing.T) {
 	eachWrites(t, func(t *testing.T, mode string) {
 		p := newPlain(t, writing(fsStore(t), mode), "", "cold", "held")
@@ -65,7 +65,7 @@ func TestTakeoverOfMany(t *testing.T) {
 
 func fileOf(i int) string { return fmt.Sprintf("many-%02d/file-%05d", i/1000, i) }
 
-// manyOpen is what a broker holds.
+// manyOpen is the set of files that a broker has open.
 type manyOpen struct {
 	*plain
 	files   []*os.File
@@ -75,7 +75,7 @@ type manyOpen struct {
 	rounds  int
 }
 
-// know lets the kernel know all the inodes.
+// know makes the kernel look up all inodes.
 func (m *manyOpen) know() {
 	m.t.Helper()
 	began := time.Now()
@@ -113,7 +113,7 @@ func (m *manyOpen) lock() {
 	m.must(unix.FcntlFlock(m.locked[2].Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK, Start: 1, Len: 5}))
 }
 
-// stillLocked insists that nobody else gets the locks.
+// stillLocked checks that the locks cannot be acquired a second time.
 func (m *manyOpen) stillLocked() {
 	m.t.Helper()
 	if err := unix.Flock(int(m.seconds[0].Fd()), unix.LOCK_EX|unix.LOCK_NB); !errors.Is(err, unix.EWOULDBLOCK) {
@@ -145,7 +145,7 @@ func (m *manyOpen) mapIndexes() {
 
 func indexOf(i int) string { return fmt.Sprintf("mapped-%03d.index", i) }
 
-// use does with all that is open what a broker does.
+// use performs a broker's operations on all open files.
 func (m *manyOpen) use(round int) {
 	m.t.Helper()
 	m.rounds = round + 1
@@ -199,8 +199,8 @@ func openContent(name string, rounds int) []byte {
 	return b
 }
 
-// useMapping looks at what was written before, and writes: some of it is synced, the rest is the
-// kernel's.
+// useMapping verifies the earlier writes and writes again. It syncs some writes and leaves the rest
+// dirty.
 func (m *manyOpen) useMapping(i int, b []byte, round int) error {
 	if !bytes.Equal(b, mappedContent(i, round)) {
 		return errors.New("other bytes than those that were written")
@@ -221,7 +221,7 @@ func mappedContent(i, rounds int) []byte {
 	return b
 }
 
-// close gives all back.
+// close releases all files.
 func (m *manyOpen) close() {
 	for _, f := range append(append(m.files, m.locked...), m.seconds...) {
 		_ = f.Close() // only read from then on
@@ -232,7 +232,7 @@ func (m *manyOpen) close() {
 	m.files, m.locked, m.seconds, m.maps = nil, nil, nil, nil
 }
 
-// below insists on what there is after the unmount.
+// below checks the backing files after the unmount.
 func (m *manyOpen) below() {
 	m.t.Helper()
 	for i := range openFiles {

@@ -18,11 +18,11 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// writesModes are the ways to treat what is written, under each of which a mount is taken over.
+// writesModes are the write modes in which takeovers are tested.
 var writesModes = []string{"through", "writeback"}
 
-// eachWrites runs a test in each of these modes, which it has to hand to writing: the long way, in
-// the default one only the short way.
+// eachWrites runs a test in each write mode in the long form of the tests, and only in the default
+// mode in the short form. The test must pass the mode to writing.
 func eachWrites(t *testing.T, test func(t *testing.T, mode string)) {
 	modes := writesModes
 	if !soak() {
@@ -33,13 +33,13 @@ func eachWrites(t *testing.T, test func(t *testing.T, mode string)) {
 	}
 }
 
-// writing is a store, and a mode for the mounts that use it.
+// writing returns store with the write mode set for the mounts that use it.
 func writing(store rig.Store, mode string) rig.Store {
 	store.Env = append(slices.Clone(store.Env), "TIERFS_MOUNT_WRITES="+mode)
 	return store
 }
 
-// mountAs mounts, and insists on the mode.
+// mountAs mounts and checks the write mode.
 func (p *plain) mountAs(mode string) {
 	p.t.Helper()
 	p.mount()
@@ -48,7 +48,8 @@ func (p *plain) mountAs(mode string) {
 	}
 }
 
-// die ends the daemon by SIGKILL and waits until another one serves. It returns how long nobody did.
+// die kills the daemon with SIGKILL and waits until a successor serves. It returns the length of
+// the pause.
 func (p *plain) die() time.Duration {
 	p.t.Helper()
 	before := p.status()
@@ -84,8 +85,8 @@ func (p *plain) returns(limit time.Duration, what string, call func() error) err
 	return nil
 }
 
-// reads starts another process that reads a file, past the page cache, and waits until it hangs in
-// the read.
+// reads starts a process that reads a file, bypassing the page cache, and waits until the read
+// blocks.
 func (p *plain) reads(name string) *reading {
 	p.t.Helper()
 	p.must(rig.DropFile(p.view(name)))
@@ -107,7 +108,7 @@ type reading struct {
 	got, said strings.Builder
 }
 
-// ends waits for the end of it.
+// ends waits for the process to exit.
 func (r *reading) ends(limit time.Duration) error {
 	select {
 	case <-r.Done():
@@ -130,7 +131,7 @@ func (p *plain) segmentsIn(topic string) []string {
 	return names
 }
 
-// dead reports whether an error is what a mount that nobody serves gives.
+// dead reports whether err comes from a mount that has no daemon.
 func dead(err error) bool {
 	return errors.Is(err, unix.ENOTCONN) || errors.Is(err, unix.ECONNABORTED)
 }

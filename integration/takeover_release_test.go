@@ -2,8 +2,9 @@ package integration
 
 import "testing"
 
-// TestTakeoverOfFirstRelease upgrades a living mount of the first release to this version while
-// another process does all that a broker does to files, and then kills daemons of this version.
+// TestTakeoverOfFirstRelease upgrades a running mount of the first release to this version while
+// another process performs all of a broker's file operations, and then kills daemons of this
+// version.
 func TestTakeoverOfFirstRelease(t *testing.T) {
 	old := firstRelease(t)
 	eachWrites(t, func(t *testing.T, mode string) {

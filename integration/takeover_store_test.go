@@ -13,8 +13,9 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// TestTakeoverWithoutStore takes a mount over while the store is away, and while reads wait for it:
-// what is local goes on, and each read ends as it would have without a takeover.
+// TestTakeoverWithoutStore takes over a mount while the store is unreachable, and while reads wait
+// for the store. Local operations continue, and each read has the same outcome as without a
+// takeover.
 func TestTakeoverWithoutStore(t *testing.T) {
 	t.Parallel()
 	eachWrites(t, func(t *testing.T, mode string) {
@@ -29,7 +30,7 @@ func TestTakeoverWithoutStore(t *testing.T) {
 	})
 }
 
-// in is the source for a subtest.
+// in returns the fixture for a subtest.
 func (p *plain) in(t *testing.T) *plain {
 	sub := *p
 	sub.t = t
@@ -47,7 +48,7 @@ func (p *plain) withoutStore(store *proxy.Proxy) {
 			}
 			return errors.Join(os.WriteFile(p.view("new"), []byte("new"), 0o600), os.Rename(p.view("new"), p.view("newer")))
 		})
-		// The promise: the read fails at fetch.timeout, which is 5 s.
+		// The read must fail at fetch.timeout, which is 5 s.
 		err := p.returns(30*time.Second, "a read of evicted data", func() error {
 			_, err := p.cold(p.segmentsIn("away")[0])
 			return err
@@ -69,7 +70,8 @@ func (p *plain) blockedReads(store *proxy.Proxy) {
 	expires, killed := p.reads(names[0]), p.reads(names[1])
 	p.die()
 	p.must(killed.Signal(unix.SIGKILL))
-	// The promise: fetch.timeout, which is 5 s, still applies. The kernel repeats a failed read once.
+	// The promise: fetch.timeout, which is 5 s, still applies. The kernel repeats a failed read
+	// once.
 	p.must(killed.ends(10 * time.Second))
 	p.must(expires.ends(30 * time.Second))
 	if expires.ExitCode() != 1 || !strings.Contains(expires.said.String(), "Input/output error") {

@@ -25,9 +25,9 @@ func takeovers() (kills, upgrades int) {
 	return 20, 5
 }
 
-// TestTakeover ends tierfs by SIGKILL at any moment, and hands the mount over to other binaries,
-// while a broker is written to and read from, hot and cold, and while another process does all else
-// to files. Nobody notices but by a pause.
+// TestTakeover kills tierfs with SIGKILL at random moments and upgrades it to other binaries, while
+// a broker serves writes and hot and cold reads, and another process performs all other file
+// operations. The only visible effect is a pause.
 func TestTakeover(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, fsStore(t), rig.Options{Binary: checked, Settings: "[retention]\ndelete_grace = \"1 s\"\n"})
@@ -76,7 +76,7 @@ func TestTakeover(t *testing.T) {
 	}
 	f.finish(run, evicted, sizes, 0)
 	for line := range strings.Lines(f.Broker.Log().Text()) {
-		if strings.Contains(line, "event queue overloaded") { // Kafka's controller has waited for a processor
+		if strings.Contains(line, "event queue overloaded") { // Kafka's controller was short of CPU time
 			continue
 		}
 		if strings.Contains(line, " ERROR ") || strings.Contains(line, "IOException") {
@@ -96,7 +96,7 @@ func (f *fixture) tierfsOf(binary string, args ...string) string {
 	return out
 }
 
-// copyOf is the same binary as another file.
+// copyOf returns a copy of the binary.
 func copyOf(t *testing.T, binary string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "tierfs")
@@ -120,8 +120,8 @@ func copyOf(t *testing.T, binary string) string {
 	return path
 }
 
-// TestKilledHolder ends the holder by SIGKILL: the mount lives on, gets another one, and that one
-// does what the first one did.
+// TestKilledHolder kills the supervisor with SIGKILL. The mount survives and gets a new, fully
+// functional supervisor.
 func TestKilledHolder(t *testing.T) {
 	t.Parallel()
 	p := newPlain(t, fsStore(t), "", "cold", "held")
@@ -155,7 +155,7 @@ func TestKilledHolder(t *testing.T) {
 	}
 }
 
-// TestRefusedUpgrade: a binary that cannot take over changes nothing.
+// TestRefusedUpgrade checks that a binary that cannot take over changes nothing.
 func TestRefusedUpgrade(t *testing.T) {
 	t.Parallel()
 	p := newPlain(t, fsStore(t), "", "cold")
@@ -164,7 +164,7 @@ func TestRefusedUpgrade(t *testing.T) {
 	for name, script := range map[string]string{
 		"fails":     "#!/bin/sh\necho cannot do that >&2\nexit 1\n",
 		"is broken": "\x7fELF, but not really",
-		// It says that it can, and dies when it should.
+		// This binary passes the check and then fails the takeover.
 		"dies": "#!/bin/sh\n[ \"$2\" = --check ] && exit 0\nexit 3\n",
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -17,16 +17,16 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// What is unlinked while it is open.
+// These constants describe the files that are unlinked while open.
 const (
 	unlinkedFiles = 40
 	unlinkedBytes = 128 << 10 // of each file
 	deaths        = 8
 )
 
-// TestTakeoverOfUnlinked has files lose their names while they are open, some before each of many
-// takeovers: they are what they were until they are closed, and then nothing of them is left, with
-// the holder, on the disk, or in tierfs' state.
+// TestTakeoverOfUnlinked unlinks some open files before each of many takeovers. The files stay
+// intact until they are closed. Afterwards, nothing of them remains in the supervisor, on the disk
+// or in tierfs' state.
 func TestTakeoverOfUnlinked(t *testing.T) {
 	t.Parallel()
 	eachWrites(t, func(t *testing.T, mode string) {
@@ -34,7 +34,7 @@ func TestTakeoverOfUnlinked(t *testing.T) {
 		p := newPlainIn(t, disk, writing(rig.FS(t.TempDir()), mode), "", "cold", "held")
 		p.mountAs(mode)
 		p.evict()
-		p.die() // a successor, as they will be
+		p.die() // start with a successor, as in the later rounds
 		kept, free := p.kept(), p.freeBytes(disk)
 		u := &unlinkedOpen{plain: p}
 		defer u.close(0)
@@ -47,7 +47,7 @@ func TestTakeoverOfUnlinked(t *testing.T) {
 			t.Errorf("the holder has %d files more: this shows nothing", n)
 		}
 		u.close(unlinkedFiles / 2)
-		p.die() // it has to let go of what its predecessor was told of
+		p.die() // the successor must release the files that were closed under its predecessor
 		u.close(0)
 		p.leavesNothing(disk, kept, free)
 		p.die()
@@ -57,8 +57,8 @@ func TestTakeoverOfUnlinked(t *testing.T) {
 	})
 }
 
-// freeBytes is what a disk has free, with what the reserve has of it: that moves with the memory
-// that the machine's programs use.
+// freeBytes returns a disk's free space plus the reserve, whose size varies with the machine's
+// memory usage.
 func (p *plain) freeBytes(disk string) int64 {
 	p.t.Helper()
 	var fs unix.Statfs_t
@@ -77,7 +77,7 @@ func (p *plain) freeBytes(disk string) int64 {
 	return free
 }
 
-// leavesNothing waits until nothing is left of what had no name.
+// leavesNothing waits until nothing remains of the unlinked files.
 func (p *plain) leavesNothing(disk string, kept []string, free int64) {
 	p.t.Helper()
 	p.letsGo(kept)
@@ -88,7 +88,7 @@ func (p *plain) leavesNothing(disk string, kept []string, free int64) {
 	})
 	pid, err := p.daemon.PID(daemon.Serves)
 	p.must(err)
-	// the kernel tells it of a close a little later
+	// The kernel reports a close to the daemon asynchronously.
 	p.eventually("the daemon has nothing open that has no name", func() bool {
 		open, err := child.OpenFiles(pid, disk)
 		p.must(err)
@@ -96,14 +96,14 @@ func (p *plain) leavesNothing(disk string, kept []string, free int64) {
 	})
 }
 
-// unlinkedOpen is what is open and has no name.
+// unlinkedOpen is a set of open but unlinked files.
 type unlinkedOpen struct {
 	*plain
 	files []*os.File
 	want  [][]byte
 }
 
-// more makes some files, and takes their names in each of the ways there are.
+// more creates some files and unlinks them in every possible way.
 func (u *unlinkedOpen) more(round int) {
 	u.t.Helper()
 	for i := range unlinkedFiles / deaths {

@@ -1,5 +1,5 @@
-// The longest test of all is in a file whose name comes late: Go starts parallel tests in about the
-// reverse order, and what starts last has the machine for itself in the end.
+// The longest test is in a file whose name sorts late, because Go starts parallel tests in roughly
+// reverse order. If it started last, it would end up running alone.
 
 package integration
 
@@ -16,13 +16,15 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// TestThreeBrokers runs a cluster, each broker on its own mount and volume, all in one bucket.
-// Brokers, disks and daemons go and come back while records are produced. After each, every record
-// is read from the own copy of the broker that it befell, at the end from every broker's.
+// TestThreeBrokers runs a cluster in which each broker has its own mount and volume, all in one
+// bucket. Brokers, disks and daemons fail and recover while records are produced. After each
+// failure, every record is read from the affected broker's replica, and at the end from every
+// replica.
 func TestThreeBrokers(t *testing.T) {
 	t.Parallel()
 	store := fsStore(t)
-	// as volumes go on that an earlier version has made; TestSharingBrokers has the others
+	// These volumes do not share, like those that an earlier version created. TestSharingBrokers
+	// covers sharing.
 	store.Env = append(store.Env, "TIERFS_STORE_SHARE=off")
 	c := newCluster(t, 3, rig.Options{Store: store, Settings: clusterSettings, Broker: clusterBroker})
 	c.nodes[0].must(c.Up(c.ctx))
@@ -63,7 +65,8 @@ func TestThreeBrokers(t *testing.T) {
 	c.deleted(strays)
 }
 
-// underLoad runs a stage while records are produced, of which so many at most may be refused.
+// underLoad runs a stage while records are produced. The brokers may reject at most refused
+// records.
 func (c *cluster) underLoad(refused int64, stage func(load *kafka.Call)) {
 	c.t.Helper()
 	load := c.nodes[0].Go("produce", "topic=main", "rate=200", "linger=100", "timeout=180000")
@@ -76,7 +79,8 @@ func (c *cluster) underLoad(refused int64, stage func(load *kafka.Call)) {
 	}
 }
 
-// killed ends a broker by SIGKILL while segments go. The others go on, and it catches up.
+// killed kills a broker with SIGKILL while segments are being tiered. The others continue, and the
+// broker catches up.
 func (c *cluster) killed(f *fixture, load *kafka.Call) {
 	c.evict()
 	evicted, sizes := f.remote(), f.segments()
@@ -93,8 +97,8 @@ func (c *cluster) killed(f *fixture, load *kafka.Call) {
 	unchanged(c.t, restrict(sizes, evicted), restrict(f.segments(), evicted))
 }
 
-// wiped gives a broker a new disk: its volume is a new one, and its replicas come from the others,
-// who have most of it in the store.
+// wiped gives a broker a new disk and thus a new volume. It replicates from the other brokers,
+// which have evicted most of the data.
 func (c *cluster) wiped(f *fixture) {
 	c.evict()
 	old := f.volume()
@@ -131,8 +135,8 @@ func (c *cluster) wiped(f *fixture) {
 	}
 }
 
-// away moves the replicas of a topic off a broker and back, while its deleted objects wait for
-// their grace. Returned are the uploads that wait.
+// away moves a topic's replicas off a broker and back during the grace period of the deleted
+// objects. It returns the uploads that are pending deletion.
 func (c *cluster) away(f *fixture) map[string]bool {
 	c.evict()
 	topic := f.volume() + "main-"
@@ -166,7 +170,7 @@ func (c *cluster) away(f *fixture) map[string]bool {
 	return old
 }
 
-// directories are those of the view whose names begin and end so.
+// directories returns the mount's directories with the given prefix and suffix.
 func (f *fixture) directories(begin, end string) []string {
 	f.t.Helper()
 	entries, err := os.ReadDir(f.View())
@@ -186,8 +190,9 @@ type stray struct {
 	uploads map[string]bool // of the replica
 }
 
-// diskGone ends a broker's tierfs by SIGKILL. The others go on. While it is down, a topic is moved
-// away from it, and comes back when it does. With the new tierfs, the grace of what waited is over.
+// diskGone kills a broker's tierfs with SIGKILL. The other brokers continue. A topic is moved off
+// the broker while it is down, and moved back when it returns. After tierfs restarts, the grace
+// period of the pending deletions is over.
 func (c *cluster) diskGone(f *fixture, load *kafka.Call, old map[string]bool) stray {
 	c.evict()
 	evicted, left := f.remote(), stray{c.id(f) - 1, f.uploads(f.volume() + "small-")}
@@ -218,10 +223,9 @@ func (c *cluster) diskGone(f *fixture, load *kafka.Call, old map[string]bool) st
 	return left
 }
 
-// betweenRolls waits until no partition of a topic has begun a segment of 1 MiB lately, or is about
-// to. When holder and daemon die together, what the kernel had gathered is lost, as in a power cut.
-// If that is the end of a segment behind which the next one has begun, Kafka does not notice that
-// it is missing.
+// betweenRolls waits until no partition of a topic has just rolled a 1 MiB segment or is about to.
+// When the supervisor and the daemon die together, dirty pages are lost, as in a power cut. Kafka
+// does not notice such a loss at the end of a segment that already has a successor.
 func (f *fixture) betweenRolls(topic string) {
 	f.t.Helper()
 	f.eventually("no segment is new or nearly full", func() (bool, error) {
@@ -240,7 +244,7 @@ func (f *fixture) betweenRolls(topic string) {
 	})
 }
 
-// keep are the entries whose path begins so.
+// keep returns the entries whose path has the given prefix.
 func keep[V any](m map[string]V, begin string) map[string]V {
 	kept := map[string]V{}
 	for path, value := range m {
@@ -262,8 +266,9 @@ func (f *fixture) awaitHalt() {
 	}
 }
 
-// deleted deletes a topic: every volume deletes its own objects of it, and nothing else. What
-// strays is no part of the topic, and its objects go when somebody removes it.
+// deleted deletes a topic. Every volume deletes its own objects of the topic, and nothing else. A
+// stray replica is not part of the topic, and its objects are deleted when its directory is
+// removed.
 func (c *cluster) deleted(strays []stray) {
 	f := c.nodes[0]
 	before := f.objects("/main-")

@@ -28,8 +28,8 @@ func (p *plain) sh(script string) string {
 	return string(out)
 }
 
-// TestTools lets loose on a mount what people and their cron jobs use. Nothing is fetched that
-// nobody reads.
+// TestTools runs the tools that operators and cron jobs use on a mount. Only data that a tool reads
+// may be fetched.
 func TestTools(t *testing.T) {
 	t.Parallel()
 	p := newPlain(t, fsStore(t), "[fetch]\ndeny = [\"head\"]\n", "cold", "held")
@@ -67,7 +67,8 @@ func TestTools(t *testing.T) {
 	p.stop()
 }
 
-// truth compares what du says of the evicted with what is below, and what ls says with what was there.
+// truth compares du's output for evicted segments with the backing files, and ls's output with the
+// original files.
 func (p *plain) truth(t *testing.T) {
 	for i, start := range p.starts {
 		name := "cold-0" + stem(start) + ".log"
@@ -87,9 +88,9 @@ func (p *plain) truth(t *testing.T) {
 	}
 }
 
-// free compares what a statfs says with what it says below. Others write to the same disk, so it is
-// asked until nobody has. Two looks below that agree do not show that: a file may have come and
-// gone between them.
+// free compares statfs on the mount and on the backing directory. Other processes write to the same
+// disk, so it retries until the results match. Two equal results for the backing directory do not
+// rule out interference, because a file may have been created and deleted in between.
 func (p *plain) free(t *testing.T) {
 	var before, seen, after unix.Statfs_t
 	err := wait.Until(p.ctx, func() (bool, error) {
@@ -102,16 +103,17 @@ func (p *plain) free(t *testing.T) {
 	}
 }
 
-// How a reader reads: ahead of what it asks for, past the page cache, and within it.
+// These are the read methods: with readahead, with direct I/O, and through the page cache.
 const (
 	readAhead = `exec cat "$0"`
 	direct    = `exec dd if="$0" of=/dev/null bs=4096 count=1 iflag=direct status=none`
 	buffered  = `exec dd if="$0" of=/dev/null bs=17 count=1 skip=3 status=none`
 )
 
-// TestKilledReaders hangs readers on a store that does not answer, and ends them by signals. One
-// that a signal kills is gone at once, also from a read that waits for ever; one that catches it,
-// as dd does an interrupt, at the deadline of its read. Neither the mount nor the others suffer.
+// TestKilledReaders sends signals to readers that are blocked on an unresponsive store. A reader
+// that the signal kills exits immediately, even from a read without a timeout. A reader that
+// catches the signal, as dd does with SIGINT, exits when its read times out. The mount and the
+// other readers are unaffected.
 func TestKilledReaders(t *testing.T) {
 	t.Parallel()
 	type killed struct {
@@ -126,7 +128,7 @@ func TestKilledReaders(t *testing.T) {
 			{readAhead, syscall.SIGKILL}, {readAhead, syscall.SIGTERM}, {readAhead, syscall.SIGINT},
 			{direct, syscall.SIGKILL}, {direct, syscall.SIGTERM}, {buffered, syscall.SIGKILL}, {buffered, syscall.SIGTERM},
 		}},
-		// a reader has to be seen in its read before that
+		// The timeout must leave enough time to observe the blocked reader.
 		{"6 s", []killed{{direct, syscall.SIGINT}, {buffered, syscall.SIGINT}}},
 	} {
 		t.Run(c.timeout, func(t *testing.T) {
@@ -152,8 +154,8 @@ func TestKilledReaders(t *testing.T) {
 	}
 }
 
-// comesBack reads a segment until it is there: a fetch that hangs goes on hanging, and whoever
-// reads the same meets his deadline.
+// comesBack retries reading a segment until it succeeds. A hung fetch stays hung, so reads of the
+// same range time out at first.
 func (p *plain) comesBack(name string) {
 	p.t.Helper()
 	p.eventually(name+" is readable again", func() bool {

@@ -9,9 +9,9 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// TestStartBeforeAllIsRead has a broker start on a mount that has read no directory yet, as on a
-// volume with a million segments. It finds all of its records, asks the store for nothing at its
-// start, and can do everything, and nothing is wrong when all directories are read.
+// TestStartBeforeAllIsRead starts a broker on a mount that has not loaded any directory yet, as on
+// a volume with a million segments. The broker finds all its records, needs no store request at
+// startup, and is fully functional. The state is consistent once all directories are loaded.
 func TestStartBeforeAllIsRead(t *testing.T) {
 	t.Parallel()
 	orders := filepath.Join(t.TempDir(), "orders")
@@ -57,16 +57,15 @@ func TestStartBeforeAllIsRead(t *testing.T) {
 	}
 }
 
-// TestTopicMadeAnew deletes a topic and makes it again under its name, many times, while its
-// segments are uploaded. Consumers get what was written last, and no object stays of what was
-// before.
+// TestTopicMadeAnew repeatedly deletes and recreates a topic while its segments are being uploaded.
+// Consumers get the latest records, and no object of an earlier incarnation remains.
 func TestTopicMadeAnew(t *testing.T) {
 	t.Parallel()
-	// slow, so that uploads are under way
+	// The bandwidth is low, so that uploads are in flight.
 	const settings = "[retention]\ndelete_grace = \"1 s\"\n[upload]\nbandwidth = \"2 MiB/s\"\n"
 	f := newFixture(t, fsStore(t), rig.Options{Binary: checked, Settings: settings, Broker: map[string]string{"file.delete.delay.ms": "100"}})
 	f.up()
-	during := 0 // deletions of the topic while an upload was under way
+	during := 0 // deletions of the topic while an upload was in flight
 	for i := range 50 {
 		if i > 0 {
 			intents, err := os.ReadDir(filepath.Join(f.Below(), ".tierfs", "intents"))

@@ -87,7 +87,7 @@ func (f *fixture) remote() map[string]int64 {
 	return all
 }
 
-// checkHidden looks through the mount for anything that belongs to tierfs alone.
+// checkHidden checks that none of tierfs' private files is visible through the mount.
 func (f *fixture) checkHidden() {
 	f.t.Helper()
 	own := func(name string) bool {
