@@ -14,7 +14,7 @@ import (
 // Predecessor reports whether a heartbeat under a volume's name is that of an earlier volume, which
 // had the name before the current one. A higher epoch is that of a volume that is taking the name just
 // now. until is the latest time at which the earlier volume can have stored an object: a mount writes
-// heartbeats more often than [source.LivesFor], and no other volume can take the name sooner.
+// heartbeats more often than [source.HeartbeatTimeout], and no other volume can take the name sooner.
 func (v *Volume) Predecessor(heartbeat source.Heartbeat, stored time.Time) (until time.Time, ok bool) {
 	if v.Owner.Volume == "" || heartbeat.Volume == "" || heartbeat.Volume == v.Owner.Volume || heartbeat.Epoch > v.Owner.Epoch {
 		return time.Time{}, false

@@ -37,7 +37,7 @@ type Volume struct {
 	Replaced time.Time
 	// Unmounted is set if the last heartbeat says that the mount ended cleanly.
 	Unmounted bool
-	// Running is set if the mount wrote a heartbeat within [source.LivesFor] and has not ended
+	// Running is set if the mount wrote a heartbeat within [source.HeartbeatTimeout] and has not ended
 	// since.
 	Running bool
 	// Files are the broker's small files in the root; nil if the volume has no usable manifest.

@@ -35,7 +35,7 @@ func (s Segment) Adopt(ctx context.Context, group *share.Group) error {
 //
 // If compare is not nil, the upload is also read and verified: a plain object by compare, and an
 // encoded object by the digest of its content, because two encoders need not produce the same
-// bytes. A mismatch is both share.ErrUnfit and objstore.ErrChecksum, and the marker is then valid.
+// bytes. A mismatch is both share.ErrNotAdoptable and objstore.ErrChecksum, and the marker is then valid.
 func (s Segment) AdoptFound(ctx context.Context, group *share.Group, local objstore.Body, compare func() error) (marker.Record, error) {
 	held, err := group.Adopt(ctx, share.Stem(s.Stem), s.Record.Hold, func(info objstore.Info) string {
 		if theirs, err := RecordOf(group.Store, info.Metadata); err == nil && theirs.Encoding != Plain {

@@ -97,16 +97,16 @@ func TestModule(t *testing.T) {
 
 func TestRules(t *testing.T) {
 	for code, want := range map[string]string{
-		`for !done() { time.Sleep(d) }`:                           usePolling,
-		`for ; ; time.Sleep(d) { check() }`:                       usePolling,
-		`for deadline := later(); !done(); time.Sleep(d) {}`:      usePolling,
-		`for ctx.Err() == nil { produce(); time.Sleep(pause) }`:   "",
-		`for time.Now().Before(end) { time.Sleep(d) }`:            "",
+		`for !done() { time.Sleep(d) }`:                         usePolling,
+		`for ; ; time.Sleep(d) { check() }`:                     usePolling,
+		`for deadline := later(); !done(); time.Sleep(d) {}`:    usePolling,
+		`for ctx.Err() == nil { produce(); time.Sleep(pause) }`: "",
+		`for time.Now().Before(end) { time.Sleep(d) }`:          "",
 		"for !done() { // testrules: a client\ntime.Sleep(d) }": "",
-		`exec.Command("unshare", "-m")`:                           useUnshare,
-		`flags = unix.CLONE_NEWNS`:                                useUnshare,
-		`unix.Sync()`:                                             useSyncfs,
-		`unix.Syncfs(fd)`:                                         "",
+		`exec.Command("unshare", "-m")`:                         useUnshare,
+		`flags = unix.CLONE_NEWNS`:                              useUnshare,
+		`unix.Sync()`:                                           useSyncfs,
+		`unix.Syncfs(fd)`:                                       "",
 	} {
 		got := ""
 		check(t, "p.go", []byte("package p; func f() { "+code+" }"), func(_ token.Position, rule string) { got = rule })
