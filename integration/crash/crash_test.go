@@ -55,7 +55,7 @@ func (t *tally) report(test *testing.T) {
 	test.Logf("kills at each point:\n%s%6d in all, at %d points", text.String(), total, len(t.want))
 }
 
-// TestKilled is the matrix.
+// TestKilled runs the crash matrix.
 func TestKilled(t *testing.T) {
 	count := &tally{kills: map[string]int{}, want: map[string]bool{}}
 	began := time.Now()
@@ -87,7 +87,7 @@ func TestKilled(t *testing.T) {
 	t.Logf("in %v", time.Since(began))
 }
 
-// singly kills a volume of its own at each point.
+// singly kills a separate volume at each point.
 func singly(t *testing.T, name string, steps []string, count *tally, kill func(t *testing.T, p point)) {
 	t.Run(name, func(t *testing.T) {
 		t.Parallel()
@@ -101,7 +101,7 @@ func singly(t *testing.T, name string, steps []string, count *tally, kill func(t
 	})
 }
 
-// minting kills a volume's first mount.
+// minting kills a volume during its first mount.
 func minting(t *testing.T, p point) {
 	v := newVolume(t, "", crash, through)
 	v.must(v.killStart(p))
@@ -112,8 +112,8 @@ func minting(t *testing.T, p point) {
 	v.forgotten()
 }
 
-// damaging kills a volume that is about to upload its first segment that does not verify, which the
-// first release could not read.
+// damaging kills a volume just before it uploads its first unverified segment, which raises the
+// volume's format version.
 func damaging(t *testing.T, at point) {
 	v := newVolume(t, "", crash, through)
 	v.must(v.restart())
@@ -132,7 +132,7 @@ func damaging(t *testing.T, at point) {
 	v.checkLeft("after the kill")
 }
 
-// killStart mounts with orders that end the daemon, which may be before or after the mount.
+// killStart mounts with a crash point armed. The daemon may die before or after the mount appears.
 func (v *volume) killStart(p point) error {
 	from := v.daemon.Log().Len()
 	v.order(p.order(crash))
@@ -152,8 +152,8 @@ func (v *volume) restart() error {
 	return v.daemon.Start(ctx)
 }
 
-// round kills once at each point of a group, then waits for the graces and holds the store against
-// what is left.
+// round kills once at each point of a group. It then waits out the grace periods and compares the
+// store with the remaining segments.
 func (v *volume) round(g group, round int, count *tally) {
 	v.t.Helper()
 	var kills []kill
@@ -190,7 +190,7 @@ func (v *volume) round(g group, round int, count *tally) {
 	v.awaitIdle("after the topics were deleted")
 }
 
-// prepare brings the partitions to where their scenarios find them.
+// prepare puts the partitions into their scenarios' initial states.
 func (v *volume) prepare(kills []kill, parts map[kill]*partition) {
 	v.t.Helper()
 	for _, k := range kills {
@@ -212,7 +212,7 @@ func (v *volume) prepare(kills []kill, parts map[kill]*partition) {
 	}
 }
 
-// kill runs one scenario into its crash, mounts anew, and looks.
+// kill runs one scenario until it crashes, mounts again, and verifies the volume.
 func (v *volume) kill(k kill, p *partition, round int) {
 	v.t.Helper()
 	fail := func(err error) {
@@ -246,7 +246,7 @@ func (v *volume) kill(k kill, p *partition, round int) {
 	v.check(fmt.Sprintf("%v, round %d:", k, round))
 }
 
-// afterwards ends what a kill left open.
+// afterwards completes the operations that a kill interrupted.
 func (v *volume) afterwards(k kill, p *partition, fail func(error)) {
 	if k.scenario.after != nil {
 		fail(k.scenario.after(v, p))

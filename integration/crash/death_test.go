@@ -11,17 +11,17 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// What an order ends, as its verb.
+// These are the verbs of the orders (crash-point instructions) that kill.
 const (
-	crash = "crash" // daemon and holder: the mount is dead
-	die   = "die"   // the daemon: another one takes the mount over
+	crash = "crash" // kills the daemon and the supervisor, and thus the mount
+	die   = "die"   // kills only the daemon, so that a successor takes over
 )
 
-// death is the end of the daemon that a kill ordered.
+// death is an expected exit of the daemon at a crash point.
 type death struct {
-	came <-chan struct{} // closed when it came, or came not in time
-	err  error           // why it does not count; valid once came is closed
-	end  int             // of the daemon's log when the last daemon died
+	came <-chan struct{} // closed when the daemon has died or the wait has timed out
+	err  error           // why the death is invalid; set before came is closed
+	end  int             // length of the log when the last daemon died
 }
 
 func (d *death) hasCome() bool {
@@ -33,14 +33,14 @@ func (d *death) hasCome() bool {
 	}
 }
 
-// crashing expects the end of the mount by the orders to come.
+// crashing expects the next orders to kill the mount.
 func (v *volume) crashing() *death {
 	return &death{came: v.daemon.Process().Done()}
 }
 
-// dying expects the end of the daemon at each of the points, one daemon after the other. Then
-// nothing is ordered any more: who comes next has to get through. The orders of the later points
-// stand from now on, because nobody could be quick enough; they are of the start.
+// dying expects one daemon after another to die at each of the points. It then disarms all points,
+// so that the last successor survives. The later points are reached during startup, too quickly to
+// arm them then, so they are armed immediately.
 func (v *volume) dying(points ...point) *death {
 	v.orderMu.Lock()
 	v.spent, v.standing = false, nil
@@ -68,7 +68,7 @@ func (v *volume) watch(process *child.Process, from int, points []point) error {
 	ctx, cancel := context.WithTimeout(v.ctx, wait.Timeout())
 	defer cancel()
 	for i, p := range points {
-		if i == 0 && p == "" { // killed from without
+		if i == 0 && p == "" { // killed externally
 			continue
 		}
 		if err := v.daemon.Log().Await(ctx, process, from, crashingAt(p)); err != nil {
@@ -80,7 +80,7 @@ func (v *volume) watch(process *child.Process, from int, points []point) error {
 
 func crashingAt(p point) string { return "crashing at " + p.name() + "\n" }
 
-// takeover runs one scenario into the death of the daemon alone. Nobody but the daemon may notice.
+// takeover runs one scenario until the daemon alone dies. The mount's users must not notice.
 func (v *volume) takeover(k kill, p *partition, round int) {
 	v.t.Helper()
 	fail := func(err error) {
@@ -131,8 +131,8 @@ func (v *volume) takeover(k kill, p *partition, round int) {
 	v.check(fmt.Sprintf("%v, round %d:", k, round))
 }
 
-// complaints are the errors that the daemons have logged, but for those that have to be, and for
-// what the holder says of their deaths.
+// complaints returns the errors that the daemons have logged, except for expected ones and the
+// supervisor's reports of their deaths.
 func (v *volume) complaints(from int, right string) error {
 	for line := range strings.Lines(v.daemon.Log().Text()[from:]) {
 		if strings.Contains(line, "level=ERROR") && !strings.Contains(line, "the daemon died") && (right == "" || !strings.Contains(line, right)) {
@@ -142,7 +142,7 @@ func (v *volume) complaints(from int, right string) error {
 	return nil
 }
 
-// continues waits until each broker of the load has written something from its beginning to its end.
+// continues waits until each broker of the load has begun and completed another write.
 func (l *load) continues() error {
 	var from [loadPartitions]int64
 	for i := range from {

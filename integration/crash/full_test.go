@@ -10,8 +10,8 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// withoutRoom fills the disk up while an upload is about to write its intent, and kills where the
-// reserve has to give way. The recovery finds a full disk.
+// withoutRoom fills the disk just before an upload writes its intent, and kills the daemon when it
+// releases the reserve. Recovery then runs on a full disk.
 func withoutRoom(t *testing.T, at point) {
 	disk := tiertest.SmallDisk(t, 0)
 	v := newVolume(t, disk, crash, through)

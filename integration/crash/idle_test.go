@@ -17,15 +17,16 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// below is what lies in the source itself, read without tierfs.
+// below is the content of the backing directory, read without tierfs.
 type below struct {
-	names    map[string]bool          // files, but for those of .tierfs
-	linked   map[string]bool          // those with several names: the record may stand beside another one
+	names map[string]bool // all files outside .tierfs
+	// files with several hard links, whose marker may be next to another link
+	linked   map[string]bool
 	records  map[string]marker.Record // by path
-	prefixes map[string]string        // of keys, by incarnation: the registry
+	prefixes map[string]string        // the registry: key prefixes by incarnation
 	minted   map[string]string        // the incarnation by partition
 	never    map[string]bool          // partitions that are not tiered
-	between  []string                 // what only a step under way may leave
+	between  []string                 // files that may exist only during a step
 }
 
 func (v *volume) readBelow() (*below, error) {
@@ -71,7 +72,7 @@ func (b *below) file(name, rel string) error {
 		}
 		b.minted[dir], b.never[dir] = state.Incarnation, state.Never != ""
 	case dir == ".tierfs/", strings.Contains(dir, "RUN-tierfs-mount-FIRST"):
-	case rel == ".tierfs": // an unmount left the source to its broker
+	case rel == ".tierfs": // an unmount has handed the directory back to the broker
 		return b.parked(name)
 	default:
 		info, err := os.Lstat(name)
@@ -86,7 +87,8 @@ func (b *below) file(name, rel string) error {
 			}
 			rec, err := marker.Parse(content)
 			if err != nil {
-				return fmt.Errorf("%s: %w: %w", rel, fs.ErrNotExist, err) // it may be on its way
+				// it may be in the middle of a change
+				return fmt.Errorf("%s: %w: %w", rel, fs.ErrNotExist, err)
 			}
 			b.records[rel] = rec
 		}
@@ -124,7 +126,7 @@ func readJSON(name string, into any) error {
 	return err
 }
 
-// visible is the segment that a record is of.
+// visible returns the path of a marker's segment.
 func visible(record string) string {
 	base := strings.TrimSuffix(strings.TrimSuffix(record, ".remote"), ".uploaded")
 	if _, suffix, ok := segment.ParseStem(path.Base(base)); ok && suffix == "" {
@@ -133,13 +135,14 @@ func visible(record string) string {
 	return base
 }
 
-// stem is the key of an upload without what stands for the file.
+// stem returns an upload's key without the file suffix.
 func (b *below) stem(rec marker.Record) string {
 	return fmt.Sprintf("%s/%020d-%s", b.prefixes[rec.Incarnation.String()], rec.Start, rec.UploadID)
 }
 
-// pending says what tierfs has still to do; empty: nothing. Everything sealed has to be uploaded,
-// nothing may be in between, and the store has what is named and nothing else.
+// pending describes the work that tierfs has left, or returns "" if there is none. Every sealed
+// segment must be uploaded, no transient file may remain, and the store must contain exactly the
+// referenced objects.
 func (v *volume) pending(b *below) string {
 	if len(b.between) > 0 {
 		return "in between: " + strings.Join(b.between, " ")
@@ -163,7 +166,7 @@ func (v *volume) pending(b *below) string {
 	}
 	for key := range objects {
 		at := strings.TrimSuffix(key, path.Ext(key))
-		// of a probe that was killed: the next one in an hour removes it
+		// A killed probe leaves this object, which the next probe removes an hour later.
 		scratch := strings.HasPrefix(key, "tierfs/probe-")
 		if !live[at] && path.Base(key) != "owner" && !strings.Contains(key, "/.tierfs/") && !scratch {
 			return "leaked: " + key
@@ -181,7 +184,7 @@ func (v *volume) pending(b *below) string {
 	return ""
 }
 
-// waits reports whether a file is a segment that has to be uploaded and is not.
+// waits reports whether a file is a segment that still has to be uploaded.
 func (v *volume) waits(b *below, name string) bool {
 	dir, base := path.Split(name)
 	start, suffix, ok := segment.ParseStem(base)
@@ -201,8 +204,8 @@ func (v *volume) waits(b *below, name string) bool {
 	return false
 }
 
-// awaitIdle waits until tierfs has done all that there is to do and the graces are over. Then every
-// object has its segment's bytes.
+// awaitIdle waits until tierfs has finished all work and the grace periods are over. It then checks
+// that every object matches its segment.
 func (v *volume) awaitIdle(when string) {
 	v.t.Helper()
 	var why string
@@ -229,7 +232,7 @@ func (v *volume) awaitIdle(when string) {
 	}
 }
 
-// forgotten holds the registry against the partitions: a start leaves no entry of one that is gone.
+// forgotten checks that after a startup, the registry has no entry for a deleted partition.
 func (v *volume) forgotten() {
 	v.t.Helper()
 	b, err := v.readBelow()

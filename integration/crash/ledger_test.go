@@ -31,8 +31,8 @@ func (w want) allows(b []byte, there bool) bool {
 // end in a slash.
 type outcome map[string]want
 
-// ledger is what the volume has to hold: all that was acknowledged, and for what a kill met each
-// way in which it may have ended. The operations of several goroutines must not touch the same
+// ledger is the expected content of the volume: all acknowledged operations, and every possible
+// outcome of an operation that a kill interrupted. Concurrent operations must not touch the same
 // names.
 type ledger struct {
 	mu     sync.Mutex
@@ -47,9 +47,9 @@ type doubt struct {
 
 func newLedger() *ledger { return &ledger{files: map[string][]byte{}} }
 
-// do runs an operation. When it succeeds, the last of the outcomes holds; when it fails, each of
-// them may, and so may what was before. An operation that failed is the last one on its names until
-// resolve: others come too late, as after the end of the mount.
+// do runs an operation. If it succeeds, the last outcome applies. If it fails, any outcome or the
+// previous state may apply. After a failure, further operations on those names are rejected until
+// resolve, as if the mount had died.
 func (l *ledger) do(what string, run func() error, outcomes ...outcome) error {
 	d := &doubt{what: what}
 	l.mu.Lock()
@@ -124,8 +124,8 @@ func (l *ledger) doubtful() error {
 	return errors.Join(errs...)
 }
 
-// resolve compares the files found at the wanted paths with the ledger. Of each operation that a
-// kill met it records the outcome that it finds.
+// resolve compares the files found at the wanted paths with the ledger, and records the actual
+// outcome of each interrupted operation.
 func (l *ledger) resolve(found map[string][]byte, of func(path string) bool) (wrong []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -20,15 +20,15 @@ const (
 	loadPartitions = 3
 	loadBatches    = 5 // of a segment
 	loadKept       = 4 // segments
-	mostDeaths     = 2 // of daemons, by one kill
-	// between a broker's turns: it is at work, and leaves the processor to the daemon
+	mostDeaths     = 2 // maximum daemon deaths per kill
+	// pause separates a broker's operations, to leave CPU time for the daemon.
 	pause = 20 * time.Millisecond
 )
 
-// load is a broker at work on partitions of its own until the mount dies.
+// load simulates a broker that works on its own partitions until the mount dies.
 type load struct {
 	v     *volume
-	quiet bool // only what reaches no durable step
+	quiet bool // perform only operations that reach no durable step
 	stop  context.CancelFunc
 	wait  sync.WaitGroup
 
@@ -37,7 +37,7 @@ type load struct {
 	failed []error
 }
 
-// startLoad goes on with the load; quiet: without anything that reaches a durable step.
+// startLoad resumes the load. If quiet is set, the load reaches no durable step.
 func (v *volume) startLoad(quiet bool) {
 	ctx, cancel := context.WithCancel(v.ctx)
 	l := &load{v: v, quiet: quiet, stop: cancel}
@@ -50,7 +50,7 @@ func (v *volume) startLoad(quiet bool) {
 	l.wait.Go(func() { l.ended(l.evictor(ctx, rolled)) })
 }
 
-// stopLoad ends the load, and returns what it met that the death of a mount does not explain.
+// stopLoad stops the load and returns the errors that the mount's death does not explain.
 func (v *volume) stopLoad() []error {
 	if v.load == nil {
 		return nil
@@ -97,7 +97,7 @@ func (l *load) broker(ctx context.Context, p *partition, done *atomic.Int64, rol
 	return nil
 }
 
-// takeUp finds the partition as a restarted broker does.
+// takeUp loads the partition as a restarted broker does.
 func (l *load) takeUp(p *partition) error {
 	if _, there := l.v.ledger.of(p.dir + "/"); !there {
 		if err := l.v.mkdir(p.dir); err != nil {
@@ -113,8 +113,8 @@ func (l *load) takeUp(p *partition) error {
 	return nil
 }
 
-// roll fills the active segment and begins the next one. What a crash left of the active one is cut
-// to whole batches.
+// roll fills the active segment and starts the next one. After a crash, it first truncates the
+// active segment to whole batches.
 func (l *load) roll(p *partition, done *atomic.Int64) error {
 	if len(p.starts) == 0 {
 		p.starts = []uint64{0}
@@ -169,7 +169,7 @@ func (l *load) roll(p *partition, done *atomic.Int64) error {
 	return nil
 }
 
-// active opens the active segment and cuts it to whole batches.
+// active opens the active segment and truncates it to whole batches.
 func (l *load) active(path string, ends []int) (f *os.File, have int, err error) {
 	b, there := l.v.ledger.of(path)
 	if !there {
@@ -204,7 +204,7 @@ func (l *load) old(p *partition) error {
 	return l.v.same(p.log(i))
 }
 
-// idle is what a broker does without reaching a durable step: it writes a small file, and reads.
+// idle performs operations that reach no durable step: it writes a small file and reads.
 func (l *load) idle(p *partition, f *os.File, path string) error {
 	if b, _ := l.v.ledger.of(path); len(b) > 1<<16 {
 		if err := l.v.truncate(path, 0); err != nil {
@@ -225,7 +225,7 @@ func (l *load) idle(p *partition, f *os.File, path string) error {
 	return nil
 }
 
-// rest is idle until the mount dies.
+// rest calls idle until the mount dies.
 func (l *load) rest(ctx context.Context, p *partition, done *atomic.Int64) error {
 	path := p.dir + "/leader-epoch-checkpoint"
 	f, err := os.OpenFile(l.v.at(path), os.O_RDWR|os.O_APPEND, 0)
@@ -257,7 +257,7 @@ func (l *load) behind(ctx context.Context, p *partition) {
 	}
 }
 
-// evictor evicts the load's segments as it goes on.
+// evictor continuously evicts the load's segments.
 func (l *load) evictor(ctx context.Context, rolled <-chan struct{}) error {
 	for deaths := 0; ; {
 		select {
@@ -279,7 +279,7 @@ func (l *load) evictor(ctx context.Context, rolled <-chan struct{}) error {
 		if deaths++; deaths > mostDeaths {
 			return failed
 		}
-		select { // it fails when the daemon dies, which shows a moment later
+		select { // The command fails when the daemon dies, which is detected slightly later.
 		case <-l.v.death.came:
 			if l.v.verb == crash {
 				return nil

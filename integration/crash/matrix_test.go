@@ -67,12 +67,12 @@ func tiering() []*scenario {
 			b[epochAt+3] = 5
 			return v.put(p.log(0), b)
 		}),
-		after: evictAll, // which compares what a start found beside the record of the lost one
+		after: evictAll, // compares the file found at startup with the marker of the lost segment
 	}}
 }
 
-// changingUpload writes into segments between the intents and the records of their uploads. Other
-// uploads may be held up first: they go on, and it is tried again.
+// changingUpload writes to segments after their uploads' intents and before their markers. If other
+// uploads are paused first, it releases them and tries again.
 func changingUpload(v *volume, p *partition, armed point, round int) error {
 	if err := p.fill(); err != nil {
 		return err
@@ -255,12 +255,12 @@ func identity() []*scenario {
 	}}
 }
 
-// Steps of a volume of its own for each kill.
+// These steps need a separate volume for each kill.
 var (
 	// mintSteps are reached at the first mount only.
 	mintSteps = []string{"mint:volume", "reserve:take@4"}
-	// fullSteps are reached on a disk without room.
+	// fullSteps are reached on a full disk.
 	fullSteps = []string{"reserve:give"}
-	// formSteps are reached at the first upload that the first release could not read.
+	// formSteps are reached at the first upload that raises the volume's format version.
 	formSteps = []string{"volume:form"}
 )

@@ -13,7 +13,7 @@ import (
 type opened struct {
 	v      *volume
 	topic  string
-	sealed *heldFile // for reading; nil: none
+	sealed *heldFile // open for reading; may be nil
 	active *heldFile // for appending
 }
 
@@ -106,7 +106,7 @@ func (o *opened) stillWork() error {
 	return nil
 }
 
-// holds reads an open file from its beginning.
+// holds checks the contents of an open file.
 func (h *heldFile) holds(want []byte) error {
 	have, err := io.ReadAll(io.NewSectionReader(h.f, 0, 1<<30))
 	if err == nil && !bytes.Equal(have, want) {

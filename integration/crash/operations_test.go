@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The operations of a broker on the mount. Paths are relative to it; each operation stands in the
-// ledger before it is begun.
+// This file has a broker's operations on the mount. Paths are relative to the mount. Each operation
+// is entered in the ledger before it begins.
 
 func (v *volume) at(path string) string { return v.daemon.Mountpoint() + "/" + path }
 
@@ -30,7 +30,7 @@ func (v *volume) create(path string) (f *os.File, err error) {
 	return f, err
 }
 
-// add appends to an open file: what the kill meets may have arrived in part.
+// add appends to an open file. An interrupted append may be partially applied.
 func (v *volume) add(f *os.File, path string, b []byte) error {
 	old, _ := v.ledger.of(path)
 	all := append(slices.Clip(old), b...)
@@ -67,7 +67,7 @@ func (v *volume) touch(path string, epoch byte) error {
 			return err
 		}
 		_, err = f.WriteAt(changed[epochAt:epochAt+4], epochAt)
-		return errors.Join(err, f.Close()) // the kernel may write that late
+		return errors.Join(err, f.Close()) // the write-back may happen as late as the close
 	}, outcome{path: exactly(changed)})
 }
 
@@ -80,7 +80,7 @@ func (v *volume) unlink(path string) error {
 	return v.ledger.do("unlink "+path, func() error { return os.Remove(v.at(path)) }, outcome{path: {gone: true}})
 }
 
-// loseBelow removes a file from the source itself, as nobody should.
+// loseBelow removes a backing file, bypassing tierfs.
 func (v *volume) loseBelow(path string) error {
 	return v.ledger.do("remove below "+path, func() error { return os.Remove(v.below(path)) }, outcome{path: {gone: true}})
 }
@@ -94,8 +94,8 @@ func (v *volume) link(path, other string) error {
 	return v.ledger.do("link "+other, func() error { return os.Link(v.at(path), v.at(other)) }, outcome{other: exactly(b)})
 }
 
-// rename moves a file, over another one if there is one. A remote file over a local one takes two
-// steps below, and the old one goes first.
+// rename moves a file, replacing any existing target. Renaming a remote file over a local one takes
+// two steps in the backing directory, and the old file is removed first.
 func (v *volume) rename(from, to string) error {
 	b, _ := v.ledger.of(from)
 	outcomes := []outcome{{from: {gone: true}, to: exactly(b)}}
@@ -123,9 +123,9 @@ func (v *volume) renameDir(from, to string) error {
 	return v.ledger.do("rename "+from+" to "+to, func() error { return os.Rename(v.at(from), v.at(to)) }, o)
 }
 
-// dirty makes the kernel write a file back behind everybody's back, as it does for a mapping: no
-// lock of the inode is held for as long as that takes. The bytes stay the same. done takes the
-// mapping down, which waits for the write.
+// dirty makes the kernel write a file back asynchronously, as it does for a mapping, so that no
+// inode lock is held during the write. The contents do not change. done removes the mapping, which
+// waits for the write.
 func (v *volume) dirty(path string) (done func(), err error) {
 	f, err := os.OpenFile(v.at(path), os.O_RDWR, 0)
 	if err != nil {

@@ -18,8 +18,8 @@ const (
 	payload         = 1100
 )
 
-// content is a segment of a number of batches, its index, the start of the next one, and where each
-// batch ends.
+// content returns a segment with the given number of batches, its index, the next base offset, and
+// the end position of each batch.
 func content(start uint64, batches int) (log, index []byte, next uint64, ends []int) {
 	log, index, next = segmenttest.Kafka(start, batches, recordsPerBatch, payload)
 	for end := 0; end < len(log); {
@@ -34,7 +34,7 @@ type partition struct {
 	v       *volume
 	topic   string
 	dir     string
-	starts  []uint64 // of the segments as they were made; the last one is active
+	starts  []uint64 // base offsets of the segments as created; the last one is active
 	damaged bool     // a bit of the first segment is flipped
 }
 
@@ -110,7 +110,7 @@ func (v *volume) replaceBy(name string, b []byte) error {
 	return v.rename(name+".tmp", name)
 }
 
-// awaitUploaded waits for the records of all sealed segments.
+// awaitUploaded waits for the markers of all sealed segments.
 func (p *partition) awaitUploaded() error {
 	for i := range sealed {
 		err := p.v.eventually("upload of "+p.log(i), func() (bool, error) { return p.v.isUploaded(p.log(i)) || p.v.isRemote(p.log(i)), nil })
@@ -121,8 +121,8 @@ func (p *partition) awaitUploaded() error {
 	return nil
 }
 
-// recover does what Kafka does when it loads a partition: what was being deleted goes, and so does
-// an index without its log.
+// recover does what Kafka does when it loads a partition: it removes files that were being deleted,
+// and indexes without a segment.
 func (p *partition) recover() error {
 	for _, path := range p.v.ledger.below(p.dir + "/") {
 		base, _ := strings.CutSuffix(path, ".index")
@@ -151,7 +151,7 @@ func (p *partition) deleteSegment(start uint64) error {
 	return p.recover()
 }
 
-// deleteTopic does what Kafka does when a topic is deleted. It goes on where an earlier try ended.
+// deleteTopic does what Kafka does when a topic is deleted. It resumes an interrupted attempt.
 func (p *partition) deleteTopic() error {
 	if !strings.HasSuffix(p.dir, "-delete") {
 		to := fmt.Sprintf("%s.%032x-delete", p.dir, len(p.dir))
@@ -176,7 +176,7 @@ func (p *partition) remove() error {
 	return p.v.rmdir(p.dir)
 }
 
-// placed finds the directory again after an operation on it that was in doubt.
+// placed locates the directory after an operation with an unknown outcome.
 func (p *partition) placed() (there bool) {
 	for _, dir := range p.v.ledger.below(p.topic + "-0") {
 		if strings.HasSuffix(dir, "/") {

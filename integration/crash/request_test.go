@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestRequestThatCrashes panics on one write, in each daemon. The write gets EIO after the second
-// one, the log says what it was, and nobody else notices.
+// TestRequestThatCrashes makes one write panic in every daemon. After the second panic, the write
+// fails with EIO and the log identifies the poison request. Other requests are unaffected.
 func TestRequestThatCrashes(t *testing.T) { refusedWrite(t, "panic") }
 
 // TestRequestThatHangs is the same for a write that makes each daemon hang.
@@ -29,7 +29,7 @@ func refusedWrite(t *testing.T, order string) {
 			v.startLoad(true)
 			from := v.daemon.Log().Len()
 
-			v.order(order + " mutate:tombstone") // before the object of a changed segment is given up
+			v.order(order + " mutate:tombstone") // before the changed segment's object gets its tombstone
 			f, err := os.OpenFile(v.at(path), os.O_RDWR, 0)
 			v.must(err)
 			_, err = f.WriteAt([]byte{0, 0, 1, 7}, epochAt)
@@ -56,7 +56,7 @@ func refusedWrite(t *testing.T, order string) {
 			if acknowledged, _ := v.ledger.of(path); string(below) != string(acknowledged) {
 				t.Error("the refused write has changed the file")
 			}
-			v.must(v.touch(path, 8)) // nothing is left of it
+			v.must(v.touch(path, 8)) // the poison request has no lasting effect
 			v.look("after the write that crashed")
 			v.must(v.daemon.Stop())
 		})

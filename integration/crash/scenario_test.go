@@ -12,19 +12,20 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// state is what a scenario finds its partition in.
+// state is the initial state of a scenario's partition.
 type state int
 
 const (
 	none     state = iota // no directory yet
-	uploaded              // both copies of each sealed segment
+	uploaded              // each sealed segment is both local and in the store
 	remote                // sealed segments are evicted
 )
 
 // prefix begins the names of the topics of a state.
 func (s state) prefix() string { return []string{"none", "uploaded", "remote"}[s] }
 
-// point is where the daemon is killed: a step, ":done" behind it for its end, "@N" for the N-th pass.
+// point is a crash point: the name of a step, with ":done" appended for the step's end and "@N" for
+// the Nth pass.
 type point string
 
 func (p point) step() string {
@@ -38,7 +39,8 @@ func (p point) name() string {
 	return name
 }
 
-// order is the line that kills there: "crash" daemon and holder, or "die", the daemon alone.
+// order returns the instruction that kills at p. The verb "crash" kills the daemon and the
+// supervisor, and "die" only the daemon.
 func (p point) order(verb string) string {
 	if strings.Contains(string(p), "@") {
 		return verb + " " + string(p)
@@ -59,31 +61,32 @@ func around(steps []string) []point {
 	return out
 }
 
-// scenario is an operation that reaches steps, each of which the daemon is killed before and after.
+// scenario is an operation and the steps that it reaches. The daemon is killed before and after
+// each step.
 type scenario struct {
 	name  string
 	finds state
 	steps []string
-	// boot: by the point at which the operation is ended, the steps that the recovery reaches; it
-	// is killed there, too.
+	// boot maps a crash point of the operation to the steps that recovery then reaches. The daemon
+	// is killed at those too.
 	boot map[point][]string
-	// quiet: the load must not reach the same steps.
+	// quiet is set if the load must not reach the same steps.
 	quiet bool
-	// before, if set, prepares while nothing is armed; it may leave the daemon stopped and armed
-	// start it anew.
+	// before, if set, prepares the scenario while no point is armed. It may leave the daemon
+	// stopped, to be restarted with the point armed.
 	before func(v *volume, p *partition) error
-	// after, if set, ends what the crash left open, with nothing armed.
+	// after, if set, completes the interrupted operation while no point is armed.
 	after func(v *volume, p *partition) error
-	// says is a part of what the daemon logs as an error, if that is right here.
+	// says is part of an error message that the daemon is expected to log.
 	says string
-	// closed: what it waits for does not come while the broker has the first segment open.
+	// closed is set if the scenario requires that the broker does not have the first segment open.
 	closed bool
-	// run is the operation, with the orders that kill; round counts the kills of a point, for
-	// variants. nil: the start alone.
+	// run performs the operation and arms the crash point. round counts the kills at a point, to
+	// select variants. If run is nil, the scenario is only the startup.
 	run func(v *volume, p *partition, armed point, round int) error
 }
 
-// kill is one crash, or two: the second of the recovery from the first.
+// kill is one crash, optionally followed by a second crash during recovery.
 type kill struct {
 	scenario *scenario
 	at, then point
@@ -128,7 +131,7 @@ func (g group) points() (out []point) {
 	return out
 }
 
-// simple is a scenario's operation that nothing has to be held up for.
+// simple wraps an operation that does not need to pause the daemon.
 func simple(run func(v *volume, p *partition, round int) error) func(*volume, *partition, point, int) error {
 	return func(v *volume, p *partition, armed point, round int) error {
 		v.order(armed.order(v.verb))
@@ -136,8 +139,8 @@ func simple(run func(v *volume, p *partition, round int) error) func(*volume, *p
 	}
 }
 
-// held holds the daemon at a point that begin leads to, and cuts in there. cutIn ends the daemon,
-// or lets it go to its end.
+// held pauses the daemon at a point that begin reaches, and then calls cutIn. cutIn either kills
+// the daemon or lets it continue to its crash point.
 func held(at string, begin func(v *volume, p *partition) (done func(), err error), cutIn func(v *volume, p *partition, round int) error) func(*volume, *partition, point, int) error {
 	return func(v *volume, p *partition, armed point, round int) error {
 		from := v.daemon.Log().Len()
@@ -157,7 +160,7 @@ func held(at string, begin func(v *volume, p *partition) (done func(), err error
 	}
 }
 
-// holding waits until the daemon stands at a point, in vain if it dies.
+// holding waits until the daemon is paused at a point. It fails if the daemon dies.
 func (v *volume) holding(at string, from int) error {
 	ctx, cancel := context.WithTimeout(v.ctx, wait.Timeout())
 	defer cancel()
@@ -172,7 +175,8 @@ func (v *volume) holding(at string, from int) error {
 	return v.daemon.Log().Await(ctx, v.daemon.Process(), from, "holding at "+at+"\n")
 }
 
-// evict is `tierfs evict` for a partition. That it fails when the daemon dies is no error.
+// evict runs `tierfs evict` for a partition. A failure caused by the daemon's death is not an
+// error.
 func evict(v *volume, p *partition, _ int) error {
 	_, err := v.daemon.Run(v.ctx, "evict", "--all", "--topic", p.topic, v.daemon.Mountpoint())
 	return err
@@ -194,7 +198,7 @@ func evicting(v *volume, p *partition) (done func(), err error) {
 	return func() { <-ended }, nil
 }
 
-// filling begins to bring the first segment back.
+// filling starts to rehydrate the first segment.
 func filling(v *volume, p *partition) (done func(), err error) { return v.dirty(p.log(0)) }
 
 // The operations on the first segment.
@@ -205,7 +209,7 @@ func emptyFirst(v *volume, p *partition, _ int) error { return v.truncate(p.log(
 
 func unlinkFirst(v *volume, p *partition, _ int) error { return v.unlink(p.log(0)) }
 
-// cutFirst is what a follower does to a segment that its leader does not have the end of.
+// cutFirst truncates the first segment, as a follower does if its leader's log is shorter.
 func cutFirst(v *volume, p *partition, _ int) error {
 	_, _, _, ends := content(p.starts[0], 2)
 	if err := v.truncate(p.index(0), 0); err != nil {
@@ -220,7 +224,8 @@ func renameFirst(v *volume, p *partition, _ int) error {
 	return v.rename(p.log(0), p.log(0)+".deleted")
 }
 
-// replacement is what takes the place of the first segment: the same batches of another leader's epoch.
+// replacement returns the path of the file that replaces the first segment. It has the same batches
+// with another leader epoch.
 func (p *partition) replacement() string { return p.log(0) + ".new" }
 
 func putReplacement(v *volume, p *partition) error {
@@ -246,8 +251,8 @@ func setAside(v *volume, p *partition) error {
 	return v.put(p.log(0), b)
 }
 
-// withoutObject runs an operation while the store does not have the first segment's object, until
-// what was made of it is about to be taken back. Who tries again finds it.
+// withoutObject runs an operation while the first segment's object is missing from the store, until
+// the operation is about to be rolled back. A retry finds the object.
 func withoutObject(run func(*volume, *partition, int) error) func(*volume, *partition, point, int) error {
 	const taken = "rehydrate:empty"
 	return func(v *volume, p *partition, armed point, round int) error {
@@ -266,7 +271,7 @@ func withoutObject(run func(*volume, *partition, int) error) func(*volume, *part
 		err = errors.Join(v.holding(taken, from), os.Rename(kept, object))
 		now := point(armed.name()) // the first pass since the orders were changed
 		if now == taken {
-			now += "@0" // who stands there
+			now += "@0" // the pass that is paused there
 		}
 		v.order(now.order(v.verb))
 		return errors.Join(err, <-ended)

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// sharingSteps are reached only by volumes that have objects together.
+// sharingSteps are reached only by volumes that share objects.
 var sharingSteps = []string{"share:look", "share:registry", "share:hold", "retire:release"}
 
 // together are two volumes with the same segments, on one store.
@@ -29,9 +29,9 @@ func newTogether(t *testing.T) together {
 	return all
 }
 
-// TestKilledSharing kills a volume at each step of sharing: while it uploads, while it uses what
-// another one has uploaded, and while it gives that back. It goes on at once, the volumes hold one
-// upload of each segment, and neither loses a byte.
+// TestKilledSharing kills a volume at each step of sharing: while it uploads, while it adopts
+// another volume's upload, and while it releases its reference. The volume resumes immediately,
+// both volumes refer to one upload of each segment, and neither loses a byte.
 func TestKilledSharing(t *testing.T) {
 	t.Parallel()
 	all := newTogether(t)
@@ -52,12 +52,12 @@ func (a together) in(t *testing.T) together {
 	return a
 }
 
-// partitions are the same new one on both.
+// partitions creates the same new partition on both volumes.
 func (a together) partitions() (dies, lives *partition) {
 	return a.dies.newPartition("shared"), a.lives.newPartition("shared")
 }
 
-// kill runs an operation into the death of the first volume, and mounts it anew.
+// kill runs an operation until the first volume dies, and mounts that volume again.
 func (a together) kill(at point, run func() error) {
 	v := a.dies
 	v.t.Helper()
@@ -101,9 +101,9 @@ func (a together) deleting(at point) {
 	a.whole(dies)
 }
 
-// whole reads everything that both volumes have, most of it from the store. They hold one upload of
-// each segment. Beside it there may be one on its way out: a volume that died behind an upload,
-// without a record of it, gives that back.
+// whole reads all data of both volumes, mostly from the store. They must refer to one upload of
+// each segment. A second upload may be pending deletion, because a volume that died after an upload
+// and before its marker releases that upload.
 func (a together) whole(p *partition) {
 	a.dies.t.Helper()
 	a.dies.must(a.dies.eventually("one upload of each segment", func() (bool, error) {

@@ -18,14 +18,14 @@ var (
 	stepName   = regexp.MustCompile(`^[a-z]+:[a-z-]+$`)
 	stepSuffix = regexp.MustCompile(`^:[a-z-]+$`)
 
-	// withoutDaemon matches the sources of repairs and restores. They have no daemon: their own
-	// tests end them at each step.
+	// withoutDaemon matches the source files of repairs and restores. Those run without a daemon,
+	// and their own tests interrupt them at each step.
 	withoutDaemon = regexp.MustCompile(`/check/(indexes|repair)|/restore/|/source/restore\.go$`)
 )
 
-// sourceSteps are the names of all durable steps in the sources of package tier and of those below
-// internal: each string that looks like one, what is given to step itself, and what convertToMarker
-// puts together of the operation that it is a part of.
+// sourceSteps returns the names of all durable steps in the source code of package tier and the
+// packages below internal: every string that looks like a step, every argument of step, and the
+// names that convertToMarker builds from its caller's operation.
 func sourceSteps(t *testing.T) map[string]bool {
 	t.Helper()
 	var files []string
@@ -91,7 +91,7 @@ func literal(n ast.Node) string {
 	return s
 }
 
-// TestReleaseHasNoCrashPoints looks at what a tierfs is built of that somebody runs.
+// TestReleaseHasNoCrashPoints checks that a normal build contains no crash points.
 func TestReleaseHasNoCrashPoints(t *testing.T) {
 	for tags, want := range map[string]bool{"": false, "crashpoints": true} {
 		out, err := exec.CommandContext(t.Context(), "go", "list", "-tags", tags, "-f", "{{.GoFiles}}", "../../internal/crashpoint").Output()
@@ -104,12 +104,13 @@ func TestReleaseHasNoCrashPoints(t *testing.T) {
 	}
 }
 
-// notHere are steps that no scenario reaches, and operations with all of theirs, by their names up
-// to the colon; the crash tests of package tier end there. evict:flush comes only where writes are
-// gathered and the broker has the segment open for writing. What sweeps needs a day, and a serial
-// ten minutes. No volume here is taken over or takes in partitions of others, and its broker is no
-// Iggy. The others end the tiering of a topic and of the volume, with which nothing more could be
-// tried.
+// notHere lists the steps that no scenario reaches. A name that ends in a colon stands for all
+// steps of an operation. The crash tests of package tier cover them.
+//
+// evict:flush occurs only in write-back mode while the broker has the segment open for writing.
+// Orphan collection needs a day, and a serial ten minutes. No volume here changes its owner or
+// receives partitions of other volumes, and the broker is not Iggy. The remaining steps turn
+// tiering off for a topic or the volume, after which nothing else could be tested.
 var notHere = []string{
 	"evict:flush", "leave:fsync", "leave:dirsync", "leave:tombstone", "withdraw:epoch", "withdraw:owner", "withdraw:forget", "withdraw:registry",
 	"sign:serial", "housekeeping:note", "sweep:registry", "sweep:tombstone", "hold:", "renew:", "plant:", "boot:planting", "evict:start",
@@ -121,8 +122,7 @@ func isNotHere(step string) bool {
 	return slices.Contains(notHere, step) || slices.Contains(notHere, operation+":")
 }
 
-// TestMatrixComplete holds the matrix against the sources: each step has its place, and each place
-// a step.
+// TestMatrixComplete checks that the matrix and the source code have the same steps.
 func TestMatrixComplete(t *testing.T) {
 	sources, matrix := sourceSteps(t), map[string]bool{}
 	for _, p := range allPoints() {

@@ -18,9 +18,9 @@ const (
 	writeback = "writeback"
 )
 
-// TestTakenOver is the matrix once more: the daemon alone dies at each point that a running mount
-// or a successor reaches, and who uses the mount does not notice. The short run is of mounts for
-// which the kernel gathers writes: [TestKilled] is of the others.
+// TestTakenOver runs the matrix with takeovers. Only the daemon dies, at each point that a running
+// mount or a successor reaches, and the mount's users must not notice. The short run uses
+// write-back mode, because [TestKilled] covers write-through.
 func TestTakenOver(t *testing.T) {
 	modes := []string{writeback}
 	if rounds() > 1 {
@@ -70,7 +70,7 @@ func takenOver(t *testing.T, g group, writes string, count *tally) {
 	v.checkLeft("after all")
 }
 
-// counted holds what status says of takeovers against what was logged since the last mount.
+// counted compares the takeover count in the status with the log since the last mount.
 func (v *volume) counted() {
 	v.t.Helper()
 	ctx, cancel := context.WithTimeout(v.ctx, wait.Timeout())
@@ -87,12 +87,12 @@ func (v *volume) counted() {
 	}
 }
 
-// takenOverWithoutRoom is a takeover on a full disk, in the middle of an upload to which the
-// reserve has to give way.
+// takenOverWithoutRoom tests a takeover on a full disk, during an upload that needs the reserve to
+// be released.
 func takenOverWithoutRoom(t *testing.T, at point, writes string) {
 	size := int64(24 << 20)
 	if writes == writeback {
-		size = 1 << 30 // there must be room for the reserve of late writes
+		size = 1 << 30 // large enough for the write-back reserve
 	}
 	disk := tiertest.Disk(t, size, 0)
 	v := newVolume(t, disk, die, writes)

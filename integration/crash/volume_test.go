@@ -27,32 +27,32 @@ import (
 // grace is how long an object outlives its segment.
 const grace = "100 ms"
 
-// volume is one source with its store, its daemon, its broker's load and the ledger of what it has
-// to hold. It lives through many kills.
+// volume is a backing directory with its store, daemon, load and ledger. It is reused across many
+// kills.
 type volume struct {
 	t      *testing.T
 	ctx    context.Context
 	daemon *daemon.Daemon
 	ledger *ledger
 	store  rig.Store
-	orders string   // the file with the daemon's orders
-	root   *os.File // the source as it is below the mount
+	orders string   // the file with the daemon's crash-point instructions
+	root   *os.File // the backing directory, opened before the mount covers it
 	verb   string   // of the orders that kill: crash or die
 	writes string   // mode
 	load   *load
 	death  *death // the last one that was expected
 
 	orderMu  sync.Mutex // guards the orders
-	standing []string   // those that go with all others
-	spent    bool       // the daemon has died: nothing is ordered any more
+	standing []string   // orders that are added to all others
+	spent    bool       // set once the daemon has died; new orders are ignored
 
 	made       atomic.Int64 // partitions
 	checkpoint sync.Mutex   // guards the broker's checkpoints
 	offsets    map[string]uint64
 }
 
-// newVolume makes a volume; nothing is mounted yet. Its source is in disk, or with the rest where
-// that is "".
+// newVolume creates a volume without mounting it. The backing directory is in disk, or next to the
+// other files if disk is empty.
 func newVolume(t *testing.T, disk, verb, writes string) *volume {
 	t.Helper()
 	dir := t.TempDir()
@@ -67,7 +67,7 @@ func newVolume(t *testing.T, disk, verb, writes string) *volume {
 		Binary: tierfs, Dir: filepath.Join(dir, "tierfs"), Source: source,
 		Mount:    fmt.Sprintf("layout = \"kafka\"\nwrites = %q", writes),
 		Settings: v.store.Settings + fmt.Sprintf("[retention]\ndelete_grace = %q\ndefault_local_retention_age = \"36500 d\"\n[upload]\nloop_backoff_max = \"100 ms\"\n", grace),
-		Env:      []string{"TIERFS_CRASHPOINTS=" + v.orders, "GOGC=400"}, // they live for a moment
+		Env:      []string{"TIERFS_CRASHPOINTS=" + v.orders, "GOGC=400"}, // the daemons are short-lived
 	})
 	v.must(err)
 	t.Cleanup(v.close)
@@ -92,12 +92,12 @@ func (v *volume) must(err error) {
 	}
 }
 
-// below is a path in the source itself.
+// below returns the path of a backing file.
 func (v *volume) below(path string) string {
 	return fmt.Sprintf("/proc/self/fd/%d/%s", v.root.Fd(), path)
 }
 
-// order replaces the daemon's orders. Behind a death nothing is ordered.
+// order replaces the orders of the daemon. After a death, only the standing orders are written.
 func (v *volume) order(lines ...string) {
 	v.orderMu.Lock()
 	defer v.orderMu.Unlock()
@@ -184,13 +184,13 @@ func (v *volume) found(of func(path string) bool) (map[string][]byte, error) {
 	return found, err
 }
 
-// look holds everything that the broker sees against the ledger.
+// look compares all files that the broker sees with the ledger.
 func (v *volume) look(when string) {
 	v.t.Helper()
 	v.lookAt(when, "")
 }
 
-// lookAt is look at what begins with one of the prefixes.
+// lookAt is like look, but only for paths with one of the prefixes.
 func (v *volume) lookAt(when string, prefixes ...string) {
 	v.t.Helper()
 	of := func(path string) bool {
@@ -213,8 +213,8 @@ func (v *volume) check(when string) {
 	}
 }
 
-// checkLeft runs `tierfs check` on what an unmount has left of tierfs in the source: nothing where
-// nothing was uploaded.
+// checkLeft runs `tierfs check` on the state that an unmount has left in the backing directory.
+// There is none if nothing was uploaded.
 func (v *volume) checkLeft(when string) {
 	v.t.Helper()
 	if exists(v.below(".tierfs")) {
@@ -222,9 +222,8 @@ func (v *volume) checkLeft(when string) {
 	}
 }
 
-// byDeath tells an error that the end of the mount makes from others. What the kernel was half
-// through with when the mount ended is EIO: then the daemon has to be dead. A daemon that is
-// replaced explains nothing.
+// byDeath reports whether the mount's death explains err. A request that was in progress fails with
+// EIO, which is accepted only if the daemon is dead. A takeover explains no error.
 func (v *volume) byDeath(err error) bool {
 	switch {
 	case v.verb == die:

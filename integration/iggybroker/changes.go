@@ -71,7 +71,7 @@ func (p *partition) remove() error {
 	return err
 }
 
-// transfer writes all segments again beside the old ones, deletes these, and renames: the indexes
+// transfer writes a copy of each segment, deletes the originals, and renames the copies, indexes
 // first.
 func (p *partition) transfer() error {
 	p.mu.Lock()

@@ -27,8 +27,8 @@ type Config struct {
 	// Persisted is the durability of the same name: the server syncs each flush, and each file when
 	// it begins a new one.
 	Persisted bool
-	// ReadsAll lets a start read every segment from its first byte, as releases after 0.9 do with
-	// the other durability.
+	// ReadsAll makes a startup read every segment completely, as releases after 0.9 do without
+	// Persisted.
 	ReadsAll bool
 	// Idempotent makes each batch one of an idempotent producer, which releases from 0.11.1 on record
 	// in the batch header.
@@ -47,7 +47,7 @@ type Request struct {
 	//	retain    delete the oldest segments, all but Count
 	//	purge     delete all messages
 	//	delete    delete the topic
-	//	transfer  replace all segments by copies, as a replica does that was away
+	//	transfer  replace all segments by copies, as a replica does that was offline
 	//	backup    link all files into another directory; restore: and back
 	Do     string
 	Topic  int
@@ -73,9 +73,9 @@ type Reply struct {
 	Error string
 	// Reading is the part of Took in which a poll read from files.
 	Reading time.Duration
-	// Rolled says that a send has filled a segment. Closing is the part of Took in which its files
-	// were closed, and Dirty how many bytes of its log the kernel had not written then: to the file
-	// system, or to tierfs.
+	// Rolled is set if a send has filled a segment. Closing is the part of Took spent closing the
+	// segment's files. Dirty is the number of bytes of its log that the kernel had not yet written
+	// back to the file system or to tierfs.
 	Rolled  bool
 	Closing time.Duration
 	Dirty   int64
@@ -92,7 +92,8 @@ type Server struct {
 	calls map[int]chan Reply
 }
 
-// Start starts a server and returns when it serves, or fails with what it said. dir is for its log.
+// Start starts a server and returns when it serves. An error includes the server's output. The log
+// is written to dir.
 func Start(ctx context.Context, dir string, config Config) (*Server, error) {
 	s, err := Launch(dir, config)
 	if err != nil {
@@ -137,7 +138,7 @@ func Launch(dir string, config Config) (*Server, error) {
 	return s, nil
 }
 
-// receive gives the replies to who waits for them, until the server ends.
+// receive passes each reply to its caller until the server exits.
 func (s *Server) receive(out io.ReadCloser) {
 	defer out.Close()
 	for lines := bufio.NewScanner(out); lines.Scan(); {
@@ -199,7 +200,7 @@ func (s *Server) Do(ctx context.Context, r Request) (Reply, error) {
 	return s.await(ctx, r.Do, call)
 }
 
-// Stop lets the server write what it holds and waits for its end.
+// Stop lets the server write its buffered data and waits for it to exit.
 func (s *Server) Stop() error {
 	err := s.Process.Stop(time.Minute)
 	return errors.Join(err, s.Process.Err(), s.Log.Close())

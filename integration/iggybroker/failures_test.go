@@ -13,18 +13,18 @@ import (
 	"github.com/tierfs/tierfs/tier/tiertest"
 )
 
-// The proposal for tiered storage in Iggy itself has a table of what may fail, and what must come
-// of it. Each row has a test of tierfs:
+// Iggy's own proposal for tiered storage has a table of failures and their required outcomes.
+// tierfs has a test for each row:
 //
-//	the store is away during an upload, or during a cold poll     TestFailures
+//	the store is unreachable during an upload or a cold poll      TestFailures
 //	an object is missing                                          TestFailures
 //	a topic is purged during an upload                            TestFailures
 //	the cache's disk is full                                      TestFailures
-//	a node starts again                                           TestFailures, TestStartWithoutStore
-//	a node dies during an upload, or is behind the others         TestThreeNodes
+//	a node restarts                                               TestFailures, TestStartWithoutStore
+//	a node dies during an upload, or lags behind the others       TestThreeNodes
 //	the write-ahead log has a link to a segment                   TestLinkedSegmentsStay
-//	a crash between the record, the unlink and the fsync          TestCrashOfAnIggyEviction in tier
-//	the store's clock is another one                              TestSkew in objstore/s3
+//	a crash between the marker, the unlink and the fsync          TestCrashOfAnIggyEviction in tier
+//	the store's clock is skewed                                   TestSkew in objstore/s3
 
 // failures is a mount on which things go wrong. Each stage has a topic of its own.
 type failures struct {
@@ -33,8 +33,8 @@ type failures struct {
 	disk  string // of the cache
 }
 
-// TestFailures guards that nothing is lost, and nobody gets wrong data, when a store, an object or
-// the cache's disk fails under a server.
+// TestFailures checks that no data is lost or returned incorrectly when the store, an object or the
+// cache's disk fails under a server.
 func TestFailures(t *testing.T) {
 	for _, persisted := range []bool{false, true} {
 		t.Run(fmt.Sprint("persisted ", persisted), func(t *testing.T) {
@@ -66,8 +66,8 @@ func TestFailures(t *testing.T) {
 	}
 }
 
-// noUpload: producers and consumers go on, nothing is evicted, the status says that uploads are
-// stalled, and they go on by themselves.
+// noUpload checks that while uploads fail, producers and consumers continue, nothing is evicted,
+// and the status reports the stall. Uploads then resume automatically.
 func (f *failures) noUpload() {
 	f.store.refuses.Store(true)
 	f.send(f.topic, 4000)
@@ -84,8 +84,8 @@ func (f *failures) noUpload() {
 	f.allEvicted(4000)
 }
 
-// noPoll: a poll of an evicted segment gives no messages, and all of them when the store is back.
-// Local data can be read and written all the time.
+// noPoll checks that a poll of an evicted segment returns no messages during an outage, and all of
+// them afterwards. Local data stays readable and writable.
 func (f *failures) noPoll() {
 	f.send(f.topic, 3500)
 	f.evict()
@@ -100,8 +100,8 @@ func (f *failures) noPoll() {
 	f.complete(3600)
 }
 
-// noObject: a segment without its object gives no messages, a check names it, and all others can be
-// read. When it is there again, so are the messages.
+// noObject checks that a segment whose object is missing returns no messages and is reported by
+// `tierfs check`, while all other segments stay readable. The messages return with the object.
 func (f *failures) noObject() {
 	f.send(f.topic, 3500)
 	f.evict()
@@ -119,8 +119,8 @@ func (f *failures) noObject() {
 	f.complete(3500)
 }
 
-// purged: the upload of a segment that is gone leaves nothing in the store, and is no part of the
-// topic's next life.
+// purged checks that the upload of a purged segment leaves nothing in the store, and does not
+// become part of the topic after the purge.
 func (f *failures) purged() {
 	begun, back := f.store.holdUpload("")
 	defer back()
@@ -141,7 +141,7 @@ func (f *failures) purged() {
 	})
 }
 
-// fullCache: reads go past the cache.
+// fullCache checks that reads bypass a cache whose disk is full.
 func (f *failures) fullCache() {
 	fill := filepath.Join(f.disk, "fill")
 	f.must(tiertest.Eat(fill))
@@ -150,7 +150,7 @@ func (f *failures) fullCache() {
 	f.must(os.Remove(fill))
 }
 
-// restarted: what the cache has is there after a restart of the server and of tierfs.
+// restarted checks that cached data survives a restart of the server and of tierfs.
 func (f *failures) restarted() {
 	f.send(f.topic, 3500)
 	f.allEvicted(3500)

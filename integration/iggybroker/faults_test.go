@@ -27,9 +27,9 @@ func newEvicted(t *testing.T, config Config) *mounted {
 	return m
 }
 
-// TestStartWaitsForTheStore guards that a start which needs the store loses nothing while that is
-// away: one over segments that an older version has evicted, and one that reads all bytes, as later
-// releases of Iggy do.
+// TestStartWaitsForTheStore checks that a startup that needs the store loses nothing while the
+// store is unreachable. It covers segments that an older version has evicted, and a startup that
+// reads all bytes, as later releases of Iggy do.
 func TestStartWaitsForTheStore(t *testing.T) { bothInSoak(t, testStartWaitsForTheStore) }
 
 func testStartWaitsForTheStore(t *testing.T, persisted bool) {
@@ -67,9 +67,9 @@ func testStartWaitsForTheStore(t *testing.T, persisted bool) {
 	}
 }
 
-// TestBareDirectory guards that a server which runs as root does not start while nothing is
-// mounted, and changes nothing. If it has started all the same, a check finds what it has deleted,
-// and its repair brings that back.
+// TestBareDirectory checks that a server running as root does not start on the unmounted backing
+// directory, and changes nothing. If it starts anyway, `tierfs check` finds the files that it has
+// deleted, and a repair restores them.
 func TestBareDirectory(t *testing.T) { bothDurabilities(t, testBareDirectory) }
 
 func testBareDirectory(t *testing.T, persisted bool) {
@@ -132,9 +132,9 @@ func (m *mounted) names() map[string]int64 {
 	return all
 }
 
-// TestDamagedIndexes guards that a deep check never advises to delete an index, without which Iggy
-// does not start, be its segment evicted or local, and that the repair which it advises brings all
-// messages back.
+// TestDamagedIndexes checks that a deep check never advises deleting an index, which Iggy needs to
+// start, whether the segment is evicted or local. The repair that it advises must restore all
+// messages.
 func TestDamagedIndexes(t *testing.T) {
 	m := newEvicted(t, Config{})
 	m.send(1, 3000)
@@ -164,8 +164,8 @@ func TestDamagedIndexes(t *testing.T) {
 	m.stop()
 }
 
-// TestLinkedSegmentsStay guards that a segment to which the server's write-ahead log or a backup
-// has a link stays on the disk, and those behind it, and that it can go when the links have gone.
+// TestLinkedSegmentsStay checks that a segment with a hard link from the server's write-ahead log
+// or a backup stays local, as do all later segments. It can be evicted once the links are gone.
 func TestLinkedSegmentsStay(t *testing.T) { bothDurabilities(t, testLinkedSegmentsStay) }
 
 func testLinkedSegmentsStay(t *testing.T, persisted bool) {
@@ -182,6 +182,6 @@ func testLinkedSegmentsStay(t *testing.T, persisted bool) {
 	if got := m.evict(); got != 3 {
 		t.Errorf("%d segments are evicted when they have one name", got)
 	}
-	m.wantAll(1, 0, 4000) // the last segment went on under its link
+	m.wantAll(1, 0, 4000) // the last segment has grown while it was linked
 	m.stop()
 }

@@ -68,8 +68,8 @@ func (m *mounted) repair() {
 	m.must(m.daemon.Start(m.ctx))
 }
 
-// The stand-in, like the real server, purges a once-purged topic again if the fenced directory
-// replaces that of the partition.
+// TestRenamingTheFencedDirectoryLosesAll checks that the simulator, like the real server, purges a
+// once-purged topic again if the fenced directory replaces the partition's directory.
 func TestRenamingTheFencedDirectoryLosesAll(t *testing.T) {
 	w := newWorld(t, Config{})
 	w.fence(func() {})
@@ -80,8 +80,9 @@ func TestRenamingTheFencedDirectoryLosesAll(t *testing.T) {
 	w.stop()
 }
 
-// The steps in the docs, whose command the check prints too, bring back all messages of a fenced
-// topic that was once purged, and keep those that were sent since the fence.
+// TestWayBackFromAFence follows the documented steps, whose command `tierfs check` also prints.
+// They restore all messages of a fenced topic that was once purged, and keep the messages sent
+// since the fence.
 func TestWayBackFromAFence(t *testing.T) {
 	m := newMounted(t, Config{}, "")
 	m.fence(func() { m.evict() })

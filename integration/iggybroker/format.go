@@ -18,7 +18,7 @@ const (
 	indexEntry  = 24
 )
 
-// lifeLength is how many messages one life of a partition has at most: a purge begins the next one.
+// lifeLength is the maximum number of messages in a partition between two purges.
 const lifeLength = 1_000_000_000
 
 // message returns the payload of message n: its number, and then a hash of that, over and over.
@@ -32,8 +32,8 @@ func message(n uint64, size int) []byte {
 	return b[:size]
 }
 
-// newBatch makes a batch of count messages, the first of which has the offset base, in the given
-// life of a partition. now is in microseconds.
+// newBatch returns a batch of count messages that starts at offset base. life is the partition's
+// purge count, and now is in microseconds.
 func (c Config) newBatch(life, base uint64, count int, now uint64) []byte {
 	le, size := binary.LittleEndian, c.MessageSize
 	b := make([]byte, batchHeader, batchHeader+count*(frameHeader+size+66))

@@ -10,9 +10,8 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// TestKilledDaemon guards that a server and its clients do not notice kills of tierfs, and that the
-// metrics count all of them. `tierfs ls` knows how large a segment is whose bytes the kernel has
-// not sent yet.
+// TestKilledDaemon checks that a server and its clients do not notice kills of tierfs, and that the
+// metrics count every kill. `tierfs ls` must report the right size for a segment with dirty pages.
 func TestKilledDaemon(t *testing.T) {
 	for _, writes := range []string{"through", "writeback"} {
 		t.Run(writes, func(t *testing.T) {

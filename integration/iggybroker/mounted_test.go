@@ -58,7 +58,7 @@ func newNode(t *testing.T, store *store, config Config, mount string, settings .
 				t.Error(err)
 			}
 		}
-		// nobody could remove the test's directory
+		// Otherwise the test's directory could not be removed.
 		if dir, err := os.Open(filepath.Join(m.config.Dir, "runtime")); err == nil {
 			if err := source.RemoveWipeGuard(int(dir.Fd())); err != nil {
 				t.Error(err)
@@ -81,7 +81,7 @@ func (m *mounted) tierfs(args ...string) string {
 	return out
 }
 
-// evict uploads and evicts all that may go, and returns how many segments are evicted then.
+// evict uploads and evicts all eligible segments, and returns the total number of evicted segments.
 func (m *mounted) evict() int64 {
 	m.t.Helper()
 	m.tierfs("evict", "--all", m.config.Dir)
@@ -127,8 +127,9 @@ func (m *mounted) fill(segments int) {
 	all.Wait()
 }
 
-// TestStartWithoutStore guards that a start over evicted segments asks the store for nothing: it is
-// away meanwhile. Then all messages are there. The long form of the tests has a thousand segments.
+// TestStartWithoutStore checks that a startup over evicted segments succeeds while the store is
+// unreachable, and that all messages are readable afterwards. The long form of the tests uses a
+// thousand segments.
 func TestStartWithoutStore(t *testing.T) { bothDurabilities(t, testStartWithoutStore) }
 
 func testStartWithoutStore(t *testing.T, persisted bool) {
@@ -163,8 +164,8 @@ func testStartWithoutStore(t *testing.T, persisted bool) {
 	m.stop()
 }
 
-// TestLivesOnTierfs guards that all that the server does with a topic works on evicted segments as
-// on local ones.
+// TestLivesOnTierfs checks that all of the server's topic operations work on evicted segments as on
+// local ones.
 func TestLivesOnTierfs(t *testing.T) { bothDurabilities(t, testLivesOnTierfs) }
 
 func testLivesOnTierfs(t *testing.T, persisted bool) {
@@ -182,9 +183,9 @@ func testLivesOnTierfs(t *testing.T, persisted bool) {
 	}
 }
 
-// TestSendsWhileTheStoreIsAway guards that producers go on after a restart while many consumers of
-// evicted segments wait for a store that does not answer, and that these get everything when it
-// does.
+// TestSendsWhileTheStoreIsAway checks that producers continue after a restart while many consumers
+// of evicted segments wait for an unresponsive store. The consumers get all messages once the store
+// recovers.
 func TestSendsWhileTheStoreIsAway(t *testing.T) { bothInSoak(t, testSendsWhileTheStoreIsAway) }
 
 func testSendsWhileTheStoreIsAway(t *testing.T, persisted bool) {
@@ -209,7 +210,7 @@ func testSendsWhileTheStoreIsAway(t *testing.T, persisted bool) {
 		})
 	}
 	wait.Eventually(t, "the reads of the store", func() bool { return m.store.reads.Load() >= 7 })
-	// The promise: a send does not wait for the store. A cold read gives up after 9 s.
+	// A send must not wait for the store. A cold read gives up after 9 s.
 	if got := m.do(Request{Do: "send", Topic: 1, Count: 100, Batch: 100}); got.Took > 5*time.Second {
 		t.Errorf("a send takes %v", got.Took)
 	}
@@ -222,9 +223,9 @@ func testSendsWhileTheStoreIsAway(t *testing.T, persisted bool) {
 	m.stop()
 }
 
-// TestSlowStore guards that consumers get their messages from a store that takes its time, as long
-// as they leave a worker of their thread's ring to others, and that producers go on when there are
-// more consumers. Iggy answers a read that fails as if there were nothing, and they come again.
+// TestSlowStore checks that consumers get their messages from a slow store as long as they leave
+// one worker of their thread's ring free, and that producers continue when there are more
+// consumers. Iggy returns an empty response for a failed read, and the consumers retry.
 func TestSlowStore(t *testing.T) { bothInSoak(t, testSlowStore) }
 
 func testSlowStore(t *testing.T, persisted bool) {
@@ -235,7 +236,7 @@ func testSlowStore(t *testing.T, persisted bool) {
 	m.evict()
 	m.remount()
 	m.serve()
-	m.send(1, 100) // the server's start is over
+	m.send(1, 100) // ends the server's startup phase
 	if s, err := m.daemon.Status(m.ctx); err != nil || len(s.BrokerStarts) > 0 {
 		t.Errorf("the server still starts: %+v, %v", s.BrokerStarts, err)
 	}

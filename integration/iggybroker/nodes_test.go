@@ -62,9 +62,9 @@ const (
 	nodeSealed   = 5 // segments that these make, besides the last one
 )
 
-// TestThreeNodes guards that replicas on one bucket do not get into each other's way: one whose
-// uploads hang only evicts nothing, and when it is killed during an upload, it makes that anew.
-// Each has all messages at the end, and deletes its own objects only.
+// TestThreeNodes checks that replicas in one bucket do not interfere with each other. A node whose
+// uploads hang merely evicts nothing, and a node that is killed during an upload repeats it. In the
+// end, each node has all messages and deletes only its own objects.
 func TestThreeNodes(t *testing.T) {
 	t.Parallel()
 	store := startStore(t)
@@ -104,8 +104,8 @@ func TestThreeNodes(t *testing.T) {
 	}
 }
 
-// TestNodesShareSegments guards that the store has each segment once for all replicas, whose logs
-// are the same bytes, and that none loses it when another one deletes it.
+// TestNodesShareSegments checks that replicas with identical logs store each segment once, and that
+// no replica loses a segment when another deletes it.
 func TestNodesShareSegments(t *testing.T) {
 	t.Parallel()
 	store := startStore(t)

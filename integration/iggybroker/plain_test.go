@@ -12,8 +12,8 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// TestRealMessages guards that the stand-in takes what the real server wrote: batches, checksums
-// and messages.
+// TestRealMessages checks that the simulator accepts the batches, checksums and messages that the
+// real server wrote.
 func TestRealMessages(t *testing.T) {
 	for name, size := range map[string]int{"topic0-00000000000000008250": 300, "topic1-00000000000000002000": 1000, "topic2-00000000000000000000": 37} {
 		file, err := os.Open(filepath.Join("../../segment/testdata/iggy", name+".log.gz"))
@@ -35,8 +35,8 @@ func TestRealMessages(t *testing.T) {
 	}
 }
 
-// TestPlainDirectory guards that the stand-in keeps its own promises on a directory without tierfs:
-// nothing is lost by anything that it does.
+// TestPlainDirectory checks that none of the simulator's operations loses data on a directory
+// without tierfs.
 func TestPlainDirectory(t *testing.T) {
 	for _, persisted := range []bool{false, true} {
 		w := newWorld(t, Config{Persisted: persisted})
@@ -46,8 +46,8 @@ func TestPlainDirectory(t *testing.T) {
 	}
 }
 
-// lives does everything that a server does with a topic, and reads it again and again. between is
-// called before each change.
+// lives performs all of a server's operations on a topic, and rereads the topic repeatedly. between
+// is called before each change.
 func (w *world) lives(between func()) {
 	w.t.Helper()
 	w.do(Request{Do: "create", Topic: 1})
@@ -77,8 +77,8 @@ func (w *world) lives(between func()) {
 	w.wantAll(1, 0, 1000)
 }
 
-// TestItsDecisions guards what the stand-in makes of files that are missing or damaged: as the real
-// server.
+// TestItsDecisions checks that the simulator handles missing and damaged files as the real server
+// does.
 func TestItsDecisions(t *testing.T) {
 	for what, tc := range map[string]struct {
 		damage func(log, index string) error

@@ -12,8 +12,8 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// recover loads the partition from its directory. It fails if the server cannot start; a partition
-// with a hole it sets aside.
+// recover loads the partition from its directory, and fences it if its log has a gap. It fails if
+// the server cannot start.
 func (p *partition) recover() error {
 	starts, err := p.sweep()
 	if err != nil {

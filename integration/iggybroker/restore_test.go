@@ -98,7 +98,8 @@ func (m *mounted) wantTopics(want map[int][2]uint64) {
 	}
 }
 
-// A node whose disk is lost serves all uploaded messages again, and none that were deleted.
+// TestRestoreLostDisk checks that a node whose disk is lost serves all uploaded messages again, and
+// none that were deleted.
 func TestRestoreLostDisk(t *testing.T) {
 	t.Parallel()
 	m := newMounted(t, Config{}, "")
@@ -115,7 +116,8 @@ func TestRestoreLostDisk(t *testing.T) {
 	m.wantTopics(want)
 }
 
-// A snapshot of the disk gets the later messages, purges, deletions and metadata.
+// TestRestoreOlder checks that a snapshot of the disk gets the later messages, purges, deletions
+// and metadata.
 func TestRestoreOlder(t *testing.T) {
 	t.Parallel()
 	m := newMounted(t, Config{}, "")
@@ -136,8 +138,8 @@ func TestRestoreOlder(t *testing.T) {
 	m.wantTopics(want)
 }
 
-// Three nodes that share objects lose their disks. The one that had stopped early gets the later
-// segments of the others, and nothing that they had deleted.
+// TestRestoreThreeNodes restores three nodes that share objects and have lost their disks. The one
+// that had stopped early gets the later segments of the others, and nothing that they had deleted.
 func TestRestoreThreeNodes(t *testing.T) {
 	t.Parallel()
 	store := startStore(t)

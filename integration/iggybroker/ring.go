@@ -21,7 +21,7 @@ import (
 // in the real server: then reads that hang keep writes from getting a worker.
 type ring struct {
 	requests chan *ringRequest
-	workers  chan struct{} // where the kernel lets nobody have an io_uring: a place for each worker that it would have
+	workers  chan struct{} // if io_uring is unavailable, one slot for each worker that a ring would have
 	fd       int
 	submit   submissions
 	complete completions
@@ -152,7 +152,7 @@ func (s *submissions) put(id uint64, q *ringRequest) {
 	atomic.StoreUint32(s.tail, tail+1)
 }
 
-// receive gives the results to those who wait for them.
+// receive passes each result to the waiting caller.
 func (r *ring) receive() {
 	c, ne := r.complete, binary.NativeEndian
 	for {

@@ -17,7 +17,8 @@ import (
 	"time"
 )
 
-// Main is the server's, if this process was started as one: then it does not return.
+// Main runs the server and does not return if this process was started as a server. Otherwise it
+// does nothing.
 func Main() {
 	set := os.Getenv(asServer)
 	if set == "" {

@@ -37,8 +37,8 @@ func (m *mounted) serveWithoutStore() {
 	m.must(context.Cause(ctx))
 }
 
-// A startup needs no store wherever the batch headers after the last index entry are: the kernel
-// reads ahead when they are on adjacent pages.
+// TestStartWithHeadersOnAdjacentPages checks that a startup needs no store wherever the batch
+// headers after the last index entry are. The kernel reads ahead when they are on adjacent pages.
 func TestStartWithHeadersOnAdjacentPages(t *testing.T) {
 	m := newMounted(t, Config{SegmentSize: 256 << 10}, "")
 	m.serve()
@@ -58,8 +58,9 @@ func TestStartWithHeadersOnAdjacentPages(t *testing.T) {
 	m.stop()
 }
 
-// The server reads all of a sealed segment whose index is empty, at every startup. That segment
-// therefore stays local, without blocking later ones, until a repair has rebuilt its index.
+// TestStartWithEmptyIndex covers a sealed segment with an empty index, which the server reads
+// completely at every startup. That segment therefore stays local, without blocking later ones,
+// until a repair has rebuilt its index.
 func TestStartWithEmptyIndex(t *testing.T) {
 	m := newMounted(t, Config{}, "")
 	m.serve()
@@ -86,8 +87,9 @@ func TestStartWithEmptyIndex(t *testing.T) {
 	m.stop()
 }
 
-// A repair rebuilds the index of an evicted segment that was uploaded without a whole entry, whether
-// the file is empty or missing, and the next startup needs no store.
+// TestRepairOfIndexesThatTheStoreLacks checks that a repair rebuilds the index of an evicted
+// segment that was uploaded without a whole entry, whether the file is empty or missing, and the
+// next startup needs no store.
 func TestRepairOfIndexesThatTheStoreLacks(t *testing.T) {
 	m := newMounted(t, Config{}, "")
 	m.tierfs("pause", m.config.Dir) // no upload reads an index before or while it is truncated
@@ -112,7 +114,8 @@ func TestRepairOfIndexesThatTheStoreLacks(t *testing.T) {
 	m.stop()
 }
 
-// Start files follow their segments through the hard links of the server's backup.
+// TestStartAfterBackupAndRestore checks that start files follow their segments through the hard
+// links of the server's backup.
 func TestStartAfterBackupAndRestore(t *testing.T) {
 	m := newMounted(t, Config{}, "")
 	m.serve()
@@ -126,7 +129,8 @@ func TestStartAfterBackupAndRestore(t *testing.T) {
 	m.stop()
 }
 
-// Segments with the batch headers of idempotent producers verify, are evicted and can be read.
+// TestIdempotentProducer checks that segments with the batch headers of idempotent producers
+// verify, are evicted and can be read.
 func TestIdempotentProducer(t *testing.T) {
 	m := newMounted(t, Config{Idempotent: true}, "")
 	m.serve()
@@ -141,7 +145,8 @@ func TestIdempotentProducer(t *testing.T) {
 	m.tierfs("check", "--deep", m.config.Dir)
 }
 
-// cp -a does not copy the attribute that protects the guard. A mount and a repair each set it again.
+// TestGuardAfterACopy checks that a mount and a repair each restore the attribute that protects the
+// guard, which cp -a does not copy.
 func TestGuardAfterACopy(t *testing.T) {
 	m := newMounted(t, Config{}, "")
 	m.serve()

@@ -15,7 +15,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
-// store is an S3 store that can be away, slow, or broken.
+// store is an S3 store that can be unresponsive, slow or broken.
 type store struct {
 	server  *httptest.Server
 	memory  *s3test.Memory
@@ -25,8 +25,8 @@ type store struct {
 	refuses atomic.Bool  // connections end without an answer
 
 	mu    sync.Mutex
-	back  chan struct{}            // closed when the store answers again; nil: it answers
-	holds func(*http.Request) bool // which requests wait for that; nil: all
+	back  chan struct{}            // closed when the store responds again; nil while it responds
+	holds func(*http.Request) bool // selects the requests that wait; nil selects all
 }
 
 func startStore(t *testing.T) *store {
@@ -64,7 +64,7 @@ func (s *store) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.memory.ServeHTTP(w, r)
 }
 
-// away lets the store answer nobody until back is called.
+// away blocks all requests until back is called.
 func (s *store) away() (back func()) { return s.hold(nil) }
 
 // hold lets requests wait until back is called.
@@ -100,7 +100,7 @@ func (s *store) logs() []string {
 	return slices.DeleteFunc(s.memory.Keys(), func(key string) bool { return !strings.HasSuffix(key, ".log") })
 }
 
-// take removes an object behind everybody's back. put brings it back.
+// take removes an object directly from the store. put restores it.
 func (m *mounted) take(key string) (put func()) {
 	m.t.Helper()
 	url := m.store.memory.URL + "/" + s3test.Bucket + "/" + key

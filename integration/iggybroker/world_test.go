@@ -99,7 +99,7 @@ func (w *world) send(topic, count int) {
 	}
 }
 
-// wantAll polls a topic and insists on all messages from the offset from up to next, and no others.
+// wantAll polls a topic and checks that it has exactly the messages from offset from up to next.
 func (w *world) wantAll(topic int, from, next uint64) {
 	w.t.Helper()
 	if got := w.do(Request{Do: "poll", Topic: topic, Offset: from, Count: 1 << 30}); got.Count != int(next-from) || got.Next != next {

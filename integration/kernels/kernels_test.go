@@ -26,7 +26,7 @@ const onlyVar = "TIERFS_KERNELS_ONLY"
 // bootLimit is the time in which a virtual machine must have run everything.
 const bootLimit = 150 * time.Minute
 
-// A command is a part of what a virtual machine runs. Its first process, integration/kernels/guest,
+// A command is one step that a virtual machine runs. Its init process, integration/kernels/guest,
 // reads the same fields.
 type command struct {
 	Name    string
@@ -35,8 +35,8 @@ type command struct {
 	Seconds int // after which the command is killed
 }
 
-// plan is what runs on each kernel. The time limits are for an emulated machine, on which there is
-// less of everything that is only repeated.
+// plan returns the commands to run on each kernel. The time limits suit an emulated machine, which
+// runs fewer repetitions.
 func plan(accelerator string) []command {
 	kills, slow := "200", []string(nil)
 	own := []string{binaryVar + "=/bin/tierfs"}

@@ -16,8 +16,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// TestWriterUnderKills kills the daemon again and again while somebody writes and reads, in both
-// modes of writing: no call fails, and no byte is wrong.
+// TestWriterUnderKills repeatedly kills the daemon under a writer and reader, in both write modes.
+// No call may fail, and no byte may be wrong.
 func TestWriterUnderKills(t *testing.T) {
 	for _, writes := range []string{"through", "writeback"} {
 		t.Run(writes, func(t *testing.T) {
@@ -84,7 +84,7 @@ func (w *writer) run(over <-chan struct{}) error {
 	}
 }
 
-// mostWritten is the size from which the writer begins anew.
+// mostWritten is the size at which the writer starts over.
 const mostWritten = 4 << 20
 
 func (w *writer) round(f *os.File) error {
@@ -97,7 +97,7 @@ func (w *writer) round(f *os.File) error {
 		}
 		w.want, at = nil, 0
 	case w.rounds%3 == 0 && at > len(data):
-		at = rand.IntN(at - len(data)) // an old write that is done twice would show here
+		at = rand.IntN(at - len(data)) // detects an old write that is replayed
 	}
 	if _, err := f.WriteAt(data, int64(at)); err != nil {
 		return err

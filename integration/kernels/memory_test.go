@@ -17,8 +17,8 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// TestMemoryLimit reads evicted segments with many processes, beside writers that are faster than
-// the disk, all below one memory limit with tierfs. All of them end, and the kernel kills nobody.
+// TestMemoryLimit runs many readers of evicted segments, and writers that are faster than the disk,
+// under the same memory limit as tierfs. All of them must finish without an OOM kill.
 func TestMemoryLimit(t *testing.T) {
 	if os.Getenv(kernelsVar) == "" && os.Getenv(killsVar) == "" {
 		t.Skip("it takes half a minute of a processor; use `make test-kernels`")
@@ -62,7 +62,7 @@ func TestMemoryLimit(t *testing.T) {
 	check(t, m.daemon.Stop())
 }
 
-// A memoryGroup is a control group with a memory limit.
+// A memoryGroup is a cgroup with a memory limit.
 type memoryGroup struct{ dir string }
 
 func newMemoryGroup(t *testing.T, limit int) memoryGroup {

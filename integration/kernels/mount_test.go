@@ -16,8 +16,7 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// patience is the time limit of a test. An emulated machine is 10 to 50 times slower than the one
-// that emulates it.
+// patience is the timeout of a test. An emulated machine is 10 to 50 times slower than its host.
 const patience = 50 * time.Minute
 
 // patientReads are settings with which no read of evicted data gives up on a slow machine.

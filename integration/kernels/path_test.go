@@ -5,9 +5,8 @@ import (
 	"testing"
 )
 
-// TestMainPath guards what tierfs is for: segments that are written through the mount are uploaded
-// and evicted, and read back from the store. With the default settings the kernel gathers these
-// writes.
+// TestMainPath checks that segments written through the mount are uploaded, evicted and read back
+// from the store. The default settings use write-back mode.
 func TestMainPath(t *testing.T) {
 	t.Parallel()
 	m := newMount(t, "auto")

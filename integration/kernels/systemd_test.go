@@ -31,7 +31,7 @@ const rootVar = "TIERFS_SYSTEMD_ROOT"
 // firstDirect is the first systemd that restarts a service without restarting its dependent units.
 const firstDirect = 257
 
-// The pages quote units as they are.
+// TestUnitsInDocs checks that the documentation quotes the units accurately.
 func TestUnitsInDocs(t *testing.T) {
 	text, err := os.ReadFile("../../docs/adopt.md")
 	check(t, err)
@@ -48,7 +48,7 @@ func TestUnitsInDocs(t *testing.T) {
 	}
 }
 
-// systemd-analyze finds nothing wrong with the units for its version.
+// TestUnitsVerified checks that systemd-analyze accepts the units for its version.
 func TestUnitsVerified(t *testing.T) {
 	units := copyUnits(t, version(t, "/"))
 	unit := filepath.Join(units, "tierfs@.service")
@@ -62,8 +62,8 @@ func TestUnitsVerified(t *testing.T) {
 	}
 }
 
-// A real systemd starts tierfs and a broker, and keeps the broker running when tierfs is killed or
-// hangs. A restart and a reboot lose nothing.
+// TestUnderSystemd has a real systemd start tierfs and a broker. The broker keeps running when
+// tierfs is killed or hangs, and a restart and a reboot lose nothing.
 func TestUnderSystemd(t *testing.T) {
 	onEachSystemd(t, "trial.sh", func(string) {})
 }
@@ -79,11 +79,11 @@ func TestUpgradeUnderSystemd(t *testing.T) {
 	})
 }
 
-// fstabVar has the trials of mounts in /etc/fstab run: they take half a minute for each systemd.
+// fstabVar enables the tests of mounts in /etc/fstab, which take half a minute for each systemd.
 const fstabVar = "TIERFS_SYSTEMD_FSTAB"
 
-// The same for a disk that comes late, and for a tierfs in /etc/fstab. With a shell in a mount its
-// stop waits until that has gone, and a reboot does not.
+// TestFstabUnderSystemd runs the same checks for a disk that appears late, and for a tierfs in
+// /etc/fstab. Stopping a mount waits for a shell that uses the mount, but a reboot does not.
 func TestFstabUnderSystemd(t *testing.T) {
 	if os.Getenv(rootVar) == "" && os.Getenv(fstabVar) == "" {
 		t.Skip("part of `make test-systemd`")
@@ -156,9 +156,8 @@ func version(t *testing.T, root string) int {
 	return v
 }
 
-// copyUnits returns a directory with the units for a version of systemd, and what stands in place
-// of the rest of the machine. The only changes are where the log goes, and a shorter time after
-// which tierfs counts as hanging.
+// copyUnits returns a directory with the units for a version of systemd, and stubs for the rest of
+// the system. It changes only the log destination and shortens the watchdog timeout.
 func copyUnits(t *testing.T, version int) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -202,7 +201,7 @@ func bootSystemd(t *testing.T, root, work, units string, timeout time.Duration) 
 	}
 }
 
-// makeGroup makes a control group (version 2) and removes it when the test ends.
+// makeGroup makes a cgroup (version 2) and removes it when the test ends.
 func makeGroup(t *testing.T) string {
 	t.Helper()
 	for _, top := range []string{"/sys/fs/cgroup", "/sys/fs/cgroup/unified"} {
@@ -221,7 +220,7 @@ func makeGroup(t *testing.T) string {
 	return ""
 }
 
-// removeGroup removes a control group and those in it, when their last processes have ended.
+// removeGroup removes a cgroup and its descendants once their processes have exited.
 func removeGroup(group string) error {
 	below, _ := filepath.Glob(group + "/*/cgroup.procs")
 	for _, procs := range below {

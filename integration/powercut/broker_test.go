@@ -29,14 +29,13 @@ const (
 	epochAt         = 12   // in a batch: the leader's epoch, which the batch's checksum leaves out
 )
 
-// pace is how much there is to do.
+// pace is the intensity of the load.
 type pace struct {
 	partitions int
 	rest       time.Duration // at most, after each change of an old segment
 }
 
-// A busy broker has a flush for one or the other reason all the time; a quiet one shows what tierfs
-// itself flushes.
+// A busy broker causes flushes all the time. A quiet one reveals what tierfs itself flushes.
 var (
 	busy  = pace{partitions: 3}
 	quiet = pace{1, 400 * time.Millisecond}
@@ -49,12 +48,12 @@ type broker struct {
 	daemon *daemon.Daemon
 	pace   pace
 
-	root    sync.Mutex // one works on the names of the volume's own directory
+	root    sync.Mutex // serializes changes to the entries of the root directory
 	offsets map[string]uint64
 	rolled  chan struct{}
 }
 
-// run works until ctx ends, and returns the first error of anybody.
+// run works until ctx is canceled, and returns the first error of any goroutine.
 func (b *broker) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -78,7 +77,7 @@ func (b *broker) run(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// evict asks for evictions all the time, for what retention would do in hours.
+// evict continuously requests the evictions that local retention would take hours to make.
 func (b *broker) evict(ctx context.Context) error {
 	for {
 		select {
@@ -119,7 +118,7 @@ type partition struct {
 	*broker
 	dir    string
 	random *rand.Rand
-	starts []uint64 // of the segments; the last one is active
+	starts []uint64 // base offsets of the segments; the last one is active
 	active *opened
 	made   int
 }
@@ -130,8 +129,8 @@ func (p *partition) name(start uint64, suffix string) string {
 	return p.dir + "/" + segment.Stem(start) + suffix
 }
 
-// content is a segment of five batches, its index, the start of the next one, and where each batch
-// ends.
+// content returns a segment of five batches, its index, the next base offset, and the end position
+// of each batch.
 func content(start uint64) (log, index []byte, next uint64, ends []int) {
 	log, index, next = segmenttest.Kafka(start, batches, recordsPerBatch, payload)
 	for end := 0; end < len(log); {
@@ -252,7 +251,7 @@ func (p *partition) index(name string, b []byte) error {
 	return errors.Join(o.mapped(b), o.Close())
 }
 
-// old does something to a sealed segment, wherever its bytes are, and keeps the number of segments.
+// old modifies a sealed segment, local or remote, and limits the number of segments.
 func (p *partition) old() error {
 	start := p.starts[p.random.IntN(len(p.starts)-1)]
 	log := p.name(start, ".log")
@@ -260,7 +259,7 @@ func (p *partition) old() error {
 	switch p.random.IntN(6) {
 	case 0: // a new leader
 		err = p.change(log, p.perhaps(), func(o *opened) error { return o.put(p.epoch(), epochAt) })
-	case 1: // a follower that its leader does not follow
+	case 1: // a follower whose log diverges from the leader's
 		err = p.truncate(start)
 	case 2:
 		err = p.replace(start)
@@ -287,7 +286,7 @@ func (p *partition) truncate(start uint64) error {
 	return p.change(p.name(start, ".log"), sync, func(o *opened) error { return o.cut(min(ends[1], len(o.file.latest()))) })
 }
 
-// remote makes the topic with segments, and has those evicted that may be.
+// remote creates the topic with some segments, and evicts the eligible ones.
 func (p *partition) remote(ctx context.Context) error {
 	err := p.begin()
 	for range kept {
@@ -302,8 +301,8 @@ func (p *partition) remote(ctx context.Context) error {
 	return err
 }
 
-// replace puts another segment of the same batches in the place of one. (By the names that Kafka's
-// cleaner uses for it the topic would be compacted, and not tiered.)
+// replace replaces a segment with another that has the same batches. It avoids the file names of
+// Kafka's cleaner, which would mark the topic as compacted and stop its tiering.
 func (p *partition) replace(start uint64) error {
 	err := p.replaceBy(start)
 	if err == nil && p.perhaps() {

@@ -20,25 +20,26 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// cut is a moment: how far the disk's log was, what had been promised, and what the store had.
+// cut is the state at a power cut: the position in the disk's log, the ledger, and the store's
+// contents.
 type cut struct {
 	entries int
 	ledger  *ledger
 	store   string // a copy of the store's directory
 	bare    bool   // nothing that was not flushed survives
-	// resume goes on with a command that the cut has ended, before the mount. It may be nil.
+	// resume, if not nil, reruns a command that the cut has interrupted, before the mount.
 	resume func(context.Context, *daemon.Daemon) error
 }
 
-// take makes a cut, while the disk stands still.
+// take records a cut. The disk must be frozen.
 func (w *world) take(entries int, l *ledger, store string) error {
 	to := w.path(fmt.Sprintf("store-%d", len(w.cuts)))
 	w.cuts = append(w.cuts, cut{entries: entries, ledger: l.copy(), store: to})
 	return linkAll(store, to)
 }
 
-// linkAll copies a store: objects never change, so a second name for each is enough. Those that are
-// on their way are left out.
+// linkAll copies a store with hard links, which suffices because objects are immutable. It skips
+// incomplete objects.
 func linkAll(from, to string) error {
 	return filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
 		rel, _ := filepath.Rel(from, path)
@@ -47,7 +48,7 @@ func linkAll(from, to string) error {
 			return nil
 		case err != nil:
 			return err
-		case strings.Contains(path, "/.tierfs/alive-"): // nobody gives a sign of life without power
+		case strings.Contains(path, "/.tierfs/alive-"): // no heartbeat is written without power
 			return nil
 		case e.IsDir() && rel == ".tierfs-tmp":
 			return fs.SkipDir
@@ -61,19 +62,19 @@ func linkAll(from, to string) error {
 	})
 }
 
-// newDaemon is tierfs over the source of a disk that is mounted at point.
+// newDaemon returns a daemon for the backing directory on the disk that is mounted at point.
 func newDaemon(binary, dir, point, store, writes string) (*daemon.Daemon, error) {
 	return daemon.New(daemon.Options{
 		Binary: binary, Dir: dir, Source: filepath.Join(point, "data"),
 		Mount: fmt.Sprintf("layout = \"kafka\"\nwrites = %q", writes),
 		Settings: rig.FS(store).Settings +
 			"[retention]\ndelete_grace = \"100 ms\"\ndefault_local_retention_age = \"36500 d\"\n[upload]\nloop_backoff_max = \"100 ms\"\n",
-		Env: []string{"GOGC=400"}, // it lives for a moment
+		Env: []string{"GOGC=400"}, // the daemon is short-lived
 	})
 }
 
-// after mounts what a cut has left, starts tierfs on it, and says all that is wrong. An error is
-// what is no tierfs' fault.
+// after mounts the image of a cut, starts tierfs on it, and returns all violations. err reports
+// failures that are not tierfs' fault.
 func (w *world) after(ctx context.Context, image string, c cut) (wrong []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, wait.Timeout())
 	defer cancel()
@@ -124,7 +125,7 @@ func (w *world) after(ctx context.Context, image string, c cut) (wrong []string,
 	return append(leaks, wrong...), err
 }
 
-// sorts of files below that a cut should meet.
+// sorts are the kinds of backing files that the cuts should encounter.
 var sorts = map[string]*regexp.Regexp{
 	"local":     regexp.MustCompile(`^[^.].*/\d+\.log$`),
 	"uploaded":  regexp.MustCompile(`^[^.].*\.uploaded$`),
@@ -135,7 +136,7 @@ var sorts = map[string]*regexp.Regexp{
 	"tombstone": regexp.MustCompile(`^\.tierfs/tombstones/`),
 }
 
-// below lists what is in the source while nothing is mounted over it.
+// below lists the backing directory, which must not be covered by a mount.
 func below(source string) (names []string) {
 	_ = filepath.WalkDir(source, func(path string, e fs.DirEntry, err error) error {
 		if err == nil && !strings.Contains(path, ".tierfs/cache/") && !e.IsDir() {
@@ -147,8 +148,8 @@ func below(source string) (names []string) {
 	return names
 }
 
-// look holds what a fresh mount shows against the ledger, then evicts what it may, and expects to
-// read the same again.
+// look compares a new mount with the ledger, evicts all eligible segments, and checks that they
+// read back unchanged.
 func look(ctx context.Context, d *daemon.Daemon, l *ledger) ([]string, error) {
 	found, err := read(d.Mountpoint())
 	if err != nil {
@@ -182,10 +183,10 @@ func look(ctx context.Context, d *daemon.Daemon, l *ledger) ([]string, error) {
 	return append(wrong, findings...), err
 }
 
-// owns waits until the mount owns its volume: it asks the store for that, which a mount does not
-// wait for.
+// owns waits until the mount owns its volume. The claim needs a store request, which mounting does
+// not wait for.
 func owns(ctx context.Context, d *daemon.Daemon) error {
-	// The promise: the first claim succeeds. A mount that waits for an old heartbeat takes minutes.
+	// The first claim must succeed. A mount that waits for an old heartbeat takes minutes.
 	err := wait.Within(ctx, 30*time.Second, func() (bool, error) {
 		status, err := d.Status(ctx)
 		return status.Owner, err
@@ -196,7 +197,7 @@ func owns(ctx context.Context, d *daemon.Daemon) error {
 	return nil
 }
 
-// read reads all that a broker sees. What cannot be read is an error for all.
+// read reads all files that a broker sees. It fails if any file is unreadable.
 func read(root string) (map[string][]byte, error) {
 	found := map[string][]byte{}
 	var failed []error
@@ -220,8 +221,7 @@ func read(root string) (map[string][]byte, error) {
 	return found, errors.Join(append(failed, err)...)
 }
 
-// check is `tierfs check --deep`. A segment whose last changes were not promised to anybody may be
-// no whole batches.
+// check runs `tierfs check --deep`. A segment with unsynced changes may contain incomplete batches.
 func check(ctx context.Context, d *daemon.Daemon, l *ledger) (wrong []string, err error) {
 	r, err := d.Run(ctx, "check", "--deep", "--config", d.Config(), d.Mountpoint())
 	if err != nil || r.Code == 0 {

@@ -14,11 +14,11 @@ import (
 
 const diskSize = 96 << 20
 
-// ext4 would by itself write a file's bytes before it renames the file over another: a help that
-// tierfs must not need.
+// mountOptions disable ext4's automatic flush of a file that is renamed over another, which tierfs
+// must not rely on.
 const mountOptions = "noauto_da_alloc,errors=remount-ro"
 
-// disk is a disk that can stand still, and of which everything is written down.
+// disk is a disk that logs all changes and can be frozen.
 type disk struct {
 	*loopdisk.Disk
 	dir string
@@ -27,7 +27,7 @@ type disk struct {
 // newDisk makes a disk in dir, which must exist, and mounts it at point.
 func newDisk(ctx context.Context, dir, point string) (*disk, error) {
 	base := filepath.Join(dir, baseFile)
-	// A small journal has to be emptied into the blocks' own places all the time.
+	// A small journal forces frequent checkpoints.
 	err := loopdisk.Format(ctx, base, diskSize, "-N", "8192", "-J", "size=4")
 	if err == nil {
 		err = errors.Join(clone(base, filepath.Join(dir, stateFile)), os.Mkdir(filepath.Join(dir, viewDir), 0o700))
@@ -41,8 +41,8 @@ func newDisk(ctx context.Context, dir, point string) (*disk, error) {
 	return &disk{d, dir}, err
 }
 
-// still lets the disk stand still, and calls f meanwhile with the number of entries of the log. It
-// gives up when ctx ends.
+// still freezes the disk and calls f with the number of log entries. It gives up when ctx is
+// canceled.
 func (d *disk) still(ctx context.Context, order string, after int, f func(entries int) error) error {
 	if err := d.Order("%s %d", order, after); err != nil {
 		return err
@@ -52,10 +52,11 @@ func (d *disk) still(ctx context.Context, order string, after int, f func(entrie
 	if err == nil {
 		err = f(entries)
 	}
-	return errors.Join(err, d.Order("thaw")) // whoever gives up still lets it go on, then or later
+	// also after giving up, so that the disk resumes even if it freezes later
+	return errors.Join(err, d.Order("thaw"))
 }
 
-// syncfs writes all of a file system down.
+// syncfs flushes a whole file system.
 func syncfs(point string) error {
 	dir, err := os.Open(point)
 	if err != nil {

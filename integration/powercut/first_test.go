@@ -11,8 +11,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// TestFirstMount cuts before the flushes of a volume's first mount, until the mount owns the
-// volume: whatever is there of it, the next mount has to go on, and to become the owner.
+// TestFirstMount cuts the power before the flushes of a volume's first mount, until the mount owns
+// the volume. Whatever survives, the next mount must succeed and become the owner.
 func TestFirstMount(t *testing.T) {
 	w := newWorld(t, "through")
 	err := w.onDisk(t.Context(), func(disk *disk, store string) error { return w.first(t.Context(), disk, store) })
@@ -41,8 +41,8 @@ func (w *world) first(ctx context.Context, disk *disk, store string) (err error)
 	})
 }
 
-// onEmptySource makes an empty source on the disk, durably, and returns a tierfs for it that is not
-// started.
+// onEmptySource durably creates an empty backing directory on the disk, and returns a daemon for it
+// that is not started.
 func (w *world) onEmptySource(disk *disk, store string) (*daemon.Daemon, error) {
 	if err := errors.Join(os.Mkdir(filepath.Join(disk.Point, "data"), 0o755), syncfs(disk.Point)); err != nil {
 		return nil, err
@@ -50,7 +50,8 @@ func (w *world) onEmptySource(disk *disk, store string) (*daemon.Daemon, error) 
 	return newDaemon(tierfs, w.path("tierfs"), disk.Point, store, w.writes)
 }
 
-// cutAtFlushes cuts before the flushes that come while work runs. Nothing is promised at these cuts.
+// cutAtFlushes cuts the power before the flushes that occur while work runs. Nothing is guaranteed
+// to survive these cuts.
 func (w *world) cutAtFlushes(ctx context.Context, disk *disk, store string, work func() error) (err error) {
 	ended := make(chan error, 1)
 	watch, stop := context.WithCancel(ctx)

@@ -15,7 +15,7 @@ import (
 	"github.com/tierfs/tierfs/integration/loopdisk"
 )
 
-// blockSize is what a disk writes whole or not at all.
+// blockSize is the unit that a disk writes atomically.
 const blockSize = 4096
 
 // entry is one change of the image, or a flush. In the log it is its three numbers, 8 bytes each,
@@ -84,8 +84,8 @@ type history struct {
 	from    *bufio.Reader
 	safe    *os.File // the image of everything up to the last flush
 	entries int      // how many of the log were read
-	open    []change // those behind the last flush
-	deafAt  int      // after so many entries no flush is heard: the disk lies; 0: never
+	open    []change // the changes after the last flush
+	deafAt  int      // if not 0, flushes after this many entries are ignored
 }
 
 type change struct {
@@ -144,8 +144,8 @@ func (h *history) goTo(entries int) error {
 	return nil
 }
 
-// image writes what a cut here leaves to path: all that was flushed, and of the rest each block
-// with this probability. What is kept depends on the seed alone.
+// image writes the image of a cut at the current position to path. It has all flushed writes, and
+// each other block with probability kept. The selection depends only on the seed.
 func (h *history) image(path string, seed uint64, kept float64) error {
 	if err := clone(h.safe.Name(), path); err != nil {
 		return err

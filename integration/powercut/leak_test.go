@@ -12,8 +12,8 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// leaked says which uploads of a store nothing on the disk names, neither a record nor an intent
-// nor a tombstone: nobody would delete them. Nothing is mounted over the source.
+// leaked returns the uploads that no marker, intent or tombstone on the disk refers to, and that
+// would therefore never be deleted. The backing directory must not be covered by a mount.
 func leaked(source string, store rig.Store) (wrong []string, err error) {
 	all, err := uploadsNamed(source)
 	if err != nil {
@@ -31,8 +31,9 @@ func leaked(source string, store rig.Store) (wrong []string, err error) {
 	return wrong, nil
 }
 
-// uploadsNamed are the uploads that a source names, each by its incarnation, start and id. A record
-// that is not whole names nothing: there is another one then.
+// uploadsNamed returns the uploads that a backing directory refers to, each identified by
+// incarnation, base offset and id. It ignores an incomplete marker, because another file then
+// refers to the upload.
 func uploadsNamed(source string) (map[string]bool, error) {
 	names := map[string]bool{}
 	err := filepath.WalkDir(source, func(path string, e fs.DirEntry, err error) error {

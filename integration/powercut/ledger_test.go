@@ -11,14 +11,14 @@ import (
 	"sync"
 )
 
-// file is an inode: its bytes as the last fsync promised them, and as each change since then made
-// them. Directories have no bytes.
+// file is an inode. It records the contents as of the last fsync and after each later change.
+// Directories have no contents.
 type file struct{ states [][]byte }
 
 func (f *file) latest() []byte { return f.states[len(f.states)-1] }
 
-// allows says whether a power cut may leave these bytes: each is as in one of the states; where the
-// file may have been shorter for a while, it may also be zero.
+// allows reports whether a power cut may leave these contents. Each byte must match one of the
+// states, or be zero where the file was temporarily shorter.
 func (f *file) allows(b []byte) bool {
 	least, most := len(f.states[0]), 0
 	for _, s := range f.states {
@@ -42,7 +42,7 @@ func (f *file) allows(b []byte) bool {
 	return true
 }
 
-// named is what became of a name: nil is no file.
+// named is the history of a name. A nil file means that the name does not exist.
 type named struct {
 	durable *file
 	pending []renamed // what may have been lost, in order
@@ -69,15 +69,15 @@ func (n *named) values() []*file {
 	return all
 }
 
-// ledger is what a volume has to hold after a power cut. Names are relative to it; those of
-// directories end in a slash. Changes stand here before they are begun, promises when they were
-// given. One name, and one file, must not be changed by two goroutines at once, nor one directory
-// be synced by two.
+// ledger is the required content of a volume after a power cut. Names are relative to the volume,
+// and directory names end in a slash. A change is recorded before it begins, and its durability
+// once the sync has returned. Two goroutines must not concurrently change the same name or file, or
+// sync the same directory.
 type ledger struct {
 	mu    sync.Mutex
 	names map[string]*named
-	acks  int           // promises so far
-	acked chan struct{} // has something when there was one since the last look
+	acks  int           // number of completed syncs
+	acked chan struct{} // signaled if a sync has completed since the last check
 }
 
 func newLedger() *ledger {
@@ -90,7 +90,7 @@ func parent(name string) string {
 	return strings.TrimSuffix(dir, "/")
 }
 
-// set notes that a name is about to become this file's, or nobody's.
+// set records that a name is about to refer to f, or to be removed if f is nil.
 func (l *ledger) set(name string, f *file) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -106,8 +106,8 @@ func (l *ledger) setBy(name string, f *file, by string) {
 	n.pending = append(n.pending, renamed{f, by})
 }
 
-// move notes a rename that is about to happen; a directory takes what is in it along, which must
-// have been synced before.
+// move records a rename that is about to happen. A directory moves with its contents, which must
+// already be synced.
 func (l *ledger) move(from, to string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -137,7 +137,7 @@ func (l *ledger) change(f *file, b []byte) {
 	f.states = append(f.states, b)
 }
 
-// synced runs the fsync of a file. Its bytes are promised then, and the name under which it was made.
+// synced runs the fsync of a file, which makes its contents and its original name durable.
 func (l *ledger) synced(name string, f *file, fsync func() error) error {
 	l.mu.Lock()
 	at := len(f.states) - 1
@@ -155,7 +155,7 @@ func (l *ledger) synced(name string, f *file, fsync func() error) error {
 	return nil
 }
 
-// ack counts a promise. l.mu is held.
+// ack counts a completed sync. l.mu must be held.
 func (l *ledger) ack() {
 	l.acks++
 	select {
@@ -164,7 +164,7 @@ func (l *ledger) ack() {
 	}
 }
 
-// await waits for so many more promises.
+// await waits for the given number of additional syncs.
 func (l *ledger) await(ctx context.Context, more int) error {
 	until := -1
 	for {
@@ -245,7 +245,7 @@ func (l *ledger) below(dir string) []string {
 	return out
 }
 
-// copy is the ledger as it is now, for good.
+// copy returns an independent snapshot of the ledger.
 func (l *ledger) copy() *ledger {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -268,7 +268,7 @@ func (l *ledger) copy() *ledger {
 	return out
 }
 
-// wrong holds what was found after a power cut against the ledger.
+// wrong compares the files found after a power cut with the ledger.
 func (l *ledger) wrong(found map[string][]byte) (wrong []string) {
 	names := map[string]bool{}
 	for name := range l.names {
@@ -295,7 +295,7 @@ func allowed(values []*file, b []byte, there bool) bool {
 	return slices.ContainsFunc(values, func(f *file) bool { return there == (f != nil) && (f == nil || f.allows(b)) })
 }
 
-// halves are renames that were neither done nor not done.
+// halves returns the renames that were not atomic.
 func (l *ledger) halves(found map[string][]byte) (wrong []string) {
 	for from, n := range l.names {
 		if n.durable == nil || len(n.pending) != 1 || n.pending[0].file != nil {
@@ -326,7 +326,7 @@ func told(b []byte, there bool) string {
 	return fmt.Sprintf("%d bytes are there", len(b))
 }
 
-// promised says in words what a name has to hold.
+// promised describes the required content of a name.
 func (n *named) promised() string {
 	var all []string
 	for _, f := range n.values() {
@@ -342,7 +342,7 @@ func (n *named) promised() string {
 	return "should be " + strings.Join(all, ", or ")
 }
 
-// open says whether a name has changes that nobody was promised.
+// open reports whether a name has unsynced changes.
 func (l *ledger) open(name string) bool {
 	n := l.names[name]
 	return n != nil && (len(n.pending) > 0 || n.durable != nil && len(n.durable.states) > 1)

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// view is a mounted volume as a broker uses it. Each operation stands in the ledger before it is
-// begun. Names are the ledger's.
+// view is a mounted volume as a broker uses it. Each operation is entered in the ledger before it
+// begins. Names follow the ledger's conventions.
 type view struct {
 	point  string
 	ledger *ledger
@@ -27,7 +27,8 @@ type opened struct {
 	mode int // flags of open(2)
 }
 
-// create makes an empty file. mode may be O_APPEND, and O_DSYNC, with which each write is a promise.
+// create creates an empty file. mode may include O_APPEND and O_DSYNC, which makes each write
+// durable.
 func (v *view) create(name string, mode int) (*opened, error) {
 	o := &opened{view: v, name: name, file: &file{states: [][]byte{nil}}, mode: mode}
 	v.ledger.set(name, o.file)
@@ -90,7 +91,7 @@ func (o *opened) sync() error {
 	return o.view.ledger.synced(o.name, o.file, o.Sync)
 }
 
-// syncData is fdatasync, which promises the bytes and the size, too.
+// syncData calls fdatasync, which makes the contents and the size durable.
 func (o *opened) syncData() error {
 	return o.view.ledger.synced(o.name, o.file, func() error { return unix.Fdatasync(int(o.Fd())) })
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// TestDiskBeforeStore cuts behind a change of the store, right before the disk is flushed for the
-// next time, and nothing survives that was not flushed: what the store was changed for has to be on
-// the disk by then. Without the intent an object would be there that nobody knows, without the
-// tombstone a segment would be back whose object is gone.
+// TestDiskBeforeStore checks that the reason for a change in the store is durable before that
+// change. It cuts the power after the change, just before the next disk flush, and discards all
+// unflushed writes. A lost intent would leave an orphan, and a lost tombstone would bring back a
+// segment whose object is gone.
 func TestDiskBeforeStore(t *testing.T) {
 	w := record(t, tierfs, "through", idle, func(w *world) cutter {
 		return func(ctx context.Context, disk *disk, b *broker, store string) error {
@@ -44,7 +44,7 @@ func objects(store string, start uint64) (paths []string, err error) {
 	return paths, err
 }
 
-// put cuts behind the upload of a segment.
+// put cuts the power after the upload of a segment.
 func (w *world) put(ctx context.Context, disk *disk, p *partition, store string) error {
 	start := p.starts[len(p.starts)-1]
 	return w.behind(ctx, disk, p, store, p.roll, func() (bool, error) {
@@ -53,8 +53,8 @@ func (w *world) put(ctx context.Context, disk *disk, p *partition, store string)
 	})
 }
 
-// deleted cuts behind the deletion of the objects of remote segments, of which one is removed and
-// one replaced.
+// deleted cuts the power after the objects of two remote segments are deleted. One segment was
+// removed and one replaced.
 func (w *world) deleted(ctx context.Context, disk *disk, p *partition, store string) error {
 	remove := func(start uint64) error {
 		return errors.Join(p.remove(p.name(start, ".index")), p.syncDir(p.dir), p.remove(p.name(start, ".log")))
@@ -79,7 +79,7 @@ func (w *world) deleted(ctx context.Context, disk *disk, p *partition, store str
 	return nil
 }
 
-// behind makes a change, and cuts before the first flush at which something has happened in the store.
+// behind makes a change, and cuts the power before the first flush after the store has changed.
 func (w *world) behind(ctx context.Context, disk *disk, p *partition, store string, change func() error, happened func() (bool, error)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -12,21 +12,21 @@ import (
 	"time"
 )
 
-// world is one disk with all that was done to it, and the moments at which it may stop.
+// world is one disk with its log and its cuts.
 type world struct {
 	dir    string
 	writes string // the mode of the mount
 	volume string // the name of the one that is restored, if any
 	cuts   []cut
 	took   time.Duration
-	met    map[string]int // how many files of each sort were found below after the cuts
+	met    map[string]int // number of backing files of each kind found after the cuts
 }
 
 // cutter makes cuts while a broker works.
 type cutter func(ctx context.Context, d *disk, b *broker, store string) error
 
-// record lets a broker work on a mount until the cuts were made, and takes all down. It fails the
-// test when the broker does.
+// record runs a broker on a mount until all cuts are made, and then tears everything down. A broker
+// error fails the test.
 func record(t *testing.T, binary, writes string, pace pace, cut func(*world) cutter) *world {
 	t.Helper()
 	w := newWorld(t, writes)
@@ -79,7 +79,7 @@ func (w *world) work(t *testing.T, disk *disk, binary, store string, pace pace, 
 	if err := tierfs.Start(t.Context()); err != nil {
 		return err
 	}
-	if err := syncfs(disk.Point); err != nil { // a volume that is there, whatever comes
+	if err := syncfs(disk.Point); err != nil { // so that the volume exists at every cut
 		return err
 	}
 	b := &broker{
@@ -97,8 +97,7 @@ func (w *world) work(t *testing.T, disk *disk, binary, store string, pace pace, 
 	return errors.Join(err, <-ended)
 }
 
-// spread makes so many cuts, in turn by these orders. About spacing entries of the disk's log lie
-// between two of them.
+// spread makes the given number of cuts, cycling through orders, about spacing log entries apart.
 func spread(cuts, spacing int, orders ...string) func(*world) cutter {
 	return func(w *world) cutter {
 		return func(ctx context.Context, disk *disk, b *broker, store string) error {
@@ -122,11 +121,11 @@ func (w *world) cut(ctx context.Context, disk *disk, l *ledger, store, order str
 	return disk.still(ctx, order, after, func(entries int) error { return w.take(entries, l, store) })
 }
 
-// shares are how much of what was not flushed survives.
+// shares are the fractions of unflushed writes that survive.
 var shares = []float64{0.5, 0, 1, 0.9, 0.1}
 
-// replay makes the images of all cuts, one after the other, and calls f with what was wrong in
-// each. f says whether to go on.
+// replay builds the images of all cuts in sequence, and calls f with the violations in each. f
+// reports whether to continue.
 func (w *world) replay(t *testing.T, images int, deaf bool, f func(name string, wrong []string) bool) {
 	t.Helper()
 	h, err := newHistory(w.path("disk"))
@@ -178,7 +177,7 @@ func counts() (cuts, images int) {
 	return 10, 1
 }
 
-// TestPowerCut is the promise, for each mode of writes.
+// TestPowerCut checks the durability guarantee in each write mode.
 func TestPowerCut(t *testing.T) {
 	cuts, images := counts()
 	for _, writes := range []string{"through", "writeback"} {
@@ -187,7 +186,7 @@ func TestPowerCut(t *testing.T) {
 				w := record(t, tierfs, writes, busy, spread(cuts, 450, withFlush, atEntry, atOnce))
 				w.holds(t, images)
 				for sort := range sorts {
-					// those live for a moment
+					// These kinds are too short-lived to be required.
 					if w.met[sort] == 0 && sort != "unwritten" && sort != "intent" && sort != "renamed" {
 						t.Errorf("no cut has left a file of the sort %s", sort)
 					}
@@ -201,7 +200,7 @@ func TestPowerCut(t *testing.T) {
 	}
 }
 
-// holds fails the test for each image with something wrong.
+// holds fails the test for each image with a violation.
 func (w *world) holds(t *testing.T, images int) {
 	t.Helper()
 	looked, began := 0, time.Now()
@@ -217,7 +216,7 @@ func (w *world) holds(t *testing.T, images int) {
 		w.took, last.entries, last.ledger.acks, looked, len(w.cuts), time.Since(began), w.met)
 }
 
-// found is the first thing that is wrong.
+// found returns the first violation.
 func (w *world) found(t *testing.T, deaf bool) (first string) {
 	t.Helper()
 	w.replay(t, 1, deaf, func(name string, wrong []string) bool {
@@ -229,8 +228,8 @@ func (w *world) found(t *testing.T, deaf bool) (first string) {
 	return first
 }
 
-// TestSeesLies holds the test itself to its purpose: a disk that forgets what was flushed has to be
-// noticed, and a tierfs that answers fsync without one.
+// TestSeesLies tests the harness itself. It must detect a disk that loses flushed writes, and a
+// tierfs that acknowledges an fsync without performing it.
 func TestSeesLies(t *testing.T) {
 	t.Run("disk", func(t *testing.T) {
 		w := record(t, tierfs, "through", busy, spread(3, 300, withFlush))

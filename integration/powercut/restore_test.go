@@ -15,8 +15,9 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// TestRestore cuts before the flushes of `tierfs restore`, and right after it has ended. Run again,
-// it makes the same directory as without a cut. After its end it need not run again.
+// TestRestore cuts the power before the flushes of `tierfs restore`, and right after the command
+// has finished. A rerun must produce the same directory as an uninterrupted restore. A finished
+// restore needs no rerun.
 func TestRestore(t *testing.T) {
 	w := newWorld(t, "through")
 	err := w.onDisk(t.Context(), func(disk *disk, store string) error {
@@ -123,8 +124,8 @@ func (w *world) runRestore(ctx context.Context, d *daemon.Daemon) error {
 	return err
 }
 
-// resumeRestore runs the restore again. One that was cut in its last step is refused: the directory
-// is whole.
+// resumeRestore runs the restore again. If the cut was in the last step, the rerun is refused
+// because the directory is complete.
 func (w *world) resumeRestore(ctx context.Context, d *daemon.Daemon) error {
 	err := w.runRestore(ctx, d)
 	if err != nil && strings.Contains(err.Error(), "is not empty") {

@@ -20,7 +20,7 @@ const (
 	viewDir   = "view"  // where the image is served
 )
 
-// The orders to stand still.
+// These commands freeze the disk.
 const (
 	atOnce      = "now"
 	atEntry     = "at"
@@ -28,20 +28,19 @@ const (
 	beforeFlush = "before" // right before it
 )
 
-// served is the process of a disk, which writes down one by one what changes something.
+// served is the server process of a disk. It logs each change in order.
 type served struct {
-	mu      sync.Mutex // guards what follows; held while the disk stands still
+	mu      sync.Mutex // guards the fields below; held while the disk is frozen
 	log     *bufio.Writer
 	entries int
-	order   string // how the disk is to stand still, "" = not at all
+	order   string // the pending freeze command, or empty
 	stopAt  int    // not before there are so many entries
 	thaw    chan struct{}
 }
 
-// serveDisk serves the image of the disk in dir, says "ready" on stdout, and goes on until it is
-// unmounted. Orders come on stdin: one of those above with a number N makes the disk stand still
-// after N more entries of its log, and is answered by "still" and the number of its entries; "thaw"
-// lets it go on.
+// serveDisk serves the image of the disk in dir, prints "ready", and runs until it is unmounted. It
+// reads commands from stdin. A freeze command with a number N freezes the disk after N more log
+// entries, and the response is "still" with the number of entries. "thaw" resumes the disk.
 func serveDisk(dir string) error {
 	state, err := os.OpenFile(filepath.Join(dir, stateFile), os.O_RDWR, 0)
 	if err != nil {
@@ -85,7 +84,7 @@ func (s *served) orders(from io.Reader) {
 	}
 }
 
-// now stands still at once.
+// now freezes the disk immediately.
 func (s *served) now() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,7 +93,7 @@ func (s *served) now() {
 	}
 }
 
-// do is a loopdisk.Hook: what was answered before a flush is safe from then on.
+// do is a loopdisk.Hook. A flush makes all previously completed writes durable.
 func (s *served) do(r loopdisk.Request, work func() error) error {
 	if r.Kind == loopdisk.Read {
 		return work()
@@ -112,7 +111,7 @@ func (s *served) do(r loopdisk.Request, work func() error) error {
 	return s.note(entry{kind: r.Kind, offset: r.Offset, length: r.Length}, r.Data)
 }
 
-// note writes down what was done to the image. s.mu is held, and kept while the disk stands still.
+// note logs a change of the image. s.mu must be held, and stays held while the disk is frozen.
 func (s *served) note(e entry, data []byte) error {
 	if err := e.write(s.log, data); err != nil {
 		return err
@@ -126,7 +125,7 @@ func (s *served) note(e entry, data []byte) error {
 
 func (s *served) due(order string) bool { return s.order == order && s.entries >= s.stopAt }
 
-// stand stands still until the thaw. s.mu is held.
+// stand blocks until the disk is thawed. s.mu must be held.
 func (s *served) stand() error {
 	s.order = ""
 	if err := s.log.Flush(); err != nil {

@@ -15,7 +15,7 @@ import (
 
 func ok() error { return nil }
 
-// TestLedger guards which contents and names the ledger accepts after a cut, and which it calls wrong.
+// TestLedger checks which contents and names the ledger accepts after a cut.
 func TestLedger(t *testing.T) {
 	l := newLedger()
 	f := &file{states: [][]byte{nil}}
@@ -75,7 +75,8 @@ func TestLedger(t *testing.T) {
 	}
 }
 
-// TestLedgerAwaits guards that a wait for syncs ends when they have come, or with its context.
+// TestLedgerAwaits checks that await returns when the syncs have completed or the context is
+// canceled.
 func TestLedgerAwaits(t *testing.T) {
 	l := newLedger()
 	f := &file{states: [][]byte{nil}}
