@@ -16,17 +16,17 @@ import (
 	"github.com/tierfs/tierfs/integration/rig"
 )
 
-// burst is how many MiB are appended where that shall stay in memory.
+// burst is the size in MiB of an append that should stay in memory.
 const burst = 256
 
 // appendTarget is one directory that is appended to.
 type appendTarget struct {
 	name, goal string
 	dir        string // the directory of the file
-	disk       string // a directory of the file system below
+	disk       string // a directory on the underlying file system
 }
 
-// appends has fio write a new file of so many MiB in pieces of bs.
+// appends has fio write a new file of mib MiB in blocks of bs.
 func (t appendTarget) appends(bs string, mib int, more ...string) side {
 	path := filepath.Join(t.dir, "00000000000000000000.log")
 	return side{name: t.name, goal: t.goal, run: func(ctx context.Context) (rate float64, err error) {
@@ -38,8 +38,7 @@ func (t appendTarget) appends(bs string, mib int, more ...string) side {
 	}}
 }
 
-// removeAndSync removes the file that was written, and waits until the disk below has nothing left
-// to do.
+// removeAndSync removes the written file and waits until the underlying disk is idle.
 func removeAndSync(path, disk string) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -51,12 +50,12 @@ func removeAndSync(path, disk string) error {
 	return joined(unix.Syncfs(int(dir.Fd())), dir.Close())
 }
 
-// appendRows compares buffered appends to mounts of both ways of writing with those to a plain
+// appendRows compares buffered appends to mounts in both write modes with appends to a plain
 // directory on the same disk.
 //
-// The rows that count append as much as long says: see there. Another row has an fsync at the end
-// of the same, inside the time that is measured, and so it is of the disk for the most part. The
-// rows of a burst append so little that it stays in memory natively.
+// The main rows append the amount that long returns. Another row appends the same amount and
+// includes a final fsync in the measured time, so it mostly measures the disk. The burst rows
+// append so little that it stays in memory on a plain directory.
 func appendRows(ctx context.Context, b bench) (rows []row, err error) {
 	root := filepath.Join(b.root, "appends")
 	native := appendTarget{name: "native", dir: filepath.Join(root, "native", "append-0"), disk: root}
@@ -110,8 +109,8 @@ func appendsTo(ctx context.Context, b bench, back, thru, native appendTarget) (r
 	return rows, nil
 }
 
-// appendMount mounts a directory with one partition. The daemon has to be closed, also after an
-// error, if there is one.
+// appendMount mounts a directory with one partition. The caller must close a non-nil daemon, even
+// after an error.
 func (b bench) appendMount(ctx context.Context, root, writes string) (*daemon.Daemon, error) {
 	source := filepath.Join(root, "data")
 	if err := os.MkdirAll(filepath.Join(source, "append-0"), 0o755); err != nil {
@@ -133,10 +132,10 @@ func (b bench) appendMount(ctx context.Context, root, writes string) (*daemon.Da
 	return d, writesAs(ctx, d, writes)
 }
 
-// long is how many MiB have to be appended so that neither side only fills memory and neither is
-// only as fast as the disk: a quarter more than what may be dirty before the kernel begins to write
-// it (it makes writers wait at one and a half of that), and at least four times what the mount at
-// dir may have dirty, so that most of it has gone through the daemon at the end.
+// long returns the MiB to append so that neither side merely fills memory or is limited only by the
+// disk. That is a quarter more than the kernel's background write-back threshold (it throttles
+// writers at 1.5 times the threshold). It is also at least four times the dirty limit of the mount
+// at dir, so that most of the data has passed through the daemon by the end.
 func long(dir string) (mib int, err error) {
 	stats, err := os.ReadFile("/proc/vmstat")
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 
 const (
 	backfillRate    = 16        // MiB/s that are fetched
-	backfillRecords = 192 << 10 // of 1 KiB: it takes longer than what is measured beside it
+	backfillRecords = 192 << 10 // of 1 KiB; reading them outlasts the concurrent measurement
 	hotRecords      = 96 << 10  // more than a segment
 	besidePace      = 2_000     // records/s
 	besideRecords   = 8_000
@@ -22,16 +22,16 @@ const (
 	hotSegmentName  = "local-hot-0/00000000000000000000.log"
 )
 
-// backfillRun is a broker of which one consumer reads evicted topics as fast as fetch.bandwidth
-// lets it, while others use what is local.
+// backfillRun is a broker with one consumer that reads evicted topics at the fetch.bandwidth limit,
+// while other clients use local data.
 type backfillRun struct {
 	r      *rig.Rig
 	reads  []hotReads
-	topics int // that were produced to beside it
+	topics int // topics produced to during the backfill
 }
 
-// backfillRows compares what hot reads and records at a fixed rate take at most (p99) beside such a
-// backfill with what they take alone.
+// backfillRows compares the p99 latency of hot reads and of fixed-rate produce requests with and
+// without a backfill.
 func backfillRows(ctx context.Context, b bench) (rows []row, err error) {
 	server, slow, stop, err := b.behindProxy(ctx)
 	if err != nil {
@@ -98,8 +98,8 @@ func (f *backfillRun) rows(ctx context.Context, rounds int) ([]row, error) {
 	return rows, err
 }
 
-// beside measures while a topic is read, from when its first bytes, which come at once, are behind
-// until before its end.
+// beside measures while a topic is being read, starting after the initial burst and finishing
+// before the topic's end.
 func (f *backfillRun) beside(ctx context.Context, topic string) (p99s []float64, err error) {
 	fetched := func() (float64, error) { return f.r.Daemon.Metric(ctx, "tierfs_fetched_bytes_total") }
 	before, err := fetched()
@@ -121,7 +121,8 @@ func (f *backfillRun) beside(ctx context.Context, topic string) (p99s []float64,
 	return p99s, joined(err, waitErr)
 }
 
-// measure reads hot, then produces, and returns what each took at most, in microseconds.
+// measure performs hot reads and then produces. It returns the p99 latency of each, in
+// microseconds.
 func (f *backfillRun) measure(ctx context.Context) (p99s []float64, err error) {
 	for _, h := range f.reads {
 		p99, err := h.run(ctx)
@@ -148,8 +149,9 @@ func paced99(ctx context.Context, r *rig.Rig, topic string) (float64, error) {
 	return float64(reply.Int("p99_us")), keptPace(reply)
 }
 
-// keptPace fails where the times are of the client's own queue. The last acknowledgement counts, so
-// a run this short is never quite at its rate.
+// keptPace fails if the client fell behind its rate, because the latencies would then measure its
+// own queue. The duration includes the last acknowledgement, so a short run never quite reaches the
+// rate.
 func keptPace(reply kafka.Reply) error {
 	if rate := float64(besideRecords) / reply.Duration("ms").Seconds(); reply.Int("acked") != besideRecords || rate < 0.8*besidePace {
 		return fmt.Errorf("%.0f records/s instead of %d: %v", rate, besidePace, reply)

@@ -23,7 +23,7 @@ func brokerStartRows(ctx context.Context, b bench) ([]row, error) {
 			unit: "s", goal: "at most 1.4 (aim 1.1)", left: "mount", right: "native",
 		})
 	}
-	for range b.rounds { // each has new processes, so none is needed to warm them up
+	for range b.rounds { // no warm-up round, because each round starts new processes
 		mount, err := b.brokerStarts(ctx, b.binary)
 		if err != nil {
 			return nil, err

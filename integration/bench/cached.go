@@ -17,12 +17,12 @@ type cachedRun struct {
 	v      *volume
 	cache  string   // the chunk cache's directory
 	cached []string // evicted segments
-	beside []string // copies of them in the mount that stay local
+	beside []string // local copies of them in the mount
 	native []string // the same files, not through the mount
 }
 
-// cachedRows compares reads of what the chunk cache has, on disk and in the page cache, with those
-// of local files.
+// cachedRows compares reads of data in the chunk cache, both on disk and in the page cache, with
+// reads of local files.
 func cachedRows(ctx context.Context, b bench) (rows []row, err error) {
 	c := cachedRun{b: b, cache: filepath.Join(b.root, "cached-cache")}
 	if c.v, err = newVolume(filepath.Join(b.root, "cached")); err != nil {
@@ -89,8 +89,8 @@ func (c *cachedRun) onDisk(ctx context.Context) ([]row, error) {
 		reads("mount", "0.9 of local files in the mount", c.cached), reads("local files in the mount", "", c.beside), reads("native", "", c.native))
 }
 
-// inMemory has fio read a segment that the kernel's page cache has, from the mount and as a local
-// file. tmpfs keeps pages of 4 KiB, as FUSE does, and shows what these alone cost.
+// inMemory has fio read a segment that is in the page cache, through the mount and as a local file.
+// tmpfs uses 4 KiB pages as FUSE does, and shows the cost of the page size alone.
 func (c *cachedRun) inMemory(ctx context.Context) (rows []row, err error) {
 	memory, err := os.MkdirTemp("/dev/shm", "tierfs-bench-")
 	if err != nil {

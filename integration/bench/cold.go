@@ -26,14 +26,14 @@ const (
 	scanLatency = 30 * time.Millisecond
 )
 
-// coldRun reads a volume of which nothing is local, each segment once, and the same objects by GETs
-// of the same client.
+// coldRun reads each segment of a fully evicted volume once, and fetches the same objects with GETs
+// through the same client.
 type coldRun struct {
 	b     bench
 	v     *volume
 	link  *proxy.Link
 	raw   objstore.Store
-	paths []string // of segments that nobody has read
+	paths []string // segments that have not been read
 	keys  []string // of all objects
 }
 
@@ -55,7 +55,8 @@ func coldRows(ctx context.Context, b bench) ([]row, error) {
 	})
 }
 
-// withColdRun returns the rows that are measured on a volume of so many evicted segments.
+// withColdRun returns the rows that are measured on a volume of the given number of evicted
+// segments.
 func (b bench) withColdRun(ctx context.Context, name string, segments int, rows func(*coldRun) ([]row, error)) (_ []row, err error) {
 	server, link, stop, err := b.behindLink(ctx)
 	if err != nil {
@@ -80,7 +81,7 @@ func (b bench) withColdRun(ctx context.Context, name string, segments int, rows 
 	return rows(c)
 }
 
-// evicted mounts the volume, evicts it, and opens the store for GETs by hand.
+// evicted mounts the volume, evicts it, and opens the store for raw GETs.
 func (c *coldRun) evicted(ctx context.Context, server *s3Server) (err error) {
 	const settings = "[cache]\nsize = \"16 GiB\"\nsize_percent = 90\n"
 	store := server.at(c.link.Endpoint)
@@ -147,8 +148,8 @@ func inChunk(k int) int64 {
 	return int64(k)*coldChunk + coldChunk/2 + rand.Int64N(coldChunk/4)/4096*4096
 }
 
-// timed does something n times, and returns the median time in milliseconds. What after does each
-// time is not counted.
+// timed calls do n times and returns the median time in milliseconds. The time of after is not
+// counted.
 func timed(n int, do, after func(n int) error) (float64, error) {
 	var took []float64
 	for i := range n {
@@ -174,9 +175,8 @@ func (c *coldRun) get(ctx context.Context, key string, off int64, p []byte) erro
 	return joined(err, r.Close())
 }
 
-// scan reads segments from their first byte to their last one, which tierfs writes to its cache; by
-// hand the objects are fetched by as many GETs at once as tierfs may have, of a chunk each, and
-// written to files.
+// scan compares reading whole segments, which tierfs writes to its cache, with fetching the objects
+// into files by raw GETs. The raw GETs use tierfs' chunk size and concurrency.
 func (c *coldRun) scan(ctx context.Context) (row, error) {
 	c.link.Latency(scanLatency)
 	mount := side{name: "mount", run: func(ctx context.Context) (float64, error) {

@@ -40,7 +40,7 @@ func coldFioRows(ctx context.Context, b bench) (_ []row, err error) {
 	return reportRows(report), report.Print(os.Stderr)
 }
 
-// reportRows returns the cold figures beside those of raw GETs, and the cached beside the local.
+// reportRows compares the cold figures with raw GETs, and the cached figures with local reads.
 func reportRows(report fiobench.Report) (rows []row) {
 	pair := func(what, unit, left, right string, l, r float64) {
 		rows = append(rows, row{what: what, unit: unit, left: left, right: right, lefts: []float64{l}, rights: []float64{r}})

@@ -65,7 +65,7 @@ func coldSeekRows(ctx context.Context, b bench) (rows []row, err error) {
 	return []row{one, many}, err
 }
 
-// partitions is how many the topic of many has.
+// partitions returns the partition count of the topic that many reads.
 func (b bench) partitions() int { return b.scaled(fetchedPartitions) }
 
 // produce makes a topic of one partition and one of many, and evicts both.
@@ -84,7 +84,7 @@ func (s *seekRun) produce(ctx context.Context, b bench) error {
 	return evict(ctx, s.r, "*")
 }
 
-// seek returns the median time of the first record in the middle of so many segments.
+// seek returns the median time to the first record, for seeks into the middle of count segments.
 func (s *seekRun) seek(ctx context.Context, count int) (float64, error) {
 	if err := makeCold(ctx, s.r); err != nil {
 		return 0, err

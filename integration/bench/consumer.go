@@ -27,8 +27,9 @@ func consumerRows(ctx context.Context, b bench) ([]row, error) {
 	})
 }
 
-// coldConsumerRows reads them from a store with several latencies. A consumer of local data beside
-// raw GETs shows what the store's server and the link alone take of the same processors.
+// coldConsumerRows reads evicted topics from a store at several latencies. A consumer of local data
+// that runs concurrently with raw GETs shows how much CPU time the store's server and the link
+// take.
 func coldConsumerRows(ctx context.Context, b bench) (_ []row, err error) {
 	server, link, stop, err := b.behindLink(ctx)
 	if err != nil {
@@ -59,9 +60,9 @@ func coldConsumerRows(ctx context.Context, b bench) (_ []row, err error) {
 	})
 }
 
-// withConsumers returns the rows that are measured with a warm client that reads a topic from its
-// beginning: an evicted one of which the chunk cache has nothing, or a local one. Neither has a
-// page in the mount's page cache.
+// withConsumers returns rows that are measured with a warmed-up client that reads a topic from its
+// beginning. The topic is either local, or evicted and absent from the chunk cache. Neither is in
+// the page cache.
 func (b bench) withConsumers(ctx context.Context, store rig.Store, rows func(consumers) ([]row, error)) (_ []row, err error) {
 	r, err := brokerRig(ctx, b.install, filepath.Join(b.root, "consumer-"+store.Name), b.binary, store, "", localTopics)
 	if err != nil {
@@ -79,7 +80,7 @@ func (b bench) withConsumers(ctx context.Context, store rig.Store, rows func(con
 	return rows(c)
 }
 
-// consumers read the topics "cold" and "local" of a broker, which have so many records each.
+// consumers read the topics "cold" and "local" of a broker, which have the same number of records.
 type consumers struct {
 	r       *rig.Rig
 	records int
@@ -103,8 +104,8 @@ func (c consumers) of(topic string, beside func(context.Context) error) side {
 	}}
 }
 
-// discardAll fetches objects, whose sizes it gets by key, by a GET for each chunk, and does nothing
-// with their bytes.
+// discardAll fetches objects with one GET per chunk and discards the data. objects maps keys to
+// sizes.
 func discardAll(ctx context.Context, store objstore.Store, objects map[string]int64) error {
 	var gets errgroup.Group
 	gets.SetLimit(scanWorkers)

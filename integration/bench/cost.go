@@ -7,10 +7,10 @@ import (
 	"github.com/tierfs/tierfs/integration/daemon"
 )
 
-// costMiB is how much is appended or read in a round of which the processor time is measured.
+// costMiB is the amount appended or read in each round of a CPU time measurement.
 const costMiB = 1024
 
-// appendCostRows is the processor time that the daemon takes for appends.
+// appendCostRows measures the daemon's CPU time for appends.
 func appendCostRows(ctx context.Context, b bench) (_ []row, err error) {
 	root := filepath.Join(b.root, "append-cost")
 	d, err := b.appendMount(ctx, root, writeback)
@@ -27,7 +27,7 @@ func appendCostRows(ctx context.Context, b bench) (_ []row, err error) {
 	})
 }
 
-// coldCostRows is the processor time that the daemon takes for a scan of evicted segments.
+// coldCostRows measures the daemon's CPU time for a scan of evicted segments.
 func coldCostRows(ctx context.Context, b bench) ([]row, error) {
 	return b.withColdRun(ctx, "cold-cost", b.scaled(costMiB<<20/segmentBytes), func(c *coldRun) ([]row, error) {
 		c.link.Latency(scanLatency)
@@ -40,8 +40,8 @@ func coldCostRows(ctx context.Context, b bench) ([]row, error) {
 	})
 }
 
-// costRows measures a daemon's processor time for work, which moves costMiB and removes what it has
-// left on the disk.
+// costRows measures a daemon's CPU time for work, which must transfer costMiB and remove its files
+// afterwards.
 func (b bench) costRows(ctx context.Context, d *daemon.Daemon, what, goal string, work func() error) ([]row, error) {
 	what = "daemon's CPU time per GiB " + what
 	values, err := measure(ctx, b.rounds, what, []side{{run: func(ctx context.Context) (float64, error) {

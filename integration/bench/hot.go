@@ -18,9 +18,9 @@ const (
 	coldLatency = 2 * time.Second // of each GET
 )
 
-// hotRows compares what a read of local data takes at most (p99) while 64 readers wait for a slow
-// store with what it takes alone. First so that all of them may wait long, then with the settings
-// as they are: then 4 of them wait, and the others are turned away and come again.
+// hotRows compares the p99 latency of local reads with and without 64 readers that wait for a slow
+// store. In the first run, all of them may block. The second run uses the default settings, with
+// which 4 of them block and the others are rejected and retry.
 func hotRows(ctx context.Context, b bench) (rows []row, err error) {
 	server, slow, stop, err := b.behindProxy(ctx)
 	if err != nil {
@@ -60,12 +60,12 @@ func hotRows(ctx context.Context, b bench) (rows []row, err error) {
 	return rows, nil
 }
 
-// coldCache are settings under which most of what is read cold is in no cache.
+// coldCache returns settings with a cache that is too small for most of the cold data.
 func (b bench) coldCache() string {
 	return fmt.Sprintf("[cache]\nsize = \"%d MiB\"\n", b.scaled(coldPieces)*64/8)
 }
 
-// hotSegment makes a segment that is active, and stays local for that.
+// hotSegment creates an active segment, which therefore stays local.
 func (v *volume) hotSegment() (name string, err error) {
 	if err := os.Mkdir(filepath.Join(v.source, "hot-0"), 0o755); err != nil {
 		return "", err
@@ -133,8 +133,8 @@ func (h hotRun) rows(ctx context.Context, what string) (rows []row, err error) {
 	return rows, err
 }
 
-// hang starts the cold readers and returns when nearly as many wait as should. stop ends them, and
-// waits until the daemon fetches nothing more for them.
+// hang starts the cold readers and returns when almost the expected number are blocked. stop ends
+// them and waits until the daemon has finished fetching for them.
 func (h hotRun) hang(ctx context.Context) (stop func() error, err error) {
 	if err := h.slow.Set(ctx, proxy.Slow); err != nil {
 		return nil, err

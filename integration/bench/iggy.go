@@ -26,7 +26,7 @@ type iggyServer struct {
 	name   string
 	root   string
 	config iggybroker.Config
-	d      *daemon.Daemon // nil: a plain directory
+	d      *daemon.Daemon // nil for a plain directory
 	*iggybroker.Server
 }
 
@@ -73,10 +73,10 @@ func (s *iggyServer) close() error {
 		return joined(err, openErr)
 	}
 	defer dir.Close()
-	return joined(err, source.RemoveWipeGuard(int(dir.Fd()))) // else nobody could remove the directory
+	return joined(err, source.RemoveWipeGuard(int(dir.Fd()))) // otherwise the directory cannot be removed
 }
 
-// send sends so many times 500 messages to a topic, half a megabyte each.
+// send sends the given number of requests to a topic, each with 500 messages (0.5 MB).
 func (s *iggyServer) send(ctx context.Context, topic, times int) (all []iggybroker.Reply, err error) {
 	for range times {
 		got, err := s.Do(ctx, iggybroker.Request{Do: "send", Topic: topic, Count: 500, Batch: 250})
@@ -100,8 +100,8 @@ func iggyRows(ctx context.Context, b bench) ([]row, error) {
 	return rows, nil
 }
 
-// iggyStartRows is how long a start takes over evicted segments, and over local ones, both on a
-// mount and out of the page cache.
+// iggyStartRows compares the startup time over evicted and over local segments, both on a mount
+// with a cold page cache.
 func iggyStartRows(ctx context.Context, b bench) (_ []row, err error) {
 	bucket, err := b.bucket()
 	if err != nil {

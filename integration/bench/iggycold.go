@@ -16,8 +16,8 @@ import (
 const (
 	iggyReaders = 24
 	iggyPolls   = 8                     // cold polls of a round, each of another segment
-	iggyDelay   = 30 * time.Millisecond // of a store that is near
-	iggyHanging = 2 * time.Second       // of one for which consumers wait
+	iggyDelay   = 30 * time.Millisecond // latency of a nearby store
+	iggyHanging = 2 * time.Second       // latency of a store that blocks consumers
 	// iggySharing is a topic that shares a thread of the server with topic 0, where there are two
 	// or four.
 	iggySharing = 4
@@ -25,17 +25,18 @@ const (
 	iggyPollPause = 100 * time.Millisecond
 )
 
-// coldIggy is a server behind whose mount topic 0 is evicted, from a store with a latency.
+// coldIggy is a server whose topic 0 is evicted to a store with added latency.
 type coldIggy struct {
 	*iggyServer
 	b    bench
 	link *proxy.Link
 	raw  objstore.Store
 	keys []string // of the objects, which have a segment of 1 MiB each
-	left int      // how many segments nobody has read: the last ones are read first, so that none is read ahead
+	left int      // unread segments; they are read in reverse order to avoid prefetching
 }
 
-// newColdIggy makes one with so many evicted segments. stop ends all.
+// newColdIggy creates a coldIggy with the given number of evicted segments. stop shuts everything
+// down.
 func (b bench) newColdIggy(ctx context.Context, name string, segments int, latency time.Duration) (c *coldIggy, stop func() error, err error) {
 	server, link, end, err := b.behindLink(ctx)
 	if err != nil {
@@ -116,7 +117,8 @@ func iggyColdPollRows(ctx context.Context, b bench) (_ []row, err error) {
 		}})
 }
 
-// timedBy does something n times that says how long it took, and returns the median in milliseconds.
+// timedBy calls do n times and returns the median of the durations that it reports, in
+// milliseconds.
 func timedBy(n int, do func(n int) (time.Duration, error)) (float64, error) {
 	var took []float64
 	for i := range n {
@@ -129,8 +131,8 @@ func timedBy(n int, do func(n int) (time.Duration, error)) (float64, error) {
 	return median(took), nil
 }
 
-// iggyWaitingRows is how long the slowest hundredth of the sends takes while many consumers wait
-// for evicted data, and while nobody does.
+// iggyWaitingRows compares the p99 latency of sends with and without many consumers that wait for
+// evicted data.
 func iggyWaitingRows(ctx context.Context, b bench) (_ []row, err error) {
 	const each = 4 // segments for each consumer in a round: enough for longer than the sends take
 	c, stop, err := b.newColdIggy(ctx, "waiting", each*iggyReaders*(b.rounds+1), iggyHanging)
@@ -166,8 +168,8 @@ func iggyWaitingRows(ctx context.Context, b bench) (_ []row, err error) {
 		side{name: "waiting", goal: "at most 1.5", run: busy}, side{name: "idle", run: slowest})
 }
 
-// consume polls a message of every iggyReaders-th segment from one on, until it has so many or ctx
-// ends. A consumer that gets nothing comes again.
+// consume polls one message from every iggyReaders-th segment, starting at segment, until it has
+// count messages or ctx is canceled. It retries empty polls.
 func (c *coldIggy) consume(ctx context.Context, segment, count int) {
 	for n := 0; n < count && ctx.Err() == nil; {
 		got, err := c.Do(ctx, iggybroker.Request{Do: "poll", Topic: 0, Offset: uint64(segment+n*iggyReaders) * 1000, Count: 1})

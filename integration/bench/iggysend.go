@@ -13,8 +13,8 @@ import (
 type iggySender struct {
 	*iggyServer
 	b bench
-	// Of each segment that was closed: how many MiB of it the kernel had not written then, and how
-	// many milliseconds the close took.
+	// For each closed segment, dirty is its dirty MiB at the close, and closing is the duration of
+	// the close in milliseconds.
 	dirty, closing []float64
 }
 
@@ -46,8 +46,8 @@ func (s *iggySender) poll(ctx context.Context) (float64, error) {
 	return float64(got.Count) / 1000 / got.Took.Seconds(), err
 }
 
-// iggySendRows compares what producers send and consumers read, first while uploads are paused, and
-// says what the end of a segment costs.
+// iggySendRows compares producer and consumer throughput, first with uploads paused, and reports
+// the cost of closing a segment.
 func iggySendRows(ctx context.Context, b bench) (rows []row, err error) {
 	bucket, err := b.bucket()
 	if err != nil {

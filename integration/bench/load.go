@@ -18,27 +18,27 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A load is a process that uses a mount as a broker does while tierfs is taken over: this program
-// again, with "load" as its first argument. It looks up every file, keeps some open, and then one
-// thread reads what no cache of the kernel has, and another one appends. A call that fails, or
-// reads something wrong, ends the process.
+// A load is a process that uses a mount as a broker does during takeovers. It is this program, run
+// with "load" as its first argument. It looks up every file and keeps some open. One thread then
+// reads data that the kernel has not cached, and another appends. A failed call or a wrong read
+// ends the process.
 
 const (
 	loadPause  = time.Millisecond // of each thread, after each call
-	appendSize = 4000             // not a part of a page
+	appendSize = 4000             // does not divide the page size
 	syncEvery  = 16               // appends
 	readSize   = 4096
 )
 
 // load is the state of such a process.
 type load struct {
-	gate     sync.RWMutex // held for reading while a call lasts, for writing at rest
+	gate     sync.RWMutex // read-locked during a call, and write-locked while paused
 	known    int          // files and directories that were looked up
 	open     []*os.File
 	read     []readFile // those that are read
 	appendTo *os.File
 	syncs    bool
-	appended int64 // only by the thread that appends, and at rest
+	appended int64 // accessed only by the appending thread, or while paused
 
 	reads, appends, fsyncs watch
 }
@@ -49,7 +49,7 @@ type readFile struct {
 	sums []uint32 // of each whole page
 }
 
-// watch times calls. One thread calls, another one takes.
+// watch times calls. One thread makes the calls, and another collects the results.
 type watch struct {
 	mu      sync.Mutex
 	ended   *sync.Cond // on mu: a call has ended
@@ -58,14 +58,14 @@ type watch struct {
 	calls   int
 }
 
-// call does something, and lets no error pass.
+// call times do, and exits the process on an error.
 func (w *watch) call(gate *sync.RWMutex, do func() error) {
 	gate.RLock()
 	defer gate.RUnlock()
 	begun := time.Now()
 	if err := do(); err != nil {
 		fmt.Fprintln(os.Stderr, "bench load:", err)
-		os.Exit(1) // nobody can be told while a thread waits for a mount that does not answer
+		os.Exit(1) // The error cannot be reported while another thread is blocked on the mount.
 	}
 	took := time.Since(begun)
 	w.mu.Lock()
@@ -74,8 +74,8 @@ func (w *watch) call(gate *sync.RWMutex, do func() error) {
 	w.ended.Broadcast()
 }
 
-// take waits until a call has ended that began after now, and returns the longest one, and how many
-// there were, since the last take.
+// take waits for the end of a call that begins after now. It returns the longest duration and the
+// number of calls since the previous take.
 func (w *watch) take() (longest time.Duration, calls int) {
 	now := time.Now()
 	w.mu.Lock()
@@ -173,7 +173,7 @@ func (l *load) openRead(path string) error {
 	return unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM) // one READ for one read
 }
 
-// reader reads pages anywhere.
+// reader reads random pages.
 func (l *load) reader() {
 	page := make([]byte, readSize)
 	for {
@@ -195,7 +195,7 @@ func (l *load) reader() {
 	}
 }
 
-// appender appends, and waits for the disk now and then if it shall.
+// appender appends, and periodically syncs if configured to.
 func (l *load) appender() {
 	piece := make([]byte, appendSize)
 	for n := 1; ; n++ {
@@ -212,7 +212,7 @@ func (l *load) appender() {
 	}
 }
 
-// pattern is what stands at a position of the file that is appended to.
+// pattern fills p with the expected contents of the appended file at a position.
 func pattern(p []byte, at int64) {
 	for i := range p {
 		n := (at + int64(i)) % 4093
@@ -220,7 +220,7 @@ func pattern(p []byte, at int64) {
 	}
 }
 
-// verify reads back what was appended, from below the kernel's cache. At rest.
+// verify reads back the appended data, bypassing the page cache. The load must be paused.
 func (l *load) verify() error {
 	if err := l.appendTo.Sync(); err != nil {
 		return err

@@ -17,12 +17,12 @@ import (
 // Requests to a load, one a line; each gets one loadReply as a line of JSON.
 const (
 	askReady = "ready" // the first one: everything is looked up and open
-	// the longest calls since the last one; replied when all threads have done a call that began
-	// after it
+	// askPauses returns the longest calls since the previous request. The reply waits until every
+	// thread has completed a call that began after the request.
 	askPauses = "pauses"
-	askRest   = "rest"   // both threads stop, no call lasts
-	askWork   = "work"   // they go on
-	askVerify = "verify" // at rest: read back what was appended
+	askRest   = "rest"   // pauses both threads between calls
+	askWork   = "work"   // resumes both threads
+	askVerify = "verify" // reads back the appended data while paused
 )
 
 // loadReply is a reply. Times are in nanoseconds.
@@ -134,10 +134,11 @@ func (l *loader) ask(ctx context.Context, request string) (loadReply, error) {
 	}
 }
 
-// loadGrace is how long a load may take to end. One whose mount answers no more cannot even be killed.
+// loadGrace is how long a load may take to exit. A load that is blocked on an unresponsive mount
+// cannot even be killed.
 const loadGrace = 10 * time.Second
 
-// end ends the load, and says so if it does not.
+// end stops the load, and returns an error if it does not exit.
 func (l *loader) end() error {
 	err := l.requests.Close()
 	for _, force := range []bool{false, true} {

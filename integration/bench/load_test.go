@@ -45,7 +45,8 @@ func startedLoad(t *testing.T) (dir string, l *loader) {
 	return dir, l
 }
 
-// TestLoad guards that a load counts its files, measures its pauses, and has written what it says.
+// TestLoad checks that a load counts its files, measures its pauses, and writes the data that it
+// reports.
 func TestLoad(t *testing.T) {
 	dir, l := startedLoad(t)
 	ask := func(request string) loadReply {
@@ -76,7 +77,7 @@ func TestLoad(t *testing.T) {
 	}
 }
 
-// TestLoadThatFails: what a file has lost is noticed, whoever looks.
+// TestLoadThatFails checks that data loss is detected, whichever check reads the file.
 func TestLoadThatFails(t *testing.T) {
 	t.Run("read", func(t *testing.T) {
 		dir, l := startedLoad(t)

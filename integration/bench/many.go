@@ -89,8 +89,8 @@ func mountMany(ctx context.Context, b bench, source string, store rig.Store, par
 
 var passLine = regexp.MustCompile(`BenchmarkPass/(\d+)\S*\s+\d+\s+([0-9.]+) ns/op`)
 
-// passRows has the uploader and the evictor look at 100,000 segments of which some changed. Nobody
-// sees that from outside: it is a benchmark of their package.
+// passRows measures a scan by the uploader and the evictor over 100,000 segments, some of which
+// have changed. The scan is not observable externally, so passRows runs their package's benchmark.
 func passRows(ctx context.Context, b bench) (rows []row, err error) {
 	out, err := goTest(ctx, nil, "-run", "^$", "-bench", "^BenchmarkPass$", "-benchtime", "100x", "-count", fmt.Sprint(b.rounds), "github.com/tierfs/tierfs/upload")
 	if err != nil {

@@ -11,16 +11,16 @@ import (
 // fast it was.
 type side struct {
 	name string
-	goal string // what its ratio has to reach where it is the left one of a row, as text; "" = reported only
+	goal string // the target ratio if this is a row's left side; empty if there is none
 	run  func(ctx context.Context) (float64, error)
 }
 
-// row is one line of the table: what, in which unit, and the numbers of the rounds. It is of two
-// sides and its result is the median of the rounds' ratios, or it is of one (no right name), whose
-// median counts.
+// row is one line of the table: a description, a unit, and the results of the rounds. A row with
+// two sides reports the median of the rounds' ratios. A row without a right side reports the median
+// of its values.
 type row struct {
 	what, unit  string
-	goal        string // what the result has to reach, as text; "" = reported only
+	goal        string // the target result; empty if there is none
 	left, right string // the ratio is left / right
 	lefts       []float64
 	rights      []float64
@@ -87,9 +87,8 @@ func against(what, unit string, sides []side, values [][]float64) (rows []row) {
 	return rows
 }
 
-// alternate has each of the sides run once a round, and the rounds go through all orders: whatever
-// drifts on the machine, or is left by the side before, meets all alike. One round before the first
-// one is not counted.
+// alternate runs each side once per round, and cycles through all orders, so that drift and the
+// effects of the previous side affect all sides equally. An initial warm-up round is not counted.
 func alternate(rounds int, runs ...func(counted bool) error) error {
 	all := orders(len(runs))
 	for round := -1; round < rounds; round++ {
@@ -102,7 +101,7 @@ func alternate(rounds int, runs ...func(counted bool) error) error {
 	return nil
 }
 
-// orders are those that n things can have.
+// orders returns all permutations of n elements.
 func orders(n int) [][]int {
 	if n == 0 {
 		return [][]int{nil}
@@ -123,7 +122,7 @@ func orders(n int) [][]int {
 	return all
 }
 
-// until waits until something is done, and looks so often.
+// until polls done at the given interval until it returns true.
 func until(ctx context.Context, every time.Duration, done func() (bool, error)) error {
 	for tick := time.Tick(every); ; {
 		if is, err := done(); err != nil || is {
@@ -137,13 +136,14 @@ func until(ctx context.Context, every time.Duration, done func() (bool, error)) 
 	}
 }
 
-// median is the middle one, of an even number the lower one.
+// median returns the middle value, or the lower of the two middle values.
 func median(values []float64) float64 {
 	sorted := slices.Sorted(slices.Values(values))
 	return sorted[(len(sorted)-1)/2]
 }
 
-// ratio is the median of the rounds' ratios: what slows a round down slows both of its sides.
+// ratio returns the median of the rounds' ratios, because a disturbance slows both sides of a
+// round.
 func (r row) ratio() float64 {
 	var ratios []float64
 	for i, left := range r.lefts {

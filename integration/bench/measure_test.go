@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestCompare guards that the sides of a comparison run in turn, the first round not counting, and
-// which ratio is reported.
+// TestCompare checks that the sides alternate, that the warm-up round is not counted, and which
+// ratio is reported.
 func TestCompare(t *testing.T) {
 	var order strings.Builder
 	rates := map[string][]float64{"a": {99, 1, 5, 3}, "b": {99, 2, 2, 8}}

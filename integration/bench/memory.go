@@ -15,8 +15,8 @@ const (
 	bigs      = 4  // partitions with one each, as many as uploads run at once
 )
 
-// memoryRows is what the daemon takes at most while segments of 1 GiB are uploaded, as many at once
-// as there may be, and 64 readers read remote segments that are in no cache.
+// memoryRows measures the daemon's peak memory while it uploads 1 GiB segments at full concurrency
+// and 64 readers read uncached remote segments.
 func memoryRows(ctx context.Context, b bench) (rows []row, err error) {
 	server, err := b.s3Server(ctx)
 	if err != nil {
@@ -62,8 +62,8 @@ func memoryRows(ctx context.Context, b bench) (rows []row, err error) {
 	}, nil
 }
 
-// uploadCostRows is what the daemon takes beyond what it has when idle while segments of 1 GiB are
-// uploaded, as many at once as there may be, in memory and in time of the processors.
+// uploadCostRows measures the daemon's memory and CPU time above idle while it uploads 1 GiB
+// segments at full concurrency.
 func uploadCostRows(ctx context.Context, b bench) (rows []row, err error) {
 	server, err := b.s3Server(ctx)
 	if err != nil {
@@ -94,7 +94,7 @@ func uploadCostRows(ctx context.Context, b bench) (rows []row, err error) {
 	if err := mount(); err != nil {
 		return nil, err
 	}
-	// not more often: a scrape takes the daemon's processor time, too
+	// Poll rarely, because a scrape also costs the daemon CPU time.
 	err = until(ctx, time.Second, func() (bool, error) {
 		done, err := v.d.Metric(ctx, "tierfs_uploads_total", "result", "ok")
 		return int(done) >= bigs, err
@@ -112,8 +112,8 @@ func uploadCostRows(ctx context.Context, b bench) (rows []row, err error) {
 	}, joined(err, cpuErr)
 }
 
-// watchUploads waits until so many uploads are done, and for a while in any case, and returns the
-// most that the heap took, in MiB.
+// watchUploads waits for the given number of uploads, and for a minimum time. It returns the peak
+// heap size in MiB.
 func watchUploads(ctx context.Context, d *daemon.Daemon, uploads int) (heap float64, err error) {
 	least := time.Now().Add(10 * time.Second)
 	err = until(ctx, 100*time.Millisecond, func() (bool, error) {
@@ -128,7 +128,7 @@ func watchUploads(ctx context.Context, d *daemon.Daemon, uploads int) (heap floa
 	return heap, err
 }
 
-// memoryOf is a line of a process' status, in MiB: VmRSS now, VmHWM at most so far.
+// memoryOf returns a field of a process's status in MiB, such as VmRSS (current) or VmHWM (peak).
 func memoryOf(d *daemon.Daemon, role, line string) (float64, error) {
 	pid, err := d.PID(role)
 	if err != nil {

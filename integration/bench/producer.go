@@ -31,8 +31,8 @@ var brokerSettings = map[string]string{
 	"log.flush.offset.checkpoint.interval.ms": "1000",
 }
 
-// brokerRig is a running broker, on the mount or (without a binary) on a plain directory. mount are
-// lines of [mount], settings further tables, of which [retention] must not be one.
+// brokerRig returns a running broker on a mount, or on a plain directory if binary is empty. mount
+// contains lines of [mount], and settings contains further tables other than [retention].
 func brokerRig(ctx context.Context, install kafka.Install, root, binary string, store rig.Store, mount, settings string) (*rig.Rig, error) {
 	r, err := rig.New(rig.Options{
 		Install: install, Root: root, Binary: binary, Store: store, Mount: mount, Broker: brokerSettings, Measured: true, Heap: "1g",
@@ -130,8 +130,8 @@ func (all *brokers) tell(ctx context.Context, command string) error {
 	})
 }
 
-// producerRows compares brokers on mounts of both ways of writing with one on a plain directory,
-// first while uploads are paused.
+// producerRows compares brokers on mounts in both write modes with a broker on a plain directory,
+// first with uploads paused.
 func producerRows(ctx context.Context, b bench) (rows []row, err error) {
 	var all brokers
 	defer func() { err = joined(err, all.close()) }()

@@ -30,7 +30,7 @@ type hotReads struct {
 	path  string
 	size  int  // of a read, in bytes
 	count int  // of reads
-	warm  bool // the file is in the page cache; else no read finds anything there
+	warm  bool // whether the file is in the page cache; if not, every read misses
 }
 
 // run has a process of its own do the reads, and returns the 99th percentile of their times in
@@ -50,8 +50,8 @@ func (h hotReads) run(ctx context.Context) (float64, error) {
 	return report.P99, json.Unmarshal(out, &report)
 }
 
-// coldReaders starts a process with so many threads that read segments until it is killed:
-// sequentially, each one segment after the other, or at random places.
+// coldReaders starts a process whose threads read segments until it is killed, either sequentially
+// or at random offsets.
 func coldReaders(threads int, sequential bool, paths []string) (*child.Process, error) {
 	self, err := os.Executable()
 	if err != nil {

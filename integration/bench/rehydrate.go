@@ -11,11 +11,10 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// recalled is how many segments of 64 MiB are brought back at once.
+// recalled is the number of 64 MiB segments that are rehydrated at once.
 const recalled = 8
 
-// rehydrateRows brings evicted segments back by `tierfs rehydrate`, and by GETs of the same objects
-// that are written to durable files.
+// rehydrateRows compares `tierfs rehydrate` with GETs of the same objects into durable files.
 func rehydrateRows(ctx context.Context, b bench) ([]row, error) {
 	return b.withColdRun(ctx, "rehydrate", b.scaled(recalled), func(c *coldRun) ([]row, error) { return c.rehydrate(ctx) })
 }

@@ -20,11 +20,11 @@ const (
 type replicaRun struct {
 	c      *rig.Cluster
 	tiered bool   // the brokers are on mounts, and the topic is evicted
-	plan   string // path; "": Kafka copies all
+	plan   string // path of the seeding plan; if empty, Kafka copies everything
 }
 
-// replicaRows compares how long it takes until a second broker has a partition of 2 GiB in sync:
-// planted from the store, and copied by Kafka, on native directories and from evicted segments.
+// replicaRows compares how long a second broker takes to get a 2 GiB partition in sync: seeded from
+// the store, or copied by Kafka from plain directories or from evicted segments.
 func replicaRows(ctx context.Context, b bench) (rows []row, err error) {
 	planted, err := newReplicaRun(ctx, b, "seeded")
 	if err != nil {
@@ -41,7 +41,7 @@ func replicaRows(ctx context.Context, b bench) (rows []row, err error) {
 	return rows, nil
 }
 
-// against compares a planted replica with one that Kafka copies.
+// against compares a seeded replica with one that Kafka copies.
 func (r *replicaRun) against(ctx context.Context, b bench, name string) (result row, err error) {
 	copied, err := newReplicaRun(ctx, b, name)
 	if err != nil {
@@ -106,7 +106,7 @@ func (r *replicaRun) fill(ctx context.Context, b bench) error {
 	if r.plan == "" {
 		return nil
 	}
-	return until(ctx, 100*time.Millisecond, func() (bool, error) { // the partition is described
+	return until(ctx, 100*time.Millisecond, func() (bool, error) { // waits for the partition's manifest
 		result, err := r.c.Nodes[1].Daemon.Run(ctx, "plant", "--dry-run", "--reassignment", r.plan, r.c.Nodes[1].View())
 		return err == nil && result.Code == 0, err
 	})

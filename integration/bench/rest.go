@@ -8,13 +8,13 @@ import (
 )
 
 const (
-	restWork  = 3 * time.Second  // of load before
-	restQuiet = 10 * time.Second // then nobody calls
+	restWork  = 3 * time.Second  // duration of the initial load
+	restQuiet = 10 * time.Second // idle time after the load
 )
 
-// atRest is what holder and daemon have in memory a while after some load: what is their own
-// (anonymous and shared memory) and with the pages of files that they map, which is their own
-// binary for the most part.
+// atRest measures the memory of the supervisor and the daemon some time after a load. It reports
+// their own memory (anonymous and shared), and the total with mapped files, which are mostly their
+// executable.
 func (t *takeoverRun) atRest(ctx context.Context) ([]row, error) {
 	// Both processes map the same pages of the executable, so only the daemon's goal includes them.
 	roles := []struct {

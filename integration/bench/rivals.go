@@ -45,9 +45,9 @@ type shown struct {
 	quiet func() error // returns when nothing is fetched any more
 }
 
-// rivalRows compares cold scans and cold random reads through tierfs with those of the same objects
-// through rclone and s3fs. Each mount lives for one side of one round, and begins with nothing in
-// any cache but the names and attributes of the files.
+// rivalRows compares cold scans and cold random reads through tierfs with reads of the same objects
+// through rclone and s3fs. Each mount serves one side of one round, and starts with only the files'
+// names and attributes cached.
 func rivalRows(ctx context.Context, b bench) (rows []row, err error) {
 	r := &rivalRun{b: b}
 	var stop func() error
@@ -105,7 +105,7 @@ func (r *rivalRun) fill(ctx context.Context) (err error) {
 	return err
 }
 
-// sidesOf are rounds of so many mounts, of which each is new.
+// sidesOf returns a side for each rival, which uses a new mount in each round.
 func sidesOf(all []rival, goal string, read func(shown) (float64, error)) (sides []side) {
 	for _, one := range all {
 		sides = append(sides, side{name: one.name, goal: goal, run: func(ctx context.Context) (v float64, err error) {
@@ -146,7 +146,7 @@ func readEach(m shown) (float64, error) {
 	return timed(len(files), func(n int) error {
 		_, err := files[n].ReadAt(make([]byte, randomRead), inChunk(n))
 		return err
-	}, func(n int) error { // closed, so that nobody goes on to read ahead of it
+	}, func(n int) error { // closing the file stops any prefetching
 		return joined(files[n].Close(), m.quiet())
 	})
 }
@@ -213,7 +213,7 @@ func (r *rivalRun) other(ctx context.Context, command func(dir, state string) (*
 	for _, key := range r.keys {
 		m.paths = append(m.paths, filepath.Join(dir, key))
 	}
-	m.quiet = func() error { return r.slow.Set(ctx, proxy.Slow) } // waits for the requests that are under way
+	m.quiet = func() error { return r.slow.Set(ctx, proxy.Slow) } // waits for the requests in flight
 	return m, stop, nil
 }
 
@@ -229,8 +229,7 @@ func takeDown(process *child.Process, dir string) error {
 	return joined(err, process.Stop(rivalGrace))
 }
 
-// rclone has the cache for which its users who want speed choose it; everything else is as it is by
-// default.
+// rclone enables the cache mode that users choose for speed, and otherwise uses the defaults.
 func (r *rivalRun) rclone(dir, state string) (*exec.Cmd, error) {
 	cmd := exec.Command("rclone", "mount", ":s3:"+r.server.bucket, dir, "--read-only",
 		"--vfs-cache-mode", "full", "--cache-dir", filepath.Join(state, "cache"), "--config", filepath.Join(state, "none"))
@@ -241,7 +240,7 @@ func (r *rivalRun) rclone(dir, state string) (*exec.Cmd, error) {
 	return cmd, nil
 }
 
-// s3fs has a cache, too. It takes no keys but from a file of its own.
+// s3fs also enables its cache. It reads credentials only from its own file.
 func (r *rivalRun) s3fs(dir, state string) (*exec.Cmd, error) {
 	keys := filepath.Join(state, "keys")
 	if err := os.WriteFile(keys, []byte(s3test.AccessKey+":"+s3test.SecretKey+"\n"), 0o600); err != nil {

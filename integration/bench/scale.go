@@ -20,8 +20,8 @@ import (
 // perPartition is how many remote segments each partition of the group "scale" has.
 const perPartition = 1000
 
-// scaleRows does what an operator does with a volume of very many remote segments, on a disk of
-// which nothing is in memory.
+// scaleRows times an operator's tasks on a volume with very many remote segments, starting with a
+// cold page cache.
 func scaleRows(ctx context.Context, b bench) (rows []row, err error) {
 	partitions := max(1, b.segments/perPartition)
 	disk := coldDisk{image: b.disk, path: filepath.Join(b.root, "scale")}
@@ -57,7 +57,7 @@ type scale struct {
 	d        *daemon.Daemon
 	source   string
 	segments int
-	moved    bool // the disk is from an earlier run, whose mount may count as alive
+	moved    bool // the disk is from an earlier run, whose heartbeat may still be recent
 	rows     []row
 }
 
@@ -127,8 +127,8 @@ func (s *scale) find(ctx context.Context) error {
 // coldDisk is a file system in a file.
 type coldDisk struct{ image, path string }
 
-// plant makes the disk with so many partitions and their objects. Nothing of it is in memory
-// afterwards.
+// plant creates the disk with the given number of partitions and their objects. None of it is
+// cached afterwards.
 func (d *coldDisk) plant(ctx context.Context, source, bucket string, partitions int) error {
 	inodes := 4*partitions*perPartition + 100_000
 	if err := errors.Join(os.WriteFile(d.image, nil, 0o600), os.Truncate(d.image, int64(inodes)*8<<10)); err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
-// stackRun moves a file to an S3 server and back, through all that tierfs has between itself and a
-// store, and by calls of the SDK.
+// stackRun transfers a file to an S3 server and back, both through tierfs' store layers and
+// directly through the SDK.
 type stackRun struct {
 	store  objstore.Store
 	raw    *s3test.Raw
@@ -90,8 +90,8 @@ func (r *stackRun) rows(ctx context.Context, b bench, what string) (rows []row, 
 	return []row{puts, gets}, joined(err, r.store.Delete(ctx, key))
 }
 
-// side does something so many times, each with a key of its own, and removes the objects when the
-// time has been taken.
+// side calls do the given number of times, each with its own key, and removes the objects after the
+// measurement.
 func (r *stackRun) side(name string, times int, do func(key string) error) side {
 	return side{name: name, run: func(ctx context.Context) (float64, error) {
 		var keys []string

@@ -57,8 +57,8 @@ func startRows(ctx context.Context, b bench) (rows []row, err error) {
 
 var startPhases = []kafkacalls.Phase{kafkacalls.Makes, kafkacalls.Stops, kafkacalls.StartsClean, kafkacalls.StartsKilled}
 
-// partitionCalls has a process of its own make the calls of each phase, as a broker is one, and
-// tells how many seconds each took. At the end the partitions are removed.
+// partitionCalls runs the calls of each phase in a separate process, like a broker, and reports the
+// seconds that each phase took. It removes the partitions at the end.
 func partitionCalls(ctx context.Context, dir string, count int, took func(phase int, seconds float64)) (err error) {
 	self, err := os.Executable()
 	if err != nil {

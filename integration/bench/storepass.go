@@ -35,8 +35,8 @@ func restoreRows(ctx context.Context, b bench) (rows []row, err error) {
 	return rows, nil
 }
 
-// sweepRows compares the records of 1,000,000 segments with a store in memory: it looks for objects
-// that nothing names, and for missing ones.
+// sweepRows compares the markers of 1,000,000 segments with an in-memory store, to find orphans and
+// missing objects.
 func sweepRows(ctx context.Context, _ bench) ([]row, error) {
 	out, err := goTest(ctx, []string{"TIERFS_SOAK=1"}, "-count", "1", "-v", "-run", "^TestMillion$", "github.com/tierfs/tierfs/internal/sweep")
 	if err != nil {

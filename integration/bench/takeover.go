@@ -18,7 +18,7 @@ import (
 
 const (
 	takeovers       = 20     // of each kind
-	knownFiles      = 10_000 // at least, of which the kernel knows the inodes
+	knownFiles      = 10_000 // minimum number of inodes that the kernel has cached
 	openFiles       = 1000
 	takeoverBatches = 4                // of 16 KiB, of a segment
 	coldEach        = 100              // segments of each partition that are evicted
@@ -30,9 +30,9 @@ const (
 // keepLocal has retention evict nothing by itself.
 const keepLocal = "[retention]\ndefault_local_retention_age = \"unlimited\"\n"
 
-// takeoverRows is how long one that reads and one that appends wait when the daemon is killed, and
-// when another binary takes over: in both ways of writing, on a mount of which the kernel knows
-// 10,000 inodes, 1,000 of them open. And what holder and daemon take at rest after that.
+// takeoverRows measures how long a reader and a writer wait when the daemon is killed, and when
+// another binary takes over. It covers both write modes, on a mount with 10,000 cached inodes,
+// 1,000 of them open. It then measures the idle memory of the supervisor and the daemon.
 func takeoverRows(ctx context.Context, b bench) (rows []row, err error) {
 	for _, writes := range []string{writeback, through} {
 		more, err := b.takeoversOf(ctx, writes)
@@ -51,7 +51,7 @@ type takeoverRun struct {
 	v        *volume
 	load     *loader
 	size     loadReply // to "ready"
-	binaries [2]string // the same twice: one after the other takes over
+	binaries [2]string // two copies of the binary, which take over alternately
 	done     uint64    // takeovers so far
 }
 
@@ -143,8 +143,8 @@ func (t *takeoverRun) mount(ctx context.Context) error {
 	return err
 }
 
-// ready waits until the load has begun, and insists on what it should be: enough files, and reads
-// that do reach the daemon.
+// ready waits until the load has begun, and checks that it has enough files and that its reads
+// reach the daemon.
 func (t *takeoverRun) ready(ctx context.Context) (err error) {
 	if t.size, err = t.load.ask(ctx, askReady); err != nil {
 		return err
@@ -192,7 +192,8 @@ func (t *takeoverRun) rows(ctx context.Context) (rows []row, err error) {
 	return append(rows, t.pauses("between two takeovers, "+t.writes, quiet, "")...), nil
 }
 
-// once has one takeover happen at a random moment. before is what the load saw since the one before.
+// once performs one takeover at a random moment. before is the load's report since the previous
+// takeover.
 func (t *takeoverRun) once(ctx context.Context, act func(ctx context.Context) error) (before, during loadReply, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, takeoverLimit, errors.New("the takeover takes too long"))
 	defer cancel()
@@ -213,9 +214,8 @@ func (t *takeoverRun) once(ctx context.Context, act func(ctx context.Context) er
 	return before, during, writesAs(ctx, t.v.d, t.writes)
 }
 
-// kill ends the daemon, and waits for its end and no more: what the load asks from then on, the
-// successor answers. Whoever waited for the successor by asking it would take the processor away
-// from it.
+// kill kills the daemon and waits only for its exit, after which the successor serves the load's
+// requests. Polling the successor would take CPU time away from it.
 func (t *takeoverRun) kill(ctx context.Context) (err error) {
 	pid, err := t.v.d.PID(daemon.Serves)
 	if err != nil {

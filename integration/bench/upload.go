@@ -22,7 +22,8 @@ import (
 // partition.
 const uploaded = 8
 
-// target is one store: for tierfs, and for PUTs by hand of the same files through the same client code.
+// target is a store that both tierfs and raw PUTs of the same files use, through the same client
+// code.
 type target struct {
 	store rig.Store
 	raw   objstore.Store
@@ -83,7 +84,7 @@ func (b bench) fsTarget(ctx context.Context) (target, error) {
 	return target{store: rig.FS(dir), raw: raw}, err
 }
 
-// rawS3 is a bucket, by way of an endpoint, for requests by hand.
+// rawS3 opens a bucket at an endpoint for raw requests.
 func rawS3(ctx context.Context, endpoint, bucket string) (objstore.Store, error) {
 	raw, _, err := backend.Open(ctx, location.Config{Backend: "s3", ConnectionIdleTimeout: 5 * time.Second, S3: location.S3{
 		Bucket: bucket, Region: s3test.Region, Endpoint: endpoint, URLStyle: "path", CredentialsSource: "static",
@@ -190,7 +191,7 @@ func uploadOnce(ctx context.Context, b bench, source string, fresh func(context.
 	return float64(size) / (1 << 20) / time.Since(start).Seconds(), nil
 }
 
-// forget takes tierfs' own state out of an unmounted source, whose segments are all local.
+// forget removes tierfs' state from an unmounted backing directory whose segments are all local.
 func forget(source string) error {
 	return filepath.Walk(source, func(path string, info os.FileInfo, err error) error {
 		if os.IsNotExist(err) {

@@ -17,19 +17,19 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// Ways of writing, by the setting mount.writes.
+// These are the write modes, as values of mount.writes.
 const (
 	writeback = "writeback"
 	through   = "through"
 )
 
-// writesSetting are the lines of [mount] for a Kafka layout that is written to in one way.
+// writesSetting returns the lines of [mount] for the Kafka layout with a write mode.
 func writesSetting(writes string) string {
 	return fmt.Sprintf("layout = \"kafka\"\nwrites = %q", writes)
 }
 
-// writesAs fails if a mount writes in another way than it should: it must not be measured under a
-// wrong name.
+// writesAs fails if a mount uses another write mode than expected, which would mislabel the
+// measurement.
 func writesAs(ctx context.Context, d *daemon.Daemon, writes string) error {
 	s, err := d.Status(ctx)
 	if err == nil && s.Writes != writes {
@@ -47,7 +47,7 @@ type volume struct {
 	d      *daemon.Daemon
 }
 
-// newVolume makes an empty log directory whose broker would allow everything.
+// newVolume creates an empty log directory whose checkpoints permit every eviction.
 func newVolume(root string) (*volume, error) {
 	v := &volume{source: filepath.Join(root, "data")}
 	if err := os.MkdirAll(v.source, 0o755); err != nil {
@@ -83,8 +83,8 @@ func (b bench) coldVolume(name string) (v *volume, cold []string, err error) {
 	return v, cold, err
 }
 
-// fill gives a partition sealed segments of so many pieces, each of so many batches, and an empty
-// active one. It returns the names of the sealed ones.
+// fill gives a partition sealed segments of the given size, in pieces and batches per piece, and an
+// empty active segment. It returns the names of the sealed segments.
 func (v *volume) fill(partition string, segments, pieces, batches int) (names []string, err error) {
 	if err := os.MkdirAll(filepath.Join(v.source, partition), 0o755); err != nil {
 		return nil, err
@@ -179,8 +179,7 @@ func (b bench) s3Server(ctx context.Context) (*s3Server, error) {
 	return s, nil
 }
 
-// behindProxy is an s3Server and a proxy before it, which lets as many bytes through as there are.
-// stop ends both.
+// behindProxy starts an s3Server behind a proxy without a bandwidth limit. stop shuts both down.
 func (b bench) behindProxy(ctx context.Context) (server *s3Server, slow *proxy.Proxy, stop func() error, err error) {
 	if server, err = b.s3Server(ctx); err != nil {
 		return nil, nil, nil, err
@@ -192,7 +191,7 @@ func (b bench) behindProxy(ctx context.Context) (server *s3Server, slow *proxy.P
 	return server, slow, func() error { return joined(slow.Close(), server.Stop()) }, nil
 }
 
-// behindLink is an s3Server and a link before it, which has no latency yet. stop ends both.
+// behindLink starts an s3Server behind a link, initially without latency. stop shuts both down.
 func (b bench) behindLink(ctx context.Context) (server *s3Server, link *proxy.Link, stop func() error, err error) {
 	if server, err = b.s3Server(ctx); err != nil {
 		return nil, nil, nil, err

@@ -19,7 +19,7 @@ import (
 // records is how many the demo produces to each topic, of about 4 KiB each.
 const records = 24000
 
-// deleteGrace is the demo's retention.delete_grace: nobody wants to watch the default.
+// deleteGrace is the demo's retention.delete_grace. The default is too long to watch.
 const deleteGrace = "2 s"
 
 // topics are what the demo produces: plain, compressed, and transactional with aborts.
@@ -29,8 +29,8 @@ var topics = []struct{ name, create, produce string }{
 	{"payments", "partitions=1", "mode=txn txn=500 abort=5"},
 }
 
-// story is the demo's steps in order. Each says what it is about to do and fails when it does not
-// come true.
+// story is the demo's sequence of steps. Each step announces its result, and fails if the result
+// differs.
 type story struct {
 	rig     *rig.Rig
 	store   rig.Store
@@ -136,7 +136,7 @@ func (s *story) evict(ctx context.Context) error {
 	return s.sameBroker()
 }
 
-// sameBroker insists that the broker is the process that it was, with the descriptors that it had.
+// sameBroker checks that the broker has the same process and descriptors as before.
 func (s *story) sameBroker() error {
 	open, err := s.openLogs()
 	if err != nil {
@@ -270,8 +270,8 @@ func (s *story) deleteTopic(ctx context.Context) error {
 	return nil
 }
 
-// gone waits until no object's key contains part. Only the store's own files tell, which announce
-// nothing.
+// gone waits until no object's key contains part. It polls the store's files, because there is no
+// notification.
 func (s *story) gone(ctx context.Context, part string) error {
 	err := wait.Until(ctx, func() (bool, error) {
 		left, err := s.store.Objects(part, "")
