@@ -97,7 +97,7 @@ func (b *Broker) Open() {
 	b.do(b.GiveSign(b.t.Context()))
 }
 
-// Start formats the directory, opens the lock file as a broker does that starts, and keeps it open.
+// Start formats the directory, opens the lock file as a broker does at startup, and keeps it open.
 func (b *Broker) Start() {
 	b.t.Helper()
 	b.write("meta.properties", []byte("version=1\ncluster.id="+Group+"\nnode.id=1\n"))
