@@ -22,14 +22,14 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const volume = "0123456789abcdef0123456789abcdef"
 
-// fake is a Daemon that notes what it is told.
+// fake is a Daemon that records its calls.
 type fake struct {
 	mu      sync.Mutex
 	calls   []string
 	status  Status
 	evict   func(ctx context.Context, progress func(EvictStep)) (EvictResult, error)
 	unmount error
-	upgrade error // what commit fails with
+	upgrade error // the error that commit returns
 }
 
 func (f *fake) note(format string, args ...any) {
@@ -240,7 +240,7 @@ func TestEvict(t *testing.T) {
 	})
 }
 
-// The daemon's eviction is cancelled when the client that asked for it leaves.
+// The daemon's eviction is cancelled when the requesting client disconnects.
 func TestEvictEndsWithItsClient(t *testing.T) {
 	f := &fake{}
 	_, c := start(t, f, nil)
@@ -258,7 +258,7 @@ func TestEvictEndsWithItsClient(t *testing.T) {
 	<-ended
 }
 
-// Close cancels an eviction under way, and its client still gets the daemon's error.
+// Close cancels a running eviction, and its client still gets the daemon's error.
 func TestCloseEndsEvictions(t *testing.T) {
 	f := &fake{}
 	s, c := start(t, f, nil)
@@ -333,8 +333,8 @@ func TestNobodyAnswers(t *testing.T) {
 	}
 }
 
-// tempDir is a directory with a path that is short enough for a socket below it, whatever the test
-// is called.
+// tempDir returns a directory whose path is short enough for a socket, regardless of the test's
+// name.
 func tempDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "")

@@ -15,15 +15,15 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// browser is a headless Chromium with one page, as wide as a phone. It is told what to do through
-// two pipes: JSON, with a NUL behind each message.
+// browser is a headless Chromium with one page, as wide as a phone. It is controlled with
+// NUL-terminated JSON messages over two pipes.
 type browser struct {
 	t       *testing.T
 	in      *os.File
 	out     *bufio.Reader
 	session string
 	last    int
-	said    []string // errors in the page's console, and what its policy has refused
+	said    []string // console errors and content security policy violations
 }
 
 // startBrowser opens a page in the Chromium that `make setup` installs.
@@ -56,8 +56,8 @@ func startBrowser(t *testing.T, url string) *browser {
 	cmd := exec.Command(program, args...)
 	cmd.ExtraFiles = []*os.File{toBrowser, fromBrowser} // descriptors 3 and 4
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	// Wait waits until each process that has it is gone, and nobody writes into the directory any
-	// more
+	// With a pipe as stderr, Wait blocks until all processes that inherited it have exited, so none
+	// still writes to the directory.
 	cmd.Stderr = new(bytes.Buffer)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -139,7 +139,7 @@ func (b *browser) eval(expression string) string {
 	}
 	b.call("Runtime.evaluate", map[string]any{"expression": expression, "returnByValue": true}, &r)
 	if r.ExceptionDetails != nil {
-		return "" // what the expression needs is not there yet
+		return "" // the page is not ready for the expression yet
 	}
 	return fmt.Sprint(r.Result.Value)
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestOlderDaemon guards that new requests fail clearly, and that a dry run never reaches /evict.
+// TestOlderDaemon checks that new requests fail clearly, and that a dry run never reaches /evict.
 func TestOlderDaemon(t *testing.T) {
 	dir := tempDir(t)
 	l, err := net.Listen("unix", SocketPath(dir, volume))

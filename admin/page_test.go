@@ -16,7 +16,7 @@ import (
 // markup is a name that would run a script if a page took it for markup.
 const markup = `<img src=x onerror="document.title='run'"><script>document.title='run'</script>&amp;#a=b+%41`
 
-// shown is a daemon whose every text is markup.
+// shown is a daemon that returns markup in every text field.
 type shown struct{ fake }
 
 func (s *shown) Partitions(string) []Partition {
@@ -55,7 +55,7 @@ func startPage(t *testing.T) *Server {
 	return s
 }
 
-// The page is whole by itself, and its policy lets a browser run nothing else.
+// The page is self-contained, and its content security policy allows no other code.
 func TestPageIsWhole(t *testing.T) {
 	s := startPage(t)
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
@@ -87,8 +87,8 @@ func TestPageIsWhole(t *testing.T) {
 	}
 }
 
-// Names of topics are whatever a client of the broker has chosen. A browser shows them as they are,
-// down to the place of a segment.
+// Topic names are chosen by the broker's clients. The browser shows them literally, in every view
+// down to a single segment.
 func TestPageInBrowser(t *testing.T) {
 	s := startPage(t)
 	b := startBrowser(t, "http://"+s.Address()+"/")

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestRelisten guards that the page gets another address while it is served, also one with the same
-// port, and keeps the old one if the new one cannot be had.
+// TestRelisten checks that the listener can move to another address while serving, also with the
+// same port, and keeps the old address if the new one is unavailable.
 func TestRelisten(t *testing.T) {
 	s, _ := start(t, &fake{}, nil)
 	kept := 0

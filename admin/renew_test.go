@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// TestRemovedSocket guards that a daemon can be asked again after somebody has cleaned up /run.
+// TestRemovedSocket checks that a daemon becomes reachable again after its socket was removed from
+// /run.
 func TestRemovedSocket(t *testing.T) {
 	var dir string
 	s, c := start(t, &fake{status: Status{PID: 7}}, func(o *Options) { dir = o.RunDir })
@@ -31,7 +32,7 @@ func TestRemovedSocket(t *testing.T) {
 	}
 }
 
-// TestInterrupted guards that Ctrl-C is not reported as a failure of the daemon.
+// TestInterrupted checks that Ctrl-C is not reported as a failure of the daemon.
 func TestInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	f := &fake{evict: func(ctx context.Context, progress func(EvictStep)) (EvictResult, error) {

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Only its owner can use the control socket; a dead one is replaced, and beside a living
-// one another name is taken.
+// Only its owner can use the control socket. A stale socket is replaced. If the socket is in use,
+// the daemon picks another name.
 func TestSocket(t *testing.T) {
 	t.Run("modes", func(t *testing.T) {
 		dir := filepath.Join(tempDir(t), "run")
@@ -69,7 +69,7 @@ func TestSocket(t *testing.T) {
 	})
 }
 
-// TestInheritedSocket: who connects between two daemons is answered by the second.
+// A client that connects during a takeover is served by the new daemon.
 func TestInheritedSocket(t *testing.T) {
 	dir := tempDir(t)
 	o := Options{
@@ -92,7 +92,7 @@ func TestInheritedSocket(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	first.control.SetUnlinkOnClose(false) // it is killed
+	first.control.SetUnlinkOnClose(false) // simulates a kill
 	if err := first.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// TestStatusSocket guards that the socket for all users serves the status and nothing else.
+// TestStatusSocket checks that the socket for all users serves the status and nothing else.
 func TestStatusSocket(t *testing.T) {
 	f := &fake{status: Status{PID: 7}}
 	s, control := start(t, f, nil)
@@ -47,7 +47,7 @@ func TestStatusSocket(t *testing.T) {
 	}
 }
 
-// TestStatusDirectory guards that an administrator's restriction stays, and that a directory in
+// TestStatusDirectory checks that an administrator's restriction stays, and that a directory in
 // which other users could replace the socket is refused.
 func TestStatusDirectory(t *testing.T) {
 	dir := tempDir(t)

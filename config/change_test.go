@@ -7,8 +7,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestChanges guards that a reload says of each changed setting when it has effect, shows no
-// secret, and takes over nothing earlier.
+// TestChanges checks that a reload reports when each changed setting takes effect, shows no secret,
+// and applies no setting early.
 func TestChanges(t *testing.T) {
 	text := "[mount]\nsource = \"/a\"\n[store.s3]\naccess_key = \"me\"\nsecret_key = \"old\"\n[cache]\npath = \"/c\"\n"
 	before := load(t, text, nil)

@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// TestEncode: what is encoded is read back as it was, whatever is in it.
+// Encoded settings are decoded unchanged, whatever their values.
 func TestEncode(t *testing.T) {
 	c, err := Load(Input{Env: []string{
 		"TIERFS_MOUNT_SOURCE=/m\xfcller", "TIERFS_STORE_S3_SECRET_KEY=quo\"te\\ \n=#é", "TIERFS_CACHE_SIZE=1.5 GiB", "TIERFS_FETCH_TIMEOUT=block", "TIERFS_FETCH_MAX_BLOCKED=7",

@@ -35,7 +35,7 @@ gcs = { bucket = "b" }
 		"retention.topic.1":      11,
 		"retention.topic.1.name": 13,
 		"fetch.deny":             15,
-		"fetch.gcs.bucket":       18, // by the table around it
+		"fetch.gcs.bucket":       18, // the line of the enclosing table
 		"cache.nothing":          4,
 		"nothing":                0,
 	} {

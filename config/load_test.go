@@ -269,8 +269,7 @@ func TestMatch(t *testing.T) {
 	}
 }
 
-// A store's URL becomes the settings for backend, place and prefix; a malformed one is
-// refused.
+// A store's URL becomes the settings for backend, location and prefix; a malformed one is refused.
 func TestStoreURL(t *testing.T) {
 	for url, check := range map[string]func(*Config) bool{
 		"fs:/srv/store": func(c *Config) bool {

@@ -37,7 +37,7 @@ func settingsPage() string {
 	return b.String()
 }
 
-// TestSettingsPage guards that the page of settings is what the code has, and that each setting is
+// TestSettingsPage checks that docs/settings.md matches the code, and that each setting is
 // explained.
 func TestSettingsPage(t *testing.T) {
 	left := maps.Clone(help)

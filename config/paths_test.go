@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// mountAt is a source, a directory elsewhere, and a way to resolve the paths of a mount of the source.
+// mountAt returns a backing directory, an unrelated directory, and a function that resolves the
+// paths for a mount of the backing directory.
 func mountAt(t *testing.T) (source, elsewhere string, resolve func(change func(c *Config)) (*Config, error)) {
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {
@@ -27,8 +28,8 @@ func mountAt(t *testing.T) (source, elsewhere string, resolve func(change func(c
 	}
 }
 
-// Resolve derives the default paths from the source, follows symlinks, and accepts the
-// places that are safe.
+// Resolve derives the default paths from the backing directory, follows symlinks, and accepts safe
+// locations.
 func TestResolve(t *testing.T) {
 	source, elsewhere, resolve := mountAt(t)
 	t.Run("defaults", func(t *testing.T) {
@@ -73,8 +74,8 @@ func TestResolve(t *testing.T) {
 	}
 }
 
-// A path that is relative, or would lie among the broker's files or inside the mount, is
-// refused with a remedy.
+// A path that is relative, or is among the broker's files or inside the mount, is refused with a
+// remedy.
 func TestResolveRefuses(t *testing.T) {
 	source, elsewhere, resolve := mountAt(t)
 	link := filepath.Join(elsewhere, "link")

@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestSample guards that the file which the packages install changes nothing, and that each of its
-// lines can be taken as it stands.
+// TestSample checks that the packaged settings file changes no default, and that each of its lines
+// is valid as written.
 func TestSample(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "tierfs.toml")
 	load := func(text []byte) *Config {

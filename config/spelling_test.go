@@ -10,7 +10,7 @@ import (
 	"unicode/utf16"
 )
 
-// TestSpellings guards that what people write is taken as they mean it.
+// TestSpellings checks that common spellings of values are parsed as intended.
 func TestSpellings(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"6 hours": 6 * time.Hour, "1 day": 24 * time.Hour, "1 week": 7 * 24 * time.Hour, "30 min": 30 * time.Minute, "6H": 6 * time.Hour,
@@ -77,7 +77,7 @@ func lineOf(t *testing.T, c *Config, path string) Line {
 	return Line{}
 }
 
-// TestShownSizes guards that `tierfs config` shows sizes as people write them.
+// TestShownSizes checks that `tierfs config` shows sizes as people write them.
 func TestShownSizes(t *testing.T) {
 	for written, want := range map[string]string{
 		"50 GB": "50 GB", "50 GiB": "50 GiB", "1.5 GiB": "1536 MiB", "1 TB": "1 TB", "48828125 KiB": "50 GB", "1000": "1 kB", "1023": "1023 B",
@@ -88,8 +88,8 @@ func TestShownSizes(t *testing.T) {
 	}
 }
 
-// TestMisspelt guards that a line that is not TOML is answered with how it must be written, and
-// that only secrets are hidden.
+// TestMisspelt checks that the error for invalid TOML shows the correct syntax, and hides only
+// secrets.
 func TestMisspelt(t *testing.T) {
 	for text, want := range map[string]string{
 		"[admin]\nlisten = 127.0.0.1:9464\n":                       `FILE:2: admin.listen = 127.0.0.1:9464 is not in quotes: write listen = "127.0.0.1:9464"`,
@@ -145,7 +145,7 @@ func TestSwitchWords(t *testing.T) {
 	}
 }
 
-// TestFileInUTF16 guards that a file is read that an editor has saved as "Unicode".
+// TestFileInUTF16 checks that a file that an editor has saved as "Unicode" can be read.
 func TestFileInUTF16(t *testing.T) {
 	for name, order := range map[string]binary.AppendByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
 		text := []byte(name)
@@ -158,8 +158,8 @@ func TestFileInUTF16(t *testing.T) {
 	}
 }
 
-// TestDoubts guards that settings that are taken, as the release took them, are asked back about
-// where they probably mean something else.
+// TestDoubts checks that values that look like mistakes cause a warning. They remain accepted for
+// compatibility.
 func TestDoubts(t *testing.T) {
 	for text, want := range map[string]string{
 		"[retention]\ndefault_local_retention_size = 50\n":                                     `FILE:2: retention.default_local_retention_size = 50 is 50 bytes, which is smaller than any segment: write "50 GiB" if you mean that, or "0" to evict every evictable segment`,
@@ -193,8 +193,8 @@ func TestDoubts(t *testing.T) {
 	}
 }
 
-// TestBelowAnotherTable guards that a line which was added at the end of a file, and so belongs to
-// the table there, is answered with where it goes.
+// TestBelowAnotherTable checks that the error names the right section for a line that was appended
+// to the file and so ended up in the last table.
 func TestBelowAnotherTable(t *testing.T) {
 	for table, key := range map[string]string{"[admin]\nlisten = \"\"\n": "admin.store", "[[retention.topic]]\nname = \"a\"\n": "retention.topic.0.store"} {
 		file := writeFile(t, table+"store.url = \"s3://b\"\n")

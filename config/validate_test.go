@@ -7,15 +7,15 @@ import (
 	"testing"
 )
 
-// wrongSetting is one way to be wrong.
+// wrongSetting is one invalid configuration.
 type wrongSetting struct {
 	file string
 	env  string
 	flag Setting
-	want string // the whole of the one line that says so
+	want string // the complete one-line error
 }
 
-// TestWrong has a row for each way to be wrong: in the file, the environment or a flag.
+// TestWrong checks the error for each kind of mistake in the file, the environment or a flag.
 func TestWrong(t *testing.T) {
 	for name, tc := range wrongs() {
 		t.Run(name, func(t *testing.T) {
@@ -46,7 +46,7 @@ func wrongs() map[string]wrongSetting {
 	return all
 }
 
-// wrongForms are values and files that cannot be read.
+// wrongForms returns values and files that cannot be parsed.
 func wrongForms() map[string]wrongSetting {
 	return map[string]wrongSetting{
 		"unit": {
@@ -108,7 +108,7 @@ func wrongForms() map[string]wrongSetting {
 	}
 }
 
-// wrongKeys are names that no setting has, and tables that are none.
+// wrongKeys returns unknown keys and invalid tables.
 func wrongKeys() map[string]wrongSetting {
 	return map[string]wrongSetting{
 		"unknown key": {
@@ -146,7 +146,7 @@ func wrongKeys() map[string]wrongSetting {
 	}
 }
 
-// wrongPlaces are settings that are wrong in a variable or a flag.
+// wrongPlaces returns mistakes in variables and flags.
 func wrongPlaces() map[string]wrongSetting {
 	return map[string]wrongSetting{
 		"variable": {
@@ -176,7 +176,7 @@ func wrongPlaces() map[string]wrongSetting {
 	}
 }
 
-// wrongSizes are numbers that make no sense, alone or beside others.
+// wrongSizes returns numbers that are invalid alone or in combination.
 func wrongSizes() map[string]wrongSetting {
 	return map[string]wrongSetting{
 		"chunk size not a multiple": {
@@ -218,7 +218,7 @@ func wrongSizes() map[string]wrongSetting {
 	}
 }
 
-// wrongValues are words that make no sense.
+// wrongValues returns invalid string values.
 func wrongValues() map[string]wrongSetting {
 	return map[string]wrongSetting{
 		"archive": {

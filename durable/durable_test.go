@@ -84,8 +84,8 @@ func TestWriteFile(t *testing.T) {
 	})
 }
 
-// The kernel takes what fits below the limit, as it does on a disk that
-// fills up, and refuses the rest.
+// The kernel writes the bytes that fit below the limit and rejects the rest, as on a disk that
+// fills up.
 func shortWrite(t *testing.T) {
 	tr := newTree(t)
 	tr.write("f", "old")
@@ -182,7 +182,7 @@ func TestMkdir(t *testing.T) {
 	t.Run("mode", func(t *testing.T) {
 		tr := newTree(t)
 		defer unix.Umask(unix.Umask(0o077))
-		for _, perm := range []uint32{0o755, 0o700} { // the second finds it there
+		for _, perm := range []uint32{0o755, 0o700} { // the second call finds an existing directory
 			fd, err := Mkdir(tr.fd, "sub", perm)
 			tr.do(err)
 			tr.do(WriteFile(fd, "f", []byte("x"), 0o600))
@@ -343,7 +343,7 @@ func TestSweepTemp(t *testing.T) {
 		tr.wantErr(SweepTemp(tr.fd), unix.ENOTEMPTY)
 		tr.want("drwx------ " + dir + " \"\"\ndrwx------ " + dir + "/sub \"\"\n")
 	})
-	// Kafka's topic .tierfs-tmp has such directories: an empty one is a partition all the same.
+	// A Kafka topic named .tierfs-tmp has such directories. Even an empty one is a partition.
 	t.Run("a directory of somebody else", func(t *testing.T) {
 		tr := newTree(t)
 		tr.do(os.Mkdir(filepath.Join(tr.path, TempPrefix+"2147483647"), 0o700))

@@ -14,13 +14,12 @@ import (
 // writerEnv makes this test binary a writer in the directory it names.
 const writerEnv = "TIERFS_TEST_DURABLE_WRITER"
 
-// content is what the writer's file holds in its n-th version.
+// content returns the n-th version of the writer's file.
 func content(n int) []byte {
 	return bytes.Repeat(fmt.Appendf(nil, "%08d\n", n), 10000)
 }
 
-// writeForEver writes one version after the other, until it is killed, and
-// reports each that is written.
+// writeForEver writes successive versions until it is killed, and reports each completed version.
 func writeForEver(dir string) {
 	fd, err := unix.Open(dir, unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	for n := 1; err == nil; n++ {
@@ -32,8 +31,8 @@ func writeForEver(dir string) {
 	os.Exit(1)
 }
 
-// A writer is killed at odd moments: the file is always one whole version, the
-// last that was reported or the one after it.
+// A writer is killed at arbitrary times. The file is always a complete version: the last reported
+// one or its successor.
 func TestKill(t *testing.T) {
 	tr := newTree(t)
 	for round := range 8 {
@@ -44,7 +43,7 @@ func TestKill(t *testing.T) {
 		tr.do(err)
 		tr.do(cmd.Start())
 		last := 0
-		for last <= round { // some versions, then in the midst of the next
+		for last <= round { // let some versions complete, then kill during the next
 			if _, err := fmt.Fscanln(out, &last); err != nil {
 				t.Fatalf("the writer stopped by itself: %v, %v", err, cmd.Wait())
 			}

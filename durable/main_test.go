@@ -24,8 +24,8 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// openFDs counts this process's descriptors, but those of the Go runtime's
-// poller, which come with the first file that is read.
+// openFDs counts this process's descriptors, except those of the Go runtime's poller, which is
+// created lazily.
 func openFDs() int {
 	entries, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
@@ -75,8 +75,7 @@ func (tr tree) write(name, data string) {
 	tr.do(os.WriteFile(filepath.Join(tr.path, name), []byte(data), 0o600))
 }
 
-// state describes all that is below the tree, a line each: mode, path,
-// content.
+// state describes the contents of the tree, with one line of mode, path and content per entry.
 func (tr tree) state() string {
 	tr.t.Helper()
 	var b strings.Builder

@@ -75,8 +75,8 @@ func operations() []operation {
 	}
 }
 
-// The order of the system calls is what the promises rest on; no test without
-// a power switch sees it from outside. TRACE_UPDATE=1 writes the file anew.
+// The durability guarantees depend on the order of system calls, which is otherwise only observable
+// after a power failure. TRACE_UPDATE=1 regenerates the expected trace.
 func TestTrace(t *testing.T) {
 	const golden = "testdata/traces.txt"
 	temp := regexp.MustCompile(regexp.QuoteMeta(TempPrefix) + "[0-9a-f]{16}")
@@ -128,8 +128,8 @@ func (op operation) outcomes(t *testing.T) (old, done string, calls int) {
 
 var errInjected = unix.EIO
 
-// Each call of each operation fails once, and everything works again after it:
-// what was there before, or what was asked for, and nothing besides.
+// Each system call of each operation fails once. The result is the old state or the requested
+// state, with no leftovers.
 func TestFailure(t *testing.T) {
 	for _, op := range operations() {
 		t.Run(op.name, func(t *testing.T) {
@@ -154,8 +154,8 @@ func TestFailure(t *testing.T) {
 	}
 }
 
-// The process dies ahead of each call of each operation: nothing that comes
-// later happens, the cleaning up included.
+// The process crashes before each system call of each operation, so no later call runs, including
+// cleanup.
 func TestCrash(t *testing.T) {
 	for _, op := range operations() {
 		t.Run(op.name, func(t *testing.T) {
@@ -183,7 +183,7 @@ func TestCrash(t *testing.T) {
 // failing fails the calls from first to last.
 type failing struct {
 	first, last int
-	op          string // of the first
+	op          string // the operation of the first failed call
 }
 
 func (f *failing) run(t *testing.T, op operation) (tree, error) {
@@ -203,7 +203,7 @@ func (f *failing) run(t *testing.T, op operation) (tree, error) {
 	return tr, err
 }
 
-// A signal interrupts every call once; nobody notices.
+// A signal interrupts every system call once, without any effect on the caller.
 func TestInterrupted(t *testing.T) {
 	for _, op := range operations() {
 		t.Run(op.name, func(t *testing.T) {

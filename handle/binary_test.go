@@ -50,7 +50,7 @@ func TestEncoding(t *testing.T) {
 	})
 }
 
-// Handles that are empty, cut or too long are neither parsed nor encoded.
+// Handles that are empty, truncated or too long are neither parsed nor encoded.
 func TestEncodingRejects(t *testing.T) {
 	for name, b := range map[string]string{
 		"empty":          "",
@@ -78,8 +78,8 @@ func TestEncodingRejects(t *testing.T) {
 	}
 }
 
-// FuzzParse holds that what is accepted has exactly one encoding, and that the
-// kernel refuses or resolves it without harm.
+// FuzzParse checks that an accepted handle has exactly one encoding, and that the kernel safely
+// rejects or resolves it.
 func FuzzParse(f *testing.F) {
 	f.Add([]byte("\x01\x00\x00\x00\x08\x0c\x00\x00\x00\xb7\x1e\x9a\x40"))
 	f.Add([]byte("\xfe\xff\xff\xff\x01a"))

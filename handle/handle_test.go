@@ -51,7 +51,7 @@ func (d dir) at(name string) Handle {
 	return h
 }
 
-// inode opens h, whatever it is, and returns its number.
+// inode opens h, which may be any kind of file, and returns its inode number.
 func (d dir) inode(h Handle) uint64 {
 	d.t.Helper()
 	fd, err := h.Open(d.fd, unix.O_PATH)

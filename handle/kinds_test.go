@@ -20,8 +20,8 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// openFDs counts this process's descriptors, but those of the Go runtime's
-// poller, which come with the first file that is read.
+// openFDs counts this process's descriptors, except those of the Go runtime's poller, which is
+// created lazily.
 func openFDs() int {
 	entries, err := os.ReadDir("/proc/self/fd")
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// samples has, for each broker, the least that tells whose data directory it is, and a partition in
-// it that is tiered.
+// samples has, for each broker, a minimal data directory that identifies the broker, and a tiered
+// partition in it.
 var samples = map[layout.Kind]struct {
 	names     tree
 	partition string
@@ -23,7 +23,7 @@ var samples = map[layout.Kind]struct {
 	layout.Generic: {tree{"": {"shard"}, "shard": {aLog}}, "shard"},
 }
 
-// Each broker says all that is needed of it, and what it says fits together.
+// Each broker's description is complete and consistent.
 func TestEveryBroker(t *testing.T) {
 	for _, b := range layout.Brokers() {
 		t.Run(string(b.Kind()), func(t *testing.T) {
@@ -87,7 +87,7 @@ func TestEveryBrokerIsListed(t *testing.T) {
 	}
 }
 
-// A broker says in the owner object who it is, as far as it keeps that in a file.
+// The owner object gets the broker's identity, if the broker stores it in a file.
 func TestAbout(t *testing.T) {
 	root := files{"meta.properties": "#\nversion=1\nnode.id=1\n"}
 	if got := layout.About(root.read); got != "# version=1 node.id=1" {
@@ -98,7 +98,8 @@ func TestAbout(t *testing.T) {
 	}
 }
 
-// What belongs to a data directory is known by its path, so that nobody mounts a part of one.
+// Paths inside a data directory are recognized, so that an operator cannot mount only a part of
+// one.
 func TestRootOf(t *testing.T) {
 	for _, c := range []struct {
 		kind       layout.Kind

@@ -22,13 +22,13 @@ func (tr tree) names(dir string) ([]string, error) {
 	return nil, errors.New("no directory")
 }
 
-// The broker is recognised by the names in its directory; where they leave a doubt,
-// nothing is decided.
+// The broker is recognised by the names in its directory. If they are ambiguous, no layout is
+// chosen.
 func TestDetect(t *testing.T) {
 	for _, c := range []struct {
 		what string
 		tree tree
-		want layout.Kind // empty: not yet
+		want layout.Kind // empty if undecided
 	}{
 		{"kafka: formatted", tree{"": {"bootstrap.checkpoint", "meta.properties"}}, layout.Kafka},
 		{"kafka: recovery points", tree{"": {"recovery-point-offset-checkpoint"}}, layout.Kafka},
@@ -113,8 +113,8 @@ func TestGenericClassify(t *testing.T) {
 	})
 }
 
-// The generic layout has no index, side files or checkpoints, allows gaps, and keeps its
-// default limits.
+// The generic layout has no index, sidecar files or checkpoints, allows gaps, and keeps its default
+// limits.
 func TestGenericConstants(t *testing.T) {
 	r := rules(t, layout.Generic)
 	if r.Kind() != layout.Generic || r.Format() != segment.Generic || r.IndexSuffix() != "" || r.AnchorSuffix() != "" {

@@ -82,8 +82,8 @@ func (h *headers) ReadAt(p []byte, off int64) (int, error) {
 	return h.Reader.ReadAt(p, off)
 }
 
-// The ranges that Iggy's start reads cover the batch headers from the last index entry
-// on, with the kernel's read-ahead.
+// The ranges that Iggy reads at startup cover the batch headers from the last index entry on, with
+// the kernel's read-ahead.
 func TestIggyBootRanges(t *testing.T) {
 	r := rules(t, layout.Iggy)
 	// Batches of 256 + 3 × (48 + n + 3) bytes.
@@ -110,7 +110,7 @@ func TestIggyBootRanges(t *testing.T) {
 		{"one page", uneven(100_000, 1000, 900_000), 100_000, []layout.Range{{Offset: 98304, Length: 4096}}},
 		// The header at 204,000 is among the pages that were read ahead, and may start another window.
 		{"a header in the read-ahead", uneven(100_000, 4000, 100_000, 3<<20), 100_000, []layout.Range{{Offset: 98304, Length: 21 * (204800 - 98304)}}},
-		// What is behind the last entry is less than a 256th of the segment.
+		// The data after the last entry is less than 1/256 of the segment.
 		{"a short end", uneven(3<<20-500, 1000, 1000), 3<<20 - 500, []layout.Range{{Offset: 3<<20 - 4096, Length: 4096 + 1500}}},
 		{"shorter than a window", sized(1024, 2), 0, []layout.Range{{Offset: 0, Length: 2048}}},
 	} {

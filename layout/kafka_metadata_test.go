@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// Of a segment's leader epochs those come along that have records in it, and none if they would not
-// fit.
+// A segment's metadata lists the leader epochs that have records in it, or no epochs if they would
+// not fit.
 func TestAboutKafkaSegment(t *testing.T) {
 	many := "0\n200\n"
 	for i := range 200 {

@@ -76,7 +76,7 @@ func TestKafkaClassify(t *testing.T) {
 		{"orders-0.1d3f9f4d9d6d4d0f9d6f4d0f9d6f4d0f-future", part("orders", "0"), ""},
 		{"__consumer_offsets-0.1d3f9f4d9d6d4d0f9d6f4d0f9d6f4d0f-future", part("__consumer_offsets", "0"), layout.InternalTopic},
 		{"xxxx.1d3f9f4d9d6d4d0f9d6f4d0f9d6f4d0f-future", none, layout.Future},
-		// perhaps cut
+		// The topic name may be truncated.
 		{long[:255-2-1-32-7] + "-0.1d3f9f4d9d6d4d0f9d6f4d0f9d6f4d0f-future", part(long[:213], "0"), layout.Future},
 		{"orders-0.1d3f9f4d9d6d4d0f9d6f4d0f9d6f4d0f-stray", part("orders", "0"), layout.Stray},
 		{"-delete", none, layout.Deleted},
@@ -136,8 +136,8 @@ func (f files) read(name string) ([]byte, error) {
 	return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}
 }
 
-// A segment may go only below both checkpoints and if the cleaner does not list its
-// partition; a missing entry keeps it.
+// A segment may be evicted only if it is below both checkpoints and the cleaner does not list its
+// partition. A missing entry prevents eviction.
 func TestKafkaBounds(t *testing.T) {
 	const recovery, watermark, cleaner = "recovery-point-offset-checkpoint", "replication-offset-checkpoint", "cleaner-offset-checkpoint"
 	both := files{recovery: "0\n2\na.b-c 0 100\nd 1 100\n", watermark: "0\n2\na.b-c 0 90\nd 1 200\n"}
@@ -217,7 +217,7 @@ func TestKafkaCompacted(t *testing.T) {
 	}
 }
 
-// Only a directory into which the broker still copies a partition is one that moves.
+// A directory counts as moving only while the broker is still copying a partition into it.
 func TestKafkaMoving(t *testing.T) {
 	m := rules(t, layout.Kafka)
 	for path, want := range map[string]bool{

@@ -6,8 +6,8 @@ import (
 	"github.com/tierfs/tierfs/layout"
 )
 
-// Threads are known by what the kernel keeps of their names, and by what newer versions of Java
-// give it.
+// Threads are recognized by their names as the kernel truncates them, and as newer Java versions
+// abbreviate them.
 func TestThreads(t *testing.T) {
 	for name, want := range map[string]bool{
 		"kafka-log-clean": true,

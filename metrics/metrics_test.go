@@ -34,7 +34,7 @@ var contract = map[string]string{
 	"tierfs_batch_checksum_failures_total": "",
 }
 
-// own are the names beyond the contract.
+// own lists the metrics that are not part of the contract.
 var own = map[string]string{
 	"tierfs_housekeeping_passes_total":         "",
 	"tierfs_orphans_total":                     "",

@@ -14,7 +14,8 @@ import (
 	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
-// TestLeft reads which copies the kernel takes along off what directories pass on.
+// TestLeft checks that the propagation settings determine which copies of a mount the kernel
+// unmounts with it.
 func TestLeft(t *testing.T) {
 	const (
 		own    = "1 0 8:1 / / rw shared:5 - ext4 a rw\n9 1 0:7 / /srv/data rw - fuse.tierfs v rw\n"
@@ -54,7 +55,7 @@ func TestLeft(t *testing.T) {
 	}
 }
 
-// TestLeftByKernel holds the reading against what the kernel does at an unmount.
+// TestLeftByKernel compares the prediction with the kernel's behavior at an unmount.
 func TestLeftByKernel(t *testing.T) {
 	for _, propagation := range []string{"private", "slave", "shared"} {
 		t.Run(propagation, func(t *testing.T) {

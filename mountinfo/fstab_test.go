@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// TestAwaited: a directory counts as awaiting its file system only if the nearest entry above it is
-// not mounted.
+// A directory counts as awaiting its file system only if the nearest entry above it is not mounted.
 func TestAwaited(t *testing.T) {
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {

@@ -30,7 +30,7 @@ func TestInside(t *testing.T) {
 	}
 }
 
-// What another process has mounted in a namespace of its own counts.
+// Mounts in another process's mount namespace count too.
 func TestInsideElsewhere(t *testing.T) {
 	dir := t.TempDir()
 	if err := unix.Mount("inside-test", dir, "tmpfs", 0, ""); err != nil {

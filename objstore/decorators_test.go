@@ -54,7 +54,7 @@ func TestDeadline(t *testing.T) {
 	}
 }
 
-// TestDeadlineGrows: a large body has the time that it needs at MinRate.
+// The deadline of a large body allows for its transfer at MinRate.
 func TestDeadlineGrows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bare := sim.New(sim.Options{})

@@ -11,15 +11,15 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// TestGateStarvesNobody: readers who come without end, to a store that takes three calls at once,
-// leave room for the others.
+// An endless stream of readers does not starve other callers of a store that accepts three
+// concurrent calls.
 func TestGateStarvesNobody(t *testing.T) {
 	for _, room := range []int{1, 3} {
 		t.Run(fmt.Sprint(room), func(t *testing.T) { starvesNobody(t, room) })
 	}
 }
 
-// starvesNobody has a store that takes so many calls at once.
+// starvesNobody runs the test with a store that accepts the given number of concurrent calls.
 func starvesNobody(t *testing.T, room int) {
 	behindGate(t, func(t *testing.T, g *gated) {
 		s := objstore.Decorate(g.bare, objstore.Options{Gate: &g.gate})
@@ -66,7 +66,7 @@ func starvesNobody(t *testing.T, room int) {
 	})
 }
 
-// TestGateLongQueue: who has waited for long neither passes the limit nor keeps a reader from doing so.
+// A caller that has waited long neither exceeds the limit nor prevents a reader from exceeding it.
 func TestGateLongQueue(t *testing.T) {
 	behindGate(t, func(t *testing.T, g *gated) {
 		long := g.reader(objstore.Ordinary)

@@ -9,7 +9,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// TestGateReaderClosedTwice gives its place back once.
+// A reader that is closed twice releases its slot once.
 func TestGateReaderClosedTwice(t *testing.T) {
 	behindGate(t, func(t *testing.T, g *gated) {
 		long := g.reader(objstore.Ordinary)
@@ -26,8 +26,7 @@ func TestGateReaderClosedTwice(t *testing.T) {
 	})
 }
 
-// TestGateReaders: a reader passes an upload that takes long, after a second and one at a time, and
-// what has begun goes on.
+// Readers overtake a slow upload after a second, one at a time, and calls in flight continue.
 func TestGateReaders(t *testing.T) {
 	behindGate(t, func(t *testing.T, g *gated) {
 		long := g.reader(objstore.Ordinary)

@@ -17,7 +17,7 @@ import (
 // byUrgency are the classes that queue.
 var byUrgency = []objstore.Priority{objstore.Waiting, objstore.Pressed, objstore.Ordinary, objstore.Housekeeping}
 
-// gated is a store behind a gate, and the hook of which is the test's.
+// gated is a store behind a concurrency limiter. The test controls the store's hook.
 type gated struct {
 	objstore.Store
 	t    *testing.T
@@ -25,7 +25,7 @@ type gated struct {
 	gate objstore.Gate
 }
 
-// behindGate runs a test with its own clock.
+// behindGate runs a test with a fake clock.
 func behindGate(t *testing.T, test func(t *testing.T, g *gated)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -34,7 +34,7 @@ func behindGate(t *testing.T, test func(t *testing.T, g *gated)) {
 		g.Store = objstore.WithGate(g.bare, &g.gate, objstore.Ordinary)
 		test(t, g)
 		g.bare.SetHook(nil)
-		if err := call(t.Context(), g, "head"); err != nil { // whoever left has given its place back
+		if err := call(t.Context(), g, "head"); err != nil { // all finished callers have released their slots
 			t.Error(err)
 		}
 		if _, queued := g.gate.Limit(); queued != 0 {
@@ -43,7 +43,7 @@ func behindGate(t *testing.T, test func(t *testing.T, g *gated)) {
 	})
 }
 
-// throttle has the store ask for less while so many calls are under way.
+// throttle makes the store return a throttling error while the given number of calls are in flight.
 func (g *gated) throttle(under int, after time.Duration) {
 	g.t.Helper()
 	var all sync.WaitGroup
@@ -78,8 +78,8 @@ func (g *gated) reader(p objstore.Priority) (close func()) {
 	return func() { _ = r.Close() }
 }
 
-// TestGateOrder: who waits is let in strictly by class, and by arrival within one, whatever is
-// asked for.
+// Waiting calls are admitted strictly by priority, and in arrival order within a priority,
+// regardless of the operation.
 func TestGateOrder(t *testing.T) {
 	behindGate(t, func(t *testing.T, g *gated) {
 		holds := g.reader(objstore.Waiting)
@@ -96,14 +96,14 @@ func TestGateOrder(t *testing.T) {
 			defer mu.Unlock()
 			order = append(order, ctx.Value(classOf{}).(objstore.Priority))
 			arrivals = append(arrivals, ctx.Value(arrivalOf{}).(string))
-			return objstore.ErrTransient // says nothing of what the store can bear
+			return objstore.ErrTransient // says nothing about the store's capacity
 		})
 		var all sync.WaitGroup
 		ops := []string{"put", "get", "head", "delete", "list"}
 		for i, op := range ops {
 			for j := range byUrgency {
 				p := byUrgency[(i+j)%len(byUrgency)]
-				// the last one counts
+				// The last priority applies.
 				ctx := objstore.WithPriority(objstore.WithPriority(t.Context(), objstore.Resumed), p)
 				ctx = context.WithValue(context.WithValue(ctx, classOf{}, p), arrivalOf{}, fmt.Sprint(int8(-p), i))
 				all.Go(func() { _ = call(ctx, g, op) })
@@ -129,8 +129,8 @@ type (
 	arrivalOf struct{}
 )
 
-// TestGateLimit: half of what was under way, at most once a second, one more for each round, and
-// none when the store can bear what there is.
+// Throttling sets the limit to half of the calls in flight, at most once a second. The limit grows
+// by one per round, and is removed when the store can handle the load.
 func TestGateLimit(t *testing.T) {
 	behindGate(t, func(t *testing.T, g *gated) {
 		g.wantLimit(0)
@@ -170,7 +170,7 @@ func TestGateLimit(t *testing.T) {
 	})
 }
 
-// TestGateRetryAfter: nobody goes before the time that the store gave, unless that is absurd.
+// No call starts before the store's Retry-After has passed, unless that value is unreasonable.
 func TestGateRetryAfter(t *testing.T) {
 	for said, want := range map[time.Duration]time.Duration{7 * time.Second: 7 * time.Second, 24 * time.Hour: time.Minute} {
 		behindGate(t, func(t *testing.T, g *gated) {
@@ -188,7 +188,7 @@ func TestGateRetryAfter(t *testing.T) {
 	}
 }
 
-// TestGateIsLeftAtOnce: whoever is given up leaves the queue, and nobody misses him.
+// A canceled call leaves the queue immediately, without affecting the others.
 func TestGateIsLeftAtOnce(t *testing.T) {
 	for _, after := range []time.Duration{0, 30 * time.Second} {
 		behindGate(t, func(t *testing.T, g *gated) {
@@ -215,7 +215,7 @@ func TestGateIsLeftAtOnce(t *testing.T) {
 	}
 }
 
-// TestGateRaise: what becomes more urgent while it waits goes before what it was behind.
+// A call whose priority is raised while it waits overtakes the calls that were ahead of it.
 func TestGateRaise(t *testing.T) {
 	behindGate(t, func(t *testing.T, g *gated) {
 		first, long := g.reader(objstore.Waiting), g.reader(objstore.Resumed)
@@ -263,8 +263,8 @@ func TestGateRaise(t *testing.T) {
 	})
 }
 
-// TestGateGoesOn: a body that breaks off goes on though others wait: they may wait for what its
-// reader holds.
+// A broken download resumes even though other calls are queued, because they may be waiting for a
+// resource that its reader has.
 func TestGateGoesOn(t *testing.T) {
 	behindGate(t, func(t *testing.T, g *gated) {
 		s := objstore.WithRetry(g, objstore.RetryOptions{})
@@ -290,7 +290,7 @@ func TestGateGoesOn(t *testing.T) {
 			return nil
 		})
 		var all sync.WaitGroup
-		for range 3 { // one of them gets the place
+		for range 3 { // one of them gets the slot
 			all.Go(func() { _ = call(t.Context(), g, "head") })
 		}
 		synctest.Wait()
@@ -304,8 +304,8 @@ func TestGateGoesOn(t *testing.T) {
 	})
 }
 
-// TestGateBehindRetries: a store that takes four calls at once, asked by forty callers: none is
-// lost, few are refused, and afterwards nothing is limited.
+// Forty callers use a store that accepts four concurrent calls. No call fails, few are throttled,
+// and afterwards the limit is removed.
 func TestGateBehindRetries(t *testing.T) {
 	refusals := map[bool]int{}
 	for _, with := range []bool{false, true} {
@@ -358,7 +358,8 @@ func TestGateBehindRetries(t *testing.T) {
 			g.wantLimit(0)
 		})
 	}
-	// a fifth, or three fifths if all forty are under way before the first is refused
+	// The ratio is a fifth, or three fifths if all forty calls are in flight before the first is
+	// throttled.
 	if refusals[true] > refusals[false]*3/4 {
 		t.Errorf("%d calls were refused, %d without a gate", refusals[true], refusals[false])
 	}

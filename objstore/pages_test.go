@@ -9,7 +9,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// A listing that lacks keys, has others, or begins anew must not be taken for what the store has.
+// A listing that omits keys, has foreign keys, or restarts must not be trusted.
 func TestEachPage(t *testing.T) {
 	page := func(more bool, keys ...string) objstore.Page {
 		p := objstore.Page{More: more}

@@ -78,7 +78,7 @@ func call(ctx context.Context, s objstore.Store, op string) error {
 	return s.Delete(ctx, "k")
 }
 
-// An error that another attempt cannot mend is returned at once.
+// An error that another attempt cannot fix is returned at once.
 func TestRetryNotAtAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bare := sim.New(sim.Options{})
@@ -100,8 +100,7 @@ func TestRetryNotAtAll(t *testing.T) {
 	})
 }
 
-// TestRetryDeadline: the last error comes back before the deadline, not after it,
-// and every pause lies within its bounds.
+// The last error is returned before the deadline, and every backoff is within its bounds.
 func TestRetryDeadline(t *testing.T) {
 	cases := []struct {
 		name  string
@@ -179,7 +178,7 @@ func TestRetryAfter(t *testing.T) {
 	})
 }
 
-// Cancelling the context ends the retries without waiting for the end of a pause.
+// Cancelling the context ends the retries without waiting for the backoff.
 func TestRetryCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bare := sim.New(sim.Options{})
@@ -194,8 +193,7 @@ func TestRetryCanceled(t *testing.T) {
 	})
 }
 
-// TestRetryResumes: a body that breaks goes on where it broke, and asks only for
-// the rest.
+// A broken download resumes at the same offset, and requests only the remaining bytes.
 func TestRetryResumes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bare := sim.New(sim.Options{})
@@ -249,7 +247,7 @@ func TestRetryGivesUpInABody(t *testing.T) {
 	})
 }
 
-// TestRetryLostAnswer: a conditional put whose answer was lost succeeds.
+// A conditional put whose response was lost succeeds.
 func TestRetryLostAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bare := sim.New(sim.Options{})
@@ -268,7 +266,8 @@ func TestRetryLostAnswer(t *testing.T) {
 	})
 }
 
-// Patience bounds the time without progress, not the length of a download that advances.
+// The Patience timeout bounds the time without progress, not the duration of a download that
+// advances.
 func TestPatience(t *testing.T) {
 	long := func(t *testing.T) context.Context {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)

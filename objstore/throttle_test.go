@@ -46,8 +46,8 @@ func TestProbeRetriesThrottledRequests(t *testing.T) {
 	}
 }
 
-// Commands give up on an unreachable store after their Patience. A store that names a time to
-// retry is not unreachable.
+// Commands give up on an unreachable store after their Patience timeout. A store that names a time
+// to retry is not unreachable.
 func TestRetryAfterOutlastsPatience(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})

@@ -15,7 +15,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/sim"
 )
 
-// TestVerifyCorrupt: a store that enforces nothing is not believed.
+// Verify does not trust a store that enforces no checksums.
 func TestVerifyCorrupt(t *testing.T) {
 	body := objstore.BytesBody(bytes.Repeat([]byte("segment"), 1000))
 	flip := func(b []byte) []byte { b[3000] ^= 1; return b }
@@ -101,7 +101,7 @@ func TestProbeFeatures(t *testing.T) {
 			if keys := s.Keys(); len(keys) > 0 {
 				t.Fatalf("left behind: %q", keys)
 			}
-			if n := s.Count("delete"); n != 2 { // whether it may, and both scratch objects
+			if n := s.Count("delete"); n != 2 { // the permission check, and both scratch objects
 				t.Fatalf("%d deletes", n)
 			}
 		})
@@ -124,13 +124,13 @@ func (s agedStore) List(ctx context.Context, prefix, after string) (objstore.Pag
 	return page, err
 }
 
-// TestProbeSweeps: what killed probes left goes with the first probe after an hour, and nothing else.
+// A probe deletes the leftovers of killed probes that are older than an hour, and nothing else.
 func TestProbeSweeps(t *testing.T) {
 	scratch := strings.Repeat("ab2", 9)[:26]
 	for _, dir := range []string{"", "p/"} {
 		aged := []string{dir + "probe-" + scratch, dir + "probe-" + scratch + "-bad"}
 		others := []string{
-			dir + "probe-" + scratch[1:] + "q", // of a probe that may be under way
+			dir + "probe-" + scratch[1:] + "q", // of a probe that may still be running
 			dir + "probe-" + scratch + "-worse", dir + "probe-1/" + scratch, dir + "q/probe-" + scratch,
 		}
 		s := agedStore{sim.New(sim.Options{}), map[string]bool{}}
@@ -150,8 +150,8 @@ func TestProbeSweeps(t *testing.T) {
 	}
 }
 
-// TestProbeRefusals: a store that refuses what not every store can do, in its own
-// words, is one without that feature.
+// If a store rejects an optional feature with a nonstandard error, the probe reports the feature as
+// unsupported.
 func TestProbeRefusals(t *testing.T) {
 	for _, c := range []struct {
 		refused string
@@ -175,7 +175,7 @@ func TestProbeRefusals(t *testing.T) {
 				t.Fatalf("%+v, %v", r, err)
 			}
 			s.SetHook(func(_ context.Context, op, key string) error {
-				// a try that is lost is repeated once
+				// A failed attempt is retried once.
 				if n := s.Count("put") - 3; op == "put" && (c.is(key, n) || c.is(key, n-1)) {
 					return objstore.ErrTransient
 				}
@@ -188,8 +188,8 @@ func TestProbeRefusals(t *testing.T) {
 	}
 }
 
-// TestProbeUnhurried: a store that takes one change a second of each name, as Google's does, is
-// probed whole, and nothing stays behind.
+// A store that allows one change per name and second, as GCS does, is probed completely, and no
+// object is left.
 func TestProbeUnhurried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sim.New(sim.Options{})
@@ -219,7 +219,7 @@ func TestProbeUnhurried(t *testing.T) {
 	})
 }
 
-// TestProbeFails: whatever fails is named, and nothing stays behind.
+// A probe names the step that fails, and leaves no object.
 func TestProbeFails(t *testing.T) {
 	for _, op := range []string{"put", "head", "get", "read", "list", "delete"} {
 		t.Run(op, func(t *testing.T) {

@@ -13,7 +13,8 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// summed marshals the sums of data, written in odd pieces.
+// summed returns the marshaled block checksums of data, which it writes in pieces of irregular
+// size.
 func summed(t testing.TB, data []byte) (sums []byte, hash [16]byte) {
 	t.Helper()
 	var s segment.SumsWriter
@@ -24,7 +25,8 @@ func summed(t testing.TB, data []byte) (sums []byte, hash [16]byte) {
 	return s.Marshal(hash), hash
 }
 
-// Sums accept exactly the segment's bytes, from any block on and as far as whole blocks reach.
+// Block checksums accept exactly the segment's bytes, starting at any block and covering whole
+// blocks.
 func TestSums(t *testing.T) {
 	const block = 64 << 10
 	for _, size := range []int{1, block - 1, block, block + 1, 5*block + 17} {
@@ -56,7 +58,7 @@ func TestSums(t *testing.T) {
 	}
 }
 
-// Whatever single bit is wrong in them, sums are refused, and so are those of another segment.
+// Block checksums are rejected if any single bit is flipped, or if they belong to another segment.
 func TestParseSumsRejects(t *testing.T) {
 	data := segmenttest.Payload(1, 100_000)
 	raw, hash := summed(t, data)
@@ -81,7 +83,8 @@ func TestParseSumsRejects(t *testing.T) {
 	}
 }
 
-// FuzzParseSums holds that nothing panics, and that what is accepted is what Marshal writes.
+// FuzzParseSums checks that parsing never panics, and that accepted input equals the output of
+// Marshal.
 func FuzzParseSums(f *testing.F) {
 	raw, hash := summed(f, segmenttest.Payload(1, 100_000))
 	f.Add(raw, int64(100_000), hash[:])

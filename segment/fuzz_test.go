@@ -86,7 +86,7 @@ func FuzzCheck(f *testing.F) {
 	})
 }
 
-// FuzzHeaders is the fuzz of the two header decoders.
+// FuzzHeaders fuzzes the two header decoders.
 func FuzzHeaders(f *testing.F) {
 	seedLogs(f, func(data []byte, format segment.Format) { f.Add(data, int64(0), uint8(format)) })
 	f.Fuzz(func(t *testing.T, data []byte, from int64, format uint8) {

@@ -20,7 +20,7 @@ func kafkaIndex(pairs ...int32) []byte {
 	return b
 }
 
-// iggyIndex makes an index of pairs of offset and position; its timestamps fall.
+// iggyIndex makes an index of pairs of offset and position; its timestamps decrease.
 func iggyIndex(pairs ...uint64) []byte {
 	var b []byte
 	for i := 0; i < len(pairs); i += 2 {
@@ -60,7 +60,7 @@ func TestBoundaries(t *testing.T) {
 	}
 }
 
-// An index that is cut, does not ascend or points outside its segment gives ErrIndex.
+// An index that is truncated, does not ascend or points outside its segment gives ErrIndex.
 func TestBoundariesRefuse(t *testing.T) {
 	for _, c := range []struct {
 		what  string

@@ -17,7 +17,7 @@ import (
 type invalid struct {
 	what   string
 	change func(b []byte) // the second batch
-	seal   bool           // whether its checksums are set right again
+	seal   bool           // whether its checksums are recomputed
 	want   error
 }
 
@@ -51,8 +51,8 @@ func (c invalid) run(t *testing.T, f segment.Format, batch func(base uint64) []b
 	})
 }
 
-// TestCheckBounds: a checksum does not cover the base offset, so a batch that lies
-// outside of its segment is a bad one.
+// The checksum does not cover the base offset, so a batch with offsets outside its segment counts
+// as corrupt.
 func TestCheckBounds(t *testing.T) {
 	for _, f := range batched {
 		log, _, next := made(f, 1000)
@@ -137,8 +137,7 @@ func TestInvalidIggy(t *testing.T) {
 	}
 }
 
-// An Iggy batch with bytes behind its last message is refused, though that message is
-// sound.
+// An Iggy batch with bytes after its last message is rejected, even though that message is valid.
 func TestIggyFramesMustFill(t *testing.T) {
 	b := segmenttest.IggyBatch(0, segmenttest.Epoch, [][]byte{make([]byte, 200)})
 	// The one message ends 150 bytes early; its own checksum is right.

@@ -8,8 +8,8 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// TestKafkaTimes: a position leads to its time and a time to the position of the records before it,
-// also outside of what the indexes have.
+// A position maps to its time, and a time maps to the position of the records before it, also
+// outside the range of the indexes.
 func TestKafkaTimes(t *testing.T) {
 	var offsets, times []byte
 	for i := range int64(100) { // every 10 offsets, 4 KiB and 1000 ms

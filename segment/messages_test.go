@@ -13,8 +13,8 @@ import (
 	"github.com/tierfs/tierfs/segment/segmenttest"
 )
 
-// What Kafka's own classes wrote in its old formats, mixed with the present one, is proved to the
-// last offset.
+// Segments that Kafka's own classes wrote in the old formats, mixed with the current format, verify
+// up to the last offset.
 func TestRealOldFormats(t *testing.T) {
 	log := load(t, "kafka/old-0/00000000000000000000.log")
 	sum, batches, err := walk(log, 0, segment.Kafka)
@@ -28,7 +28,7 @@ func TestRealOldFormats(t *testing.T) {
 	agree(t, log, batches, segment.Kafka)
 }
 
-// The generator's segments are proved, and its index names batches.
+// The generator's segments verify, and its index points at batches.
 func TestOldFormats(t *testing.T) {
 	log, index, next := segmenttest.KafkaOld(1000, 50, 5, 300)
 	sum, batches, err := walk(log, 1000, segment.Kafka)
@@ -47,7 +47,7 @@ func TestOldFormats(t *testing.T) {
 	}
 }
 
-// Whatever is wrong with a message, it is not taken for a good one.
+// Every kind of damage to a message is detected.
 func TestInvalidMessages(t *testing.T) {
 	be := binary.BigEndian
 	for version := range byte(2) {

@@ -37,7 +37,7 @@ var reals = []real{
 	{"iggy/topic2-00000000000000000000", segment.Iggy, 0, segment.Summary{End: 399, Size: 149567, FirstTimestamp: 1795980276482508, Batches: 400}, 13},
 }
 
-// load reads a file of testdata; one that is kept compressed has .gz behind its name.
+// load reads a file from testdata. Compressed files have the additional suffix .gz.
 func load(t testing.TB, name string) []byte {
 	t.Helper()
 	path := filepath.Join("testdata", filepath.FromSlash(name))

@@ -155,7 +155,8 @@ func TestMaxTimestampIsTheHighest(t *testing.T) {
 	}
 }
 
-// TestTornAnywhere cuts a segment at every byte: only cuts between batches are whole.
+// TestTornAnywhere truncates a segment at every byte. It is valid only if it ends at a batch
+// boundary.
 func TestTornAnywhere(t *testing.T) {
 	for _, f := range batched {
 		t.Run(f.String(), func(t *testing.T) {
@@ -182,8 +183,8 @@ func TestTornAnywhere(t *testing.T) {
 	}
 }
 
-// TestEveryByteCounts flips each byte of a segment. Kafka's checksum leaves out the base offset, of
-// which the order shows a part, and the leader epoch.
+// TestEveryByteCounts flips each byte of a segment. Kafka's checksum does not cover the leader
+// epoch or the base offset, but the order of offsets reveals some damage to the base offset.
 func TestEveryByteCounts(t *testing.T) {
 	for _, f := range batched {
 		t.Run(f.String(), func(t *testing.T) {
@@ -267,7 +268,8 @@ func TestWalkAllocatesNothingPerBatch(t *testing.T) {
 	}
 }
 
-// TestKafkaKeeps: what compaction, transactions and leaders of other times leave in a segment is whole.
+// Segments remain valid with the batches that compaction, transactions and earlier leaders leave in
+// them.
 func TestKafkaKeeps(t *testing.T) {
 	be := binary.BigEndian
 	batch := func(base uint64, records int) []byte {

@@ -9,8 +9,8 @@ import (
 	"github.com/tierfs/tierfs/mountinfo"
 )
 
-// The lowest limit counts, of whichever version, group or group above, and as far as a container
-// sees them.
+// The lowest limit applies, across both cgroup versions and all ancestors that are visible in a
+// container.
 func TestLowest(t *testing.T) {
 	const none = "9223372036854771712\n"
 	for name, tc := range map[string]struct {
@@ -52,7 +52,7 @@ func TestLowest(t *testing.T) {
 	}
 }
 
-// The page cache may use what nobody else has, of a group with all groups below it.
+// The page cache may use the memory that a cgroup and its descendants do not use otherwise.
 func TestForCache(t *testing.T) {
 	for name, files := range map[string]map[string]string{
 		"version 1": {

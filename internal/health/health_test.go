@@ -12,7 +12,7 @@ import (
 
 var now = time.Date(2026, 12, 20, 3, 0, 0, 0, time.UTC)
 
-// well is a mount without a problem, which has served for a day.
+// well returns the status of a healthy mount that has run for a day.
 func well() *admin.Status {
 	return &admin.Status{
 		Source: "/var/lib/kafka", Mountpoint: "/var/lib/kafka", Layout: "kafka", Started: now.Add(-24 * time.Hour), Owner: true,
@@ -23,8 +23,8 @@ func well() *admin.Status {
 	}
 }
 
-// sick has, for each code, a change that makes a mount sick in just that way, and words that the
-// problem and its cure must have.
+// sick maps each problem code to a change that causes only that problem, and to text that the
+// problem and its remedy must contain.
 var sick = map[string]struct {
 	change func(s *admin.Status)
 	words  string
@@ -85,8 +85,8 @@ var sick = map[string]struct {
 	"no-holder":   {func(s *admin.Status) { s.Holder.Kind = "none" }, "the daemon dies"},
 }
 
-// TestLastSegmentsOfIggy guards that an operator of Iggy is told by that broker's settings what
-// keeps the disk full.
+// TestLastSegmentsOfIggy checks that the explanation of a full disk refers to Iggy's settings if
+// the broker is Iggy.
 func TestLastSegmentsOfIggy(t *testing.T) {
 	s := well()
 	s.Layout = "iggy"
@@ -96,8 +96,8 @@ func TestLastSegmentsOfIggy(t *testing.T) {
 	}
 }
 
-// TestFencedPartitionsAreNamed guards that the problem has the paths of partitions that were set
-// aside, and stays short when they are many.
+// TestFencedPartitionsAreNamed checks that the problem lists the paths of fenced partitions, and
+// stays short if there are many.
 func TestFencedPartitionsAreNamed(t *testing.T) {
 	for want, dirs := range map[string][]string{
 		"fenced 1 partition (/var/lib/kafka/0.fenced.0)": {"0.fenced.0"},
@@ -117,7 +117,7 @@ func waiting(why string) func(s *admin.Status) {
 	}
 }
 
-// Each cause is told as one problem with its cure, and nothing else is.
+// Each cause is reported as exactly one problem, with its remedy.
 func TestProblems(t *testing.T) {
 	if found := Problems(well(), now); found == nil || len(found) > 0 {
 		t.Errorf("a healthy mount: %#v", found)
@@ -148,7 +148,7 @@ func TestProblems(t *testing.T) {
 	}
 }
 
-// Problems with the same cause as another one are not told twice, and what passes by itself is none.
+// Problems with a common cause are reported once, and transient conditions are not reported.
 func TestOnlyCauses(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(s *admin.Status)

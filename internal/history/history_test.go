@@ -7,7 +7,7 @@ import (
 	"github.com/tierfs/tierfs/admin"
 )
 
-// The requests of a day begin at midnight, and before the first midnight with the daemon.
+// The daily request counts start at midnight, or at the daemon's startup on the first day.
 func TestToday(t *testing.T) {
 	began := time.Date(2026, 12, 19, 23, 59, 30, 0, time.Local)
 	var h History
@@ -25,7 +25,7 @@ func TestToday(t *testing.T) {
 	}
 }
 
-// What is remembered does not grow.
+// The number of stored samples is bounded.
 func TestSamplesOfAnHour(t *testing.T) {
 	var h History
 	if got := h.Samples(); got.Samples == nil || got.Every != 10 {

@@ -55,7 +55,7 @@ func (w *world) do(err error) {
 
 func (w *world) file(name string) string { return filepath.Join(w.path, Dir, name) }
 
-// files lists the small files that have their blocks.
+// files lists the small files that are fully allocated.
 func (w *world) files() (whole []string) {
 	w.t.Helper()
 	for i := range smallFiles {
@@ -67,7 +67,7 @@ func (w *world) files() (whole []string) {
 	return whole
 }
 
-// largeSize is how many bytes the large file has; 0: it is not there, or not with all its blocks.
+// largeSize returns the size of the large file, or 0 if it is missing or not fully allocated.
 func (w *world) largeSize() int64 {
 	var st unix.Stat_t
 	if unix.Stat(w.file(largeName), &st) != nil || st.Blocks*512 < st.Size {
@@ -76,14 +76,14 @@ func (w *world) largeSize() int64 {
 	return st.Size
 }
 
-// sync flushes the world's disk alone. sync(2) would wait for the mounts of other tests, and send
-// what their kernel has gathered.
+// sync flushes only the world's disk. sync(2) would wait for the mounts of other tests, and write
+// back their dirty pages.
 func (w *world) sync() {
 	w.t.Helper()
 	dir, err := os.Open(w.path)
 	w.do(err)
 	defer dir.Close()
-	_ = unix.Syncfs(int(dir.Fd())) // a full disk may report what it has not taken
+	_ = unix.Syncfs(int(dir.Fd())) // a full disk may report failed writes
 }
 
 func (w *world) eat() {
@@ -104,9 +104,9 @@ func (w *world) makeRoom() {
 
 func smallDisk(t *testing.T) string { return disktest.Mount(t, disktest.Ext4, 24<<20, "") }
 
-// TestStepUsesSmallFiles guards that a step which finds no room runs again for each small file,
-// three times at most, that files which an operator has removed count for nothing, and that all are
-// made anew.
+// TestStepUsesSmallFiles checks that a step that runs out of space is retried once per small file,
+// at most three times. Files that an operator has removed do not count, and all files are
+// recreated.
 func TestStepUsesSmallFiles(t *testing.T) {
 	w := newWorld(t, t.TempDir())
 	w.Refill()
@@ -135,8 +135,8 @@ func TestStepUsesSmallFiles(t *testing.T) {
 	}
 }
 
-// TestSmallFilesGrow guards that a reserve of the released version, 8 files of 32 KiB, becomes what
-// the file system needs, and is not thrown away while there is no room for more.
+// TestSmallFilesGrow checks that an existing reserve of 8 files of 32 KiB grows to the size that
+// the file system needs, and is kept while there is no space to grow it.
 func TestSmallFilesGrow(t *testing.T) {
 	disktest.Each(t, disktest.Smallest, func(t *testing.T, _ disktest.Kind, path string) {
 		w := &world{t: t, path: path}
@@ -161,8 +161,8 @@ func TestSmallFilesGrow(t *testing.T) {
 	})
 }
 
-// TestPartForWriteback guards how much is kept for so many dirty bytes, that nothing is kept where
-// the disk is too small for it, and that a sparse file is no reserve.
+// TestPartForWriteback checks how much space is reserved for a given number of dirty bytes, that
+// nothing is reserved if the disk is too small, and that a sparse file does not count as a reserve.
 func TestPartForWriteback(t *testing.T) {
 	w := newWorld(t, smallDisk(t))
 	begin := func(dirty, want int64) {
@@ -183,8 +183,8 @@ func TestPartForWriteback(t *testing.T) {
 	begin(1<<20, 5<<18)
 }
 
-// TestWritebackErrors guards that what is no lack of room is answered at once, and makes the volume
-// full only if the disk takes nothing.
+// TestWritebackErrors checks that errors other than a lack of space are returned immediately, and
+// mark the volume as full only if the disk accepts no writes.
 func TestWritebackErrors(t *testing.T) {
 	w := newWorld(t, t.TempDir())
 	w.Begin(1 << 20)
@@ -196,9 +196,9 @@ func TestWritebackErrors(t *testing.T) {
 	}
 }
 
-// TestFullUntilThereIsRoom guards that a write without room gets a part of the reserve, that the
-// volume is full from then on and says so once, and that both are over when there is room for the
-// reserve.
+// TestFullUntilThereIsRoom checks that a write that runs out of space gets part of the reserve,
+// that the volume is then full and reports this once, and that it recovers when there is space for
+// the reserve.
 func TestFullUntilThereIsRoom(t *testing.T) {
 	w := newWorld(t, smallDisk(t))
 	w.Begin(2 << 20)
@@ -227,13 +227,14 @@ func TestFullUntilThereIsRoom(t *testing.T) {
 	}
 }
 
-// TestRoomForStarts guards that a broker which starts gets room behind what writeback may need,
-// that it waits when that is used up, and that a lack of room for a whole segment uses up nothing.
+// TestRoomForStarts checks that a starting broker gets space beyond the part reserved for
+// write-back, that it waits when this space is used up, and that a lack of space for a whole
+// segment uses none of the reserve.
 func TestRoomForStarts(t *testing.T) {
 	w := newWorld(t, smallDisk(t))
 	w.partitions = 3
 	w.Begin(1 << 20)
-	w.Resize() // takes the part for starts
+	w.Resize() // allocates the part for broker startup
 	size := w.largeSize()
 	w.eat()
 	need, has := w.RoomForStart()
@@ -259,7 +260,7 @@ func TestRoomForStarts(t *testing.T) {
 		if tries++; tries == 5 {
 			return nil
 		}
-		select { // it does not wait for its clock
+		select { // it does not wait for its timer
 		case w.freed <- struct{}{}:
 		default:
 		}
@@ -270,7 +271,7 @@ func TestRoomForStarts(t *testing.T) {
 	}
 }
 
-// TestRoomFor guards that only the blocks count which a file lacks.
+// TestRoomFor checks that only the unallocated blocks of a file count.
 func TestRoomFor(t *testing.T) {
 	path := smallDisk(t)
 	f, err := os.Create(filepath.Join(path, "segment"))

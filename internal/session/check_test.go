@@ -29,7 +29,7 @@ func exampleTable(t testing.TB) *Table {
 	return table
 }
 
-// OpenTable refuses each field that holds what no daemon writes.
+// OpenTable rejects every field value that no daemon writes.
 func TestDamagedTable(t *testing.T) {
 	const inode, second = slotsAt, slotsAt + inodeSize
 	const open, secondOpen = slotsAt + 64*inodeSize, slotsAt + 64*inodeSize + handleSize

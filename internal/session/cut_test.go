@@ -17,7 +17,7 @@ import (
 	"github.com/tierfs/tierfs/handle"
 )
 
-// A writer changes a table as a daemon does, and remembers what the table must hold.
+// A writer changes a table as a daemon does, and tracks the table's expected contents.
 type writer struct {
 	table *Table
 	rand  *rand.Rand
@@ -151,12 +151,12 @@ type before content
 // keysOf returns the sorted keys of a map.
 func keysOf[K ~uint64, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }
 
-// After each single store of a random sequence of operations the table is whole, and each change is
-// made or not made.
+// After each memory store in a random sequence of operations, the table is consistent, and each
+// change is applied completely or not at all.
 func TestTableCutAnywhere(t *testing.T) {
 	table := smallTable(t)
 	w := newWriter(table, 1)
-	for i := range uint64(exchanges) { // all places are in use: each new one replaces an old one
+	for i := range uint64(exchanges) { // fill all slots, so that each new exchange replaces an old one
 		must(t, table.NoteExchange(Exchange{Unique: i + 1, Before: [2]handle.Handle{fileOf("old"), fileOf("older")}}))
 	}
 	var then before
@@ -218,7 +218,7 @@ func TestTableWriter(t *testing.T) {
 	}
 }
 
-// A table is whole at whatever moment its writer is killed.
+// A table is consistent whenever its writer is killed.
 func TestTableOfAKilledWriter(t *testing.T) {
 	table := smallTable(t)
 	written := false

@@ -11,8 +11,8 @@ import (
 	"github.com/tierfs/tierfs/handle"
 )
 
-// The bytes of a table are those that the first released version writes, because it may take over a
-// mount of this one, and this one its.
+// The table's binary layout must not change, because different releases take over each other's
+// mounts.
 func TestLayoutIsReleased(t *testing.T) {
 	if word := uint16(1); *(*byte)(unsafe.Pointer(&word)) != 1 {
 		t.Skip("the known checksum is of a little-endian machine")

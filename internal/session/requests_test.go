@@ -68,8 +68,8 @@ func TestRequestsLeft(t *testing.T) {
 	}
 }
 
-// Slots that were freed are used again with their memory, which is not locked anew. What nothing
-// needs any more is given back, but for a few.
+// Freed slots are reused with their memory, which is not locked again. Idle slots are released,
+// except for a few.
 func TestRequestsReuse(t *testing.T) {
 	locked := 0
 	r, err := NewRequests(func([]byte) { locked++ })
@@ -152,7 +152,7 @@ func TestRequestsWait(t *testing.T) {
 	}
 }
 
-// What is no memory for requests is refused.
+// Memory that is not a valid request area is rejected.
 func TestDamagedRequests(t *testing.T) {
 	r := newRequests(t)
 	*r.used(usedSmallAt) = smallSlots + 1

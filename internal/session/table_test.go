@@ -20,7 +20,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// smallTable returns a table with little room, so that most of its bytes have a meaning for the fuzzer.
+// smallTable returns a table with a small capacity, so that most of its bytes matter to the fuzzer.
 func smallTable(t testing.TB) *Table {
 	t.Helper()
 	table, err := newTable(64, 64)
@@ -31,7 +31,7 @@ func smallTable(t testing.TB) *Table {
 
 func fileOf(name string) handle.Handle { return handle.Handle{Type: 1, Bytes: name} }
 
-// content is everything that a table holds.
+// content is everything that a table contains.
 type content struct {
 	nodes  []Inode
 	opens  []Open
@@ -126,7 +126,7 @@ func TestTableOutlivesItsWriter(t *testing.T) {
 	}
 }
 
-// What does not fit is refused, and of the exchanges the last 64 are kept.
+// Entries beyond the capacity are rejected, and the last 64 exchanges are kept.
 func TestTableTakesNoMore(t *testing.T) {
 	table := smallTable(t)
 	for i := range uint32(maxStarts) {
@@ -169,8 +169,8 @@ func TestTableTakesNoMore(t *testing.T) {
 	}
 }
 
-// An exchange that the last daemon noted is replaced only when it is the oldest of 64, not when the
-// next daemon notes its first one.
+// An exchange that the previous daemon recorded is replaced only when it is the oldest of 64, not
+// when the next daemon records its first exchange.
 func TestExchangesOfPredecessor(t *testing.T) {
 	first := smallTable(t)
 	note := func(table *Table, unique uint64) {
@@ -195,7 +195,8 @@ func TestExchangesOfPredecessor(t *testing.T) {
 	}
 }
 
-// The next daemon writes the same texts again, and may be killed at any store: they are never missing.
+// The next daemon rewrites the same texts, and may be killed at any memory store. The texts are
+// never missing.
 func TestTextsOfPredecessor(t *testing.T) {
 	table := smallTable(t)
 	must(t, table.SetMount("0:42", "name"))
@@ -209,7 +210,7 @@ func TestTextsOfPredecessor(t *testing.T) {
 	must(t, table.SetMount("0:42", "name"))
 }
 
-// A table uses memory for the slots in use, not for all that it has room for.
+// A table uses memory only for the slots in use, not for its whole capacity.
 func TestTableIsSparse(t *testing.T) {
 	table, err := NewTable()
 	must(t, err)
@@ -253,7 +254,8 @@ func TestInitOf(t *testing.T) {
 	}
 }
 
-// Versions that know no shared objects refuse a table for good, whatever is noted in it later.
+// Binaries without support for shared objects reject the table permanently, whatever is recorded in
+// it later.
 func TestRefuseUnshared(t *testing.T) {
 	table, err := newTable(32, 64)
 	if err != nil {

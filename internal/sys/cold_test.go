@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestFindCold guards that only what is in the page cache counts as warm, by both system calls that
-// tell it.
+// TestFindCold checks that only cached pages count as warm, with both system calls that report
+// this.
 func TestFindCold(t *testing.T) {
 	f, err := os.Create(filepath.Join(t.TempDir(), "file"))
 	if err != nil {

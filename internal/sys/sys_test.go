@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestFilesByDescriptor guards that files are reached below a directory's descriptor, and that
+// TestFilesByDescriptor checks that files are accessed relative to a directory descriptor, and that
 // errors name them.
 func TestFilesByDescriptor(t *testing.T) {
 	path := t.TempDir()
@@ -57,7 +57,7 @@ func TestFilesByDescriptor(t *testing.T) {
 	}
 }
 
-// TestRetry guards that a signal ends no system call.
+// TestRetry checks that a system call that a signal interrupts is retried.
 func TestRetry(t *testing.T) {
 	tries := 0
 	err := Retry(func() error {

@@ -8,7 +8,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/proxytest"
 )
 
-// archivedTier: Head says which objects nothing can be read of.
+// archivedTier checks that Head reports which objects are archived and unreadable.
 func archivedTier(t *testing.T, srv *azuretest.Server) {
 	p := proxytest.Start(t, srv.Origin)
 	s := through(t, p, srv)

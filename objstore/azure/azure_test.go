@@ -17,7 +17,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// TestAzurite is all that needs a real server; there is one for all of it.
+// TestAzurite runs all tests that need a real server. They share one server.
 func TestAzurite(t *testing.T) {
 	srv := azuretest.Start(t)
 	storetest.Run(t, "store", func(t testing.TB) objstore.Store { return open(t, config(srv, srv.Container(t))) })
@@ -49,7 +49,7 @@ func open(t testing.TB, cfg azure.Config) *azure.Store {
 	return s
 }
 
-// through is a store in a container of its own that reaches the server by way of p.
+// through returns a store with its own container that reaches the server through p.
 func through(t testing.TB, p *proxytest.Proxy, srv *azuretest.Server, change ...func(*azure.Config)) *azure.Store {
 	cfg := config(srv, srv.Container(t))
 	cfg.Endpoint = p.URL + "/" + azuretest.Account
@@ -59,7 +59,7 @@ func through(t testing.TB, p *proxytest.Proxy, srv *azuretest.Server, change ...
 	return open(t, cfg)
 }
 
-// says answers as the service does, with a code in the header and a document.
+// says returns a handler that sends an Azure error, with the code in a header and in the body.
 func says(status int, code string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if code != "" {
@@ -102,5 +102,5 @@ func checkLine(t *testing.T, err error, want ...string) {
 	storetest.Line(t, err, []string{azuretest.AccountKey, wrongKey, "very-secret", "SharedKey", "Bearer", "sig="}, want...)
 }
 
-// wrongKey is a good key of another account.
+// wrongKey is a well-formed key of another account.
 const wrongKey = "d3Jvbmctc2VjcmV0LXdyb25nLXNlY3JldC13cm9uZy1zZWNyZXQ="

@@ -19,27 +19,27 @@ import (
 	"github.com/tierfs/tierfs/objstore/azure"
 )
 
-// identity is a machine's own service for tokens, as a managed identity has it, and a
-// store that takes only tokens of it.
+// identity simulates the token service of a managed identity, and a store that accepts only its
+// tokens.
 type identity struct {
-	issued, refuse atomic.Int64 // tokens given; the store refuses those up to refuse
+	issued, refuse atomic.Int64 // tokens issued; the store rejects those up to refuse
 	puts           atomic.Int64
 	status         atomic.Int64 // of the token service, 0 = 200
-	refusing       func()       // called before a refusal; nil: nothing
-	code           string       // of a refusal; "": InvalidAuthenticationInfo
+	refusing       func()       // called before a rejection, if not nil
+	code           string       // of a rejection; InvalidAuthenticationInfo by default
 }
 
-// start points the SDK's chain at the service and returns a store of the other, which
-// speaks TLS with a certificate that the settings have to name.
+// start points the SDK's credential chain at the token service, and returns a client of the
+// simulated store. The store uses TLS with a certificate that the settings must name.
 func (i *identity) start(t *testing.T, change ...func(*azure.Config)) *azure.Store {
 	t.Helper()
 	tokens := httptest.NewServer(http.HandlerFunc(i.token))
 	t.Cleanup(tokens.Close)
 	for _, k := range []string{"AZURE_TENANT_ID", "AZURE_CLIENT_SECRET", "AZURE_FEDERATED_TOKEN_FILE", "IMDS_ENDPOINT", "MSI_ENDPOINT", "MSI_SECRET", "IDENTITY_SERVER_THUMBPRINT"} {
-		t.Setenv(k, "") // put back at the end
+		t.Setenv(k, "") // restored when the test ends
 		os.Unsetenv(k)
 	}
-	t.Setenv("AZURE_CLIENT_ID", t.Name()) // the SDK keeps tokens by identity, for all of the process
+	t.Setenv("AZURE_CLIENT_ID", t.Name()) // the SDK caches tokens per identity, process-wide
 	t.Setenv("AZURE_TOKEN_CREDENTIALS", "ManagedIdentityCredential")
 	t.Setenv("IDENTITY_ENDPOINT", tokens.URL)
 	t.Setenv("IDENTITY_HEADER", "very-secret-header")
@@ -84,8 +84,8 @@ func (i *identity) put(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusCreated)
 }
 
-// TestIdentity: a token of the machine's own identity is got once, got anew when it is
-// refused, at most once a minute, and never seen.
+// A managed identity's token is fetched once, renewed at most once a minute when it is rejected,
+// and never shown.
 func TestIdentity(t *testing.T) {
 	var i identity
 	s := i.start(t)
@@ -107,7 +107,7 @@ func TestIdentity(t *testing.T) {
 	}
 }
 
-// TestIdentityTogether: all that are refused at once are tried again, with one new token.
+// Requests that are rejected concurrently are all retried with a single new token.
 func TestIdentityTogether(t *testing.T) {
 	const together = 8
 	var arrived, all sync.WaitGroup
@@ -129,8 +129,8 @@ func TestIdentityTogether(t *testing.T) {
 	}
 }
 
-// TestIdentityFails: what the token service says is no secret's way into a log, and
-// whether it may pass is told apart.
+// Responses of the token service leak no secret into a log, and transient failures are
+// distinguished from permanent ones.
 func TestIdentityFails(t *testing.T) {
 	for status, want := range map[int]error{400: objstore.ErrAuth, 401: objstore.ErrAuth, 403: objstore.ErrAuth} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {

@@ -2,5 +2,5 @@ package azure
 
 import "time"
 
-// SetStall changes how long a body may bring no byte.
+// SetStall sets the stall timeout of response bodies.
 func (s *Store) SetStall(d time.Duration) { s.stall = d }

@@ -21,7 +21,7 @@ func operations() []func(context.Context, objstore.Store) error {
 	}
 }
 
-// faults: those of any store over HTTP, and what the service says.
+// faults tests the generic HTTP faults and Azure's error responses.
 func faults(t *testing.T, srv *azuretest.Server) {
 	cfg := config(srv, srv.Container(t))
 	subject := proxytest.Subject{Server: srv.Origin, Put: "PUT", Head: "HEAD", Says: says, Open: func(t testing.TB, origin string) objstore.Store {
@@ -54,7 +54,8 @@ func faults(t *testing.T, srv *azuretest.Server) {
 	subject.CheckTaken(t, says(409, "BlobAlreadyExists"))
 }
 
-// authOnce: a key that is refused is refused for good; the next call tries it again.
+// authOnce checks that a call with a rejected key is not retried, and that the next call tries the
+// key again.
 func authOnce(t *testing.T, srv *azuretest.Server) {
 	p := proxytest.Start(t, srv.Origin)
 	s := through(t, p, srv)
@@ -66,7 +67,7 @@ func authOnce(t *testing.T, srv *azuretest.Server) {
 	mustPut(t, s, "k", body(1, 10))
 }
 
-// tooLarge: our own limit costs no request.
+// tooLarge checks that the client's size limit is enforced without a request.
 func tooLarge(t *testing.T, srv *azuretest.Server) {
 	p := proxytest.Start(t, srv.Origin)
 	s := through(t, p, srv)

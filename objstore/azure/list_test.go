@@ -31,8 +31,8 @@ func listing(next string, keys ...string) http.HandlerFunc {
 	}
 }
 
-// listFaults: keys that the service should not have shown are left out, and an
-// answer that is no listing is not an empty one.
+// listFaults checks that keys that the service should not have returned are dropped, and that an
+// invalid response is not mistaken for an empty listing.
 func listFaults(t *testing.T, srv *azuretest.Server) {
 	p := proxytest.Start(t, srv.Origin)
 	s := through(t, p, srv)
@@ -69,8 +69,8 @@ func listFaults(t *testing.T, srv *azuretest.Server) {
 	}
 }
 
-// listFrom: a listing begins where it is to begin, does not ask what it knows, and
-// an old service that begins elsewhere is read on.
+// listFrom checks that a listing starts at the requested key without redundant requests, and keeps
+// paging if an old service starts elsewhere.
 func listFrom(t *testing.T, srv *azuretest.Server) {
 	p := proxytest.Start(t, srv.Origin)
 	s := through(t, p, srv)
@@ -113,8 +113,8 @@ func listFrom(t *testing.T, srv *azuretest.Server) {
 	}
 }
 
-// deleteTogether: many answers are not waited for one after the other: a try would
-// never come to the end of its keys.
+// deleteTogether checks that deletes run concurrently. Sequential deletes of many keys would never
+// finish within one attempt.
 func deleteTogether(t *testing.T, srv *azuretest.Server) {
 	p := proxytest.Start(t, srv.Origin)
 	s := through(t, p, srv)
@@ -143,7 +143,7 @@ func deleteTogether(t *testing.T, srv *azuretest.Server) {
 	}
 }
 
-// deleteKept: an object that was not deleted is an error, one that was missing is not.
+// deleteKept checks that a failed delete is an error, and that a missing object is not.
 func deleteKept(t *testing.T, srv *azuretest.Server) {
 	p := proxytest.Start(t, srv.Origin)
 	s := through(t, p, srv)

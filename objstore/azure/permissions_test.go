@@ -9,7 +9,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/proxytest"
 )
 
-// rights: the data actions that the docs name are enough, and a probe names each one that is missing.
+// rights checks that the documented data actions are sufficient, and that a probe names each
+// missing one.
 func rights(t *testing.T, srv *azuretest.Server) {
 	p := proxytest.Start(t, srv.Endpoint[:len(srv.Endpoint)-len("/"+azuretest.Account)])
 	s := through(t, p, srv)

@@ -17,7 +17,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/proxytest"
 )
 
-// probe: a wrong setting gives one line that says which one, soon.
+// probe checks that a wrong setting quickly causes a one-line error that names the setting.
 func probe(t *testing.T, srv *azuretest.Server) {
 	good := config(srv, srv.Container(t))
 	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -47,7 +47,7 @@ func probe(t *testing.T, srv *azuretest.Server) {
 			c.change(&cfg)
 			start := time.Now()
 			_, err := objstore.Probe(t.Context(), open(t, cfg), "tierfs")
-			// The promise: a probe gives up on a request after 5 s.
+			// A probe is guaranteed to give up on a request after 5 s.
 			if d := time.Since(start); d > 20*time.Second {
 				t.Errorf("took %v", d)
 			}
@@ -58,8 +58,8 @@ func probe(t *testing.T, srv *azuretest.Server) {
 	}
 }
 
-// probeUnenforced: a service that takes bytes with a wrong checksum is found out, and
-// then what it keeps is read back.
+// probeUnenforced checks that a service that ignores checksums is detected, and that uploads are
+// then read back.
 func probeUnenforced(t *testing.T, srv *azuretest.Server) {
 	p := proxytest.Start(t, srv.Origin)
 	s := through(t, p, srv)
@@ -77,7 +77,7 @@ func probeUnenforced(t *testing.T, srv *azuretest.Server) {
 	}
 }
 
-// aliasedKeys: what the service would store under another key is not stored.
+// aliasedKeys checks that keys that the service would alter are rejected.
 func aliasedKeys(t *testing.T, srv *azuretest.Server) {
 	s := open(t, config(srv, srv.Container(t)))
 	for _, key := range []string{`a\b`, "a.", "a./b", "a/b..", `\`} {
@@ -90,8 +90,7 @@ func aliasedKeys(t *testing.T, srv *azuretest.Server) {
 	}
 }
 
-// TestInspect: what the service says of itself becomes warnings, and what it does not
-// say is left out.
+// The service's settings become warnings, and settings that it does not report are omitted.
 func TestInspect(t *testing.T) {
 	var forbidden atomic.Bool
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -134,7 +133,7 @@ func TestInspect(t *testing.T) {
 	}
 }
 
-// TestConfig: settings that cannot work are refused before anything is sent.
+// Settings that cannot work are refused before anything is sent.
 func TestConfig(t *testing.T) {
 	good := azure.Config{Account: "account", Container: "container", Endpoint: "http://127.0.0.1:1", AccountKey: wrongKey}
 	for name, c := range map[string]struct {

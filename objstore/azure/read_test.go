@@ -10,8 +10,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/proxytest"
 )
 
-// headFaults: only BlobNotFound proves that a key is missing, and only what the
-// service sends is an object.
+// headFaults checks that only BlobNotFound means a missing key, and that only a genuine response of
+// the service counts as an object.
 func headFaults(t *testing.T, srv *azuretest.Server) {
 	p := proxytest.Start(t, srv.Origin)
 	s := through(t, p, srv)

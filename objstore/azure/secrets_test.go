@@ -14,9 +14,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/azure"
 )
 
-// TestSecrets: neither the key, nor a token, nor what authorises to get one is in
-// anything that is said: our errors, our log, and that of the SDK, which an operator
-// can have. Signatures, which are good for one request, are not in ours.
+// The key, tokens and the credentials for tokens never appear in our errors, our log or the SDK's
+// log, which an operator can enable. Our own output also omits request signatures.
 func TestSecrets(t *testing.T) {
 	var mu sync.Mutex
 	var ours, theirs strings.Builder

@@ -16,12 +16,12 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// issuer gives tokens that last an hour, as it is told.
+// issuer is a configurable source of tokens that last an hour.
 type issuer struct {
 	made, asked atomic.Int64
 	fail        atomic.Pointer[error]
-	hang        atomic.Pointer[chan struct{}] // until it is closed
-	claimed     atomic.Int64                  // asked past all caches
+	hang        atomic.Pointer[chan struct{}] // blocks requests until closed
+	claimed     atomic.Int64                  // requests that bypass all caches
 }
 
 func (i *issuer) chain() (azcore.TokenCredential, error) {
@@ -67,8 +67,8 @@ func wantToken(t *testing.T, tk *tokens, want string) {
 	}
 }
 
-// TestTokensAhead: the next token is there before the last has ended, nobody waits
-// for it, and a service that fails meanwhile is asked once in a while.
+// The next token is fetched before the current one expires, no caller waits for it, and a failing
+// service is retried only occasionally.
 func TestTokensAhead(t *testing.T) {
 	withTokens(t, func(t *testing.T, i *issuer, tk *tokens) {
 		wantToken(t, tk, "a")
@@ -95,7 +95,7 @@ func TestTokensAhead(t *testing.T) {
 	})
 }
 
-// TestTokensTogether: who waits, waits for one token, and not longer than he may.
+// Concurrent callers wait for the same token, each no longer than its context allows.
 func TestTokensTogether(t *testing.T) {
 	withTokens(t, func(t *testing.T, i *issuer, tk *tokens) {
 		hang := make(chan struct{})
@@ -124,8 +124,8 @@ func TestTokensTogether(t *testing.T) {
 	})
 }
 
-// TestTokensForgotten: a token that is on its way when the last is thrown away is not
-// kept, and the chain is made anew.
+// A token that is in flight when the current one is invalidated is discarded, and the credential
+// chain is recreated.
 func TestTokensForgotten(t *testing.T) {
 	withTokens(t, func(t *testing.T, i *issuer, tk *tokens) {
 		late := make(chan struct{})
@@ -145,8 +145,8 @@ func TestTokensForgotten(t *testing.T) {
 	})
 }
 
-// A token that cannot be had is a transient error if the network or a deadline is the
-// cause, and ErrAuth otherwise.
+// A failure to get a token is transient if the network or a deadline is the cause, and ErrAuth
+// otherwise.
 func TestNoToken(t *testing.T) {
 	for _, c := range []struct {
 		err  error

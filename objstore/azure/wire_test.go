@@ -19,7 +19,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
-// fake is a store before a handler that stands for the service.
+// fake returns a store whose service is simulated by a handler.
 func fake(t *testing.T, h http.HandlerFunc, change ...func(*azure.Config)) *azure.Store {
 	t.Helper()
 	srv := httptest.NewServer(h)
@@ -31,7 +31,7 @@ func fake(t *testing.T, h http.HandlerFunc, change ...func(*azure.Config)) *azur
 	return open(t, cfg)
 }
 
-// TestWire: what a Put looks like.
+// TestWire checks the wire format of a Put.
 func TestWire(t *testing.T) {
 	type seen struct {
 		http.Header
@@ -44,7 +44,7 @@ func TestWire(t *testing.T) {
 		got <- seen{r.Header.Clone(), r.ContentLength, n, r.TransferEncoding}
 		w.WriteHeader(http.StatusCreated)
 	})
-	polynomial := crc64.MakeTable(0x9A6C9329AC4BC9B5) // as the service has it
+	polynomial := crc64.MakeTable(0x9A6C9329AC4BC9B5) // the polynomial that Azure uses
 	for _, size := range []int{0, 1, 3 << 20} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			b := body(7, size)
@@ -81,8 +81,7 @@ func TestWire(t *testing.T) {
 	}
 }
 
-// TestMemory: 64 MiB up and down in a few MiB, both ways counted together with
-// the garbage.
+// Uploading and downloading 64 MiB allocates only a few MiB in total, including garbage.
 func TestMemory(t *testing.T) {
 	const size = 64 << 20
 	s := objstore.Decorate(fake(t, func(w http.ResponseWriter, r *http.Request) {
@@ -102,15 +101,15 @@ func TestMemory(t *testing.T) {
 	storetest.Memory(t, s, size, 8<<20)
 }
 
-// connections: uploads and reads have pools of their own, an idle connection is used
-// again while it is young, and not later.
+// connections checks that uploads and reads have separate pools, and that an idle connection is
+// reused only until the idle timeout.
 func connections(t *testing.T, srv *azuretest.Server) {
 	proxytest.CheckPools(t, srv.Origin, func(p *proxytest.Proxy, idle time.Duration) objstore.Store {
 		return through(t, p, srv, func(c *azure.Config) { c.IdleTimeout = idle })
 	})
 }
 
-// TestSkew: the store's clock is learned from its refusal, at once.
+// The client learns the store's clock immediately from its error response.
 func TestSkew(t *testing.T) {
 	dates := make(chan string, 10)
 	s := fake(t, func(w http.ResponseWriter, r *http.Request) {
@@ -137,7 +136,7 @@ func TestSkew(t *testing.T) {
 	}
 }
 
-// TestProxy: requests go by way of the proxy that the settings name, or not at all.
+// Requests use the configured proxy, and never bypass it.
 func TestProxy(t *testing.T) {
 	hosts := make(chan string, 10)
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

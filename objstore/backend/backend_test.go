@@ -52,8 +52,8 @@ func TestOpen(t *testing.T) {
 	}
 }
 
-// TestEveryStore guards that each kind of store in package location can be opened, and that its
-// package holds the contract of all stores.
+// TestEveryStore checks that each kind of store in package location can be opened, and that its
+// package runs the contract suite.
 func TestEveryStore(t *testing.T) {
 	dirs := map[string]string{"fs": "dirstore"} // others are named as in the settings
 	for _, name := range location.Kinds() {

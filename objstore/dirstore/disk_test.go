@@ -45,7 +45,7 @@ func wantTree(t *testing.T, dir, want string) {
 	}
 }
 
-// TestForm: what lies on disk is what the package documents.
+// The on-disk format matches the package documentation.
 func TestForm(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir)
@@ -67,8 +67,8 @@ func TestForm(t *testing.T) {
 	wantTree(t, dir, ".tierfs-tmp owner")
 }
 
-// TestReopen: metadata and checksum survive; a leftover of a crash does not, and
-// a file that is being written does.
+// Metadata and checksums survive a reopen. Leftovers of a crash are removed, but a file that is
+// being written is kept.
 func TestReopen(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir)
@@ -104,7 +104,7 @@ type sourceFunc func(b []byte, off int64) (int, error)
 
 func (f sourceFunc) ReadAt(b []byte, off int64) (int, error) { return f(b, off) }
 
-// TestCopied: a copy without attributes still serves its bytes.
+// A copy without attributes still serves its bytes.
 func TestCopied(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir)
@@ -127,7 +127,7 @@ func TestCopied(t *testing.T) {
 	}
 }
 
-// TestCovered: the store's path may lead elsewhere; its descriptor does not.
+// The store keeps using its descriptor when its path leads elsewhere.
 func TestCovered(t *testing.T) {
 	parent := t.TempDir()
 	dir := filepath.Join(parent, "store")
@@ -150,7 +150,7 @@ func TestCovered(t *testing.T) {
 	wantTree(t, dir, "")
 }
 
-// TestLinks: symbolic links are no objects and lead nowhere.
+// Symbolic links are not objects, and are not followed.
 func TestLinks(t *testing.T) {
 	dir, outside := t.TempDir(), t.TempDir()
 	s := open(t, dir)
@@ -182,7 +182,7 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// TestConflicts: a key that is the directory of another is refused, not lost.
+// A key that is the directory of another is refused, not lost.
 func TestConflicts(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir)
@@ -220,7 +220,7 @@ func TestOpenFails(t *testing.T) {
 	}
 }
 
-// TestRemoved: a store whose directory is gone does not say that objects are.
+// A store whose directory was removed does not report its objects as missing.
 func TestRemoved(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "store")
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -244,7 +244,7 @@ func TestRemoved(t *testing.T) {
 	}
 }
 
-// TestDescriptors: nothing stays open after a mixture of failures.
+// No descriptor stays open after a mixture of failures.
 func TestDescriptors(t *testing.T) {
 	s := open(t, t.TempDir())
 	before := fds(t)

@@ -9,8 +9,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// FuzzAttributes: an attribute that is taken says the same when it is written again; one that is
-// refused leaves no trace.
+// FuzzAttributes checks that an accepted attribute round-trips, and that a rejected one has no
+// effect.
 func FuzzAttributes(f *testing.F) {
 	f.Add([]byte(`{"crc64nvme":"00112233445566ff","metadata":{"volume":"v"}}`))
 	f.Add([]byte(`{"crc64nvme":"","metadata":{"volume":"v"}}`))
@@ -33,8 +33,8 @@ func FuzzAttributes(f *testing.F) {
 	})
 }
 
-// FuzzEntries: whatever the kernel's buffer holds, decoding ends and gives names
-// that can be looked up.
+// FuzzEntries checks that decoding any buffer of directory entries terminates and returns valid
+// names.
 func FuzzEntries(f *testing.F) {
 	f.Add([]byte("\x01\x00\x00\x00\x00\x00\x00\x00\x02\x00\x00\x00\x00\x00\x00\x00\x18\x00\x08name\x00"))
 	f.Add([]byte(strings.Repeat("\x00", 64)))

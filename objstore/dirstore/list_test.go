@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestListBesideDelete: directories that go while they are listed are no failure.
+// A listing succeeds even if directories are removed concurrently.
 func TestListBesideDelete(t *testing.T) {
 	s := open(t, t.TempDir())
 	put(t, s, "z", "stays")

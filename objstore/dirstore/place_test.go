@@ -20,7 +20,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
-// signed is what keeps a directory without the sign from being the store.
+// signed rejects a directory that lacks the sentinel file.
 func signed(d dirstore.Found) error {
 	if !d.Signed() {
 		return errors.New("there is no sign")
@@ -47,7 +47,7 @@ func initialised(t testing.TB, path string) string {
 	return path
 }
 
-// TestPlace: a store that is looked for at each call keeps the contract of all stores.
+// A store that is looked up by its path at each request passes the contract suite.
 func TestPlace(t *testing.T) {
 	storetest.Run(t, "fs", func(t testing.TB) objstore.Store { return at(t, initialised(t, t.TempDir())) })
 }
@@ -58,7 +58,8 @@ func TestPlaceDeadlines(t *testing.T) {
 	storetest.Deadlines(t, func(t testing.TB) objstore.Store { return at(t, initialised(t, t.TempDir())) })
 }
 
-// wantNotMounted insists that every call says so, and leaves the directory as it is.
+// wantNotMounted checks that every call reports the store as not mounted, and leaves the directory
+// unchanged.
 func wantNotMounted(t *testing.T, p *dirstore.Place, dir string) {
 	t.Helper()
 	before := ""
@@ -83,8 +84,8 @@ func wantNotMounted(t *testing.T, p *dirstore.Place, dir string) {
 	}
 }
 
-// TestMountedLater: a store is not taken for lost, nor for another one, while its file system is
-// not mounted, and is back as soon as it is; it keeps nobody from unmounting it.
+// While its file system is not mounted, a store is not mistaken for a lost or different store. It
+// works again as soon as it is mounted, and does not prevent an unmount.
 func TestMountedLater(t *testing.T) {
 	for _, kind := range disktest.Kinds() {
 		t.Run(string(kind), func(t *testing.T) {
@@ -113,7 +114,7 @@ func TestMountedLater(t *testing.T) {
 	}
 }
 
-// TestReadOnly: a store on a file system that cannot be written to is read.
+// A store on a read-only file system can be read.
 func TestReadOnly(t *testing.T) {
 	dir := initialised(t, t.TempDir())
 	put(t, at(t, dir), "a/x", "bytes")
@@ -144,11 +145,11 @@ func TestReadOnly(t *testing.T) {
 	}
 }
 
-// TestSign: a store without a sign gets it with the first object; it is no object itself, and no
-// key leads to it.
+// A store gets its sentinel file with the first object. That file is not an object, and no key can
+// reach it.
 func TestSign(t *testing.T) {
 	dir := t.TempDir()
-	put(t, open(t, dir), "a/x", "bytes") // as the first version did
+	put(t, open(t, dir), "a/x", "bytes") // without the sentinel file
 	p := dirstore.At(dir, func(d dirstore.Found) error {
 		if !d.Has("a") || d.Has("b") || d.Has("a/x/y") || !d.Tried() {
 			t.Error("it does not know what is in the store")
@@ -174,8 +175,8 @@ func TestSign(t *testing.T) {
 	initialised(t, dir)
 }
 
-// TestLookThatHangs: a file system that does not answer keeps nobody for ever from the store, which
-// may be mounted anew by then.
+// A hanging file system does not block callers forever, because the store may have been remounted
+// in the meantime.
 func TestLookThatHangs(t *testing.T) {
 	dir := initialised(t, t.TempDir())
 	synctest.Test(t, func(t *testing.T) {

@@ -81,7 +81,8 @@ func BenchmarkGet(b *testing.B) {
 		func(ctx context.Context) error { return drain(raw.NewRangeReader(ctx, 0, benchSize)) })
 }
 
-// clients are tierfs's whole stack and the SDK's object "k", before one server.
+// clients returns tierfs's whole stack and the SDK's handle for object "k", both connected to one
+// server.
 func clients(b *testing.B, h http.HandlerFunc) (objstore.Store, *storage.ObjectHandle) {
 	srv := httptest.NewServer(h)
 	b.Cleanup(srv.Close)

@@ -20,7 +20,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
 )
 
-// cloud is a store over TLS that wants tokens, and the server that gives them.
+// cloud simulates a TLS store that requires tokens, and the server that issues them.
 type cloud struct {
 	*httptest.Server
 	store *gcstest.Server
@@ -28,10 +28,10 @@ type cloud struct {
 	dir   string
 
 	mu     sync.Mutex
-	valid  map[string]bool  // tokens, as they stand in a header
+	valid  map[string]bool  // tokens, in header format
 	issued int              // tokens
 	life   int              // of a token, in seconds
-	sts    http.HandlerFunc // instead of giving a token
+	sts    http.HandlerFunc // responds instead of issuing a token
 	calls  int              // of the store
 	deny   func(call int) (status int, reason string)
 }

@@ -20,7 +20,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/gcs/gcstest"
 )
 
-// TestTokensUnderLoad: tokens end and are renewed without a failed call.
+// Tokens expire and are renewed without a failed call.
 func TestTokensUnderLoad(t *testing.T) {
 	c := startCloud(t)
 	c.life = 60
@@ -48,7 +48,7 @@ func TestTokensUnderLoad(t *testing.T) {
 	t.Logf("%d rounds", calls.Load())
 }
 
-// TestRenewal: credentials that are refused are looked for again, once a minute.
+// Rejected credentials are reloaded, at most once a minute.
 func TestRenewal(t *testing.T) {
 	for name, deny := range map[string]func(call int) (int, string){
 		"403_once": func(call int) (int, string) { return map[int]int{2: 403}[call], "forbidden" },
@@ -80,8 +80,7 @@ func TestRenewal(t *testing.T) {
 	}
 }
 
-// TestRenewalTogether: when a token is revoked, all requests under way get the next
-// one, not only the first.
+// When a token is revoked, all requests in flight get the new token, not only the first.
 func TestRenewalTogether(t *testing.T) {
 	c := startCloud(t)
 	s := c.open(t, c.account(t, "a"))
@@ -119,7 +118,7 @@ func TestRenewalTogether(t *testing.T) {
 	}
 }
 
-// TestSecretsLogged: the SDK, asked to log all that it does, logs no secret.
+// The SDK logs no secret, even with all its logging enabled.
 func TestSecretsLogged(t *testing.T) {
 	t.Setenv("GOOGLE_SDK_GO_LOGGING_LEVEL", "debug")
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
@@ -147,8 +146,7 @@ func TestSecretsLogged(t *testing.T) {
 	}
 }
 
-// TestTokenFailures: what it means that there is no token, and that it is said
-// without secrets.
+// Failures to get a token have the right error class, and their messages contain no secrets.
 func TestTokenFailures(t *testing.T) {
 	c := startCloud(t)
 	echo := func(status int, form string) http.HandlerFunc {
@@ -181,7 +179,7 @@ func TestTokenFailures(t *testing.T) {
 	}
 }
 
-// TestTokenElsewhere: credentials that come from elsewhere fail without a word of what was said there.
+// Errors of external credential sources do not repeat the source's response.
 func TestTokenElsewhere(t *testing.T) {
 	c := startCloud(t)
 	t.Setenv("GOOGLE_EXTERNAL_ACCOUNT_ALLOW_EXECUTABLES", "1")
@@ -227,8 +225,8 @@ func TestTokenElsewhere(t *testing.T) {
 	}
 }
 
-// TestTokenNearby: services on this machine that give credentials are not asked by way of the
-// proxy, which would ask its own.
+// Credential services on this machine are not contacted through the proxy, which would reach the
+// service of its own host.
 func TestTokenNearby(t *testing.T) {
 	c := startCloud(t)
 	nearby := httptest.NewServer(answers("a token"))
@@ -244,14 +242,14 @@ func TestTokenNearby(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := open(t, gcs.Config{Bucket: "b", Endpoint: c.URL, CAFile: c.ca, CredentialsFile: file, Proxy: proxy.URL})
-	_, err := s.Head(t.Context(), "k") // the store itself is asked by way of the proxy
+	_, err := s.Head(t.Context(), "k") // requests to the store use the proxy
 	if c.issued != 1 || err == nil {
 		t.Errorf("%d tokens were issued; %v", c.issued, err)
 	}
 }
 
-// TestTokenHangs: a server of tokens that does not answer holds a call no longer than
-// its context, and is not taken for the store.
+// A hanging token server blocks a call no longer than its context allows, and is not mistaken for
+// the store.
 func TestTokenHangs(t *testing.T) {
 	c := startCloud(t)
 	release := make(chan struct{})
@@ -265,8 +263,7 @@ func TestTokenHangs(t *testing.T) {
 	checkLine(t, err, "no response from the credentials provider (service_account)")
 }
 
-// TestEnvironment: credentials from where the SDK looks for them, and nothing else
-// that a variable says.
+// The environment supplies credentials as it does for the SDK, but no other setting.
 func TestEnvironment(t *testing.T) {
 	c := startCloud(t)
 	t.Setenv("HOME", c.dir)

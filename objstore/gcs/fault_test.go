@@ -41,7 +41,7 @@ func says(status int, reason, message string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { gcstest.Refuse(w, status, reason, message) }
 }
 
-// answers answers with status 200 and a body.
+// answers returns a handler that responds with status 200 and a body.
 func answers(body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		io.Copy(io.Discard, r.Body)
@@ -51,8 +51,8 @@ func answers(body string) http.HandlerFunc {
 
 func reset(w http.ResponseWriter, _ *http.Request) { proxytest.Reset(w) }
 
-// operations on the object "k" of 1,000 times a byte 7, by the method of their
-// requests. Each begins on a connection of its own.
+// operations lists calls with their HTTP methods. They use the object "k", which has 1,000 bytes of
+// value 7. Each starts on a new connection.
 var operations = []struct {
 	name, method string
 	run          func(context.Context, objstore.Store) error
@@ -84,7 +84,7 @@ var operations = []struct {
 	{"delete", "DELETE", func(ctx context.Context, s objstore.Store) error { return s.Delete(ctx, "k") }},
 }
 
-// TestFaults: those of any store over HTTP, and what the API says.
+// TestFaults tests the generic HTTP faults and the API's error responses.
 func TestFaults(t *testing.T) {
 	srv := gcstest.Start(t)
 	bucket := srv.Bucket(nil)
@@ -116,7 +116,7 @@ func TestFaults(t *testing.T) {
 	subject.CheckTaken(t, says(412, "conditionNotMet", "did not hold"))
 }
 
-// TestWrongAnswers: a status of success proves nothing.
+// A success status alone does not make a response valid.
 func TestWrongAnswers(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
@@ -164,7 +164,7 @@ func TestWrongAnswers(t *testing.T) {
 	})
 }
 
-// The error of each operation carries the pause that the server asks for by Retry-After.
+// The error of each operation carries the delay that the server requests with Retry-After.
 func TestRetryAfterHeader(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)

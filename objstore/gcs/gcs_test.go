@@ -11,7 +11,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// What a library of the emulator in soak_test.go starts and never ends.
+	// A dependency of the emulator in soak_test.go starts this goroutine and never stops it.
 	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("go.opencensus.io/stats/view.(*worker).start"))
 }
 

@@ -16,14 +16,14 @@ import (
 	"github.com/tierfs/tierfs/objstore/proxytest"
 )
 
-// transcoded answers as the store does for an object that it unpacks on the way.
+// transcoded responds as the store does for an object with decompressive transcoding.
 func transcoded(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("X-Goog-Stored-Content-Encoding", "gzip")
 	w.Header().Set("X-Goog-Stored-Content-Length", "200")
 	fmt.Fprint(w, "all that was in it")
 }
 
-// TestEmptyObject: of an object without a byte the store may send all.
+// The store may answer a range request for an empty object with the whole object.
 func TestEmptyObject(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
@@ -36,7 +36,7 @@ func TestEmptyObject(t *testing.T) {
 	wantErr(t, err, objstore.ErrRange)
 }
 
-// TestMissing: what a "not found" is worth.
+// TestMissing checks when a "not found" response is trusted.
 func TestMissing(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
@@ -60,7 +60,7 @@ func TestMissing(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name, key     string
-		first, listed http.HandlerFunc // nil: the server's
+		first, listed http.HandlerFunc // nil to use the server's response
 		want          error
 	}{
 		{"named", "missing", nil, says(500, "internalError", "no listing was needed"), objstore.ErrNotFound},
@@ -91,7 +91,8 @@ func TestMissing(t *testing.T) {
 	}
 }
 
-// TestCorrupt: bytes that the store has another checksum of than they were put with.
+// TestCorrupt covers objects whose stored checksum differs from the one that they were uploaded
+// with.
 func TestCorrupt(t *testing.T) {
 	srv := gcstest.Start(t)
 	bucket := srv.Bucket(nil)
@@ -107,7 +108,7 @@ func TestCorrupt(t *testing.T) {
 	wantErr(t, s.Put(t.Context(), "k", b, absent), objstore.ErrChecksum)
 }
 
-// TestListFaults: keys that the store should not have shown are left out.
+// Keys that the store should not have returned are dropped.
 func TestListFaults(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
@@ -127,14 +128,14 @@ func TestListFaults(t *testing.T) {
 	p.SetFault(proxytest.Always("GET", listing("", "a/2", "a/1")))
 	_, err = s.List(t.Context(), "", "")
 	wantErr(t, err, objstore.ErrUnsupported)
-	p.SetFault(proxytest.Once("GET", listing("on", "a/1"))) // a page with nothing but after
+	p.SetFault(proxytest.Once("GET", listing("on", "a/1"))) // a page that contains only the start key
 	page, err = s.List(t.Context(), "a/", "a/1")
 	if err != nil || len(page.Objects) != 0 || page.More || p.Count("GET") != 2 {
 		t.Errorf("%+v, %v after %d requests", page, err, p.Count("GET"))
 	}
 }
 
-// TestDeleteTogether: a thousand answers are not waited for one after the other.
+// A thousand deletes run concurrently, not sequentially.
 func TestDeleteTogether(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
@@ -161,7 +162,7 @@ func TestDeleteTogether(t *testing.T) {
 	}
 }
 
-// TestDeleteRefused: a key for which the store asks for less is asked for again, and no other.
+// Only the keys whose deletes were throttled are retried.
 func TestDeleteRefused(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)

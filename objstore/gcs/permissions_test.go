@@ -11,8 +11,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/proxytest"
 )
 
-// TestRights: the permissions that the docs name are enough, and a probe names each one that is
-// missing.
+// The documented permissions are sufficient, and a probe names each missing one.
 func TestRights(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)

@@ -19,7 +19,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
-// secrets stand in tokens, keys and assertions.
+// secrets are strings that occur in tokens, keys and assertions.
 var secrets = []string{"secret", "PRIVATE KEY", "eyJ"}
 
 // checkLine is storetest.Line with the secrets of these tests.
@@ -28,7 +28,7 @@ func checkLine(t *testing.T, err error, want ...string) {
 	storetest.Line(t, err, secrets, want...)
 }
 
-// TestProbe: a wrong setting gives one line that says which one, soon.
+// A wrong setting quickly causes a one-line error that names the setting.
 func TestProbe(t *testing.T) {
 	srv := gcstest.Start(t)
 	good := gcs.Config{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint}
@@ -62,7 +62,7 @@ func TestProbe(t *testing.T) {
 			tc.change(&cfg)
 			start := time.Now()
 			_, err := objstore.Probe(t.Context(), open(t, cfg), "tierfs")
-			// The promise: a probe gives up on a request after 5 s.
+			// A probe is guaranteed to give up on a request after 5 s.
 			if d := time.Since(start); d > 20*time.Second {
 				t.Errorf("took %v", d)
 			}
@@ -75,8 +75,7 @@ func TestProbe(t *testing.T) {
 	}
 }
 
-// TestProbeSlowly: a probe succeeds, and leaves nothing behind, where each name may change once a
-// second.
+// A probe succeeds and leaves no object if each name may change only once a second.
 func TestProbeSlowly(t *testing.T) {
 	srv := gcstest.Start(t)
 	srv.LimitChanges()
@@ -100,7 +99,7 @@ func TestProbeSlowly(t *testing.T) {
 	}
 }
 
-// TestInspect: the settings of a bucket that undo what tierfs does are said.
+// Bucket settings that work against tierfs are reported.
 func TestInspect(t *testing.T) {
 	type m = map[string]any
 	rules := func(rules ...m) m { return m{"lifecycle": m{"rule": rules}} }
@@ -149,7 +148,7 @@ func TestInspect(t *testing.T) {
 	})
 }
 
-// TestConfig: settings that cannot work are refused before anything is sent.
+// Settings that cannot work are refused before anything is sent.
 func TestConfig(t *testing.T) {
 	bad := filepath.Join(t.TempDir(), "bad.json")
 	if err := os.WriteFile(bad, []byte(`{"type":"service_account","private_key":"very-secret`), 0o600); err != nil {
@@ -183,7 +182,7 @@ func TestConfig(t *testing.T) {
 	}
 }
 
-// TestOutage: a server that goes away and comes back.
+// Calls fail while the server is down, and succeed after it restarts.
 func TestOutage(t *testing.T) {
 	srv := gcstest.Start(t)
 	s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint})

@@ -18,14 +18,14 @@ import (
 	"github.com/tierfs/tierfs/objstore/proxytest"
 )
 
-// TestPutNowhere: there is no such bucket.
+// TestPutNowhere uploads to a bucket that does not exist.
 func TestPutNowhere(t *testing.T) {
 	s := open(t, gcs.Config{Bucket: "none", Endpoint: gcstest.Start(t).Endpoint})
 	wantErr(t, s.Put(t.Context(), "k", body(1, 10), absent), objstore.ErrConfig)
 }
 
-// changing is a source that is what it was said to be while it is read for the first
-// time, and then what later makes of it.
+// changing is a source that returns the declared bytes on the first pass, and the result of later
+// afterwards.
 type changing struct {
 	data  []byte
 	later func(p []byte, off int64) (int, error)
@@ -48,7 +48,8 @@ func (c *changing) ReadAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// TestPutLimited: what is sent slowly is sent once, and what is read for its checksum is not sent.
+// A rate-limited body is sent once, and the pass that computes its checksum does not count as
+// sending.
 func TestPutLimited(t *testing.T) {
 	srv := gcstest.Start(t)
 	s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint})
@@ -67,7 +68,7 @@ const streamed = 2 << 20
 // later is the ReadAt of a body while it is sent; data is what it was before.
 type later func(data, p []byte, off int64) (int, error)
 
-// sending is a body that is read otherwise while it is sent.
+// sending returns a body that is read through f while it is sent.
 func sending(f later) objstore.Body {
 	data := bytes.Repeat([]byte{3}, streamed)
 	b := objstore.BytesBody(data)
@@ -75,9 +76,8 @@ func sending(f later) objstore.Body {
 	return b
 }
 
-// TestPutStream: what happens to a body while it is sent. Nothing of it is stored, and
-// what was there stays; that a part is not taken for the whole does not hang on the
-// store's checksums.
+// If a body fails or changes while it is sent, nothing is stored and the old object stays.
+// Detecting a partial upload does not depend on the store's checksums.
 func TestPutStream(t *testing.T) {
 	t.Run("enforced", func(t *testing.T) { putStream(t, gcstest.Start(t), true) })
 	t.Run("ignored", func(t *testing.T) {
@@ -147,7 +147,7 @@ func putStream(t *testing.T, srv *gcstest.Server, enforced bool) {
 	}
 }
 
-// TestPutHidden: a body that is half sent does not show.
+// A half-sent object is not visible.
 func TestPutHidden(t *testing.T) {
 	srv := gcstest.Start(t)
 	s := open(t, gcs.Config{Bucket: srv.Bucket(nil), Endpoint: srv.Endpoint})
@@ -173,8 +173,7 @@ func TestPutHidden(t *testing.T) {
 	}
 }
 
-// TestIgnoredChecksums: a store that takes any bytes is known as such, and every
-// upload is then read back.
+// A store that ignores checksums is detected, and every upload is then read back.
 func TestIgnoredChecksums(t *testing.T) {
 	srv := gcstest.Start(t)
 	srv.IgnoreChecksums()
@@ -194,8 +193,7 @@ func TestIgnoredChecksums(t *testing.T) {
 	wantErr(t, objstore.Verify(t.Context(), s, "k", b, r.Features, false), objstore.ErrChecksum)
 }
 
-// TestPutCanceledWhileBlocked: a server that takes nothing more holds nobody beyond
-// the end of its context.
+// A server that stops reading does not block a Put beyond the end of its context.
 func TestPutCanceledWhileBlocked(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
@@ -215,7 +213,7 @@ func TestPutCanceledWhileBlocked(t *testing.T) {
 	select {
 	case err := <-done:
 		wantErr(t, err, context.Canceled)
-	case <-time.After(20 * time.Second): // the promise: cancellation ends the upload, and no timeout does
+	case <-time.After(20 * time.Second): // cancellation must end the upload, not a timeout
 		t.Fatal("it goes on")
 	}
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
-// TestEmulator runs the contract against somebody else's emulator, fake-gcs-server,
-// too. It stands behind a build tag because it looks at every object for every
-// request, which takes a minute, and because of what has to be compiled for it.
+// TestEmulator also runs the contract suite against a third-party emulator, fake-gcs-server. It has
+// a build tag because the emulator scans all objects on every request, which takes a minute, and
+// has many dependencies to compile.
 func TestEmulator(t *testing.T) {
 	fake, err := fakestorage.NewServerWithOptions(fakestorage.Options{NoListener: true})
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
-// TestWire: what an upload looks like.
+// TestWire checks the wire format of an upload.
 func TestWire(t *testing.T) {
 	srv := gcstest.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
@@ -52,7 +52,7 @@ func TestWire(t *testing.T) {
 		{IfAbsent: true, Metadata: map[string]string{"start": "42"}, StorageClass: "NEARLINE"}, {},
 	} {
 		b := body(7, 3<<20)
-		_ = s.Put(t.Context(), "d/k.log", b, opts) // what was sent is looked at
+		_ = s.Put(t.Context(), "d/k.log", b, opts) // only the request matters
 		r, said := <-seen, <-resource
 		if r.Method != "POST" || r.URL.Path != "/upload/storage/v1/b/"+bucket+"/o" || r.URL.Query().Get("uploadType") != "multipart" || r.URL.Query().Get("name") != "d/k.log" {
 			t.Errorf("%s %s", r.Method, r.URL)
@@ -85,8 +85,7 @@ func TestWire(t *testing.T) {
 
 func make7(n int) []byte { return []byte(strings.Repeat("\x07", n)) }
 
-// TestMemory: 64 MiB up and down in 4 MiB, both ways counted together with the
-// garbage.
+// Uploading and downloading 64 MiB allocates at most 4 MiB in total, including garbage.
 func TestMemory(t *testing.T) {
 	const size = 64 << 20
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -108,8 +107,8 @@ func TestMemory(t *testing.T) {
 	storetest.Memory(t, s, size, 4<<20)
 }
 
-// TestConnections: uploads and reads have pools of their own, an idle connection is
-// used again while it is young, and not later.
+// Uploads and reads have separate pools, and an idle connection is reused only until the idle
+// timeout.
 func TestConnections(t *testing.T) {
 	srv := gcstest.Start(t)
 	proxytest.CheckPools(t, srv.Endpoint, func(p *proxytest.Proxy, idle time.Duration) objstore.Store {

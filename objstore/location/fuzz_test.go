@@ -8,7 +8,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/location"
 )
 
-// FuzzParseURL: what is accepted names a store and a prefix that keys can have.
+// FuzzParseURL checks that an accepted URL names a store and a valid key prefix.
 func FuzzParseURL(f *testing.F) {
 	for _, s := range []string{"fs:/dir", "s3://bucket/prefix", "gs://b/p", "az://a/c/p", "sim:", "s3://k:s@b/p"} {
 		f.Add(s)

@@ -49,7 +49,7 @@ func TestParseURL(t *testing.T) {
 	}
 }
 
-// TestRedact: no text for people repeats the credentials of a URL, and what is no credential stays.
+// Messages never repeat the credentials of a URL, and keep the rest of it.
 func TestRedact(t *testing.T) {
 	for text, want := range map[string]string{
 		"s3://user:hush@bucket/x":                         "s3://***@bucket/x",

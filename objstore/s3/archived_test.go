@@ -9,7 +9,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/s3/s3test"
 )
 
-// Head says of which objects nothing can be read, or only for some days.
+// Head reports which objects are archived, and which are restored only for some days.
 func TestArchived(t *testing.T) {
 	srv := s3test.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)

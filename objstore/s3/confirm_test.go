@@ -13,15 +13,15 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// TestConfirm: the answer to a PUT is the proof of an upload only if the store compares checksums
-// and has named that of the body. In all other cases it is asked again, and the object is read back
-// unless the store names its checksum then.
+// The response to a PUT verifies an upload only if the store enforces checksums and has returned
+// the body's checksum. Otherwise the client queries the object, and reads it back unless the store
+// then returns its checksum.
 func TestConfirm(t *testing.T) {
 	b := body(7, 1<<10)
 	const header = "X-Amz-Checksum-Crc64nvme"
 	enforced := objstore.Features{EnforcesChecksum: true}
 	for name, c := range map[string]struct {
-		answered uint64 // the checksum in the answer to the PUT; 0: none
+		answered uint64 // the checksum in the PUT response, or 0
 		features objstore.Features
 		always   bool
 		want     []string

@@ -15,7 +15,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/wire"
 )
 
-// TestDeleteOneByOne: a store without DeleteObjects is found out once.
+// Missing support for DeleteObjects is detected once and remembered.
 func TestDeleteOneByOne(t *testing.T) {
 	srv := s3test.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
@@ -41,8 +41,8 @@ func TestDeleteOneByOne(t *testing.T) {
 	}
 }
 
-// TestDeleteOneByOneTogether: a thousand answers are not waited for one after the
-// other: a try would never come to the end of its keys.
+// Single deletes run concurrently. A thousand sequential deletes would never finish within one
+// attempt.
 func TestDeleteOneByOneTogether(t *testing.T) {
 	srv := s3test.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
@@ -78,7 +78,7 @@ func TestDeleteOneByOneTogether(t *testing.T) {
 	}
 }
 
-// TestDeleteReports: an object that was not deleted is an error.
+// An object that was not deleted is an error.
 func TestDeleteReports(t *testing.T) {
 	srv := s3test.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
@@ -104,7 +104,7 @@ func TestDeleteReports(t *testing.T) {
 	}
 }
 
-// TestDeleteGoesOn: what was deleted before a failure is not asked for again.
+// Keys that were deleted before a failure are not requested again.
 func TestDeleteGoesOn(t *testing.T) {
 	srv := s3test.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)

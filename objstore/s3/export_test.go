@@ -2,8 +2,8 @@ package s3
 
 import "time"
 
-// SetStall changes how long a body may bring no byte.
+// SetStall sets the stall timeout of response bodies.
 func (s *Store) SetStall(d time.Duration) { s.stall = d }
 
-// SetRenewPause changes how long credentials are kept that were had anew.
+// SetRenewPause sets the minimum interval between renewals of the credentials.
 func (s *Store) SetRenewPause(d time.Duration) { s.creds.Pause = d }

@@ -42,11 +42,11 @@ func slowDown(w http.ResponseWriter, _ *http.Request) {
 	fmt.Fprint(w, "<Error><Code>ServiceUnavailable</Code><Message>Slow Down</Message></Error>")
 }
 
-// TestFaults: those of any store over HTTP, and what S3 says.
+// TestFaults tests the generic HTTP faults and S3's error responses.
 func TestFaults(t *testing.T) {
 	srv := s3test.Start(t)
 	cfg := config(srv, srv.Bucket(t))
-	probed := open(t, cfg) // a store that has taken something is not thought to lack a part of the protocol
+	probed := open(t, cfg) // after a successful upload, errors are not attributed to missing features
 	if err := probed.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func TestFaults(t *testing.T) {
 	subject.CheckTaken(t, says(412, "PreconditionFailed"))
 }
 
-// TestHeadFaults: only a GET that says NoSuchKey proves that a key is missing.
+// Only a GET that returns NoSuchKey shows that a key is missing.
 func TestHeadFaults(t *testing.T) {
 	srv := s3test.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
@@ -129,8 +129,7 @@ func TestHeadFaults(t *testing.T) {
 	}
 }
 
-// SlowDown is ErrThrottled, and carries the pause that the server asks for by
-// Retry-After.
+// SlowDown is ErrThrottled, and carries the delay that the server requests with Retry-After.
 func TestRetryAfterHeader(t *testing.T) {
 	srv := s3test.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
@@ -146,7 +145,7 @@ func TestRetryAfterHeader(t *testing.T) {
 	}
 }
 
-// TestListFaults: keys that a store should not have shown are left out.
+// Keys that the store should not have returned are dropped.
 func TestListFaults(t *testing.T) {
 	srv := s3test.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)
@@ -175,7 +174,7 @@ func TestListFaults(t *testing.T) {
 	wantErr(t, err, objstore.ErrTransient)
 }
 
-// TestOutage: a server that goes away and comes back.
+// Calls fail while the server is down, and succeed after it restarts.
 func TestOutage(t *testing.T) {
 	srv := s3test.Start(t)
 	s := open(t, config(srv, srv.Bucket(t)))

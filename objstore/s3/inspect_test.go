@@ -29,7 +29,7 @@ func rules(rules ...string) settings {
 	return settings{"lifecycle": "<LifecycleConfiguration><Rule>" + strings.Join(rules, "</Rule><Rule>") + "</Rule></LifecycleConfiguration>"}
 }
 
-// TestInspect: the settings of a bucket that undo what tierfs does are said.
+// Bucket settings that work against tierfs are reported.
 func TestInspect(t *testing.T) {
 	const (
 		on     = "<ID>r</ID><Status>Enabled</Status>"

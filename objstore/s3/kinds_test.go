@@ -15,8 +15,8 @@ import (
 	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
-// kinds are the stores that users have, as far as they differ in what a store must do. What a kind
-// does not support besides is in TestProbeOfKinds.
+// kinds lists the real-world stores that differ in required features. TestProbeOfKinds covers the
+// optional features.
 var kinds = map[string]s3test.Kind{
 	"backblaze":  {RefusesChecksums: true, Refusal: s3test.Backblaze},
 	"cloudflare": {RefusesChecksums: true, Refusal: s3test.Cloudflare, RefusesDeleteObjects: s3test.NotImplemented},
@@ -30,7 +30,7 @@ var kinds = map[string]s3test.Kind{
 func memory(t testing.TB, kind s3test.Kind, change ...func(*s3.Config)) (*s3.Store, *s3test.Memory) {
 	m := s3test.StartMemory(t, kind)
 	cfg := s3.Config{Bucket: s3test.Bucket, Endpoint: m.URL, AccessKey: s3test.AccessKey, SecretKey: s3test.SecretKey}
-	if kind.OnlyVirtual.Status != 0 { // its proxy knows where a host is that has no address
+	if kind.OnlyVirtual.Status != 0 { // the proxy reaches the virtual host, which has no DNS entry
 		cfg.Endpoint, cfg.Proxy = "http://oss.test", m.URL
 	}
 	for _, f := range change {
@@ -39,7 +39,7 @@ func memory(t testing.TB, kind s3test.Kind, change ...func(*s3.Config)) (*s3.Sto
 	return open(t, cfg), m
 }
 
-// TestKinds: every kind of store keeps the contract.
+// Every kind of store passes the contract suite.
 func TestKinds(t *testing.T) {
 	for name, kind := range kinds {
 		probed, _ := memory(t, kind)
@@ -54,7 +54,7 @@ func TestKinds(t *testing.T) {
 	}
 }
 
-// TestProbeOfKinds: a probe finds out what each kind supports, and leaves nothing behind.
+// A probe finds out what each kind supports, and leaves nothing behind.
 func TestProbeOfKinds(t *testing.T) {
 	all := objstore.Features{EnforcesChecksum: true, ReturnsChecksum: true, ConditionalPut: true, Metadata: true}
 	// the probe's own object has no checksum
@@ -102,7 +102,8 @@ func TestProbeOfKinds(t *testing.T) {
 	}
 }
 
-// TestHeadFindsOut: on a volume that is known already, a HEAD may be the first request.
+// On an existing volume, a HEAD may be the first request, so it must detect the store's differences
+// too.
 func TestHeadFindsOut(t *testing.T) {
 	s, m := memory(t, kinds["backblaze"])
 	if err := s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{}); err != nil {
@@ -119,7 +120,7 @@ func TestHeadFindsOut(t *testing.T) {
 	}
 }
 
-// TestDeleteObjects: several objects go with one request also where the SDK's own checksum is refused.
+// Batch deletes also work on stores that reject the SDK's default checksum.
 func TestDeleteObjects(t *testing.T) {
 	s, m := memory(t, kinds["backblaze"])
 	if err := s.Delete(t.Context(), "a", "b"); err != nil || m.Refused() != 0 || len(m.Requests()) != 1 {
@@ -127,7 +128,7 @@ func TestDeleteObjects(t *testing.T) {
 	}
 }
 
-// TestUnclearRefusal: a refusal that is not about checksums does not end them.
+// An error that is unrelated to checksums does not disable them.
 func TestUnclearRefusal(t *testing.T) {
 	s, m := memory(t, s3test.Kind{RefusesConditions: true})
 	if err := s.Put(t.Context(), "k", body(1, 1), objstore.PutOptions{IfAbsent: true}); !errors.Is(err, objstore.ErrUnsupported) {
@@ -141,8 +142,8 @@ func TestUnclearRefusal(t *testing.T) {
 	}
 }
 
-// TestProxyLimit: a proxy before the store that takes no large request says so in its own words,
-// and the error names its setting.
+// If a proxy in front of the store rejects a large request with its own error page, the error names
+// the proxy's setting.
 func TestProxyLimit(t *testing.T) {
 	s, _ := memory(t, s3test.Kind{MaxBody: 1 << 20})
 	if _, err := objstore.Probe(t.Context(), s, ""); err != nil {
@@ -153,8 +154,8 @@ func TestProxyLimit(t *testing.T) {
 	checkLine(t, err, "client_max_body_size", "413")
 }
 
-// TestRegion: with an endpoint, too, the region is what the environment says, unless the store
-// wants another one and the settings do not insist.
+// The region comes from the environment, also with a custom endpoint. If the store requires another
+// region, the client switches unless the settings specify one.
 func TestRegion(t *testing.T) {
 	for name, c := range map[string]struct{ env, set, wants, problem string }{
 		"none":               {"", "", "us-east-1", ""},
@@ -167,7 +168,7 @@ func TestRegion(t *testing.T) {
 			t.Setenv("AWS_REGION", c.env)
 			t.Setenv("AWS_DEFAULT_REGION", "")
 			s, m := memory(t, s3test.Kind{Region: c.wants}, func(cfg *s3.Config) { cfg.Region = c.set })
-			_, err := s.Head(t.Context(), "k") // its answer has no word of the region
+			_, err := s.Head(t.Context(), "k") // the response does not name the region
 			if c.problem != "" {
 				checkLine(t, err, c.problem)
 				return
@@ -184,7 +185,7 @@ func TestRegion(t *testing.T) {
 	}
 }
 
-// TestVirtualOnly: a store that wants the bucket's name in the host's gets it there, unless the
+// The client switches to virtual-hosted-style requests if the store requires them, unless the
 // settings say otherwise.
 func TestVirtualOnly(t *testing.T) {
 	via := func(style string) *s3.Store {
@@ -200,20 +201,20 @@ func TestVirtualOnly(t *testing.T) {
 	checkLine(t, err, "store.s3.url_style", "virtual")
 }
 
-// TestDirectoryBucket: what can never work is refused in one line.
+// Directory buckets can never work, and are rejected with a one-line error.
 func TestDirectoryBucket(t *testing.T) {
 	_, err := s3.New(t.Context(), s3.Config{Bucket: "logs--usw2-az1--x-s3", Region: "us-west-2", AccessKey: "a", SecretKey: "s"})
 	checkLine(t, err, "store.s3.bucket", "directory bucket")
 }
 
-// TestSilentCredentials: a service of credentials that does not answer is not taken for the store.
+// A credential service that does not respond is not mistaken for the store.
 func TestSilentCredentials(t *testing.T) {
 	bareEnvironment(t)
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)
 	release := make(chan struct{})
 	silent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		cancel(context.DeadlineExceeded) // the call's time ends while it waits for this service, not before
+		cancel(context.DeadlineExceeded) // the call times out exactly while it waits for this service
 		<-release
 		w.WriteHeader(http.StatusForbidden) // so the SDK does not ask again
 	}))

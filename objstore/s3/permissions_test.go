@@ -26,9 +26,8 @@ func policy(t *testing.T) []string {
 	return actions
 }
 
-// TestRights: the policy in the docs is enough for everything that a store does, a probe names each
-// right that is missing, and without the right to delete it leaves one object, however often it is
-// repeated.
+// The documented policy is sufficient for all store operations, and a probe names each missing
+// permission. Without the permission to delete, repeated probes leave only one object.
 func TestRights(t *testing.T) {
 	all := policy(t)
 	s, m := memory(t, s3test.Kind{})
@@ -50,7 +49,8 @@ func TestRights(t *testing.T) {
 				_, err := objstore.Probe(t.Context(), s, "p")
 				wantErr(t, err, objstore.ErrAuth)
 				checkLine(t, err, also)
-				// perhaps it may only not replace what it may not delete
+				// The Put may have failed only because it replaces an object that cannot be
+				// deleted.
 				if missing != "s3:PutObject" || also != "s3:DeleteObject" {
 					checkLine(t, err, missing)
 				}

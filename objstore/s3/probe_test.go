@@ -16,7 +16,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
-// TestProbe: a wrong setting gives one line that says which one, soon.
+// A wrong setting quickly causes a one-line error that names the setting.
 func TestProbe(t *testing.T) {
 	srv := s3test.Start(t)
 	good := config(srv, srv.Bucket(t))
@@ -49,7 +49,7 @@ func TestProbe(t *testing.T) {
 			c.change(&cfg)
 			start := time.Now()
 			_, err := objstore.Probe(t.Context(), open(t, cfg), "tierfs")
-			// The promise: a probe gives up on a request after 5 s.
+			// A probe is guaranteed to give up on a request after 5 s.
 			if d := time.Since(start); d > 20*time.Second {
 				t.Errorf("took %v", d)
 			}
@@ -59,8 +59,7 @@ func TestProbe(t *testing.T) {
 	}
 }
 
-// TestProbeLosesConnections: one that ends before its answer, at each step, is no reason against a
-// store.
+// A connection that closes before the response does not fail the probe, at any step.
 func TestProbeLosesConnections(t *testing.T) {
 	srv := s3test.Start(t)
 	p := proxytest.Start(t, srv.Endpoint)

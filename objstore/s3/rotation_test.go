@@ -21,21 +21,22 @@ import (
 	"github.com/tierfs/tierfs/objstore/s3"
 )
 
-// vault gives access keys, and is the store that takes the last of them.
+// vault simulates a credential service that issues access keys, and a store that accepts the newest
+// key.
 type vault struct {
-	refusal http.HandlerFunc                 // of an older key
-	away    atomic.Pointer[http.HandlerFunc] // does what the service of keys should do
-	overlap int                              // so many older ones are good, too
-	expires time.Duration                    // how long a key is said to last; each is new then
+	refusal http.HandlerFunc                 // the response to an outdated key
+	away    atomic.Pointer[http.HandlerFunc] // replaces the credential service's handler
+	overlap int                              // number of older keys that remain valid
+	expires time.Duration                    // the advertised lifetime of a key; if set, each key is new
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	issued  int        // keys
-	asked   int        // how often for one
+	asked   int        // requests for a key
 	refused int        // requests
 	objects map[string][]byte
 }
 
-// rotate makes another key the good one.
+// rotate makes a new key the valid one.
 func (v *vault) rotate() string {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -45,8 +46,8 @@ func (v *vault) rotate() string {
 
 func (v *vault) key() string { return fmt.Sprintf("KEY%04d", v.issued) }
 
-// give is what a service of credentials says, in the form for key, secret, token and
-// expiry.
+// give writes a response of the credential service. form is a format string for key, secret, token
+// and expiry.
 func (v *vault) give(w io.Writer, form string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -108,8 +109,9 @@ func (v *vault) metadata(t *testing.T) func() {
 	return func() { v.rotate() }
 }
 
-// webIdentity points the SDK at a service that takes a token out of a file, which is
-// another with each key. The token before is good, too: it may have been read before the file changed.
+// webIdentity points the SDK at a service that accepts a token from a file. The token changes with
+// each key. The previous token is valid too, because the SDK may have read it before the file
+// changed.
 func (v *vault) webIdentity(t *testing.T) func() {
 	file := filepath.Join(t.TempDir(), "token")
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -164,7 +166,7 @@ func replace(t *testing.T, file, content string) {
 	}
 }
 
-// bareEnvironment takes away what else the SDK would find credentials in.
+// bareEnvironment removes all other sources of credentials for the SDK.
 func bareEnvironment(t *testing.T) {
 	for _, k := range []string{
 		"AWS_PROFILE", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_WEB_IDENTITY_TOKEN_FILE",
@@ -177,8 +179,8 @@ func bareEnvironment(t *testing.T) {
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", filepath.Join(t.TempDir(), "none"))
 }
 
-// TestRotation: keys are rotated while several read and upload, and the store refuses
-// the old ones at once. No call fails, and who is refused together asks once.
+// Keys are rotated during concurrent reads and uploads, and the store rejects old keys immediately.
+// No call fails, and calls that are rejected together cause one renewal.
 func TestRotation(t *testing.T) {
 	for name, c := range map[string]struct {
 		from    func(*vault, *testing.T) func()
@@ -210,7 +212,7 @@ func TestRotation(t *testing.T) {
 	}
 }
 
-// TestExpiry: keys end, and others are there in time.
+// Expiring keys are renewed in time.
 func TestExpiry(t *testing.T) {
 	bareEnvironment(t)
 	v := &vault{refusal: says(400, "ExpiredToken"), overlap: 1, expires: time.Second, objects: map[string][]byte{}}
@@ -224,8 +226,8 @@ func TestExpiry(t *testing.T) {
 	t.Logf("%d calls, %d refused", load.calls, v.refused)
 }
 
-// TestNoKeys: a service of keys that is away will come back, and one that refuses will
-// not change its mind.
+// An unreachable credential service is a transient error, and a rejection by the service is
+// permanent.
 func TestNoKeys(t *testing.T) {
 	for name, c := range map[string]struct {
 		away http.HandlerFunc
@@ -257,7 +259,7 @@ func TestNoKeys(t *testing.T) {
 	}
 }
 
-// TestKeysHang: a request for keys that has no answer is given up, and the next one gets them.
+// A hanging request for credentials times out, and the next request succeeds.
 func TestKeysHang(t *testing.T) {
 	bareEnvironment(t)
 	v := &vault{refusal: says(400, "ExpiredToken"), objects: map[string][]byte{}}
@@ -273,7 +275,7 @@ func TestKeysHang(t *testing.T) {
 	defer srv.Close()
 	cfg := s3.Config{Bucket: "b", Endpoint: srv.URL, CredentialsTimeout: time.Second}
 	s := open(t, cfg)
-	// The promise: CredentialsTimeout ends the hanging request.
+	// CredentialsTimeout must end the hanging request.
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	err := s.Put(ctx, "k", body(1, 10), objstore.PutOptions{})
@@ -283,7 +285,7 @@ func TestKeysHang(t *testing.T) {
 	wantErr(t, err, nil)
 }
 
-// load is several who read and upload without a pause.
+// load is a group of workers that read and upload continuously.
 type load struct {
 	done  chan int // a worker's number, after each call
 	quit  chan struct{}
@@ -332,8 +334,8 @@ func (l *load) repeat(t *testing.T, w int, call func() error) {
 	}
 }
 
-// await waits until each has made n calls from now on. With n over one, those were begun
-// after now but the first.
+// await waits until each worker has completed n more calls. All but the first of these calls
+// started after await did.
 func (l *load) await(t *testing.T, n int) {
 	t.Helper()
 	var made [workers]int

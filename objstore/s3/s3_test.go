@@ -15,7 +15,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	os.Unsetenv("AWS_CA_BUNDLE") // that of this machine is read by every store
+	os.Unsetenv("AWS_CA_BUNDLE") // every store would read this machine's bundle
 	goleak.VerifyTestMain(m)
 }
 
@@ -51,7 +51,7 @@ func says(status int, code string) http.HandlerFunc {
 	}
 }
 
-// through is a store that reaches the server by way of p.
+// through returns a store that reaches the server through p.
 func through(t testing.TB, p *proxytest.Proxy, srv *s3test.Server, change ...func(*s3.Config)) *s3.Store {
 	cfg := config(srv, srv.Bucket(t))
 	cfg.Endpoint = p.URL

@@ -11,7 +11,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/s3"
 )
 
-// TestSecrets: where credentials come from elsewhere, a failure repeats nothing of what was said there.
+// Errors of external credential sources do not repeat the source's response.
 func TestSecrets(t *testing.T) {
 	printed := filepath.Join(t.TempDir(), "printed")
 	replace(t, printed, `{"Version": 1, "AccessKeyId": "KEY", "SecretAccessKey": "wrong-secret"`)

@@ -20,7 +20,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/storetest"
 )
 
-// TestWire: what a PUT looks like.
+// TestWire checks the wire format of a PUT.
 func TestWire(t *testing.T) {
 	type seen struct {
 		http.Header
@@ -77,8 +77,7 @@ func TestWire(t *testing.T) {
 	}
 }
 
-// TestMemory: 64 MiB up and down in a few MiB, both ways counted together with
-// the garbage.
+// Uploading and downloading 64 MiB allocates only a few MiB in total, including garbage.
 func TestMemory(t *testing.T) {
 	const size = 64 << 20
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -100,8 +99,8 @@ func TestMemory(t *testing.T) {
 	storetest.Memory(t, s, size, 8<<20)
 }
 
-// TestConnections: uploads and reads have pools of their own, an idle connection
-// is used again while it is young, and not later.
+// Uploads and reads have separate pools, and an idle connection is reused only until the idle
+// timeout.
 func TestConnections(t *testing.T) {
 	srv := s3test.Start(t)
 	proxytest.CheckPools(t, srv.Endpoint, func(p *proxytest.Proxy, idle time.Duration) objstore.Store {
@@ -109,7 +108,7 @@ func TestConnections(t *testing.T) {
 	})
 }
 
-// TestSkew: the store's clock is learned from its refusal, at once.
+// The client learns the store's clock immediately from its error response.
 func TestSkew(t *testing.T) {
 	var mu sync.Mutex
 	var dates []string
@@ -139,8 +138,8 @@ func TestSkew(t *testing.T) {
 	}
 }
 
-// TestCredentials of the SDK's chain: renewed once when refused, and an absence of
-// any is said.
+// Credentials from the SDK's chain are renewed once when rejected, and missing credentials are
+// reported.
 func TestCredentials(t *testing.T) {
 	bareEnvironment(t)
 	var mu sync.Mutex
@@ -181,7 +180,7 @@ func TestCredentials(t *testing.T) {
 	})
 }
 
-// TestConfig: settings that cannot work are refused before anything is sent.
+// Settings that cannot work are refused before anything is sent.
 func TestConfig(t *testing.T) {
 	good := s3.Config{Bucket: "b", Endpoint: "http://127.0.0.1:1", AccessKey: "a", SecretKey: "very-secret"}
 	for name, c := range map[string]struct {

@@ -17,7 +17,7 @@ import (
 
 var content = bytes.Repeat([]byte("weather "), 32<<10)
 
-// out is a store in some weather, on a clock that only waiting moves.
+// out runs a test with a fake clock against a store with the given faults.
 func out(t *testing.T, w sim.Weather, test func(t *testing.T, s objstore.Store)) {
 	synctest.Test(t, func(t *testing.T) { test(t, sim.Behind(sim.New(sim.Options{}), w)) })
 }
@@ -94,7 +94,7 @@ func TestTakesItsTime(t *testing.T) {
 	})
 }
 
-// A PUT whose answer is lost fails, and has stored the object all the same.
+// A PUT whose response is lost fails, although the object was stored.
 func TestLostAnswer(t *testing.T) {
 	out(t, sim.Weather{Lost: 1}, func(t *testing.T, s objstore.Store) {
 		if err := put(t, s, "k"); !errors.Is(err, objstore.ErrTransient) {
@@ -106,8 +106,8 @@ func TestLostAnswer(t *testing.T) {
 	})
 }
 
-// A cut body gives its first bytes and an error that retries overcome; a flipped one has
-// one wrong byte and no error.
+// A truncated body gives its first bytes and an error that retries overcome; a flipped one has one
+// wrong byte and no error.
 func TestBrokenBodies(t *testing.T) {
 	out(t, sim.Weather{Cut: 1}, func(t *testing.T, s objstore.Store) {
 		b, err := []byte(nil), put(t, s, "k")
@@ -173,7 +173,7 @@ func TestStaleListings(t *testing.T) {
 	})
 }
 
-// TestSameSeed: the same calls have the same fate.
+// With the same seed, the same calls get the same faults.
 func TestSameSeed(t *testing.T) {
 	fates := func(seed uint64) (fates []bool) {
 		out(t, sim.Weather{Seed: seed, Throttled: 0.5}, func(t *testing.T, s objstore.Store) {

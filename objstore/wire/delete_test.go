@@ -11,7 +11,7 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// TestDeleteEach: what fails is left, and everything else is asked for once.
+// Keys whose deletes fail remain, and every other key is requested once.
 func TestDeleteEach(t *testing.T) {
 	var keys []string
 	for i := range 100 {
@@ -53,15 +53,14 @@ func TestDeleteEach(t *testing.T) {
 	}
 }
 
-// TestDeleteEachThrottled: a store that asks for fewer requests gets no more of the same call, and
-// that is the error.
+// After a throttling response, the call sends no more requests and returns that error.
 func TestDeleteEachThrottled(t *testing.T) {
 	keys := make([]string, 100)
 	var asked atomic.Int64
 	under := make(chan struct{}, deleteWorkers)
 	err := DeleteEach(keys, func(string) error {
 		if asked.Add(1) == 1 {
-			for range deleteWorkers - 1 { // the others are under way
+			for range deleteWorkers - 1 { // the other requests are in flight
 				under <- struct{}{}
 			}
 			return objstore.ErrThrottled

@@ -2,7 +2,7 @@ package wire
 
 import "testing"
 
-// TestOneLine: no line break, and no token that the store, or who answers in its place, repeats.
+// An error contains no line break, and no token that the store or a proxy echoes.
 func TestOneLine(t *testing.T) {
 	for said, want := range map[string]string{
 		"you\n sent  Bearer ya29.secret-TOKEN_1/2+3=, twice": "you sent Bearer ***, twice",

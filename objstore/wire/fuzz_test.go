@@ -9,8 +9,8 @@ import (
 	"github.com/tierfs/tierfs/objstore"
 )
 
-// FuzzAnswer: no header of an answer makes it the wrong range, or a pause
-// negative.
+// FuzzAnswer checks that no response header causes a wrong range to be accepted, or a negative
+// retry delay.
 func FuzzAnswer(f *testing.F) {
 	f.Add("bytes 0-9/10", int64(10), "5")
 	f.Add("bytes 0-9/*", int64(-1), "Wed, 21 Oct 2015 07:28:00 GMT")
@@ -31,7 +31,7 @@ func FuzzAnswer(f *testing.F) {
 	})
 }
 
-// FuzzCRC64: what is taken for a checksum is one.
+// FuzzCRC64 checks that only valid checksums are accepted.
 func FuzzCRC64(f *testing.F) {
 	f.Add("rosUhgp5mIg=")
 	f.Add("AAAA")

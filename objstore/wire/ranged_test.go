@@ -9,8 +9,7 @@ import (
 	"time"
 )
 
-// TestReadAfterTheEnd: a reader whose context has ended is told so, also when all bytes have come
-// already.
+// A read fails after its context has ended, even if all bytes have already arrived.
 func TestReadAfterTheEnd(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	r, err := Range{Key: "k", Len: 5, Stall: time.Minute}.Open(ctx, func(context.Context) (io.ReadCloser, error) {

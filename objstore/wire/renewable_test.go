@@ -14,7 +14,7 @@ import (
 
 var errDenied = fmt.Errorf("%w: said by the test", objstore.ErrAuth)
 
-// keys are credentials that can be had anew, and a store that takes only some.
+// keys simulates renewable credentials, and a store that accepts only some of them.
 type keys struct {
 	Renewable
 	have, good, refused atomic.Int64
@@ -22,7 +22,7 @@ type keys struct {
 
 func (k *keys) call() error {
 	have := k.have.Load()
-	time.Sleep(time.Second) // on the way
+	time.Sleep(time.Second) // the request is in flight
 	if have < k.good.Load() {
 		k.refused.Add(1)
 		return errDenied
@@ -38,8 +38,7 @@ func withKeys(t *testing.T, run func(t *testing.T, k *keys)) {
 	})
 }
 
-// TestRenewTogether: all who are refused at once are tried once more, with credentials
-// that were had anew once.
+// Calls that are rejected concurrently are each retried once, after a single renewal.
 func TestRenewTogether(t *testing.T) {
 	withKeys(t, func(t *testing.T, k *keys) {
 		k.good.Store(1)
@@ -58,8 +57,7 @@ func TestRenewTogether(t *testing.T) {
 	})
 }
 
-// TestRenewRarely: who is refused for another reason than his credentials does not get
-// them anew for every call.
+// Rejections that new credentials do not fix do not cause a renewal for every call.
 func TestRenewRarely(t *testing.T) {
 	withKeys(t, func(t *testing.T, k *keys) {
 		k.good.Store(1 << 30)
@@ -74,8 +72,8 @@ func TestRenewRarely(t *testing.T) {
 	})
 }
 
-// TestRenewChanged: credentials that came by themselves while a request was under way
-// are tried, also within the minute.
+// Credentials that changed while a request was in flight are tried, even within a minute of the
+// last renewal.
 func TestRenewChanged(t *testing.T) {
 	withKeys(t, func(t *testing.T, k *keys) {
 		for range 5 {
@@ -91,8 +89,7 @@ func TestRenewChanged(t *testing.T) {
 	})
 }
 
-// TestNotRenewed: keys that are in the settings are refused for good, and other errors
-// are no matter of credentials.
+// Static keys from the settings are not renewed, and other errors cause no renewal.
 func TestNotRenewed(t *testing.T) {
 	withKeys(t, func(t *testing.T, k *keys) {
 		for _, err := range []error{objstore.ErrArchived, objstore.ErrTransient, objstore.ErrConfig, nil} {

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestNeighbours: the services on this machine or near it are not asked by way of a proxy, whatever
-// their address is called.
+// Services on this machine or close to it are not contacted through a proxy, however their address
+// is written.
 func TestNeighbours(t *testing.T) {
 	proxy := NotForNeighbours(http.ProxyURL(&url.URL{Scheme: "http", Host: "proxy"}))
 	for host, want := range map[string]bool{

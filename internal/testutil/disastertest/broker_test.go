@@ -41,7 +41,7 @@ type broker struct {
 	evicts bool
 	clone  bool // a drill or a copied disk, which is not part of the cluster
 
-	dir       string // "": the disk is lost
+	dir       string // "" if the disk is lost
 	replicas  map[string]*replica
 	discarded []string                 // directories that wait for their deletion
 	written   map[string]string        // the checkpoints in the root

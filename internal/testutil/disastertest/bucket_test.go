@@ -21,7 +21,7 @@ type bucket struct {
 	store   *sim.Store
 	damaged bool // the history has damaged something
 
-	mu      sync.Mutex // guards what follows, and the objects
+	mu      sync.Mutex // guards the fields below and the objects
 	objects map[string]*object
 	batches map[string]*batch // by their bytes
 }
@@ -58,7 +58,7 @@ type object struct {
 	time      time.Time
 	previous  *object // the version that this one has replaced
 	damage    damage
-	deletedBy *broker // nil: tierfs has not deleted it
+	deletedBy *broker // nil unless tierfs has deleted it
 
 	batches  []*batch               // of a segment
 	manifest *source.Manifest       // of a partition

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// judgeContent checks that what came back is true.
+// judgeContent checks that the recovered data matches the true log.
 func (j *judge) judgeContent(e *evidence, log *recoveredLog) {
 	for i, s := range log.segments {
 		if i > 0 && log.segments[i-1].end() > s.base {
@@ -51,7 +51,7 @@ func (l *recoveredLog) visible(producer int64, first, last uint64) []*batch {
 }
 
 // judgeTransactions checks what a read_committed consumer gets. Where a transaction began below the
-// log start or in a hole, only its records that came back matter.
+// log start or in a hole, only its recovered records matter.
 func (j *judge) judgeTransactions(e *evidence, log *recoveredLog) {
 	hidesRecords := func(entry abortEntry) bool { return len(log.visible(entry.producer, entry.first, entry.last)) > 0 }
 	for _, s := range log.segments {
@@ -95,8 +95,8 @@ func (j *judge) judgeOpenTransactions(e *evidence, log *recoveredLog) {
 		named := slices.ContainsFunc(j.reports, func(r report) bool {
 			return r.subject == openTransaction && r.partition == log.name && len(want) > 0 && open[producer] <= r.from && r.from <= max(want[0].base, log.start)
 		})
-		// Without a snapshot only the records tell, and they are not read if a replica may send the
-		// end.
+		// Without a snapshot, only the records show open transactions, and they are not read if a
+		// replica may send the end.
 		if len(want) > 0 && !named && !j.seeding && log.contiguous() && (exists || !j.replicaMayRun(log.name)) {
 			j.fault(unnamedOpen, e, log, "producer %d has an open transaction from %d", producer, open[producer])
 		}

@@ -237,7 +237,7 @@ func (w *world) experiment(b *broker) {
 	}
 }
 
-// seedReplica plants a partition on a broker, and then assigns it to that broker.
+// seedReplica seeds a replica of a partition on a broker, and then assigns it to that broker.
 func (w *world) seedReplica() {
 	p := w.onlinePartition()
 	if p == nil {

@@ -206,8 +206,9 @@ func (j *judge) judgeCompleteness(e *evidence, log *recoveredLog) {
 	}
 }
 
-// requiredEnd is the offset up to which the log must come back. A seeded replica may leave the last
-// segment to Kafka, because the producer snapshot that it needs at its end is stored with that one.
+// requiredEnd is the offset up to which the log must be recovered. A seeded replica may leave the
+// last segment to Kafka, because the producer snapshot that it needs at its end is stored with that
+// one.
 func (j *judge) requiredEnd(e *evidence, required func(*object) bool) uint64 {
 	reach := e.reach(required)
 	end := reach
@@ -219,12 +220,12 @@ func (j *judge) requiredEnd(e *evidence, required func(*object) bool) uint64 {
 	return end
 }
 
-// judgeKept checks that no usable segment behind a gap was left out.
+// judgeKept checks that no usable segment after a gap was left out.
 func (j *judge) judgeKept(e *evidence, log *recoveredLog, required func(*object) bool) {
 	for _, o := range filter(e.usable, required) {
 		s := o.segment()
 		overlaps := log != nil && slices.ContainsFunc(log.segments, func(r recoveredSegment) bool { return r.base < s.end() && s.base < r.end() })
-		// Behind a segment that a running replica has yet to upload, Kafka copies the rest.
+		// After a segment that a running replica has yet to upload, Kafka copies the rest.
 		awaited := slices.ContainsFunc(j.reports, func(r report) bool {
 			return r.notice && r.subject == missingRecords && r.partition == e.p.name && r.from <= s.base
 		}) &&

@@ -82,7 +82,7 @@ type partition struct {
 	tip           *batch
 	start         uint64
 	epoch         int
-	leader        *broker // nil: the partition is offline
+	leader        *broker // nil if the partition is offline
 	assigned      []*broker
 	deleted       bool
 	recreated     bool // an earlier topic had the same name

@@ -10,7 +10,7 @@ import (
 // recoveredLog is a partition as a broker finds it after a recovery.
 type recoveredLog struct {
 	name      string
-	partition *partition // by its topic id; nil: there is no such topic
+	partition *partition // by topic id; nil if there is no such topic
 	start     uint64
 	segments  []recoveredSegment
 	files     map[string][]byte // all but the segments

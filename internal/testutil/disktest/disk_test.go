@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestEach guards that every kind of disk is what it is called, has its size, and takes files.
+// TestEach checks that every kind of disk has the right file system and size, and is writable.
 func TestEach(t *testing.T) {
 	magic := map[Kind]int64{Ext4: unix.EXT4_SUPER_MAGIC, XFS: unix.XFS_SUPER_MAGIC, Btrfs: unix.BTRFS_SUPER_MAGIC}
 	Each(t, Smallest, func(t *testing.T, kind Kind, path string) {

@@ -23,14 +23,14 @@ func (c *checked) grow(active uint64) {
 	c.Open()
 }
 
-// lose deletes all objects of the segment whose base offset ends so.
+// lose deletes all objects of the segment whose base offset ends in base.
 func (c *checked) lose(base string) {
 	c.t.Helper()
 	keys := slices.DeleteFunc(c.store.Keys(), func(key string) bool { return !strings.Contains(key, "000"+base+"-") })
 	c.must(c.store.Delete(c.t.Context(), keys...))
 }
 
-// finds insists on findings of one kind, one of which contains text.
+// finds requires findings of one kind, one of which contains text.
 func (c *checked) finds(kind check.Kind, text string) {
 	c.t.Helper()
 	found := slices.DeleteFunc(c.check(), func(f check.Finding) bool { return f.Kind == check.ReferenceMissing })

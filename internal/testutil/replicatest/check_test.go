@@ -55,7 +55,7 @@ func (c *checked) first() (*tier.Partition, tier.Segment) {
 	return p, p.Segments()[0]
 }
 
-// stem is that of the first segment's upload.
+// stem returns the key stem of the first segment's upload.
 func (c *checked) stem() share.Stem {
 	_, s := c.first()
 	return share.Stem(c.Stored().Registry()[s.Record.Incarnation].Stem(s.Record))

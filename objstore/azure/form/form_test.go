@@ -2,7 +2,7 @@ package form
 
 import "testing"
 
-// TestParseError: the service's documents begin with a byte order mark.
+// The service's documents begin with a byte order mark.
 func TestParseError(t *testing.T) {
 	for doc, want := range map[string]struct {
 		message string

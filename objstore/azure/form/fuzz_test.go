@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// FuzzError: whatever a refusal says becomes one line.
+// FuzzError checks that every error response becomes a single line.
 func FuzzError(f *testing.F) {
 	f.Add([]byte("\xef\xbb\xbf<?xml version=\"1.0\"?><Error><Code>C</Code><Message>first\nRequestId:1</Message></Error>"))
 	f.Add([]byte("<Error><AuthenticationErrorDetail>Request date header too old: 'x'</AuthenticationErrorDetail></Error>"))
@@ -18,8 +18,8 @@ func FuzzError(f *testing.F) {
 	})
 }
 
-// FuzzMetadata: metadata come back as they were put, whatever case the service makes
-// of their names, and nothing else is taken for a checksum.
+// FuzzMetadata checks that metadata round-trips even if the service changes the case of the names,
+// and that nothing else is mistaken for a checksum.
 func FuzzMetadata(f *testing.F) {
 	f.Add("start", "42", uint64(7), "0000000000000007")
 	f.Add("9end", "", uint64(0), "x")

@@ -37,7 +37,7 @@ func TestSign(t *testing.T) {
 	}
 }
 
-// TestParseListing: a key that XML cannot have comes encoded, and only a listing is one.
+// Keys that XML cannot represent are decoded, and documents other than listings are rejected.
 func TestParseListing(t *testing.T) {
 	l, err := ParseListing([]byte("\xef\xbb\xbf<?xml version=\"1.0\"?><EnumerationResults><Blobs>" +
 		"<Blob><Name>a%20b</Name><Properties><Last-Modified>Sun, 20 Dec 2026 04:00:00 GMT</Last-Modified><Content-Length>7</Content-Length></Properties></Blob>" +

@@ -10,7 +10,7 @@ import (
 	"github.com/tierfs/tierfs/objstore/gcs/form"
 )
 
-// FuzzSums: what is read as checksums is what writes the same.
+// FuzzSums checks that parsed checksums round-trip.
 func FuzzSums(f *testing.F) {
 	f.Add("00112233445566778899aabb")
 	f.Add("+0112233445566778899aabb")
@@ -27,8 +27,8 @@ func FuzzSums(f *testing.F) {
 	})
 }
 
-// FuzzAnswer: no answer of success is taken for one of the store's that is not, and
-// no refusal for a missing object or two lines.
+// FuzzAnswer checks that no foreign success response is mistaken for the store's, and that no error
+// response is mistaken for a missing object or becomes more than one line.
 func FuzzAnswer(f *testing.F) {
 	f.Add(404, `{"error":{"code":404,"message":"No such object: b/k","errors":[{"reason":"notFound"}]}}`)
 	f.Add(200, `{"kind":"storage#objects","items":[]}`)
