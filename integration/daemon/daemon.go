@@ -215,7 +215,7 @@ func (d *Daemon) hangs() error {
 }
 
 // Close stops the process, removes the mount and closes the log, whatever their state. It returns
-// the errors of a clean stop.
+// the errors of a clean stop, and an error if the daemon has logged an illegal state transition.
 func (d *Daemon) Close() error {
 	err := d.Stop()
 	if d.process != nil {
@@ -228,6 +228,11 @@ func (d *Daemon) Close() error {
 			break
 		}
 		err = errors.Join(err, unix.Unmount(d.Mountpoint(), unix.MNT_DETACH))
+	}
+	for line := range strings.Lines(d.output.Text()) {
+		if strings.Contains(line, "illegal transition of a segment's state") {
+			err = errors.Join(err, errors.New(line))
+		}
 	}
 	return errors.Join(err, d.output.Close())
 }
