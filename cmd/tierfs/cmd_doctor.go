@@ -62,7 +62,7 @@ deletes again. The exit status is 1 if there is an ERROR.`,
 func (p *program) doctor(ctx context.Context, c *config.Config, settingsErr error, bundle string) error {
 	found := doctor.Diagnose(ctx, c, settingsErr, p.runDir)
 	var report bytes.Buffer
-	printDiagnoses(io.MultiWriter(&report, plainWriter{p.stdout}), found)
+	printDiagnoses(io.MultiWriter(&report, p.stdout), found)
 	if bundle != "" {
 		if err := p.writeBundle(ctx, bundle, c, report.Bytes()); err != nil {
 			return err
@@ -74,10 +74,6 @@ func (p *program) doctor(ctx context.Context, c *config.Config, settingsErr erro
 	}
 	return nil
 }
-
-// plainWriter hides that a writer is a terminal, so that the output matches the report in the
-// bundle.
-type plainWriter struct{ io.Writer }
 
 func printDiagnoses(w io.Writer, found []doctor.Diagnosis) {
 	out := textBlock{w: w}
