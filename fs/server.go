@@ -121,7 +121,7 @@ type Server struct {
 	tuned      chan struct{} // closed when limit is set
 	// inheritedV1 is set if the session table had version 1 at the takeover.
 	inheritedV1 bool
-	// closed when all handlers have returned and the mount is left to the next daemon
+	// abandoned is closed when all handlers have returned and the mount is left to the next daemon.
 	abandoned chan struct{}
 	done      chan struct{} // closed when all goroutines of the server have ended
 }

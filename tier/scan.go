@@ -58,7 +58,7 @@ type scanner struct {
 	holeUploads     map[uploadKey]bool          // uploads whose marker remains at a hole
 	intents         []string                    // uploads that a previous daemon began, and leftover markers
 	leftoverMarkers map[string]marker.Record    // markers without a segment file, by upload name
-	// set if a file or directory that may contain a marker was not read
+	// missedMarkers is set if a file or directory that may contain a marker was not read.
 	missedMarkers bool
 }
 

@@ -192,7 +192,7 @@ const (
 )
 
 // objectID identifies a segment that replicas can share. tierfs compares a hash of the content;
-// equal offsets and an equal size stand in for that here.
+// equal offsets and an equal size approximate that comparison here.
 type objectID struct {
 	group       string
 	partition   layout.Partition

@@ -14,7 +14,7 @@ import (
 	"github.com/tierfs/tierfs/marker"
 )
 
-// Target is what is to be removed.
+// Target describes what to remove.
 type Target struct {
 	Volume string // its name
 	// Earlier selects only the objects of the volumes that had the name before the current volume.

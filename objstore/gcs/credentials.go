@@ -52,7 +52,7 @@ func findCredentials(cfg Config, pool *http.Transport) (*credentials, error) {
 	pool.Proxy = wire.NotForNeighbours(pool.Proxy)
 	opts := &sdk.DetectOptions{
 		Scopes: []string{"https://www.googleapis.com/auth/devstorage.full_control", "https://www.googleapis.com/auth/cloud-platform"},
-		//lint:ignore SA1019 it warns of files from strangers; this one is the operator's
+		//lint:ignore SA1019 the warning is about untrusted files, and the operator supplies this one
 		CredentialsFile: cfg.CredentialsFile,
 		Client:          &http.Client{Transport: pool, Timeout: tokenTimeout},
 		Logger:          slog.New(slog.DiscardHandler), // the SDK's default logger would log tokens
