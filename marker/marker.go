@@ -36,6 +36,7 @@ package marker
 import (
 	"errors"
 	"fmt"
+	"testing"
 )
 
 // Size is the length of a marker in bytes.
@@ -58,8 +59,11 @@ const knownFlags = FlagSums | FlagSide | FlagShared
 // firstTestEncoding is the lowest encoding that is reserved for tests.
 const firstTestEncoding = 1 << 31
 
-// knownEncoding reports whether this version of tierfs accepts the encoding in a marker.
-func knownEncoding(encoding uint32) bool { return encoding == 0 || encoding >= firstTestEncoding }
+// knownEncoding reports whether this version of tierfs accepts the encoding in a marker. Only
+// test binaries accept the encodings that are reserved for tests.
+func knownEncoding(encoding uint32) bool {
+	return encoding == 0 || encoding >= firstTestEncoding && testing.Testing()
+}
 
 // Parse, Read and Validate return these sentinel errors.
 var (
