@@ -62,8 +62,8 @@ func (p *pass) checkRef(recs *markerIter, u source.Upload) {
 			refs++
 		}
 	}
-	p.SharedBytes += remote.StoredSize(rec)
-	p.SharedPart += remote.StoredSize(rec) / max(refs, 1)
+	p.SharedBytes += rec.Size
+	p.SharedPart += rec.Size / max(refs, 1)
 	inherited := p.registry[rec.Incarnation].Apart // the reference belongs to the original volume
 	if !own && !inherited && len(p.missingRefs) < maxOrphans {
 		p.missingRefs = append(p.missingRefs, missingRef{recs.current, rec})
