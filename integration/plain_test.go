@@ -38,7 +38,7 @@ type plain struct {
 	announced []string // expected findings of the final check
 }
 
-// segmentsOf is how many segments each partition of a plain source has.
+// segmentsOf is the number of segments in each partition of a plain fixture.
 const segmentsOf = 4
 
 // newPlain makes partition 0 of each topic; a topic that begins with "held" is held back, one that
@@ -48,7 +48,7 @@ func newPlain(t *testing.T, store rig.Store, settings string, topics ...string) 
 	return newPlainIn(t, t.TempDir(), store, settings, topics...)
 }
 
-// newPlainIn is newPlain with the source in a directory.
+// newPlainIn is like newPlain, but creates the backing directory in root.
 func newPlainIn(t *testing.T, root string, store rig.Store, settings string, topics ...string) *plain {
 	t.Helper()
 	limit := 3 * wait.Timeout() // far more than any test needs on an idle machine

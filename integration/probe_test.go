@@ -19,7 +19,7 @@ import (
 
 // probeAt makes the test binary run a probe until SIGTERM. The probe performs all of a broker's
 // file operations in the directory that the variable names. It is a separate process, because a
-// process that is blocked on a mount cannot also kill the mount.
+// process that is blocked on a mount cannot be killed by whatever kills the mount.
 const probeAt = "TIERFS_TEST_PROBE"
 
 // probed is what a probe has seen.

@@ -107,7 +107,7 @@ func (m *manager) message(text string, files []*os.File) {
 	m.more = make(chan struct{})
 }
 
-// await waits until a line was heard so many times.
+// await waits until a line has been received the given number of times.
 func (m *manager) await(line string, times int, p *child.Process) {
 	m.t.Helper()
 	limit := time.After(wait.Timeout())

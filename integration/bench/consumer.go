@@ -124,7 +124,7 @@ func discardAll(ctx context.Context, store objstore.Store, objects map[string]in
 	return gets.Wait()
 }
 
-// produced makes a topic of so many records of 1 KiB.
+// produced creates a topic with the given number of 1 KiB records.
 func produced(ctx context.Context, r *rig.Rig, topic string, records int) error {
 	if _, err := r.Do(ctx, "create", "topic="+topic, "min=1024", "max=1024"); err != nil {
 		return err

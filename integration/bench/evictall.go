@@ -30,7 +30,7 @@ func largeRows(ctx context.Context, b bench) ([]row, error) {
 	return append(rows, more...), err
 }
 
-// evictBacklogs measures backlogs of so many segments.
+// evictBacklogs measures backlogs of the given sizes, in segments.
 func evictBacklogs(ctx context.Context, b bench, sizes ...int) (rows []row, err error) {
 	for _, segments := range sizes {
 		took, peak, err := evictAll(ctx, b, segments)
@@ -45,7 +45,7 @@ func evictBacklogs(ctx context.Context, b bench, sizes ...int) (rows []row, err 
 	return rows, nil
 }
 
-// evictAll uploads and evicts so many segments of four partitions. peak is in MiB.
+// evictAll uploads and evicts the given number of segments in four partitions. peak is in MiB.
 func evictAll(ctx context.Context, b bench, segments int) (took time.Duration, peak float64, err error) {
 	const partitions = 4
 	v, err := newVolume(filepath.Join(b.root, "evict-all"))

@@ -18,7 +18,7 @@ import (
 // fioFile is what fio reads, in MiB: small enough to stay in the page cache whole.
 const fioFile = 256
 
-// fio runs one job on a file of so many MiB and returns MiB/s.
+// fio runs one job on a file of mib MiB and returns MiB/s.
 func fio(ctx context.Context, path, rw, bs string, mib int, more ...string) (float64, error) {
 	args := append([]string{
 		"--name=job", "--filename=" + path, "--rw=" + rw, "--bs=" + bs, fmt.Sprintf("--size=%dm", mib),

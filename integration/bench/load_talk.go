@@ -112,7 +112,7 @@ func startLoad(flags ...string) (*loader, error) {
 			if replies.Decode(&r) != nil {
 				return
 			}
-			l.replies <- r // there is room: one request at a time
+			l.replies <- r // never blocks, because there is one request at a time
 		}
 	}()
 	return l, nil

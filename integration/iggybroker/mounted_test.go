@@ -109,7 +109,7 @@ func (m *mounted) remount() {
 // pages a start reads, and what the kernel reads ahead.
 var shapes = []int{1, 2, 3, 4, 5, 7, 12, 30}
 
-// fill sends so many segments of 64 KiB to each topic, in three flushes each.
+// fill sends the given number of 64 KiB segments to each topic, in three flushes each.
 func (m *mounted) fill(segments int) {
 	m.t.Helper()
 	var all sync.WaitGroup

@@ -16,9 +16,9 @@ import (
 
 // ring is the io_uring by which a shard reads, writes and syncs files.
 //
-// The kernel gives each thread that submits requests its own workers, 4 for each processor, and
-// files of a FUSE mount always need one. So all requests of a ring are submitted by one thread, as
-// in the real server: then reads that hang keep writes from getting a worker.
+// The kernel gives each thread that submits requests its own workers, 4 for each CPU, and files of
+// a FUSE mount always need one. So all requests of a ring are submitted by one thread, as in the
+// real server: then reads that hang keep writes from getting a worker.
 type ring struct {
 	requests chan *ringRequest
 	workers  chan struct{} // if io_uring is unavailable, one slot for each worker that a ring would have
@@ -134,7 +134,8 @@ func (r *ring) send() {
 	}
 }
 
-// put writes a request into the queue. There is room, because the kernel takes each at once.
+// put writes a request into the queue. The queue is never full, because the kernel consumes each
+// request immediately.
 func (s *submissions) put(id uint64, q *ringRequest) {
 	ne, tail := binary.NativeEndian, atomic.LoadUint32(s.tail)
 	place := tail & s.mask

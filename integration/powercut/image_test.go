@@ -120,7 +120,7 @@ func (h *history) close() error {
 	return errors.Join(errs...)
 }
 
-// goTo reads on until so many entries were read.
+// goTo advances until the given number of entries have been read.
 func (h *history) goTo(entries int) error {
 	for ; h.entries < entries; h.entries++ {
 		e, data, err := readEntry(h.from)

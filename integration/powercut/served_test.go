@@ -34,7 +34,7 @@ type served struct {
 	log     *bufio.Writer
 	entries int
 	order   string // the pending freeze command, or empty
-	stopAt  int    // not before there are so many entries
+	stopAt  int    // freeze no earlier than at this entry count
 	thaw    chan struct{}
 }
 

@@ -24,9 +24,10 @@ type places struct {
 }
 
 var (
-	deb      = places{"/usr", "zsh/vendor-completions"}
-	rpm      = places{"/usr", "zsh/site-functions"}
-	unpacked = places{"/usr/local", "zsh/site-functions"} // by hand, perhaps over an earlier version
+	deb = places{"/usr", "zsh/vendor-completions"}
+	rpm = places{"/usr", "zsh/site-functions"}
+	// installed manually, possibly over an earlier version
+	unpacked = places{"/usr/local", "zsh/site-functions"}
 )
 
 // units are the suffixes of systemd units. Other files in their directory are examples.
