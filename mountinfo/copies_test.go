@@ -78,8 +78,7 @@ func TestLeftByKernel(t *testing.T) {
 				defer unix.Unmount(m.point, unix.MNT_DETACH)
 			}
 			const script = `echo ready; while read -r x; do grep -c " $0 " /proc/self/mountinfo; done`
-			// testrules: locked above
-			cmd := exec.Command("unshare", "-m", "--propagation", propagation, "sh", "-c", script, dir)
+			cmd := exec.Command("unshare", "-m", "--propagation", propagation, "sh", "-c", script, dir) // testrules: locked above
 			in, err1 := cmd.StdinPipe()
 			out, err2 := cmd.StdoutPipe()
 			if err1 != nil || err2 != nil || cmd.Start() != nil {
