@@ -244,6 +244,18 @@ func (f *fixture) metric(name string, labels ...string) float64 {
 	return value
 }
 
+// storeReads counts the accesses to evicted data that needed the store. A test that expects no such
+// access must not count GETs, because the daemon also reads small objects on timers.
+type storeReads struct{ misses, bytes, rehydrations float64 }
+
+func storeReadsOf(metric func(name string, labels ...string) float64) storeReads {
+	return storeReads{
+		misses:       metric("tierfs_cache_misses_total"),
+		bytes:        metric("tierfs_fetched_bytes_total"),
+		rehydrations: metric("tierfs_rehydrations_total"),
+	}
+}
+
 // gets is the number of GET requests that the daemon has made to the store.
 func (f *fixture) gets() float64 {
 	f.t.Helper()

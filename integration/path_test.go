@@ -157,18 +157,13 @@ func (f *fixture) sameBroker(pid int, open []string) {
 func restartBroker(f *fixture) {
 	f.must(f.Broker.Stop())
 	f.must(f.Forget())
-	fetched := func() float64 { return f.metric("tierfs_store_bytes_total", "op", "get") }
-	before := fetched()
+	before := storeReadsOf(f.metric)
 	f.must(f.Broker.Start(f.ctx))
-	if n := fetched() - before; n > ownerSize { // a mount reads the owner object periodically
-		f.t.Errorf("for a clean start of the broker %v bytes were fetched", n)
+	if now := storeReadsOf(f.metric); now != before {
+		f.t.Errorf("a clean start of the broker read segments from the store: %+v, before %+v", now, before)
 	}
 	f.consume(wide()[1:2], 5)
 }
-
-// ownerSize is an upper bound on the size of the owner object, which a mount reads to claim the
-// volume and to confirm its ownership.
-const ownerSize = 2048
 
 // restartDaemon shows that a clean restart changes nothing, what was cached included.
 func restartDaemon(f *fixture) {
@@ -185,8 +180,7 @@ func restartDaemon(f *fixture) {
 	f.must(wait.Within(f.ctx, 30*time.Second, func() (bool, error) { return f.status().Owner, nil }))
 	f.must(f.Broker.Start(f.ctx))
 	f.consume(wide(), 10)
-	misses, fetched := f.metric("tierfs_cache_misses_total"), f.metric("tierfs_store_bytes_total", "op", "get")
-	if misses != 0 || fetched > ownerSize {
-		f.t.Errorf("all was cached before the restart, and after it there were %v misses and %v bytes from the store", misses, fetched)
+	if reads := storeReadsOf(f.metric); reads != (storeReads{}) {
+		f.t.Errorf("all was cached before the restart, and after it segments were read from the store: %+v", reads)
 	}
 }

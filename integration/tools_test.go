@@ -35,8 +35,8 @@ func TestTools(t *testing.T) {
 	p := newPlain(t, fsStore(t), "[fetch]\ndeny = [\"head\"]\n", "cold", "held")
 	p.mount()
 	p.evict()
-	gets := func() float64 { return p.metric("tierfs_store_requests_total", "op", "get") }
-	before := gets()
+	reads := func() storeReads { return storeReadsOf(p.metric) }
+	before := reads()
 	for _, script := range []string{
 		`find "$0" -ls`, `find "$0" -type f -size +10k -newer "$0/meta.properties" -print0`, `ls -lR "$0"`, `du -a "$0"`, `df "$0"`, `df -i "$0"`,
 		`stat "$0"/cold-0/*`, `for f in "$0"/cold-0/*; do : <"$f"; done`, `test -r "$0"/cold-0/00000000000000000000.log`,
@@ -45,9 +45,9 @@ func TestTools(t *testing.T) {
 		`touch -c -a "$0"/cold-0/00000000000000000000.log`, `chmod 640 "$0"/cold-0/00000000000000000000.log`,
 		`mv "$0"/cold-0 "$0"/moved-0 && mv "$0"/moved-0 "$0"/cold-0`, `sync -f "$0"`, `sync "$0"/cold-0/00000000000000000000.log`,
 	} {
-		if p.sh(script); gets() != before {
-			t.Errorf("%s made %v GETs", script, gets()-before)
-			before = gets()
+		if p.sh(script); reads() != before {
+			t.Errorf("%s read from the store: %+v, before %+v", script, reads(), before)
+			before = reads()
 		}
 	}
 	t.Run("sizes", func(t *testing.T) { p.truth(t) })
@@ -56,12 +56,12 @@ func TestTools(t *testing.T) {
 	if !strings.Contains(denied, "Input/output error") {
 		t.Errorf("a process that is denied evicted data says %q", denied)
 	}
-	if gets() != before {
-		t.Errorf("they made %v GETs", gets()-before)
+	if reads() != before {
+		t.Errorf("they read from the store: %+v, before %+v", reads(), before)
 	}
 	p.sh(`cp --reflink=auto "$0"/cold-0/00000000000000000000.log "$0"/copy`)
-	if got, err := p.cold("copy"); err != nil || !bytes.Equal(got, p.logs["cold-0"+log]) || gets() == before {
-		t.Errorf("a copy of what is evicted has %d bytes, %v, after %v GETs", len(got), err, gets()-before)
+	if got, err := p.cold("copy"); err != nil || !bytes.Equal(got, p.logs["cold-0"+log]) || reads() == before {
+		t.Errorf("a copy of what is evicted has %d bytes, %v, after the reads %+v", len(got), err, reads())
 	}
 	p.sh(`grep -rq nothing "$0" || test $? = 1`)
 	p.stop()

@@ -214,23 +214,24 @@ func aside(isolation string) string {
 
 func (s *story) restart(ctx context.Context) error {
 	s.chapter("The broker restarts over its evicted segments.")
-	gets := func() (float64, error) { return s.rig.Daemon.Metric(ctx, "tierfs_store_requests_total", "op", "get") }
-	before, err := gets()
-	if err != nil {
+	if err := s.rig.Broker.Stop(); err != nil {
 		return err
 	}
-	if err := s.rig.Broker.Stop(); err != nil {
+	// The number of GETs would include the small objects that the daemon reads on timers.
+	fetched := func() (float64, error) { return s.rig.Daemon.Metric(ctx, "tierfs_fetched_bytes_total") }
+	before, err := fetched()
+	if err != nil {
 		return err
 	}
 	start := time.Now()
 	if err := s.rig.Broker.Start(ctx); err != nil {
 		return err
 	}
-	after, err := gets()
+	after, err := fetched()
 	if err != nil {
 		return err
 	}
-	s.say("started in %.1f s, pid %d, with %.0f GETs", time.Since(start).Seconds(), s.rig.Broker.PID(), after-before)
+	s.say("started in %.1f s, pid %d, with %.0f bytes of segments from the store", time.Since(start).Seconds(), s.rig.Broker.PID(), after-before)
 	if after != before {
 		return errors.New("a clean start needs nothing from the store")
 	}
