@@ -56,7 +56,9 @@ func (d *device) readFailed(err error) {
 	d.idle--
 	d.mu.Unlock()
 	switch err {
-	case unix.ENODEV:
+	case unix.ENODEV, unix.ECONNABORTED:
+		// The connection has ended. The kernel returns ECONNABORTED if that happens after the read has
+		// dequeued a request.
 		d.end(nil)
 	default:
 		d.log.Error("cannot read FUSE requests any more", "err", err)

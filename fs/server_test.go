@@ -157,3 +157,21 @@ func openFDs(t *testing.T) []string {
 	check(t, err)
 	return names
 }
+
+// An unmount that races with the read of a request makes that read fail with ECONNABORTED instead
+// of ENODEV. The server must end normally in both cases.
+func TestUnmountAbortsARead(t *testing.T) {
+	m := mountTest(t, func(c *mountConfig) {
+		c.fs.receive = func(fd int, p []byte) (int, error) {
+			n, err := unix.Read(fd, p)
+			if err == unix.ENODEV {
+				err = unix.ECONNABORTED
+			}
+			return n, err
+		}
+	})
+	m.unmount()
+	if err := m.server.Err(); err != nil {
+		t.Errorf("the server reports a failure after an unmount: %v", err)
+	}
+}

@@ -49,7 +49,7 @@ func (m *testMount) forget() {
 		return
 	}
 	if names := m.keeper.Names(); len(names) > 0 {
-		m.t.Errorf("still kept after the mount: %v", names)
+		m.t.Errorf("still kept after the mount: %v; the server ended with %v", names, m.server.Err())
 	}
 	m.keeper.close()
 	m.stopper.close()
