@@ -13,7 +13,7 @@ KAFKA_LIBS := build/kafka/libs
 DRIVER_SRC := $(wildcard integration/kafka/driver/*.java)
 VERSITYGW := objstore/s3/s3test/versitygw
 
-.PHONY: build compiled setup lint test faults race ci test-kernels test-systemd demo bench bench-cold soak fuzz clean packages test-packages
+.PHONY: build compiled setup lint test extended faults race ci test-kernels test-systemd demo bench bench-cold soak fuzz clean packages test-packages
 
 # The binary is built without cgo, so it needs no libc.
 build:
@@ -79,11 +79,15 @@ lint: build/packages.stamp
 	go test -count=1 ./internal/tools/imports ./internal/tools/lint ./internal/tools/released # the test cache does not track what `go list` reads
 	go test -run TestReleased ./cmd/tierfs
 
-# All tests except those of `faults`, including a real mount under a real Kafka. On a new machine the
-# set-up mostly waits for downloads, so the code is compiled at the same time.
+# All tests except those of `extended` and `faults`, including a real mount under a real Kafka. On a
+# new machine the set-up mostly waits for downloads, so the code is compiled at the same time.
 test:
 	@$(MAKE) --no-print-directory -j3 setup compiled
 	scripts/sandbox.sh --no-flush scripts/test.sh
+
+# The model tests, the file system's second write mode, Iggy, and the manual's commands.
+extended: setup
+	scripts/sandbox.sh --no-flush scripts/extended.sh
 
 # Tests in which disks, stores, processes and machines fail.
 faults: setup

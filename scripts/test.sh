@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# test.sh: runs every test except those of faults.sh once, cheapest first, and stops at the first
-# failure. `make test` runs it inside scripts/sandbox.sh.
+# test.sh: runs every test except those of faults.sh and extended.sh once, cheapest first, and stops
+# at the first failure. `make test` runs it inside scripts/sandbox.sh.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/faults.sh
+. scripts/extended.sh
 . scripts/logs.sh
 
 brokers=github.com/tierfs/tierfs/integration
-packages=$(go list ./... | grep -vE "/internal/tools/(imports|lint|released)$|^$brokers(/crash|/powercut)?$") # `make lint` runs the first three
+packages=$(go list ./... | grep -vE "/internal/tools/(imports|lint|released)$|^$brokers(/crash|/powercut)?$|$extended") # `make lint` runs the first three
 # These packages need a real disk, and mostly wait for the disk, for other programs and for timeouts.
 slow=$(grep -E '/(cmd/tierfs|integration|internal/sys|objstore/(azure|gcs|s3))(/|$)' <<<"$packages")
 units=$(grep -vxF "$slow" <<<"$packages" | grep -v '/fs$')
@@ -15,14 +16,9 @@ units=$(grep -vxF "$slow" <<<"$packages" | grep -v '/fs$')
 export GOFLAGS="${GOFLAGS-} -vet=off" # `make lint` runs vet
 
 beside() {
-  # The file system is tested in both write modes. The tests that the second run skips cover both
-  # modes themselves. The tests of the third run need fallocate(2) modes that tmpfs lacks.
-  local disk='^(TestFallocateModes|TestModel.*|TestRaces)$'
-  scripts/sandbox.sh --memory go test -timeout 20m -skip "$disk" ./fs
-  TIERFS_FS_TEST_WRITES=writeback go test -timeout 20m -skip '^(TestKilledServers|Test(Mapped)?WriteWhileStoreHangs)$' ./fs
-  go test -timeout 20m -run "$disk" ./fs
+  scripts/sandbox.sh --memory go test -timeout 20m -skip "$fs_on_disk" ./fs
   # shellcheck disable=SC2086
-  go test -p 2 -timeout 20m $slow
+  go test -p 3 -timeout 20m $slow
 }
 beside >"$logs/beside" 2>&1 &
 beside=$!
