@@ -98,6 +98,9 @@ func (c *Config) inLine(k key) string {
 		case c.inheritsSize(i):
 			entry += " per partition"
 		}
+		if t.TieredStorage && t.EvictCompacted {
+			entry += ", also if compacted"
+		}
 		entries = append(entries, entry)
 	}
 	return "[" + strings.Join(entries, "; ") + "]"

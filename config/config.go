@@ -28,6 +28,8 @@ type Config struct {
 	Fetch        Fetch        `toml:"fetch"`
 	Cache        Cache        `toml:"cache"`
 	Retention    Retention    `toml:"retention"`
+	Backup       Backup       `toml:"backup"`
+	Kafka        Kafka        `toml:"kafka"`
 	Housekeeping Housekeeping `toml:"housekeeping"`
 	Admin        Admin        `toml:"admin"`
 	Log          Log          `toml:"log"`
@@ -129,6 +131,21 @@ type Topic struct {
 	TieredStorage      bool     `toml:"tiered_storage"`
 	LocalRetentionAge  Duration `toml:"local_retention_age"`
 	LocalRetentionSize Bytes    `toml:"local_retention_size"` // per topic
+	EvictCompacted     bool     `toml:"evict_compacted"`
+}
+
+// Backup contains the settings of the continuous backup.
+type Backup struct {
+	Enabled     bool     `toml:"enabled"`
+	Interval    Duration `toml:"interval"`
+	KeepDeleted Duration `toml:"keep_deleted"`
+}
+
+// Kafka contains the settings of the connection to Kafka's Admin API.
+type Kafka struct {
+	BootstrapServers string `toml:"bootstrap_servers"` // "" = no connection
+	CommandConfig    string `toml:"command_config"`
+	TopicConfigs     bool   `toml:"topic_configs"`
 }
 
 // Housekeeping contains the settings of low-priority background work.
@@ -197,6 +214,7 @@ func Default() *Config {
 			Memory:              64 * MiB,
 		},
 		Retention:    defaultRetention(),
+		Backup:       Backup{Interval: Duration(time.Minute), KeepDeleted: Duration(7 * 24 * time.Hour)},
 		Housekeeping: defaultHousekeeping(),
 		Log:          Log{Level: "info"},
 		Prices:       Prices{Currency: "USD"},

@@ -55,6 +55,14 @@ var help = map[string]string{
 	"retention.delete_batch_per_pass":        "The maximum number of objects that are deleted in one batch.",
 	"retention.delete_pending_per_partition": "Housekeeping queues no further deletions for a partition that has this many pending.",
 
+	"backup.enabled":      "Continuously upload the committed records that are in no uploaded segment yet, and compacted topics. Kafka only; see docs/backup.md.",
+	"backup.interval":     "The time between two uploads of new records, and between two snapshots of the cluster state. At least 2 s.",
+	"backup.keep_deleted": "With backup.enabled, how long a deleted topic stays in the store, so that `tierfs attach` can bring it back.",
+
+	"kafka.bootstrap_servers": "Comma-separated HOST:PORT addresses of Kafka brokers, from which tierfs reads topic settings, consumer group offsets, ACLs and quotas. If empty: no connection.",
+	"kafka.command_config":    "A client.properties file with the TLS and SASL settings of the connection, as for Kafka's own tools.",
+	"kafka.topic_configs":     "Obey local.retention.ms and local.retention.bytes of Kafka's topics. This needs kafka.bootstrap_servers.",
+
 	"housekeeping.interval":                 "The time between two housekeeping passes. A pass compares the store, or a part of it, with the local markers, and runs only if orphan_sweep_interval or verify_interval has elapsed. The interval also paces the measurement of the sharing ratio and the scan for silent volumes.",
 	"housekeeping.idle_timeout":             "How long the mount must be idle before a pass begins. The pass begins anyway once it has waited for the longer of orphan_sweep_interval and verify_interval.",
 	"housekeeping.idle_threshold_rps":       "The number of file system requests per second up to which the mount counts as idle.",

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/kafkaaddr"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/location"
@@ -29,6 +30,8 @@ func (c *Config) Validate() error {
 	v.cache()
 	v.retention()
 	v.topics()
+	v.backup()
+	v.kafka()
 	v.housekeeping()
 	v.word("log.level", c.Log.Level)
 	if c.Admin.Listen != "" {
@@ -172,6 +175,24 @@ func (v *validator) retention() {
 	v.duration("retention.delete_grace", r.DeleteGrace, 0, year)
 	v.between("retention.delete_batch_per_pass", r.DeleteBatchPerPass, 1, 1<<20)
 	v.between("retention.delete_pending_per_partition", r.DeletePendingPerPartition, 1, 1<<30)
+}
+
+func (v *validator) backup() {
+	b := &v.cfg.Backup
+	v.duration("backup.interval", b.Interval, Duration(2*time.Second), Duration(24*time.Hour))
+	v.duration("backup.keep_deleted", b.KeepDeleted, 0, year)
+}
+
+func (v *validator) kafka() {
+	k := &v.cfg.Kafka
+	if k.BootstrapServers == "" {
+		const problem, remedy = "needs a connection to Kafka", "set kafka.bootstrap_servers too"
+		v.must(k.CommandConfig == "", "kafka.command_config", problem, remedy)
+		v.must(!k.TopicConfigs, "kafka.topic_configs", problem, remedy)
+		return
+	}
+	_, err := kafkaaddr.Parse(k.BootstrapServers)
+	v.must(err == nil, "kafka.bootstrap_servers", "is not a list of addresses", `write it like "kafka-1:9092,kafka-2:9092"`)
 }
 
 func (v *validator) housekeeping() {

@@ -11,7 +11,7 @@ var layers = [][]string{
 	{"internal/testutil/wait"},
 	{"internal/testutil/serial"},
 	{"internal/testutil/rapidtest", "internal/testutil/disktest", "internal/testutil/kafkacalls", "internal/tools/lint", "internal/tools/manual", "internal/tools/released", "internal/tools/testrules", "internal/suggest", "internal/sys"},
-	{"internal/barchart", "internal/kafkabatch"},
+	{"internal/barchart", "internal/kafkaaddr", "internal/kafkabatch"},
 	{"metrics", "durable", "handle", "mountinfo", "integration/child"},
 	{"segment", "internal/session", "internal/reserve", "internal/retention", "internal/cgroup", "internal/flusher", "internal/testutil/testserver"},
 	{"segment/segmenttest", "holder"},
