@@ -41,6 +41,8 @@ type Query struct {
 	Alone bool
 	// Group uses only the shared objects of a group, on which a member can take a reference.
 	Group string
+	// Tails adds what the backup has stored beyond the sealed segments; see [Log.Tail].
+	Tails bool
 
 	unusable map[string]string // why, by the stem of an upload
 }
@@ -65,6 +67,8 @@ type Log struct {
 	Empty []uint64
 	// Next is the offset after the last segment. It equals Start if there are no segments.
 	Next uint64
+	// Tail is nil unless [Query.Tails] is set and the store has records at or after Next.
+	Tail *Tail
 	// Watermark is the highest high watermark that a replica recorded; 0 if none did.
 	Watermark uint64
 	// Running are the running volumes, other than the query's, that have the partition. They can give
