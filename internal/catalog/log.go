@@ -63,6 +63,10 @@ type Log struct {
 	Private bool
 	// Segments are ascending and do not overlap. They are contiguous unless a Gap says otherwise.
 	Segments []*Segment
+	// Compacted is set if the log cleaner has rewritten the log, or may do so. Segments then come
+	// from one volume, offsets may be missing inside and between them, and Next may be above the
+	// last segment's End plus 1. None of that is a finding.
+	Compacted bool
 	// Empty lists the base offsets of empty sealed segments.
 	Empty []uint64
 	// Next is the offset after the last segment. It equals Start if there are no segments.
