@@ -48,6 +48,11 @@ build/kafka/libs.stamp: integration/kafka/pom.xml scripts/kafka.sh | build/java.
 	scripts/kafka.sh $(KAFKA_LIBS)
 	@touch $@
 
+# The previous major version, for the tests of attach.
+build/kafka-3.9.stamp: integration/kafka/pom.xml scripts/kafka.sh | build/java.stamp
+	scripts/kafka.sh build/kafka-3.9 3.9.1
+	@touch $@
+
 build/kafka/classes.stamp: $(DRIVER_SRC) build/kafka/libs.stamp
 	@rm -rf build/kafka/classes
 	javac -Xlint:all,-serial,-processing -Werror -cp '$(KAFKA_LIBS)/*' -d build/kafka/classes $(DRIVER_SRC)
@@ -90,7 +95,7 @@ extended: setup
 	scripts/sandbox.sh --no-flush scripts/extended.sh
 
 # Tests in which disks, stores, processes and machines fail.
-faults: setup
+faults: setup build/kafka-3.9.stamp
 	scripts/sandbox.sh --no-flush scripts/faults.sh
 
 # Tests under the race detector, which makes them several times slower.
@@ -137,7 +142,7 @@ bench-cold: setup build/bench-packages.stamp
 # Every fuzz target for a minute; all interleavings of the race tests; the integration tests with
 # longer outages, more rounds and every kind of disk; the store contract under the race detector and
 # against one more emulator; a sweep over a million objects; and 20,000 seeds of the disaster model.
-soak: setup fuzz
+soak: setup build/kafka-3.9.stamp fuzz
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -race -count=1 -timeout 60m ./tier ./upload ./fs ./holder ./internal/session
 	scripts/sandbox.sh go test -race -count=1 -timeout 60m ./chunkcache -run TestModel -rapid.checks=1000
 	TIERFS_SOAK=1 TIERFS_FS_TEST_WRITES=writeback scripts/sandbox.sh go test -race -count=1 -timeout 60m ./fs

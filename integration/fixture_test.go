@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -136,7 +137,7 @@ func newFixture(t *testing.T, store rig.Store, o rig.Options) *fixture {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	t.Cleanup(cancel)
-	o.Store, o.Install, o.Clients = store, install, clients
+	o.Store, o.Install, o.Clients = store, cmp.Or(o.Install, install), clients
 	if o.Root == "" {
 		o.Root = t.TempDir()
 	}

@@ -20,6 +20,7 @@ type Config struct {
 	DataDir    string // log.dirs; it must exist when the broker starts
 	Heap       string // JVM heap, "512m" when empty
 	Node       int    // node.id, 1 when 0
+	ClusterID  string // 16 bytes in URL-safe base64; a fixed id if empty
 	Role       Role
 	Controller *Broker           // the controller that a Member follows
 	Measured   bool              // use production JVM flags instead of those for a quick startup
@@ -197,7 +198,7 @@ func (b *Broker) launch() (err error) {
 	if heap == "" {
 		heap = "512m"
 	}
-	if b.config.Pool != nil {
+	if b.config.Pool != nil && !b.install.old {
 		if b.host, err = b.config.Pool.host(b, heap); err != nil {
 			return err
 		}

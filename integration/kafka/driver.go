@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -175,7 +176,12 @@ func (d *Driver) Do(ctx context.Context, verb string, args ...string) (Reply, er
 
 // Format formats the broker's directories by Kafka's own StorageTool. Formatted ones stay as they are.
 func (d *Driver) Format(ctx context.Context, b *Broker) error {
-	_, err := d.Do(ctx, "format", "config="+b.properties, "cluster="+clusterID)
+	id := cmp.Or(b.config.ClusterID, clusterID)
+	if b.install.old {
+		_, err := b.install.Tool(ctx, "kafka.tools.StorageTool", "format", "--config", b.properties, "--cluster-id", id, "--ignore-formatted")
+		return err
+	}
+	_, err := d.Do(ctx, "format", "config="+b.properties, "cluster="+id)
 	return err
 }
 

@@ -9,6 +9,7 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -23,6 +24,7 @@ type Install struct {
 	classpath string
 	archive   string // class data archive for short-lived JVMs; empty if there is none
 	log4j     string
+	old       bool // see Previous
 }
 
 // Locate finds the installation below the module that the current directory belongs to.
@@ -52,6 +54,21 @@ func Locate() (Install, error) {
 		archive:   archive,
 		log4j:     filepath.Join(root, "integration/kafka/log4j2.xml"),
 	}, nil
+}
+
+// Previous returns the installation of Kafka 3.9, which `make faults` sets up. It can run brokers and
+// tools, but no [Driver].
+func (i Install) Previous() (Install, error) {
+	root, err := testserver.ModuleRoot()
+	if err != nil {
+		return Install{}, err
+	}
+	dir := filepath.Join(root, "build/kafka-3.9")
+	jars, err := filepath.Glob(filepath.Join(dir, "*.jar"))
+	if err != nil || len(jars) == 0 {
+		return Install{}, errors.Join(err, fmt.Errorf("no jars in %s: run `make build/kafka-3.9.stamp`", dir))
+	}
+	return Install{classpath: strings.Join(jars, ":"), log4j: i.log4j, old: true}, nil
 }
 
 // java builds the command line of a JVM with Kafka on its class path.

@@ -16,7 +16,7 @@ import (
 // volume. The controller is a separate process, so that a fault injected into a broker affects only
 // that broker.
 type Cluster struct {
-	Nodes  []*Rig // in the order of their broker ids, which begin with 1
+	Nodes  []*Rig // in the order of their broker ids, which begin with Options.FirstNode
 	Client *kafka.Driver
 
 	clients    *kafka.Pool
@@ -40,7 +40,10 @@ func NewCluster(brokers int, o Options) (_ *Cluster, err error) {
 	if err := os.MkdirAll(data, 0o755); err != nil {
 		return nil, err
 	}
-	config := kafka.Config{Dir: dir, DataDir: data, Heap: o.Heap, Measured: o.Measured, Node: controllerNode, Role: kafka.Controller, Pool: o.Clients}
+	config := kafka.Config{
+		Dir: dir, DataDir: data, Heap: o.Heap, Measured: o.Measured, Node: controllerNode, Role: kafka.Controller, Pool: o.Clients,
+		ClusterID: o.ClusterID,
+	}
 	if c.controller, err = kafka.NewBroker(o.Install, config); err != nil {
 		return nil, err
 	}
@@ -51,7 +54,7 @@ func NewCluster(brokers int, o Options) (_ *Cluster, err error) {
 	for i := range brokers {
 		own := o
 		own.Root = filepath.Join(o.Root, "node-"+strconv.Itoa(i+1))
-		r, err := newRig(own, member{node: i + 1, controller: c.controller, client: c.Client})
+		r, err := newRig(own, member{node: i + max(1, o.FirstNode), controller: c.controller, client: c.Client})
 		if err != nil {
 			return nil, err
 		}
@@ -70,6 +73,12 @@ func (c *Cluster) Up(ctx context.Context) error {
 		return err
 	}
 	return errors.Join(c.controller.Start(ctx), c.Each(func(r *Rig) error { return r.Up(ctx) }))
+}
+
+// Kill sends SIGKILL to the controller, and to every broker and mount. The dead mounts remain until
+// Close.
+func (c *Cluster) Kill() error {
+	return errors.Join(c.Each(func(r *Rig) error { return r.Kill() }), c.controller.Kill())
 }
 
 // Each calls f for every node, in parallel, and returns all errors.

@@ -6,6 +6,7 @@
 package rig
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,12 @@ type Options struct {
 	TLS      bool              // the broker has a second listener, with TLS
 	Measured bool              // use JVMs with production flags
 	Heap     string            // of the broker
+	// Connect sets kafka.bootstrap_servers of the daemon to the rig's broker.
+	Connect bool
+	// ClusterID is the id with which the broker is formatted; see [kafka.Config].
+	ClusterID string
+	// FirstNode is the node id of the broker, or of a cluster's first broker; 1 if zero.
+	FirstNode int
 }
 
 // member describes a rig's membership in a cluster. The zero value is a single-broker cluster.
@@ -80,6 +87,9 @@ func newRig(o Options, m member) (_ *Rig, err error) {
 	if r.below, err = os.Open(r.Source); err != nil {
 		return nil, err
 	}
+	if err := r.addBroker(o, m, view); err != nil {
+		return nil, err
+	}
 	if o.Binary != "" {
 		options := daemon.Options{
 			Binary: o.Binary, Dir: filepath.Join(o.Root, "tierfs"), Source: r.Source,
@@ -90,6 +100,9 @@ func newRig(o Options, m member) (_ *Rig, err error) {
 		if m.controller == nil {
 			options.Env = append([]string{"TIERFS_STORE_SHARE=off"}, options.Env...)
 		}
+		if o.Connect {
+			options.Env = append([]string{"TIERFS_KAFKA_BOOTSTRAP_SERVERS=" + r.bootstrap}, options.Env...)
+		}
 		if o.Apart {
 			options.Mountpoint = view
 		}
@@ -97,10 +110,9 @@ func newRig(o Options, m member) (_ *Rig, err error) {
 			return nil, err
 		}
 	}
-	if err := r.addBroker(o, m, view); err != nil || !r.own {
-		return r, err
+	if r.own {
+		r.Client, err = o.client()
 	}
-	r.Client, err = o.client()
 	return r, err
 }
 
@@ -121,8 +133,8 @@ func giveBack(clients *kafka.Pool, client *kafka.Driver) error {
 
 func (r *Rig) addBroker(o Options, m member, view string) (err error) {
 	config := kafka.Config{
-		Dir: filepath.Join(o.Root, "broker"), DataDir: view, Properties: o.Broker, Measured: o.Measured, Heap: o.Heap, Node: m.node, Pool: o.Clients,
-		TLS: o.TLS,
+		Dir: filepath.Join(o.Root, "broker"), DataDir: view, Properties: o.Broker, Measured: o.Measured, Heap: o.Heap, Pool: o.Clients,
+		TLS: o.TLS, ClusterID: o.ClusterID, Node: cmp.Or(m.node, o.FirstNode),
 	}
 	if m.controller != nil {
 		config.Role, config.Controller = kafka.Member, m.controller
@@ -150,6 +162,13 @@ func (r *Rig) Close() error {
 	}
 	return errors.Join(errs...)
 }
+
+// Kill sends SIGKILL to the mount and to the broker, so that neither can save anything. The dead
+// mount remains until Close.
+func (r *Rig) Kill() error { return errors.Join(r.Daemon.Kill(), r.Broker.Kill()) }
+
+// Bootstrap returns the addresses of the broker, or of its cluster's brokers.
+func (r *Rig) Bootstrap() string { return r.bootstrap }
 
 // Below returns a path to the backing directory that works even while the mount covers it.
 func (r *Rig) Below() string { return fmt.Sprintf("/proc/self/fd/%d/.", r.below.Fd()) }
