@@ -389,5 +389,6 @@ type Line struct {
 	Rehydrated *RehydrateResult `json:"rehydrated,omitempty"`
 	Planted    *PlantResult     `json:"planted,omitempty"`
 	Warmed     *WarmResult      `json:"warmed,omitempty"`
+	Attached   *AttachResult    `json:"attached,omitempty"`
 	Error      string           `json:"error,omitempty"`
 }

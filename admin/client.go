@@ -245,7 +245,7 @@ func (c *Client) stream(ctx context.Context, path string, what any, each func(Li
 			return Line{}, fmt.Errorf("%s: lost the connection to the daemon: %w", c.socket, err)
 		case l.Error != "":
 			return l, errors.New(l.Error)
-		case l.Evicted != nil || l.Checked != nil || l.Rehydrated != nil || l.Planted != nil || l.Warmed != nil:
+		case l.Evicted != nil || l.Checked != nil || l.Rehydrated != nil || l.Planted != nil || l.Warmed != nil || l.Attached != nil:
 			return l, nil
 		}
 		each(l)

@@ -233,6 +233,8 @@ func (s *Server) routes() http.Handler {
 	mux.HandleFunc("POST /check", s.check)
 	mux.HandleFunc("POST /rehydrate", s.rehydrate)
 	mux.HandleFunc("POST /plant", s.plant)
+	mux.HandleFunc("POST /attach/prepare", s.attach(false))
+	mux.HandleFunc("POST /attach/discard", s.attach(true))
 	mux.HandleFunc("POST /cache/drop", s.dropCache)
 	mux.HandleFunc("POST /cache/warm", s.warmCache)
 	return mux

@@ -36,6 +36,7 @@ var layers = [][]string{
 	{"tier", "internal/check"},
 	{"internal/testutil/replicatest", "internal/redundancy", "internal/silent"},
 	{"internal/restore", "internal/replica"},
+	{"internal/attachdir"},
 	{"upload", "fs"},
 	{"internal/gc"},
 	{"internal/testutil/disastertest", "internal/testutil/encodedtest"},
