@@ -20,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/fs"
 	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/cgroup"
+	"github.com/tierfs/tierfs/internal/clusterwatch"
 	"github.com/tierfs/tierfs/internal/crashpoint"
 	"github.com/tierfs/tierfs/internal/flusher"
 	"github.com/tierfs/tierfs/internal/history"
@@ -46,6 +47,7 @@ type daemon struct {
 	volume     *tier.Volume
 	background *upload.Background
 	manifests  *upload.Manifests
+	kafka      *clusterwatch.Watcher // nil without kafka.bootstrap_servers
 	server     *fs.Server
 	admin      *admin.Server
 

@@ -26,7 +26,7 @@ var layers = [][]string{
 	{"marker", "internal/objread", "internal/rotation"},
 	{"internal/share"},
 	{"internal/source"},
-	{"internal/iggylog", "chunkcache"},
+	{"internal/iggylog", "chunkcache", "internal/clusterstate"},
 	{"internal/remote"},
 	{"internal/catalog/catalogtest", "internal/remote/remotetest"},
 	{"tier/tiertest", "internal/catalog"},
@@ -41,6 +41,8 @@ var layers = [][]string{
 	{"internal/gc"},
 	{"internal/testutil/disastertest", "internal/testutil/encodedtest"},
 	{"config"},
+	{"internal/kafkaconn"}, // above config and the core, because franz-go is slow to compile
+	{"internal/clusterwatch"},
 	{"admin", "internal/estimate"},
 	{"internal/cachectl", "internal/health", "internal/history"},
 	{"internal/bench"},
@@ -66,6 +68,7 @@ var onlyFor = map[string][]string{
 	"cloud.google.com/":                   {"objstore/gcs"},
 	"github.com/prometheus/client_golang": {"metrics", "admin", "internal/daemon", "cmd/tierfs"},
 	"github.com/BurntSushi/toml":          {"config"},
+	"github.com/twmb/franz-go":            {"internal/kafkaconn", "internal/clusterwatch", "internal/attach", "integration"},
 	"github.com/spf13/cobra":              {"cmd/tierfs"},
 }
 

@@ -1,0 +1,174 @@
+// Package clusterstate defines what a backup saves of a Kafka cluster besides its records: topics
+// with their settings, consumer group offsets, ACLs and quotas. It also reads and writes the object
+// that contains them. The package does not link a Kafka client.
+package clusterstate
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// State is a snapshot of a cluster. All lists are sorted. A State is shared between goroutines, and
+// must not be modified once it is published.
+type State struct {
+	Cluster string `json:"cluster"` // the cluster id
+	// Captured is when the state was read from Kafka, by the writer's clock. Failures lists the
+	// parts that are older.
+	Captured time.Time `json:"captured"`
+	// Topics includes deleted topics, so a name can occur more than once. An id cannot.
+	Topics []Topic `json:"topics,omitempty"`
+	// Groups includes the last offsets of deleted topics.
+	Groups   []Group   `json:"groups,omitempty"`
+	ACLs     []ACL     `json:"acls,omitempty"`
+	Quotas   []Quota   `json:"quotas,omitempty"`
+	Failures []Failure `json:"failures,omitempty"`
+}
+
+// Topic is one incarnation of a topic.
+type Topic struct {
+	Name       string `json:"name"`
+	ID         string `json:"id"` // in Kafka's notation, as in partition.metadata
+	Partitions int32  `json:"partitions"`
+	Replicas   int16  `json:"replicas"` // the replication factor
+	// Configs has the settings that are set on the topic. Effective also has those that the topic
+	// inherits, and is nil if the settings could never be read. Neither has sensitive values.
+	Configs   map[string]string `json:"configs,omitempty"`
+	Effective map[string]string `json:"effective,omitempty"`
+	// Deleted is when the topic was first found missing. It is zero for a topic that exists.
+	Deleted time.Time `json:"deleted,omitzero"`
+	// ACLs is set only for a deleted topic, and has the ACLs that last applied to it. Use
+	// [State.TopicACLs] to read the ACLs of any topic.
+	ACLs []ACL `json:"acls,omitempty"`
+}
+
+// Group is a consumer group that has committed offsets.
+type Group struct {
+	Name    string   `json:"name"`
+	Offsets []Offset `json:"offsets"`
+}
+
+// Offset is the committed offset of a group in one partition.
+type Offset struct {
+	TopicID   string `json:"topic_id"`
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"`
+	Metadata  string `json:"metadata,omitempty"`
+}
+
+// ACL is an access control entry. The enumerations have Kafka's names, which package kmsg parses.
+type ACL struct {
+	ResourceType string `json:"resource_type"` // such as TOPIC, GROUP or TRANSACTIONAL_ID
+	ResourceName string `json:"resource_name"`
+	PatternType  string `json:"pattern_type"` // LITERAL or PREFIXED
+	Principal    string `json:"principal"`
+	Host         string `json:"host"`
+	Operation    string `json:"operation"`  // such as READ or DESCRIBE_CONFIGS
+	Permission   string `json:"permission"` // ALLOW or DENY
+}
+
+// Quota has the client quotas of one entity.
+type Quota struct {
+	Entity []Entity           `json:"entity"`
+	Values map[string]float64 `json:"values"` // by name, such as producer_byte_rate
+}
+
+// Entity is one component of the entity that a quota applies to.
+type Entity struct {
+	Type string  `json:"type"` // user, client-id or ip
+	Name *string `json:"name"` // nil for the default of the type
+}
+
+// Part names a part of the state that can fail independently of the others.
+type Part string
+
+// These are the parts of a state.
+const (
+	PartConfigs Part = "topic settings"
+	PartGroups  Part = "group offsets"
+	PartACLs    Part = "ACLs"
+	PartQuotas  Part = "quotas"
+	// PartObject is a stored state that [Load] could not use. It may be newer than the result.
+	PartObject Part = "a saved cluster state"
+)
+
+// Failure records that a part could not be read completely. The state has the previous values of
+// whatever is missing.
+type Failure struct {
+	Part  Part   `json:"part"`
+	Error string `json:"error"`
+	// Complete is when the part was last read completely. It is zero if it never was.
+	Complete time.Time `json:"complete,omitzero"`
+}
+
+func (f Failure) String() string {
+	if f.Complete.IsZero() {
+		return fmt.Sprintf("%s could not be read: %s", f.Part, f.Error)
+	}
+	return fmt.Sprintf("%s could not be read after %s: %s", f.Part, f.Complete.UTC().Format(time.RFC3339), f.Error)
+}
+
+// Topic returns the topic with the given id, which may be deleted. It returns nil if there is none,
+// or if s is nil.
+func (s *State) Topic(id string) *Topic {
+	return s.find(func(t *Topic) bool { return t.ID == id })
+}
+
+// TopicNamed returns the existing topic with the given name. It returns nil if there is none, or if
+// s is nil.
+func (s *State) TopicNamed(name string) *Topic {
+	return s.find(func(t *Topic) bool { return t.Name == name && t.Deleted.IsZero() })
+}
+
+func (s *State) find(match func(*Topic) bool) *Topic {
+	if s == nil {
+		return nil
+	}
+	for i := range s.Topics {
+		if match(&s.Topics[i]) {
+			return &s.Topics[i]
+		}
+	}
+	return nil
+}
+
+// TopicGroups returns the groups that have offsets in a topic, each with only those offsets.
+func (s *State) TopicGroups(id string) (groups []Group) {
+	for _, g := range s.Groups {
+		var offsets []Offset
+		for _, o := range g.Offsets {
+			if o.TopicID == id {
+				offsets = append(offsets, o)
+			}
+		}
+		if offsets != nil {
+			groups = append(groups, Group{Name: g.Name, Offsets: offsets})
+		}
+	}
+	return groups
+}
+
+// TopicACLs returns the ACLs that apply to a topic, or that last applied to a deleted topic. They
+// include prefixed and wildcard ACLs.
+func (s *State) TopicACLs(t *Topic) (acls []ACL) {
+	if !t.Deleted.IsZero() {
+		return t.ACLs
+	}
+	for _, a := range s.ACLs {
+		if a.Matches("TOPIC", t.Name) {
+			acls = append(acls, a)
+		}
+	}
+	return acls
+}
+
+// Matches reports whether the ACL applies to the resource with the given type and name.
+func (a ACL) Matches(resourceType, name string) bool {
+	switch {
+	case a.ResourceType != resourceType:
+		return false
+	case a.PatternType == "PREFIXED":
+		return strings.HasPrefix(name, a.ResourceName)
+	}
+	return a.ResourceName == name || a.ResourceName == "*"
+}
