@@ -1,0 +1,167 @@
+// Package attachplan defines the two documents that the steps of `tierfs attach` exchange.
+//
+// A [Plan] is a JSON file that fixes everything that must be equal on all replicas of the attached
+// partitions. A [Confirmation] is an object with which a mount tells the command that it has built
+// its directories for a plan.
+package attachplan
+
+import (
+	"slices"
+	"strconv"
+	"time"
+)
+
+// Plan describes how topics in a store become topics of a running cluster.
+type Plan struct {
+	Version int       `json:"version"`
+	ID      string    `json:"id"`      // see [NewID]
+	Created time.Time `json:"created"` // also the timestamp of the abort markers
+	Source  Source    `json:"source"`
+	Target  Target    `json:"target"`
+	// Shift is the constant, from 1 to [MaxShift], that this attach adds to bits 48 to 62 of the
+	// producer ids. It applies on top of the shift under which the source serves a segment.
+	Shift uint16 `json:"shift"`
+	// Until is the time at which the logs were cut, or zero. [Partition.End] already reflects it.
+	Until time.Time `json:"until,omitzero"`
+	// Selection contains the flags that selected and named the topics, in a canonical form. A
+	// repeated one-step attach finds its earlier plan by it.
+	Selection string  `json:"selection"`
+	Topics    []Topic `json:"topics"`
+	Groups    []Group `json:"groups,omitempty"`
+	ACLs      []ACL   `json:"acls,omitempty"`
+	// Notes tell the operator what the plan changes or omits. They have no effect.
+	Notes []string `json:"notes,omitempty"`
+}
+
+// Source is where the records are.
+type Source struct {
+	// Store is a URL as --from accepts it. It has neither an endpoint nor credentials.
+	Store       string `json:"store"`
+	Prefix      string `json:"prefix"`       // key prefix of the volumes
+	SharePrefix string `json:"share_prefix"` // key prefix of shared objects
+	Cluster     string `json:"cluster"`
+	// StateCaptured is when the cluster's settings, group offsets and ACLs were saved. It is zero
+	// if the store has no saved state.
+	StateCaptured time.Time `json:"state_captured,omitzero"`
+}
+
+// Target is the cluster that gets the topics.
+type Target struct {
+	Cluster          string `json:"cluster"`
+	BootstrapServers string `json:"bootstrap_servers"`
+}
+
+// Topic is one topic to create.
+type Topic struct {
+	Name       string            `json:"name"` // in the target cluster
+	SourceName string            `json:"source_name"`
+	SourceID   string            `json:"source_id"`
+	Configs    map[string]string `json:"configs"`
+	// Partitions are numbered from 0 without gaps.
+	Partitions []Partition `json:"partitions"`
+}
+
+// Partition is the log that each replica of a partition starts with.
+type Partition struct {
+	Number   int32   `json:"partition"`
+	Replicas []int32 `json:"replicas"` // node ids, the preferred leader first
+	// Start is the log start offset. It may be inside a batch.
+	Start int64 `json:"start"`
+	// End is the offset after the last record that comes from the store. It is a batch boundary,
+	// or it equals Start if the partition has no records. A mount ignores later records.
+	End int64 `json:"end"`
+	// Aborts are the transactions that are open at End. Each gets one abort marker, in this order.
+	Aborts []Transaction `json:"aborts,omitempty"`
+	// Absent is set if the store has no log of the partition. Its directories are empty logs.
+	Absent bool `json:"absent,omitempty"`
+	// KnownEnd is the highest offset that the source cluster is known to have reached, or 0.
+	KnownEnd int64 `json:"known_end,omitempty"`
+	// ReferencedBytes stay in shared objects. Each replica copies CopiedBytes.
+	ReferencedBytes int64 `json:"referenced_bytes"`
+	CopiedBytes     int64 `json:"copied_bytes"`
+	// Findings are the ways in which the log may differ from what the source cluster had.
+	Findings []string `json:"findings,omitempty"`
+}
+
+// Transaction is an open transaction. Its producer id is the source's, without [Plan.Shift].
+type Transaction struct {
+	ProducerID       int64 `json:"producer_id"`
+	ProducerEpoch    int16 `json:"producer_epoch"`
+	CoordinatorEpoch int32 `json:"coordinator_epoch"`
+	FirstOffset      int64 `json:"first_offset"`
+}
+
+// Group has the offsets to commit for a consumer group.
+type Group struct {
+	Name    string        `json:"name"`
+	Offsets []GroupOffset `json:"offsets"`
+}
+
+// GroupOffset is a group's position in one partition of the target cluster.
+type GroupOffset struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"` // within the attached range
+	Saved     int64  `json:"saved"`  // the offset in the source cluster
+	Metadata  string `json:"metadata,omitempty"`
+}
+
+// ACL is a binding to create. The values are those that kafka-acls.sh prints, such as TOPIC,
+// LITERAL, READ and ALLOW.
+type ACL struct {
+	ResourceType string `json:"resource_type"`
+	ResourceName string `json:"resource_name"`
+	PatternType  string `json:"pattern_type"`
+	Principal    string `json:"principal"`
+	Host         string `json:"host"`
+	Operation    string `json:"operation"`
+	Permission   string `json:"permission"`
+}
+
+// AttachedEnd returns the log end offset of a new replica, which follows the abort markers.
+func (p *Partition) AttachedEnd() int64 { return p.End + int64(len(p.Aborts)) }
+
+// Dir returns the name of a partition's directory in the target cluster.
+func (t *Topic) Dir(partition int32) string { return t.Name + "-" + strconv.Itoa(int(partition)) }
+
+// SourceDir returns the name of a partition's directory in the source cluster.
+func (t *Topic) SourceDir(partition int32) string {
+	return t.SourceName + "-" + strconv.Itoa(int(partition))
+}
+
+// Entry is a partition of a plan together with its topic.
+type Entry struct {
+	Topic     *Topic
+	Partition *Partition
+}
+
+// Dir returns the name of the partition's directory in the target cluster.
+func (e Entry) Dir() string { return e.Topic.Dir(e.Partition.Number) }
+
+// SourceDir returns the name of the partition's directory in the source cluster.
+func (e Entry) SourceDir() string { return e.Topic.SourceDir(e.Partition.Number) }
+
+// Entries returns all partitions of the plan, in order.
+func (p *Plan) Entries() (all []Entry) {
+	for i := range p.Topics {
+		t := &p.Topics[i]
+		for j := range t.Partitions {
+			all = append(all, Entry{t, &t.Partitions[j]})
+		}
+	}
+	return all
+}
+
+// ForNode returns the partitions that have a replica on a broker.
+func (p *Plan) ForNode(node int32) []Entry {
+	return slices.DeleteFunc(p.Entries(), func(e Entry) bool { return !slices.Contains(e.Partition.Replicas, node) })
+}
+
+// Nodes returns the brokers that get a replica, in ascending order.
+func (p *Plan) Nodes() (nodes []int32) {
+	for _, e := range p.Entries() {
+		nodes = append(nodes, e.Partition.Replicas...)
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
