@@ -16,8 +16,8 @@ type formatVersion struct {
 	stateDir int
 	step     source.StepFunc
 	log      *slog.Logger
-	// refuseOlder and refuseUnshared are the callbacks of [Options], and may be nil.
-	refuseOlder, refuseUnshared func()
+	// These are the callbacks of [Options], and may be nil.
+	refuseOlder, refuseUnshared, refuseUnattached func()
 
 	mu      sync.Mutex   // held while the file is changed
 	current atomic.Int32 // a source.FormatVersion
@@ -53,6 +53,8 @@ func (f *formatVersion) require(need source.FormatVersion) error {
 	}
 	f.current.Store(int32(need))
 	switch need {
+	case source.AttachFormat:
+		f.log.Info("the volume now has attached segments, which earlier versions of tierfs do not support; they refuse to mount the volume from now on")
 	case source.CloneFormat:
 		f.log.Info("the volume is a clone, which earlier versions of tierfs do not support; they refuse to mount the volume from now on")
 	case source.SharedFormat:
@@ -79,6 +81,9 @@ func (f *formatVersion) announce(version source.FormatVersion) {
 	}
 	if version >= source.SharedFormat && f.refuseUnshared != nil {
 		f.refuseUnshared()
+	}
+	if version >= source.AttachFormat && f.refuseUnattached != nil {
+		f.refuseUnattached()
 	}
 }
 

@@ -97,6 +97,7 @@ func (v *Volume) boot(ctx context.Context) (err error) {
 	v.mustRenew.Store(v.Housekeeping().Renew)
 	v.format = &formatVersion{
 		stateDir: v.dirs.base, step: v.step, log: v.log, refuseOlder: v.opt.RefuseOlder, refuseUnshared: v.opt.RefuseUnshared,
+		refuseUnattached: v.opt.RefuseUnattached,
 	}
 	if err := v.format.read(v.owner.IsClone()); err != nil {
 		return err

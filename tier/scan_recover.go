@@ -81,7 +81,8 @@ func (s *dirScan) recoverUploaded(d Dir, name string, f *File) error {
 // addReference records that a marker in the directory refers to an upload.
 func (s *dirScan) addReference(rec marker.Record) {
 	s.referenced[keyOf(rec)] = true
-	s.format = max(s.format, source.RequiredFormat(rec))
+	reg, _ := s.v.registry.Get(rec.Incarnation)
+	s.format = max(s.format, source.RequiredFormat(rec), reg.RequiredFormat())
 }
 
 // isRegistered reports whether the registry can locate a marker's object. It does not check the

@@ -106,7 +106,7 @@ func TestLaterVersion(t *testing.T) {
 		"manifest": func(w *world) {
 			var b bytes.Buffer
 			z := gzip.NewWriter(&b)
-			_, err := io.WriteString(z, `{"version":2,"content":{}}`)
+			_, err := io.WriteString(z, `{"version":3,"content":{}}`)
 			w.do(errors.Join(err, z.Close()))
 			w.put(w.keys("manifest-")[0], b.String())
 		},

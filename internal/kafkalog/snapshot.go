@@ -1,5 +1,6 @@
-// Package kafkalog decodes Kafka's producer snapshots and rebuilds a segment's index files from
-// its record batches. It opens no file, and it does not trust its input.
+// Package kafkalog decodes Kafka's producer snapshots, rebuilds a segment's index files from its
+// record batches, and rewrites the batches of attached segments (see [Shift]).
+// It opens no file, and it does not trust its input.
 package kafkalog
 
 import (

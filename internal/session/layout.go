@@ -1,6 +1,6 @@
 package session
 
-// The table, version 1 to 4, is a memfd that the daemon maps shared. Numbers are in native byte
+// The table, version 1 to 6, is a memfd that the daemon maps shared. Numbers are in native byte
 // order. A 4-byte checksum is the low half of XXH3-64. Each mutable field is one aligned word,
 // which no checksum covers.
 //
@@ -59,6 +59,10 @@ const (
 	laterVersion    = 2
 	requestsVersion = 3
 	sharedVersion   = 4
+	// attachedVersion marks a mount with Requests whose volume has attached segments, and
+	// attachedBareVersion such a mount without Requests.
+	attachedBareVersion = 5
+	attachedVersion     = 6
 
 	headerSize = 4096
 	versionAt  = 8

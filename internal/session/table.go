@@ -107,17 +107,34 @@ func (t *Table) RefuseOlder() { t.setVersion(max(t.version(), laterVersion)) }
 // effect only if the mount has [Requests].
 func (t *Table) RefuseUnshared() {
 	if t.KeepsRequests() {
-		t.setVersion(sharedVersion)
+		t.setVersion(max(t.version(), sharedVersion))
+	}
+}
+
+// RefuseUnattached makes binaries without support for attached segments refuse the table.
+func (t *Table) RefuseUnattached() {
+	if t.KeepsRequests() {
+		t.setVersion(attachedVersion)
+	} else {
+		t.setVersion(attachedBareVersion)
 	}
 }
 
 // KeepRequests records that the supervisor keeps this mount's [Requests] from now on. Binaries
 // without support for them refuse the table.
-func (t *Table) KeepRequests() { t.setVersion(max(t.version(), requestsVersion)) }
+func (t *Table) KeepRequests() {
+	if t.version() == attachedBareVersion {
+		t.setVersion(attachedVersion)
+	} else {
+		t.setVersion(max(t.version(), requestsVersion))
+	}
+}
 
 // KeepsRequests reports whether the supervisor keeps this mount's [Requests]. If not, a binary
 // without support for them created the mount.
-func (t *Table) KeepsRequests() bool { return t.version() >= requestsVersion }
+func (t *Table) KeepsRequests() bool {
+	return t.version() >= requestsVersion && t.version() != attachedBareVersion
+}
 
 // rootNumber is the inode number of the root, which has no slot.
 const rootNumber = 1

@@ -3,7 +3,9 @@ package source
 import (
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"regexp"
 	"strings"
 
@@ -20,9 +22,11 @@ import (
 // .tierfs/volume with a different set of digits. It changes the file in place, because the inode
 // identifies the disk. It replaces the id digit for digit, so that a torn write leaves an id with
 // the same value.
+//
+// There are letters for four sets of digits. The versions above CloneFormat use its digits, and are
+// recorded in .tierfs/format. A new feature therefore needs only a new constant.
 
-// FormatVersion determines which versions of tierfs can serve a volume. It is encoded in the set of
-// digits with which the volume's id is written.
+// FormatVersion determines which versions of tierfs can serve a volume.
 type FormatVersion int
 
 const (
@@ -36,7 +40,20 @@ const (
 	// CloneFormat is the format of a volume with [Identity.CloneOf]. A version that does not know
 	// clones would let the volume upload into the original's group and delete objects there.
 	CloneFormat
+	// AttachFormat allows registry entries with a [Registration.Shift]. A version that does not
+	// know them would serve the objects' own leader epochs and producer ids.
+	AttachFormat
+
+	latestFormat = AttachFormat
 )
+
+// ErrNewerFormat reports a volume whose format version this version of tierfs does not know.
+var ErrNewerFormat = errors.New("the volume was written by a later version of tierfs; use that version")
+
+// formatFile is the content of .tierfs/format.
+type formatFile struct {
+	Version FormatVersion `json:"version"`
+}
 
 // digits contains the 16 digits of each format version. Too few letters are left for CloneFormat,
 // so it shares half of its digits with SharedFormat. One digit from the other half is enough to
@@ -50,6 +67,14 @@ func RequiredFormat(rec marker.Record) FormatVersion {
 		return SharedFormat
 	case rec.Flags != 0:
 		return FlagsFormat
+	}
+	return BaseFormat
+}
+
+// RequiredFormat returns the lowest format version that allows the registry entry r.
+func (r Registration) RequiredFormat() FormatVersion {
+	if r.Shift != 0 {
+		return AttachFormat
 	}
 	return BaseFormat
 }
@@ -127,11 +152,17 @@ func plainID(id string) (plain string, format FormatVersion) {
 
 // withDigits converts an id from hex digits to the digits of a format version.
 func withDigits(id string, format FormatVersion) string {
-	return strings.Map(func(r rune) rune { return rune(digits[format][strings.IndexRune(digits[BaseFormat], r)]) }, id)
+	to := digits[min(format, CloneFormat)]
+	return strings.Map(func(r rune) rune { return rune(to[strings.IndexRune(digits[BaseFormat], r)]) }, id)
 }
 
-// ReadFormat returns the format version of the volume whose .tierfs is open as state.
+// ReadFormat returns the format version of the volume whose .tierfs is open as state. It fails
+// with [ErrNewerFormat] if this version of tierfs does not know that version.
 func ReadFormat(state int) (FormatVersion, error) {
+	recorded, err := readFormatFile(state)
+	if err != nil {
+		return BaseFormat, err
+	}
 	b, err := durable.ReadFile(state, VolumeFile, maxFile)
 	if err != nil {
 		return BaseFormat, err
@@ -141,12 +172,38 @@ func ReadFormat(state int) (FormatVersion, error) {
 		return BaseFormat, nil
 	}
 	_, format := plainID(string(at[1]))
-	return format, nil
+	if format < CloneFormat { // the identity may be from a backup, and then locks no version out
+		return format, nil
+	}
+	return max(format, recorded), nil
+}
+
+// readFormatFile returns the version in .tierfs/format, or BaseFormat if there is no such file.
+func readFormatFile(state int) (FormatVersion, error) {
+	var file formatFile
+	switch err := ReadState(state, FormatFile, &file, "restore it from a backup"); {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return BaseFormat, err
+	case file.Version > latestFormat:
+		return BaseFormat, fmt.Errorf("%s/%s has version %d: %w", StateDir, FormatFile, file.Version, ErrNewerFormat)
+	}
+	return file.Version, nil
 }
 
 // RaiseFormat durably raises the volume's format version to at least format. From then on, versions
 // of tierfs that do not know the format refuse the volume.
 func RaiseFormat(state int, format FormatVersion) error {
+	if err := raiseDigits(state, format); err != nil || format <= CloneFormat {
+		return err
+	}
+	if recorded, err := readFormatFile(state); err != nil || recorded >= format {
+		return err
+	}
+	return WriteJSON(state, FormatFile, formatFile{format})
+}
+
+// raiseDigits rewrites the volume's id in the digits of format, unless it has later ones.
+func raiseDigits(state int, format FormatVersion) error {
 	b, err := durable.ReadFile(state, VolumeFile, maxFile)
 	if err != nil {
 		return err

@@ -36,6 +36,16 @@ type Manifest struct {
 	Files map[string][]byte `json:"files,omitempty"`
 }
 
+// Attached reports whether the manifest has a registry entry with a [Registration.Shift].
+func (m *Manifest) Attached() bool {
+	for _, reg := range m.Registry {
+		if reg.Shift != 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // VolumeManifest describes a volume as a whole, and lists its partitions.
 type VolumeManifest struct {
 	Written time.Time `json:"written"`
@@ -128,8 +138,12 @@ var ErrManifest = errors.New("corrupt or truncated manifest")
 var ErrNewerManifest = errors.New("the manifest was written by a later version of tierfs")
 
 const (
-	manifestVersion = 1
-	maxManifest     = 1 << 30 // bytes before compression; about 6 million markers
+	// Only a manifest with attached segments has attachedVersion. Versions of tierfs that would
+	// ignore [Registration.Shift] refuse it.
+	plainVersion    = 1
+	attachedVersion = 2
+
+	maxManifest = 1 << 30 // bytes before compression; about 6 million markers
 )
 
 // versioned is the stored envelope of a manifest. It is encoded as JSON and compressed with gzip,
@@ -145,9 +159,13 @@ func EncodeManifest[M Manifest | VolumeManifest](m M) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	version := plainVersion
+	if partition, ok := any(m).(Manifest); ok && partition.Attached() {
+		version = attachedVersion
+	}
 	var out bytes.Buffer
 	w := gzip.NewWriter(&out)
-	if err := json.NewEncoder(w).Encode(versioned{manifestVersion, content}); err != nil {
+	if err := json.NewEncoder(w).Encode(versioned{version, content}); err != nil {
 		return nil, err
 	}
 	err = w.Close()
@@ -172,7 +190,7 @@ func DecodeManifest[M Manifest | VolumeManifest](b []byte) (m M, err error) {
 	switch {
 	case err != nil:
 		return m, fmt.Errorf("%w: %w", ErrManifest, err)
-	case v.Version > manifestVersion:
+	case v.Version > attachedVersion:
 		return m, ErrNewerManifest
 	}
 	if err := json.Unmarshal(v.Content, &m); err != nil {

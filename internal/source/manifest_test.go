@@ -55,7 +55,7 @@ func TestManifest(t *testing.T) {
 func TestLaterManifest(t *testing.T) {
 	var b bytes.Buffer
 	w := gzip.NewWriter(&b)
-	_, _ = w.Write([]byte(`{"version":2,"content":[]}`))
+	_, _ = w.Write([]byte(`{"version":3,"content":[]}`))
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}

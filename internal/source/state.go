@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/kafkalog"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -15,6 +16,7 @@ import (
 // These are the files and directories in .tierfs.
 const (
 	VolumeFile = "volume" // [Identity]
+	FormatFile = "format" // a [FormatVersion] above [CloneFormat]
 	EpochFile  = "epoch"  // [Epoch]
 	RootFile   = "root"   // [RootAttr]
 	LockFile   = "lock"   // locked by the process that serves the volume
@@ -67,12 +69,18 @@ type Registration struct {
 	// Shared is the key prefix of the partition's shared objects; see [SharedKey]. It is empty if
 	// no segment was ever shared.
 	Shared string `json:"shared,omitempty"`
+	// Shift is set if the incarnation's segments are attached: their objects belong to another
+	// history, and are served rewritten. Such an incarnation never gets a new upload.
+	Shift kafkalog.Shift `json:"shift,omitempty"`
 }
 
 // Check returns an error if r cannot be the registry entry of the given incarnation.
 func (r Registration) Check(incarnation string) error {
 	if !strings.HasSuffix("/"+r.Prefix, "/"+incarnation) {
 		return fmt.Errorf("unexpected prefix %q", r.Prefix)
+	}
+	if !r.Shift.Valid() {
+		return fmt.Errorf("unexpected shift %d", r.Shift)
 	}
 	return nil
 }
