@@ -157,6 +157,9 @@ func writeMarkerUnsynced(dir int, name string, rec marker.Record) error {
 
 // Register durably adds an incarnation to the registry.
 func (v *Volume) Register(inc marker.Incarnation, reg source.Registration) error {
+	if err := v.format.require(reg.RequiredFormat()); err != nil {
+		return err
+	}
 	v.registry.Lock() // keeps Put from recreating an entry that is being removed
 	defer v.registry.Unlock()
 	return v.registry.Put("hold:registry", inc, reg)
