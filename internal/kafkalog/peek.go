@@ -1,0 +1,40 @@
+package kafkalog
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+)
+
+// Header is the position of a record batch or a legacy message in its log.
+type Header struct {
+	// First and Last are its offsets. A legacy message has only its last offset, which is then in
+	// both.
+	First, Last uint64
+	Size        int64 // in bytes, including the header
+	Legacy      bool  // it is a message of magic 0 or 1
+	// Epoch is the leader epoch, or -1 if there is none.
+	Epoch int32
+}
+
+// PeekHeader decodes the header of the next batch, without consuming or verifying the batch. It
+// returns io.EOF at the end of the input. Damage is reported as ErrCorrupt, and an error of r is
+// wrapped.
+func PeekHeader(r *bufio.Reader) (Header, error) {
+	head, err := r.Peek(peekSize)
+	switch {
+	case err != nil && err != io.EOF:
+		return Header{}, fmt.Errorf("read: %w", err)
+	case len(head) == 0:
+		return Header{}, io.EOF
+	}
+	b, err := parseBatch(head)
+	if err != nil {
+		return Header{}, err
+	}
+	h := Header{First: b.first, Last: b.last, Size: b.size, Legacy: head[magicAt] < 2, Epoch: -1}
+	if !h.Legacy {
+		h.Epoch = int32(be.Uint32(head[prefixSize:]))
+	}
+	return h, nil
+}
