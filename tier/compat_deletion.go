@@ -15,8 +15,8 @@ import (
 // a size of 0 if only the tombstone's file name is known. Due is the end of the grace period.
 type Tombstone = deletion.Tombstone
 
-// Tombstones lists the uploads that are pending deletion.
-func (v *Volume) Tombstones() []Tombstone { return v.deletions.List() }
+// Tombstones lists the uploads that are pending deletion. It omits those that the backup keeps.
+func (v *Volume) Tombstones() []Tombstone { return v.deletions.Pending() }
 
 // Due returns at most limit tombstones whose grace period is over. next is when another tombstone
 // is due, or zero if there is no other.

@@ -130,6 +130,9 @@ func (c *Collector) candidates(due []Tombstone) (ready []candidate) {
 			q.postpone(t, inUseBackoff, blocked)
 			continue
 		}
+		if q.suspendIfRetained(t) {
+			continue
+		}
 		keys, err := c.keys(t.Record)
 		if err != nil {
 			c.opt.Log.Error("a tombstone refers to an unknown partition", "tombstone", t.name, "err", err)

@@ -4,8 +4,8 @@
 // # Guarantees
 //
 //   - The collector deletes a segment's objects only if the upload has a tombstone, no marker and
-//     no open file references the upload, its partition has no missing or quarantined segment, and
-//     the store confirms that this mount owns the volume.
+//     no open file references the upload, no [Retainer] keeps it, its partition has no missing or
+//     quarantined segment, and the store confirms that this mount owns the volume.
 //   - A tombstone is durable before the queue lists it, and is removed only after the objects are
 //     deleted or the reference to them is released. A crash therefore repeats a deletion, and never
 //     loses one.

@@ -21,6 +21,8 @@ type Tombstone struct {
 
 	inode   handle.Handle // of an unlinked segment that a previous daemon may have left open
 	blocked bool          // by a missing or quarantined segment; see [Queue.Unblock]
+	// suspended is set while a [Retainer] keeps the upload beyond the grace period.
+	suspended bool
 }
 
 // QueueOptions configure a [Queue].
@@ -44,6 +46,7 @@ type Queue struct {
 	tombstones map[string]*Tombstone // by file name
 	releases   map[string]*release   // in progress, by the tombstone's file name
 	vacant     []marker.Incarnation  // of the directories removed since the last collection
+	retainers  []Retainer            // only ever appended to
 }
 
 // NewQueue returns an empty queue. [Queue.Load] adds the tombstones that are on disk.
@@ -120,6 +123,7 @@ func (q *Queue) Due(now time.Time, limit int) (due []Tombstone, next time.Time) 
 	defer q.mu.Unlock()
 	for _, t := range q.tombstones {
 		switch {
+		case t.suspended:
 		case t.Due.After(now):
 			if next.IsZero() || t.Due.Before(next) {
 				next = t.Due

@@ -1,0 +1,66 @@
+package deletion
+
+import (
+	"slices"
+
+	"github.com/tierfs/tierfs/marker"
+)
+
+// A Retainer reports whether an upload must stay in the store although the broker has deleted its
+// segment, because an object in the store still names it. The marker may have only the fields of a
+// tombstone's file name, so a retainer compares uploads with [KeyOf].
+//
+// A retainer is called with no lock held, possibly in parallel, and must not use the store. It must
+// retain an upload from before the broker can delete the segment. Once it no longer retains an
+// upload, its owner calls [Queue.Reconsider].
+type Retainer func(marker.Record) bool
+
+// Retain adds a retainer for the lifetime of the queue. The caller adds it before the first
+// collection.
+func (q *Queue) Retain(r Retainer) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.retainers = append(q.retainers, r)
+}
+
+// retained reports whether any retainer keeps an upload.
+func (q *Queue) retained(rec marker.Record) bool {
+	q.mu.Lock()
+	retainers := q.retainers
+	q.mu.Unlock()
+	return slices.ContainsFunc(retainers, func(r Retainer) bool { return r(rec) })
+}
+
+// Pending returns the tombstones that no retainer keeps, in no order.
+func (q *Queue) Pending() []Tombstone {
+	return slices.DeleteFunc(q.List(), func(t Tombstone) bool { return q.retained(t.Record) })
+}
+
+// suspendIfRetained reports whether a retainer keeps a tombstone's upload. [Queue.Due] then omits
+// the tombstone until [Queue.Reconsider] finds it released.
+func (q *Queue) suspendIfRetained(t Tombstone) bool {
+	if !q.retained(t.Record) {
+		return false
+	}
+	q.update(t.name, func(t *Tombstone) { t.suspended = true })
+	q.resumeIfReleased(t) // Reconsider may have run since the first check
+	return true
+}
+
+// Reconsider makes the tombstones due that a retainer kept beyond their grace period, and that no
+// retainer keeps any longer. The caller holds no lock that a retainer takes.
+func (q *Queue) Reconsider() {
+	for _, t := range q.List() {
+		if t.suspended {
+			q.resumeIfReleased(t)
+		}
+	}
+}
+
+func (q *Queue) resumeIfReleased(t Tombstone) {
+	if q.retained(t.Record) {
+		return
+	}
+	q.update(t.name, func(t *Tombstone) { t.suspended = false })
+	q.Wake()
+}
