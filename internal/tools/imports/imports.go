@@ -27,7 +27,7 @@ var layers = [][]string{
 	{"internal/share"},
 	{"internal/source"},
 	{"internal/iggylog", "internal/attachplan", "chunkcache", "internal/clusterstate"},
-	{"internal/remote"},
+	{"internal/remote", "internal/tail/tailtest"},
 	{"internal/catalog/catalogtest", "internal/remote/remotetest"},
 	{"tier/tiertest", "internal/catalog"},
 	{"internal/loggap", "internal/seed"},
@@ -77,6 +77,7 @@ var onlyFor = map[string][]string{
 var testOnly = []string{
 	"internal/catalog/catalogtest",
 	"internal/remote/remotetest",
+	"internal/tail/tailtest",
 	"objstore/azure/azuretest",
 	"objstore/backend", // released, and links objstore/sim
 	"objstore/gcs/gcstest",

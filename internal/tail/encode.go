@@ -1,0 +1,165 @@
+package tail
+
+import (
+	"bytes"
+	"compress/flate"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/zeebo/xxh3"
+)
+
+const (
+	indexMagic   = "TIERFSTI"
+	indexVersion = 1
+	headerSize   = 12        // magic, version, zero
+	maxIndexSize = 256 << 20 // bytes, both before and after compression
+)
+
+// An index is written in every interval, so its size adds to the cost of every record. Values of one
+// kind are stored together in a column, mostly as differences, because they then compress well.
+const (
+	colHead = iota
+	colNames
+	colPacks
+	colEpochs
+	colOffsets
+	colCRC
+	colShape // the fields of pieces that are nearly always the same
+	colPack
+	colSize
+	colCount
+	colTime
+	columns
+)
+
+type encoder struct {
+	col    [columns][]byte
+	number map[PackID]int   // the packs in ascending order
+	end    map[PackID]int64 // of the pack's last encoded piece
+}
+
+func (e *encoder) uint(col int, v uint64) { e.col[col] = binary.AppendUvarint(e.col[col], v) }
+func (e *encoder) int(col int, v int64)   { e.col[col] = binary.AppendVarint(e.col[col], v) }
+
+// delta encodes v relative to base. The difference wraps around.
+func (e *encoder) delta(col int, v, base uint64) { e.int(col, int64(v-base)) }
+
+func (e *encoder) string(col int, s string) {
+	e.uint(col, uint64(len(s)))
+	e.col[col] = append(e.col[col], s...)
+}
+
+func (e *encoder) time(col int, t time.Time) {
+	if t.IsZero() {
+		e.int(col, 0)
+		return
+	}
+	e.int(col, t.UnixNano())
+}
+
+// Encode returns the stored form of an index. It fails for an index that [Decode] would refuse.
+func Encode(x *Index) ([]byte, error) {
+	if err := x.validate(); err != nil {
+		return nil, fmt.Errorf("encode a tail index: %w", err)
+	}
+	e := &encoder{number: map[PackID]int{}, end: map[PackID]int64{}}
+	e.head(x)
+	for i := range x.Partitions {
+		e.partition(&x.Partitions[i], x.Written.UnixMilli())
+	}
+	out := bytes.NewBufferString(indexMagic)
+	out.Write([]byte{indexVersion, 0, 0, 0})
+	w, _ := flate.NewWriter(out, flate.DefaultCompression) // the level is valid
+	for _, col := range e.col {
+		// Writes to a bytes.Buffer do not fail. The flush gives each column its own Huffman codes.
+		_, _ = w.Write(append(binary.AppendUvarint(nil, uint64(len(col))), col...))
+		if len(col) > 256 {
+			_ = w.Flush()
+		}
+	}
+	_ = w.Close()
+	return binary.LittleEndian.AppendUint64(out.Bytes(), xxh3.Hash(out.Bytes())), nil
+}
+
+func (e *encoder) head(x *Index) {
+	e.string(colHead, x.Volume)
+	e.string(colHead, x.Cluster)
+	e.string(colHead, x.Node)
+	clone := uint64(0)
+	if x.Clone {
+		clone = 1
+	}
+	e.uint(colHead, clone)
+	e.uint(colHead, uint64(x.State))
+	e.time(colHead, x.Written)
+	e.uint(colHead, uint64(len(x.Packs)))
+	e.uint(colHead, uint64(len(x.Partitions)))
+	previous := PackID(0)
+	for i, id := range slices.Sorted(maps.Keys(x.Packs)) {
+		e.uint(colPacks, uint64(id-previous))
+		e.uint(colPacks, uint64(x.Packs[id]))
+		e.number[id], previous = i, id
+	}
+}
+
+func (e *encoder) partition(p *Partition, written int64) {
+	e.string(colNames, p.Name)
+	e.string(colNames, p.TopicID)
+	e.time(colEpochs, p.Removed)
+	e.uint(colEpochs, uint64(len(p.Epochs)))
+	var before Epoch
+	for _, one := range p.Epochs {
+		e.int(colEpochs, int64(one.Epoch)-int64(before.Epoch))
+		e.delta(colEpochs, one.Start, before.Start)
+		before = one
+	}
+	e.uint(colOffsets, p.Start)
+	e.delta(colOffsets, p.Uploaded, p.Start)
+	e.delta(colOffsets, p.Watermark, p.Uploaded)
+	e.uint(colCRC, uint64(p.LastCRC))
+	e.uint(colShape, uint64(len(p.Pieces)))
+	last, pack, stamp := Piece{Next: p.Uploaded}, 0, written
+	for _, piece := range p.Pieces {
+		e.int(colPack, int64(e.number[piece.Pack]-pack))
+		e.int(colShape, piece.Position-e.end[piece.Pack])
+		e.delta(colShape, piece.From, last.Next)
+		e.int(colShape, int64(piece.Epoch)-int64(last.Epoch))
+		e.uint(colShape, uint64(piece.Level))
+		e.uint(colSize, uint64(piece.Size))
+		e.uint(colCount, piece.Next-piece.From)
+		e.int(colTime, piece.MaxTimestamp/1000-stamp)
+		last, pack, stamp = piece, e.number[piece.Pack], piece.MaxTimestamp/1000
+		e.end[piece.Pack] = piece.Position + piece.Size + TrailerSize
+	}
+}
+
+// maxBatch is the size of the largest batch whose length Kafka's format can express.
+const maxBatch = 12 + 1<<31
+
+// validate checks what the readers of an index rely on.
+func (x *Index) validate() error {
+	if x.State > Disabled {
+		return fmt.Errorf("unknown state %d", x.State)
+	}
+	for _, p := range x.Partitions {
+		for i, e := range p.Epochs {
+			if e.Epoch < 0 || i > 0 && (e.Epoch <= p.Epochs[i-1].Epoch || e.Start < p.Epochs[i-1].Start) {
+				return fmt.Errorf("%s: the leader epochs do not ascend", p.Name)
+			}
+		}
+		for i, piece := range p.Pieces {
+			if piece.From >= piece.Next || i > 0 && piece.From < p.Pieces[i-1].Next {
+				return fmt.Errorf("%s: the pieces do not ascend at offset %d", p.Name, piece.From)
+			}
+			size := x.Packs[piece.Pack]
+			if size <= 0 || piece.Size <= 0 || piece.Size > maxBatch || piece.Position < 0 || piece.Position > size-piece.Size-TrailerSize {
+				return fmt.Errorf("%s: the piece at offset %d is not inside a pack", p.Name, piece.From)
+			}
+		}
+	}
+	return nil
+}

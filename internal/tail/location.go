@@ -1,0 +1,166 @@
+package tail
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/tierfs/tierfs/internal/objread"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// ID distinguishes the indexes in one volume's key directory. A new volume that takes over the name
+// of a lost one, or a broker that is formatted for another cluster, has another ID. It therefore
+// never overwrites the earlier index or deletes its packs.
+type ID uint64
+
+// IDOf returns the ID under which a volume stores the tails of a cluster.
+func IDOf(volumeID, cluster string) ID { return ID(xxh3.HashString(volumeID + "/" + cluster)) }
+
+// PackID identifies a pack among those of an index. It is never reused.
+type PackID uint64
+
+// Location is where an index and its packs are stored.
+type Location struct {
+	Dir string // the volume's key directory, {prefix}/{volume}
+	ID  ID
+}
+
+// IndexPrefix returns the key prefix of all indexes in a volume's key directory.
+func IndexPrefix(dir string) string {
+	return source.JoinKey(dir, source.StateDir, source.TailIndexPrefix)
+}
+
+// IndexKey returns the key of the index.
+func (l Location) IndexKey() string { return fmt.Sprintf("%s%016x", IndexPrefix(l.Dir), uint64(l.ID)) }
+
+// PackPrefix returns the key prefix of the index's packs.
+func (l Location) PackPrefix() string {
+	return source.JoinKey(l.Dir, source.StateDir, fmt.Sprintf("%s%016x-", source.PackPrefix, uint64(l.ID)))
+}
+
+// PackKey returns the key of a pack.
+func (l Location) PackKey(id PackID) string {
+	return fmt.Sprintf("%s%016x", l.PackPrefix(), uint64(id))
+}
+
+// ParseIndexKey is the inverse of [Location.IndexKey]. It returns false for any other key.
+func ParseIndexKey(key string) (Location, bool) {
+	dir, name, _ := strings.Cut(key, "/"+source.StateDir+"/"+source.TailIndexPrefix)
+	id, _ := strconv.ParseUint(name, 16, 64)
+	l := Location{dir, ID(id)}
+	return l, l.IndexKey() == key
+}
+
+// ParsePackKey is the inverse of [Location.PackKey]. It returns false for any other key.
+func ParsePackKey(key string) (Location, PackID, bool) {
+	dir, name, _ := strings.Cut(key, "/"+source.StateDir+"/"+source.PackPrefix)
+	left, right, _ := strings.Cut(name, "-")
+	id, _ := strconv.ParseUint(left, 16, 64)
+	pack, _ := strconv.ParseUint(right, 16, 64)
+	l := Location{dir, ID(id)}
+	return l, PackID(pack), l.PackKey(PackID(pack)) == key
+}
+
+// writtenKey is the metadata entry of an index by which [Unchanged] recognizes it.
+const writtenKey = "written"
+
+// Unchanged reports whether two results of a HEAD describe the same version of an index.
+func Unchanged(a, b objstore.Info) bool {
+	return a.Size == b.Size && a.Modified.Equal(b.Modified) && a.Metadata[writtenKey] == b.Metadata[writtenKey] &&
+		a.CRC64NVME == b.CRC64NVME
+}
+
+// WriteIndex stores an index. All of its packs must be stored already.
+func (l Location) WriteIndex(ctx context.Context, s objstore.Store, x *Index) error {
+	b, err := Encode(x)
+	if err != nil {
+		return err
+	}
+	written := map[string]string{writtenKey: strconv.FormatInt(x.Written.UnixNano(), 10)}
+	return put(ctx, s, l.IndexKey(), objstore.BytesBody(b), objstore.PutOptions{Metadata: written})
+}
+
+// ReadIndex reads the index. size is its size according to a listing or a HEAD, or 0 if that is
+// unknown. The error wraps [objstore.ErrNotFound], [ErrCorrupt], [ErrNewer] or a store's error.
+func (l Location) ReadIndex(ctx context.Context, s objstore.Store, size int64) (*Index, error) {
+	key := l.IndexKey()
+	var err error
+	for try := range 5 { // a running volume may replace the index between two requests
+		if try > 0 || size <= 0 {
+			info, failed := s.Head(ctx, key)
+			if failed != nil {
+				return nil, fmt.Errorf("read %s: %w", key, failed)
+			}
+			if try > 1 && info.Size == size {
+				break
+			}
+			size = info.Size
+		}
+		var x *Index
+		x, err = readIndex(ctx, s, key, size)
+		if !errors.Is(err, ErrCorrupt) && !errors.Is(err, objstore.ErrRange) && !errors.Is(err, objstore.ErrShort) {
+			return x, err
+		}
+	}
+	return nil, err
+}
+
+func readIndex(ctx context.Context, s objstore.Store, key string, size int64) (*Index, error) {
+	if size <= 0 || size > maxIndexSize {
+		return nil, fmt.Errorf("%s: %w: it has %d bytes", key, ErrCorrupt, size)
+	}
+	b, err := get(ctx, s, key, 0, size)
+	if err != nil {
+		return nil, err
+	}
+	x, err := Decode(b)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", key, err)
+	}
+	return x, nil
+}
+
+// WritePack stores the body of a [Pack].
+func (l Location) WritePack(ctx context.Context, s objstore.Store, id PackID, body objstore.Body) error {
+	return put(ctx, s, l.PackKey(id), body, objstore.PutOptions{})
+}
+
+// ReadPiece returns the batches of a piece, with one GET, after verifying the piece's checksum. A
+// piece has at most [MaxPiece] bytes, unless it is a single batch. The error wraps [ErrCorrupt] or
+// the store's error. After [objstore.ErrNotFound], a newer index may have the offsets in another
+// pack, or a segment may have them.
+func (l Location) ReadPiece(ctx context.Context, s objstore.Store, p Piece) ([]byte, error) {
+	key := l.PackKey(p.Pack)
+	b, err := get(ctx, s, key, p.Position, p.Size+TrailerSize)
+	if errors.Is(err, objstore.ErrRange) {
+		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	data, sum := b[:p.Size], binary.LittleEndian.Uint64(b[p.Size:])
+	if sum != checksum(xxh3.Hash(data), p.Pack, p.Position) {
+		return nil, fmt.Errorf("%s: %w: the piece with the offsets %d to %d does not match its checksum", key, ErrCorrupt, p.From, p.Next-1)
+	}
+	return data, nil
+}
+
+// put sends every index and pack.
+func put(ctx context.Context, s objstore.Store, key string, body objstore.Body, o objstore.PutOptions) error {
+	if err := s.Put(ctx, key, body, o); err != nil {
+		return fmt.Errorf("write %s: %w", key, err)
+	}
+	return nil
+}
+
+// get reads every index and piece.
+func get(ctx context.Context, s objstore.Store, key string, off, n int64) ([]byte, error) {
+	return objread.Range(ctx, s, key, off, n)
+}
