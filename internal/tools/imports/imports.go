@@ -26,7 +26,7 @@ var layers = [][]string{
 	{"marker", "internal/objread", "internal/rotation"},
 	{"internal/share"},
 	{"internal/source"},
-	{"internal/iggylog", "internal/attachplan", "chunkcache", "internal/clusterstate"},
+	{"internal/iggylog", "internal/tail", "internal/attachplan", "chunkcache", "internal/clusterstate"},
 	{"internal/remote", "internal/tail/tailtest"},
 	{"internal/catalog/catalogtest", "internal/remote/remotetest"},
 	{"tier/tiertest", "internal/catalog"},
