@@ -218,7 +218,8 @@ func (c *Cache) stream(ctx context.Context, l *load) error {
 	for checked := pos; pos < l.end; {
 		n, err := r.Read(l.buf[pos-l.start : min(pos+readSize, l.end)-l.start])
 		pos += int64(n)
-		if pos-checked >= checkStep || pos == l.end {
+		// GetFrom may fail at a damaged batch, and the batches before that one are usable.
+		if pos-checked >= checkStep || pos == l.end || err != nil && l.object.GetFrom != nil {
 			checked = pos
 			if err := l.verify(pos); err != nil {
 				return err
@@ -237,6 +238,10 @@ func (c *Cache) stream(ctx context.Context, l *load) error {
 
 // get requests the extent's bytes from position from to its end.
 func (l *load) get(ctx context.Context, store objstore.Store, from int64) (io.ReadCloser, error) {
+	if l.object.GetFrom != nil {
+		batch, _, _ := l.table.span(from)
+		return l.object.GetFrom(ctx, store, batch, from, l.end-from)
+	}
 	if l.object.Get != nil {
 		return l.object.Get(ctx, store, from, l.end-from)
 	}
@@ -246,7 +251,7 @@ func (l *load) get(ctx context.Context, store objstore.Store, from int64) (io.Re
 // fetchError describes a GET that failed at pos. Data that cannot be decoded is treated like data
 // that Object.Check rejects.
 func (l *load) fetchError(pos int64, err error) error {
-	if l.object.Get != nil && errors.Is(err, objstore.ErrChecksum) {
+	if (l.object.Get != nil || l.object.GetFrom != nil) && errors.Is(err, objstore.ErrChecksum) {
 		return fmt.Errorf("%w at %d: %w", errCheck, pos, err)
 	}
 	return fmt.Errorf("fetch chunk at %d of %s: %w", pos, l.object.Key, err)

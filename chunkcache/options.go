@@ -36,6 +36,10 @@ type Object struct {
 	// matches objstore.ErrChecksum counts as a failed Check. If Get is nil, the store is read
 	// directly.
 	Get func(ctx context.Context, store objstore.Store, off, n int64) (io.ReadCloser, error)
+	// GetFrom replaces Get for an object whose bytes can be produced only from a batch boundary on.
+	// batch is the last position at or before off that Index has returned, or 0. GetFrom cannot be
+	// combined with Proof.
+	GetFrom func(ctx context.Context, store objstore.Store, batch, off, n int64) (io.ReadCloser, error)
 	// Index returns the positions at which batches start, in ascending order. It may omit batches.
 	// If Index is nil, returns no positions or fails, the object is divided at multiples of 4 KiB.
 	// Index may be slow. Its context ends with the cache, not with a reader.

@@ -217,7 +217,7 @@ func (e *eviction) verifyStored(ctx context.Context) error {
 		return err // renameToRemote checks the file again
 	}
 	if !same {
-		if same, err = matchesMarker(ctx, e.fd, rec); err != nil {
+		if same, err = f.equalsObject(ctx, e.fd, rec, stored); err != nil {
 			return err
 		}
 	}

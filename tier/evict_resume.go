@@ -52,7 +52,7 @@ func (e *eviction) keepIfLastCopy(ctx context.Context) error {
 		return err
 	}
 	if state == Filling {
-		if complete, err := matchesMarker(ctx, e.fd, rec); !complete || err != nil {
+		if complete, err := f.hasSegment(ctx, e.fd, rec); !complete || err != nil {
 			return err // the inode has no intact data to upload again
 		}
 		if err := v.Rehydrate(ctx, f); err != nil {

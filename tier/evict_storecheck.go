@@ -4,18 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/zeebo/xxh3"
-	"golang.org/x/sys/unix"
-
 	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -163,23 +158,6 @@ func (v *Volume) headObject(ctx context.Context, o remote.Object) (bool, error) 
 	}
 	v.log.Warn("an object does not match its marker", "object", o.Key, "bytes", o.Size, "found", info.Size, "err", err)
 	return false, nil
-}
-
-// matchesMarker reports whether a file has the size and the checksum that a marker records.
-func matchesMarker(ctx context.Context, fd int, rec marker.Record) (bool, error) {
-	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil {
-		return false, err
-	}
-	if st.Size != rec.Size {
-		return false, nil
-	}
-	defer FindCold(fd, rec.Size).Drop()
-	h := xxh3.New()
-	if _, err := io.CopyBuffer(h, sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, rec.Size)), make([]byte, 1<<20)); err != nil {
-		return false, err
-	}
-	return h.Sum128().Bytes() == rec.LogHash, nil
 }
 
 // isUndamaged reports whether a shared upload is not marked as damaged.

@@ -13,7 +13,6 @@ import (
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/coldread"
 	"github.com/tierfs/tierfs/internal/remote"
-	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -201,7 +200,7 @@ func (s *Source) useUploadedIndex(ctx context.Context, reader waitingRead, why e
 	if s.f.ensureUse().suspectIndex.Swap(uint64(s.from.UploadID)) != uint64(s.from.UploadID) {
 		v.log.Warn("an object failed verification; the segment's local index may be corrupt and is no longer used", "segment", s.link.name, "err", why)
 	}
-	v.opt.Cache.Drop(partition.Key(s.from, source.LogSuffix))
+	v.opt.Cache.Drop(remote.Of(partition, s.from).CacheKeys()[0])
 	s.f.ensureUse().cold.Forget()
 	s.ok = false
 	return true
@@ -229,6 +228,9 @@ func (v *Volume) cacheObject(rec marker.Record, b sidecarLocation) (chunkcache.O
 	}
 	o := v.remoteCache(v.topicOf(b.link.dir)).Object(stored)
 	if rec.Flags&marker.FlagSums != 0 {
+		if stored.Shift != 0 {
+			return o, nil
+		}
 		return v.withBlockChecksums(o, rec), nil
 	}
 	rules := v.Broker()

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/deletion"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/marker"
@@ -75,7 +76,8 @@ func (v *Volume) uncache(rec marker.Record) {
 	if err != nil {
 		return
 	}
-	for _, suffix := range []string{source.LogSuffix, source.SideSuffix, source.IndexSuffix, source.SumsSuffix} {
+	v.opt.Cache.Drop(remote.Of(partition, rec).CacheKeys()[0])
+	for _, suffix := range []string{source.SideSuffix, source.IndexSuffix, source.SumsSuffix} {
 		v.opt.Cache.Drop(partition.Key(rec, suffix))
 	}
 }

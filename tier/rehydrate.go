@@ -42,7 +42,8 @@ type rehydration struct {
 	f      *File
 	fd     int
 	rec    marker.Record
-	off    int64
+	off    int64              // bytes written to the inode
+	read   int64              // bytes read from the store; a rewrite may not have passed on the last ones yet
 	cancel context.CancelFunc // cancels the download
 	pace   Pace               // nil if a request is waiting for the data
 	// flushed is the offset up to which the data is known to be on disk. It advances only if pace
@@ -183,7 +184,7 @@ func (v *Volume) copyMarkerOut(step string, f *File, fd int) error {
 // the inode already has the data.
 func (v *Volume) download(ctx context.Context, w *rehydration) error {
 	if w.resumed {
-		if whole, err := matchesMarker(ctx, w.fd, w.rec); err == nil && whole {
+		if whole, err := w.f.hasSegment(ctx, w.fd, w.rec); err == nil && whole {
 			return w.trimAndRestoreTimes()
 		}
 	}
@@ -204,13 +205,16 @@ func (v *Volume) downloadUpload(ctx context.Context, w *rehydration, from marker
 	if err != nil {
 		return err
 	}
-	w.off, w.flushed = 0, 0
-	hash := xxh3.New()
-	if err := v.copyObject(ctx, w, stored, io.MultiWriter(w, hash)); err != nil {
+	w.off, w.read, w.flushed = 0, 0, 0
+	hash, served := xxh3.New(), stored.Shift.Writer(w)
+	if err := v.copyObject(ctx, w, stored, io.MultiWriter(served, hash)); err != nil {
 		return err
 	}
 	if hash.Sum128().Bytes() != w.rec.LogHash {
 		return fmt.Errorf("object %s %w", stored.Key(), errDigest)
+	}
+	if err := served.Flush(); err != nil {
+		return err
 	}
 	return w.trimAndRestoreTimes()
 }
@@ -220,13 +224,13 @@ func (v *Volume) downloadUpload(ctx context.Context, w *rehydration, from marker
 func (v *Volume) copyObject(ctx context.Context, w *rehydration, stored remote.Segment, to io.Writer) error {
 	key, from, buf := stored.Key(), stored.Reader(v.opt.Store), make([]byte, 1<<20)
 	for {
-		before := w.off
+		before := w.read
 		err := w.copyRest(ctx, key, from, to, buf)
 		_, ofStore := errors.AsType[*storeError](err)
-		if !ofStore || coldread.IsFinal(err) || ctx.Err() != nil || w.off == before {
+		if !ofStore || coldread.IsFinal(err) || ctx.Err() != nil || w.read == before {
 			return err
 		}
-		v.log.Info("the download of a segment was interrupted; resuming", "object", key, "at", w.off, "err", err)
+		v.log.Info("the download of a segment was interrupted; resuming", "object", key, "at", w.read, "err", err)
 	}
 }
 
@@ -241,16 +245,18 @@ const (
 // and is not its deadline, so that the store still applies its own shorter timeout to a request
 // that stalls.
 func (w *rehydration) copyRest(ctx context.Context, key string, from *remote.Reader, to io.Writer, buf []byte) error {
-	rest := w.rec.Size - w.off
+	rest := w.rec.Size - w.read
 	limit := downloadBaseTimeout + time.Duration(float64(rest)/minDownloadRate*float64(time.Second))
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	timer := time.AfterFunc(limit, func() { cancel(fmt.Errorf("%w: %d bytes of %s within %v", context.DeadlineExceeded, rest, key, limit)) })
 	defer timer.Stop()
-	body, err := from.GetRange(ctx, w.off, rest)
+	body, err := from.GetRange(ctx, w.read, rest)
 	if err == nil {
 		defer body.Close()
-		_, err = io.CopyBuffer(to, storeReader{newPacedReader(ctx, body, w.pace)}, buf)
+		var n int64
+		n, err = io.CopyBuffer(to, storeReader{newPacedReader(ctx, body, w.pace)}, buf)
+		w.read += n
 	} else {
 		err = &storeError{err}
 	}

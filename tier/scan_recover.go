@@ -204,7 +204,7 @@ func (s *dirScan) recoverInterrupted(d Dir, path, name string, f *File) error {
 		f.ensureTransfer().times = saved
 		return s.removeTombstone(rec)
 	}
-	whole, err := matchesMarker(s.ctx, fd, rec)
+	whole, err := f.hasSegment(s.ctx, fd, rec)
 	if err == nil && whole {
 		// The previous daemon may have been killed before its fsync.
 		if err = restoreTimes(fd, saved); err == nil {

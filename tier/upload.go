@@ -124,7 +124,7 @@ func (p *Partition) ensureIncarnation() (marker.Incarnation, error) {
 			return inc, err
 		}
 		reg, ok := v.registry.Get(inc)
-		if ok && !v.owner.Inherited(reg) {
+		if ok && !v.owner.Inherited(reg) && reg.Shift == 0 {
 			return inc, nil
 		}
 	}

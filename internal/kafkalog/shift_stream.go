@@ -3,6 +3,7 @@ package kafkalog
 import (
 	"bufio"
 	"io"
+	"math"
 )
 
 // ShiftReader rewrites a stream of batches. Its memory does not depend on their size.
@@ -27,7 +28,8 @@ func (s Shift) ReaderAfter(r io.Reader, skip int64) *ShiftReader {
 	return &ShiftReader{shift: s, in: bufio.NewReaderSize(r, bufferSize), left: skip}
 }
 
-// Lost reports whether the reader has met bytes that are not a batch.
+// Lost reports whether the reader has met bytes that are not a batch. The Read that meets them
+// returns only the bytes before them.
 func (r *ShiftReader) Lost() bool { return r.lost }
 
 // Read implements io.Reader. It waits for the underlying reader only until it has some bytes.
@@ -43,7 +45,7 @@ func (r *ShiftReader) Read(p []byte) (n int, err error) {
 			if err := r.nextBatch(); err != nil {
 				return n, err
 			}
-			if r.lost && n > 0 { // lets the caller tell the batches from the rest
+			if r.lost { // lets the caller tell the batches from the rest
 				break
 			}
 		}
@@ -81,4 +83,60 @@ func (r *ShiftReader) nextBatch() error {
 		r.shift.rewriteHeader(h, size)
 	}
 	return nil
+}
+
+// ShiftWriter is the counterpart of [ShiftReader] for a caller that writes the batches.
+type ShiftWriter struct {
+	shift Shift
+	out   io.Writer
+	head  []byte // bytes from a batch boundary on that are too few to rewrite
+	left  int64  // bytes to pass on before the next header
+}
+
+// Writer returns a writer that passes the served bytes of its input, which begins at a batch
+// boundary, to w. The caller must call Flush after the last write.
+func (s Shift) Writer(w io.Writer) *ShiftWriter {
+	sw := &ShiftWriter{shift: s, out: w}
+	if s == 0 {
+		sw.left = math.MaxInt64
+	}
+	return sw
+}
+
+// Write implements io.Writer. It does not modify p, and makes at most one write to the underlying
+// writer. After an error, the ShiftWriter must not be used again.
+func (w *ShiftWriter) Write(p []byte) (int, error) {
+	if int64(len(p)) <= w.left {
+		w.left -= int64(len(p))
+		return w.out.Write(p)
+	}
+	w.head = append(w.head, p...)
+	if err := w.pass(headerSize); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
+
+// Flush writes the last bytes of the stream.
+func (w *ShiftWriter) Flush() error { return w.pass(1) }
+
+// pass rewrites and writes the buffered bytes, up to a header that has fewer than need bytes.
+func (w *ShiftWriter) pass(need int64) error {
+	at, end := w.left, int64(len(w.head))
+	for end-at >= need {
+		size, ok := BatchSize(w.head[at:])
+		if !ok {
+			at = math.MaxInt64
+			break
+		}
+		w.shift.rewriteHeader(w.head[at:], size)
+		at += size
+	}
+	done := min(at, end)
+	if done == 0 {
+		return nil
+	}
+	_, err := w.out.Write(w.head[:done])
+	w.head, w.left = w.head[:copy(w.head, w.head[done:])], at-done
+	return err
 }

@@ -23,7 +23,7 @@ func MayBeCopy(store objstore.Store, rec marker.Record) func(size int64) bool {
 // Adopt takes the reference that a shared marker names, on the upload that the marker describes.
 // The marker must be durable first: see [share.Group.Adopt].
 func (s Segment) Adopt(ctx context.Context, group *share.Group) error {
-	_, err := group.Adopt(ctx, share.Stem(s.Stem), s.Record.Hold, func(info objstore.Info) string {
+	_, err := group.AdoptShifted(ctx, share.Stem(s.Stem), s.Record.Hold, s.Shift, func(info objstore.Info) string {
 		return s.mismatch(info, StoredSize(s.Record), nil)
 	})
 	return err

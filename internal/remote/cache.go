@@ -9,26 +9,33 @@ import (
 	"github.com/tierfs/tierfs/segment"
 )
 
-// Cache reads uploads through a chunk cache. The cache keeps decoded bytes, so a hit costs the same
-// in every encoding.
+// Cache reads uploads through a chunk cache. The cache keeps the served bytes, so a hit costs the
+// same in every encoding and with every shift.
 type Cache struct {
 	Chunks *chunkcache.Cache
 	Store  objstore.Store // supplies the encodings; the chunk cache sends requests to its own store
 	Label  string         // see chunkcache.Object.Label
 }
 
-// Object describes a segment for the chunk cache. The caller adds how its bytes are verified.
+// Object describes a segment for the chunk cache. The caller adds how its bytes are verified,
+// except for the block checksums of an attached segment, which the result applies itself.
 func (c Cache) Object(s Segment) chunkcache.Object {
-	o := chunkcache.Object{Key: s.Key(), Size: s.Record.Size, Label: c.Label}
-	if s.Record.Encoding != Plain {
+	o := chunkcache.Object{Key: s.cacheKey(), Size: s.Record.Size, Label: c.Label}
+	switch {
+	case s.Shift != 0 && s.hasSums():
+		blocks := &verifiedBlocks{Segment: s, store: c.Store, reader: s.Reader(c.Store)}
+		o.GetFrom = (&servedRanges{Segment: s, content: blocks.get}).get
+	case s.Shift != 0:
+		o.GetFrom = (&servedRanges{Segment: s, content: s.Reader(c.Store).getFrom}).get
+	case s.Record.Encoding != Plain:
 		o.Get = s.Reader(c.Store).getFrom
 	}
 	return o
 }
 
 // CacheKeys returns the keys under which a chunk cache may have the segment, its index and its
-// block checksums.
-func (s Segment) CacheKeys() []string { return []string{s.Key(), s.index().key, s.sums().key} }
+// block checksums, in this order.
+func (s Segment) CacheKeys() []string { return []string{s.cacheKey(), s.index().key, s.sums().key} }
 
 // Index returns the uploaded index of a segment whose marker counts an index.
 func (c Cache) Index(ctx context.Context, s Segment) ([]byte, error) {

@@ -10,6 +10,8 @@
 //   - [Encode] and [Metadata] produce the content of an upload.
 //   - [Segment.Objects] and [Object.Fits] judge a HEAD or a listing entry, by the marker alone.
 //   - [Segment.Reader] and [Cache] read ranges in the segment's own offsets.
+//   - [Segment.Served], [Segment.ServedDigest] and [Segment.IsLocalCopy] relate an object to the
+//     bytes that the broker sees, which differ for an attached segment.
 //   - [RecordOf] rebuilds a marker from an object's metadata.
 //   - [Copies] compares the uploads of a shared segment, whose encodings may differ.
 //

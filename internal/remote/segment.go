@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"github.com/tierfs/tierfs/internal/kafkalog"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
@@ -11,11 +12,12 @@ import (
 type Segment struct {
 	Stem   string // the keys of the upload's objects without their suffixes
 	Record marker.Record
+	Shift  kafkalog.Shift // not zero for an attached segment; see [Segment.Served]
 }
 
 // Of returns the upload that a marker of a partition names.
 func Of(partition source.Registration, rec marker.Record) Segment {
-	return Segment{partition.Stem(rec), rec}
+	return Segment{partition.Stem(rec), rec, partition.Shift}
 }
 
 // StoredSize returns the size in bytes of the object that contains a marker's segment.

@@ -2,11 +2,13 @@ package share
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/kafkalog"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -35,7 +37,14 @@ func (g *Group) PutRef(ctx context.Context, s Stem, refID marker.HoldID) error {
 // mismatch receives the response to a HEAD of the segment's object. It returns the reason why that
 // is not the expected object, or "".
 func (g *Group) Adopt(ctx context.Context, s Stem, refID marker.HoldID, mismatch func(objstore.Info) string) (Adopted, error) {
-	if err := g.put(ctx, s.Ref(refID)); err != nil {
+	return g.AdoptShifted(ctx, s, refID, 0, mismatch)
+}
+
+// AdoptShifted is like [Group.Adopt], and records in the reference the shift with which the volume
+// serves the segment.
+func (g *Group) AdoptShifted(ctx context.Context, s Stem, refID marker.HoldID, shift kafkalog.Shift, mismatch func(objstore.Info) string) (Adopted, error) {
+	body, _ := json.Marshal(controlBody{Volume: g.Volume, ID: g.ID, Shift: shift}) // cannot fail
+	if err := g.Store.Put(ctx, s.Ref(refID), objstore.BytesBody(body), objstore.PutOptions{}); err != nil {
 		return Adopted{}, err
 	}
 	u, err := g.listWith(ctx, s, s.Ref(refID))

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/kafkalog"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -81,6 +82,8 @@ type controlBody struct {
 	// Nonce makes the content of each claim unique, because a conditional PUT succeeds if the
 	// existing object has the same bytes.
 	Nonce string `json:"nonce,omitempty"`
+	// Shift is set in the reference of an attached segment; see [Referrer].
+	Shift kafkalog.Shift `json:"shift,omitempty"`
 }
 
 // put writes a small object that names this volume as its author.

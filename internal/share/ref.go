@@ -1,11 +1,18 @@
 package share
 
-import "encoding/json"
+import (
+	"encoding/json"
+
+	"github.com/tierfs/tierfs/internal/kafkalog"
+)
 
 // Referrer is the volume that wrote a reference.
 type Referrer struct {
 	Volume string // its [Group.Volume]; empty if the reference is unreadable
 	ID     string // its id; empty if the reference does not record it
+	// Shift is not zero if the volume has the segment attached to another history. Without it, a
+	// recovery that has no manifest would take the volume for a replica of the original topic.
+	Shift kafkalog.Shift
 }
 
 // ReferrerOf parses the content of a reference.
@@ -14,7 +21,7 @@ func ReferrerOf(ref []byte) Referrer {
 	if json.Unmarshal(ref, &s) != nil {
 		return Referrer{}
 	}
-	return Referrer{Volume: s.Volume, ID: s.ID}
+	return Referrer{Volume: s.Volume, ID: s.ID, Shift: s.Shift}
 }
 
 // VolumeOf returns the [Group.Volume] in the content of a reference, or "".

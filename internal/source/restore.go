@@ -238,7 +238,14 @@ func moveState(from, to int, step Steps) error {
 			return err
 		}
 	}
-	if err := step.Do("finish:drop", func() error { return removeRemaining(state) }); err != nil {
+	err = step.Do("finish:drop", func() error {
+		// Few volumes have this file, so it has no step of its own.
+		if err := durable.Rename(state, FormatFile, to, FormatFile); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return removeRemaining(state)
+	})
+	if err != nil {
 		return err
 	}
 	return step.Do("finish:identity", func() error { return durable.Rename(state, VolumeFile, to, VolumeFile) })

@@ -93,7 +93,7 @@ func (p *pass) restoreRefs(ctx context.Context) error {
 		if !errors.Is(err, objstore.ErrNotFound) {
 			return err
 		}
-		err = remote.Of(u.part.reg, u.rec).Adopt(ctx, p.Shared.Group)
+		err = remote.Of(p.registry[u.rec.Incarnation], u.rec).Adopt(ctx, p.Shared.Group)
 		switch {
 		case errors.Is(err, share.ErrNotAdoptable):
 			p.Log.Error("this volume's reference to a shared object was missing, and the "+

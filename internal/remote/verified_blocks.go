@@ -1,0 +1,107 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync/atomic"
+	"time"
+
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+)
+
+const (
+	// sumsBlock is the number of bytes that one block checksum covers; see [segment.Sums].
+	sumsBlock = 64 << 10
+	// rebuildBackoff is the time after a failed rebuild of block checksums until the next one.
+	rebuildBackoff = time.Hour
+)
+
+// verifiedBlocks reads ranges of an unverified segment's content, and verifies them with the block
+// checksums. An attached segment needs it, because the checksums do not apply to the served bytes
+// that a chunk cache sees. Its methods may be called in parallel.
+type verifiedBlocks struct {
+	Segment
+	store  objstore.Store // for the checksums
+	reader *Reader
+
+	sums   atomic.Pointer[segment.Sums]
+	failed atomic.Pointer[time.Time] // when a rebuild last found the object damaged
+}
+
+// get has the contract of [Reader.getFrom]. A block that fails verification gives an error that
+// matches objstore.ErrChecksum.
+func (v *verifiedBlocks) get(ctx context.Context, store objstore.Store, off, n int64) (io.ReadCloser, error) {
+	sums, err := v.loadSums(ctx)
+	if err != nil {
+		return nil, err
+	}
+	from, to := off-off%sumsBlock, min((off+n+sumsBlock-1)/sumsBlock*sumsBlock, v.Record.Size)
+	body, err := v.reader.getFrom(ctx, store, from, to-from)
+	if err != nil {
+		return nil, err
+	}
+	blocks := &blockReader{body: body, sums: sums, at: from, from: off, to: to, buf: make([]byte, sumsBlock)}
+	return &decodedBody{Closer: body, content: blocks, left: n}, nil
+}
+
+// loadSums returns the uploaded block checksums, or rebuilds them from the whole object. It does
+// not use the chunk cache, whose fetch is waiting for the result.
+func (v *verifiedBlocks) loadSums(ctx context.Context) (*segment.Sums, error) {
+	if sums := v.sums.Load(); sums != nil {
+		return sums, nil
+	}
+	part := v.Segment.sums()
+	raw, err := v.sidecarReader(v.store, part.key, 0).ReadRange(ctx, part.offset, part.size)
+	if err != nil && !isObjectFault(err) {
+		return nil, err
+	}
+	sums, err := segment.ParseSums(raw, v.Record.Size, v.Record.LogHash)
+	if at := v.failed.Load(); err != nil && (at == nil || time.Since(*at) >= rebuildBackoff) {
+		if sums, err = v.RebuildSums(ctx, v.store); err != nil {
+			return nil, err
+		} else if sums == nil {
+			v.failed.Store(new(time.Now()))
+		}
+	}
+	if sums == nil {
+		return nil, fmt.Errorf("%w: the segment and its block checksums are both damaged", objstore.ErrChecksum)
+	}
+	v.sums.Store(sums)
+	return sums, nil
+}
+
+// isObjectFault reports whether a read failed because of its object, while the store is reachable.
+func isObjectFault(err error) bool {
+	return errors.Is(err, objstore.ErrChecksum) || errors.Is(err, objstore.ErrNotFound) ||
+		errors.Is(err, objstore.ErrArchived) || errors.Is(err, objstore.ErrRange)
+}
+
+// blockReader verifies the whole blocks in body, and returns their bytes from the position from on.
+type blockReader struct {
+	body         io.Reader
+	sums         *segment.Sums
+	at, from, to int64 // at is the position of the next block, and to is the end of body
+	buf, ready   []byte
+}
+
+func (b *blockReader) Read(p []byte) (int, error) {
+	if len(b.ready) == 0 {
+		if b.at == b.to {
+			return 0, io.EOF
+		}
+		block := b.buf[:min(sumsBlock, b.to-b.at)]
+		if _, err := io.ReadFull(b.body, block); err != nil {
+			return 0, fmt.Errorf("block at %d: %w", b.at, err)
+		}
+		if _, err := b.sums.Check(b.at, block); err != nil {
+			return 0, fmt.Errorf("%w: %v", objstore.ErrChecksum, err)
+		}
+		b.ready, b.at = block[max(0, b.from-b.at):], b.at+int64(len(block))
+	}
+	n := copy(p, b.ready)
+	b.ready = b.ready[n:]
+	return n, nil
+}
