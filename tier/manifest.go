@@ -23,10 +23,10 @@ import (
 func (p *Partition) Manifest() (*source.Manifest, error) {
 	v := p.v
 	v.mu.RLock()
-	broker := v.broker
+	broker, unnamed := v.broker, p.awaitsTopicID
 	m := &source.Manifest{Path: p.path, Incarnation: p.state.Incarnation, Registry: map[string]source.Registration{}}
 	v.mu.RUnlock()
-	if broker == nil || m.Incarnation == "" {
+	if broker == nil || m.Incarnation == "" || unnamed {
 		return nil, nil
 	}
 	m.Layout = broker.Kind()
@@ -114,8 +114,9 @@ func (v *Volume) VolumeManifest() (m *source.VolumeManifest, key string, err err
 func (p *Partition) addToVolumeManifest(m *source.VolumeManifest, broker *layout.Broker) error {
 	p.v.mu.RLock()
 	inc, at, entries, tiered := p.state.ID(), p.path, slices.Clone(p.segments), p.reason == ""
+	unnamed := p.awaitsTopicID
 	p.v.mu.RUnlock()
-	if !inc.IsZero() && slices.ContainsFunc(entries, func(e segmentEntry) bool { return hasObject(e.file.State()) }) {
+	if !inc.IsZero() && !unnamed && slices.ContainsFunc(entries, func(e segmentEntry) bool { return hasObject(e.file.State()) }) {
 		m.Partitions[inc.String()] = at
 	}
 	if m.Layout == layout.Iggy {
@@ -180,6 +181,9 @@ func (v *Volume) noteManifestFileReplaced(d Dir, name string, broker *layout.Bro
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if p := v.partitions[d.Handle]; p != nil {
+		if name == source.TopicFile {
+			p.noteTopicID()
+		}
 		p.markDirty()
 	}
 }

@@ -2,10 +2,13 @@ package tier
 
 import (
 	"context"
+	"errors"
 	"path"
+	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/share"
+	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
 )
@@ -20,15 +23,51 @@ type membership struct {
 	prefix     string          // the key prefix of shared objects
 	groupName  func() string   // returns "" while the volume shares nothing
 	partitions func() []string // returns the paths to announce
+	registry   *source.Registry
+	isClone    func() bool
 	roster     share.Roster
+	guest      share.Guest
 }
 
 func (m *membership) announce(ctx context.Context) (sharing bool, err error) {
-	name := m.groupName()
-	if name == "" || m.group.Store == nil {
+	if m.group.Store == nil {
 		return false, nil
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
+	sharing, err = m.announceOwn(ctx)
+	return sharing, errors.Join(err, m.guest.Update(ctx, m.group, m.guestGroups()))
+}
+
+// guestGroups returns the key directories of the other groups whose objects attached segments
+// reference. A registry entry lasts until its last reference is released.
+func (m *membership) guestGroups() (dirs []string) {
+	for _, reg := range m.registry.All() {
+		if dir := share.DirOf(reg.Shared); reg.Shift != 0 && dir != "" && !slices.Contains(dirs, dir) {
+			dirs = append(dirs, dir)
+		}
+	}
+	return slices.DeleteFunc(dirs, func(dir string) bool { return !m.isGuestIn(dir) })
+}
+
+// isGuestIn reports whether the volume must join a group to have references there. A clone is never
+// a member.
+func (m *membership) isGuestIn(dir string) bool {
+	return dir != "" && dir != share.GroupDir(m.prefix, m.groupName()) && !m.isClone()
+}
+
+// join makes the volume a member of the group of an attached incarnation's objects.
+func (m *membership) join(ctx context.Context, reg source.Registration) error {
+	if dir := share.DirOf(reg.Shared); reg.Shift != 0 && m.isGuestIn(dir) {
+		return m.guest.Join(ctx, m.group, dir)
+	}
+	return nil
+}
+
+func (m *membership) announceOwn(ctx context.Context) (sharing bool, err error) {
+	name := m.groupName()
+	if name == "" {
+		return false, nil
+	}
 	dir, partitions := share.GroupDir(m.prefix, name), m.partitions()
 	if err := m.group.Announce(ctx, dir, partitions...); err != nil {
 		return true, err

@@ -94,6 +94,7 @@ func (v *Volume) boot(ctx context.Context) (err error) {
 	}
 	v.group = newGroup(v.opt, v.Identity())
 	v.membership = &membership{group: v.group, prefix: v.opt.Share.Prefix, groupName: v.ShareGroup, partitions: v.replicaPaths}
+	v.membership.registry, v.membership.isClone = v.registry, v.owner.IsClone
 	v.mustRenew.Store(v.Housekeeping().Renew)
 	v.format = &formatVersion{
 		stateDir: v.dirs.base, step: v.step, log: v.log, refuseOlder: v.opt.RefuseOlder, refuseUnshared: v.opt.RefuseUnshared,

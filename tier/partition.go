@@ -29,6 +29,7 @@ type Partition struct {
 	reason          layout.Reason // why the partition is not tiered, or "" if it is
 	state           source.PartitionState
 	stateUnreadable bool           // the state file cannot be read, so state is unknown
+	awaitsTopicID   bool           // see reasonNoTopicID
 	scanning        bool           // the directory is being scanned, and is not published yet
 	segments        []segmentEntry // sorted by base offset
 	// prefixes has the lengths of the uploaded prefix and the remote prefix of segments, which

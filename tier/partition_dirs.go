@@ -73,6 +73,7 @@ func (v *Volume) ensurePartition(d Dir, path string) *Partition {
 		return p
 	}
 	state, err := source.ReadPartition(d.FD)
+	noTopicID := lacksTopicID(d.FD, state)
 	v.mu.Lock()
 	p := v.partitions[d.Handle]
 	isNew := p == nil
@@ -81,7 +82,7 @@ func (v *Volume) ensurePartition(d Dir, path string) *Partition {
 	switch {
 	case isNew:
 		p = &Partition{v: v, dir: d.Handle, path: path, state: state, stateUnreadable: err != nil, scanning: v.scanner.isUnpublished(d.Handle)}
-		v.partitions[d.Handle] = p
+		v.partitions[d.Handle], p.awaitsTopicID = p, noTopicID
 		p.classify()
 		created = !v.writeback.clock.opening && !p.scanning
 	case p.stateUnreadable && err == nil:
@@ -122,6 +123,8 @@ func (p *Partition) classify() {
 		p.reason = p.state.Never
 	case p.stateUnreadable:
 		p.reason = ReasonHiddenFile
+	case p.awaitsTopicID:
+		p.reason = reasonNoTopicID
 	}
 }
 

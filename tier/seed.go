@@ -55,6 +55,10 @@ type seeder struct {
 	step           func(name string, do func() error) error // Volume.step
 	log            *slog.Logger
 
+	syncs      groupSync
+	copySlots  chan struct{} // has an element for each segment that is being copied
+	rolledBack chan struct{} // see Attached.RolledBack
+
 	onNames  atomic.Pointer[func()] // see Volume.OnNames
 	deleting sync.WaitGroup         // goroutines that delete rolled-back directories
 
@@ -65,6 +69,7 @@ type seeder struct {
 	mu       sync.Mutex               // guards the fields below; held across disk I/O
 	notes    int                      // descriptor of unopenedDir; -1 until that exists
 	lockFile handle.Handle            // handle of brokerLock
+	startups int64                    // counts the broker startups that the seeder has seen
 	unopened map[handle.Handle]string // names of the directories that have a note
 	// fresh contains the directories that were seeded since the broker started. Of those that a
 	// previous daemon seeded, it contains only the ones that were still unopened at the takeover.
@@ -74,6 +79,7 @@ type seeder struct {
 func newSeeder(root, stateDir int, catalog seedCatalog, step func(string, func() error) error, log *slog.Logger) *seeder {
 	return &seeder{
 		root: root, stateDir: stateDir, catalog: catalog, step: step, log: log,
+		syncs: groupSync{fd: stateDir}, copySlots: make(chan struct{}, maxCopies), rolledBack: make(chan struct{}, 1),
 		notes: -1, unopened: map[handle.Handle]string{}, fresh: map[handle.Handle]bool{},
 	}
 }
@@ -89,19 +95,11 @@ func (s *seeder) close() {
 // openStaging opens stagingDir, and creates it if necessary.
 func (s *seeder) openStaging() (int, error) { return durable.Mkdir(s.stateDir, stagingDir, 0o700) }
 
-// publish writes the notes for a directory, and moves the directory from staging into the root. No
-// broker startup can come between the two.
+// publish writes the notes for a directory, and moves the directory from staging into the root. It
+// fails if a broker startup comes between the two. The notes are written without the lock, for
+// which the broker's requests wait.
 func (s *seeder) publish(staging int, dir handle.Handle, name string) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.notes < 0 {
-		fd, err := durable.Mkdir(s.stateDir, unopenedDir, 0o700)
-		if err != nil {
-			return err
-		}
-		s.notes = fd
-	}
-	lockFile, err := handle.At(s.root, brokerLock)
+	startups, err := s.beginPublishing()
 	if err != nil {
 		return err
 	}
@@ -111,10 +109,35 @@ func (s *seeder) publish(staging int, dir handle.Handle, name string) error {
 	if err := s.step("plant:note", func() error { return durable.WriteFile(s.notes, name, []byte(dir.String()), 0o600) }); err != nil {
 		return err
 	}
-	s.lockFile, s.unopened[dir], s.fresh[dir] = lockFile, name, true
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unopened[dir], s.fresh[dir] = name, true
 	s.anyFresh.Store(true)
 	s.numUnopened.Store(int64(len(s.unopened)))
+	if s.startups != startups {
+		return errors.New("the broker has restarted meanwhile; run the command again when it has started")
+	}
 	return s.step("plant:rename", func() error { return sys.Rename(staging, name, s.root, name, unix.RENAME_NOREPLACE) })
+}
+
+// beginPublishing makes the seeder watch for broker startups, and returns their number so far.
+func (s *seeder) beginPublishing() (startups int64, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.notes < 0 {
+		fd, err := durable.Mkdir(s.stateDir, unopenedDir, 0o700)
+		if err != nil {
+			return 0, err
+		}
+		s.notes = fd
+	}
+	lockFile, err := handle.At(s.root, brokerLock)
+	if err != nil {
+		return 0, err
+	}
+	s.lockFile = lockFile
+	s.anyFresh.Store(true)
+	return s.startups, nil
 }
 
 // forget durably removes the note of a directory, if it has one. The directory is then never rolled

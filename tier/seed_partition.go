@@ -11,9 +11,9 @@ import (
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/seed"
 	"github.com/tierfs/tierfs/internal/source"
-	"github.com/tierfs/tierfs/internal/sys"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
 )
@@ -27,11 +27,38 @@ type Planting struct {
 	Beside func(ctx context.Context, record int) (map[string][]byte, error)
 	// Planted is called for each finished segment, possibly in parallel. It may be nil.
 	Planted func()
+
+	// Origins, if it is not nil, has the registry entry of each record. Only Shared and Shift are
+	// used. Planting.Shared then applies only to the partition's own uploads, and may be empty.
+	Origins []source.Registration
+	// Copy is called for each record whose origin has no Shared. It puts the segment's objects under
+	// the keys of to, and verifies them. It is not called if another replica has made the copy.
+	Copy func(ctx context.Context, record int, to remote.Segment) error
+	// Local writes local segments into the directory before it is synced. It may be nil.
+	Local func(o seed.Options, dir int) error
+	// Attach is set for the directory of an attach plan, whose Manifest has no topic id. Such a
+	// partition is not tiered until the broker has written one.
+	Attach source.Attachment
 }
+
+var errNoBroker = errors.New("no broker is running on this mount: start the broker first, because at startup it would treat seeded partitions as strays")
 
 // CanPlant returns nil if partitions can be seeded into the volume now, and otherwise an error that
 // says why not.
 func (v *Volume) CanPlant(ctx context.Context) error {
+	switch err := checkSeedable(ctx, v); {
+	case err != nil:
+		return err
+	case v.ShareGroup() == "":
+		return errors.New("this volume does not share objects; set store.share and mount again, both here and on the brokers that have the partitions")
+	case !v.brokerRuns():
+		return errNoBroker
+	}
+	return nil
+}
+
+// checkSeedable fails unless this mount owns the volume, and the volume is Kafka's.
+func checkSeedable(ctx context.Context, v *Volume) error {
 	if err := v.Complete(ctx); err != nil {
 		return err
 	}
@@ -43,13 +70,8 @@ func (v *Volume) CanPlant(ctx context.Context) error {
 			return err
 		}
 	}
-	switch broker := v.Broker(); {
-	case broker == nil || broker.Kind() != layout.Kafka:
+	if broker := v.Broker(); broker == nil || broker.Kind() != layout.Kafka {
 		return errors.New("replicas can be seeded only for Kafka")
-	case v.ShareGroup() == "":
-		return errors.New("this volume does not share objects; set store.share and mount again, both here and on the brokers that have the partitions")
-	case !v.brokerRuns():
-		return errors.New("no broker is running on this mount: start the broker first, because at startup it would treat seeded partitions as strays")
 	}
 	return nil
 }
@@ -70,38 +92,100 @@ type seeding struct {
 	Planting
 	v *Volume
 
-	manifest source.Manifest // Planting.Manifest with this volume's incarnation and references
+	manifest source.Manifest // Planting.Manifest with this volume's incarnations and references
 	dir      Dir             // the partition's directory, once it is built
+	// incarnations are the registered incarnations, by the Shared and Shift of their entries.
+	incarnations map[source.Registration]marker.Incarnation
 }
 
 // run takes the partition through all steps.
 func (s *seeding) run(ctx context.Context) error {
-	v := s.v
-	var st unix.Stat_t
-	if err := sys.Stat(v.root, s.Name, &st); err == nil {
+	if s.v.Attached().Exists(s.Name) {
 		return fmt.Errorf("%s: %w", s.Name, seed.ErrExists)
 	}
-	inc := marker.NewIncarnation()
-	err := v.Register(inc, source.Registration{
-		Prefix: source.PartitionKey(v.opt.Prefix, v.owner.Name(), s.Name, inc), Path: s.Name, Layout: layout.Kafka, Shared: s.Shared,
-	})
+	s.manifest, s.incarnations = *s.Manifest, map[source.Registration]marker.Incarnation{}
+	s.manifest.Path, s.manifest.Records = s.Name, slices.Clone(s.Manifest.Records)
+	err := s.build(ctx)
+	if err != nil && s.Origins != nil {
+		for _, inc := range s.incarnations { // an unused entry would keep the volume in another group
+			s.v.deletions.AddVacant(inc)
+		}
+	}
+	return err
+}
+
+func (s *seeding) build(ctx context.Context) error {
+	referenced, copied, err := s.assignIncarnations(ctx)
 	if err != nil {
 		return err
 	}
-	records := slices.Clone(s.Manifest.Records)
-	for i := range records {
-		records[i].Incarnation = inc
+	records := make([]marker.Record, len(referenced))
+	for n, i := range referenced {
+		records[n] = s.manifest.Records[i]
 	}
-	held, err := v.Hold(ctx, records)
+	held, err := s.v.Hold(ctx, records)
 	if err != nil {
 		return err
 	}
-	s.manifest = *s.Manifest
-	s.manifest.Path, s.manifest.Incarnation, s.manifest.Records = s.Name, inc.String(), held.Records
-	if err := s.install(ctx); err != nil {
+	for n, i := range referenced {
+		s.manifest.Records[i] = held.Records[n]
+	}
+	if err = s.copyAll(ctx, copied, held); err == nil {
+		err = s.install(ctx)
+	}
+	if err != nil {
 		return errors.Join(err, held.Abort())
 	}
 	return held.Named()
+}
+
+// assignIncarnations gives the directory and each record an incarnation of this volume. It returns
+// the indexes of the records whose objects are referenced, and of those whose objects are copied.
+func (s *seeding) assignIncarnations(ctx context.Context) (referenced, copied []int, err error) {
+	own, err := s.incarnation(ctx, source.Registration{Shared: s.Shared})
+	if err != nil {
+		return nil, nil, err
+	}
+	s.manifest.Incarnation = own.String()
+	copies := ""
+	if group := s.v.ShareGroup(); group != "" {
+		copies = source.SharedKey(s.v.opt.Share.Prefix, group, s.Name)
+	}
+	for i := range s.manifest.Records {
+		origin := source.Registration{Shared: s.Shared}
+		if s.Origins != nil {
+			origin = source.Registration{Shared: s.Origins[i].Shared, Shift: s.Origins[i].Shift}
+		}
+		if origin.Shared == "" && s.Copy != nil {
+			origin.Shared, copied = copies, append(copied, i)
+		} else {
+			referenced = append(referenced, i)
+		}
+		if s.manifest.Records[i].Incarnation, err = s.incarnation(ctx, origin); err != nil {
+			return nil, nil, err
+		}
+	}
+	return referenced, copied, nil
+}
+
+// incarnation returns the incarnation for an origin, and registers it if it is new.
+func (s *seeding) incarnation(ctx context.Context, origin source.Registration) (marker.Incarnation, error) {
+	inc, ok := s.incarnations[origin]
+	if ok {
+		return inc, nil
+	}
+	v, reg := s.v, origin
+	inc = marker.NewIncarnation()
+	reg.Prefix, reg.Path, reg.Layout = source.PartitionKey(v.opt.Prefix, v.owner.Name(), s.Name, inc), s.Name, layout.Kafka
+	if err := v.format.require(reg.RequiredFormat()); err != nil {
+		return inc, err
+	}
+	// Nothing can be removing a new entry, so partitions need not wait for the registry's lock.
+	if err := v.registry.Put("hold:registry", inc, reg); err != nil {
+		return inc, err
+	}
+	s.incarnations[origin] = inc
+	return inc, v.membership.join(ctx, reg)
 }
 
 // install builds the directory, adds it to the catalog, and moves it into the root.
@@ -116,10 +200,13 @@ func (s *seeding) install(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = v.point("plant:make", func() error {
-		return seed.Partition(ctx, &s.manifest, seed.Options{Parent: staging, UID: int(attr.UID), GID: int(attr.GID), Sidecars: s.Beside, OnSegment: s.Planted})
-	})
-	if err != nil {
+	o := seed.Options{
+		Parent: staging, UID: int(attr.UID), GID: int(attr.GID), Sidecars: s.Beside, OnSegment: s.Planted, Attach: s.Attach, Sync: v.seeder.syncs.begin(),
+	}
+	if s.Local != nil {
+		o.Finish = func(dir int) error { return s.Local(o, dir) }
+	}
+	if err := v.point("plant:make", func() error { return seed.Partition(ctx, &s.manifest, o) }); err != nil {
 		return err
 	}
 	if s.dir, err = openSubdir(staging, s.Name); err != nil {
@@ -127,6 +214,9 @@ func (s *seeding) install(ctx context.Context) error {
 	}
 	defer unix.Close(s.dir.FD)
 	err = s.saveOpenTransactions(ctx)
+	if err == nil {
+		err = s.saveLogStart(ctx)
+	}
 	if err == nil {
 		err = s.scan(ctx)
 	}

@@ -24,6 +24,9 @@ type Held struct {
 	Records []marker.Record
 
 	v *Volume
+
+	mu     sync.Mutex      // guards copies
+	copies []marker.Record // the intents of the segments that are copied into the store
 }
 
 // maxAdoptions is the number of objects that are adopted in parallel.
@@ -45,7 +48,7 @@ func (v *Volume) Hold(ctx context.Context, records []marker.Record) (*Held, erro
 	if err := v.format.require(source.SharedFormat); err != nil {
 		return nil, err
 	}
-	if err := v.step("hold:intents", func() error { return writeMarkers(v.dirs.intents, h.shared()) }); err != nil {
+	if err := v.step("hold:intents", func() error { return writeMarkers(&v.seeder.syncs, v.dirs.intents, h.shared()) }); err != nil {
 		return nil, errors.Join(err, h.Abort())
 	}
 	if err := h.adopt(ctx); err != nil {
@@ -95,12 +98,12 @@ func (h *Held) adoptOne(ctx context.Context, rec marker.Record) error {
 
 // Named removes the intents. The caller has durably written all markers.
 func (h *Held) Named() error {
-	shared := h.shared()
-	if len(shared) == 0 {
+	intents := append(h.shared(), h.copies...)
+	if len(intents) == 0 {
 		return nil
 	}
 	return h.v.step("hold:intents-gone", func() error {
-		for _, rec := range shared {
+		for _, rec := range intents {
 			if err := ignoreENOENT(sys.Unlink(h.v.dirs.intents, source.UploadFile(rec), 0)); err != nil {
 				return err
 			}
@@ -112,12 +115,26 @@ func (h *Held) Named() error {
 // Abort releases all references after the grace period.
 func (h *Held) Abort() error {
 	var errs []error
-	for _, rec := range h.shared() {
-		if err := h.v.deletions.MoveMarker("hold:abort", h.v.dirs.intents, source.UploadFile(rec), rec); err != nil && !errors.Is(err, unix.ENOENT) {
-			errs = append(errs, err)
-		}
+	for _, rec := range append(h.shared(), h.copies...) {
+		errs = append(errs, h.abandon(rec))
 	}
 	return errors.Join(errs...)
+}
+
+// abandon turns an intent into a tombstone, if the intent exists.
+func (h *Held) abandon(rec marker.Record) error {
+	return ignoreENOENT(h.v.deletions.MoveMarker("hold:abort", h.v.dirs.intents, source.UploadFile(rec), rec))
+}
+
+// intend durably writes the intent of one more marker. It may be called in parallel.
+func (h *Held) intend(rec marker.Record) error {
+	if err := h.v.format.require(source.RequiredFormat(rec)); err != nil {
+		return err
+	}
+	h.mu.Lock()
+	h.copies = append(h.copies, rec)
+	h.mu.Unlock()
+	return h.v.step("plant:copy-intent", func() error { return marker.Write(h.v.dirs.intents, source.UploadFile(rec), rec) })
 }
 
 // GiveBack releases, after the grace period, references that the volume took before it was restored.
@@ -126,7 +143,7 @@ func (v *Volume) GiveBack(records []marker.Record) error {
 	if len(shared) == 0 {
 		return nil
 	}
-	if err := v.step("hold:tombstones", func() error { return writeMarkers(v.dirs.tombstones, shared) }); err != nil {
+	if err := v.step("hold:tombstones", func() error { return writeMarkers(&v.seeder.syncs, v.dirs.tombstones, shared) }); err != nil {
 		return err
 	}
 	for _, rec := range shared {
@@ -136,13 +153,14 @@ func (v *Volume) GiveBack(records []marker.Record) error {
 }
 
 // writeMarkers writes a file for each marker into a directory of .tierfs, and syncs only once.
-func writeMarkers(dir int, records []marker.Record) error {
+func writeMarkers(syncs *groupSync, dir int, records []marker.Record) error {
+	flush := syncs.begin()
 	for _, rec := range records {
 		if err := writeMarkerUnsynced(dir, source.UploadFile(rec), rec); err != nil {
 			return err
 		}
 	}
-	return sys.PathError("syncfs", source.StateDir, unix.Syncfs(dir))
+	return flush()
 }
 
 func writeMarkerUnsynced(dir int, name string, rec marker.Record) error {

@@ -21,6 +21,7 @@ import (
 func (s *seeder) prepareStartup() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.startups++
 	s.rollBackAll()
 	if err := s.addRecoveryPoints(); err != nil {
 		s.log.Warn("cannot add the recovery points of seeded partitions; the broker may read these partitions from the store during startup", "err", err)
@@ -34,7 +35,7 @@ func (s *seeder) prepareStartup() {
 // returns, and deleted in the background. The caller holds s.mu.
 func (s *seeder) rollBackAll() {
 	for dir, name := range s.unopened {
-		if err := s.rollBack(name); err != nil {
+		if err := s.rollBack(name, "the broker is starting and had not opened it"); err != nil {
 			s.logRollbackFailure(name, err)
 			continue // the note must be removed if the broker opens the directory
 		}
@@ -43,7 +44,34 @@ func (s *seeder) rollBackAll() {
 	s.numUnopened.Store(int64(len(s.unopened)))
 }
 
-func (s *seeder) rollBack(name string) error {
+// discard implements [Attached.Discard].
+func (s *seeder) discard(name string) (opened bool, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	dir, err := handle.At(s.root, name)
+	if err != nil {
+		return false, ignoreENOENT(err)
+	}
+	if _, unopened := s.unopened[dir]; !unopened {
+		return true, nil
+	}
+	defer s.namesChanged()
+	if err := s.rollBack(name, "its attach plan was discarded"); err != nil {
+		return false, err
+	}
+	delete(s.unopened, dir)
+	delete(s.fresh, dir)
+	s.numUnopened.Store(int64(len(s.unopened)))
+	return false, nil
+}
+
+func (s *seeder) rollBack(name, why string) error {
+	defer func() {
+		select {
+		case s.rolledBack <- struct{}{}:
+		default:
+		}
+	}()
 	if _, ok := s.notedDir(name); !ok {
 		return s.removeNote(name)
 	}
@@ -51,7 +79,7 @@ func (s *seeder) rollBack(name string) error {
 	if err != nil {
 		return err
 	}
-	s.log.Info("removed a seeded partition: the broker is starting and had not opened it", "partition", name)
+	s.log.Info("removed a seeded partition: "+why, "partition", name)
 	s.catalog.renamePartitions(name, source.StateDir+"/"+stagingDir+"/"+hidden)
 	s.deleting.Go(func() { s.deleteHidden(hidden) })
 	return nil

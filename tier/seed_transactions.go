@@ -10,6 +10,7 @@ import (
 	"github.com/tierfs/tierfs/chunkcache"
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/kafkalog"
+	"github.com/tierfs/tierfs/internal/seed"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
@@ -43,6 +44,24 @@ func (s *seeding) saveOpenTransactions(ctx context.Context) error {
 		if err := s.saveLookupRanges(ctx, m.Records[i], in); err != nil {
 			return fmt.Errorf("%s: fetch the beginning of the open transaction at offset %d: %w", m.Path, in[0], err)
 		}
+	}
+	return nil
+}
+
+// saveLogStart writes a start file for the first segment of an attached partition. The high
+// watermark of a new log is its start offset, and the leader looks up that offset on the metadata
+// thread.
+func (s *seeding) saveLogStart(ctx context.Context) error {
+	if s.Attach.Plan == "" || s.v.opt.Cache == nil || len(s.manifest.Records) == 0 {
+		return nil
+	}
+	first := s.manifest.Records[0]
+	local, err := seed.LocalStarts(s.dir.FD, ".")
+	if err != nil || first.Flags&marker.FlagSums != 0 || slices.ContainsFunc(local, func(start uint64) bool { return start < first.Start }) {
+		return err
+	}
+	if err := s.saveLookupRanges(ctx, first, []uint64{first.Start}); err != nil {
+		return fmt.Errorf("%s: fetch the first batch: %w", s.Name, err)
 	}
 	return nil
 }

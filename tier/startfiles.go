@@ -25,7 +25,7 @@ import (
 // Some brokers read a part of each sealed segment at startup, and treat data that they cannot read
 // as lost. An eviction saves these parts in a start file next to the segment (see
 // [source.NewStartFile]), so that the broker can start without the store. A seeded Kafka partition
-// has start files for its open transactions; see saveOpenTransactions.
+// has start files for what the broker reads when it opens the log; see seed_transactions.go.
 
 // ReasonStart means that a segment stays local because the ranges that the broker reads at startup
 // cannot be determined, or are too large for a start file.

@@ -38,6 +38,10 @@ type Options struct {
 	OnSegment func()
 	// Finish adds further files to the directory before it is synced. It may be nil.
 	Finish func(dir int) error
+	// Attach is recorded in the directory's state file.
+	Attach source.Attachment
+	// Sync makes all files of the file system durable. If it is nil, syncfs(2) is called.
+	Sync func() error
 }
 
 const (
@@ -129,11 +133,14 @@ func (o Options) populate(ctx context.Context, m *source.Manifest, name string) 
 			return err
 		}
 	}
-	if err := source.WriteJSON(dir, source.PartitionFile, source.PartitionState{Incarnation: m.Incarnation}); err != nil {
+	if err := source.WriteJSON(dir, source.PartitionFile, source.PartitionState{Incarnation: m.Incarnation, Attach: o.Attach}); err != nil {
 		return err
 	}
 	if err := o.setOwner(dir, name, dirMode); err != nil {
 		return err
+	}
+	if o.Sync != nil {
+		return o.Sync()
 	}
 	return sys.PathError("syncfs", name, unix.Syncfs(dir)) // one syncfs instead of an fsync per file
 }
@@ -204,6 +211,11 @@ func indexSuffixes(kind layout.Kind) []string {
 		return []string{source.IndexSuffix}
 	}
 	return []string{source.IndexSuffix, timeIndexSuffix}
+}
+
+// WriteEmpty writes an empty Kafka segment and its indexes. It is meant for [Options.Finish].
+func (o Options) WriteEmpty(dir int, start uint64) error {
+	return o.writeEmpty(dir, start, layout.Kafka)
 }
 
 // writeEmpty writes an empty segment and its indexes.

@@ -21,8 +21,9 @@ const RecoveryFile = "recovery-point-offset-checkpoint"
 
 // AddRecoveryPoints adds an entry to [RecoveryFile] for each of the named directories that has
 // none, and returns the number of new entries. The recovery point is the base offset of the first
-// local segment, because all earlier segments are remote and have therefore been verified. The
-// broker must not be running.
+// local segment, because all earlier segments are remote and have therefore been verified. In an
+// attached directory it is the attached end: a log recovery that began earlier would rebuild the
+// transaction indexes without the producer state. The broker must not be running.
 //
 // The new file is written in scratch, a directory on the same file system that the broker does not
 // see.
@@ -50,7 +51,7 @@ func AddRecoveryPoints(root, scratch int, names []string) (added int, err error)
 			return 0, err
 		}
 		if len(starts) > 0 {
-			points[partition] = slices.Min(starts)
+			points[partition] = max(slices.Min(starts), min(attachedEnd(root, name), slices.Max(starts)))
 			added++
 		}
 	}
@@ -58,6 +59,17 @@ func AddRecoveryPoints(root, scratch int, names []string) (added int, err error)
 		return 0, nil
 	}
 	return added, source.ReplaceCheckpoint(root, scratch, RecoveryFile, Checkpoint(points))
+}
+
+// attachedEnd returns the log end offset with which a directory was attached, or 0.
+func attachedEnd(root int, name string) uint64 {
+	dir, err := sys.Open(root, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return 0
+	}
+	defer unix.Close(dir)
+	state, _ := source.ReadPartition(dir) // an unreadable file must not affect the other partitions
+	return state.Attach.End
 }
 
 // readRecoveryPoints parses [RecoveryFile]. It accepts the empty file that Kafka has until its

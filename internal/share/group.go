@@ -42,6 +42,7 @@ type Group struct {
 	mu     sync.Mutex // guards the fields below
 	clock  clock
 	claims map[Folder]ownClaim
+	dir    string   // the group of the last announcement
 	others []string // see Others
 	// aloneSince is the time since which this process has found no other member in the group. It is
 	// zero if there is another member, and before the first check.

@@ -69,7 +69,7 @@ func (g *Group) Announce(ctx context.Context, dir string, partitions ...string) 
 			old = append(old, o.Key)
 		}
 	}
-	g.setOthers(others)
+	g.setOthers(dir, others)
 	return g.delete(ctx, old)
 }
 
@@ -82,11 +82,11 @@ func (g *Group) members(ctx context.Context, dir string) (all []objstore.Info, e
 	return all, err
 }
 
-func (g *Group) setOthers(others []string) {
+func (g *Group) setOthers(dir string, others []string) {
 	now := g.time()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.others = others
+	g.dir, g.others = dir, others
 	switch {
 	case len(others) > 0:
 		g.aloneSince = time.Time{}

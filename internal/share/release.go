@@ -76,7 +76,7 @@ func (g *Group) dropRef(ctx context.Context, r *Release) error {
 			return err
 		}
 	}
-	if r.RefID != 0 && g.isAlone() { // the confirm step finds any other reference
+	if r.RefID != 0 && g.isAlone() && !g.isGuestAt(r.Upload) { // the confirm step finds any other reference
 		return g.putNotice(ctx, r)
 	}
 	listed, err := g.list(ctx, r.Upload.scope())

@@ -90,6 +90,8 @@ type PartitionState struct {
 	Incarnation string `json:"incarnation,omitempty"`
 	// why the partition is never tiered; empty if it may be tiered
 	Never layout.Reason `json:"never,omitempty"`
+	// Attach is zero unless `tierfs attach` has built the directory.
+	Attach Attachment `json:"attach,omitzero"`
 }
 
 // ID returns the incarnation, or zero if the partition has none.
