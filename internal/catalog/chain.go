@@ -61,7 +61,7 @@ func (s *Segment) overlaps(h hole) bool { return s.Start <= h.to && s.End >= h.f
 // preferred reports whether a copy can be used without downloading what Kafka would copy anyway.
 func (m *merge) preferred(c *Copy) bool {
 	if m.q.Group != "" {
-		return c.Record.Shared() && c.root == source.SharedKey(m.c.opt.SharePrefix, m.q.Group, m.Name)
+		return c.Record.Shared() && (c.Registration.Shift != 0 || c.root == source.SharedKey(m.c.opt.SharePrefix, m.q.Group, m.Name))
 	}
 	return c.Owner == nil || !c.Owner.Running
 }
@@ -169,7 +169,7 @@ func (m *merge) onHistory() (all []*Segment) {
 		// conflict.
 		if len(a.Copies) > 0 && len(b.Copies) > 0 {
 			x, y := a.Copies[0], b.Copies[0]
-			if x.verified() && y.verified() && (x.private == nil || x.private != y.private) {
+			if x != y && x.verified() && y.verified() && (x.private == nil || x.private != y.private) {
 				m.add(Conflict, a.Start, Unbounded, "offsets %d to %d exist twice with different bytes, and the leader epochs do not show which copy is correct: %s and %s",
 					a.Start, a.End, min(x.stem, y.stem)+source.LogSuffix, max(x.stem, y.stem)+source.LogSuffix)
 			}

@@ -75,8 +75,8 @@ func (l *Log) EndAtSnapshot(ctx context.Context) error {
 	return err
 }
 
-// Sidecars returns the index files of a segment by suffix, from any copy, or rebuilt from its
-// records. It fails with ErrUnusable if neither can be read. It may be called in parallel.
+// Sidecars returns the served index files of a segment by suffix, from any copy, or rebuilt from
+// its records. It fails with ErrUnusable if neither can be read. It may be called in parallel.
 func (l *Log) Sidecars(ctx context.Context, i int) (map[string][]byte, error) {
 	s := l.Segments[i]
 	if l.Layout == layout.Iggy {
@@ -106,16 +106,29 @@ func (l *Log) Sidecars(ctx context.Context, i int) (map[string][]byte, error) {
 	return files, nil
 }
 
-// storedSidecars returns the index files of the first copy that has them.
-func (l *Log) storedSidecars(ctx context.Context, s *Segment) (files map[string][]byte, err error) {
+// storedSidecars returns the served index files of the first copy that has them.
+func (l *Log) storedSidecars(ctx context.Context, s *Segment) (map[string][]byte, error) {
+	files, c, err := l.uploadedSidecars(ctx, s)
+	if c == nil || err != nil {
+		return nil, err
+	}
+	if files, err = c.segment().ServedSidecars(files); err != nil {
+		return nil, fmt.Errorf("%w: %s: %v", errSidecar, c.stem, err)
+	}
+	return files, nil
+}
+
+// uploadedSidecars returns the first copy that has index files, and the files as they are stored.
+func (l *Log) uploadedSidecars(ctx context.Context, s *Segment) (map[string][]byte, *Copy, error) {
 	var first error
 	for _, c := range s.Copies {
-		if files, err = l.readSidecars(ctx, c); !errors.Is(err, errSidecar) {
-			return files, err
+		files, err := l.readSidecars(ctx, c)
+		if !errors.Is(err, errSidecar) {
+			return files, c, err
 		}
 		first = cmp.Or(first, err)
 	}
-	return nil, first
+	return nil, nil, first
 }
 
 // readSidecars reads the index files of one copy. It fails with errSidecar if they are incomplete.
@@ -165,13 +178,15 @@ func (l *Log) readSidecars(ctx context.Context, c *Copy) (map[string][]byte, err
 }
 
 // segment returns the upload that the copy refers to.
-func (c *Copy) segment() remote.Segment { return remote.Segment{Stem: c.stem, Record: c.Record} }
+func (c *Copy) segment() remote.Segment {
+	return remote.Segment{Stem: c.stem, Record: c.Record, Shift: c.Registration.Shift}
+}
 
 func sidecarSuffixes() []string {
 	return []string{source.SideSuffix, source.IndexSuffix, timeIndexSuffix, txnIndexSuffix, snapshotSuffix}
 }
 
-// Read passes the data of a segment to use, from the first intact copy. use may be called again for
+// Read passes the served bytes of a segment to use, from the first intact copy. use may be called again for
 // the next copy. Read fails with ErrUnusable if no copy is intact.
 func (l *Log) Read(ctx context.Context, s *Segment, use func(io.Reader) error) error {
 	for _, c := range s.Copies {
@@ -191,7 +206,7 @@ func (l *Log) readCopy(ctx context.Context, c *Copy, use func(io.Reader) error) 
 	}
 	defer body.Close() // the digest says whether all was read
 	sum := xxh3.New()
-	if err := use(io.TeeReader(body, sum)); err != nil {
+	if err := use(c.segment().Served(io.TeeReader(body, sum))); err != nil {
 		return err
 	}
 	if sum.Sum128().Bytes() != c.Record.LogHash {
@@ -253,11 +268,7 @@ func (l *Log) openFromSnapshot(ctx context.Context, i int) (open []kafkalog.Tran
 	}
 	snapshot := l.snapshots[offset]
 	if snapshot == nil && i < len(l.Segments) {
-		files, err := l.storedSidecars(ctx, l.Segments[i])
-		if err != nil {
-			return nil, false, err
-		}
-		snapshot = files[snapshotSuffix]
+		return l.openAtStart(ctx, l.Segments[i])
 	}
 	open, err = kafkalog.OpenTransactions(snapshot)
 	return open, err == nil, nil

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/kafkalog"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
@@ -49,6 +50,10 @@ type ref struct {
 	// wrote the reference.
 	volume *Volume
 	known  bool
+	// named is set if a manifest of the queried history names the reference. Otherwise shift is that
+	// of an attached segment's reference, once known is set.
+	named bool
+	shift kafkalog.Shift
 	// namesake is volume, or else the volume that has since taken the writer's name.
 	namesake *Volume
 	// foreign is set for a reference in the old format that was written under another prefix, as a
@@ -169,7 +174,7 @@ func (c *Catalog) identify(ctx context.Context, u *upload, r *ref) error {
 		return err
 	}
 	by := share.ReferrerOf(b)
-	r.known = by.Volume != ""
+	r.known, r.shift = by.Volume != "", by.Shift
 	for _, v := range c.volumes {
 		if r.known && v.wrote(by) && (r.volume == nil || v.dir == by.Volume) {
 			r.volume = v

@@ -112,6 +112,8 @@ type Segment struct {
 
 	first, last int64 // timestamps of its messages, in microseconds
 
+	shift kafkalog.Shift // if a manifest names it as attached
+
 	epoch   int32  // of its last batch; unknownEpoch if it has none or it is unknown
 	named   bool   // by a manifest
 	lost    string // why an upload of it is unusable
@@ -123,6 +125,8 @@ type Copy struct {
 	// Record describes the upload. Its incarnation and reference are those of any volume that has it.
 	Record marker.Record
 	// Registration says where the objects are: Shared for a shared upload, Prefix for a private one.
+	// Its Shift is that with which the queried history serves this copy. The copies of a segment may
+	// differ in shift and digest, but all have the same served bytes.
 	Registration *source.Registration
 	// Owner is the other volume whose private object this is; nil for a shared or an own one. The
 	// owner deletes it without regard to any other volume.
@@ -150,6 +154,9 @@ type merge struct {
 	witnesses [][]Epoch
 	skips     []skip
 	marked    []*Copy // uploads with a .bad object
+
+	attached    bool            // a manifest names an attached segment
+	sourceRoots map[string]bool // prefixes that were listed only for the objects of such segments
 }
 
 // segmentKey identifies a segment. Uploads with the same key are copies of each other.

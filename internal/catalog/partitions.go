@@ -202,7 +202,7 @@ func (c *Catalog) newestReferenced(ctx context.Context, v *Volume, uploads []*up
 		if err := each(ctx, batch, func(ctx context.Context, h held) error { return c.identify(ctx, h.upload, h.ref) }); err != nil {
 			return nil, err
 		}
-		if i := slices.IndexFunc(batch, func(h held) bool { return h.ref.volume == v }); i >= 0 {
+		if i := slices.IndexFunc(batch, func(h held) bool { return h.ref.volume == v && h.ref.shift == 0 }); i >= 0 {
 			found := *batch[i].upload
 			found.stored = batch[i].ref.stored
 			return &found, nil
@@ -247,8 +247,9 @@ func (c *Catalog) addUploaded(ctx context.Context, v *Volume, name string, u *up
 
 // Registration returns the registry entry of an incarnation that a marker on the volume's disk
 // names; dir is the marker's directory. ok is false if the store has nothing of the incarnation.
+// foreign is that marker if the incarnation is not the directory's own, and so may have a shift.
 // [Catalog.Partitions] must have run.
-func (c *Catalog) Registration(ctx context.Context, v *Volume, inc marker.Incarnation, dir string) (reg source.Registration, ok bool, err error) {
+func (c *Catalog) Registration(ctx context.Context, v *Volume, inc marker.Incarnation, dir string, foreign *marker.Record) (reg source.Registration, ok bool, err error) {
 	name, _, _ := partitionName(dir)
 	keys := []marker.Incarnation{inc}
 	for _, d := range v.dirs[name] {
@@ -269,13 +270,18 @@ func (c *Catalog) Registration(ctx context.Context, v *Volume, inc marker.Incarn
 			if id == inc.String() {
 				return named, true, nil
 			}
-			reg.Shared = cmp.Or(reg.Shared, named.Shared)
+			if named.Shift == 0 {
+				reg.Shared = cmp.Or(reg.Shared, named.Shared)
+			}
 		}
 	}
 	reg.Path, reg.Layout, reg.Prefix = dir, LayoutOf(dir), source.PartitionKey("", v.dir, dir, inc)
 	if l := v.everyLife[inc]; l != nil {
 		reg.Path, reg.Prefix = l.path, l.prefix
 		return reg, true, nil
+	}
+	if foreign != nil && reg.Shared != "" {
+		return c.withShift(ctx, reg, *foreign)
 	}
 	return reg, reg.Shared != "", nil
 }

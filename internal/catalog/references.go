@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/tierfs/tierfs/internal/kafkalog"
 	"github.com/tierfs/tierfs/marker"
 )
 
@@ -12,7 +13,9 @@ import (
 type Reference struct {
 	// Record has the base offset, the digest and the ids that make its key, but no incarnation.
 	Record marker.Record
-	Shared string // as in [source.Registration]
+	// Shared and Shift are as in [source.Registration].
+	Shared string
+	Shift  kafkalog.Shift
 }
 
 type reference struct {
@@ -23,13 +26,15 @@ type reference struct {
 
 // findReferences collects the references that the query's volume has to the topic's uploads.
 func (m *merge) findReferences(ctx context.Context) error {
-	own := func(r ref) bool { return r.volume == m.q.Volume }
+	// One volume may have a topic and an attached clone of it, each with its own references.
+	ofHistory := func(u *upload, r ref) bool { return r.named || r.shift == m.of[u].shift }
+	own := func(u *upload, r ref) bool { return r.volume == m.q.Volume && ofHistory(u, r) }
 	var uploads, unknown []*upload
 	for u := range m.of {
 		if u.private != nil || m.q.Volume == nil || !m.inPrefix(u) {
 			continue
 		}
-		if uploads = append(uploads, u); !slices.ContainsFunc(u.refs, own) {
+		if uploads = append(uploads, u); !slices.ContainsFunc(u.refs, func(r ref) bool { return own(u, r) }) {
 			unknown = append(unknown, u)
 		}
 	}
@@ -43,13 +48,13 @@ func (m *merge) findReferences(ctx context.Context) error {
 	for _, u := range uploads {
 		s := m.of[u]
 		for _, r := range u.refs {
-			if !own(r) {
+			if !own(u, r) {
 				continue
 			}
-			one := reference{Reference: Reference{Shared: u.root, Record: marker.Record{
+			one := reference{Reference: Reference{Shared: u.root, Shift: s.shift, Record: marker.Record{
 				Flags: marker.FlagShared, Start: s.Start, End: s.End, Size: s.Size, UploadID: u.id, LogHash: u.digest, Hold: r.hold,
 			}}}
-			if s.End >= m.Start && m.history.has(s.epoch, s.End) && !slices.ContainsFunc(u.refs, func(r ref) bool { return r.volume != nil && !own(r) }) {
+			if s.End >= m.Start && m.history.has(s.epoch, s.End) && !slices.ContainsFunc(u.refs, func(r ref) bool { return r.volume != nil && ofHistory(u, r) && !own(u, r) }) {
 				one.last = s
 			}
 			m.references = append(m.references, one)

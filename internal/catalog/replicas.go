@@ -109,7 +109,7 @@ func beginOf(m *source.Manifest) uint64 {
 // directories.
 func isLegacyClone(v *Volume, m *source.Manifest) bool {
 	return m != nil && slices.ContainsFunc(m.Records, func(rec marker.Record) bool {
-		if _, own := v.manifests[rec.Incarnation]; own {
+		if _, own := v.manifests[rec.Incarnation]; own || m.Registry[rec.Incarnation.String()].Shift != 0 {
 			return false
 		}
 		if rec.Shared() {
@@ -199,10 +199,14 @@ func TopicOf(partition string) string {
 
 // rebased returns a registration with its keys under the prefixes that the caller named.
 func (c *Catalog) rebased(reg source.Registration) source.Registration {
+	before := reg.Prefix
 	if parts := strings.Split(reg.Prefix, "/"); reg.Prefix != "" {
 		// The key ends with the volume's name, the directory's path and the incarnation.
 		tail := min(len(parts), 2+len(strings.Split(reg.Path, "/")))
 		reg.Prefix = source.JoinKey(c.opt.Prefix, strings.Join(parts[len(parts)-tail:], "/"))
+	}
+	if reg.Shift != 0 && reg.Prefix == before { // not a copy of the bucket; the source may be under any prefix
+		return reg
 	}
 	if group := share.DirOf(reg.Shared); group != "" {
 		reg.Shared = share.GroupDir(c.opt.SharePrefix, path.Base(group)) + strings.TrimPrefix(reg.Shared, group)

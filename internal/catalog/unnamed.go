@@ -32,7 +32,7 @@ func (m *merge) addUnnamed(ctx context.Context, owners map[*privateDir]*Volume) 
 		return err
 	}
 	probes, err := m.probeUnnamed(ctx, func(u *upload) bool {
-		return (wanted[u.private] || u.private == nil && m.inPrefix(u)) && !m.superseded(u)
+		return m.shiftOf(u) != 0 || (wanted[u.private] || u.private == nil && m.inPrefix(u) && !m.sourceRoots[u.root]) && !m.superseded(u)
 	})
 	if err != nil {
 		return err
@@ -41,6 +41,9 @@ func (m *merge) addUnnamed(ctx context.Context, owners map[*privateDir]*Volume) 
 	for _, p := range probes {
 		topic := p.info.Metadata[layout.TopicIDKey]
 		switch {
+		case m.shiftOf(p.upload) != 0:
+			m.addProbed(p, nil)
+		case m.attached && m.TopicID == "": // Kafka has not created the topic, so this is the source's
 		case topic != "" && m.TopicID != "" && topic != m.TopicID, p.private == nil && !m.referencedBySource(p):
 		case p.private != nil && topic == "" && !m.isOwnDir(p.private):
 			undecided = append(undecided, p)
@@ -161,10 +164,11 @@ func (m *merge) referencedBySource(p *probe) bool {
 	if m.segments[segmentKey{p.start, p.digest}] != nil { // the same bytes as a replica has
 		return true
 	}
+	refs := slices.DeleteFunc(slices.Clone(p.refs), func(r ref) bool { return r.shift != 0 })
 	if m.q.Alone {
-		return slices.ContainsFunc(p.refs, func(r ref) bool { return r.volume == m.q.Volume })
+		return slices.ContainsFunc(refs, func(r ref) bool { return r.volume == m.q.Volume })
 	}
-	return len(p.refs) == 0 && !p.pendingDeletion || slices.ContainsFunc(p.refs, func(r ref) bool {
+	return len(refs) == 0 && !p.pendingDeletion || slices.ContainsFunc(refs, func(r ref) bool {
 		v := r.volume
 		if v == nil {
 			return !r.foreign
@@ -175,14 +179,14 @@ func (m *merge) referencedBySource(p *probe) bool {
 }
 
 func (m *merge) addProbed(p *probe, owner *Volume) {
-	reg := &source.Registration{Path: m.Name, Layout: m.Layout, Shared: p.root}
+	reg := &source.Registration{Path: m.Name, Layout: m.Layout, Shared: p.root, Shift: m.shiftOf(p.upload)}
 	if p.private != nil {
 		reg.Path, reg.Prefix = p.private.path, p.private.prefix
 	} else {
 		p.rec.Flags |= marker.FlagShared
 	}
 	s := m.segment(p.rec)
-	if epochs := parseEpochList(p.info.Metadata[layout.LeaderEpochKey]); len(epochs) > 0 {
+	if epochs := parseEpochList(p.info.Metadata[layout.LeaderEpochKey]); len(epochs) > 0 && reg.Shift == 0 {
 		m.witnesses = append(m.witnesses, epochs)
 		s.epoch = history(epochs).at(s.End)
 	}
@@ -192,7 +196,7 @@ func (m *merge) addProbed(p *probe, owner *Volume) {
 		return
 	}
 	if c := m.addCopy(s, p.upload, p.rec, reg, owner); c != nil && m.q.Volume != nil {
-		c.own = c.own || slices.ContainsFunc(p.refs, func(r ref) bool { return r.volume == m.q.Volume })
+		c.own = c.own || slices.ContainsFunc(p.refs, func(r ref) bool { return r.volume == m.q.Volume && r.shift == reg.Shift })
 	}
 }
 

@@ -33,7 +33,11 @@ func (m *merge) findSegments(ctx context.Context) error {
 	if err := m.rescueMarked(ctx); err != nil {
 		return err
 	}
-	return m.scanEpochs(ctx)
+	if err := m.scanEpochs(ctx); err != nil {
+		return err
+	}
+	m.joinServedCopies()
+	return nil
 }
 
 // rescueMarked gives a segment without a usable copy an upload that is marked as damaged, if its
@@ -82,7 +86,9 @@ func (m *merge) listCandidates(ctx context.Context) (map[*privateDir]*Volume, er
 	for _, r := range m.replicas {
 		if r.manifest != nil {
 			for _, reg := range r.manifest.Registry {
-				roots = append(roots, m.c.rebased(reg).Shared)
+				if reg.Shift == 0 {
+					roots = append(roots, m.c.rebased(reg).Shared)
+				}
 			}
 		}
 		roots = append(roots, r.shared)
@@ -188,6 +194,9 @@ func (m *merge) addNamed(ctx context.Context, r *replica) error {
 			s.epoch = epochs.at(rec.End)
 		}
 		for i, reg := range locations[rec.Incarnation] {
+			if reg.Shift != 0 {
+				m.noteAttached(s, reg)
+			}
 			u, err := m.locate(ctx, reg, rec)
 			// the credentials may not cover the other prefix
 			if err != nil && (i == 0 || !errors.Is(err, objstore.ErrAuth)) {
@@ -200,7 +209,7 @@ func (m *merge) addNamed(ctx context.Context, r *replica) error {
 			}
 			c := m.addCopy(s, u, rec, reg, r.volume)
 			if i := slices.IndexFunc(u.refs, func(one ref) bool { return one.hold == rec.Hold }); i >= 0 && r.volume.OwnsReferences() {
-				u.refs[i].volume, u.refs[i].known = r.volume, true
+				u.refs[i].volume, u.refs[i].known, u.refs[i].named = r.volume, true, true
 			}
 			if c != nil && r == m.own {
 				c.own, c.Owner, c.Registration = true, nil, reg

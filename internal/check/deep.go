@@ -87,8 +87,14 @@ func (c *checker) deepLocal(ctx context.Context, dir int, d *directory, start ui
 	if err := unix.Fstat(fd, &after); err != nil || after.Size != before.Size || after.Mtim != before.Mtim || after.Ctim != before.Ctim {
 		return err
 	}
+	differs := false
+	if recErr == nil && rec.Size == before.Size {
+		if differs, err = c.differs(ctx, rec, w); err != nil {
+			return err
+		}
+	}
 	switch {
-	case recErr == nil && rec.Size == before.Size && rec.LogHash != w.hash:
+	case differs:
 		d.found(ChecksumMismatch, at+source.LogSuffix, "does not match the checksum in its marker", "the file was changed without tierfs, or the disk is failing; the object in the store has the original content")
 	case errors.Is(w.err, segment.ErrEmpty): // the broker's log cleaner leaves empty segments
 	case w.err != nil:

@@ -9,7 +9,6 @@ import (
 	"path"
 	"strings"
 
-	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/durable"
@@ -80,13 +79,10 @@ func (r *repairer) hasBytes(dir int, name string, rec marker.Record) (bool, erro
 	}
 	defer unix.Close(fd)
 	defer sys.FindCold(fd, rec.Size).Drop()
-	sum := xxh3.New()
-	n, err := io.Copy(sum, sys.WithContext(r.ctx, io.NewSectionReader(sys.Reader(fd), 0, rec.Size)))
-	if r.ctx.Err() != nil {
-		return false, r.ctx.Err()
-	}
+	stored := remote.Segment{Record: rec, Shift: r.c.shiftOf(rec)}
 	// a read error counts as a mismatch
-	return err == nil && n == rec.Size && sum.Sum128().Bytes() == rec.LogHash, nil
+	same, _ := stored.IsLocalCopy(sys.WithContext(r.ctx, io.NewSectionReader(sys.Reader(fd), 0, rec.Size)))
+	return same, r.ctx.Err()
 }
 
 // repairObject repairs a finding of the full check, which includes the store, and reports whether

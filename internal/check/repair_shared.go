@@ -32,7 +32,9 @@ func lacksShared(partition source.Registration, rec marker.Record) bool {
 func (r *repairer) sharedKey(at string) (string, error) {
 	var groups []string
 	for _, reg := range r.c.registry {
-		groups = append(groups, share.DirOf(reg.Shared))
+		if reg.Shift == 0 {
+			groups = append(groups, share.DirOf(reg.Shared))
+		}
 	}
 	slices.Sort(groups)
 	for _, group := range slices.Compact(append(groups, r.SharedDir)) {
@@ -81,7 +83,7 @@ func (r *repairer) referencedUploads(partition source.Registration, inc marker.I
 			if err != nil {
 				return err
 			}
-			if share.VolumeOf(by) != r.volumeKey() {
+			if ref := share.ReferrerOf(by); ref.Volume != r.volumeKey() || ref.Shift != partition.Shift {
 				continue
 			}
 			rec, ok, err := r.markerFromRef(partition, inc, k)

@@ -33,6 +33,11 @@ func (r *repairer) fetchSidecars(dir int, name string, replace bool) (string, er
 		return "", nil
 	}
 	files, err := r.uploadedSidecars(partition, rec)
+	if err == nil {
+		if files, err = remote.Of(partition, rec).ServedSidecars(files); err != nil {
+			return "", nil // the finding stays, and the other repairs continue
+		}
+	}
 	index := r.Rules.IndexSuffix()
 	if err != nil || int64(len(files[index])) != rec.IndexSize {
 		return "", err

@@ -26,6 +26,9 @@ func (r *repairer) register(inc marker.Incarnation, at string, shared bool) (boo
 	if err != nil {
 		return false, err
 	}
+	if r.mayBeAttached(inc, at) {
+		return r.registerFromManifest(dirs, inc)
+	}
 	for _, dir := range dirs {
 		reg, err := r.keysOf(dir, inc, at)
 		if err != nil {
@@ -99,6 +102,9 @@ func (r *repairer) rebuildPartitionFile(dir int, l *dirScan) (string, error) {
 		return "", nil
 	}
 	state := source.PartitionState{Incarnation: l.records[0].Incarnation.String()}
+	if reg, err := r.c.registration(l.records[0].Incarnation); reg.Shift != 0 || err != nil && r.hasAttached() {
+		state.Incarnation = "" // new uploads need an incarnation without a shift, which a mount generates
+	}
 	return "rebuilt this damaged file from the partition's markers",
 		r.step("partition", func() error { return source.WriteJSON(dir, source.PartitionFile, state) })
 }
@@ -119,6 +125,11 @@ func (r *repairer) rebuildMarker(dir int, l *dirScan, name string) (string, erro
 	for _, rec := range l.records {
 		incarnations[rec.Incarnation] = true
 	}
+	for inc, reg := range r.c.registry {
+		if reg.Shift != 0 && reg.Path == r.replicaPath(l.path) {
+			incarnations[inc] = true
+		}
+	}
 	var found []marker.Record
 	for inc := range incarnations {
 		records, err := r.uploadsOf(inc, start)
@@ -130,6 +141,10 @@ func (r *repairer) rebuildMarker(dir int, l *dirScan, name string) (string, erro
 			return "", err
 		}
 		found = append(append(found, records...), shared...)
+	}
+	found, err := r.withoutOtherTopics(dir, found)
+	if err != nil {
+		return "", err
 	}
 	if len(found) != 1 || !fits(l, found[0]) {
 		return "", nil

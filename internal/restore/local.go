@@ -85,7 +85,11 @@ func (r *run) recoverRegistry(ctx context.Context) error {
 	}
 	missing, one := 0, ""
 	for inc, at := range r.named {
-		reg, ok, err := r.catalog.Registration(ctx, r.volume, inc, path.Dir(at))
+		foreign, err := r.foreignMarker(at)
+		if err != nil {
+			return err
+		}
+		reg, ok, err := r.catalog.Registration(ctx, r.volume, inc, path.Dir(at), foreign)
 		if err != nil {
 			return err
 		}
@@ -103,6 +107,18 @@ func (r *run) recoverRegistry(ctx context.Context) error {
 	return fmt.Errorf("volume %s in the store has no objects for %d of this directory's uploaded partitions "+
 		"(%d in total), such as %s; check the volume name and the store; nothing was changed",
 		r.Volume, missing, len(r.named), one)
+}
+
+// foreignMarker returns the marker in the file at, or nil if it has its directory's own incarnation.
+func (r *run) foreignMarker(at string) (foreign *marker.Record, err error) {
+	err = inDir(r.Root, path.Dir(at), func(dir int) error {
+		rec, err := marker.Read(dir, path.Base(at))
+		if state, _ := source.ReadPartition(dir); state.ID() != rec.Incarnation {
+			foreign = &rec
+		}
+		return err
+	})
+	return foreign, err
 }
 
 // checkpoint returns the offsets in one of the directory's checkpoint files. The map is empty if

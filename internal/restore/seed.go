@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/kafkalog"
 	"github.com/tierfs/tierfs/internal/seed"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
@@ -142,44 +143,45 @@ func (r *run) newPartition(l *catalog.Log) *partition {
 			p.registry[c.Record.Incarnation] = reg
 		}
 	}
-	if p.own.IsZero() || r.As != "" || p.registry[p.own].Apart {
+	if p.own.IsZero() || r.As != "" || p.registry[p.own].Apart || p.registry[p.own].Shift != 0 {
 		p.own = marker.NewIncarnation()
 	}
 	if _, ok := p.registry[p.own]; !ok {
-		p.register(p.own, "")
+		p.register(p.own, "", 0)
 	}
 	p.Incarnation = p.own.String()
 	for i, s := range l.Segments {
 		if p.Records[i].Shared() {
-			p.Records[i].Incarnation = p.incarnationFor(s.Copies[0].Registration.Shared)
+			reg := s.Copies[0].Registration
+			p.Records[i].Incarnation = p.incarnationFor(reg.Shared, reg.Shift)
 		}
 	}
 	if r.As == "" {
 		for _, ref := range l.Releasable() {
-			ref.Record.Incarnation = p.incarnationFor(ref.Shared)
+			ref.Record.Incarnation = p.incarnationFor(ref.Shared, ref.Shift)
 			p.released = append(p.released, ref.Record)
 		}
 	}
 	return p
 }
 
-func (p *partition) register(inc marker.Incarnation, shared string) {
-	p.registry[inc] = source.Registration{Prefix: p.prefix(inc), Path: p.Path, Layout: p.Layout, Shared: shared}
+func (p *partition) register(inc marker.Incarnation, shared string, shift kafkalog.Shift) {
+	p.registry[inc] = source.Registration{Prefix: p.prefix(inc), Path: p.Path, Layout: p.Layout, Shared: shared, Shift: shift}
 }
 
-// incarnationFor returns an incarnation whose shared objects are under key. That is the directory's
-// own incarnation, unless the log has shared objects under several keys.
-func (p *partition) incarnationFor(key string) marker.Incarnation {
-	if reg := p.registry[p.own]; reg.Shared == "" {
+// incarnationFor returns an incarnation whose shared objects are under key and have the shift. That
+// is the directory's own incarnation, unless they are attached or the log has several keys.
+func (p *partition) incarnationFor(key string, shift kafkalog.Shift) marker.Incarnation {
+	if reg := p.registry[p.own]; reg.Shared == "" && shift == 0 {
 		reg.Shared = key
 		p.registry[p.own] = reg
 	}
 	for inc, reg := range p.registry {
-		if reg.Shared == key {
+		if reg.Shared == key && reg.Shift == shift {
 			return inc
 		}
 	}
 	inc := marker.NewIncarnation()
-	p.register(inc, key)
+	p.register(inc, key, shift)
 	return inc
 }

@@ -1,0 +1,108 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/tierfs/tierfs/internal/kafkalog"
+	"github.com/tierfs/tierfs/internal/objread"
+	"github.com/tierfs/tierfs/internal/share"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// An attached segment is served with a shift, and its object belongs to another history: the key
+// has the source's group and partition name, and the metadata has the source's topic id and leader
+// epochs. Only a manifest can therefore add such a segment to a log. In the other direction, a
+// reference with a shift says nothing about the source's history.
+
+// noteAttached records that a manifest names the segment under a registration with a shift. It
+// must be called before the registration's objects are listed.
+func (m *merge) noteAttached(s *Segment, reg *source.Registration) {
+	if !m.attached {
+		m.attached, m.sourceRoots = true, map[string]bool{}
+	}
+	if _, listed := m.listed[reg.Shared]; !listed && reg.Shared != "" {
+		m.sourceRoots[reg.Shared] = true
+	}
+	if s.shift == 0 {
+		s.shift, s.epoch = reg.Shift, 0
+		m.witnesses = append(m.witnesses, []Epoch{{0, s.Start}})
+	}
+}
+
+// shiftOf returns the shift of the attached segment that a shared upload is a copy of, or zero.
+func (m *merge) shiftOf(u *upload) kafkalog.Shift {
+	if s := m.segments[segmentKey{u.start, u.digest}]; s != nil && u.private == nil {
+		return s.shift
+	}
+	return 0
+}
+
+// joinServedCopies makes the uploads of an attached segment and of its served bytes copies of each
+// other. A replica that Kafka has copied uploads the served bytes, which have another digest. Equal
+// offsets in leader epoch 0 have equal records, so the size is enough to recognize them.
+func (m *merge) joinServedCopies() {
+	if !m.attached {
+		return
+	}
+	type extent struct {
+		start, end uint64
+		size       int64
+	}
+	same := map[extent][]*Segment{}
+	byDigest := func(a, b segmentKey) int { return slices.Compare(a.digest[:], b.digest[:]) }
+	for _, key := range slices.SortedFunc(maps.Keys(m.segments), byDigest) {
+		s := m.segments[key]
+		at := extent{s.Start, s.End, s.Size}
+		// Two digests with one shift are different bytes, which remains a conflict.
+		if s.epoch <= 0 && !slices.ContainsFunc(same[at], func(other *Segment) bool { return other.shift == s.shift }) {
+			same[at] = append(same[at], s)
+		}
+	}
+	for _, group := range same {
+		if len(group) < 2 {
+			continue
+		}
+		var joined Segment
+		for _, s := range group {
+			joined.Copies, joined.lost = append(joined.Copies, s.Copies...), cmp.Or(joined.lost, s.lost)
+			joined.named, joined.damaged = joined.named || s.named, joined.damaged || s.damaged
+		}
+		for _, s := range group {
+			s.Copies, s.lost, s.named, s.damaged = slices.Clone(joined.Copies), joined.lost, joined.named, joined.damaged
+		}
+	}
+}
+
+// openAtStart returns the transactions that are open at the base offset of a segment, with their
+// served producer ids. known is false if the uploaded producer snapshot is missing or invalid. It
+// fails like [Log.storedSidecars].
+func (l *Log) openAtStart(ctx context.Context, s *Segment) (open []kafkalog.Transaction, known bool, err error) {
+	files, c, err := l.uploadedSidecars(ctx, s)
+	if err != nil {
+		return nil, false, err
+	}
+	open, err = kafkalog.OpenTransactions(files[snapshotSuffix])
+	for i := range open {
+		open[i].ProducerID = c.Registration.Shift.ProducerID(open[i].ProducerID)
+	}
+	return open, err == nil, nil
+}
+
+// withShift completes a registry entry that no manifest has with the shift that the reference of a
+// shared marker records. ok is false if that reference is not under the entry's prefix.
+func (c *Catalog) withShift(ctx context.Context, reg source.Registration, rec marker.Record) (_ source.Registration, ok bool, err error) {
+	if !rec.Shared() {
+		return reg, true, nil
+	}
+	_, b, err := objread.Small(ctx, c.opt.Store, share.Stem(reg.Stem(rec)).Ref(rec.Hold), share.MaxControlSize)
+	if err != nil && !unreadable(err) {
+		return reg, false, err
+	}
+	by := share.ReferrerOf(b)
+	reg.Shift = by.Shift
+	return reg, by.Volume != "", nil
+}
