@@ -42,7 +42,7 @@ func (v *Volume) Withdraw(ctx context.Context) (bool, error) {
 	}
 	id := v.Identity()
 	keys, unknown, err := v.collector.FinalKeys(ctx, deletion.Drained{
-		Prefix: v.opt.Prefix, Name: id.Name, Epoch: id.Epoch, Groups: left,
+		Prefix: v.opt.Prefix, Name: id.Name, ID: id.ID, Epoch: id.Epoch, Groups: left,
 		Incarnations: slices.Collect(maps.Keys(v.registry.All())),
 		TakenOver:    !v.housekeeping.read().Taken.IsZero(),
 	})

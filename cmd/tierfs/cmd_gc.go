@@ -223,6 +223,12 @@ func printGCPlan(w io.Writer, plan *gc.Plan) {
 	for _, name := range slices.Sorted(maps.Keys(plan.Kept)) {
 		fmt.Fprintf(w, "kept: %s that volume %s needs\n", human.Quantity(int64(plan.Kept[name]), "segment"), name)
 	}
+	if len(plan.KeptTails) > 0 {
+		fmt.Fprintln(w, "kept: the backup, because it has the only copy of these records of other volumes' partitions:")
+	}
+	for _, r := range plan.KeptTails {
+		fmt.Fprintf(w, "  %s (volume %s)\n", r.Range, r.Replica.Name)
+	}
 	if n := len(plan.Foreign); n > 0 {
 		fmt.Fprintf(w, "ignored: %s that tierfs did not write for this installation, such as:\n", human.Quantity(int64(n), "object"))
 		for _, key := range plan.Foreign[:min(n, maxForeignKeys)] {

@@ -187,6 +187,14 @@ func (p *program) restore(ctx context.Context, dir string, o restore.Options, as
 func printRestored(out io.Writer, dir string, o restore.Options, result restore.Result, complete bool) {
 	fmt.Fprintf(out, "restored volume %s into %s; this run restored %s, %s\n", result.Volume, dir,
 		human.Quantity(int64(result.Partitions), "partition"), human.Segments(result.Segments, result.Bytes))
+	if len(result.Tails) > 0 {
+		var offsets int64
+		for _, tail := range result.Tails {
+			offsets += int64(tail.To - tail.From + 1)
+		}
+		fmt.Fprintf(out, "the backup added the last %s of %s, which were in no uploaded segment\n",
+			human.Quantity(offsets, "offset"), human.Quantity(int64(len(result.Tails)), "partition"))
+	}
 	if result.Partitions == 0 {
 		fmt.Fprintln(out, ".tierfs was recreated; the partitions in the directory and their evicted segments are unchanged")
 	}

@@ -39,7 +39,7 @@ var (
 func (l *Log) Files() map[string][]byte {
 	var epochs []Epoch
 	for i, e := range l.history {
-		if ended := i+1 < len(l.history) && l.history[i+1].Start <= l.Start; !ended && e.Start < l.Next && l.Start < l.Next {
+		if ended := i+1 < len(l.history) && l.history[i+1].Start <= l.Start; !ended && e.Start < l.End() && l.Start < l.End() {
 			epochs = append(epochs, Epoch{e.Epoch, max(e.Start, l.Start)})
 		}
 	}
@@ -58,9 +58,9 @@ func (l *Log) Files() map[string][]byte {
 func (l *Log) HasSnapshot() bool { return len(l.Segments) > 0 && len(l.snapshots[l.Next]) > 0 }
 
 // EndAtSnapshot drops the last segment if that gives the log a producer snapshot at its end: the
-// snapshot of a segment's base offset is among its index files.
+// snapshot of a segment's base offset is among its index files. A log with a tail stays as it is.
 func (l *Log) EndAtSnapshot(ctx context.Context) error {
-	if l.HasSnapshot() || len(l.Segments) == 0 {
+	if l.HasSnapshot() || len(l.Segments) == 0 || l.Tail != nil {
 		return nil
 	}
 	last := l.Segments[len(l.Segments)-1]
@@ -281,8 +281,11 @@ const maxReplayed = 4
 // FindOpenTransactions adds a finding for each transaction that is open at the end of the log. If
 // there is no producer snapshot at the end, it reads the segments since the last snapshot, unless a
 // running replica will deliver the transactions' ends anyway. It fails with ErrUnusable if one of
-// those segments cannot be read.
+// those segments cannot be read. A tail is always read.
 func (l *Log) FindOpenTransactions(ctx context.Context) error {
+	if l.Tail != nil {
+		return l.findOpenInTail(ctx)
+	}
 	if len(l.Segments) == 0 {
 		return nil
 	}
@@ -293,6 +296,13 @@ func (l *Log) FindOpenTransactions(ctx context.Context) error {
 	l.replaying.Lock()
 	defer l.replaying.Unlock()
 	open, err := l.openBefore(ctx, len(l.Segments), limit)
+	l.ReportOpen(open)
+	return err
+}
+
+// ReportOpen adds the findings for the transactions that are open at the end of the log. It replaces
+// [Log.FindOpenTransactions] for a caller that has read the tail itself.
+func (l *Log) ReportOpen(open []kafkalog.Transaction) {
 	advice := "No running replica has the end of the transaction, so read_committed " +
 		"consumers will block there indefinitely. After the broker has started, run"
 	if len(l.Running) > 0 {
@@ -300,9 +310,8 @@ func (l *Log) FindOpenTransactions(ctx context.Context) error {
 	}
 	topic := TopicOf(l.Name)
 	for _, t := range open {
-		l.add(OpenTransaction, t.FirstOffset, l.Next-1, "the log ends inside a transaction of producer %d that began at offset %d. %s "+
+		l.add(OpenTransaction, t.FirstOffset, l.End()-1, "the log ends inside a transaction of producer %d that began at offset %d. %s "+
 			"`kafka-transactions.sh --bootstrap-server HOST:PORT abort --topic %s --partition %s --start-offset %d`",
 			t.ProducerID, t.FirstOffset, advice, topic, l.Name[len(topic)+1:], t.FirstOffset)
 	}
-	return err
 }

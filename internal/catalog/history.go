@@ -108,10 +108,14 @@ func (m *merge) decideHistory() {
 
 // newest returns the replica's latest report, or nil.
 func (r *replica) newest() *report {
-	if len(r.reports) == 0 {
+	reports := r.reports
+	if r.indexed != nil {
+		reports = append(slices.Clone(reports), r.indexed)
+	}
+	if len(reports) == 0 {
 		return nil
 	}
-	return slices.MaxFunc(r.reports, func(a, b *report) int { return a.at.compare(b.at) })
+	return slices.MaxFunc(reports, func(a, b *report) int { return a.at.compare(b.at) })
 }
 
 // compare reports two replicas that cannot both be of one cluster. One of them is a clone that the
@@ -166,6 +170,9 @@ func (m *merge) decideStart() {
 				}
 			}
 		}
+	}
+	if m.raiseStartFromTails() {
+		known, exact = true, true
 	}
 	if m.StartKnown = known; !known && len(m.segments) > 0 {
 		m.Start = Unbounded

@@ -44,7 +44,7 @@ type Query struct {
 	// Tails adds what the backup has stored beyond the sealed segments; see [Log.Tail].
 	Tails bool
 
-	unusable map[string]string // why, by the stem of an upload
+	unusable map[string]string // why, by the stem of an upload, or the name of a pack or a piece
 }
 
 // Log is a partition's log according to everything in the store.
@@ -94,6 +94,8 @@ type Log struct {
 	history    history
 	snapshots  map[uint64][]byte // producer snapshots from manifests, by offset
 	references []reference
+	parts      []*part // ascending; all that have offsets from partsFrom on
+	partsFrom  uint64
 
 	mu       sync.Mutex // guards what follows
 	findings []Finding
@@ -144,6 +146,7 @@ func (c *Copy) NeedsDownload() bool { return c.Owner != nil || c.bad }
 type merge struct {
 	*Log
 	replicas []*replica
+	tails    []*tailReplica
 	own      *replica         // of the query's volume; it may be nil
 	clones   map[*Volume]bool // volumes that this partition's manifests reveal as clones
 
@@ -194,6 +197,7 @@ func (m *merge) kafkaLog(ctx context.Context) error {
 	if err := m.findReplicas(ctx); err != nil {
 		return err
 	}
+	m.findTails()
 	if err := m.findSegments(ctx); err != nil {
 		return err
 	}
@@ -207,6 +211,7 @@ func (m *merge) kafkaLog(ctx context.Context) error {
 	m.decideHistory()
 	m.decideStart()
 	m.decideChain()
+	m.decideTail()
 	return nil
 }
 
@@ -234,12 +239,15 @@ func (l *Log) Cut() {
 	}
 }
 
-// EndBefore removes the segments that have records at or after an offset.
+// EndBefore removes the segments and the batches of the tail that have records at or after an
+// offset. A log that loses a segment also loses its whole tail.
 func (l *Log) EndBefore(offset uint64) {
 	n := slices.IndexFunc(l.Segments, func(s *Segment) bool { return s.End >= offset })
 	if n < 0 {
+		l.endTailBefore(offset)
 		return
 	}
+	l.Tail = nil
 	l.Next = max(l.Start, min(offset, l.Segments[n].Start))
 	l.Segments = l.Segments[:n]
 	l.Empty = slices.DeleteFunc(l.Empty, func(start uint64) bool { return start >= l.Next })
@@ -262,13 +270,15 @@ func (l *Log) Bytes() (n int64) {
 }
 
 // reject notes that a copy has turned out to be unusable.
-func (l *Log) reject(c *Copy, why error) {
+func (l *Log) reject(c *Copy, why error) { l.rejectKey(c.stem, why) }
+
+func (l *Log) rejectKey(key string, why error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.rejected == nil {
 		l.rejected = map[string]string{}
 	}
-	l.rejected[c.stem] = why.Error()
+	l.rejected[key] = why.Error()
 }
 
 // CanRetry reports whether [Log.Retry] may get further. err is the result of taking references on

@@ -19,6 +19,7 @@ type replica struct {
 	topic    string           // its topic id; empty if unknown
 	manifest *source.Manifest // nil if it has no usable one
 	reports  []*report
+	indexed  *report  // from its tail index; nil if that does not have the partition
 	problem  *Finding // why its manifest is unusable
 	suspect  bool     // it is in a conflict, so its log start may be a clone's
 }

@@ -71,7 +71,8 @@ func (m *merge) listCandidates(ctx context.Context) (map[*privateDir]*Volume, er
 			continue
 		}
 		privateDirs := v.privateDirs[m.Name]
-		if v.privateDirs == nil {
+		// Since the first listing, an upload may have replaced the pack that a retry has not found.
+		if v.privateDirs == nil || len(m.tails) > 0 && len(m.q.unusable) > 0 {
 			var err error
 			if privateDirs, err = listPrivate(ctx, m.c.opt.Store, v.dir, path.Dir(source.PartitionKey("", v.dir, m.Name, marker.Incarnation{}))+"/"); err != nil {
 				return nil, err

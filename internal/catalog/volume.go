@@ -30,8 +30,8 @@ type Volume struct {
 	// Cluster and Node are the broker's cluster id and node id; empty if unknown.
 	Cluster, Node string
 	// Heartbeat is when the mount that made the last claim wrote its last heartbeat; zero if never.
-	// Seen is when the owner object, a heartbeat or a manifest was last written. Both are by the
-	// store's clock.
+	// Seen is when the owner object, a heartbeat, a manifest or the backup was last written. Both are
+	// by the store's clock.
 	Heartbeat, Seen time.Time
 	// Replaced is the last heartbeat of an earlier volume of this name; zero if there was none.
 	Replaced time.Time
@@ -53,6 +53,9 @@ type Volume struct {
 	replacedUntil time.Time // see [Volume.Predecessor]
 
 	legacyClone bool // see isLegacyClone
+
+	backups      []*backup
+	damagedIndex Finding // zero unless one of its tail indexes is unusable
 
 	described stamp                                // of its own manifest; zero if there is none
 	manifests map[marker.Incarnation]objstore.Info // of partitions, including removed ones
@@ -119,7 +122,7 @@ func (v *Volume) later(stored time.Time, than stamp) bool {
 }
 
 func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
-	state := map[string]objstore.Info{}
+	state, tails := map[string]objstore.Info{}, tailKeys{}
 	v.manifests, v.dirs = map[marker.Incarnation]objstore.Info{}, map[string][]*directory{}
 	err := list(ctx, c.opt.Store, v.dir+"/"+source.StateDir+"/", func(o objstore.Info) {
 		_, notHeartbeat := strconv.ParseUint(strings.TrimPrefix(o.Key, source.HeartbeatPrefix("", v.dir)), 10, 64)
@@ -127,7 +130,7 @@ func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
 			v.manifests[inc] = o
 		} else if notHeartbeat == nil || o.Key == source.VolumeManifestKey("", v.dir) {
 			state[o.Key] = o
-		} else {
+		} else if !tails.add(v, o) {
 			return // a foreign object, such as manifest.bak
 		}
 		v.see(o.Modified)
@@ -155,7 +158,10 @@ func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
 	}
 	about := properties(v.Owner.Broker + " " + string(v.Files[source.MetaFile]))
 	v.Cluster, v.Node, v.logDir = about["cluster.id"], cmp.Or(about["node.id"], about["broker.id"]), about["directory.id"]
-	return c.addUnlisted(ctx, v)
+	if err := c.addUnlisted(ctx, v); err != nil {
+		return err
+	}
+	return c.readBackups(ctx, v, tails)
 }
 
 func (v *Volume) see(t time.Time) {

@@ -1,6 +1,7 @@
 package deletion
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,6 +91,7 @@ func (c *Collector) releaseWithoutWaiting(ctx context.Context, r *share.Release)
 // Drained describes a volume after [Collector.Drain].
 type Drained struct {
 	Prefix, Name string               // of the volume's keys
+	ID           string               // the volume's id
 	Epoch        uint64               // of this mount
 	Incarnations []marker.Incarnation // in the registry
 	Groups       LeftGroups
@@ -99,7 +101,7 @@ type Drained struct {
 }
 
 // FinalKeys lists the store, and returns the keys that remain to be deleted: the manifests, the
-// heartbeats, and last the owner object.
+// heartbeats, the backup, and last the owner object.
 //
 // unknown describes an object that would remain even then, such as an orphan or a leftover of an
 // earlier disk. If unknown is not empty, the keys omit this mount's heartbeat, because `tierfs gc`
@@ -112,6 +114,7 @@ func (c *Collector) FinalKeys(ctx context.Context, v Drained) (keys []string, un
 	slices.Sort(manifests)
 	keys = slices.Clone(manifests)
 	owner, heartbeat := source.OwnerKey(v.Prefix, v.Name), source.HeartbeatKey(v.Prefix, v.Name, v.Epoch)
+	var backup []objstore.Info
 	errStop := errors.New("stop the listing")
 	err = objstore.EachPage(ctx, c.opt.Store, source.JoinKey(v.Prefix, v.Name)+"/", func(page []objstore.Info) error {
 		for _, o := range page {
@@ -119,6 +122,8 @@ func (c *Collector) FinalKeys(ctx context.Context, v Drained) (keys []string, un
 			case isManifest, o.Key == owner, o.Key == heartbeat:
 			case strings.HasPrefix(o.Key, source.HeartbeatPrefix(v.Prefix, v.Name)): // of an earlier mount or a lost disk
 				keys = append(keys, o.Key)
+			case v.isBackup(o.Key):
+				backup = append(backup, o)
 			default:
 				unknown = o.Key
 				return errStop
@@ -132,7 +137,11 @@ func (c *Collector) FinalKeys(ctx context.Context, v Drained) (keys []string, un
 	if err != nil && !errors.Is(err, errStop) {
 		return nil, "", err
 	}
-	if unknown == "" {
+	own, other, err := c.backupKeys(ctx, v, backup)
+	if err != nil {
+		return nil, "", err
+	}
+	if keys, unknown = append(keys, own...), cmp.Or(unknown, other); unknown == "" {
 		keys = append(keys, heartbeat)
 	}
 	return append(keys, owner), unknown, nil

@@ -8,7 +8,8 @@
 // The rules:
 //
 //   - A volume that is in use is refused, and a run stops as soon as a mount claims the volume.
-//   - An upload that another volume's manifest names is kept.
+//   - An upload that another volume's manifest names is kept. So is a backup that has the only copy
+//     of records of another volume's partition.
 //   - Objects that tierfs did not write are left alone, and are no evidence that a volume is in use.
 //     An object of a later version of tierfs stops the removal.
 //   - Outside the prefixes that the caller names, only the volume's own references are deleted. So

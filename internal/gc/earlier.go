@@ -99,6 +99,7 @@ func (e *earlier) narrow(ctx context.Context, s *survey) error {
 		e.directories[inc] = err == nil && !isCurrent(o, inc)
 		return !e.directories[inc]
 	})
+	e.narrowTails(s)
 	own.heartbeats, own.owner = e.heartbeats, nil
 	return nil
 }

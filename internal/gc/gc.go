@@ -21,7 +21,7 @@ var (
 	// ErrUndecided is returned if the store does not show what another volume needs.
 	ErrUndecided = errors.New("the store does not show which objects are still needed")
 	// ErrNeeded is returned by a run that has deleted everything except what other volumes need.
-	ErrNeeded = errors.New("other volumes still need some of its segments")
+	ErrNeeded = errors.New("other volumes still need some of its objects")
 )
 
 // Options select the part of a store to use.

@@ -25,6 +25,7 @@ type object struct {
 type ownObjects struct {
 	dir                                   string // their key prefix, without the final slash
 	private, manifests, heartbeats, owner []object
+	indexes, packs                        []object // of the backup
 
 	foreign []string  // keys that this volume did not write
 	later   string    // one key that a later version has written; empty if there is none
@@ -97,6 +98,7 @@ func (own *ownObjects) add(o object) bool {
 		own.heartbeats = append(own.heartbeats, o)
 	case inState && manifestName.MatchString(name):
 		own.manifests = append(own.manifests, o)
+	case inState && own.addTail(o):
 	case isUpload && knownSuffix(k.Suffix):
 		own.private = append(own.private, o)
 	case inState && laterName.MatchString(name), isUpload && laterSuffix.MatchString(k.Suffix):

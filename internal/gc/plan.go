@@ -41,6 +41,9 @@ type Plan struct {
 	// Kept counts the segments that stay because another volume needs them, by the name of that volume.
 	// The name of a volume under another prefix begins with that prefix.
 	Kept map[string]int
+	// KeptTails are the records for which the volume's backup stays: the store has no other copy of
+	// them, and another volume has their partition.
+	KeptTails []catalog.TailRange
 	// Foreign are the keys that tierfs did not write. They are left alone.
 	Foreign []string
 
@@ -77,6 +80,10 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 	if err := s.findNeeded(ctx); err != nil {
 		return nil, err
 	}
+	lostTails, err := p.planTails(ctx, s)
+	if err != nil {
+		return nil, err
+	}
 	deletions := slices.Concat(p.addShared(s), p.addOwn(s))
 	if s.own.seen.IsZero() {
 		if p.References == 0 && len(p.Kept) == 0 {
@@ -89,6 +96,7 @@ func Prepare(ctx context.Context, o Options, t Target) (*Plan, error) {
 		return p, nil
 	}
 	p.Lost, err = c.Exclusive(ctx, c.Volume(t.Volume), deletions)
+	p.Lost = append(p.Lost, lostTails...)
 	if errors.Is(err, remote.ErrLaterObject) {
 		p.Refusal, p.Lost, err = fmt.Errorf("%w: %w; use that version", ErrLater, err), nil, nil
 	}
@@ -241,8 +249,9 @@ func (p *Plan) addOwn(s *survey) (deletions []catalog.Deletion) {
 		}
 		return false
 	})
-	p.batches = [][]object{private, s.own.manifests}
-	if len(p.Kept) == 0 { // otherwise the volume stays in the list, for a later run
+	// The indexes go before their packs, or an interrupted run would leave the appearance of a loss.
+	p.batches = [][]object{private, s.own.indexes, s.own.packs, s.own.manifests}
+	if len(p.Kept)+len(p.KeptTails) == 0 { // otherwise the volume stays in the list, for a later run
 		p.batches = append(p.batches, s.own.heartbeats, s.own.owner)
 	}
 	for _, batch := range p.batches {

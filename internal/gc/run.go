@@ -45,6 +45,9 @@ func (p *Plan) Run(ctx context.Context) (sharedDeleted int, err error) {
 	case len(p.Kept) > 0:
 		return sharedDeleted, fmt.Errorf("%w (%s); remove or rehydrate these volumes, and run the command again",
 			ErrNeeded, strings.Join(slices.Sorted(maps.Keys(p.Kept)), ", "))
+	case len(p.KeptTails) > 0:
+		return sharedDeleted, fmt.Errorf("%w: its backup has the only copy of some records of volume %s; run the command again "+
+			"when that volume has uploaded them, or after you have removed it", ErrNeeded, p.KeptTails[0].Replica.Name)
 	}
 	return sharedDeleted, nil
 }

@@ -17,6 +17,8 @@ type Result struct {
 	Partitions int    `json:"partitions"`
 	Segments   int64  `json:"segments"`
 	Bytes      int64  `json:"bytes"` // total size of the segments
+	// Tails lists the records that came from the backup, in addition to the segments.
+	Tails []Tail `json:"tails,omitempty"`
 	// Stopped lists the partitions that were left out because of a finding.
 	Stopped []string `json:"stopped,omitempty"`
 	// NoMetadata is set if the lost disk had the only copy of the cluster's metadata.
@@ -61,6 +63,7 @@ type planned struct {
 	Watermark uint64 `json:"watermark,omitempty"`
 	// the offset after the last one in the store, even with --gaps cut
 	Stored uint64 `json:"stored,omitempty"`
+	Tail   *Tail  `json:"tail,omitempty"`
 }
 
 // readJournal is the inverse of [run.writeJournal].
@@ -155,7 +158,11 @@ func (r *run) saveResult() error {
 		r.result.Partitions++
 		r.result.Segments += p.Segments
 		r.result.Bytes += p.Bytes
+		if p.Tail != nil {
+			r.result.Tails = append(r.result.Tails, *p.Tail)
+		}
 	}
+	slices.SortFunc(r.result.Tails, func(a, b Tail) int { return cmp.Compare(a.Partition, b.Partition) })
 	r.noteFindings()
 	r.result.Stopped = slices.Sorted(slices.Values(r.journal.Stopped))
 	r.result.Findings = slices.Compact(slices.SortedFunc(slices.Values(slices.Concat(r.result.Findings, r.journal.Findings)), func(a, b catalog.Finding) int {

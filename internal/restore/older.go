@@ -55,21 +55,21 @@ func (r kafka) compareLocal(l *catalog.Log) (*localLog, error) {
 	epochs, _ := durable.ReadFile(dir, source.LeaderEpochFile, source.MaxCheckpoint)
 	local := &localLog{topicID: catalog.TopicID(metadata), first: slices.Min(append(starts, active)), end: active, unknownTopicID: l.TopicID == ""}
 	if local.otherTopic(l) {
-		local.ahead = l.Next <= active
+		local.ahead = l.End() <= active
 		return local, nil
 	}
 	diverges, newer := l.DivergesAt(epochs)
-	if l.Next > active || diverges != catalog.Unbounded {
+	if l.End() > active || diverges != catalog.Unbounded {
 		if local.end, _, err = endOf(dir, active, segment.Kafka); err != nil {
 			return nil, err
 		}
 	}
-	if newer && diverges < l.Next {
+	if newer && diverges < l.End() {
 		local.newer = "it has a later leader epoch than the store"
 	} else if !newer && diverges < local.end {
 		local.end, local.truncated = diverges, true
 	}
-	local.ahead = l.Next <= local.end
+	local.ahead = l.End() <= local.end
 	return local, nil
 }
 
@@ -119,7 +119,7 @@ func (local *localLog) hasMissing(l *catalog.Log) bool {
 
 // stays reports whether the directory is kept instead of the store's log.
 func (local *localLog) stays(l *catalog.Log) bool {
-	return local != nil && (local.newer != "" || l.Next <= local.end)
+	return local != nil && (local.newer != "" || l.End() <= local.end)
 }
 
 // keep records in the journal that the local partition is kept. Records that have since been

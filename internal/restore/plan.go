@@ -73,7 +73,7 @@ func (r *run) plan(ctx context.Context) error {
 // query returns the catalog query for a partition, including what an earlier restore into the
 // directory recorded about it.
 func (r *run) query(name string) catalog.Query {
-	q := catalog.Query{Name: name, Volume: r.volume, TopicID: r.TopicIDs[catalog.TopicOf(name)], Alone: r.Alone, Download: true}
+	q := catalog.Query{Name: name, Volume: r.volume, TopicID: r.TopicIDs[catalog.TopicOf(name)], Alone: r.Alone, Download: true, Tails: true}
 	q.Listed = r.earlier.Partitions[name].Listed
 	if was := r.earlier.Partitions[name]; was.TopicID != "" && (q.TopicID == "" || q.TopicID == was.TopicID) {
 		q.TopicID, q.Start = was.TopicID, was.Start
@@ -125,7 +125,7 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 		r.record(l, func(j *journal) { j.stop(l) })
 		return nil, nil
 	}
-	stored := l.Next
+	stored := l.End()
 	if r.Gaps == CutAtGaps || local.hasMissing(l) {
 		l.Cut()
 	}
@@ -150,11 +150,11 @@ func (r *run) decide(ctx context.Context, l *catalog.Log) (*catalog.Log, error) 
 		return nil, nil
 	}
 	r.record(l, func(j *journal) {
-		j.Planned[l.Name] = planned{Segments: int64(len(l.Segments)), Bytes: l.Bytes(), Watermark: l.Watermark, Stored: stored}
-		if l.Next < stored {
-			j.Findings = append(j.Findings, catalog.Finding{Kind: catalog.Cut, Partition: l.Name, From: l.Next, To: stored - 1, Text: fmt.Sprintf(
+		j.Planned[l.Name] = planned{Segments: int64(len(l.Segments)), Bytes: l.Bytes(), Watermark: l.Watermark, Stored: stored, Tail: tailOf(l)}
+		if end := l.End(); end < stored {
+			j.Findings = append(j.Findings, catalog.Finding{Kind: catalog.Cut, Partition: l.Name, From: end, To: stored - 1, Text: fmt.Sprintf(
 				"--gaps cut leaves out offsets %d to %d. Their objects stay in the "+
-					"store; before the broker starts, `--older --gaps keep` can still add them", l.Next, stored-1)})
+					"store; before the broker starts, `--older --gaps keep` can still add them", end, stored-1)})
 		}
 		if l.Start > 0 {
 			j.Starts[l.Name] = l.Start
@@ -193,8 +193,11 @@ func (r *run) record(l *catalog.Log, outcome func(*journal)) {
 // checkSpace adds a note on how much must be downloaded, and returns an error if the disk has too
 // little free space.
 func (r *run) checkSpace() error {
-	var needed uint64
+	var needed, tails uint64
 	for _, l := range r.logs {
+		if l.Tail != nil {
+			tails += uint64(l.Tail.Size)
+		}
 		for _, s := range l.Segments {
 			if s.Copies[0].NeedsDownload() {
 				needed += uint64(s.Size)
@@ -202,11 +205,19 @@ func (r *run) checkSpace() error {
 		}
 	}
 	var disk unix.Statfs_t
-	if err := unix.Fstatfs(r.Root, &disk); err != nil || needed == 0 {
+	if err := unix.Fstatfs(r.Root, &disk); err != nil || needed+tails == 0 {
 		return err
 	}
+	free := disk.Bavail * uint64(disk.Bsize)
+	if free < tails {
+		return fmt.Errorf("up to %s of records are only in the backup and must be downloaded, but the disk has %s free; use a larger disk; nothing was changed",
+			humanize.IBytes(tails), humanize.IBytes(free))
+	}
+	if needed == 0 {
+		return nil
+	}
 	what := humanize.IBytes(needed) + " are only in objects that this volume cannot reference, such as the private objects of other volumes, and must be downloaded"
-	if free := disk.Bavail * uint64(disk.Bsize); free < needed {
+	if free -= tails; free < needed {
 		return fmt.Errorf("%s, but the disk has %s free; use a larger disk, or add --alone to use only this volume's objects; nothing was changed", what, humanize.IBytes(free))
 	}
 	r.note("%s; --alone uses only this volume's objects", what)

@@ -34,9 +34,14 @@ func (r kafka) writeRoot() error {
 	if err != nil {
 		return err
 	}
-	ends := map[layout.Partition]uint64{}
+	// Kafka recovers the active segment, and so rebuilds the producer state from a tail's records.
+	ends, recoveryPoints := map[layout.Partition]uint64{}, map[layout.Partition]uint64{}
 	for at, offset := range next {
-		ends[partitionOf(at)] = offset
+		p := partitionOf(at)
+		ends[p], recoveryPoints[p] = offset, offset
+		if tail := r.journal.Planned[at].Tail; tail != nil {
+			ends[p] = tail.To + 1
+		}
 	}
 	if r.Older || len(r.completing) > 0 {
 		if err := r.Step.Do("unclean", func() error { return durable.Unlink(r.Root, cleanFile) }); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -49,7 +54,7 @@ func (r kafka) writeRoot() error {
 	r.reportNotUploaded(ends)
 	files := map[string][]byte{}
 	if len(ends) > 0 {
-		files[recoveryFile], files[watermarkFile] = r.merged(recoveryFile, ends), r.merged(watermarkFile, ends)
+		files[recoveryFile], files[watermarkFile] = r.merged(recoveryFile, recoveryPoints), r.merged(watermarkFile, ends)
 	}
 	if starts := r.logStarts(ends); starts != nil {
 		files[logStartFile] = starts

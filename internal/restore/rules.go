@@ -48,11 +48,14 @@ type kafka struct{ *run }
 func (k kafka) accepts(kind catalog.Kind) bool { return k.Gaps.accepts(kind) }
 
 func (k kafka) finalize(ctx context.Context, l *catalog.Log) (bool, error) {
-	if l.Next == 0 && len(catalog.Losses(l.Findings())) == 0 {
+	if l.End() == 0 && len(catalog.Losses(l.Findings())) == 0 {
 		return false, nil
 	}
 	if k.As != "" { // a drill cannot fetch from the original's replicas
 		l.Running = nil
+	}
+	if l.Tail != nil { // its open transactions are found while it is downloaded
+		return true, nil
 	}
 	return true, l.FindOpenTransactions(ctx)
 }
@@ -71,5 +74,8 @@ func (k kafka) advise() {
 
 func (k kafka) seed(ctx context.Context, l *catalog.Log, p *partition, o seed.Options) error {
 	p.Files, o.Parent = l.Files(), k.staging
+	if l.Tail != nil {
+		o.Active = func(dir int) error { return k.writeTail(ctx, l, o, dir) }
+	}
 	return seed.Partition(ctx, &p.Manifest, o)
 }

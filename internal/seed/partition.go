@@ -36,6 +36,9 @@ type Options struct {
 	Local map[int]func(ctx context.Context, to *os.File) error
 	// OnSegment is called after each segment, concurrently. It may be nil.
 	OnSegment func()
+	// Active writes the last segments, which take the place of the empty active segment. It may be
+	// nil.
+	Active func(dir int) error
 	// Finish adds further files to the directory before it is synced. It may be nil.
 	Finish func(dir int) error
 	// Attach is recorded in the directory's state file.
@@ -118,7 +121,15 @@ func (o Options) populate(ctx context.Context, m *source.Manifest, name string) 
 	if err := o.writeSegments(ctx, dir, m); err != nil {
 		return err
 	}
-	for _, start := range append([]uint64{m.Next}, m.Empty...) {
+	if o.Active != nil {
+		err = o.Active(dir)
+	} else {
+		err = o.writeEmpty(dir, m.Next, m.Layout)
+	}
+	if err != nil {
+		return err
+	}
+	for _, start := range m.Empty {
 		if err := o.writeEmpty(dir, start, m.Layout); err != nil {
 			return err
 		}

@@ -29,6 +29,8 @@ type Stream struct {
 	// Base is the base offset of the first segment of a compacted log, unless the first batch begins
 	// below it. All other segments begin at their first batch.
 	Base uint64
+	// Boundaries are further offsets at which a segment begins, ascending.
+	Boundaries []uint64
 	// MaxBytes limits the size of a segment that has several batches. Zero means Kafka's default.
 	MaxBytes int64
 }
@@ -51,7 +53,7 @@ const (
 
 // WriteStream verifies a stream's batches, and writes them into dir as segments with all their
 // index files. It overwrites files of the same names, and neither syncs them nor adds an empty
-// active segment. It is meant for [Options.Finish].
+// active segment. It is meant for [Options.Active] and [Options.Finish].
 func (o Options) WriteStream(dir int, s Stream) (Written, error) {
 	r, w := io.Pipe()
 	done := make(chan struct{})
@@ -114,8 +116,11 @@ func (w *streamWriter) copyBatches(f *os.File, base uint64) error {
 		if err != nil && err != io.EOF {
 			return err
 		}
-		gap := b.First != w.written.Next && !b.Legacy && !w.Compacted
-		if err == io.EOF || size > 0 && (gap || size+b.Size > limit || b.Last-base > math.MaxInt32) {
+		roll := b.First != w.written.Next && !b.Legacy && !w.Compacted
+		for len(w.Boundaries) > 0 && w.Boundaries[0] <= b.First {
+			roll, w.Boundaries = true, w.Boundaries[1:]
+		}
+		if err == io.EOF || size > 0 && (roll || size+b.Size > limit || b.Last-base > math.MaxInt32) {
 			return out.Flush()
 		}
 		if err := copyBatch(out, w.in, b); err != nil {
