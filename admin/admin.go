@@ -146,6 +146,9 @@ type Status struct {
 	// Cost is nil if the settings have no prices.
 	Cost *Cost `json:"cost,omitempty"`
 
+	// Kafka is nil without kafka.bootstrap_servers.
+	Kafka *KafkaConnection `json:"kafka,omitempty"`
+
 	// IdleRules are the names in retention.topic that match no topic of this log directory.
 	IdleRules []string `json:"idle_rules,omitempty"`
 	// IdleRuleWarnings has a line for each idle rule, with a suggestion.

@@ -84,6 +84,7 @@ func (c *Config) Resolve() error {
 	}
 	for _, p := range []struct{ path, value string }{
 		{"mount.state_dir", m.StateDir}, {"cache.path", c.Cache.Path}, {"store.fs.path", c.Store.FS.Path},
+		{"kafka.command_config", c.Kafka.CommandConfig},
 	} {
 		if p.value == "" {
 			continue

@@ -85,6 +85,7 @@ func (t statusTable) traffic(s *admin.Status) {
 		t.row("broker startup", "process %d, since %s: %s opened, %s of evicted data read", b.PID,
 			b.Since.Local().Format(time.DateTime), human.Quantity(b.SegmentsOpened, "segment"), human.Size(b.EvictedBytesRead))
 	}
+	t.kafka(s.Kafka)
 	t.row("deletions", "%d pending", s.Tombstones)
 	t.row("requests", "%s", requestsToday(s.Today))
 	if s.Cost != nil {

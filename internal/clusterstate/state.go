@@ -14,7 +14,7 @@ import (
 type State struct {
 	Cluster string `json:"cluster"` // the cluster id
 	// Captured is when the state was read from Kafka, by the writer's clock. Failures lists the
-	// parts that are older.
+	// parts that are older. A mount rewrites an unchanged state every [RefreshIntervals] intervals.
 	Captured time.Time `json:"captured"`
 	// Topics includes deleted topics, so a name can occur more than once. An id cannot.
 	Topics []Topic `json:"topics,omitempty"`
@@ -23,7 +23,15 @@ type State struct {
 	ACLs     []ACL     `json:"acls,omitempty"`
 	Quotas   []Quota   `json:"quotas,omitempty"`
 	Failures []Failure `json:"failures,omitempty"`
+	// NoAuthorizer is set if the cluster has no authorizer, and therefore no ACLs.
+	NoAuthorizer bool `json:"no_authorizer,omitempty"`
+	// Earlier has the last states of other clusters that used the volume's name, newest first.
+	Earlier []*State `json:"earlier,omitempty"`
 }
+
+// RefreshIntervals is the number of backup intervals after which an unchanged state is stored
+// again, so that a reader can tell it from a state whose writer has lost its connection.
+const RefreshIntervals = 10
 
 // Topic is one incarnation of a topic.
 type Topic struct {
@@ -37,6 +45,8 @@ type Topic struct {
 	Effective map[string]string `json:"effective,omitempty"`
 	// Deleted is when the topic was first found missing. It is zero for a topic that exists.
 	Deleted time.Time `json:"deleted,omitzero"`
+	// Read is when the settings were last read. It is zero if that was at [State.Captured].
+	Read time.Time `json:"read,omitzero"`
 	// ACLs is set only for a deleted topic, and has the ACLs that last applied to it. Use
 	// [State.TopicACLs] to read the ACLs of any topic.
 	ACLs []ACL `json:"acls,omitempty"`
@@ -46,6 +56,8 @@ type Topic struct {
 type Group struct {
 	Name    string   `json:"name"`
 	Offsets []Offset `json:"offsets"`
+	// Read is when the offsets were last read. It is zero if that was at [State.Captured].
+	Read time.Time `json:"read,omitzero"`
 }
 
 // Offset is the committed offset of a group in one partition.
@@ -54,6 +66,9 @@ type Offset struct {
 	Partition int32  `json:"partition"`
 	Offset    int64  `json:"offset"`
 	Metadata  string `json:"metadata,omitempty"`
+	// Missing is when Kafka first did not report the offset. Such an offset is kept briefly,
+	// because a coordinator can drop it before other brokers know that its topic is deleted.
+	Missing time.Time `json:"missing,omitzero"`
 }
 
 // ACL is an access control entry. The enumerations have Kafka's names, which package kmsg parses.
@@ -84,6 +99,7 @@ type Part string
 
 // These are the parts of a state.
 const (
+	PartTopics  Part = "topics"
 	PartConfigs Part = "topic settings"
 	PartGroups  Part = "group offsets"
 	PartACLs    Part = "ACLs"
@@ -142,7 +158,7 @@ func (s *State) TopicGroups(id string) (groups []Group) {
 			}
 		}
 		if offsets != nil {
-			groups = append(groups, Group{Name: g.Name, Offsets: offsets})
+			groups = append(groups, Group{Name: g.Name, Offsets: offsets, Read: g.Read})
 		}
 	}
 	return groups

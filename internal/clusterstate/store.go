@@ -70,7 +70,7 @@ func decode(b []byte) (*State, error) {
 	if err == nil {
 		err = json.Unmarshal(e.Content, &s)
 	}
-	if err == nil && (e.Version < 1 || s.Cluster == "") {
+	if err == nil && (e.Version < 1 || s.Cluster == "" || slices.Contains(s.Earlier, nil)) {
 		err = errors.New("no version or no cluster id")
 	}
 	if err != nil {
@@ -133,15 +133,23 @@ func Load(ctx context.Context, store objstore.Store, prefix string, volumes []st
 			unusable = append(unusable, err)
 		case err != nil:
 			return nil, err
-		case s != nil && s.Cluster == cluster:
-			states = append(states, s)
+		case s != nil:
+			for _, one := range append([]*State{s}, s.Earlier...) {
+				if one.Cluster == cluster {
+					states = append(states, one)
+				}
+			}
 		}
 	}
 	if len(states) == 0 {
 		return nil, errors.Join(unusable...)
 	}
-	slices.SortStableFunc(states, func(a, b *State) int { return a.Captured.Compare(b.Captured) })
-	merged := states[len(states)-1]
+	slices.SortStableFunc(states, func(a, b *State) int { return b.Captured.Compare(a.Captured) })
+	merged := states[0]
+	for _, older := range states[1:] {
+		merged = Merge(merged, older)
+	}
+	merged.Earlier = nil
 	for _, err := range unusable {
 		merged.Failures = append(merged.Failures, Failure{Part: PartObject, Error: err.Error()})
 	}

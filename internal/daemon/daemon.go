@@ -114,6 +114,9 @@ func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *con
 			err = errors.Join(err, d.dropKept())
 		}
 	}()
+	if err := d.checkCommandConfig(); err != nil {
+		return nil, err
+	}
 	if err := d.findMemoryLimit(); err != nil {
 		return nil, err
 	}
@@ -125,6 +128,7 @@ func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *con
 		return nil, err
 	}
 	d.onClose(d.conn.Close)
+	d.kafka = d.newKafkaWatcher()
 	raiseFileLimit(log)
 	if err := d.openVolume(ctx); err != nil {
 		return nil, err
@@ -337,6 +341,9 @@ func (d *daemon) runBackground() (stop func() error) {
 	running.Go(func() {
 		tuneCollector(ctx, time.Tick(gcTuneInterval), func() bool { return isLowMemory(d.limits.Limit().Bytes) })
 	})
+	if d.kafka != nil {
+		running.Go(func() { d.kafka.Run(ctx) })
+	}
 	if d.source.Known {
 		running.Go(func() { d.conn.ProbeUntilReachable(ctx) })
 	}

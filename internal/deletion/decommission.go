@@ -124,6 +124,8 @@ func (c *Collector) FinalKeys(ctx context.Context, v Drained) (keys []string, un
 				keys = append(keys, o.Key)
 			case v.isBackup(o.Key):
 				backup = append(backup, o)
+			case o.Key == source.ClusterStateKey(v.Prefix, v.Name):
+				keys = append(keys, o.Key)
 			default:
 				unknown = o.Key
 				return errStop

@@ -96,7 +96,7 @@ func (own *ownObjects) add(o object) bool {
 		own.owner = append(own.owner, o)
 	case inState && heartbeatName.MatchString(name):
 		own.heartbeats = append(own.heartbeats, o)
-	case inState && manifestName.MatchString(name):
+	case inState && name == source.ClusterStateFile, inState && manifestName.MatchString(name):
 		own.manifests = append(own.manifests, o)
 	case inState && own.addTail(o):
 	case isUpload && knownSuffix(k.Suffix):

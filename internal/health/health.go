@@ -61,6 +61,7 @@ var rules = []rule{
 	{"stray-partitions", admin.SeverityWarning, strayPartitions},
 	{"replicas-diverged", admin.SeverityWarning, replicasDiverged},
 	{"silent-volumes", admin.SeverityWarning, silentVolumes},
+	{"kafka-connection", admin.SeverityWarning, kafkaConnection},
 	{"rule-idle", admin.SeverityWarning, ruleIdle},
 	{"cache-disk", admin.SeverityWarning, cacheDisk},
 	{"cache-small", admin.SeverityWarning, cacheSmall},

@@ -64,6 +64,9 @@ var sick = map[string]struct {
 	"sys-read-only": {func(s *admin.Status) {
 		s.Host.SysReadOnly = true
 	}, "write-back|read-ahead|--privileged|remount,rw"},
+	"kafka-connection": {func(s *admin.Status) {
+		s.Kafka = &admin.KafkaConnection{BootstrapServers: "kafka-1:9092", Cause: "connection", Error: "refused", Since: now.Add(-time.Hour)}
+	}, "kafka-1:9092|refused|kafka.command_config"},
 	"stray-partitions": {func(s *admin.Status) {
 		s.Strays = []admin.Stray{{Path: "a-0.1-stray", RemoteBytes: 1 << 30}, {Path: "a-1.2-stray", RemoteBytes: 2 << 30}}
 	}, "2 stray partition directories|a-0.1-stray, a-1.2-stray|3.0 GiB of that data are only in the store|removing it deletes its objects"},

@@ -1,0 +1,20 @@
+package admin
+
+import "time"
+
+// KafkaConnection describes a mount's connection to Kafka's Admin API.
+type KafkaConnection struct {
+	BootstrapServers string  `json:"bootstrap_servers"`
+	IntervalSeconds  float64 `json:"interval_seconds"` // between two reads of the cluster state
+	// Captured is when the cluster state was last read, and Saved is when the state in the store was
+	// read. Each is the zero time if there is no such state.
+	Captured time.Time `json:"captured,omitzero"`
+	Saved    time.Time `json:"saved,omitzero"`
+	Topics   int64     `json:"topics"`
+	Groups   int64     `json:"groups"` // with committed offsets; 0 without backups
+	// Error is the current failure, if any, and Since is when it began. Cause is "settings",
+	// "connection", "incomplete" or "store".
+	Error string    `json:"error,omitempty"`
+	Cause string    `json:"cause,omitempty"`
+	Since time.Time `json:"since,omitzero"`
+}

@@ -1,0 +1,23 @@
+package main
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/tierfs/tierfs/admin"
+	"github.com/tierfs/tierfs/internal/human"
+)
+
+// kafka prints the row about the connection to Kafka, if the mount has one.
+func (t statusTable) kafka(k *admin.KafkaConnection) {
+	if k == nil {
+		return
+	}
+	text := "not read yet"
+	if !k.Captured.IsZero() {
+		text = fmt.Sprintf("%s%s, read %s ago", human.Quantity(k.Topics, "topic"),
+			when(k.Groups > 0, " and "+human.Quantity(k.Groups, "group")), max(0, time.Since(k.Captured)).Round(time.Second))
+	}
+	text += when(!k.Saved.IsZero(), ", saved as of "+k.Saved.Local().Format(time.DateTime))
+	t.row("cluster state", "%s%s", text, when(k.Error != "", "; "+printable(k.Error)))
+}

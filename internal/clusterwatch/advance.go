@@ -1,0 +1,196 @@
+package clusterwatch
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/tierfs/tierfs/internal/clusterstate"
+)
+
+const (
+	// missingGrace is how long an offset is kept after Kafka has stopped reporting it. It exceeds
+	// the time that a topic's deletion takes to reach all brokers.
+	missingGrace = 30 * time.Second
+	// maxEarlier is the number of other clusters whose last state a volume keeps.
+	maxEarlier = 3
+)
+
+// transition computes a state from the previous state and a reading.
+type transition struct {
+	previous, next *clusterstate.State
+	*reading
+	keepDeleted time.Duration
+
+	verified map[string]bool // the ids of the topics that existed throughout the capture
+	frozen   map[string]bool // the ids of the topics whose previous values are kept
+}
+
+// advance returns the state that follows previous, which is nil before the first capture.
+func advance(previous *clusterstate.State, r *reading, keepDeleted time.Duration) *clusterstate.State {
+	previous = forCluster(previous, r.cluster)
+	t := transition{
+		previous: previous, reading: r, keepDeleted: keepDeleted, verified: map[string]bool{}, frozen: map[string]bool{},
+		next: &clusterstate.State{Cluster: r.cluster, Captured: r.at, ACLs: r.acls, Quotas: r.quotas, Earlier: previous.Earlier},
+	}
+	t.existingTopics()
+	t.missingTopics()
+	t.offsets()
+	t.next.NoAuthorizer = errors.Is(r.aclError, kerr.SecurityDisabled)
+	if r.aclError != nil && (!t.next.NoAuthorizer || len(previous.ACLs) > 0) {
+		t.next.ACLs = previous.ACLs
+		t.fail(clusterstate.PartACLs, r.aclError)
+	}
+	if r.quotaError != nil {
+		t.next.Quotas = previous.Quotas
+		t.fail(clusterstate.PartQuotas, r.quotaError)
+	}
+	t.next.Sort()
+	return t.next
+}
+
+// forCluster returns the previous state of a cluster. If the volume's name has passed to another
+// cluster, as it may after a disaster, the old cluster's state is kept in Earlier.
+func forCluster(s *clusterstate.State, cluster string) *clusterstate.State {
+	if s == nil {
+		return &clusterstate.State{Cluster: cluster}
+	}
+	if s.Cluster == cluster {
+		return s
+	}
+	last, result := *s, clusterstate.State{Cluster: cluster}
+	last.Earlier = nil
+	earlier := []*clusterstate.State{&last}
+	for _, e := range s.Earlier {
+		if e.Cluster == cluster {
+			result = *e
+		} else if len(earlier) < maxEarlier {
+			earlier = append(earlier, e)
+		}
+	}
+	result.Earlier = earlier
+	return &result
+}
+
+// fail records the failure of a part, unless err is nil.
+func (t *transition) fail(part clusterstate.Part, err error) {
+	if err != nil {
+		t.next.Failures = append(t.next.Failures, clusterstate.Failure{Part: part, Error: err.Error(), Complete: t.previous.Complete(part)})
+	}
+}
+
+// firstError summarizes the errors of several topics or groups. It returns nil if there is none.
+func firstError(kind string, errs map[string]error) error {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(errs)), func(name string) bool { return errs[name] == nil })
+	switch len(names) {
+	case 0:
+		return nil
+	case 1:
+		return fmt.Errorf("%s %q: %w", kind, names[0], errs[names[0]])
+	}
+	return fmt.Errorf("%s %q and %d more: %w", kind, names[0], len(names)-1, errs[names[0]])
+}
+
+// existingTopics adds the topics that had the same id before and after the other requests. For any
+// other topic, a response may describe its deletion or its successor.
+func (t *transition) existingTopics() {
+	known := map[string]*clusterstate.Topic{}
+	for i, topic := range t.previous.Topics {
+		known[topic.ID] = &t.previous.Topics[i]
+	}
+	failed := map[string]error{}
+	for name, topic := range t.after.topics {
+		if t.before.topics[name].ID != topic.ID {
+			continue
+		}
+		topic.Configs, topic.Effective = t.configs[name].explicit, t.configs[name].effective
+		failed[name] = t.configErrors[name]
+		if old := known[topic.ID]; old != nil && failed[name] != nil {
+			topic.Configs, topic.Effective, topic.Read = old.Configs, old.Effective, cmp.Or(old.Read, t.previous.Captured)
+		}
+		t.next.Topics, t.verified[topic.ID] = append(t.next.Topics, topic), true
+	}
+	t.fail(clusterstate.PartTopics, firstError("topic", t.after.errors))
+	t.fail(clusterstate.PartConfigs, firstError("topic", failed))
+}
+
+// missingTopics adds the other topics of the previous state. A topic counts as deleted only if
+// Kafka says that its name is unknown or belongs to another topic.
+func (t *transition) missingTopics() {
+	for _, topic := range t.previous.Topics {
+		if t.verified[topic.ID] {
+			continue
+		}
+		topic.Read = cmp.Or(topic.Read, t.previous.Captured)
+		if topic.Deleted.IsZero() && t.after.errors[topic.Name] == nil && t.after.topics[topic.Name].ID != topic.ID {
+			topic.ACLs = t.previous.TopicACLs(&topic)
+			topic.Deleted = t.at
+		}
+		if topic.Deleted.IsZero() || t.at.Sub(topic.Deleted) < t.keepDeleted {
+			t.next.Topics, t.frozen[topic.ID] = append(t.next.Topics, topic), true
+		}
+	}
+}
+
+// offsets adds the groups.
+func (t *transition) offsets() {
+	previous := map[string]clusterstate.Group{}
+	for _, g := range t.previous.Groups {
+		previous[g.Name] = g
+	}
+	for _, name := range distinct(slices.AppendSeq(slices.Collect(maps.Keys(previous)), maps.Keys(t.groups))) {
+		if g := t.group(name, previous[name]); len(g.Offsets) > 0 {
+			t.next.Groups = append(t.next.Groups, g)
+		}
+	}
+	t.fail(clusterstate.PartGroups, cmp.Or(firstError("group", t.groupErrors), t.listError))
+}
+
+func (t *transition) group(name string, old clusterstate.Group) clusterstate.Group {
+	type partition struct {
+		topic  string
+		number int32
+	}
+	g, reported := clusterstate.Group{Name: name}, map[partition]bool{}
+	for _, o := range t.groups[name] {
+		if t.verified[o.TopicID] {
+			g.Offsets, reported[partition{o.TopicID, o.Partition}] = append(g.Offsets, o), true
+		}
+	}
+	failed := t.groupErrors[name] != nil
+	if failed {
+		g.Read = cmp.Or(old.Read, t.previous.Captured)
+	}
+	for _, o := range old.Offsets {
+		switch {
+		case t.frozen[o.TopicID], failed && t.verified[o.TopicID]:
+			g.Offsets = append(g.Offsets, o)
+		case t.verified[o.TopicID] && !reported[partition{o.TopicID, o.Partition}]:
+			if o.Missing = cmp.Or(o.Missing, t.at); t.at.Sub(o.Missing) < missingGrace {
+				g.Offsets = append(g.Offsets, o)
+			}
+		}
+	}
+	return g
+}
+
+// knownNames returns the existing topics of a state, and the groups that have offsets in them.
+func knownNames(s *clusterstate.State) (topics, groups []string) {
+	exists := map[string]bool{}
+	for _, t := range s.Topics {
+		if t.Deleted.IsZero() {
+			topics, exists[t.ID] = append(topics, t.Name), true
+		}
+	}
+	for _, g := range s.Groups {
+		if slices.ContainsFunc(g.Offsets, func(o clusterstate.Offset) bool { return exists[o.TopicID] }) {
+			groups = append(groups, g.Name)
+		}
+	}
+	return topics, groups
+}

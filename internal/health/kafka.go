@@ -1,0 +1,39 @@
+package health
+
+import (
+	"cmp"
+	"time"
+)
+
+// kafkaGrace is how long the connection to Kafka may fail without being a problem. It covers the
+// restart of a broker.
+const kafkaGrace = 5 * time.Minute
+
+// kafkaConnection finds a cluster state that is not read completely, or not saved.
+func kafkaConnection(m mount) finding {
+	k := m.Kafka
+	if k == nil {
+		return finding{}
+	}
+	f := finding{detail: k.Error, since: k.Since}
+	switch interval := time.Duration(k.IntervalSeconds * float64(time.Second)); {
+	case k.Cause == "settings":
+		f.problem = "the settings of the connection to Kafka are wrong, so tierfs cannot read the cluster state"
+		f.fix = "correct the file of kafka.command_config, which tierfs reads again by itself; after a change of the [kafka] settings, run " +
+			m.command("reload") + " and " + m.command("upgrade")
+	case k.Cause == "" && m.lasts(cmp.Or(k.Captured, m.Started), 2*interval+kafkaGrace):
+		f.problem, f.since = "the cluster state from Kafka is out of date", k.Captured
+		f.fix = "check whether the brokers at " + k.BootstrapServers + " respond slowly"
+	case !m.lasts(k.Since, kafkaGrace):
+	case k.Cause == "connection":
+		f.problem = "tierfs cannot read the cluster state from Kafka at " + k.BootstrapServers + ", so it misses changes of topics, group offsets and ACLs"
+		f.fix = "start the broker, or check kafka.bootstrap_servers and the credentials in kafka.command_config"
+	case k.Cause == "incomplete":
+		f.problem = "tierfs cannot read a part of the cluster state from Kafka, and keeps the previous values of that part"
+		f.fix = "grant the ACLs in docs/kafka-connection.md, or start the broker that is down"
+	case k.Cause == "store":
+		f.problem = "tierfs cannot save the cluster state in the store"
+		f.fix = "fix the error in the details; tierfs retries in every backup.interval"
+	}
+	return f
+}
