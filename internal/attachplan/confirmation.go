@@ -18,6 +18,8 @@ import (
 // Confirmation says which directories of a plan a mount has. The mount writes it after the
 // directories are durable and visible to the broker. It removes a partition from the confirmation
 // before it takes the directory back, and deletes a confirmation that has no partitions left.
+// A directory that the broker has opened stays confirmed until it is deleted: that is how a repeated
+// attach recognizes the topics that its own plan created.
 type Confirmation struct {
 	// Plan is the plan as the mount received it. An interrupted attach continues from this copy.
 	Plan    *Plan     `json:"plan"`

@@ -11,13 +11,15 @@ import (
 	"os"
 	"regexp"
 	"slices"
+
+	"github.com/tierfs/tierfs/internal/kafkalog"
 )
 
 const (
 	// Version is the format version of plans and confirmations.
 	Version = 1
 	// MaxShift is the highest value of [Plan.Shift].
-	MaxShift = 1<<15 - 1
+	MaxShift = uint16(kafkalog.MaxShift)
 )
 
 var (

@@ -31,6 +31,9 @@ type Plan struct {
 	ACLs      []ACL   `json:"acls,omitempty"`
 	// Notes tell the operator what the plan changes or omits. They have no effect.
 	Notes []string `json:"notes,omitempty"`
+	// NotApplied has the saved quotas and ACLs that belong to no topic, as arguments of Kafka's
+	// tools. They have no effect.
+	NotApplied []string `json:"not_applied,omitempty"`
 }
 
 // Source is where the records are.
@@ -49,6 +52,9 @@ type Source struct {
 type Target struct {
 	Cluster          string `json:"cluster"`
 	BootstrapServers string `json:"bootstrap_servers"`
+	// CommandConfig is the path of the client.properties file with which the plan was generated.
+	// It appears in suggested commands, and is never read.
+	CommandConfig string `json:"command_config,omitempty"`
 }
 
 // Topic is one topic to create.
