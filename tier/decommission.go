@@ -32,6 +32,9 @@ func (v *Volume) Withdraw(ctx context.Context) (bool, error) {
 	if err := v.CheckOwner(ctx); err != nil {
 		return false, err
 	}
+	if err := v.deleted.Drain(ctx); err != nil {
+		return false, err
+	}
 	var groups []string
 	if shared := v.Stored().Shared(); shared != nil {
 		groups = shared.Dirs

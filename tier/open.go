@@ -104,6 +104,9 @@ func (v *Volume) boot(ctx context.Context) (err error) {
 		return err
 	}
 	v.collector = newCollector(v)
+	if v.deleted, err = openKeeper(v); err != nil {
+		return err
+	}
 	v.repairer = &repairer{volume: v, registry: v.registry, store: v.opt.Store, wake: v.deletions.Wake, log: v.log}
 	if err := v.decideLayout(); err != nil {
 		return err

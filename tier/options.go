@@ -107,6 +107,10 @@ type Options struct {
 	// DeletePending is the number of pending deletions of one partition at which the orphan sweep
 	// adds no more. 0 means 5000.
 	DeletePending int
+	// KeepDeleted is how long the uploads of a deleted Kafka topic stay in the store, also of a topic
+	// that was deleted earlier. A negative value releases them all. With 0, no further topic is kept,
+	// and those that are kept already stay until their recorded time.
+	KeepDeleted time.Duration
 
 	Log     *slog.Logger
 	Metrics *metrics.Tier // may be nil

@@ -18,4 +18,5 @@ func (v *Volume) Ping() {
 	v.group.Ping()
 	v.membership.roster.Ping()
 	v.deletions.Ping()
+	v.deleted.Ping()
 }

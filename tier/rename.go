@@ -173,7 +173,9 @@ func (v *Volume) renameDir(src, dst *lockedName, to nameIn, flags uint32) error 
 	if source.HiddenPath(join(newPath, to.name)) && v.hasUploadsUnder(join(oldPath, src.name)) {
 		return unix.EXDEV
 	}
-	err = v.step("rename:dir", func() error { return sys.Rename(src.dir.FD, src.name, to.dir.FD, to.name, uint(flags)) })
+	err = renameKeeping(v, src.handle, join(newPath, to.name), func() error {
+		return v.step("rename:dir", func() error { return sys.Rename(src.dir.FD, src.name, to.dir.FD, to.name, uint(flags)) })
+	})
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 
 // notTraced are the durable steps that no traced operation reaches.
 var notTraced = []string{
-	"evict:tombstone", "exchange:name", "exchange:tombstone", "rename:dir",
+	"evict:tombstone", "exchange:name", "exchange:tombstone", "keep:registry", "keep:tombstone", "rename:dir",
 	"retire:registry", "rmdir:hidden", "root:attr", "unlink:record", "upload:tombstone",
 }
 

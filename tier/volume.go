@@ -11,6 +11,7 @@ import (
 	"github.com/tierfs/tierfs/handle"
 	"github.com/tierfs/tierfs/internal/coldread"
 	"github.com/tierfs/tierfs/internal/deletion"
+	"github.com/tierfs/tierfs/internal/keepdeleted"
 	"github.com/tierfs/tierfs/internal/ownership"
 	"github.com/tierfs/tierfs/internal/reserve"
 	"github.com/tierfs/tierfs/internal/share"
@@ -36,6 +37,7 @@ type Volume struct {
 
 	deletions    *deletion.Queue
 	collector    *deletion.Collector
+	deleted      *keepdeleted.Keeper
 	unlinked     *unlinkedFiles
 	housekeeping *housekeepingFile
 	membership   *membership

@@ -58,12 +58,13 @@ func (m *merge) decideChain() {
 
 func (s *Segment) overlaps(h hole) bool { return s.Start <= h.to && s.End >= h.from }
 
-// preferred reports whether a copy can be used without downloading what Kafka would copy anyway.
+// preferred reports whether a copy can be used without downloading what Kafka would copy anyway. A
+// query for no volume has no replica that Kafka could copy from.
 func (m *merge) preferred(c *Copy) bool {
 	if m.q.Group != "" {
 		return c.Record.Shared() && (c.Registration.Shift != 0 || c.root == source.SharedKey(m.c.opt.SharePrefix, m.q.Group, m.Name))
 	}
-	return c.Owner == nil || !c.Owner.Running
+	return c.Owner == nil || !c.Owner.Running || m.q.Volume == nil
 }
 
 // readManifestsOnHistory collects the skipped offsets, the empty segments and the producer

@@ -20,6 +20,8 @@ type directory struct {
 	current bool
 	future  bool // the partition is moving here from another log directory
 	stray   bool // the broker has set it aside
+	// removal is set if a final manifest describes the directory; see addRemovedReplicas.
+	removal *removal
 
 	// shared is the key prefix of the directory's shared objects, if they were found without a
 	// manifest.

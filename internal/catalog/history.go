@@ -99,7 +99,7 @@ func (m *merge) decideHistory() {
 		for _, other := range m.replicas[:i] {
 			m.compare(r, other)
 		}
-		if r.volume.Running && r.volume != m.q.Volume && !r.stray {
+		if r.volume.Running && r.volume != m.q.Volume && r.serves() {
 			m.Running = append(m.Running, r.volume)
 		}
 	}
@@ -122,7 +122,7 @@ func (r *replica) newest() *report {
 // store does not mark as one, and its higher epochs must not win.
 func (m *merge) compare(a, b *replica) {
 	x, y := a.newest(), b.newest()
-	if x == nil || y == nil || a.stray || b.stray {
+	if x == nil || y == nil || !a.serves() || !b.serves() {
 		return
 	}
 	if history(x.epochs).last().Epoch > history(y.epochs).last().Epoch {

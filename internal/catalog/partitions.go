@@ -19,6 +19,10 @@ import (
 //
 // It lists all of the volume's objects and all shared ones. No other method may run meanwhile.
 func (c *Catalog) Partitions(ctx context.Context, v *Volume) (names []string, findings []Finding, err error) {
+	deleted, err := c.deletedPartitions(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
 	if findings, err = c.findPrivate(ctx, v); err != nil {
 		return nil, nil, err
 	}
@@ -31,6 +35,8 @@ func (c *Catalog) Partitions(ctx context.Context, v *Volume) (names []string, fi
 		dirs := v.dirs[name]
 		if len(dirs) == 0 || !dirs[0].current {
 			findings = append(findings, About(LeftOut, name, "not restored: the broker had removed the partition by the time of its last manifest"))
+		} else if !v.Clone() && slices.Contains(deleted[name], dirs[0].topicID) {
+			findings = append(findings, About(LeftOut, name, "not restored: the topic was deleted; `tierfs topics` shows whether it can still be attached"))
 		} else if other := c.movedTo(v, name); other != nil {
 			findings = append(findings, About(Moved, name, "not restored: the partition is in another log directory of this broker, volume %s", other.Name))
 		} else {

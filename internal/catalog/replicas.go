@@ -70,7 +70,7 @@ func (m *merge) findReplicas(ctx context.Context) error {
 			m.add(r.problem.Kind, 0, Unbounded, "%s", r.problem.Text)
 		}
 	}
-	return nil
+	return m.addRemovedReplicas(ctx)
 }
 
 // mayUse reports whether another volume can be a source for the query.

@@ -62,6 +62,10 @@ type Volume struct {
 	dirs      map[string][]*directory              // by partition name, newest first
 	logs      map[string]source.LogState           // of Iggy, from its own manifest
 	fenced    []string                             // the paths of Iggy's fenced directories
+	// removals summarize its final manifests, by partition name. removalFindings name the unusable
+	// ones.
+	removals        map[string][]*removal
+	removalFindings []Finding
 	// checkpointOnly has the partitions that a manifest of the old format lists only in a
 	// checkpoint.
 	checkpointOnly map[string]bool
@@ -123,11 +127,14 @@ func (v *Volume) later(stored time.Time, than stamp) bool {
 
 func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
 	state, tails := map[string]objstore.Info{}, tailKeys{}
+	var finals []objstore.Info
 	v.manifests, v.dirs = map[marker.Incarnation]objstore.Info{}, map[string][]*directory{}
 	err := list(ctx, c.opt.Store, v.dir+"/"+source.StateDir+"/", func(o objstore.Info) {
 		_, notHeartbeat := strconv.ParseUint(strings.TrimPrefix(o.Key, source.HeartbeatPrefix("", v.dir)), 10, 64)
 		if inc, err := marker.ParseIncarnation(strings.TrimPrefix(path.Base(o.Key), "manifest-")); err == nil {
 			v.manifests[inc] = o
+		} else if _, ok := source.ParseFinalManifestKey("", v.dir, o.Key); ok {
+			finals = append(finals, o)
 		} else if notHeartbeat == nil || o.Key == source.VolumeManifestKey("", v.dir) {
 			state[o.Key] = o
 		} else if !tails.add(v, o) {
@@ -161,7 +168,10 @@ func (c *Catalog) readVolume(ctx context.Context, v *Volume) error {
 	if err := c.addUnlisted(ctx, v); err != nil {
 		return err
 	}
-	return c.readBackups(ctx, v, tails)
+	if err := c.readBackups(ctx, v, tails); err != nil {
+		return err
+	}
+	return c.addRemovals(ctx, v, finals)
 }
 
 func (v *Volume) see(t time.Time) {
@@ -265,7 +275,7 @@ const maxManifestSize = 256 << 20
 
 // readManifest reads a manifest. It returns nil if there is none, with a finding if the object is
 // there but unusable.
-func readManifest[M source.Manifest | source.VolumeManifest](ctx context.Context, s objstore.Store, o objstore.Info) (*M, *Finding, error) {
+func readManifest[M source.Manifest | source.VolumeManifest | source.FinalManifest](ctx context.Context, s objstore.Store, o objstore.Info) (*M, *Finding, error) {
 	if o.Key == "" {
 		return nil, nil, nil
 	}

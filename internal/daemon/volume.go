@@ -1,10 +1,12 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -67,6 +69,7 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 		Deny:             c.Fetch.Deny,
 		DeleteGrace:      c.Retention.DeleteGrace.Std(),
 		DeletePending:    c.Retention.DeletePendingPerPartition,
+		KeepDeleted:      keepDeleted(c),
 		Log:              d.log,
 		Metrics:          d.metrics.Tier,
 		Step:             d.step,
@@ -96,6 +99,14 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 		return nil, fmt.Errorf("%s: %w", c.Mount.Source, err)
 	}
 	return v, nil
+}
+
+// keepDeleted returns [tier.Options.KeepDeleted] for the settings.
+func keepDeleted(c *config.Config) time.Duration {
+	if !c.Backup.Enabled {
+		return 0
+	}
+	return cmp.Or(c.Backup.KeepDeleted.Std(), -1)
 }
 
 // setColdWaits sets the timeout of cold reads and how many of them may block. For settings that are

@@ -95,6 +95,10 @@ func (e *earlier) narrow(ctx context.Context, s *survey) error {
 	})
 	e.directories = map[marker.Incarnation]bool{}
 	own.manifests = slices.DeleteFunc(own.manifests, func(o object) bool {
+		// The current volume never adopts the final manifest of another volume id.
+		if _, final := source.ParseFinalManifestKey("", own.dir, o.key); final {
+			return o.stored.After(e.until)
+		}
 		inc, err := marker.ParseIncarnation(strings.TrimPrefix(path.Base(o.key), "manifest-"))
 		e.directories[inc] = err == nil && !isCurrent(o, inc)
 		return !e.directories[inc]

@@ -125,7 +125,7 @@ func SaveState(root int) error {
 	if err != nil {
 		return err
 	}
-	data, err := json.Marshal(packedState{"A copy of .tierfs, in the form that `tierfs mount` takes.", packedVersion, files})
+	data, err := json.Marshal(newPackedState("A copy of .tierfs, in the form that `tierfs mount` takes.", files))
 	if err != nil {
 		return err
 	}

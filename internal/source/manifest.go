@@ -153,8 +153,8 @@ type versioned struct {
 	Content json.RawMessage `json:"content"`
 }
 
-// EncodeManifest returns the stored encoding of a [Manifest] or a [VolumeManifest].
-func EncodeManifest[M Manifest | VolumeManifest](m M) ([]byte, error) {
+// EncodeManifest returns the stored encoding of a manifest of any kind.
+func EncodeManifest[M Manifest | VolumeManifest | FinalManifest](m M) ([]byte, error) {
 	content, err := json.Marshal(m)
 	if err != nil {
 		return nil, err
@@ -174,7 +174,7 @@ func EncodeManifest[M Manifest | VolumeManifest](m M) ([]byte, error) {
 
 // DecodeManifest is the inverse of [EncodeManifest]. It fails with [ErrManifest] or
 // [ErrNewerManifest].
-func DecodeManifest[M Manifest | VolumeManifest](b []byte) (m M, err error) {
+func DecodeManifest[M Manifest | VolumeManifest | FinalManifest](b []byte) (m M, err error) {
 	r, err := gzip.NewReader(bytes.NewReader(b))
 	if err != nil {
 		return m, fmt.Errorf("%w: %w", ErrManifest, err)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"slices"
@@ -38,6 +39,16 @@ type packedState struct {
 	About   string            `json:"about"`
 	Version int               `json:"version"`
 	Files   map[string][]byte `json:"files"` // by path relative to .tierfs
+	// Deleted has the files of [DeletedDir] in the same way. They are apart from Files, because a
+	// version that does not know the directory refuses such paths there.
+	Deleted map[string][]byte `json:"deleted,omitempty"`
+}
+
+func newPackedState(about string, files map[string][]byte) packedState {
+	p := packedState{about, packedVersion, maps.Clone(files), maps.Clone(files)}
+	maps.DeleteFunc(p.Files, func(name string, _ []byte) bool { return path.Dir(name) == DeletedDir })
+	maps.DeleteFunc(p.Deleted, func(name string, _ []byte) bool { return path.Dir(name) != DeletedDir })
+	return p
 }
 
 const (
@@ -46,8 +57,8 @@ const (
 		"The next `tierfs mount` continues from this file. Without this file and .tierfs-volume, all segments are uploaded again, and the old objects stay in the store."
 )
 
-// packedDirs lists the subdirectories of .tierfs that packing preserves. The others contain the
-// disk reserve, cached chunks, and file names that a takeover needs.
+// packedDirs lists the subdirectories of .tierfs that packing preserves, besides [DeletedDir]. The
+// others contain the disk reserve, cached chunks, and file names that a takeover needs.
 var packedDirs = []string{PartitionsDir, IntentsDir, TombstonesDir}
 
 // IsPacked reports whether .tierfs is packed into a file. If so, the caller must call [Unpack]
@@ -63,7 +74,7 @@ func IsPacked(root int) (bool, error) {
 
 // pack replaces the directory .tierfs, whose content is files, with a regular file.
 func pack(root int, files map[string][]byte) error {
-	data, err := json.Marshal(packedState{aboutPacked, packedVersion, files})
+	data, err := json.Marshal(newPackedState(aboutPacked, files))
 	if err != nil {
 		return err
 	}
@@ -123,7 +134,7 @@ func readFiles(root int) (map[string][]byte, error) {
 	if err := collectFrom(base, "", files); err != nil {
 		return nil, err
 	}
-	for _, name := range packedDirs {
+	for _, name := range append(slices.Clone(packedDirs), DeletedDir) {
 		fd, err := openDir(base, name)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -144,12 +155,16 @@ func collectFrom(dir int, where string, files map[string][]byte) error {
 	if err != nil {
 		return fmt.Errorf("%s/%s: %w", StateDir, where, err)
 	}
+	limit := int64(maxFile)
+	if where == DeletedDir {
+		limit = MaxFinalManifest
+	}
 	for _, e := range entries {
 		name := e.Name()
 		if !e.Type().IsRegular() || name == LockFile || strings.HasPrefix(name, durable.TempPrefix) {
 			continue
 		}
-		b, err := durable.ReadFile(dir, name, maxFile)
+		b, err := durable.ReadFile(dir, name, limit)
 		if errors.Is(err, unix.EFBIG) && where == TombstonesDir { // a tombstone's name is sufficient
 			b, err = nil, nil
 		}
@@ -207,6 +222,7 @@ func packedFiles(root int) (map[string][]byte, error) {
 	case p.Version < 1 || p.Files[VolumeFile] == nil:
 		return nil, fmt.Errorf("%s is not a valid tierfs state file; %s", StateDir, remedy)
 	}
+	maps.Copy(p.Files, p.Deleted)
 	return p.Files, nil
 }
 
@@ -217,8 +233,11 @@ func extractFiles(root int, files map[string][]byte) error {
 		return err
 	}
 	defer unix.Close(base)
-	dirs := map[string]int{".": base}
-	for _, name := range packedDirs {
+	dirs, wanted := map[string]int{".": base}, slices.Clone(packedDirs)
+	if slices.ContainsFunc(slices.Collect(maps.Keys(files)), func(name string) bool { return path.Dir(name) == DeletedDir }) {
+		wanted = append(wanted, DeletedDir)
+	}
+	for _, name := range wanted {
 		fd, err := durable.Mkdir(base, name, 0o700)
 		if err != nil {
 			return err

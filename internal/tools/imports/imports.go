@@ -32,7 +32,7 @@ var layers = [][]string{
 	{"tier/tiertest", "internal/catalog"},
 	{"internal/loggap", "internal/seed"},
 	{"internal/coldread", "internal/deletion", "internal/sweep"},
-	{"internal/ownership"},
+	{"internal/keepdeleted", "internal/ownership"},
 	{"tier", "internal/check"},
 	{"internal/testutil/replicatest", "internal/redundancy", "internal/silent"},
 	{"internal/restore", "internal/replica"},

@@ -1,0 +1,131 @@
+package tier
+
+import (
+	"errors"
+	"fmt"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/keepdeleted"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+)
+
+// This file connects the volume to package internal/keepdeleted, which keeps deleted topics in the
+// store for Options.KeepDeleted.
+
+// Deleted returns the keeper of the partitions that the broker has removed.
+func (v *Volume) Deleted() *keepdeleted.Keeper { return v.deleted }
+
+func openKeeper(v *Volume) (*keepdeleted.Keeper, error) {
+	sharePrefix := v.opt.Share.Prefix
+	if v.opt.Share == (Sharing{}) {
+		sharePrefix = v.opt.Prefix
+	}
+	k, err := keepdeleted.Open(keepdeleted.Options{
+		Period: v.opt.KeepDeleted, StateDir: v.dirs.base, Store: v.opt.Store, Prefix: v.opt.Prefix, SharePrefix: sharePrefix,
+		Queue: v.deletions, Step: v.step, Point: v.point, Log: v.log,
+		Volume: keepdeleted.Volume{
+			Identity: func() source.Identity {
+				id := v.Identity()
+				return source.Identity{ID: id.ID, Name: id.Name}
+			},
+			CheckOwner: v.CheckOwner,
+			Tombstone:  func(m *source.Manifest) error { return tombstoneUntracked(v, m) },
+		},
+	})
+	if err != nil {
+		return nil, fmt.Errorf("%s/%s: %w", source.StateDir, source.DeletedDir, err)
+	}
+	return k, nil
+}
+
+// renameKeeping calls rename, which gives a directory the path to. If the broker thereby removes a
+// tiered partition, the partition's uploads are kept.
+func renameKeeping(v *Volume, dir handle.Handle, to string, rename func() error) error {
+	if !v.deleted.Enabled() || v.opt.Store == nil || v.owner.IsClone() {
+		return rename()
+	}
+	broker, p := v.Broker(), v.loadedPartition(dir)
+	if broker == nil || broker.Kind() != layout.Kafka || p == nil || p.Reason() != "" || broker.Moving(p.Path()) {
+		return rename()
+	}
+	if _, reason := broker.Classify(to); reason != layout.Deleted {
+		return rename()
+	}
+	m, err := p.finalManifest(broker)
+	if err != nil {
+		v.log.Error("cannot describe a partition that the broker removes; its objects are not kept", "partition", p.Path(), "err", err)
+	}
+	if m == nil {
+		return rename()
+	}
+	return v.deleted.Keep(m, rename)
+}
+
+// finalManifest describes the partition as it is now. It returns nil if there is nothing to keep.
+func (p *Partition) finalManifest(broker *layout.Broker) (*source.FinalManifest, error) {
+	v, segments := p.v, p.Segments()
+	if len(segments) == 0 {
+		return nil, nil
+	}
+	m, err := p.Manifest()
+	if err != nil {
+		return nil, err
+	}
+	dir, err := v.openDir(p.dir)
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(dir)
+	if m == nil { // no segment is uploaded, but the partition may have a tail
+		m = &source.Manifest{Path: p.Path(), Layout: broker.Kind(), Next: segments[0].Start}
+		if m.Files, err = readSmallFiles(dir, broker.PartitionFiles(m.Next)); err != nil {
+			return nil, err
+		}
+	}
+	return keepdeleted.Describe(keepdeleted.Replica{
+		Root: v.root, Dir: dir, Name: p.Name(), Cluster: broker.Cluster(v.readCheckpoint), First: segments[0].Start, Manifest: *m,
+	}), nil
+}
+
+// tombstoneUntracked writes a tombstone for each upload of a manifest that has neither a marker nor
+// a tombstone, because the disk that had them was lost or rolled back.
+func tombstoneUntracked(v *Volume, m *source.Manifest) error {
+	if len(m.Records) == 0 {
+		return nil
+	}
+	// The markers are read before the tombstones, because a marker becomes a tombstone.
+	usage, tombstoned := v.inUse(m.Records), map[uploadKey]bool{}
+	for _, t := range v.deletions.List() {
+		tombstoned[keyOf(t.Record)] = true
+	}
+	for _, rec := range m.Records {
+		reg, located := m.Registry[rec.Incarnation.String()]
+		if !located || reg.Apart || usage.Referenced(rec) || tombstoned[keyOf(rec)] {
+			continue
+		}
+		if usage.Blocked(rec) {
+			return errors.New("a partition has a missing or quarantined segment, whose upload may be one of a deleted topic")
+		}
+		if err := tombstoneRegistered(v, rec, reg); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// tombstoneRegistered writes a tombstone, and before it the registry entry that locates its objects.
+func tombstoneRegistered(v *Volume, rec marker.Record, reg source.Registration) error {
+	v.registry.Lock() // the entry has no other user until the tombstone exists
+	defer v.registry.Unlock()
+	if have, ok := v.registry.Get(rec.Incarnation); !ok || rec.Shared() && have.Shared == "" {
+		reg.Shift = 0 // nothing is read through this entry, so it needs no later format version
+		if err := v.registry.Put("keep:registry", rec.Incarnation, reg); err != nil {
+			return err
+		}
+	}
+	return v.deletions.CopyMarker("keep:tombstone", rec)
+}

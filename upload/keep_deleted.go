@@ -1,0 +1,48 @@
+package upload
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tierfs/tierfs/tier"
+)
+
+// keepDeletedBackoffMax is the longest delay before the manifests of deleted topics are retried.
+const keepDeletedBackoffMax = time.Minute
+
+// keepDeleted uploads the manifests of the partitions that the broker has removed, and deletes them
+// when their period is over.
+func (b *Background) keepDeleted(ctx context.Context) {
+	if b.opt.Volume.Complete(ctx) != nil {
+		return
+	}
+	keeper := b.opt.Volume.Deleted()
+	for failures := 0; ; {
+		changed := b.changed.wait()
+		var next time.Time
+		var err error
+		if b.mayAct() {
+			next, err = keeper.Sync(ctx)
+		}
+		switch {
+		case err == nil || ctx.Err() != nil:
+			failures = 0
+		case errors.Is(err, tier.ErrNotOwner):
+			b.learnedNotOwner(err)
+		default:
+			if failures == 0 {
+				b.opt.Log.Warn("cannot update the manifests of deleted topics; retrying", "err", err)
+			}
+			next = time.Now().Add(backoff(failures, keepDeletedBackoffMax))
+			failures++
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-keeper.C():
+		case <-changed:
+		case <-timerAt(next):
+		}
+	}
+}
