@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
@@ -16,10 +17,18 @@ func (f *Found) Seed(ctx context.Context, v *tier.Volume, onSegment func()) erro
 	for f.Refused == "" {
 		l := f.log
 		m := &source.Manifest{Layout: layout.Kafka, Next: l.Next, Empty: l.Empty, Files: l.Files()}
+		p := tier.Planting{Name: f.Name, Manifest: m, Beside: l.Sidecars, Planted: onSegment}
 		for _, s := range l.Segments {
-			m.Records = append(m.Records, s.Copies[0].Record)
+			c := s.Copies[0]
+			m.Records, p.Origins = append(m.Records, c.Record), append(p.Origins, *c.Registration)
+			if c.Registration.Shift == 0 { // attached segments may be in another group
+				p.Shared = c.Registration.Shared
+			}
 		}
-		err := v.Plant(ctx, tier.Planting{Name: f.Name, Shared: l.Segments[0].Copies[0].Registration.Shared, Manifest: m, Beside: l.Sidecars, Planted: onSegment})
+		if !slices.ContainsFunc(p.Origins, func(o source.Registration) bool { return o.Shift != 0 }) {
+			p.Origins = nil
+		}
+		err := v.Plant(ctx, p)
 		if f.Findings = l.Findings(); err == nil || !l.CanRetry(err) {
 			return err
 		}

@@ -306,3 +306,17 @@ func TestRefuseOlder(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// Released binaries know the versions up to sharedVersion.
+func TestRefuseUnattached(t *testing.T) {
+	table, err := newTable(32, 64)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer table.Close()
+	for i, step := range []func(){table.RefuseUnattached, table.RefuseUnshared, table.KeepRequests, table.RefuseUnshared, table.RefuseOlder, table.RefuseUnattached} {
+		if step(); table.version() <= sharedVersion || table.KeepsRequests() != (i >= 2) {
+			t.Errorf("version %d after step %d", table.version(), i)
+		}
+	}
+}

@@ -15,6 +15,7 @@ var layers = [][]string{
 	{"metrics", "durable", "handle", "mountinfo", "integration/child"},
 	{"segment", "internal/session", "internal/reserve", "internal/retention", "internal/cgroup", "internal/flusher", "internal/testutil/testserver"},
 	{"segment/segmenttest", "holder"},
+	{"internal/testutil/shifttest"},
 	{"internal/kafkalog"},
 	{"layout"},
 	{"objstore", "internal/reassignment"},
@@ -39,7 +40,7 @@ var layers = [][]string{
 	{"internal/attachdir"},
 	{"upload", "fs"},
 	{"internal/gc"},
-	{"internal/testutil/disastertest", "internal/testutil/encodedtest"},
+	{"internal/testutil/disastertest", "internal/testutil/encodedtest", "internal/testutil/attachedtest"},
 	{"config"},
 	{"internal/kafkaconn"}, // above config and the core, because franz-go is slow to compile
 	{"internal/clusterwatch"},

@@ -1,0 +1,344 @@
+package attachedtest
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/handle"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/check"
+	"github.com/tierfs/tierfs/internal/kafkalog"
+	"github.com/tierfs/tierfs/internal/restore"
+	"github.com/tierfs/tierfs/internal/seed"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/testutil/shifttest"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/sim"
+	"github.com/tierfs/tierfs/tier"
+)
+
+const (
+	prefix       = "p"
+	oldID, newID = "AAAAAAAAAAAAAAAAAAAAAQ", "BBBBBBBBBBBBBBBBBBBBBQ"
+	segments     = 3
+	perSegment   = 30
+	shift        = kafkalog.Shift(0x4321)
+	aborted      = 1000 // the producer in each segment's transaction index
+)
+
+// world is a store in which the volume "old" of cluster "c" has uploaded the partition t-0.
+type world struct {
+	*testing.T
+	store         *sim.Store
+	logs, indexes [segments][]byte
+	old           *broker
+}
+
+func newWorld(t *testing.T) *world {
+	w := &world{T: t, store: sim.New(sim.Options{})}
+	r := rand.New(rand.NewPCG(1, 1))
+	for i := range segments {
+		w.logs[i], w.indexes[i] = shifttest.Segment(r, uint64(i*perSegment), false, shifttest.Sizes(r, perSegment, 8000)...)
+	}
+	w.old = w.broker("old", "c")
+	w.old.replicate("t-0", oldID, 0)
+	return w
+}
+
+func (w *world) must(err error) {
+	w.Helper()
+	if err != nil {
+		w.Fatal(err)
+	}
+}
+
+func (w *world) served(i int, s kafkalog.Shift) []byte {
+	if s == 0 {
+		return w.logs[i]
+	}
+	return shifttest.Served(w.logs[i], uint16(s))
+}
+
+func (w *world) catalog() *catalog.Catalog {
+	c, err := catalog.Open(w.Context(), catalog.Options{Store: w.store, Prefix: prefix, SharePrefix: prefix})
+	w.must(err)
+	return c
+}
+
+// log returns a log that has all segments with the shift, and no finding that loses records.
+func (w *world) log(q catalog.Query, s kafkalog.Shift) *catalog.Log {
+	w.Helper()
+	l, err := w.catalog().Log(w.Context(), q)
+	w.must(err)
+	if len(l.Segments) != segments || len(catalog.Losses(l.Findings())) > 0 {
+		w.Fatalf("%d segments, %v", len(l.Segments), l.Findings())
+	}
+	for i, one := range l.Segments {
+		var got []byte
+		w.must(l.Read(w.Context(), one, func(r io.Reader) (err error) {
+			got, err = io.ReadAll(r)
+			return err
+		}))
+		if !bytes.Equal(got, w.served(i, s)) {
+			w.Fatalf("the catalog has the wrong bytes for segment %d", i)
+		}
+	}
+	return l
+}
+
+// broker is a log directory and its volume.
+type broker struct {
+	*tier.Volume
+	w                  *world
+	name, cluster, dir string
+	root               int
+	cache              *chunkcache.Cache
+}
+
+// disk returns an empty directory without a volume.
+func (w *world) disk(name, cluster string) *broker {
+	b := &broker{w: w, name: name, cluster: cluster, dir: w.TempDir()}
+	root, err := os.Open(b.dir)
+	w.must(err)
+	cacheDir, err := os.Open(w.TempDir())
+	w.must(err)
+	b.root = int(root.Fd())
+	b.cache, err = chunkcache.New(chunkcache.Options{Dir: int(cacheDir.Fd()), Store: w.store})
+	w.must(err)
+	w.Cleanup(func() {
+		b.close()
+		_, _, _ = b.cache.Close(), root.Close(), cacheDir.Close()
+	})
+	return b
+}
+
+func (w *world) broker(name, cluster string) *broker {
+	b := w.disk(name, cluster)
+	b.write("meta.properties", fmt.Appendf(nil, "version=1\ncluster.id=%s\nnode.id=%d\ndirectory.id=%s\n", cluster, name[0], name))
+	for _, checkpoint := range []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint"} {
+		b.write(checkpoint, []byte("0\n2\nt 0 90\nu 0 90\n"))
+	}
+	b.open()
+	return b
+}
+
+func (b *broker) write(name string, content []byte) {
+	b.w.must(os.MkdirAll(filepath.Dir(filepath.Join(b.dir, name)), 0o755))
+	b.w.must(os.WriteFile(filepath.Join(b.dir, name), content, 0o644))
+}
+
+func (b *broker) close() {
+	if b.Volume != nil {
+		_ = b.Volume.Close()
+		b.Volume = nil
+	}
+}
+
+// open mounts the volume, or mounts it again.
+func (b *broker) open() {
+	b.w.Helper()
+	b.close()
+	var err error
+	b.Volume, err = tier.Open(b.w.Context(), tier.Options{
+		Root: b.root, Store: b.w.store, Cache: b.cache, Prefix: prefix, Name: b.name, Layout: layout.Kafka,
+		Share: tier.Sharing{Group: b.cluster, Prefix: prefix, Wait: 1},
+	})
+	b.w.must(err)
+	b.w.must(b.Complete(b.w.Context()))
+	b.w.must(b.CheckOwner(b.w.Context()))
+	b.w.must(b.GiveSign(b.w.Context()))
+}
+
+// start opens the lock file, as a broker does.
+func (b *broker) start() {
+	b.write(".lock", nil)
+	h, err := handle.At(b.root, "")
+	b.w.must(err)
+	e, err := b.Lookup(tier.Dir{FD: b.root, Handle: h}, ".lock")
+	b.w.must(err)
+	b.w.must(e.File.AdmitStart(1))
+	e.File.Opened(true)
+}
+
+func topicFiles(id string, epoch int) map[string][]byte {
+	return map[string][]byte{source.TopicFile: []byte("version: 0\ntopic_id: " + id), source.LeaderEpochFile: fmt.Appendf(nil, "0\n1\n%d 0\n", epoch)}
+}
+
+// replicate writes the served bytes as local segments, as Kafka does, and uploads them.
+func (b *broker) replicate(name, id string, s kafkalog.Shift) {
+	b.close()
+	epoch, producer := shifttest.Epoch, int64(aborted)
+	if s != 0 {
+		epoch, producer = 0, shifttest.ProducerID(aborted, uint16(s))
+	}
+	for file, content := range topicFiles(id, epoch) {
+		b.write(name+"/"+file, content)
+	}
+	for i := range segments {
+		stem := fmt.Sprintf("%s/%020d", name, i*perSegment)
+		b.write(stem+".log", b.w.served(i, s))
+		b.write(stem+".index", b.w.indexes[i])
+		b.write(stem+".txnindex", shifttest.Aborted(producer))
+		b.write(stem+".snapshot", []byte("producers"))
+	}
+	b.write(name+"/"+source.SegmentName(segments*perSegment), nil)
+	b.open()
+	b.upload(name)
+	b.describe()
+}
+
+// attach gives the volume the source's t-0 under a name, without writing manifests.
+func (b *broker) attach(name string) {
+	ctx := b.w.Context()
+	l := b.w.log(catalog.Query{Name: "t-0", TopicID: oldID}, 0)
+	own, attached := marker.NewIncarnation(), marker.NewIncarnation()
+	reg := source.Registration{Prefix: source.PartitionKey(prefix, b.name, name, own), Path: name, Layout: layout.Kafka}
+	b.w.must(b.Register(own, reg))
+	reg.Prefix, reg.Shared, reg.Shift = source.PartitionKey(prefix, b.name, name, attached), l.Segments[0].Copies[0].Registration.Shared, shift
+	b.w.must(b.Register(attached, reg))
+	m := &source.Manifest{Path: name, Layout: layout.Kafka, Incarnation: own.String(), Next: l.Next, Files: topicFiles(newID, 0)}
+	for i, s := range l.Segments {
+		m.Records = append(m.Records, s.Copies[0].Record)
+		m.Records[i].Incarnation = attached
+	}
+	held, err := b.Hold(ctx, m.Records)
+	b.w.must(err)
+	m.Records = held.Records
+	b.w.must(os.RemoveAll(filepath.Join(b.dir, name)))
+	b.w.must(seed.Partition(ctx, m, seed.Options{Parent: b.root, UID: os.Getuid(), GID: os.Getgid(), Sidecars: b.w.servedSidecars}))
+	b.w.must(held.Named())
+	b.open()
+}
+
+func (b *broker) segments(name string) (*tier.Partition, []tier.Segment) {
+	b.w.Helper()
+	p, ok := b.PartitionOf(name)
+	if !ok || len(p.Segments()) != segments+1 {
+		b.w.Fatalf("%s lacks %s, or some of its segments", b.name, name)
+	}
+	return p, p.Segments()[:segments]
+}
+
+func (b *broker) upload(name string) {
+	ctx := b.w.Context()
+	p, all := b.segments(name)
+	for _, s := range all {
+		if s.Held() {
+			continue
+		}
+		proof, err := b.Prove(ctx, p, s)
+		b.w.must(err)
+		b.w.must(proof.Look(ctx))
+		u, err := proof.Begin()
+		b.w.must(err)
+		b.w.must(u.Hold(ctx, nil))
+		for _, o := range u.Objects {
+			b.w.must(b.w.store.Put(ctx, o.Key, o.Body, objstore.PutOptions{Metadata: o.Metadata}))
+		}
+		b.w.must(u.Commit())
+		u.Close()
+		proof.Close()
+	}
+}
+
+// describe writes all manifests.
+func (b *broker) describe() {
+	put := func(key string, content []byte, err error) {
+		b.w.must(cmp.Or(err, b.w.store.Put(b.w.Context(), key, objstore.BytesBody(content), objstore.PutOptions{})))
+	}
+	for _, p := range b.Partitions() {
+		m, err := p.Manifest()
+		b.w.must(err)
+		key, _ := p.ManifestKey()
+		content, err := source.EncodeManifest(*m)
+		put(key, content, err)
+	}
+	m, key, err := b.VolumeManifest()
+	b.w.must(err)
+	content, err := source.EncodeManifest(*m)
+	put(key, content, err)
+}
+
+// serves requires that the broker sees the partition with the shift, wherever its segments are.
+func (b *broker) serves(name string, s kafkalog.Shift) {
+	b.w.Helper()
+	_, all := b.segments(name)
+	for i, one := range all {
+		stem := filepath.Join(b.dir, name, fmt.Sprintf("%020d", one.Start))
+		got, err := os.ReadFile(stem + ".log")
+		if src := one.File.Source(); src.Local() {
+			src.Release()
+		} else {
+			got = make([]byte, src.Size())
+			_, err = src.ReadAt(b.w.Context(), got, 0)
+		}
+		if err != nil || !bytes.Equal(got, b.w.served(i, s)) {
+			b.w.Fatalf("%s has the wrong bytes for segment %d of %s: %v", b.name, i, name, err)
+		}
+		if s == 0 {
+			continue
+		}
+		index, err := os.ReadFile(stem + ".txnindex")
+		if !bytes.Equal(index, shifttest.Aborted(shifttest.ProducerID(aborted, uint16(s)))) {
+			b.w.Fatalf("the transaction index of segment %d is %x, %v", i, index, err)
+		}
+		if _, err := os.Stat(stem + ".snapshot"); err == nil {
+			b.w.Fatalf("segment %d has the source's producer snapshot", i)
+		}
+	}
+}
+
+func (b *broker) format() source.FormatVersion {
+	state, err := unix.Openat(b.root, source.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	b.w.must(err)
+	defer unix.Close(state)
+	format, err := source.ReadFormat(state)
+	b.w.must(err)
+	return format
+}
+
+// check runs a deep check, with or without repairs, and returns the remaining findings.
+func (b *broker) check(repair bool) (found []check.Finding) {
+	b.w.Helper()
+	rules, err := layout.Find(layout.Kafka, 0)
+	b.w.must(err)
+	o := check.Options{
+		Root: b.root, Store: b.w.store, Rules: rules, Deep: true,
+		Report: func(f check.Finding) { found = append(found, f) }, Progress: func(check.Progress) {},
+	}
+	if repair {
+		b.close()
+		_, err = check.Repair(b.w.Context(), check.RepairOptions{Options: o, Prefix: prefix, Repaired: func(string, string) {}})
+	} else {
+		_, err = check.Run(b.w.Context(), o)
+	}
+	b.w.must(err)
+	return found
+}
+
+func (b *broker) restore() error {
+	_, err := restore.Run(b.w.Context(), restore.Options{
+		Root: b.root, Store: b.w.store, Prefix: prefix, SharePrefix: prefix, Volume: b.name,
+		Explicit: true, BrokerOnly: true, TakeOver: true, Log: slog.New(slog.DiscardHandler),
+	})
+	return err
+}
+
+func (w *world) servedSidecars(_ context.Context, i int) (map[string][]byte, error) {
+	return map[string][]byte{
+		".index": w.indexes[i], ".timeindex": nil, ".txnindex": shifttest.Aborted(shifttest.ProducerID(aborted, uint16(shift))),
+	}, nil
+}
