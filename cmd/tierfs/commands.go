@@ -39,7 +39,7 @@ var commandGroups = []struct{ title, commands string }{
 	{"Mount", "mount unmount reload upgrade"},
 	{"Inspect", "status ls check config version"},
 	{"Control tiering", "evict rehydrate cache pause resume"},
-	{"Recover and move data", "restore plant take-ownership gc"},
+	{"Recover and move data", "restore attach plant take-ownership gc"},
 }
 
 // commands returns the command tree. *started becomes true when a command starts to run. Any error
@@ -74,7 +74,7 @@ func (p *program) commands() (root *cobra.Command, started *bool) {
 	root.SetHelpCommand(helpCommand())
 	root.AddCommand(
 		p.estimateCommand(), p.mountCommand(), p.daemonCommand(), p.supervisorCommand(), p.flusherCommand(), p.upgradeCommand(), p.unmountCommand(), p.reloadCommand(), p.statusCommand(), p.doctorCommand(), p.lsCommand(), p.evictCommand(), p.cacheCommand(), p.rehydrateCommand(),
-		p.pauseCommand(), p.resumeCommand(), p.takeOwnershipCommand(), p.checkCommand(), p.restoreCommand(), p.plantCommand(), p.gcCommand(), p.probeCommand(), p.benchCommand(), p.configCommand(), p.versionCommand(), p.textsCommand(),
+		p.pauseCommand(), p.resumeCommand(), p.takeOwnershipCommand(), p.checkCommand(), p.restoreCommand(), p.attachCommand(), p.plantCommand(), p.gcCommand(), p.probeCommand(), p.benchCommand(), p.configCommand(), p.versionCommand(), p.textsCommand(),
 	)
 	groupCommands(root)
 	return root, started

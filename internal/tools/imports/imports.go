@@ -51,7 +51,7 @@ var layers = [][]string{
 	{"internal/kafkainfo", "internal/settings"},
 	{"internal/crashpoint", "internal/logging", "internal/manpage", "internal/reasons"},
 	{"internal/background", "internal/preflight", "internal/storeconn"},
-	{"internal/checkrun", "internal/doctor"},
+	{"internal/attach", "internal/checkrun", "internal/doctor"},
 	{"internal/daemon"},
 	{"cmd/tierfs"},
 	{"integration/proxy"},

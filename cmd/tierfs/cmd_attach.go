@@ -1,0 +1,194 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/tierfs/tierfs/internal/attach"
+	"github.com/tierfs/tierfs/internal/attachplan"
+	"github.com/tierfs/tierfs/internal/cachectl"
+	"github.com/tierfs/tierfs/internal/exitcode"
+	"github.com/tierfs/tierfs/internal/kafkainfo"
+)
+
+const attachHelp = `Attach makes topics in a store topics of a running Kafka cluster, with their offsets, timestamps,
+settings, consumer group offsets and ACLs. It recovers a lost cluster, brings back a deleted topic,
+clones topics for staging, or moves them to another cluster. The brokers of the target cluster must
+run on tierfs. Shared objects in the same bucket are not copied.
+
+If the mounts of all brokers are on this machine, name them, and attach runs in one step. Otherwise
+write a plan with --generate, prepare it on each broker with --plan FILE MOUNTPOINT, and create the
+topics with --plan FILE --execute. Keep the topics' clients stopped until attach has finished.
+
+Attach never deletes a topic, and refuses a name that exists. It can be interrupted and repeated. If
+a topic or a group's offsets cannot be attached, the exit status is 1. See docs/attach.md.`
+
+const attachExample = `  # Show what would be attached
+  tierfs attach --from s3://my-bucket/kafka --bootstrap-server localhost:9092 --dry-run
+
+  # Bring back a deleted topic on a cluster with one broker
+  tierfs attach --from s3://my-bucket/kafka --bootstrap-server localhost:9092 --topic orders /var/lib/kafka
+
+  # Attach all topics in three steps; run the second one on each broker
+  tierfs attach --from s3://my-bucket/kafka --bootstrap-server kafka-1:9092 --generate > plan.json
+  tierfs attach --plan plan.json /var/lib/kafka
+  tierfs attach --plan plan.json --execute`
+
+// attachRequest has the arguments and flags of `tierfs attach`.
+type attachRequest struct {
+	attach.Options
+	settings *settingFlags
+	mounts   []string
+
+	planFile                                   string
+	generate, execute, discard, dryRun, asJSON bool
+	targetStores                               []string
+	topicIDs, renames, topicConfigs            []string
+}
+
+// planningFlags are the flags that shape a plan, and so have no effect on an existing one.
+var planningFlags = strings.Fields("from cluster topic topic-id rename until replication-factor topic-config " +
+	"accept-loss accept-retention skip-groups skip-acls")
+
+func (p *program) attachCommand() *cobra.Command {
+	var r attachRequest
+	cmd := &cobra.Command{
+		Use:               "attach {--from STORE --bootstrap-server HOST:PORT | --plan FILE} [MOUNTPOINT...]",
+		Short:             "Make topics in a store topics of a running Kafka cluster",
+		Long:              attachHelp,
+		Example:           attachExample,
+		Args:              cobra.ArbitraryArgs,
+		ValidArgsFunction: completeMounts,
+	}
+	r.settings = addSettingFlags(cmd)
+	hideUnusedFlags(cmd, "store")
+	r.addFlags(cmd.Flags())
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		r.mounts = args
+		if err := r.parse(cmd.Flags()); err != nil {
+			return exitcode.Usage(err)
+		}
+		return interruptible(cmd.Context(), func(ctx context.Context) error {
+			err := p.attach(ctx, &r)
+			if errors.Is(err, context.Canceled) && ctx.Err() != nil {
+				return errors.New("interrupted; run the command again to continue")
+			}
+			return err
+		})
+	}
+	return cmd
+}
+
+func (r *attachRequest) addFlags(f *pflag.FlagSet) {
+	f.Var(&storeFlag{&r.settings.settings}, "from", "the store that has the topics: fs:/dir, s3://bucket/prefix, gs://bucket/prefix or az://account/container/prefix")
+	f.StringVar(&r.BootstrapServers, "bootstrap-server", "", "`HOST:PORT` of brokers of the target cluster, separated by commas; with --execute, the default is the plan's")
+	f.StringVar(&r.CommandConfig, "command-config", "", "a client.properties `FILE` with the TLS and SASL settings for the target cluster")
+	f.StringVar(&r.Cluster, "cluster", "", "the `ID` of the source cluster, if the store has the topics of several")
+	f.Var(topicFlag{&r.Topic}, "topic", "attach only the topics that match `GLOB`; a deleted topic needs its exact name")
+	f.StringArrayVar(&r.topicIDs, "topic-id", nil, "`TOPIC=ID` chooses among topics of the same name; or @FILE with the output of kafka-topics.sh --describe")
+	f.StringArrayVar(&r.renames, "rename", nil, "`OLD=NEW` gives a topic another name in the target cluster; can be repeated")
+	f.StringVar(&r.UntilText, "until", "", "end each log before its first batch with a timestamp after `TIME`: RFC 3339, a date, or a duration such as 6h")
+	f.IntVar(&r.ReplicationFactor, "replication-factor", 0, "create `N` replicas of each partition instead of as many as the source had")
+	f.StringArrayVar(&r.topicConfigs, "topic-config", nil, "`KEY=VALUE` overrides a setting of all attached topics, such as retention.ms=-1; can be repeated")
+	f.BoolVar(&r.AcceptLoss, "accept-loss", false, "attach topics with gaps, conflicts or missing partitions; each log ends before its first such record")
+	f.BoolVar(&r.AcceptRetention, "accept-retention", false, "attach topics whose retention will delete attached records at once")
+	f.BoolVar(&r.SkipGroups, "skip-groups", false, "do not commit the saved consumer group offsets")
+	f.BoolVar(&r.SkipACLs, "skip-acls", false, "do not create the saved ACLs")
+	f.BoolVar(&r.dryRun, "dry-run", false, "show what would be attached, and change nothing")
+	f.BoolVar(&r.generate, "generate", false, "write a plan to standard output or to the file of --plan, and change nothing")
+	f.StringVar(&r.planFile, "plan", "", "the `FILE` with a plan; without --generate, --execute and --discard, prepare its directories in each MOUNTPOINT")
+	f.BoolVar(&r.execute, "execute", false, "create the topics of a plan that is prepared on all its brokers")
+	f.BoolVar(&r.discard, "discard", false, "remove the directories of a plan that no broker has opened from each MOUNTPOINT")
+	f.StringArrayVar(&r.targetStores, "target-store", nil, "without MOUNTPOINT: the `STORE` of the target's mounts, if it is not that of --from; can be repeated")
+	f.BoolVar(&r.asJSON, "json", false, "print the result as JSON; the plan's summary goes to standard error")
+}
+
+// parse checks that the flags belong to one form of the command, and completes the options.
+func (r *attachRequest) parse(f *pflag.FlagSet) (err error) {
+	if err := r.checkForm(f); err != nil {
+		return err
+	}
+	if r.TopicIDs, _, err = kafkainfo.ReadTopics(r.topicIDs); err != nil {
+		return err
+	}
+	for _, value := range r.topicIDs {
+		if topic, _, _ := strings.Cut(value, "="); !strings.HasPrefix(value, "@") {
+			r.NamedIDs = append(r.NamedIDs, topic)
+		}
+	}
+	if r.Rename, err = pairs("--rename", "OLD=NEW", r.renames); err != nil {
+		return err
+	}
+	for old, name := range r.Rename {
+		if !attachplan.ValidTopic(name) {
+			return fmt.Errorf("--rename %s=%s: a topic name has up to 249 letters, digits, '.', '_' and '-'", old, name)
+		}
+	}
+	if r.TopicConfigs, err = pairs("--topic-config", "KEY=VALUE", r.topicConfigs); err != nil {
+		return err
+	}
+	if f.Changed("until") {
+		if r.Until, err = cachectl.ParseTime(r.UntilText, time.Now()); err != nil {
+			return fmt.Errorf("--until: %w", err)
+		}
+	}
+	if f.Changed("replication-factor") && r.ReplicationFactor < 1 {
+		return errors.New("--replication-factor must be at least 1")
+	}
+	return nil
+}
+
+// checkForm rejects the flags and arguments that would have no effect.
+func (r *attachRequest) checkForm(f *pflag.FlagSet) error {
+	var form string
+	var unused []string
+	connection := []string{"bootstrap-server", "command-config", "target-store"}
+	switch hasMounts := len(r.mounts) > 0; {
+	case r.planFile == "" && (r.execute || r.discard):
+		return errors.New("--execute and --discard need --plan FILE")
+	case hasMounts && (r.generate || r.execute):
+		return errors.New("--generate and --execute take no MOUNTPOINT; `tierfs attach --plan FILE MOUNTPOINT` is the step between them")
+	case r.generate:
+		form, unused = "--generate", []string{"execute", "discard", "dry-run"}
+	case r.execute:
+		form, unused = "--execute", slices.Concat(planningFlags, []string{"discard", "dry-run"})
+	case r.planFile != "" && r.dryRun:
+		form, unused = "--plan --dry-run", slices.Concat(planningFlags, connection, []string{"discard"})
+	case r.planFile != "":
+		form, unused = "--plan without --execute", slices.Concat(planningFlags, connection)
+	case hasMounts:
+		form, unused = "a MOUNTPOINT, which tells its own store", []string{"target-store"}
+	case !r.dryRun && r.BootstrapServers != "":
+		return errors.New("name the MOUNTPOINT of each broker; if the brokers are on other machines, begin with --generate")
+	}
+	if i := slices.IndexFunc(unused, f.Changed); i >= 0 {
+		return fmt.Errorf("--%s cannot be used with %s", unused[i], form)
+	}
+	if (r.planFile == "" || r.generate) && r.BootstrapServers == "" {
+		return errors.New("name the target cluster with --bootstrap-server HOST:PORT, or an existing plan with --plan FILE")
+	}
+	return nil
+}
+
+// pairs parses the values of a flag that have the form KEY=VALUE.
+func pairs(flag, form string, values []string) (map[string]string, error) {
+	all := map[string]string{}
+	for _, one := range values {
+		key, value, ok := strings.Cut(one, "=")
+		if !ok || key == "" {
+			return nil, fmt.Errorf("%s %q: use %s", flag, one, form)
+		}
+		if _, repeated := all[key]; repeated {
+			return nil, fmt.Errorf("%s names %s twice", flag, key)
+		}
+		all[key] = value
+	}
+	return all, nil
+}

@@ -1,0 +1,214 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/attach"
+	"github.com/tierfs/tierfs/internal/attachplan"
+	"github.com/tierfs/tierfs/internal/health"
+	"github.com/tierfs/tierfs/internal/human"
+)
+
+// textOutput returns where text goes: to standard error if standard output has JSON.
+func (r *attachRequest) textOutput(p *program) io.Writer {
+	if r.asJSON || r.generate && r.planFile == "" {
+		return p.stderr
+	}
+	return p.stdout
+}
+
+func quantity(n int, noun string) string { return human.Quantity(int64(n), noun) }
+
+// printPlan says what a plan does.
+func printPlan(w io.Writer, plan *attachplan.Plan) {
+	fmt.Fprintf(w, "plan %s: from cluster %s in %s to cluster %s%s\n", plan.ID, plan.Source.Cluster, plan.Source.Store, plan.Target.Cluster,
+		when(!plan.Until.IsZero(), ", until "+plan.Until.Format(time.RFC3339)))
+	table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(table, "TOPIC\tPARTITIONS\tREPLICAS\tOFFSETS\tREFERENCED\tCOPIED PER REPLICA\tPOLICY\tRETENTION.MS")
+	for _, t := range plan.Topics {
+		var offsets, referenced, copied int64
+		for _, p := range t.Partitions {
+			offsets, referenced, copied = offsets+p.End-p.Start, referenced+p.ReferencedBytes, copied+p.CopiedBytes
+		}
+		fmt.Fprintf(table, "%s%s\t%d\t%d\t%d\t%s\t%s\t%s\t%s\n", t.Name, when(t.Name != t.SourceName, " (was "+t.SourceName+")"), len(t.Partitions),
+			len(t.Partitions[0].Replicas), offsets, human.Size(referenced), human.Size(copied), orElse(t.Configs["cleanup.policy"], "-"), orElse(t.Configs["retention.ms"], "-"))
+	}
+	_ = table.Flush() // an error means that the output is closed
+	if saved := plan.Source.StateCaptured; !saved.IsZero() {
+		fmt.Fprintf(w, "from the cluster state saved %s: settings, offsets of %s, %s\n", savedAt(saved), quantity(len(plan.Groups), "group"), quantity(len(plan.ACLs), "ACL"))
+	}
+	for i := range plan.Topics {
+		t := &plan.Topics[i]
+		missing, aborted, findings := sumPartitions(attach.Compare(t))
+		if missing+aborted+findings > 0 {
+			fmt.Fprintf(w, "note: %s: offsets known to be missing at the ends: %d; open transactions to abort: %d; findings: %d\n", t.Name, missing, aborted, findings)
+		}
+	}
+	for _, note := range plan.Notes {
+		fmt.Fprintln(w, "note: "+note)
+	}
+}
+
+func savedAt(t time.Time) string { return fmt.Sprintf("%s (%s)", ago(t), t.UTC().Format(time.RFC3339)) }
+
+func sumPartitions(partitions []attach.PartitionResult) (missing, aborted, findings int64) {
+	for _, p := range partitions {
+		missing, aborted, findings = missing+p.Missing, aborted+int64(len(p.Aborted)), findings+int64(len(p.Findings))
+	}
+	return missing, aborted, findings
+}
+
+// printDifferences prints how the partitions of a topic differ from the source's.
+func printDifferences(w io.Writer, topic string, partitions []attach.PartitionResult) {
+	for _, p := range partitions {
+		name := attach.Partition{Topic: topic, Number: p.Partition}
+		if p.Missing > 0 {
+			fmt.Fprintf(w, "missing: %s ends at offset %d, but the source had reached at least %d\n", name, p.End, p.End+p.Missing)
+		}
+		for _, first := range p.Aborted {
+			fmt.Fprintf(w, "aborted: %s: the transaction that began at offset %d is open at the end of the stored log\n", name, first)
+		}
+		for _, text := range p.Findings {
+			fmt.Fprintf(w, "note: %s: %s\n", name, text)
+		}
+	}
+}
+
+// printFailed prints the topics that are not attached, and returns an error if there are any.
+func printFailed(w io.Writer, problems []attach.Problem) error {
+	topics := map[string]bool{}
+	for _, p := range problems {
+		topics[p.Topic] = true
+		fmt.Fprintf(w, "not attached: %s: %s\n", p.Topic, p.Text)
+	}
+	if len(topics) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s cannot be attached; %s: %s", quantity(len(topics), "topic"), problems[0].Topic, problems[0].Text)
+}
+
+// printAttached prints the outcome, and returns an error unless it is complete.
+func (p *program) printAttached(r *attachRequest, report *attach.Report) error {
+	w := r.textOutput(p)
+	for _, t := range report.Topics {
+		printDifferences(w, t.Name, t.Partitions)
+	}
+	for _, note := range report.Notes {
+		fmt.Fprintln(w, "note: "+note)
+	}
+	problems, groups := slices.Clone(report.Problems), 0
+	for _, g := range report.Groups {
+		if g.Kept > 0 {
+			fmt.Fprintf(w, "note: group %q already has other offsets in %s, which were not changed\n", g.Name, quantity(g.Kept, "partition"))
+		}
+		if g.Problem != "" {
+			problems = append(problems, fmt.Sprintf("group %q: %s", g.Name, g.Problem))
+		} else if g.Committed > 0 {
+			groups++
+		}
+	}
+	for _, text := range problems {
+		fmt.Fprintln(w, "failed: "+text)
+	}
+	err := printFailed(w, report.Failed)
+	if err == nil && len(problems) > 0 {
+		err = errors.New("the topics are attached, but not completely: " + problems[0])
+	}
+	if len(report.Topics) > 0 {
+		printAttachedSummary(w, report, groups)
+	}
+	if len(report.Failed) > 0 && r.execute {
+		fmt.Fprintf(w, "to give up the topics that do not exist, run on each broker: tierfs attach --plan %s --discard MOUNTPOINT\n", health.Quoted(r.planFile))
+	}
+	if r.asJSON {
+		err = errors.Join(err, printJSON(p.stdout, report))
+	}
+	return err
+}
+
+func printAttachedSummary(w io.Writer, report *attach.Report, groups int) {
+	partitions, existed := 0, 0
+	for _, t := range report.Topics {
+		if partitions += len(t.Partitions); t.Existed {
+			existed++
+		}
+	}
+	fmt.Fprintf(w, "attached %s with %s, and verified all replicas%s\n", quantity(len(report.Topics), "topic"), quantity(partitions, "partition"),
+		when(existed > 0, fmt.Sprintf("; an earlier run had created %d of the topics", existed)))
+	if !report.StateCaptured.IsZero() {
+		fmt.Fprintf(w, "restored the offsets of %s and %s, as saved %s\n", quantity(groups, "group"), quantity(report.ACLs, "ACL"), savedAt(report.StateCaptured))
+	}
+}
+
+func printPrepareCommand(w io.Writer, r *attachRequest, plan *attachplan.Plan) {
+	fmt.Fprintf(w, "next, on %s: tierfs attach --plan %s MOUNTPOINT\n", brokerList(plan.Nodes()), health.Quoted(cmp.Or(r.planFile, "FILE")))
+}
+
+func brokerList(nodes []int32) string {
+	var ids []string
+	for _, node := range nodes {
+		ids = append(ids, strconv.Itoa(int(node)))
+	}
+	return "broker" + when(len(ids) > 1, "s") + " " + strings.Join(ids, ", ")
+}
+
+// printPrepared prints what the mounts have prepared, and the command that creates the topics.
+func (p *program) printPrepared(r *attachRequest, plan *attachplan.Plan, mounts []attach.Mount, results []attach.MountResult) error {
+	w, others := r.textOutput(p), plan.Nodes()
+	for _, m := range results {
+		fmt.Fprintf(w, "%s: prepared %s for broker %d\n", m.Mountpoint, quantity(len(m.Partitions), "partition"), m.Node)
+		others = slices.DeleteFunc(others, func(node int32) bool { return node == m.Node })
+	}
+	next := "tierfs attach --plan " + health.Quoted(r.planFile) + " --execute"
+	if file := plan.Target.CommandConfig; file != "" {
+		next += " --command-config " + health.Quoted(file)
+	}
+	var stores []string
+	for _, m := range mounts {
+		stores = append(stores, m.Store)
+	}
+	if stores = slices.Compact(slices.Sorted(slices.Values(stores))); !slices.Equal(stores, []string{plan.Source.Store}) {
+		for _, url := range stores {
+			next += " --target-store " + health.Quoted(url)
+		}
+	}
+	fmt.Fprintln(w, "if a broker restarts before the plan is executed, its directories are removed, and must be prepared again")
+	fmt.Fprintf(w, "next%s: %s\n", when(len(others) > 0, ", once the plan is also prepared on "+brokerList(others)), next)
+	if r.asJSON {
+		return printJSON(p.stdout, attachedMounts{results, next})
+	}
+	return nil
+}
+
+// attachedMounts is the JSON output of the steps that work on mounts.
+type attachedMounts struct {
+	Mounts []attach.MountResult `json:"mounts"`
+	Next   string               `json:"next,omitempty"` // the command that executes the plan
+}
+
+func (p *program) printDiscarded(r *attachRequest, results []attach.MountResult) error {
+	for _, m := range results {
+		removed, opened := 0, 0
+		for _, one := range m.Partitions {
+			if one.Opened {
+				opened++
+			} else if one.Refused == "" {
+				removed++
+			}
+		}
+		fmt.Fprintf(r.textOutput(p), "%s: removed %s%s\n", m.Mountpoint, quantity(removed, "unused partition"),
+			when(opened > 0, fmt.Sprintf(", and kept %d that the broker has opened", opened)))
+	}
+	if r.asJSON {
+		return printJSON(p.stdout, attachedMounts{Mounts: results})
+	}
+	return nil
+}

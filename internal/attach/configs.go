@@ -1,0 +1,242 @@
+package attach
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/attachplan"
+	"github.com/tierfs/tierfs/internal/human"
+)
+
+// These are the names of Kafka's settings.
+const (
+	cleanupPolicy  = "cleanup.policy"
+	retentionMs    = "retention.ms"
+	retentionBytes = "retention.bytes"
+	minISR         = "min.insync.replicas"
+	remoteStorage  = "remote.storage.enable"
+	autoCreate     = "auto.create.topics.enable"
+)
+
+// checkBrokers reads the broker settings that matter to an attach.
+func (g *generator) checkBrokers(ctx context.Context) error {
+	if len(g.drafts) == 0 {
+		return nil
+	}
+	var creating []string
+	for _, b := range g.cluster.Brokers {
+		configs, err := g.target.Kafka.BrokerConfigs(ctx, b.Node)
+		if err != nil {
+			g.note("the settings of broker %d cannot be read, so %s and %s were not checked: %v", b.Node, autoCreate, minISR, err)
+			break
+		}
+		if configs[autoCreate] == "true" {
+			creating = append(creating, strconv.Itoa(int(b.Node)))
+		}
+		n, _ := strconv.Atoi(configs[minISR]) // 0 means unknown
+		g.minISR = max(g.minISR, n)
+	}
+	if creating != nil {
+		g.note("%s is on (broker %s): a client that uses a topic before it is attached creates an empty one, "+
+			"and the attach of that topic fails; keep the clients stopped", autoCreate, listSome(creating, ", "))
+	}
+	return ctx.Err()
+}
+
+// configure decides the settings and the replicas of each topic.
+func (g *generator) configure(context.Context) error {
+	spread := newAssigner(g.cluster.Brokers)
+	for _, d := range g.drafts {
+		factor := g.replicationFactor(d)
+		d.Configs = g.savedConfigs(d)
+		maps.Copy(d.Configs, g.TopicConfigs)
+		required := g.minISR
+		if n, err := strconv.Atoi(d.Configs[minISR]); err == nil {
+			required = n
+		}
+		if required > factor {
+			d.Configs[minISR] = strconv.Itoa(factor)
+			g.remark(d.Name, "%s is lowered from %d to the replication factor %d", minISR, required, factor)
+		}
+		if g.checkRetention(d); len(d.problems) > 0 {
+			continue
+		}
+		for i := range d.Partitions {
+			d.Partitions[i].Replicas = spread.next(factor)
+		}
+	}
+	return nil
+}
+
+func (g *generator) replicationFactor(d *draft) int {
+	factor := g.ReplicationFactor
+	if factor == 0 && d.source.saved != nil {
+		factor = int(d.source.saved.Replicas)
+	}
+	if factor <= 0 {
+		factor = d.source.storedReplicas()
+		g.remark(d.Name, "the replication factor is not saved; the store suggests %d, and --replication-factor sets another", factor)
+	}
+	if brokers := len(g.cluster.Brokers); factor > brokers {
+		g.remark(d.Name, "the replication factor is lowered from %d to %d, the number of running brokers", factor, brokers)
+		return brokers
+	}
+	return factor
+}
+
+// usualFactor is the highest replication factor that is assumed for a deleted topic.
+const usualFactor = 3
+
+// storedReplicas estimates the replication factor from the volumes that have the topic.
+func (c *candidate) storedReplicas() int {
+	most := 0
+	for _, number := range c.Partitions {
+		var nodes []string
+		for _, v := range c.Volumes {
+			if v.Has(c.PartitionName(number)) {
+				nodes = append(nodes, v.Node)
+			}
+		}
+		most = max(most, len(distinct(nodes)))
+	}
+	if most == 0 {
+		most = min(len(c.Volumes), usualFactor)
+	}
+	return max(most, 1)
+}
+
+// savedConfigs returns the settings that a topic takes from the source. Retention and the cleanup
+// policy are always among them, because the target's defaults could delete attached records.
+func (g *generator) savedConfigs(d *draft) map[string]string {
+	configs := map[string]string{cleanupPolicy: "delete", retentionMs: "-1", retentionBytes: "-1"}
+	saved := d.source.saved
+	if saved == nil || saved.Effective == nil {
+		g.remark(d.Name, "no settings are saved; the defaults are cleanup.policy=delete and unlimited retention, and --topic-config sets others")
+		if slices.ContainsFunc(d.logs, func(r resolved) bool { return r.compacted }) && g.TopicConfigs[cleanupPolicy] == "" {
+			g.remark(d.Name, "the log was compacted; use --topic-config cleanup.policy=compact to continue that")
+		}
+		return configs
+	}
+	inherited := []string{cleanupPolicy, retentionMs, retentionBytes}
+	if strings.Contains(saved.Effective[cleanupPolicy], "compact") {
+		inherited = append(inherited, "delete.retention.ms", "min.compaction.lag.ms", "max.compaction.lag.ms")
+	}
+	for _, key := range inherited {
+		if value, ok := saved.Effective[key]; ok {
+			configs[key] = value
+		}
+	}
+	for key, value := range saved.Configs {
+		if belongsToSource(key) {
+			g.remark(d.Name, "%s is not carried over, because it refers to the source cluster", key)
+		} else {
+			configs[key] = value
+		}
+	}
+	if saved.Effective[remoteStorage] == "true" {
+		g.remark(d.Name, "records that are only in Kafka's own remote storage are not attached")
+	}
+	return configs
+}
+
+// belongsToSource reports whether a setting refers to the source's brokers or its remote storage.
+func belongsToSource(key string) bool {
+	return strings.HasSuffix(key, ".replication.throttled.replicas") || strings.HasPrefix(key, "remote.") || key == "confluent.placement.constraints"
+}
+
+// checkRetention finds out whether the topic's retention would delete attached records at once.
+func (g *generator) checkRetention(d *draft) {
+	if !strings.Contains(d.Configs[cleanupPolicy], "delete") {
+		return
+	}
+	var exceeded []string
+	// Kafka refuses a value that is not a number when the topic is validated.
+	age, errAge := strconv.ParseInt(d.Configs[retentionMs], 10, 64)
+	size, errSize := strconv.ParseInt(d.Configs[retentionBytes], 10, 64)
+	for _, r := range d.logs {
+		if r.End == r.Start {
+			continue
+		}
+		if errAge == nil && age >= 0 && !r.Oldest.IsZero() && time.Since(r.Oldest).Milliseconds() > age {
+			exceeded = append(exceeded, retentionMs)
+		}
+		if errSize == nil && size >= 0 && r.Shared+r.Private+r.Local-r.firstSize >= size {
+			exceeded = append(exceeded, retentionBytes)
+		}
+	}
+	for _, key := range distinct(exceeded) {
+		text := fmt.Sprintf("with %s=%s, Kafka deletes attached records at once", key, d.Configs[key])
+		if g.AcceptRetention {
+			g.remark(d.Name, "%s", text)
+		} else {
+			d.problems = append(d.problems, fmt.Sprintf("%s; keep them with --topic-config %s=-1, or use --accept-retention", text, key))
+		}
+	}
+}
+
+// validate asks the target whether it would create the topics. It drops the saved settings that the
+// target's version of Kafka does not know.
+func (g *generator) validate(ctx context.Context) error {
+	for pending := g.drafts; len(pending) > 0; {
+		var topics []*attachplan.Topic
+		for _, d := range pending {
+			topics = append(topics, &d.Topic)
+		}
+		failed, err := createInBatches(ctx, g.target.Kafka, topics, true)
+		if err != nil {
+			return fmt.Errorf("validate the topics: %w", err)
+		}
+		var again []*draft
+		for _, d := range pending {
+			err := failed[d.Name]
+			if err == nil {
+				continue
+			}
+			_, key, _ := strings.Cut(err.Error(), "Unknown topic config name: ")
+			_, isSet := d.Configs[key]
+			_, isFlag := g.TopicConfigs[key]
+			switch {
+			case isSet && !isFlag:
+				delete(d.Configs, key)
+				g.remark(d.Name, "%s is not carried over, because the target cluster does not know it", key)
+				again = append(again, d)
+			case errors.Is(err, ErrExists):
+				d.problems = append(d.problems, fmt.Sprintf("the target cluster has a topic of this name; use --rename %s=NEW, or delete that topic", d.SourceName))
+			default:
+				d.problems = append(d.problems, "the target cluster refuses the topic: "+human.OneLine(err))
+			}
+		}
+		pending = again
+	}
+	return nil
+}
+
+// maxRecords bounds the metadata records that one request creates. A controller refuses a request
+// with more than 10,000.
+const maxRecords = 5000
+
+// createInBatches is like [Kafka.CreateTopics], but splits a request that would be too large.
+func createInBatches(ctx context.Context, k Kafka, topics []*attachplan.Topic, validateOnly bool) (map[string]error, error) {
+	all := map[string]error{}
+	for len(topics) > 0 {
+		n, records := 0, 0
+		for ; n < len(topics); n++ {
+			if records += 1 + len(topics[n].Partitions) + len(topics[n].Configs); n > 0 && records > maxRecords {
+				break
+			}
+		}
+		failed, err := k.CreateTopics(ctx, topics[:n], validateOnly)
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(all, failed)
+		topics = topics[n:]
+	}
+	return all, nil
+}

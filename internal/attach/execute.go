@@ -1,0 +1,302 @@
+package attach
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/attachplan"
+	"github.com/tierfs/tierfs/internal/human"
+)
+
+const (
+	// pollInterval is the time between two checks of the cluster, and between two attempts.
+	pollInterval = 250 * time.Millisecond
+	// stallTimeout is how long a step may make no progress.
+	stallTimeout = 2 * time.Minute
+)
+
+// errForeign describes a topic that has a name of the plan, but not its partitions or settings.
+var errForeign = errors.New("the target cluster has a topic of this name that this plan did not create, as when a client " +
+	"triggers auto.create.topics.enable; stop the clients, delete that topic, and prepare and execute the plan again")
+
+// execution is the state of one call of [Execute].
+type execution struct {
+	Target
+	plan      *attachplan.Plan
+	confirmed confirmations
+
+	active  map[string]*attachplan.Topic // the topics that have not failed so far
+	created map[string]bool              // by this execution
+	// unsettled has the topics whose directories a broker may still be about to open. Removing such
+	// a directory would leave a replica without its records.
+	unsettled map[string]bool
+	report    *Report
+}
+
+// Execute creates the topics of a plan over the directories that the mounts have confirmed. It then
+// verifies all replicas, creates the ACLs and commits the group offsets. It can be repeated after
+// any failure. A topic that fails is in the report, and does not stop the others.
+func Execute(ctx context.Context, target Target, plan *attachplan.Plan) (*Report, error) {
+	e := newExecution(target, plan)
+	return e.report, e.run(ctx, false)
+}
+
+func newExecution(target Target, plan *attachplan.Plan) *execution {
+	return &execution{
+		Target: target, plan: plan, active: map[string]*attachplan.Topic{}, created: map[string]bool{}, unsettled: map[string]bool{},
+		report: &Report{StateCaptured: plan.Source.StateCaptured},
+	}
+}
+
+// run executes the plan. With resume, it only finishes the topics that the plan has created earlier,
+// and ignores the others.
+func (e *execution) run(ctx context.Context, resume bool) error {
+	cluster, err := e.Kafka.Describe(ctx, nil)
+	if err != nil {
+		return err
+	}
+	if cluster.ID != e.plan.Target.Cluster {
+		return fmt.Errorf("the plan is for cluster %s, but the bootstrap servers belong to cluster %s", e.plan.Target.Cluster, cluster.ID)
+	}
+	if e.confirmed, err = readConfirmations(ctx, e.Stores, e.plan); err != nil {
+		return err
+	}
+	missing, err := e.classify(ctx, cluster, resume)
+	if err != nil {
+		return err
+	}
+	if err := e.create(ctx, missing); err != nil {
+		return err
+	}
+	for _, step := range []func(context.Context) error{e.verify, e.createACLs, e.commitGroups} {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	for _, t := range e.activeTopics() {
+		e.report.Topics = append(e.report.Topics, TopicResult{
+			Name: t.Name, SourceName: t.SourceName, Plan: e.plan.ID, Existed: !e.created[t.Name], Partitions: Compare(t),
+		})
+	}
+	e.report.conclude()
+	return nil
+}
+
+func (e *execution) attached(topic string) bool { return e.active[topic] != nil }
+
+// activeTopics returns the topics that have not failed, by name.
+func (e *execution) activeTopics() []*attachplan.Topic {
+	return slices.SortedFunc(maps.Values(e.active), func(a, b *attachplan.Topic) int { return strings.Compare(a.Name, b.Name) })
+}
+
+// fail gives up on a topic.
+func (e *execution) fail(topic string, why error) {
+	delete(e.active, topic)
+	e.report.Failed = append(e.report.Failed, Problem{topic, human.OneLine(why)})
+}
+
+// classify decides which topics take part, and returns those that have to be created.
+func (e *execution) classify(ctx context.Context, cluster *Cluster, resume bool) (missing []*attachplan.Topic, err error) {
+	var existing []string
+	for _, t := range e.plan.Topics {
+		if cluster.Topics[t.Name] != nil {
+			existing = append(existing, t.Name)
+		}
+	}
+	configs, err := e.topicConfigs(ctx, existing)
+	if err != nil {
+		return nil, err
+	}
+	for i := range e.plan.Topics {
+		t := &e.plan.Topics[i]
+		partitions, err := cluster.Topics[t.Name], e.confirmed.check(t)
+		switch {
+		case partitions != nil && err == nil && isPlanned(t, partitions, configs[t.Name]):
+			e.active[t.Name], e.unsettled[t.Name] = t, true
+		case resume:
+		case partitions != nil && err != nil && isPlanned(t, partitions, configs[t.Name]):
+			e.fail(t.Name, fmt.Errorf("the topic exists, and this plan is not known to have created it: %w", err))
+		case partitions != nil:
+			e.fail(t.Name, errForeign)
+		case err != nil:
+			e.fail(t.Name, err)
+		default:
+			if err := checkRunning(t, cluster); err != nil {
+				e.fail(t.Name, err)
+				continue
+			}
+			e.active[t.Name], missing = t, append(missing, t)
+		}
+	}
+	return missing, nil
+}
+
+func (e *execution) topicConfigs(ctx context.Context, topics []string) (configs map[string]map[string]string, err error) {
+	if len(topics) == 0 {
+		return nil, nil
+	}
+	err = retry(ctx, func() (err error) {
+		configs, err = e.Kafka.TopicConfigs(ctx, topics)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read the settings of the existing topics: %w", err)
+	}
+	return configs, nil
+}
+
+// isPlanned reports whether an existing topic looks like one that the plan has created. An operator
+// may have changed its settings since, but an automatically created topic has none.
+func isPlanned(t *attachplan.Topic, partitions []Replicas, configs map[string]string) bool {
+	return (len(t.Configs) == 0 || len(configs) > 0) && slices.EqualFunc(t.Partitions, partitions, func(p attachplan.Partition, r Replicas) bool {
+		return slices.Equal(distinct(p.Replicas), distinct(r.Assigned))
+	})
+}
+
+// checkRunning fails if a broker of the topic is down. Its mount would take the directories back
+// when the broker starts.
+func checkRunning(t *attachplan.Topic, cluster *Cluster) error {
+	for _, p := range t.Partitions {
+		for _, node := range p.Replicas {
+			if !slices.ContainsFunc(cluster.Brokers, func(b Broker) bool { return b.Node == node }) {
+				return fmt.Errorf("broker %d is not running; start it, and prepare the plan on it again", node)
+			}
+		}
+	}
+	return nil
+}
+
+// create creates the topics that do not exist.
+func (e *execution) create(ctx context.Context, topics []*attachplan.Topic) error {
+	if err := e.pinLogDirs(ctx, topics); err != nil {
+		return err
+	}
+	for _, t := range topics {
+		e.unsettled[t.Name] = true
+	}
+	var raced []string
+	err := retry(ctx, func() error {
+		failed, err := createInBatches(ctx, e.Kafka, topics, false)
+		if err != nil {
+			return err
+		}
+		topics = slices.DeleteFunc(topics, func(t *attachplan.Topic) bool {
+			switch why := failed[t.Name]; {
+			case errors.Is(why, ErrTransient):
+				err = why
+				return false
+			case errors.Is(why, ErrExists): // by another client, or by a request whose response was lost
+				raced = append(raced, t.Name)
+			case why != nil:
+				delete(e.unsettled, t.Name)
+				e.fail(t.Name, fmt.Errorf("the target cluster refuses the topic: %w", why))
+				return true
+			}
+			e.created[t.Name] = true
+			return true
+		})
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("create the topics: %w", err)
+	}
+	return e.rejectForeign(ctx, raced)
+}
+
+// rejectForeign fails those of the topics that another client has created.
+func (e *execution) rejectForeign(ctx context.Context, topics []string) error {
+	if len(topics) == 0 {
+		return nil
+	}
+	var cluster *Cluster
+	err := retry(ctx, func() (err error) {
+		if cluster, err = e.Kafka.Describe(ctx, topics); err == nil && len(cluster.Topics) < len(topics) {
+			err = fmt.Errorf("%w: the controller says that a topic exists, but the brokers do not know it", ErrTransient)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	configs, err := e.topicConfigs(ctx, topics)
+	if err != nil {
+		return err
+	}
+	for _, name := range topics {
+		if !isPlanned(e.active[name], cluster.Topics[name], configs[name]) {
+			delete(e.unsettled, name)
+			e.fail(name, errForeign)
+		}
+	}
+	return nil
+}
+
+// pinLogDirs tells each broker with several log directories in which of them the prepared
+// directories are. It would otherwise choose the emptiest one.
+func (e *execution) pinLogDirs(ctx context.Context, topics []*attachplan.Topic) error {
+	wanted := map[int32]map[string][]Partition{} // by node id and log directory
+	for _, entry := range entriesOf(topics) {
+		for _, node := range entry.Partition.Replicas {
+			if wanted[node] == nil {
+				wanted[node] = map[string][]Partition{}
+			}
+			dir := e.confirmed.of(entry, node).logDir
+			wanted[node][dir] = append(wanted[node][dir], partitionOf(entry))
+		}
+	}
+	for _, node := range slices.Sorted(maps.Keys(wanted)) {
+		dirs, err := e.Kafka.LogDirs(ctx, node)
+		if err != nil {
+			return fmt.Errorf("list the log directories of broker %d: %w", node, err)
+		}
+		if len(dirs) == 1 && len(wanted[node]) == 1 {
+			continue // the paths differ if the broker is in a container
+		}
+		for _, dir := range slices.Sorted(maps.Keys(wanted[node])) {
+			if !slices.Contains(dirs, dir) {
+				return fmt.Errorf("broker %d has the log directories %s, but the plan was prepared in %s; "+
+					"a broker with several log directories must use them under the paths of their mount points", node, strings.Join(dirs, ", "), dir)
+			}
+			if err := e.Kafka.PinLogDir(ctx, node, dir, wanted[node][dir]); err != nil {
+				return fmt.Errorf("assign the log directory %s of broker %d: %w", dir, node, err)
+			}
+		}
+	}
+	return nil
+}
+
+func entriesOf(topics []*attachplan.Topic) (entries []attachplan.Entry) {
+	for _, t := range topics {
+		for i := range t.Partitions {
+			entries = append(entries, attachplan.Entry{Topic: t, Partition: &t.Partitions[i]})
+		}
+	}
+	return entries
+}
+
+// retry calls do until it does not fail with [ErrTransient], for at most stallTimeout.
+func retry(ctx context.Context, do func() error) error {
+	for start := time.Now(); ; {
+		err := do()
+		if !errors.Is(err, ErrTransient) || time.Since(start) > stallTimeout {
+			return err
+		}
+		if err := sleep(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+func sleep(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(pollInterval):
+		return nil
+	}
+}

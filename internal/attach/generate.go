@@ -1,0 +1,263 @@
+package attach
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/attachplan"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/clusterstate"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/kafkalog"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// Store is the part of an object store that has a set of volumes.
+type Store struct {
+	objstore.Store
+	URL                 string // with the prefix, as --from accepts it
+	Prefix, SharePrefix string
+}
+
+func (s Store) catalog(ctx context.Context) (*catalog.Catalog, error) {
+	return catalog.Open(ctx, catalog.Options{Store: s.Store, Prefix: s.Prefix, SharePrefix: s.SharePrefix})
+}
+
+// bucket returns the URL without the prefix.
+func (s Store) bucket() string {
+	return strings.TrimSuffix(strings.TrimSuffix(strings.TrimSuffix(s.URL, s.Prefix), "?prefix="), "/")
+}
+
+// Target is the cluster that gets the topics.
+type Target struct {
+	Kafka Kafka
+	// Stores are where the mounts of its brokers upload to, and write their confirmations.
+	Stores []Store
+	// Progress reports how far a step is. It is called from one goroutine at a time, and may be nil.
+	Progress func(step string, done, total int64)
+}
+
+func (t Target) progress(step string, done, total int64) {
+	if t.Progress != nil {
+		t.Progress(step, done, total)
+	}
+}
+
+// Options say what to attach, and how.
+type Options struct {
+	Source Store
+	Selection
+	// BootstrapServers and CommandConfig are recorded in the plan.
+	BootstrapServers, CommandConfig string
+
+	ReplicationFactor int               // 0 for that of the source
+	TopicConfigs      map[string]string // override the saved settings of all topics
+	// AcceptLoss attaches a topic although the store lacks some of its records. Each log then ends
+	// before its first gap or conflict.
+	AcceptLoss bool
+	// AcceptRetention attaches a topic although its retention will delete attached records at once.
+	AcceptRetention      bool
+	SkipGroups, SkipACLs bool
+}
+
+// Proposal is the result of [Generate].
+type Proposal struct {
+	// Plan has no topics if all selected topics are left out. It is then not a valid plan.
+	Plan    *attachplan.Plan `json:"plan"`
+	LeftOut []Problem        `json:"left_out,omitempty"`
+}
+
+// Problem says why a topic is not attached, or not completely.
+type Problem struct {
+	Topic string `json:"topic"` // the name in the target cluster
+	Text  string `json:"text"`
+}
+
+// generator is the state of one call of [Generate].
+type generator struct {
+	Options
+	target  Target
+	cluster *Cluster
+	catalog *catalog.Catalog
+	state   *clusterstate.State // nil if there is none
+	minISR  int                 // the default of the target's brokers; 0 if unknown
+
+	plan    *attachplan.Plan
+	drafts  []*draft
+	leftOut []Problem
+	remarks map[string][]string // the topics to which each note applies
+}
+
+// draft is a topic while its plan is made.
+type draft struct {
+	attachplan.Topic
+	source   *candidate
+	logs     []resolved // by partition number
+	problems []string   // why the topic is left out
+}
+
+// Generate makes a plan. It changes nothing in the store or in the cluster. A topic that cannot be
+// attached as requested is left out, and does not stop the others.
+func Generate(ctx context.Context, target Target, o Options) (*Proposal, error) {
+	return generate(ctx, target, o, nil)
+}
+
+// generate is like [Generate], but continues the work of earlier plans with the same selection. It
+// ignores the topics that those plans contain.
+func generate(ctx context.Context, target Target, o Options, earlier []*attachplan.Plan) (*Proposal, error) {
+	g := &generator{Options: o, target: target, remarks: map[string][]string{}}
+	var err error
+	if g.cluster, err = target.Kafka.Describe(ctx, nil); err != nil {
+		return nil, err
+	}
+	if len(g.cluster.Brokers) == 0 {
+		return nil, errors.New("the target cluster has no running broker")
+	}
+	g.plan = &attachplan.Plan{
+		Version: attachplan.Version, ID: attachplan.NewID(), Created: time.Now().UTC().Truncate(time.Millisecond),
+		Source: attachplan.Source{Store: o.Source.URL, Prefix: o.Source.Prefix, SharePrefix: o.Source.SharePrefix},
+		Target: attachplan.Target{Cluster: g.cluster.ID, BootstrapServers: o.BootstrapServers, CommandConfig: o.CommandConfig},
+		Shift:  uint16(kafkalog.NewShift()), Until: o.Until.UTC(), Selection: o.Selection.String(),
+	}
+	var done []string
+	for _, p := range earlier {
+		// The target's volumes may be in the same store, and have topics of the same names by now.
+		g.Cluster = p.Source.Cluster
+		for _, t := range p.Topics {
+			done = append(done, t.Name)
+		}
+	}
+	if err := g.selectTopics(ctx, done); err != nil {
+		return nil, err
+	}
+	for _, step := range []func(context.Context) error{g.readLogs, g.checkBrokers, g.configure, g.validate} {
+		if err := step(ctx); err != nil {
+			return nil, err
+		}
+		g.dropProblems()
+	}
+	for _, d := range g.drafts {
+		g.plan.Topics = append(g.plan.Topics, d.Topic)
+	}
+	g.planGroups()
+	if err := g.planACLs(ctx); err != nil {
+		return nil, err
+	}
+	g.planQuotas()
+	for _, text := range slices.Sorted(maps.Keys(g.remarks)) {
+		if topics := slices.DeleteFunc(distinct(g.remarks[text]), g.isLeftOut); len(topics) > 0 {
+			g.note("%s: %s", listSome(topics, ", "), text)
+		}
+	}
+	return &Proposal{g.plan, g.leftOut}, nil
+}
+
+func (g *generator) note(format string, args ...any) {
+	g.plan.Notes = append(g.plan.Notes, fmt.Sprintf(format, args...))
+}
+
+// remark adds a note about a topic. Topics with the same note share one line.
+func (g *generator) remark(topic, format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	g.remarks[text] = append(g.remarks[text], topic)
+}
+
+func (g *generator) isLeftOut(topic string) bool {
+	return slices.ContainsFunc(g.leftOut, func(p Problem) bool { return p.Topic == topic })
+}
+
+// dropProblems leaves out the drafts that have a problem.
+func (g *generator) dropProblems() {
+	g.drafts = slices.DeleteFunc(g.drafts, func(d *draft) bool {
+		for _, text := range d.problems {
+			g.leftOut = append(g.leftOut, Problem{d.Name, text})
+		}
+		return len(d.problems) > 0
+	})
+}
+
+// selectTopics makes a draft for each selected topic whose name in the target is not in done.
+func (g *generator) selectTopics(ctx context.Context, done []string) error {
+	byName, err := g.readSource(ctx)
+	if err != nil {
+		return fmt.Errorf("%s: %w", g.Source.URL, err)
+	}
+	var selected []string
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		if !g.matches(name) {
+			continue
+		}
+		c, err := g.choose(name, byName[name])
+		if c == nil && err == nil {
+			g.remark(name, "deleted, and attached only with --topic NAME")
+			continue
+		}
+		selected = append(selected, name)
+		switch to := g.targetName(name); {
+		case slices.Contains(done, to):
+		case err != nil:
+			g.leftOut = append(g.leftOut, Problem{to, err.Error()})
+		case g.cluster.Topics[to] != nil:
+			g.leftOut = append(g.leftOut, Problem{to, fmt.Sprintf("the target cluster has a topic of this name; use --rename %s=NEW, or delete that topic", name)})
+		default:
+			g.drafts = append(g.drafts, &draft{Topic: attachplan.Topic{Name: to, SourceName: name, SourceID: c.ID}, source: c})
+		}
+	}
+	if len(selected) == 0 && len(done) == 0 {
+		return fmt.Errorf("%s: %w", g.Source.URL, g.noMatch(slices.Collect(maps.Keys(byName))))
+	}
+	return g.checkNames(selected)
+}
+
+// readSource chooses the source cluster, loads its saved state, and returns its topics by name.
+func (g *generator) readSource(ctx context.Context) (_ map[string][]*candidate, err error) {
+	if g.catalog, err = g.Source.catalog(ctx); err != nil {
+		return nil, err
+	}
+	topics, findings, err := g.catalog.Topics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range findings {
+		g.note("the store may have further topics or records: %s", f)
+	}
+	topics = slices.DeleteFunc(topics, func(t catalog.Topic) bool { return t.Clone != nil || isInternal(t.Name) })
+	cluster, err := g.chooseCluster(topics)
+	if err != nil {
+		return nil, err
+	}
+	g.plan.Source.Cluster = cluster
+	var volumes []string
+	for _, v := range g.catalog.Volumes() {
+		if v.Cluster == cluster && !v.Clone() {
+			volumes = append(volumes, v.Name)
+		}
+	}
+	g.state, err = clusterstate.Load(ctx, g.Source.Store, g.Source.Prefix, volumes, cluster)
+	switch {
+	case errors.Is(err, clusterstate.ErrCorrupt) && g.AcceptLoss:
+		g.note("the saved cluster state is unusable, so no settings, group offsets or ACLs are restored: %s", human.OneLine(err))
+	case errors.Is(err, clusterstate.ErrCorrupt):
+		return nil, fmt.Errorf("%w; --accept-loss attaches the topics without their settings, group offsets and ACLs", err)
+	case err != nil:
+		return nil, err
+	case g.state == nil:
+		g.note("the store has no saved cluster state (see kafka.bootstrap_servers), so no settings, group offsets or ACLs are restored")
+	default:
+		g.plan.Source.StateCaptured = g.state.Captured
+		for _, f := range g.state.Failures {
+			g.note("the saved cluster state is incomplete: %s", f)
+		}
+	}
+	return candidates(topics, cluster, g.state), nil
+}
+
+// isInternal reports whether a topic belongs to Kafka itself.
+func isInternal(topic string) bool {
+	return slices.Contains([]string{"__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata", "__remote_log_metadata"}, topic)
+}

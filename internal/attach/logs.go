@@ -1,0 +1,167 @@
+package attach
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tierfs/tierfs/internal/attachdir"
+	"github.com/tierfs/tierfs/internal/attachplan"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/kafkalog"
+)
+
+// parallel is the number of partitions, brokers or groups that are handled at the same time.
+const parallel = 16
+
+// maxRetries limits how often a log is queried again without the copies that proved unusable.
+const maxRetries = 3
+
+// resolved is what the store has of one partition.
+type resolved struct {
+	attachdir.Range
+	absent    bool     // the store has no log of the partition
+	cut       bool     // the store has later records, which --until excludes
+	knownEnd  uint64   // the highest offset that the store shows the source to have reached
+	firstSize int64    // of the first segment, in bytes
+	compacted bool     // the log cleaner may have rewritten the log
+	running   bool     // a replica's mount has a recent heartbeat
+	losses    []string // findings that lose or change attached records
+	notices   []string // all other findings
+}
+
+// readLogs decides the range of every partition.
+func (g *generator) readLogs(ctx context.Context) error {
+	var mu sync.Mutex
+	var done, total int64
+	for _, d := range g.drafts {
+		d.logs = make([]resolved, d.source.partitionCount())
+		total += int64(len(d.logs))
+	}
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(parallel)
+	for _, d := range g.drafts {
+		for number := range d.logs {
+			group.Go(func() error {
+				log, err := g.readLog(groupCtx, d.source, int32(number))
+				mu.Lock()
+				defer mu.Unlock()
+				if d.logs[number] = log; isDamage(err) {
+					d.problems = append(d.problems, err.Error())
+					err = nil
+				}
+				done++
+				g.target.progress("reading the store", done, total)
+				return err
+			})
+		}
+	}
+	if err := group.Wait(); err != nil {
+		return fmt.Errorf("%s: %w", g.Source.URL, err)
+	}
+	for _, d := range g.drafts {
+		slices.Sort(d.problems)
+		g.planPartitions(d)
+	}
+	return nil
+}
+
+// partitionCount returns the number of partitions that the topic is known to have had.
+func (c *candidate) partitionCount() (n int32) {
+	if len(c.Partitions) > 0 {
+		n = c.Partitions[len(c.Partitions)-1] + 1
+	}
+	if c.saved != nil {
+		n = max(n, c.saved.Partitions)
+	}
+	return n
+}
+
+func (g *generator) readLog(ctx context.Context, c *candidate, number int32) (resolved, error) {
+	if _, stored := slices.BinarySearch(c.Partitions, number); !stored {
+		return resolved{absent: true, losses: []string{"the store has no log of this partition; it was never uploaded, or tiering is off for the topic"}}, nil
+	}
+	q := c.Query(number)
+	q.Tails = true
+	l, err := g.catalog.Log(ctx, q)
+	for try := 0; err == nil; try++ {
+		var r resolved
+		if r, err = g.resolve(ctx, l); try == maxRetries || !l.CanRetry(err) {
+			if err != nil {
+				err = fmt.Errorf("%s: %w", l.Name, err)
+			}
+			return r, err
+		}
+		l, err = l.Retry(ctx)
+	}
+	return resolved{}, err
+}
+
+// resolve returns the range of a log that ends before its first gap or conflict.
+func (g *generator) resolve(ctx context.Context, l *catalog.Log) (r resolved, err error) {
+	r = resolved{knownEnd: max(l.Watermark, l.End()), compacted: l.Compacted, running: len(l.Running) > 0}
+	l.Cut()
+	if r.Range, err = attachdir.Resolve(ctx, l, g.Until); err != nil {
+		return r, err
+	}
+	r.cut = r.End < l.End()
+	if r.firstSize = r.Local; len(l.Segments) > 0 {
+		r.firstSize = l.Segments[0].Size
+	}
+	for _, f := range l.Findings() {
+		// A restored replica fetches pending records from the leader. An attached topic cannot.
+		switch loses := f.Kind.Severity() == catalog.Loss || f.Kind == catalog.Pending; {
+		case r.cut && f.From > r.End:
+		case loses:
+			r.losses = append(r.losses, f.Text)
+		default:
+			r.notices = append(r.notices, f.Text)
+		}
+	}
+	return r, nil
+}
+
+// planPartitions fills in the partitions of a topic, except for their replicas.
+func (g *generator) planPartitions(d *draft) {
+	referenced := !slices.ContainsFunc(g.target.Stores, func(s Store) bool { return s.bucket() != g.Source.bucket() })
+	var losses []string
+	for number, r := range d.logs {
+		p := attachplan.Partition{
+			Number: int32(number), Start: int64(r.Start), End: int64(r.End), Absent: r.absent,
+			CopiedBytes: r.Shared + r.Private + r.Local, Findings: slices.Concat(r.losses, r.notices),
+		}
+		if referenced {
+			p.ReferencedBytes, p.CopiedBytes = r.Shared, r.Private+r.Local
+		}
+		if !r.cut {
+			p.KnownEnd = int64(r.knownEnd)
+		}
+		for _, t := range r.Open {
+			p.Aborts = append(p.Aborts, attachplan.Transaction{
+				ProducerID: t.ProducerID, ProducerEpoch: t.ProducerEpoch, CoordinatorEpoch: t.CoordinatorEpoch, FirstOffset: int64(t.FirstOffset),
+			})
+		}
+		for _, text := range r.losses {
+			losses = append(losses, d.SourceDir(p.Number)+": "+text)
+		}
+		if r.running && !r.cut && d.source.Deleted.IsZero() {
+			g.remark(d.Name, "a source broker has a recent heartbeat; records that it stores from now on are not attached")
+		}
+		d.Partitions = append(d.Partitions, p)
+	}
+	switch {
+	case d.SourceID == "":
+		d.problems = append(d.problems, "the store does not record the topic's id, so its partitions cannot be told from those of an earlier topic")
+	case len(losses) > 0 && !g.AcceptLoss:
+		d.problems = append(d.problems, listSome(losses, "; ")+"; --accept-loss attaches each log up to its first missing or conflicting record")
+	}
+}
+
+// isDamage reports whether an error concerns the objects of one partition rather than the store.
+func isDamage(err error) bool {
+	return errors.Is(err, catalog.ErrUnusable) || errors.Is(err, kafkalog.ErrCorrupt)
+}
