@@ -155,8 +155,8 @@ func (b *Broker) Format() segment.Format { return b.format }
 // is "" or ".". The Partition is returned even with a Reason, if the partition is known.
 func (b *Broker) Classify(path string) (Partition, Reason) { return b.classify(path) }
 
-// Disqualifies returns the reason why a partition that contains a file of this name must never be
-// tiered, or "" if the file does not affect tiering.
+// Disqualifies returns the reason why a partition that contains a file of this name is not tiered
+// by default, or "" if the file does not affect tiering.
 func (b *Broker) Disqualifies(name string) Reason {
 	if b.disqualifies == nil {
 		return ""
@@ -216,7 +216,7 @@ func (b *Broker) Bounds(read func(name string) ([]byte, error)) (Bounds, error) 
 
 // CompactedFile returns the name of the file in the root that lists the partitions which the broker
 // compacts, or "" if there is no such file. The broker replaces the file by a rename. Compaction
-// repeatedly reads and rewrites segments, so these partitions must not be tiered.
+// repeatedly reads and rewrites segments, so these partitions are not tiered by default.
 func (b *Broker) CompactedFile() string { return b.compactedFile }
 
 // Compacted returns the partitions that CompactedFile lists, in no particular order.

@@ -195,6 +195,20 @@ func disqualifiesKafka(name string) Reason {
 	return ""
 }
 
+// IsSwap reports whether Kafka's log cleaner gives a file this name while it replaces segments.
+func IsSwap(name string) bool {
+	return strings.HasSuffix(name, ".swap") && disqualifiesKafka(name) != ""
+}
+
+// IgnoreCompaction returns bounds that treat a compacted partition like any other.
+func IgnoreCompaction(bounds Bounds) Bounds {
+	if b, ok := bounds.(kafkaBounds); ok {
+		b.cleaned = nil
+		return b
+	}
+	return bounds
+}
+
 func readKafkaBounds(read ReadFile) (Bounds, error) {
 	recovery, err := readCheckpoint(read, recoveryPointFile)
 	if err != nil {

@@ -60,6 +60,7 @@ func parseKafka(h []byte) (Batch, error) {
 		Last:           uint64(base + int64(delta)),
 		FirstTimestamp: microseconds(int64(be.Uint64(h[27:]))),
 		MaxTimestamp:   microseconds(int64(be.Uint64(h[35:]))),
+		Cleaned:        records <= delta || be.Uint16(h[21:])&kafkaDeleteHorizon != 0,
 	}
 	switch attributes := be.Uint16(h[21:]); {
 	case attributes&kafkaDeleteHorizon != 0:

@@ -96,6 +96,9 @@ type Batch struct {
 	FirstTimestamp int64
 	MaxTimestamp   int64
 	Old            bool // set for a legacy Kafka message (magic 0 or 1)
+	// Cleaned is set if Kafka's log cleaner has removed records from the batch, or has given its
+	// tombstones or its transaction marker a delete horizon.
+	Cleaned bool
 }
 
 // Summary describes a whole segment.

@@ -36,8 +36,10 @@ func (p *Partition) EndTiering() error {
 		p.state.Never = before
 		p.classify()
 		p.markDirty()
+		return err
 	}
-	return err
+	v.deletions.Reconsider() // see retainsForManifest
+	return nil
 }
 
 // propagateTieringOff turns tiering off for all partitions of a topic in which one partition has it

@@ -36,7 +36,7 @@ const (
 func (p *Partition) Evictable(start uint64, bounds layout.Bounds) layout.Reason {
 	var buf [8]segmentEntry
 	p.v.mu.RLock()
-	reason, name, floor, version := p.reason, p.name, p.prefixLen(uploadedPrefix), p.version
+	reason, floor, version := p.reasonLocal(), p.prefixLen(uploadedPrefix), p.version
 	i, ok := p.find(start)
 	earlier := buf[:0]
 	var own, next segmentEntry
@@ -81,7 +81,7 @@ func (p *Partition) Evictable(start uint64, bounds layout.Bounds) layout.Reason 
 	if own.file.Archived() {
 		return ReasonArchived
 	}
-	return bounds.Evictable(name, next.start)
+	return p.BlockedBy(bounds, next.start)
 }
 
 // eviction is one run of [Volume.Evict].
@@ -315,15 +315,15 @@ func (p *Partition) evictionBlocker(start uint64, bounds layout.Bounds) layout.R
 	p.v.mu.RLock()
 	defer p.v.mu.RUnlock()
 	i, ok := p.find(start)
-	switch {
-	case p.reason != "":
-		return p.reason
+	switch reason := p.reasonLocal(); {
+	case reason != "":
+		return reason
 	case !ok:
 		return ReasonGone
 	case i+1 >= len(p.segments):
 		return ReasonActive
 	}
-	return bounds.Evictable(p.name, p.segments[i+1].start)
+	return p.blockedBy(bounds, p.segments[i+1].start)
 }
 
 // With the write-back cache, the kernel may have dirty pages from a write(2) into an uploaded

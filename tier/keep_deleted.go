@@ -71,7 +71,7 @@ func (p *Partition) finalManifest(broker *layout.Broker) (*source.FinalManifest,
 	if len(segments) == 0 {
 		return nil, nil
 	}
-	m, err := p.Manifest()
+	m, err := p.lastManifest()
 	if err != nil {
 		return nil, err
 	}
@@ -81,13 +81,13 @@ func (p *Partition) finalManifest(broker *layout.Broker) (*source.FinalManifest,
 	}
 	defer unix.Close(dir)
 	if m == nil { // no segment is uploaded, but the partition may have a tail
-		m = &source.Manifest{Path: p.Path(), Layout: broker.Kind(), Next: segments[0].Start}
+		m = &source.Manifest{Path: p.Path(), Layout: broker.Kind(), Next: segments[0].Start, Compacted: p.Compacted()}
 		if m.Files, err = readSmallFiles(dir, broker.PartitionFiles(m.Next)); err != nil {
 			return nil, err
 		}
 	}
 	return keepdeleted.Describe(keepdeleted.Replica{
-		Root: v.root, Dir: dir, Name: p.Name(), Cluster: broker.Cluster(v.readCheckpoint), First: segments[0].Start, Manifest: *m,
+		Root: v.root, Dir: dir, Name: p.Name(), Cluster: broker.Cluster(v.readCheckpoint), First: p.FirstOffset(), Manifest: *m,
 	}), nil
 }
 

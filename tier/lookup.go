@@ -252,8 +252,8 @@ func (v *Volume) addSegment(f *File, d Dir, start uint64) {
 	p.forgetHole(start)
 }
 
-// disqualifyByName permanently excludes a partition from tiering if the layout rules say that a
-// file of this name requires it.
+// disqualifyByName records that a partition is compacted, if only the log cleaner creates a file of
+// this name.
 func (v *Volume) disqualifyByName(d Dir, name string) {
 	rules := v.Broker()
 	if rules == nil {
@@ -265,7 +265,9 @@ func (v *Volume) disqualifyByName(d Dir, name string) {
 	}
 	path, err := v.pathOf(d.FD)
 	if err == nil {
-		err = v.ensurePartition(d, path).disqualify(why)
+		p := v.ensurePartition(d, path)
+		p.noteCleanerFile(name)
+		err = p.disqualify(why)
 	}
 	if err != nil {
 		v.log.Error("cannot persist that a partition is excluded from tiering", "partition", path, "reason", why, "err", err)

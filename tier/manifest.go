@@ -19,19 +19,29 @@ import (
 )
 
 // Manifest returns the manifest of the partition's uploaded segments, without a timestamp. It
-// returns nil if no segment is uploaded.
-func (p *Partition) Manifest() (*source.Manifest, error) {
+// returns nil if no segment is uploaded. For a compacted partition it can fail with [ErrUnsettled].
+func (p *Partition) Manifest() (*source.Manifest, error) { return p.manifest(true) }
+
+// manifest implements Manifest. It never fails with [ErrUnsettled] unless settled is set.
+func (p *Partition) manifest(settled bool) (*source.Manifest, error) {
 	v := p.v
 	v.mu.RLock()
 	broker, unnamed := v.broker, p.awaitsTopicID
 	m := &source.Manifest{Path: p.path, Incarnation: p.state.Incarnation, Registry: map[string]source.Registration{}}
+	m.Compacted = p.isCompacted()
+	entries, minNext := slices.Clone(p.segments), p.settledAt()
 	v.mu.RUnlock()
 	if broker == nil || m.Incarnation == "" || unnamed {
 		return nil, nil
 	}
 	m.Layout = broker.Kind()
-	if err := addSegments(m, p.Segments(), v.registry); err != nil || len(m.Records) == 0 {
+	switch err := addSegments(m, snapshotSegments(entries), v.registry); {
+	case err != nil:
 		return nil, err
+	case settled && m.Next < minNext:
+		return nil, ErrUnsettled
+	case len(m.Records) == 0 && (!m.Compacted || len(m.Empty) == 0):
+		return nil, nil
 	}
 	dir, err := v.openDir(p.dir)
 	if errors.Is(err, unix.ESTALE) { // the broker has just removed the directory
@@ -115,8 +125,10 @@ func (p *Partition) addToVolumeManifest(m *source.VolumeManifest, broker *layout
 	p.v.mu.RLock()
 	inc, at, entries, tiered := p.state.ID(), p.path, slices.Clone(p.segments), p.reason == ""
 	unnamed := p.awaitsTopicID
+	// The stored manifest of a compacted partition stays valid while the cleaner replaces all segments.
+	first, compacted, retained := p.firstOffset(), p.isCompacted(), p.cleaner.uploaded
 	p.v.mu.RUnlock()
-	if !inc.IsZero() && !unnamed && slices.ContainsFunc(entries, func(e segmentEntry) bool { return hasObject(e.file.State()) }) {
+	if !inc.IsZero() && !unnamed && (retained || slices.ContainsFunc(entries, func(e segmentEntry) bool { return hasObject(e.file.State()) })) {
 		m.Partitions[inc.String()] = at
 	}
 	if m.Layout == layout.Iggy {
@@ -138,7 +150,7 @@ func (p *Partition) addToVolumeManifest(m *source.VolumeManifest, broker *layout
 	}
 	defer unix.Close(dir)
 	files, err := readSmallFiles(dir, names)
-	m.Logs[at] = source.LogState{Start: entries[0].start, Files: files}
+	m.Logs[at] = source.LogState{Start: first, Files: files, Compacted: compacted}
 	return err
 }
 

@@ -52,7 +52,7 @@ func (p *Partition) Moving() bool {
 
 // isMovingLocked is Moving for callers that hold v.mu.
 func (p *Partition) isMovingLocked() bool {
-	return p.v.broker != nil && p.reason == "" && p.v.broker.Moving(p.path)
+	return p.v.broker != nil && p.reason == "" && p.v.broker.Moving(p.path) && p.reasonLocal() == ""
 }
 
 // Moving reports whether the file is a segment of a partition that is moving here. See

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/retention"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/metrics"
 	"github.com/tierfs/tierfs/objstore"
@@ -111,6 +112,11 @@ type Options struct {
 	// that was deleted earlier. A negative value releases them all. With 0, no further topic is kept,
 	// and those that are kept already stay until their recorded time.
 	KeepDeleted time.Duration
+
+	// Compaction returns the rule for the compacted partitions of a topic. topicID is empty if it
+	// is unknown. The function is called often, with the catalog's lock held, and must not block.
+	// If it is nil, compacted partitions are not tiered. See [Partition.ApplyCompaction].
+	Compaction func(topic, topicID string) retention.Compaction
 
 	Log     *slog.Logger
 	Metrics *metrics.Tier // may be nil

@@ -41,6 +41,7 @@ type Partition struct {
 	holes       map[uint64]hole     // by base offset
 	holeMarkers map[uint64]struct{} // the holes whose marker the scan has kept
 	removed     map[uint64]struct{} // segments that the broker has removed, whose indexes may remain
+	cleaner     cleanerState
 }
 
 type segmentEntry struct {
@@ -105,7 +106,7 @@ func (p *Partition) Name() layout.Partition {
 	return p.name
 }
 
-// Reason returns why the partition is not tiered, or "" if it is.
+// Reason returns why the partition is not uploaded, or "" if it is. See also [Partition.ReasonLocal].
 func (p *Partition) Reason() layout.Reason {
 	p.v.mu.RLock()
 	defer p.v.mu.RUnlock()

@@ -119,18 +119,24 @@ func (p *Partition) classify() {
 	case p.reason != "":
 	case source.HiddenPath(p.path):
 		p.reason = ReasonHiddenName
-	case p.state.Never != "":
+	case p.state.Never != "" && p.state.Never != layout.Compaction:
 		p.reason = p.state.Never
 	case p.stateUnreadable:
 		p.reason = ReasonHiddenFile
 	case p.awaitsTopicID:
 		p.reason = reasonNoTopicID
 	}
+	p.classifyCompacted()
 }
 
-// disqualify durably records that the partition is never tiered.
+// disqualify durably records why the partition is not tiered. Any other reason replaces compaction,
+// which the settings can override.
 func (p *Partition) disqualify(why layout.Reason) error {
-	return p.saveState("partition:never", func(s *source.PartitionState) { s.Never = cmp.Or(s.Never, why) })
+	return p.saveState("partition:never", func(s *source.PartitionState) {
+		if s.Never == "" || s.Never == layout.Compaction {
+			s.Never = why
+		}
+	})
 }
 
 func (p *Partition) saveState(step string, change func(*source.PartitionState)) error {
@@ -153,7 +159,8 @@ func (p *Partition) saveState(step string, change func(*source.PartitionState)) 
 	}
 	if err != nil {
 		p.v.mu.Lock()
-		p.state.Incarnation = before.Incarnation // an incarnation counts only once it is durable
+		// these fields count only once they are durable
+		p.state.Incarnation, p.state.Compacted = before.Incarnation, before.Compacted
 		p.v.mu.Unlock()
 	}
 	return err

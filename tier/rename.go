@@ -35,6 +35,7 @@ func (v *Volume) Rename(od Dir, oldName string, nd Dir, newName string, flags ui
 	err := v.rename(nameIn{od, oldName}, nameIn{nd, newName}, flags)
 	if err == nil {
 		v.tombstoneHoleMarker(od, oldName)
+		v.forgetSwap(od, oldName)
 		v.detectLayout(newName)
 		v.afterRename(nd, newName)
 	}

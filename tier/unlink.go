@@ -104,6 +104,7 @@ func (v *Volume) Unlink(d Dir, name string) error {
 		v.startFiles.remove(d.FD, name)
 	}
 	v.tombstoneHoleMarker(d, name)
+	v.forgetSwap(d, name)
 	return nil
 }
 
@@ -357,6 +358,12 @@ func (v *Volume) tombstoneLeftover(dir int, name string) error {
 
 // forgetPartition removes the partition of a deleted directory from the catalog.
 func (v *Volume) forgetPartition(h handle.Handle) {
+	retained := false // see retainsForManifest
+	defer func() {
+		if retained {
+			v.deletions.Reconsider()
+		}
+	}()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	p := v.partitions[h]
@@ -369,5 +376,7 @@ func (v *Volume) forgetPartition(h handle.Handle) {
 	if inc := p.state.ID(); !inc.IsZero() {
 		v.deletions.AddVacant(inc)
 	}
+	retained = p.cleaner.uploaded || p.cleaner.released
+	p.setUploadedCompacted(false)
 	delete(v.partitions, h)
 }

@@ -61,6 +61,7 @@ type Upload struct {
 	changes          int64
 	anchored         bool // set if the next segment has an anchor file
 	oldMessageFormat bool // set if tierfs 0.1.0 cannot read the segment's message format
+	sparse           bool // set if the log cleaner has removed records, or may have
 	content          remote.Content
 	share            sharedUpload
 	fds              []int
@@ -115,6 +116,9 @@ func (p *Proof) Begin() (_ *Upload, err error) {
 // that it has inherited.
 func (p *Partition) ensureIncarnation() (marker.Incarnation, error) {
 	v := p.v
+	if err := p.recordCompactedUpload(); err != nil {
+		return marker.Incarnation{}, err
+	}
 	v.mu.RLock()
 	state, path, rules := p.state, p.path, v.broker
 	v.mu.RUnlock()
@@ -168,6 +172,9 @@ func (u *Upload) assignKeys() (err error) {
 		if o.Log {
 			o.Metadata = remote.Metadata(u.Record)
 			maps.Copy(o.Metadata, u.broker.AboutSegment(read, u.Record.Start, u.Record.End))
+			if u.p.Compacted() {
+				o.Metadata[source.CompactedKey] = source.CompactedValue(u.sparse)
+			}
 		}
 		if o.Key, err = u.v.registry.Key(u.Record, o.suffix); err != nil {
 			return err

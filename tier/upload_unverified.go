@@ -37,7 +37,7 @@ func (u *Upload) prepareUnverified(ctx context.Context, fd int, size int64, s Se
 	case n != size || u.file.changes.Load() != u.changes:
 		return refuse(ReasonWriting)
 	}
-	u.Odd = &NotWhole{why}
+	u.Odd, u.sparse = &NotWhole{why}, true
 	u.Record = marker.Record{Start: s.Start, End: s.Next - 1, Size: size, LogHash: hasher.Digest()}
 	u.content.Sums = blocks
 	return u.addObjects(ctx, fd, hasher)
@@ -59,6 +59,11 @@ func (s Segment) Odd() layout.Reason {
 // noteEmpty records that the segment is empty, and returns a [*Refused] because there is nothing to
 // upload.
 func (u *Upload) noteEmpty(s Segment) error {
+	if u.p.Compacted() { // it needs a manifest even if the cleaner has emptied all segments
+		if _, err := u.p.ensureIncarnation(); err != nil {
+			return err
+		}
+	}
 	u.p.withEntry(s, func(e *segmentEntry) {
 		e.empty = u.changes + 1
 		u.p.hasEmpty = true
@@ -82,7 +87,7 @@ func (u *Upload) refuseIfRepairable(s Segment) error {
 	if err != nil {
 		return refuse(ReasonBounds)
 	}
-	if reason := bounds.Evictable(u.p.Name(), s.Next); reason != "" {
+	if reason := layout.IgnoreCompaction(bounds).Evictable(u.p.Name(), s.Next); reason != "" {
 		return refuse(reason)
 	}
 	return nil

@@ -97,7 +97,7 @@ func (u *Upload) refusalReason() layout.Reason {
 	if u.file.State() != Local {
 		return ReasonUploaded
 	}
-	return ""
+	return u.swapRefusal()
 }
 
 // flushDirtyPages ensures that the kernel has no dirty pages of the segment or its sidecar files,
@@ -173,7 +173,11 @@ func (u *Upload) verify(ctx context.Context, fd int, s Segment) error {
 	hasher := remote.NewHasher()
 	index := u.newIndexVerifier(st.Size)
 	r := io.TeeReader(sys.WithContext(ctx, io.NewSectionReader(sys.Reader(fd), 0, st.Size)), hasher)
-	sum, err := segment.Walk(r, st.Size, s.Start, u.broker.Format(), index.Visit)
+	next := s.Start
+	sum, err := segment.Walk(r, st.Size, s.Start, u.broker.Format(), func(b segment.Batch) error {
+		u.sparse, next = u.sparse || b.Cleaned || b.Base != next, b.Last+1
+		return index.Visit(b)
+	})
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()

@@ -61,6 +61,7 @@ type Volume struct {
 	partitions map[handle.Handle]*Partition
 	renewed    map[marker.HoldID]bool        // the references that RenewHolds has created
 	compacted  map[layout.Partition]struct{} // the partitions that the broker lists as compacted
+	retaining  map[*Partition]struct{}       // the partitions whose cleanerState.uploaded is set
 	onChange   func(handle.Handle)
 }
 

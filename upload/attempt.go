@@ -122,7 +122,7 @@ func (u *uploader) staggeredUntil(a *attempt) (until time.Time) {
 // have. The time is in the past if there are no such volumes.
 func (u *uploader) staggerEnd(p *tier.Partition, s tier.Segment) time.Time {
 	delay := u.b.opt.Volume.Turn(p, s)
-	if delay == 0 {
+	if delay == 0 || p.Compacted() { // the manifest of a compacted partition waits for all its uploads
 		return time.Time{}
 	}
 	use, err := s.File.Usage()

@@ -158,12 +158,11 @@ func (r *request) collect(topics func(string) bool, all bool) {
 		if topics != nil && !topics(topic) {
 			continue
 		}
-		rule := opt.Retention.For(topic)
 		segs := p.Segments()
 		r.countRemote(segs)
-		untiered := r.b.untieredReason(p)
+		untiered := r.b.unevictedReason(p)
 		if !all {
-			segs = r.due(segs, rule, parts[topic], untiered, now)
+			segs = r.due(p, segs, parts[topic], untiered, now)
 		}
 		t := &target{p: p, progressed: now}
 		for _, s := range segs {
@@ -319,7 +318,7 @@ func (r *request) evict(ctx context.Context, t *target, s tier.Segment, pass *pa
 	case tier.Quarantined:
 		return tier.ReasonQuarantine, false
 	}
-	if untiered := r.b.untieredReason(t.p); untiered != "" { // tiering was turned off during the call
+	if untiered := r.b.unevictedReason(t.p); untiered != "" { // tiering was turned off during the call
 		return untiered, false
 	}
 	if s.State == tier.Local {

@@ -94,10 +94,10 @@ func (e *evictor) tick(ctx context.Context) {
 // evictDue evicts the segments of a partition that local retention does not keep, and finishes
 // interrupted evictions and rehydrations.
 func (e *evictor) evictDue(ctx context.Context, p *tier.Partition, pass *pass) {
-	rule := e.b.opt.Retention.For(p.Name().Topic)
+	rule, _ := e.b.rule(p)
 	segs := p.NotRemote()
 	pass.scanned += len(segs)
-	if p.Reason() != "" || !rule.Tiered || len(segs) == 0 {
+	if p.ReasonLocal() != "" || !rule.Tiered || len(segs) == 0 {
 		delete(e.partitions, p)
 		return
 	}
@@ -202,7 +202,7 @@ func (p *pass) blockedByCheckpoint(part *tier.Partition, s tier.Segment) layout.
 	if !p.readBounds() {
 		return tier.ReasonBounds
 	}
-	return p.bounds.Evictable(part.Name(), s.Next)
+	return part.BlockedBy(p.bounds, s.Next)
 }
 
 // lockEviction waits until no other goroutine is evicting f, and locks f. The evictor and each

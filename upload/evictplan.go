@@ -15,7 +15,8 @@ const ReasonRetention layout.Reason = "local retention"
 
 // due returns the segments of a partition that retention no longer keeps, and counts the other
 // local segments. untiered is the reason why the partition is not tiered, or "".
-func (r *request) due(segs []tier.Segment, rule Rule, partitions int, untiered layout.Reason, now time.Time) []tier.Segment {
+func (r *request) due(p *tier.Partition, segs []tier.Segment, partitions int, untiered layout.Reason, now time.Time) []tier.Segment {
+	rule, keeps := r.b.rule(p)
 	var due []tier.Segment
 	if untiered == "" {
 		candidates, _ := withoutRehydrated(slices.Clone(segs), now)
@@ -31,7 +32,7 @@ func (r *request) due(segs []tier.Segment, rule Rule, partitions int, untiered l
 		case s.Active:
 			count(r.result.NotDue, cmp.Or(untiered, tier.ReasonActive), localSize(s))
 		default:
-			count(r.result.NotDue, cmp.Or(untiered, ReasonRetention), localSize(s))
+			count(r.result.NotDue, cmp.Or(untiered, keeps), localSize(s))
 		}
 	}
 	return due

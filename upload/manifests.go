@@ -33,8 +33,9 @@ type Manifests struct {
 
 	logs map[string]source.LogState // from the volume manifest that was last built
 
-	mu      sync.Mutex                  // guards the fields below
-	written map[*tier.Partition]written // the manifests in the store
+	mu        sync.Mutex                   // guards the fields below
+	written   map[*tier.Partition]written  // the manifests in the store
+	unsettled map[*tier.Partition]struct{} // compacted partitions whose manifests are postponed
 }
 
 // written identifies the version of a manifest that is in the store.
@@ -55,7 +56,7 @@ const manifestConcurrency = 8
 func (b *Background) Manifests(every time.Duration) *Manifests {
 	return &Manifests{
 		b: b, every: every, watch: b.opt.Volume.Watch(),
-		due: map[*tier.Partition]struct{}{}, written: map[*tier.Partition]written{},
+		due: map[*tier.Partition]struct{}{}, written: map[*tier.Partition]written{}, unsettled: map[*tier.Partition]struct{}{},
 	}
 }
 
@@ -67,10 +68,8 @@ func (m *Manifests) Run(ctx context.Context) {
 		if !m.stored {
 			pause = min(pause, firstManifestDelay)
 		}
-		select {
-		case <-ctx.Done():
+		if !m.awaitRound(ctx, pause) {
 			return
-		case <-time.After(pause):
 		}
 		m.round(ctx, false)
 	}
@@ -101,6 +100,7 @@ func (m *Manifests) writeFinalHeartbeat(ctx context.Context) {
 // round writes the manifests that are due. The volume manifest is written after all partition
 // manifests, because a restore treats a partition that it does not list as removed.
 func (m *Manifests) round(ctx context.Context, last bool) {
+	m.retryUnsettled()
 	for _, p := range m.watch.Take() {
 		m.due[p] = struct{}{}
 	}
@@ -124,7 +124,7 @@ func (m *Manifests) partitions(ctx context.Context, confirmed func() error) (cha
 	g.SetLimit(manifestConcurrency)
 	for _, p := range slices.Collect(maps.Keys(m.due)) {
 		g.Go(func() error {
-			news, err := m.partition(ctx, p, confirmed)
+			news, err := m.publish(ctx, p, confirmed)
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			if changed = changed || news; err == nil {
@@ -137,12 +137,8 @@ func (m *Manifests) partitions(ctx context.Context, confirmed func() error) (cha
 	return changed, err
 }
 
-// partition brings the manifest of a partition up to date.
-func (m *Manifests) partition(ctx context.Context, p *tier.Partition, confirmed func() error) (changed bool, err error) {
-	manifest, err := p.Manifest()
-	if err != nil {
-		return false, err
-	}
+// partition stores the manifest of a partition unless the store has it, or deletes it if it is nil.
+func (m *Manifests) partition(ctx context.Context, p *tier.Partition, manifest *source.Manifest, confirmed func() error) (changed bool, err error) {
 	m.mu.Lock()
 	before, known := m.written[p]
 	m.mu.Unlock()

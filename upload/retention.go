@@ -1,12 +1,14 @@
 package upload
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/reserve"
 	"github.com/tierfs/tierfs/internal/retention"
+	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/tier"
 )
 
@@ -15,6 +17,10 @@ type Retention struct {
 	// For returns the rule for a topic, given the broker's name of the topic. It is called often
 	// and from several goroutines. If For is nil, nothing is tiered.
 	For func(topic string) Rule
+	// ForPartition, if it is not nil, adjusts the result of For for one partition. known is false
+	// while the broker's own settings of the topic are awaited. Only disk pressure and an explicit
+	// request then evict the partition's segments.
+	ForPartition func(p *tier.Partition, rule Rule) (adjusted Rule, known bool)
 	// When more than DiskHigh percent of the local disk is in use, the oldest segments of all
 	// topics are evicted until at most DiskLow percent is in use. A DiskHigh of 0 or above 99
 	// disables this.
@@ -33,6 +39,29 @@ type Rule struct {
 	Size int64
 	// PerPartition makes Size the limit of each partition instead of the whole topic.
 	PerPartition bool
+}
+
+// ReasonTopicUnknown is the reason why local retention keeps the segments of a topic whose settings
+// Kafka has not reported yet.
+const ReasonTopicUnknown layout.Reason = "topic settings not known yet"
+
+// rule returns the local retention of a partition, and the reason for the segments that it keeps.
+func (b *Background) rule(p *tier.Partition) (rule Rule, keeps layout.Reason) {
+	r := &b.opt.Retention
+	rule, known := r.For(p.Name().Topic), true
+	if r.ForPartition != nil && rule.Tiered {
+		rule, known = r.ForPartition(p, rule)
+	}
+	if !known {
+		return Rule{Tiered: true, Age: time.Duration(Unlimited), Size: Unlimited}, ReasonTopicUnknown
+	}
+	return rule, ReasonRetention
+}
+
+// unevictedReason returns why no segment of a partition is evicted, or "". It differs from
+// untieredReason for a compacted partition that is only uploaded.
+func (b *Background) unevictedReason(p *tier.Partition) layout.Reason {
+	return cmp.Or(b.untieredReason(p), p.ReasonLocal())
 }
 
 // limit returns how many bytes one partition may keep local, given the number of partitions of its

@@ -63,7 +63,7 @@ type Topic struct {
 	Remote     int64         // bytes
 	LagBytes   int64         // of sealed segments that are to be uploaded
 	Oldest     time.Time     // time of the oldest local record; zero if unknown
-	Why        layout.Reason // why it is not tiered
+	Why        layout.Reason // why it is not evicted
 }
 
 // Segment is one segment of a partition, with the reason why it may not be evicted.
@@ -170,7 +170,7 @@ func (s *survey) partition(p *tier.Partition) {
 	name := p.Name().Topic
 	t := s.topics[name]
 	if t == nil {
-		t = &Topic{Name: name, Segments: map[string]int64{}, Why: s.b.untieredReason(p)}
+		t = &Topic{Name: name, Segments: map[string]int64{}, Why: s.b.unevictedReason(p)}
 		s.topics[name] = t
 	}
 	t.Partitions++
@@ -268,7 +268,7 @@ func (b *Background) untieredReason(p *tier.Partition) layout.Reason {
 // may omit remote segments.
 func (b *Background) explain(p *tier.Partition, segs []tier.Segment, pass *pass) []Segment {
 	out := make([]Segment, len(segs))
-	untiered := b.untieredReason(p)
+	untiered := b.unevictedReason(p)
 	prefix := true
 	for i, s := range segs {
 		out[i].Segment = s

@@ -14,13 +14,15 @@ type Stay struct {
 	Size int64
 	// Recalled is set if the segment stays local because an operator has rehydrated it.
 	Recalled bool
+	// TopicUnknown is set if the segment stays local until Kafka has reported its topic's settings.
+	TopicUnknown bool
 }
 
 // Stays returns, for each of a partition's segments, how long retention keeps it local. An entry is
 // nil if the segment is not local, or may not be evicted for another reason.
 func (b *Background) Stays(p *tier.Partition, all []Segment) []*Stay {
 	now := time.Now()
-	rule := b.opt.Retention.For(p.Name().Topic)
+	rule, keeps := b.rule(p)
 	limit := rule.limit(partitionCounts(b.opt.Volume)[p.Name().Topic])
 	out := make([]*Stay, len(all))
 	var before time.Time // a segment is evicted only after its predecessors
@@ -28,7 +30,7 @@ func (b *Background) Stays(p *tier.Partition, all []Segment) []*Stay {
 		if s.Why != "" || s.State != tier.Uploaded {
 			continue
 		}
-		stay := &Stay{Size: limit}
+		stay := &Stay{Size: limit, TopicUnknown: keeps == ReasonTopicUnknown}
 		if int64(rule.Age) != Unlimited {
 			stay.Until = lastRecord(s.Segment, now).Add(rule.Age)
 		}

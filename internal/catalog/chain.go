@@ -291,6 +291,8 @@ func (m *merge) reportHole(h hole, all []*Segment) bool {
 			why, lost = cmp.Or(s.lost, "a manifest names a segment whose object is missing"), true
 		case !lost && m.q.Group != "" && !m.preferred(s.Copies[0]):
 			why = "they are only in one volume's private objects"
+		case !lost && m.Compacted:
+			why = "they are only in compacted segments that no usable manifest leads to"
 		case !lost:
 			why = "they are only in a segment whose base offset does not follow the end of another segment"
 		}

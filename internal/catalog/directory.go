@@ -97,7 +97,7 @@ func (v *Volume) addListed(m *source.VolumeManifest) {
 	starts, watermarks := checkpoint(m.Files[source.LogStartFile]), checkpoint(m.Files[source.WatermarkFile])
 	dirs := map[string]*directory{}
 	for path, state := range m.Logs {
-		r := &report{at: v.described, start: state.Start, epochs: epochsIn(state.Files)}
+		r := &report{at: v.described, start: state.Start, epochs: epochsIn(state.Files), compacted: state.Compacted}
 		dirs[path] = &directory{topicID: topicIn(state.Files), listing: listing{state: r}}
 	}
 	for id, path := range m.Partitions {

@@ -69,7 +69,8 @@ type Log struct {
 	Compacted bool
 	// Empty lists the base offsets of empty sealed segments.
 	Empty []uint64
-	// Next is the offset after the last segment. It equals Start if there are no segments.
+	// Next is the offset after the last segment. It equals Start if there are no segments,
+	// unless the log cleaner has emptied them.
 	Next uint64
 	// Tail is nil unless [Query.Tails] is set and the store has records at or after Next.
 	Tail *Tail
@@ -116,10 +117,11 @@ type Segment struct {
 
 	shift kafkalog.Shift // if a manifest names it as attached
 
-	epoch   int32  // of its last batch; unknownEpoch if it has none or it is unknown
-	named   bool   // by a manifest
-	lost    string // why an upload of it is unusable
-	damaged bool   // lost has another cause than a pending deletion
+	epoch    int32  // of its last batch; unknownEpoch if it has none or it is unknown
+	named    bool   // by a manifest
+	lost     string // why an upload of it is unusable
+	complete bool   // it is known to have all its records; only a compacted log uses this
+	damaged  bool   // lost has another cause than a pending deletion
 }
 
 // Copy is one upload of a segment.
@@ -210,7 +212,11 @@ func (m *merge) kafkaLog(ctx context.Context) error {
 	}
 	m.decideHistory()
 	m.decideStart()
-	m.decideChain()
+	if m.Compacted = m.isCompacted(); !m.Compacted {
+		m.decideChain()
+	} else if err := m.decideCompactedChain(ctx); err != nil {
+		return err
+	}
 	m.decideTail()
 	return nil
 }

@@ -26,9 +26,10 @@ type replica struct {
 
 // report is what one manifest says about a replica's log.
 type report struct {
-	at     stamp
-	start  uint64  // base offset of the first segment
-	epochs []Epoch // empty if unknown
+	at        stamp
+	start     uint64  // base offset of the first segment
+	epochs    []Epoch // empty if unknown
+	compacted bool
 }
 
 // findReplicas reads the manifests of the volumes that have the partition, and decides its topic id.

@@ -99,7 +99,7 @@ func (m *merge) findParts(from uint64) {
 	for _, s := range m.segments {
 		// A restored broker fetches what only a running replica's private objects have.
 		usable := func(c *Copy) bool { return c.verified() && (m.q.Volume == nil || m.preferred(c)) }
-		if s.End >= from && m.history.has(s.epoch, s.End) && slices.ContainsFunc(s.Copies, usable) {
+		if s.End >= from && (s.complete || !m.Compacted) && m.history.has(s.epoch, s.End) && slices.ContainsFunc(s.Copies, usable) {
 			m.parts = append(m.parts, &part{span: span{s.Start, s.End + 1}, size: s.Size, maxTimestamp: s.last, segment: s})
 		}
 	}

@@ -186,6 +186,7 @@ func (m *merge) addProbed(p *probe, owner *Volume) {
 		p.rec.Flags |= marker.FlagShared
 	}
 	s := m.segment(p.rec)
+	m.noteCompaction(s, p.info.Metadata)
 	if epochs := parseEpochList(p.info.Metadata[layout.LeaderEpochKey]); len(epochs) > 0 && reg.Shift == 0 {
 		m.witnesses = append(m.witnesses, epochs)
 		s.epoch = history(epochs).at(s.End)

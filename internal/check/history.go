@@ -123,6 +123,9 @@ func (c *checker) checkHistory(ctx context.Context, d *directory) error {
 		case catalog.Conflict:
 			d.found(Conflict, d.path, f.Text, "a restore stops at that offset; find out which volume has the cluster's records")
 		case catalog.Gap:
+			if log.Compacted { // the directory has gaps by design, and each marker's object is checked
+				continue
+			}
 			if err := c.checkGap(d, f, len(log.Running) > 0); err != nil {
 				return err
 			}

@@ -48,6 +48,7 @@ type daemon struct {
 	background *upload.Background
 	manifests  *upload.Manifests
 	kafka      *clusterwatch.Watcher // nil without kafka.bootstrap_servers
+	rules      *settings.Rules
 	server     *fs.Server
 	admin      *admin.Server
 
@@ -101,6 +102,7 @@ func (p *process) startDaemon(ctx context.Context, keeper *holder.Keeper, c *con
 		cfg: c, log: log, keeper: keeper, takeover: keeper.Has(keptFuse), drained: p.handedOver, options: p.Options, upgrades: make(chan upgrade),
 		step: crashpoint.Hook(p.Environ, p.Stderr, keeper.PID()), registry: prometheus.NewRegistry(), reloads: reloads{level: &p.level},
 	}
+	d.rules = settings.NewRules(d.settings)
 	d.sysWasReadOnly = preflight.SysReadOnly()
 	d.flusher = flusher.New(c.Mount.Mountpoint, p.Environ, d.log)
 	d.onClose(d.flusher.Close)
@@ -343,6 +345,7 @@ func (d *daemon) runBackground() (stop func() error) {
 	})
 	if d.kafka != nil {
 		running.Go(func() { d.kafka.Run(ctx) })
+		running.Go(func() { d.followTopicSettings(ctx) })
 	}
 	if d.source.Known {
 		running.Go(func() { d.conn.ProbeUntilReachable(ctx) })
@@ -370,9 +373,10 @@ func newBackground(d *daemon) *upload.Background {
 		SegmentTimeout:    c.Upload.SegmentTimeout.Std(),
 		Bandwidth:         int64(c.Upload.Bandwidth),
 		Retention: upload.Retention{
-			For:      d.rule,
-			DiskHigh: c.Retention.DiskHighPercent,
-			DiskLow:  c.Retention.DiskLowPercent,
+			For:          d.rule,
+			ForPartition: d.partitionRule,
+			DiskHigh:     c.Retention.DiskHighPercent,
+			DiskLow:      c.Retention.DiskLowPercent,
 		},
 		DeleteBatch:  c.Retention.DeleteBatchPerPass,
 		Housekeeping: d.housekeeping(),

@@ -15,7 +15,6 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/internal/logging"
 	"github.com/tierfs/tierfs/internal/settings"
-	"github.com/tierfs/tierfs/upload"
 )
 
 // reloads is the state that a daemon needs to reload its settings.
@@ -103,10 +102,7 @@ func (d *daemon) apply(ctx context.Context, c *config.Config, changes []config.C
 		Size: int64(c.Cache.Size), SizePercent: c.Cache.SizePercent, MaxObjects: c.Cache.MaxObjects,
 		Concurrency: c.Fetch.Concurrency, Bandwidth: int64(c.Fetch.Bandwidth),
 	})
-	d.background.Tune(upload.Tuning{
-		Concurrency: c.Upload.Concurrency, Bandwidth: int64(c.Upload.Bandwidth),
-		DiskHigh: c.Retention.DiskHighPercent, DiskLow: c.Retention.DiskLowPercent,
-	})
+	d.applyRules()
 	return nil
 }
 

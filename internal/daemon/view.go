@@ -14,7 +14,6 @@ import (
 	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/kafkainfo"
 	"github.com/tierfs/tierfs/internal/reasons"
-	"github.com/tierfs/tierfs/internal/settings"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/upload"
 )
@@ -94,7 +93,7 @@ func (d *daemon) topicList(topics []upload.Topic) []admin.Topic {
 	for _, t := range topics {
 		list = append(list, admin.Topic{
 			Name: t.Name, Partitions: t.Partitions, Segments: t.Segments, LocalBytes: t.Local, RemoteBytes: t.Remote, LagBytes: t.LagBytes, Why: string(t.Why),
-			UploadedBytes: t.Uploaded, CachedBytes: cached[t.Name], OldestLocal: encodable(t.Oldest), Rule: settings.RetentionText(d.settings().Retention.For(t.Name)),
+			UploadedBytes: t.Uploaded, CachedBytes: cached[t.Name], OldestLocal: encodable(t.Oldest), Rule: d.rules.Text(t.Name),
 		})
 	}
 	return list
@@ -148,6 +147,8 @@ func keptBy(s *upload.Stay) string {
 	switch {
 	case s.Recalled:
 		return reasons.Rehydrated
+	case s.TopicUnknown:
+		return string(upload.ReasonTopicUnknown)
 	case s.Size == upload.Unlimited && s.Until.IsZero():
 		return "retention: until the disk is full"
 	case s.Size == upload.Unlimited:

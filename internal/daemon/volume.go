@@ -70,6 +70,7 @@ func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 		DeleteGrace:      c.Retention.DeleteGrace.Std(),
 		DeletePending:    c.Retention.DeletePendingPerPartition,
 		KeepDeleted:      keepDeleted(c),
+		Compaction:       d.rules.Compaction,
 		Log:              d.log,
 		Metrics:          d.metrics.Tier,
 		Step:             d.step,

@@ -87,6 +87,6 @@ func (p *partition) rolledAbove(offset uint64) (spans []span) {
 // compacted reports whether the directory has traces of Kafka's log cleaner.
 func (p *partition) compacted(broker *layout.Broker) bool {
 	state, err := source.ReadPartition(p.dir)
-	return err != nil || state.Never == layout.Compaction ||
+	return err != nil || state.Never == layout.Compaction || state.Compacted ||
 		slices.ContainsFunc(p.files, func(f file) bool { return broker.Disqualifies(f.name) == layout.Compaction })
 }

@@ -45,12 +45,13 @@ func Explain(reason string) string {
 		sharing   = "Another replica is about to upload the same segment." + retry
 	)
 	text := map[layout.Reason]string{
-		upload.ReasonRetention: "Local retention has not expired. Use --all, or lower retention.default_local_retention_age or the topic's rule.",
-		tier.ReasonActive:      "The broker appends to the last segment of each partition. Lower the topic's segment.bytes or segment.ms to roll it sooner.",
+		upload.ReasonRetention:    "Local retention has not expired. Use --all, or lower retention.default_local_retention_age or the topic's rule.",
+		upload.ReasonTopicUnknown: "Kafka has not reported the topic's settings yet. Check kafka.bootstrap_servers and the daemon's log, or use --all.",
+		tier.ReasonActive:         "The broker appends to the last segment of each partition. Lower the topic's segment.bytes or segment.ms to roll it sooner.",
 		layout.RecoveryPoint: "Kafka has not checkpointed the segment as flushed yet. " +
 			"Try again after log.flush.offset.checkpoint.interval.ms (default 60 s), or after the next segment roll.",
 		layout.HighWatermark: "Kafka has not checkpointed the segment as replicated yet. Try again in a few seconds, or check for lagging replicas.",
-		layout.Compaction:    "Kafka's log cleaner rewrites the segments of compacted topics, so tierfs keeps them local.",
+		layout.Compaction:    "Kafka's log cleaner rewrites the segments of compacted topics, so tierfs keeps them local. A topic rule with evict_compacted changes that; see docs/compacted.md.",
 		layout.InternalTopic: "The broker's internal topics, such as __consumer_offsets, always stay local.",
 		layout.NotPartition:  "The directory is not a partition of the broker.",
 		layout.Deleted:       "The broker is about to delete the partition.",

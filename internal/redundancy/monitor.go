@@ -87,7 +87,9 @@ func (m *Monitor) Report() Report {
 func (m *Monitor) Pass(ctx context.Context, store objstore.Store, v *tier.Volume) error {
 	var partitions []*tier.Partition
 	if v.ShareGroup() != "" {
-		partitions = slices.DeleteFunc(v.Partitions(), func(p *tier.Partition) bool { return p.Reason() != "" })
+		partitions = slices.DeleteFunc(v.Partitions(), func(p *tier.Partition) bool {
+			return p.Reason() != "" || p.Compacted() // the replicas of a compacted partition always differ
+		})
 	}
 	m.rotate(partitions)
 	defer m.summarize()

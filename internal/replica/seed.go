@@ -16,7 +16,7 @@ import (
 func (f *Found) Seed(ctx context.Context, v *tier.Volume, onSegment func()) error {
 	for f.Refused == "" {
 		l := f.log
-		m := &source.Manifest{Layout: layout.Kafka, Next: l.Next, Empty: l.Empty, Files: l.Files()}
+		m := &source.Manifest{Layout: layout.Kafka, Next: l.Next, Empty: l.Empty, Compacted: l.Compacted, Files: l.Files()}
 		p := tier.Planting{Name: f.Name, Manifest: m, Beside: l.Sidecars, Planted: onSegment}
 		for _, s := range l.Segments {
 			c := s.Copies[0]

@@ -126,7 +126,7 @@ func (r *run) newPartition(l *catalog.Log) *partition {
 			return source.PartitionKey(r.Prefix, r.result.Volume, l.Name, inc)
 		},
 	}
-	p.Path, p.Layout, p.Next, p.Empty = l.Name, l.Layout, l.Next, l.Empty
+	p.Path, p.Layout, p.Next, p.Empty, p.Compacted = l.Name, l.Layout, l.Next, l.Empty, l.Compacted
 	for i, s := range l.Segments {
 		c := s.Copies[0]
 		if p.Records = append(p.Records, c.Record); c.NeedsDownload() {

@@ -144,7 +144,9 @@ func (o Options) populate(ctx context.Context, m *source.Manifest, name string) 
 			return err
 		}
 	}
-	if err := source.WriteJSON(dir, source.PartitionFile, source.PartitionState{Incarnation: m.Incarnation, Attach: o.Attach}); err != nil {
+	state := m.PartitionState()
+	state.Attach = o.Attach
+	if err := source.WriteJSON(dir, source.PartitionFile, state); err != nil {
 		return err
 	}
 	if err := o.setOwner(dir, name, dirMode); err != nil {

@@ -31,6 +31,9 @@ type Manifest struct {
 	Empty []uint64 `json:"empty,omitempty"`
 	// Next is the offset that follows the last segment up to which all segments are uploaded.
 	Next uint64 `json:"next"`
+	// Compacted is set for a compacted log. Offsets below Next that no record covers were removed by
+	// the log cleaner, and the segments must not be combined with those of another manifest.
+	Compacted bool `json:"compacted,omitempty"`
 	// Files contains the broker's small files in the directory, by name. For Kafka these are
 	// partition.metadata, leader-epoch-checkpoint, and the producer snapshot at the offset Next.
 	Files map[string][]byte `json:"files,omitempty"`
@@ -72,6 +75,9 @@ type LogState struct {
 	// Files are Kafka's partition.metadata and leader-epoch-checkpoint, or Iggy's purge.gen,
 	// anchors and consumer offsets.
 	Files map[string][]byte `json:"files,omitempty"`
+
+	// Compacted is as in [Manifest].
+	Compacted bool `json:"compacted,omitempty"`
 
 	// The remaining fields are set only for Iggy.
 
@@ -138,8 +144,8 @@ var ErrManifest = errors.New("corrupt or truncated manifest")
 var ErrNewerManifest = errors.New("the manifest was written by a later version of tierfs")
 
 const (
-	// Only a manifest with attached segments has attachedVersion. Versions of tierfs that would
-	// ignore [Registration.Shift] refuse it.
+	// Only a manifest with attached segments, or of a compacted log, has attachedVersion. Versions of
+	// tierfs that would ignore [Registration.Shift] or [Manifest.Compacted] refuse it.
 	plainVersion    = 1
 	attachedVersion = 2
 
@@ -160,7 +166,7 @@ func EncodeManifest[M Manifest | VolumeManifest | FinalManifest](m M) ([]byte, e
 		return nil, err
 	}
 	version := plainVersion
-	if partition, ok := any(m).(Manifest); ok && partition.Attached() {
+	if partition, ok := any(m).(Manifest); ok && (partition.Attached() || partition.Compacted) {
 		version = attachedVersion
 	}
 	var out bytes.Buffer

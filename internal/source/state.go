@@ -88,10 +88,12 @@ func (r Registration) Check(incarnation string) error {
 // PartitionState is the content of .tierfs-partition.
 type PartitionState struct {
 	Incarnation string `json:"incarnation,omitempty"`
-	// why the partition is never tiered; empty if it may be tiered
+	// why the partition is not tiered; the settings can override only [layout.Compaction]
 	Never layout.Reason `json:"never,omitempty"`
 	// Attach is zero unless `tierfs attach` has built the directory.
 	Attach Attachment `json:"attach,omitzero"`
+	// Compacted is set once the partition has been uploaded or seeded as a compacted log.
+	Compacted bool `json:"compacted,omitempty"`
 }
 
 // ID returns the incarnation, or zero if the partition has none.

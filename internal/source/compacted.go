@@ -1,0 +1,33 @@
+package source
+
+import "github.com/tierfs/tierfs/layout"
+
+// CompactedKey is the metadata entry of the segments that a compacted partition uploads.
+const CompactedKey = "compacted"
+
+// These are the values of [CompactedKey]. They depend only on the segment's bytes.
+const (
+	// CompactedComplete marks a segment that has a record at each of its offsets, as it was
+	// produced. It can continue any generation of the log.
+	CompactedComplete = "complete"
+	// CompactedSparse marks a segment that the log cleaner has changed. It may lack the tombstone of
+	// a key that an older generation of an earlier segment still has.
+	CompactedSparse = "sparse"
+)
+
+// CompactedValue returns the value of [CompactedKey] for a segment.
+func CompactedValue(sparse bool) string {
+	if sparse {
+		return CompactedSparse
+	}
+	return CompactedComplete
+}
+
+// PartitionState returns the state of a directory that is built from the manifest.
+func (m *Manifest) PartitionState() PartitionState {
+	state := PartitionState{Incarnation: m.Incarnation, Compacted: m.Compacted}
+	if m.Compacted {
+		state.Never = layout.Compaction
+	}
+	return state
+}

@@ -1,0 +1,74 @@
+package upload
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/tier"
+)
+
+// publish brings the manifest of a partition up to date. If a compacted partition has no consistent
+// manifest now, the stored one stays, and publish is called again after the next upload.
+func (m *Manifests) publish(ctx context.Context, p *tier.Partition, confirmed func() error) (changed bool, err error) {
+	err = p.PublishManifest(func(manifest *source.Manifest) (err error) {
+		changed, err = m.partition(ctx, p, manifest, confirmed)
+		return err
+	})
+	if !errors.Is(err, tier.ErrUnsettled) {
+		return changed, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.unsettled[p] = struct{}{}
+	return false, nil
+}
+
+// retryUnsettled makes the manifests due that publish has postponed.
+func (m *Manifests) retryUnsettled() {
+	maps.Copy(m.due, m.unsettled)
+	clear(m.unsettled)
+}
+
+// awaitRound waits for the next round, and returns false if ctx has ended. Meanwhile it retries the
+// postponed manifests after each upload, because a busy log cleaner may leave a partition settled
+// only for moments.
+func (m *Manifests) awaitRound(ctx context.Context, pause time.Duration) bool {
+	round := time.After(pause)
+	pace := pacer{every: watchMinInterval}
+	uploaded := m.b.uploader.changed.wait()
+	for {
+		events, later := pace.events(uploaded)
+		if len(m.unsettled) == 0 {
+			events, later = nil, time.Time{}
+		}
+		select {
+		case <-ctx.Done():
+			return false
+		case <-round:
+			return true
+		case <-timerAt(later):
+		case <-events:
+			uploaded = m.b.uploader.changed.wait()
+			m.settle(ctx)
+			pace.handled(0)
+		}
+	}
+}
+
+// settle writes the postponed manifests of the partitions that have settled.
+func (m *Manifests) settle(ctx context.Context) {
+	if !m.b.mayAct() {
+		return
+	}
+	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
+	m.retryUnsettled()
+	changed, err := m.partitions(ctx, sync.OnceValue(func() error { return m.b.opt.Volume.CheckOwner(ctx) }))
+	if m.volumeStale = m.volumeStale || changed; err != nil {
+		m.report(ctx, err)
+	}
+}
