@@ -39,7 +39,8 @@ type Replica struct {
 	Files map[string][]byte
 	Logs  map[string]*Log // by the path of the directory
 
-	b *Bucket
+	b    *Bucket
+	node int
 }
 
 // Log is a replica's partition.
@@ -53,6 +54,8 @@ type Log struct {
 	Contiguous bool
 	// Snapshot is the producer snapshot after the last segment; it may be nil.
 	Snapshot []byte
+	// Pieces has the batches of each piece that [Replica.Backup] stores.
+	Pieces [][]byte
 
 	r     *Replica
 	topic string
@@ -62,7 +65,7 @@ type Log struct {
 
 // Replica claims a volume for a node. heartbeat is the age of the last heartbeat.
 func (b *Bucket) Replica(name string, node int, heartbeat time.Duration) *Replica {
-	r := &Replica{Name: name, Topic: TopicID, Logs: map[string]*Log{}, b: b}
+	r := &Replica{Name: name, Topic: TopicID, Logs: map[string]*Log{}, b: b, node: node}
 	meta := fmt.Sprintf("cluster.id=%s directory.id=%s node.id=%d", Cluster, name, node)
 	r.Owner = source.Owner{Volume: fmt.Sprintf("%x", xxh3.HashString128(name).Bytes()), Epoch: 1, Nonce: "n", WritesHeartbeats: true, Broker: meta}
 	r.Files = map[string][]byte{"meta.properties": []byte(strings.ReplaceAll(meta, " ", "\n"))}
@@ -92,25 +95,29 @@ func (r *Replica) Log(path string, epochs ...[2]uint64) *Log {
 	return l
 }
 
-// Upload uploads or adopts the segments between consecutive base offsets. Each batch has one record,
-// which depends on its offset, its epoch and the topic.
+// Upload uploads or adopts the segments between consecutive base offsets.
 func (l *Log) Upload(bounds ...uint64) *Log {
 	for i := range len(bounds) - 1 {
-		var content []byte
-		for offset := bounds[i]; offset < bounds[i+1]; offset++ {
-			epoch := l.Epochs[0][0]
-			for _, e := range l.Epochs {
-				if e[1] <= offset {
-					epoch = e[0]
-				}
-			}
-			batch := segmenttest.KafkaBatch(offset, segmenttest.Time(offset), [][]byte{fmt.Append(nil, l.topic, offset, epoch)})
-			binary.BigEndian.PutUint32(batch[12:], uint32(epoch))
-			content = append(content, batch...)
-		}
-		l.Store(bounds[i], bounds[i+1]-1, content, nil)
+		l.Store(bounds[i], bounds[i+1]-1, l.Batches(bounds[i], bounds[i+1]), nil)
 	}
 	return l
+}
+
+// Batches returns the batches from one offset to before another. Each batch has one record, which
+// depends on its offset, its epoch and the topic.
+func (l *Log) Batches(from, next uint64) (content []byte) {
+	for offset := from; offset < next; offset++ {
+		epoch := l.Epochs[0][0]
+		for _, e := range l.Epochs {
+			if e[1] <= offset {
+				epoch = e[0]
+			}
+		}
+		batch := segmenttest.KafkaBatch(offset, segmenttest.Time(offset), [][]byte{fmt.Append(nil, l.topic, offset, epoch)})
+		binary.BigEndian.PutUint32(batch[12:], uint32(epoch))
+		content = append(content, batch...)
+	}
+	return content
 }
 
 // Store uploads a segment with the given additional sidecar files. If the same bytes were uploaded
