@@ -15,7 +15,7 @@ func TestAlignedWithReplicas(t *testing.T) {
 	segment := func(start, end uint64, named bool) *Segment {
 		s := &Segment{named: named}
 		s.Start, s.End = start, end
-		s.Copies = []*Copy{{Record: marker.Record{Flags: marker.FlagShared}, upload: &upload{root: source.SharedKey("", "g", "t-0")}}}
+		s.Copies = []*Copy{{Record: marker.Record{Flags: marker.FlagShared}, Registration: &source.Registration{}, upload: &upload{root: source.SharedKey("", "g", "t-0")}}}
 		return s
 	}
 	first, second, unnamed := segment(0, 9, true), segment(10, 19, true), segment(20, 29, false)
