@@ -39,7 +39,11 @@ func (v *Volume) Withdraw(ctx context.Context) (bool, error) {
 	if shared := v.Stored().Shared(); shared != nil {
 		groups = shared.Dirs
 	}
-	left, err := v.collector.Drain(ctx, groups)
+	guestIn := slices.Concat(v.membership.guestGroups(), v.membership.guest.Groups())
+	if err := v.collector.LeaveAsGuest(ctx, guestIn); err != nil {
+		return false, err
+	}
+	left, err := v.collector.Drain(ctx, slices.DeleteFunc(groups, func(dir string) bool { return slices.Contains(guestIn, dir) }))
 	if err != nil {
 		return false, err
 	}

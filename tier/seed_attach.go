@@ -37,21 +37,21 @@ type Attached struct{ v *Volume }
 // Attached returns the view of the directories that [Volume.Plant] has built for attach plans.
 func (v *Volume) Attached() Attached { return Attached{v} }
 
-// Check is like [Volume.CanPlant], but does not require that the volume shares its objects. It
-// returns the content of the broker's meta.properties.
-func (a Attached) Check(ctx context.Context) (meta []byte, err error) {
-	v := a.v
-	if err := checkSeedable(ctx, v); err != nil {
-		return nil, err
+// Check is like [Volume.CanPlant], but does not require that the volume shares its objects.
+func (a Attached) Check(ctx context.Context) error {
+	switch err := checkSeedable(ctx, a.v); {
+	case err != nil:
+		return err
+	case source.TieringOff(a.v.dirs.base):
+		return errors.New("tiering is turned off for this volume, and an attached topic needs it")
+	case !a.v.brokerRuns():
+		return errNoBroker
 	}
-	if source.TieringOff(v.dirs.base) {
-		return nil, errors.New("tiering is turned off for this volume, and an attached topic needs it")
-	}
-	if !v.brokerRuns() {
-		return nil, errNoBroker
-	}
-	return readSmallFile(v.root, source.MetaFile)
+	return nil
 }
+
+// MetaProperties returns the content of the broker's meta.properties.
+func (a Attached) MetaProperties() ([]byte, error) { return readSmallFile(a.v.root, source.MetaFile) }
 
 // AttachedDir is a directory in the root that was built for an attach plan.
 type AttachedDir struct {

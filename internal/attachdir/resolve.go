@@ -1,8 +1,8 @@
-// Package attachdir builds the partition directories of an attach plan on a mount.
 package attachdir
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/catalog"
@@ -37,5 +37,83 @@ type Range struct {
 // Tails set. Resolve reads the tail, but the records of a sealed segment only if the range begins
 // or ends inside it, or if producer snapshots are missing.
 func Resolve(ctx context.Context, l *catalog.Log, until time.Time) (Range, error) {
-	return Range{Start: l.Start, First: l.Start, End: l.End()}, ctx.Err()
+	b := bounds{start: l.Start, end: max(l.Start, l.End()), until: noTimeLimit}
+	if !until.IsZero() {
+		b.until = until.UnixMilli()
+	}
+	r := Range{Start: b.start, First: b.start, End: b.end}
+	unknownAt := -1 // the index of the piece before which r.Open has yet to be looked up
+	for _, p := range pieces(l, b) {
+		if p.whole(b) {
+			r.addWhole(p)
+			unknownAt = p.index + 1
+			continue
+		}
+		late, err := r.addLocal(ctx, p, b)
+		if err != nil {
+			return Range{}, fmt.Errorf("%s: %w", l.Name, err)
+		}
+		if unknownAt = -1; late {
+			break
+		}
+	}
+	if r.Segments == 0 && r.Local == 0 {
+		r.Open = nil
+	} else if unknownAt >= 0 {
+		var err error
+		if r.Open, err = l.OpenBefore(ctx, unknownAt); err != nil {
+			return Range{}, fmt.Errorf("%s: find the open transactions: %w", l.Name, err)
+		}
+	}
+	return r, nil
 }
+
+func (r *Range) addWhole(p piece) {
+	if r.Segments++; referenceable(p.segment.Copies[0]) {
+		r.Shared += p.size
+	} else {
+		r.Private += p.size
+	}
+	r.addTimestamp(p.maxTimestamp())
+}
+
+// addLocal reads a piece that becomes local segments. late is set if the range ends inside it.
+func (r *Range) addLocal(ctx context.Context, p piece, b bounds) (late bool, err error) {
+	before, err := p.openBefore(ctx, b)
+	if err != nil {
+		return false, fmt.Errorf("find the open transactions: %w", err)
+	}
+	var read *selection
+	err = p.read(ctx, b, func(s *selection) (err error) {
+		read = s
+		r.Open, err = kafkalog.OpenAfter(s, before)
+		return err
+	})
+	if err != nil {
+		return false, err
+	}
+	if read.size > 0 {
+		r.First, r.Local = min(r.First, read.first), r.Local+read.size
+		r.addTimestamp(read.maxTimestamp)
+	}
+	if read.late {
+		r.End = max(r.Start, read.next)
+	}
+	return read.late, nil
+}
+
+func (r *Range) addTimestamp(ms int64) {
+	if ms <= 0 {
+		return
+	}
+	t := time.UnixMilli(ms)
+	if r.Oldest.IsZero() {
+		r.Oldest = t
+	}
+	if t.After(r.Newest) {
+		r.Newest = t
+	}
+}
+
+// referenceable reports whether a reference can protect a copy from deletion.
+func referenceable(c *catalog.Copy) bool { return c.Record.Shared() && !c.NeedsDownload() }

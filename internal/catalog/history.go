@@ -174,6 +174,9 @@ func (m *merge) decideStart() {
 	if m.raiseStartFromTails() {
 		known, exact = true, true
 	}
+	if m.q.KeepStart {
+		m.Start = *m.q.Start
+	}
 	if m.StartKnown = known; !known && len(m.segments) > 0 {
 		m.Start = Unbounded
 		for _, s := range m.segments {

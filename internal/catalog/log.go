@@ -24,6 +24,9 @@ type Query struct {
 	TopicID string
 	// Start is a log start offset that the caller knows from an earlier result. It may be nil.
 	Start *uint64
+	// KeepStart makes Start the log start offset even if a replica has recorded a higher one since.
+	// The log then has a gap once the objects in between are deleted.
+	KeepStart bool
 	// Listed is [Log.Listed] of an earlier result. It may be nil.
 	Listed *Listed
 	// Volume is the volume that is being restored or checked. Its own copies are preferred. It may

@@ -19,6 +19,7 @@ import (
 	"github.com/tierfs/tierfs/config"
 	"github.com/tierfs/tierfs/fs"
 	"github.com/tierfs/tierfs/holder"
+	"github.com/tierfs/tierfs/internal/attachdir"
 	"github.com/tierfs/tierfs/internal/cgroup"
 	"github.com/tierfs/tierfs/internal/clusterwatch"
 	"github.com/tierfs/tierfs/internal/crashpoint"
@@ -47,6 +48,7 @@ type daemon struct {
 	volume     *tier.Volume
 	background *upload.Background
 	manifests  *upload.Manifests
+	attach     *attachdir.Mount
 	kafka      *clusterwatch.Watcher // nil without kafka.bootstrap_servers
 	rules      *settings.Rules
 	server     *fs.Server
@@ -317,6 +319,7 @@ func (d *daemon) serve() {
 	d.startTime = time.Now()
 	d.background = newBackground(d)
 	d.manifests = d.background.Manifests(d.cfg.Housekeeping.ManifestUploadInterval.Std())
+	d.attach = newAttach(d)
 	if d.table.Paused() {
 		d.background.Pause()
 	}
@@ -337,6 +340,7 @@ func (d *daemon) runBackground() (stop func() error) {
 	running.Go(func() { result = d.background.Run(ctx) })
 	running.Go(func() { d.manifests.Run(ctx) })
 	running.Go(func() { d.source.WatchNestedLogs(ctx, d.cfg, d.log) })
+	running.Go(func() { d.attach.Run(ctx) })
 	running.Go(func() { d.recordHistory(ctx) })
 	running.Go(func() { d.conn.Recheck(ctx) })
 	running.Go(func() { d.followMemoryLimit(ctx) })

@@ -73,6 +73,8 @@ type Collector struct {
 
 	decommissioning atomic.Bool // see [Collector.Drain]
 	lastMember      atomic.Bool // the volume has left its groups, and they have no other member
+
+	lastGuest atomic.Pointer[map[string]bool] // see [Collector.LeaveAsGuest]
 }
 
 // NewCollector returns a collector. It starts no goroutine: the caller decides when to collect.

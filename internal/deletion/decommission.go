@@ -76,7 +76,7 @@ func (c *Collector) leaveGroups(ctx context.Context, groups []string) (left Left
 // waits: the long waits protect volumes that adopt the object based on a stale listing. An upload
 // under the volume's own keys has no reference, and always takes the protocol with short waits.
 func (c *Collector) releaseWithoutWaiting(ctx context.Context, r *share.Release) error {
-	if r.RefID != 0 && !c.lastMember.Load() {
+	if r.RefID != 0 && !c.wasLastMember(r.Upload) {
 		return c.opt.Store.Delete(ctx, r.Upload.Ref(r.RefID))
 	}
 	g := c.opt.Group
@@ -124,7 +124,7 @@ func (c *Collector) FinalKeys(ctx context.Context, v Drained) (keys []string, un
 				keys = append(keys, o.Key)
 			case v.isBackup(o.Key):
 				backup = append(backup, o)
-			case o.Key == source.ClusterStateKey(v.Prefix, v.Name):
+			case o.Key == source.ClusterStateKey(v.Prefix, v.Name), strings.HasPrefix(o.Key, source.ConfirmationKey(v.Prefix, v.Name, "")):
 				keys = append(keys, o.Key)
 			default:
 				unknown = o.Key

@@ -12,8 +12,8 @@
 //     of records of another volume's partition.
 //   - Objects that tierfs did not write are left alone, and are no evidence that a volume is in use.
 //     An object of a later version of tierfs stops the removal.
-//   - Outside the prefixes that the caller names, only the volume's own references are deleted. So
-//     the original of a copied bucket is never changed.
+//   - Outside the prefixes that the caller names, only the volume's own references and member
+//     objects are deleted. So the original of a copied bucket is never changed.
 //   - The objects that show that there was a volume are deleted last, so that an interrupted run
 //     can be repeated.
 package gc

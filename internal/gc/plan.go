@@ -207,6 +207,11 @@ func (p *Plan) addShared(s *survey) (deletions []catalog.Deletion) {
 			p.members = append(p.members, keys...)
 		}
 	}
+	for _, key := range s.shared.guests {
+		if s.earlier == nil && key == share.MemberKey(share.DirOf(key), s.own.dir) {
+			p.members = append(p.members, key)
+		}
+	}
 	return deletions
 }
 

@@ -41,6 +41,7 @@ type reference struct {
 type sharedObjects struct {
 	uploads []*upload
 	members map[string][]string // keys of member objects, by the volume that they name
+	guests  []string            // keys of the member objects outside the share prefix
 	foreign []string
 }
 
@@ -66,7 +67,9 @@ func (s *sharedObjects) list(ctx context.Context, o Options, below string, outsi
 func (s *sharedObjects) add(info objstore.Info, outside bool) *reference {
 	group := share.DirOf(info.Key)
 	if volume, ok := strings.CutPrefix(info.Key, share.MemberKey(group, "")+"/"); ok && info.Size > 0 && path.Base(volume)[0] != '.' {
-		if !outside {
+		if outside {
+			s.guests = append(s.guests, info.Key)
+		} else {
 			s.members[volume] = append(s.members[volume], info.Key)
 		}
 		return nil

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/share"
@@ -66,14 +67,15 @@ func (s *survey) findReferences(ctx context.Context) error {
 }
 
 // readManifests fills in named and origins. It returns the groups under other share prefixes in
-// which the volume may have references: a fork takes them in the group of its original.
+// which the volume may have references: a fork takes them in the group of its original, and an
+// attach in the group of its source.
 func (s *survey) readManifests(ctx context.Context) ([]string, error) {
 	outside := map[string]bool{}
 	findings, err := s.catalog.EachNamed(ctx, s.volume, func(n catalog.Named) {
 		if !n.Record.Shared() {
 			return
 		}
-		if n.Stem != n.Literal {
+		if n.Stem != n.Literal || !strings.HasPrefix(n.Literal, source.JoinKey(s.SharePrefix, share.Dir)+"/") {
 			outside[share.DirOf(n.Literal)] = true
 		}
 		if !n.Apart && s.volume.OwnsReferences() {

@@ -15,6 +15,8 @@ type Header struct {
 	Legacy      bool  // it is a message of magic 0 or 1
 	// Epoch is the leader epoch, or -1 if there is none.
 	Epoch int32
+	// MaxTimestamp is in milliseconds, or -1 if there is none.
+	MaxTimestamp int64
 }
 
 // PeekHeader decodes the header of the next batch, without consuming or verifying the batch. It
@@ -32,7 +34,7 @@ func PeekHeader(r *bufio.Reader) (Header, error) {
 	if err != nil {
 		return Header{}, err
 	}
-	h := Header{First: b.first, Last: b.last, Size: b.size, Legacy: head[magicAt] < 2, Epoch: -1}
+	h := Header{First: b.first, Last: b.last, Size: b.size, Legacy: head[magicAt] < 2, Epoch: -1, MaxTimestamp: b.maxTimestamp}
 	if !h.Legacy {
 		h.Epoch = int32(be.Uint32(head[prefixSize:]))
 	}

@@ -1,0 +1,62 @@
+package kafkalog
+
+import (
+	"bufio"
+	"encoding/binary"
+	"hash/crc32"
+	"io"
+	"slices"
+)
+
+// AbortBatch returns the control batch that aborts a transaction, with leader epoch 0. timestamp is
+// in milliseconds.
+func AbortBatch(t Transaction, offset uint64, timestamp int64) []byte {
+	const keySize, valueSize = 4, 6
+	record := []byte{0, 0, 0} // attributes, timestamp delta, offset delta
+	record = binary.AppendVarint(record, keySize)
+	record = be.AppendUint16(be.AppendUint16(record, 0), abortMarker) // version, type
+	record = binary.AppendVarint(record, valueSize)
+	record = be.AppendUint32(be.AppendUint16(record, 0), uint32(max(t.CoordinatorEpoch, 0)))
+	record = append(record, 0) // no headers
+
+	b := make([]byte, headerSize)
+	b = append(binary.AppendVarint(b, int64(len(record))), record...)
+	be.PutUint64(b, offset)
+	be.PutUint32(b[lengthAt:], uint32(len(b)-prefixSize))
+	b[magicAt] = 2
+	be.PutUint16(b[attributesAt:], transactionalFlag|controlFlag)
+	be.PutUint64(b[maxTimestampAt-8:], uint64(timestamp)) // the base timestamp
+	be.PutUint64(b[maxTimestampAt:], uint64(timestamp))
+	be.PutUint64(b[producerIDAt:], uint64(t.ProducerID))
+	be.PutUint16(b[producerEpochAt:], uint16(t.ProducerEpoch))
+	be.PutUint32(b[recordCountAt-4:], ^uint32(0)) // a marker has no sequence number
+	be.PutUint32(b[recordCountAt:], 1)
+	be.PutUint32(b[crcAt:], crc32.Checksum(b[attributesAt:], castagnoli))
+	return b
+}
+
+// EmptySnapshot returns the content of a producer .snapshot file without producers.
+func EmptySnapshot() []byte {
+	b := make([]byte, snapshotHeaderSize)
+	be.PutUint16(b, snapshotVersion)
+	be.PutUint32(b[snapshotCRCAt:], crc32.Checksum(b[snapshotCountAt:], castagnoli))
+	return b
+}
+
+// OpenAfter verifies a stream of batches of any length, and returns the transactions that are open
+// after it, ascending by FirstOffset. open has those that are open before it, and is not modified.
+func OpenAfter(r io.Reader, open []Transaction) ([]Transaction, error) {
+	s := replay{coordinators: map[int64]int32{}}
+	s.Open = slices.SortedFunc(slices.Values(open), byFirstOffset)
+	for in := bufio.NewReaderSize(r, bufferSize); ; {
+		switch b, err := readBatch(in); {
+		case err == io.EOF:
+			return s.Open, nil
+		case err != nil:
+			return nil, err
+		case b.transactional || b.ends:
+			s.track(b)
+			s.Aborted = s.Aborted[:0]
+		}
+	}
+}
