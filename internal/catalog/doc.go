@@ -1,16 +1,17 @@
 // Package catalog answers one question from a store alone: what is the log of this partition?
 //
 // Every command that recovers data uses the same answer, a [Log]: the log start offset, an ordered
-// chain of segments with every usable copy of each, and a [Finding] for each way in which the
-// answer may differ from what the cluster had. The package writes nothing to the store. A request
-// that fails is an error, never an empty result.
+// chain of segments with every usable copy of each, the [Tail], and a [Finding] for each way in
+// which the answer may differ from what the cluster had. The package writes nothing to the store. A
+// request that fails is an error, never an empty result.
 //
-// The answer is built in four steps, each in its own file:
+// The answer is built in five steps, each in its own file:
 //
 //	replicas.go  which volumes have the partition, and what their manifests report
 //	uploads.go   which objects exist; unnamed.go adds those that no manifest names yet
 //	history.go   which leader epochs are the cluster's, and so which replicas have diverged
 //	chain.go     which segments form the longest log from the log start
+//	tail.go      which pieces of the backup continue it; tail_index.go reads the tail indexes
 //
 // For Iggy, iggy.go takes the place of replicas.go and history.go.
 //
