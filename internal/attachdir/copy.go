@@ -55,7 +55,7 @@ func (d *directory) copyObject(ctx context.Context, from, to remote.Segment, suf
 	r := &objectReader{ctx: ctx, store: d.source.Store, key: from.Stem + suffix, size: info.Size, hash: xxh3.New()}
 	var metadata map[string]string
 	if isLog {
-		metadata = d.metadataOf(info, to.Record)
+		metadata = d.metadataOf(info, to)
 		if err := r.expect(from); err != nil {
 			return err
 		}
@@ -76,8 +76,8 @@ func (d *directory) copyObject(ctx context.Context, from, to remote.Segment, suf
 
 // metadataOf returns the metadata for the copy of a segment's object. It keeps the source's topic
 // id, so that no catalog takes the copy for an upload of the new topic and serves it unchanged.
-func (d *directory) metadataOf(original objstore.Info, rec marker.Record) map[string]string {
-	metadata := remote.Metadata(rec)
+func (d *directory) metadataOf(original objstore.Info, to remote.Segment) map[string]string {
+	metadata := to.Metadata()
 	metadata[layout.TopicIDKey] = cmp.Or(original.Metadata[layout.TopicIDKey], d.Topic.SourceID)
 	if epochs := original.Metadata[layout.LeaderEpochKey]; epochs != "" {
 		metadata[layout.LeaderEpochKey] = epochs

@@ -8,9 +8,11 @@ import (
 
 	"github.com/tierfs/tierfs/internal/kafkalog"
 	"github.com/tierfs/tierfs/internal/objread"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 // An attached segment is served with a shift, and its object belongs to another history: the key
@@ -43,9 +45,10 @@ func (m *merge) shiftOf(u *upload) kafkalog.Shift {
 
 // joinServedCopies makes the uploads of an attached segment and of its served bytes copies of each
 // other. A replica that Kafka has copied uploads the served bytes, which have another digest. Equal
-// offsets in leader epoch 0 have equal records, so the size is enough to recognize them.
+// offsets in leader epoch 0 have equal records, so the size is enough to recognize them, unless
+// the log is compacted.
 func (m *merge) joinServedCopies() {
-	if !m.attached {
+	if !m.attached || m.isCompacted() {
 		return
 	}
 	type extent struct {
@@ -92,17 +95,22 @@ func (l *Log) openAtStart(ctx context.Context, s *Segment) (open []kafkalog.Tran
 	return open, err == nil, nil
 }
 
-// withShift completes a registry entry that no manifest has with the shift that the reference of a
-// shared marker records. ok is false if that reference is not under the entry's prefix.
+// withShift completes a registry entry that no manifest has with the shift of one of its markers.
+// The reference of a shared marker records the shift, and so does the metadata of a private copy.
+// ok is false if the store lacks that object under the entry's prefixes.
 func (c *Catalog) withShift(ctx context.Context, reg source.Registration, rec marker.Record) (_ source.Registration, ok bool, err error) {
-	if !rec.Shared() {
-		return reg, true, nil
+	if rec.Shared() {
+		var b []byte
+		_, b, err = objread.Small(ctx, c.opt.Store, share.Stem(reg.Stem(rec)).Ref(rec.Hold), share.MaxControlSize)
+		by := share.ReferrerOf(b)
+		reg.Shift, ok = by.Shift, by.Volume != ""
+	} else {
+		var info objstore.Info
+		info, err = c.opt.Store.Head(ctx, reg.Key(rec, source.LogSuffix))
+		reg.Shift, ok = remote.ShiftOf(info.Metadata), err == nil
 	}
-	_, b, err := objread.Small(ctx, c.opt.Store, share.Stem(reg.Stem(rec)).Ref(rec.Hold), share.MaxControlSize)
-	if err != nil && !unreadable(err) {
-		return reg, false, err
+	if unreadable(err) {
+		err = nil
 	}
-	by := share.ReferrerOf(b)
-	reg.Shift = by.Shift
-	return reg, by.Volume != "", nil
+	return reg, ok, err
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/tierfs/tierfs/internal/kafkalog"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/layout"
@@ -26,6 +27,8 @@ type upload struct {
 
 	private *privateDir // of a private upload
 	topic   *string     // see [Catalog.topicOf]; nil until then
+	// copiedWith is the shift of the attach that made this upload as a copy, once topic is set.
+	copiedWith kafkalog.Shift
 
 	// The following fields are set only for a shared upload.
 	root            string // key prefix of its partition, without the final slash
@@ -159,7 +162,7 @@ func (c *Catalog) topicOf(ctx context.Context, u *upload) (string, error) {
 		if err != nil && !unreadable(err) {
 			return "", err
 		}
-		u.topic = new(info.Metadata[layout.TopicIDKey])
+		u.topic, u.copiedWith = new(info.Metadata[layout.TopicIDKey]), remote.ShiftOf(info.Metadata)
 	}
 	return *u.topic, nil
 }

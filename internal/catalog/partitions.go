@@ -134,7 +134,7 @@ func (c *Catalog) findPrivate(ctx context.Context, v *Volume) (findings []Findin
 			continue
 		}
 		v.privateDirs[name] = append(v.privateDirs[name], l)
-		if !known && v.later(l.newest.stored, v.lastDescribed(name)) {
+		if !known && l.newest.copiedWith == 0 && v.later(l.newest.stored, v.lastDescribed(name)) {
 			if err := c.addUploaded(ctx, v, name, l.newest); err != nil {
 				return nil, err
 			}
@@ -283,11 +283,10 @@ func (c *Catalog) Registration(ctx context.Context, v *Volume, inc marker.Incarn
 	}
 	reg.Path, reg.Layout, reg.Prefix = dir, LayoutOf(dir), source.PartitionKey("", v.dir, dir, inc)
 	if l := v.everyLife[inc]; l != nil {
-		reg.Path, reg.Prefix = l.path, l.prefix
-		return reg, true, nil
+		reg.Path, reg.Prefix, ok = l.path, l.prefix, true
 	}
-	if foreign != nil && reg.Shared != "" {
+	if ok = ok || reg.Shared != ""; ok && foreign != nil {
 		return c.withShift(ctx, reg, *foreign)
 	}
-	return reg, reg.Shared != "", nil
+	return reg, ok, nil
 }

@@ -43,6 +43,7 @@ func (m *merge) addUnnamed(ctx context.Context, owners map[*privateDir]*Volume) 
 		switch {
 		case m.shiftOf(p.upload) != 0:
 			m.addProbed(p, nil)
+		case remote.ShiftOf(p.info.Metadata) != 0: // only a manifest says which history has this copy
 		case m.attached && m.TopicID == "": // Kafka has not created the topic, so this is the source's
 		case topic != "" && m.TopicID != "" && topic != m.TopicID, p.private == nil && !m.referencedBySource(p):
 		case p.private != nil && topic == "" && !m.isOwnDir(p.private):
@@ -107,6 +108,9 @@ func (m *merge) wantedDirs(ctx context.Context, owners map[*privateDir]*Volume) 
 		topic, err := m.c.topicOf(ctx, l.newest)
 		if err != nil {
 			return nil, err
+		}
+		if l.newest.copiedWith != 0 {
+			continue
 		}
 		wanted[l] = topic != "" && topic == m.TopicID || topic == "" && v == m.q.Volume
 		if !wanted[l] && v == m.q.Volume && v.described.stored.IsZero() {

@@ -111,7 +111,7 @@ func TestLaterVersion(t *testing.T) {
 			w.put(w.keys("manifest-")[0], b.String())
 		},
 		"segment": func(w *world) {
-			metadata := map[string]string{"formatversion": "3"}
+			metadata := map[string]string{"formatversion": "4"}
 			key := share.FolderOf("p/_shared/c/t-0", 40, marker.Digest{1}).Upload(7).Log()
 			w.do(w.Put(w.t.Context(), key, objstore.BytesBody([]byte("x")), objstore.PutOptions{Metadata: metadata}))
 		},

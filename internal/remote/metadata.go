@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/tierfs/tierfs/internal/kafkalog"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -14,11 +15,14 @@ import (
 var ErrMetadata = errors.New("the object does not have valid segment metadata")
 
 const (
-	// The format version in the metadata is 1 for a marker without flags, and 2 otherwise.
-	firstVersion = 1
-	flagsVersion = 2
+	// The format version in the metadata is 1 for a marker without flags, and 2 otherwise. It is 3
+	// for the copy of an attached segment, which earlier versions of tierfs must not use.
+	firstVersion    = 1
+	flagsVersion    = 2
+	attachedVersion = 3
 
 	digestKey = "loghash"
+	shiftKey  = "shift"
 )
 
 // Metadata returns the metadata of the segment's object, from which [RecordOf] rebuilds the marker.
@@ -45,10 +49,26 @@ func Metadata(rec marker.Record) map[string]string {
 	return m
 }
 
+// Metadata is [Metadata] for the upload of a segment that may be attached.
+func (s Segment) Metadata() map[string]string {
+	m := Metadata(s.Record)
+	if s.Shift != 0 {
+		m["formatversion"], m[shiftKey] = strconv.Itoa(attachedVersion), strconv.Itoa(int(s.Shift))
+	}
+	return m
+}
+
+// ShiftOf returns the shift of the attach that has copied an object, given the object's metadata.
+// It is zero for an object that a broker's segment was uploaded to.
+func ShiftOf(metadata map[string]string) kafkalog.Shift {
+	shift, _ := strconv.ParseUint(metadata[shiftKey], 10, 15) // 0 without the key
+	return kafkalog.Shift(shift)
+}
+
 // RecordOf returns the marker of a segment from the metadata of its object in store. It makes no
 // request, and fails with ErrLaterObject or ErrMetadata.
 func RecordOf(store objstore.Store, metadata map[string]string) (marker.Record, error) {
-	if v, err := strconv.Atoi(metadata["formatversion"]); err == nil && v > flagsVersion {
+	if v, err := strconv.Atoi(metadata["formatversion"]); err == nil && v > attachedVersion {
 		return marker.Record{}, fmt.Errorf("%w: version %d", ErrLaterObject, v)
 	}
 	m := metadataReader{from: metadata}

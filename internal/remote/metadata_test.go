@@ -22,7 +22,7 @@ func TestRecordOf(t *testing.T) {
 		key, value string
 		want       error
 	}{
-		{"formatversion", "3", ErrLaterObject},
+		{"formatversion", "4", ErrLaterObject},
 		{"encoding", "1", ErrLaterObject},
 		{"startoffset", "", ErrMetadata},
 		{"endoffset", "9", ErrMetadata},

@@ -9,9 +9,14 @@ import (
 
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/check"
+	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/internal/replica"
+	"github.com/tierfs/tierfs/internal/seed"
 	"github.com/tierfs/tierfs/internal/share"
 	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
 )
 
@@ -235,4 +240,39 @@ func TestWarmReadsAllocateNothing(t *testing.T) {
 	if n := testing.AllocsPerRun(1000, func() { _, _ = all[0].File.Source().ReadAt(ctx, p, 100) }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
+}
+
+// An attach copies private objects. The copies have the source's topic id, but do not make the
+// volume a replica of the source.
+func TestPrivateCopiesKeepTheShift(t *testing.T) {
+	w := newWorld(t)
+	l := w.log(catalog.Query{Name: "t-0", TopicID: oldID}, 0)
+	b := w.broker("new", "c")
+	b.close()
+	inc := marker.NewIncarnation()
+	reg := source.Registration{Prefix: source.PartitionKey(prefix, b.name, "t-0", inc), Path: "t-0", Shift: shift}
+	m := &source.Manifest{Path: "t-0", Layout: layout.Kafka, Incarnation: marker.NewIncarnation().String(), Next: l.Next, Files: topicFiles(newID, 0)}
+	for _, s := range l.Segments {
+		from := remote.Of(*s.Copies[0].Registration, s.Copies[0].Record)
+		rec := from.Record
+		rec.Flags, rec.Hold, rec.Incarnation = marker.FlagSide, 0, inc
+		to := remote.Of(reg, rec)
+		metadata := to.Metadata()
+		metadata[layout.TopicIDKey], m.Records = oldID, append(m.Records, rec)
+		for _, suffix := range []string{source.SideSuffix, source.LogSuffix} {
+			content, _ := w.store.Bytes(from.Stem + suffix)
+			w.must(w.store.Put(t.Context(), to.Stem+suffix, objstore.BytesBody(content), objstore.PutOptions{Metadata: metadata}))
+		}
+	}
+	w.must(seed.Partition(t.Context(), m, seed.Options{Parent: b.root, UID: os.Getuid(), GID: os.Getgid(), Sidecars: w.servedSidecars}))
+	c := w.catalog()
+	if names, _, err := c.Partitions(t.Context(), c.Volume("new")); len(names) > 0 || err != nil {
+		t.Errorf("%v, %v", names, err)
+	}
+	w.must(os.RemoveAll(filepath.Join(b.dir, source.StateDir)))
+	w.must(b.restore())
+	b.open()
+	b.serves("t-0", shift)
+	b.describe()
+	w.log(catalog.Query{Name: "t-0", TopicID: newID}, shift)
 }
