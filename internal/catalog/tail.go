@@ -100,7 +100,7 @@ func (m *merge) findParts(from uint64) {
 		// A restored broker fetches what only a running replica's private objects have.
 		usable := func(c *Copy) bool { return c.verified() && (m.q.Volume == nil || m.preferred(c)) }
 		if s.End >= from && (s.complete || !m.Compacted) && m.history.has(s.epoch, s.End) && slices.ContainsFunc(s.Copies, usable) {
-			m.parts = append(m.parts, &part{span: span{s.Start, s.End + 1}, size: s.Size, maxTimestamp: s.last, segment: s})
+			m.parts = append(m.parts, segmentPart(s))
 		}
 	}
 	for _, p := range m.parts {
@@ -108,9 +108,15 @@ func (m *merge) findParts(from uint64) {
 			p.from = m.skips[i].from
 		}
 	}
-	slices.SortStableFunc(m.parts, func(a, b *part) int {
-		return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(a.next, b.next), cmp.Compare(a.size, b.size))
-	})
+	slices.SortStableFunc(m.parts, compareParts)
+}
+
+func segmentPart(s *Segment) *part {
+	return &part{span: span{s.Start, s.End + 1}, size: s.Size, maxTimestamp: s.last, segment: s}
+}
+
+func compareParts(a, b *part) int {
+	return cmp.Or(cmp.Compare(a.from, b.from), cmp.Compare(a.next, b.next), cmp.Compare(a.size, b.size))
 }
 
 // pack returns the key of a piece's pack, and name identifies the piece.

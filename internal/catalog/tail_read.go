@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/tierfs/tierfs/internal/kafkalog"
 	"github.com/tierfs/tierfs/internal/tail"
@@ -22,7 +23,7 @@ func (l *Log) ReadTail(ctx context.Context, w io.Writer) error {
 	if l.Tail == nil {
 		return nil
 	}
-	r := &tailReader{log: l, source: l, out: w, in: bufio.NewReader(nil)}
+	r := &tailReader{log: l, parts: l.parts, out: w, in: bufio.NewReader(nil)}
 	if n := len(l.Segments); n > 0 {
 		r.written = l.Segments[n-1].End + 1
 	}
@@ -39,8 +40,8 @@ func (l *Log) ReadTail(ctx context.Context, w io.Writer) error {
 // tailReader is the state of one call of [Log.ReadTail].
 type tailReader struct {
 	log *Log
-	// source has the parts. It is a newer log once a part has turned out to be unusable.
-	source  *Log
+	// parts are those of a newer log once a part has turned out to be unusable.
+	parts   []*part
 	span           // the offsets that remain of the current span
 	written uint64 // the offset after the previous batch
 	out     io.Writer
@@ -52,7 +53,7 @@ type tailReader struct {
 
 // advance reads the next part. If that is unusable, it queries the catalog for others.
 func (r *tailReader) advance(ctx context.Context) error {
-	p := best(r.source.parts, r.from)
+	p := best(r.parts, r.from)
 	if p == nil {
 		return fmt.Errorf("the backup of offset %d: %w", r.from, ErrUnusable)
 	}
@@ -77,7 +78,14 @@ func (r *tailReader) advance(ctx context.Context) error {
 			r.log.add(f.Kind, f.From, f.To, "%s", f.Text)
 		}
 	}
-	r.source = source
+	// The chain may have grown by the segments that have replaced the pieces.
+	r.parts = source.parts
+	for _, s := range source.Segments {
+		if s.End >= r.from && s.End < source.partsFrom && (s.complete || !source.Compacted) {
+			r.parts = append(r.parts, segmentPart(s))
+		}
+	}
+	slices.SortStableFunc(r.parts, compareParts)
 	return nil
 }
 
