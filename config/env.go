@@ -60,7 +60,11 @@ func (l *loader) environment(environ []string) error {
 		case serviceVariable.MatchString(name):
 		default:
 			if e := unknownVariable(name, slices.Sorted(maps.Keys(byEnv))); e != nil {
-				return e
+				if refusedByReleases(name, byEnv) {
+					return e
+				}
+				l.cfg.warnings[name] = e
+				continue
 			}
 			// only a warning, because released versions accept the name
 			if near := suggest.Nearest(name, shortVariables, 3); near != "" {
@@ -71,7 +75,17 @@ func (l *loader) environment(environ []string) error {
 	return nil
 }
 
-func unknownVariable(name string, known []string) error {
+// laterVariable matches the variables of the tables that were added after 0.2.0.
+var laterVariable = regexp.MustCompile(`^TIERFS_(BACKUP|KAFKA)_`)
+
+// refusedByReleases reports whether an unknown variable is an error even without the later tables.
+// Any other unknown variable gets only a warning, so that an environment that worked keeps working.
+func refusedByReleases(name string, byEnv map[string]string) bool {
+	released := slices.DeleteFunc(slices.Sorted(maps.Keys(byEnv)), laterVariable.MatchString)
+	return unknownVariable(name, released) != nil
+}
+
+func unknownVariable(name string, known []string) *Error {
 	near := suggest.Nearest(name, known, 4)
 	table, _, _ := strings.Cut(strings.TrimPrefix(name, "TIERFS_"), "_")
 	inTable := slices.ContainsFunc(known, func(k string) bool { return strings.HasPrefix(k, "TIERFS_"+table+"_") })

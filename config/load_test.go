@@ -110,6 +110,14 @@ disk_low_percent = 80
 delete_grace = "1 h"
 delete_batch_per_pass = 300
 delete_pending_per_partition = 5000
+[backup]
+enabled = false
+interval = "1 m"
+keep_deleted = "7 d"
+[kafka]
+bootstrap_servers = ""
+command_config = ""
+topic_configs = false
 [housekeeping]
 interval = "5 m"
 idle_timeout = "10 s"
