@@ -90,7 +90,7 @@ test:
 	@$(MAKE) --no-print-directory -j3 setup compiled
 	scripts/sandbox.sh --no-flush scripts/test.sh
 
-# The model tests, the file system's second write mode, Iggy, and the manual's commands.
+# The model tests, the second write mode, Iggy, Azure, the Kafka test client, and the manual's commands.
 extended: setup
 	scripts/sandbox.sh --no-flush scripts/extended.sh
 

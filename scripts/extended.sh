@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# extended.sh: runs the model tests, the file system's second write mode, Iggy, and the manual's
-# commands. `make extended` runs it inside scripts/sandbox.sh. test.sh sources this file to skip the
-# same tests.
-extended='/(internal/testutil/disastertest|integration/(iggybroker|kernels))$'
+# extended.sh: runs the model tests, the file system's second write mode, Iggy, Azure, the tests of the
+# Kafka test client, and the manual's commands. `make extended` runs it inside scripts/sandbox.sh.
+# test.sh sources this file to skip the same tests.
+extended='/(internal/testutil/disastertest|integration/(iggybroker|kafka|kernels)|objstore/azure)$'
 fs_on_disk='^(TestFallocateModes|TestModel.*|TestRaces)$' # these need fallocate(2) modes that tmpfs lacks
 [ "${BASH_SOURCE[0]}" = "$0" ] || return 0
 
