@@ -1,4 +1,4 @@
-// Demo demonstrates tierfs on this machine in about a minute, with a real Kafka broker and the
+// Demo demonstrates tierfs on this machine in about two minutes, with a real Kafka broker and the
 // embedded store.
 //
 // It works in a temporary directory and leaves no mount, process or file behind, even when it fails
@@ -49,30 +49,31 @@ func run(ctx context.Context) (err error) {
 	// The limit excludes compilation, which takes minutes the first time.
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("not done within %v", limit))
 	defer cancel()
-	r, err := rig.New(rig.Options{
-		Install: install, Root: home, Binary: binary, Store: rig.FS(bucket),
-		Settings: fmt.Sprintf("[retention]\ndelete_grace = %q\n", deleteGrace),
-	})
-	if err != nil {
+	store := rig.FS(bucket)
+	store.Env = []string{"TIERFS_STORE_SHARE=auto"} // the default, which the rig turns off for a single broker
+	s := &story{store: store, started: time.Now(), options: rig.Options{
+		Install: install, Root: home, Binary: binary, Store: store, Connect: true, ClusterID: firstCluster,
+		Settings: "[backup]\nenabled = true\ninterval = \"2 s\"\n",
+	}}
+	if s.rig, err = rig.New(s.options); err != nil {
 		return err
 	}
 	defer func() {
-		if closeErr := r.Close(); closeErr != nil && ctx.Err() == nil {
+		if closeErr := s.rig.Close(); closeErr != nil && ctx.Err() == nil {
 			err = errors.Join(err, closeErr)
 		}
 		if err == nil {
 			fmt.Println("\nThe demo has stopped its processes, unmounted tierfs and removed its files.")
 		}
 	}()
-	s := &story{rig: r, store: rig.FS(bucket), started: time.Now()}
 	for _, step := range []func(context.Context) error{
-		s.native, s.refused, s.adopt, s.evict, s.readCold, s.kill, s.restart, s.deleteTopic,
+		s.native, s.refused, s.adopt, s.evict, s.readCold, s.kill, s.restart, s.backUp, s.destroy, s.attach, s.resume,
 	} {
 		if err := step(ctx); err != nil {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			return fmt.Errorf("%w\nthe last lines of the tierfs log:\n%s", err, r.Daemon.Log().Tail(15))
+			return fmt.Errorf("%w\nthe last lines of the tierfs log:\n%s", err, s.rig.Daemon.Log().Tail(15))
 		}
 	}
 	return nil

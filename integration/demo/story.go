@@ -13,30 +13,33 @@ import (
 	"github.com/tierfs/tierfs/integration/child"
 	"github.com/tierfs/tierfs/integration/daemon"
 	"github.com/tierfs/tierfs/integration/rig"
-	"github.com/tierfs/tierfs/internal/testutil/wait"
 )
 
 // records is how many the demo produces to each topic, of about 4 KiB each.
 const records = 24000
 
-// deleteGrace is the demo's retention.delete_grace. The default is too long to watch.
-const deleteGrace = "2 s"
-
 // topics are what the demo produces: plain, compressed, and transactional with aborts.
-var topics = []struct{ name, create, produce string }{
-	{"orders", "partitions=2", "mode=idempotent"},
-	{"clicks", "partitions=2 payload=text", "mode=idempotent compression=zstd"},
-	{"payments", "partitions=1", "mode=txn txn=500 abort=5"},
+var topics = []struct {
+	name             string
+	partitions       int32
+	payload, produce string
+}{
+	{groupTopic, groupPartitions, "random", "mode=idempotent"},
+	{"clicks", 2, "text", "mode=idempotent compression=zstd"},
+	{"payments", 1, "random", "mode=txn txn=500 abort=5"},
 }
 
 // story is the demo's sequence of steps. Each step announces its result, and fails if the result
 // differs.
 type story struct {
 	rig     *rig.Rig
+	options rig.Options // of rig
 	store   rig.Store
 	started time.Time
 	full    int64    // bytes that the directory took before the eviction
 	open    []string // the broker's descriptors of segments
+	// committed has the offsets of the consumer group before the disaster.
+	committed map[int32]int64
 }
 
 func (s *story) chapter(title string) {
@@ -54,7 +57,7 @@ func (s *story) native(ctx context.Context) error {
 		return err
 	}
 	for _, topic := range topics {
-		if err := s.produce(ctx, topic.name, topic.create, topic.produce); err != nil {
+		if err := s.produce(ctx, topic.name, fmt.Sprint("partitions=", topic.partitions, " payload=", topic.payload), topic.produce); err != nil {
 			return err
 		}
 	}
@@ -243,44 +246,6 @@ func (s *story) restart(ctx context.Context) error {
 		return err
 	}
 	s.say("read at 50 random offsets: %d records, all correct", r.Int("records"))
-	return nil
-}
-
-func (s *story) deleteTopic(ctx context.Context) error {
-	s.chapter("A topic is deleted in Kafka. tierfs deletes objects only after the broker has deleted their segments.")
-	before, err := s.store.Objects("clicks-", "")
-	if err != nil {
-		return err
-	}
-	if len(before) == 0 {
-		return errors.New("the topic has no object in the store")
-	}
-	if _, err := s.rig.Do(ctx, "delete", "topic=clicks"); err != nil {
-		return err
-	}
-	s.say("its %d objects, %s, are deleted once the broker has closed the files and retention.delete_grace (here %s) has passed", len(before), size(total(before)), deleteGrace)
-	start := time.Now()
-	if err := s.gone(ctx, "clicks-"); err != nil {
-		return err
-	}
-	s.say("after %.0f s all of them are gone", time.Since(start).Seconds())
-	if _, err := s.rig.Do(ctx, "consume", "topic=orders"); err != nil {
-		return err
-	}
-	s.say("the topic orders is still complete")
-	return nil
-}
-
-// gone waits until no object's key contains part. It polls the store's files, because there is no
-// notification.
-func (s *story) gone(ctx context.Context, part string) error {
-	err := wait.Until(ctx, func() (bool, error) {
-		left, err := s.store.Objects(part, "")
-		return len(left) == 0, err
-	})
-	if err != nil {
-		return fmt.Errorf("waiting for the deletion of its objects: %w", err)
-	}
 	return nil
 }
 

@@ -167,6 +167,17 @@ func (r *Rig) Close() error {
 // mount remains until Close.
 func (r *Rig) Kill() error { return errors.Join(r.Daemon.Kill(), r.Broker.Kill()) }
 
+// Replace closes the rig, deletes its directory root, and returns a new rig that has the same client,
+// which still knows the records that it has produced. The rig must not belong to a cluster.
+func (r *Rig) Replace(root string, o Options) (*Rig, error) {
+	next, err := newRig(o, member{client: r.Client})
+	if err != nil {
+		return r, err
+	}
+	r.own, next.own = false, true
+	return next, errors.Join(r.Close(), os.RemoveAll(root))
+}
+
 // Bootstrap returns the addresses of the broker, or of its cluster's brokers.
 func (r *Rig) Bootstrap() string { return r.bootstrap }
 

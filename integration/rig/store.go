@@ -25,6 +25,9 @@ func FS(dir string) Store {
 	}
 }
 
+// URL returns the URL of a store that [FS] has returned.
+func (s Store) URL() string { return "fs:" + s.Root + "?prefix=tierfs" }
+
 // Objects returns the size of every object whose key contains part and ends in suffix, by key. It
 // reads the store's files directly, without a client.
 func (s Store) Objects(part, suffix string) (map[string]int64, error) {

@@ -54,7 +54,7 @@ var layers = [][]string{
 	{"internal/attach", "internal/checkrun", "internal/doctor"},
 	{"internal/daemon"},
 	{"cmd/tierfs"},
-	{"integration/proxy"},
+	{"integration/ledger", "integration/proxy"},
 	{"integration/daemon", "integration/kafka", "integration/loopdisk"},
 	{"integration/rig", "integration/iggybroker"},
 	{"integration", "integration/bench", "integration/crash", "integration/demo", "integration/kernels", "integration/kernels/guest", "integration/powercut"},

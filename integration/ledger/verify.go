@@ -1,0 +1,168 @@
+package ledger
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"reflect"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tierfs/tierfs/internal/testutil/wait"
+)
+
+// ErrMismatch reports that a topic differs from its ledger.
+var ErrMismatch = errors.New("the topic differs from the ledger")
+
+// Offsets are the log start offsets, last stable offsets and high watermarks of a topic.
+type Offsets struct{ Start, Stable, End map[int32]int64 }
+
+// Offsets waits until every partition has a leader, and returns the topic's offsets.
+func (l *Ledger) Offsets(ctx context.Context, t Target) (o Offsets, err error) {
+	client, err := t.client()
+	if err != nil {
+		return o, err
+	}
+	defer client.Close()
+	admin := kadm.NewClient(client)
+	var last error
+	list := func(request func(context.Context, ...string) (kadm.ListedOffsets, error)) map[int32]int64 {
+		listed, err := request(ctx, t.Topic)
+		offsets := map[int32]int64{}
+		listed.Each(func(o kadm.ListedOffset) { offsets[o.Partition] = o.Offset })
+		if last = errors.Join(last, err, listed.Error()); last == nil && len(offsets) != int(l.partitions) {
+			last = fmt.Errorf("%d partitions instead of %d", len(offsets), l.partitions)
+		}
+		return offsets
+	}
+	err = wait.Until(ctx, func() (bool, error) {
+		last = nil
+		o = Offsets{list(admin.ListStartOffsets), list(admin.ListCommittedOffsets), list(admin.ListEndOffsets)}
+		return last == nil, nil
+	})
+	if err != nil {
+		return o, fmt.Errorf("offsets of %s: %w", t.Topic, errors.Join(err, last))
+	}
+	return o, nil
+}
+
+// Verify reads the whole topic in both isolation levels, and compares it with the ledger. No
+// producer may be running. Verify returns the number of committed records.
+func (l *Ledger) Verify(ctx context.Context, t Target) (records int, err error) {
+	l.Require()
+	var o Offsets
+	err = wait.Until(ctx, func() (_ bool, err error) { // markers are written after a commit has returned
+		o, err = l.Offsets(ctx, t)
+		return reflect.DeepEqual(o.Stable, o.End), err
+	})
+	if err != nil {
+		return 0, fmt.Errorf("%s has an open transaction: %+v: %w", t.Topic, o, err)
+	}
+	for _, readCommitted := range []bool{false, true} {
+		r := reading{Ledger: l, readCommitted: readCommitted, seen: map[int]bool{}, newest: map[string]int64{}}
+		if err := errors.Join(r.read(ctx, t, o), r.complete(o)); err != nil {
+			return 0, fmt.Errorf("%s, read_committed %t: %w", t.Topic, readCommitted, err)
+		}
+		records = len(r.seen)
+	}
+	return records, nil
+}
+
+// reading is one pass over a topic.
+type reading struct {
+	*Ledger
+	readCommitted bool
+	seen          map[int]bool     // by serial number
+	newest        map[string]int64 // the last offset of each key
+}
+
+func (r *reading) read(ctx context.Context, t Target, o Offsets) error {
+	from, left := map[int32]kgo.Offset{}, map[int32]bool{}
+	for partition, start := range o.Start {
+		if start < o.End[partition] {
+			from[partition], left[partition] = kgo.NewOffset().At(start), true
+		}
+	}
+	if len(left) == 0 {
+		return nil
+	}
+	isolation := kgo.ReadUncommitted()
+	if r.readCommitted {
+		isolation = kgo.ReadCommitted()
+	}
+	client, err := t.client(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{t.Topic: from}), kgo.FetchIsolationLevel(isolation),
+		kgo.KeepControlRecords(), kgo.ConsumeResetOffset(kgo.NoResetOffset()), kgo.FetchMaxWait(100*time.Millisecond))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, wait.Timeout())
+	defer cancel()
+	for len(left) > 0 {
+		fetches := client.PollFetches(ctx)
+		if err := fetches.Err(); err != nil {
+			return fmt.Errorf("partitions %v are not read to their ends: %w", left, err)
+		}
+		for _, record := range fetches.Records() {
+			if record.Offset+1 >= o.End[record.Partition] {
+				delete(left, record.Partition)
+			}
+			if problem := r.compare(record); problem != "" {
+				return fmt.Errorf("%w: partition %d, offset %d: the record %s", ErrMismatch, record.Partition, record.Offset, problem)
+			}
+		}
+	}
+	return nil
+}
+
+// compare returns what is wrong with a record, or "".
+func (r *reading) compare(got *kgo.Record) string {
+	if got.Attrs.IsControl() {
+		return ""
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(got.Value) < 8 || binary.BigEndian.Uint64(got.Value) >= uint64(len(r.entries)) {
+		return "was never sent"
+	}
+	serial := int(binary.BigEndian.Uint64(got.Value))
+	e, again := r.entries[serial], r.seen[serial]
+	r.seen[serial], r.newest[string(got.Key)] = true, got.Offset
+	switch want := r.record(serial, e.timestamp); {
+	case again:
+		return "is a duplicate"
+	case !bytes.Equal(got.Value, want.Value), !bytes.Equal(got.Key, want.Key), !reflect.DeepEqual(got.Headers, want.Headers):
+		return "has other bytes than were sent"
+	case got.Partition != want.Partition, !got.Timestamp.Equal(want.Timestamp):
+		return fmt.Sprintf("was sent to partition %d with timestamp %v, and has %v", want.Partition, want.Timestamp, got.Timestamp)
+	case e.offset >= 0 && e.offset != got.Offset:
+		return fmt.Sprint("was acknowledged at offset ", e.offset)
+	case r.readCommitted && e.outcome == aborted:
+		return "was aborted"
+	}
+	return ""
+}
+
+// complete checks that the pass has seen every record that is neither deleted nor compacted.
+func (r *reading) complete(o Offsets) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for serial, e := range r.entries {
+		expected := e.required || e.present
+		if r.readCommitted {
+			expected = e.required && e.outcome == committed
+		}
+		partition := int32(serial) % r.partitions
+		if !expected || r.seen[serial] || e.offset < o.Start[partition] {
+			continue
+		}
+		if r.keys == 0 || r.newest[string(r.record(serial, e.timestamp).Key)] <= e.offset {
+			return fmt.Errorf("%w: partition %d, offset %d: the record was acknowledged and is missing", ErrMismatch, partition, e.offset)
+		}
+	}
+	return nil
+}

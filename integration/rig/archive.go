@@ -1,0 +1,84 @@
+package rig
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/clusterstate"
+	"github.com/tierfs/tierfs/internal/testutil/wait"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/objstore/dirstore"
+)
+
+// prefix is the setting store.prefix of all stores.
+const prefix = "tierfs"
+
+// await polls the catalog of a store that [FS] has returned, until missing returns "". An error of
+// missing does not end the wait, because the mounts are changing the store.
+func (s Store) await(ctx context.Context, missing func(objstore.Store, *catalog.Catalog) (string, error)) (err error) {
+	store, err := dirstore.Open(s.Root)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, store.Close()) }()
+	var what string
+	var last error
+	err = wait.Until(ctx, func() (bool, error) {
+		var c *catalog.Catalog
+		if c, last = catalog.Open(ctx, catalog.Options{Store: store, Prefix: prefix, SharePrefix: prefix}); last == nil {
+			what, last = missing(store, c)
+		}
+		return last == nil && what == "", nil
+	})
+	if err != nil {
+		return errors.Join(fmt.Errorf("the backup lacks %s: %w", what, err), last)
+	}
+	return nil
+}
+
+// AwaitRecords waits until the backup of a cluster has a topic's partitions up to the given offsets.
+func (s Store) AwaitRecords(ctx context.Context, cluster, topic string, ends map[int32]int64) error {
+	return s.await(ctx, func(_ objstore.Store, c *catalog.Catalog) (string, error) {
+		for partition, end := range ends {
+			name := topic + "-" + strconv.Itoa(int(partition))
+			log, err := c.Log(ctx, catalog.Query{Name: name, Cluster: cluster, Tails: true})
+			if err != nil {
+				return name, err
+			}
+			if log.End() < uint64(end) {
+				return fmt.Sprintf("offsets %d to %d of %s (findings: %v)", log.End(), end-1, name, log.Findings()), nil
+			}
+		}
+		return "", nil
+	})
+}
+
+// AwaitState waits until the saved state of a cluster satisfies has. what describes the condition.
+func (s Store) AwaitState(ctx context.Context, cluster, what string, has func(*clusterstate.State) bool) error {
+	return s.await(ctx, func(store objstore.Store, c *catalog.Catalog) (string, error) {
+		var volumes []string
+		for _, v := range c.Volumes() {
+			volumes = append(volumes, v.Name)
+		}
+		state, err := clusterstate.Load(ctx, store, prefix, volumes, cluster)
+		if state == nil || !has(state) {
+			return what, err
+		}
+		return "", nil
+	})
+}
+
+// AwaitGroup waits until the saved state of a cluster has the given offsets of a consumer group.
+func (s Store) AwaitGroup(ctx context.Context, cluster, group, topic string, offsets map[int32]int64) error {
+	return s.AwaitState(ctx, cluster, "the offsets of group "+group, func(state *clusterstate.State) bool {
+		t := state.TopicNamed(topic)
+		return t != nil && slices.ContainsFunc(state.TopicGroups(t.ID), func(g clusterstate.Group) bool {
+			stale := slices.ContainsFunc(g.Offsets, func(o clusterstate.Offset) bool { return o.Offset != offsets[o.Partition] })
+			return g.Name == group && len(g.Offsets) == len(offsets) && !stale
+		})
+	})
+}
