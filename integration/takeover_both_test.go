@@ -27,7 +27,7 @@ func TestKilledBoth(t *testing.T) {
 		for round := range rounds {
 			p.mountAs(mode)
 			p.evict()
-			writers := []*ledger{
+			writers := []*ackedWriter{
 				{name: fmt.Sprint("plain-", round)}, {name: fmt.Sprint("synced-", round), sync: true}, {name: fmt.Sprint("names-", round), sync: true, names: true},
 			}
 			var running sync.WaitGroup
@@ -63,8 +63,8 @@ func TestKilledBoth(t *testing.T) {
 	})
 }
 
-// ledger is a writer that records which writes were acknowledged.
-type ledger struct {
+// ackedWriter records which writes were acknowledged.
+type ackedWriter struct {
 	name  string
 	sync  bool        // each record is synced before it counts
 	names bool        // each record is a file
@@ -76,12 +76,12 @@ type ledger struct {
 
 const recordBytes = 3000
 
-func (l *ledger) record(i int) []byte {
+func (l *ackedWriter) record(i int) []byte {
 	return bytes.Repeat(fmt.Appendf(nil, "%-10s%10d", l.name, i), recordBytes/20)
 }
 
 // write writes until an error.
-func (l *ledger) write(p *plain) {
+func (l *ackedWriter) write(p *plain) {
 	var f *os.File
 	if !l.names {
 		if f, l.ended = os.OpenFile(p.view(l.name), os.O_WRONLY|os.O_CREATE|unix.O_APPEND, 0o644); l.ended != nil {
@@ -107,7 +107,7 @@ func (l *ledger) write(p *plain) {
 	}
 }
 
-func (l *ledger) append(f *os.File) error {
+func (l *ackedWriter) append(f *os.File) error {
 	err := all(f.Write(l.record(l.acked)))
 	if err == nil && l.sync {
 		err = f.Sync()
@@ -116,7 +116,7 @@ func (l *ledger) append(f *os.File) error {
 }
 
 // file writes a file as brokers write checkpoints: under a temporary name, followed by a rename.
-func (l *ledger) file(p *plain, i int) error {
+func (l *ackedWriter) file(p *plain, i int) error {
 	name := p.view(fmt.Sprint(l.name, "-", i))
 	f, err := os.Create(name + ".tmp")
 	if err != nil {
@@ -134,7 +134,7 @@ func (l *ledger) file(p *plain, i int) error {
 }
 
 // isIn checks that all acknowledged records exist.
-func (l *ledger) isIn(p *plain, dir string) {
+func (l *ackedWriter) isIn(p *plain, dir string) {
 	p.t.Helper()
 	var whole []byte
 	var err error

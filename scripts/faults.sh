@@ -3,7 +3,7 @@
 # runs it inside scripts/sandbox.sh. test.sh sources this file to skip the same tests of
 # ./integration.
 faults='^(TestAttach.*|TestBackfills|TestBrokersOwnWork|TestDamages|TestDisks|TestHung.*|TestKilledBoth|TestKilledReaders|TestManyReaders|TestMoveToASmallDisk|TestNoReadFails|TestProducersDoNotWaitForTheStore|TestShareGroupInAnOutage'
-faults+='|TestObviousRepair|TestPlantedReplica.*|TestRealignReplica|TestRecovery.*|TestSharingBrokers|TestSick.*|TestStartOnFullDisk|TestStoreOutage|TestTakeoverO.*|TestTakeoverThatFails|TestTakeoverWithoutStore|TestThreeBrokers|TestTopicMadeAnew)$'
+faults+='|TestObviousRepair|TestPlantedReplica.*|TestRealignReplica|TestRestoreWithTails|TestRecovery.*|TestSharingBrokers|TestSick.*|TestStartOnFullDisk|TestStoreOutage|TestTakeoverO.*|TestTakeoverThatFails|TestTakeoverWithoutStore|TestThreeBrokers|TestTopicMadeAnew)$'
 [ "${BASH_SOURCE[0]}" = "$0" ] || return 0
 
 set -euo pipefail
