@@ -146,6 +146,8 @@ type Status struct {
 	// Cost is nil if the settings have no prices.
 	Cost *Cost `json:"cost,omitempty"`
 
+	// Backup is nil if backup.enabled is off and the store has no tails of the volume.
+	Backup *Backup `json:"backup,omitempty"`
 	// Kafka is nil without kafka.bootstrap_servers.
 	Kafka *KafkaConnection `json:"kafka,omitempty"`
 

@@ -63,6 +63,8 @@ var (
 	descLag             = desc{"tierfs_upload_lag_bytes", "Bytes of sealed segments that are not uploaded yet.", nil}
 	descOldest          = desc{"tierfs_upload_oldest_seconds", "Age of the oldest sealed segment that is not uploaded yet.", nil}
 	descUnstored        = desc{"tierfs_unstored_oldest_seconds", "Time since the creation of the oldest segment that is not in the store, including active segments. 0 if there is none.", nil}
+	descBackupAge       = desc{"tierfs_backup_age_seconds", "Age of the oldest committed record that is in no store. 0 if there is none. Absent without backup.enabled.", nil}
+	descBackupInterval  = desc{"tierfs_backup_interval_seconds", "The setting backup.interval. Absent without backup.enabled.", nil}
 	descTombstones      = desc{"tierfs_tombstones", "Uploads pending deletion from the store.", nil}
 	descDeletionRefused = desc{"tierfs_retire_refused_total", "Deletions of uploads that the store refused.", nil}
 	descDeletions       = desc{"tierfs_broker_deletions_total", "Segments that the broker deleted.", nil}

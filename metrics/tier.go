@@ -35,6 +35,13 @@ type Snapshot struct {
 	Disk         Disk
 	ReadFailures int64 // since the daemon started
 	Topics       []TopicBytes
+	Backup       *Backup // nil if the backup is off
+}
+
+// Backup describes the continuous backup.
+type Backup struct {
+	AgeSeconds      float64 // of the oldest committed record that is in no store, or 0
+	IntervalSeconds float64
 }
 
 // Problem is one kind of problem that a mount can have.
@@ -134,6 +141,7 @@ func promDesc(d desc) *prometheus.Desc {
 var tierDescs = []desc{
 	descSegments, descBytes, descNotEvictable, descStalled, descLag, descOldest, descUnstored, descTombstones, descQuarantined, descOwner, descSharingRatio,
 	descBuild, descProblem, descPaused, descReachable, descDiskSize, descDiskUsed, descDiskFull, descReadFailures, descTopicBytes, descTopicLagBytes,
+	descBackupAge, descBackupInterval,
 }
 
 // Describe implements prometheus.Collector.
@@ -166,6 +174,10 @@ func (c *tierCollector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descQuarantined, float64(s.Quarantined))
 	gauge(descOwner, zeroOrOne(s.Owner))
 	gauge(descSharingRatio, s.SharingRatio)
+	if s.Backup != nil { // without a backup, an age of 0 would claim that all records are in the store
+		gauge(descBackupAge, s.Backup.AgeSeconds)
+		gauge(descBackupInterval, s.Backup.IntervalSeconds)
+	}
 	c.condition(&s, gauge)
 	ch <- prometheus.MustNewConstMetric(promDesc(descReadFailures), prometheus.CounterValue, float64(s.ReadFailures))
 }

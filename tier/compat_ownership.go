@@ -22,6 +22,9 @@ type Identity = ownership.Identity
 // Identity returns the volume's identity.
 func (v *Volume) Identity() Identity { return v.owner.Identity() }
 
+// IsClone reports whether the volume is a separate history: a fork, or a restore drill.
+func (v *Volume) IsClone() bool { return v.owner.IsClone() }
+
 // Owner returns nil if this mount owns the volume, and [ErrNotOwner] with the reason if it does not.
 // It returns another error until a check has reached the store.
 func (v *Volume) Owner() error { return v.owner.Err() }

@@ -63,6 +63,12 @@ func setRate(l *rate.Limiter, bytesPerSecond int64) {
 	l.SetLimit(limit)
 }
 
+// Throttle returns a reader for the body of an upload, which shares the bandwidth limit with the
+// uploads of segments.
+func (b *Background) Throttle(ctx context.Context, body io.ReaderAt) io.ReaderAt {
+	return throttle(ctx, b.uploader.limiter, body)
+}
+
 // throttled reads from r no faster than its limiter allows.
 type throttled struct {
 	ctx context.Context

@@ -25,6 +25,10 @@ type Manifests struct {
 	every time.Duration
 	watch *tier.Watch
 
+	// busy has an element while a round runs, and guards the fields below up to mu.
+	busy        chan struct{}
+	synced      time.Time // when Sync last succeeded
+	required    bool      // the volume manifest is written even if it lists nothing
 	due         map[*tier.Partition]struct{}
 	summary     uint64 // summaryOf the volume manifest that was last written
 	stored      bool   // a volume manifest with an uploaded partition has been written
@@ -42,6 +46,7 @@ type Manifests struct {
 type written struct {
 	key    string
 	digest uint64 // of all fields except the timestamp
+	next   uint64 // see source.Manifest.Next; 0 without a manifest
 }
 
 // firstManifestDelay is the maximum time from a mount's first upload until its manifests are
@@ -55,7 +60,7 @@ const manifestConcurrency = 8
 // per interval.
 func (b *Background) Manifests(every time.Duration) *Manifests {
 	return &Manifests{
-		b: b, every: every, watch: b.opt.Volume.Watch(),
+		b: b, every: every, watch: b.opt.Volume.Watch(), busy: make(chan struct{}, 1),
 		due: map[*tier.Partition]struct{}{}, written: map[*tier.Partition]written{}, unsettled: map[*tier.Partition]struct{}{},
 	}
 }
@@ -63,15 +68,51 @@ func (b *Background) Manifests(every time.Duration) *Manifests {
 // Run writes the manifests that change, until ctx ends. It checks the volume manifest in every
 // interval, because a broker advances a log start offset without touching the partition.
 func (m *Manifests) Run(ctx context.Context) {
-	for {
-		pause := m.every
-		if !m.stored {
-			pause = min(pause, firstManifestDelay)
-		}
+	for pause := min(m.every, firstManifestDelay); ; {
 		if !m.awaitRound(ctx, pause) {
 			return
 		}
-		m.round(ctx, false)
+		m.exclusively(ctx, func() {
+			// The backup's own rounds suffice if they come about as often.
+			if m.synced.IsZero() || time.Since(m.synced) > m.every+m.every/4 {
+				m.round(ctx, false)
+			}
+			if m.stored {
+				pause = m.every
+			}
+		})
+	}
+}
+
+// Sync writes the manifests that have changed now, and the volume manifest if there is none yet. It
+// reports whether that has succeeded.
+func (m *Manifests) Sync(ctx context.Context) (ok bool) {
+	m.exclusively(ctx, func() {
+		m.required = true
+		if ok = m.round(ctx, false); ok {
+			m.synced = time.Now()
+		}
+	})
+	return ok
+}
+
+// Listed returns the offset up to which the stored manifest of a partition lists all segments. known
+// is false if this process has not stored one, and there may be one from an earlier process.
+func (m *Manifests) Listed(p *tier.Partition) (next uint64, known bool) {
+	_, ever := p.ManifestKey()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	w, known := m.written[p]
+	return w.next, known || !ever
+}
+
+// exclusively calls do when no other round is running, unless ctx ends first.
+func (m *Manifests) exclusively(ctx context.Context, do func()) {
+	select {
+	case m.busy <- struct{}{}:
+		defer func() { <-m.busy }()
+		do()
+	case <-ctx.Done():
 	}
 }
 
@@ -99,13 +140,13 @@ func (m *Manifests) writeFinalHeartbeat(ctx context.Context) {
 
 // round writes the manifests that are due. The volume manifest is written after all partition
 // manifests, because a restore treats a partition that it does not list as removed.
-func (m *Manifests) round(ctx context.Context, last bool) {
+func (m *Manifests) round(ctx context.Context, last bool) (ok bool) {
 	m.retryUnsettled()
 	for _, p := range m.watch.Take() {
 		m.due[p] = struct{}{}
 	}
 	if !m.b.mayAct() || m.b.opt.Volume.Unread() > 0 { // the volume manifest must list all partitions
-		return
+		return false
 	}
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
 	confirmed := sync.OnceValue(func() error { return m.b.opt.Volume.CheckOwner(ctx) })
@@ -115,6 +156,7 @@ func (m *Manifests) round(ctx context.Context, last bool) {
 		err = m.volume(ctx, confirmed, last)
 	}
 	m.report(ctx, err)
+	return err == nil
 }
 
 // partitions writes the partition manifests that are due, and reports whether any of them differed
@@ -143,7 +185,10 @@ func (m *Manifests) partition(ctx context.Context, p *tier.Partition, manifest *
 	before, known := m.written[p]
 	m.mu.Unlock()
 	key, ever := p.ManifestKey()
-	now := written{key, digestOf(manifest)}
+	now := written{key: key, digest: digestOf(manifest)}
+	if manifest != nil {
+		now.next = manifest.Next
+	}
 	if known && now == before || manifest == nil && !ever {
 		return false, nil
 	}
@@ -170,14 +215,16 @@ func (m *Manifests) volume(ctx context.Context, confirmed func() error, last boo
 	for _, p := range m.b.opt.Volume.Partitions() {
 		there[p] = true
 	}
+	m.mu.Lock()
 	maps.DeleteFunc(m.written, func(p *tier.Partition, _ written) bool { return !there[p] })
+	m.mu.Unlock()
 	manifest, key, err := m.b.opt.Volume.VolumeManifest()
 	if err != nil {
 		return err
 	}
 	m.fillTruncated(manifest)
 	summary := summaryOf(manifest)
-	empty := m.summary == 0 && len(manifest.Partitions)+len(manifest.Logs) == 0
+	empty := !m.required && m.summary == 0 && len(manifest.Partitions)+len(manifest.Logs) == 0
 	if !m.volumeStale && !last && (empty || summary == m.summary) {
 		return nil
 	}

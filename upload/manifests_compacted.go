@@ -43,9 +43,11 @@ func (m *Manifests) awaitRound(ctx context.Context, pause time.Duration) bool {
 	uploaded := m.b.uploader.changed.wait()
 	for {
 		events, later := pace.events(uploaded)
-		if len(m.unsettled) == 0 {
-			events, later = nil, time.Time{}
-		}
+		m.exclusively(ctx, func() {
+			if len(m.unsettled) == 0 && !m.required { // Sync may postpone one at any time
+				events, later = nil, time.Time{}
+			}
+		})
 		select {
 		case <-ctx.Done():
 			return false
@@ -54,7 +56,7 @@ func (m *Manifests) awaitRound(ctx context.Context, pause time.Duration) bool {
 		case <-timerAt(later):
 		case <-events:
 			uploaded = m.b.uploader.changed.wait()
-			m.settle(ctx)
+			m.exclusively(ctx, func() { m.settle(ctx) })
 			pace.handled(0)
 		}
 	}

@@ -72,9 +72,10 @@ func (t statusTable) data(s *admin.Status) {
 func (t statusTable) traffic(s *admin.Status) {
 	t.row("uploads", "%s%d running, %d queued, lag %s%s", uploadState(s), s.UploadsRunning, s.UploadsQueued, human.Size(s.UploadLagBytes),
 		when(s.UploadOldestSeconds > 0, ", oldest "+secondsAsDuration(s.UploadOldestSeconds).String()))
-	if s.UnstoredOldestSeconds > 0 {
+	if s.UnstoredOldestSeconds > 0 && (s.Backup == nil || s.Backup.State != "on") {
 		t.row("not uploaded", "%s", oldestNotUploaded(s))
 	}
+	t.backup(s.Backup)
 	t.row("cold reads", "%d waiting for the store", s.ColdReadsWaiting)
 	t.row("chunk cache", "%s", cacheUse(s.Cache))
 	if s.Cache.RefetchedBytes > 0 {

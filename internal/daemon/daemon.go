@@ -20,6 +20,7 @@ import (
 	"github.com/tierfs/tierfs/fs"
 	"github.com/tierfs/tierfs/holder"
 	"github.com/tierfs/tierfs/internal/attachdir"
+	"github.com/tierfs/tierfs/internal/backup"
 	"github.com/tierfs/tierfs/internal/cgroup"
 	"github.com/tierfs/tierfs/internal/clusterwatch"
 	"github.com/tierfs/tierfs/internal/crashpoint"
@@ -49,6 +50,7 @@ type daemon struct {
 	background *upload.Background
 	manifests  *upload.Manifests
 	attach     *attachdir.Mount
+	backup     *backup.Backup        // may be nil
 	kafka      *clusterwatch.Watcher // nil without kafka.bootstrap_servers
 	rules      *settings.Rules
 	server     *fs.Server
@@ -320,6 +322,7 @@ func (d *daemon) serve() {
 	d.background = newBackground(d)
 	d.manifests = d.background.Manifests(d.cfg.Housekeeping.ManifestUploadInterval.Std())
 	d.attach = newAttach(d)
+	d.backup = d.newBackup()
 	if d.table.Paused() {
 		d.background.Pause()
 	}
@@ -339,6 +342,9 @@ func (d *daemon) runBackground() (stop func() error) {
 	var result error
 	running.Go(func() { result = d.background.Run(ctx) })
 	running.Go(func() { d.manifests.Run(ctx) })
+	if d.backup != nil {
+		running.Go(func() { d.backup.Run(ctx) })
+	}
 	running.Go(func() { d.source.WatchNestedLogs(ctx, d.cfg, d.log) })
 	running.Go(func() { d.attach.Run(ctx) })
 	running.Go(func() { d.recordHistory(ctx) })

@@ -105,6 +105,7 @@ func (d *daemon) decommission() {
 	if !d.unmounted() {
 		return
 	}
+	d.finishBackup()
 	d.finishManifests()
 	if d.table.Paused() {
 		return
@@ -113,6 +114,9 @@ func (d *daemon) decommission() {
 	defer cancel()
 	var err error
 	d.decommissioned, err = d.volume.Withdraw(ctx)
+	if d.decommissioned {
+		_ = source.SetHasTails(d.volume.StateDir(), false) // after an error, the unmount only keeps a file
+	}
 	const (
 		left = "tiering is off for all topics, but the store still has objects of the volume"
 		byGC = "if no other copy of this directory needs them, run this command after 15 minutes, with the mount's store settings and credentials that allow deletion"

@@ -65,6 +65,9 @@ func (d *daemon) snapshot() metrics.Snapshot {
 	out.Bytes, out.Version = s.Bytes, s.Version
 	out.Reachable, out.ReadFailures = s.Store.Reachable, s.FailedReads.Reads
 	out.Disk = metrics.Disk{Size: s.Disk.Size, Used: s.Disk.Used, Full: s.Disk.Full}
+	if s.Backup != nil && s.Backup.State == "on" {
+		out.Backup = &metrics.Backup{AgeSeconds: s.Backup.AgeSeconds, IntervalSeconds: s.Backup.IntervalSeconds}
+	}
 	for _, kind := range health.Kinds() {
 		found := slices.ContainsFunc(s.Problems, func(p admin.Problem) bool { return p.Code == kind.Code })
 		out.Problems = append(out.Problems, metrics.Problem{Code: kind.Code, Severity: string(kind.Severity), Found: found})

@@ -78,6 +78,7 @@ func (d *daemon) statusOf(b *upload.Status, topics bool) admin.Status {
 	}
 	s.Today = d.history.Today(d.requests())
 	s.Cost = costOf(d.settings().Prices, b.Topics, s.Shared.SavedBytes, s.Today)
+	s.Backup = d.backupStatus()
 	d.addHealth(&s, b)
 	return s
 }

@@ -64,8 +64,18 @@ func (f *Flusher) Close() error {
 // Flush returns when all pages of a file that were dirty at the time of the call are in its backing
 // file, and the backing file is synced. path is relative to the mount point.
 func (f *Flusher) Flush(ctx context.Context, path string, inode uint64) error {
-	if err := f.run(ctx, request{Sync: &syncFile{f.mountpoint, path, inode}}); err != nil {
+	if err := f.run(ctx, request{Sync: &syncFile{Mountpoint: f.mountpoint, Path: path, Inode: inode}}); err != nil {
 		return fmt.Errorf("flush %s: %w", path, err)
+	}
+	return nil
+}
+
+// WriteBack makes the kernel write back the dirty pages of a file. Unlike Flush, it does not sync the
+// backing file, and so does not block the file's writers for that time. On some kernels the pages may
+// reach the backing file only after WriteBack has returned.
+func (f *Flusher) WriteBack(ctx context.Context, path string, inode uint64) error {
+	if err := f.run(ctx, request{Sync: &syncFile{Mountpoint: f.mountpoint, Path: path, Inode: inode, OnlyWriteBack: true}}); err != nil {
+		return fmt.Errorf("write back %s: %w", path, err)
 	}
 	return nil
 }

@@ -22,6 +22,8 @@ type syncFile struct {
 	Mountpoint string `json:"mountpoint"`
 	Path       string `json:"path"` // below the mount point
 	Inode      uint64 `json:"inode"`
+	// OnlyWriteBack omits the sync of the backing file.
+	OnlyWriteBack bool `json:"only_write_back,omitempty"`
 }
 
 // recoverFile names a descriptor of another process, and a byte range of its file.
@@ -109,6 +111,9 @@ func (r syncFile) do() error {
 	}
 	if st.Ino != r.Inode {
 		return fmt.Errorf("%s: is now inode %d, not %d", path, st.Ino, r.Inode)
+	}
+	if r.OnlyWriteBack {
+		return os.NewSyscallError("sync_file_range", unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT))
 	}
 	if err := unix.Fsync(fd); err != nil {
 		return &os.PathError{Op: "fsync", Path: path, Err: err}

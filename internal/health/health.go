@@ -52,6 +52,8 @@ var rules = []rule{
 	{"disk-high", admin.SeverityWarning, diskHigh},
 	{"paused", admin.SeverityWarning, paused},
 	{"reads-slow", admin.SeverityWarning, readsSlow},
+	{"backup-behind", admin.SeverityWarning, backupBehind},
+	{"backup-fails", admin.SeverityWarning, backupFails},
 	{"uploads-behind", admin.SeverityWarning, uploadsBehind},
 	{"recovery-point", admin.SeverityWarning, recoveryPoint},
 	{"high-watermark", admin.SeverityWarning, highWatermark},

@@ -64,6 +64,10 @@ var sick = map[string]struct {
 	"sys-read-only": {func(s *admin.Status) {
 		s.Host.SysReadOnly = true
 	}, "write-back|read-ahead|--privileged|remount,rw"},
+	"backup-behind": {func(s *admin.Status) {
+		s.Backup = &admin.Backup{State: "on", IntervalSeconds: 60, AgeSeconds: 600, Oldest: "orders-0", Error: "too large"}
+	}, "orders-0|10m0s|too large"},
+	"backup-fails": {func(s *admin.Status) { s.Backup = &admin.Backup{State: "unsupported", Error: "the layout iggy"} }, "only Kafka|backup.enabled off|the layout iggy"},
 	"kafka-connection": {func(s *admin.Status) {
 		s.Kafka = &admin.KafkaConnection{BootstrapServers: "kafka-1:9092", Cause: "connection", Error: "refused", Since: now.Add(-time.Hour)}
 	}, "kafka-1:9092|refused|kafka.command_config"},

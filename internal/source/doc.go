@@ -17,6 +17,7 @@
 //	.tierfs/epoch                     JSON: [Epoch]
 //	.tierfs/root                      JSON: [RootAttr]
 //	.tierfs/tiering-off               empty; see [TieringOffFile]
+//	.tierfs/tails                     empty; see [TailsFile]
 //	.tierfs/partitions/{incarnation}  JSON: [Registration]
 //	.tierfs/intents/{upload}          marker of an upload that has begun
 //	.tierfs/tombstones/{upload}       marker of an upload that is pending deletion

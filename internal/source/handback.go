@@ -133,7 +133,7 @@ func savedRootAttr(files map[string][]byte) (*RootAttr, error) {
 // would also use.
 func hasUploads(files map[string][]byte) (bool, error) {
 	for name := range files {
-		if strings.Contains(name, "/") {
+		if strings.Contains(name, "/") || name == TailsFile {
 			return true, nil
 		}
 	}

@@ -1,8 +1,41 @@
 package source
 
+import (
+	"errors"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/sys"
+)
+
 // The names of a volume's tail indexes and packs in its state directory in the store begin with
 // these prefixes. Package tail defines the rest of the names, and the contents.
 const (
 	TailIndexPrefix = "tail-"
 	PackPrefix      = "pack-"
 )
+
+// TailsFile is the empty file in .tierfs that says that the store may have tails of the volume. A
+// mount without backup.enabled looks for tails, and deletes them, only if the file exists.
+const TailsFile = "tails"
+
+// HasTails reports whether [TailsFile] exists. state is the descriptor of .tierfs.
+func HasTails(state int) bool {
+	var st unix.Stat_t
+	return sys.Stat(state, TailsFile, &st) == nil
+}
+
+// SetHasTails durably creates or removes [TailsFile].
+func SetHasTails(state int, has bool) error {
+	switch {
+	case has == HasTails(state):
+		return nil
+	case has:
+		return durable.WriteFile(state, TailsFile, nil, 0o600)
+	}
+	if err := durable.Unlink(state, TailsFile); !errors.Is(err, unix.ENOENT) {
+		return err
+	}
+	return nil
+}

@@ -73,16 +73,31 @@ func Encode(x *Index) ([]byte, error) {
 	}
 	out := bytes.NewBufferString(indexMagic)
 	out.Write([]byte{indexVersion, 0, 0, 0})
-	w, _ := flate.NewWriter(out, flate.DefaultCompression) // the level is valid
+	e.deflate(out)
+	return binary.LittleEndian.AppendUint64(out.Bytes(), xxh3.Hash(out.Bytes())), nil
+}
+
+// deflate appends the columns to out as a DEFLATE stream.
+func (e *encoder) deflate(out *bytes.Buffer) {
+	size := 0
+	for i, col := range e.col {
+		e.col[i] = append(binary.AppendUvarint(nil, uint64(len(col))), col...)
+		size += len(e.col[i])
+	}
+	if size < 1<<10 { // one uncompressed block, because a compressor allocates about 1 MiB
+		out.Write([]byte{1, byte(size), byte(size >> 8), ^byte(size), ^byte(size >> 8)})
+		out.Write(slices.Concat(e.col[:]...))
+		return
+	}
+	// The level is valid, and writes to a bytes.Buffer do not fail.
+	w, _ := flate.NewWriter(out, flate.DefaultCompression)
 	for _, col := range e.col {
-		// Writes to a bytes.Buffer do not fail. The flush gives each column its own Huffman codes.
-		_, _ = w.Write(append(binary.AppendUvarint(nil, uint64(len(col))), col...))
+		_, _ = w.Write(col)
 		if len(col) > 256 {
-			_ = w.Flush()
+			_ = w.Flush() // gives each column its own Huffman codes
 		}
 	}
 	_ = w.Close()
-	return binary.LittleEndian.AppendUint64(out.Bytes(), xxh3.Hash(out.Bytes())), nil
 }
 
 func (e *encoder) head(x *Index) {

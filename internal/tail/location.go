@@ -127,9 +127,9 @@ func readIndex(ctx context.Context, s objstore.Store, key string, size int64) (*
 	return x, nil
 }
 
-// WritePack stores the body of a [Pack].
-func (l Location) WritePack(ctx context.Context, s objstore.Store, id PackID, body objstore.Body) error {
-	return put(ctx, s, l.PackKey(id), body, objstore.PutOptions{})
+// WritePack stores a pack. The sources of its pieces must stay open until WritePack returns.
+func (l Location) WritePack(ctx context.Context, s objstore.Store, p *Pack) error {
+	return put(ctx, s, l.PackKey(p.ID), objstore.Body{R: p, Size: p.size, CRC64NVME: p.crc.Sum64()}, objstore.PutOptions{})
 }
 
 // ReadPiece returns the batches of a piece, with one GET, after verifying the piece's checksum. A

@@ -3,9 +3,11 @@ package tail
 import (
 	"bytes"
 	"encoding/binary"
+	"hash"
 	"io"
 	"sort"
 
+	"github.com/minio/crc64nvme"
 	"github.com/zeebo/xxh3"
 )
 
@@ -18,12 +20,16 @@ const (
 	packHeader = "TIERFSPK\x01\x00\x00\x00" // magic, version, zero
 )
 
-// Pack is the content of a pack. It keeps no records in memory, but reads them from their sources
-// whenever it is read.
+// Pack is the content of a pack. It keeps no records in memory. Its checksums come from the bytes
+// that the caller has verified and written, and the upload reads those bytes from their sources
+// again. If a source has changed by then, the upload does not match its checksum.
 type Pack struct {
-	ID    PackID
-	parts []part
-	size  int64
+	ID      PackID
+	parts   []part
+	size    int64
+	crc     hash.Hash64  // of the whole pack
+	piece   *xxh3.Hasher // of the bytes written since the last piece
+	written int64        // their number
 }
 
 // part is a stretch of a pack. It ends where the next one begins.
@@ -35,33 +41,44 @@ type part struct {
 
 // NewPack returns a pack without pieces.
 func NewPack(id PackID) *Pack {
-	p := &Pack{ID: id}
-	p.append(bytes.NewReader([]byte(packHeader)), 0, int64(len(packHeader)))
+	p := &Pack{ID: id, crc: crc64nvme.New(), piece: xxh3.New()}
+	p.literal([]byte(packHeader))
 	return p
 }
 
-// Add appends piece.Size bytes of r from offset on, whose XXH3-64 is hash. It returns the piece
-// with its Pack and Position set.
-func (p *Pack) Add(piece Piece, r io.ReaderAt, offset int64, hash uint64) Piece {
-	piece.Pack, piece.Position = p.ID, p.size
-	p.append(r, offset, piece.Size)
-	p.append(bytes.NewReader(binary.LittleEndian.AppendUint64(nil, checksum(hash, p.ID, piece.Position))), 0, TrailerSize)
+// Write adds batches to the next piece.
+func (p *Pack) Write(batches []byte) {
+	_, _ = p.crc.Write(batches) // hashes do not fail
+	_, _ = p.piece.Write(batches)
+	p.written += int64(len(batches))
+}
+
+// EndPiece makes a piece of the bytes that were written since the last one, which are also in r
+// from offset on. It returns the piece with its Pack, Position and Size set.
+func (p *Pack) EndPiece(piece Piece, r io.ReaderAt, offset int64) Piece {
+	piece.Pack, piece.Position, piece.Size = p.ID, p.size, p.written
+	p.parts = append(p.parts, part{p.size, r, offset})
+	p.size += p.written
+	p.literal(binary.LittleEndian.AppendUint64(nil, checksum(p.piece.Sum64(), p.ID, piece.Position)))
+	p.piece.Reset()
+	p.written = 0
 	return piece
 }
 
-func (p *Pack) append(r io.ReaderAt, offset, size int64) {
-	p.parts = append(p.parts, part{p.size, r, offset})
-	p.size += size
+func (p *Pack) literal(b []byte) {
+	_, _ = p.crc.Write(b)
+	p.parts = append(p.parts, part{p.size, bytes.NewReader(b), 0})
+	p.size += int64(len(b))
 }
 
 // checksum binds the hash of a piece to its place, so that a misplaced object or range is detected.
-func checksum(hash uint64, id PackID, position int64) uint64 {
+func checksum(piece uint64, id PackID, position int64) uint64 {
 	le := binary.LittleEndian
-	return xxh3.Hash(le.AppendUint64(le.AppendUint64(le.AppendUint64(make([]byte, 0, 24), hash), uint64(id)), uint64(position)))
+	return xxh3.Hash(le.AppendUint64(le.AppendUint64(le.AppendUint64(make([]byte, 0, 24), piece), uint64(id)), uint64(position)))
 }
 
-// Size returns the size of the pack in bytes.
-func (p *Pack) Size() int64 { return p.size }
+// Size returns the size of the pack in bytes, including the piece that is being written.
+func (p *Pack) Size() int64 { return p.size + p.written }
 
 // Empty reports whether the pack has no pieces.
 func (p *Pack) Empty() bool { return len(p.parts) == 1 }

@@ -37,6 +37,15 @@ groups:
           summary: "the broker's disk on {{ $labels.instance }} will be full within 6 hours"
           description: "Uploads or evictions are not keeping up. `tierfs status MOUNTPOINT` shows why. `tierfs evict --all MOUNTPOINT` evicts segments regardless of local retention."
           runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/trouble.md#disk-high"
+      - alert: TierfsBackupBehind
+        # The backup guarantees three intervals even after the loss of a replica.
+        expr: tierfs_backup_age_seconds > 4 * tierfs_backup_interval_seconds + 60
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "the backup on {{ $labels.instance }} is {{ $value | humanizeDuration }} behind"
+          description: "The loss of the cluster would lose committed records of that age. `tierfs status MOUNTPOINT` shows the partition and the error."
+          runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/trouble.md#backup-behind"
       - alert: TierfsColdReadsSlow
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(tierfs_cold_read_seconds_bucket[10m]))) > 10
         for: 15m

@@ -58,3 +58,22 @@ tests:
               summary: "the broker's disk on d will be full within 6 hours"
               description: "Uploads or evictions are not keeping up. `tierfs status MOUNTPOINT` shows why. `tierfs evict --all MOUNTPOINT` evicts segments regardless of local retention."
               runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/trouble.md#disk-high"
+  # The backup of f stops. That of g is as old, but has a long interval, and h has just lost a replica.
+  - interval: 1m
+    input_series:
+      - {series: 'tierfs_backup_age_seconds{instance="f"}', values: '0+60x20'}
+      - {series: 'tierfs_backup_interval_seconds{instance="f"}', values: '60x20'}
+      - {series: 'tierfs_backup_age_seconds{instance="g"}', values: '0+60x20'}
+      - {series: 'tierfs_backup_interval_seconds{instance="g"}', values: '3600x20'}
+      - {series: 'tierfs_backup_age_seconds{instance="h"}', values: '180x20'}
+      - {series: 'tierfs_backup_interval_seconds{instance="h"}', values: '60x20'}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: TierfsBackupBehind}
+      - eval_time: 12m
+        alertname: TierfsBackupBehind
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: f}
+            exp_annotations:
+              summary: "the backup on f is 12m 0s behind"
+              description: "The loss of the cluster would lose committed records of that age. `tierfs status MOUNTPOINT` shows the partition and the error."
+              runbook_url: "https://github.com/tierfs/tierfs/blob/main/docs/trouble.md#backup-behind"

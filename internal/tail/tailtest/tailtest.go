@@ -9,8 +9,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/zeebo/xxh3"
-
 	"github.com/tierfs/tierfs/internal/tail"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/segment"
@@ -34,12 +32,9 @@ func Write(t testing.TB, s objstore.Store, dir string, x tail.Index, partitions 
 		p.Pieces = slices.Clone(p.Pieces)
 		for _, data := range p.Data {
 			pack := tail.NewPack(tail.PackID(rand.Uint64()))
-			p.Pieces = append(p.Pieces, pack.Add(describe(t, data), bytes.NewReader(data), 0, xxh3.Hash(data)))
-			body, err := objstore.NewBody(pack, pack.Size())
-			if err == nil {
-				err = at.WritePack(t.Context(), s, pack.ID, body)
-			}
-			if err != nil {
+			pack.Write(data)
+			p.Pieces = append(p.Pieces, pack.EndPiece(describe(t, data), bytes.NewReader(data), 0))
+			if err := at.WritePack(t.Context(), s, pack); err != nil {
 				t.Fatal(err)
 			}
 			x.Packs[pack.ID] = pack.Size()

@@ -39,7 +39,7 @@ var layers = [][]string{
 	{"internal/restore", "internal/replica"},
 	{"internal/attachdir"},
 	{"upload", "fs"},
-	{"internal/gc"},
+	{"internal/backup", "internal/gc"},
 	{"internal/testutil/disastertest", "internal/testutil/encodedtest", "internal/testutil/attachedtest"},
 	{"config"},
 	{"internal/kafkaconn"}, // above config and the core, because franz-go is slow to compile

@@ -1,0 +1,21 @@
+package admin
+
+import "time"
+
+// Backup describes the continuous backup of a mount.
+type Backup struct {
+	// State is "on", "unsupported" if the broker is not Kafka, or "deleting" if backup.enabled is off
+	// and the store still has tails of the volume.
+	State           string  `json:"state"`
+	IntervalSeconds float64 `json:"interval_seconds"`
+	// AgeSeconds is the age of the oldest committed record that is in no store, or 0 if there is none.
+	// Oldest is the directory of its partition.
+	AgeSeconds float64 `json:"age_seconds"`
+	Oldest     string  `json:"oldest,omitempty"`
+	// LastRound is when the backup last brought its index up to date; the zero time if it has not.
+	LastRound time.Time `json:"last_round,omitzero"`
+	Packs     int64     `json:"packs"` // that the volume's index uses
+	Bytes     int64     `json:"bytes"` // in those packs
+	// Error is why the last round failed or left out a partition.
+	Error string `json:"error,omitempty"`
+}

@@ -1,0 +1,45 @@
+package health
+
+import (
+	"fmt"
+	"time"
+)
+
+// backupBehind finds committed records that have been in no store for longer than the backup
+// guarantees even after the loss of a replica, which is three intervals. A fourth interval and a
+// minute allow for the upload, and for the other replicas to learn of it.
+func backupBehind(m mount) finding {
+	b := m.Backup
+	if b == nil || b.AgeSeconds <= 4*b.IntervalSeconds+60 {
+		return finding{}
+	}
+	age := time.Duration(b.AgeSeconds * float64(time.Second))
+	f := finding{
+		problem: fmt.Sprintf("the backup is behind: committed records of %s have been in no store for %s, and would be lost with the cluster",
+			b.Oldest, age.Round(time.Second)),
+		fix:    "raise upload.bandwidth, or use a faster network; a backlog is normal for a while after backup.enabled was turned on",
+		detail: b.Error, since: m.now.Add(-age),
+	}
+	if b.Error != "" {
+		f.fix = "correct the error in the details; the backup then catches up automatically"
+	}
+	return f
+}
+
+// backupFails finds a backup that does not work at all, or has an error although no record is late.
+func backupFails(m mount) finding {
+	b := m.Backup
+	switch {
+	case b == nil || b.Error == "":
+		return finding{}
+	case b.State == "unsupported":
+		return finding{
+			problem: "backup.enabled has no effect, because the backup supports only Kafka: only sealed segments are in the store",
+			fix:     "turn backup.enabled off, and run " + m.command("upgrade"),
+			detail:  b.Error,
+		}
+	case !b.LastRound.IsZero() || m.Paused || !m.Store.Reachable || !m.Owner || backupBehind(m).problem != "" || !m.lasts(m.Started, 5*time.Minute):
+		return finding{} // these have problems of their own
+	}
+	return finding{problem: "the backup has not completed a round since the daemon started", fix: "correct the error in the details", detail: b.Error}
+}
