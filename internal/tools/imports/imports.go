@@ -69,7 +69,7 @@ var onlyFor = map[string][]string{
 	"cloud.google.com/":                   {"objstore/gcs"},
 	"github.com/prometheus/client_golang": {"metrics", "admin", "internal/daemon", "cmd/tierfs"},
 	"github.com/BurntSushi/toml":          {"config"},
-	"github.com/twmb/franz-go":            {"internal/kafkaconn", "internal/clusterwatch", "internal/attach", "integration"},
+	"github.com/twmb/franz-go":            {"internal/kafkaconn", "internal/clusterwatch", "internal/attach", "integration", "integration/bench", "integration/demo", "integration/ledger"},
 	"github.com/spf13/cobra":              {"cmd/tierfs"},
 }
 
