@@ -118,6 +118,9 @@ func (r *repairer) open() (err error) {
 	if r.state, err = sys.Open(r.Root, source.StateDir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0); err != nil {
 		return err
 	}
+	if _, err := source.ReadFormat(r.state); errors.Is(err, source.ErrNewerFormat) {
+		return err
+	}
 	if r.tombstones, err = durable.Mkdir(r.state, source.TombstonesDir, 0o700); err != nil {
 		return err
 	}
