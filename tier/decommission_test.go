@@ -41,6 +41,7 @@ func testWithdraw(t *testing.T) {
 	w.open()
 	w.do(os.Chmod(w.path, 0o750))
 	left(w)
+	w.do(w.store.Put(t.Context(), source.ClusterStateKey(w.v.opt.Prefix, "readable"), objstore.BytesBody([]byte("x")), objstore.PutOptions{}))
 	w.do(withdraw(w))
 	if keys := w.store.Keys(); len(keys) != 0 {
 		t.Errorf("objects stay: %v", keys)
