@@ -67,27 +67,25 @@ func renameKeeping(v *Volume, dir handle.Handle, to string, rename func() error)
 
 // finalManifest describes the partition as it is now. It returns nil if there is nothing to keep.
 func (p *Partition) finalManifest(broker *layout.Broker) (*source.FinalManifest, error) {
-	v, segments := p.v, p.Segments()
-	if len(segments) == 0 {
-		return nil, nil
-	}
+	v, first := p.v, p.FirstOffset()
 	m, err := p.lastManifest()
 	if err != nil {
 		return nil, err
+	}
+	if m == nil { // no segment is uploaded, but the partition may have a tail
+		m = &source.Manifest{Path: p.Path(), Layout: broker.Kind(), Next: first, Compacted: p.Compacted()}
 	}
 	dir, err := v.openDir(p.dir)
 	if err != nil {
 		return nil, err
 	}
 	defer unix.Close(dir)
-	if m == nil { // no segment is uploaded, but the partition may have a tail
-		m = &source.Manifest{Path: p.Path(), Layout: broker.Kind(), Next: segments[0].Start, Compacted: p.Compacted()}
-		if m.Files, err = readSmallFiles(dir, broker.PartitionFiles(m.Next)); err != nil {
-			return nil, err
-		}
+	// The manifest of a compacted partition may be an earlier one, with outdated leader epochs.
+	if m.Files, err = readSmallFiles(dir, broker.PartitionFiles(m.Next)); err != nil {
+		return nil, err
 	}
 	return keepdeleted.Describe(keepdeleted.Replica{
-		Root: v.root, Dir: dir, Name: p.Name(), Cluster: broker.Cluster(v.readCheckpoint), First: p.FirstOffset(), Manifest: *m,
+		Root: v.root, Dir: dir, Name: p.Name(), Cluster: broker.Cluster(v.readCheckpoint), First: first, Manifest: *m,
 	}), nil
 }
 

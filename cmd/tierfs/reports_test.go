@@ -18,6 +18,7 @@ func TestReportsShowTheirFlags(t *testing.T) {
 		"check":   "all config deep json layout repair store",
 		"restore": "alone as broker-only config from gaps json older take-ownership topic-id volume",
 		"gc":      "config earlier from volume-is-gone yes",
+		"topics":  "cluster config from json topic",
 		"probe":   "config",
 	} {
 		help, err := runHere(t, nil, command, "--help")

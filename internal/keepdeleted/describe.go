@@ -34,7 +34,7 @@ func Describe(r Replica) *source.FinalManifest {
 		return nil
 	}
 	m := &source.FinalManifest{Cluster: r.Cluster, LogStart: r.logStart(), Watermark: r.checkpointed(source.WatermarkFile), Manifest: r.Manifest}
-	m.Manifest.Records = slices.DeleteFunc(m.Manifest.Records, func(rec marker.Record) bool { return rec.End < m.LogStart })
+	m.Manifest.Records = slices.DeleteFunc(slices.Clone(m.Manifest.Records), func(rec marker.Record) bool { return rec.End < m.LogStart })
 	return m
 }
 

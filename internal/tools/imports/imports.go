@@ -31,7 +31,7 @@ var layers = [][]string{
 	{"internal/remote", "internal/tail/tailtest"},
 	{"internal/catalog/catalogtest", "internal/remote/remotetest"},
 	{"tier/tiertest", "internal/catalog"},
-	{"internal/loggap", "internal/seed"},
+	{"internal/inventory", "internal/loggap", "internal/seed"},
 	{"internal/coldread", "internal/deletion", "internal/sweep"},
 	{"internal/keepdeleted", "internal/ownership"},
 	{"tier", "internal/check"},
@@ -40,7 +40,7 @@ var layers = [][]string{
 	{"internal/attachdir"},
 	{"upload", "fs"},
 	{"internal/backup", "internal/gc"},
-	{"internal/testutil/disastertest", "internal/testutil/encodedtest", "internal/testutil/attachedtest"},
+	{"internal/testutil/deletedtest", "internal/testutil/disastertest", "internal/testutil/encodedtest", "internal/testutil/attachedtest"},
 	{"config"},
 	{"internal/kafkaconn"}, // above config and the core, because franz-go is slow to compile
 	{"internal/clusterwatch"},

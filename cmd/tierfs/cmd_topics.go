@@ -1,0 +1,181 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/schollz/progressbar/v3"
+	"github.com/spf13/cobra"
+
+	"github.com/tierfs/tierfs/config"
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/exitcode"
+	"github.com/tierfs/tierfs/internal/human"
+	"github.com/tierfs/tierfs/internal/inventory"
+	"github.com/tierfs/tierfs/internal/settings"
+	"github.com/tierfs/tierfs/objstore"
+)
+
+// topicsRequest holds the arguments of `tierfs topics`.
+type topicsRequest struct {
+	cluster, pattern string
+	json             bool
+}
+
+func (p *program) topicsCommand() *cobra.Command {
+	var what topicsRequest
+	cmd := &cobra.Command{
+		Use:   "topics --from STORE",
+		Short: "List the Kafka topics in a store",
+		Long: `topics lists what "tierfs attach" can use: the topics of running and of lost clusters, and deleted
+topics that the backup still keeps. It needs no broker and no mount, and only reads the store.
+
+OFFSETS is the number of offsets in all partitions, and SIZE is that of one replica. OLDEST and
+NEWEST are record timestamps in UTC, and AGE is the age of the newest record in the store. --json
+adds the offsets and findings of each partition.
+
+The exit status is 1 if an object is unreadable, or if offsets or partitions are missing. See
+docs/backup.md.`,
+		Example: `  # List all topics
+  tierfs topics --from s3://my-bucket/kafka
+
+  # Show the offsets of each partition of some topics
+  tierfs topics --from s3://my-bucket/kafka --topic 'orders*' --json`,
+		Args: between(0, 0),
+	}
+	flags := addSettingFlags(cmd)
+	hideUnusedFlags(cmd, "store")
+	cmd.Flags().Var(&storeFlag{&flags.settings}, "from", "the store: fs:/dir, s3://bucket/prefix, gs://bucket/prefix or az://account/container/prefix")
+	cmd.Flags().StringVar(&what.cluster, "cluster", "", "list only the topics of the cluster with this `ID`")
+	cmd.Flags().Var(topicFlag{&what.pattern}, "topic", "list only the topics that match this `GLOB`")
+	cmd.Flags().BoolVar(&what.json, "json", false, "print JSON")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if cmd.Flags().Changed("cluster") && what.cluster == "" {
+			return exitcode.Usage(errors.New("--cluster is empty; give a cluster id, or omit the flag to list all clusters"))
+		}
+		c, err := flags.load(p)
+		if err != nil {
+			return err
+		}
+		return interruptible(cmd.Context(), func(ctx context.Context) error {
+			return p.withStore(ctx, c, func(s objstore.Store, location string) error {
+				return p.listTopics(ctx, catalog.Options{Store: s, Prefix: c.Store.Prefix, SharePrefix: settings.SharePrefix(c)}, location, what)
+			})
+		})
+	}
+	return cmd
+}
+
+func (p *program) listTopics(ctx context.Context, in catalog.Options, location string, what topicsRequest) error {
+	bar := p.progress("reading partitions", progressbar.OptionShowBytes(false), progressbar.OptionShowCount())
+	o := inventory.Options{Options: in, Cluster: what.cluster, Progress: func(done, total int64) { showProgress(bar, done, total) }}
+	if what.pattern != "" {
+		o.Match = func(topic string) bool { return config.Match(what.pattern, topic) }
+	}
+	report, err := inventory.List(ctx, o)
+	switch err = errors.Join(err, bar.Clear()); {
+	case errors.Is(err, inventory.ErrNoVolumes):
+		return noVolumes(location, in.Prefix)
+	case errors.Is(err, inventory.ErrNotKafka):
+		return fmt.Errorf("%s: %w; `tierfs restore --from STORE` lists the volumes", location, err)
+	case err != nil:
+		return fmt.Errorf("%s: %w", location, err)
+	case what.json:
+		err = printJSON(p.stdout, report)
+	default:
+		err = printTopicReport(p.stdout, location, report)
+	}
+	switch n := report.Problems(); {
+	case err != nil:
+		return err
+	case len(report.Topics) == 0:
+		return fmt.Errorf("%s: %s", location, what.whyNoTopics(report))
+	case n > 0:
+		return fmt.Errorf("%s: %s with unreadable objects or missing records; see docs/recovery.md", location, human.Quantity(n, "problem"))
+	}
+	return nil
+}
+
+func (what topicsRequest) whyNoTopics(r *inventory.Report) string {
+	switch {
+	case what.cluster != "" && !slices.Contains(r.Clusters, what.cluster):
+		return fmt.Sprintf("no cluster has the id %q; the store has %s", what.cluster, orElse(strings.Join(r.Clusters, ", "), "no cluster id"))
+	case len(r.Names) > 0:
+		return human.WithAdvice(fmt.Sprintf("no topic matches %q", what.pattern), config.SuggestPattern(what.pattern, r.Names)) + "; omit --topic to list all topics"
+	}
+	return "the volumes have no topics; a new topic appears after backup.interval, or without the backup after housekeeping.manifest_upload_interval"
+}
+
+// maxTopicFindings is how many findings of one topic the table's footer shows.
+const maxTopicFindings = 5
+
+func printTopicReport(w io.Writer, location string, r *inventory.Report) error {
+	if len(r.Topics) > 0 {
+		fmt.Fprintf(w, "store: %s\n", location)
+		table := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+		fmt.Fprintln(table, "CLUSTER\tTOPIC\tID\tPARTITIONS\tOFFSETS\tSIZE\tOLDEST\tNEWEST\tAGE\tSTATE")
+		for _, t := range r.Topics {
+			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\n", printable(cmp.Or(t.Cluster, "-")), printable(t.Name), printable(t.ID), storedPartitions(t),
+				t.Offsets, human.Size(t.Bytes), utcMinute(t.Oldest), utcMinute(t.Newest), recordAge(t.Newest), storedTopicState(t))
+		}
+		if err := table.Flush(); err != nil {
+			return err
+		}
+	}
+	for _, f := range r.Findings {
+		fmt.Fprintln(w, f)
+	}
+	for _, t := range r.Topics {
+		findings := t.AllFindings()
+		slices.SortStableFunc(findings, func(a, b catalog.Finding) int { return cmp.Compare(b.Kind.Severity(), a.Kind.Severity()) })
+		for _, f := range findings[:min(len(findings), maxTopicFindings)] {
+			fmt.Fprintf(w, "%s%s\n", f, when(!t.Deleted.IsZero() || t.Clone != "", " (topic id "+t.ID+")"))
+		}
+		if more := len(findings) - maxTopicFindings; more > 0 {
+			fmt.Fprintf(w, "%s: %d more, which --json shows\n", t.Name, more)
+		}
+	}
+	return nil
+}
+
+func storedPartitions(t inventory.Topic) string {
+	if len(t.Missing) > 0 {
+		return fmt.Sprintf("%d of %d", len(t.Partitions), t.PartitionCount)
+	}
+	return strconv.Itoa(len(t.Partitions))
+}
+
+func storedTopicState(t inventory.Topic) string {
+	switch {
+	case t.Clone != "":
+		return "in the clone " + t.Clone
+	case t.Deleted.IsZero():
+		return "-"
+	case t.KeptUntil.IsZero():
+		return "deleted"
+	}
+	return "deleted " + utcMinute(t.Deleted) + ", kept until " + utcMinute(t.KeptUntil)
+}
+
+func utcMinute(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return t.UTC().Format("2006-01-02T15:04Z")
+}
+
+func recordAge(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return strings.TrimSpace(humanize.RelTime(t, time.Now(), "", "ahead"))
+}

@@ -1,0 +1,76 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore/dirstore"
+)
+
+// directoryStore copies a bucket to a directory store, and returns the flags that name it.
+func directoryStore(t *testing.T, b *catalogtest.Bucket) []string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := dirstore.Initialise(dir); err != nil {
+		t.Fatal(err)
+	}
+	for _, key := range b.Keys() {
+		content, _ := b.Bytes(key)
+		if err := os.MkdirAll(filepath.Dir(filepath.Join(dir, key)), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(filepath.Join(dir, key), content, 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return []string{"--from", "fs:" + dir, "--store-prefix", catalogtest.Prefix}
+}
+
+func TestTopicsCommand(t *testing.T) {
+	b := catalogtest.New(t)
+	empty := directoryStore(t, b)
+	r := b.Replica("a", 1, 0)
+	r.Log("orders-0").Upload(0, 5, 10)
+	r.Describe()
+	final, err := source.EncodeManifest(source.FinalManifest{
+		Cluster: catalogtest.Cluster, Removed: time.Date(2020, 1, 2, 3, 4, 0, 0, time.UTC), Until: time.Date(2100, 1, 2, 3, 4, 0, 0, time.UTC),
+		Manifest: source.Manifest{Path: "carts-0", Files: map[string][]byte{source.TopicFile: []byte("topic_id: old")}},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	key := source.FinalManifestKey(catalogtest.Prefix, "a", marker.NewIncarnation())
+	b.Object(key, final, nil)
+	intact := directoryStore(t, b)
+	b.Object(key, final[:len(final)-1], nil)
+	damaged := directoryStore(t, b)
+	for _, tc := range []struct {
+		store  []string
+		args   string
+		status int
+		says   string
+	}{
+		{intact, "", 0, "deleted 2020-01-02T03:04Z, kept until 2100-01-02T03:04Z"},
+		{intact, "--topic ord* --json", 0, `"end_offset": 10`},
+		{intact, "--topic order", 1, `no topic matches "order"`},
+		{intact, "--cluster other", 1, "the store has " + catalogtest.Cluster},
+		{intact, "--cluster=", 2, "--cluster is empty"},
+		{damaged, "", 1, key + " cannot be used"},
+		{empty, "", 1, "check the store and the prefix"},
+	} {
+		out, err := runHere(t, nil, append(append([]string{"topics"}, tc.store...), strings.Fields(tc.args)...)...)
+		if err != nil {
+			out += err.Error()
+		}
+		t.Log(out)
+		if exitStatus(err) != tc.status || !strings.Contains(out, tc.says) {
+			t.Errorf("topics %s: exit status %d, want %d and %q in:\n%s", tc.args, exitStatus(err), tc.status, tc.says, out)
+		}
+	}
+}

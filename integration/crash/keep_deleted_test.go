@@ -1,0 +1,88 @@
+package crash
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/inventory"
+)
+
+// These steps are reached only with the backup: when a topic is deleted, and when its period is
+// over. The last two are reached only if the disk has lost the tombstones.
+var (
+	keepingSteps  = []string{"keep:save", "keep:put"}
+	expiringSteps = []string{"keep:delete", "keep:unlink", "keep:registry", "keep:tombstone"}
+)
+
+// TestKilledKeeping kills the daemon at each step of keeping a deleted topic, and again at each step
+// of its expiry. The topic is complete in between, and leaves nothing in the end.
+func TestKilledKeeping(t *testing.T) {
+	t.Parallel()
+	v := newVolume(t, "", crash, through)
+	settings, err := os.ReadFile(v.daemon.Config())
+	v.must(err)
+	keepFor := func(period string) {
+		backup := "\n[backup]\nenabled = true\nkeep_deleted = \"" + period + "\"\n"
+		v.must(os.WriteFile(v.daemon.Config(), []byte(string(settings)+backup), 0o600))
+	}
+	keeping := around(keepingSteps)
+	for i, expiring := range around(expiringSteps) {
+		keepFor("1 d")
+		v.must(v.restart())
+		p := v.keepDeleted(keeping[i%len(keeping)])
+		v.must(v.daemon.Kill())
+		if step := expiring.step(); step == "keep:registry" || step == "keep:tombstone" {
+			v.must(errors.Join(v.emptyState("tombstones"), v.emptyState("partitions"), v.emptyState("deleted")))
+		}
+		keepFor("0 s")
+		v.must(v.killStart(expiring))
+		v.must(v.restart())
+		v.must(v.eventually("the expiry after a kill at "+expiring.name(), func() (bool, error) {
+			objects, errObjects := v.store.Objects("/"+p.topic+"-0/", "")
+			manifests, errManifests := v.store.Objects("/deleted-", "")
+			return len(objects)+len(manifests) == 0, errors.Join(errObjects, errManifests)
+		}))
+		v.check("after the expiry")
+		v.must(v.daemon.Kill())
+	}
+}
+
+// keepDeleted deletes a new topic, with a kill at a point, and checks that the store keeps it.
+func (v *volume) keepDeleted(at point) *partition {
+	v.t.Helper()
+	// The control has no topic id, so its objects are deleted. That shows that the collector has run.
+	p, control := v.newPartition("kept"), v.newPartition("control")
+	v.must(errors.Join(p.fill(), control.fill(), v.put(p.dir+"/partition.metadata", []byte("version: 0\ntopic_id: "+p.topic))))
+	v.must(errors.Join(evictAll(v, p), evictAll(v, control)))
+	together{dies: v}.kill(at, p.deleteTopic)
+	v.look("after a kill at " + at.name())
+	if p.placed() {
+		v.must(p.deleteTopic())
+	}
+	v.must(control.deleteTopic())
+	v.must(v.eventually("the kept topic after a kill at "+at.name(), func() (bool, error) {
+		if left, err := v.store.Objects("/"+control.topic+"-0/", ""); len(left) > 0 || err != nil {
+			return false, err
+		}
+		r, err := v.daemon.Run(v.ctx, "topics", "--config", v.daemon.Config(), "--topic", p.topic, "--json")
+		var report inventory.Report
+		if err != nil || r.Code != 0 || json.NewDecoder(strings.NewReader(r.Stdout)).Decode(&report) != nil {
+			return false, err
+		}
+		return !report.Topics[0].Deleted.IsZero() && report.Topics[0].Partitions[0].Segments == sealed, nil
+	}))
+	return p
+}
+
+// emptyState removes the files in a directory of .tierfs.
+func (v *volume) emptyState(dir string) error {
+	files, err := filepath.Glob(v.below(".tierfs/" + dir + "/*"))
+	for _, file := range files {
+		err = errors.Join(err, os.Remove(file))
+	}
+	return err
+}

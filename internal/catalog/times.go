@@ -1,0 +1,65 @@
+package catalog
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"time"
+)
+
+const (
+	// maxPeeked is the size of the largest piece that [Log.Times] downloads, in bytes.
+	maxPeeked = 4 << 20
+	// baseTimestampAt is the position of the first record's timestamp in a batch.
+	baseTimestampAt = 27
+)
+
+// Times returns the timestamp of the first record in the log's first segment, and the highest
+// timestamp in the log. Either is zero if it is unknown. For a log that has only a tail, Times reads
+// the first piece, or uses that piece's highest timestamp if the piece is large. It fails with
+// [ErrUnusable] if the piece has no intact copy, and then still returns newest.
+func (l *Log) Times(ctx context.Context) (oldest, newest time.Time, err error) {
+	first, last := int64(0), l.Until() // in microseconds
+	if l.Tail != nil {
+		last = max(last, l.Tail.MaxTimestamp*1000)
+	}
+	switch {
+	case len(l.Segments) > 0:
+		first = l.Segments[0].first
+	case l.Tail != nil:
+		first, err = l.firstInTail(ctx)
+	}
+	return timeOf(first), timeOf(last), err
+}
+
+func (l *Log) firstInTail(ctx context.Context) (micros int64, err error) {
+	if p := best(l.parts, l.Tail.From); p != nil && p.size > maxPeeked {
+		return p.maxTimestamp, nil
+	}
+	var first firstBatch
+	if err := l.ReadTail(ctx, &first); !errors.Is(err, errEnough) {
+		return 0, err
+	}
+	return first.millis * 1000, nil
+}
+
+var errEnough = errors.New("the first batch was read")
+
+// firstBatch is a writer that takes the timestamp from one batch, and then fails with errEnough.
+type firstBatch struct{ millis int64 }
+
+func (f *firstBatch) Write(batch []byte) (int, error) {
+	if len(batch) >= baseTimestampAt+8 {
+		f.millis = int64(binary.BigEndian.Uint64(batch[baseTimestampAt:]))
+	}
+	return 0, errEnough
+}
+
+// timeOf converts a timestamp in microseconds. Kafka gives a record without a timestamp a negative
+// one.
+func timeOf(micros int64) time.Time {
+	if micros <= 0 {
+		return time.Time{}
+	}
+	return time.UnixMicro(micros).UTC()
+}

@@ -1,0 +1,399 @@
+package deletedtest
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/catalog"
+	"github.com/tierfs/tierfs/internal/check"
+	"github.com/tierfs/tierfs/internal/clusterstate"
+	"github.com/tierfs/tierfs/internal/gc"
+	"github.com/tierfs/tierfs/internal/keepdeleted"
+	"github.com/tierfs/tierfs/internal/replica"
+	"github.com/tierfs/tierfs/internal/restore"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/layout"
+	"github.com/tierfs/tierfs/objstore"
+	"github.com/tierfs/tierfs/segment"
+	"github.com/tierfs/tierfs/tier"
+)
+
+// A deleted topic outlasts restarts, orphan sweeps, a repair and a new topic of its name. It does not
+// have the records that were deleted before, and is gone after the period.
+func TestKeptForThePeriod(t *testing.T) {
+	eachMode(t, func(t *testing.T, w *world) {
+		all := w.replicas("a", "b")
+		a, b := all[0], all[1]
+		w.want("old exists 0-30")
+		deleted := time.Now()
+		for _, one := range all {
+			one.deleteSegment(0)
+			one.checkpoint(source.LogStartFile, 13)
+			one.remove()
+		}
+		w.after(time.Second)
+		w.want("old deleted 13-30") // before the next manifests
+		topics, _, err := w.catalog().Topics(t.Context())
+		if w.must(err); !topics[0].Deleted.Equal(deleted) || !topics[0].KeptUntil.Equal(deleted.Add(period)) {
+			t.Errorf("deleted at %v and kept until %v, want %v and %v later", topics[0].Deleted, topics[0].KeptUntil, deleted, period)
+		}
+		w.after(settle)
+		if left := w.keys("/" + segment.Stem(0)); len(left) > 0 {
+			t.Errorf("the segment that retention deleted is kept: %q", left)
+		}
+		if pending := a.loops.Status().Tombstones; pending != 0 {
+			t.Errorf("status shows %d pending deletions", pending)
+		}
+
+		b.kill()
+		b.repair()
+		b.mount()
+		a.kill()
+		a.write(source.LogStartFile, "0\n0\n")
+		a.fill(newID, 0, 20, "0 0")
+		a.mount()
+		w.after(period - 2*settle)
+		w.want("new exists 0-20", "old deleted 13-30")
+
+		a.keep = -1
+		a.remount()
+		a.remove()
+		w.after(3 * settle)
+		w.want()
+		w.wantNothing()
+	})
+}
+
+func (b *broker) repair() {
+	b.t.Helper()
+	rules, err := layout.New(layout.Kafka, 0)
+	b.must(err)
+	_, err = check.Repair(b.t.Context(), check.RepairOptions{
+		Options: check.Options{
+			Root: b.root, Store: b.store, Rules: rules, Progress: func(check.Progress) {},
+			Report: func(f check.Finding) { b.t.Errorf("check: %s %s", f.Path, f.Problem) },
+		},
+		Prefix: prefix, Repaired: func(file, done string) { b.t.Errorf("repaired %s: %s", file, done) },
+	})
+	b.must(err)
+}
+
+// The topic is deleted during an outage, before any manifest names its last upload, and before the
+// broker has written the offset of a DeleteRecords call to its checkpoint.
+func TestExactlyAsOfTheDeletion(t *testing.T) {
+	eachMode(t, func(t *testing.T, w *world) {
+		a := w.replicas("a")[0]
+		a.kill()
+		a.fill(oldID, 30, 40, "0 0")
+		a.mount()
+		w.after(30 * time.Second)
+		a.checkpoint(source.LogStartFile, 3)
+		a.epochs("0 25")
+		w.store.SetHook(func(context.Context, string, string) error { return objstore.ErrTransient })
+		a.remove()
+		w.after(settle)
+		a.remount()
+		w.store.SetHook(nil)
+		w.after(2 * settle)
+		w.want("old deleted 25-40")
+		if left := w.keys("/" + segment.Stem(10)); len(left) > 0 {
+			t.Errorf("a segment below the log start is kept: %q", left)
+		}
+	})
+}
+
+// The log cleaner has just deleted a segment whose replacement is not uploaded. The last consistent
+// version of the log is kept.
+func TestCompactedTopicDuringASwap(t *testing.T) {
+	eachMode(t, func(t *testing.T, w *world) {
+		a := w.broker("a", 1)
+		a.compacted = true
+		a.fill(oldID, 0, 30, "0 0")
+		a.mount()
+		w.after(settle)
+		a.in(partition, func(d tier.Dir) {
+			fd, e, err := a.volume.Create(d, source.SegmentName(10)+".cleaned", os.O_RDWR, 0o644)
+			w.must(err)
+			w.must(unix.Close(fd))
+			e.File.Release()
+			w.must(a.volume.Rename(d, source.SegmentName(10)+".cleaned", d, source.SegmentName(10)+".swap", 0))
+		})
+		a.deleteSegment(10)
+		w.after(settle)
+		a.remove()
+		w.after(2 * settle)
+		w.want("old deleted 0-30")
+		w.after(period)
+		w.wantNothing()
+	})
+}
+
+// The leader epochs also begin late if an operator once deleted their file.
+func TestOldEpochsDoNotRaiseTheLogStart(t *testing.T) {
+	bubble(t, true, func(t *testing.T, w *world) {
+		a := w.replicas("a")[0]
+		a.epochs("0 25")
+		a.write(source.LogStartFile, "0\n0\n")
+		w.must(os.Chtimes(filepath.Join(a.dir, partition, source.LeaderEpochFile), time.Unix(1, 0), time.Unix(1, 0)))
+		a.remove()
+		w.after(settle)
+		w.want("old deleted 0-30")
+	})
+}
+
+func TestMovedReplica(t *testing.T) {
+	for name, target := range map[string]struct {
+		node   int
+		epochs []string
+	}{"broker": {2, []string{"0 0", "1 30"}}, "log directory": {1, []string{"0 0"}}} {
+		t.Run(name, func(t *testing.T) {
+			eachMode(t, func(t *testing.T, w *world) {
+				a, b := w.replicas("a")[0], w.broker("b", target.node)
+				b.keep = 0
+				b.fill(oldID, 0, 30, target.epochs...)
+				b.mount()
+				w.after(settle)
+				a.remove()
+				b.deleteSegment(0)
+				w.after(settle)
+				w.want("old exists 10-30")
+
+				w.after(source.HeartbeatTimeout)
+				if left := slices.Concat(w.keys("/"+segment.Stem(0)), w.keys("/a/"+partition)); len(left) > 0 {
+					t.Errorf("the moved replica still keeps %q", left)
+				}
+				w.want("old exists 10-30")
+				b.remove() // b keeps nothing, and what a once had must not pass for the deleted topic
+				w.after(settle)
+				w.want()
+				w.after(period)
+				w.wantNothing()
+			})
+		})
+	}
+}
+
+// Until the new replica has uploaded the log, the old replica's objects are its only backup.
+func TestMovedReplicaStaysUntilItIsCovered(t *testing.T) {
+	bubble(t, false, func(t *testing.T, w *world) {
+		a, b := w.replicas("a")[0], w.broker("b", 2)
+		b.fill(oldID, 0, 10, "0 0", "1 30")
+		b.mount()
+		w.after(settle)
+		a.remove()
+		w.after(source.HeartbeatTimeout + settle)
+		w.want("old exists 0-30")
+		b.kill()
+		b.fill(oldID, 10, 30, "0 0", "1 30")
+		b.mount()
+		w.after(source.HeartbeatTimeout + settle)
+		if left := w.keys("/a/" + partition); len(left) > 0 {
+			t.Errorf("the moved replica still keeps %q", left)
+		}
+		w.want("old exists 0-30")
+	})
+}
+
+// The volume of a broker that is down still lists a deleted topic. That releases nothing, and the
+// saved cluster state or the broker's next startup shows the deletion.
+func TestBrokerThatIsDown(t *testing.T) {
+	bubble(t, false, func(t *testing.T, w *world) {
+		all := w.replicas("a", "b")
+		all[0].remove()
+		deleted := time.Now()
+		w.after(source.HeartbeatTimeout + 2*settle)
+		w.want("old exists 0-30")
+		if kept := w.keys("/a/" + partition); len(kept) == 0 {
+			t.Error("the deleted topic was taken for a moved replica")
+		}
+		state := &clusterstate.State{Cluster: cluster, Captured: time.Now(), Topics: []clusterstate.Topic{{Name: "t", ID: oldID, Deleted: deleted}}}
+		w.must(clusterstate.Write(t.Context(), w.store, prefix, "a", state))
+		w.want("old deleted 0-30")
+
+		w.must(w.store.Delete(t.Context(), source.ClusterStateKey(prefix, "a")))
+		all[1].rename(strings.Replace(renamed, "-delete", "-stray", 1))
+		w.after(settle)
+		w.want("old deleted 0-30")
+	})
+}
+
+// restore restores the volume of the directory's name, and reports whether the partition is there.
+func (b *broker) restore() (restored bool, err error) {
+	_, err = restore.Run(b.t.Context(), restore.Options{
+		Root: b.root, Store: b.store, Prefix: prefix, SharePrefix: prefix, Volume: b.name, Explicit: true, BrokerOnly: true, TakeOver: true,
+	})
+	_, missing := os.Stat(filepath.Join(b.dir, partition))
+	return missing == nil, err
+}
+
+// Neither the volume that deleted the topic, before its next manifest, nor a volume that died before
+// the deletion gets the topic back. plant refuses it too.
+func TestRestoreAndPlantLeaveItDeleted(t *testing.T) {
+	eachMode(t, func(t *testing.T, w *world) {
+		all := w.replicas("a", "b")
+		all[1].kill()
+		c := w.broker("c", 3)
+		c.mount()
+		w.after(source.HeartbeatTimeout + settle)
+		all[0].remove()
+		w.after(time.Second)
+		for _, ids := range []map[string]string{nil, {"t": oldID}} {
+			found, err := replica.Find(t.Context(), replica.Options{Volume: c.volume, Store: w.store, Prefix: prefix, SharePrefix: prefix, TopicIDs: ids}, []string{partition})
+			if w.must(err); found[0].Refused == "" {
+				t.Errorf("plant with the ids %v accepts the deleted topic", ids)
+			}
+		}
+		all[0].kill()
+		w.want("old deleted 0-30")
+		for _, name := range []string{"b", "a"} {
+			if restored, err := w.disk(name).restore(); restored || err == nil || !strings.Contains(err.Error(), "not restored") {
+				t.Errorf("restore of %s: restored is %v, with the error %v", name, restored, err)
+			}
+		}
+	})
+}
+
+// A restored volume has neither tombstones nor the final manifest on its disk.
+func TestRestoredVolumeKeepsAndExpires(t *testing.T) {
+	eachMode(t, func(t *testing.T, w *world) {
+		a := w.replicas("a")[0]
+		a.remove()
+		a.kill()
+		a.fill(newID, 0, 20, "0 0")
+		a.mount()
+		w.after(settle)
+		a.kill()
+		a = w.disk("a")
+		if restored, err := a.restore(); !restored || err != nil {
+			t.Fatalf("restored is %v, with the error %v", restored, err)
+		}
+		a.mount()
+		w.after(period - 2*settle)
+		w.want("new exists 0-20", "old deleted 0-30")
+		w.after(3 * settle)
+		w.want("new exists 0-20")
+		logs := slices.DeleteFunc(w.keys("/"+partition+"/"), func(key string) bool { return !strings.HasSuffix(key, source.LogSuffix) })
+		if len(logs) != 2 || len(w.keys("/deleted-")) > 0 {
+			t.Errorf("the store has %q", w.store.Keys())
+		}
+	})
+}
+
+func TestChangedSettings(t *testing.T) {
+	for name, tc := range map[string]struct{ keep, kept time.Duration }{
+		"backup off": {0, period}, "longer": {period + 20*time.Minute, period + 20*time.Minute}, "shorter": {period / 3, period / 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, true, func(t *testing.T, w *world) {
+				a := w.replicas("a")[0]
+				a.remove()
+				a.keep = tc.keep
+				a.remount()
+				w.after(tc.kept - time.Minute)
+				w.want("old deleted 0-30")
+				w.after(settle)
+				w.wantNothing()
+			})
+		})
+	}
+}
+
+func TestNothingIsKeptWithoutTheBackup(t *testing.T) {
+	bubble(t, true, func(t *testing.T, w *world) {
+		w.store.SetHook(func(_ context.Context, op, key string) error {
+			if strings.Contains(key, "deleted-") {
+				t.Errorf("%s %s", op, key)
+			}
+			return nil
+		})
+		a := w.broker("a", 1)
+		a.keep = 0
+		a.fill(oldID, 0, 30, "0 0")
+		a.mount()
+		w.after(settle)
+		a.remove()
+		w.after(settle)
+		w.wantNothing()
+	})
+}
+
+// An unmount without evicted segments packs the state, and a damaged file is replaced from the store.
+func TestLocalStateSurvives(t *testing.T) {
+	bubble(t, false, func(t *testing.T, w *world) {
+		a := w.replicas("a")[0]
+		a.loops.Pause() // only the disk has the final manifest
+		a.remove()
+		a.unmount()
+		if result, err := source.HandBack(t.Context(), a.root); err != nil || !result.Uploads {
+			t.Fatalf("%+v, %v", result, err)
+		}
+		w.must(source.Unpack(a.root))
+		a.mount()
+		w.after(settle)
+		w.want("old deleted 0-30")
+
+		a.kill()
+		files, err := filepath.Glob(filepath.Join(a.dir, source.StateDir, source.DeletedDir, "*"))
+		w.must(errors.Join(err, os.WriteFile(files[0], []byte("damaged"), 0o600)))
+		a.keep = 0
+		a.mount()
+		w.after(settle)
+		w.want("old deleted 0-30")
+		w.after(period)
+		w.wantNothing()
+	})
+}
+
+func TestDecommissioningWaits(t *testing.T) {
+	bubble(t, true, func(t *testing.T, w *world) {
+		a := w.replicas("a")[0]
+		a.remove()
+		w.after(settle)
+		a.write(source.StateDir+"/"+source.TieringOffFile, "")
+		a.stop()
+		if done, err := a.volume.Withdraw(t.Context()); done || !errors.Is(err, keepdeleted.ErrKept) {
+			t.Fatalf("decommissioned is %v, with the error %v", done, err)
+		}
+		w.want("old deleted 0-30")
+		a.keep = -1
+		a.remount()
+		a.stop()
+		if done, err := a.volume.Withdraw(t.Context()); !done || err != nil || len(w.store.Keys()) > 0 {
+			t.Fatalf("decommissioned is %v, with the error %v and the keys %q", done, err, w.store.Keys())
+		}
+	})
+}
+
+// gc of one volume leaves the topic to the other, and names its offsets before it deletes the last.
+func TestGC(t *testing.T) {
+	eachMode(t, func(t *testing.T, w *world) {
+		all := w.replicas("a", "b")
+		for _, b := range all {
+			b.remove()
+		}
+		w.after(settle)
+		for i, b := range all {
+			w.want("old deleted 0-30")
+			b.unmount()
+			plan, err := gc.Prepare(t.Context(), gc.Options{Store: w.store, Prefix: prefix, SharePrefix: prefix, Wait: time.Second}, gc.Target{Volume: b.name})
+			w.must(err)
+			w.must(plan.Refusal)
+			if last := i == len(all)-1; last && !slices.ContainsFunc(plan.Lost, func(r catalog.Range) bool { return r.From == 0 && r.To == 29 }) {
+				t.Errorf("gc reports the loss of %v", plan.Lost)
+			}
+			_, err = plan.Run(t.Context())
+			w.must(err)
+		}
+		if left := w.store.Keys(); len(left) > 0 {
+			t.Errorf("the store still has %q", left)
+		}
+	})
+}
