@@ -54,7 +54,7 @@ type attachRequest struct {
 }
 
 // planningFlags are the flags that shape a plan, and so have no effect on an existing one.
-var planningFlags = strings.Fields("from cluster topic topic-id rename until replication-factor topic-config " +
+var planningFlags = strings.Fields("from store cluster topic topic-id rename until replication-factor topic-config " +
 	"accept-loss accept-retention skip-groups skip-acls")
 
 func (p *program) attachCommand() *cobra.Command {
@@ -149,7 +149,14 @@ func (r *attachRequest) parse(f *pflag.FlagSet) (err error) {
 func (r *attachRequest) checkForm(f *pflag.FlagSet) error {
 	var form string
 	var unused []string
-	connection := []string{"bootstrap-server", "command-config", "target-store"}
+	except := func(used ...string) (others []string) {
+		f.Visit(func(one *pflag.Flag) {
+			if !slices.Contains(used, one.Name) {
+				others = append(others, one.Name)
+			}
+		})
+		return others
+	}
 	switch hasMounts := len(r.mounts) > 0; {
 	case r.planFile == "" && (r.execute || r.discard):
 		return errors.New("--execute and --discard need --plan FILE")
@@ -160,9 +167,9 @@ func (r *attachRequest) checkForm(f *pflag.FlagSet) error {
 	case r.execute:
 		form, unused = "--execute", slices.Concat(planningFlags, []string{"discard", "dry-run"})
 	case r.planFile != "" && r.dryRun:
-		form, unused = "--plan --dry-run", slices.Concat(planningFlags, connection, []string{"discard"})
+		form, unused = "--plan --dry-run", except("plan", "dry-run", "json")
 	case r.planFile != "":
-		form, unused = "--plan without --execute", slices.Concat(planningFlags, connection)
+		form, unused = "--plan without --execute", except("plan", "discard", "json")
 	case hasMounts:
 		form, unused = "a MOUNTPOINT, which tells its own store", []string{"target-store"}
 	case !r.dryRun && r.BootstrapServers != "":

@@ -12,7 +12,6 @@ import (
 	"github.com/tierfs/tierfs/internal/attachplan"
 	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/clusterstate"
-	"github.com/tierfs/tierfs/internal/human"
 	"github.com/tierfs/tierfs/internal/kafkalog"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -224,7 +223,7 @@ func (g *generator) readSource(ctx context.Context) (_ map[string][]*candidate, 
 		return nil, err
 	}
 	for _, f := range findings {
-		g.note("the store may have further topics or records: %s", f)
+		g.note("%s", f)
 	}
 	topics = slices.DeleteFunc(topics, func(t catalog.Topic) bool { return t.Clone != nil || isInternal(t.Name) })
 	cluster, err := g.chooseCluster(topics)
@@ -232,20 +231,12 @@ func (g *generator) readSource(ctx context.Context) (_ map[string][]*candidate, 
 		return nil, err
 	}
 	g.plan.Source.Cluster = cluster
-	var volumes []string
-	for _, v := range g.catalog.Volumes() {
-		if v.Cluster == cluster && !v.Clone() {
-			volumes = append(volumes, v.Name)
-		}
-	}
-	g.state, err = clusterstate.Load(ctx, g.Source.Store, g.Source.Prefix, volumes, cluster)
+	g.state, findings, err = g.catalog.ClusterState(ctx, cluster)
 	switch {
-	case errors.Is(err, clusterstate.ErrCorrupt) && g.AcceptLoss:
-		g.note("the saved cluster state is unusable, so no settings, group offsets or ACLs are restored: %s", human.OneLine(err))
-	case errors.Is(err, clusterstate.ErrCorrupt):
-		return nil, fmt.Errorf("%w; --accept-loss attaches the topics without their settings, group offsets and ACLs", err)
 	case err != nil:
 		return nil, err
+	case g.state == nil && len(findings) > 0 && !g.AcceptLoss:
+		return nil, fmt.Errorf("%s; --accept-loss attaches the topics without their settings, group offsets and ACLs", findings[0])
 	case g.state == nil:
 		g.note("the store has no saved cluster state (see kafka.bootstrap_servers), so no settings, group offsets or ACLs are restored")
 	default:

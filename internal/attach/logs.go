@@ -91,9 +91,6 @@ func (g *generator) readLog(ctx context.Context, c *candidate, number int32) (re
 	for try := 0; err == nil; try++ {
 		var r resolved
 		if r, err = g.resolve(ctx, l); try == maxRetries || !l.CanRetry(err) {
-			if err != nil {
-				err = fmt.Errorf("%s: %w", l.Name, err)
-			}
 			return r, err
 		}
 		l, err = l.Retry(ctx)
@@ -153,10 +150,7 @@ func (g *generator) planPartitions(d *draft) {
 		}
 		d.Partitions = append(d.Partitions, p)
 	}
-	switch {
-	case d.SourceID == "":
-		d.problems = append(d.problems, "the store does not record the topic's id, so its partitions cannot be told from those of an earlier topic")
-	case len(losses) > 0 && !g.AcceptLoss:
+	if len(losses) > 0 && !g.AcceptLoss {
 		d.problems = append(d.problems, listSome(losses, "; ")+"; --accept-loss attaches each log up to its first missing or conflicting record")
 	}
 }

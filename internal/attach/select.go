@@ -139,7 +139,7 @@ func (s Selection) choose(name string, all []*candidate) (*candidate, error) {
 	var ids []string
 	for _, c := range all {
 		if c.Deleted.IsZero() {
-			ids = append(ids, cmp.Or(c.ID, "an unknown id"))
+			ids = append(ids, c.ID)
 		} else {
 			ids = append(ids, fmt.Sprintf("%s (deleted at %s)", c.ID, timestamp(c.Deleted)))
 		}

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/tierfs/tierfs/internal/attach"
+	"github.com/tierfs/tierfs/internal/attachplan"
+)
+
+func TestAttachUsage(t *testing.T) {
+	const store = "--from fs:/nonexistent --bootstrap-server 127.0.0.1:1 "
+	for args, want := range map[string]string{
+		"":                                     "--bootstrap-server",
+		store:                                  "name the MOUNTPOINT of each broker",
+		"--execute":                            "need --plan FILE",
+		store + "--generate /x":                "take no MOUNTPOINT",
+		store + "--generate --dry-run":         "--dry-run cannot be used with --generate",
+		store + "--target-store fs:/y /x":      "--target-store cannot be used",
+		store + "--dry-run --rename a":         "use OLD=NEW",
+		store + "--dry-run --rename a=b/c":     "a topic name has",
+		store + "--dry-run --until soon":       "--until",
+		store + "--replication-factor 0 /x":    "at least 1",
+		"--plan p --execute --topic t":         "--topic cannot be used with --execute",
+		"--plan p --store-s3-region r /x":      "--store-s3-region cannot be used with --plan",
+		"--plan /nonexistent/plan.json /x":     "/nonexistent/plan.json",
+		"--plan " + os.DevNull + " --execute ": "not a valid attach plan",
+	} {
+		if _, err := runHere(t, nil, strings.Fields("attach "+args)...); exitStatus(err) != 2 || !strings.Contains(err.Error(), want) {
+			t.Errorf("tierfs attach %s: got %v, want a usage error with %q", args, err, want)
+		}
+	}
+}
+
+func TestAttachOutput(t *testing.T) {
+	plan := &attachplan.Plan{
+		Version: attachplan.Version, ID: attachplan.NewID(), Shift: 1,
+		Source: attachplan.Source{Store: "s3://b/old"}, Target: attachplan.Target{Cluster: "T", CommandConfig: "client.properties"},
+		Topics: []attachplan.Topic{{Name: "new", SourceName: "old", SourceID: "id", Partitions: []attachplan.Partition{
+			{Replicas: []int32{1, 2}, End: 10, KnownEnd: 12, Aborts: []attachplan.Transaction{{FirstOffset: 7}}},
+		}}},
+	}
+	var stdout strings.Builder
+	p, r := &program{stdout: &stdout}, &attachRequest{planFile: filepath.Join(t.TempDir(), "plan.json")}
+	must(t, p.savePlan(r, plan))
+	if p.savePlan(r, plan) == nil {
+		t.Error("an existing plan was overwritten")
+	}
+	shown, err := runHere(t, nil, "attach", "--plan", r.planFile, "--dry-run")
+	must(t, err)
+	mounts := []attach.Mount{{Node: 1, Store: "s3://b/new"}}
+	results := []attach.MountResult{{Mountpoint: "/data"}}
+	results[0].Node = 1
+	must(t, p.printPrepared(r, plan, mounts, results))
+	for _, want := range []string{
+		"new (was old)", "new-0 ends at offset 10, but the source had reached at least 12", "began at offset 7",
+		"also prepared on broker 2: tierfs attach --plan " + r.planFile + " --execute --command-config client.properties --target-store s3://b/new\n",
+	} {
+		if got := shown + stdout.String(); !strings.Contains(got, want) {
+			t.Errorf("want %q in:\n%s", want, got)
+		}
+	}
+	if err := p.printAttached(r, &attach.Report{Groups: []attach.GroupResult{{Name: "g", Problem: "is active"}}}); exitStatus(err) != 1 {
+		t.Errorf("with a group that was not restored: %v", err)
+	}
+}

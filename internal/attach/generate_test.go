@@ -1,0 +1,185 @@
+package attach
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/tierfs/tierfs/internal/attachplan"
+	"github.com/tierfs/tierfs/internal/catalog/catalogtest"
+	"github.com/tierfs/tierfs/internal/clusterstate"
+	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/segment/segmenttest"
+)
+
+// describe renders a proposal, or an error, as lines that tests can search.
+func describe(proposal *Proposal, err error) string {
+	if err != nil {
+		return "error: " + err.Error()
+	}
+	var out strings.Builder
+	for _, t := range proposal.Plan.Topics {
+		fmt.Fprintf(&out, "topic %s %s %v\n", t.Name, t.SourceID, t.Configs)
+		for _, p := range t.Partitions {
+			fmt.Fprintf(&out, "%s %d-%d of %d, %d aborts, %d replicas, references %t\n", t.Dir(p.Number), p.Start, p.End, p.KnownEnd, len(p.Aborts), len(p.Replicas), p.ReferencedBytes > 0)
+		}
+	}
+	for _, g := range proposal.Plan.Groups {
+		for _, o := range g.Offsets {
+			fmt.Fprintf(&out, "group %s %s-%d at %d\n", g.Name, o.Topic, o.Partition, o.Offset)
+		}
+	}
+	for _, a := range proposal.Plan.ACLs {
+		fmt.Fprintf(&out, "acl %s %s %s\n", a.ResourceType, a.PatternType, a.ResourceName)
+	}
+	for _, p := range proposal.LeftOut {
+		fmt.Fprintf(&out, "left out %s: %s\n", p.Topic, p.Text)
+	}
+	return out.String() + strings.Join(slices.Concat(proposal.Plan.Notes, proposal.Plan.NotApplied), "\n")
+}
+
+func loseSegment(s *lostCluster, _ *fakeCluster) {
+	l := s.brokers[0].Logs["orders-0"]
+	must(0, s.Delete(context.Background(), l.Key(l.Records[1], source.LogSuffix)))
+}
+
+// recreateUsers makes the stored topic users a deleted one, and adds another of that name.
+func recreateUsers(s *lostCluster, _ *fakeCluster) {
+	r := s.Replica("c", 3, time.Hour)
+	r.Topic = otherID
+	r.Log("users-0").Upload(0, 3).Snapshot = catalogtest.EmptySnapshot()
+	s.brokers = append(s.brokers, r)
+	deleteUsers(s, nil)
+	s.state.Topics = append(s.state.Topics, clusterstate.Topic{Name: "users", ID: otherID, Partitions: 1, Replicas: 1})
+}
+
+func deleteUsers(s *lostCluster, _ *fakeCluster) { s.state.Topics[1].Deleted = time.Now() }
+
+func TestGenerate(t *testing.T) {
+	for _, test := range []struct {
+		name    string
+		change  func(*lostCluster, *fakeCluster)
+		options Options
+		want    []string // a leading ! negates
+	}{
+		{name: "everything", want: []string{
+			"topic orders " + ordersID + " map[cleanup.policy:delete min.insync.replicas:2 retention.bytes:-1 retention.ms:9000000000000 segment.bytes:2000000]",
+			"map[cleanup.policy:compact delete.retention.ms:5 retention.bytes:-1 retention.ms:9000000000000]",
+			"orders-0 5-30 of 30, 0 aborts, 2 replicas, references true", "orders-1 0-20 of 26, 1 aborts", "orders-2 0-0 of 0", "users-0 0-10",
+			"group billing orders-0 at 5\n", "group billing orders-1 at 20\n", "group mail users-0 at 4\n",
+			"acl TOPIC PREFIXED ord\n", "acl TOPIC LITERAL users", "acl GROUP LITERAL billing", "acl TRANSACTIONAL_ID", "!acl CLUSTER", "READ on LITERAL CLUSTER",
+			"orders: leader.replication.throttled.replicas is not carried over", "producer_byte_rate=1000000' --entity-type clients --entity-default", "!left out",
+		}},
+		{name: "smaller cluster", change: func(_ *lostCluster, c *fakeCluster) {
+			c.brokers, c.settings = c.brokers[:1], map[string]string{minISR: "3", autoCreate: "true"}
+		}, want: []string{
+			"0 aborts, 1 replicas", "orders, users: the replication factor is lowered from 2 to 1", "orders: min.insync.replicas is lowered from 2",
+			"users: min.insync.replicas is lowered from 3", "!min.insync.replicas:2", "auto.create.topics.enable is on",
+		}},
+		{name: "no saved state", change: func(s *lostCluster, _ *fakeCluster) { s.state = nil }, want: []string{
+			"topic users " + usersID + " map[cleanup.policy:delete retention.bytes:-1 retention.ms:-1]", "2 replicas", "no saved cluster state", "!group billing",
+		}},
+		{name: "a cluster with topics gets no patterns", change: func(_ *lostCluster, c *fakeCluster) { c.addTopic("ordinary", nil, []int32{11}) },
+			want: []string{"acl TOPIC LITERAL orders", "!acl TOPIC PREFIXED", "!acl TRANSACTIONAL_ID"}},
+		{name: "rename", options: Options{Selection: Selection{Rename: map[string]string{"orders": "copy", "users": "people"}}},
+			want: []string{"copy-1 0-20", "group billing copy-1 at 20", "acl TOPIC LITERAL copy", "acl TOPIC LITERAL people", "!acl TOPIC PREFIXED"}},
+		{name: "rename collides", options: Options{Selection: Selection{Rename: map[string]string{"orders": "users"}}}, want: []string{"error: --rename: both"}},
+		{name: "rename of nothing", options: Options{Selection: Selection{Rename: map[string]string{"x": "y"}}}, want: []string{"error: --rename x"}},
+		{name: "no match", options: Options{Selection: Selection{Topic: "x*"}}, want: []string{"no topic to attach matches"}},
+		{name: "wrong cluster", options: Options{Selection: Selection{Cluster: "X"}}, want: []string{"only topics of C"}},
+		{name: "name exists", change: func(_ *lostCluster, c *fakeCluster) { c.addTopic("users", nil, []int32{11}) },
+			want: []string{"left out users: the target cluster has a topic", "topic orders", "!group mail", "!acl TOPIC LITERAL users"}},
+		{name: "until", options: Options{Selection: Selection{Until: segmenttest.Time(7)}},
+			want: []string{"orders-0 5-8 of 0,", "group billing orders-0 at 5"}},
+		{name: "gap", change: loseSegment, want: []string{"left out orders: orders-0: ", "--accept-loss", "topic users"}},
+		{name: "accepted gap", change: loseSegment, options: Options{AcceptLoss: true}, want: []string{"orders-0 5-10 of 30", "!left out"}},
+		{name: "partition not in the store", change: func(s *lostCluster, _ *fakeCluster) { s.state.Topics[1].Partitions = 2 },
+			want: []string{"left out users: users-1: the store has no log"}},
+		{name: "retention by time", options: Options{TopicConfigs: map[string]string{retentionMs: "1000"}},
+			want: []string{"left out orders: with retention.ms=1000", "topic users"}},
+		{name: "retention by size", options: Options{TopicConfigs: map[string]string{retentionBytes: "100"}}, want: []string{"left out orders: with retention.bytes=100"}},
+		{name: "accepted retention", options: Options{TopicConfigs: map[string]string{retentionMs: "1000"}, AcceptRetention: true},
+			want: []string{"!left out", "orders: with retention.ms=1000"}},
+		{name: "unknown setting", change: func(_ *lostCluster, c *fakeCluster) { c.unknown = "segment.bytes" },
+			want: []string{"!segment.bytes:", "topic orders", "segment.bytes is not carried over"}},
+		{name: "unknown setting in a flag", change: func(_ *lostCluster, c *fakeCluster) { c.unknown = "x" }, options: Options{TopicConfigs: map[string]string{"x": "1"}},
+			want: []string{"left out orders: the target cluster refuses"}},
+		{name: "no authorizer", change: func(_ *lostCluster, c *fakeCluster) { c.noACLs = true }, want: []string{"error: ", "--skip-acls"}},
+		{name: "skip", change: func(_ *lostCluster, c *fakeCluster) { c.noACLs = true }, options: Options{SkipACLs: true, SkipGroups: true},
+			want: []string{"topic orders", "!acl ", "!group billing"}},
+		{name: "deleted", change: deleteUsers, want: []string{"!topic users", "users: deleted", "!left out"}},
+		{name: "deleted and named", change: deleteUsers, options: Options{Selection: Selection{Topic: "users"}}, want: []string{"users-0 0-10", "group mail users-0 at 4"}},
+		{name: "recreated", change: recreateUsers, want: []string{"topic users " + otherID, "group mail users-0 at 1"}},
+		{name: "recreated and named", change: recreateUsers, options: Options{Selection: Selection{Topic: "users"}}, want: []string{"left out users", "--topic-id users=ID"}},
+		{name: "recreated and chosen", change: recreateUsers, options: Options{Selection: Selection{TopicIDs: map[string]string{"users": usersID}}}, want: []string{"users-0 0-10"}},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			s, c := newLostCluster(t), newCluster(t, 1, 1, 1)
+			if test.change != nil {
+				test.change(s, c)
+			}
+			o := test.options
+			o.Source = s.options(t).Source
+			keys := s.Keys()
+			proposal, err := Generate(t.Context(), Target{Kafka: c}, o)
+			got := describe(proposal, err)
+			for _, want := range test.want {
+				if text, negated := strings.CutPrefix(want, "!"); strings.Contains(got, text) == negated {
+					t.Errorf("want %q in:\n%s", want, got)
+				}
+			}
+			if err == nil && len(proposal.Plan.Topics) > 0 {
+				must(attachplan.Parse(must(proposal.Plan.Marshal())))
+			}
+			if !slices.Equal(keys, s.Keys()) {
+				t.Error("the source's keys have changed")
+			}
+		})
+	}
+}
+
+func TestOtherBucketIsCopied(t *testing.T) {
+	o, c := newLostCluster(t).options(t), newCluster(t, 1)
+	for url, want := range map[string]bool{"s3://bucket/q": true, "s3://bucket2/q": false} {
+		p := must(Generate(t.Context(), Target{Kafka: c, Stores: []Store{{URL: url, Prefix: "q"}}}, o)).Plan.Topics[1].Partitions[0]
+		if p.ReferencedBytes > 0 != want || p.CopiedBytes > 0 == want {
+			t.Errorf("%s: %+v", url, p)
+		}
+	}
+}
+
+// Replicas are in different racks where possible, and racks of equal size give a balanced result.
+func TestAssignment(t *testing.T) {
+	for seed := range uint64(300) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		racks, perRack, named := 1+random.IntN(4), 1+random.IntN(3), random.IntN(3) > 0
+		var brokers []Broker
+		for i := range racks * perRack {
+			brokers = append(brokers, Broker{Node: int32(i)})
+			if named {
+				brokers[i].Rack = fmt.Sprint(i / perRack)
+			}
+		}
+		a, factor := newAssigner(brokers), 1+random.IntN(min(len(brokers), 4))
+		leaders, replicas := make([]int, len(brokers)), make([]int, len(brokers))
+		for range 1 + random.IntN(100) {
+			nodes, used := a.next(factor), map[string]bool{}
+			leaders[nodes[0]]++
+			for _, node := range nodes {
+				replicas[node]++
+				used[brokers[node].Rack] = true
+			}
+			if len(distinct(nodes)) != factor || named && len(used) != min(factor, racks) {
+				t.Fatalf("seed %d: replicas %v in the racks %v", seed, nodes, slices.Collect(maps.Keys(used)))
+			}
+		}
+		if slices.Max(leaders)-slices.Min(leaders) > 1 || slices.Max(replicas)-slices.Min(replicas) > 3 {
+			t.Errorf("seed %d: leaders %v, replicas %v", seed, leaders, replicas)
+		}
+	}
+}

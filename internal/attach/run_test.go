@@ -1,0 +1,184 @@
+package attach
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/tierfs/tierfs/internal/attachplan"
+)
+
+func (c *fakeCluster) run(ctx context.Context, o Options) (*Report, error) {
+	return Run(ctx, c.target(), c.allMounts(), o, func(*Proposal) {})
+}
+
+// checkAttached compares the cluster with what [lostCluster] had.
+func (c *fakeCluster) checkAttached(t *testing.T) {
+	t.Helper()
+	for p, want := range map[Partition]Offsets{{"orders", 0}: {Start: 5, End: 30}, {"orders", 1}: {End: 21}, {"orders", 2}: {}, {"users", 0}: {End: 10}} {
+		if c.topics[p.Topic] == nil {
+			t.Fatalf("%s does not exist", p.Topic)
+		}
+		for _, node := range c.topics[p.Topic].replicas[p.Number] {
+			if got := *c.load(p, node); got != want {
+				t.Errorf("%s on broker %d: got %+v, want %+v", p, node, got, want)
+			}
+		}
+	}
+	if got, want := fmt.Sprint(c.groups), "map[billing:map[orders-0:5 orders-1:20] mail:map[users-0:4]]"; got != want {
+		t.Errorf("groups: got %s, want %s", got, want)
+	}
+	if len(c.acls) != 4 || len(c.unused()) > 0 {
+		t.Errorf("ACLs %v, unused directories %v", c.acls, c.unused())
+	}
+}
+
+// The command is killed or interrupted before and after each of its requests, and then repeated.
+func TestRunIsRepeatable(t *testing.T) {
+	for _, killed := range []bool{true, false} {
+		for point, reached := 0, true; reached; point++ {
+			synctest.Test(t, func(t *testing.T) {
+				o, c := newLostCluster(t).options(t), newCluster(t, 1, 2, 1)
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				calls, where := 0, ""
+				c.fault = func(call string, done bool) error {
+					if calls++; calls == point+1 {
+						where = fmt.Sprintf("killed %t, %s, done %t", killed, call, done)
+						cancel()
+					}
+					if killed && calls > point {
+						return errors.New("killed")
+					}
+					return nil
+				}
+				report, err := c.run(ctx, o)
+				if reached = calls > point; !reached && (err != nil || !report.Complete) {
+					t.Fatalf("without a fault: %+v, %v", report, err)
+				}
+				if c.fault = nil; !killed && len(c.topics) == 0 && len(c.unused()) > 0 && !strings.Contains(where, "CreateTopics") {
+					t.Errorf("%s: the directories %v are left", where, c.unused())
+				}
+				if report, err = c.run(t.Context(), o); err != nil || !report.Complete || len(report.Topics) != 2 {
+					t.Fatalf("%s: the repeat gave %+v, %v", where, report, err)
+				}
+				if c.checkAttached(t); t.Failed() {
+					t.Fatal(where)
+				}
+			})
+		}
+	}
+}
+
+// preparedCluster returns a cluster in which a plan is prepared on all brokers.
+func preparedCluster(t *testing.T) (*fakeCluster, *attachplan.Plan) {
+	c := newCluster(t, 1, 1)
+	plan := must(Generate(t.Context(), c.target(), newLostCluster(t).options(t))).Plan
+	must(Prepare(t.Context(), plan, c.allMounts(), nil))
+	return c, plan
+}
+
+func TestExecuteRefuses(t *testing.T) {
+	mountOf := func(c *fakeCluster, p *attachplan.Plan, i int) *fakeMount {
+		return c.mounts[p.Topics[1].Partitions[0].Replicas[i]-11]
+	}
+	for name, test := range map[string]struct {
+		change func(*testing.T, *fakeCluster, *attachplan.Plan)
+		want   string // why users is not attached
+		exists bool
+	}{
+		"a withdrawn directory": {func(t *testing.T, c *fakeCluster, p *attachplan.Plan) {
+			delete(c.mounts[1].dirs, "users-0")
+			must(0, c.mounts[1].confirm(t.Context(), p))
+		}, "on broker 12 are not confirmed", false},
+		"a leader that lost its directory": {func(_ *testing.T, c *fakeCluster, p *attachplan.Plan) {
+			delete(mountOf(c, p, 0).dirs, "users-0")
+		}, "the leader has not loaded the prepared directory", true},
+		"a follower that lost its directory": {func(_ *testing.T, c *fakeCluster, p *attachplan.Plan) {
+			delete(mountOf(c, p, 1).dirs, "users-0")
+		}, "has the offsets 0 to 0 instead of 0 to 10", true},
+		"a topic that a client created": {func(_ *testing.T, c *fakeCluster, p *attachplan.Plan) {
+			c.addTopic("users", nil, p.Topics[1].Partitions[0].Replicas)
+		}, "auto.create.topics.enable", true},
+		"a topic that a client created at the last moment": {func(_ *testing.T, c *fakeCluster, _ *attachplan.Plan) {
+			c.beforeNew = func() { c.addTopic("users", nil, []int32{11}) }
+		}, "auto.create.topics.enable", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, plan := preparedCluster(t)
+				test.change(t, c, plan)
+				report := must(Execute(t.Context(), c.target(), plan))
+				if report.Complete || len(report.Topics) != 1 || len(report.Failed) != 1 || !strings.Contains(report.Failed[0].Text, test.want) {
+					t.Errorf("got %+v, want a failure with %q", report, test.want)
+				}
+				if c.topics["users"] != nil != test.exists || c.groups["mail"] != nil || strings.Contains(fmt.Sprint(c.acls), "users") {
+					t.Errorf("topics %v, groups %v, ACLs %v", c.topics, c.groups, c.acls)
+				}
+			})
+		})
+	}
+}
+
+func TestExecuteRefusesAnEditedPlan(t *testing.T) {
+	c, plan := preparedCluster(t)
+	plan.Shift = plan.Shift%attachplan.MaxShift + 1
+	if report := must(Execute(t.Context(), c.target(), plan)); len(c.topics) > 0 || !strings.Contains(report.Failed[0].Text, "another version") {
+		t.Errorf("got %+v", report)
+	}
+}
+
+func TestGroupsAreNeverMoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, plan := preparedCluster(t)
+		c.members["mail"] = true
+		report := must(Execute(t.Context(), c.target(), plan))
+		if report.Complete || !strings.Contains(report.Groups[1].Problem, "active members") || c.groups["mail"] != nil {
+			t.Errorf("with an active group: %+v", report)
+		}
+		if p := report.Topics[0].Partitions[1]; p.Missing != 6 || fmt.Sprint(p.Aborted) != "[17]" {
+			t.Errorf("orders-1: %+v", p)
+		}
+		c.members["mail"], c.groups["billing"][Partition{"orders", 0}] = false, 12
+		want := maps.Clone(c.groups["billing"])
+		report = must(Execute(t.Context(), c.target(), plan))
+		if !report.Complete || !maps.Equal(c.groups["billing"], want) || len(c.groups["mail"]) != 1 || report.Groups[0].Kept != 1 {
+			t.Errorf("after the repeat: %+v, groups %v", report, c.groups)
+		}
+	})
+}
+
+// A repeat with a flag that accepts a loss adds the topic that the first run left out.
+func TestRunAddsWhatWasLeftOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, c := newLostCluster(t), newCluster(t, 1)
+		loseSegment(s, c)
+		o := s.options(t)
+		if report := must(c.run(t.Context(), o)); report.Complete || len(c.topics) != 1 {
+			t.Fatalf("got %+v", report)
+		}
+		o.AcceptLoss = true
+		if report := must(c.run(t.Context(), o)); !report.Complete || len(report.Topics) != 2 || report.Topics[1].Partitions[0].Missing != 20 {
+			t.Errorf("got %+v", report)
+		}
+		o.Topic = "users" // another selection is another attach
+		if report := must(c.run(t.Context(), o)); report.Complete || !strings.Contains(report.Failed[0].Text, "has a topic of this name") {
+			t.Errorf("got %+v", report)
+		}
+	})
+}
+
+func TestRunRemovesUnusedDirectories(t *testing.T) {
+	o, c := newLostCluster(t).options(t), newCluster(t, 1, 1)
+	c.mounts[1].dirs["users-0"] = &fakeDir{plan: &attachplan.Plan{}, opened: true}
+	if _, err := c.run(t.Context(), o); err == nil || len(c.topics) > 0 || len(c.unused()) > 0 {
+		t.Errorf("got %v, topics %v, unused directories %v", err, c.topics, c.unused())
+	}
+	if _, err := Run(t.Context(), c.target(), c.allMounts()[:1], o, nil); err == nil || !strings.Contains(err.Error(), "broker 12") {
+		t.Errorf("without the mount of a broker: %v", err)
+	}
+}
