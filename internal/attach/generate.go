@@ -188,7 +188,7 @@ func (g *generator) selectTopics(ctx context.Context, done []string) error {
 	}
 	var selected []string
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		if !g.matches(name) {
+		if !g.matches(name) || name == remoteLogMetadata {
 			continue
 		}
 		c, err := g.choose(name, byName[name])
@@ -225,7 +225,7 @@ func (g *generator) readSource(ctx context.Context) (_ map[string][]*candidate, 
 	for _, f := range findings {
 		g.note("%s", f)
 	}
-	topics = slices.DeleteFunc(topics, func(t catalog.Topic) bool { return t.Clone != nil || isInternal(t.Name) })
+	topics = slices.DeleteFunc(topics, func(t catalog.Topic) bool { return t.Clone != nil })
 	cluster, err := g.chooseCluster(topics)
 	if err != nil {
 		return nil, err
@@ -248,7 +248,6 @@ func (g *generator) readSource(ctx context.Context) (_ map[string][]*candidate, 
 	return candidates(topics, cluster, g.state), nil
 }
 
-// isInternal reports whether a topic belongs to Kafka itself.
-func isInternal(topic string) bool {
-	return slices.Contains([]string{"__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata", "__remote_log_metadata"}, topic)
-}
+// remoteLogMetadata is the topic of Kafka's own tiered storage. Unlike Kafka's other internal
+// topics, it is uploaded. Its records describe the source cluster.
+const remoteLogMetadata = "__remote_log_metadata"

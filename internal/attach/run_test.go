@@ -39,39 +39,45 @@ func (c *fakeCluster) checkAttached(t *testing.T) {
 
 // The command is killed or interrupted before and after each of its requests, and then repeated.
 func TestRunIsRepeatable(t *testing.T) {
-	for _, killed := range []bool{true, false} {
-		for point, reached := 0, true; reached; point++ {
-			synctest.Test(t, func(t *testing.T) {
-				o, c := newLostCluster(t).options(t), newCluster(t, 1, 2, 1)
-				ctx, cancel := context.WithCancel(t.Context())
-				defer cancel()
-				calls, where := 0, ""
-				c.fault = func(call string, done bool) error {
-					if calls++; calls == point+1 {
-						where = fmt.Sprintf("killed %t, %s, done %t", killed, call, done)
-						cancel()
-					}
-					if killed && calls > point {
-						return errors.New("killed")
-					}
-					return nil
-				}
-				report, err := c.run(ctx, o)
-				if reached = calls > point; !reached && (err != nil || !report.Complete) {
-					t.Fatalf("without a fault: %+v, %v", report, err)
-				}
-				if c.fault = nil; !killed && len(c.topics) == 0 && len(c.unused()) > 0 && !strings.Contains(where, "CreateTopics") {
-					t.Errorf("%s: the directories %v are left", where, c.unused())
-				}
-				if report, err = c.run(t.Context(), o); err != nil || !report.Complete || len(report.Topics) != 2 {
-					t.Fatalf("%s: the repeat gave %+v, %v", where, report, err)
-				}
-				if c.checkAttached(t); t.Failed() {
-					t.Fatal(where)
-				}
-			})
+	synctest.Test(t, func(t *testing.T) {
+		o := newLostCluster(t).options(t)
+		for _, killed := range []bool{true, false} {
+			for point := 0; stopAndRepeat(t, o, point, killed); point++ {
+			}
 		}
+	})
+}
+
+// stopAndRepeat reports whether the first run got as far as the point at which it was to stop.
+func stopAndRepeat(t *testing.T, o Options, point int, killed bool) (reached bool) {
+	c := newCluster(t, 1, 2)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	calls, where := 0, ""
+	c.fault = func(call string, done bool) error {
+		if calls++; calls == point+1 {
+			where = fmt.Sprintf("killed %t, %s, done %t", killed, call, done)
+			cancel()
+		}
+		if killed && calls > point {
+			return errors.New("killed")
+		}
+		return nil
 	}
+	report, err := c.run(ctx, o)
+	if reached = calls > point; !reached && (err != nil || !report.Complete) {
+		t.Fatalf("without a fault: %+v, %v", report, err)
+	}
+	if c.fault = nil; !killed && len(c.topics) == 0 && len(c.unused()) > 0 && !strings.Contains(where, "CreateTopics") {
+		t.Errorf("%s: the directories %v are left", where, c.unused())
+	}
+	if report, err = c.run(t.Context(), o); err != nil || !report.Complete || len(report.Topics) != 2 {
+		t.Fatalf("%s: the repeat gave %+v, %v", where, report, err)
+	}
+	if c.checkAttached(t); t.Failed() {
+		t.Fatal(where)
+	}
+	return reached
 }
 
 // preparedCluster returns a cluster in which a plan is prepared on all brokers.
