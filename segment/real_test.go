@@ -187,8 +187,8 @@ func TestRealCompacted(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []segment.Batch{
-		{Position: 0, Size: 271, Base: 112, Last: 115, FirstTimestamp: 1796015622947000, MaxTimestamp: 1796015622947000},
-		{Position: 271, Size: 292, Base: 116, Last: 119, FirstTimestamp: 0, MaxTimestamp: 1796015622948000},
+		{Position: 0, Size: 271, Base: 112, Last: 115, FirstTimestamp: 1796015622947000, MaxTimestamp: 1796015622947000, Cleaned: true},
+		{Position: 271, Size: 292, Base: 116, Last: 119, FirstTimestamp: 0, MaxTimestamp: 1796015622948000, Cleaned: true},
 	}
 	if diff := cmp.Diff(want, batches); diff != "" {
 		t.Fatal(diff)

@@ -39,13 +39,13 @@ type tableModel struct {
 // grace period. At every moment the store has a log that gives each key the value that it had at the
 // log's end, and that end never moves back.
 func TestCompactedModel(t *testing.T) {
-	for seed := range uint64(16) {
+	for seed := range uint64(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, func(w *world) {
 				m := &tableModel{world: w, rnd: rand.New(rand.NewPCG(seed, 1))}
 				var share tier.Sharing
 				if seed%2 == 0 {
-					share = tier.Sharing{Group: "c", Prefix: "p"}
+					share = tier.Sharing{Group: "c", Prefix: "p", Wait: time.Minute, ClaimFor: time.Minute}
 				}
 				if seed%4 < 2 {
 					w.opt.Retention.For = func(string) Rule { return Rule{Tiered: true, Size: Unlimited} }

@@ -79,7 +79,7 @@ func TestCompactedRules(t *testing.T) {
 		r.want("t-0", "uul")
 		r.wantWhy(layout.Compaction)
 		r.wantRecovered()
-		result, err := r.b.EvictNow(t.Context(), nil, true, nil)
+		result, err := r.b.EvictNow(w.t.Context(), nil, true, nil)
 		if err != nil || stayed(result)[layout.Compaction] != 3 {
 			t.Errorf("an explicit eviction left %v: %v", stayed(result), err)
 		}
@@ -174,7 +174,7 @@ func TestTopicSettingsAwaited(t *testing.T) {
 		if stay := w.b.Stays(p, w.b.Segments(p))[0]; stay == nil || !stay.TopicUnknown {
 			t.Errorf("the first segment stays %+v", stay)
 		}
-		result, err := w.b.EvictNow(t.Context(), nil, false, nil)
+		result, err := w.b.EvictNow(w.t.Context(), nil, false, nil)
 		if err != nil || result.NotDue[ReasonTopicUnknown].Segments != 2 {
 			t.Errorf("not due: %v: %v", result.NotDue, err)
 		}
@@ -233,11 +233,11 @@ func TestCompactedObjectLost(t *testing.T) {
 		if l, offsets := w.recovered(asA); !slices.Equal(offsets, a.offsets()) || len(l.Findings()) > 0 {
 			t.Errorf("the own chain has %v: %v", offsets, l.Findings())
 		}
-		w.do(w.store.Delete(t.Context(), a.v.ObjectKey(a.partition("t-0").Segments()[1])))
+		w.do(w.store.Delete(w.t.Context(), a.v.ObjectKey(a.partition("t-0").Segments()[1])))
 		if l, offsets := w.recovered(asA); !slices.Equal(offsets, b.offsets()) || len(l.Findings()) > 0 {
 			t.Errorf("the other chain has %v: %v", offsets, l.Findings())
 		}
-		w.do(w.store.Delete(t.Context(), b.v.ObjectKey(b.partition("t-0").Segments()[1])))
+		w.do(w.store.Delete(w.t.Context(), b.v.ObjectKey(b.partition("t-0").Segments()[1])))
 		l, offsets := w.recovered(asA)
 		if losses := catalog.Losses(l.Findings()); !slices.Equal(offsets, []uint64{0, 2, 4, 6}) || len(losses) != 1 || losses[0].From != 8 {
 			t.Errorf("without an intact chain the log has %v: %v", offsets, losses)
@@ -279,7 +279,7 @@ func TestCompactedRestoreAndPlant(t *testing.T) {
 		root, err := unix.Open(restored, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 		w.do(err)
 		defer unix.Close(root)
-		_, err = restore.Run(t.Context(), restore.Options{Root: root, Store: w.store, Prefix: "p", SharePrefix: "p", Volume: "v1", TakeOver: true})
+		_, err = restore.Run(w.t.Context(), restore.Options{Root: root, Store: w.store, Prefix: "p", SharePrefix: "p", Volume: "v1", TakeOver: true})
 		w.do(err)
 		w.wantCompactedDirectory(restored, b.segments)
 
@@ -292,9 +292,9 @@ func TestCompactedRestoreAndPlant(t *testing.T) {
 		w.do(err)
 		w.do(lock.File.AdmitStart(1))
 		lock.File.Opened(true)
-		found, err := replica.Find(t.Context(), replica.Options{Volume: w.v, Store: w.store, Prefix: "p", SharePrefix: "p"}, []string{"t-0"})
+		found, err := replica.Find(w.t.Context(), replica.Options{Volume: w.v, Store: w.store, Prefix: "p", SharePrefix: "p"}, []string{"t-0"})
 		w.do(err)
-		w.do(found[0].Seed(t.Context(), w.v, func() {}))
+		w.do(found[0].Seed(w.t.Context(), w.v, func() {}))
 		w.wantCompactedDirectory(w.path, b.segments)
 	})
 }

@@ -139,7 +139,8 @@ func estimateSettings(in config.Input) (c *config.Config, warnings []string, err
 func estimateOptions(c *config.Config) estimate.Options {
 	return estimate.Options{
 		Layout: settings.Layout(c), QuietTime: c.Mount.GenericQuietTime.Std(),
-		Rule: func(topic string) retention.Rule { return retention.Rule(settings.Retention(c, topic)) },
+		Rule:            func(topic string) retention.Rule { return retention.Rule(settings.Retention(c, topic)) },
+		EvictsCompacted: func(topic string) bool { return c.Retention.For(topic).EvictCompacted },
 		ShareGroup: func(cluster string) string {
 			if group := settings.Sharing(c).Group; group != tier.ShareByCluster {
 				return group

@@ -37,6 +37,8 @@ type Options struct {
 	Layout    layout.Kind // detected if empty
 	QuietTime time.Duration
 	Rule      func(topic string) retention.Rule
+	// EvictsCompacted reports whether a topic is evicted even if it is compacted. It may be nil.
+	EvictsCompacted func(topic string) bool
 	// ShareGroup returns the group with which a broker of the cluster shares objects, or "" if
 	// there is none.
 	ShareGroup func(cluster string) string

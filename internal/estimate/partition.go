@@ -83,6 +83,9 @@ func (p *partition) measure(ctx context.Context, o Options) error {
 		return err
 	}
 	rule := o.Rule(p.name.Topic)
+	if p.excluded == layout.Compaction && o.EvictsCompacted != nil && o.EvictsCompacted(p.name.Topic) {
+		p.excluded = ""
+	}
 	if why := p.whyNotTiered(rule); why != "" || len(p.segments) == 0 {
 		p.stay = map[Reason]int64{why: p.bytes}
 		return nil
@@ -189,7 +192,7 @@ func (p *partition) obstacle(s logSegment, now time.Time) Reason {
 	switch age := now.Sub(s.modified); {
 	case age >= 0 && age < p.root.broker.QuietTime():
 		return QuietTime
-	case p.root.bounds.Evictable(p.name, s.next) != "":
+	case layout.IgnoreCompaction(p.root.bounds).Evictable(p.name, s.next) != "":
 		return Checkpoint
 	case s.linked:
 		return HardLinks
