@@ -3,6 +3,7 @@ package tier
 import (
 	"errors"
 	"math"
+	"slices"
 
 	"github.com/tierfs/tierfs/internal/deletion"
 	"github.com/tierfs/tierfs/internal/source"
@@ -125,12 +126,19 @@ func (p *Partition) lastManifest() (*source.Manifest, error) {
 	return p.manifest(false)
 }
 
-// ManifestEnd returns the offset up to which the stored manifest of a compacted partition is known
-// to describe the log, or 0. A later segment is not certain to be usable, even if it is uploaded.
-func (p *Partition) ManifestEnd() uint64 {
+// SegmentsInSwap is like [Partition.Segments]. While the log cleaner swaps segments, the result may
+// lack offsets below incomplete, which is 0 at all other times.
+func (p *Partition) SegmentsInSwap() (segments []Segment, incomplete uint64) {
 	p.v.mu.RLock()
-	defer p.v.mu.RUnlock()
-	return p.cleaner.stored.next
+	entries := slices.Clone(p.segments)
+	for name := range p.cleaner.swaps {
+		start, _, _ := segment.ParseStem(name)
+		if i, _ := p.find(start + 1); i < len(entries) {
+			incomplete = max(incomplete, entries[i].start)
+		}
+	}
+	p.v.mu.RUnlock()
+	return snapshotSegments(entries), incomplete
 }
 
 // FirstOffset returns the base offset of the log's first segment, or 0 if there is none. Unlike

@@ -133,6 +133,7 @@ func (d *directory) planting(ctx context.Context) tier.Planting {
 		}
 	}
 	if d.log != nil {
+		m.Compacted = d.log.Compacted
 		m.Empty = slices.DeleteFunc(slices.Clone(d.log.Empty), func(start uint64) bool { return start <= d.start || start >= d.end })
 	}
 	return tier.Planting{

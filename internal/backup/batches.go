@@ -150,7 +150,7 @@ func rewritten(ctx context.Context, r *replica) bool {
 	}
 	last := r.Pieces[len(r.Pieces)-1].Next - 1
 	i := l.segmentOf(last)
-	if last >= l.Watermark || i < 0 || l.Segments[i].Uploaded {
+	if last >= l.Watermark || i < 0 || l.Segments[i].Uploaded || l.Compacted && i+1 < len(l.Segments) {
 		r.verified = 0
 		return false
 	}

@@ -117,7 +117,7 @@ func (s *state) sparsePacks(replicas []*replica) map[tail.PackID]bool {
 func (r *replica) isLocal(p tail.Piece) bool {
 	l := r.log
 	first, last := max(l.segmentOf(p.From), 0), l.segmentOf(p.Next-1)
-	return p.Next <= l.Watermark && last >= 0 && !slices.ContainsFunc(l.Segments[first:last+1], func(s Segment) bool { return s.Uploaded })
+	return p.From >= l.Cleaned && p.Next <= l.Watermark && last >= 0 && !slices.ContainsFunc(l.Segments[first:last+1], func(s Segment) bool { return s.Uploaded })
 }
 
 // merge returns the merge that is due, with about budget bytes at most.

@@ -170,7 +170,7 @@ func (r *round) plan() (tasks []task) {
 		gaps := r.missing(rep)
 		settled[rep] = r.progress.watermarkAt(rep.Name, r.old)
 		s.peers.markDead(rep, settled[rep], r.old)
-		if rep.refill = rep.refill && len(gaps) > 0; len(gaps) > 0 {
+		if rep.refill = rep.refill && len(gaps) > 0; len(gaps) > 0 && gaps[0].from >= rep.log.Cleaned {
 			tasks = append(tasks, task{rep: rep, gaps: gaps})
 		}
 	}

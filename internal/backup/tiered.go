@@ -173,8 +173,9 @@ func (t *Tiered) Logs() ([]Log, error) {
 	if err != nil {
 		return nil, err
 	}
-	var logs []Log
 	broker := t.Volume.Broker()
+	cleaned, _ := t.datedCheckpoint(broker.CompactedFile()) // if it is unreadable, the cleaner cannot run
+	var logs []Log
 	for _, p := range t.Volume.Partitions() {
 		l := Log{Name: p.Path()}
 		name, excluded := broker.Classify(l.Name)
@@ -185,6 +186,7 @@ func (t *Tiered) Logs() ([]Log, error) {
 			l.History, l.Err = t.History(l.Name)
 			created := modified(t.Root, l.Name+"/"+source.TopicFile)
 			l.Watermark, l.Start = watermarks.offset(l.Name, created), starts.offset(l.Name, created)
+			l.Compacted, l.Cleaned = p.Compacted(), cleaned.offset(l.Name, created)
 			l.Err = cmp.Or(l.Err, t.addSegments(&l, p))
 		}
 		if p.Path() == l.Name { // otherwise the files were of a directory that has taken its name
@@ -199,12 +201,12 @@ func (t *Tiered) addSegments(l *Log, p *tier.Partition) error {
 	if p.Reason() == tier.ReasonHiddenFile {
 		return errors.New(string(tier.ReasonHiddenFile))
 	}
-	segments := p.Segments()
+	segments, incomplete := p.SegmentsInSwap()
 	if len(segments) == 0 {
 		return nil
 	}
 	active := segments[len(segments)-1].Start
-	l.Start = max(l.Start, p.FirstOffset())
+	l.Start, l.Cleaned = max(l.Start, p.FirstOffset()), min(max(l.Cleaned, incomplete), active)
 	if t.Manifests != nil {
 		var known bool
 		l.Uploaded, known = t.Manifests.Listed(p)
@@ -214,7 +216,7 @@ func (t *Tiered) addSegments(l *Log, p *tier.Partition) error {
 	}
 	l.Uploaded = max(min(l.Uploaded, active), l.Start)
 	// Only a manifest says which uploads belong to a compacted log.
-	findable := !t.unlisted && !p.Compacted()
+	findable := !t.unlisted && !l.Compacted
 	first := sort.Search(len(segments), func(i int) bool { return segments[i].Start > l.Uploaded }) - 1
 	for _, s := range segments[max(first, 0):] {
 		local := s.State == tier.Local || s.State == tier.Uploaded

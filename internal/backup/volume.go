@@ -63,6 +63,12 @@ type Log struct {
 	Uploaded uint64
 	// Unlisted is set if the stored manifest is unknown, so that Uploaded may be too low.
 	Unlisted bool
+	// Compacted is set if the log cleaner may have changed the sealed segments.
+	Compacted bool
+	// Cleaned is the offset below which the log must not be read. The cleaner may have removed
+	// tombstones there whose keys are still in the store, or is replacing segments. Only a new
+	// manifest can supply those offsets.
+	Cleaned uint64
 	// Segments are ascending, from the one that has the offset Uploaded to the active one.
 	Segments []Segment
 }
