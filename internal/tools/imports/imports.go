@@ -37,9 +37,9 @@ var layers = [][]string{
 	{"tier", "internal/check"},
 	{"internal/testutil/replicatest", "internal/redundancy", "internal/silent"},
 	{"internal/restore", "internal/replica"},
-	{"internal/attachdir"},
 	{"upload", "fs"},
 	{"internal/backup", "internal/gc"},
+	{"internal/attachdir"},
 	{"internal/testutil/deletedtest", "internal/testutil/disastertest", "internal/testutil/encodedtest", "internal/testutil/attachedtest"},
 	{"config"},
 	{"internal/kafkaconn"}, // above config and the core, because franz-go is slow to compile
