@@ -105,7 +105,7 @@ func TestReleaseHasNoCrashPoints(t *testing.T) {
 }
 
 // notHere lists the steps that no scenario reaches. A name that ends in a colon stands for all
-// steps of an operation. The crash tests of package tier cover them.
+// steps of an operation. The crash tests of packages tier and attachdir cover them.
 //
 // evict:flush occurs only in write-back mode while the broker has the segment open for writing.
 // Orphan collection needs a day, and a serial ten minutes. No volume here changes its owner or
