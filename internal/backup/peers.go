@@ -52,6 +52,15 @@ type peerReplica struct {
 	pieces              spans
 }
 
+// reached reports whether the peer has committed a replica's records up to a high watermark.
+func (p peerReplica) reached(r *replica, watermark uint64) bool {
+	if watermark == 0 || p.watermark < watermark {
+		return watermark == 0
+	}
+	own, other := r.Epochs.At(watermark-1), p.epochs.At(watermark-1)
+	return own == other || own == tail.NoEpoch || other == tail.NoEpoch
+}
+
 // refreshPeers reads the indexes that have changed. After an error a peer keeps its last known
 // state, and soon counts as behind. added is set if the volume has a new partition.
 func (r *round) refreshPeers(ctx context.Context, added bool) {
@@ -193,7 +202,7 @@ func (ps *peers) coverage(r *replica) (out spans) {
 // time old, and have not written an index since. Other partitions then need not wait for them.
 func (ps *peers) markDead(r *replica, watermark uint64, old time.Time) {
 	for _, p := range ps.all {
-		if other, ok := p.replicas[r.key()]; ok && other.watermark < watermark && !p.changed.After(old) {
+		if other, ok := p.replicas[r.key()]; ok && !other.reached(r, watermark) && !p.changed.After(old) {
 			p.dead = true
 		}
 	}
@@ -205,7 +214,7 @@ func (ps *peers) markDead(r *replica, watermark uint64, old time.Time) {
 func (ps *peers) isFirst(r *replica, volume string, watermark uint64) bool {
 	rank := func(volume string) uint64 { return xxh3.HashString(r.TopicID + "/" + r.Name + "/" + volume) }
 	for _, p := range ps.all {
-		if other, ok := p.replicas[r.key()]; ok && p.running && !p.dead && other.watermark >= watermark && rank(p.volume) < rank(volume) {
+		if other, ok := p.replicas[r.key()]; ok && p.running && !p.dead && other.reached(r, watermark) && rank(p.volume) < rank(volume) {
 			return false
 		}
 	}

@@ -44,6 +44,9 @@ func (m *marks) raise(watermark uint64, now time.Time) {
 	if n := len(m.list); watermark <= m.pruned || n > 0 && watermark <= m.list[n-1].next {
 		return
 	}
+	for len(m.list) == maxMarks && m.list[0].next <= m.stored {
+		m.pruned, m.list = m.list[0].next, m.list[1:]
+	}
 	if len(m.list) == maxMarks { // join pairs, so that no record looks younger than it is
 		for i := range maxMarks / 2 {
 			m.list[i] = mark{m.list[2*i+1].next, m.list[2*i].at}

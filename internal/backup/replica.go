@@ -50,6 +50,8 @@ func (r *replica) follow(l *Log) {
 	}
 	beyond := func(p tail.Piece) bool { return p.Next > at }
 	switch {
+	case len(l.Epochs) == 0 && len(r.Pieces) > 0:
+		// The log was truncated completely. Its next epoch will show whether the pieces are valid.
 	case !slices.ContainsFunc(r.Pieces, beyond):
 		r.Epochs = l.Epochs
 	case l.Epochs.At(at) < r.Epochs.At(at) && l.Watermark <= at:

@@ -39,6 +39,7 @@ var layers = [][]string{
 	{"internal/restore", "internal/replica"},
 	{"upload", "fs"},
 	{"internal/backup", "internal/gc"},
+	{"internal/backup/backuptest"},
 	{"internal/attachdir"},
 	{"internal/testutil/deletedtest", "internal/testutil/disastertest", "internal/testutil/encodedtest", "internal/testutil/attachedtest"},
 	{"config"},
@@ -76,6 +77,7 @@ var onlyFor = map[string][]string{
 // testOnly lists the packages that must not be linked into the program, in addition to everything
 // below integration, internal/testutil and internal/tools.
 var testOnly = []string{
+	"internal/backup/backuptest",
 	"internal/catalog/catalogtest",
 	"internal/remote/remotetest",
 	"internal/tail/tailtest",
