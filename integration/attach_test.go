@@ -19,7 +19,7 @@ func TestAttachDeletedTopic(t *testing.T) {
 	s.do("trim", "topic=payments", "offset=7")
 	s.evict()
 	attach := s.attachArgs(store, "own", "--topic", "payments", s.View())
-	if r, err := s.Daemon.Run(s.ctx, attach...); err != nil || r.Code != 1 || !strings.Contains(r.Stderr+r.Stdout, "exists") {
+	if r, err := s.Daemon.Run(s.ctx, attach...); err != nil || r.Code != 1 || !strings.Contains(r.Stderr+r.Stdout, "has a topic of this name") {
 		t.Fatalf("attach under a name that exists: %+v, %v", r, err)
 	}
 	for range 2 {
