@@ -69,7 +69,8 @@ func (m *merge) decideTail() {
 	m.findParts(from)
 	// Segments are not uploaded in order, so the backup may have the offsets before later segments.
 	for _, g := range gaps {
-		if g.From < m.Next && reach(m.parts, g.From) >= m.Next {
+		fills := func(p *part) bool { return p.segment == nil && p.lost == "" && p.overlaps(hole{g.From, g.To}) }
+		if g.From < m.Next && (slices.ContainsFunc(m.parts, fills) || reach(m.parts, g.From) >= m.Next) {
 			m.EndBefore(g.From)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 
 	"github.com/tierfs/tierfs/internal/kafkalog"
 	"github.com/tierfs/tierfs/internal/tail"
@@ -157,24 +158,18 @@ func (r *tailReader) copyBatches(from io.Reader, p *part) error {
 	}
 }
 
-// OpenBeforeTail returns the transactions that are open at Next. Without a producer snapshot there,
-// it reads the segments since the last one. It fails with ErrUnusable if one of them cannot be read.
-func (l *Log) OpenBeforeTail(ctx context.Context) ([]kafkalog.Transaction, error) {
-	l.replaying.Lock()
-	defer l.replaying.Unlock()
-	return l.openBefore(ctx, len(l.Segments), maxReplayed)
-}
-
 // findOpenInTail is [Log.FindOpenTransactions] for a log with a tail.
 func (l *Log) findOpenInTail(ctx context.Context) error {
-	open, err := l.OpenBeforeTail(ctx)
+	open, err := l.OpenBefore(ctx, len(l.Segments))
 	if err != nil {
 		return err
 	}
-	tracker := kafkalog.NewTracker(open)
-	if err := l.ReadTail(ctx, tracker); err != nil {
-		return err
-	}
-	l.ReportOpen(tracker.Open())
-	return nil
+	r, w := io.Pipe()
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	defer r.Close() // ends ReadTail after a failure
+	reading.Go(func() { w.CloseWithError(l.ReadTail(ctx, w)) })
+	open, err = kafkalog.OpenAfter(r, open)
+	l.ReportOpen(open)
+	return err
 }

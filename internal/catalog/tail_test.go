@@ -120,6 +120,9 @@ func TestTails(t *testing.T) {
 			lose(g.T, g.b, l, 1)
 			return l
 		}, "start 0: 0-9 [gap 15-19] +10-14"},
+		"pieces narrow a gap in the chain": {func(g backedUp) log {
+			return g.v.Log("t-0").Upload(0, 10).Upload(20, 30).Tail(10, 15)
+		}, "start 0: 0-9 [gap 15-19] +10-14 +20-29"},
 		"pieces replace a lost segment": {func(g backedUp) log {
 			l := g.v.Log("t-0").Upload(0, 10, 20).Tail(10, 25)
 			lose(g.T, g.b, l, 1)
@@ -248,6 +251,23 @@ func TestPacksAreReplacedDuringTheRead(t *testing.T) {
 	g.must(g.b.Delete(t.Context(), packs...))
 	g.wantTail(l, truth)
 	if got, want := tailSummary(l), "start 0: 0-9 +10-23"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestOpenTransactionInTheTail(t *testing.T) {
+	g := newBackedUp(t)
+	l := g.v.Log("t-0").Upload(0, 10)
+	open := l.Batches(10, 11)
+	open[22] |= 0x10                     // transactional
+	copy(open[43:], make([]byte, 8+2+4)) // producer 0
+	segmenttest.KafkaSeal(open)
+	l.Pieces = [][]byte{open}
+	l.Tail(11, 13)
+	g.publish()
+	log := g.log()
+	g.must(log.FindOpenTransactions(t.Context()))
+	if got, want := tailSummary(log), "start 0: 0-9 [open_transaction 10-12] +10-12"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

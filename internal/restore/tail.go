@@ -28,7 +28,7 @@ func tailOf(l *catalog.Log) *Tail {
 // segment boundary that the other replicas lack would make this replica roll at other offsets from
 // then on, so that it could never share their objects again.
 func (r *run) writeTail(ctx context.Context, l *catalog.Log, o seed.Options, dir int) error {
-	open, err := l.OpenBeforeTail(ctx)
+	open, err := l.OpenBefore(ctx, len(l.Segments))
 	if err != nil {
 		return err
 	}

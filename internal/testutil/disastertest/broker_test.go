@@ -1,6 +1,7 @@
 package disastertest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -14,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/chunkcache"
+	"github.com/tierfs/tierfs/internal/backup"
 	"github.com/tierfs/tierfs/internal/remote"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/tier"
@@ -33,13 +35,14 @@ const (
 
 // broker is a Kafka node with one log directory, and the volume of that directory.
 type broker struct {
-	w      *world
-	name   string // of the volume
-	node   int
-	prefix string
-	shares bool
-	evicts bool
-	clone  bool // a drill or a copied disk, which is not part of the cluster
+	w       *world
+	name    string // of the volume
+	node    int
+	cluster string // empty for clusterID
+	prefix  string
+	shares  bool
+	evicts  bool
+	clone   bool // a drill, a copied disk or a broker with an attached topic, which is not part of the cluster
 
 	dir       string // "" if the disk is lost
 	replicas  map[string]*replica
@@ -48,6 +51,7 @@ type broker struct {
 	needs     map[string]string        // keys of the objects that its markers name, and their segments
 	leftOut   []*object                // usable segments of partitions that a restore has left out
 	lastHad   map[*partition]time.Time // when it last had a directory of the partition
+	attached  string                   // the directory of an attached topic, which has no replica in the model
 	stopped   time.Time
 	replaced  bool // a new volume has taken its name
 	collected bool // gc has deleted the volume
@@ -65,6 +69,7 @@ type mount struct {
 	lock           *tier.File // Kafka's .lock
 	background     *upload.Background
 	manifests      *upload.Manifests
+	backup         *backup.Backup // may be nil
 	cancel         context.CancelFunc
 	loops          sync.WaitGroup
 }
@@ -97,6 +102,9 @@ func (b *broker) open() {
 		Location:    location(b.prefix),
 		DeleteGrace: deleteGrace, FetchTimeout: fetchTimeout, Log: w.logger(b.name),
 	}
+	if w.backup {
+		options.KeepDeleted = keepDeleted
+	}
 	if b.shares {
 		options.Share = tier.Sharing{Group: tier.ShareByCluster, Prefix: b.prefix, Asked: true, Wait: shareWait}
 	}
@@ -111,7 +119,7 @@ func (b *broker) start() {
 		b.open()
 	}
 	if _, err := os.Stat(filepath.Join(b.dir, "meta.properties")); err != nil {
-		b.write("", "meta.properties", fmt.Appendf(nil, "version=1\ncluster.id=%s\nnode.id=%d\n", clusterID, b.node))
+		b.write("", "meta.properties", fmt.Appendf(nil, "version=1\ncluster.id=%s\nnode.id=%d\n", cmp.Or(b.cluster, clusterID), b.node))
 	}
 	b.write("", ".lock", nil)
 	b.lock = b.openForBroker("", ".lock")
@@ -135,6 +143,10 @@ func (b *broker) start() {
 	m.cancel = cancel
 	m.loops.Go(func() { _ = m.background.Run(ctx) }) // it only returns nil
 	m.loops.Go(func() { m.manifests.Run(ctx) })
+	if b.w.backup {
+		m.backup = b.newBackup()
+		m.loops.Go(func() { m.backup.Run(ctx) })
+	}
 }
 
 // stop ends the broker and its mount. Only a clean unmount writes the last manifests.
@@ -148,6 +160,9 @@ func (b *broker) stop(clean bool) {
 		m.loops.Wait()
 		if clean {
 			m.manifests.Finish(b.w.t.Context())
+		}
+		if clean && m.backup != nil {
+			_ = m.backup.Finish(b.w.t.Context()) // a copied disk is not the owner
 		}
 	}
 	if m.lock != nil {
@@ -173,7 +188,7 @@ func (b *broker) noteNeeds() {
 	b.needs = map[string]string{}
 	for _, p := range b.volume.Partitions() {
 		for _, s := range p.Segments() {
-			if key := b.volume.ObjectKey(s); key != "" && b.replicas[p.Path()] != nil {
+			if key := b.volume.ObjectKey(s); key != "" && (b.replicas[p.Path()] != nil || p.Path() == b.attached) {
 				b.needs[key] = p.Path() + "/" + s.Name()
 			}
 		}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tierfs/tierfs/internal/remote/remotetest"
 	"github.com/tierfs/tierfs/internal/source"
+	"github.com/tierfs/tierfs/internal/tail"
 	"github.com/tierfs/tierfs/objstore"
 	"github.com/tierfs/tierfs/objstore/sim"
 )
@@ -63,6 +64,8 @@ type object struct {
 	batches  []*batch               // of a segment
 	manifest *source.Manifest       // of a partition
 	volume   *source.VolumeManifest // of a volume
+	index    *tail.Index
+	indexed  map[string]replicaState // what the entries of index describe, by topic id
 }
 
 func (o *object) exists() bool { return o.deletedBy == nil && o.damage != lost }
@@ -98,6 +101,12 @@ func (c client) Put(ctx context.Context, key string, body objstore.Body, options
 			}
 		}
 		o.batches, _ = k.parseLocked(content)
+	case strings.HasPrefix(name, "tail-"):
+		var err error
+		if o.index, err = tail.Decode(o.data); err == nil {
+			o.indexed = o.indexedStates()
+		}
+		return err
 	case name == "manifest":
 		m, err := source.DecodeManifest[source.VolumeManifest](o.data)
 		o.volume = &m

@@ -3,6 +3,7 @@ package disastertest
 import (
 	"errors"
 	"path"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -17,7 +18,7 @@ import (
 	"github.com/tierfs/tierfs/tier"
 )
 
-// This file is the only one that calls the recovery commands.
+// This file and attach_test.go are the only ones that call the recovery commands.
 
 func location(prefix string) string { return "s3://bucket/" + prefix }
 
@@ -95,6 +96,11 @@ func (w *world) gc(b *broker) error {
 	options := gc.Options{Store: b.store(), Prefix: w.prefix, SharePrefix: w.prefix, Wait: shareWait}
 	plan, err := gc.Prepare(w.t.Context(), options, gc.Target{Volume: b.name, Earlier: b.replaced})
 	if err == nil {
+		for _, p := range w.partitions { // the operator has accepted the loss
+			if slices.ContainsFunc(plan.Lost, func(r catalog.Range) bool { return r.Partition == p.name }) {
+				p.secured, p.securedStart = nil, 0
+			}
+		}
 		_, err = plan.Run(w.t.Context())
 	}
 	return err

@@ -7,6 +7,15 @@ import (
 
 // judgeContent checks that the recovered data matches the true log.
 func (j *judge) judgeContent(e *evidence, log *recoveredLog) {
+	if j.judgeRecords(e, log) {
+		j.judgeTransactions(e, log)
+		j.judgeOpenTransactions(e, log)
+		j.judgeMetadata(e, log)
+	}
+}
+
+// judgeRecords checks that the batches are those of the true log, and reports whether they are.
+func (j *judge) judgeRecords(e *evidence, log *recoveredLog) bool {
 	for i, s := range log.segments {
 		if i > 0 && log.segments[i-1].end() > s.base {
 			j.fault(wrongRecords, e, log, "segments overlap at %d", s.base)
@@ -18,7 +27,7 @@ func (j *judge) judgeContent(e *evidence, log *recoveredLog) {
 		}
 		if first < min(start, s.end()) && !e.misled && (!j.seeding || s.end() <= start) {
 			j.fault(resurrected, e, log, "the store shows that the log starts at %d", start)
-			return
+			return false
 		}
 	}
 	for _, b := range log.batches() {
@@ -27,16 +36,14 @@ func (j *judge) judgeContent(e *evidence, log *recoveredLog) {
 		}
 		if !slices.ContainsFunc(e.witnesses, func(x witness) bool { return x.tip.contains(b) }) && !j.clusterWrote(b) {
 			j.fault(wrongRecords, e, log, "offset %d is from a clone or another topic", b.base)
-			return
+			return false
 		}
 		if e.refuted(b) && !j.covers(log.name, b.base) {
 			j.fault(wrongRecords, e, log, "offset %d of epoch %d was truncated after an election", b.base, b.epoch)
-			return
+			return false
 		}
 	}
-	j.judgeTransactions(e, log)
-	j.judgeOpenTransactions(e, log)
-	j.judgeMetadata(e, log)
+	return true
 }
 
 func (j *judge) clusterWrote(b *batch) bool {

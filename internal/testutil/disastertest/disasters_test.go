@@ -146,7 +146,7 @@ func (w *world) restoreAndJudge(from, into *broker) (logs []*recoveredLog) {
 		into.open()
 		logs = into.readLogs()
 	}
-	j.judgeRestore(logs)
+	j.judgeRestore(into, logs)
 	return logs
 }
 
@@ -355,7 +355,7 @@ func (w *world) checkNeeds() {
 				if o == nil || o.deletedBy == nil || w.bucket.object(key).damage != intact {
 					continue
 				}
-				if !b.clone || o.writer == b || isShared(key) && strings.HasPrefix(b.name, "drill") {
+				if !b.clone || o.writer == b || isShared(key) && strings.HasPrefix(b.name, "drill") || b.attached != "" {
 					w.fault(neededDeleted, "%s under %s has deleted %s, which %s needs", o.deletedBy.name, o.deletedBy.prefix, o.key, b.name)
 					w.t.FailNow()
 				}

@@ -2,13 +2,15 @@
 //
 // Each seed runs a small simulated Kafka cluster on real volumes, with their real uploaders,
 // against one in-memory store. It applies a random history and random damage to the store, and runs
-// restore, plant, check --repair and gc. An oracle that knows the true log of each partition, and
-// nothing of the recovery code, then checks four properties:
+// restore, plant, check --repair and gc. Some seeds have the backup, and also attach existing and
+// deleted topics to another cluster. An oracle that knows the true log of each partition, and
+// nothing of the recovery code, then checks five properties:
 //
 //   - The result equals the true log, or every difference was reported with its offsets.
 //   - All data in a usable copy is recovered.
 //   - An undamaged history has no findings.
 //   - No object that a volume still needs was deleted.
+//   - With the backup, an undamaged store has every record that is a few intervals old.
 //
 // The oracle excuses only what no reader of the bucket could know, such as an election that never
 // reached the store. It decides that from its own ledger of the writes to the store.

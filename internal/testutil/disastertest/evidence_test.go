@@ -26,6 +26,8 @@ type evidence struct {
 	named       []segment
 	stored      []*object // segments of the true log that tierfs has not deleted, damaged ones too
 	usable      []*object // those of them that a recovery must use
+	tail        []*batch  // of the true log, in intact pieces
+	backedUp    uint64    // the end of the last batch of the true log in any piece
 }
 
 // witness is an object that shows a history: a segment, or a manifest with its leader epochs.
@@ -53,6 +55,10 @@ func (j *judge) gather(p *partition) *evidence {
 		switch {
 		case o.batches != nil && o.batches[0].topicID == p.topicID:
 			j.addSegment(e, o)
+		case o.index != nil:
+			if o.usableIndex() && (!j.seeding || o.writer.name != j.volume.name) {
+				j.addIndex(e, o)
+			}
 		case !o.exists() || o.writer.replaced: // only the newest manifest under a name counts
 		case j.seeding && o.writer == j.volume: // the broker no longer has the partition
 		case o.describes(p.name) && !j.superseded(o):
@@ -68,9 +74,10 @@ func (j *judge) gather(p *partition) *evidence {
 	return e
 }
 
-// describes reports whether an object is a manifest of a partition or of a volume that had it.
+// describes reports whether an object is a manifest of a partition, or a manifest or a tail index of a
+// volume that had it.
 func (o *object) describes(name string) bool {
-	return o.state != nil && o.state.replicas[name].replica != nil && (o.volume != nil || o.manifest != nil && o.manifest.Path == name)
+	return o.state != nil && o.state.replicas[name].replica != nil && (o.volume != nil || o.usableIndex() || o.manifest != nil && o.manifest.Path == name)
 }
 
 // superseded reports whether a partition's manifest is of a directory that its volume's newer
@@ -92,18 +99,23 @@ func (e *evidence) counts(r replicaState) bool {
 	return r.replica != nil && r.replica.partition == e.p && e.p.tip.contains(r.tip)
 }
 
-func (e *evidence) addManifest(o *object) {
-	r := o.state.replicas[e.p.name]
-	if r.replica.partition != e.p {
-		return
-	}
+// addState adds the state of a replica that a manifest or a tail index describes.
+func (e *evidence) addState(r replicaState) {
 	if len(r.epochs) > 0 {
 		e.witnesses = append(e.witnesses, witness{r.tip, r.epochs, true})
 	}
 	if e.counts(r) {
 		e.start, e.hintedStart, e.described = max(e.start, r.firstBase), max(e.hintedStart, r.start), true
-		e.offered = e.offered || o.writer.running()
 	}
+}
+
+func (e *evidence) addManifest(o *object) {
+	r := o.state.replicas[e.p.name]
+	if r.replica.partition != e.p {
+		return
+	}
+	e.addState(r)
+	e.offered = e.offered || e.counts(r) && o.writer.running()
 	if o.volume != nil {
 		if e.counts(r) {
 			e.start = max(e.start, r.start)
@@ -117,14 +129,18 @@ func (e *evidence) addManifest(o *object) {
 	}
 }
 
+func witnessOf(batches []*batch) witness {
+	x := witness{tip: batches[len(batches)-1]}
+	for _, b := range batches {
+		x.epochs = append(x.epochs, epochEntry{b.epoch, b.epochFirst})
+	}
+	return x
+}
+
 func (j *judge) addSegment(e *evidence, o *object) {
 	tip := o.batches[len(o.batches)-1]
 	if o.exists() && (!o.writer.replaced || isShared(o.key) || !e.p.tip.contains(tip)) {
-		x := witness{tip: tip}
-		for _, b := range o.batches {
-			x.epochs = append(x.epochs, epochEntry{b.epoch, b.epochFirst})
-		}
-		e.witnesses = append(e.witnesses, x)
+		e.witnesses = append(e.witnesses, witnessOf(o.batches))
 	}
 	if !e.p.tip.contains(tip) {
 		return
@@ -171,7 +187,7 @@ func (e *evidence) beginning() uint64 {
 
 // reach returns the end of the longest chain of usable segments from the beginning of the log. A
 // chain changes between replicas only at a boundary that both have. It may end only with a segment
-// for which last is true.
+// for which last is true, and the pieces of the backup continue it.
 func (e *evidence) reach(last func(*object) bool) uint64 {
 	from := e.beginning()
 	reach, reached := from, map[uint64]bool{}
@@ -183,7 +199,7 @@ func (e *evidence) reach(last func(*object) bool) uint64 {
 			}
 		}
 	}
-	return reach
+	return e.withTail(reach)
 }
 
 // mayBeRunning reports whether a volume's heartbeat may be recent.

@@ -34,6 +34,12 @@ func (w *world) run() {
 	if damages {
 		events = append(events, event{3, w.damageAny}, event{1, w.repair})
 	}
+	if w.backup {
+		events = append(events, event{2, w.attachAny}, event{1, w.recreateTopic})
+	}
+	if w.backup && damages {
+		events = append(events, event{3, w.damageBackup})
+	}
 	for range 6 + w.random.IntN(14) {
 		if w.apply(events); w.chance(rehearsals) {
 			w.apply([]event{{1, w.rehearse}})
@@ -47,6 +53,9 @@ func (w *world) run() {
 		w.apply([]event{{3, w.drill}, {1, w.copyDisk}})
 		w.apply([]event{{1, w.applyRetention}})
 		w.apply([]event{{1, w.waitAny}})
+	}
+	if w.backup && w.chance(50) {
+		w.apply([]event{{1, w.attachAny}})
 	}
 	w.apply([]event{{6, w.restoreLost}, {2, w.drill}, {4, w.seedReplica}, {2, w.repair}, {1, w.collect}, {1, w.restoreMovedBucket}})
 	if w.chance(30) {
@@ -179,6 +188,9 @@ func (w *world) wait(d time.Duration) {
 		if d > 2*manifestInterval && b.prefix == w.prefix {
 			w.bucket.assumeCurrent(b)
 		}
+	}
+	if w.backup && d > backupBound {
+		w.secure()
 	}
 	w.checkNeeds()
 }

@@ -86,6 +86,7 @@ const (
 	unreadable        property = "segment unreadable"
 	falseFinding      property = "finding without damage"
 	neededDeleted     property = "needed object deleted"
+	lateBackup        property = "record older than the bound not in the backup"
 	leaked            property = "objects left after gc"
 )
 
@@ -99,6 +100,7 @@ type world struct {
 	bucket *bucket
 
 	encodings remote.Encodings
+	backup    bool // all volumes have backup.enabled
 
 	prefix     string
 	rollAfter  int

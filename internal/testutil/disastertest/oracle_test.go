@@ -77,6 +77,7 @@ type judge struct {
 	policy       gapPolicy
 	takesOver    bool
 	seeding      bool
+	attaching    bool
 	topicIDGiven bool
 
 	ledger   ledger
@@ -113,7 +114,7 @@ func (j *judge) fault(p property, e *evidence, log *recoveredLog, format string,
 	}
 }
 
-func (j *judge) judgeRestore(logs []*recoveredLog) {
+func (j *judge) judgeRestore(into *broker, logs []*recoveredLog) {
 	byPartition := map[*partition]*recoveredLog{}
 	for _, log := range logs {
 		if log.partition == nil {
@@ -126,11 +127,13 @@ func (j *judge) judgeRestore(logs []*recoveredLog) {
 			j.fault(wrongPartition, e, log, "the newest manifest of %s was written without it", j.volume.name)
 		}
 		j.judgeContent(e, log)
+		j.judgeCheckpoints(e, log, into)
 	}
 	for _, r := range j.replicas {
 		if !r.partition.deleted {
 			e := j.gather(r.partition)
 			j.judgeCompleteness(e, byPartition[r.partition])
+			j.judgeBound(e, byPartition[r.partition])
 			if byPartition[r.partition] == nil && j.takesOver {
 				j.volume.leftOut = append(j.volume.leftOut, e.usable...)
 			}
@@ -245,7 +248,7 @@ func (j *judge) replicaMayRun(name string) bool {
 // stranded reports whether the store has or names records that no chain of usable segments reaches.
 func (j *judge) stranded(e *evidence) bool {
 	reach := e.reach(func(*object) bool { return true })
-	return slices.ContainsFunc(e.named, func(s segment) bool { return s.end() > reach }) ||
+	return e.backedUp > reach || slices.ContainsFunc(e.named, func(s segment) bool { return s.end() > reach }) ||
 		slices.ContainsFunc(e.stored, func(o *object) bool { return o.segment().end() > reach })
 }
 
@@ -276,6 +279,10 @@ func (l ledger) String() string {
 			fmt.Fprintf(&text, " %s %q %v", o.manifest.Path, o.manifest.Files[topicFile], parseEpochs(o.manifest.Files[epochFile]))
 			for _, r := range o.manifest.Records {
 				fmt.Fprintf(&text, " [%d,%d)", r.Start, r.End+1)
+			}
+		case o.index != nil:
+			for _, p := range o.index.Partitions {
+				fmt.Fprintf(&text, "\n    %+v", p)
 			}
 		case o.volume != nil:
 			fmt.Fprintf(&text, " %v, starts %v, ends %v", o.volume.Partitions, parseOffsets(o.volume.Files[logStartFile]), parseOffsets(o.volume.Files[highWatermarkFile]))

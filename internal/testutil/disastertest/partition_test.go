@@ -86,6 +86,10 @@ type partition struct {
 	assigned      []*broker
 	deleted       bool
 	recreated     bool // an earlier topic had the same name
+
+	// secured and securedStart are the end and the start of the log that the backup must have by now.
+	secured      *batch
+	securedStart uint64
 }
 
 // newBatch appends a batch to the true log.
@@ -121,6 +125,9 @@ func (p *partition) everDeleted() uint64 {
 func (p *partition) elect(b *broker) {
 	r := b.replicas[p.name]
 	p.epoch++
+	if r.tip != p.tip || r.start < p.securedStart { // the new leader may have to upload its log first
+		p.secured, p.securedStart = nil, 0
+	}
 	p.leader, p.tip, p.start = b, r.tip, r.start
 	r.lagging, r.unwritten = false, &epochEntry{p.epoch, r.tip.end()}
 	r.writeEpochs()
