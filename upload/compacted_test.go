@@ -214,7 +214,7 @@ func twoTables(w *world, share tier.Sharing) (a, b *table) {
 	a.rollTimes(4)
 	b.rollTimes(4)
 	a.pass(2, even)
-	b.pass(1, func(offset uint64) bool { return offset%4 == 0 })
+	b.pass(1, func(offset uint64) bool { return offset%4 == 1 })
 	w.after(10 * time.Minute)
 	return a, b
 }
