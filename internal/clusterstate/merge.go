@@ -23,9 +23,14 @@ func (s *State) Complete(part Part) time.Time {
 	return s.Captured
 }
 
+// captureOverlap is how much later than another capture one can begin and still have the older list
+// of topics, because requests take time and clocks differ.
+const captureOverlap = 2 * time.Minute
+
 // Merge completes a state from an older state of the same cluster, and returns the result. Each
 // topic, group and part comes from the state that read it last. A topic that only the older state
-// has is added as deleted. Merge does not modify its arguments.
+// has is added, as deleted unless the newer state may have missed it. Merge does not modify its
+// arguments.
 func Merge(newer, older *State) *State {
 	s := *newer
 	fromOlder := s.mergeTopics(newer, older)
@@ -47,8 +52,8 @@ func Merge(newer, older *State) *State {
 	return &s
 }
 
-// mergeTopics sets s.Topics. The result has an entry for each deleted topic, which tells whether
-// the older state saw the topic last.
+// mergeTopics sets s.Topics. The result has an entry for each topic that the newer state lacks or
+// has as deleted, which tells whether the older state saw the topic last.
 func (s *State) mergeTopics(newer, older *State) (fromOlder map[string]bool) {
 	s.Topics = slices.Clone(newer.Topics)
 	index, names := map[string]int{}, map[string]bool{}
@@ -72,8 +77,8 @@ func (s *State) mergeTopics(newer, older *State) (fromOlder map[string]bool) {
 			}
 			deleted, old.Partitions = t.Deleted, max(old.Partitions, t.Partitions)
 		} else {
-			i, s.Topics = len(s.Topics), append(s.Topics, Topic{})
-			if !old.Deleted.IsZero() || names[old.Name] || newer.Complete(PartTopics).After(older.Captured) {
+			i, s.Topics, fromOlder[old.ID] = len(s.Topics), append(s.Topics, Topic{}), true
+			if !old.Deleted.IsZero() || names[old.Name] || newer.Complete(PartTopics).Sub(older.Captured) > captureOverlap {
 				deleted = newer.Captured
 			}
 		}
@@ -114,7 +119,7 @@ func (s *State) mergeGroups(newer, older *State, fromOlder map[string]bool) {
 		for _, o := range old.Offsets {
 			key := partition{old.Name, o.TopicID, o.Partition}
 			_, present := offsets[key]
-			if sawLast, deleted := fromOlder[o.TopicID]; sawLast || later && (!deleted || !present) {
+			if sawLast, decided := fromOlder[o.TopicID]; sawLast || later && (!decided || !present) {
 				offsets[key] = o
 			}
 		}

@@ -82,6 +82,16 @@ func TestLoadDeletedTopic(t *testing.T) {
 	}
 }
 
+// A new topic is not taken for deleted because a capture at about the same time has missed it.
+func TestLoadNewTopic(t *testing.T) {
+	for minute, deleted := range map[int]bool{2: false, 9: true} {
+		s := load(t, sample(1, "x", 10), &State{Cluster: "c", Captured: at(minute)})
+		if s.Topic("x").Deleted.IsZero() == deleted || len(s.TopicGroups("x")) != 1 {
+			t.Errorf("minute %d: %+v", minute, s)
+		}
+	}
+}
+
 // What the newest writer could not read comes from another volume, but only if that read it later.
 func TestLoadFailedParts(t *testing.T) {
 	for minute, want := range map[int]int64{1: 20, 5: 99} {
