@@ -3,6 +3,7 @@ package tier
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -92,17 +93,19 @@ func (p *Partition) finalManifest(broker *layout.Broker) (*source.FinalManifest,
 // tombstoneUntracked writes a tombstone for each upload of a manifest that has neither a marker nor
 // a tombstone, because the disk that had them was lost or rolled back.
 func tombstoneUntracked(v *Volume, m *source.Manifest) error {
-	if len(m.Records) == 0 {
+	tombstoned := func(rec marker.Record) bool {
+		_, err := v.deletions.Inode(rec)
+		return err == nil
+	}
+	rest := slices.DeleteFunc(slices.Clone(m.Records), tombstoned)
+	if len(rest) == 0 {
 		return nil
 	}
-	// The markers are read before the tombstones, because a marker becomes a tombstone.
-	usage, tombstoned := v.inUse(m.Records), map[uploadKey]bool{}
-	for _, t := range v.deletions.List() {
-		tombstoned[keyOf(t.Record)] = true
-	}
-	for _, rec := range m.Records {
+	usage := v.inUse(rest)
+	for _, rec := range rest {
+		// The tombstone is checked again after the markers, because a marker becomes a tombstone.
 		reg, located := m.Registry[rec.Incarnation.String()]
-		if !located || reg.Apart || usage.Referenced(rec) || tombstoned[keyOf(rec)] {
+		if !located || reg.Apart || usage.Referenced(rec) || tombstoned(rec) {
 			continue
 		}
 		if usage.Blocked(rec) {
@@ -119,9 +122,14 @@ func tombstoneUntracked(v *Volume, m *source.Manifest) error {
 func tombstoneRegistered(v *Volume, rec marker.Record, reg source.Registration) error {
 	v.registry.Lock() // the entry has no other user until the tombstone exists
 	defer v.registry.Unlock()
-	if have, ok := v.registry.Get(rec.Incarnation); !ok || rec.Shared() && have.Shared == "" {
-		reg.Shift = 0 // nothing is read through this entry, so it needs no later format version
-		if err := v.registry.Put("keep:registry", rec.Incarnation, reg); err != nil {
+	have, exists := v.registry.Get(rec.Incarnation)
+	if !exists {
+		have = reg
+		have.Shift = 0 // nothing is read through this entry, so it needs no later format version
+	}
+	if !exists || rec.Shared() && have.Shared == "" {
+		have.Shared = reg.Shared
+		if err := v.registry.Put("keep:registry", rec.Incarnation, have); err != nil {
 			return err
 		}
 	}

@@ -3,6 +3,7 @@ package deletion
 import (
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tierfs/tierfs/handle"
@@ -37,10 +38,13 @@ type QueueOptions struct {
 }
 
 // Queue keeps a volume's tombstones on disk and in memory. It never uses the store. All methods
-// may be called in parallel, and with any lock of the caller held.
+// may be called in parallel, and with any lock of the caller held. Only [Queue.Due] and
+// [Queue.Pending] call retainers, and so need the caller to hold no lock.
 type Queue struct {
 	opt  QueueOptions
 	wake chan struct{} // capacity 1
+
+	reconsider atomic.Bool // see [Queue.Reconsider]
 
 	mu         sync.Mutex            // guards the fields below; a leaf
 	tombstones map[string]*Tombstone // by file name
@@ -119,6 +123,7 @@ func (q *Queue) Incarnations() map[marker.Incarnation]bool {
 // Due returns at most limit tombstones that are due at now. next is when another tombstone is due,
 // or zero if there is no other.
 func (q *Queue) Due(now time.Time, limit int) (due []Tombstone, next time.Time) {
+	q.resumeReleased()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, t := range q.tombstones {

@@ -33,23 +33,34 @@ func (q *Queue) retained(rec marker.Record) bool {
 
 // Pending returns the tombstones that no retainer keeps, in no order.
 func (q *Queue) Pending() []Tombstone {
-	return slices.DeleteFunc(q.List(), func(t Tombstone) bool { return q.retained(t.Record) })
+	q.resumeReleased()
+	return slices.DeleteFunc(q.List(), func(t Tombstone) bool { return t.suspended || q.retained(t.Record) })
 }
 
 // suspendIfRetained reports whether a retainer keeps a tombstone's upload. [Queue.Due] then omits
-// the tombstone until [Queue.Reconsider] finds it released.
+// the tombstone until it is released and [Queue.Reconsider] is called.
 func (q *Queue) suspendIfRetained(t Tombstone) bool {
 	if !q.retained(t.Record) {
 		return false
 	}
 	q.update(t.name, func(t *Tombstone) { t.suspended = true })
-	q.resumeIfReleased(t) // Reconsider may have run since the first check
+	q.resumeIfReleased(t) // it may have been reconsidered since the first check
 	return true
 }
 
 // Reconsider makes the tombstones due that a retainer kept beyond their grace period, and that no
-// retainer keeps any longer. The caller holds no lock that a retainer takes.
+// retainer keeps any longer. It is cheap: the next [Queue.Due] asks the retainers, once for any
+// number of calls.
 func (q *Queue) Reconsider() {
+	q.reconsider.Store(true)
+	q.Wake()
+}
+
+// resumeReleased does the work of the calls of Reconsider so far.
+func (q *Queue) resumeReleased() {
+	if !q.reconsider.Swap(false) {
+		return
+	}
 	for _, t := range q.List() {
 		if t.suspended {
 			q.resumeIfReleased(t)

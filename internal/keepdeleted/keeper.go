@@ -194,6 +194,7 @@ func (k *Keeper) add(e *entry) {
 
 // replace gives an entry another manifest, or removes the entry if m is nil.
 func (k *Keeper) replace(e *entry, m *source.FinalManifest) {
+	defer k.opt.Queue.Reconsider()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.count(e.manifest, -1)

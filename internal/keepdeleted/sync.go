@@ -27,7 +27,6 @@ var ErrKept = errors.New("the volume keeps the objects of a removed partition")
 func (k *Keeper) Sync(ctx context.Context) (next time.Time, err error) {
 	ctx = objstore.WithPriority(ctx, objstore.Housekeeping)
 	p := &pass{Keeper: k, checkOwner: sync.OnceValue(func() error { return k.opt.Volume.CheckOwner(ctx) })}
-	defer k.opt.Queue.Reconsider()
 	// A failed listing must not keep a new manifest from the store.
 	adoptErr := p.adopt(ctx)
 	if err := errors.Join(adoptErr, each(k.list(), func(e *entry) error { return p.sync(ctx, e) })); err != nil {
@@ -183,6 +182,9 @@ func (p *pass) adopt(ctx context.Context) error {
 		if err := p.unlink(id); err != nil {
 			return err
 		}
+	}
+	if len(p.damaged) > 0 {
+		defer p.opt.Queue.Reconsider()
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
