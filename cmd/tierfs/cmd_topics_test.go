@@ -68,7 +68,6 @@ func TestTopicsCommand(t *testing.T) {
 		if err != nil {
 			out += err.Error()
 		}
-		t.Log(out)
 		if exitStatus(err) != tc.status || !strings.Contains(out, tc.says) {
 			t.Errorf("topics %s: exit status %d, want %d and %q in:\n%s", tc.args, exitStatus(err), tc.status, tc.says, out)
 		}
