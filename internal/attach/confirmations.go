@@ -66,8 +66,8 @@ func (c confirmations) of(e attachplan.Entry, node int32) prepared {
 }
 
 // check returns an error unless each replica of a topic has exactly one directory, with the planned
-// offsets.
-func (c confirmations) check(t *attachplan.Topic) error {
+// offsets. If the topic exists, retention may have removed the first segments of a directory.
+func (c confirmations) check(t *attachplan.Topic, exists bool) error {
 	var missing []string
 	for _, p := range t.Partitions {
 		for _, node := range p.Replicas {
@@ -79,7 +79,7 @@ func (c confirmations) check(t *attachplan.Topic) error {
 			case len(dirs) > 1:
 				return fmt.Errorf("broker %d has %s in both %s and %s; discard the plan there, and name all mounts of the broker in one command",
 					node, t.Dir(p.Number), dirs[0].logDir, dirs[1].logDir)
-			case dirs[0].End != p.AttachedEnd() || dirs[0].Start > p.Start:
+			case dirs[0].End != p.AttachedEnd() || dirs[0].Start > p.Start && !exists:
 				return fmt.Errorf("broker %d has prepared %s from offset %d to %d, but the plan has %d to %d",
 					node, t.Dir(p.Number), dirs[0].Start, dirs[0].End, p.Start, p.AttachedEnd())
 			}

@@ -114,7 +114,8 @@ func (e *execution) classify(ctx context.Context, cluster *Cluster, resume bool)
 	}
 	for i := range e.plan.Topics {
 		t := &e.plan.Topics[i]
-		partitions, err := cluster.Topics[t.Name], e.confirmed.check(t)
+		partitions := cluster.Topics[t.Name]
+		err := e.confirmed.check(t, partitions != nil)
 		switch {
 		case partitions != nil && err == nil && isPlanned(t, partitions, configs[t.Name]):
 			e.active[t.Name], e.unsettled[t.Name] = t, true

@@ -158,6 +158,19 @@ func TestGroupsAreNeverMoved(t *testing.T) {
 	})
 }
 
+// A plan is prepared and executed again after retention has deleted a segment of one replica.
+func TestRepeatAfterRetention(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, plan := preparedCluster(t)
+		must(Execute(t.Context(), c.target(), plan))
+		c.mounts[0].dirs["orders-0"].start, c.load(Partition{"orders", 0}, 11).Start = 10, 10
+		must(Prepare(t.Context(), plan, c.allMounts(), nil))
+		if report := must(Execute(t.Context(), c.target(), plan)); !report.Complete {
+			t.Errorf("got %+v", report)
+		}
+	})
+}
+
 // A repeat with a flag that accepts a loss adds the topic that the first run left out.
 func TestRunAddsWhatWasLeftOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

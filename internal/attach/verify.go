@@ -68,7 +68,11 @@ func (e *execution) verifyOnce(ctx context.Context, entries []attachplan.Entry, 
 			continue
 		}
 		p := partitionOf(entry)
-		start, err := seen.check(entry, e.confirmed.of(entry, entry.Partition.Replicas[0]).Start)
+		first := entry.Partition.Start
+		for _, node := range entry.Partition.Replicas {
+			first = min(first, e.confirmed.of(entry, node).Start)
+		}
+		start, err := seen.check(entry, first)
 		if err == nil && start < entry.Partition.Start {
 			starts[p], err = entry.Partition.Start, fmt.Errorf("its log start offset is %d instead of %d", start, entry.Partition.Start)
 		}
