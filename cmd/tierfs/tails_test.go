@@ -17,7 +17,7 @@ import (
 // storedTail returns the batches of the only partition in the only tail index of the store.
 func (w *world) storedTail() (log []byte) {
 	w.t.Helper()
-	found, _ := filepath.Glob(filepath.Join(w.store, "*", ".tierfs", "tail-*")) // the pattern is valid
+	found, _ := filepath.Glob(filepath.Join(w.store, "*", "*", ".tierfs", "tail-*")) // the pattern is valid
 	if len(found) != 1 {
 		return nil
 	}
@@ -87,7 +87,7 @@ func TestBackupOfAMount(t *testing.T) {
 	w.daemon.await(t, "the tails of this volume were deleted", 1)
 	w.stop()
 	for _, pattern := range []string{"tail-*", "pack-*"} {
-		if left, _ := filepath.Glob(filepath.Join(w.store, "*", ".tierfs", pattern)); len(left) > 0 {
+		if left, _ := filepath.Glob(filepath.Join(w.store, "*", "*", ".tierfs", pattern)); len(left) > 0 {
 			t.Errorf("the store still has %v", left)
 		}
 	}

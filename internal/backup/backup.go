@@ -104,7 +104,7 @@ func (b *Backup) Finish(ctx context.Context) error {
 	return err
 }
 
-// retryDelay is the maximum time until a failed round is repeated.
+// retryDelay is the maximum time until a round that could not begin is repeated.
 const retryDelay = 10 * time.Second
 
 // Run runs a round in every interval, until ctx ends or a disabled backup has deleted its tails.
@@ -130,9 +130,9 @@ func (b *Backup) Run(ctx context.Context) {
 		switch delay = time.Until(r.due); {
 		case b.Status().Deleted:
 			return
-		case !r.stored:
+		case !r.stored && !r.owner: // it has read no segments, so it is cheap to repeat
 			delay = min(retryDelay, b.opt.Interval)
-		case r.backlog:
+		case r.stored && r.backlog:
 			delay = 0
 		}
 	}

@@ -193,6 +193,11 @@ func (r *round) plan() (tasks []task) {
 // upload stores the new records as one pack, and then the index.
 func (r *round) upload(ctx context.Context) error {
 	tasks := r.plan()
+	if len(tasks) > 0 { // first, so that an outage does not cost a pass over the backlog in each round
+		if err := r.confirmOwner(ctx); err != nil {
+			return err
+		}
+	}
 	p := r.newPacker(r.opt.MaxPack)
 	defer p.close()
 	for _, t := range tasks {
