@@ -232,7 +232,7 @@ func (p *Plan) noteReferences(s *survey, u *upload) {
 func (u *upload) releases() (out []share.Release) {
 	for _, r := range u.refs {
 		if r.ours {
-			out = append(out, share.Release{Upload: u.stem, RefID: r.hold})
+			out = append(out, share.Release{Upload: u.stem, RefID: r.hold, Shift: r.by.Shift})
 		}
 	}
 	if len(u.refs) == 0 {

@@ -26,7 +26,15 @@ type Adopted struct {
 // PutRef writes the reference for an upload that this volume is about to make. The caller calls it
 // after writing the intent that contains refID, and before uploading the objects.
 func (g *Group) PutRef(ctx context.Context, s Stem, refID marker.HoldID) error {
-	return g.put(ctx, s.Ref(refID))
+	return g.putRef(ctx, s, refID, 0)
+}
+
+func (g *Group) putRef(ctx context.Context, s Stem, refID marker.HoldID, shift kafkalog.Shift) error {
+	if shift == 0 {
+		return g.put(ctx, s.Ref(refID))
+	}
+	body, _ := json.Marshal(controlBody{AttachedBy: g.Volume, ID: g.ID, Shift: shift}) // cannot fail
+	return g.Store.Put(ctx, s.Ref(refID), objstore.BytesBody(body), objstore.PutOptions{})
 }
 
 // Adopt adds this volume's reference to an existing upload. The intent that contains refID must
@@ -43,8 +51,7 @@ func (g *Group) Adopt(ctx context.Context, s Stem, refID marker.HoldID, mismatch
 // AdoptShifted is like [Group.Adopt], and records in the reference the shift with which the volume
 // serves the segment.
 func (g *Group) AdoptShifted(ctx context.Context, s Stem, refID marker.HoldID, shift kafkalog.Shift, mismatch func(objstore.Info) string) (Adopted, error) {
-	body, _ := json.Marshal(controlBody{Volume: g.Volume, ID: g.ID, Shift: shift}) // cannot fail
-	if err := g.Store.Put(ctx, s.Ref(refID), objstore.BytesBody(body), objstore.PutOptions{}); err != nil {
+	if err := g.putRef(ctx, s, refID, shift); err != nil {
 		return Adopted{}, err
 	}
 	u, err := g.listWith(ctx, s, s.Ref(refID))

@@ -144,7 +144,7 @@ func (d *Deletions) Undo(ctx context.Context, s objstore.Store, releases []Relea
 	for _, r := range releases {
 		steps.Go(func() error {
 			if r.RefID != 0 {
-				if err := g.PutRef(ctx, r.Upload, r.RefID); err != nil {
+				if err := g.putRef(ctx, r.Upload, r.RefID, r.Shift); err != nil {
 					return err
 				}
 			}

@@ -76,15 +76,17 @@ const MaxControlSize = 4 << 10
 
 // controlBody is the content of references, claims and deletion notices.
 type controlBody struct {
-	Volume string `json:"volume"`
+	Volume string `json:"volume,omitempty"`
 	// ID is the volume's id, which is needed because a new disk can reuse the name. It is empty if
 	// the writer did not record it.
 	ID string `json:"id,omitempty"`
 	// Nonce makes the content of each claim unique, because a conditional PUT succeeds if the
 	// existing object has the same bytes.
 	Nonce string `json:"nonce,omitempty"`
-	// Shift is set in the reference of an attached segment; see [Referrer].
-	Shift kafkalog.Shift `json:"shift,omitempty"`
+	// The reference of an attached segment has a Shift, and AttachedBy instead of Volume. A version
+	// of tierfs that ignores Shift thus never takes the object for one of the volume's own segments.
+	AttachedBy string         `json:"attached_by,omitempty"`
+	Shift      kafkalog.Shift `json:"shift,omitempty"`
 }
 
 // put writes a small object that names this volume as its author.

@@ -1,6 +1,7 @@
 package share
 
 import (
+	"cmp"
 	"encoding/json"
 
 	"github.com/tierfs/tierfs/internal/kafkalog"
@@ -21,7 +22,7 @@ func ReferrerOf(ref []byte) Referrer {
 	if json.Unmarshal(ref, &s) != nil {
 		return Referrer{}
 	}
-	return Referrer{Volume: s.Volume, ID: s.ID, Shift: s.Shift}
+	return Referrer{Volume: cmp.Or(s.Volume, s.AttachedBy), ID: s.ID, Shift: s.Shift}
 }
 
 // VolumeOf returns the [Group.Volume] in the content of a reference, or "".

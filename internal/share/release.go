@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/kafkalog"
 	"github.com/tierfs/tierfs/marker"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -15,6 +16,8 @@ import (
 type Release struct {
 	Upload Stem
 	RefID  marker.HoldID // 0 if the upload is an orphan
+	// Shift is that of the reference. Only [Deletions.Undo] needs it.
+	Shift kafkalog.Shift
 
 	// Deleted is set once the release has deleted the upload's objects.
 	Deleted bool
