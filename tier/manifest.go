@@ -111,6 +111,9 @@ func (v *Volume) VolumeManifest() (m *source.VolumeManifest, key string, err err
 			return nil, key, err
 		}
 	}
+	for _, reg := range v.registry.All() {
+		m.AttachedCopies = m.AttachedCopies || reg.Shift != 0 && reg.Shared == ""
+	}
 	// Read last, so that the log start offsets are no older than the partitions' own files.
 	if m.Layout == layout.Iggy {
 		m.Files, err = iggylog.Metadata(v.root)

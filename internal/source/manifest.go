@@ -65,6 +65,10 @@ type VolumeManifest struct {
 	// Files contains the broker's small files in the root, by path. These are Kafka's
 	// meta.properties and checkpoints, or Iggy's metadata directory.
 	Files map[string][]byte `json:"files,omitempty"`
+	// AttachedCopies is set if the volume has copies of attached segments under its own keys.
+	// Partitions does not list their incarnations, so tierfs 0.2.0 would leave them out of a restore
+	// without reading their partition's manifest, and the restored volume would sweep them.
+	AttachedCopies bool `json:"attached_copies,omitempty"`
 }
 
 // LogState is where a replica's log begins and which history it has. It outlives the partition's
@@ -144,10 +148,11 @@ var ErrManifest = errors.New("corrupt or truncated manifest")
 var ErrNewerManifest = errors.New("the manifest was written by a later version of tierfs")
 
 const (
-	// Only a manifest with attached segments, or of a compacted log, has attachedVersion. Versions of
-	// tierfs that would ignore [Registration.Shift] or [Manifest.Compacted] refuse it.
+	// Only a manifest with [Registration.Shift], [Manifest.Compacted] or
+	// [VolumeManifest.AttachedCopies] has extendedVersion. Versions of tierfs that would ignore these
+	// fields refuse it.
 	plainVersion    = 1
-	attachedVersion = 2
+	extendedVersion = 2
 
 	maxManifest = 1 << 30 // bytes before compression; about 6 million markers
 )
@@ -165,17 +170,28 @@ func EncodeManifest[M Manifest | VolumeManifest | FinalManifest](m M) ([]byte, e
 	if err != nil {
 		return nil, err
 	}
-	version := plainVersion
-	if partition, ok := any(m).(Manifest); ok && (partition.Attached() || partition.Compacted) {
-		version = attachedVersion
-	}
 	var out bytes.Buffer
 	w := gzip.NewWriter(&out)
-	if err := json.NewEncoder(w).Encode(versioned{version, content}); err != nil {
+	if err := json.NewEncoder(w).Encode(versioned{versionOf(m), content}); err != nil {
 		return nil, err
 	}
 	err = w.Close()
 	return out.Bytes(), err
+}
+
+// versionOf returns the lowest format version that allows a manifest of any kind.
+func versionOf(manifest any) int {
+	switch m := manifest.(type) {
+	case Manifest:
+		if m.Attached() || m.Compacted {
+			return extendedVersion
+		}
+	case VolumeManifest:
+		if m.AttachedCopies {
+			return extendedVersion
+		}
+	}
+	return plainVersion
 }
 
 // DecodeManifest is the inverse of [EncodeManifest]. It fails with [ErrManifest] or
@@ -196,7 +212,7 @@ func DecodeManifest[M Manifest | VolumeManifest | FinalManifest](b []byte) (m M,
 	switch {
 	case err != nil:
 		return m, fmt.Errorf("%w: %w", ErrManifest, err)
-	case v.Version > attachedVersion:
+	case v.Version > extendedVersion:
 		return m, ErrNewerManifest
 	}
 	if err := json.Unmarshal(v.Content, &m); err != nil {

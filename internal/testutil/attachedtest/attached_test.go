@@ -275,4 +275,7 @@ func TestPrivateCopiesKeepTheShift(t *testing.T) {
 	b.serves("t-0", shift)
 	b.describe()
 	w.log(catalog.Query{Name: "t-0", TopicID: newID}, shift)
+	if m, _, err := b.VolumeManifest(); err != nil || !m.AttachedCopies {
+		t.Errorf("tierfs 0.2.0 would accept the volume manifest: %v", err)
+	}
 }
