@@ -172,11 +172,11 @@ func (v *Volume) recheckHole(l link) {
 }
 
 // blockDeletionsForHoles blocks the deletions of partitions that have holes. It scans the
-// partitions that have known holes, that a candidate belongs to, or whose incarnation is unknown.
-func (v *Volume) blockDeletionsForHoles(u *deletion.Usage, candidates []marker.Record) {
+// partitions that have known holes, or whose incarnation is a candidate or unknown.
+func (v *Volume) blockDeletionsForHoles(u *deletion.Usage, candidates []marker.Incarnation) {
 	wanted := map[marker.Incarnation]bool{}
-	for _, rec := range candidates {
-		wanted[rec.Incarnation] = true
+	for _, inc := range candidates {
+		wanted[inc] = true
 	}
 	toScan := map[*Partition]marker.Incarnation{}
 	if v.Unread() > 0 { // Any tombstone may belong to a directory that is not scanned yet.

@@ -149,7 +149,7 @@ func (p *orphanPass) classify(u source.Upload) (verdict, error) {
 	switch {
 	case !u.Newest.After(p.takenOver), registered && (reg.Prefix != u.Prefix || v.owner.Inherited(reg)):
 		return isForeign, nil
-	// A lost marker blocks only its directory's own incarnation, which is not an attached one.
+	// readMarkers finds only the directory of an incarnation that is not attached.
 	case reg.Shift != 0, p.usage.Blocked(u.Record), p.pending[inc] >= limit:
 		return mustWait, nil
 	case !registered:

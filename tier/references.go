@@ -2,6 +2,7 @@ package tier
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/deletion"
@@ -49,8 +50,36 @@ func (v *Volume) inUse(candidates []marker.Record) *deletion.Usage {
 		}
 		f.mu.RUnlock()
 	}
-	v.blockDeletionsForHoles(u, candidates)
+	dirs := map[marker.Incarnation]marker.Incarnation{} // see directoryIncarnation
+	for _, rec := range candidates {
+		if _, ok := dirs[rec.Incarnation]; !ok {
+			dirs[rec.Incarnation] = directoryIncarnation(v, rec.Incarnation)
+		}
+	}
+	v.blockDeletionsForHoles(u, slices.Collect(maps.Values(dirs)))
+	for inc, dir := range dirs {
+		if inc != dir && u.Blocked(marker.Record{Incarnation: dir}) {
+			u.Block(inc)
+		}
+	}
 	return u
+}
+
+// directoryIncarnation returns the incarnation of the directory that has the segments of inc. That
+// is inc itself, unless the segments are attached and their directory still exists.
+func directoryIncarnation(v *Volume, inc marker.Incarnation) marker.Incarnation {
+	reg, _ := v.registry.Get(inc)
+	if reg.Shift == 0 {
+		return inc
+	}
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	for _, p := range v.partitions {
+		if p.path == reg.Path && !p.state.ID().IsZero() {
+			return p.state.ID()
+		}
+	}
+	return inc
 }
 
 // blockPartitions blocks the deletions of every partition in which the quarantined file has a name.

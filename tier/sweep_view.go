@@ -105,7 +105,7 @@ func (s *Stored) BuryOrphans(ctx context.Context, all []source.Upload, before ti
 // GiveUpObject makes a segment whose object is lost local, so that it is uploaded again. It returns
 // false if the segment's data is not local, or if rec is no longer the segment's marker.
 func (s *Stored) GiveUpObject(rec marker.Record) (bool, error) {
-	p := s.partitions[rec.Incarnation]
+	p := s.partitions[directoryIncarnation(s.v, rec.Incarnation)]
 	if p == nil {
 		return false, nil
 	}
