@@ -82,7 +82,7 @@ func (f *formatVersion) announce(version source.FormatVersion) {
 	if version >= source.SharedFormat && f.refuseUnshared != nil {
 		f.refuseUnshared()
 	}
-	if version >= source.AttachFormat && f.refuseUnattached != nil {
+	if version >= source.CloneFormat && f.refuseUnattached != nil {
 		f.refuseUnattached()
 	}
 }

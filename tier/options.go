@@ -80,7 +80,8 @@ type Options struct {
 	RefuseOlder func()
 	// RefuseUnshared is like RefuseOlder, for binaries that do not support shared objects.
 	RefuseUnshared func()
-	// RefuseUnattached is like RefuseOlder, for binaries that do not support attached segments.
+	// RefuseUnattached is like RefuseOlder, for binaries that support neither clones nor attached
+	// segments.
 	RefuseUnattached func()
 
 	// Writeback is set if the kernel's write-back cache is enabled. writeback.go describes the

@@ -161,7 +161,7 @@ func (r *run) identity() source.Identity {
 func (r *run) requireFormat(state int, id source.Identity) error {
 	version := r.formatVersion
 	if id.CloneOf != "" {
-		version = source.CloneFormat
+		version = max(version, source.CloneFormat)
 	} else if r.hasRecord(func(rec marker.Record) bool { return rec.Flags != 0 }) {
 		version = max(version, source.FlagsFormat)
 	}

@@ -59,8 +59,8 @@ const (
 	laterVersion    = 2
 	requestsVersion = 3
 	sharedVersion   = 4
-	// attachedVersion marks a mount with Requests whose volume has attached segments, and
-	// attachedBareVersion such a mount without Requests.
+	// attachedVersion marks a mount with Requests whose volume is a clone or has attached segments,
+	// and attachedBareVersion such a mount without Requests.
 	attachedBareVersion = 5
 	attachedVersion     = 6
 

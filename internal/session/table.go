@@ -111,7 +111,8 @@ func (t *Table) RefuseUnshared() {
 	}
 }
 
-// RefuseUnattached makes binaries without support for attached segments refuse the table.
+// RefuseUnattached makes binaries that support neither clones nor attached segments refuse the
+// table.
 func (t *Table) RefuseUnattached() {
 	if t.KeepsRequests() {
 		t.setVersion(attachedVersion)
