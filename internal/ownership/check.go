@@ -150,6 +150,9 @@ func (m *Manager) claimName(ctx context.Context, owner source.Owner, f force) er
 	}
 	// The setting may be stale, so it applies only to a volume that has never been claimed.
 	if !running && (f > forceSetting || f == forceSetting && !m.snapshot().saved.Claimed) {
+		if err := m.protectBackup(ctx, owner); err != nil {
+			return err
+		}
 		return m.takeFrom(ctx, owner, f, "the name belonged to volume "+owner.Volume)
 	}
 	objects, err := m.countObjects(ctx)
@@ -159,7 +162,7 @@ func (m *Manager) claimName(ctx context.Context, owner source.Owner, f force) er
 	remedy := "set a different store.volume or store.prefix"
 	if !running {
 		remedy += "; or, if that volume is permanently gone, mount with --take-ownership, or run `tierfs take-ownership` on this mount: " +
-			"this volume then takes the name, and the existing objects are left unchanged"
+			"this volume then takes the name and replaces that volume's manifest, and the existing segments stay in the store"
 	}
 	return fmt.Errorf("%w: %s belongs to volume %s (broker %q, %s; %s); %s", ErrNotOwner, m.OwnerKey(), owner.Volume, owner.Broker, objects, last, remedy)
 }
