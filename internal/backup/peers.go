@@ -38,8 +38,13 @@ type peers struct {
 type peer struct {
 	info    objstore.Info // of the version that was read
 	changed time.Time     // when this version was first seen; zero if it is the first that was seen
+	seen    time.Time     // like changed, but also set for the first version
 	volume  string
 	running bool
+	// stale is set if this version is so old that the volume's segments and manifests may be gone:
+	// `tierfs gc` keeps the index of a volume that it removes if the packs are needed, and so does a
+	// new volume that takes the name.
+	stale bool
 	// dead is set if this version has stayed in place although the peer had records to publish.
 	dead     bool
 	replicas map[replicaKey]peerReplica
@@ -86,6 +91,9 @@ func (r *round) refreshPeers(ctx context.Context, added bool) {
 	}
 	if err := g.Wait(); err != nil {
 		r.opt.Log.Debug("cannot read the tail index of another volume", "err", err)
+	}
+	for _, p := range ps.all {
+		p.stale = r.now.Sub(p.seen) > source.HeartbeatTimeout
 	}
 	ps.rounds, ps.readAll = ps.rounds+1, max(0, ps.readAll-1)
 }
@@ -163,6 +171,9 @@ func (r *round) readPeer(ctx context.Context, at tail.Location, p *peer, again b
 	if err != nil {
 		return err
 	}
+	if !same {
+		p.seen = r.now
+	}
 	if !same && p.info.Key != "" {
 		p.changed, p.dead = r.now, false
 	}
@@ -188,7 +199,7 @@ func (ps *peers) coverage(r *replica) (out spans) {
 			continue
 		}
 		diverges := other.epochs.DivergesAt(r.Epochs)
-		if other.uploaded <= diverges { // otherwise its last usable segment is unknown
+		if !p.stale && other.uploaded <= diverges { // beyond that, its last usable segment is unknown
 			out = append(out, span{0, other.uploaded})
 		}
 		for _, s := range other.pieces {

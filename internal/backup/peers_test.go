@@ -38,6 +38,21 @@ func TestAnotherReplicaStepsIn(t *testing.T) {
 	}
 }
 
+// The segments of a dead replica can be removed while its index stays. The others then need their own
+// copy of the records that they have not rolled yet.
+func TestSegmentsOfADeadReplicaStopCounting(t *testing.T) {
+	w, first, others := settled(t)
+	p := first.part()
+	p.Roll()
+	p.Uploaded = p.End
+	w.run(1)
+	first.down = true
+	w.rounds(10)
+	w.wantStored(3, 4)
+	w.rounds(10)
+	w.wantStored(0, 3, others...)
+}
+
 func TestNoReplicaWaitsForAnUnmountedOne(t *testing.T) {
 	w, first, _ := settled(t)
 	w.commit(10)
