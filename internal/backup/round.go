@@ -52,6 +52,7 @@ func (r *round) run(ctx context.Context) error {
 		r.progress.track(logs, r.now)
 	}
 	if held != nil {
+		r.state = nil // a copy of this disk may own the volume meanwhile, and replace its index and packs
 		return fmt.Errorf("%w: %w", ErrWaiting, held)
 	}
 	if r.state == nil || r.state.id != id {
