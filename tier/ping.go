@@ -17,6 +17,7 @@ func (v *Volume) Ping() {
 	v.cold.Ping()
 	v.group.Ping()
 	v.membership.roster.Ping()
+	v.membership.guest.Ping()
 	v.deletions.Ping()
 	v.deleted.Ping()
 }

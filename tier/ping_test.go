@@ -23,6 +23,7 @@ var notPinged = map[string]string{
 	"tier.Partition.saving":      "writes the partition's state file",
 	"tier.moveThrottle.mu":       "calls statfs, and stat on segments",
 	"tier.formatVersion.mu":      "writes the format version",
+	"tier.groupSync.mu":          "calls syncfs",
 	"tier.housekeepingFile.mu":   "reads and writes the housekeeping file",
 	"tier.seeder.mu":             "writes notes and renames seeded partitions",
 	"tier.usageCache.mu":         "calls stat on the backing file",

@@ -13,6 +13,7 @@ import (
 var notTraced = []string{
 	"evict:tombstone", "exchange:name", "exchange:tombstone", "keep:registry", "keep:tombstone", "rename:dir",
 	"retire:registry", "rmdir:hidden", "root:attr", "unlink:record", "upload:tombstone",
+	"plant:copy", "plant:copy-intent", // TestCrash of package attachdir crashes there
 }
 
 // Every durable step that the code names appears in a golden trace. Its order among the other steps

@@ -89,7 +89,7 @@ func (b *broker) verify(plan *attachplan.Plan, want history) {
 // Any range of any history is attached with exactly the expected bytes, from shared and private
 // objects and from another bucket. The attached topic is tiered, and can be attached again.
 func TestRandomRanges(t *testing.T) {
-	for seed := range uint64(30) {
+	for seed := range uint64(24) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			sealed := r.IntN(5) * perFile

@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// List implements objstore.Store. It reads only the directories that can contain keys of the page,
-// but reads each of them completely, so the time and memory for a page depend on the largest of
-// these directories.
+// List implements objstore.Store. It reads only the directories from the prefix's on that can
+// contain keys of the page, but reads each of them completely, so the time and memory for a page
+// depend on the largest of these directories.
 func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
 	l := &lister{ctx: ctx, prefix: prefix, after: after}
 	root, err := unix.Openat(s.root, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -45,6 +45,12 @@ type lister struct {
 // visits the keys in byte order.
 func (l *lister) dir(fd int, path string) error {
 	defer unix.Close(fd)
+	// If the prefix names a subdirectory, no other entry can match.
+	if rest, below := strings.CutPrefix(l.prefix, path); below {
+		if name, _, nested := strings.Cut(rest, "/"); nested && checkKey(path+name) == nil {
+			return l.subdir(fd, name, path+name+"/")
+		}
+	}
 	entries, err := readDir(fd)
 	if err == unix.ENOENT {
 		return nil // deleted meanwhile
