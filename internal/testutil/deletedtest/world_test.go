@@ -212,7 +212,9 @@ func (b *broker) mount() {
 		o.Share = tier.Sharing{Group: cluster, Prefix: prefix, Wait: time.Second}
 	}
 	if b.compacted {
-		o.Compaction = func(string, string) retention.Compaction { return retention.Compaction{Policy: retention.PolicyCompact, Upload: true} }
+		o.Compaction = func(string, string) retention.Compaction {
+			return retention.Compaction{Policy: retention.PolicyCompact, Upload: true}
+		}
 	}
 	var err error
 	b.volume, err = tier.Open(b.t.Context(), o)
