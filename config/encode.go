@@ -40,11 +40,24 @@ func (c *Config) Encode() []byte {
 	}
 	for i := range c.Retention.Topic {
 		fmt.Fprintf(&out, "[[%s]]\n", topicPath)
-		for _, k := range fields("", reflect.ValueOf(&c.Retention.Topic[i]).Elem()) {
-			if k.path != topicSizeKey || !c.inheritsSize(i) {
-				fmt.Fprintf(&out, "%s = %s\n", k.path, k.quoted())
-			}
+		for _, k := range c.entryKeys(i) {
+			fmt.Fprintf(&out, "%s = %s\n", k.path, k.quoted())
 		}
 	}
 	return []byte(out.String())
+}
+
+// entryKeys returns the keys of the i-th topic rule, except those that the rule inherits. An inherited
+// value can have another meaning than the same value in the rule, and an older version may not know
+// its key.
+func (c *Config) entryKeys(i int) (keys []key) {
+	defaults := c.Retention.defaultTopic()
+	defaults.Name = ""
+	inherited := fields("", reflect.ValueOf(&defaults).Elem())
+	for n, k := range fields("", reflect.ValueOf(&c.Retention.Topic[i]).Elem()) {
+		if !k.field.Equal(inherited[n].field) || c.Origin(fmt.Sprintf("%s.%d.%s", topicPath, i, k.path)).Source != FromDefault {
+			keys = append(keys, k)
+		}
+	}
+	return keys
 }

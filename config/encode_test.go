@@ -33,3 +33,22 @@ func TestEncode(t *testing.T) {
 		}
 	}
 }
+
+// A topic rule has the same keys after it is encoded. Released versions refuse evict_compacted, and
+// only a retention that the rule sets itself overrides that of a Kafka broker.
+func TestEncodeKeepsTheKeysOfARule(t *testing.T) {
+	c, err := Load(Input{Env: []string{`TIERFS_RETENTION_TOPIC=[{name = "a"}, {name = "b", tiered_storage = true, evict_compacted = true}]`}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = `[[retention.topic]]
+name = "a"
+[[retention.topic]]
+name = "b"
+tiered_storage = true
+evict_compacted = true
+`
+	if diff := cmp.Diff(want, string(c.Encode())); diff != "" {
+		t.Error(diff)
+	}
+}
