@@ -148,7 +148,7 @@ soak: setup build/kafka-3.9.stamp fuzz
 	TIERFS_SOAK=1 TIERFS_FS_TEST_WRITES=writeback scripts/sandbox.sh go test -race -count=1 -timeout 60m ./fs
 	TIERFS_SOAK=1 TIERFS_RACE=1 scripts/sandbox.sh go test -count=1 -timeout 120m -v ./integration
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 120m -v -run 'TestTakeover$$' ./integration
-	scripts/sandbox.sh go test -race -count=1 -timeout 20m -tags=soak ./objstore/... ./internal/bench ./internal/daemon ./internal/storeconn ./cmd/tierfs
+	scripts/sandbox.sh go test -race -count=1 -timeout 20m -tags=soak ./objstore/... ./internal/attach ./internal/bench ./internal/clusterwatch ./internal/daemon ./internal/kafkaconn ./internal/storeconn ./cmd/tierfs
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 60m -v ./integration/crash ./integration/powercut
 	TIERFS_SOAK=1 scripts/sandbox.sh go test -count=1 -timeout 60m -v ./integration/iggybroker
 	TIERFS_SOAK=1 go test -count=1 -timeout 20m -v -run TestMillion ./internal/sweep

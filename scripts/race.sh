@@ -5,9 +5,9 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . scripts/logs.sh
 
-# The excluded packages start real programs, or link the providers' SDKs, which take minutes to
-# compile with the race detector. `make soak` covers them.
-packages=$(go list ./... | grep -vE '/(cmd/tierfs|integration|internal/(backend|bench|checkrun|daemon|doctor|storeconn|tools)|objstore/(azure|backend|gcs|s3))(/|$)')
+# The excluded packages start real programs, or link the providers' SDKs or the Kafka client, which
+# take minutes to compile with the race detector. `make soak` covers them.
+packages=$(go list ./... | grep -vE '/(cmd/tierfs|integration|internal/(attach|backend|bench|checkrun|clusterwatch|daemon|doctor|kafkaconn|storeconn|tools)|objstore/(azure|backend|gcs|s3))(/|$)')
 export GOFLAGS="${GOFLAGS-} -vet=off" # `make lint` runs vet
 
 # The two skipped tests of fs are sequential, and use thousands of files.
