@@ -19,7 +19,7 @@ var metricName = regexp.MustCompile(`\b(tierfs|process)_[a-z_]+`)
 // documented.
 func TestMonitoring(t *testing.T) {
 	w := newWorld(t, 3)
-	w.mount("--admin-listen", "127.0.0.1:0")
+	w.mount("--admin-listen", "127.0.0.1:0", "--backup-enabled")
 	w.must("evict", "--all", w.source)
 	w.readBack()
 	replaceFile(t, filepath.Join(w.source, "orders-0/leader-epoch-checkpoint"), []byte("0\n0\n"))
