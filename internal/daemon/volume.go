@@ -45,13 +45,12 @@ func openCache(c *config.Config, memory int64, dir int, store objstore.Store, m 
 func (d *daemon) openTier(ctx context.Context) (*tier.Volume, error) {
 	c := d.cfg
 	o := tier.Options{
-		Root:           d.source.FD,
-		Takeover:       d.takeover,
-		Behind:         true,
-		Starts:         d.table,
-		RefuseOlder:    d.table.RefuseOlder,
-		RefuseUnshared: d.table.RefuseUnshared,
-
+		Root:             d.source.FD,
+		Takeover:         d.takeover,
+		Behind:           true,
+		Starts:           d.table,
+		RefuseOlder:      d.table.RefuseOlder,
+		RefuseUnshared:   d.table.RefuseUnshared,
 		RefuseUnattached: d.table.RefuseUnattached,
 		Flush:            d.flusher.Flush,
 		RecoverReads:     d.flusher.Recover,
