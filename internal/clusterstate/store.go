@@ -88,7 +88,8 @@ func Write(ctx context.Context, store objstore.Store, prefix, volume string, s *
 	return store.Put(ctx, source.ClusterStateKey(prefix, volume), objstore.BytesBody(b), objstore.PutOptions{})
 }
 
-// readAttempts limits how often Read starts again because the object was replaced meanwhile.
+// readAttempts limits how often Read starts again because the object was replaced meanwhile, or
+// arrived damaged.
 const readAttempts = 3
 
 // Read returns the saved state of one volume, or nil if it has none. If the object is unusable, the
@@ -103,8 +104,9 @@ func Read(ctx context.Context, store objstore.Store, prefix, volume string) (s *
 			return nil, nil
 		case errors.Is(err, objstore.ErrRange), errors.Is(err, objstore.ErrShort):
 			continue
-		case errors.Is(err, objstore.ErrChecksum):
-			return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
+		case errors.Is(err, objstore.ErrChecksum): // the damage may have happened in transit
+			err = fmt.Errorf("%w: %w", ErrCorrupt, err)
+			continue
 		case err != nil:
 			return nil, err
 		}

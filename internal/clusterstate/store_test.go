@@ -158,6 +158,22 @@ func TestReadWhileReplaced(t *testing.T) {
 	}
 }
 
+// A mount replaces a corrupt object, so a single damaged response must not count as one.
+func TestReadDamagedInTransit(t *testing.T) {
+	store, state, damaged := sim.New(sim.Options{}), sample(1, "x", 1), false
+	err := Write(t.Context(), store, "", "v", state)
+	store.SetHook(func(_ context.Context, op, _ string) error {
+		if op != "get" || damaged {
+			return nil
+		}
+		damaged = true
+		return objstore.ErrChecksum
+	})
+	if s, failed := Read(t.Context(), store, "", "v"); errors.Join(err, failed) != nil || !cmp.Equal(s, state) {
+		t.Errorf("got %+v, %v, %v", s, err, failed)
+	}
+}
+
 func FuzzDecode(f *testing.F) {
 	f.Add(`{"version":1,"content":{"cluster":"c","topics":[{"id":"x"},{"id":"x"}],"groups":[{"name":"g","offsets":[{}]}],"failures":[{}]}}`)
 	f.Fuzz(func(t *testing.T, text string) {
