@@ -64,6 +64,7 @@ func (g *generator) configure(context.Context) error {
 			d.Configs[minISR] = strconv.Itoa(factor)
 			g.remark(d.Name, "%s is lowered from %d to the replication factor %d", minISR, required, factor)
 		}
+		g.checkCompaction(d)
 		if g.checkRetention(d); len(d.problems) > 0 {
 			continue
 		}
@@ -148,6 +149,22 @@ func (g *generator) savedConfigs(d *draft) map[string]string {
 // belongsToSource reports whether a setting refers to the source's brokers or its remote storage.
 func belongsToSource(key string) bool {
 	return strings.HasSuffix(key, ".replication.throttled.replicas") || strings.HasPrefix(key, "remote.") || key == "confluent.placement.constraints"
+}
+
+// checkCompaction finds out whether compaction keeps a topic from being attached as the source had it.
+func (g *generator) checkCompaction(d *draft) {
+	policy := d.Configs[cleanupPolicy]
+	compacts := strings.Contains(policy, "compact")
+	if slices.ContainsFunc(d.logs, func(r resolved) bool { return (compacts || r.compacted) && r.cut }) {
+		g.remark(d.Name, "a key that was written again after --until is missing if compaction has removed its earlier records")
+	}
+	// Only DeleteRecords can move a log start into a batch, and Kafka refuses it for this policy.
+	inside := slices.IndexFunc(d.logs, func(r resolved) bool { return r.First < r.Start })
+	if inside >= 0 && compacts && !strings.Contains(policy, "delete") {
+		d.problems = append(d.problems, fmt.Sprintf("%s starts inside a batch, and with %s=%s Kafka cannot delete the records before offset %d; "+
+			"attach it with --topic %s --topic-config cleanup.policy=compact,delete --topic-config retention.ms=-1, and then change the policy",
+			d.SourceDir(int32(inside)), cleanupPolicy, policy, d.logs[inside].Start, d.SourceName))
+	}
 }
 
 // checkRetention finds out whether the topic's retention would delete attached records at once.

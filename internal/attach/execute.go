@@ -63,6 +63,11 @@ func (e *execution) run(ctx context.Context, resume bool) error {
 	if cluster.ID != e.plan.Target.Cluster {
 		return fmt.Errorf("the plan is for cluster %s, but the bootstrap servers belong to cluster %s", e.plan.Target.Cluster, cluster.ID)
 	}
+	if resume {
+		if err := e.addCreated(ctx, cluster); err != nil {
+			return err
+		}
+	}
 	if e.confirmed, err = readConfirmations(ctx, e.Stores, e.plan); err != nil {
 		return err
 	}
@@ -85,6 +90,55 @@ func (e *execution) run(ctx context.Context, resume bool) error {
 	}
 	e.report.conclude()
 	return nil
+}
+
+// addCreated adds the plan's topics that the controller has created, but that the cluster's metadata
+// does not show yet. A broker's metadata lags while it loads many logs, and the directories of such
+// a topic must not be discarded.
+func (e *execution) addCreated(ctx context.Context, cluster *Cluster) error {
+	var unseen []*attachplan.Topic
+	for i, t := range e.plan.Topics {
+		if cluster.Topics[t.Name] == nil {
+			unseen = append(unseen, &e.plan.Topics[i])
+		}
+	}
+	var created []string
+	err := retry(ctx, func() error {
+		failed, err := createInBatches(ctx, e.Kafka, unseen, true)
+		created = nil
+		for name, why := range failed {
+			if errors.Is(why, ErrExists) {
+				created = append(created, name)
+			} else if errors.Is(why, ErrTransient) {
+				err = why
+			}
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("check which topics an earlier run has created: %w", err)
+	}
+	topics, err := e.awaitTopics(ctx, created)
+	maps.Copy(cluster.Topics, topics)
+	return err
+}
+
+// awaitTopics describes topics that the controller has, as soon as the brokers know them.
+func (e *execution) awaitTopics(ctx context.Context, names []string) (topics map[string][]Replicas, err error) {
+	if len(names) == 0 {
+		return nil, nil
+	}
+	err = retry(ctx, func() error {
+		cluster, err := e.Kafka.Describe(ctx, names)
+		if err != nil {
+			return err
+		}
+		if topics = cluster.Topics; len(topics) < len(names) {
+			return fmt.Errorf("%w: the controller says that a topic exists, but the brokers do not know it", ErrTransient)
+		}
+		return nil
+	})
+	return topics, err
 }
 
 func (e *execution) attached(topic string) bool { return e.active[topic] != nil }
@@ -119,6 +173,7 @@ func (e *execution) classify(ctx context.Context, cluster *Cluster, resume bool)
 		switch {
 		case partitions != nil && err == nil && isPlanned(t, partitions, configs[t.Name]):
 			e.active[t.Name], e.unsettled[t.Name] = t, true
+			e.noteSettings(t, configs[t.Name])
 		case resume:
 		case partitions != nil && err != nil && isPlanned(t, partitions, configs[t.Name]):
 			e.fail(t.Name, fmt.Errorf("the topic exists, and this plan is not known to have created it: %w", err))
@@ -157,6 +212,20 @@ func isPlanned(t *attachplan.Topic, partitions []Replicas, configs map[string]st
 	return (len(t.Configs) == 0 || len(configs) > 0) && slices.EqualFunc(t.Partitions, partitions, func(p attachplan.Partition, r Replicas) bool {
 		return slices.Equal(distinct(p.Replicas), distinct(r.Assigned))
 	})
+}
+
+// noteSettings reports the planned settings that an existing topic lacks. Attach never changes them.
+func (e *execution) noteSettings(t *attachplan.Topic, configs map[string]string) {
+	var lacking []string
+	for _, key := range slices.Sorted(maps.Keys(t.Configs)) {
+		if configs[key] != t.Configs[key] {
+			lacking = append(lacking, key+"="+t.Configs[key])
+		}
+	}
+	if lacking != nil {
+		e.report.Notes = append(e.report.Notes, fmt.Sprintf("%s: the topic already existed, and does not have %s; "+
+			"kafka-configs.sh changes its settings", t.Name, strings.Join(lacking, ", ")))
+	}
 }
 
 // checkRunning fails if a broker of the topic is down. Its mount would take the directories back
@@ -211,16 +280,7 @@ func (e *execution) create(ctx context.Context, topics []*attachplan.Topic) erro
 
 // rejectForeign fails those of the topics that another client has created.
 func (e *execution) rejectForeign(ctx context.Context, topics []string) error {
-	if len(topics) == 0 {
-		return nil
-	}
-	var cluster *Cluster
-	err := retry(ctx, func() (err error) {
-		if cluster, err = e.Kafka.Describe(ctx, topics); err == nil && len(cluster.Topics) < len(topics) {
-			err = fmt.Errorf("%w: the controller says that a topic exists, but the brokers do not know it", ErrTransient)
-		}
-		return err
-	})
+	partitions, err := e.awaitTopics(ctx, topics)
 	if err != nil {
 		return err
 	}
@@ -229,7 +289,9 @@ func (e *execution) rejectForeign(ctx context.Context, topics []string) error {
 		return err
 	}
 	for _, name := range topics {
-		if !isPlanned(e.active[name], cluster.Topics[name], configs[name]) {
+		if t := e.active[name]; isPlanned(t, partitions[name], configs[name]) {
+			e.noteSettings(t, configs[name])
+		} else {
 			delete(e.unsettled, name)
 			e.fail(name, errForeign)
 		}

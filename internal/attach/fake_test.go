@@ -41,6 +41,7 @@ type fakeTopic struct {
 	configs  map[string]string
 	replicas [][]int32
 	logs     map[replica]*Offsets
+	lag      int // how many more metadata responses omit the topic
 }
 
 type fakeMount struct {
@@ -103,7 +104,7 @@ func (c *fakeCluster) call(ctx context.Context, name string, do func() error) er
 }
 
 func (c *fakeCluster) addTopic(name string, configs map[string]string, replicas ...[]int32) {
-	c.topics[name] = &fakeTopic{maps.Clone(configs), replicas, map[replica]*Offsets{}}
+	c.topics[name] = &fakeTopic{maps.Clone(configs), replicas, map[replica]*Offsets{}, 0}
 }
 
 // load returns the log of a replica, and opens its directory if the broker has not yet done so.
@@ -138,6 +139,10 @@ func (c *fakeCluster) Describe(ctx context.Context, topics []string) (*Cluster, 
 	return out, c.call(ctx, "Describe", func() error {
 		out.Brokers = c.brokers
 		for name, t := range c.topics {
+			if t.lag > 0 {
+				t.lag--
+				continue
+			}
 			for _, nodes := range t.replicas {
 				if topics == nil || slices.Contains(topics, name) {
 					out.Topics[name] = append(out.Topics[name], Replicas{nodes[0], nodes, nodes})

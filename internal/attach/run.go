@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/tierfs/tierfs/internal/attachplan"
@@ -30,6 +31,7 @@ func Run(ctx context.Context, target Target, mounts []Mount, o Options, announce
 	}
 	var finished []*attachplan.Plan // with only the topics that they created
 	for _, plan := range earlier {
+		o.applyTo(plan)
 		e := newExecution(target, plan)
 		if err := e.run(ctx, true); err != nil {
 			return nil, err
@@ -61,6 +63,23 @@ func Run(ctx context.Context, target Target, mounts []Mount, o Options, announce
 	}
 	report.add(e.report)
 	return report, nil
+}
+
+// applyTo changes the plan of an earlier run according to the flags of this one. The plan's digest
+// stays the same.
+func (o Options) applyTo(plan *attachplan.Plan) {
+	if o.SkipGroups {
+		plan.Groups = nil
+	}
+	if o.SkipACLs {
+		plan.ACLs = nil
+	}
+	for i := range plan.Topics {
+		configs := map[string]string{}
+		maps.Copy(configs, plan.Topics[i].Configs)
+		maps.Copy(configs, o.TopicConfigs)
+		plan.Topics[i].Configs = configs
+	}
 }
 
 // checkMounts fails unless the mounts belong to the cluster, and each running broker has one.

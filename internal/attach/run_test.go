@@ -201,3 +201,34 @@ func TestRunRemovesUnusedDirectories(t *testing.T) {
 		t.Errorf("without the mount of a broker: %v", err)
 	}
 }
+
+// An interrupted run has created the topics, and the brokers do not know them yet at the repeat.
+func TestRepeatWhileMetadataLags(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, c := newLostCluster(t).options(t), newCluster(t, 1, 1)
+		plan := must(Generate(t.Context(), c.target(), o)).Plan
+		must(Prepare(t.Context(), plan, c.allMounts(), nil))
+		must(c.CreateTopics(t.Context(), []*attachplan.Topic{&plan.Topics[0], &plan.Topics[1]}, false))
+		c.topics["users"].lag = 4
+		if report := must(c.run(t.Context(), o)); !report.Complete {
+			t.Errorf("got %+v", report)
+		}
+		c.checkAttached(t)
+	})
+}
+
+func TestRepeatWithOtherFlags(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o, c := newLostCluster(t).options(t), newCluster(t, 1)
+		c.members["mail"] = true
+		if report := must(c.run(t.Context(), o)); report.Complete {
+			t.Fatalf("with an active group: %+v", report)
+		}
+		c.acls = nil
+		o.SkipGroups, o.SkipACLs, o.TopicConfigs = true, true, map[string]string{retentionMs: "-1"}
+		report := must(c.run(t.Context(), o))
+		if !report.Complete || c.acls != nil || !strings.Contains(fmt.Sprint(report.Notes), "does not have retention.ms=-1;") {
+			t.Errorf("got %+v, ACLs %v", report, c.acls)
+		}
+	})
+}
