@@ -95,7 +95,7 @@ func TestGenerate(t *testing.T) {
 		{name: "name exists", change: func(_ *lostCluster, c *fakeCluster) { c.addTopic("users", nil, []int32{11}) },
 			want: []string{"left out users: the target cluster has a topic", "topic orders", "!group mail", "!acl TOPIC LITERAL users"}},
 		{name: "until", options: Options{Selection: Selection{Until: segmenttest.Time(7)}},
-			want: []string{"orders-0 5-8 of 0,", "group billing orders-0 at 5"}},
+			want: []string{"orders-0 5-8 of 0,", "group billing orders-0 at 5", "users: a key that was written again"}},
 		{name: "gap", change: loseSegment, want: []string{"left out orders: orders-0: ", "--accept-loss", "topic users"}},
 		{name: "accepted gap", change: loseSegment, options: Options{AcceptLoss: true}, want: []string{"orders-0 5-10 of 30", "!left out"}},
 		{name: "partition not in the store", change: func(s *lostCluster, _ *fakeCluster) { s.state.Topics[1].Partitions = 2 },
@@ -181,5 +181,23 @@ func TestAssignment(t *testing.T) {
 		if slices.Max(leaders)-slices.Min(leaders) > 1 || slices.Max(replicas)-slices.Min(replicas) > 3 {
 			t.Errorf("seed %d: leaders %v, replicas %v", seed, leaders, replicas)
 		}
+	}
+}
+
+// Kafka refuses DeleteRecords for a topic that is only compacted.
+func TestCompactedLogThatStartsInsideABatch(t *testing.T) {
+	s, c := newLostCluster(t), newCluster(t, 1)
+	batches, _, next := segmenttest.Kafka(10, 3, 2, 8)
+	for _, r := range s.brokers {
+		r.Files[source.LogStartFile] = []byte("0\n1\nusers 0 13\n")
+		r.Logs["users-0"].Store(10, next-1, batches, nil)
+	}
+	o := s.options(t)
+	if got := describe(Generate(t.Context(), Target{Kafka: c}, o)); !strings.Contains(got, "left out users: users-0 starts inside a batch") {
+		t.Errorf("with compact:\n%s", got)
+	}
+	o.TopicConfigs = map[string]string{cleanupPolicy: "compact,delete"}
+	if got := describe(Generate(t.Context(), Target{Kafka: c}, o)); !strings.Contains(got, "users-0 13-16") {
+		t.Errorf("with compact,delete:\n%s", got)
 	}
 }
