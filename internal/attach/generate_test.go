@@ -95,7 +95,15 @@ func TestGenerate(t *testing.T) {
 		{name: "name exists", change: func(_ *lostCluster, c *fakeCluster) { c.addTopic("users", nil, []int32{11}) },
 			want: []string{"left out users: the target cluster has a topic", "topic orders", "!group mail", "!acl TOPIC LITERAL users"}},
 		{name: "until", options: Options{Selection: Selection{Until: segmenttest.Time(7)}},
-			want: []string{"orders-0 5-8 of 0,", "group billing orders-0 at 5", "users: a key that was written again"}},
+			want: []string{"orders-0 5-8 of 0,", "group billing orders-0 at 5", "!a key that was written again"}},
+		// The fixture's markers have no timestamps, so only a segment with the log start is cut.
+		{name: "until, compacted", options: Options{Selection: Selection{Until: segmenttest.Time(7)}},
+			change: func(s *lostCluster, _ *fakeCluster) {
+				for _, r := range s.brokers {
+					r.Files[source.LogStartFile] = []byte("0\n1\nusers 0 2\n")
+				}
+			},
+			want: []string{"users-0 2-8 of 0,", "users: a key that was written again"}},
 		{name: "gap", change: loseSegment, want: []string{"left out orders: orders-0: ", "--accept-loss", "topic users"}},
 		{name: "accepted gap", change: loseSegment, options: Options{AcceptLoss: true}, want: []string{"orders-0 5-10 of 30", "!left out"}},
 		{name: "partition not in the store", change: func(s *lostCluster, _ *fakeCluster) { s.state.Topics[1].Partitions = 2 },
