@@ -291,20 +291,20 @@ func TestAgeInAnOutage(t *testing.T) {
 		w.restart(n, func(o *backup.Options) { o.Now = nil })
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
+		w.commit(10)
 		go n.Run(ctx)
 		after := func(d time.Duration) backup.Status {
 			time.Sleep(d)
 			synctest.Wait()
 			return n.Status()
 		}
-		w.commit(10)
 		if s := after(10 * time.Second); s.Age != 0 || s.LastRound.IsZero() {
 			t.Fatalf("got %+v", s)
 		}
 		back := make(chan struct{})
 		w.store.SetHook(func(context.Context, string, string) error { <-back; return nil })
 		for i := range 100 {
-			w.commit(10)
+			n.Change(func() { w.commit(10) })
 			want := time.Duration(i+1) * interval
 			if s := after(interval); s.Age > want || s.Age < want-15*time.Second || s.Oldest != name {
 				close(back)

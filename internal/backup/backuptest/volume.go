@@ -10,18 +10,29 @@ import (
 	"maps"
 	"slices"
 	"sort"
+	"sync"
 
 	"github.com/tierfs/tierfs/internal/backup"
 	"github.com/tierfs/tierfs/internal/tail"
 )
 
-// Volume is a log directory in memory. It must not be changed while the backup is using it.
+// Volume is a log directory in memory. It must not be changed during a round of the backup. While
+// the backup runs in another goroutine, changes between rounds must use [Volume.Change].
 type Volume struct {
 	ID         backup.Identity
 	Partitions map[string]*Partition
 	HasTails   bool
 	NotOwner   error // the result of CheckOwner
 	Syncs      int   // flushes that would have blocked the broker
+
+	mu sync.Mutex // orders Change before the next round's reads
+}
+
+// Change runs a function that changes the volume's partitions.
+func (v *Volume) Change(do func()) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	do()
 }
 
 // NewVolume returns an empty volume of the cluster "c1" under the prefix "p".
@@ -117,6 +128,8 @@ func (v *Volume) SetHasTails(has bool) error {
 
 // History implements backup.Volume.
 func (v *Volume) History(name string) (backup.History, error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
 	if p := v.Partitions[name]; p != nil {
 		return p.History, nil
 	}
@@ -125,6 +138,8 @@ func (v *Volume) History(name string) (backup.History, error) {
 
 // Watermarks implements backup.Volume.
 func (v *Volume) Watermarks() (map[string]uint64, error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
 	all := map[string]uint64{}
 	for name, p := range v.Partitions {
 		all[name] = p.Watermark
@@ -134,6 +149,8 @@ func (v *Volume) Watermarks() (map[string]uint64, error) {
 
 // Logs implements backup.Volume.
 func (v *Volume) Logs() (logs []backup.Log, err error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(v.Partitions)) {
 		p := v.Partitions[name]
 		l := backup.Log{Name: name, History: p.History, Off: p.Off, Start: p.Start, Watermark: p.Watermark, Uploaded: max(p.Start, p.Uploaded)}
