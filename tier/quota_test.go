@@ -27,15 +27,10 @@ func quotaWorld(t *testing.T) *lateWorld {
 	return w
 }
 
-// TestLateWritesUnderQuota checks that dirty pages can still be written back when a quota is used
-// up, that the volume is then full, and that it stops being full when the quota has free space
-// again.
-func TestLateWritesUnderQuota(t *testing.T) {
-	w := quotaWorld(t)
-	if got := w.v.LateReserve(); got != 10<<20 {
-		t.Fatalf("a reserve of %d bytes", got)
-	}
-	ballast := filepath.Join(w.path, "ballast")
+// exhaustQuota uses up the quota with a file, whose path it returns, and then writes back as many
+// dirty pages as the kernel may have.
+func exhaustQuota(t *testing.T, w *lateWorld) (ballast string) {
+	ballast = filepath.Join(w.path, "ballast")
 	f, err := os.Create(ballast)
 	w.do(err)
 	for b := make([]byte, 1<<20); err == nil; {
@@ -48,11 +43,37 @@ func TestLateWritesUnderQuota(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout())
 	defer cancel()
-	for range 8 { // up to the limit on dirty pages
+	for range 8 {
 		b, off := w.accept(1 << 20)
 		w.do(w.write(ctx, b, off, func() {}))
 		w.do(unix.Fsync(w.fd))
 	}
+	return ballast
+}
+
+// TestStartupAfterQuotaIsRaised checks that a broker may start as soon as an exhausted quota is
+// raised, without waiting for the next periodic check of the free space.
+func TestStartupAfterQuotaIsRaised(t *testing.T) {
+	w := quotaWorld(t)
+	exhaustQuota(t, w)
+	if need, has := w.v.reserve.RoomForStart(); has >= need || !w.v.Full() {
+		t.Fatalf("with an exhausted quota, a startup needs %d bytes and has %d; full: %v", need, has, w.v.Full())
+	}
+	disktest.Run(t, "btrfs", "qgroup", "limit", "200m", w.path)
+	if need, has := w.v.reserve.RoomForStart(); has < need || w.v.Full() {
+		t.Errorf("with a raised quota, a startup needs %d bytes and has %d; full: %v", need, has, w.v.Full())
+	}
+}
+
+// TestLateWritesUnderQuota checks that dirty pages can still be written back when a quota is used
+// up, that the volume is then full, and that it stops being full when the quota has free space
+// again.
+func TestLateWritesUnderQuota(t *testing.T) {
+	w := quotaWorld(t)
+	if got := w.v.LateReserve(); got != 10<<20 {
+		t.Fatalf("a reserve of %d bytes", got)
+	}
+	ballast := exhaustQuota(t, w)
 	w.wantAll()
 	if !w.v.Full() || w.v.WhyFull() != unix.EDQUOT {
 		t.Errorf("full: %v, %v", w.v.Full(), w.v.WhyFull())

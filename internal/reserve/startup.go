@@ -44,10 +44,13 @@ func (r *Reserve) WithRoom(ctx context.Context, starting func() bool, do func() 
 }
 
 // RoomForStart returns how many bytes a broker startup may need, and how many are available to it.
+// It sees space that was freed just before the call, because an operator frees space and then
+// starts the broker at once.
 func (r *Reserve) RoomForStart() (need, has int64) {
 	need, has = r.startNeeds(), r.spare(true)
-	if has < need { // btrfs reports freed space only after a commit
-		_ = unix.Syncfs(r.disk)
+	if has < need {
+		_ = unix.Syncfs(r.disk) // btrfs reports freed space only after a commit
+		r.Resize()              // only an allocation shows that a quota has space again
 		has = r.spare(true)
 	}
 	return need, has
