@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -109,12 +111,31 @@ func (p *place) take(t *testing.T, room string) {
 			t.Fatal(err)
 		}
 	case underQuota:
-		used, err := daemon.DiskUsage(p.data)
+		p.limit(t, p.charged(t)+littleRoom)
+	}
+}
+
+// charged returns the number of bytes that count against the quota. The disk must be synced. btrfs
+// also charges for metadata, of which the reserve of tierfs has 16 MiB, and which stat(2) omits.
+func (p *place) charged(t *testing.T) (bytes int64) {
+	t.Helper()
+	if p.kind != disktest.Btrfs {
+		bytes, err := daemon.DiskUsage(p.data)
 		if err != nil {
 			t.Fatal(err)
 		}
-		p.limit(t, used+littleRoom)
+		return bytes
 	}
+	out, err := exec.CommandContext(t.Context(), "btrfs", "qgroup", "show", "--raw", "-f", p.data).Output()
+	if err == nil {
+		var qgroup string
+		lines := strings.Split(strings.TrimSpace(string(out)), "\n")
+		_, err = fmt.Sscan(lines[len(lines)-1], &qgroup, &bytes)
+	}
+	if err != nil {
+		t.Fatalf("btrfs qgroup show: %v: %s", err, out)
+	}
+	return bytes
 }
 
 // leaveOnly fills the disk until only free bytes remain. The filler files accumulate until
