@@ -62,7 +62,12 @@ func (f *fixture) stall(p *proxy.Proxy, name string, listener []string) {
 	var cold []*kafka.Call
 	for i := range 20 {
 		topic, fetch := name+[]string{"-begun", "-untouched"}[i%2], []int{1 << 20, 50 << 20}[i/2%2]
-		words := []string{"topic=" + topic, fmt.Sprint("client.max.partition.fetch.bytes=", fetch), "stall=300000"}
+		// A consumer discards a response that is incomplete at its request timeout, and fetches
+		// again. An overloaded machine cannot encrypt 8 MiB for each in the default of 30 s.
+		words := []string{
+			"topic=" + topic, fmt.Sprint("client.max.partition.fetch.bytes=", fetch),
+			"stall=300000", "client.request.timeout.ms=300000",
+		}
 		cold = append(cold, f.Go("consume", append(words, listener...)...))
 	}
 	f.eventually("reads wait", func() (bool, error) { return f.metric("tierfs_cold_reads_waiting") > 0, nil })
