@@ -1,16 +1,11 @@
 package attachplan
 
 import (
-	"bytes"
-	"compress/gzip"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"time"
 
-	"github.com/tierfs/tierfs/internal/objread"
+	"github.com/tierfs/tierfs/internal/envelope"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -44,28 +39,12 @@ type Confirmed struct {
 	End int64 `json:"end"`
 }
 
-// maxSize bounds a confirmation in bytes, both before and after compression.
-const maxSize = 256 << 20
-
-// envelope is the stored form of a confirmation. It is compressed with gzip, whose checksum
-// protects it.
-type envelope struct {
-	Version int             `json:"version"`
-	Content json.RawMessage `json:"content"`
-}
+var format = envelope.Format{Version: Version, MaxStored: 256 << 20, MaxPlain: 256 << 20, Corrupt: ErrInvalid, Newer: ErrNewer}
 
 // Write stores a volume's confirmation, and replaces an earlier one for the same plan. Only the
 // volume's owner may call it.
 func Write(ctx context.Context, s objstore.Store, prefix, volume string, c *Confirmation) error {
-	b, err := encode(c)
-	if err != nil {
-		return err
-	}
-	key := source.ConfirmationKey(prefix, volume, c.Plan.ID)
-	if err := s.Put(ctx, key, objstore.BytesBody(b), objstore.PutOptions{}); err != nil {
-		return fmt.Errorf("write %s: %w", key, err)
-	}
-	return nil
+	return format.Put(ctx, s, source.ConfirmationKey(prefix, volume, c.Plan.ID), c)
 }
 
 // Withdraw deletes a volume's confirmation. It succeeds if there is none.
@@ -81,17 +60,7 @@ func Withdraw(ctx context.Context, s objstore.Store, prefix, volume, planID stri
 // and [ErrInvalid] or [ErrNewer] if it cannot be decoded.
 func Read(ctx context.Context, s objstore.Store, prefix, volume, planID string) (*Confirmation, error) {
 	key := source.ConfirmationKey(prefix, volume, planID)
-	var c *Confirmation
-	var err error
-	for range 3 { // the mount may replace the object between the HEAD and the GET
-		var b []byte
-		if _, b, err = objread.Small(ctx, s, key, maxSize); err == nil {
-			c, err = decode(b)
-		}
-		if !errors.Is(err, ErrInvalid) && !errors.Is(err, objstore.ErrRange) && !errors.Is(err, objstore.ErrShort) {
-			break
-		}
-	}
+	c, err := envelope.Get(ctx, format, s, key, 0, decode)
 	if err == nil && c.Plan.ID != planID {
 		err = fmt.Errorf("%w: it confirms plan %s", ErrInvalid, c.Plan.ID)
 	}
@@ -116,45 +85,13 @@ func List(ctx context.Context, s objstore.Store, prefix, volume string) (ids []s
 	return ids, err
 }
 
-func encode(c *Confirmation) ([]byte, error) {
-	content, err := json.Marshal(c)
-	if err != nil {
-		return nil, err
-	}
-	var out bytes.Buffer
-	w := gzip.NewWriter(&out)
-	if err := json.NewEncoder(w).Encode(envelope{Version, content}); err != nil {
-		return nil, err
-	}
-	err = w.Close()
-	return out.Bytes(), err
-}
-
 func decode(b []byte) (*Confirmation, error) {
-	var plain []byte
-	r, err := gzip.NewReader(bytes.NewReader(b))
-	if err == nil {
-		plain, err = io.ReadAll(io.LimitReader(r, maxSize))
-	}
-	var e envelope
-	if err == nil {
-		err = json.Unmarshal(plain, &e)
-	}
-	if err == nil && e.Version > Version {
-		return nil, ErrNewer
-	}
 	var c Confirmation
-	if err == nil {
-		err = json.Unmarshal(e.Content, &c)
-	}
-	if err == nil && c.Plan == nil {
-		err = errors.New("the plan is missing")
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
-	}
-	if err := c.Plan.Validate(); err != nil {
+	if err := format.Decode(b, &c); err != nil {
 		return nil, err
 	}
-	return &c, nil
+	if c.Plan == nil {
+		return nil, fmt.Errorf("%w: the plan is missing", ErrInvalid)
+	}
+	return &c, c.Plan.Validate()
 }

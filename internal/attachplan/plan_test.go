@@ -90,7 +90,7 @@ func TestConfirmation(t *testing.T) {
 	w := gzip.NewWriter(&later)
 	must(w.Write([]byte(`{"version": 2, "content": []}`)))
 	must(0, w.Close())
-	damaged := must(encode(want))
+	damaged := must(format.Encode(Version, want))
 	damaged[len(damaged)-6] ^= 1 // in the checksum
 	for want, content := range map[error][]byte{ErrNewer: later.Bytes(), ErrInvalid: damaged} {
 		must(0, s.Put(ctx, source.ConfirmationKey("p", "v", id), objstore.BytesBody(content), objstore.PutOptions{}))
@@ -106,7 +106,7 @@ func TestConfirmation(t *testing.T) {
 
 func FuzzDecode(f *testing.F) {
 	f.Add(must(sample().Marshal()))
-	f.Add(must(encode(&Confirmation{Plan: sample()})))
+	f.Add(must(format.Encode(Version, &Confirmation{Plan: sample()})))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if c, err := decode(b); err == nil {
 			b = must(c.Plan.Marshal())

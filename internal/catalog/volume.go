@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"path"
 	"slices"
@@ -270,32 +269,13 @@ func homeOf(m *source.Manifest) string {
 
 func compareIncarnations(a, b marker.Incarnation) int { return slices.Compare(a[:], b[:]) }
 
-// maxManifestSize bounds a stored manifest, in bytes: about two million segments of one partition.
-const maxManifestSize = 256 << 20
-
 // readManifest reads a manifest. It returns nil if there is none, with a finding if the object is
 // there but unusable.
 func readManifest[M source.Manifest | source.VolumeManifest | source.FinalManifest](ctx context.Context, s objstore.Store, o objstore.Info) (*M, *Finding, error) {
 	if o.Key == "" {
 		return nil, nil, nil
 	}
-	var m M
-	err := fmt.Errorf("%w: it has %d bytes", source.ErrManifest, o.Size)
-	for try := 0; try < 3 && o.Size > 0 && o.Size <= maxManifestSize; try++ {
-		var b []byte
-		if b, err = objread.All(ctx, s, o.Key, o.Size); err == nil {
-			m, err = source.DecodeManifest[M](b)
-		}
-		if !errors.Is(err, source.ErrManifest) && !errors.Is(err, objstore.ErrRange) && !errors.Is(err, objstore.ErrShort) {
-			break
-		}
-		// A running volume may have replaced the manifest since the listing.
-		now, failed := s.Head(ctx, o.Key)
-		if err = cmp.Or(failed, err); failed != nil || now.Size == o.Size {
-			break
-		}
-		o = now
-	}
+	m, err := source.ReadManifest[M](ctx, s, o)
 	kind := BadObject
 	switch {
 	case err == nil:

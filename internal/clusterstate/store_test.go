@@ -114,7 +114,7 @@ func compressed(text string) []byte {
 }
 
 func TestUnusableObjects(t *testing.T) {
-	good, _ := encode(sample(1, "x", 1))
+	good, _ := format.Encode(1, sample(1, "x", 1))
 	flipped := bytes.Clone(good)
 	flipped[len(flipped)-6] ^= 1 // in the checksum
 	for _, c := range []struct {

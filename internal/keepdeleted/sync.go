@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tierfs/tierfs/internal/objread"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/objstore"
 )
@@ -195,14 +194,10 @@ func (p *pass) adopt(ctx context.Context) error {
 // fetch adopts one listed manifest. It leaves an unusable object, and that of another volume with
 // this name, to `tierfs gc`.
 func (p *pass) fetch(ctx context.Context, o objstore.Info) error {
-	var m source.FinalManifest
-	_, b, err := objread.Small(ctx, p.opt.Store, o.Key, source.MaxFinalManifest)
-	if err == nil {
-		m, err = source.DecodeManifest[source.FinalManifest](b)
-	}
+	m, err := source.ReadManifest[source.FinalManifest](ctx, p.opt.Store, o)
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
-	case errors.Is(err, source.ErrManifest), errors.Is(err, source.ErrNewerManifest), errors.Is(err, objstore.ErrArchived), errors.Is(err, objstore.ErrChecksum):
+	case errors.Is(err, source.ErrManifest), errors.Is(err, source.ErrNewerManifest), errors.Is(err, objstore.ErrArchived):
 		p.opt.Log.Error("the manifest of a deleted partition is unusable; this volume does not keep the partition", "object", o.Key, "err", err)
 	case err != nil:
 		return err

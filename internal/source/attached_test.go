@@ -39,7 +39,7 @@ func TestOnlyAttachedManifestsHaveVersion2(t *testing.T) {
 		if err = errors.Join(err, errZip); err != nil {
 			t.Fatal(err)
 		}
-		var envelope versioned
+		var envelope struct{ Version int }
 		m, err := DecodeManifest[Manifest](b)
 		if err = errors.Join(err, json.NewDecoder(r).Decode(&envelope)); err != nil || envelope.Version != version || m.Registry["i"] != reg {
 			t.Errorf("version %d, %+v, %v", envelope.Version, m.Registry, err)

@@ -1,16 +1,16 @@
 package source
 
 import (
-	"bytes"
-	"compress/gzip"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"time"
 
+	"github.com/tierfs/tierfs/internal/envelope"
 	"github.com/tierfs/tierfs/layout"
 	"github.com/tierfs/tierfs/marker"
+	"github.com/tierfs/tierfs/objstore"
 )
 
 // Manifest describes the uploaded segments of one partition, in enough detail to rebuild its
@@ -153,30 +153,16 @@ const (
 	// fields refuse it.
 	plainVersion    = 1
 	extendedVersion = 2
-
-	maxManifest = 1 << 30 // bytes before compression; about 6 million markers
 )
 
-// versioned is the stored envelope of a manifest. It is encoded as JSON and compressed with gzip,
-// whose checksum protects it.
-type versioned struct {
-	Version int             `json:"version"`
-	Content json.RawMessage `json:"content"`
+// manifestFormat allows about two million segments in one partition.
+var manifestFormat = envelope.Format{
+	Version: extendedVersion, MaxStored: MaxFinalManifest, MaxPlain: 1 << 30, Corrupt: ErrManifest, Newer: ErrNewerManifest,
 }
 
 // EncodeManifest returns the stored encoding of a manifest of any kind.
 func EncodeManifest[M Manifest | VolumeManifest | FinalManifest](m M) ([]byte, error) {
-	content, err := json.Marshal(m)
-	if err != nil {
-		return nil, err
-	}
-	var out bytes.Buffer
-	w := gzip.NewWriter(&out)
-	if err := json.NewEncoder(w).Encode(versioned{versionOf(m), content}); err != nil {
-		return nil, err
-	}
-	err = w.Close()
-	return out.Bytes(), err
+	return manifestFormat.Encode(versionOf(m), m)
 }
 
 // versionOf returns the lowest format version that allows a manifest of any kind.
@@ -197,26 +183,11 @@ func versionOf(manifest any) int {
 // DecodeManifest is the inverse of [EncodeManifest]. It fails with [ErrManifest] or
 // [ErrNewerManifest].
 func DecodeManifest[M Manifest | VolumeManifest | FinalManifest](b []byte) (m M, err error) {
-	r, err := gzip.NewReader(bytes.NewReader(b))
-	if err != nil {
-		return m, fmt.Errorf("%w: %w", ErrManifest, err)
-	}
-	plain, err := io.ReadAll(io.LimitReader(r, maxManifest+1))
-	if err == nil && len(plain) > maxManifest {
-		err = errors.New("too large")
-	}
-	var v versioned
-	if err == nil {
-		err = json.Unmarshal(plain, &v)
-	}
-	switch {
-	case err != nil:
-		return m, fmt.Errorf("%w: %w", ErrManifest, err)
-	case v.Version > extendedVersion:
-		return m, ErrNewerManifest
-	}
-	if err := json.Unmarshal(v.Content, &m); err != nil {
-		return m, fmt.Errorf("%w: %w", ErrManifest, err)
-	}
-	return m, nil
+	err = manifestFormat.Decode(b, &m)
+	return m, err
+}
+
+// ReadManifest reads and decodes a listed manifest, which a running volume may replace meanwhile.
+func ReadManifest[M Manifest | VolumeManifest | FinalManifest](ctx context.Context, s objstore.Store, o objstore.Info) (M, error) {
+	return envelope.Get(ctx, manifestFormat, s, o.Key, o.Size, DecodeManifest[M])
 }

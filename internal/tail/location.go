@@ -10,6 +10,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/tierfs/tierfs/internal/envelope"
 	"github.com/tierfs/tierfs/internal/objread"
 	"github.com/tierfs/tierfs/internal/source"
 	"github.com/tierfs/tierfs/objstore"
@@ -90,39 +91,9 @@ func (l Location) WriteIndex(ctx context.Context, s objstore.Store, x *Index) er
 // ReadIndex reads the index. size is its size according to a listing or a HEAD, or 0 if that is
 // unknown. The error wraps [objstore.ErrNotFound], [ErrCorrupt], [ErrNewer] or a store's error.
 func (l Location) ReadIndex(ctx context.Context, s objstore.Store, size int64) (*Index, error) {
-	key := l.IndexKey()
-	var err error
-	for try := range 5 { // a running volume may replace the index between two requests
-		if try > 0 || size <= 0 {
-			info, failed := s.Head(ctx, key)
-			if failed != nil {
-				return nil, fmt.Errorf("read %s: %w", key, failed)
-			}
-			if try > 1 && info.Size == size {
-				break
-			}
-			size = info.Size
-		}
-		var x *Index
-		x, err = readIndex(ctx, s, key, size)
-		if !errors.Is(err, ErrCorrupt) && !errors.Is(err, objstore.ErrRange) && !errors.Is(err, objstore.ErrShort) {
-			return x, err
-		}
-	}
-	return nil, err
-}
-
-func readIndex(ctx context.Context, s objstore.Store, key string, size int64) (*Index, error) {
-	if size <= 0 || size > maxIndexSize {
-		return nil, fmt.Errorf("%s: %w: it has %d bytes", key, ErrCorrupt, size)
-	}
-	b, err := get(ctx, s, key, 0, size)
+	x, err := envelope.Get(ctx, envelope.Format{MaxStored: maxIndexSize, Corrupt: ErrCorrupt}, s, l.IndexKey(), size, Decode)
 	if err != nil {
-		return nil, err
-	}
-	x, err := Decode(b)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", key, err)
+		return nil, fmt.Errorf("%s: %w", l.IndexKey(), err)
 	}
 	return x, nil
 }
@@ -138,7 +109,7 @@ func (l Location) WritePack(ctx context.Context, s objstore.Store, p *Pack) erro
 // pack, or a segment may have them.
 func (l Location) ReadPiece(ctx context.Context, s objstore.Store, p Piece) ([]byte, error) {
 	key := l.PackKey(p.Pack)
-	b, err := get(ctx, s, key, p.Position, p.Size+TrailerSize)
+	b, err := objread.Range(ctx, s, key, p.Position, p.Size+TrailerSize)
 	if errors.Is(err, objstore.ErrRange) {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
@@ -158,9 +129,4 @@ func put(ctx context.Context, s objstore.Store, key string, body objstore.Body, 
 		return fmt.Errorf("write %s: %w", key, err)
 	}
 	return nil
-}
-
-// get reads every index and piece.
-func get(ctx context.Context, s objstore.Store, key string, off, n int64) ([]byte, error) {
-	return objread.Range(ctx, s, key, off, n)
 }

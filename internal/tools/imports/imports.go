@@ -25,7 +25,7 @@ var layers = [][]string{
 	{"internal/backend"},
 	{"objstore/backend"},
 	{"marker", "internal/objread", "internal/rotation"},
-	{"internal/share"},
+	{"internal/envelope", "internal/share"},
 	{"internal/source"},
 	{"internal/iggylog", "internal/tail", "internal/attachplan", "chunkcache", "internal/clusterstate"},
 	{"internal/remote", "internal/tail/tailtest"},
