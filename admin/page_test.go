@@ -48,6 +48,8 @@ func startPage(t *testing.T) *Server {
 		},
 		Topics: []Topic{{Name: markup, Partitions: 1, LocalBytes: 1 << 20, RemoteBytes: 1 << 30, Why: markup, Rule: markup}},
 		Cost:   &Cost{Currency: markup, StorageMonth: 123456.78},
+		Backup: &Backup{State: "on", AgeSeconds: 180, Oldest: markup},
+		Kafka:  &KafkaConnection{Captured: time.Now(), Topics: 1, Groups: 2, Error: markup, Cause: "connection"},
 	}
 	s, _ := start(t, &d.fake, func(o *Options) {
 		o.Daemon, o.Listen, o.Metrics = d, "127.0.0.1:0", prometheus.NewRegistry()
@@ -105,6 +107,11 @@ func TestPageInBrowser(t *testing.T) {
 	text := b.eval(`document.querySelector("main").textContent`)
 	if n := strings.Count(text, markup); n < 15 {
 		t.Errorf("the names are shown %d times:\n%s", n, text)
+	}
+	for _, want := range []string{"3 min behind", "oldest record in no store: " + markup, "not connected", "1 topic and 2 groups, read "} {
+		if !strings.Contains(text, want) {
+			t.Errorf("%q is not in:\n%s", want, text)
+		}
 	}
 	if got := b.eval(`document.documentElement.scrollWidth <= window.innerWidth`); got != "true" {
 		t.Error("a phone has to scroll sideways")
