@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"net/http"
 )
 
@@ -49,12 +48,8 @@ type AttachedPartition struct {
 func (s *Server) attach(discard bool) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var what AttachRequest
-		if !decode(w, r, &what) {
-			return
-		}
-		d, ok := s.o.Daemon.(attacher)
+		d, ok := daemonFor[attacher](s, w, r, &what, "attaching topics")
 		if !ok {
-			writeError(w, errors.New("this daemon does not support attaching topics"))
 			return
 		}
 		line := stream(w)

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"net/http"
 )
 
@@ -21,19 +20,11 @@ type OwnRequest struct {
 
 func (s *Server) own(w http.ResponseWriter, r *http.Request) {
 	var what OwnRequest
-	if !decode(w, r, &what) {
-		return
-	}
-	claimer, ok := s.o.Daemon.(Claimer)
+	claimer, ok := daemonFor[Claimer](s, w, r, &what, "taking ownership")
 	if !ok {
-		writeError(w, errors.New("this daemon does not support taking ownership"))
 		return
 	}
-	if err := claimer.TakeOwnership(r.Context(), what); err != nil {
-		writeError(w, err)
-		return
-	}
-	writeJSON(w, struct{}{})
+	respond(w, struct{}{}, claimer.TakeOwnership(r.Context(), what))
 }
 
 // TakeOwnership asks the daemon to take ownership of its volume; see [Claimer].

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"net/http"
 )
 
@@ -36,12 +35,8 @@ type RehydrateResult struct {
 // rehydrate responds with lines for the progress, and a line for the result.
 func (s *Server) rehydrate(w http.ResponseWriter, r *http.Request) {
 	var what RehydrateRequest
-	if !decode(w, r, &what) {
-		return
-	}
-	d, ok := s.o.Daemon.(Rehydrater)
+	d, ok := daemonFor[Rehydrater](s, w, r, &what, "rehydration")
 	if !ok {
-		writeError(w, errors.New("this daemon does not support rehydration"))
 		return
 	}
 	line := stream(w)

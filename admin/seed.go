@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"net/http"
 )
 
@@ -50,12 +49,8 @@ type Planted struct {
 // plant responds with lines for the progress, and a line for the result.
 func (s *Server) plant(w http.ResponseWriter, r *http.Request) {
 	var what PlantRequest
-	if !decode(w, r, &what) {
-		return
-	}
-	d, ok := s.o.Daemon.(Planter)
+	d, ok := daemonFor[Planter](s, w, r, &what, "seeding replicas")
 	if !ok {
-		writeError(w, errors.New("this daemon does not support seeding replicas"))
 		return
 	}
 	line := stream(w)

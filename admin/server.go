@@ -294,6 +294,18 @@ func decode(w http.ResponseWriter, r *http.Request, request any) bool {
 	return err == nil
 }
 
+// daemonFor decodes a request for which the daemon must implement D. If the request cannot be
+// served, daemonFor responds and returns false.
+func daemonFor[D any](s *Server, w http.ResponseWriter, r *http.Request, request any, feature string) (d D, ok bool) {
+	if !decode(w, r, request) {
+		return d, false
+	}
+	if d, ok = s.o.Daemon.(D); !ok {
+		writeError(w, errors.New("this daemon does not support "+feature))
+	}
+	return d, ok
+}
+
 // stream returns a function that sends and flushes one line. The function ignores errors, because
 // the request's context ends if the client is gone.
 func stream(w http.ResponseWriter) func(Line) {

@@ -23,8 +23,8 @@ const (
 )
 
 // TestAttachOldBinaries shares a bucket with the released binaries. The volume "source" has the
-// topic t and a backup, and "target" attaches t as u. Only the long form of the tests builds the
-// first release, which needs other versions of all libraries.
+// topic t and a backup, and "target" attaches t as u. Only the long form of the tests builds
+// 0.1.0, which needs other versions of all libraries.
 func TestAttachOldBinaries(t *testing.T) {
 	old, store := binaryOfCommit(t, sharingRelease), fsStore(t)
 	releases := []string{old}

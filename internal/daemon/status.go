@@ -21,7 +21,7 @@ func (d *daemon) Status(topics bool) admin.Status {
 
 // statusOf combines the status of the background loops with that of the other components.
 func (d *daemon) statusOf(b *upload.Status, topics bool) admin.Status {
-	c, id := d.cache.Stats(), d.volume.Identity()
+	c, id, unreachable := d.cache.Stats(), d.volume.Identity(), d.conn.Reachable()
 	s := admin.Status{
 		PID:                 os.Getpid(),
 		Binary:              executable(),
@@ -36,7 +36,7 @@ func (d *daemon) statusOf(b *upload.Status, topics bool) admin.Status {
 		VolumeName:          id.Name,
 		Owner:               b.Owner == nil,
 		OwnerWhy:            message(b.Owner),
-		Store:               admin.Store{Backend: d.cfg.Store.Backend, Location: d.conn.Location},
+		Store:               admin.Store{Backend: d.cfg.Store.Backend, Location: d.conn.Location, Reachable: unreachable == nil, Error: message(unreachable)},
 		Paused:              b.Paused,
 		Unread:              int64(b.Unread),
 		Segments:            b.Segments,
@@ -58,16 +58,11 @@ func (d *daemon) statusOf(b *upload.Status, topics bool) admin.Status {
 			RefetchedBytes: c.Refetched, WantedBytes: c.Wanted,
 		},
 	}
-	s.Kafka = d.kafkaStatus()
+	s.Backup, s.Kafka = d.backupStatus(), d.kafkaStatus()
 	s.Hostname, s.BrokerID = d.hostAndBroker()
 	s.Bytes["cache"] = c.Bytes
 	addAmounts(&s, b)
 	d.addDurability(&s, b.Unstored)
-	if err := d.conn.Reachable(); err != nil {
-		s.Store.Error = err.Error()
-	} else {
-		s.Store.Reachable = true
-	}
 	if rules := d.volume.Broker(); rules != nil {
 		s.Layout = string(rules.Kind())
 	}
@@ -78,7 +73,6 @@ func (d *daemon) statusOf(b *upload.Status, topics bool) admin.Status {
 	}
 	s.Today = d.history.Today(d.requests())
 	s.Cost = costOf(d.settings().Prices, b.Topics, s.Shared.SavedBytes, s.Today)
-	s.Backup = d.backupStatus()
 	d.addHealth(&s, b)
 	return s
 }
