@@ -8,10 +8,13 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/backup"
+	"github.com/tierfs/tierfs/internal/catalog"
 	"github.com/tierfs/tierfs/internal/kafkabatch"
 	"github.com/tierfs/tierfs/internal/tail"
 	"github.com/tierfs/tierfs/objstore"
@@ -40,8 +43,8 @@ type Figures struct {
 	BeforeMerges, WithMerges float64
 	// IndexBytes is the mean size of all indexes together, per partition.
 	IndexBytes float64
-	// Gets is the highest number of GETs that reading the tail of one partition would have needed at
-	// any time: one for each index, and one for each piece.
+	// Gets is the highest number of GETs with which the catalog has read the indexes and the tail of
+	// one partition. It reads whenever a partition has more pieces than any had before.
 	Gets int
 	// Reads and Lists are the mean numbers of HEADs and GETs, and of LISTs, per broker and interval.
 	// They do not include the check of the volume's owner.
@@ -63,6 +66,7 @@ func Simulate(ctx context.Context, load Load) (Figures, error) {
 		backups = append(backups, backup.New(backup.Options{Volume: v, Store: store, Interval: time.Minute, Now: func() time.Time { return now }}))
 	}
 	var produced int64
+	var pieces int
 	for range load.Intervals {
 		produced += produce(volumes, load, now, random)
 		for _, b := range backups { // the brokers' rounds are spread over the interval
@@ -72,14 +76,20 @@ func Simulate(ctx context.Context, load Load) (Figures, error) {
 			}
 			f.Puts = max(f.Puts, store.puts+foreignPuts)
 		}
-		f.Gets = max(f.Gets, brokers+store.mostPieces())
+		if name, n := store.mostPieces(); n > pieces {
+			counted := store.Clone()
+			if err := verify(ctx, counted, volumes[0], name); err != nil {
+				return f, err
+			}
+			pieces, f.Gets = n, max(f.Gets, counted.Count("get"))
+		}
 	}
 	rounds := float64(brokers * load.Intervals)
 	f.BeforeMerges = float64(store.packed+store.indexed) / float64(produced)
 	f.WithMerges = float64(store.packed+store.indexed+store.merged) / float64(produced)
 	f.IndexBytes = float64(store.indexed) / float64(load.Intervals*load.Partitions)
 	f.Reads, f.Lists = float64(store.Count("get")+store.Count("head"))/rounds, float64(store.Count("list"))/rounds
-	return f, store.verify(ctx, volumes[0])
+	return f, verify(ctx, store.Store, volumes[0], slices.Collect(maps.Keys(volumes[0].Partitions))...)
 }
 
 func partitionName(i int) string { return fmt.Sprintf("events.of.service-%d-%d", i/20, i%20) }
@@ -148,45 +158,36 @@ func (m *meter) Put(ctx context.Context, key string, body objstore.Body, o objst
 	return m.Store.Put(ctx, key, body, o)
 }
 
-// mostPieces returns the highest number of pieces that a partition has in all indexes together.
-func (m *meter) mostPieces() (most int) {
+// mostPieces returns the partition that has the most pieces in all indexes together.
+func (m *meter) mostPieces() (name string, most int) {
 	pieces := map[string]int{}
 	for _, x := range m.indexes {
 		for _, p := range x.Partitions {
-			pieces[p.Name] += len(p.Pieces)
-			most = max(most, pieces[p.Name])
+			if pieces[p.Name] += len(p.Pieces); pieces[p.Name] > most {
+				name, most = p.Name, pieces[p.Name]
+			}
 		}
 	}
-	return most
+	return name, most
 }
 
-// verify checks that the pieces in the store add up to the logs of a volume.
-func (m *meter) verify(ctx context.Context, v *Volume) error {
-	pieces := map[string]map[uint64][]byte{}
-	for key, x := range m.indexes {
-		at, _ := tail.ParseIndexKey(key)
-		for _, p := range x.Partitions {
-			if pieces[p.Name] == nil {
-				pieces[p.Name] = map[uint64][]byte{}
-			}
-			for _, piece := range p.Pieces {
-				data, err := at.ReadPiece(ctx, m.Store, piece)
-				if err != nil {
-					return err
-				}
-				if len(data) > len(pieces[p.Name][piece.From]) {
-					pieces[p.Name][piece.From] = data
-				}
-			}
-		}
+// verify reads the tails of partitions as attach does, and compares them with the logs of a volume.
+func verify(ctx context.Context, store objstore.Store, v *Volume, names ...string) error {
+	c, err := catalog.Open(ctx, catalog.Options{Store: store, Prefix: v.ID.Prefix, SharePrefix: v.ID.Prefix})
+	if err != nil {
+		return err
 	}
-	for name, p := range v.Partitions {
-		s, end := p.Active(), 0
-		for _, b := range s.batches {
-			data := pieces[name][b.base]
-			if end = max(end, b.position+len(data)); end <= b.position || !bytes.HasPrefix(s.Data[b.position:], data) {
-				return fmt.Errorf("%s: the batch at offset %d is missing or wrong in the store", name, b.base)
-			}
+	for _, name := range names {
+		var got bytes.Buffer
+		l, err := c.Log(ctx, catalog.Query{Name: name, Tails: true})
+		if err == nil {
+			err = l.ReadTail(ctx, &got)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		if want := v.Partitions[name].Active().Data; !bytes.Equal(got.Bytes(), want) {
+			return fmt.Errorf("%s: the %d bytes of the stored tail are not the %d bytes of the log", name, got.Len(), len(want))
 		}
 	}
 	return nil
