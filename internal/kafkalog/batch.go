@@ -62,17 +62,24 @@ type batch struct {
 	crcTable *crc32.Table
 }
 
-// readBatch consumes and verifies one batch. It returns io.EOF at the end of the segment.
-func readBatch(r *bufio.Reader) (batch, error) {
+// peekBatch decodes the header of the next batch, without consuming it. It returns io.EOF at the end
+// of the segment.
+func peekBatch(r *bufio.Reader) (b batch, head []byte, err error) {
 	// Only a bare io.EOF is the end: a broken connection must not look like a truncated segment.
-	head, err := r.Peek(peekSize)
+	head, err = r.Peek(peekSize)
 	switch {
 	case err != nil && err != io.EOF:
-		return batch{}, fmt.Errorf("read: %w", err)
+		return b, nil, fmt.Errorf("read: %w", err)
 	case len(head) == 0:
-		return batch{}, io.EOF
+		return b, nil, io.EOF
 	}
-	b, err := parseBatch(head)
+	b, err = parseBatch(head)
+	return b, head, err
+}
+
+// readBatch consumes and verifies one batch. It returns io.EOF at the end of the segment.
+func readBatch(r *bufio.Reader) (batch, error) {
+	b, _, err := peekBatch(r)
 	if err != nil {
 		return batch{}, err
 	}

@@ -1,10 +1,6 @@
 package kafkalog
 
-import (
-	"bufio"
-	"fmt"
-	"io"
-)
+import "bufio"
 
 // Header is the position of a record batch or a legacy message in its log.
 type Header struct {
@@ -23,14 +19,7 @@ type Header struct {
 // returns io.EOF at the end of the input. Damage is reported as ErrCorrupt, and an error of r is
 // wrapped.
 func PeekHeader(r *bufio.Reader) (Header, error) {
-	head, err := r.Peek(peekSize)
-	switch {
-	case err != nil && err != io.EOF:
-		return Header{}, fmt.Errorf("read: %w", err)
-	case len(head) == 0:
-		return Header{}, io.EOF
-	}
-	b, err := parseBatch(head)
+	b, head, err := peekBatch(r)
 	if err != nil {
 		return Header{}, err
 	}
