@@ -74,6 +74,11 @@ func (p *partition) fill() error {
 	return p.v.flushedTo(p.dir, p.starts[sealed])
 }
 
+// fillWithTopicID is like fill, and makes the topic's name its id.
+func (p *partition) fillWithTopicID() error {
+	return errors.Join(p.fill(), p.v.put(p.dir+"/partition.metadata", []byte("version: 0\ntopic_id: "+p.topic)))
+}
+
 // flushedTo raises the broker's recovery point and high watermark of a partition.
 func (v *volume) flushedTo(dir string, offset uint64) error {
 	v.checkpoint.Lock()

@@ -115,7 +115,7 @@ func (s *scenario) kills() []kill {
 
 // allPoints are the points of the whole matrix.
 func allPoints() []point {
-	out := around(slices.Concat(mintSteps, fullSteps, formSteps, sharingSteps, keepingSteps, expiringSteps))
+	out := around(slices.Concat(mintSteps, fullSteps, formSteps, sharingSteps, keepingSteps, expiringSteps, tailSteps, attachSteps))
 	for _, g := range groups() {
 		out = append(out, g.points()...)
 	}

@@ -6,6 +6,8 @@ import (
 	"path"
 	"strings"
 	"testing"
+
+	"github.com/tierfs/tierfs/integration/rig"
 )
 
 // sharingSteps are reached only by volumes that share objects.
@@ -18,15 +20,20 @@ func newTogether(t *testing.T) together {
 	t.Helper()
 	all := together{newVolume(t, "", crash, through), newVolume(t, "", crash, through)}
 	for _, v := range []*volume{all.dies, all.lives} {
-		text, err := os.ReadFile(v.daemon.Config())
-		v.must(err)
-		settings := strings.ReplaceAll(string(text), v.store.Root, all.dies.store.Root)
-		settings = strings.Replace(settings, "[store]\n", "[store]\nshare = \"replicas\"\n", 1)
-		v.must(os.WriteFile(v.daemon.Config(), []byte(settings), 0o600))
-		v.store = all.dies.store
+		v.useStore(all.dies.store, "replicas")
 		v.must(v.restart())
 	}
 	return all
+}
+
+// useStore changes the volume's store, and sets store.share.
+func (v *volume) useStore(store rig.Store, share string) {
+	text, err := os.ReadFile(v.daemon.Config())
+	v.must(err)
+	settings := strings.ReplaceAll(string(text), v.store.Root, store.Root)
+	settings = strings.Replace(settings, "[store]\n", "[store]\nshare = \""+share+"\"\n", 1)
+	v.must(os.WriteFile(v.daemon.Config(), []byte(settings), 0o600))
+	v.store = store
 }
 
 // TestKilledSharing kills a volume at each step of sharing: while it uploads, while it adopts

@@ -105,15 +105,16 @@ func TestReleaseHasNoCrashPoints(t *testing.T) {
 }
 
 // notHere lists the steps that no scenario reaches. A name that ends in a colon stands for all
-// steps of an operation. The crash tests of packages tier and attachdir cover them.
+// steps of an operation. The crash tests of package tier cover them.
 //
 // evict:flush occurs only in write-back mode while the broker has the segment open for writing.
 // Orphan collection needs a day, and a serial ten minutes. No volume here changes its owner or
-// receives partitions of other volumes, and the broker is not Iggy. The remaining steps turn
-// tiering off for a topic or the volume, after which nothing else could be tested.
+// is restored, no broker opens a seeded partition, and the broker is not Iggy. The remaining steps
+// turn tiering off for a topic or the volume, after which nothing else could be tested.
 var notHere = []string{
 	"evict:flush", "leave:fsync", "leave:dirsync", "leave:tombstone", "withdraw:epoch", "withdraw:owner", "withdraw:forget", "withdraw:registry",
-	"sign:serial", "housekeeping:note", "sweep:registry", "sweep:tombstone", "hold:", "renew:", "plant:", "boot:planting", "evict:start",
+	"sign:serial", "housekeeping:note", "sweep:registry", "sweep:tombstone", "renew:", "evict:start",
+	"hold:abort", "hold:tombstones", "plant:start", "plant:taken", "plant:recovery-points", "plant:fresh-gone", "boot:planting",
 	"fork:", "switch:", // no volume here is copied or has a second upload; see tier's TestFork and TestCrashSwitchCopy
 }
 

@@ -111,7 +111,13 @@ func (t *Tiered) Prepare(ctx context.Context) error {
 func (t *Tiered) CheckOwner(ctx context.Context) error { return t.Volume.CheckOwner(ctx) }
 
 // SetHasTails implements [Volume].
-func (t *Tiered) SetHasTails(has bool) error { return source.SetHasTails(t.Volume.StateDir(), has) }
+func (t *Tiered) SetHasTails(has bool) error {
+	step := "tails:clear"
+	if has {
+		step = "tails:set"
+	}
+	return t.Volume.Attached().Step(step, func() error { return source.SetHasTails(t.Volume.StateDir(), has) })
+}
 
 // Watermarks implements [Volume].
 func (t *Tiered) Watermarks() (map[string]uint64, error) { return t.checkpoint(source.WatermarkFile) }

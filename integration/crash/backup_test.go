@@ -3,6 +3,7 @@ package crash
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -18,17 +19,55 @@ var (
 	expiringSteps = []string{"keep:delete", "keep:unlink", "keep:registry", "keep:tombstone"}
 )
 
+// tailSteps create and remove the file that says that the store may have tails of the volume.
+var tailSteps = []string{"tails:set", "tails:clear"}
+
+// setBackup replaces the table [backup] of the settings.
+func (v *volume) setBackup(table string) {
+	text, err := os.ReadFile(v.daemon.Config())
+	v.must(err)
+	others, _, _ := strings.Cut(string(text), "\n[backup]\n")
+	v.must(os.WriteFile(v.daemon.Config(), []byte(others+"\n[backup]\n"+table+"\n"), 0o600))
+}
+
+// TestKilledTails kills the daemon when the backup is turned on, and when it is turned off. The
+// store never has tails that the disk does not know of, so none are left in the end.
+func TestKilledTails(t *testing.T) {
+	t.Parallel()
+	v := newVolume(t, "", crash, through)
+	v.format("c", 1)
+	v.must(v.restart())
+	p := v.newPartition("tail")
+	v.must(errors.Join(p.fillWithTopicID(), v.flushedTo(p.dir, p.starts[sealed]+recordsPerBatch)))
+	state := func() (flagged bool, indexes, packs int) {
+		index, errIndex := v.store.Objects("/.tierfs/tail-", "")
+		pack, errPack := v.store.Objects("/.tierfs/pack-", "")
+		v.must(errors.Join(errIndex, errPack))
+		return exists(v.below(".tierfs/tails")), len(index), len(pack)
+	}
+	for _, at := range []point{"tails:set", "tails:clear", "tails:set:done", "tails:clear:done"} {
+		on := at.step() == "tails:set"
+		v.must(v.daemon.Kill())
+		v.setBackup(fmt.Sprintf("enabled = %t\ninterval = \"2 s\"", on))
+		v.must(v.killStart(at))
+		if flagged, indexes, packs := state(); !flagged && indexes+packs > 0 {
+			t.Fatalf("after a kill at %s, the disk does not know of %d indexes and %d packs", at, indexes, packs)
+		}
+		v.must(v.restart())
+		v.must(v.eventually("the backup after a kill at "+at.name(), func() (bool, error) {
+			flagged, indexes, packs := state()
+			return flagged == on && (indexes > 0) == on && (packs > 0) == on, nil
+		}))
+	}
+	v.check("after the kills")
+}
+
 // TestKilledKeeping kills the daemon at each step of keeping a deleted topic, and again at each step
 // of its expiry. The topic is complete in between, and leaves nothing in the end.
 func TestKilledKeeping(t *testing.T) {
 	t.Parallel()
 	v := newVolume(t, "", crash, through)
-	settings, err := os.ReadFile(v.daemon.Config())
-	v.must(err)
-	keepFor := func(period string) {
-		backup := "\n[backup]\nenabled = true\nkeep_deleted = \"" + period + "\"\n"
-		v.must(os.WriteFile(v.daemon.Config(), []byte(string(settings)+backup), 0o600))
-	}
+	keepFor := func(period string) { v.setBackup("enabled = true\nkeep_deleted = \"" + period + "\"") }
 	keeping := around(keepingSteps)
 	for i, expiring := range around(expiringSteps) {
 		keepFor("1 d")
@@ -56,7 +95,7 @@ func (v *volume) keepDeleted(at point) *partition {
 	v.t.Helper()
 	// The control has no topic id, so its objects are deleted. That shows that the collector has run.
 	p, control := v.newPartition("kept"), v.newPartition("control")
-	v.must(errors.Join(p.fill(), control.fill(), v.put(p.dir+"/partition.metadata", []byte("version: 0\ntopic_id: "+p.topic))))
+	v.must(errors.Join(p.fillWithTopicID(), control.fill()))
 	v.must(errors.Join(evictAll(v, p), evictAll(v, control)))
 	together{dies: v}.kill(at, p.deleteTopic)
 	v.look("after a kill at " + at.name())
