@@ -2,20 +2,16 @@ package main
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/ledger"
 	"github.com/tierfs/tierfs/integration/rig"
-	"github.com/tierfs/tierfs/internal/kafkabatch"
-	"github.com/tierfs/tierfs/segment"
 )
 
 const (
@@ -23,99 +19,127 @@ const (
 	attachSegments   = 100 // of each partition, with one record each
 )
 
-// attachRows times the attach of a topic with very many segments to a broker of another cluster,
-// until the broker serves every partition.
+// attachRows times the attach of a topic with very many segments to another cluster, until that
+// cluster serves every partition.
 func attachRows(ctx context.Context, b bench) (rows []row, err error) {
+	partitions := b.scaled(attachPartitions)
+	brokers, err := brokersFor(partitions)
+	if err != nil {
+		return nil, err
+	}
 	bucket, err := b.bucket()
 	if err != nil {
 		return nil, err
 	}
-	store, partitions := rig.FS(bucket), b.scaled(attachPartitions)
+	store := rig.FS(bucket)
 	store.Env = append(store.Env, "TIERFS_STORE_SHARE=auto")
+	clock := &stopwatch{last: time.Now()}
 	if err := archive(ctx, b, store, partitions); err != nil {
 		return nil, err
 	}
-	r, err := brokerRig(ctx, b.install, filepath.Join(b.root, "attach-target"), b.binary, store, "", "")
+	clock.lap("set-up: fill the store")
+	took, err := attachArchive(ctx, b, store, brokers, clock)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = joined(err, r.Close()) }()
-	began := time.Now()
-	if _, err := r.Daemon.Do(ctx, "attach", "--from", store.URL(), "--bootstrap-server", r.Bootstrap(), r.View()); err != nil {
-		return nil, err
-	}
-	offsets, err := ledger.New(int32(partitions), 0).Offsets(ctx, ledger.Target{Options: []kgo.Opt{kgo.SeedBrokers(r.Bootstrap())}, Topic: "archive"})
-	if err != nil {
-		return nil, err
-	}
-	took := time.Since(began).Seconds()
-	for partition, end := range offsets.End {
-		if end != attachSegments {
-			return nil, fmt.Errorf("partition %d ends at offset %d instead of %d", partition, end, attachSegments)
-		}
-	}
-	fetched, err := r.Daemon.Metric(ctx, "tierfs_fetched_bytes_total")
-	what := fmt.Sprintf("attach of %d partitions with %d segments, one replica: ", partitions, partitions*attachSegments)
+	first, others, err := segmentsRead(store)
+	what := fmt.Sprintf("attach of %d partitions with %d segments, one replica, %d broker(s): ", partitions, partitions*attachSegments, brokers)
 	return []row{
 		{what: what + "until all are served", unit: "s", goal: "at most 120 s", lefts: []float64{took}},
-		{what: what + "records that the broker read from the store", unit: "bytes", goal: "0", lefts: []float64{fetched}},
+		{what: what + "first segments read, for Kafka's lookup of the log start", unit: "objects", goal: "0", lefts: []float64{first}},
+		{what: what + "other segments read", unit: "objects", goal: "0", lefts: []float64{others}},
 	}, err
 }
 
-// archive has a mount upload the topic "archive" of a cluster that no longer runs.
-func archive(ctx context.Context, b bench, store rig.Store, partitions int) (err error) {
-	v := &volume{source: filepath.Join(b.root, "attach-source")}
-	var checkpoint strings.Builder
-	fmt.Fprintf(&checkpoint, "0\n%d\n", partitions)
-	for p := range partitions {
-		fmt.Fprintf(&checkpoint, "archive %d %d\n", p, attachSegments)
-		if err := writeFiles(filepath.Join(v.source, fmt.Sprint("archive-", p)), archivedPartition()); err != nil {
-			return err
-		}
+// brokersFor returns how many brokers are needed within the open file limit. A broker keeps every
+// segment open.
+func brokersFor(partitions int) (int, error) {
+	const otherFiles = 2000
+	var limit unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
+		return 0, err
 	}
-	err = writeFiles(v.source, map[string][]byte{
-		"meta.properties":                  []byte("version=1\nnode.id=1\ncluster.id=YXJjaGl2ZS1hcmNoaXZlLQ\n"),
-		"recovery-point-offset-checkpoint": []byte(checkpoint.String()), "replication-offset-checkpoint": []byte(checkpoint.String()),
+	if limit.Max < 4*otherFiles {
+		return 0, fmt.Errorf("the open file limit is %d; raise it to at least %d", limit.Max, 4*otherFiles)
+	}
+	return 1 + int(uint64(partitions*(attachSegments+1))/(limit.Max-otherFiles)), nil
+}
+
+// stopwatch prints the duration of each phase.
+type stopwatch struct{ last time.Time }
+
+// lap ends a phase, and returns its seconds.
+func (s *stopwatch) lap(phase string) float64 {
+	took := time.Since(s.last)
+	s.last = s.last.Add(took)
+	fmt.Fprintf(os.Stderr, "attach: %s: %v\n", phase, took.Round(100*time.Millisecond))
+	return took.Seconds()
+}
+
+// attachCluster starts a cluster, on plain directories if binary is empty. Its periodic tasks have
+// Kafka's default intervals.
+func (b bench) attachCluster(ctx context.Context, name, binary string, store rig.Store, brokers int) (*rig.Cluster, error) {
+	c, err := rig.NewCluster(brokers, rig.Options{
+		Install: b.install, Root: filepath.Join(b.root, name), Binary: binary, Store: store, Measured: true, Heap: "1g",
+		Broker: map[string]string{
+			"log.retention.check.interval.ms": "300000", "replica.high.watermark.checkpoint.interval.ms": "5000",
+			"log.flush.offset.checkpoint.interval.ms": "60000", "log.flush.start.offset.checkpoint.interval.ms": "60000",
+		},
 	})
+	if err != nil {
+		return nil, err
+	}
+	if err := c.Up(ctx); err != nil {
+		return nil, joined(err, c.Close())
+	}
+	return c, nil
+}
+
+// attachArchive attaches the archive in three steps, and returns the seconds until it is served.
+func attachArchive(ctx context.Context, b bench, store rig.Store, brokers int, clock *stopwatch) (took float64, err error) {
+	c, err := b.attachCluster(ctx, "attach-target", b.binary, store, brokers)
+	if err != nil {
+		return 0, err
+	}
+	defer func() {
+		// A clean shutdown would fsync every segment.
+		err = joined(err, joined(c.Each(func(r *rig.Rig) error { return r.Broker.Kill() }), c.Close()))
+		clock.lap("stop the cluster")
+	}()
+	unix.Sync()
+	clock.lap("set-up: start the cluster")
+	r, plan := c.Nodes[0], filepath.Join(b.root, "attach-plan.json")
+	prepare := []string{"attach", "--plan", plan}
+	for _, node := range c.Nodes {
+		prepare = append(prepare, node.View())
+	}
+	for _, step := range []struct {
+		name string
+		args []string
+	}{
+		{"generate", []string{"attach", "--from", store.URL(), "--bootstrap-server", r.Bootstrap(), "--generate", "--plan", plan}},
+		{"prepare", prepare},
+		{"execute", []string{"attach", "--plan", plan, "--execute"}},
+	} {
+		if _, err := r.Daemon.Do(ctx, step.args...); err != nil {
+			return 0, err
+		}
+		took += clock.lap(step.name)
+	}
+	err = archiveServed(ctx, r, b.scaled(attachPartitions))
+	return took + clock.lap("list the offsets"), err
+}
+
+// archiveServed waits for the offsets of all partitions, and checks them.
+func archiveServed(ctx context.Context, r *rig.Rig, partitions int) error {
+	target := ledger.Target{Options: []kgo.Opt{kgo.SeedBrokers(r.Broker.Bootstrap())}, Topic: archiveTopic}
+	offsets, err := ledger.New(int32(partitions), 0).Offsets(ctx, target)
 	if err != nil {
 		return err
 	}
-	defer func() { err = joined(err, v.unmount()) }()
-	if err := v.mount(ctx, b, store, "", "[upload]\nconcurrency = 32\n[housekeeping]\nmanifest_upload_interval = \"10 s\"\n"); err != nil {
-		return err
-	}
-	_, err = v.d.Do(ctx, "evict", "--all", v.source)
-	return err
-}
-
-// archivedPartition returns the files of one partition, by name.
-func archivedPartition() map[string][]byte {
-	noProducers := make([]byte, 10) // a producer snapshot: version, checksum, number of entries
-	binary.BigEndian.PutUint16(noProducers, 1)
-	binary.BigEndian.PutUint32(noProducers[2:], crc32.Checksum(noProducers[6:], crc32.MakeTable(crc32.Castagnoli)))
-	files := map[string][]byte{
-		"partition.metadata":                       []byte("version: 0\ntopic_id: dG9waWMtdG9waWMtdG9waQ"),
-		"leader-epoch-checkpoint":                  []byte("0\n1\n0 0\n"),
-		segment.Stem(attachSegments) + ".log":      nil,
-		segment.Stem(attachSegments) + ".snapshot": noProducers,
-	}
-	now := time.Now()
-	for offset := range uint64(attachSegments) {
-		stem := segment.Stem(offset)
-		files[stem+".log"] = kafkabatch.Encode(offset, now, [][]byte{make([]byte, 1024)})
-		files[stem+".index"] = nil
-		files[stem+".timeindex"] = append(binary.BigEndian.AppendUint64(nil, uint64(now.UnixMilli())), 0, 0, 0, 0)
-	}
-	return files
-}
-
-func writeFiles(dir string, files map[string][]byte) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-	for name, content := range files {
-		if err := os.WriteFile(filepath.Join(dir, name), content, 0o644); err != nil {
-			return err
+	for partition, end := range offsets.End {
+		if end != attachSegments {
+			return fmt.Errorf("partition %d ends at offset %d instead of %d", partition, end, attachSegments)
 		}
 	}
 	return nil
