@@ -2,12 +2,17 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"github.com/tierfs/tierfs/integration/ledger"
@@ -38,14 +43,19 @@ func attachRows(ctx context.Context, b bench) (rows []row, err error) {
 		return nil, err
 	}
 	clock.lap("set-up: fill the store")
-	took, err := attachArchive(ctx, b, store, brokers, clock)
+	took, err := b.onCluster(ctx, b.binary, store, brokers, clock, func(c *rig.Cluster) error { return attachArchive(ctx, b, c, store, clock) })
 	if err != nil {
 		return nil, err
 	}
 	first, others, err := segmentsRead(store)
+	if err != nil {
+		return nil, err
+	}
+	floor, err := b.onCluster(ctx, "", store, brokers, clock, func(c *rig.Cluster) error { return loadPlain(ctx, c, partitions, clock) })
 	what := fmt.Sprintf("attach of %d partitions with %d segments, one replica, %d broker(s): ", partitions, partitions*attachSegments, brokers)
 	return []row{
 		{what: what + "until all are served", unit: "s", goal: "at most 120 s", lefts: []float64{took}},
+		{what: what + "floor: write the segments to plain directories, and let Kafka load them", unit: "s", lefts: []float64{floor}},
 		{what: what + "first segments read, for Kafka's lookup of the log start", unit: "objects", goal: "0", lefts: []float64{first}},
 		{what: what + "other segments read", unit: "objects", goal: "0", lefts: []float64{others}},
 	}, err
@@ -68,66 +78,97 @@ func brokersFor(partitions int) (int, error) {
 // stopwatch prints the duration of each phase.
 type stopwatch struct{ last time.Time }
 
-// lap ends a phase, and returns its seconds.
-func (s *stopwatch) lap(phase string) float64 {
-	took := time.Since(s.last)
-	s.last = s.last.Add(took)
-	fmt.Fprintf(os.Stderr, "attach: %s: %v\n", phase, took.Round(100*time.Millisecond))
-	return took.Seconds()
+func (s *stopwatch) lap(phase string) {
+	fmt.Fprintf(os.Stderr, "attach: %s: %v\n", phase, time.Since(s.last).Round(100*time.Millisecond))
+	s.last = time.Now()
 }
 
-// attachCluster starts a cluster, on plain directories if binary is empty. Its periodic tasks have
-// Kafka's default intervals.
-func (b bench) attachCluster(ctx context.Context, name, binary string, store rig.Store, brokers int) (*rig.Cluster, error) {
+// onCluster starts a cluster, on plain directories if binary is empty, and calls create. It returns
+// the seconds from that call until the cluster serves the whole archive.
+func (b bench) onCluster(ctx context.Context, binary string, store rig.Store, brokers int, clock *stopwatch, create func(*rig.Cluster) error) (took float64, err error) {
+	root, err := os.MkdirTemp(b.root, "attach-")
+	if err != nil {
+		return 0, err
+	}
 	c, err := rig.NewCluster(brokers, rig.Options{
-		Install: b.install, Root: filepath.Join(b.root, name), Binary: binary, Store: store, Measured: true, Heap: "1g",
-		Broker: map[string]string{
+		Install: b.install, Root: root, Binary: binary, Store: store, Measured: true, Heap: "1g",
+		Broker: map[string]string{ // Kafka's defaults
 			"log.retention.check.interval.ms": "300000", "replica.high.watermark.checkpoint.interval.ms": "5000",
 			"log.flush.offset.checkpoint.interval.ms": "60000", "log.flush.start.offset.checkpoint.interval.ms": "60000",
 		},
 	})
 	if err != nil {
-		return nil, err
-	}
-	if err := c.Up(ctx); err != nil {
-		return nil, joined(err, c.Close())
-	}
-	return c, nil
-}
-
-// attachArchive attaches the archive in three steps, and returns the seconds until it is served.
-func attachArchive(ctx context.Context, b bench, store rig.Store, brokers int, clock *stopwatch) (took float64, err error) {
-	c, err := b.attachCluster(ctx, "attach-target", b.binary, store, brokers)
-	if err != nil {
 		return 0, err
 	}
-	defer func() {
-		// A clean shutdown would fsync every segment.
-		err = joined(err, joined(c.Each(func(r *rig.Rig) error { return r.Broker.Kill() }), c.Close()))
-		clock.lap("stop the cluster")
+	defer func() { // a clean shutdown would fsync every segment
+		err = errors.Join(err, c.Each(func(r *rig.Rig) error { return r.Broker.Kill() }), c.Close())
 	}()
+	if err := c.Up(ctx); err != nil {
+		return 0, err
+	}
 	unix.Sync()
-	clock.lap("set-up: start the cluster")
+	clock.lap("set-up: start a cluster")
+	began := time.Now()
+	if err := create(c); err != nil {
+		return 0, err
+	}
+	err = archiveServed(ctx, c.Nodes[0], b.scaled(attachPartitions))
+	clock.lap("wait for the offsets")
+	return time.Since(began).Seconds(), err
+}
+
+// attachArchive attaches the archive in three steps.
+func attachArchive(ctx context.Context, b bench, c *rig.Cluster, store rig.Store, clock *stopwatch) error {
 	r, plan := c.Nodes[0], filepath.Join(b.root, "attach-plan.json")
-	prepare := []string{"attach", "--plan", plan}
+	var mounts []string
 	for _, node := range c.Nodes {
-		prepare = append(prepare, node.View())
+		mounts = append(mounts, node.View())
 	}
 	for _, step := range []struct {
 		name string
 		args []string
 	}{
-		{"generate", []string{"attach", "--from", store.URL(), "--bootstrap-server", r.Bootstrap(), "--generate", "--plan", plan}},
-		{"prepare", prepare},
-		{"execute", []string{"attach", "--plan", plan, "--execute"}},
+		{"generate", []string{"--from", store.URL(), "--bootstrap-server", r.Bootstrap(), "--generate"}},
+		{"prepare", mounts},
+		{"execute", []string{"--execute"}},
 	} {
-		if _, err := r.Daemon.Do(ctx, step.args...); err != nil {
-			return 0, err
+		if _, err := r.Daemon.Do(ctx, append([]string{"attach", "--plan", plan}, step.args...)...); err != nil {
+			return err
 		}
-		took += clock.lap(step.name)
+		clock.lap(step.name)
 	}
-	err = archiveServed(ctx, r, b.scaled(attachPartitions))
-	return took + clock.lap("list the offsets"), err
+	return nil
+}
+
+// loadPlain writes the archive's partitions into the brokers' directories, and creates the topic.
+func loadPlain(ctx context.Context, c *rig.Cluster, partitions int, clock *stopwatch) error {
+	topic := kmsg.CreateTopicsRequestTopic{Topic: archiveTopic, NumPartitions: -1, ReplicationFactor: -1}
+	files := archivedPartition()
+	var g errgroup.Group
+	g.SetLimit(runtime.NumCPU())
+	for p := range partitions {
+		node := p % len(c.Nodes)
+		topic.ReplicaAssignment = append(topic.ReplicaAssignment,
+			kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(p), Replicas: []int32{int32(node + 1)}})
+		g.Go(func() error { return writeFiles(filepath.Join(c.Nodes[node].View(), archiveDir(p)), files) })
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	unix.Sync()
+	clock.lap("floor: write the files")
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.Nodes[0].Broker.Bootstrap()))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	request := kmsg.NewPtrCreateTopicsRequest()
+	request.Topics = append(request.Topics, topic)
+	response, err := request.RequestWith(ctx, client)
+	if err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(response.Topics[0].ErrorCode)
 }
 
 // archiveServed waits for the offsets of all partitions, and checks them.
