@@ -16,9 +16,15 @@ import (
 // depend on the largest of these directories.
 func (s *Store) List(ctx context.Context, prefix, after string) (objstore.Page, error) {
 	l := &lister{ctx: ctx, prefix: prefix, after: after}
-	root, err := unix.Openat(s.root, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	top := prefix[:strings.LastIndexByte(prefix, '/')+1] // all keys are below this directory
+	if checkKey(strings.TrimSuffix(top, "/")) != nil {
+		top = ""
+	}
+	fd, err := s.open(top+".", unix.O_DIRECTORY)
 	if err == nil {
-		err = l.dir(root, "") // closes root
+		err = l.dir(fd, top) // closes fd
+	} else if err == unix.ENOENT {
+		err = nil
 	}
 	if ctx.Err() != nil {
 		return objstore.Page{}, fmt.Errorf("list %s: %w", prefix, context.Cause(ctx))
@@ -45,12 +51,6 @@ type lister struct {
 // visits the keys in byte order.
 func (l *lister) dir(fd int, path string) error {
 	defer unix.Close(fd)
-	// If the prefix names a subdirectory, no other entry can match.
-	if rest, below := strings.CutPrefix(l.prefix, path); below {
-		if name, _, nested := strings.Cut(rest, "/"); nested && checkKey(path+name) == nil {
-			return l.subdir(fd, name, path+name+"/")
-		}
-	}
 	entries, err := readDir(fd)
 	if err == unix.ENOENT {
 		return nil // deleted meanwhile
@@ -110,7 +110,7 @@ func (l *lister) subdir(dir int, name, path string) error {
 	if path < l.after && !strings.HasPrefix(l.after, path) || path == tmpDir+"/" {
 		return nil
 	}
-	fd, err := unix.Openat(dir, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	fd, err := unix.Openat(dir, name, readFlags|unix.O_DIRECTORY, 0)
 	if missing(err) == unix.ENOENT {
 		return nil // deleted meanwhile
 	}
@@ -150,7 +150,7 @@ func readDir(fd int) ([]entry, error) {
 		return nil, err
 	}
 	var entries []entry
-	buf := make([]byte, 64<<10)
+	buf := make([]byte, 2<<10) // most directories have the few objects of one segment
 	for {
 		n, err := unix.Getdents(fd, buf)
 		if err == unix.EINTR {
@@ -163,6 +163,9 @@ func readDir(fd int) ([]entry, error) {
 			return entries, nil
 		}
 		entries = appendEntries(entries, buf[:n])
+		if n > len(buf)/2 && len(buf) < 64<<10 {
+			buf = make([]byte, 64<<10)
+		}
 	}
 }
 

@@ -20,6 +20,9 @@ func checkKey(key string) error {
 	return nil
 }
 
+// readFlags open a file or directory for reading.
+const readFlags = unix.O_RDONLY | unix.O_NOFOLLOW | unix.O_CLOEXEC
+
 // chain lists the open directories from the store's root down to the parent of a key's file: fds[0]
 // is the root, and fds[i] is names[i-1] in fds[i-1]. close leaves the root open.
 type chain struct {
@@ -46,13 +49,12 @@ func split(key string) (dirs []string, name string) {
 func (s *Store) descend(dirs []string, create bool) (*chain, error) {
 	c := &chain{fds: []int{s.root}}
 	for _, name := range dirs {
-		if create {
-			if err := unix.Mkdirat(c.leaf(), name, 0o700); err != nil && err != unix.EEXIST {
-				c.close()
-				return nil, err
+		fd, err := unix.Openat(c.leaf(), name, readFlags|unix.O_DIRECTORY, 0)
+		if create && err == unix.ENOENT {
+			if err = unix.Mkdirat(c.leaf(), name, 0o700); err == nil || err == unix.EEXIST {
+				fd, err = unix.Openat(c.leaf(), name, readFlags|unix.O_DIRECTORY, 0)
 			}
 		}
-		fd, err := unix.Openat(c.leaf(), name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 		if err != nil {
 			c.close()
 			return nil, err
@@ -84,18 +86,29 @@ func (c *chain) prune() {
 	}
 }
 
+// open opens a path below the root for reading, without following symlinks. It returns ENOENT if
+// the path leads nowhere.
+func (s *Store) open(path string, flags int) (int, error) {
+	fd, err := unix.Openat2(s.root, path, &unix.OpenHow{Flags: uint64(readFlags | flags), Resolve: unix.RESOLVE_NO_SYMLINKS})
+	if err != unix.ENOSYS && err != unix.EPERM { // a seccomp filter may refuse openat2(2)
+		return fd, missing(err)
+	}
+	dirs, name := split(path)
+	c, err := s.descend(dirs, false)
+	if err != nil {
+		return -1, missing(err)
+	}
+	defer c.close()
+	fd, err = unix.Openat(c.leaf(), name, readFlags|flags, 0)
+	return fd, missing(err)
+}
+
 // openFile opens an object's file for reading. It returns ENOENT if the object does not exist.
 func (s *Store) openFile(key string) (int, unix.Stat_t, error) {
 	var st unix.Stat_t
-	dirs, name := split(key)
-	c, err := s.descend(dirs, false)
+	fd, err := s.open(key, unix.O_NONBLOCK)
 	if err != nil {
-		return -1, st, missing(err)
-	}
-	defer c.close()
-	fd, err := unix.Openat(c.leaf(), name, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return -1, st, missing(err)
+		return -1, st, err
 	}
 	if err := unix.Fstat(fd, &st); err != nil {
 		unix.Close(fd)

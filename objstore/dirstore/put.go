@@ -224,8 +224,12 @@ func (t *temp) remove() {
 // readAttribute sets the checksum and metadata of info from the extended attribute, if the file has
 // it.
 func readAttribute(fd int, info *objstore.Info) error {
-	buf := make([]byte, 8<<10)
+	buf := make([]byte, 1<<10)
 	n, err := unix.Fgetxattr(fd, xattr, buf)
+	if err == unix.ERANGE {
+		buf = make([]byte, 8<<10)
+		n, err = unix.Fgetxattr(fd, xattr, buf)
+	}
 	if err == unix.ENODATA || err == unix.EOPNOTSUPP {
 		return nil
 	}

@@ -3,7 +3,6 @@ package dirstore
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -67,11 +66,11 @@ func (f Found) Tried() bool { return f.exists(tmpDir) }
 // Has reports whether there are objects whose keys begin with dir and a slash.
 func (f Found) Has(dir string) bool {
 	s := Store{root: f.root}
-	c, err := s.descend(strings.Split(dir, "/"), false)
+	fd, err := s.open(dir, unix.O_DIRECTORY)
 	if err != nil {
 		return false
 	}
-	c.close()
+	unix.Close(fd)
 	return true
 }
 
