@@ -32,6 +32,8 @@ type Place struct {
 	path string
 	is   func(Found) error
 
+	syncs syncGroup // for the stores of all lookups
+
 	preparing sync.Mutex // held while a directory is prepared for Puts
 	prepared  directory  // the most recently prepared directory; guarded by preparing
 
@@ -148,7 +150,7 @@ func (p *Place) find() (*Store, error) {
 		unix.Close(fd)
 		return nil, p.notMounted(err)
 	}
-	return &Store{root: fd, tmp: -1}, nil
+	return &Store{root: fd, tmp: -1, syncs: &p.syncs}, nil
 }
 
 func (p *Place) notMounted(why error) error {
