@@ -8,6 +8,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/tierfs/tierfs/internal/sys"
 )
 
 type callerKey struct{}
@@ -81,8 +85,15 @@ func startTime(pid uint32) (ticks uint64, err error) {
 // nameOf returns the name of a thread or process, which the kernel truncates to 15 bytes. It
 // returns "" if the thread has exited.
 func nameOf(id uint32) string {
-	name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", id))
-	return strings.TrimSuffix(string(name), "\n")
+	// os.ReadFile needs three times as many system calls, and each stat of a remote segment gets here.
+	fd, err := sys.Open(unix.AT_FDCWD, fmt.Sprintf("/proc/%d/comm", id), unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return ""
+	}
+	defer unix.Close(fd)
+	var name [64]byte // kernel threads have longer names
+	n, _ := unix.Read(fd, name[:])
+	return strings.TrimSuffix(string(name[:max(n, 0)]), "\n")
 }
 
 // maxName is the length in bytes to which the kernel truncates a process name.

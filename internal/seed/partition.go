@@ -269,8 +269,8 @@ func (o Options) create(dir int, name string, modified time.Time, write func(*os
 		err = o.setOwner(fd, name, fileMode)
 	}
 	if err == nil {
-		at := unix.NsecToTimeval(modified.UnixNano())
-		err = sys.PathError("set times", name, unix.Futimes(fd, []unix.Timeval{at, at}))
+		at := unix.NsecToTimespec(modified.UnixNano())
+		err = sys.PathError("set times", name, unix.UtimesNanoAt(dir, name, []unix.Timespec{at, at}, unix.AT_SYMLINK_NOFOLLOW))
 	}
 	return errors.Join(err, f.Close())
 }
