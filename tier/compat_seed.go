@@ -14,7 +14,8 @@ func (v *Volume) Plant(ctx context.Context, p Planting) error {
 }
 
 // Unopened reports whether a directory was seeded and no broker has opened it yet, so that it may
-// be rolled back at any time. It costs one atomic load while there is no such directory.
+// be rolled back. The kernel may then cache its name only for [source.UnopenedTimeout], which a
+// rollback waits for. Unopened costs one atomic load while there is no such directory.
 func (v *Volume) Unopened(dir handle.Handle) bool { return v.seeder.isUnopened(dir) }
 
 // OnNames sets the function that is called when names in the backing directory have changed without

@@ -74,6 +74,8 @@ type seeder struct {
 	// fresh contains the directories that were seeded since the broker started. Of those that a
 	// previous daemon seeded, it contains only the ones that were still unopened at the takeover.
 	fresh map[handle.Handle]bool
+	// namesCached is set if the kernel may have cached the name of a directory in unopened.
+	namesCached bool
 }
 
 func newSeeder(root, stateDir int, catalog seedCatalog, step func(string, func() error) error, log *slog.Logger) *seeder {
@@ -167,6 +169,7 @@ func (s *seeder) isUnopened(dir handle.Handle) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, ok := s.unopened[dir]
+	s.namesCached = s.namesCached || ok
 	return ok
 }
 

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -74,6 +75,10 @@ func (s *seeder) rollBack(name, why string) error {
 	}()
 	if _, ok := s.notedDir(name); !ok {
 		return s.removeNote(name)
+	}
+	if s.namesCached { // lookups wait for s.mu, so the names expire; the kernel rounds the timeout up
+		time.Sleep(2 * source.UnopenedTimeout)
+		s.namesCached = false
 	}
 	hidden, err := s.hide(name)
 	if err != nil {

@@ -4,8 +4,10 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/tierfs/tierfs/durable"
+	"github.com/tierfs/tierfs/internal/source"
 )
 
 // Only the seeded directory itself is rolled back, never one that the broker has created under the
@@ -90,4 +92,17 @@ func testHalfWrittenNotes(t *testing.T) {
 	if left := p.left(unopenedDir, freshDir); len(left) > 0 {
 		t.Errorf("left: %v", left)
 	}
+}
+
+// A rollback waits until the kernel has forgotten the directory's name.
+func TestRollbackOutlastsCachedName(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		p := newPlanter(t)
+		p.do(p.v.Plant(t.Context(), p.planting("u-1")))
+		cached, began := p.v.Unopened(p.dir("u-1").Handle), time.Now()
+		opened, err := p.v.Attached().Discard("u-1")
+		if took := time.Since(began); !cached || opened || err != nil || took <= source.UnopenedTimeout {
+			t.Errorf("cached %v, opened %v, after %v: %v", cached, opened, took, err)
+		}
+	})
 }

@@ -74,7 +74,7 @@ func (p *planter) left(dirs ...string) (names []string) {
 }
 
 // A broker can use a seeded partition at once. All segments are remote, read correctly, and have a
-// reference. The kernel must not cache the directory's lookup until a broker has opened it.
+// reference. The kernel may cache the directory's name only briefly until a broker has opened it.
 func TestPlant(t *testing.T) { bubble(t, testPlant) }
 
 func testPlant(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"strings"
+	"time"
 
 	"github.com/tierfs/tierfs/durable"
 	"github.com/tierfs/tierfs/internal/kafkalog"
@@ -25,6 +26,11 @@ const (
 	IntentsDir    = "intents"    // uploads that have begun, named by [UploadFile]
 	TombstonesDir = "tombstones" // uploads pending deletion, named by [UploadFile]
 )
+
+// UnopenedTimeout is how long the kernel may cache the name of a seeded directory that no broker has
+// opened. Kafka examines every file several times before it opens the first, and without a cache
+// each of these calls would look the directory up again.
+const UnopenedTimeout = 20 * time.Millisecond
 
 // maxFile is an upper bound on the size of a state file, in bytes.
 const maxFile = 64 << 10
