@@ -97,6 +97,7 @@ func (p *pass) relist(ctx context.Context, of part, lost []source.Named) ([]sour
 	for _, n := range lost {
 		want[n.UploadID] = n.Record
 	}
+	uploads := len(want)
 	for {
 		u, ok, err := list.read(ctx)
 		if err != nil {
@@ -109,7 +110,7 @@ func (p *pass) relist(ctx context.Context, of part, lost []source.Named) ([]sour
 			delete(want, u.Record.UploadID)
 		}
 	}
-	if found := len(lost) - len(want); found > maxHeads {
+	if found := uploads - len(want); found > maxHeads {
 		return nil, fmt.Errorf("%w: a second listing has more uploads (%d), starting at %s", objstore.ErrListing, found, first)
 	}
 	return slices.DeleteFunc(lost, func(n source.Named) bool { _, missing := want[n.UploadID]; return !missing }), nil

@@ -28,7 +28,8 @@ type part struct {
 	shared bool
 }
 
-// named returns the part's markers in key order, with one marker for each upload.
+// named returns the part's markers in key order. Several incarnations can have a marker for one
+// shared upload, each with a reference of its own.
 func (p part) named(v Volume) []source.Named {
 	if !p.shared {
 		return slices.DeleteFunc(v.Named(p.incs[0]), func(n source.Named) bool { return n.Shared() })
@@ -37,12 +38,13 @@ func (p part) named(v Volume) []source.Named {
 	for _, inc := range p.incs {
 		all = append(all, slices.DeleteFunc(v.Named(inc), func(n source.Named) bool { return !n.Shared() })...)
 	}
-	slices.SortFunc(all, func(a, b source.Named) int {
-		return cmp.Or(cmp.Compare(a.Start, b.Start), bytes.Compare(a.LogHash[:], b.LogHash[:]), cmp.Compare(a.UploadID, b.UploadID))
-	})
-	return slices.CompactFunc(all, func(a, b source.Named) bool {
-		return a.Start == b.Start && a.LogHash == b.LogHash && a.UploadID == b.UploadID
-	})
+	slices.SortFunc(all, compareUploads)
+	return all
+}
+
+// compareUploads orders the markers of a shared part by their keys.
+func compareUploads(a, b source.Named) int {
+	return cmp.Or(cmp.Compare(a.Start, b.Start), bytes.Compare(a.LogHash[:], b.LogHash[:]), cmp.Compare(a.UploadID, b.UploadID))
 }
 
 // markersAfter returns an iterator over the markers whose keys are in dir and sort after the key
@@ -77,8 +79,17 @@ func markersAfter(v Volume, registry map[marker.Incarnation]source.Registration,
 	}
 }
 
-// advance moves to the next marker.
-func (r *markerIter) advance() { r.named, r.first = r.named[1:], "" }
+// next returns all markers of the next upload. The last call of stem must have found one.
+func (r *markerIter) next() []source.Named {
+	n := 1
+	for n < len(r.named) && compareUploads(r.named[0], r.named[n]) == 0 {
+		n++
+	}
+	return r.named[:n]
+}
+
+// advance moves past the markers of the next upload.
+func (r *markerIter) advance() { r.named, r.first = r.named[len(r.next()):], "" }
 
 // prefixEnd, appended to a directory's name or an upload's stem, gives a key that sorts after all
 // keys of that directory or upload. In byte order, "0" follows "/" and ".".

@@ -194,14 +194,14 @@ func (p *pass) markersBefore(ctx context.Context, recs *markerIter, stem string)
 	}
 }
 
-// upload compares a listed upload with the marker that refers to it, if there is such a marker.
+// upload compares a listed upload with the markers that refer to it, if there are any.
 func (p *pass) upload(ctx context.Context, recs *markerIter, u source.Upload, shared bool) error {
 	if next, ok := recs.stem(); !ok || next != u.Stem() {
 		p.noteOrphan(u, shared)
 		return nil
 	}
 	if shared {
-		p.checkRef(recs, u)
+		p.checkRefs(recs, u)
 	}
 	if !hasObjects(u, remote.Of(recs.current.reg, recs.named[0].Record).Objects()) {
 		if err := p.noteAbsent(ctx, recs); err != nil {
@@ -212,7 +212,7 @@ func (p *pass) upload(ctx context.Context, recs *markerIter, u source.Upload, sh
 	return nil
 }
 
-// noteAbsent notes that the listing lacks objects of the next marker. All such markers of one
+// noteAbsent notes that the listing lacks objects of the next upload. All such uploads of one
 // partition are confirmed together.
 func (p *pass) noteAbsent(ctx context.Context, recs *markerIter) error {
 	if recs.current.key != p.lostPart.key {
@@ -224,7 +224,7 @@ func (p *pass) noteAbsent(ctx context.Context, recs *markerIter) error {
 		}
 		p.lostPart = recs.current
 	}
-	p.lost = append(p.lost, recs.named[0])
+	p.lost = append(p.lost, recs.next()...)
 	return nil
 }
 

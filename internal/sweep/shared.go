@@ -3,6 +3,7 @@ package sweep
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/tierfs/tierfs/internal/remote"
@@ -50,23 +51,23 @@ func (p *pass) noteOrphan(u source.Upload, shared bool) {
 	}
 }
 
-// checkRef adds a shared upload to the statistics, and notes whether the marker's reference is
-// missing. That happens if the volume was presumed lost and came back. Without the reference,
-// nothing protects the object from deletion.
-func (p *pass) checkRef(recs *markerIter, u source.Upload) {
-	rec := recs.named[0].Record
-	own, refs := false, int64(0)
+// checkRefs adds a shared upload to the statistics, and notes those of its markers whose references
+// are missing. That happens if the volume was presumed lost and came back. Without its own
+// reference, a marker loses the object once all other references are released.
+func (p *pass) checkRefs(recs *markerIter, u source.Upload) {
+	var refs []marker.HoldID
 	for _, suffix := range u.Suffixes {
 		if kind, refID, _ := share.ParseSuffix(suffix); kind == share.Ref {
-			own = own || refID == rec.Hold
-			refs++
+			refs = append(refs, refID)
 		}
 	}
-	p.SharedBytes += rec.Size
-	p.SharedPart += rec.Size / max(refs, 1)
-	inherited := p.registry[rec.Incarnation].Apart // the reference belongs to the original volume
-	if !own && !inherited && len(p.missingRefs) < maxOrphans {
-		p.missingRefs = append(p.missingRefs, missingRef{recs.current, rec})
+	for _, n := range recs.next() {
+		p.SharedBytes += n.Size
+		p.SharedPart += n.Size / int64(max(len(refs), 1))
+		inherited := p.registry[n.Incarnation].Apart // the reference belongs to the original volume
+		if !slices.Contains(refs, n.Hold) && !inherited && len(p.missingRefs) < maxOrphans {
+			p.missingRefs = append(p.missingRefs, missingRef{recs.current, n.Record})
+		}
 	}
 }
 

@@ -108,3 +108,35 @@ func TestHoldAgain(t *testing.T) {
 		t.Errorf("%+v, %v", r, w.store.Keys())
 	}
 }
+
+// Two incarnations have a marker for one upload. The pass recreates the reference of either, and
+// handles both markers when the object is lost.
+func TestTwoMarkersOfOneUpload(t *testing.T) {
+	w := newWorld(t, 2, 0)
+	sharing(w)
+	stem, rec := w.shared(5, old, ".log")
+	var refs []string
+	for _, inc := range w.incs {
+		rec.Hold++
+		w.hold(inc, rec)
+		refs = append(refs, stem.Ref(rec.Hold))
+	}
+	for _, lost := range [][]string{refs, refs[:1], refs[1:]} {
+		if err := w.store.Delete(t.Context(), lost...); err != nil {
+			t.Fatal(err)
+		}
+		w.run("")
+		for _, ref := range refs {
+			if _, ok := w.store.Bytes(ref); !ok {
+				t.Fatalf("after the loss of %v, %s is missing", lost, ref)
+			}
+		}
+	}
+	if err := w.store.Delete(t.Context(), stem.Log()); err != nil {
+		t.Fatal(err)
+	}
+	w.named[w.incs[1]][0].Local = true
+	if r := w.run(""); r.Missing != 1 || r.Reuploads != 1 {
+		t.Errorf("after the loss of the object: %+v", r)
+	}
+}
