@@ -207,12 +207,14 @@ func (s *dirScan) findHoles(d Dir, path string, names []string) {
 // addHoles records the holes of a partition. A tombstone shows that the broker deleted the segment,
 // unless the marker of another upload is still there. The marker of a hole stays next to the index,
 // because nothing else locates the segment's data.
+//
+// Attached segments have other incarnations than their directory, and only its markers say which.
+// The path in the registry does not, because an earlier topic may have had the same name.
 func (s *dirScan) addHoles(p *Partition, d Dir, loneIndexes []uint64) {
-	if inc := p.state.ID(); !inc.IsZero() {
-		for _, start := range loneIndexes {
-			if s.deletedSegments[segmentKey{inc, start}] && !s.hasLiveLeftover(d, start) {
-				p.noteRemoved(start)
-			}
+	for _, start := range loneIndexes {
+		deleted := func(inc marker.Incarnation) bool { return s.deletedSegments[segmentKey{inc, start}] }
+		if (deleted(p.state.ID()) || slices.ContainsFunc(s.incarnations, deleted)) && !s.hasLiveLeftover(d, start) {
+			p.noteRemoved(start)
 		}
 	}
 	p.updateHoles(loneIndexes, s.holesSince, p.version)

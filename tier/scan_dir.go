@@ -32,6 +32,7 @@ type dirScan struct {
 	hasOutsideLinks bool                 // set if a remote file may have hard links in other directories
 	format          source.FormatVersion // the format version that the markers require
 	referenced      map[uploadKey]bool
+	incarnations    []marker.Incarnation // of the referenced uploads
 	// linkedFiles are the remote files with more than one hard link.
 	linkedFiles []linkedFile
 	unmarked    []unmarked

@@ -3,6 +3,7 @@ package tier
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -81,6 +82,9 @@ func (s *dirScan) recoverUploaded(d Dir, name string, f *File) error {
 // addReference records that a marker in the directory refers to an upload.
 func (s *dirScan) addReference(rec marker.Record) {
 	s.referenced[keyOf(rec)] = true
+	if !slices.Contains(s.incarnations, rec.Incarnation) {
+		s.incarnations = append(s.incarnations, rec.Incarnation)
+	}
 	reg, _ := s.v.registry.Get(rec.Incarnation)
 	s.format = max(s.format, source.RequiredFormat(rec), reg.RequiredFormat())
 }

@@ -80,3 +80,18 @@ func TestPrefetchedBytesAreShifted(t *testing.T) {
 		b.serves(name, shift)
 	})
 }
+
+// The daemon died after the broker had deleted segment 0, and before it had deleted the index.
+func TestDeletedSegmentIsNoHole(t *testing.T) {
+	eachTarget(t, func(w *world, b *broker, name string) {
+		_, all := b.segments(name)
+		b.close()
+		dir := filepath.Join(b.dir, name)
+		tombstone := filepath.Join(b.dir, source.StateDir, source.TombstonesDir, source.UploadFile(all[0].Record))
+		w.must(os.Rename(filepath.Join(dir, source.RemoteName(source.SegmentName(0))), tombstone))
+		b.open()
+		if p, _ := b.PartitionOf(name); len(p.Holes()) > 0 {
+			w.Errorf("got the holes %v", p.Holes())
+		}
+	})
+}
